@@ -41,6 +41,11 @@ async function raw(to: TcpExchanges): Promise<Socket> {
   return socket
 }
 
+/** `once` would reject when the connection is reset before it closes. */
+async function closed(socket: Socket): Promise<void> {
+  if (!socket.closed) await new Promise<void>((resolve) => socket.once('close', () => resolve()))
+}
+
 /** Runs `body` with a client and a server that returns each message, and closes both. */
 async function between(body: (a: TcpExchanges, b: TcpExchanges) => Promise<void>, options: Partial<TcpOptions> = {}): Promise<void> {
   const [a, b] = [await open(), await open(options)]
@@ -77,7 +82,7 @@ test('a message may arrive byte by byte', () =>
     }
     const chunks: Buffer[] = []
     socket.on('data', (chunk: Buffer) => chunks.push(chunk))
-    await once(socket, 'close')
+    await closed(socket)
     assert.equal(Buffer.concat(chunks), Buffer.from('\0\0\0\x07re: abc'))
   }))
 
@@ -86,7 +91,7 @@ test('a length over 4 MiB closes the connection before memory is allocated', () 
     const socket = await raw(b)
     socket.write(Buffer.from([0x00, 0x40, 0x00, 0x01]))
     socket.resume()
-    await once(socket, 'close')
+    await closed(socket)
     const { error } = await ask(a, b.address(), Buffer.alloc(4 * MIB + 1))
     assert.instance(error, RangeError)
   }))
@@ -147,7 +152,7 @@ test('a client that sends too slowly is disconnected', () =>
       socket.write(Buffer.from([0, 0]))
       const startMs = performance.now()
       socket.resume()
-      await once(socket, 'close')
+      await closed(socket)
       assert.ok(performance.now() - startMs < 2_000)
     },
     { inboundTimeoutMs: 80 },
@@ -174,7 +179,7 @@ test('incomplete messages use limited memory: the oldest one is dropped', () =>
         halves.push(socket)
         await new Promise((resolve) => socket.write(half, resolve))
       }
-      await once(halves[0] as Socket, 'close', { signal: AbortSignal.timeout(5_000) })
+      await closed(halves[0] as Socket)
       assert.is((await ask(a, b.address(), Buffer.from('x'))).error, null)
       assert.not(halves.at(-1)?.closed)
       for (const socket of halves) socket.destroy()
