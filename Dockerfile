@@ -19,11 +19,15 @@ LABEL org.opencontainers.image.title="Jackdaw" \
 ENV NODE_ENV=production \
     NODE_OPTIONS="--max-old-space-size-percentage=25 --max-semi-space-size=2" \
     JACKDAW_HOST="*" \
-    JACKDAW_PROTECTED_MODE=off
+    JACKDAW_PROTECTED_MODE=off \
+    JACKDAW_DATA_DIR=/data
 WORKDIR /app
 COPY --from=build /build/dist ./
 # `kubectl exec jackdaw-0 -- jackdaw get some-key`
 RUN ln -s /app/jackdaw-cli.js /usr/local/bin/jackdaw
+# `docker restart` keeps the entries here, and a volume keeps them longer. Without a writable /data,
+# set JACKDAW_DATA_DIR to nothing.
+RUN mkdir /data && chown 65532:65532 /data
 USER 65532:65532
 # 8080 HTTP, 6379 and 6380 RESP, 31337 text, 50051 gRPC, 7946 gossip, 7947 streams between
 # members, 9090 metrics and health.

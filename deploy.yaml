@@ -263,6 +263,8 @@ spec:
               value: jackdaw
             - name: JACKDAW_REPLICAS
               value: "1"
+            - name: JACKDAW_DATA_DIR
+              value: ""
             - name: JACKDAW_DRAIN_MS
               value: "5000"
             - name: JACKDAW_STOP_TIMEOUT_MS

@@ -1,6 +1,6 @@
 /**
- * Compares RESP with redis-server: GET and SET, with and without pipelines, and a script, with
- * redis-benchmark as the load.
+ * Compares RESP with redis-server: GET and SET, with and without pipelines, changes of collections
+ * with up to 100,000 items, and a script, with redis-benchmark as the load.
  */
 import { hash } from 'node:crypto'
 import { loadScript, redisBenchmark, type Sample } from './load.ts'
@@ -32,6 +32,19 @@ const KINDS: readonly Kind[] = [
   { name: 'GET, pipeline 16', command: 'GET', pipeline: 16, requests: 3_000_000, quickRequests: 500_000 },
   { name: 'SET, no pipeline', command: 'SET', pipeline: 1, requests: 350_000, quickRequests: 80_000 },
   { name: 'GET, no pipeline', command: 'GET', pipeline: 1, requests: 350_000, quickRequests: 80_000 },
+  ...[
+    ['hset', 'hash', 'field:__rand_int__', 'value'],
+    ['hget', 'hash', 'field:__rand_int__'],
+    ['sadd', 'set', 'member:__rand_int__'],
+    ['zadd', 'sorted-set', '__rand_int__', 'member:__rand_int__'],
+    ['lpush', 'list', 'element'],
+  ].map((command) => ({
+    name: `${command[0]?.toUpperCase()}, pipeline 16`,
+    command,
+    pipeline: 16,
+    requests: 1_000_000,
+    quickRequests: 200_000,
+  })),
   { name: 'EVALSHA, pipeline 16', command: UNLOCK_COMMAND, pipeline: 16, requests: 350_000, quickRequests: 80_000 },
 ]
 
@@ -59,7 +72,8 @@ export async function measureResp(plan: Plan, subjects: readonly [Subject, ...Su
       `redis-benchmark, ${CONNECTIONS} connections, ${KEYS.toLocaleString('en')} keys, values of ${VALUE_BYTES} B. ` +
       'Requests per second, the ratio of both servers (median, minimum and maximum of the rounds), p99 in ms, ' +
       'and CPU time of the server in µs per request. EVALSHA runs the script with which lock libraries release a lock. ' +
-      'Goal: a ratio of at least 1.0, and of 0.4 for EVALSHA.',
+      'HSET to LPUSH use one collection with up to 100,000 items. ' +
+      'Goal: a ratio of at least 1.0, of 0.6 for collections, and of 0.4 for EVALSHA.',
     head: [
       '',
       ...each((name) => `${name}, requests/s`),

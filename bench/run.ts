@@ -3,9 +3,9 @@
  * load on the other. Each server is started on a free port and ended afterwards.
  *
  * `--rounds N` sets the number of rounds (5). `--only` selects parts: a comma-separated list of
- * resp, http, memory, store, wait, placement, cluster and patience. `--quick` runs one short round,
- * to test the benchmarks. Tables go to stdout, messages to stderr. A section of the page is written
- * only by a run that has measured all of it.
+ * resp, http, memory, store, persistence, wait, placement, cluster and patience. `--quick` runs one
+ * short round, to test the benchmarks. Tables go to stdout, messages to stderr. A section of the
+ * page is written only by a run that has measured all of it.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { loadavg } from 'node:os'
@@ -17,6 +17,7 @@ import { MEMCACHED, REDIS } from './loader.ts'
 import { MAX_MEMORY_MIB, measureLongestWait } from './longest-wait.ts'
 import { describeMachine, describePrograms, isInstalled, missingMessage, moveToLoadCore, type Program, whyUnsuitable } from './machine.ts'
 import { measureMemory } from './memory.ts'
+import { measureDisk, measurePersistence } from './persistence.ts'
 import { measurePlacement } from './placement.ts'
 import { type Section, sectionText, withReport } from './report.ts'
 import { measureResp } from './resp.ts'
@@ -28,8 +29,11 @@ const PAGE = new URL('../docs/benchmarks.md', import.meta.url)
 const DEFAULT_ROUNDS = 5
 const MOST_ROUNDS = 100
 
-/** Benchmarks in the order of their execution. They return `null` if a program is not installed. */
-const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | null>>> = {
+/**
+ * Benchmarks in the order of their execution, with one or several tables. They return `null` if a
+ * program is not installed.
+ */
+const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | readonly Section[] | null>>> = {
   async resp(plan) {
     if (!has('redis-benchmark')) return null
     const { installed, notes } = installedRivals('redis-server')
@@ -52,6 +56,14 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | null>>>
   },
 
   store: measureStore,
+
+  async persistence(plan) {
+    if (!has('redis-benchmark')) return null
+    const { installed, notes } = installedRivals('redis-server')
+    const own = [jackdaw('resp'), jackdaw('resp', MAX_MEMORY_MIB, true)] as const
+    const pairs = installed.has('redis-server') ? [own, [redisServer(), redisServer(0, true)] as const] : [own]
+    return [await measurePersistence(plan, pairs, notes), await measureDisk(plan)]
+  },
 
   async wait(plan) {
     const { installed, notes } = installedRivals('redis-server')
@@ -76,6 +88,7 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | null>>>
 const PARTS: Readonly<Record<string, readonly string[]>> = {
   bench: ['resp', 'http', 'memory', 'store'],
   'bench wait': ['wait'],
+  'bench persistence': ['persistence'],
   'bench placement': ['placement'],
   'bench cluster': ['cluster', 'patience'],
 }
@@ -100,9 +113,9 @@ async function run(): Promise<void> {
   const sections = new Map<string, string>()
   for (const name of chosen) {
     try {
-      const section = await FIGURES[name]?.(plan)
-      if (!section) continue
-      const text = sectionText(section)
+      const measured = await FIGURES[name]?.(plan)
+      if (!measured) continue
+      const text = [measured].flat().map(sectionText).join('\n\n')
       sections.set(name, text)
       console.log(`${text}\n`)
     } catch (error) {

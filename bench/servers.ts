@@ -19,9 +19,10 @@ const GO_BUILD_MS = 300_000
 const MAX_MEMORY_MIB = 4096
 
 /** `client` selects the measured protocol. The other protocol servers also listen. */
-export function jackdaw(client: 'resp' | 'http', maxMemoryMib: number = MAX_MEMORY_MIB): Subject {
+/** `isPersistent`: with a data directory. */
+export function jackdaw(client: 'resp' | 'http', maxMemoryMib: number = MAX_MEMORY_MIB, isPersistent: boolean = false): Subject {
   return {
-    name: 'Jackdaw',
+    name: isPersistent ? 'Jackdaw, on disk' : 'Jackdaw',
     async start() {
       const [http, resp, admin] = (await freePorts(3)) as [number, number, number]
       const flags = {
@@ -38,6 +39,7 @@ export function jackdaw(client: 'resp' | 'http', maxMemoryMib: number = MAX_MEMO
         'peer-port': 0,
         'max-memory-bytes': `${maxMemoryMib}MiB`,
         'log-level': 'error',
+        ...(isPersistent ? { 'data-dir': temporaryFolder('data') } : {}),
       }
       return ServerProcess.start({
         name: 'Jackdaw',
@@ -52,9 +54,9 @@ export function jackdaw(client: 'resp' | 'http', maxMemoryMib: number = MAX_MEMO
 }
 
 /** With a limit, Redis evicts like Jackdaw. */
-export function redisServer(maxMemoryMib: number = 0): Subject {
+export function redisServer(maxMemoryMib: number = 0, isPersistent: boolean = false): Subject {
   return {
-    name: 'redis-server',
+    name: isPersistent ? 'redis-server, on disk' : 'redis-server',
     async start() {
       const [port] = (await freePorts(1)) as [number]
       return ServerProcess.start({
@@ -68,7 +70,9 @@ export function redisServer(maxMemoryMib: number = 0): Subject {
           '--save',
           '',
           '--appendonly',
-          'no',
+          isPersistent ? 'yes' : 'no',
+          '--dir',
+          temporaryFolder('redis'),
           '--maxmemory',
           `${maxMemoryMib}mb`,
           '--maxmemory-policy',

@@ -17,11 +17,11 @@
  *   Large values have 1 MiB and are written into a store full of small ones.
  */
 import { spawnSync } from 'node:child_process'
-import { existsSync, openSync, readSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { Entry } from '../src/lib/entry.ts'
 import { SeededRandom } from '../src/lib/random.ts'
 import { createStore, type Store } from '../src/store/index.ts'
+import { elapsedMs } from './elapsed.ts'
 
 const KEY_BYTES = 24
 const VALUE_BYTES = 100
@@ -71,18 +71,6 @@ function writeKey(i: number): void {
   let left = i
   for (let at = DIGITS_END - 1; at >= HEX_END; at--, left = Math.floor(left / 10)) key[at] = 0x30 + (left % 10)
   key[DIGITS_END] = 0x61 + (i % LETTERS)
-}
-
-const SCHEDULE = '/proc/thread-self/schedstat'
-const schedule = existsSync(SCHEDULE) ? openSync(SCHEDULE, 'r') : null
-const scheduled = Buffer.alloc(64)
-
-/** Elapsed milliseconds, without the time in which this thread waited for a CPU. */
-function spent(): number {
-  if (schedule === null) return performance.now()
-  const length = readSync(schedule, scheduled, 0, scheduled.length, 0)
-  const waitedNs = Number(scheduled.toString('latin1', 0, length).split(' ')[1])
-  return performance.now() - waitedNs / 1e6
 }
 
 function below(limit: number): number {
@@ -170,7 +158,7 @@ function measure(subject: Subject): Figures {
 function pauses(subject: Subject): Figures {
   const batches = new Float64Array(OPERATIONS / BATCH)
   for (let b = 0; b < batches.length; b++) {
-    const begun = spent()
+    const begun = elapsedMs()
     for (let i = 0; i < BATCH; i++) {
       const dice = random.next()
       if (dice < 0.4) subject.get(below(entries))
@@ -178,7 +166,7 @@ function pauses(subject: Subject): Figures {
       else if (dice < 0.9) subject.remove(below(entries))
       else subject.set(entries + below(entries), VALUE_BYTES)
     }
-    batches[b] = spent() - begun
+    batches[b] = elapsedMs() - begun
   }
   batches.sort()
   const at = (share: number): number => batches[Math.min(batches.length - 1, Math.floor(share * batches.length))] as number
@@ -190,16 +178,16 @@ function searches(store: Store): Figures {
   for (const prefix of ['', `${NAME}8`]) for (let digits = 0; digits <= 6; digits++) kinds.push([prefix, digits])
   let worstCall = 0
   const page = (prefix: string, suffix: string): number => {
-    const begun = spent()
+    const begun = elapsedMs()
     let met = 0
     let after: Buffer | null = null
     do {
-      const call = spent()
+      const call = elapsedMs()
       const query = { prefix: Buffer.from(prefix), suffix: Buffer.from(suffix), after }
       after = store.search(query, START_MS, STEPS, () => ++met < PAGE)
-      worstCall = Math.max(worstCall, spent() - call)
+      worstCall = Math.max(worstCall, elapsedMs() - call)
     } while (after !== null && met < PAGE)
-    return spent() - begun
+    return elapsedMs() - begun
   }
   const suffixOf = (digits: number, i: number): string =>
     digits === 0 ? 'a' : `${String((i * 7 + 3) % 10 ** digits).padStart(digits, '0')}a`
@@ -216,9 +204,9 @@ function searches(store: Store): Figures {
 function flush(store: Store): Figures {
   const entry = new Entry().setKey(Buffer.from('newer'))
   store.apply(entry.setVersion(2 * START_MS, 0, 'jackdaw-0'), START_MS)
-  const begun = spent()
-  store.flushThrough({ ms: 2 * START_MS - 1, counter: 0 }, START_MS, 0)
-  return { 'flush of all but one, ms': spent() - begun }
+  const begun = elapsedMs()
+  store.invalidate({ scope: 'database', database: 0, ms: 2 * START_MS - 1, counter: 0 }, START_MS)
+  return { 'flush of all but one, ms': elapsedMs() - begun }
 }
 
 function churn(): Figures {
@@ -236,9 +224,9 @@ function churn(): Figures {
   let least = 1
   let worst = 0
   const timed = (run: () => void): void => {
-    const begun = spent()
+    const begun = elapsedMs()
     run()
-    worst = Math.max(worst, spent() - begun)
+    worst = Math.max(worst, elapsedMs() - begun)
   }
   for (const largest of CHURN_LARGEST) {
     // More entries than the store has space for.

@@ -6,6 +6,9 @@
  * P+100+i, peers P+200+i and admin P+300+i. P is 8080 by default, so HTTP is on 8080, 8081 and
  * 8082. The other protocols use their default port plus i, shifted by the same amount as P. RESP
  * for cluster clients is 100 above plain RESP. Other options are passed to every member.
+ *
+ * Each member keeps its entries in a folder of its own in `data`, or in JACKDAW_DATA_DIR. If this
+ * variable is empty, the entries are lost when the members end.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { parseArgs } from 'node:util'
@@ -29,6 +32,7 @@ const basePort = wholeNumber(
   values['base-port'],
   MIN_PORT + BASE_PORT - RESP_PORT,
   MAX_PORT + BASE_PORT - GRPC_PORT - (nodes - 1),
+  `. The ports of the other protocols shift with it: RESP is ${BASE_PORT - RESP_PORT} below, gRPC ${GRPC_PORT - BASE_PORT} above`,
 )
 const OWN = new Set(['nodes', 'base-port'])
 const passedOn = tokens.flatMap((token) =>
@@ -36,6 +40,7 @@ const passedOn = tokens.flatMap((token) =>
 )
 
 const HOST = '127.0.0.1'
+const DATA_DIR = process.env['JACKDAW_DATA_DIR'] ?? 'data'
 const names = Array.from({ length: nodes }, (_, i) => `jackdaw-${i}`)
 const seeds = names.map((name, i) => `${name}=${HOST}:${basePort + 100 + i}`).join(',')
 const children = names.map(startNode)
@@ -63,6 +68,7 @@ function startNode(name: string, i: number): ChildProcess {
     'gossip-port': basePort + 100 + i,
     'peer-port': basePort + 200 + i,
     'admin-port': basePort + 300 + i,
+    ...(DATA_DIR === '' ? {} : { 'data-dir': `${DATA_DIR}/${name}` }),
     'drain-ms': 500,
     'stop-timeout-ms': 10_000,
     'log-level': 'warn',
@@ -103,6 +109,7 @@ ${names.map((_, i) => `  curl http://${HOST}:${basePort + i}/get/xyz-1`).join('\
   redis-cli -c -p ${firstPort(RESP_PORT) + 100} GET xyz-1
   telnet ${HOST} ${firstPort(31_337)}
 
+Process IDs, to stop or kill a node: ${names.map((name, i) => `${name} ${children[i]?.pid}`).join(', ')}.
 Metrics: http://${HOST}:${basePort + 300}/metrics. Ctrl-C stops all nodes.`)
 }
 
@@ -114,9 +121,9 @@ async function answers(port: number): Promise<boolean> {
   }
 }
 
-function wholeNumber(flag: string, given: unknown, min: number, max: number): number {
+function wholeNumber(flag: string, given: unknown, min: number, max: number, reason: string = ''): number {
   const number = Number(given)
   if (Number.isInteger(number) && number >= min && number <= max) return number
-  console.error(`--${flag} is a whole number from ${min} to ${max}, not ${String(given)}`)
+  console.error(`--${flag} is a whole number from ${min} to ${max}, not ${String(given)}${reason}`)
   process.exit(2)
 }

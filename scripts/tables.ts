@@ -1,14 +1,15 @@
 /**
  * `npm run tables`: generates the tables in the documentation from the code (options, metrics,
- * errors, commands, routes) and from the chart (values, alerts). Each table is between `<!-- table:
- * name -->` and `<!-- end -->`. `--check` writes nothing, and fails if a table is outdated.
+ * errors, commands, routes) and from the chart (values, alerts), and copies the programs of
+ * `examples/`. Each is between `<!-- table: name -->` and `<!-- end -->`. `--check` writes nothing,
+ * and fails if a table is outdated.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { tables } from './tables/index.ts'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
-const FILES = ['docs/operations.md', 'docs/protocol.md', 'charts/jackdaw/README.md'] as const
+const FILES = ['docs/operations.md', 'docs/protocol.md', 'docs/use-it-from.md', 'charts/jackdaw/README.md'] as const
 const TABLE = /(<!-- table: ([a-z-]+) -->\n)[\s\S]*?(<!-- end -->)/g
 
 const check = process.argv[2] === '--check'

@@ -6,12 +6,12 @@ import type { Clock } from './lib/clock.ts'
 import { AGREEMENT_MS, type ClockChange, ClusterTime, type TimeStats } from './lib/cluster-time.ts'
 import type { HybridClock } from './lib/hybrid-clock.ts'
 import type { Logger } from './lib/logger.ts'
-import type { Member, Membership } from './membership/index.ts'
+import type { Member, Swim } from './membership/index.ts'
 
 export interface ClockSyncOptions {
   readonly clock: Clock
   readonly hybrid: HybridClock
-  readonly membership: Membership
+  readonly membership: Swim
   readonly logger: Logger
   /** No other member is expected. */
   readonly alone: () => boolean

@@ -2,10 +2,10 @@
  * Cluster info of one node: combines the members from membership and the copies from replication
  * for the cache. It also keeps the addresses that operators have registered as seeds.
  */
-import type { ClusterInfo, ClusterMember, CopyInfo, JoinResult, ReplicaStats } from './cache/index.ts'
+import type { ClusterInfo, ClusterMember, CopyInfo, Departure, JoinResult, ReplicaStats } from './cache/index.ts'
 import { type HostAndPort, isLoopback, parseAddress } from './lib/address.ts'
 import { NO_PORTS, type ProtocolPorts } from './lib/protocol-ports.ts'
-import type { Member, Membership } from './membership/index.ts'
+import type { Member, Swim } from './membership/index.ts'
 import type { Replication } from './replication/index.ts'
 import type { Address } from './transport/transport.ts'
 
@@ -13,11 +13,12 @@ export interface NodeClusterInfoParts {
   /** `NodeOptions.advertiseDomain` */
   readonly advertiseDomain: string | null
   readonly featureLevel: { readonly level: number }
-  readonly membership: Membership
+  readonly membership: Swim
   readonly replication: () => Replication
   readonly leaving: () => boolean
   readonly ready: () => boolean
   readonly retire: () => void
+  readonly departureOf: ClusterInfo['departureOf']
   /** `manualSeeds` has changed. */
   readonly registeredChanged: () => void
 }
@@ -86,6 +87,10 @@ export class NodeClusterInfo implements ClusterInfo {
 
   ready(): boolean {
     return this.#parts.ready()
+  }
+
+  departureOf(key: Buffer): Departure {
+    return this.#parts.departureOf(key)
   }
 
   join(address: Address): JoinResult {

@@ -12,10 +12,10 @@
  */
 import type { Logger } from './lib/logger.ts'
 import { FEATURE_LEVEL } from './lib/protocol.ts'
-import type { Member, Membership } from './membership/index.ts'
+import type { Member, Swim } from './membership/index.ts'
 
 export interface FeatureLevelParts {
-  readonly membership: Pick<Membership, 'members' | 'updateMeta'>
+  readonly membership: Pick<Swim, 'members' | 'updateMeta'>
   readonly logger: Logger
   /** Whether a member that this one does not see may be running. */
   readonly isAnyMissing: () => boolean

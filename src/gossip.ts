@@ -6,15 +6,7 @@ import { parseAddress } from './lib/address.ts'
 import type { Clock } from './lib/clock.ts'
 import type { Logger } from './lib/logger.ts'
 import type { Random } from './lib/random.ts'
-import {
-  type KeyRing,
-  type Membership,
-  type MembershipEvents,
-  type OwnIdentity,
-  SignedExchanges,
-  SignedPackets,
-  Swim,
-} from './membership/index.ts'
+import { type KeyRing, type MembershipEvents, type OwnIdentity, SignedExchanges, SignedPackets, Swim } from './membership/index.ts'
 import { TcpExchanges } from './transport/tcp.ts'
 import { UdpPackets } from './transport/udp.ts'
 
@@ -66,7 +58,7 @@ export class Gossip {
   }
 
   /** The membership of this process. To be called once. */
-  membership(self: OwnIdentity, events: MembershipEvents): Membership {
+  membership(self: OwnIdentity, events: MembershipEvents): Swim {
     const packets = new SignedPackets(this.#sockets[0], this.#keys)
     const exchanges = new SignedExchanges(this.#sockets[1], this.#keys, this.#parts.random, this.#parts.clock)
     const unsignedTotal = (): number => packets.unsignedTotal + exchanges.unsignedTotal

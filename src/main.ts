@@ -3,8 +3,8 @@
  * the system clock and exits.
  *
  * Exit codes: 0 after a stop, even if some slots could not be transferred (see the log), and after
- * `--help`. 1 if a stop timed out, if a newer process with the same name runs, or if the start
- * failed. 2 for invalid options.
+ * `--help` and `--version`. 1 if a stop timed out, if a newer process with the same name runs, or
+ * if the start failed. 2 for invalid options.
  */
 import './stop-signals.ts'
 import packageJson from '../package.json' with { type: 'json' }
@@ -17,6 +17,10 @@ import { whenAskedToStop } from './stop-signals.ts'
 
 if (process.argv.includes('--help')) {
   console.log(helpText())
+  process.exit(0)
+}
+if (process.argv.includes('--version')) {
+  console.log(packageJson.version)
   process.exit(0)
 }
 await run(optionsOrExit())

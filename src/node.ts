@@ -6,22 +6,23 @@
  * cluster view for replication. When routes change, replication notifies the cache. The subsystems
  * do not know each other.
  */
-import { type Cache, type CacheStats, ClusterCache, Database, type Limits } from './cache/index.ts'
+import { type Cache, type CacheCalls, type CacheStats, ClusterCache, type ClusterInfo, Database, type Limits } from './cache/index.ts'
 import { ClockSync } from './clock-sync.ts'
 import { NodeClusterInfo } from './cluster-info.ts'
 import type { Candidate, Discovery, DiscoverySnapshot } from './discovery/index.ts'
 import { FeatureLevel } from './feature-level.ts'
 import type { Clock, Timer } from './lib/clock.ts'
 import type { TimeStats } from './lib/cluster-time.ts'
+import { type Entry, NEVER } from './lib/entry.ts'
 import { HybridClock } from './lib/hybrid-clock.ts'
 import type { Logger } from './lib/logger.ts'
 import { FEATURE_LEVEL, PROTOCOL_MAX, PROTOCOL_MIN } from './lib/protocol.ts'
 import { NO_PORTS, type ProtocolPorts } from './lib/protocol-ports.ts'
 import type { Random } from './lib/random.ts'
-import type { Member, Membership, MembershipEvents, MembershipStats, OwnIdentity } from './membership/index.ts'
+import type { Member, MembershipEvents, MembershipStats, OwnIdentity, Swim } from './membership/index.ts'
 import { ClusterView, type Presence, RingMembers } from './placement/index.ts'
 import { type PeerIdentity, Replication, type ReplicationStats, TICK_MS } from './replication/index.ts'
-import { createStore, type EvictionPolicy, Maintenance, type Store, type StoreStats } from './store/index.ts'
+import { createStore, DepartedKeys, type EvictionPolicy, Maintenance, type Store, type StoreStats } from './store/index.ts'
 import { StreamReach } from './stream-reach.ts'
 import { Calls, type CallsStats } from './transport/calls.ts'
 import { Links } from './transport/links.ts'
@@ -71,7 +72,7 @@ export interface NodeParts {
   readonly random: Random
   readonly logger: Logger
   /** Creates the membership of this node. Called once, by the constructor. */
-  readonly membership: (self: OwnIdentity, events: MembershipEvents) => Membership
+  readonly membership: (self: OwnIdentity, events: MembershipEvents) => Swim
   readonly streams: StreamTransport
   readonly discovery: Discovery
   /** A newer process with the same name runs, so this one must exit. */
@@ -113,8 +114,9 @@ export class Node {
   readonly #options: NodeOptions
   readonly #parts: NodeParts
   readonly #clock: Clock
-  readonly #membership: Membership
+  readonly #membership: Swim
   readonly #store: Store
+  readonly #departed: DepartedKeys
   readonly #maintenance: Maintenance
   readonly #links: Links
   readonly #calls: Calls
@@ -138,6 +140,8 @@ export class Node {
   #evictionPolicy: EvictionPolicy
   #leaving = false
   #decommissioned = false
+  /** The store had entries from disk at the start. */
+  #isRestored = false
   /** Kubernetes does not expect this node. */
   #scaledDown = false
   #ready = false
@@ -177,6 +181,7 @@ export class Node {
       replication: () => this.#replication,
       leaving: () => this.#leaving,
       ready: () => this.#ready && !this.#leaving,
+      departureOf: (key) => this.#departed.find(key),
       retire: () => this.leave(true),
       registeredChanged: () => this.#seed(),
     })
@@ -198,12 +203,16 @@ export class Node {
       logger,
       onTrouble: (name) => this.#membership.hintUnreachable(name),
     })
+    this.#departed = new DepartedKeys(options.maxMemoryBytes, this.#hybrid.physicalMs())
     this.#store = createStore(
       {
         maxMemoryBytes: options.maxMemoryBytes,
         evictionPolicy: options.evictionPolicy,
         tombstoneMs: options.tombstoneMs ?? TOMBSTONE_MS,
-        onDrop: (entry, slot, reason) => this.#replication.onEntryDropped(entry, slot, reason === 'evicted'),
+        onDrop: (entry, slot, reason) => {
+          this.#noteDeparture(entry)
+          this.#replication.onEntryDropped(entry, slot, reason === 'evicted')
+        },
       },
       random,
     )
@@ -223,6 +232,7 @@ export class Node {
       unreachableMembers: () => this.#unreachableMembers(),
       refusesWrites: () => this.#minority,
       routesChanged: () => this.#cache.routesChanged(),
+      replicaDropped: (entry) => this.#noteDeparture(entry),
       tablePublished: (tableVersion) => this.#membership.updateMeta({ tableVersion }),
     })
     this.#maintenance = new Maintenance({
@@ -361,6 +371,20 @@ export class Node {
     }
   }
 
+  /** Calls to other members. */
+  get calls(): CacheCalls {
+    return this.#relay
+  }
+
+  get clusterInfo(): ClusterInfo {
+    return this.#clusterInfo
+  }
+
+  /** The number of keys in the primary slots of this member. O(slots). */
+  get primaryKeys(): number {
+    return this.#cache.commands.keysHere().reduce((sum, keys) => sum + keys, 0)
+  }
+
   get evictionPolicy(): EvictionPolicy {
     return this.#evictionPolicy
   }
@@ -380,9 +404,30 @@ export class Node {
     this.#store.setMaxMemory(bytes)
   }
 
+  /** The store, which persistence fills before `start`. */
+  get store(): Store {
+    return this.#store
+  }
+
+  /** The store has the entries of an earlier process. Must be called before `start`. */
+  restored(): void {
+    this.#isRestored = this.#store.highestStamp.ms > 0
+    this.#hybrid.observe(this.#store.highestStamp)
+    this.#replication.restored()
+  }
+
   /** For the simulation. */
-  get internals(): { readonly replication: Replication; readonly membership: Membership; readonly store: Store } {
+  get internals(): { readonly replication: Replication; readonly membership: Swim; readonly store: Store } {
     return { replication: this.#replication, membership: this.#membership, store: this.#store }
+  }
+
+  /** Remembers why an entry was removed. */
+  #noteDeparture({ key, keyStart, keyEnd, tombstone, expiresAtMs, ms, writer }: Entry): void {
+    const nowMs = this.#hybrid.physicalMs()
+    const isExpired = expiresAtMs !== NEVER && expiresAtMs <= nowMs
+    if (!tombstone) this.#departed.add(key, keyStart, keyEnd, isExpired ? 'expired' : 'evicted', isExpired ? expiresAtMs : nowMs)
+    // Tombstones of expired entries have no writer.
+    else if (writer !== '') this.#departed.add(key, keyStart, keyEnd, 'deleted', ms)
   }
 
   #identity(): PeerIdentity {
@@ -395,7 +440,7 @@ export class Node {
     return this.#membership.members().filter(({ state }) => state === 'alive')
   }
 
-  #makeMembership(): Membership {
+  #makeMembership(): Swim {
     const { clock, membership } = this.#parts
     const { name, gossipAddress, peerAddress, podUid, zone } = this.#options
     const meta = {
@@ -546,6 +591,11 @@ export class Node {
       zoneOf: (name) => this.#zoneOf(name),
       placement: this.#featureLevel.level === 0 ? 'scattered' : 'contiguous',
     })
+    // Slots must not be taken by the placement of an earlier level.
+    if (this.#featureLevel.update()) {
+      this.#refreshView()
+      return
+    }
     this.#noticeSide()
     this.#replication.setView(this.#view)
   }
@@ -636,7 +686,9 @@ export class Node {
   #mayRun(others: readonly string[]): string[] {
     const { candidates, wanted } = this.#snapshot
     const notRunning = new Set(candidates.filter((candidate) => candidate.isStopped).map(({ name }) => name))
-    if (this.#options.usesKubernetes)
+    // A pod that has not started yet may have entries on its volume that this member lacks.
+    if (this.#isRestored) notRunning.clear()
+    else if (this.#options.usesKubernetes)
       for (const name of wanted) if (!candidates.some((candidate) => candidate.name === name)) notRunning.add(name)
     return [...new Set([...wanted, ...others])].filter((name) => {
       if (notRunning.has(name) || this.#view.generationOf(name) !== undefined) return false

@@ -5,7 +5,7 @@
 import type { AccessCounters, ProtocolName } from './access/index.ts'
 import type { GrpcMethod, GrpcStats } from './gateway/grpc/index.ts'
 import type { HttpRoute, HttpStats } from './gateway/http/index.ts'
-import type { RespStats } from './gateway/resp/index.ts'
+import { COMMANDS, type RespStats } from './gateway/resp/index.ts'
 import type { CommandName, TextStats } from './gateway/text/index.ts'
 import type { Metrics, Sample } from './observability/index.ts'
 import type { TlsStats } from './protocol-tls.ts'
@@ -26,14 +26,40 @@ export interface ProtocolStats {
  */
 export type OutputBytes = Readonly<Record<'http' | 'resp' | 'text' | 'grpc', number>>
 
+/** HTTP routes that people and probes use, not applications. */
+const OPERATING_ROUTES: readonly HttpRoute[] = [
+  '/',
+  '/console',
+  '/console/{file}',
+  '/console/overview',
+  '/console/keys',
+  '/explain/{key}',
+  '/docs',
+  '/docs/{file}',
+  '/openapi.json',
+  '/live',
+  '/ready',
+  '/v1/ping',
+  '/v1/readiness',
+]
+const BLOCKING_COMMANDS = COMMANDS.filter(({ flags }) => flags.includes('blocking')).map(({ name }) => name.toLowerCase())
+const UNTIMED: ReadonlySet<string> = new Set([...OPERATING_ROUTES, ...BLOCKING_COMMANDS])
+
 /** In seconds. */
-const LATENCY_BOUNDS = [0.00005, 0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10]
+export const LATENCY_BOUNDS: readonly number[] = [
+  0.00005, 0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10,
+]
 
 export interface Observers {
   readonly http: (route: HttpRoute, status: number, seconds: number) => void
   readonly resp: (command: string, seconds: number, times: number) => void
   readonly text: (command: CommandName, seconds: number) => void
   readonly grpc: (method: GrpcMethod, seconds: number) => void
+  /**
+   * Number of requests by duration, for the buckets of `LATENCY_BOUNDS`. Without probes, the
+   * console, and commands that wait on purpose.
+   */
+  readonly durations: () => number[]
 }
 
 /** Returns the functions that the protocol servers call for every request. */
@@ -143,6 +169,23 @@ export function registerProtocolMetrics(metrics: Metrics, read: () => ProtocolSt
     resp: (command, seconds, times) => resp.observeMany(seconds, times, command),
     text: (command, seconds) => text.observe(seconds, command),
     grpc: (method, seconds) => grpc.observe(seconds, method),
+    durations: () => {
+      const counts: number[] = []
+      for (const histogram of [http, resp, text, grpc]) histogram.addCounts(counts, UNTIMED)
+      return counts
+    },
+  }
+}
+
+/** Requests of applications since the start. */
+export function requestsOf({ http, resp, text, grpc }: ProtocolStats): Readonly<Record<'http' | 'resp' | 'text' | 'grpc', number>> {
+  const sum = (counts: Readonly<Record<string, number>>): number => Object.values(counts).reduce((total, count) => total + count, 0)
+  const routes = Object.entries(http.requestsTotal).filter(([route]) => !UNTIMED.has(route))
+  return {
+    http: routes.reduce((total, [, byStatus]) => total + sum(byStatus), 0),
+    resp: sum(resp.commandsTotal),
+    text: sum(text.commandsTotal),
+    grpc: sum(grpc.callsTotal),
   }
 }
 

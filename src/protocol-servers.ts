@@ -8,8 +8,8 @@ import type { Cache } from './cache/index.ts'
 import type { Options } from './config/index.ts'
 import { ClientMemory } from './gateway/client-memory.ts'
 import { GrpcGateway } from './gateway/grpc/index.ts'
-import { HttpConnection, HttpGateway, interposeConnections } from './gateway/http/index.ts'
-import { type InfoSection, type RedisSettings, RespGateway } from './gateway/resp/index.ts'
+import { HttpConnection, HttpGateway, type HttpGatewayOptions, interposeConnections } from './gateway/http/index.ts'
+import { type InfoSection, type RedisSettings, RespGateway, type Snapshots } from './gateway/resp/index.ts'
 import { TextGateway } from './gateway/text/index.ts'
 import type { Clock } from './lib/clock.ts'
 import type { Logger } from './lib/logger.ts'
@@ -32,6 +32,9 @@ export interface ProtocolServersOptions {
   /** The sections of INFO about the node, and the parameters of CONFIG. */
   readonly info: () => readonly InfoSection[]
   readonly settings: RedisSettings
+  readonly snapshots: Snapshots | null
+  /** See `RouteParts.overview`. */
+  readonly overview: HttpGatewayOptions['overview']
 }
 
 /**
@@ -41,6 +44,8 @@ export interface ProtocolServersOptions {
 const HTTP_IDLE_MS = 100_000
 
 export class ProtocolServers {
+  /** See `Observers.durations`. */
+  readonly durations: () => number[]
   readonly #access: AccessControl
   readonly #options: Options
   readonly #clock: Clock
@@ -52,7 +57,7 @@ export class ProtocolServers {
   readonly #grpc: GrpcGateway
 
   constructor(options: Options, parts: ProtocolServersOptions) {
-    const { access, cache, clock, random, logger, version, metrics, tls, ready, info, settings } = parts
+    const { access, cache, clock, random, logger, version, metrics, tls, ready, info, settings, snapshots, overview } = parts
     const { maxClients, maxInputBytes, outputBufferLimitBytes, idleTimeoutMs, maxBodyBytes } = options
     const observe = registerProtocolMetrics(
       metrics,
@@ -61,6 +66,7 @@ export class ProtocolServers {
     )
     const clientMemory = new ClientMemory({ connectionBytes: outputBufferLimitBytes, totalBytes: maxInputBytes }, clock, logger)
     const common = { access, cache, clock, logger, clientMemory, maxClients, outputBufferLimitBytes, idleTimeoutMs }
+    this.durations = observe.durations
     this.#access = access
     this.#options = options
     this.#clock = clock
@@ -71,6 +77,7 @@ export class ProtocolServers {
       idleTimeoutMs: idleTimeoutMs === 0 ? HTTP_IDLE_MS : idleTimeoutMs,
       version,
       ready,
+      overview,
       maxBodyBytes,
       tls: tls.ports.http,
       observe: observe.http,
@@ -82,8 +89,10 @@ export class ProtocolServers {
       maxRequestBytes: maxBodyBytes,
       debugCommands: options.debugCommands === 'on',
       maxStaleMs: options.maxStaleMs,
+      notifyKeyspaceEvents: options.notifyKeyspaceEvents,
       info,
       settings,
+      snapshots,
       tls: tls.ports.resp,
       clusterTls: tls.ports.cluster,
       observe: observe.resp,

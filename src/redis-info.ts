@@ -7,11 +7,13 @@ import { type Options, parseSize } from './config/index.ts'
 import type { InfoSection, RedisSettings } from './gateway/resp/index.ts'
 import { DATABASES } from './lib/stored-key.ts'
 import type { Node } from './node.ts'
+import type { PersistenceStats } from './persistence/index.ts'
 import { EVICTION_POLICIES, EVICTION_SAMPLES, type EvictionPolicy } from './store/index.ts'
 
 const MICROSECONDS = 1_000_000
 
-export function nodeInfoSections(node: Node, options: Options): readonly InfoSection[] {
+/** `disk` is `null` without a data directory. */
+export function nodeInfoSections(node: Node, options: Options, disk: PersistenceStats | null): readonly InfoSection[] {
   const { store, cache, replication, membership } = node.stats()
   const { user, system } = process.cpuUsage()
   const rss = process.memoryUsage.rss()
@@ -40,9 +42,12 @@ export function nodeInfoSections(node: Node, options: Options): readonly InfoSec
       name: 'Persistence',
       fields: [
         ['loading', 0],
-        ['rdb_bgsave_in_progress', 0],
-        ['aof_enabled', 0],
-        ['aof_rewrite_in_progress', 0],
+        ['rdb_bgsave_in_progress', disk?.isWritingSnapshot ? 1 : 0],
+        ['rdb_last_save_time', Math.floor((disk?.snapshotMs ?? 0) / 1000)],
+        ['aof_enabled', disk === null ? 0 : 1],
+        ['aof_rewrite_in_progress', disk?.isWritingSnapshot ? 1 : 0],
+        ['aof_current_size', disk?.logBytes ?? 0],
+        ['aof_base_size', disk?.snapshotBytes ?? 0],
       ],
     },
     {
@@ -127,7 +132,9 @@ export function redisSettings(node: Node, options: Options): RedisSettings {
     },
     'proto-max-bulk-len': fixed(String(options.maxValueBytes)),
     databases: fixed(String(DATABASES)),
-    appendonly: fixed('no'),
+    appendonly: fixed(options.dataDir === null ? 'no' : 'yes'),
+    appendfsync: fixed(options.persistSync),
+    dir: fixed(options.dataDir ?? ''),
     save: fixed(''),
     daemonize: fixed('no'),
     'io-threads': fixed('1'),

@@ -15,9 +15,13 @@ import type { Logger } from './lib/logger.ts'
 import type { ProtocolPorts } from './lib/protocol-ports.ts'
 import type { Random } from './lib/random.ts'
 import { MemberKeys } from './member-keys.ts'
+import { type Counters, Monitor } from './monitoring/index.ts'
 import { Node } from './node.ts'
 import { describeProcess, registerNodeMetrics } from './node-metrics.ts'
 import { AdminServer, Metrics, type ProbeResult } from './observability/index.ts'
+import { Persistence } from './persistence/index.ts'
+import { registerPersistenceMetrics } from './persistence-metrics.ts'
+import { LATENCY_BOUNDS, requestsOf } from './protocol-metrics.ts'
 import { ProtocolServers } from './protocol-servers.ts'
 import { ProtocolTls } from './protocol-tls.ts'
 import { nodeInfoSections, redisSettings } from './redis-info.ts'
@@ -58,27 +62,28 @@ export class Server {
   readonly #logger: Logger
   readonly #clock: Clock
   readonly #node: Node
+  readonly #monitor: Monitor
   readonly #protocolServers: ProtocolServers
   readonly #admin: AdminServer
   readonly #sockets: Sockets
+  readonly #persistence: Persistence | null
   #draining = false
 
   private constructor(
     options: Options,
     parts: ServerParts,
-    node: Node,
-    protocolServers: ProtocolServers,
-    admin: AdminServer,
-    sockets: Sockets,
+    { node, monitor, protocolServers, admin, sockets, persistence }: OpenParts,
     ports: ServerPorts,
   ) {
     this.#options = options
     this.#logger = parts.logger
     this.#clock = parts.clock
     this.#node = node
+    this.#monitor = monitor
     this.#protocolServers = protocolServers
     this.#admin = admin
     this.#sockets = sockets
+    this.#persistence = persistence
     this.ports = ports
   }
 
@@ -121,10 +126,12 @@ export class Server {
         scaledUpAgain: parts.scaledUpAgain,
       },
     )
+    const persistence = options.dataDir === null ? null : await openPersistence(options.dataDir, options, node, parts)
     const metrics = new Metrics(version)
     metrics.observeProcess()
     describeProcess(metrics, parts.lostLogLines)
     registerNodeMetrics(metrics, clock, () => node.stats())
+    registerPersistenceMetrics(metrics, persistence)
     const draining = { reason: 'draining: this member is stopping', ok: false }
     const ready = (): ProbeResult => (server.#draining ? draining : node.ready())
     const protocolServers = new ProtocolServers(options, {
@@ -137,8 +144,25 @@ export class Server {
       metrics,
       tls,
       ready,
-      info: () => nodeInfoSections(node, options),
+      info: () => nodeInfoSections(node, options, persistence?.stats() ?? null),
       settings: redisSettings(node, options),
+      snapshots: persistence,
+      overview: (afterStep, done) => monitor.overview(afterStep, done),
+    })
+    const monitor = new Monitor({
+      clock,
+      nowMs: () => node.cache.nowMs,
+      calls: node.calls,
+      clusterInfo: node.clusterInfo,
+      topology: node.cache.topology,
+      version,
+      replicas: options.replicas,
+      bounds: LATENCY_BOUNDS,
+      counters: () => countersOf(node, protocolServers),
+      slots: () => {
+        const { failedOverTotal, movedTotal } = node.stats().replication
+        return { failedOver: failedOverTotal, transferred: movedTotal }
+      },
     })
     const admin = new AdminServer({
       metrics,
@@ -157,8 +181,9 @@ export class Server {
       ...protocolPorts,
       admin: await admin.listen(options.host, options.adminPort),
     }
-    const server = new Server(options, parts, node, protocolServers, admin, sockets, ports)
+    const server = new Server(options, parts, { node, monitor, protocolServers, admin, sockets, persistence }, ports)
     node.start()
+    monitor.start()
     logger.info({ ...ports, advertise: options.advertiseHost, version }, 'listening')
     return server
   }
@@ -197,8 +222,38 @@ export class Server {
   }
 
   async #close(): Promise<void> {
+    this.#monitor.close()
     await this.#admin.close()
     await this.#sockets.close()
+    await this.#persistence?.close()
+  }
+}
+
+interface OpenParts {
+  readonly node: Node
+  readonly monitor: Monitor
+  readonly protocolServers: ProtocolServers
+  readonly admin: AdminServer
+  readonly sockets: Sockets
+  readonly persistence: Persistence | null
+}
+
+/** What the history of the console is made of. */
+function countersOf(node: Node, servers: ProtocolServers): Counters {
+  const { store, cache, replication } = node.stats()
+  const { user, system } = process.cpuUsage()
+  return {
+    requests: requestsOf(servers.stats()),
+    gets: cache.getsTotal,
+    hits: cache.hitsTotal,
+    expired: store.expiredTotal,
+    evicted: store.evictedTotal,
+    durations: servers.durations(),
+    cpuMs: (user + system) / 1000,
+    keys: node.primaryKeys,
+    bytes: store.bytes,
+    maxBytes: store.maxBytes,
+    lagMs: replication.lagSeconds * 1000,
   }
 }
 
@@ -220,6 +275,28 @@ async function openSockets(options: Options, { clock, random, logger }: ServerPa
     await gossip.close()
   }
   return { gossip, streams, ports: { gossip: gossip.port, peer }, close }
+}
+
+async function openPersistence(
+  path: string,
+  { clusterId, name, discovery, persistSync, seeds }: Options,
+  node: Node,
+  { clock, logger }: ServerParts,
+): Promise<Persistence> {
+  // The default name is the host name, which can change. Only a member of a cluster must keep it.
+  const isAlone = discovery === 'static' && seeds.length === 0
+  const owner = { clusterId, name: isAlone ? '' : name }
+  const persistence = await Persistence.open(path, owner, persistSync, { clock, logger, store: node.store }).catch((error: Error) => {
+    throw 'syscall' in error ? unusable(path, error) : error
+  })
+  node.restored()
+  return persistence
+}
+
+/** A volume often belongs to another user than the process, or is read-only. */
+function unusable(path: string, { message }: Error): Error {
+  const advice = 'Give this user a writable volume there, or set JACKDAW_DATA_DIR to nothing to keep entries in memory only'
+  return new Error(`user ${process.getuid?.()} cannot use the data directory ${path}: ${message}. ${advice}`)
 }
 
 /** The Kubernetes client is loaded only if it is used, because it needs memory and 0.1 s. */

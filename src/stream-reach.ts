@@ -9,7 +9,7 @@
  */
 import type { Clock } from './lib/clock.ts'
 import type { Logger } from './lib/logger.ts'
-import type { Membership } from './membership/index.ts'
+import type { Swim } from './membership/index.ts'
 import type { Calls } from './transport/calls.ts'
 import type { Address } from './transport/transport.ts'
 
@@ -22,7 +22,7 @@ const PATIENCE_MS = 10_000
 export interface StreamReachParts {
   readonly clock: Clock
   readonly logger: Logger
-  readonly membership: Pick<Membership, 'members'>
+  readonly membership: Pick<Swim, 'members'>
   readonly calls: Pick<Calls, 'isOpen' | 'isReachedBy'>
   /** The address for streams to this member. */
   readonly ownAddress: Address

@@ -2,7 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { NodeClusterInfo } from '../src/cluster-info.ts'
-import type { Member, Membership } from '../src/membership/index.ts'
+import type { Member, Swim } from '../src/membership/index.ts'
 import type { Replication } from '../src/replication/index.ts'
 import { meta } from './membership/swim-cluster.ts'
 
@@ -23,7 +23,7 @@ function setting(
     self: () => member('self', address, 'alive'),
     members: () => others,
     updateMeta: (change: object) => void events.push(change),
-  } as unknown as Membership
+  } as unknown as Swim
   const clusterInfo = new NodeClusterInfo({
     advertiseDomain,
     featureLevel: { level: 1 },
@@ -32,6 +32,7 @@ function setting(
     leaving: () => false,
     ready: () => true,
     retire: () => {},
+    departureOf: () => ({ reason: null, ms: 0 }),
     registeredChanged: () => changes++,
   })
   return { clusterInfo, changes: () => changes, events }

@@ -13,7 +13,7 @@ import { NO_PORTS } from '../src/lib/protocol-ports.ts'
 import { SystemRandom } from '../src/lib/random.ts'
 import { SecretKeys } from '../src/lib/secret-keys.ts'
 import { MemberKeys } from '../src/member-keys.ts'
-import { KeyRing, type Membership } from '../src/membership/index.ts'
+import { KeyRing, type Swim } from '../src/membership/index.ts'
 import { until } from './support/processes.ts'
 
 const test = suite('gossip')
@@ -23,7 +23,7 @@ const OTHER_KEY = Buffer.alloc(32, 8).toString('base64')
 
 interface Observer {
   readonly gossip: Gossip
-  readonly membership: Membership
+  readonly membership: Swim
   readonly address: string
   readonly told: string[]
 }

@@ -161,3 +161,18 @@
   annotations:
     summary: The certificate for clients expires in less than 7 days.
     description: "The certificate expires in {{ $value | humanizeDuration }}. Afterwards, clients refuse to connect."
+- alert: JackdawDiskFailing
+  expr: max by (pod) (jackdaw_disk_behind_seconds{<selector>}) > 30 or sum by (pod) (increase(jackdaw_disk_failures_total{<selector>}[10m])) > 0
+  for: 1m
+  labels: { severity: warning }
+  annotations:
+    summary: Changes do not reach the disk.
+    description: "The volume of {{ $labels.pod }} is full, fails, or is slower than the writes. The cache serves from memory. If all copies of an entry stop now, its latest changes are lost."
+# From kube-state-metrics. Only with `backup.enabled`.
+- alert: JackdawBackupFailing
+  expr: kube_cronjob_status_last_schedule_time{<backup>} unless on (namespace, cronjob) (kube_cronjob_status_last_successful_time{<backup>} >= on (namespace, cronjob) kube_cronjob_status_last_schedule_time{<backup>})
+  for: 3h
+  labels: { severity: warning }
+  annotations:
+    summary: The last backup was not completed.
+    description: "The CronJob {{ $labels.cronjob }} began the last backup more than 3 hours ago. It has failed or is still running."

@@ -28,16 +28,61 @@ logLevel: info
 
 # -- Other options of the server, such as `evictionPolicy: allkeys-lfu`. Allowed: evictionPolicy,
 # maxKeyBytes, maxValueBytes, maxBodyBytes, maxInputBytes, maxClients, outputBufferLimitBytes,
-# idleTimeoutMs, forwardTimeoutMs, maxStaleMs, partition, startWaitMs, protectedMode, httpTls, respTls,
-# clusterTls, textTls, grpcTls. Protected mode
-# is off, because all clients of a pod come from other machines: without passwords, everybody who
-# reaches the Service can read and write.
+# idleTimeoutMs, forwardTimeoutMs, maxStaleMs, notifyKeyspaceEvents, partition, startWaitMs,
+# protectedMode, httpTls, respTls, clusterTls, textTls, grpcTls. Protected mode is off, because all
+# clients of a pod come from other machines: without passwords, everybody who reaches the Service can
+# read and write.
 options: { protectedMode: "off" }
 
 # -- How pods find each other. `kubernetes` asks the Kubernetes API, which also reports deleted pods
 # and the expected number of pods. `dns` uses the headless Service and needs no Role and no token,
 # but members learn of changes only through gossip.
 discovery: kubernetes
+
+# Data on disk. A StatefulSet cannot get volumes later: docs/operations.md has the steps for an
+# installed release.
+persistence:
+  # -- Gives each pod a volume, so that its entries survive a restart, also if all pods stop at the
+  # same time. Without it, they are in memory only.
+  enabled: false
+  # -- Size of each volume. Allow three times `maxMemoryBytes`.
+  size: 8Gi
+  # -- Storage class of the volumes. Empty: the default of the cluster.
+  storageClass: ""
+  # -- Access mode of the volumes.
+  accessMode: ReadWriteOnce
+  # -- When changes are synced to disk: `always`, `everysec` or `no`, as `appendfsync` of Redis.
+  sync: everysec
+  # -- What happens to the volumes when the release is uninstalled: `Retain` or `Delete`.
+  whenDeleted: Retain
+  # -- The same for pods that are removed by scaling down. A pod that returns compares its old data
+  # with the other pods.
+  whenScaled: Retain
+
+# Backups of all entries, which a CronJob writes to a volume with `jackdaw backup`.
+backup:
+  # -- Creates the CronJob.
+  enabled: false
+  # -- When backups are written, in the format of cron and the time zone of the Kubernetes cluster.
+  schedule: "0 3 * * *"
+  # -- Number of backups that are kept.
+  keep: 7
+  # -- Size of the volume.
+  size: 8Gi
+  # -- Storage class of the volume. Empty: the default of the cluster.
+  storageClass: ""
+  # -- Existing claim for the backups. Empty: create one, which `helm uninstall` keeps.
+  existingClaim: ""
+  # -- User who may read all keys and run `export`. Empty: the default user.
+  user: ""
+  # -- Existing secret with the password of this user in `password`. Required with
+  # `auth.existingSecret`.
+  passwordSecret: ""
+  # -- Existing secret with a client certificate in `tls.crt` and `tls.key`. Required with
+  # `tls.clients: require`.
+  certificateSecret: ""
+  # -- Requests and limits of the container.
+  resources: { requests: { cpu: 100m, memory: 256Mi }, limits: { memory: 1Gi } }
 
 # The member keys, which all members share. They sign gossip and protect the streams between members.
 members:

@@ -1,4 +1,5 @@
-/** All generated tables by name. Each ends with a line feed. */
+/** All generated tables and examples by name. Each ends with a line feed. */
+import { readFileSync } from 'node:fs'
 import { type AnyOptionRow, envOf, flagOf, OPTION_NAMES, OPTION_TABLE } from '../../src/config/option-table.ts'
 import { defaultText } from '../../src/config/options.ts'
 import { describe } from '../../src/config/value-type.ts'
@@ -8,6 +9,7 @@ import { SystemClock } from '../../src/lib/clock.ts'
 import { ERRORS, type ErrorCode, type ErrorRow, publicCode } from '../../src/lib/errors.ts'
 import { describeProcess, registerNodeMetrics } from '../../src/node-metrics.ts'
 import { Metrics } from '../../src/observability/index.ts'
+import { registerPersistenceMetrics } from '../../src/persistence-metrics.ts'
 import { registerProtocolMetrics } from '../../src/protocol-metrics.ts'
 import { alerts } from './alerts.ts'
 import { code, table } from './markdown.ts'
@@ -22,7 +24,18 @@ export function tables(): Readonly<Record<string, string>> {
     routes: routes(),
     values: values(),
     alerts: alerts(),
+    'example-node': example('js', 'node.mjs'),
+    'example-python': example('python', 'python.py'),
+    'example-go': example('go', 'go.go'),
+    'example-java': example('java', 'Java.java'),
+    'example-php': example('php', 'php.php'),
+    'example-ruby': example('ruby', 'ruby.rb'),
+    'example-curl': example('sh', 'curl.sh'),
   }
+}
+
+function example(language: string, file: string): string {
+  return `\`\`\`${language}\n${readFileSync(new URL(`../../examples/${file}`, import.meta.url), 'utf8')}\`\`\`\n`
 }
 
 function options(): string {
@@ -68,6 +81,7 @@ function metrics(): string {
   }
   describeProcess(described, nothing)
   registerNodeMetrics(described, new SystemClock(), nothing)
+  registerPersistenceMetrics(described, null)
   registerProtocolMetrics(described, nothing, nothing)
   const rows = described
     .list()
@@ -81,6 +95,10 @@ type CommandRow = (typeof COMMANDS)[number]
 const COMMAND_GROUPS: Readonly<Record<CommandRow['group'], string>> = {
   string: 'String commands',
   bitmap: 'Bitmap commands',
+  hash: 'Hash commands',
+  list: 'List commands',
+  set: 'Set commands',
+  sortedset: 'Sorted set commands',
   generic: 'Key commands',
   search: 'Search',
   transactions: 'Transactions',

@@ -73,6 +73,11 @@ export class User {
     return this.writesAllKeys || this.mayUseKey(WRITES, bytes, start, end)
   }
 
+  /** Whether the user may write all keys with a prefix. */
+  mayWritePrefix(prefix: Bytes): boolean {
+    return this.writesAllKeys || this.#keys.some(({ access, pattern }) => (access & WRITES) !== 0 && pattern.matchesAllWith(prefix))
+  }
+
   /**
    * `access` combines `READS` and `WRITES`. As in Redis, one pattern must allow both: `%R~a* %W~a*`
    * does not allow INCR on `a1`.
@@ -121,6 +126,11 @@ class Pattern {
 
   matches(bytes: Bytes, start: number, end: number): boolean {
     return this.#prefix === null ? matchesGlob(this.#bytes, bytes, start, end) : startsWith(bytes, start, end, this.#prefix)
+  }
+
+  /** Whether all keys with the prefix match. False for some patterns that are more complex. */
+  matchesAllWith(prefix: Bytes): boolean {
+    return this.#prefix !== null && startsWith(prefix, 0, prefix.length, this.#prefix)
   }
 
   equals(pattern: Bytes): boolean {

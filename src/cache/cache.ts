@@ -18,14 +18,14 @@
 import type { Bytes } from '../lib/bytes.ts'
 import type { Entry, ValueKind } from '../lib/entry.ts'
 import type { CacheError } from '../lib/errors.ts'
-import type { RequestBatch } from '../lib/request-batch.ts'
+import type { ChangeListener } from '../lib/key-event.ts'
 import type { Limits } from './context.ts'
 import type { BatchReplies } from './execute/command-batch.ts'
-import type { AckMode, Operation, Outcome, Requester } from './operation.ts'
+import type { AckMode, OnOutcome, Operation, OperationBatch, Outcome, Requester } from './operation.ts'
 import type { Topology } from './topology/topology.ts'
 
 export type { Limits } from './context.ts'
-export type { ClusterMember, ClusterReport, ClusterSnapshot, MemberReport, SlotRange, Topology } from './topology/topology.ts'
+export type { ClusterMember, ClusterReport, ClusterSnapshot, Departure, MemberReport, SlotRange, Topology } from './topology/topology.ts'
 
 /** Exactly one of the two is `null`. The `error` of an outcome becomes the error. */
 export type OutcomeDone = (error: CacheError | null, outcome: Outcome | null) => void
@@ -53,6 +53,8 @@ export interface AtomicRequest {
   /** When the writes count as acknowledged. */
   readonly ack: AckMode
   readonly requester: Requester | null
+  /** The `Operation.origin` of all operations. */
+  readonly origin: string
   /**
    * Executes operations synchronously with `execute`, which throws a `CacheError` for an operation
    * over a limit. What was written before an exception stays. `run` is called again if its writes
@@ -110,7 +112,7 @@ export interface Scan {
 
 /** A page of a cursor scan. */
 export interface SlotPage {
-  /** Without values. The receiver owns the entries. */
+  /** Without values, except for an export. The receiver owns the entries. */
   readonly entries: readonly Entry[]
   /** The cursor of the next page. 0 at the end. */
   readonly cursor: number
@@ -159,10 +161,11 @@ export interface Cache {
   keepsOrder(operation: Operation): boolean
 
   /**
-   * Executes plain reads and writes in order until one cannot be answered at once without an error.
-   * Returns the number of executed requests. All keys and values must be within the limits.
+   * Executes requests in order until one cannot be answered at once without an error. Returns the
+   * number of executed requests. The keys and values of plain reads and writes must be within the
+   * limits. `each` gets the outcomes of operations.
    */
-  executeRun(run: RequestBatch, answers: BatchReplies): number
+  executeRun(run: OperationBatch, answers: BatchReplies, each: OnOutcome): number
 
   /**
    * Executes operations in order and without interruption, on keys of any slots. An operation that
@@ -198,6 +201,13 @@ export interface Cache {
    */
   scanSlots(cursor: number, count: number, done: (error: CacheError | null, page: SlotPage | null) => void): void
 
+  /**
+   * Returns a page of the entries of all databases, with values and stored keys (see
+   * `lib/stored-key.ts`), in the order of slots. Cursors are as for `scanSlots`. The entries of one
+   * slot are those of one moment, up to 10,000 entries and 8 MiB. Larger slots have several pages.
+   */
+  exportSlots(cursor: number, done: (error: CacheError | null, page: SlotPage | null) => void): void
+
   /** The number of keys, including expired ones that were not removed yet. */
   size(done: (error: CacheError | null, keys: number) => void): void
 
@@ -214,6 +224,15 @@ export interface Cache {
   flush(done: (error: CacheError | null, result: FlushResult | null) => void): void
 
   /**
+   * Makes all keys with a prefix invisible that were written before, and removes them soon. The
+   * prefix has 1 to 254 bytes. After an error, nothing was invalidated.
+   */
+  invalidate(prefix: Buffer, done: (error: CacheError | null, result: FlushResult | null) => void): void
+
+  /** The number of keys with a prefix, as above. O(number of keys). */
+  count(prefix: Buffer, done: (error: CacheError | null, keys: number) => void): void
+
+  /**
    * Delivers a message to the subscribers on all members, at most once, and returns their number.
    * `PARTLY_PUBLISHED` if a member did not confirm the message. The text of the error says how many
    * received it.
@@ -227,6 +246,17 @@ export interface Cache {
    * since then may have lost the write and counts as 0.
    */
   confirm(slots: Iterable<number>, since: number, wanted: number, timeoutMs: number, done: (replicas: number) => void): void
+
+  /**
+   * Reports the changes of all keys of all databases and members to `listener`, until the returned
+   * function is called. `ready` is called when the reports begin: during this call if this member
+   * hears of all changes already, else within a second. What is read after `ready` is followed by a
+   * report if it changes, or by a reset, within little more than a second.
+   *
+   * A report can overtake the outcome of a read that another member executes. So a listener that
+   * keeps values must discard those whose key was reported while they were being read.
+   */
+  observe(listener: ChangeListener, ready: () => void): () => void
 
   /** Receives the messages of all members. Returns a function that ends the subscription. */
   subscribe(subscriber: Subscriber): () => void

@@ -3,17 +3,18 @@
  * to the request router, a scan or a cluster command.
  */
 import type { Clock } from '../lib/clock.ts'
-import { CacheError } from '../lib/errors.ts'
+import type { CacheError } from '../lib/errors.ts'
 import type { HybridClock } from '../lib/hybrid-clock.ts'
-import type { RequestBatch } from '../lib/request-batch.ts'
+import type { ChangeListener } from '../lib/key-event.ts'
 import { slotOf } from '../lib/slot.ts'
-import { PREFIX_BYTES } from '../lib/stored-key.ts'
 import { forEachInSlices } from '../lib/time-slice.ts'
 import type { AtomicHandler, AtomicRequest, Execute, Limits, OutcomeDone, SetManyResult, SetRequest } from './cache.ts'
 import type { Context } from './context.ts'
 import { type BatchReplies, CommandBatchExecutor } from './execute/command-batch.ts'
-import { Executor, type OnOutcome, reportOutcome, strongestAck, unchangedError, writesRefused } from './execute/executor.ts'
+import { Executor, reportOutcome, strongestAck, unchangedError } from './execute/executor.ts'
 import { LargeWrites } from './execute/large-writes.ts'
+import { OperationCheck, unknownAge } from './execute/operation-check.ts'
+import { OperationCounters } from './execute/operation-counters.ts'
 import { Operations } from './execute/operations.ts'
 import { CrossSlotTransactions } from './locks/cross-slot.ts'
 import { SlotLocks } from './locks/slot-locks.ts'
@@ -21,16 +22,15 @@ import {
   ACK_LOCAL,
   copyOutcome,
   EXECUTED,
-  EXPIRY_AT,
   EXPIRY_IN,
-  EXPIRY_NONE,
   LATE_MS,
-  MAX_EXPIRY_MS,
-  OPERATION_DELETE,
+  type OnOutcome,
   OPERATION_GET,
   OPERATION_OBJECT,
+  OPERATION_READ_COLLECTION,
   OPERATION_SET,
   Operation,
+  type OperationBatch,
   type Outcome,
   operationRow,
 } from './operation.ts'
@@ -47,6 +47,9 @@ import { OrderedScan } from './scan/ordered-scan.ts'
 import type { ClusterInfo } from './topology/cluster-info.ts'
 import { ClusterTopology } from './topology/cluster-topology.ts'
 import type { Topology } from './topology/topology.ts'
+
+/** Operations that a replica may execute for a client that accepts stale values. */
+const REPLICA_READS: readonly number[] = [OPERATION_GET, OPERATION_OBJECT, OPERATION_READ_COLLECTION]
 
 export interface ClusterCacheOptions extends Context {
   readonly clusterInfo: ClusterInfo
@@ -78,8 +81,9 @@ export class ClusterCache {
   readonly #hybrid: HybridClock
   readonly #authority: SlotOwnership
   readonly #operations: Operations
-  readonly #executeHere: Execute
-  readonly #plainRuns: CommandBatchExecutor
+  readonly #check: OperationCheck
+  readonly #counters = new OperationCounters()
+  readonly #runs: CommandBatchExecutor
   readonly #executor: Executor
   readonly #largeWrites: LargeWrites
   readonly #confirmMs: number
@@ -88,11 +92,6 @@ export class ClusterCache {
   readonly #crossSlot: CrossSlotTransactions
   readonly #batches: BatchSender
   readonly #batchServer: BatchServer
-  #getsTotal = 0
-  #hitsTotal = 0
-  #setsTotal = 0
-  #deletesTotal = 0
-  #otherOperationsTotal = 0
   #transactionsTotal = 0
   #replicaReadsServedTotal = 0
   #replicaReadsForwardedTotal = 0
@@ -106,18 +105,20 @@ export class ClusterCache {
     this.#hybrid = hybrid
     this.#authority = authority
     this.#operations = new Operations(store, authority, hybrid, name, limits.maxValueBytes)
-    this.#executeHere = this.#executeWith(this.#operations)
     this.#largeWrites = new LargeWrites(context)
-    this.#plainRuns = new CommandBatchExecutor(context, this.#largeWrites)
+    this.#check = new OperationCheck(context, this.topology)
+    const runs = (counters: OperationCounters): CommandBatchExecutor =>
+      new CommandBatchExecutor(context, this.#largeWrites, this.#operations, this.#check, counters)
+    this.#runs = runs(this.#counters)
     this.#executor = new Executor(this.#operations, authority)
     this.#confirmMs = forwardTimeoutMs * CONFIRM_SHARE
     this.#forwarder = new RequestRouter(context, this.#executor, this.#largeWrites)
-    this.#functions = new FunctionCalls(calls, this.#forwarder, this.#executor, (entries) => this.#executeWith(entries))
+    this.#functions = new FunctionCalls(calls, this.#forwarder, this.#executor, (entries, origin) => this.#executeWith(entries, origin))
     const locks = new SlotLocks(context, () => this.#forwarder.retryQueued())
     this.#crossSlot = new CrossSlotTransactions(context, locks)
     const requestFor: RequestFor = (operation, slot, done) => this.#remoteRequestFor(operation, slot, done)
-    this.#batches = new BatchSender(context, this.#forwarder, requestFor, () => this.#hitsTotal++)
-    this.#batchServer = new BatchServer(context, this.#executor, new CommandBatchExecutor(context, this.#largeWrites))
+    this.#batches = new BatchSender(context, this.#forwarder, requestFor, () => this.#counters.hits++)
+    this.#batchServer = new BatchServer(context, this.#executor, runs(new OperationCounters()))
     this.orderedScan = new OrderedScan(context, fanOut)
     this.cursorScan = new CursorScan(context, fanOut)
     this.commands = new ClusterCommands(context, fanOut)
@@ -140,7 +141,7 @@ export class ClusterCache {
   }
 
   execute(operation: Operation, done: OutcomeDone): void {
-    const refusal = this.#check(operation)
+    const refusal = this.#check.refusalOf(operation)
     if (refusal !== null) {
       done(refusal, null)
       return
@@ -150,7 +151,7 @@ export class ClusterCache {
       this.#executeAcross(operation, done)
       return
     }
-    this.#count(operation)
+    this.#counters.count(operation.code)
     const here = this.#isWhollyHere(slot) || this.#mayReadHere(operation, slot)
     if (!here || !this.#largeWrites.mayBegin(operation.bytes)) {
       this.#forward(operation, slot, done)
@@ -162,7 +163,7 @@ export class ClusterCache {
       return
     }
     const outcome = this.#operations.run(operation, slot)
-    if (operation.code === OPERATION_GET && outcome.existed) this.#hitsTotal++
+    if (operation.code === OPERATION_GET && outcome.existed) this.#counters.hits++
     reportOutcome(outcome, done)
   }
 
@@ -187,14 +188,14 @@ export class ClusterCache {
     return route !== null && route !== 'here' && this.#batches.takes(operation, route)
   }
 
-  executeRun(run: RequestBatch, answers: BatchReplies): number {
-    return this.#plainRuns.execute(run, answers)
+  executeRun(run: OperationBatch, answers: BatchReplies, each: OnOutcome): number {
+    return this.#runs.execute(run, answers, each)
   }
 
   transact(operations: readonly Operation[], each: OnOutcome, done: (error: CacheError | null) => void): void {
     const slots = new Set<number>()
     for (const operation of operations) {
-      const refusal = this.#check(operation)
+      const refusal = this.#check.refusalOf(operation)
       if (refusal !== null) {
         done(refusal)
         return
@@ -208,9 +209,9 @@ export class ClusterCache {
       return
     }
     this.#transactionsTotal++
-    for (const operation of operations) this.#count(operation)
+    for (const operation of operations) this.#counters.count(operation.code)
     const counted: OnOutcome = (index, outcome) => {
-      if (operations[index]?.code === OPERATION_GET && outcome.existed) this.#hitsTotal++
+      if (operations[index]?.code === OPERATION_GET && outcome.existed) this.#counters.hits++
       each(index, outcome)
     }
     const mayRunHere =
@@ -248,27 +249,32 @@ export class ClusterCache {
 
   atomically(request: AtomicRequest): void {
     this.#transactionsTotal++
-    const { keys, ack, requester, run, done } = request
+    const { keys, ack, requester, origin, run, done } = request
+    if (this.#authority.wasPaused) {
+      done(unknownAge())
+      return
+    }
     if (ack === ACK_LOCAL && keys.every((key) => this.#isWhollyHere(slotOf(key, 0, key.length)))) {
-      run(this.#executeHere)
+      run(this.#executeWith(this.#operations, origin))
       done(null)
       return
     }
     const slots = new Set(keys.map((key) => slotOf(key, 0, key.length)))
     const [slot] = slots
     if (slots.size === 1 && slot !== undefined) this.#functions.run(request, slot)
-    else this.#crossSlot.run({ keys, ack, requester, run: (entries) => run(this.#executeWith(entries)), done })
+    else this.#crossSlot.run({ keys, ack, requester, run: (entries) => run(this.#executeWith(entries, origin)), done })
   }
 
   handleAtomic(handler: AtomicHandler): void {
     this.#functions.handler = handler
   }
 
-  #executeWith(entries: Operations): Execute {
+  #executeWith(entries: Operations, origin: string): Execute {
     return (operation) => {
-      const refusal = this.#check(operation)
+      operation.origin = origin
+      const refusal = this.#check.refusalOf(operation)
       if (refusal !== null) throw refusal
-      this.#count(operation)
+      this.#counters.count(operation.code)
       return entries.run(operation, slotOf(operation.key, operation.keyStart, operation.keyEnd))
     }
   }
@@ -277,7 +283,7 @@ export class ClusterCache {
     const scratch = new Operation()
     let refusal: CacheError | null = null
     const check = (request: SetRequest): boolean => {
-      refusal = this.#check(setOf(scratch, request))
+      refusal = this.#check.refusalOf(setOf(scratch, request))
       return refusal === null
     }
     forEachInSlices(this.#clock, requests, check, () => {
@@ -312,6 +318,16 @@ export class ClusterCache {
     forEachInSlices(this.#clock, requests.entries(), execute, () => {})
   }
 
+  /** Why the keys with a prefix cannot be invalidated or counted, or `null`. */
+  refusalOfPrefix(prefix: Buffer): CacheError | null {
+    return this.#check.refusalOfPrefix(prefix)
+  }
+
+  /** See `Cache.observe`. */
+  observe(listener: ChangeListener, ready: () => void): () => void {
+    return this.#authority.observe(listener, ready)
+  }
+
   /** Routes may have changed, so waiting requests are tried again. */
   routesChanged(): void {
     this.#forwarder.retryQueued()
@@ -324,15 +340,16 @@ export class ClusterCache {
 
   stats(): CacheStats {
     const forwarder = this.#forwarder.stats()
+    const { gets, hits, sets, deletes, others } = this.#counters
     return {
       ...forwarder,
       forwardedTotal: forwarder.forwardedTotal + this.#batches.sentTotal,
       refusedTotal: forwarder.refusedTotal + this.#batchServer.refusedTotal,
-      getsTotal: this.#getsTotal + this.#plainRuns.getsTotal,
-      hitsTotal: this.#hitsTotal + this.#plainRuns.hitsTotal,
-      setsTotal: this.#setsTotal + this.#plainRuns.setsTotal,
-      deletesTotal: this.#deletesTotal,
-      otherOperationsTotal: this.#otherOperationsTotal,
+      getsTotal: gets,
+      hitsTotal: hits,
+      setsTotal: sets,
+      deletesTotal: deletes,
+      otherOperationsTotal: others,
       transactionsTotal: this.#transactionsTotal,
       replicaReadsServedTotal: this.#replicaReadsServedTotal,
       replicaReadsForwardedTotal: this.#replicaReadsForwardedTotal,
@@ -351,24 +368,20 @@ export class ClusterCache {
    * operation.
    */
   #isLate({ receivedMs }: Operation): boolean {
-    return (receivedMs !== 0 && this.#clock.now() - receivedMs >= LATE_MS) || this.#authority.backlogMs > 0
+    return receivedMs !== 0 && this.#clock.now() - receivedMs >= LATE_MS
   }
 
   /** A copy with the time of receipt. */
   #received(operation: Operation): Operation {
     const copy = operation.copy()
-    const nowMs = this.#clock.now()
-    const { backlogMs } = this.#authority
-    copy.setWaited(operation.waitedMs(nowMs), backlogMs, nowMs)
-    copy.afterPause = backlogMs > 0
-    copy.receivedMs ||= nowMs
+    copy.receivedMs ||= this.#clock.now()
     return copy
   }
 
   /** `operation` must own its bytes. */
   #remoteRequestFor(operation: Operation, slot: number, done: OutcomeDone): OperationRequest {
     const counted: OutcomeDone = (error, outcome) => {
-      if (operation.code === OPERATION_GET && outcome?.existed) this.#hitsTotal++
+      if (operation.code === OPERATION_GET && outcome?.existed) this.#counters.hits++
       done(error, outcome)
     }
     return new OperationRequest(operation, slot, this.#executor, counted)
@@ -385,7 +398,7 @@ export class ClusterCache {
    */
   #mayReadHere({ code, maxStaleMs, batch }: Operation, slot: number): boolean {
     // A read after an operation that is on its way to the primary must follow it.
-    if (maxStaleMs === 0 || batch > 0 || (code !== OPERATION_GET && code !== OPERATION_OBJECT)) return false
+    if (maxStaleMs === 0 || batch > 0 || !REPLICA_READS.includes(code)) return false
     if (this.#authority.staleMs(slot) > maxStaleMs) {
       this.#replicaReadsForwardedTotal++
       return false
@@ -393,47 +406,10 @@ export class ClusterCache {
     this.#replicaReadsServedTotal++
     return true
   }
-
-  #count({ code }: Operation): void {
-    if (code === OPERATION_GET) this.#getsTotal++
-    else if (code === OPERATION_SET) this.#setsTotal++
-    else if (code === OPERATION_DELETE) this.#deletesTotal++
-    else this.#otherOperationsTotal++
-  }
-
-  #check(operation: Operation): CacheError | null {
-    const { code, keyStart, keyEnd, valueStart, valueEnd, expiry } = operation
-    const { maxKeyBytes, maxValueBytes } = this.limits
-    const keyBytes = keyEnd - keyStart - (operation.isStored && operation.key[keyStart] === 0 ? PREFIX_BYTES : 0)
-    if (keyBytes > maxKeyBytes || keyEnd === keyStart) return keyRefusal(keyBytes, maxKeyBytes)
-    if (code === OPERATION_GET) return null
-    // Checked here, because the primary may be on the other side of the partition, and the write
-    // would wait for it.
-    if (this.#authority.refusesWrites && operationRow(code)?.writes) return writesRefused()
-    const valueBytes = valueEnd - valueStart
-    if (operationRow(code)?.twoKeys && (valueBytes > maxKeyBytes || valueBytes === 0)) return keyRefusal(valueBytes, maxKeyBytes)
-    if (valueBytes > maxValueBytes)
-      return new CacheError('VALUE_TOO_LARGE', `the value has ${valueBytes} bytes, over the limit of ${maxValueBytes}`)
-    if (expiry === EXPIRY_NONE) return null
-    return this.#checkExpiry(operation)
-  }
-
-  #checkExpiry({ code, expiry, expiryMs }: Operation): CacheError | null {
-    if (expiry !== EXPIRY_IN && expiry !== EXPIRY_AT) return null
-    const from = expiry === EXPIRY_IN ? this.#hybrid.physicalMs() : 0
-    // EXPIRE with a past time deletes the key. SET with a past time is an error.
-    const positive = code !== OPERATION_SET || expiry === EXPIRY_AT || expiryMs > 0
-    if (positive && from + expiryMs <= MAX_EXPIRY_MS && expiryMs >= -MAX_EXPIRY_MS) return null
-    return new CacheError('TTL_INVALID', `the time to live is above 0 and at most ${MAX_EXPIRY_MS - Math.floor(from)} ms`)
-  }
 }
 
 function secondSlot({ value, valueStart, valueEnd }: Operation): number {
   return slotOf(value, valueStart, valueEnd)
-}
-
-function keyRefusal(bytes: number, maxKeyBytes: number): CacheError {
-  return new CacheError('KEY_INVALID', bytes === 0 ? 'the key is empty' : `the key has ${bytes} bytes, over the limit of ${maxKeyBytes}`)
 }
 
 function setOf(operation: Operation, { key, value, kind, ttlMs, ack = ACK_LOCAL, requester = null }: SetRequest): Operation {

@@ -8,7 +8,7 @@
 import type { Bytes } from '../lib/bytes.ts'
 import type { Entry } from '../lib/entry.ts'
 import type { CacheError } from '../lib/errors.ts'
-import type { RequestBatch } from '../lib/request-batch.ts'
+import type { ChangeListener } from '../lib/key-event.ts'
 import { BELOW_DATABASE_0, clientKey, PREFIX_BYTES, storedKey } from '../lib/stored-key.ts'
 import type {
   AtomicHandler,
@@ -28,7 +28,7 @@ import type {
 } from './cache.ts'
 import type { ClusterCache } from './cluster-cache.ts'
 import type { BatchReplies } from './execute/command-batch.ts'
-import { OPERATION_COMBINE_BITS, OPERATION_COPY, OPERATION_RENAME, type Operation, type Outcome } from './operation.ts'
+import { type OnOutcome, OPERATION_COPY, OPERATION_RENAME, type Operation, type OperationBatch, type Outcome } from './operation.ts'
 import type { Topology } from './topology/topology.ts'
 
 /** The client's key of an entry, in place. */
@@ -90,13 +90,13 @@ export class Database implements Cache {
     return this.#cache.keepsOrder(operation)
   }
 
-  executeRun(run: RequestBatch, answers: BatchReplies): number {
+  executeRun(run: OperationBatch, answers: BatchReplies, each: OnOutcome): number {
     if (this.#index !== 0) return 0
     const { buffer, count, keyStart, keyEnd } = run
     let plain = 0
     while (plain < count && buffer[keyStart[plain] as number] !== 0 && keyEnd[plain] !== keyStart[plain]) plain++
     run.count = plain
-    const executed = this.#cache.executeRun(run, answers)
+    const executed = this.#cache.executeRun(run, answers, each)
     run.count = count
     return executed
   }
@@ -168,6 +168,10 @@ export class Database implements Cache {
     })
   }
 
+  exportSlots(cursor: number, done: (error: CacheError | null, page: SlotPage | null) => void): void {
+    this.#cache.cursorScan.exportPage(cursor, done)
+  }
+
   size(done: (error: CacheError | null, keys: number) => void): void {
     this.#cache.commands.sizes((error, sizes) => done(error, sizes[this.#index] ?? 0))
   }
@@ -184,12 +188,28 @@ export class Database implements Cache {
     this.#cache.commands.flush(null, done)
   }
 
+  invalidate(prefix: Buffer, done: (error: CacheError | null, result: FlushResult | null) => void): void {
+    const refusal = this.#cache.refusalOfPrefix(prefix)
+    if (refusal === null) this.#cache.commands.invalidate(storedKey(this.#index, prefix), done)
+    else done(refusal, null)
+  }
+
+  count(prefix: Buffer, done: (error: CacheError | null, keys: number) => void): void {
+    const refusal = this.#cache.refusalOfPrefix(prefix)
+    if (refusal === null) this.#cache.commands.count(storedKey(this.#index, prefix), done)
+    else done(refusal, 0)
+  }
+
   publish(channel: Buffer, message: Buffer, done: (error: CacheError | null, receivers: number) => void): void {
     this.#cache.commands.publish(channel, message, done)
   }
 
   confirm(slots: Iterable<number>, since: number, wanted: number, timeoutMs: number, done: (replicas: number) => void): void {
     this.#cache.commands.confirm(slots, since, wanted, timeoutMs, done)
+  }
+
+  observe(listener: ChangeListener, ready: () => void): () => void {
+    return this.#cache.observe(listener, ready)
   }
 
   subscribe(subscriber: Subscriber): () => void {
@@ -199,7 +219,7 @@ export class Database implements Cache {
   /** Sets the stored keys of an operation. Has no effect on an operation that has them. */
   #storeKeys(operation: Operation): void {
     const { code, key, keyStart, keyEnd } = operation
-    const hasTwoKeys = code === OPERATION_RENAME || code === OPERATION_COPY || code === OPERATION_COMBINE_BITS
+    const hasTwoKeys = code === OPERATION_RENAME || code === OPERATION_COPY
     const isPlain = this.#index === 0 && !hasTwoKeys && key[keyStart] !== 0 && keyEnd > keyStart
     if (isPlain || operation.isStored) return
     operation.setKey(this.#stored(this.#index, key.subarray(keyStart, keyEnd)))

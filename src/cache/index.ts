@@ -14,5 +14,16 @@ export type {
 } from './cache.ts'
 export { type CacheStats, ClusterCache } from './cluster-cache.ts'
 export { Database } from './databases.ts'
+export type { CacheCalls } from './ownership.ts'
 export type { ClusterInfo } from './topology/cluster-info.ts'
-export type { ClusterMember, CopyInfo, JoinResult, ReplicaStats } from './topology/topology.ts'
+export type {
+  ClusterMember,
+  ClusterReport,
+  CopyInfo,
+  Departure,
+  JoinResult,
+  MemberReport,
+  ReplicaStats,
+  SlotRange,
+  Topology,
+} from './topology/topology.ts'

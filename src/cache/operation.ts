@@ -10,13 +10,14 @@ import { NO_BYTES } from '../lib/bytes.ts'
 import type { Entry } from '../lib/entry.ts'
 import type { ErrorCode } from '../lib/errors.ts'
 import { Item, VALUE_STRING } from '../lib/item.ts'
+import { BATCH_CAPACITY, RequestBatch } from '../lib/request-batch.ts'
 import { slotOf, slotOfClientKey } from '../lib/slot.ts'
 
 /** Returns the entry and counts as an access for eviction. See `HEAD` and `NO_TOUCH`. */
 export const OPERATION_GET = 1
 /**
  * Stores `value` as `kind`, with the given expiry and condition. `WANT_OLD` returns the replaced
- * entry.
+ * entry. For a collection, `offset` can be a number of `lib/key-event.ts` instead of `EVENT_SET`.
  */
 export const OPERATION_SET = 2
 /** `WANT_OLD` returns the deleted entry. Deleting a missing key changes nothing. */
@@ -28,7 +29,8 @@ export const OPERATION_DELETE = 3
 export const OPERATION_EXPIRE = 4
 /**
  * Adds the decimal integer in `value` to the stored one (default 0), both with 64 bits. The result
- * is a JSON number with the same expiry, and is returned.
+ * is a JSON number, and is returned. `EXPIRY_NONE` keeps the expiry. With `KEEP_OLD_EXPIRY`, a new
+ * expiry applies only if there is none.
  */
 export const OPERATION_INCREMENT = 5
 /** The same for fractions, with the 80-bit arithmetic of Redis. */
@@ -63,19 +65,14 @@ export const OPERATION_OBJECT = 12
  * with the same expiry.
  */
 export const OPERATION_BIT_FIELD = 13
-/**
- * Combines the bits of the value with those of the key in `value`: `offset` is the function. The
- * shorter value is filled with zeros, and a missing key is an empty value. The result has no
- * expiry. An empty result deletes the key.
- */
-export const OPERATION_COMBINE_BITS = 14
 
-/** `offset` of COMBINE_BITS. The first two use only the value of the second key. */
-export const BITS_COPY = 0
-export const BITS_NOT = 1
-export const BITS_AND = 2
-export const BITS_OR = 3
-export const BITS_XOR = 4
+/**
+ * Executes a command that reads or writes a collection: `value` is the command (see
+ * `collections/runner.ts`). The outcome has its number in `length` and its strings in the value of
+ * `entry`.
+ */
+export const OPERATION_READ_COLLECTION = 14
+export const OPERATION_WRITE_COLLECTION = 15
 
 /** What happens to the expiry. */
 export const EXPIRY_NONE = 0
@@ -135,8 +132,16 @@ export const NO_TOUCH = 4
 export const WAS_LIVE = 8
 /** The operation was received at `receivedMs` or later. */
 export const MAYBE_LATER = 16
+/** Also returns collections, as they are stored. Without it, they are a `WRONG_TYPE`. */
+export const ANY_TYPE = 64
 /** For RENAME: a missing entry is no error, but the same key is (MOVE of Redis). */
 export const MAY_BE_MISSING = 32
+
+/** For INCREMENT. */
+export const KEEP_OLD_EXPIRY = 128
+
+/** The largest collection. It must fit into one message between members, with some room. */
+export const MAX_COLLECTION_BYTES: number = 48 * 1024 * 1024
 
 /** When a write is acknowledged: after the primary, one replica, or all live replicas have it. */
 export const ACK_LOCAL = 0
@@ -192,23 +197,15 @@ export class Operation extends Item {
    */
   receivedMs = 0
   requester: Requester | null = null
+  /**
+   * Identifies the client to observers of changes, so that it does not hear of its own. Usually
+   * empty.
+   */
+  origin = ''
   /** The keys are stored keys (see `lib/stored-key.ts`). Set by `Cache.execute`. */
   isStored = false
   /** For RENAME and COPY: the database of the second key. `null`: the same. */
   targetDatabase: number | null = null
-  /**
-   * This member read the operation just after a pause of its process. Not sent to other members.
-   */
-  afterPause = false
-
-  /**
-   * Sets how long the operation waited before it arrived. It may have waited
-   * `SlotOwnership.backlogMs` longer.
-   */
-  setWaited(waitedMs: number, backlogMs: number, nowMs: number): void {
-    this.receivedMs = waitedMs + backlogMs === 0 ? 0 : nowMs - waitedMs - backlogMs
-    if (backlogMs > 0) this.flags |= MAYBE_LATER
-  }
 
   /** Whole ms since the receipt. */
   waitedMs(nowMs: number): number {
@@ -229,7 +226,7 @@ export class Operation extends Item {
     this.batch = 0
     this.receivedMs = 0
     this.requester = null
-    this.afterPause = false
+    this.origin = ''
     this.isStored = false
     this.targetDatabase = null
     return this.setKey(NO_BYTES).setValue(NO_BYTES).setVersion(0, 0, '')
@@ -262,7 +259,7 @@ export class Operation extends Item {
     copy.maxStaleMs = this.maxStaleMs
     copy.receivedMs = this.receivedMs
     copy.requester = this.requester
-    copy.afterPause = this.afterPause
+    copy.origin = this.origin
     copy.isStored = this.isStored
     copy.targetDatabase = this.targetDatabase
     return copy.setKey(Buffer.from(this.keyBytes())).setValue(Buffer.from(this.valueBytes()))
@@ -281,7 +278,10 @@ export interface Outcome {
   readonly written: boolean
   /** The requested entry, or `null`. Valid until the callback returns. */
   readonly entry: Entry | null
-  /** Size of the value after the operation in bytes. 0 without one. */
+  /**
+   * Size of the value after the operation in bytes. 0 without one. For the commands of
+   * collections: the number that they return.
+   */
   readonly length: number
   /**
    * For OBJECT: time since the last access, and the access frequency as the eviction policy counts
@@ -297,6 +297,21 @@ export interface Outcome {
   readonly ms: number
   readonly counter: number
   readonly writer: string
+}
+
+/** Receives the outcome of operation `index` of a list. */
+export type OnOutcome = (index: number, outcome: Outcome) => void
+
+/** `valueStart` of a request that is an operation. */
+export const IS_OPERATION = -2
+
+/**
+ * Consecutive requests of one client for one key each. Plain reads and writes of strings are
+ * positions only, which is the fastest form. Any other request is an operation with the same key.
+ */
+export class OperationBatch extends RequestBatch {
+  /** By request, for those with `IS_OPERATION`. */
+  readonly operations: Operation[] = Array.from({ length: BATCH_CAPACITY }, () => new Operation())
 }
 
 /** A copy that owns its bytes and stays valid. */
@@ -318,6 +333,8 @@ export interface OperationRow {
   readonly twoKeys: boolean
   /** Adds to the existing value and removes nothing. */
   readonly adds: boolean
+  /** The value must not be a collection. */
+  readonly needsString: boolean
 }
 
 const ROWS: readonly (OperationRow | undefined)[] = [
@@ -326,16 +343,17 @@ const ROWS: readonly (OperationRow | undefined)[] = [
   row('set', { repeatable: true }),
   row('delete', { repeatable: true }),
   row('expire', {}),
-  row('increment', { adds: true }),
-  row('increment-float', { adds: true }),
-  row('append', { adds: true }),
-  row('set-range', {}),
+  row('increment', { adds: true, needsString: true }),
+  row('increment-float', { adds: true, needsString: true }),
+  row('append', { adds: true, needsString: true }),
+  row('set-range', { needsString: true }),
   row('rename', { twoKeys: true }),
   row('copy', { twoKeys: true }),
   row('require', { writes: false, repeatable: true }),
   row('describe', { writes: false, repeatable: true }),
-  row('bit-field', {}),
-  row('combine-bits', { twoKeys: true }),
+  row('bit-field', { needsString: true }),
+  row('read-collection', { writes: false, repeatable: true }),
+  row('write-collection', { adds: true }),
 ]
 
 /** `undefined` for an unknown code. */
@@ -355,8 +373,11 @@ export function isIdempotent(operation: Operation): boolean {
   return known.repeatable && operation.condition === ALWAYS && (operation.flags & WANT_OLD) === 0
 }
 
-function row(name: string, { writes = true, repeatable = false, twoKeys = false, adds = false }: Partial<OperationRow>): OperationRow {
-  return { name, writes, repeatable, twoKeys, adds }
+function row(
+  name: string,
+  { writes = true, repeatable = false, twoKeys = false, adds = false, needsString = false }: Partial<OperationRow>,
+): OperationRow {
+  return { name, writes, repeatable, twoKeys, adds, needsString }
 }
 
 /** Checks the slot that another member has computed. A write to a wrong slot would be lost. */

@@ -1,8 +1,10 @@
 /** What the cache needs of replication and of the connections to other members. */
+import type { Delta } from '../lib/delta.ts'
 import type { Entry } from '../lib/entry.ts'
 import type { EntryHandle } from '../lib/entry-handle.ts'
+import type { InvalidationRule } from '../lib/invalidation-rule.ts'
+import type { ChangeListener } from '../lib/key-event.ts'
 import type { SlotSet } from '../lib/slot-set.ts'
-import type { Stamp } from '../lib/version.ts'
 import type { Term } from '../placement/index.ts'
 
 /**
@@ -30,10 +32,10 @@ export interface SlotOwnership {
   /** While true, this member must not execute any request. */
   readonly fenced: boolean
   /**
-   * How long a request that is read now may have waited, in ms. 0 unless the process was just
-   * paused.
+   * The process was just paused. Nobody knows how old the requests are that are read now. This
+   * member is also fenced.
    */
-  readonly backlogMs: number
+  readonly wasPaused: boolean
   /**
    * Whether writes may be waiting at another member, because one is or was recently unreachable.
    */
@@ -59,10 +61,15 @@ export interface SlotOwnership {
   route(slot: number): 'here' | string | null
   term(slot: number): Term | null
   adoptTerms(terms: ReadonlyMap<Term, SlotSet>): void
-  /** `handle`: the result of a lookup of this key. The store must not have changed since. */
-  write(entry: Entry, slot: number, handle?: EntryHandle): 'applied' | 'same' | 'stale' | 'full'
-  /** Deletes all entries of a database up to this stamp, here and later on the other members. */
-  flushThrough(watermark: Stamp, database: number): void
+  /**
+   * `handle`: the result of a lookup of this key. The store must not have changed since. `delta`:
+   * how the value follows from the previous one, for replicas.
+   */
+  write(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): 'applied' | 'same' | 'stale' | 'full'
+  /** Applies an invalidation rule here, and later on the other members. */
+  invalidate(rule: InvalidationRule): void
+  /** See `Cache.observe`. */
+  observe(listener: ChangeListener, ready: () => void): () => void
   /** Whether any replica could acknowledge a write of the slot. */
   hasReplica(slot: number): boolean
   /**

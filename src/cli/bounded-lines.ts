@@ -9,8 +9,6 @@ export interface Line {
   readonly text: string
   /** Counted from 1. */
   readonly number: number
-  /** Position in the stream after this line and its line end. */
-  readonly endsAt: number
 }
 
 const LF = 0x0a
@@ -21,22 +19,20 @@ const BYTE_ORDER_MARK = '\ufeff'
  * Throws `UsageError` if a line exceeds `maxBytes` or is not UTF-8. The last line needs no line
  * end.
  */
-export async function* boundedLines(stream: AsyncIterable<unknown>, maxBytes: number): AsyncGenerator<Line, void, undefined> {
+export async function* boundedLines(stream: AsyncIterable<Buffer>, maxBytes: number): AsyncGenerator<Line, void, undefined> {
   let pieces: Buffer[] = []
   let pending = 0
   let number = 0
-  let endsAt = 0
-  const finish = (lineEndBytes: number): Line => {
+  const finish = (): Line => {
     const bytes = Buffer.concat(pieces)
     pieces = []
     pending = 0
     number++
-    endsAt += bytes.length + lineEndBytes
     if (!isUtf8(bytes)) throw new UsageError(`line ${number}: not UTF-8`)
     const text = bytes.toString()
-    return { text: number === 1 && text.startsWith(BYTE_ORDER_MARK) ? text.slice(1) : text, number, endsAt }
+    return { text: number === 1 && text.startsWith(BYTE_ORDER_MARK) ? text.slice(1) : text, number }
   }
-  for await (const chunk of stream as AsyncIterable<Buffer>) {
+  for await (const chunk of stream) {
     let at = 0
     while (at < chunk.length) {
       const end = chunk.indexOf(LF, at)
@@ -45,9 +41,9 @@ export async function* boundedLines(stream: AsyncIterable<unknown>, maxBytes: nu
       if (pending > maxBytes) throw new UsageError(`line ${number + 1}: longer than ${maxBytes} bytes`)
       pieces.push(piece)
       if (end === -1) break
-      yield finish(1)
+      yield finish()
       at = end + 1
     }
   }
-  if (pending > 0) yield finish(0)
+  if (pending > 0) yield finish()
 }

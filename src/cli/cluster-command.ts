@@ -1,6 +1,6 @@
 /**
  * The command `cluster`: prints one line for each member as the connected member sees it, or the
- * whole report of CLUSTER REPORT with `--json`.
+ * whole report of CLUSTER REPORT with `--json`. `explain` does the same for one key.
  */
 import { ProtocolError } from '../client/index.ts'
 import { EXIT, type ExitCode } from './exit-code.ts'
@@ -31,6 +31,20 @@ interface MemberOfReport {
   } | null
 }
 
+/** The fields of EXPLAIN that this command uses. */
+interface Explanation {
+  readonly slot: number
+  readonly primary: string | null
+  readonly replicas: readonly { readonly name: string; readonly inSync: boolean }[]
+  readonly value: {
+    readonly type: string
+    readonly bytes: number
+    readonly memoryBytes: number
+    readonly expiresInMs: number | null
+  } | null
+  readonly absence: { readonly text: string } | null
+}
+
 const HEAD = ['member', 'state', 'ready', 'slots', 'in sync', 'entries', 'bytes', 'lag ms', 'backlog', 'out of sync', 'gossip', 'zone']
 const UNKNOWN = '-'
 
@@ -38,6 +52,26 @@ export function addClusterCommand(shell: Shell): void {
   clientCommand(shell, 'cluster', 'print the members of the cluster; exit code 1 if a slot has no primary')
     .option('--ranges', 'with --json: include the slot ranges of each member')
     .action(withClient<{ readonly ranges?: true }>(shell, cluster))
+
+  clientCommand(shell, 'explain <key>', 'print where a key is, or why it is gone; exit code 1 if it does not exist').action(
+    withClient(shell, explain),
+  )
+}
+
+/** Prints why a key is there or not. */
+async function explain({ client, terminal, json, operands }: Session<unknown>): Promise<ExitCode> {
+  const reply = await client.command(['EXPLAIN', String(operands[0])], { idempotent: true })
+  if (!Buffer.isBuffer(reply)) throw new ProtocolError('the server did not return an explanation')
+  const { slot, primary, replicas, value, absence } = JSON.parse(reply.toString()) as Explanation
+  if (json) await terminal.write(`${reply}\n`)
+  else if (value === null) await terminal.write(`${absence?.text}\n`)
+  else {
+    const expiry = value.expiresInMs === null ? 'never' : `in ${Math.ceil(value.expiresInMs / 1000)} s`
+    await terminal.write(`type ${value.type}, ${value.bytes} bytes, ${value.memoryBytes} bytes of memory\nexpires ${expiry}\n`)
+  }
+  const copies = replicas.map(({ name, inSync }) => (inSync ? name : `${name} (copying)`)).join(', ') || 'none'
+  terminal.say(`slot ${slot}, primary ${primary ?? 'none'}, replicas ${copies}`)
+  return value === null ? EXIT.negative : EXIT.ok
 }
 
 /** The exit code tells scripts whether every slot has a primary. */

@@ -4,29 +4,49 @@
  * the import. Keys and values that are not UTF-8 are `{"$base64": ...}`.
  *
  * A JSON value has `"kind": "json"`, and its text is the value. So numbers with many digits are not
- * rounded. Without `kind`, the value is a string.
+ * rounded. A value of another type has `"kind": "dump"`: it is what DUMP returned, for RESTORE.
+ * Without `kind`, the value is a string. An entry of another database than 0 has `"database"`.
+ *
+ * The first line is `{"export": "begin"}`, and the last one `{"export": "end", "entries": ...}`.
+ * Without the last one, the export was interrupted. Other programs need to write neither.
  */
 import { fromJsonBytes, toJsonBytes } from './json-bytes.ts'
+
+type DumpKind = (typeof KINDS)[number]
 
 export interface DumpEntry {
   readonly key: Buffer
   readonly value: Buffer
-  /** Whether the value was stored as JSON instead of a string. */
-  readonly json: boolean
+  readonly kind: DumpKind
   /** Null if the entry does not expire. */
   readonly ttlMs: number | null
+  readonly database: number
 }
 
-const FIELDS = new Set(['key', 'value', 'kind', 'ttlMs'])
+/** The first line, or the last one with the number of entries. */
+export type DumpMark = { readonly export: 'begin' } | { readonly export: 'end'; readonly entries: number }
+
+const KINDS = ['string', 'json', 'dump'] as const
+const FIELDS = new Set(['key', 'value', 'kind', 'ttlMs', 'database'])
 
 /** Returns a line with its line end. */
-export function writeDumpLine({ key, value, json, ttlMs }: DumpEntry): string {
-  const line = { key: toJsonBytes(key), value: toJsonBytes(value), ...(json ? { kind: 'json' } : {}), ...(ttlMs === null ? {} : { ttlMs }) }
+export function writeDumpLine({ key, value, kind, ttlMs, database }: DumpEntry): string {
+  const line = {
+    key: toJsonBytes(key),
+    value: toJsonBytes(value),
+    ...(kind === 'string' ? {} : { kind }),
+    ...(ttlMs === null ? {} : { ttlMs }),
+    ...(database === 0 ? {} : { database }),
+  }
   return `${JSON.stringify(line)}\n`
 }
 
-/** Returns the entry, or an error message that does not contain the line. */
-export function readDumpLine(line: string): DumpEntry | string {
+export function writeDumpMark(mark: DumpMark): string {
+  return `${JSON.stringify(mark)}\n`
+}
+
+/** Returns the entry or the mark, or an error message that does not contain the line. */
+export function readDumpLine(line: string): DumpEntry | DumpMark | string {
   let parsed: unknown
   try {
     parsed = JSON.parse(line)
@@ -34,13 +54,20 @@ export function readDumpLine(line: string): DumpEntry | string {
     return 'not JSON'
   }
   if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) return 'not a JSON object'
-  const { key, value, kind = 'string', ttlMs = null } = parsed as Readonly<Record<string, unknown>>
+  const { key, value, kind = 'string', ttlMs = null, database = 0, export: mark, entries } = parsed as Readonly<Record<string, unknown>>
+  if (mark === 'begin') return { export: mark }
+  if (mark === 'end' && isCount(entries)) return { export: mark, entries }
   const unknown = Object.keys(parsed).find((field) => !FIELDS.has(field))
   if (unknown !== undefined) return `unknown field "${unknown}"`
   const [keyBytes, valueBytes] = [fromJsonBytes(key), fromJsonBytes(value)]
-  if (keyBytes === null || keyBytes.length === 0) return '"key" must be a string, or {"$base64": ...}, and not empty'
+  if (keyBytes === null) return '"key" must be a string, or {"$base64": ...}'
   if (valueBytes === null) return '"value" must be a string, or {"$base64": ...}'
-  if (kind !== 'string' && kind !== 'json') return '"kind" must be "string" or "json"'
-  if (ttlMs !== null && !(Number.isSafeInteger(ttlMs) && (ttlMs as number) >= 1)) return '"ttlMs" must be a whole number from 1'
-  return { key: keyBytes, value: valueBytes, json: kind === 'json', ttlMs: ttlMs as number | null }
+  if (!KINDS.includes(kind as DumpKind)) return '"kind" must be "string", "json" or "dump"'
+  if (ttlMs !== null && !(isCount(ttlMs) && ttlMs >= 1)) return '"ttlMs" must be a whole number from 1'
+  if (!isCount(database)) return '"database" must be a whole number from 0'
+  return { key: keyBytes, value: valueBytes, kind: kind as DumpKind, ttlMs, database }
+}
+
+function isCount(value: unknown): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= 0
 }

@@ -1,69 +1,119 @@
 /**
- * Export: scans all keys and writes one line for each. It is not a snapshot: keys that are written
- * during the export may be missing. A key may occur twice while members change, which does no harm
- * at the import.
+ * Export: reads all entries of all databases. Jackdaw returns them slot by slot, so that changes of
+ * several keys in one slot are exported completely or not at all. A slot may be read twice while
+ * members change, which does no harm at the import.
+ *
+ * Redis servers, and members of an earlier release, have no command for that. Their keys are
+ * scanned and read one by one.
  */
-import { createWriteStream } from 'node:fs'
-import { rename } from 'node:fs/promises'
-import { Readable } from 'node:stream'
-import { pipeline } from 'node:stream/promises'
-import { type JackdawClient, ServerError } from '../client/index.ts'
-import { type DumpEntry, writeDumpLine } from './dump-line.ts'
-import { lookUp } from './foreign-server.ts'
+import { type ClientOptions, type JackdawClient, type Reply, ServerError } from '../client/index.ts'
+import { SLOT_COUNT } from '../lib/slot.ts'
+import { type DumpEntry, writeDumpLine, writeDumpMark } from './dump-line.ts'
+import { isUnknownCommand, lookUp } from './foreign-server.ts'
 
-export interface ExportCounts {
-  exported: number
-  /** Deleted or expired between the scan and the read. */
-  gone: number
-  /** The key has a type other than string or JSON. */
-  skipped: number
+export interface ExportPage {
+  readonly entries: readonly DumpEntry[]
+  /** How much of `Export.total` was read. */
+  readonly done: number
+}
+
+export interface Export {
+  readonly total: number
+  /** The unit of `total`. */
+  readonly unit: string
+  readonly pages: AsyncIterable<ExportPage>
 }
 
 /** Number of keys that are read at a time. Their values must fit into memory. */
 const KEYS_AT_A_TIME = 64
+/** Cursors of EXPORT are positions in slots. */
+const CURSORS_PER_SLOT = 4096
 
-/** Yields the lines and updates `counts`. */
-export async function* dumpLines(client: JackdawClient, counts: ExportCounts): AsyncGenerator<string, void, undefined> {
-  let keys: Buffer[] = []
-  for await (const key of client.keysBytes()) {
-    keys.push(key)
-    if (keys.length < KEYS_AT_A_TIME) continue
-    yield await dumpSome(client, keys, counts)
-    keys = []
+export async function openExport(client: JackdawClient, openClient: (changes: ClientOptions) => JackdawClient): Promise<Export> {
+  try {
+    const first = await readPage(client, '0')
+    return { total: SLOT_COUNT, unit: 'slots', pages: readSlots(client, first) }
+  } catch (error) {
+    if (!isUnknownCommand(error)) throw error
   }
-  yield await dumpSome(client, keys, counts)
+  const { keyspace = {} } = await client.stats()
+  const sizes = Object.entries(keyspace).map(
+    ([name, facts]) => [Number(name.slice('db'.length)), Number(/keys=(\d+)/.exec(facts)?.[1])] as const,
+  )
+  const total = sizes.reduce((sum, [, keys]) => sum + keys, 0)
+  return { total, unit: 'keys', pages: readKeys(sizes.map(([database]) => ({ database, client: openClient({ database }) }))) }
 }
 
-/** Writes to a temporary file and renames it, so that `path` never contains a partial export. */
-export async function writeWhole(path: string, lines: AsyncIterable<string>): Promise<void> {
-  const partial = `${path}.partial`
-  await pipeline(Readable.from(lines), createWriteStream(partial))
-  await rename(partial, path)
+/** Returns the lines of an export. `onPage` is called when the lines of a page were taken. */
+export async function* dumpLines(
+  pages: AsyncIterable<ExportPage>,
+  onPage: (exported: number, done: number) => void,
+): AsyncGenerator<string, void, undefined> {
+  let exported = 0
+  yield writeDumpMark({ export: 'begin' })
+  for await (const { entries, done } of pages) {
+    exported += entries.length
+    yield entries.map(writeDumpLine).join('')
+    onPage(exported, done)
+  }
+  yield writeDumpMark({ export: 'end', entries: exported })
 }
 
-async function dumpSome(client: JackdawClient, keys: readonly Buffer[], counts: ExportCounts): Promise<string> {
-  const entries = await Promise.all(keys.map((key) => readEntry(client, key)))
-  let lines = ''
-  for (const entry of entries) {
-    if (entry === 'gone') counts.gone++
-    else if (entry === 'skipped') counts.skipped++
-    else {
-      counts.exported++
-      lines += writeDumpLine(entry)
+interface SlotPage {
+  readonly cursor: string
+  readonly entries: readonly DumpEntry[]
+}
+
+async function* readSlots(client: JackdawClient, first: SlotPage): AsyncGenerator<ExportPage, void, undefined> {
+  let page = first
+  while (page.cursor !== '0') {
+    yield { entries: page.entries, done: Math.floor(Number(page.cursor) / CURSORS_PER_SLOT) }
+    page = await readPage(client, page.cursor)
+  }
+  yield { entries: page.entries, done: SLOT_COUNT }
+}
+
+async function readPage(client: JackdawClient, cursor: string): Promise<SlotPage> {
+  const [next, entries] = (await client.command(['EXPORT', cursor], { idempotent: true })) as [Buffer, Reply[]]
+  return {
+    cursor: next.toString(),
+    entries: entries.map((reply) => {
+      const [database, key, kind, value, ttlMs] = reply as [number, Buffer, Buffer, Buffer, number]
+      return dumpEntry(key, value, kind.toString() as DumpEntry['kind'], ttlMs < 0 ? Infinity : ttlMs, database)
+    }),
+  }
+}
+
+async function* readKeys(
+  databases: readonly { readonly database: number; readonly client: JackdawClient }[],
+): AsyncGenerator<ExportPage, void, undefined> {
+  let done = 0
+  for (const { database, client } of databases) {
+    let keys: Buffer[] = []
+    const readAll = async (): Promise<ExportPage> => {
+      const entries = await Promise.all(keys.map((key) => readEntry(client, key, database)))
+      done += keys.length
+      keys = []
+      return { entries: entries.filter((entry) => entry !== null), done }
     }
+    for await (const key of client.keysBytes()) if (keys.push(key) === KEYS_AT_A_TIME) yield await readAll()
+    yield await readAll()
   }
-  return lines
 }
 
-async function readEntry(client: JackdawClient, key: Buffer): Promise<DumpEntry | 'gone' | 'skipped'> {
+/** Returns null if the key was deleted or has expired since the scan. */
+async function readEntry(client: JackdawClient, key: Buffer, database: number): Promise<DumpEntry | null> {
   try {
     const entry = await lookUp(client, key)
-    if (entry === null) return 'gone'
-    const { value, json, ttlMs } = entry
-    // An entry in its last millisecond has a remaining time of 0.
-    return { key, value, json, ttlMs: ttlMs === Infinity ? null : Math.max(1, ttlMs) }
+    return entry && dumpEntry(key, entry.value, entry.json ? 'json' : 'string', entry.ttlMs, database)
   } catch (error) {
-    if (error instanceof ServerError && error.replyCode === 'WRONGTYPE') return 'skipped'
-    throw error
+    if (!(error instanceof ServerError && error.replyCode === 'WRONGTYPE')) throw error
   }
+  const [value, ttlMs] = await Promise.all([client.command(['DUMP', key], { idempotent: true }), client.ttl(key)])
+  return value === null || ttlMs === null ? null : dumpEntry(key, value as Buffer, 'dump', ttlMs, database)
+}
+
+function dumpEntry(key: Buffer, value: Buffer, kind: DumpEntry['kind'], ttlMs: number, database: number): DumpEntry {
+  // An entry in its last millisecond has a remaining time of 0.
+  return { key, value, kind, ttlMs: ttlMs === Infinity ? null : Math.max(1, ttlMs), database }
 }

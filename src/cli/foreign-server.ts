@@ -1,12 +1,25 @@
 /** Support for Redis servers, which do not have Jackdaw's own commands. */
-import { type JackdawClient, ServerError, type StoredEntry } from '../client/index.ts'
+import { type JackdawClient, ServerError, type StoredEntry, ValueTooLargeError } from '../client/index.ts'
 
 export function isUnknownCommand(error: unknown): boolean {
   return error instanceof ServerError && error.message.includes('unknown command')
 }
 
+/** RESTORE was refused because the server does not know the type or the format of the value. */
+export function isUnreadableDump(error: unknown): boolean {
+  return error instanceof ServerError && /Bad data format|DUMP payload version/.test(error.message)
+}
+
+/** The key, the value or an argument is over a limit of the server. */
+export function isTooLarge(error: unknown): boolean {
+  return error instanceof ValueTooLargeError || (error instanceof ServerError && error.message.includes('over the limit'))
+}
+
 /** Reads an entry. On a Redis server, which has no JSON type here, it uses GET and PTTL. */
-export async function lookUp(client: JackdawClient, key: Buffer): Promise<StoredEntry | null> {
+export async function lookUp(
+  client: JackdawClient,
+  key: Buffer,
+): Promise<(Omit<StoredEntry, 'version'> & { readonly version?: string }) | null> {
   try {
     return await client.getEntry(key)
   } catch (error) {

@@ -1,7 +1,7 @@
 /**
- * Commands for keys: `get`, `set`, `delete`, `search` and `keys`. `store`, `read` and `delete
- * --key` are compatible with an older command line: `store` and `delete` print nothing, `read`
- * prints the value, and a missing key causes a fixed error message.
+ * Commands for keys: `get`, `set`, `delete`, `incr`, `ttl`, `expire`, `search` and `keys`. `store`,
+ * `read` and `delete --key` are compatible with an older command line: `store` and `delete` print
+ * nothing, `read` prints the value, and a missing key causes a fixed error message.
  */
 import { buffer } from 'node:stream/consumers'
 import type { Value } from '../client/index.ts'
@@ -24,6 +24,7 @@ interface SetOptions extends AckOptions {
   readonly ttl?: number
   readonly ifAbsent?: true
   readonly ifPresent?: true
+  readonly ifVersion?: string
   readonly stdin?: true
   readonly asJson?: true
 }
@@ -32,22 +33,31 @@ interface DeleteOptions extends AckOptions {
   readonly key?: string
 }
 
+interface IncrementOptions extends AckOptions {
+  readonly by: number
+  readonly ttl?: number
+}
+
 interface SearchOptions {
+  readonly values?: true
   readonly prefix?: string
   readonly suffix?: string
   readonly limit?: number
 }
 
+const TTL = 'time to live: seconds, or 500ms, 30s, 5m, 2h, 1d'
 const RAW = 'print the value without a line end'
+const TAB = Buffer.from('\t')
 const NEW_LINE = Buffer.from('\n')
 
 export function addKeyCommands(shell: Shell): void {
-  clientCommand(shell, 'get <key>', 'print the value of a key')
+  clientCommand(shell, 'get <keys...>', 'print the values of keys; exit code 1 if one does not exist')
     .option('--raw', RAW)
-    .action(withClient<GetOptions>(shell, (session) => get(session, String(session.operands[0]))))
+    .action(withClient<GetOptions>(shell, getAll))
 
   clientCommand(shell, 'set <key> [value]', 'set the value of a key; prints nothing')
-    .option('--ttl <duration>', 'time to live: seconds, or 500ms, 30s, 5m, 2h, 1d', readDuration)
+    .option('--ttl <duration>', TTL, readDuration)
+    .option('--if-version <version>', 'only if the key still has this version, as `get --json` prints it; otherwise exit code 1')
     .option('--if-absent', 'only if the key does not exist; otherwise exit code 1')
     .option('--if-present', 'only if the key exists; otherwise exit code 1')
     .option('--stdin', 'read the value from stdin')
@@ -60,13 +70,27 @@ export function addKeyCommands(shell: Shell): void {
     .addOption(ackOption())
     .action(withClient<DeleteOptions>(shell, remove, acknowledged))
 
+  clientCommand(shell, 'incr <key>', 'add a number to the value of a key, and print the sum')
+    .option('--by <n>', 'the number to add; it can be negative', wholeNumber(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER), 1)
+    .option('--ttl <duration>', `${TTL}; only if the key has none`, readDuration)
+    .addOption(ackOption())
+    .action(withClient<IncrementOptions>(shell, increment, acknowledged))
+
+  clientCommand(shell, 'ttl <key>', 'print the remaining time to live, such as 4500ms, or none').action(withClient(shell, ttl))
+
+  clientCommand(shell, 'expire <key> <duration>', 'change the time to live of a key; `none` removes it')
+    .addOption(ackOption())
+    .action(withClient<AckOptions>(shell, expire, acknowledged))
+
   clientCommand(shell, 'search', 'print keys by prefix and suffix, sorted')
     .option('--prefix <text>', 'prefix of the keys')
     .option('--suffix <text>', 'suffix of the keys')
     .option('--limit <n>', 'maximum number of keys', wholeNumber(0, Number.MAX_SAFE_INTEGER))
+    .option('--values', 'print a tab and the value after each key')
     .action(
       withClient<SearchOptions>(shell, (session) => {
-        const { prefix, suffix, limit } = session.options
+        const { prefix, suffix, limit, values } = session.options
+        if (values) return printEntries(session, session.client.searchEntries({ prefix, suffix, limit }))
         return printKeys(session, session.client.searchBytes({ prefix, suffix, limit }))
       }),
     )
@@ -94,6 +118,12 @@ export function addKeyCommands(shell: Shell): void {
     .action(withClient<ReadOptions>(shell, (session) => get(session, session.options.key)))
 }
 
+async function getAll(session: Session<GetOptions>): Promise<ExitCode> {
+  const codes: ExitCode[] = []
+  for (const key of session.operands[0] as readonly string[]) codes.push(await get(session, key))
+  return codes.includes(EXIT.negative) ? EXIT.negative : EXIT.ok
+}
+
 async function get(session: Session<GetOptions>, key: string): Promise<ExitCode> {
   const { client, terminal, options } = session
   if (session.json) return getJson(session, key)
@@ -103,23 +133,29 @@ async function get(session: Session<GetOptions>, key: string): Promise<ExitCode>
   return value === null ? EXIT.negative : EXIT.ok
 }
 
-/** Prints the value as exports contain it, with its kind if it is JSON. */
+/** Prints the entry as exports contain it, with its version. */
 async function getJson({ client, terminal }: Session<GetOptions>, key: string): Promise<ExitCode> {
   const entry = await lookUp(client, Buffer.from(key))
   if (entry === null) await terminal.writeJson({ key, found: false })
-  else await terminal.writeJson({ key, found: true, value: toJsonBytes(entry.value), ...(entry.json ? { kind: 'json' } : {}) })
+  else {
+    const { value, json, ttlMs, version } = entry
+    const kind = json ? { kind: 'json' } : {}
+    await terminal.writeJson({ key, found: true, value: toJsonBytes(value), ...kind, ...(ttlMs === Infinity ? {} : { ttlMs }), version })
+  }
   return entry === null ? EXIT.negative : EXIT.ok
 }
 
 async function set({ client, terminal, json, options, operands }: Session<SetOptions>): Promise<ExitCode> {
   const [key, given] = operands as [string, string | undefined]
-  const { ttl, ifAbsent, ifPresent, stdin, asJson } = options
-  if (ifAbsent && ifPresent) throw new UsageError('--if-absent and --if-present cannot be combined')
+  const { ttl, ifAbsent, ifPresent, ifVersion, stdin, asJson } = options
+  if ([ifAbsent, ifPresent, ifVersion].filter((condition) => condition !== undefined).length > 1) {
+    throw new UsageError('only one of --if-absent, --if-present and --if-version can be given')
+  }
   if ((given === undefined) === (stdin === undefined)) throw new UsageError('give the value either after the key or with --stdin')
   const value: Value = given ?? (await buffer(terminal.input))
-  const stored = await client.set(key, value, { ttlMs: ttl, ifAbsent, ifPresent, json: asJson })
+  const stored = await client.set(key, value, { ttlMs: ttl, ifAbsent, ifPresent, ifVersion, json: asJson })
   if (json) await terminal.writeJson({ key, stored })
-  else if (!stored) terminal.say(ifAbsent ? `\`${key}\` already exists` : `\`${key}\` does not exist`)
+  else if (!stored) terminal.say(`\`${key}\` ${ifAbsent ? 'already exists' : ifPresent ? 'does not exist' : 'has another version'}`)
   return stored ? EXIT.ok : EXIT.negative
 }
 
@@ -132,6 +168,43 @@ async function remove({ client, terminal, json, options, operands }: Session<Del
   if (key !== undefined || deleted > 0) return EXIT.ok
   if (!json) terminal.say(named.length === 1 ? `ERROR: no key \`${named[0]}\` found` : 'ERROR: none of the keys found')
   return EXIT.negative
+}
+
+async function increment({ client, terminal, json, options, operands }: Session<IncrementOptions>): Promise<ExitCode> {
+  const key = String(operands[0])
+  const value = await client.increment(key, options.by, { ttlMs: options.ttl })
+  if (json) await terminal.writeJson({ key, value })
+  else await terminal.write(`${value}\n`)
+  return EXIT.ok
+}
+
+async function ttl({ client, terminal, json, operands }: Session<unknown>): Promise<ExitCode> {
+  const key = String(operands[0])
+  const ttlMs = await client.ttl(key)
+  if (json) await terminal.writeJson({ key, found: ttlMs !== null, ttlMs: ttlMs === Infinity ? null : ttlMs })
+  else if (ttlMs === null) terminal.say(`ERROR: no key \`${key}\` found`)
+  else await terminal.write(ttlMs === Infinity ? 'none\n' : `${ttlMs}ms\n`)
+  return ttlMs === null ? EXIT.negative : EXIT.ok
+}
+
+async function expire({ client, terminal, json, operands }: Session<AckOptions>): Promise<ExitCode> {
+  const [key, duration] = operands as [string, string]
+  const changed =
+    duration === 'none' ? (await client.persist(key)) || (await client.ttl(key)) !== null : await client.expire(key, readDuration(duration))
+  if (json) await terminal.writeJson({ key, changed })
+  else if (!changed) terminal.say(`ERROR: no key \`${key}\` found`)
+  return changed ? EXIT.ok : EXIT.negative
+}
+
+async function printEntries({ terminal, json }: Session<unknown>, entries: AsyncIterable<[string, Buffer]>): Promise<ExitCode> {
+  let separator = '{'
+  for await (const [key, value] of entries) {
+    if (json) await terminal.write(`${separator}${JSON.stringify(key)}:${JSON.stringify(toJsonBytes(value))}`)
+    else await terminal.write(Buffer.concat([keyLine(Buffer.from(key)).subarray(0, -1), TAB, keyLine(value)]))
+    separator = ','
+  }
+  if (json) await terminal.write(separator === '{' ? '{}\n' : '}\n')
+  return EXIT.ok
 }
 
 async function printKeys({ terminal, json }: Session<unknown>, keys: AsyncIterable<Buffer>): Promise<ExitCode> {

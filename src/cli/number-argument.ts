@@ -21,7 +21,7 @@ export function readDuration(text: string): number {
 /** Returns a parser for integers in a range. */
 export function wholeNumber(least: number, most: number): (text: string) => number {
   return (text) => {
-    const number = /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN
+    const number = /^-?\d{1,16}$/.test(text) ? Number(text) : Number.NaN
     if (!(number >= least && number <= most)) throw new InvalidArgumentError(`It must be a whole number from ${least} to ${most}.`)
     return number
   }

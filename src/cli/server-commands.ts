@@ -17,6 +17,10 @@ export function addServerCommands(shell: Shell): void {
   clientCommand(shell, 'flush', 'delete all keys; asks for confirmation in a terminal')
     .option('-y, --yes', 'do not ask for confirmation')
     .action(withClient<{ readonly yes?: true }>(shell, flush))
+  clientCommand(shell, 'invalidate', 'delete all keys with a prefix')
+    .argument('<prefix>')
+    .option('--dry-run', 'only print the number of keys')
+    .action(withClient<{ readonly dryRun?: true }>(shell, invalidate))
 }
 
 /**
@@ -61,5 +65,14 @@ async function flush({ client, terminal, json, options }: Session<{ readonly yes
   }
   await client.flush()
   if (json) await terminal.writeJson({ flushed: true })
+  return EXIT.ok
+}
+
+async function invalidate({ client, terminal, json, options, operands }: Session<{ readonly dryRun?: true }>): Promise<ExitCode> {
+  const prefix = String(operands[0])
+  const words = options.dryRun ? ['INVALIDATE', 'DRYRUN', 'PREFIX', prefix] : ['INVALIDATE', 'PREFIX', prefix]
+  const reply = await client.command(words, { idempotent: true })
+  if (json) await terminal.writeJson(options.dryRun ? { keys: reply } : { invalidated: true })
+  else if (options.dryRun) await terminal.write(`${reply}\n`)
   return EXIT.ok
 }

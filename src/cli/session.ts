@@ -11,8 +11,8 @@ import type { Terminal } from './terminal.ts'
 
 export interface Session<Options> {
   readonly client: JackdawClient
-  /** Opens another client with the same options. It is also closed at the end. */
-  readonly openClient: () => JackdawClient
+  /** Opens another client with these changes of the options. It is also closed at the end. */
+  readonly openClient: (changes?: ClientOptions) => JackdawClient
   readonly terminal: Terminal
   /** Whether to print JSON. */
   readonly json: boolean
@@ -109,10 +109,10 @@ export function withClient<Options>(
     const credentials = credentialsOf(common)
     const tls = tlsOf(common)
     const clients: JackdawClient[] = []
-    const openClient = (): JackdawClient => {
+    const openClient = (changes: ClientOptions = {}): JackdawClient => {
       const addresses = address === undefined || address.length === 0 ? {} : { addresses: address }
       const auth = credentials === null ? {} : { auth: credentials }
-      const client = new JackdawClient({ ...addresses, ...auth, ...tls, requestTimeoutMs: timeout, ...own(options) })
+      const client = new JackdawClient({ ...addresses, ...auth, ...tls, requestTimeoutMs: timeout, ...own(options), ...changes })
       clients.push(client)
       return client
     }

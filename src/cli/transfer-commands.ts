@@ -1,59 +1,84 @@
-/** The commands `export` and `import`. */
-import { createReadStream } from 'node:fs'
-import { stat } from 'node:fs/promises'
-import { EXIT, type ExitCode } from './exit-code.ts'
-import { dumpLines, type ExportCounts, writeWhole } from './export.ts'
-import { type ImportCounts, importLines } from './import.ts'
+/** The commands `export` and `import`, also called `backup` and `restore`. */
+import type { JackdawClient } from '../client/index.ts'
+import { readEntries } from './dump-entries.ts'
+import { EXIT, type ExitCode, UsageError } from './exit-code.ts'
+import { dumpLines, openExport } from './export.ts'
+import { isFolder, openFile, writeToFolder, writeWhole } from './export-files.ts'
+import { type ImportCounts, importEntries } from './import.ts'
+import { wholeNumber } from './number-argument.ts'
 import { startProgress } from './progress.ts'
 import { type AckOptions, acknowledged, ackOption, clientCommand, type Session, type Shell, withClient } from './session.ts'
 
-export function addTransferCommands(shell: Shell): void {
-  clientCommand(shell, 'export [file]', 'write all entries as JSON lines to a file or stdout').action(withClient(shell, exportEntries))
-  clientCommand(shell, 'import [file]', 'store exported entries from a file or stdin')
-    .addOption(ackOption())
-    .action(withClient<AckOptions>(shell, importEntries, acknowledged))
+interface ExportOptions {
+  readonly keep?: number
 }
 
-async function exportEntries({ client, terminal, json, operands }: Session<unknown>): Promise<ExitCode> {
+export function addTransferCommands(shell: Shell): void {
+  clientCommand(shell, 'export [file]', 'write all entries to a file, a new file in a folder, or stdout')
+    .alias('backup')
+    .option('--keep <n>', 'in a folder: delete all but the newest n files', wholeNumber(1, Number.MAX_SAFE_INTEGER))
+    .action(withClient<ExportOptions>(shell, exportAll))
+  clientCommand(shell, 'import [file]', 'store the entries of an export or a dump.rdb of Redis, from a file or stdin')
+    .alias('restore')
+    .addOption(ackOption())
+    .action(withClient<AckOptions>(shell, importAll, acknowledged))
+}
+
+async function exportAll({ client, openClient, terminal, json, options, operands }: Session<ExportOptions>): Promise<ExitCode> {
   const file = operands[0] as string | undefined
-  const counts: ExportCounts = { exported: 0, gone: 0, skipped: 0 }
-  const progress = startProgress(terminal, await client.size(), 'keys')
-  const lines = async function* (): AsyncGenerator<string, void, undefined> {
-    for await (const some of dumpLines(client, counts)) {
-      yield some
-      progress.update(counts.exported)
-    }
-  }
+  const inFolder = file !== undefined && (await isFolder(file))
+  if (options.keep !== undefined && !inFolder) throw new UsageError('--keep needs a folder that exists')
+  const { total, unit, pages } = await openExport(client, openClient)
+  const progress = startProgress(terminal, total, unit)
+  let exported = 0
+  const lines = dumpLines(pages, (entries, done) => {
+    exported = entries
+    progress.update(done)
+  })
   try {
-    if (file !== undefined) await writeWhole(file, lines())
-    else for await (const some of lines()) await terminal.write(some)
+    if (inFolder) await writeToFolder(file, options.keep ?? Infinity, Date.now(), lines)
+    else if (file !== undefined) await writeWhole(file, lines)
+    else for await (const some of lines) await terminal.write(some)
   } finally {
     progress.stop()
   }
-  // If the entries went to stdout, the counts go to stderr.
-  if (json && file !== undefined) await terminal.writeJson(counts)
-  else if (json) terminal.say(JSON.stringify(counts))
-  else terminal.say(`${counts.exported} exported${counts.skipped === 0 ? '' : `, ${counts.skipped} of other types skipped`}`)
+  // If the entries went to stdout, their number goes to stderr.
+  if (json && file !== undefined) await terminal.writeJson({ exported })
+  else if (json) terminal.say(JSON.stringify({ exported }))
+  else terminal.say(`${exported} exported`)
   return EXIT.ok
 }
 
-async function importEntries({ client, terminal, json, operands }: Session<unknown>): Promise<ExitCode> {
-  const file = operands[0] as string | undefined
-  const counts: ImportCounts = { imported: 0, asText: 0, bytes: 0 }
-  const bytes = file === undefined ? null : (await stat(file)).size
-  const progress = startProgress(terminal, bytes, bytes === null ? 'entries' : 'bytes')
-  const input = file === undefined ? terminal.input : createReadStream(file)
+async function importAll({ client, openClient, terminal, json, operands }: Session<unknown>): Promise<ExitCode> {
+  const path = operands[0] as string | undefined
+  const source = path === undefined ? null : await openFile(path)
+  const counts: ImportCounts = { imported: 0, asText: 0, skipped: new Map() }
+  const clients = new Map([[0, client]])
+  const clientOf = (database: number): JackdawClient => {
+    const known = clients.get(database) ?? openClient({ database })
+    clients.set(database, known)
+    return known
+  }
+  const progress = startProgress(terminal, source?.bytes ?? null, source === null ? 'entries' : 'bytes')
   try {
-    await importLines(client, input, counts, () => progress.update(bytes === null ? counts.imported : counts.bytes))
+    const entries = readEntries(source?.file ?? (terminal.input as AsyncIterable<Buffer>), Date.now())
+    await importEntries(clientOf, entries, counts, () => progress.update(source?.file.bytesRead ?? counts.imported))
   } finally {
     progress.stop()
     // Also printed after a failure, so that the user knows how many entries were stored.
     const { imported, asText } = counts
-    if (json) await terminal.writeJson({ imported, ...(asText === 0 ? {} : { asText }) })
-    else
-      terminal.say(
-        `${imported} imported${asText === 0 ? '' : `, ${asText} of them as strings instead of JSON: the server has no JSON type`}`,
-      )
+    const skipped = [...counts.skipped]
+    if (json) {
+      await terminal.writeJson({
+        imported,
+        ...(asText === 0 ? {} : { asText }),
+        ...(skipped.length === 0 ? {} : { skipped: Object.fromEntries(skipped) }),
+      })
+    } else {
+      const text = asText === 0 ? '' : `, ${asText} of them as strings instead of JSON: the server has no JSON type`
+      const reasons = skipped.map(([reason, count]) => `${count} x ${reason}`).join(', ')
+      terminal.say(`${imported} imported${text}${reasons === '' ? '' : `; skipped, because the server cannot store them: ${reasons}`}`)
+    }
   }
   return EXIT.ok
 }

@@ -10,46 +10,37 @@
  * execution (`set` without a condition, `setMany`, `delete`, `expire`, `persist`, `flush`). It does
  * not repeat `set` with a condition and `increment`, which then fail with `OutcomeUnknownError`.
  */
-import { JackdawError, ServerError } from './errors.ts'
+import { ServerError } from './errors.ts'
 import { parseInfo, type ServerInfo } from './info.ts'
 import { parseJson, toJson } from './json.ts'
-import { type ClientOptions, checkObject, checkWhole, readOptions, refuseUnknown } from './options.ts'
-import { keysOf, refuseUnshareable } from './raw-commands.ts'
-import { bytesOf, bytesOrNull, entryOrNull, numberOf, pageOf } from './reply-shape.ts'
+import { type LoadCounters, type LoadOptions, Loads, loadedBytes } from './loads.ts'
+import { NearCache } from './near-cache.ts'
+import { type ClientOptions, checkObject, checkTtl, checkWhole, expiryWords, readOptions } from './options.ts'
+import { type KeysOptions, type SearchOptions, scan, search } from './pages.ts'
+import { keysOf, natureOf, refuseUnshareable } from './raw-commands.ts'
+import { arrayOf, bytesOf, bytesOrNull, entryOrNull, numberOf, type StoredEntry } from './reply-shape.ts'
 import type { Effect } from './request.ts'
 import type { Argument, Reply } from './resp.ts'
 import type { ConnectionCounters } from './router.ts'
-import { type CallOptions, type Command, Sender } from './sender.ts'
-import { SingleFlight, untilAborted } from './single-flight.ts'
+import { type CallOptions, type Command, READ, Sender, type TtlOptions } from './sender.ts'
+import { untilAborted } from './single-flight.ts'
 
 /** Strings are UTF-8. */
 export type Key = string | Uint8Array
 export type Value = string | Uint8Array
-
-export interface TtlOptions extends CallOptions {
-  /** Milliseconds until the value expires. Default: it does not expire. */
-  readonly ttlMs?: number | undefined
-}
 
 export interface SetOptions extends TtlOptions {
   /** Only if the key does not exist. */
   readonly ifAbsent?: boolean | undefined
   /** Only if the key exists. */
   readonly ifPresent?: boolean | undefined
+  /** Only if the key still has this version, which `getEntry` returned. */
+  readonly ifVersion?: string | undefined
   /**
    * Stores the value as JSON, which HTTP returns unchanged. The server rejects invalid JSON.
    * Default: the value is a string.
    */
   readonly json?: boolean | undefined
-}
-
-/** A value with its type and its remaining time to live. */
-export interface StoredEntry {
-  readonly value: Buffer
-  /** Whether the value was stored as JSON instead of a string. */
-  readonly json: boolean
-  /** Remaining time in milliseconds, or `Infinity` if the value does not expire. */
-  readonly ttlMs: number
 }
 
 export interface RepeatOptions extends CallOptions {
@@ -60,58 +51,40 @@ export interface RepeatOptions extends CallOptions {
   readonly idempotent?: boolean | undefined
 }
 
-export interface WalkOptions extends CallOptions {
-  /**
-   * Number of keys per page. Default 1,000. A search uses at most 10,000. `timeoutMs` applies to
-   * each page.
-   */
-  readonly pageSize?: number | undefined
-}
-
-export interface SearchOptions extends WalkOptions {
-  readonly prefix?: Key | undefined
-  readonly suffix?: Key | undefined
-  /** Maximum number of keys. */
-  readonly limit?: number | undefined
-}
-
-export interface KeysOptions extends WalkOptions {
-  /** A glob pattern as in Redis (`user:*`, `h?llo`, `[ab]*`). Default: all keys. */
-  readonly match?: Key | undefined
-}
-
-export interface ClientCounters extends ConnectionCounters {
-  /** Number of times that `getOrSet` called `load` because the read failed. */
-  readonly failedLookUps: number
-  /** Number of values that `getOrSet` loaded but could not store. */
-  readonly unstored: number
+export interface ClientCounters extends ConnectionCounters, LoadCounters {
+  /** Number of reads that the option `near` has answered from memory. */
+  readonly nearHits: number
 }
 
 /** Concurrent calls for a list of keys. Their values must fit into the memory of both sides. */
 const CALLS_AT_A_TIME = 64
 /** Size of the values that are stored concurrently. A single value may be larger. */
 const BYTES_AT_A_TIME = 4 * 1024 * 1024
-const PAGE_SIZE = 1000
-const MAX_PAGE_SIZE = 100_000
-/** Maximum page size of a search on the server. */
-const MAX_SEARCH_PAGE = 10_000
 const NO_KEY = -2
 const NO_EXPIRY = -1
 
 export class JackdawClient {
   readonly #sender: Sender
-  readonly #loads = new SingleFlight<Buffer>()
-  #failedLookUps = 0
-  #unstored = 0
+  readonly #near: NearCache | null
+  readonly #loads: Loads
 
   /** Connects with the first call. Throws `RangeError` or `TypeError` for invalid options. */
   constructor(options: ClientOptions = {}) {
-    this.#sender = new Sender(readOptions(options))
+    const settings = readOptions(options)
+    this.#sender = new Sender(settings)
+    this.#near = settings.near.length === 0 ? null : new NearCache(settings)
+    this.#loads = new Loads(this.#sender, this.#near)
   }
 
   /** Returns the value, or null if the key does not exist. */
   async get(key: Key, options: CallOptions = {}): Promise<Buffer | null> {
-    return bytesOrNull(await this.#read(key, ['GET', key], options))
+    if (this.#near?.covers(key) !== true) return bytesOrNull(await this.#read(key, ['GET', key], options))
+    const { signal, ...shared } = checkObject(options)
+    const entry = await untilAborted(
+      this.#near.read(key, () => this.getEntry(key, shared)),
+      signal,
+    )
+    return entry?.value ?? null
   }
 
   /** Returns the value as UTF-8. */
@@ -135,12 +108,15 @@ export class JackdawClient {
 
   /** Returns false if the condition was not met. */
   async set(key: Key, value: Value, options: SetOptions = {}): Promise<boolean> {
-    const { ttlMs, ifAbsent = false, ifPresent = false, json = false, ...call } = checkObject(options)
-    if (ifAbsent && ifPresent) throw new TypeError('ifAbsent and ifPresent exclude each other')
-    const command: Argument[] = [json ? 'SETJSON' : 'SET', key, value, ...expiryWords(ttlMs)]
-    if (ifAbsent) command.push('NX')
-    if (ifPresent) command.push('XX')
-    return (await this.#write(key, command, ifAbsent || ifPresent ? 'once' : 'repeatable', call)) !== null
+    const { ttlMs, ifAbsent = false, ifPresent = false, ifVersion, json = false, ...call } = checkObject(options)
+    const condition: Argument[] = []
+    if (ifAbsent) condition.push('NX')
+    if (ifPresent) condition.push('XX')
+    if (ifVersion !== undefined) condition.push('IFVERSION', ifVersion)
+    if (Number(ifAbsent) + Number(ifPresent) + Number(ifVersion !== undefined) > 1)
+      throw new TypeError('ifAbsent, ifPresent and ifVersion exclude each other')
+    const command = [json ? 'SETJSON' : 'SET', key, value, ...expiryWords(ttlMs), ...condition]
+    return (await this.#write(key, command, condition.length > 0 ? 'once' : 'repeatable', call)) !== null
   }
 
   /**
@@ -152,6 +128,25 @@ export class JackdawClient {
   }
 
   /**
+   * Replaces a JSON value by the result of `change`, and returns the new value. `change` receives
+   * the current value, or null if the key does not exist. If another client writes the key in the
+   * meantime, `change` is called again with the new value.
+   *
+   * Without `ttlMs`, the remaining TTL stays. `timeoutMs` applies to each read and write.
+   */
+  async updateJson<T>(key: Key, change: (value: T | null) => T | Promise<T>, options: TtlOptions = {}): Promise<T> {
+    const { ttlMs, ...call } = checkObject(options)
+    const expiry = expiryWords(ttlMs)
+    for (;;) {
+      const entry = await this.getEntry(key, call)
+      const value = await change(entry === null ? null : parseJson<T>(key, entry.value))
+      const condition = entry === null ? ['NX'] : ['IFVERSION', entry.version]
+      const command = ['SETJSON', key, toJson(value), ...(ttlMs === undefined ? ['KEEPTTL'] : expiry), ...condition]
+      if ((await this.#write(key, command, 'once', call)) !== null) return value
+    }
+  }
+
+  /**
    * Returns the number of deleted keys. A key may be missing in it if its deletion was repeated
    * after a lost connection. `timeoutMs` applies to each key.
    */
@@ -159,6 +154,19 @@ export class JackdawClient {
     const list = typeof keys === 'string' || keys instanceof Uint8Array ? [keys] : keys
     const deleted = await each(list, async (key) => numberOf(await this.#write(key, ['DEL', key], 'repeatable', options)))
     return deleted.reduce((sum, one) => sum + one, 0)
+  }
+
+  /**
+   * Deletes all keys with a prefix, page by page, and returns their number. Keys that are written
+   * in the meantime may remain.
+   */
+  async deleteByPrefix(prefix: Key, options: CallOptions = {}): Promise<number> {
+    if (prefix.length === 0) throw new RangeError('the prefix is empty; use flush() to delete all keys')
+    return this.#loads.endedBy(null, async () => {
+      let deleted = 0
+      for await (const keys of search(this.#sender, { ...checkObject(options), prefix }, false)) deleted += await this.delete(keys, options)
+      return deleted
+    })
   }
 
   /**
@@ -178,6 +186,21 @@ export class JackdawClient {
     await each(entries, set, ([, value]) => value.length)
   }
 
+  /** Same as `getMany` for JSON. */
+  getManyJson<T = unknown>(keys: readonly Key[], options: CallOptions = {}): Promise<(T | null)[]> {
+    return each(keys, (key) => this.getJson<T>(key, options))
+  }
+
+  /** Same as `setMany` for JSON. */
+  async setManyJson(entries: Iterable<readonly [Key, unknown]>, options: TtlOptions = {}): Promise<void> {
+    const texts = Array.from(entries, ([key, value]) => [key, toJson(value)] as const)
+    await each(
+      texts,
+      ([key, text]) => this.set(key, text, { ...checkObject(options), json: true }),
+      ([, text]) => text.length,
+    )
+  }
+
   /**
    * Returns the stored value. If there is none, it calls `load`, stores the result and returns it.
    * Concurrent callers for one key share one read and one `load`, with the options of the first
@@ -188,25 +211,29 @@ export class JackdawClient {
    * the read and again to the write, but not to `load`. A caller's `signal` ends the call for this
    * caller, also during `load`: `AbortSignal.timeout(500)`.
    *
-   * If this client writes the key during the load, later callers start a new load, and the older
-   * value is not stored.
+   * If any client writes the key during the load, the loaded value is not stored. After a write by
+   * this client, later callers start a new load.
    */
-  async getOrSet(key: Key, load: () => Value | Promise<Value>, options: TtlOptions = {}): Promise<Buffer> {
-    return this.#getOrSet(key, async () => loadedBytes(await load()), options, 'SET')
+  async getOrSet(key: Key, load: () => Value | Promise<Value>, options: LoadOptions = {}): Promise<Buffer> {
+    return this.#loads.getOrSet(key, async () => loadedBytes(await load()), options, 'SET')
   }
 
   /** Same as `getOrSet` for JSON. Every caller receives its own object. */
-  async getOrSetJson<T>(key: Key, load: () => T | Promise<T>, options: TtlOptions = {}): Promise<T> {
-    return parseJson<T>(key, await this.#getOrSet(key, async () => Buffer.from(toJson(await load())), options, 'SETJSON'))
+  async getOrSetJson<T>(key: Key, load: () => T | Promise<T>, options: LoadOptions = {}): Promise<T> {
+    return parseJson<T>(key, await this.#loads.getOrSet(key, async () => Buffer.from(toJson(await load())), options, 'SETJSON'))
   }
 
   /**
    * Returns the number after the addition. A missing key counts as 0. Exact up to 2^53. Use
-   * `command(['INCRBY', ...])` for larger numbers.
+   * `command(['INCRBY', ...])` for larger numbers. `ttlMs` applies if the key has no TTL yet, so a
+   * counter ends `ttlMs` after its first increment.
    */
-  async increment(key: Key, by: number = 1, options: CallOptions = {}): Promise<number> {
+  async increment(key: Key, by: number = 1, options: TtlOptions = {}): Promise<number> {
     checkWhole('the increment', by, Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER)
-    return numberOf(await this.#write(key, ['INCRBY', key, by], 'once', options))
+    const { ttlMs, ...call } = checkObject(options)
+    if (ttlMs === undefined) return numberOf(await this.#write(key, ['INCRBY', key, by], 'once', call))
+    const [sum] = arrayOf(await this.#write(key, ['INCREX', key, 'BYINT', by, ...expiryWords(ttlMs), 'ENX'], 'once', call))
+    return numberOf(sum)
   }
 
   /**
@@ -239,20 +266,19 @@ export class JackdawClient {
 
   /** Same as `search`, for keys of any bytes. */
   async *searchBytes(options: SearchOptions = {}): AsyncGenerator<Buffer, void, undefined> {
-    const { prefix, suffix, limit = Number.MAX_SAFE_INTEGER, pageSize = PAGE_SIZE, ...call } = checkObject(options)
-    let left = checkWhole('limit', limit, 0, Number.MAX_SAFE_INTEGER)
-    const most = Math.min(checkWhole('pageSize', pageSize, 1, MAX_PAGE_SIZE), MAX_SEARCH_PAGE)
-    const words: Argument[] = ['SEARCH']
-    if (prefix !== undefined) words.push('PREFIX', prefix)
-    if (suffix !== undefined) words.push('SUFFIX', suffix)
-    let from: Argument[] = []
-    while (left > 0) {
-      const page = pageOf(await this.#sender.one([...words, 'LIMIT', Math.min(left, most), ...from], READ, call))
-      for (const key of page.keys.slice(0, left)) yield key
-      left -= page.keys.length
-      if (page.cursor === '') return
-      from = ['CURSOR', page.cursor]
+    for await (const keys of search(this.#sender, options, false)) yield* keys
+  }
+
+  /** Same as `search`, with the value of each key. */
+  async *searchEntries(options: SearchOptions = {}): AsyncGenerator<[key: string, value: Buffer], void, undefined> {
+    for await (const items of search(this.#sender, options, true)) {
+      for (let i = 0; i < items.length; i += 2) yield [String(items[i]), items[i + 1] as Buffer]
     }
+  }
+
+  /** Same as `searchEntries` for JSON. Rejects with `NotJsonError` if a value is not JSON. */
+  async *searchJson<T = unknown>(options: SearchOptions = {}): AsyncGenerator<[key: string, value: T], void, undefined> {
+    for await (const [key, value] of this.searchEntries(options)) yield [key, parseJson<T>(key, value)]
   }
 
   /**
@@ -265,15 +291,7 @@ export class JackdawClient {
 
   /** Same as `keys`, for keys of any bytes. */
   async *keysBytes(options: KeysOptions = {}): AsyncGenerator<Buffer, void, undefined> {
-    const { match, pageSize = PAGE_SIZE, ...call } = checkObject(options)
-    checkWhole('pageSize', pageSize, 1, MAX_PAGE_SIZE)
-    const pattern: Argument[] = match === undefined ? [] : ['MATCH', match]
-    let cursor = '0'
-    do {
-      const page = pageOf(await this.#sender.one(['SCAN', cursor, ...pattern, 'COUNT', pageSize], READ, call))
-      yield* page.keys
-      cursor = page.cursor
-    } while (cursor !== '0')
+    for await (const keys of scan(this.#sender, options)) yield* keys
   }
 
   /** Returns the number of keys. */
@@ -283,7 +301,7 @@ export class JackdawClient {
 
   /** Deletes all keys. */
   async flush(options: CallOptions = {}): Promise<void> {
-    await this.#endLoads(null, () => this.#sender.one(['FLUSHALL'], { effect: 'repeatable' }, options))
+    await this.#loads.endedBy(null, () => this.#sender.one(['FLUSHALL'], { effect: 'repeatable' }, options))
   }
 
   async ping(options: CallOptions = {}): Promise<void> {
@@ -327,18 +345,20 @@ export class JackdawClient {
 
   /** Counters of this client since its start. */
   counters(): ClientCounters {
-    return { ...this.#sender.router.counters, failedLookUps: this.#failedLookUps, unstored: this.#unstored }
+    return { ...this.#sender.router.counters, ...this.#loads.counters, nearHits: this.#near?.hits ?? 0 }
   }
 
   /**
    * Rejects new calls. Resolves when the current calls have ended and all connections are closed.
    */
-  close(): Promise<void> {
-    return this.#sender.router.close()
+  async close(): Promise<void> {
+    await this.#sender.router.close()
+    this.#near?.close()
   }
 
   /** Fails the current calls with `ClientClosedError` and closes all connections immediately. */
   destroy(): void {
+    this.#near?.close()
     this.#sender.router.destroy()
   }
 
@@ -346,90 +366,26 @@ export class JackdawClient {
     return this.close()
   }
 
-  async #getOrSet(key: Key, load: () => Promise<Buffer>, options: TtlOptions, name: 'SET' | 'SETJSON'): Promise<Buffer> {
-    const { ttlMs, timeoutMs, signal, ...unknown } = checkObject(options)
-    refuseUnknown(unknown)
-    const expiry = expiryWords(ttlMs)
-    const nature = { key, impatient: true }
-    const flight = this.#loads.fly(idOf(key), async (written) => {
-      const found = await this.#sender
-        .one(['GET', key], { ...nature, effect: 'read' }, { timeoutMs })
-        .then(bytesOrNull)
-        .catch(noError)
-      if (found === undefined) this.#failedLookUps++
-      else if (found !== null) return found
-      const value = await load()
-      const command = [name, key, value, ...expiry]
-      const stored = await this.#sender.one(command, { ...nature, effect: 'repeatable' }, { timeoutMs, signal: written }).catch(noError)
-      if (stored === undefined && !written.aborted) this.#unstored++
-      return value
-    })
-    return untilAborted(flight, signal)
-  }
-
   #read(key: Key, command: Command, options: CallOptions): Promise<Exclude<Reply, ServerError>> {
     return this.#sender.one(command, { effect: 'read', key }, options)
   }
 
   #write(key: Key, command: Command, effect: Effect, options: CallOptions): Promise<Exclude<Reply, ServerError>> {
-    return this.#endLoads([key], () => this.#sender.one(command, { effect, key }, options))
+    return this.#loads.endedBy([key], () => this.#sender.one(command, { effect, key }, options))
   }
 
   async #raw(commands: readonly Command[], options: RepeatOptions): Promise<Reply[]> {
     const { idempotent = false, ...call } = checkObject(options)
     for (const command of commands) refuseUnshareable(command)
-    return this.#endLoads(keysOf(commands), () => this.#sender.several(commands, { effect: idempotent ? 'repeatable' : 'once' }, call))
+    const nature = natureOf(commands, idempotent)
+    const send = () => this.#sender.several(commands, nature, call)
+    return nature.effect === 'read' ? send() : this.#loads.endedBy(keysOf(commands), send)
   }
-
-  /**
-   * Runs a write of `keys`, or of all keys if `keys` is `null`. It ends current loads, because they
-   * may return the replaced value.
-   */
-  async #endLoads<T>(keys: readonly Key[] | null, write: () => Promise<T>): Promise<T> {
-    const end = (): void => {
-      if (this.#loads.size === 0) return
-      if (keys === null) this.#loads.endAll()
-      else for (const key of keys) this.#loads.end(idOf(key))
-    }
-    end()
-    try {
-      return await write()
-    } finally {
-      end()
-    }
-  }
-}
-
-const READ = { effect: 'read' } as const
-
-/** Returns the same string for keys with the same bytes. */
-function idOf(key: Key): string {
-  return Buffer.from(key).toString('latin1')
-}
-
-/** Returns `undefined` for errors of the cache. Throws errors of the caller. */
-function noError(error: unknown): undefined {
-  if (!(error instanceof JackdawError)) throw error
-}
-
-function loadedBytes(value: Value): Buffer {
-  if (typeof value === 'string') return Buffer.from(value)
-  if (value instanceof Uint8Array) return Buffer.from(value.buffer, value.byteOffset, value.byteLength)
-  throw new TypeError(
-    `load returned ${value === null ? 'null' : typeof value}; getOrSet stores strings and Uint8Arrays, getOrSetJson the rest`,
-  )
-}
-
-function checkTtl(ttlMs: number): number {
-  return checkWhole('ttlMs', ttlMs, 1, Number.MAX_SAFE_INTEGER)
-}
-
-function expiryWords(ttlMs: number | undefined): Argument[] {
-  return ttlMs === undefined ? [] : ['PX', checkTtl(ttlMs)]
 }
 
 /** Returns the results of `call` for each item, in order. Rejects with the first error. */
 async function each<T, R>(items: Iterable<T>, call: (item: T) => Promise<R>, bytesOf: (item: T) => number = () => 0): Promise<R[]> {
+  if (typeof items?.[Symbol.iterator] !== 'function') throw new TypeError('the keys or pairs must be an array, a Map or another iterable')
   const results: R[] = []
   let running: Promise<R>[] = []
   let bytes = 0

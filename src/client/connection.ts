@@ -15,6 +15,7 @@ import type { Timer } from './clock.ts'
 import { ConnectionLostError, ProtocolError, ServerError, ValueTooLargeError } from './errors.ts'
 import { parseInfo } from './info.ts'
 import type { Settings, TlsOptions } from './options.ts'
+import { arrayOf, bytesOf } from './reply-shape.ts'
 import { Request } from './request.ts'
 import { encodeCommands, type Reply, ReplyDecoder } from './resp.ts'
 
@@ -27,6 +28,8 @@ export interface ConnectionOwner {
    * arrives.
    */
   silent(connection: Connection, silentMs: number): void
+  /** For a connection with CLIENT TRACKING: these keys have changed, or any key (`null`). */
+  invalidated?(keys: readonly Buffer[] | null): void
   /** The server is about to stop, so requests must use another connection. */
   leaving(connection: Connection): void
   /**
@@ -96,11 +99,12 @@ export class Connection {
    * without a call to its owner.
    */
   async greet(runId: string | null): Promise<void> {
-    const { clock, connectTimeoutMs, auth, ack, maxStaleMs } = this.#settings
+    const { clock, connectTimeoutMs, auth, ack, maxStaleMs, database } = this.#settings
     const demands: string[][] = []
     if (auth !== null) demands.push(auth.username === undefined ? ['AUTH', auth.password] : ['AUTH', auth.username, auth.password])
     if (ack !== 'local') demands.push(['CLIENT', 'ACK', ack])
     if (maxStaleMs > 0) demands.push(['CLIENT', 'MAXSTALE', String(maxStaleMs)])
+    if (database > 0) demands.push(['SELECT', String(database)])
     const commands = [...demands, ['INFO', 'server'], ['CONFIG', 'GET', 'proto-max-bulk-len'], NOTIFY_STOP]
     const payload = encodeCommands(commands)
     const request = new Request({ payload, replies: commands.length, effect: 'read', clock, timeoutMs: connectTimeoutMs, background: true })
@@ -213,8 +217,9 @@ export class Connection {
    * Handles `MOVING`, a number, and the seconds until the server closes the connection. The client
    * reconnects after half of this time, so that a Service no longer selects the stopping member.
    */
-  #handlePush([kind, , seconds]: readonly Reply[]): void {
+  #handlePush([kind, keys, seconds]: readonly Reply[]): void {
     if (String(kind) === 'MOVING') this.#settings.clock.after(Number(seconds) * 500, () => this.#owner.leaving(this))
+    else if (String(kind) === 'invalidate') this.#owner.invalidated?.(keys === null ? null : arrayOf(keys).map(bytesOf))
   }
 
   #closeIfDone(): void {

@@ -2,14 +2,9 @@
 export type {
   ClientCounters,
   Key,
-  KeysOptions,
   RepeatOptions,
-  SearchOptions,
   SetOptions,
-  StoredEntry,
-  TtlOptions,
   Value,
-  WalkOptions,
 } from './client.ts'
 export { JackdawClient } from './client.ts'
 export type { Clock, Random, Timer } from './clock.ts'
@@ -32,6 +27,9 @@ export {
   ValueTooLargeError,
 } from './errors.ts'
 export type { ServerInfo } from './info.ts'
-export type { Acknowledgement, ClientOptions, Credentials, TlsOptions } from './options.ts'
+export type { LoadOptions } from './loads.ts'
+export type { Acknowledgement, ClientOptions, Credentials, FinishedCall, TlsOptions } from './options.ts'
+export type { KeysOptions, SearchOptions, WalkOptions } from './pages.ts'
+export type { StoredEntry } from './reply-shape.ts'
 export type { Argument, Reply } from './resp.ts'
-export type { CallOptions, Command } from './sender.ts'
+export type { CallOptions, Command, TtlOptions } from './sender.ts'

@@ -30,6 +30,19 @@ export interface TlsOptions {
  */
 export type Acknowledgement = 'local' | 'replica' | 'all'
 
+/** A call that has ended. */
+export interface FinishedCall {
+  /** The name of its first command, such as `GET`. */
+  readonly command: string
+  readonly durationMs: number
+  /** The error that the caller received, or null. */
+  readonly error: Error | null
+  /** Number of attempts after the first. */
+  readonly retries: number
+  /** The reason for the last retry. */
+  readonly retriedAfter: Error | null
+}
+
 export interface ClientOptions {
   /**
    * `host:port` of any members, or of their Service. `rediss://host:port` turns TLS on, for all
@@ -61,16 +74,31 @@ export interface ClientOptions {
    * the read. Default 0: the primary serves all reads, so the client always reads its own writes.
    */
   readonly maxStaleMs?: number
+  /**
+   * Prefixes of keys whose values `get` and its variants keep in the memory of this process. After
+   * a write by another client, they return the old value for less than 2 s. Not together with
+   * `maxStaleMs`. Default: none.
+   */
+  readonly near?: readonly string[]
+  /** Memory for the values of `near`. Default 64 MiB. */
+  readonly nearMaxBytes?: number
+  /**
+   * Called after each request, for logs and metrics. An error that it throws is not caught.
+   */
+  readonly onCall?: (call: FinishedCall) => void
+  /** The database that all calls use. Default 0. */
+  readonly database?: number
   /** For tests. */
   readonly clock?: Clock
   /** For tests. */
   readonly random?: Random
 }
 
-export interface Settings extends Readonly<Required<Omit<ClientOptions, 'addresses' | 'auth' | 'tls'>>> {
+export interface Settings extends Readonly<Required<Omit<ClientOptions, 'addresses' | 'auth' | 'tls' | 'onCall'>>> {
   readonly addresses: readonly Address[]
   readonly auth: Credentials | null
   readonly tls: TlsOptions | null
+  readonly onCall: ((call: FinishedCall) => void) | null
 }
 
 const TLS_SCHEME = 'rediss://'
@@ -90,6 +118,10 @@ export function readOptions(options: ClientOptions): Settings {
     tls = null,
     ack = 'local',
     maxStaleMs = 0,
+    near = [],
+    nearMaxBytes = 64 * 1024 * 1024,
+    onCall = null,
+    database = 0,
     clock = systemClock,
     random = systemRandom,
     ...unknown
@@ -101,15 +133,28 @@ export function readOptions(options: ClientOptions): Settings {
   const withScheme = addresses.filter((address) => String(address).startsWith(TLS_SCHEME)).length
   if (withScheme > 0 && withScheme < addresses.length) throw new RangeError(`either all addresses begin with ${TLS_SCHEME}, or none`)
   if (!ACKNOWLEDGEMENTS.includes(ack)) throw new RangeError(`ack is ${String(ack)}, but must be one of ${ACKNOWLEDGEMENTS.join(', ')}`)
+  if (onCall !== null && typeof onCall !== 'function') throw new TypeError('onCall must be a function')
+  if (
+    !Array.isArray(near) ||
+    near.some((prefix) => typeof prefix !== 'string' || prefix === '' || near.filter((other) => prefix.startsWith(other)).length > 1)
+  ) {
+    throw new RangeError('near must be a list of prefixes, none of which begins with another')
+  }
+  // A replica could return a value that was replaced before its change was reported.
+  if (near.length > 0 && maxStaleMs > 0) throw new RangeError('near and maxStaleMs exclude each other')
   return {
     addresses: addresses.map((address) => parseAddress(withScheme > 0 ? address.slice(TLS_SCHEME.length) : address)),
     connectTimeoutMs: checkWhole('connectTimeoutMs', connectTimeoutMs, 1, MAX_TIMER_MS),
     requestTimeoutMs: checkWhole('requestTimeoutMs', requestTimeoutMs, 1, MAX_TIMER_MS),
     maxPending: checkWhole('maxPending', maxPending, 1, 10_000_000),
     maxStaleMs: checkWhole('maxStaleMs', maxStaleMs, 0, 86_400_000),
+    database: checkWhole('database', database, 0, 65_535),
+    near,
+    nearMaxBytes: checkWhole('nearMaxBytes', nearMaxBytes, 0, Number.MAX_SAFE_INTEGER),
     auth,
     tls: tls ?? (withScheme > 0 ? {} : null),
     ack,
+    onCall,
     clock,
     random,
   }
@@ -140,4 +185,13 @@ export function checkWhole(name: string, value: number, least: number, most: num
     throw new RangeError(`${name} is ${String(value)}, but must be a whole number from ${least} to ${most}`)
   }
   return value
+}
+
+export function checkTtl(ttlMs: number): number {
+  return checkWhole('ttlMs', ttlMs, 1, Number.MAX_SAFE_INTEGER)
+}
+
+/** Arguments of SET for a time to live. */
+export function expiryWords(ttlMs: number | undefined): (string | number)[] {
+  return ttlMs === undefined ? [] : ['PX', checkTtl(ttlMs)]
 }

@@ -1,8 +1,29 @@
 /**
  * Checks for commands that the caller composes. All calls share the connections, so a command must
  * not change its connection, and must have exactly one reply.
+ *
+ * Commands whose only key is the first argument go to the primary of this key, so that they do not
+ * wait for other members. Those that only read are repeated after a lost connection.
  */
+
 import type { Argument } from './resp.ts'
+import type { Nature } from './sender.ts'
+
+const READS_ONE_KEY = new Set(
+  (
+    'BITCOUNT BITPOS EXPIRETIME GET GETBIT GETENTRY GETRANGE HEXISTS HGET HGETALL HKEYS HLEN HMGET HRANDFIELD HSCAN HSTRLEN HVALS ' +
+    'LINDEX LLEN LPOS LRANGE PEXPIRETIME PTTL SCARD SISMEMBER SMEMBERS SMISMEMBER SRANDMEMBER SSCAN STRLEN TTL TYPE ' +
+    'ZCARD ZCOUNT ZLEXCOUNT ZMSCORE ZRANDMEMBER ZRANGE ZRANGEBYLEX ZRANGEBYSCORE ZRANK ZREVRANGE ZREVRANGEBYLEX ' +
+    'ZREVRANGEBYSCORE ZREVRANK ZSCAN ZSCORE'
+  ).split(' '),
+)
+const WRITES_ONE_KEY = new Set(
+  (
+    'APPEND DECR DECRBY DELIFEQ DELIFVERSION EXPIRE EXPIREAT GETDEL GETEX GETSET HDEL HINCRBY HINCRBYFLOAT HMSET HSET HSETNX INCR INCRBY ' +
+    'INCRBYFLOAT INCREX LINSERT LPOP LPUSH LPUSHX LREM LSET LTRIM PERSIST PEXPIRE PEXPIREAT RPOP RPUSH RPUSHX SADD SET SETBIT SETJSON ' +
+    'SETRANGE SPOP SREM ZADD ZINCRBY ZPOPMAX ZPOPMIN ZREM ZREMRANGEBYLEX ZREMRANGEBYRANK ZREMRANGEBYSCORE'
+  ).split(' '),
+)
 
 const NOT_SHARED = new Set(
   (
@@ -19,13 +40,27 @@ export function refuseUnshareable(command: readonly Argument[]): void {
   if (refused) throw new TypeError(`${name} is not supported: it changes the connection, which all calls share`)
 }
 
+/** `idempotent`: the caller allows a second execution. */
+export function natureOf(commands: readonly (readonly Argument[])[], idempotent: boolean): Nature {
+  const names = commands.map(([name]) => upper(name))
+  const reads = names.every((name) => READS_ONE_KEY.has(name))
+  const effect = reads ? 'read' : idempotent ? 'repeatable' : 'once'
+  const [key, ...others] = commands.map((words) => Buffer.from(textOf(words[1])))
+  const isOneKey = names.every((name) => READS_ONE_KEY.has(name) || WRITES_ONE_KEY.has(name)) && others.every((other) => key?.equals(other))
+  return key !== undefined && isOneKey ? { effect, key } : { effect }
+}
+
 /**
  * Returns all arguments, because any of them may be a key, or `null` if the commands may change all
  * keys.
  */
 export function keysOf(commands: readonly (readonly Argument[])[]): (string | Uint8Array)[] | null {
-  if (commands.some(([name]) => upper(name).startsWith('FLUSH'))) return null
-  return commands.flatMap((words) => words.slice(1).map((word) => (word instanceof Uint8Array ? word : String(word))))
+  if (commands.some(([name]) => /^(FLUSH|INVALIDATE)/.test(upper(name)))) return null
+  return commands.flatMap((words) => words.slice(1).map(textOf))
+}
+
+function textOf(word: Argument | undefined): string | Uint8Array {
+  return word instanceof Uint8Array ? word : String(word)
 }
 
 function upper(word: Argument | undefined): string {

@@ -18,12 +18,28 @@ export function numberOf(reply: Reply | undefined): number {
   throw unexpected('an integer')
 }
 
+/** A value with its type, its remaining time to live and its version. */
+export interface StoredEntry {
+  readonly value: Buffer
+  /** Whether the value was stored as JSON instead of a string. */
+  readonly json: boolean
+  /** Remaining time in milliseconds, or `Infinity` if the value does not expire. */
+  readonly ttlMs: number
+  /** Changes with every write. For `ifVersion`. */
+  readonly version: string
+}
+
 /** Parses the reply of GETENTRY. */
-export function entryOrNull(reply: Reply): { readonly value: Buffer; readonly json: boolean; readonly ttlMs: number } | null {
+export function entryOrNull(reply: Reply): StoredEntry | null {
   if (reply === null) return null
-  const [kind, value, left] = arrayOf(reply)
+  const [kind, value, left, version] = arrayOf(reply)
   const ttlMs = numberOf(left)
-  return { json: bytesOf(kind).toString() === 'json', value: bytesOf(value), ttlMs: ttlMs < 0 ? Infinity : ttlMs }
+  return {
+    json: bytesOf(kind).toString() === 'json',
+    value: bytesOf(value),
+    ttlMs: ttlMs < 0 ? Infinity : ttlMs,
+    version: bytesOf(version).toString(),
+  }
 }
 
 export function arrayOf(reply: Reply | undefined): Reply[] {
@@ -31,10 +47,10 @@ export function arrayOf(reply: Reply | undefined): Reply[] {
   throw unexpected('an array')
 }
 
-/** Parses a page of keys with the cursor of the next page. */
-export function pageOf(reply: Reply): { readonly cursor: string; readonly keys: Buffer[] } {
-  const [cursor, keys] = arrayOf(reply)
-  return { cursor: bytesOf(cursor).toString(), keys: arrayOf(keys).map(bytesOf) }
+/** Parses a page of keys, or keys and values, with the cursor of the next page. */
+export function pageOf(reply: Reply): { readonly cursor: string; readonly items: Buffer[] } {
+  const [cursor, items] = arrayOf(reply)
+  return { cursor: bytesOf(cursor).toString(), items: arrayOf(items).map(bytesOf) }
 }
 
 function unexpected(what: string): ProtocolError {

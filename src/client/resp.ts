@@ -7,8 +7,8 @@
  * `ProtocolError`. Arrays grow with their elements, not with the length in their header. After an
  * error, the position in the stream is unknown, so the caller must close the connection.
  *
- * The client does not send HELLO, so servers use RESP2. The decoder also accepts push messages of
- * RESP3.
+ * Only the connection of the near cache uses RESP3. Of RESP3, the decoder accepts push messages,
+ * null, and maps, which become arrays of keys and values.
  */
 import { ProtocolError, type ServerError, serverErrorOf } from './errors.ts'
 
@@ -172,6 +172,12 @@ export class ReplyDecoder {
         break
       case 0x2a: // *
         this.#beginArray(readLength(rest), false)
+        break
+      case 0x25: // %
+        this.#beginArray(2 * readLength(rest), false)
+        break
+      case 0x5f: // _
+        this.#emit(null)
         break
       case 0x3e: // >
         this.#beginArray(readLength(rest), true)

@@ -20,6 +20,11 @@ export interface CallOptions {
   readonly timeoutMs?: number | undefined
 }
 
+export interface TtlOptions extends CallOptions {
+  /** Milliseconds until the value expires. Default: it does not expire. */
+  readonly ttlMs?: number | undefined
+}
+
 export type Command = readonly Argument[]
 
 /** The properties of a request that the router needs. */
@@ -30,6 +35,8 @@ export interface Nature {
   /** See `Request`. */
   readonly impatient?: boolean
 }
+
+export const READ: Nature = { effect: 'read' }
 
 /** Maximum number of commands in one request. */
 const MAX_COMMANDS = 65_536
@@ -62,6 +69,22 @@ export class Sender {
     const payload = encodeCommands(commands)
     const request = new Request({ ...nature, payload, replies: commands.length, clock: this.#settings.clock, timeoutMs, signal })
     this.router.submit(request)
+    this.#report(String(commands[0]?.[0]), request)
     return request.promise
+  }
+
+  #report(command: string, request: Request): void {
+    const { clock, onCall } = this.#settings
+    if (onCall === null) return
+    const startedMs = clock.now()
+    const report = (error: Error | null): void =>
+      onCall({
+        command,
+        durationMs: clock.now() - startedMs,
+        error,
+        retries: request.failures,
+        retriedAfter: request.lastError,
+      })
+    request.promise.then(() => report(null), report)
   }
 }

@@ -7,6 +7,11 @@
  */
 import { AbortError } from './errors.ts'
 
+/** Returns the same string for keys with the same bytes. */
+export function idOf(key: string | Uint8Array): string {
+  return Buffer.from(key).toString('latin1')
+}
+
 interface Flight<T> {
   readonly promise: Promise<T>
   readonly written: AbortController

@@ -67,6 +67,8 @@ export interface Options {
   readonly startWaitMs: number
   readonly maxMemoryBytes: number
   readonly evictionPolicy: 'allkeys-lru' | 'allkeys-lfu' | 'volatile-lru' | 'volatile-lfu' | 'volatile-ttl' | 'noeviction'
+  readonly dataDir: string | null
+  readonly persistSync: 'always' | 'everysec' | 'no'
   readonly maxKeyBytes: number
   readonly maxValueBytes: number
   readonly maxBodyBytes: number
@@ -76,6 +78,7 @@ export interface Options {
   readonly idleTimeoutMs: number
   readonly forwardTimeoutMs: number
   readonly maxStaleMs: number
+  readonly notifyKeyspaceEvents: string
   readonly drainMs: number
   readonly stopTimeoutMs: number
   readonly aclFile: string | null
@@ -356,6 +359,17 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
       'Which entries are evicted when memory is full. `allkeys` considers all keys, `volatile` only keys with a TTL. `lru` evicts the least recently used, ' +
       '`lfu` the least frequently used, `ttl` the next to expire. With `noeviction`, writes fail.',
   },
+  dataDir: {
+    type: FILE,
+    fallback: null,
+    fallbackText: 'none: memory only',
+    doc: 'Folder for the entries of this member, so that they survive a restart. Each member needs its own.',
+  },
+  persistSync: {
+    type: { kind: 'choice', values: ['always', 'everysec', 'no'] },
+    fallback: 'everysec',
+    doc: 'When changes are synced to disk, as `appendfsync` of Redis. `everysec` can lose the last second in a power cut. With `always`, an acknowledged write is on disk.',
+  },
   maxKeyBytes: {
     type: { kind: 'integer', unit: 'bytes', min: 1, max: 65_535 },
     fallback: 1024,
@@ -425,6 +439,12 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     doc: 'How old data may be that Redis clients read from replicas after `READONLY`. Replicas are usually 100 to 250 ms old. 0 sends these reads to the primary.',
     higher: 'replicas keep serving reads while their stream stalls; the data may be this old',
     lower: 'fresher data; below about 250 ms, most reads are forwarded to the primary',
+  },
+  notifyKeyspaceEvents: {
+    type: { kind: 'text', pattern: /^[KEAg$lshzxetdn]*$/, rule: 'some of the letters KEAg$lshzxen' },
+    fallback: '',
+    fallbackText: 'none',
+    doc: 'Changes of keys that Redis clients can subscribe to, with the flags of Redis: `KEA` for all, `Ex` for expired keys.',
   },
   drainMs: {
     type: { kind: 'integer', unit: 'ms', min: 0, max: 300_000 },

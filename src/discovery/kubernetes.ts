@@ -2,7 +2,7 @@
  * Kubernetes discovery: the pods of one StatefulSet, and its number of replicas.
  *
  * list-watch.ts keeps two collections up to date: the pods with a label, and the StatefulSet.
- * statefulset-state.ts evaluates them. This file connects both to the listener and to the API.
+ * statefulset-pods.ts evaluates them. This file connects both to the listener and to the API.
  *
  * Only `KubeConfig` of the client library is used. It finds the API server, its certificates, and
  * the token of the service account, which it reads again every minute. Requests use `node:https`
@@ -21,7 +21,7 @@ import type { Random } from '../lib/random.ts'
 import type { ApiCall, ApiCollection, ApiEvent, ApiFailure, ApiPage, ApiSource, WatchHandlers } from './api-source.ts'
 import type { Discovery, DiscoveryEvents } from './discovery.ts'
 import { ListWatch } from './list-watch.ts'
-import { type StateChange, StatefulSetState } from './statefulset-state.ts'
+import { type StateChange, StatefulSetPods } from './statefulset-pods.ts'
 
 /** Limit for a page of a hundred pods. */
 const MAX_PAGE_BYTES = 32 * 1024 * 1024
@@ -51,7 +51,7 @@ export interface KubernetesDiscoveryOptions {
 
 export class KubernetesDiscovery implements Discovery {
   readonly #logger: Logger
-  readonly #state: StatefulSetState
+  readonly #state: StatefulSetPods
   readonly #pods: ListWatch
   readonly #statefulSet: ListWatch
   #events: DiscoveryEvents | null = null
@@ -61,7 +61,7 @@ export class KubernetesDiscovery implements Discovery {
   constructor(options: KubernetesDiscoveryOptions) {
     const { clock, random, logger, source, namespace, selector, statefulSet, selfUid, gossipPort } = options
     this.#logger = logger
-    this.#state = new StatefulSetState({ statefulSet, selfUid, gossipPort })
+    this.#state = new StatefulSetPods({ statefulSet, selfUid, gossipPort })
     const shared = { clock, random, logger, source }
     const space = encodeURIComponent(namespace)
     this.#pods = new ListWatch({

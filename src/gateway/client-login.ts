@@ -17,7 +17,20 @@ import { certificateName } from './client-tls.ts'
 import { UserCache } from './user-cache.ts'
 
 /** The Redis command that a user must be allowed to run for a request. */
-export type Permission = 'get' | 'set' | 'del' | 'search' | 'flushall' | 'ping' | 'cluster|report' | 'cluster|join' | 'cluster|retire'
+export type Permission =
+  | 'get'
+  | 'set'
+  | 'del'
+  | 'incrby'
+  | 'pexpire'
+  | 'search'
+  | 'explain'
+  | 'flushall'
+  | 'invalidate'
+  | 'ping'
+  | 'cluster|report'
+  | 'cluster|join'
+  | 'cluster|retire'
 
 export interface ClientLoginParts {
   readonly access: AccessControl

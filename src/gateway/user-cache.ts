@@ -1,13 +1,16 @@
 /**
  * User cache: the cache as one user may use it, for HTTP, gRPC and the text protocol. Operations on
- * keys that the user may not use fail, and scans omit keys that the user may not read. The RESP
- * server checks keys itself, because its commands have several keys.
+ * keys that the user may not use fail, and scans omit keys that the user may not read. Collections
+ * are returned as JSON. The RESP server checks keys itself, because its commands have several keys.
  */
 import type { User } from '../access/index.ts'
 import type { Cache, FlushResult, OutcomeDone, Scan, ScanQuery, SetManyResult, SetRequest } from '../cache/cache.ts'
-import { OPERATION_GET, type Operation } from '../cache/operation.ts'
+import { ANY_TYPE, HEAD, OPERATION_GET, OPERATION_INCREMENT, type Operation } from '../cache/operation.ts'
+import { showAsJson } from '../collections/index.ts'
 import type { Bytes } from '../lib/bytes.ts'
 import { CacheError } from '../lib/errors.ts'
+import { explainKey } from './explain-key.ts'
+import type { KeyExplanation } from './key-facts.ts'
 
 export class UserCache {
   readonly user: User
@@ -23,9 +26,26 @@ export class UserCache {
 
   execute(operation: Operation, done: OutcomeDone): void {
     const { code, key, keyStart, keyEnd } = operation
-    const allowed = code === OPERATION_GET ? this.user.mayRead(key, keyStart, keyEnd) : this.user.mayWrite(key, keyStart, keyEnd)
-    if (allowed) this.#cache.execute(operation, done)
+    const allowed =
+      (code === OPERATION_GET || this.user.mayWrite(key, keyStart, keyEnd)) &&
+      ((code !== OPERATION_GET && code !== OPERATION_INCREMENT) || this.user.mayRead(key, keyStart, keyEnd))
+    if (allowed && code === OPERATION_GET) this.#get(operation, done)
+    else if (allowed) this.#cache.execute(operation, done)
     else done(this.#refuse(key, keyStart, keyEnd), null)
+  }
+
+  /** See `Cache.keepsOrder`. */
+  keepsOrder(operation: Operation): boolean {
+    return this.#cache.keepsOrder(operation)
+  }
+
+  #get(operation: Operation, done: OutcomeDone): void {
+    operation.flags |= ANY_TYPE
+    const hasValue = (operation.flags & HEAD) === 0
+    this.#cache.execute(operation, (error, outcome) => {
+      if (hasValue && outcome !== null && outcome.entry !== null) showAsJson(outcome.entry)
+      done(error, outcome)
+    })
   }
 
   /** Writes nothing if one of the keys is not allowed. */
@@ -42,23 +62,44 @@ export class UserCache {
       throw new CacheError('PERMISSION_DENIED', `the user '${this.user.name}' may not run 'get', which shows values`)
     }
     const scan = this.#cache.scan(query)
-    if (this.user.readsAllKeys) return scan
+    if (this.user.readsAllKeys && !query.values) return scan
     return {
       next: (done) =>
         scan.next((error, page) => {
           const entries = page?.entries.filter(({ key, keyStart, keyEnd }) => this.user.mayRead(key, keyStart, keyEnd)) ?? []
+          if (query.values) for (const entry of entries) showAsJson(entry)
           done(error, page && { ...page, entries })
         }),
       close: () => scan.close(),
     }
   }
 
+  explain(key: Buffer, done: (error: CacheError | null, explanation: KeyExplanation | null) => void): void {
+    if (this.user.mayRead(key)) explainKey(this.#cache, 0, key, done)
+    else done(this.#refuse(key, 0, key.length), null)
+  }
+
   flush(done: (error: CacheError | null, result: FlushResult | null) => void): void {
     this.#cache.flush(done)
+  }
+
+  /** The user must be allowed to write all keys with the prefix. */
+  invalidate(prefix: Buffer, done: (error: CacheError | null, result: FlushResult | null) => void): void {
+    if (this.user.mayWritePrefix(prefix)) this.#cache.invalidate(prefix, done)
+    else done(this.#refuse(prefix, 0, prefix.length), null)
+  }
+
+  count(prefix: Buffer, done: (error: CacheError | null, keys: number) => void): void {
+    if (this.user.mayWritePrefix(prefix)) this.#cache.count(prefix, done)
+    else done(this.#refuse(prefix, 0, prefix.length), 0)
   }
 
   #refuse(key: Bytes, start: number, end: number): CacheError {
     this.#denied('key', Buffer.from(key.subarray(start, end)).toString())
     return new CacheError('PERMISSION_DENIED', `the user '${this.user.name}' may not use this key`)
   }
+}
+
+export function keyNotFound(): CacheError {
+  return new CacheError('KEY_NOT_FOUND', 'no value is stored under the key')
 }

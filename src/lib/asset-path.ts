@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url'
 const FOLDERS = ['./', '../../']
 
 /**
- * Returns the absolute path of `name`, such as `proto/peer.proto`, in the folder of `base` or two
+ * Returns the absolute path of `name`, such as `peer.proto`, in the folder of `base` or two
  * folders above. `base` is the running file by default. Throws if neither file exists.
  */
 export function assetPath(name: string, base: string = import.meta.url): string {

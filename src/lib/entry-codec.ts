@@ -1,5 +1,5 @@
 /**
- * Encoding of an entry in messages between members, which proto/peer.proto also describes: flags,
+ * Encoding of an entry in messages between members, which peer.proto also describes: flags,
  * version, expiry, key, value. The decoded entry refers to the received bytes, so nothing is copied
  * until the store needs it.
  *
@@ -7,7 +7,8 @@
  * bounds once for all fields of fixed size, and allocate nothing.
  */
 import { type ByteReader, type ByteWriter, copyBytes } from './bytes.ts'
-import { type Entry, NEVER, VALUE_JSON, VALUE_STRING } from './entry.ts'
+import { type Entry, NEVER, VALUE_JSON, type ValueKind } from './entry.ts'
+import { VALUE_SORTED_SET } from './item.ts'
 import { NameCache } from './name-cache.ts'
 import { checkedMs } from './stamp-codec.ts'
 
@@ -16,6 +17,11 @@ const FLAG_TOMBSTONE = 2
 const FLAG_EXPIRES = 4
 /** Earlier versions ignore this flag. */
 const FLAG_OUTLIVED = 8
+/**
+ * Three bits for collections, since feature level 2: 1 list, 2 set, 3 hash, 4 sorted set.
+ */
+const COLLECTION_SHIFT = 4
+const COLLECTION_BITS = 7 << COLLECTION_SHIFT
 
 const STAMP_BYTES = 8
 const EXPIRY_BYTES = 6
@@ -46,7 +52,8 @@ export function encodeEntry(writer: ByteWriter, entry: Entry, withValue: boolean
   if (keyLength > MAX_KEY_BYTES) throw new RangeError(`a key of ${keyLength} bytes does not fit a field of ${MAX_KEY_BYTES}`)
   let at = writer.claim(FIXED_BYTES + name.length + (expires ? EXPIRY_BYTES : 0) + keyLength + valueLength)
   const { buffer } = writer
-  buffer[at] = (entry.kind === VALUE_JSON ? FLAG_JSON : 0) | (entry.tombstone ? FLAG_TOMBSTONE : 0)
+  buffer[at] =
+    (entry.kind <= VALUE_JSON ? entry.kind : (entry.kind - VALUE_JSON) << COLLECTION_SHIFT) | (entry.tombstone ? FLAG_TOMBSTONE : 0)
   if (expires) buffer[at] = (buffer[at] as number) | FLAG_EXPIRES | (entry.needsTombstone ? FLAG_OUTLIVED : 0)
   putMs(buffer, at + 1, entry.ms)
   buffer[at + 7] = entry.counter >>> 8
@@ -79,7 +86,8 @@ export function decodeEntry(reader: ByteReader, into: Entry): Entry {
   const { buffer } = reader
   const at = reader.skip(STAMP_BYTES + 2)
   const flags = buffer[at] as number
-  into.kind = (flags & FLAG_JSON) !== 0 ? VALUE_JSON : VALUE_STRING
+  into.kind =
+    (flags & COLLECTION_BITS) === 0 ? ((flags & FLAG_JSON) as ValueKind) : collectionKind((flags & COLLECTION_BITS) >>> COLLECTION_SHIFT)
   into.tombstone = (flags & FLAG_TOMBSTONE) !== 0
   into.needsTombstone = (flags & FLAG_OUTLIVED) !== 0
   into.ms = checkedMs(msAt(buffer, at + 1))
@@ -111,6 +119,10 @@ export function keyStartAt(buffer: Buffer, start: number, end: number): number {
 /** Returns the end of the key that begins at `keyStart`. */
 export function keyEndAt(buffer: Buffer, keyStart: number): number {
   return keyStart + (((buffer[keyStart - 2] as number) << 8) | (buffer[keyStart - 1] as number))
+}
+
+function collectionKind(number: number): ValueKind {
+  return Math.min(VALUE_JSON + number, VALUE_SORTED_SET) as ValueKind
 }
 
 function putMs(buffer: Buffer, at: number, ms: number): void {

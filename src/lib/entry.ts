@@ -6,7 +6,7 @@
 import { copyBytes, NO_BYTES } from './bytes.ts'
 import { Item } from './item.ts'
 
-export { VALUE_JSON, VALUE_STRING, type ValueKind } from './item.ts'
+export { isCollection, VALUE_JSON, VALUE_STRING, type ValueKind } from './item.ts'
 
 /** `expiresAtMs` of an entry without expiry. */
 export const NEVER = 0
@@ -22,6 +22,12 @@ export class Entry extends Item {
    * expiry.
    */
   needsTombstone = false
+  /**
+   * What observers are told of this write: a number of `key-event.ts`. Neither stored nor encoded.
+   */
+  event = 0
+  /** The client that has written it, if that client does not want to be told. Not stored either. */
+  origin = ''
 
   /** An independent copy that owns its bytes, optionally without the value. */
   copy(withValue: boolean = true): Entry {
@@ -43,6 +49,8 @@ export class Entry extends Item {
     copy.tombstone = this.tombstone
     copy.expiresAtMs = this.expiresAtMs
     copy.needsTombstone = this.needsTombstone
+    copy.event = this.event
+    copy.origin = this.origin
     return copy.setVersion(this.ms, this.counter, this.writer)
   }
 

@@ -55,6 +55,11 @@ export const ERRORS = {
   SAME_KEY: row(400, 'ERR', GRPC_INVALID_ARGUMENT, 'no', 'A key cannot be copied or moved to itself.'),
   NOT_AN_INTEGER: row(409, 'ERR', GRPC_FAILED_PRECONDITION, 'no', 'The value or the increment is not a 64-bit integer.'),
   NOT_A_NUMBER: row(409, 'ERR', GRPC_FAILED_PRECONDITION, 'no', 'The value or the increment is not a decimal number.'),
+  WRONG_TYPE: row(409, 'WRONGTYPE', GRPC_FAILED_PRECONDITION, 'no', 'The value has another type, for example a list instead of a string.'),
+  HASH_NOT_INTEGER: row(409, 'ERR', GRPC_FAILED_PRECONDITION, 'no', 'The value of the field is not a 64-bit integer.'),
+  HASH_NOT_NUMBER: row(409, 'ERR', GRPC_FAILED_PRECONDITION, 'no', 'The value of the field is not a decimal number.'),
+  INDEX_OUT_OF_RANGE: row(409, 'ERR', GRPC_FAILED_PRECONDITION, 'no', 'The list has no element at this position.'),
+  SCORE_NOT_A_NUMBER: row(409, 'ERR', GRPC_FAILED_PRECONDITION, 'no', 'The sum of the scores is not a number.'),
   OVERFLOW: row(409, 'ERR', GRPC_FAILED_PRECONDITION, 'no', 'The result is out of range.'),
   PRECONDITION_FAILED: row(412, 'ERR', GRPC_FAILED_PRECONDITION, 'no', 'A condition of the request is not met.'),
   CROSS_SLOT: row(

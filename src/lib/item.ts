@@ -7,7 +7,17 @@ import { NO_BYTES } from './bytes.ts'
 /** The type of the value. */
 export const VALUE_STRING = 0
 export const VALUE_JSON = 1
-export type ValueKind = typeof VALUE_STRING | typeof VALUE_JSON
+/** Collections. `collections/collection.ts` describes their values. */
+export const VALUE_LIST = 2
+export const VALUE_SET = 3
+export const VALUE_HASH = 4
+export const VALUE_SORTED_SET = 5
+export type CollectionKind = typeof VALUE_LIST | typeof VALUE_SET | typeof VALUE_HASH | typeof VALUE_SORTED_SET
+export type ValueKind = typeof VALUE_STRING | typeof VALUE_JSON | CollectionKind
+
+export function isCollection(kind: ValueKind): kind is CollectionKind {
+  return kind >= VALUE_LIST
+}
 
 export abstract class Item {
   key: Buffer = NO_BYTES

@@ -12,5 +12,7 @@ export const PROTOCOL_MAX = 1
  * placement gets the next level.
  *
  * 1: each member is primary of contiguous slots; databases 1 to 15.
+ * 2: collections.
+ * 3: invalidation rules for prefixes.
  */
-export const FEATURE_LEVEL = 1
+export const FEATURE_LEVEL = 3

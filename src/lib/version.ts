@@ -32,3 +32,17 @@ export function compareVersions(a: Version, b: Version): number {
 export function formatStamp(stamp: Stamp): string {
   return `${stamp.ms}-${stamp.counter}`
 }
+
+/** Returns `ms-counter-writer`, the version that clients see. */
+export function formatVersion(version: Version): string {
+  return `${formatStamp(version)}-${version.writer}`
+}
+
+const VERSION = /^(\d{1,15})-(\d{1,5})-(.+)$/s
+
+/** Returns `null` if `text` is not the result of `formatVersion`. */
+export function parseVersion(text: string): Version | null {
+  const [, ms, counter, writer] = VERSION.exec(text) ?? []
+  if (writer === undefined || Number(ms) >= MAX_STAMP_MS || Number(counter) > MAX_COUNTER) return null
+  return { ms: Number(ms), counter: Number(counter), writer }
+}

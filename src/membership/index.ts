@@ -1,9 +1,8 @@
 /** The public interface of membership, and SWIM, which implements it. */
 
-export type { Member, MemberMeta, MemberState, Membership, MembershipEvents, MembershipStats } from './membership.ts'
-export type { SwimOptions } from './options.ts'
+export type { Member, MemberMeta, MemberState, MembershipEvents } from './membership.ts'
 export type { OwnIdentity } from './own-record.ts'
 export { KeyRing } from './signing/key-ring.ts'
 export { SignedExchanges } from './signing/signed-exchanges.ts'
 export { SignedPackets } from './signing/signed-packets.ts'
-export { Swim, type SwimParts } from './swim.ts'
+export { type MembershipStats, Swim, type SwimParts } from './swim.ts'

@@ -1,12 +1,11 @@
 /**
- * Membership as the rest of the product uses it: the members, their generations, and what each
+ * What the rest of the product knows of members: their generations, their states, and what each
  * member publishes about itself.
  *
- * Callers read `members()`, get events about changes, and report what gossip cannot know. A process
- * is identified by name and generation. Its address is only used to reach it. A process with a
- * larger generation replaces the earlier one.
+ * Callers read `Swim.members()`, get events about changes, and report what gossip cannot know. A
+ * process is identified by name and generation. Its address is only used to reach it. A process
+ * with a larger generation replaces the earlier one.
  */
-import type { MemberTime, PeerClock } from '../lib/cluster-time.ts'
 import type { ProtocolPorts } from '../lib/protocol-ports.ts'
 import type { Address } from '../transport/transport.ts'
 
@@ -55,7 +54,7 @@ export interface MembershipEvents {
   /**
    * A member is new, has changed its state or meta, or was replaced by a newer process. In the last
    * case, the old process is reported as `dead` first. Never called for this member itself.
-   * `previous` is undefined for a new name. Never called during a call of `Membership`, except
+   * `previous` is undefined for a new name. Never called during a call of `Swim`, except
    * `confirmGone`.
    */
   memberChanged(member: Member, previous: Member | undefined): void
@@ -66,62 +65,4 @@ export interface MembershipEvents {
   declaredDead(): void
   /** A newer process with the same name is alive, so this one must exit. */
   replaced(): void
-}
-
-export interface MembershipStats {
-  readonly alive: number
-  readonly suspect: number
-  readonly dead: number
-  readonly left: number
-  readonly probesTotal: number
-  readonly probeFailuresTotal: number
-  readonly suspicionsTotal: number
-  readonly refutationsTotal: number
-  readonly packetsSentTotal: number
-  readonly packetsReceivedTotal: number
-  readonly packetsRefusedTotal: number
-  /** Packets and exchanges that no known key has signed. 0 without keys. */
-  readonly packetsUnsignedTotal: number
-  /** The awareness score, from 0 (healthy) to 3. */
-  readonly localHealth: number
-}
-
-export interface Membership {
-  /** Starts probes and gossip, and joins through the seeds. */
-  start(): void
-  /** Stops without telling the others. See `leave`. */
-  close(): void
-  /** This member as the others see it. */
-  self(): Member
-  /** All other known members in no order, including dead ones and those that left. */
-  members(): readonly Member[]
-  member(name: string): Member | undefined
-  /** Whether a push/pull with any member has succeeded. Stays true. */
-  readonly joined: boolean
-  /** Another member has answered in the last 10 s, but with none of this member's keys. */
-  readonly keysDiffer: boolean
-  /**
-   * Replaces the list of addresses to contact until their members are known. It does not remove any
-   * member.
-   */
-  setSeeds(addresses: readonly Address[]): void
-  /** Changes what this member publishes, and gossips it at once with a higher incarnation. */
-  updateMeta(change: Partial<MemberMeta>): void
-  /** The pod with this UID was deleted, so its process has ended. The member cannot refute this. */
-  confirmGone(name: string, uid: string): void
-  /**
-   * Tells the others that this member leaves, for at most `timeoutMs`. Then closes and calls
-   * `done`.
-   */
-  leave(timeoutMs: number, done: () => void): void
-  /** The time of this member, which acks report from now on. */
-  setClock(time: MemberTime): void
-  /**
-   * The clocks that live members have last reported. Offsets are relative to the monotonic time of
-   * `Clock.now`.
-   */
-  peerClocks(): readonly PeerClock[]
-  /** A connection to this member failed. It is probed now instead of in turn. */
-  hintUnreachable(name: string): void
-  stats(): MembershipStats
 }

@@ -1,69 +1,50 @@
 /**
- * All tunable numbers of membership. Tests change those of `SwimOptions`. With the defaults, a
- * crashed pod among 3 to 5 is detected in about 2.5 s.
+ * All tunable numbers of membership. With them, a crashed pod among 3 to 5 is detected in about
+ * 2.5 s. Times are in ms.
  */
-export interface SwimOptions {
-  /**
-   * One member is probed in each interval. Lower: crashes are detected sooner, at the cost of more
-   * packets. A member in poor health multiplies it by up to 4.
-   */
-  readonly probeIntervalMs: number
-  /**
-   * Limits for the time to wait for a direct ack. Between them, it is three times the slowest of
-   * the last round trips.
-   */
-  readonly minProbeTimeoutMs: number
-  readonly maxProbeTimeoutMs: number
-  /** Number of members that are asked to probe a member that did not answer. */
-  readonly indirectProbes: number
-  /**
-   * Multiplied with log10(max(10, members)) and the probe interval, this is the shortest time for a
-   * suspect to refute.
-   */
-  readonly suspicionMultiplier: number
-  /** The longest time to refute is this many times the shortest. */
-  readonly suspicionMaxMultiplier: number
-  readonly gossipIntervalMs: number
-  /** Number of members that get each gossip round. */
-  readonly gossipPeers: number
-  /** Each member sends an update this many times ceil(log10(members + 1)) times. */
-  readonly retransmitMultiplier: number
-  readonly pushPullIntervalMs: number
-  /** For a push/pull, and for a ping over TCP. */
-  readonly exchangeTimeoutMs: number
-  /**
-   * One dead member and the seeds that never answered are contacted again after this time, or up to
-   * twice that.
-   */
-  readonly announceIntervalMs: number
-  /** After a longer gap between two events, this process counts as paused. */
-  readonly pauseMs: number
-  /** Shortest interval between updates if only the version of the routing table changed. */
-  readonly tableVersionIntervalMs: number
-  /** Shortest interval between two extra gossip rounds. */
-  readonly promptGossipIntervalMs: number
-  /** Shortest interval between two probes of a member that `hintUnreachable` has started. */
-  readonly hintIntervalMs: number
-}
 
-export const DEFAULT_SWIM_OPTIONS: SwimOptions = {
-  probeIntervalMs: 500,
-  minProbeTimeoutMs: 200,
-  maxProbeTimeoutMs: 400,
-  indirectProbes: 3,
-  suspicionMultiplier: 3,
-  suspicionMaxMultiplier: 4,
-  gossipIntervalMs: 100,
-  gossipPeers: 3,
-  retransmitMultiplier: 4,
-  pushPullIntervalMs: 15_000,
-  exchangeTimeoutMs: 2_000,
-  announceIntervalMs: 5_000,
-  pauseMs: 1_000,
-  tableVersionIntervalMs: 50,
-  promptGossipIntervalMs: 20,
-  hintIntervalMs: 200,
-}
+/**
+ * One member is probed in each interval. Lower: crashes are detected sooner, at the cost of more
+ * packets. A member in poor health multiplies it by up to 4.
+ */
+export const PROBE_INTERVAL_MS = 500
+/**
+ * Limits for the time to wait for a direct ack. Between them, it is three times the slowest of the
+ * last round trips.
+ */
+export const MIN_PROBE_TIMEOUT_MS = 200
+export const MAX_PROBE_TIMEOUT_MS = 400
+/** Number of members that are asked to probe a member that did not answer. */
+export const INDIRECT_PROBES = 3
+/**
+ * Multiplied with log10(max(10, members)) and the probe interval, this is the shortest time for a
+ * suspect to refute. Lower: dead members are detected sooner, and slow members are declared dead
+ * more often.
+ */
+export const SUSPICION_MULTIPLIER = 3
+/** The longest time to refute is this many times the shortest. */
+export const SUSPICION_MAX_MULTIPLIER = 4
+export const GOSSIP_INTERVAL_MS = 100
+/** Number of members that get each gossip round. */
+export const GOSSIP_PEERS = 3
+/** Each member sends an update this many times ceil(log10(members + 1)) times. */
+export const RETRANSMIT_MULTIPLIER = 4
+export const PUSH_PULL_INTERVAL_MS = 15_000
+/** For a push/pull, and for a ping over TCP. */
+export const EXCHANGE_TIMEOUT_MS = 2_000
+/**
+ * One dead member and the seeds that never answered are contacted again after this time, or up to
+ * twice that.
+ */
+export const ANNOUNCE_INTERVAL_MS = 5_000
+/** After a longer gap between two events, this process counts as paused. */
+export const PAUSE_MS = 1_000
+/** Shortest interval between updates if only the version of the routing table changed. */
+export const TABLE_VERSION_INTERVAL_MS = 50
+/** Shortest interval between two extra gossip rounds. */
+export const PROMPT_GOSSIP_INTERVAL_MS = 20
+/** Shortest interval between two probes of a member that `hintUnreachable` has started. */
+export const HINT_INTERVAL_MS = 200
 
 /**
  * Acks that took longer, in ms, are not used to compare clocks. The error is up to half of it.

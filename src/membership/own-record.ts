@@ -3,12 +3,13 @@
  *
  * Every change of the meta is a new incarnation, because `(generation, processId, incarnation)`
  * must identify the content of a record. The routing table version can change many times a second,
- * so a change of only this version waits until `tableVersionIntervalMs` have passed since the last
- * one.
+ * so a change of only this version waits until `TABLE_VERSION_INTERVAL_MS` have passed since the
+ * last one.
  */
 import { NO_BYTES } from '../lib/bytes.ts'
 import type { Address } from '../transport/transport.ts'
 import type { MemberMeta } from './membership.ts'
+import { TABLE_VERSION_INTERVAL_MS } from './options.ts'
 import type { MemberRecord } from './record.ts'
 import { encodeMeta } from './wire/record-codec.ts'
 
@@ -69,10 +70,10 @@ export class OwnRecord {
   }
 
   /** When the meta may be published: 0 for now, undefined if it is published already. */
-  publishInMs(nowMs: number, tableVersionIntervalMs: number): number | undefined {
+  publishInMs(nowMs: number): number | undefined {
     if (encodeMeta(this.#wanted).equals(this.record.metaBytes)) return undefined
     const sameElse = encodeMeta({ ...this.#wanted, tableVersion: this.record.meta.tableVersion }).equals(this.record.metaBytes)
-    return sameElse ? Math.max(0, this.#publishedMs + tableVersionIntervalMs - nowMs) : 0
+    return sameElse ? Math.max(0, this.#publishedMs + TABLE_VERSION_INTERVAL_MS - nowMs) : 0
   }
 
   publish(nowMs: number): void {

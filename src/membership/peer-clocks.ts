@@ -6,7 +6,8 @@
  * trip is therefore wrong by at most half of it (Cristian, 1989). Slow acks and acks through relays
  * are ignored.
  */
-import type { PeerClock } from '../lib/cluster-time.ts'
+import type { Clock } from '../lib/clock.ts'
+import type { MemberTime, PeerClock } from '../lib/cluster-time.ts'
 import { MAX_ROUND_TRIP_MS } from './options.ts'
 import type { MemberIdentity, MemberRecord } from './record.ts'
 
@@ -23,6 +24,20 @@ export interface AckClock {
 export class PeerClocks {
   /** By name, at most one for each known member. */
   readonly #heard = new Map<string, PeerClock>()
+  readonly #clock: Clock
+  /** The time of this member. `null` until it is known. */
+  time: MemberTime | null = null
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** What this member reports in its acks. */
+  own(): { readonly clock?: AckClock } {
+    if (this.time === null) return {}
+    const { offsetMs, settled } = this.time
+    return { clock: { clockMs: this.#clock.now() + offsetMs, wallMs: this.#clock.wallMs(), settled } }
+  }
 
   /** Stores the clocks that a known member has sent with an ack. */
   onAck({ name, generation }: MemberIdentity, { clockMs, wallMs, settled }: AckClock, sentMs: number, receivedMs: number): void {

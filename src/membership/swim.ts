@@ -22,21 +22,35 @@ import type { MemberTime, PeerClock } from '../lib/cluster-time.ts'
 import type { Logger } from '../lib/logger.ts'
 import { type Random, randomBelow, sample } from '../lib/random.ts'
 import type { Address, ExchangeTransport, PacketTransport } from '../transport/transport.ts'
+import type { Context } from './context.ts'
 import { Awareness } from './detection/awareness.ts'
 import { MemberStates } from './detection/member-states.ts'
-import { Prober, type ProberPort } from './detection/prober.ts'
+import { Prober } from './detection/prober.ts'
 import { Refutation } from './detection/refutation.ts'
-import { Exchanger, type ExchangerPort } from './gossip/exchanger.ts'
+import { Exchanger } from './gossip/exchanger.ts'
 import { Gossiper } from './gossip/gossiper.ts'
 import { MemberList } from './gossip/member-list.ts'
 import { Seeds } from './gossip/seeds.ts'
-import type { Member, MemberMeta, MemberState, Membership, MembershipEvents, MembershipStats } from './membership.ts'
-import { DEFAULT_SWIM_OPTIONS, JOIN_PROBES, LEAVE_INTERVAL_MS, LEAVE_PEERS, LEAVE_ROUNDS, type SwimOptions } from './options.ts'
+import type { Member, MemberMeta, MemberState, MembershipEvents } from './membership.ts'
+import {
+  ANNOUNCE_INTERVAL_MS,
+  GOSSIP_INTERVAL_MS,
+  HINT_INTERVAL_MS,
+  JOIN_PROBES,
+  LEAVE_INTERVAL_MS,
+  LEAVE_PEERS,
+  LEAVE_ROUNDS,
+  PAUSE_MS,
+  PROBE_INTERVAL_MS,
+  PUSH_PULL_INTERVAL_MS,
+} from './options.ts'
 import { type OwnIdentity, OwnRecord } from './own-record.ts'
 import { PeerClocks } from './peer-clocks.ts'
-import { compareGenerations, isLive, isSameMember, MAX_ORDINAL, type MemberRecord } from './record.ts'
-import { type Ack, Codec, type GossipMessage, type Ping, type PushPull } from './wire/codec.ts'
+import { isLive, isSameMember, MAX_ORDINAL, type MemberRecord } from './record.ts'
+import { Codec, type GossipMessage, type Ping, type PushPull } from './wire/codec.ts'
 import { MAX_NAME_BYTES } from './wire/record-codec.ts'
+
+export type MembershipStats = ReturnType<Swim['stats']>
 
 export interface SwimParts {
   readonly clock: Clock
@@ -46,42 +60,33 @@ export interface SwimParts {
   readonly self: OwnIdentity
   /** Members of other clusters are ignored. */
   readonly clusterId: string
-  readonly options?: Partial<SwimOptions>
   readonly events: MembershipEvents
   /** Number of messages that were rejected because of their signature. */
   readonly unsignedTotal?: () => number
-  /** See `Membership`. */
+  /** See `Swim.keysDiffer`. */
   readonly keysDiffer?: () => boolean
   readonly logger: Logger
 }
 
 /** Limit for concurrent contacts with seeds. */
 const MAX_ANNOUNCEMENTS = 16
-const MAX_NACK_AFTER_MS = 0xffff
 
-export class Swim implements Membership {
-  readonly #clock: Clock
+export class Swim {
+  readonly #context: Context
   readonly #random: Random
-  readonly #packets: PacketTransport
-  readonly #exchanger: Exchanger
-  readonly #options: SwimOptions
-  readonly #log: Logger
   readonly #unsignedTotal: () => number
   readonly #keysDiffer: () => boolean
-  readonly #codec: Codec
-  readonly #own: OwnRecord
-  readonly #list: MemberList
+  readonly #peerClocks: PeerClocks
+  readonly #exchanger: Exchanger
   readonly #gossiper: Gossiper
-  readonly #view: MemberStates
-  readonly #awareness = new Awareness()
+  readonly #states: MemberStates
   readonly #refutation: Refutation
-  readonly #peerClocks = new PeerClocks()
-  #time: MemberTime | null = null
   readonly #prober: Prober
   readonly #seeds: Seeds
   readonly #timers = new Set<Timer>()
   readonly #hintedMs = new Map<string, number>()
   #phase: 'new' | 'running' | 'leaving' | 'closed' = 'new'
+  /** Whether a push/pull with any member has succeeded. Stays true. */
   joined = false
   #announcements = 0
   #lastTurnMs = 0
@@ -100,57 +105,69 @@ export class Swim implements Membership {
     if (!Number.isSafeInteger(self.generation) || self.generation < 0 || self.generation >= MAX_ORDINAL) {
       throw new RangeError(`a generation is a whole number from 0 to below ${MAX_ORDINAL}`)
     }
-    this.#clock = clock
+    const context: Context = {
+      ...parts,
+      codec: new Codec(parts.clusterId),
+      own: new OwnRecord(self, randomBelow(random, 2 ** 32)),
+      list: new MemberList(random),
+      awareness: new Awareness(),
+      turn: (fn) => this.#turn(fn),
+      later: (ms, fn) => this.#later(ms, fn),
+    }
+    this.#context = context
     this.#random = random
-    this.#packets = parts.packets
-    this.#options = { ...DEFAULT_SWIM_OPTIONS, ...parts.options }
-    this.#log = parts.logger
     this.#unsignedTotal = parts.unsignedTotal ?? (() => 0)
     this.#keysDiffer = parts.keysDiffer ?? (() => false)
-    this.#codec = new Codec(parts.clusterId)
-    this.#exchanger = new Exchanger(parts.exchanges, this.#codec, this.#options.exchangeTimeoutMs, this.#exchangerPort())
-    this.#own = new OwnRecord(self, randomBelow(random, 2 ** 32))
-    this.#list = new MemberList(random)
-    this.#gossiper = new Gossiper(clock, parts.packets, this.#codec, this.#options, this.#list, (ms, fn) => this.#later(ms, fn))
-    this.#view = new MemberStates(clock, this.#options, this.#list, this.#gossiper, parts.events, parts.logger)
-    this.#refutation = new Refutation(this.#own, this.#gossiper, this.#awareness, parts.events, parts.logger)
-    this.#prober = new Prober(clock, randomBelow(random, 2 ** 32), this.#options, this.#awareness, this.#proberPort())
-    this.#seeds = new Seeds(random, this.#options.announceIntervalMs)
+    const clocks = new PeerClocks(clock)
+    const merge = (state: PushPull): void => this.#merge(state)
+    const exchanger = new Exchanger(context, clocks, merge, (reason, from) => this.#refuse(reason, from))
+    const gossiper = new Gossiper(context)
+    const states = new MemberStates(context, gossiper)
+    this.#peerClocks = clocks
+    this.#exchanger = exchanger
+    this.#gossiper = gossiper
+    this.#states = states
+    this.#refutation = new Refutation(context, gossiper)
+    this.#prober = new Prober(context, { gossiper, exchanger, states, clocks }, randomBelow(random, 2 ** 32))
+    this.#seeds = new Seeds(random)
   }
 
+  /** Another member has answered in the last 15 s, but with none of this member's keys. */
   get keysDiffer(): boolean {
     return this.#keysDiffer()
   }
 
+  /** Starts probes and gossip, and joins through the seeds. */
   start(): void {
     if (this.#phase !== 'new') return
     this.#phase = 'running'
-    this.#lastTurnMs = this.#clock.now()
-    this.#packets.onPacket((packet, from) => this.#turn(() => this.#receivePacket(packet, from)))
+    const { awareness, clock, list, own, packets } = this.#context
+    this.#lastTurnMs = clock.now()
+    packets.onPacket((packet, from) => this.#turn(() => this.#receivePacket(packet, from)))
     this.#exchanger.listen()
-    const { gossipIntervalMs, probeIntervalMs, pushPullIntervalMs, announceIntervalMs } = this.#options
-    this.#gossiper.spread(this.#own.record)
+    this.#gossiper.spread(own.record)
     this.#publish()
     this.#every(
       0,
-      () => gossipIntervalMs,
+      () => GOSSIP_INTERVAL_MS,
       () => this.#gossipTurn(),
     )
     this.#every(
-      this.#random.next() * probeIntervalMs,
-      () => this.#awareness.scale(probeIntervalMs),
+      this.#random.next() * PROBE_INTERVAL_MS,
+      () => awareness.scale(PROBE_INTERVAL_MS),
       () => this.#probeNext(),
     )
     // Starts at a random time, so that members that started together do not act together.
     this.#every(
-      pushPullIntervalMs * this.#random.next(),
-      () => pushPullIntervalMs * (0.75 + this.#random.next() / 2),
-      () => this.#pushPullWith(this.#list.sampleLive(1)[0]),
+      PUSH_PULL_INTERVAL_MS * this.#random.next(),
+      () => PUSH_PULL_INTERVAL_MS * (0.75 + this.#random.next() / 2),
+      () => this.#pushPullWith(list.sampleLive(1)[0]),
     )
-    const leisureMs = (): number => announceIntervalMs * (1 + this.#random.next())
+    const leisureMs = (): number => ANNOUNCE_INTERVAL_MS * (1 + this.#random.next())
     this.#every(leisureMs(), leisureMs, () => this.#announceToTheDead())
   }
 
+  /** Stops without telling the others. See `leave`. */
   close(): void {
     this.#phase = 'closed'
     this.#prober.reset()
@@ -158,103 +175,130 @@ export class Swim implements Membership {
     this.#timers.clear()
   }
 
-  /** Has the old routing table version while a new one waits to be published. */
+  /**
+   * This member as the others see it. Has the old routing table version while a new one waits to be
+   * published.
+   */
   self(): Member {
-    return this.#own.record
+    return this.#context.own.record
   }
 
+  /** All other known members in no order, including dead ones and those that left. */
   members(): readonly Member[] {
-    return this.#list.all()
+    return this.#context.list.all()
   }
 
   member(name: string): Member | undefined {
-    return this.#list.get(name)
+    return this.#context.list.get(name)
   }
 
-  /** At most 256 are kept. */
+  /**
+   * Replaces the list of addresses to contact until their members are known. It does not remove any
+   * member. At most 256 are kept.
+   */
   setSeeds(addresses: readonly Address[]): void {
-    this.#seeds.replace(addresses, this.#clock.now())
+    this.#seeds.replace(addresses, this.#context.clock.now())
   }
 
-  /** Throws a `RangeError`, without any change, if the meta would exceed 512 bytes. */
+  /**
+   * Changes what this member publishes, and gossips it at once with a higher incarnation. Throws a
+   * `RangeError`, without any change, if the meta would exceed 512 bytes.
+   */
   updateMeta(change: Partial<MemberMeta>): void {
-    this.#own.setMeta(change)
+    this.#context.own.setMeta(change)
     this.#publish()
   }
 
+  /** The time of this member, which acks report from now on. */
   setClock(time: MemberTime): void {
-    this.#time = time
+    this.#peerClocks.time = time
   }
 
-  peerClocks(): PeerClock[] {
-    return this.#peerClocks.of(this.#list.live())
+  /**
+   * The clocks that live members have last reported. Offsets are relative to the monotonic time of
+   * `Clock.now`.
+   */
+  peerClocks(): readonly PeerClock[] {
+    return this.#peerClocks.of(this.#context.list.live())
   }
 
+  /** The pod with this UID was deleted, so its process has ended. The member cannot refute this. */
   confirmGone(name: string, uid: string): void {
+    const { list, logger, own } = this.#context
     if (uid === '' || this.#phase === 'closed') return
-    const self = this.#own.record
+    const self = own.record
     if (name === self.name) {
       if (uid === self.meta.uid) this.#later(0, () => this.#refutation.onReplaced())
       return
     }
-    const held = this.#list.get(name)
+    const held = list.get(name)
     // A member that was declared dead is marked as confirmed gone, without an event.
     if (held === undefined || held.meta.uid !== uid || held.confirmedGone) return
-    this.#log.info({ member: name, generation: held.generation }, 'Kubernetes deleted the pod of a member')
-    this.#view.applyUpdate({ ...held, state: 'dead', confirmedGone: true, suspectedBy: '' })
+    logger.info({ member: name, generation: held.generation }, 'Kubernetes deleted the pod of a member')
+    this.#states.applyUpdate({ ...held, state: 'dead', confirmedGone: true, suspectedBy: '' })
     this.#gossiper.promptly()
   }
 
+  /** A connection to this member failed. It is probed now instead of in turn. */
   hintUnreachable(name: string): void {
-    const held = this.#list.get(name)
-    const nowMs = this.#clock.now()
+    const { clock, list } = this.#context
+    const held = list.get(name)
+    const nowMs = clock.now()
     if (this.#phase !== 'running' || held === undefined || !isLive(held)) return
-    if (nowMs - (this.#hintedMs.get(name) ?? Number.NEGATIVE_INFINITY) < this.#options.hintIntervalMs) return
+    if (nowMs - (this.#hintedMs.get(name) ?? Number.NEGATIVE_INFINITY) < HINT_INTERVAL_MS) return
     this.#hintedMs.set(name, nowMs)
     this.#prober.probe(held, true)
   }
 
-  /** A second call waits for the first one to finish. `close` ends both without calling `done`. */
+  /**
+   * Tells the others that this member leaves, for at most `timeoutMs`. Then closes and calls
+   * `done`. A second call waits for the first one to finish. `close` ends both without calling
+   * `done`.
+   */
   leave(timeoutMs: number, done: () => void): void {
+    const { clock, own } = this.#context
     if (this.#phase === 'new' || this.#phase === 'closed') {
       this.#phase = 'closed'
-      this.#clock.soon(done)
+      clock.soon(done)
       return
     }
     this.#left.push(done)
     if (this.#phase === 'leaving') return
     this.#phase = 'leaving'
     this.#prober.reset()
-    this.#own.leave()
-    this.#gossiper.spread(this.#own.record)
+    own.leave()
+    this.#gossiper.spread(own.record)
     const intervalMs = Math.min(LEAVE_INTERVAL_MS, Math.max(0, timeoutMs) / LEAVE_ROUNDS)
     this.#later(0, () => this.#announceLeave(LEAVE_ROUNDS, intervalMs))
   }
 
-  stats(): MembershipStats {
+  stats() {
     const states: Record<MemberState, number> = { alive: 0, suspect: 0, dead: 0, left: 0 }
-    for (const member of this.#list.all()) states[member.state]++
+    for (const member of this.#context.list.all()) states[member.state]++
     return {
       ...states,
       probesTotal: this.#prober.probesTotal,
       probeFailuresTotal: this.#prober.failuresTotal,
-      suspicionsTotal: this.#view.suspicionsTotal,
+      suspicionsTotal: this.#states.suspicionsTotal,
       refutationsTotal: this.#refutation.refutationsTotal,
       packetsSentTotal: this.#gossiper.packetsSentTotal,
       packetsReceivedTotal: this.#packetsReceivedTotal,
       packetsRefusedTotal: this.#packetsRefusedTotal,
+      /** Packets and exchanges that no known key has signed. 0 without keys. */
       packetsUnsignedTotal: this.#unsignedTotal(),
-      localHealth: this.#awareness.score,
+      /** The awareness score, from 0 (healthy) to 3. */
+      localHealth: this.#context.awareness.score,
     }
   }
 
   #announceLeave(rounds: number, intervalMs: number): void {
-    if (rounds === 0 || this.#list.live().length === 0) {
+    const { list, own } = this.#context
+    if (rounds === 0 || list.live().length === 0) {
       this.close()
       for (const done of this.#left) done()
       return
     }
-    for (const { address } of this.#list.sampleLive(LEAVE_PEERS)) this.#sendRecord(address, this.#own.record)
+    for (const { address } of list.sampleLive(LEAVE_PEERS)) this.#sendRecord(address, own.record)
     this.#later(intervalMs, () => this.#announceLeave(rounds - 1, intervalMs))
   }
 
@@ -265,21 +309,22 @@ export class Swim implements Membership {
    */
   #turn(fn: () => void): void {
     if (this.#phase !== 'running' && this.#phase !== 'leaving') return
-    const nowMs = this.#clock.now()
+    const { awareness, clock, logger } = this.#context
+    const nowMs = clock.now()
     const gapMs = nowMs - this.#lastTurnMs
     this.#lastTurnMs = nowMs
     // Gossip rounds cause a turn in each interval.
-    this.#awareness.observeLag(gapMs - this.#options.gossipIntervalMs)
-    if (gapMs > this.#options.pauseMs) {
-      this.#log.warn({ gapMs: Math.round(gapMs) }, 'process was paused')
+    awareness.observeLag(gapMs - GOSSIP_INTERVAL_MS)
+    if (gapMs > PAUSE_MS) {
+      logger.warn({ gapMs: Math.round(gapMs) }, 'process was paused')
       this.#prober.reset()
-      this.#view.extendDeadlines()
+      this.#states.extendDeadlines()
     }
     fn()
   }
 
   #later(ms: number, fn: () => void): Timer {
-    const timer = this.#clock.after(ms, () => {
+    const timer = this.#context.clock.after(ms, () => {
       this.#timers.delete(timer)
       this.#turn(fn)
     })
@@ -300,19 +345,19 @@ export class Swim implements Membership {
   }
 
   #gossipTurn(): void {
-    const convicted = this.#view.declareDead(this.#own.record.name)
     // Sent once and directly, so that a live member can refute it.
-    for (const dead of convicted) this.#sendRecord(dead.address, dead)
+    for (const dead of this.#states.declareDead()) this.#sendRecord(dead.address, dead)
     this.#gossiper.round()
     this.#announceToSeeds()
   }
 
   #publish(): void {
     if (this.#phase === 'closed' || this.#phase === 'leaving') return
-    const waitMs = this.#own.publishInMs(this.#clock.now(), this.#options.tableVersionIntervalMs)
+    const { clock, own } = this.#context
+    const waitMs = own.publishInMs(clock.now())
     if (waitMs === 0) {
-      this.#own.publish(this.#clock.now())
-      this.#gossiper.spread(this.#own.record)
+      own.publish(clock.now())
+      this.#gossiper.spread(own.record)
       this.#gossiper.promptly()
     } else if (waitMs !== undefined && !this.#publishDue && this.#phase === 'running') {
       this.#publishDue = true
@@ -327,7 +372,7 @@ export class Swim implements Membership {
 
   #receivePacket(packet: Buffer, from: Address): void {
     this.#packetsReceivedTotal++
-    const decoded = this.#codec.decodePacket(packet)
+    const decoded = this.#context.codec.decodePacket(packet)
     if (!decoded.ok) {
       this.#refuse(decoded.reason, from)
       return
@@ -343,14 +388,14 @@ export class Swim implements Membership {
           this.#prober.relay(from, message)
           break
         case 'ack':
-          this.#acked(message)
+          this.#prober.acked(message)
           break
         case 'nack':
           this.#prober.nacked(message.sequence)
           break
         case 'member':
-          if (message.record.name === this.#own.record.name) this.#refutation.onUpdate(message.record, this.joined)
-          else this.#view.applyUpdate(message.record)
+          if (message.record.name === this.self().name) this.#refutation.onUpdate(message.record, this.joined)
+          else if (this.joined) this.#states.applyUpdate(message.record)
           break
       }
     }
@@ -362,127 +407,72 @@ export class Swim implements Membership {
 
   #refuse(reason: string, from: Address): void {
     this.#packetsRefusedTotal++
-    this.#log.debug({ reason, from }, 'gossip message rejected')
+    this.#context.logger.debug({ reason, from }, 'gossip message rejected')
   }
 
   // Probes.
 
   #probeNext(): void {
     if (this.#phase !== 'running') return
-    const target = this.#list.nextToProbe()
+    const target = this.#context.list.nextToProbe()
     if (target !== undefined) this.#prober.probe(target, false)
   }
 
   #answerPing({ sequence, target, source }: Ping, from: Address): void {
-    if (!isSameMember(target, this.#own.record)) {
+    const { list, own } = this.#context
+    if (!isSameMember(target, own.record)) {
       // The ping was meant for an earlier process, or for another member with this address.
-      this.#sendRecord(from, this.#own.record)
+      this.#sendRecord(from, own.record)
       return
     }
-    const ack: GossipMessage = { type: 'ack', sequence, from: this.#own.record, ...this.#ackClock() }
+    const ack: GossipMessage = { type: 'ack', sequence, from: own.record, ...this.#peerClocks.own() }
     // A prober that is not alive in this member's list must know, so that it can refute this or
     // exit.
-    const held = this.#list.get(source.name)
+    const held = list.get(source.name)
     const tells = held !== undefined && (held.state !== 'alive' || held.generation > source.generation)
     if (tells) this.#gossiper.send(from, { type: 'member', record: held }, ack)
     else this.#gossiper.send(from, ack)
   }
 
-  #acked(ack: Ack): void {
-    const sentMs = this.#prober.acked(ack.sequence, ack.from)
-    if (sentMs !== null) this.#noteClock(ack, sentMs)
-  }
-
-  #noteClock({ from, clock }: Ack, sentMs: number): void {
-    const held = this.#list.get(from.name)
-    if (clock === undefined || held === undefined || !isSameMember(held, from)) return
-    this.#peerClocks.onAck(from, clock, sentMs, this.#clock.now())
-  }
-
-  #ackClock(): Pick<Ack, 'clock'> {
-    if (this.#time === null) return {}
-    const { offsetMs, settled } = this.#time
-    return { clock: { clockMs: this.#clock.now() + offsetMs, wallMs: this.#clock.wallMs(), settled } }
-  }
-
-  #proberPort(): ProberPort {
-    return {
-      later: (ms, fn) => this.#later(ms, fn),
-      sendPing: (to, sequence, target) => {
-        const ping: GossipMessage = { type: 'ping', sequence, target, source: this.#own.record }
-        const held = this.#list.get(target.name)
-        // The suspicion comes first, so that the ack can already refute it (buddy system of
-        // Lifeguard).
-        if (held?.state === 'suspect') this.#gossiper.send(to, { type: 'member', record: held }, ping)
-        else this.#gossiper.send(to, ping)
-      },
-      sendPingRequest: (relay, sequence, target, nackAfterMs) => {
-        const bounded = Math.min(nackAfterMs, MAX_NACK_AFTER_MS)
-        this.#gossiper.send(relay.address, { type: 'ping-request', sequence, target, address: target.address, nackAfterMs: bounded })
-      },
-      sendAck: (to, sequence, from) => this.#gossiper.send(to, { type: 'ack', sequence, from }),
-      sendNack: (to, sequence) => this.#gossiper.send(to, { type: 'nack', sequence }),
-      pingByExchange: (target, timeoutMs, answered) => {
-        const sentMs = this.#clock.now()
-        this.#exchanger.ping(target, timeoutMs, (ack) => {
-          this.#noteClock(ack, sentMs)
-          answered()
-        })
-      },
-      chooseRelays: (target, count) => this.#list.sampleLive(count, target.name),
-      probeFailed: (target) => this.#suspect(target),
-    }
-  }
-
-  #suspect(target: MemberRecord): void {
-    const held = this.#list.get(target.name)
-    if (held === undefined || compareGenerations(held, target) !== 0 || !isLive(held)) return
-    this.#view.applyUpdate({ ...held, state: 'suspect', suspectedBy: this.#own.record.name })
-    this.#gossiper.promptly()
-  }
-
   // Push/pull.
 
-  #exchangerPort(): ExchangerPort {
-    return {
-      clock: () => this.#ackClock(),
-      self: () => this.#own.record,
-      others: () => this.#list.all(),
-      merge: (state) => this.#merge(state),
-      refused: (reason, from) => this.#refuse(reason, from),
-      turn: (fn) => this.#turn(fn),
-    }
-  }
-
+  /**
+   * Updates about this member come first: its generation must be final before it learns of other
+   * members, because it connects to them with that generation.
+   */
   #merge({ source, records }: PushPull): void {
+    const { list, logger } = this.#context
+    const { name } = this.self()
+    for (const record of records) if (record.name === name) this.#refutation.onUpdate(record, this.joined)
     for (const record of records) {
       if (this.#phase === 'closed') return
-      if (record.name === this.#own.record.name) this.#refutation.onUpdate(record, this.joined)
-      else this.#view.applyPushPull(record, source.name)
+      if (record.name !== name) this.#states.applyPushPull(record, source.name)
     }
-    if (this.joined || source.name === this.#own.record.name) return
+    if (this.joined || source.name === name) return
     this.joined = true
-    this.#log.info({ through: source.name, members: this.#view.size }, 'joined the cluster')
-    if (this.#time?.settled !== false) return
-    for (const peer of this.#list.sampleLive(JOIN_PROBES)) this.#prober.probe(peer, false)
+    logger.info({ through: source.name, members: this.#states.size }, 'joined the cluster')
+    if (this.#peerClocks.time?.settled !== false) return
+    for (const peer of list.sampleLive(JOIN_PROBES)) this.#prober.probe(peer, false)
   }
 
   #announceToSeeds(): void {
+    const { clock } = this.#context
     const isMet = (address: Address, name: string | undefined): boolean => this.#isMet(address, name)
-    for (const seed of this.#seeds.takeDue(this.#clock.now(), MAX_ANNOUNCEMENTS - this.#announcements, isMet)) {
+    for (const seed of this.#seeds.takeDue(clock.now(), MAX_ANNOUNCEMENTS - this.#announcements, isMet)) {
       this.#announcements++
       this.#exchanger.pushPull(seed, (name) => {
         this.#announcements--
-        this.#seeds.tried(seed, name, this.joined, this.#clock.now())
+        this.#seeds.tried(seed, name, this.joined, clock.now())
       })
     }
   }
 
   #isMet(address: Address, name: string | undefined): boolean {
-    const self = this.#own.record
+    const { list } = this.#context
+    const self = this.self()
     if (address === self.address || name === self.name) return true
-    const answered = name === undefined ? undefined : this.#list.get(name)
-    return (answered !== undefined && isLive(answered)) || this.#list.live().some((member) => member.address === address)
+    const answered = name === undefined ? undefined : list.get(name)
+    return (answered !== undefined && isLive(answered)) || list.live().some((member) => member.address === address)
   }
 
   /**
@@ -490,7 +480,7 @@ export class Swim implements Membership {
    * deleted are not contacted.
    */
   #announceToTheDead(): void {
-    const dead = this.#list.all().filter((member) => member.state === 'dead' && !member.confirmedGone)
+    const dead = this.#context.list.all().filter((member) => member.state === 'dead' && !member.confirmedGone)
     this.#pushPullWith(sample(this.#random, dead, 1)[0])
   }
 

@@ -50,6 +50,17 @@ export class Histogram {
     series.sum += value * times
   }
 
+  /**
+   * Adds the counts by bucket to `into`, without the series whose first label value is in `except`.
+   */
+  addCounts(into: number[], except: ReadonlySet<string>): void {
+    const [label = ''] = this.#labels
+    for (const { labels, counts } of this.#series.values()) {
+      if (except.has(labels[label] ?? '')) continue
+      for (const [bucket, count] of counts.entries()) into[bucket] = (into[bucket] ?? 0) + count
+    }
+  }
+
   /** Returns the samples for Prometheus: cumulative buckets, sum and count. */
   collect(): HistogramValue[] {
     const values: HistogramValue[] = []

@@ -11,21 +11,24 @@
  * Entries that the copy still has in addition were removed by the primary, or belong to a former
  * owner. `sync/copy-merge.ts` sends both kinds to the primary, which decides.
  */
+import { CommandRunner } from '../collections/index.ts'
 import { ByteWriter } from '../lib/bytes.ts'
+import type { Delta } from '../lib/delta.ts'
 import { Entry } from '../lib/entry.ts'
 import { EntryHandle } from '../lib/entry-handle.ts'
+import { EVENT_MERGED, EVENT_MERGED_DELETE } from '../lib/key-event.ts'
 import type { RequestBatch } from '../lib/request-batch.ts'
 import { SLOT_COUNT, slotOf } from '../lib/slot.ts'
 import { SlotSet } from '../lib/slot-set.ts'
 import { compareStamps, compareVersions } from '../lib/version.ts'
 import { sameTerm, type Term } from '../placement/index.ts'
 import type { Context } from './core/context.ts'
-import { encodeTerms, KIND_TERMS } from './core/messages.ts'
-import { type PeerLink, type PeerLinkEvents, sameProcess } from './core/peers.ts'
+import { encodeTerms, KIND_RESEND_ENTRY, KIND_TERMS } from './core/messages.ts'
+import { type PeerIdentity, type PeerLink, type PeerLinkEvents, sameProcess } from './core/peers.ts'
 import type { ApplyResult } from './core/slot-store.ts'
 import { MIGRATING, NONE, PRIMARY } from './core/slot-table.ts'
 import type { PurgeWatermarksBySlot } from './core/watermark-table.ts'
-import { EVICTING_MS, PRIMARY_SILENCE_MS, READ_HINT_INTERVAL } from './options.ts'
+import { CALL_TIMEOUT_MS, ENTRY_CHECK_MS, EVICTING_MS, PRIMARY_SILENCE_MS, READ_HINT_INTERVAL } from './options.ts'
 import type { OwnershipTransfer } from './ownership/transfer.ts'
 import type { Replicas } from './replicas/replicas.ts'
 import type { DigestCheck, ReplicaStatus } from './stream/frames.ts'
@@ -39,6 +42,13 @@ export interface LocalReplicaParts {
   readonly streams: SlotStreams
   readonly transfer: OwnershipTransfer
   readonly watermarks: Pick<PurgeWatermarks, 'onDeposed' | 'discardBelowWatermark'>
+}
+
+/** A request for a whole entry. */
+interface EntryRequest {
+  readonly session: ReplicationReceiver
+  readonly slot: number
+  readonly atMs: number
 }
 
 export class LocalReplicas implements ReceiverEvents {
@@ -55,6 +65,9 @@ export class LocalReplicas implements ReceiverEvents {
   #evictedMs = Number.NEGATIVE_INFINITY
   readonly #found = new Entry()
   readonly #place = new EntryHandle()
+  readonly #commands = new CommandRunner()
+  /** By key, as latin1. */
+  readonly #requested = new Map<string, EntryRequest>()
 
   constructor(context: Context, parts: LocalReplicaParts) {
     this.#context = context
@@ -94,18 +107,60 @@ export class LocalReplicas implements ReceiverEvents {
     if (this.#streams.last(slot) !== session && watermarks.mayBeDeleted(entry, slot)) return -1
     store.handleAt(run, i, hybrid.physicalMs(), this.#place)
     const outcome = this.apply(entry, slot, this.#place)
+    this.#answered(entry)
     // The owner of a slot does not acknowledge an entry of a deposed primary that it discards.
     return outcome === 'full' || (outcome === 'stale' && table.isPrimary(slot)) ? slot : -1
   }
 
+  delta(session: ReplicationReceiver, entry: Entry, delta: Delta): number {
+    const { key, keyStart, keyEnd } = entry
+    const slot = slotOf(key, keyStart, keyEnd)
+    const { store, table, watermarks } = this.#context
+    if (this.#streams.last(slot) !== session && watermarks.mayBeDeleted(entry, slot)) return -1
+    const found = this.#found
+    const isKnown = store.peek(key, keyStart, keyEnd, found, slot, this.#place)
+    if (isKnown && compareVersions(found, entry) >= 0) return table.isPrimary(slot) ? slot : -1
+    const { collection } = this.#commands
+    if (!isKnown || compareVersions(found, delta) !== 0 || !this.#commands.follow(delta, found)) {
+      // The copy was evicted, or comes from another primary.
+      this.#requestEntry(session, key.subarray(keyStart, keyEnd), slot)
+      return -1
+    }
+    entry.kind = collection.kind
+    entry.setValue(collection.buffer, collection.start, collection.end)
+    // An entry that is sent on must not refer to the store.
+    if (table.role(slot) !== NONE) entry.setValue(Buffer.from(entry.valueBytes()))
+    return this.apply(entry, slot, this.#place, delta) === 'full' ? slot : -1
+  }
+
+  #requestEntry(session: ReplicationReceiver, key: Buffer, slot: number): void {
+    const name = key.toString('latin1')
+    if (this.#requested.has(name)) return
+    this.#requested.set(name, { session, slot, atMs: this.#context.clock.now() })
+    this.#context.calls.tell(session.peer.name, KIND_RESEND_ENTRY, key)
+  }
+
+  #answered({ key, keyStart, keyEnd }: Entry): void {
+    if (this.#requested.size > 0) this.#requested.delete(key.toString('latin1', keyStart, keyEnd))
+  }
+
+  get awaited(): SlotSet | null {
+    if (this.#requested.size === 0) return null
+    const slots = new SlotSet()
+    for (const { slot } of this.#requested.values()) slots.add(slot)
+    return slots
+  }
+
   dropped(entry: Entry): void {
-    const { store, watermarks } = this.#context
+    const { store, watermarks, replicaDropped } = this.#context
     const { key, keyStart, keyEnd } = entry
     // A tombstone that is overwritten raises the watermark at once, because the primary may crash
     // before it reports that.
-    const isTombstone = store.peek(key, keyStart, keyEnd, this.#found) && this.#found.tombstone
-    if (isTombstone && compareVersions(this.#found, entry) === 0) watermarks.raise(slotOf(key, keyStart, keyEnd), entry)
+    const isSame = store.peek(key, keyStart, keyEnd, this.#found) && compareVersions(this.#found, entry) === 0
+    if (isSame && this.#found.tombstone) watermarks.raise(slotOf(key, keyStart, keyEnd), entry)
+    if (isSame) replicaDropped(this.#found)
     store.drop(key, keyStart, keyEnd, entry)
+    this.#answered(entry)
   }
 
   touched({ key, keyStart, keyEnd }: Entry): void {
@@ -128,7 +183,22 @@ export class LocalReplicas implements ReceiverEvents {
     })
   }
 
+  get observes(): boolean {
+    return this.#context.changes.observes
+  }
+
+  changed(buffer: Buffer, start: number, end: number, event: number, origin: string): void {
+    this.#context.changes.received(buffer, start, end, event, origin)
+  }
+
+  /** See `ReplicationReceiver.changesUntilMs`. */
+  changesUntilMs(owner: PeerIdentity): number {
+    const session = this.#receivers.get(owner.name)
+    return session?.peer.generation === owner.generation ? session.changesUntilMs : Number.NEGATIVE_INFINITY
+  }
+
   gap(session: ReplicationReceiver): void {
+    this.#context.changes.reset()
     session.streamedSlots.clear()
     for (let slot = 0; slot < SLOT_COUNT; slot++) if (this.#streams.last(slot) === session) this.#uncover(slot)
     session.statusChanged()
@@ -137,14 +207,16 @@ export class LocalReplicas implements ReceiverEvents {
   /**
    * Applies an entry of a stream or snapshot. `place` is the result of a lookup that was just made.
    */
-  apply(entry: Entry, slot: number, place?: EntryHandle): ApplyResult {
+  apply(entry: Entry, slot: number, place?: EntryHandle, delta?: Delta): ApplyResult {
     this.#context.hybrid.observe(entry)
-    const outcome = this.#context.store.apply(entry, this.#context.hybrid.physicalMs(), slot, place)
+    const outcome = this.#context.store.apply(entry, this.#context.hybrid.physicalMs(), slot, place, delta)
     this.#context.table.copyReceived(slot)
     const role = this.#context.table.role(slot)
     if (role === PRIMARY || role === MIGRATING) {
-      if (outcome === 'applied') this.#parts.replicas.append(entry, slot)
-      else if (outcome === 'stale') this.conflictsTotal++
+      if (outcome === 'applied') {
+        this.#parts.replicas.append(entry, slot)
+        if (this.#context.changes.isObserved) this.#context.changes.report(entry, entry.tombstone ? EVENT_MERGED_DELETE : EVENT_MERGED)
+      } else if (outcome === 'stale') this.conflictsTotal++
       // The sender keeps the entry and tries again.
       else if (outcome === 'full') this.refusedTotal++
     } else if (outcome === 'full') {
@@ -261,12 +333,18 @@ export class LocalReplicas implements ReceiverEvents {
 
   /**
    * A transfer record in the stream keeps a replica in sync, and makes its target the primary if
-   * the target still accepts it.
+   * the target still accepts it. The target first waits for the entries of these slots that it has
+   * requested: as primary without them, it would take them for removed.
    */
   transfer(session: ReplicationReceiver, number: number, term: Term, slots: SlotSet): void {
-    const self = this.#context.self()
-    const nowMs = this.#context.clock.now()
-    const taken = sameProcess(term, self) ? this.#parts.transfer.acceptTransfer(session.peer, number, nowMs) : null
+    const { clock, self } = this.#context
+    const nowMs = clock.now()
+    const isTarget = sameProcess(term, self())
+    if (isTarget && this.#parts.transfer.isAwaited(number, nowMs) && this.awaited?.retainAll(slots).size) {
+      clock.after(ENTRY_CHECK_MS, () => this.transfer(session, number, term, slots))
+      return
+    }
+    const taken = isTarget ? this.#parts.transfer.acceptTransfer(session.peer, number, nowMs) : null
     this.#context.hybrid.observe(term)
     this.#context.table.batch(() => this.#followTransfer(session, term, slots, taken))
     if (taken !== null && taken.size > 0) {
@@ -334,6 +412,12 @@ export class LocalReplicas implements ReceiverEvents {
    */
   markSilentOutOfSync(nowMs: number): void {
     const { isGone, table } = this.#context
+    // Some requests or their answers may have been lost.
+    for (const [name, { session, slot, atMs }] of this.#requested) {
+      if (nowMs - atMs < CALL_TIMEOUT_MS) continue
+      this.#requested.delete(name)
+      session.refuse(slot)
+    }
     let changed = false
     for (const slot of table.inSyncSet()) {
       if (table.isPrimary(slot) || table.role(slot) === MIGRATING) continue

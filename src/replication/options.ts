@@ -93,7 +93,8 @@ export const SILENT_MS = 2000
  */
 export const HALT_MS = 300
 /**
- * For how long after a silence such requests are expected. Above the default `forwardTimeoutMs`.
+ * For how long after a silence such requests are expected, and how much older than its execution
+ * the version of a write can be. Above the default `forwardTimeoutMs`.
  */
 export const LONGEST_WAIT_MS = 10_000
 
@@ -134,6 +135,8 @@ export const DELETED_PER_TURN = 512
 
 /** The target accepts a transfer only within this time. Below `TAKE_BACK_MS` on all members. */
 export const ACCEPT_WITHIN_MS = 1000
+/** The target of a transfer checks so often whether the entries that it has requested are there. */
+export const ENTRY_CHECK_MS = 2
 /** After so long without a confirmation, the old owner asks whether it may take the slots back. */
 export const TAKE_BACK_MS = 2000
 /**
@@ -173,11 +176,25 @@ export const FETCH_TIMEOUT_MS = 10 * 60_000
 /** A primary with a minority term takes a quorum term after it has seen a majority for so long. */
 export const QUORUM_TERM_AFTER_MS = 10_000
 
+// Change stream
+
+/**
+ * A primary that has not confirmed its changes for so long may have made others. Listeners of this
+ * member are then told that anything may have changed. Higher: clients keep old values for longer.
+ * Lower: busy members and slow links empty the caches of clients.
+ */
+export const GAP_MS = 1000
+/** How long the other members report their changes after the last listener has left. */
+export const OBSERVE_LINGER_MS = 10_000
+
 // Fence
 
 /** An event loop that was blocked for so long may have lost its slots. */
 export const STALL_MS = 1000
-/** Time to read what arrived while the event loop was blocked. */
+/**
+ * Time to read what arrived while the event loop was blocked. Writes of clients are refused
+ * meanwhile.
+ */
 export const AFTER_STALL_MS = 100
 /** After so long without any acknowledgement, this member may be isolated. Above `BEAT_MS`. */
 export const ISOLATED_MS = 1000
@@ -210,7 +227,5 @@ export const TABLE_RETRY_MS = 1000
  * expired entry that is older than this on all copies needs no tombstone.
  */
 export const UNASSIGNED_COPY_MS = 15_000
-/** Difference between the clocks of two members that is allowed for. */
-export const CLOCK_DOUBT_MS = 1000
 /** A longer interval between two reviews counts as a silence. Above `REVIEW_MS`. */
 export const CONTACT_GAP_MS = 1500

@@ -7,12 +7,15 @@
  * members. `tick` must be called every `TICK_MS`.
  */
 import { ByteReader, ByteWriter } from '../lib/bytes.ts'
+import type { Delta } from '../lib/delta.ts'
 import type { Entry } from '../lib/entry.ts'
 import type { EntryHandle } from '../lib/entry-handle.ts'
+import type { InvalidationRule } from '../lib/invalidation-rule.ts'
+import { type ChangeListener, EVENT_EVICTED, EVENT_EXPIRED } from '../lib/key-event.ts'
 import { SLOT_COUNT } from '../lib/slot.ts'
 import { SlotSet } from '../lib/slot-set.ts'
-import type { Stamp } from '../lib/version.ts'
 import { ClusterView, type Term } from '../placement/index.ts'
+import { ChangeStream } from './core/change-stream.ts'
 import type { Context, ReplicationOptions } from './core/context.ts'
 import { decodeSlotSet, decodeTerms, encodeSlotSet, encodeTerms, KIND_MAY_DELETE_COPY, KIND_TERMS } from './core/messages.ts'
 import type { PeerIdentity, PeerLink, PeerLinkEvents } from './core/peers.ts'
@@ -58,6 +61,7 @@ export class Replication {
   readonly replicationInfo: ReplicationInfo
   readonly #context: Context
   readonly #table: SlotTable
+  readonly #changes: ChangeStream
   readonly #replicas: Replicas
   readonly #ackWaiters: AckWaiters
   readonly #transfer: OwnershipTransfer
@@ -99,10 +103,17 @@ export class Replication {
       },
       onDeposed: (slot, by) => this.#stepDown(slot, by),
     })
+    this.#changes = new ChangeStream({
+      ...options,
+      table: this.#table,
+      changesUntilMs: (owner) => this.#localReplicas.changesUntilMs(owner),
+      acknowledge: () => this.#localReplicas.statusChanged(),
+    })
     const context = {
       ...options,
       table: this.#table,
       watermarks: new WatermarkTable(),
+      changes: this.#changes,
       view: () => this.#view,
       leaving: () => this.#leaving || !options.reachesMost(),
       isFenced: () => this.#fence.isFenced,
@@ -166,6 +177,14 @@ export class Replication {
     return this.route(slot) === null || this.#transfer.isImporting(slot, this.#context.clock.now()) ? 'wait' : 'forward'
   }
 
+  /**
+   * The store has entries from disk. They count as incomplete copies: if a slot has an owner, that
+   * owner knows what is right, and otherwise a failover takes the newest version of each key.
+   */
+  restored(): void {
+    for (let slot = 0; slot < SLOT_COUNT; slot++) if (this.#context.store.slotEntries(slot) > 0) this.#table.copyReceived(slot)
+  }
+
   /** Whether any slot is incomplete. */
   get hasIncompleteSlots(): boolean {
     return this.#failoverFetch.isFetching
@@ -184,9 +203,9 @@ export class Replication {
     return this.#fence.isFenced
   }
 
-  /** See `Fence.backlogMs`. */
-  get backlogMs(): number {
-    return this.#fence.backlogMs
+  /** See `SlotOwnership.wasPaused`. */
+  get wasPaused(): boolean {
+    return this.#fence.wasPaused
   }
 
   /** Whether this member's copy may have entries that the owner of the slot lacks. */
@@ -241,16 +260,20 @@ export class Replication {
    * Applies an entry of a slot that this member is primary of, and streams it to the replicas. The
    * caller sets the version.
    */
-  write(entry: Entry, slot: number, place?: EntryHandle): ApplyResult {
-    return this.#replicas.write(entry, slot, place)
+  write(entry: Entry, slot: number, place?: EntryHandle, delta?: Delta): ApplyResult {
+    const result = this.#replicas.write(entry, slot, place, delta)
+    if (this.#changes.isObserved && result === 'applied') this.#changes.report(entry, entry.event)
+    return result
   }
 
-  /**
-   * Deletes everything of a database up to this stamp here, and later on the other members. A stamp
-   * that is not higher than the last one has no effect.
-   */
-  flushThrough(watermark: Stamp, database: number): void {
-    this.#routingTables.flushThrough(watermark, database)
+  /** See `ChangeStream.observe`. */
+  observe(listener: ChangeListener, ready: () => void): () => void {
+    return this.#changes.observe(listener, ready)
+  }
+
+  /** Applies an invalidation rule here, and later on the other members. */
+  invalidate(rule: InvalidationRule): void {
+    this.#routingTables.invalidate(rule)
   }
 
   /** Whether any replica could acknowledge a write of the slot. */
@@ -284,6 +307,7 @@ export class Replication {
       this.#localReplicas.noteEviction()
       return
     }
+    if (!entry.tombstone && this.#changes.isObserved) this.#changes.report(entry, evicted ? EVENT_EVICTED : EVENT_EXPIRED)
     if (entry.tombstone || evicted || !this.#expiryTombstones.onExpired(entry, slot)) this.#replicas.writeDrop(entry, slot)
   }
 
@@ -365,7 +389,7 @@ export class Replication {
 
   /** Whether everything that can be transferred has been transferred. */
   isDrained(): boolean {
-    if (this.#table.primaries + this.#table.migrating === 0) return true
+    if (this.#table.primaries + this.#table.migrating === 0 && !this.#copyMerge.isPending) return true
     const self = this.#context.self().name
     // Members that are stopping or stopped accept nothing. A crashed member may return in time.
     return this.#view.ring.names.every((name) => name === self || this.#view.isLeaving(name) || this.#view.isConfirmedGone(name))
@@ -411,6 +435,7 @@ export class Replication {
     }
     this.#failover.tick(nowMs)
     this.#replicas.tick(nowMs)
+    this.#changes.tick(nowMs)
     if (nowMs - this.#lastBeatMs >= BEAT_MS) {
       this.#lastBeatMs = nowMs
       // A comparison also serves as a heartbeat.

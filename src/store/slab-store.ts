@@ -10,7 +10,8 @@
  * - Overwrites: in place if the new record fits, else in a new block.
  * - Eviction: approximate, by sampling (`eviction-policy.ts`, `evictor.ts`).
  * - Expiry: expired entries and old tombstones are found by time (`expiry-wheel.ts`, `sweeper.ts`).
- * - Flush: deletes all entries up to a stamp (`flush-watermark.ts`).
+ * - Invalidation: rules make old entries invisible at once (`invalidation-rules.ts`). They are
+ *   removed in small steps (`invisible-entries.ts`).
  *
  * At most 32 GiB can be addressed. The cost of an operation is proportional to what is requested. A
  * large value may evict thousands of small entries, and a flush examines the entries around its
@@ -18,22 +19,26 @@
  */
 import assert from 'node:assert/strict'
 import { NO_BYTES } from '../lib/bytes.ts'
+import type { Delta } from '../lib/delta.ts'
 import { Entry, NEVER } from '../lib/entry.ts'
 import type { EntryHandle } from '../lib/entry-handle.ts'
+import type { InvalidationRule } from '../lib/invalidation-rule.ts'
 import type { Random } from '../lib/random.ts'
 import type { RequestBatch } from '../lib/request-batch.ts'
-import { SLOT_COUNT, slotOf } from '../lib/slot.ts'
+import { slotOf } from '../lib/slot.ts'
+import type { StoreLog } from '../lib/store-log.ts'
 import { DATABASES } from '../lib/stored-key.ts'
 import type { Stamp, Version } from '../lib/version.ts'
 import { EvictionRanking } from './eviction/eviction-policy.ts'
 import { Evictor } from './eviction/evictor.ts'
 import { Sweeper } from './eviction/sweeper.ts'
-import { FlushWatermark } from './flush-watermark.ts'
 import { BatchLookup } from './indexes/batch-lookup.ts'
 import { FIXED_BYTES, Indexes } from './indexes/indexes.ts'
 import { KeySearch } from './indexes/key-search.ts'
 import { NO_KEY, RandomKeySampler, UNFINISHED } from './indexes/random-key.ts'
+import { InvisibleEntries, prefixOfDatabase } from './invisible-entries.ts'
 import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from './memory/record-layout.ts'
+import { NewestStamps } from './newest-stamps.ts'
 import {
   type ApplyOutcome,
   type DropReason,
@@ -41,6 +46,7 @@ import {
   type EvictionPolicy,
   LARGE_BYTES,
   type RandomKeyOutcome,
+  type Rules,
   type SearchQuery,
   type SlotDigest,
   type Store,
@@ -69,8 +75,11 @@ const MAX_OUTSIDER_BYTES = 64 * 1024
  */
 const MAX_KEPT = 100_000
 const KEPT_SHARE = 1 / 8
+/** Number of entries of a flushed database that are removed together. */
+const FLUSH_STEPS = 10_000
 
 export class SlabStore implements Store {
+  log: StoreLog | null = null
   readonly #random: Random
   readonly #indexes: Indexes
   readonly #eviction: EvictionRanking
@@ -79,13 +88,15 @@ export class SlabStore implements Store {
   readonly #search: KeySearch
   readonly #sweeper: Sweeper
   readonly #sample: RandomKeySampler
-  readonly #floor: FlushWatermark
+  readonly #newest: NewestStamps
+  readonly #invisible: InvisibleEntries
   readonly #scanned = new Entry()
   /** A copy of an entry whose bytes are in the arena. */
   readonly #copied = new Entry()
   /** The last two buffers that were found to be outside the arena, often of a key and a value. */
   #outsider: Buffer = NO_BYTES
   #earlierOutsider: Buffer = NO_BYTES
+  readonly #tombstoneMs: number
   #maxMemoryBytes: number
   /** Invalidates `EntryHandle`s. */
   #revision = 0
@@ -100,6 +111,7 @@ export class SlabStore implements Store {
   constructor(options: StoreOptions, random: Random) {
     const { maxMemoryBytes } = options
     this.#random = random
+    this.#tombstoneMs = options.tombstoneMs
     this.#maxMemoryBytes = maxMemoryBytes
     this.#indexes = new Indexes(arenaBytesFor(maxMemoryBytes), segmentBytesFor(maxMemoryBytes), options.tombstoneMs, random)
     this.#eviction = new EvictionRanking(options.evictionPolicy, random)
@@ -107,26 +119,32 @@ export class SlabStore implements Store {
     this.#finder = new BatchLookup(this.#indexes)
     this.#search = new KeySearch(this.#indexes)
     this.#sweeper = new Sweeper(this.#indexes, this.#evictor)
-    this.#floor = new FlushWatermark(this.#indexes)
+    this.#newest = new NewestStamps(this.#indexes)
+    this.#invisible = new InvisibleEntries(this.#indexes)
     this.#sample = new RandomKeySampler(this.#indexes, random)
   }
 
-  get flushWatermark(): Stamp {
-    return this.#floor.highest
-  }
-
-  get flushWatermarks(): readonly Stamp[] {
-    return this.#floor.stamps
+  get rules(): Rules {
+    return this.#indexes.rules
   }
 
   get highestStamp(): Stamp {
-    return this.#floor.newest
+    return this.#newest.highest
   }
 
-  get(key: Buffer, start: number, end: number, nowMs: number, into: Entry, slot: number = slotOf(key, start, end)): boolean {
+  get(
+    key: Buffer,
+    start: number,
+    end: number,
+    nowMs: number,
+    into: Entry,
+    slot: number = slotOf(key, start, end),
+    place?: EntryHandle,
+  ): boolean {
     const { tables, records } = this.#indexes
-    const address = tables.find(slot, this.#indexes.hashOf(key, start, end), key, start, end)
-    if (address === 0 || !records.isLive(address, nowMs)) return false
+    const known = place !== undefined && place.revision === this.#revision
+    const address = known ? place.address : tables.find(slot, this.#indexes.hashOf(key, start, end), key, start, end)
+    if (address === 0 || !this.#indexes.isVisible(address, nowMs)) return false
     records.setLastAccess(address, this.#eviction.onRead(records.lastAccessOf(address), nowMs))
     records.readInto(address, into)
     if (--this.#usesToSample === 0) this.#sampled(into, slot)
@@ -153,7 +171,7 @@ export class SlabStore implements Store {
 
   peek(key: Buffer, start: number, end: number, into: Entry, slot: number = slotOf(key, start, end), place?: EntryHandle): boolean {
     const hash = this.#indexes.hashOf(key, start, end)
-    const address = this.#indexes.tables.find(slot, hash, key, start, end)
+    const address = this.#withoutInvisible(this.#indexes.tables.find(slot, hash, key, start, end))
     if (place !== undefined) {
       place.hash = hash
       place.address = address
@@ -172,16 +190,26 @@ export class SlabStore implements Store {
   getAt(run: RequestBatch, i: number, nowMs: number, into: Entry): boolean {
     const { records } = this.#indexes
     const address = this.#addressAt(run, i)
-    if (address === 0 || !records.isLive(address, nowMs)) return false
+    if (address === 0 || !this.#indexes.isVisible(address, nowMs)) return false
     records.setLastAccess(address, this.#eviction.onRead(records.lastAccessOf(address), nowMs))
     records.readInto(address, into)
     if (--this.#usesToSample === 0) this.#sampled(into, run.slot[i] as number)
     return true
   }
 
+  peekAt(run: RequestBatch, i: number, into: Entry, place: EntryHandle): boolean {
+    const address = this.#withoutInvisible(this.#addressAt(run, i))
+    place.hash = run.hash[i] as number
+    place.address = address
+    place.revision = this.#revision
+    if (address === 0) return false
+    this.#indexes.records.readInto(address, into)
+    return true
+  }
+
   handleAt(run: RequestBatch, i: number, nowMs: number, place: EntryHandle): boolean {
     const { records } = this.#indexes
-    const address = this.#addressAt(run, i)
+    const address = this.#withoutInvisible(this.#addressAt(run, i))
     place.hash = run.hash[i] as number
     place.address = address
     place.revision = this.#revision
@@ -192,12 +220,18 @@ export class SlabStore implements Store {
     return true
   }
 
-  apply(entry: Entry, nowMs: number, slot: number = slotOf(entry.key, entry.keyStart, entry.keyEnd), place?: EntryHandle): ApplyOutcome {
+  apply(
+    entry: Entry,
+    nowMs: number,
+    slot: number = slotOf(entry.key, entry.keyStart, entry.keyEnd),
+    place?: EntryHandle,
+    delta?: Delta,
+  ): ApplyOutcome {
     const { tables, records, writers } = this.#indexes
-    if (this.#floor.isFlushed(entry)) return 'stale'
+    if (this.#indexes.rules.covers(entry.key, entry.keyStart, entry.keyEnd, entry.ms, entry.counter)) return 'stale'
     const known = place !== undefined && place.revision === this.#revision
     const hash = known ? place.hash : this.#indexes.hashOf(entry.key, entry.keyStart, entry.keyEnd)
-    const old = known ? place.address : tables.find(slot, hash, entry.key, entry.keyStart, entry.keyEnd)
+    const old = known ? place.address : this.#withoutInvisible(tables.find(slot, hash, entry.key, entry.keyStart, entry.keyEnd))
     if (old !== 0) {
       const order = records.compareVersion(old, entry.ms, entry.counter, entry.writer)
       if (order === 0) return 'same'
@@ -205,22 +239,26 @@ export class SlabStore implements Store {
       if (entry.expiresAtMs !== NEVER && !entry.needsTombstone) entry.needsTombstone = records.lastsLongerThan(old, entry.expiresAtMs)
     }
     if (entry.keyEnd - entry.keyStart > MAX_KEY_BYTES || entry.valueEnd - entry.valueStart > MAX_VALUE_BYTES) return 'full'
-    const source = this.#outside(entry)
+    // A value that was changed in place is not copied.
+    const hasValue = old !== 0 && records.hasValue(old, entry)
+    let source = hasValue ? entry : this.#outside(entry)
     const mark = old === 0 ? this.#eviction.onInsert(nowMs) : this.#eviction.onRead(records.lastAccessOf(old), nowMs)
     if (old !== 0 && this.#indexes.overwriteInPlace(old, source, slot)) {
       records.setLastAccess(old, mark)
-      this.#floor.noteStamp(slot, entry)
+      this.#newest.note(slot, entry)
+      this.log?.applied(source, delta)
       return 'applied'
     }
+    if (hasValue) source = this.#outside(entry)
     this.#revision++
     const writer = writers.acquire(entry.writer)
     if (writer < 0) return 'full'
-    this.#eviction.setEntryCount(this.#indexes.entries)
     this.#evictor.begin(nowMs, old)
     const applied =
       old === 0 ? this.#insert(source, slot, hash, writer, mark) : this.#overwrite(old, source, slot, hash, writer, mark, nowMs)
     if (applied) {
-      this.#floor.noteStamp(slot, source)
+      this.#newest.note(slot, source)
+      this.log?.applied(source, delta)
       return 'applied'
     }
     writers.release(writer)
@@ -265,6 +303,7 @@ export class SlabStore implements Store {
   /** In ascending order of hashes. `visit` must not change the store. O(1) per entry. */
   scanSlot(slot: number, from: number | null, visit: (entry: Entry) => boolean): number | null {
     let next: number | null = null
+    this.#removeAll(this.#invisible.inSlot(slot))
     this.#indexes.tables.visit(slot, from ?? 0, (hash, address) => {
       if (next !== null && hash >= next) return false
       this.#indexes.records.readInto(address, this.#scanned)
@@ -293,7 +332,7 @@ export class SlabStore implements Store {
   describe(key: Buffer, start: number, end: number, nowMs: number): EntryInfo | null {
     const { records } = this.#indexes
     const address = this.#find(key, start, end)
-    if (address === 0 || !records.isLive(address, nowMs)) return null
+    if (address === 0 || !this.#indexes.isVisible(address, nowMs)) return null
     const mark = records.lastAccessOf(address)
     return {
       bytes: this.#indexes.bytesOf(address),
@@ -303,6 +342,7 @@ export class SlabStore implements Store {
   }
 
   slotDigest(slot: number): SlotDigest {
+    this.#removeAll(this.#invisible.inSlot(slot))
     return this.#indexes.digests.of(slot)
   }
 
@@ -325,46 +365,52 @@ export class SlabStore implements Store {
       tables.visit(slot, 0, gather)
     }
     for (const address of leaving) this.#remove(address)
+    if (leaving.length < most) this.log?.slotDropped(slot)
     this.#clearIfEmpty()
     return leaving.length
   }
 
   sweep(nowMs: number, maxSteps: number, mayDrop: (slot: number, reason: DropReason) => boolean): boolean {
     this.#revision++
+    this.#removeAll(this.#invisible.next(maxSteps))
     const more = this.#sweeper.sweep(nowMs, maxSteps, mayDrop)
     const shrinks = this.#evictor.shrink(nowMs, maxSteps)
     this.#clearIfEmpty()
-    return more || shrinks
+    return more || shrinks || this.#indexes.invisible.length > 0
   }
 
   clear(): void {
     this.#revision++
     this.#indexes.clear()
     this.#evictor.reset()
-    this.#floor.clear()
+    this.#newest.clear()
+    this.#invisible.clear()
   }
 
-  flushThrough(stamp: Stamp, nowMs: number, database: number): void {
-    if (!this.#floor.raise(stamp, database)) return
-    this.#revision++
-    if (database !== 0) {
-      for (const address of this.#floor.flushedIn(database)) this.#remove(address)
+  invalidate(rule: InvalidationRule, nowMs: number): boolean {
+    if (!this.#indexes.rules.raise(rule)) return false
+    this.log?.invalidated(rule)
+    if (rule.scope === 'database') this.#flush(rule.database, nowMs)
+    else if (this.#indexes.entries > 0) {
+      this.#invisible.add(rule.prefix)
+      // Often, this is all.
+      this.#removeAll(this.#invisible.next(0))
       this.#clearIfEmpty()
-      return
     }
-    if (this.#floor.coversAll) {
-      this.clear()
-      return
-    }
-    const kept = this.#floor.copyAbove(Math.min(MAX_KEPT, this.#indexes.entries * KEPT_SHARE), this.#maxMemoryBytes * KEPT_SHARE)
-    if (kept === null) {
-      for (let slot = 0; slot < SLOT_COUNT; slot++) for (const address of this.#floor.flushedEntries(slot)) this.#remove(address)
-      this.#clearIfEmpty()
-      return
-    }
-    this.clear()
-    this.#evictor.begin(nowMs, 0)
-    for (const { entry, mark } of kept) this.#putBack(entry, mark)
+    return true
+  }
+
+  forgetRules(nowMs: number): Stamp | null {
+    // Entries that wait for their removal must stay invisible.
+    return this.#indexes.invisible.length > 0 ? null : this.#indexes.rules.forget(nowMs, this.#tombstoneMs)
+  }
+
+  beginLoad(): void {
+    this.#indexes.beginLoad()
+  }
+
+  endLoad(): void {
+    this.#indexes.endLoad()
   }
 
   setEvictionPolicy(policy: EvictionPolicy): void {
@@ -462,6 +508,41 @@ export class SlabStore implements Store {
     return block === 0 && fits ? old : block
   }
 
+  #flush(database: number, nowMs: number): void {
+    if (this.#newest.areFlushed) {
+      this.clear()
+      return
+    }
+    const mostEntries = Math.min(MAX_KEPT, this.#indexes.entries * KEPT_SHARE)
+    const kept = database === 0 ? this.#newest.copyVisible(mostEntries, this.#maxMemoryBytes * KEPT_SHARE) : null
+    if (kept === null) {
+      this.#invisible.add(prefixOfDatabase(database))
+      while (this.#indexes.invisible.length > 0) this.#removeAll(this.#invisible.next(FLUSH_STEPS))
+      this.#clearIfEmpty()
+      return
+    }
+    this.clear()
+    this.#evictor.begin(nowMs, 0)
+    for (const { entry, mark } of kept) this.#putBack(entry, mark)
+  }
+
+  /**
+   * Returns the entry, or 0 after removing it if a rule has made it invisible. Used where `get`
+   * would not be enough, because a change of the entry follows.
+   */
+  #withoutInvisible(address: number): number {
+    if (this.#indexes.invisible.length === 0 || address === 0 || !this.#indexes.isInvisible(address)) return address
+    this.#revision++
+    this.#remove(address)
+    return 0
+  }
+
+  #removeAll(addresses: readonly number[]): void {
+    if (addresses.length === 0) return
+    this.#revision++
+    for (const address of addresses) this.#remove(address)
+  }
+
   #remove(address: number): void {
     this.#indexes.remove(address)
     this.#indexes.arena.free(address)
@@ -478,7 +559,7 @@ export class SlabStore implements Store {
     const hash = this.#indexes.hashOf(entry.key, entry.keyStart, entry.keyEnd)
     const put = this.#insert(entry, slot, hash, this.#indexes.writers.acquire(entry.writer), mark)
     assert(put, 'an entry finds no room in a store that is nearly empty')
-    this.#floor.noteStamp(slot, entry)
+    this.#newest.note(slot, entry)
   }
 
   /**
@@ -486,7 +567,7 @@ export class SlabStore implements Store {
    * overwritten.
    */
   #outside(entry: Entry): Entry {
-    if (this.#isOutside(entry.key) && this.#isOutside(entry.value)) return entry
+    if (this.#isOutside(entry.key) && (entry.value === entry.key || this.#isOutside(entry.value))) return entry
     const copied = this.#copied
     copied.setKey(Buffer.from(entry.keyBytes())).setValue(Buffer.from(entry.valueBytes()))
     copied.setVersion(entry.ms, entry.counter, entry.writer)

@@ -10,9 +10,12 @@
  * once, and is removed by the next `sweep` or before any other entry is evicted.
  */
 import type { Bytes } from '../lib/bytes.ts'
+import type { Delta } from '../lib/delta.ts'
 import type { Entry } from '../lib/entry.ts'
 import type { EntryHandle } from '../lib/entry-handle.ts'
+import type { InvalidationRule } from '../lib/invalidation-rule.ts'
 import type { RequestBatch } from '../lib/request-batch.ts'
+import type { StoreLog } from '../lib/store-log.ts'
 import type { Stamp, Version } from '../lib/version.ts'
 
 /** Why an entry was removed without a newer version. */
@@ -23,7 +26,7 @@ export type DropReason = 'evicted' | 'expired' | 'tombstone-collected'
  *
  * - `applied`: the entry was stored.
  * - `same`: exactly this version was already there.
- * - `stale`: a later version was there, or the entry was flushed.
+ * - `stale`: a later version was there, or an invalidation rule covers the entry.
  * - `full`: the limit is reached and nothing may be evicted (`noeviction`, or the entry alone
  *   exceeds the limit).
  *
@@ -95,8 +98,7 @@ export interface EntryInfo {
   /** Memory including its part of the indexes. */
   readonly bytes: number
   /**
-   * Time since the last access in ms. `null` if the policy counts accesses. Exact to 100 ms at
-   * first, later to 1 or 2 % of its value.
+   * Time since the last access in ms, exact to 8 ms. `null` if the policy counts accesses.
    */
   readonly idleMs: number | null
   /**
@@ -106,13 +108,23 @@ export interface EntryInfo {
   readonly frequency: number | null
 }
 
+/** The table of invalidation rules. */
+export interface Rules extends Iterable<InvalidationRule> {
+  /** There is no room for a further prefix in the next seconds. */
+  readonly isFull: boolean
+  /** The highest stamp of all rules, or `ZERO_STAMP`. New versions must be above it. */
+  readonly highest: Stamp
+  /** The milliseconds of the latest rule for the key `key[start, end)`. 0 without one. */
+  latestMs(key: Bytes, start: number, end: number): number
+}
+
 export interface Store {
   /**
    * Returns the live entry of a key in `into`, and counts an access. Returns false, with `into`
-   * unchanged, for a missing, deleted or expired key. The slot can be passed to save its
-   * computation. O(1).
+   * unchanged, for a missing, deleted or expired key. The slot, and the position from a `peek` at
+   * this key, can be passed. O(1).
    */
-  get(key: Buffer, start: number, end: number, nowMs: number, into: Entry, slot?: number): boolean
+  get(key: Buffer, start: number, end: number, nowMs: number, into: Entry, slot?: number, place?: EntryHandle): boolean
 
   /** Counts `uses` accesses of an entry that happened at its primary. O(uses). */
   touch(key: Buffer, start: number, end: number, nowMs: number, uses: number): void
@@ -135,6 +147,9 @@ export interface Store {
   /** `get` for request `i` after `lookUpBatch`. O(1). */
   getAt(run: RequestBatch, i: number, nowMs: number, into: Entry): boolean
 
+  /** `peek` for request `i`. O(1). */
+  peekAt(run: RequestBatch, i: number, into: Entry, place: EntryHandle): boolean
+
   /**
    * `peek` for request `i`, only for use with `apply`: `place` has the stamp of the stored entry.
    * O(1).
@@ -142,11 +157,12 @@ export interface Store {
   handleAt(run: RequestBatch, i: number, nowMs: number, place: EntryHandle): boolean
 
   /**
-   * Stores the entry unless the key has the same or a later version, or the entry was flushed (last
+   * Stores the entry unless the key has the same or a later version, or a rule covers it (last
    * writer wins). Copies all bytes. May set `needsTombstone` of the given entry, and may evict
-   * others. The slot, and the position from a `peek` at this key, can be passed. O(1).
+   * others. The slot, and the position from a `peek` at this key, can be passed. The value can be
+   * that of the stored entry, changed in place. `delta` is for the log. O(1).
    */
-  apply(entry: Entry, nowMs: number, slot?: number, place?: EntryHandle): ApplyOutcome
+  apply(entry: Entry, nowMs: number, slot?: number, place?: EntryHandle, delta?: Delta): ApplyOutcome
 
   /**
    * Makes room for an entry of `bytes` (key and value), which is applied next. A large entry can
@@ -216,33 +232,45 @@ export interface Store {
    */
   sweep(nowMs: number, maxSteps: number, mayDrop: (slot: number, reason: DropReason) => boolean): boolean
 
-  /** Removes everything without events. The flush watermark stays. */
+  /** Removes everything without events. The invalidation rules stay. */
   clear(): void
 
-  /**
-   * By database: entries up to this stamp were flushed, and are not accepted any more. `ZERO_STAMP`
-   * before the first flush.
-   */
-  readonly flushWatermarks: readonly Stamp[]
-
-  /** The highest of `flushWatermarks`. */
-  readonly flushWatermark: Stamp
+  readonly rules: Rules
 
   /** The highest stamp of all entries. `ZERO_STAMP` without entries. O(1). */
   readonly highestStamp: Stamp
 
   /**
-   * Removes all entries of a database up to a stamp without events, and rejects them from now on. A
-   * stamp that is not above the last one is ignored. O(1) for database 0 if there are no other
-   * entries, else O(entries).
+   * Adds a rule: hides the entries that it covers at once, and rejects them from now on. Entries
+   * with a prefix are removed, without events, by the next calls of `sweep`, and count in `stats`
+   * until then. A flushed database is removed at once. Returns false if the rule is known.
    */
-  flushThrough(stamp: Stamp, nowMs: number, database: number): void
+  invalidate(rule: InvalidationRule, nowMs: number): boolean
+
+  /**
+   * Removes the rules for prefixes that are older than `tombstoneMs`, and the oldest of too many.
+   * Returns the highest of their stamps, or `null`. Entries below it are accepted again, so the
+   * caller must make sure that none arrives.
+   */
+  forgetRules(nowMs: number): Stamp | null
+
+  /**
+   * Until `endLoad`, entries are applied faster, because they are added to the indexes for searches
+   * at the end. Only for an empty store. Everything else works meanwhile. The first search or
+   * eviction does what `endLoad` does, which takes seconds for millions of entries.
+   */
+  beginLoad(): void
+
+  endLoad(): void
 
   /** Changes the eviction policy. The access values of the old one are replaced over time. */
   setEvictionPolicy(policy: EvictionPolicy): void
 
   /** Changes the memory limit. After a lower one, `sweep` evicts entries and releases memory. */
   setMaxMemory(bytes: number): void
+
+  /** Gets all later changes. */
+  log: StoreLog | null
 
   stats(): StoreStats
 }

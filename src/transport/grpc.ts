@@ -1,5 +1,5 @@
 /**
- * Streams between members over gRPC (proto/peer.proto). Each channel has its own HTTP/2 connection,
+ * Streams between members over gRPC (peer.proto). Each channel has its own HTTP/2 connection,
  * so that snapshots do not delay heartbeats. A message has a single `bytes` field, which is written
  * and read in place. Decoding it with a protobuf library costs five times as much.
  *
@@ -287,7 +287,7 @@ function openStream(call: Duplex, handlers: MessageStreamHandlers, release: () =
  * The methods of the service, with serializers for the single `bytes` field (field 1, wire type 2).
  */
 function loadMethods(): Record<Channel, grpc.MethodDefinition<Buffer, Buffer>> {
-  const definition = loadSync(assetPath('proto/peer.proto'))
+  const definition = loadSync(assetPath('proto/jackdaw/peer/v1/peer.proto'))
   const service = definition['jackdaw.peer.v1.Peer'] as grpc.ServiceDefinition
   const method = (name: string): grpc.MethodDefinition<Buffer, Buffer> => ({
     ...(service[name] as grpc.MethodDefinition<Buffer, Buffer>),

@@ -47,6 +47,8 @@ test('a pattern allows reads, writes, or both', () => {
   assert.ok(user.mayRead(key('both:1')) && user.mayWrite(key('both:1')))
   assert.not(user.mayRead(key('other')))
   assert.ok(user.mayRead(key('xread:1x'), 1, 7))
+  assert.ok(user.mayWritePrefix(key('both:1')) && user.mayWritePrefix(key('write:')))
+  for (const prefix of ['', 'both', 'read:', 'other']) assert.not(user.mayWritePrefix(key(prefix)), prefix)
 })
 
 test('patterns are globs, and `~*` is every key', () => {

@@ -125,6 +125,21 @@ test('a flush deletes the keys of one database, or of all', () => {
   assert.is(scene.get(0, 'a'), 'later')
 })
 
+test('an invalidation concerns the keys with the prefix in one database', () => {
+  const scene = new Scene()
+  const prefix = Buffer.from('user:')
+  const counts = (): unknown[] => [0, 1].map((index) => scene.cluster.wait((done) => scene.database(index).count(prefix, done)))
+  for (const index of [0, 1]) for (let i = 0; i < 40; i++) scene.set(index, `${i % 2 === 0 ? 'user' : 'cart'}:${i}`, 'v')
+  assert.equal(counts(), [20, 20])
+  scene.cluster.wait((done) => scene.database(1).invalidate(prefix, done))
+  assert.equal(counts(), [20, 0])
+  assert.equal([scene.get(1, 'user:2'), scene.get(1, 'cart:1'), scene.get(0, 'user:2')], [undefined, 'v', 'v'])
+  scene.cluster.wait((done) => scene.database(0).invalidate(prefix, done))
+  assert.equal([...counts(), scene.get(0, 'cart:1')], [0, 0, 'v'])
+  scene.set(1, 'user:2', 'later')
+  assert.is(scene.get(1, 'user:2'), 'later')
+})
+
 test('a key is moved and copied to another database', () => {
   const scene = new Scene()
   scene.set(0, 'k', 'v')
@@ -150,6 +165,7 @@ test('a transaction and a function use the selected database', () => {
       keys: [Buffer.from('a'), Buffer.from('b')],
       ack: 0,
       requester: null,
+      origin: '',
       run: (execute) => {
         value = `${execute(getOf('a')).entry?.valueBytes()}${execute(getOf('b')).entry?.valueBytes()}`
         execute(setOf('a', value))

@@ -8,10 +8,10 @@ import type { Admission, CacheCalls, SlotOwnership } from '../../src/cache/owner
 import { Entry, VALUE_STRING } from '../../src/lib/entry.ts'
 import type { EntryHandle } from '../../src/lib/entry-handle.ts'
 import { HybridClock } from '../../src/lib/hybrid-clock.ts'
+import type { InvalidationRule } from '../../src/lib/invalidation-rule.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { SLOT_COUNT } from '../../src/lib/slot.ts'
 import { SlotSet } from '../../src/lib/slot-set.ts'
-import type { Stamp } from '../../src/lib/version.ts'
 import { compareTerms, type Term } from '../../src/placement/index.ts'
 import { createStore, type Store, type StoreOptions } from '../../src/store/index.ts'
 import type { FakeClock } from '../support/fake-clock.ts'
@@ -123,7 +123,7 @@ export class FakeMember implements SlotOwnership, CacheCalls {
   /** Number of calls of this fake. */
   asked = 0
   refusesWrites = false
-  backlogMs = 0
+  wasPaused = false
   writesMayWait = false
   /** Staleness of the copy by slot. Missing slots have no copy. */
   readonly stale = new Map<number, number>()
@@ -177,9 +177,13 @@ export class FakeMember implements SlotOwnership, CacheCalls {
     readonly done: (confirmed: boolean) => void
   }[] = []
 
-  flushThrough(floor: Stamp, database: number): void {
-    this.hybrid.observe(floor)
-    this.store.flushThrough(floor, this.hybrid.physicalMs(), database)
+  invalidate(rule: InvalidationRule): void {
+    this.hybrid.observe(rule)
+    this.store.invalidate(rule, this.hybrid.physicalMs())
+  }
+
+  observe(): () => void {
+    return () => {}
   }
 
   hasReplica(slot: number): boolean {

@@ -5,6 +5,7 @@ import { describedAlerts } from '../../scripts/tables/alerts.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { registerNodeMetrics } from '../../src/node-metrics.ts'
 import { Metrics } from '../../src/observability/index.ts'
+import { registerPersistenceMetrics } from '../../src/persistence-metrics.ts'
 import { registerProtocolMetrics } from '../../src/protocol-metrics.ts'
 
 const test = suite('alerts and dashboard')
@@ -26,6 +27,7 @@ async function sampled(): Promise<ReadonlyMap<string, Sampled>> {
   }
   const described = new Metrics('0')
   registerNodeMetrics(described, new SystemClock(), nothing)
+  registerPersistenceMetrics(described, null)
   registerProtocolMetrics(described, nothing, nothing)
   const found = new Map<string, Sampled>()
   for (const { name, kind, labels } of described.list()) {

@@ -13,6 +13,7 @@ interface Schema {
   readonly properties?: Readonly<Record<string, Schema>>
   readonly anyOf?: readonly Schema[]
   readonly enum?: readonly string[]
+  readonly pattern?: string
   readonly minimum?: number
   readonly maximum?: number
 }
@@ -68,12 +69,13 @@ function leaves(at: Schema, path: string): string[] {
 /** Returns the limits of a value in the format of the option table. */
 function boundsOf({ anyOf = [], ...plain }: Schema): unknown {
   const numeric = [plain, ...anyOf].find(({ minimum }) => minimum !== undefined)
-  return plain.enum ?? { min: numeric?.minimum, max: numeric?.maximum }
+  return plain.enum ?? plain.pattern ?? { min: numeric?.minimum, max: numeric?.maximum }
 }
 
 function bounds(option: keyof Options): unknown {
   const { type }: AnyOptionRow = OPTION_TABLE[option]
   if (type.kind === 'choice') return type.values
+  if (type.kind === 'text') return type.pattern.source
   assert.ok(type.kind === 'integer' || type.kind === 'size', option)
   return { min: type.min, max: type.max }
 }

@@ -14,10 +14,10 @@ async function read(chunks: readonly Buffer[], maxBytes: number = 100): Promise<
 test('lines do not depend on the chunks of the input', async () => {
   const bytes = Buffer.from('erste\n\nzwölf\r\nno end')
   const expected = [
-    { text: 'erste', number: 1, endsAt: 6 },
-    { text: '', number: 2, endsAt: 7 },
-    { text: 'zwölf\r', number: 3, endsAt: 15 },
-    { text: 'no end', number: 4, endsAt: 21 },
+    { text: 'erste', number: 1 },
+    { text: '', number: 2 },
+    { text: 'zwölf\r', number: 3 },
+    { text: 'no end', number: 4 },
   ]
   assert.equal(await read([...bytes].map((byte) => Buffer.from([byte]))), expected)
   for (let at = 0; at <= bytes.length; at++)
@@ -26,8 +26,8 @@ test('lines do not depend on the chunks of the input', async () => {
 
 test('a byte order mark at the start is ignored', async () => {
   assert.equal(await read([Buffer.from('\ufeffa\n\ufeffb')]), [
-    { text: 'a', number: 1, endsAt: 5 },
-    { text: '\ufeffb', number: 2, endsAt: 9 },
+    { text: 'a', number: 1 },
+    { text: '\ufeffb', number: 2 },
   ])
 })
 

@@ -75,4 +75,19 @@ test('the exit code is 1 if a slot has no primary', async () => {
   assert.match(stderr, '16384 without a primary')
 })
 
+test('explain prints why a key is gone, and has exit code 1 then', async () => {
+  const place = { slot: 7, primary: 'a', replicas: [{ name: 'b', inSync: false }] }
+  const gone = { ...place, value: null, absence: { reason: 'expired', ms: 1, text: 'It expired 5 s ago.' } }
+  const value = { type: 'json', bytes: 10, memoryBytes: 90, expiresInMs: 1500, writtenMs: 1, writer: 'a', idleMs: 0 }
+  const server = await ScriptedServer.start(([, key], peer) =>
+    peer.send(bulk(JSON.stringify(String(key) === 'gone' ? gone : { ...place, value, absence: null }))),
+  )
+  const where = 'slot 7, primary a, replicas b (copying)\n'
+  const missing = await jackdaw(['explain', 'gone'], { addresses: server.address })
+  assert.equal([missing.code, missing.stdout, missing.stderr], [1, 'It expired 5 s ago.\n', where])
+  const found = await jackdaw(['explain', 'there'], { addresses: server.address })
+  assert.equal([found.code, found.stdout, found.stderr], [0, 'type json, 10 bytes, 90 bytes of memory\nexpires in 2 s\n', where])
+  await server.close()
+})
+
 test.run()

@@ -109,7 +109,11 @@ test('a value from stdin is returned unchanged with --raw', () =>
 
 test('--json prints results and errors as JSON', () =>
   scene(async ({ cli, entries, server }) => {
-    const json = async (args: string): Promise<unknown> => JSON.parse((await cli(`${args} --json`)).stdout)
+    const json = async (args: string): Promise<unknown> => {
+      const { version, ...printed } = JSON.parse((await cli(`${args} --json`)).stdout)
+      assert.is(version !== undefined, printed.found === true)
+      return printed
+    }
     assert.equal(await json('set k v'), { key: 'k', stored: true })
     assert.equal(await json('set k v --if-absent'), { key: 'k', stored: false })
     assert.equal(await json('get k'), { key: 'k', found: true, value: 'v' })
@@ -119,9 +123,10 @@ test('--json prints results and errors as JSON', () =>
     assert.equal(await json('delete j'), { deleted: 1 })
     entries.set('bytes', { value: Buffer.from([255]), ttlMs: null })
     assert.equal(await json('get bytes'), { key: 'bytes', found: true, value: { $base64: '/w==' } })
-    assert.equal(await json('search --prefix k'), ['k'])
-    assert.equal(await json('search --prefix nothing'), [])
-    assert.equal(((await json('keys')) as string[]).sort(), ['bytes', 'k'])
+    const keys = async (args: string): Promise<string[]> => JSON.parse((await cli(`${args} --json`)).stdout)
+    assert.equal(await keys('search --prefix k'), ['k'])
+    assert.equal(await keys('search --prefix nothing'), [])
+    assert.equal((await keys('keys')).sort(), ['bytes', 'k'])
     assert.equal(await json('stats'), { server: { jackdaw_version: '0.1.0' }, keyspace: { db0: 'keys=1' } })
     assert.is(((await json('ping')) as { answered: boolean }).answered, true)
     assert.equal(await json('delete k'), { deleted: 1 })
@@ -165,17 +170,27 @@ test('flush does not ask for confirmation without a terminal', () =>
     }
   }))
 
+test('invalidate deletes the keys with a prefix, and counts them in a dry run', () =>
+  scene(async ({ cli, entries }) => {
+    put(entries, { 'user:1': '', 'user:2': '', 'cart:1': '' })
+    assert.equal(outcome(await cli('invalidate user: --dry-run')), [0, '2\n', ''])
+    assert.equal(JSON.parse((await cli('invalidate user: --dry-run --json')).stdout), { keys: 2 })
+    assert.is(entries.size, 3)
+    assert.equal(outcome(await cli('invalidate user:')), [0, '', ''])
+    assert.equal([...entries.keys()], ['cart:1'])
+  }))
+
 test('invalid input exits with 2 and an error message, and sends nothing', () =>
   scene(async ({ cli, server }) => {
     for (const [args, sentence] of [
       ['nonsense', "ERROR: unknown command 'nonsense'"],
-      ['get', "ERROR: missing required argument 'key'"],
+      ['get', "ERROR: missing required argument 'keys'"],
       ['get k --nonsense', "ERROR: unknown option '--nonsense'"],
       ['get k --timeout soon', 'It must be a duration such as'],
       ['get k --address a:b', 'ERROR: `a:b` is not a valid address'],
       ['set k', 'ERROR: give the value either after the key or with --stdin'],
       ['set k v --stdin', 'ERROR: give the value either'],
-      ['set k v --if-absent --if-present', 'ERROR: --if-absent and --if-present cannot be combined'],
+      ['set k v --if-absent --if-present', 'ERROR: only one of --if-absent, --if-present and --if-version can be given'],
       ['set k v --ttl 0', 'It must be a duration'],
       ['delete', 'ERROR: give keys either'],
       ['delete a --key b', 'ERROR: give keys either'],
@@ -264,7 +279,8 @@ test('export and import work with a Redis server, which has no JSON type', () =>
   return scene(
     async ({ cli }) => {
       entries.set('k', { value: Buffer.from('v'), ttlMs: 5000 })
-      assert.equal(outcome(await cli('export')), [0, '{"key":"k","value":"v","ttlMs":5000}\n', '1 exported\n'])
+      const lines = ['{"export":"begin"}', '{"key":"k","value":"v","ttlMs":5000}', '{"export":"end","entries":1}', '']
+      assert.equal(outcome(await cli('export')), [0, lines.join('\n'), '1 exported\n'])
       const input = '{"key":"n","value":"1","kind":"json"}\n{"key":"s","value":"x"}\n'
       const told = '2 imported, 1 of them as strings instead of JSON: the server has no JSON type\n'
       assert.equal(outcome(await cli('import', { input })), [0, '', told])
@@ -276,6 +292,17 @@ test('export and import work with a Redis server, which has no JSON type', () =>
     },
   )
 })
+
+test('a backup in a folder is restored', () =>
+  scene(async ({ cli, entries, folder }) => {
+    put(entries, { k: 'v' })
+    assert.equal(outcome(await cli(`backup ${folder} --keep 2`)), [0, '', '1 exported\n'])
+    assert.match((await readdir(folder)).join(), /^jackdaw-\d{8}T\d{6}Z\.jsonl\.zst$/)
+    entries.clear()
+    assert.equal(outcome(await cli(`restore ${folder}`)), [0, '', '1 imported\n'])
+    assert.is(entries.size, 1)
+    assert.match((await cli(`backup ${folder}/file --keep 2`)).stderr, 'ERROR: --keep needs a folder that exists')
+  }))
 
 test('a malformed line ends the import with its number and the number of stored entries', () =>
   scene(async ({ cli, entries, folder }) => {
@@ -345,8 +372,10 @@ test('bench counts failures by code, and exits like the first failure', () =>
 test('--help and --version succeed, and start passes its options to the server', async () => {
   const help = await jackdaw(['--help'])
   assert.is(help.code, 0)
-  for (const command of 'start get set delete search keys store read flush ping stats cluster bench export import'.split(' ')) {
-    assert.match(help.stdout, new RegExp(`^  ${command} `, 'm'))
+  for (const command of 'start get set delete search keys store read flush invalidate ping stats cluster bench export|backup import|restore'.split(
+    ' ',
+  )) {
+    assert.match(help.stdout, new RegExp(`^  ${command.replace('|', '\\|')} `, 'm'))
   }
   assert.match((await jackdaw(['--version'])).stdout, /^\d+\.\d+\.\d+\n$/)
   const server = await jackdaw(['start', '--help'])

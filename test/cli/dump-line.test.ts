@@ -1,18 +1,20 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { readDumpLine, writeDumpLine } from '../../src/cli/dump-line.ts'
+import { readDumpLine, writeDumpLine, writeDumpMark } from '../../src/cli/dump-line.ts'
 
 const test = suite('cli: dump line')
 
 test('any entry is read as it was written', () => {
-  for (const [key, value, json, ttlMs] of [
-    ['k', 'v', false, null],
-    ['ü "\n\u2028', '', false, 1],
-    [Buffer.from([0xff, 0]), Buffer.from([0xc3]), false, 86_400_000],
-    ['{"$base64":"YQ=="}', '\ufffd', false, null],
-    ['n', ' 12345678901234567890', true, 5],
+  for (const [key, value, kind, ttlMs, database = 0] of [
+    ['k', 'v', 'string', null],
+    ['', 'v', 'string', null, 15],
+    ['ü "\n\u2028', '', 'string', 1],
+    [Buffer.from([0xff, 0]), Buffer.from([0xc3]), 'string', 86_400_000],
+    ['{"$base64":"YQ=="}', '\ufffd', 'string', null],
+    ['n', ' 12345678901234567890', 'json', 5],
+    ['h', Buffer.from([4, 0xff]), 'dump', 5],
   ] as const) {
-    const entry = { key: Buffer.from(key), value: Buffer.from(value), json, ttlMs }
+    const entry = { key: Buffer.from(key), value: Buffer.from(value), kind, ttlMs, database }
     const line = writeDumpLine(entry)
     assert.is(line.indexOf('\n'), line.length - 1)
     assert.equal(readDumpLine(line), entry)
@@ -20,13 +22,21 @@ test('any entry is read as it was written', () => {
 })
 
 test('text is readable, and entries without expiry have no TTL', () => {
-  assert.is(writeDumpLine({ key: Buffer.from('k'), value: Buffer.from('v'), json: false, ttlMs: null }), '{"key":"k","value":"v"}\n')
+  assert.is(
+    writeDumpLine({ key: Buffer.from('k'), value: Buffer.from('v'), kind: 'string', ttlMs: null, database: 0 }),
+    '{"key":"k","value":"v"}\n',
+  )
   assert.equal(readDumpLine('{"key":"k","value":"v","ttlMs":null}'), {
     key: Buffer.from('k'),
     value: Buffer.from('v'),
-    json: false,
+    kind: 'string',
     ttlMs: null,
+    database: 0,
   })
+})
+
+test('the first and the last line are no entries', () => {
+  for (const mark of [{ export: 'begin' }, { export: 'end', entries: 0 }] as const) assert.equal(readDumpLine(writeDumpMark(mark)), mark)
 })
 
 test('the error for a malformed line does not contain the line', () => {
@@ -35,7 +45,8 @@ test('the error for a malformed line does not contain the line', () => {
     ['["secret"]', 'not a JSON object'],
     ['null', 'not a JSON object'],
     ['{"value":"secret"}', '"key" must be'],
-    ['{"key":"","value":"secret"}', '"key" must be'],
+    ['{"export":"end"}', 'unknown field "export"'],
+    ['{"key":"k","value":"secret","database":-1}', '"database" must be'],
     ['{"key":"k"}', '"value" must be'],
     ['{"key":"k","value":1}', '"value" must be'],
     ['{"key":"k","value":{"$base64":"se cret"}}', '"value" must be'],

@@ -3,7 +3,16 @@ import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { JackdawClient, type JackdawError, NotJsonError, ProtocolError, ServerError, ValueTooLargeError } from '../../src/client/index.ts'
+import {
+  type FinishedCall,
+  JackdawClient,
+  type JackdawError,
+  NotJsonError,
+  ProtocolError,
+  ServerError,
+  type StoredEntry,
+  ValueTooLargeError,
+} from '../../src/client/index.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { until } from './patience.ts'
 import { bulk, deadAddress, type Entries, memory, type Script, ScriptedServer } from './scripted-server.ts'
@@ -67,6 +76,32 @@ test('conditions and TTLs are sent with SET', () =>
     assert.is(server.heard.length, 3)
   }))
 
+test('a write with ifVersion needs an unchanged key', () =>
+  scene(async ({ client }) => {
+    assert.is(await client.set('k', 'x', { ifVersion: 'v0' }), false)
+    await client.set('k', '1')
+    const ifVersion = (await client.getEntry('k'))?.version
+    assert.is(await client.set('k', '2', { ifVersion }), true)
+    assert.is(await client.setJson('k', 3, { ifVersion }), false)
+    assert.is(await client.getText('k'), '2')
+    assert.match((await errorOf(client.set('k', '1', { ifAbsent: true, ifVersion }))).message, 'exclude')
+  }))
+
+test('updateJson repeats the change if another client has written the key, and keeps the TTL', () =>
+  scene(async ({ client, entries }) => {
+    const seen: unknown[] = []
+    const addItem = (item: string) => async (cart: string[] | null) => {
+      seen.push(cart)
+      if (seen.length === 1) await client.setJson('cart', ['other'], { ttlMs: 5000 })
+      return [...(cart ?? []), item]
+    }
+    assert.equal(await client.updateJson('cart', addItem('pen')), ['other', 'pen'])
+    assert.equal(seen, [null, ['other']])
+    assert.is(entries.get('cart')?.ttlMs, 5000)
+    await client.updateJson('cart', addItem('ink'), { ttlMs: 700 })
+    assert.equal(entries.get('cart'), { value: Buffer.from('["other","pen","ink"]'), ttlMs: 700, json: true })
+  }))
+
 test('TTLs can be read, set and removed', () =>
   scene(async ({ client }) => {
     await client.set('k', 'v')
@@ -83,9 +118,11 @@ test('JSON is stored and parsed, and the error for another value names the key',
   scene(async ({ client, entries }) => {
     await client.setJson('k', { list: [1, null], text: 'ü' }, { ttlMs: 5000 })
     assert.equal(entries.get('k'), { value: Buffer.from('{"list":[1,null],"text":"ü"}'), ttlMs: 5000, json: true })
-    assert.equal(await client.getEntry('k'), { value: Buffer.from('{"list":[1,null],"text":"ü"}'), json: true, ttlMs: 5000 })
+    const { version, ...entry } = (await client.getEntry('k')) as StoredEntry
+    assert.equal(entry, { value: Buffer.from('{"list":[1,null],"text":"ü"}'), json: true, ttlMs: 5000 })
+    assert.type(version, 'string')
     await client.set('s', 'v')
-    assert.equal(await client.getEntry('s'), { value: Buffer.from('v'), json: false, ttlMs: Infinity })
+    assert.equal([(await client.getEntry('s'))?.json, (await client.getEntry('s'))?.ttlMs], [false, Infinity])
     assert.is(await client.getEntry('nothing'), null)
     assert.equal(await client.getJson('k'), { list: [1, null], text: 'ü' })
     assert.is(await client.getJson('nothing'), null)
@@ -128,14 +165,44 @@ test('numbers are increased and decreased', () =>
     assert.instance(await errorOf(client.increment('n', 0.5)), RangeError)
   }))
 
+test('a counter with a TTL keeps that of its first increment', () =>
+  scene(async ({ client, server }) => {
+    assert.equal([await client.increment('n', 1, { ttlMs: 900 }), await client.increment('n', 2, { ttlMs: 500 })], [1, 3])
+    assert.is(await client.ttl('n'), 900)
+    assert.is(server.heard[0], '1 INCREX n BYINT 1 PX 900 ENX')
+  }))
+
+test('several JSON values are set, read and searched', () =>
+  scene(async ({ client, entries }) => {
+    const users = Array.from({ length: 5 }, (_, id) => [`user:${id}`, { id }] as const)
+    await client.setManyJson(users, { ttlMs: 900 })
+    assert.equal(entries.get('user:4'), { value: Buffer.from('{"id":4}'), ttlMs: 900, json: true })
+    assert.equal(await client.getManyJson(['user:1', 'nobody']), [{ id: 1 }, null])
+    assert.equal(await listOf(client.searchJson({ prefix: 'user:' })), users)
+    assert.equal(
+      await listOf(client.searchEntries({ prefix: 'user:', limit: 4 })),
+      users.slice(0, 4).map(([key, user]) => [key, Buffer.from(JSON.stringify(user))]),
+    )
+    await client.set('user:text', 'not JSON')
+    assert.instance(await errorOf(listOf(client.searchJson())), NotJsonError)
+  }))
+
+test('deleteByPrefix deletes all pages and nothing else', () =>
+  scene(async ({ client, entries }) => {
+    await client.setMany(['page:1', 'page:2', 'page:3', 'page:4', 'pag', 'x'].map((key) => [key, ''] as const))
+    assert.is(await client.deleteByPrefix('page:'), 4)
+    assert.equal([...entries.keys()], ['pag', 'x'])
+    assert.instance(await errorOf(client.deleteByPrefix('')), RangeError)
+  }))
+
 test('a search reads its pages in order and stops at the limit', () =>
   scene(async ({ client, server }) => {
     await client.setMany(['ab1x', 'ab2x', 'ab3x', 'ab4x', 'ab5x', 'ab6y', 'c1x'].map((key) => [key, ''] as const))
     assert.equal(await listOf(client.search({ prefix: 'ab', suffix: 'x' })), ['ab1x', 'ab2x', 'ab3x', 'ab4x', 'ab5x'])
     const searches = (): string[] => server.heard.filter((command) => command.includes('SEARCH'))
-    assert.equal(searches(), ['1 SEARCH PREFIX ab SUFFIX x LIMIT 1000', '1 SEARCH PREFIX ab SUFFIX x LIMIT 1000 CURSOR 3'])
+    assert.equal(searches(), ['1 SEARCH PREFIX ab SUFFIX x LIMIT 1000', '1 SEARCH PREFIX ab SUFFIX x LIMIT 1000 CURSOR ab3x'])
     assert.equal(await listOf(client.search({ suffix: 'x', limit: 4 })), ['ab1x', 'ab2x', 'ab3x', 'ab4x'])
-    assert.equal(searches().slice(2), ['1 SEARCH SUFFIX x LIMIT 4', '1 SEARCH SUFFIX x LIMIT 1 CURSOR 3'])
+    assert.equal(searches().slice(2), ['1 SEARCH SUFFIX x LIMIT 4', '1 SEARCH SUFFIX x LIMIT 1 CURSOR ab3x'])
     assert.equal(await listOf(client.search({ prefix: 'z' })), [])
     assert.equal(await listOf(client.search({ limit: 0 })), [])
     assert.is((await listOf(client.search())).length, 7)
@@ -195,7 +262,7 @@ test('concurrent callers share one read and one load', () =>
     const load = async (): Promise<string> => `loaded ${++loads}`
     const values = await Promise.all(Array.from({ length: 20 }, () => client.getOrSet('k', load, { ttlMs: 900 })))
     assert.equal(new Set(values.map(String)), new Set(['loaded 1']))
-    assert.equal(server.heard, ['1 GET k', '1 SET k loaded 1 PX 900'])
+    assert.equal(server.heard, ['1 GET k', '1 SET k loaded 1 PX 900 NX'])
     assert.is(String(await client.getOrSet(Buffer.from('k'), load)), 'loaded 1')
     assert.is(loads, 1)
   }))
@@ -210,8 +277,10 @@ const WRITES: Readonly<Record<string, (client: JackdawClient) => Promise<unknown
   'delete of several': (client) => client.delete(['other', Buffer.from('k')]),
   increment: (client) => client.increment('k'),
   flush: (client) => client.flush(),
+  deleteByPrefix: (client) => client.deleteByPrefix('k'),
   command: (client) => client.command(['DEL', 'k']),
   'command of all keys': (client) => client.command(['FLUSHALL']),
+  'command of a prefix': (client) => client.command(['INVALIDATE', 'PREFIX', 'k']),
   pipeline: (client) => client.pipeline([['PING'], ['DEL', 'other', 'k']]),
 }
 
@@ -235,6 +304,21 @@ for (const [name, write] of Object.entries(WRITES)) {
       assert.not.ok(server.heard.some((command) => command.includes('old')))
     }))
 }
+
+test('a loaded value does not replace what another process has written meanwhile', () =>
+  scene(async ({ client, server }) => {
+    const other = new JackdawClient({ addresses: [server.address] })
+    const loadDuringWrite = async (): Promise<string> => {
+      await other.set('k', 'newer', { ttlMs: 900 })
+      return 'older'
+    }
+    assert.is(String(await client.getOrSet('k', loadDuringWrite)), 'older')
+    assert.is(await client.getText('k'), 'newer')
+    assert.is(String(await client.getOrSet('k', loadDuringWrite, { ttlMs: 5000, refreshMs: 1000 })), 'newer')
+    await until(() => server.heard.some((command) => command.includes('older PX 5000')), 'the refresh')
+    assert.is(await client.getText('k'), 'newer')
+    await other.close()
+  }))
 
 test('reading a key does not affect its load', () =>
   scene(async ({ client }) => {
@@ -260,6 +344,52 @@ test('an error of the load goes to all callers, and is not cached', () =>
     )
     assert.equal([loads, entries.size], [1, 0])
     assert.is(String(await client.getOrSet('k', () => 'there again')), 'there again')
+  }))
+
+test('with refreshMs, a value that expires soon is returned and replaced in the background', () =>
+  scene(async ({ client, entries }) => {
+    await client.set('k', 'old', { ttlMs: 900 })
+    const options = { ttlMs: 5000, refreshMs: 1000 }
+    const fail = (): string => {
+      throw new Error('the source is down')
+    }
+    assert.is(String(await client.getOrSet('k', fail, options)), 'old')
+    const source = Promise.withResolvers<string>()
+    let loads = 0
+    const load = (): Promise<string> => {
+      loads++
+      return source.promise
+    }
+    for (let i = 0; i < 3; i++) assert.is(String(await client.getOrSet('k', load, options)), 'old')
+    source.resolve('new')
+    await until(() => String(entries.get('k')?.value) === 'new', 'the refresh')
+    assert.is(String(await client.getOrSet('k', load, options)), 'new')
+    assert.equal([loads, entries.get('k')?.ttlMs], [1, 5000])
+    for (const refreshMs of [5000, -1]) assert.instance(await errorOf(client.getOrSet('k', load, { ttlMs: 5000, refreshMs })), RangeError)
+  }))
+
+test('a write during a refresh is not replaced by its older value', () =>
+  scene(async ({ client, entries }) => {
+    await client.set('k', 'old', { ttlMs: 900 })
+    const source = Promise.withResolvers<string>()
+    await client.getOrSet('k', () => source.promise, { ttlMs: 5000, refreshMs: 1000 })
+    await client.set('k', 'written')
+    source.resolve('loaded')
+    // Two round trips, so that a wrong write would have arrived.
+    await client.ping()
+    await client.ping()
+    assert.is(String(entries.get('k')?.value), 'written')
+  }))
+
+test('a missing record can be remembered as null', () =>
+  scene(async ({ client }) => {
+    let loads = 0
+    const load = (): null => {
+      loads++
+      return null
+    }
+    for (let i = 0; i < 2; i++) assert.is(await client.getOrSetJson('user:0', load), null)
+    assert.is(loads, 1)
   }))
 
 test('a caller that aborts does not affect the load of the others', () =>
@@ -459,6 +589,29 @@ test('an unexpected type of reply is a protocol error', () =>
     },
     (_, peer) => peer.send('+what\r\n'),
   ))
+
+test('onCall receives each call with its duration, its error and the reason for retries', async () => {
+  let attempts = 0
+  const server = await ScriptedServer.start(([name], peer) => {
+    if (String(name) === 'GET' && ++attempts === 1) peer.socket.destroy()
+    else peer.send(String(name) === 'GET' ? bulk('v') : '-ERR refused\r\n')
+  })
+  const calls: FinishedCall[] = []
+  const client = new JackdawClient({ addresses: [server.address], onCall: (call) => calls.push(call) })
+  await client.get('k')
+  await errorOf(client.set('k', 'v'))
+  assert.equal(
+    calls.map(({ command, retries, error }) => [command, retries, error?.message]),
+    [
+      ['GET', 1, undefined],
+      ['SET', 0, 'ERR refused'],
+    ],
+  )
+  assert.match(calls[0]?.retriedAfter?.message ?? '', 'closed')
+  assert.ok((calls[0]?.durationMs ?? 0) > 0)
+  await client.close()
+  await server.close()
+})
 
 test('await using closes the client', async () => {
   const server = await ScriptedServer.start(memory(new Map()))

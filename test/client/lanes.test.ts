@@ -56,6 +56,27 @@ test('during a failover, only requests for the keys of the dead member wait', ()
     assert.equal((await waiting).map(String), ['c:1', 'c:2'])
   }))
 
+test('commands on one key do not wait for other members either', () =>
+  scene(async ({ client, cluster }) => {
+    await client.setMany(KEYS.map((key) => [key, key] as const))
+    await cluster.kill('c')
+    const waiting = client.command(['GET', 'c:1'])
+    for (let i = 0; i < 5; i++) {
+      assert.is(String(await client.command(['GET', 'a:1'])), 'a:1')
+      assert.equal(
+        (
+          await client.pipeline([
+            ['GET', 'b:1'],
+            ['INCRBYFLOAT', 'b:1', 1],
+          ])
+        ).map(String)[0],
+        'b:1',
+      )
+    }
+    cluster.takeOver('c', 'a')
+    assert.is(String(await waiting), 'c:1')
+  }))
+
 test('the same applies if members are reachable only through the configured addresses', () =>
   scene(
     async ({ client, cluster, clock, member }) => {

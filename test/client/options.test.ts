@@ -49,6 +49,9 @@ test('invalid numbers and contradictions are rejected with a message', () => {
     ['here:6379' as ClientOptions, /options are an object, not here:6379/],
     [{ addresses: ['nowhere:'] }, /`nowhere:` is not a valid address/],
     [{ addresses: ['rediss://a', 'b'] }, /either all addresses begin with rediss:\/\/, or none/],
+    [{ near: ['a', 'ab'] }, /none of which begins with another/],
+    [{ near: [''] }, /prefixes/],
+    [{ near: ['a'], maxStaleMs: 5 }, /near and maxStaleMs exclude/],
     [{ ack: 'some' as 'all' }, /ack is some, but must be one of local, replica, all/],
   ]
   for (const [options, message] of wrong) assert.throws(() => readOptions(options), message)

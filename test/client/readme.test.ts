@@ -1,6 +1,7 @@
 /**
- * Checks src/client/README.md: the package can be installed, and its examples print what their
- * comments say.
+ * Checks src/client/README.md: its first command installs the package, and its examples and
+ * examples/node.mjs print what their comments say. `npm run test:libraries` repeats this with the
+ * oldest supported Node.js.
  */
 import { execFile } from 'node:child_process'
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
@@ -8,44 +9,66 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { transform } from 'esbuild'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import manifest from '../../src/client/package.json' with { type: 'json' }
-import { memory, ScriptedServer } from './scripted-server.ts'
+import { localCache } from '../support/local-cache.ts'
+import { respClient } from '../support/resp-server.ts'
 
-const test = suite('client: readme')
+interface Context {
+  project: string
+}
+
+const test = suite<Context>('client: readme')
 
 const run = promisify(execFile)
-const FOLDER = fileURLToPath(new URL('../../src/client', import.meta.url))
-const readme = await readFile(join(FOLDER, 'README.md'), 'utf8')
-const examples = [...readme.matchAll(/^```js\n(.*?)^```$/gms)].map(([, code]) => code as string)
+const ROOT = fileURLToPath(new URL('../..', import.meta.url))
+const NODE = process.env['README_NODE'] || process.execPath
+const readme = await readFile(join(ROOT, 'src/client/README.md'), 'utf8')
+const [install = ''] = [...readme.matchAll(/^```sh\n(.*?)^```$/gms)].map(([, code]) => code)
+/** Short examples continue with the client of the first one. */
+const examples = [...readme.matchAll(/^```js\n(.*?)^```$/gms)].map(([, code = '']) => {
+  if (code.includes('new JackdawClient')) return code
+  return `import { JackdawClient } from 'jackdaw-client'
+    const cache = new JackdawClient({ addresses: ['jackdaw:6379'] })
+    ${code}
+    await cache.close()`
+})
+examples.push(await readFile(join(ROOT, 'examples/node.mjs'), 'utf8'))
 
-test('the examples run with the installed package, print the documented output, and end', async () => {
+test.before(async (context) => {
+  context.project = await mkdtemp(join(tmpdir(), 'jackdaw-client-'))
+  const env = { ...process.env, npm_config_offline: 'true', npm_config_audit: 'false' }
+  await run('sh', ['-c', install.replace('~/jackdaw/', ROOT)], { cwd: context.project, env })
+})
+
+test.after(({ project }) => rm(project, { recursive: true }))
+
+test('the examples print the documented output, and end', async ({ project }) => {
   assert.ok(examples.length > 0)
-  const project = await mkdtemp(join(tmpdir(), 'jackdaw-client-'))
-  const server = await ScriptedServer.start(memory(new Map()))
+  const server = respClient({ cache: localCache().cache })
+  const port = await server.listen('127.0.0.1', 0)
   try {
-    await run('npm', ['pack', '--pack-destination', project], { cwd: FOLDER })
-    await run('npm', ['install', '--offline', '--no-audit', `jackdaw-client-${manifest.version}.tgz`], { cwd: project })
     for (const example of examples) {
-      await writeFile(join(project, 'example.mjs'), example.replaceAll('jackdaw:6379', server.address))
-      const { stdout } = await run(process.execPath, ['example.mjs'], { cwd: project, timeout: 30_000 })
+      await writeFile(join(project, 'example.mjs'), example.replace(/(?:jackdaw|localhost):6379/g, `127.0.0.1:${port}`))
+      const { stdout } = await run(NODE, ['example.mjs'], { cwd: project, timeout: 30_000 })
       const promised = [...example.matchAll(/console\.log\(.*\) \/\/ (.*)$/gm)].map(([, line]) => `${line}\n`)
       assert.is(stdout, promised.join(''))
     }
   } finally {
-    await server.close()
-    await rm(project, { recursive: true })
+    await server.close(0)
   }
 })
 
-test('the examples run on the oldest supported version of Node.js', async () => {
-  const oldest = manifest.engines.node.replace('>=', 'node')
-  for (const example of examples) {
-    const [asItIs, forOldest] = await Promise.all(['esnext', oldest].map((target) => transform(example, { target })))
-    assert.is(forOldest?.code, asItIs?.code)
-  }
+test('CommonJS can require the package, and both kinds of modules find its types', async ({ project }) => {
+  await writeFile(join(project, 'main.cjs'), "console.log(typeof require('jackdaw-client').JackdawClient)")
+  assert.is((await run(NODE, ['main.cjs'], { cwd: project })).stdout, 'function\n')
+  const typed = `import { JackdawClient } from 'jackdaw-client'
+    export const text: Promise<string | null> = new JackdawClient().getText('k')
+    // @ts-expect-error
+    new JackdawClient().set('k', 'v', { ttl: 5 })`
+  for (const name of ['types.mts', 'types.cts']) await writeFile(join(project, name), typed)
+  const options = ['--noEmit', '--strict', '--module', 'nodenext', '--types', 'node', '--typeRoots', join(ROOT, 'node_modules/@types')]
+  await run(join(ROOT, 'node_modules/.bin/tsc'), [...options, 'types.mts', 'types.cts'], { cwd: project })
 })
 
 test.run()

@@ -62,6 +62,10 @@ test('a value does not share memory with its chunk', () => {
   assert.is(String(replies[0]), 'abc')
 })
 
+test('null and maps of RESP3 are accepted', () => {
+  assert.equal(decode([Buffer.from('_\r\n%2\r\n+a\r\n:1\r\n+b\r\n*0\r\n')]), [null, ['a', 1, 'b', []]])
+})
+
 test('an invalid reply is rejected', () => {
   const wrong = [
     '?\r\n',
@@ -74,7 +78,7 @@ test('an invalid reply is rejected', () => {
     '$x\r\n',
     '$1\r\nab\r\n',
     '*-2\r\n',
-    '_\r\n',
+    '#t\r\n',
   ]
   for (const wire of wrong) assert.throws(() => decode([Buffer.from(wire)]), isProtocolError, wire)
 })

@@ -446,6 +446,16 @@ test('the maximum staleness is sent on each connection', () =>
     { maxStaleMs: 250 },
   ))
 
+test('the database is selected on each connection', () =>
+  scene(
+    ([name], peer) => peer.send(String(name) === 'GET' ? '$-1\r\n' : '+OK\r\n'),
+    async ({ client, server }) => {
+      await client.get('k')
+      assert.equal(server.heard, ['1 SELECT 3', '1 GET k'])
+    },
+    { database: 3 },
+  ))
+
 test('without an acknowledgement mode, nothing is sent, and a server that does not support it is an error', async () => {
   await scene(
     (_, peer) => peer.send('$-1\r\n'),

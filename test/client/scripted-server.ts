@@ -137,6 +137,16 @@ export interface Stored {
   readonly json?: true
 }
 
+/** Changes with every write. */
+const versions = new WeakMap<Stored, string>()
+let lastVersion = 0
+
+function versionOf(stored: Stored): string {
+  const version = versions.get(stored) ?? `v${++lastVersion}`
+  versions.set(stored, version)
+  return version
+}
+
 /** By the key in Latin-1. TTLs are stored but do not expire. */
 export type Entries = Map<string, Stored>
 
@@ -147,16 +157,23 @@ const PAGE = 3
 /** A working cache. Scans have pages of three keys, sorted by bytes. */
 export function memory(entries: Entries): Script {
   const idOf = (word: Buffer | undefined): string => (word as Buffer).toString('latin1')
-  const page = (ids: string[], from: number, end: string): Buffer => {
-    const keys = ids.slice(from, from + PAGE).map((id) => bulk(Buffer.from(id, 'latin1')))
-    return array([bulk(from + PAGE < ids.length ? String(from + PAGE) : end), array(keys)])
+  const page = (ids: string[], from: number, end: string, values: boolean = false, next: string = String(from + PAGE)): Buffer => {
+    const keys = ids.slice(from, from + PAGE).flatMap((id) => {
+      const key = bulk(Buffer.from(id, 'latin1'))
+      return values ? [key, bulk(entries.get(id)?.value ?? null)] : [key]
+    })
+    return array([bulk(from + PAGE < ids.length ? next : end), array(keys)])
   }
   const set = ([key, value, ...options]: readonly Buffer[], kind: { readonly json?: true } = {}): Buffer => {
     const words = options.map((word) => String(word).toUpperCase())
     const id = idOf(key)
     if ((words.includes('NX') && entries.has(id)) || (words.includes('XX') && !entries.has(id))) return bulk(null)
+    const found = entries.get(id)
+    const version = words.indexOf('IFVERSION')
+    if (version !== -1 && (found === undefined || versionOf(found) !== String(options[version + 1]))) return bulk(null)
     const px = words.indexOf('PX')
-    entries.set(id, { value: Buffer.from(value as Buffer), ttlMs: px === -1 ? null : Number(words[px + 1]), ...kind })
+    const ttlMs = words.includes('KEEPTTL') ? (found?.ttlMs ?? null) : px === -1 ? null : Number(words[px + 1])
+    entries.set(id, { value: Buffer.from(value as Buffer), ttlMs, ...kind })
     return OK
   }
   const answers: Readonly<Record<string, (words: readonly Buffer[]) => Buffer>> = {
@@ -168,7 +185,7 @@ export function memory(entries: Entries): Script {
     GETENTRY: ([key]) => {
       const entry = entries.get(idOf(key))
       if (entry === undefined) return bulk(null)
-      return array([bulk(entry.json ? 'json' : 'string'), bulk(entry.value), NUMBER(entry.ttlMs ?? -1)])
+      return array([bulk(entry.json ? 'json' : 'string'), bulk(entry.value), NUMBER(entry.ttlMs ?? -1), bulk(versionOf(entry))])
     },
     MGET: (keys) => array(keys.map((key) => bulk(entries.get(idOf(key))?.value ?? null))),
     MSET: (words) => {
@@ -198,10 +215,26 @@ export function memory(entries: Entries): Script {
       entries.set(idOf(key), { value: Buffer.from(String(sum)), ttlMs: null })
       return NUMBER(sum)
     },
+    INCREX: ([key, , by, , ttl]) => {
+      const found = entries.get(idOf(key))
+      const sum = Number(found?.value ?? 0) + Number(by)
+      entries.set(idOf(key), { value: Buffer.from(String(sum)), ttlMs: found?.ttlMs ?? Number(ttl) })
+      return array([NUMBER(sum), NUMBER(Number(by))])
+    },
+    DELIFEQ: ([key, value]) => {
+      const isEqual = entries.get(idOf(key))?.value.equals(value as Buffer) === true
+      return NUMBER(isEqual && entries.delete(idOf(key)) ? 1 : 0)
+    },
     DBSIZE: () => NUMBER(entries.size),
     FLUSHALL: () => {
       entries.clear()
       return OK
+    },
+    INVALIDATE: (words) => {
+      const isDryRun = idOf(words[0]) === 'DRYRUN'
+      const ids = [...entries.keys()].filter((id) => id.startsWith(idOf(words.at(-1))))
+      if (!isDryRun) for (const id of ids) entries.delete(id)
+      return isDryRun ? NUMBER(ids.length) : OK
     },
     INFO: () => bulk('# Server\r\njackdaw_version:0.1.0\r\n\r\n# Keyspace\r\ndb0:keys=1\r\n'),
     SCAN: ([cursor, ...words]) => {
@@ -219,7 +252,11 @@ export function memory(entries: Entries): Script {
         return at === -1 ? '' : idOf(words[at + 1])
       }
       const ids = [...entries.keys()].filter((id) => id.startsWith(optionOf('PREFIX')) && id.endsWith(optionOf('SUFFIX'))).sort()
-      return page(ids, Number(optionOf('CURSOR')), '')
+      const from = ids.findIndex((id) => id > optionOf('CURSOR'))
+      const values = words.some((word) => String(word) === 'VALUES')
+      // As on a real server, the cursor is the last key, so keys may be deleted between two pages.
+      const next = ids[from + PAGE - 1] ?? ''
+      return page(from === -1 ? [] : ids, Math.max(from, 0), '', values, next)
     },
   }
   return ([name, ...words], peer) => {

@@ -83,6 +83,7 @@ test('all options have defaults', () => {
     idleTimeoutMs: 0,
     forwardTimeoutMs: 5000,
     maxStaleMs: 1000,
+    notifyKeyspaceEvents: '',
     drainMs: 0,
     stopTimeoutMs: 35_000,
     aclFile: null,
@@ -91,6 +92,8 @@ test('all options have defaults', () => {
     protectedMode: 'on',
     logLevel: 'info',
     debugCommands: 'off',
+    dataDir: null,
+    persistSync: 'everysec',
   })
 })
 

@@ -12,7 +12,7 @@ import { Kube, NAMESPACE } from './kube.ts'
 import { Report } from './report.ts'
 import type { Context, Scenario } from './scenario.ts'
 import { apiAway } from './scenarios/api-away.ts'
-import { allDeleted } from './scenarios/delete-all.ts'
+import { allDeleted, allDeletedWithVolumes } from './scenarios/delete-all.ts'
 import { podDeleted } from './scenarios/delete-pod.ts'
 import { foundByDns } from './scenarios/dns.ts'
 import { memoryFilled } from './scenarios/full-memory.ts'
@@ -59,6 +59,7 @@ const SCENARIOS: readonly Scenario[] = [
   nodeCut,
   apiAway,
   allDeleted,
+  allDeletedWithVolumes,
 ]
 const CONNECTIONS = 12
 const READ_TIMEOUT_MS = 10_000

@@ -40,6 +40,8 @@ export interface Settings {
    * chart. `null`: these are not validated.
    */
   readonly definitions: string | null
+  /** A storage class for volumes of 1 GiB. `null`: pods with volumes are not tested. */
+  readonly storageClass: string | null
   /** Whether long scenarios also run. */
   readonly full: boolean
   /** Duration of the load for each rolling update. */
@@ -69,6 +71,7 @@ export function readSettings(env: NodeJS.ProcessEnv, args: readonly string[]): S
     previousImage: text('E2E_PREVIOUS_IMAGE'),
     previousChart: text('E2E_PREVIOUS_CHART'),
     definitions: text('E2E_DEFINITIONS'),
+    storageClass: text('E2E_STORAGE_CLASS'),
     full,
     rollSeconds: Number(text('E2E_ROLL_SECONDS') ?? 180),
     only: (text('E2E_ONLY') ?? '').split(','),

@@ -69,6 +69,8 @@ test('every route needs a login, except probes and documentation', () =>
       }
     }
     assert.equal(open.sort(), [
+      'GET /console',
+      'GET /console/{file}',
       'GET /docs',
       'GET /docs/{file}',
       'GET /live',
@@ -81,8 +83,9 @@ test('every route needs a login, except probes and documentation', () =>
 
 test('every gRPC method needs a login, except health and reflection', () =>
   withGrpc({ access: accessWith(USERS) }, async ({ port }) => {
-    const root = new URL('../../proto/', import.meta.url).pathname
-    const files = ['cache.proto', 'cluster.proto', 'health.proto'].map((name) => root + name)
+    const root = new URL('../../', import.meta.url).pathname
+    const own = ['cache', 'cluster'].map((name) => `${root}proto/jackdaw/${name}/v1/${name}.proto`)
+    const files = [...own, `${root}test/support/fixtures/health.proto`]
     const packages = loadPackageDefinition(loadSync(files))
     const open: string[] = []
     for (const name of ['jackdaw.cache.v1.Cache', 'jackdaw.cluster.v1.Cluster', 'grpc.health.v1.Health']) {

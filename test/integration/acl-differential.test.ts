@@ -33,8 +33,11 @@ const CATEGORIES = [
   'hash',
 ]
 const WORDS = ['GET', 'get', '1', '2', 'EX', 'NX', '0', '*']
-/** As in Redis 7.2: WAIT is in the category `blocking`, and COMMAND GETKEYS needs one argument. */
-const DIFFERENT: ReadonlySet<string> = new Set(['wait', 'command|getkeys'])
+/**
+ * As in Redis 7.2: WAIT is in the category `blocking`, COMMAND GETKEYS needs one argument, and
+ * ZRANK has an option.
+ */
+const DIFFERENT: ReadonlySet<string> = new Set(['wait', 'command|getkeys', 'zrank', 'zrevrank'])
 
 interface Context {
   redis: RedisServer

@@ -1,4 +1,4 @@
-/** The pages at `/` and `/docs` in a real browser. Without Chromium, the tests are skipped. */
+/** The page `/docs` in a real browser. Without Chromium, the tests are skipped. */
 // deadline: 240 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -54,16 +54,6 @@ if (installed === null) {
     await gateway.close(0)
   })
 
-  test('the page at / has examples and a link to /docs', async ({ browser, port }) => {
-    await browser.open(`http://127.0.0.1:${port}/`)
-    assert.is(await browser.evaluate('document.title'), 'Jackdaw')
-    assert.match((await browser.texts('pre')).join('\n'), `curl http://127.0.0.1:${port}/get/abc-1`)
-    await browser.click('a[href="/docs"]')
-    await browser.until('document.querySelectorAll(".opblock").length > 10')
-    assert.is(await browser.evaluate('location.pathname'), '/docs')
-    assert.equal(browser.complaints, [])
-  })
-
   test('every route is listed, and Execute sends the form and shows the response', async ({ browser, port }) => {
     await browser.open(`http://127.0.0.1:${port}/docs`)
     await browser.until('document.querySelectorAll(".opblock").length > 10')
@@ -77,16 +67,16 @@ if (installed === null) {
     assert.is((await call(port, `/get/${encodeURIComponent('ü/ b')}`)).text, '[1]')
     assert.equal(await execute(browser, 'pairs-getValue', { key: 'ü/ b' }), ['200', '[1]'])
     assert.equal(await execute(browser, 'pairs-search', { prefix: 'abc', suffix: '-2' }), ['200', '["abc-2"]'])
-    assert.equal(await execute(browser, 'texts-putText', { key: 'text', body: 'words' }), ['200', 'OK'])
+    assert.equal(await execute(browser, 'texts-putValue', { key: 'text', body: '"words"' }), ['200', 'OK'])
     assert.is((await call(port, '/v1/text')).text, 'words')
     assert.equal(await execute(browser, 'keys-createKey'), ['201', '{"key":"abc-1","value":{"n":1}}'])
-    assert.equal(await execute(browser, 'texts-deleteText', { key: 'text' }), ['204', ''])
+    assert.equal(await execute(browser, 'texts-deleteValue', { key: 'text' }), ['204', ''])
     assert.is((await call(port, '/v1/text')).status, 404)
     assert.equal(browser.complaints, [])
   })
 
   test('an error of the server is shown', async ({ browser }) => {
-    const [status, body] = await execute(browser, 'texts-getText', { key: 'text' })
+    const [status, body] = await execute(browser, 'texts-getBytes', { key: 'text' })
     assert.equal([status, JSON.parse(body).error.code], ['404', 'key_not_found'])
     assert.is(browser.complaints.length, 1)
     assert.match(browser.complaints[0] as string, 'status of 404')

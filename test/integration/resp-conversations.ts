@@ -395,5 +395,54 @@ export const CONVERSATIONS: readonly (readonly [name: string, lines: readonly (r
       lolwut version ''
     `),
   ],
+  [
+    'SORT',
+    lines(`
+      SELECT 3
+      RPUSH l 3 1 2 10 2
+      ZADD z 3 x 1 y 2 w
+      MSET w1 9 w2 5 w3 1 w10 7 g1 one g2 two g3 three
+      HSET h1 f 1 g x
+      HSET h2 f 0
+      SORT l
+      SORT l DESC
+      SORT l ALPHA
+      SORT l LIMIT 1 2
+      SORT l LIMIT 3 -1
+      SORT l LIMIT 10 2
+      SORT l BY w*
+      SORT l BY w* GET g* GET # GET h*->f
+      SORT l BY h*->f DESC
+      SORT l BY nosort
+      SORT l BY nosort DESC LIMIT 1 2
+      SORT l BY nosort GET g*
+      SADD s b c a
+      SORT s ALPHA
+      SORT s ALPHA DESC LIMIT 1 5
+      SORT s
+      SORT z BY nosort
+      SORT z BY nosort DESC
+      SORT z ALPHA
+      SORT z
+      SORT none
+      SORT w1
+      SORT l STORE out
+      LRANGE out 0 -1
+      SORT l BY w* GET h*->f STORE out
+      LRANGE out 0 -1
+      SORT none STORE out
+      EXISTS out
+      SORT l STORE
+      SORT_RO l STORE out
+      SORT_RO l DESC
+      SORT l BY w* ALPHA
+      SORT l GET
+      SORT l LIMIT 1
+      SORT l LIMIT a b
+      COMMAND GETKEYS SORT abc BY x* STORE def
+      COMMAND GETKEYS SORT abc
+      SORT l FOO
+    `),
+  ],
   ['random accesses to bits match Redis', bitCommands()],
 ]

@@ -11,11 +11,11 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { COMMANDS, type RespGateway } from '../../src/gateway/resp/index.ts'
 import { type Random, randomBelow, SeededRandom, SystemRandom } from '../../src/lib/random.ts'
-import { CommandStream, type Likeness, type StreamedCommand, StreamedRun } from '../support/command-stream.ts'
+import { CommandStream, type StreamedCommand, StreamedRun } from '../support/command-stream.ts'
 import { localCache } from '../support/local-cache.ts'
 import { type Argument, encodeCommand, RawClient } from '../support/raw-resp.ts'
 import { RedisServer, redisVersion } from '../support/redis-server.ts'
-import { alike } from '../support/resp-likeness.ts'
+import { alike, likenessOf } from '../support/resp-likeness.ts'
 import { respClient } from '../support/resp-server.ts'
 import { CONVERSATIONS } from './resp-conversations.ts'
 
@@ -38,12 +38,21 @@ const MOST_BYTES_IN_A_PIECE = 700
 const SHOWN = 12
 
 /** Commands that Redis 7.0 does not have. */
-const OWN_COMMANDS: ReadonlySet<string> = new Set(['DELETE', 'DELIFEQ', 'FLUSH', 'GETENTRY', 'SEARCH', 'SETJSON'])
-
-const UNORDERED: ReadonlyMap<string, Likeness> = new Map([
-  ['KEYS', 'keys'],
-  ['SCAN', 'scan'],
+const OWN_COMMANDS: ReadonlySet<string> = new Set([
+  'DELETE',
+  'DELIFEQ',
+  'DELIFVERSION',
+  'EXPLAIN',
+  'EXPORT',
+  'FLUSH',
+  'GETENTRY',
+  'INCREX',
+  'INVALIDATE',
+  'SEARCH',
+  'SETJSON',
 ])
+/** Redis 7.2 added the option WITHSCORE. */
+const WITH_NEW_OPTION: ReadonlySet<string> = new Set(['ZRANK', 'ZREVRANK'])
 
 const installed = redisVersion()
 const test = suite<Context>('resp: differential')
@@ -91,7 +100,7 @@ if (installed === null) {
         if (OWN_COMMANDS.has(row.name)) continue
         const info = await pair.theirs.ask('COMMAND', 'INFO', row.name)
         const [, arity, flags, first, last, step] = splitInfo(info.toString('latin1'))
-        assert.is(`${row.arity}`, arity, `${row.name}: arity`)
+        if (!WITH_NEW_OPTION.has(row.name)) assert.is(`${row.arity}`, arity, `${row.name}: arity`)
         assert.is(row.keys.slice(0, 3).join(' '), `${first} ${last} ${step}`, `${row.name}: keys`)
         if (['string', 'bitmap', 'generic'].includes(row.group)) assert.is([...row.flags].sort().join(' '), flags, `${row.name}: flags`)
       }
@@ -128,7 +137,7 @@ async function bothSay({ theirs, ours }: Pair, lines: readonly (readonly Argumen
   for (const args of lines) {
     const wanted = await theirs.ask(...args)
     const answered = await ours.ask(...args)
-    if (!alike(UNORDERED.get(String(args[0]).toUpperCase()) ?? 'equal', [], wanted, answered)) {
+    if (!alike(likenessOf(args[0] as Argument), [], wanted, answered)) {
       assert.is(shown(answered), shown(wanted), describe(args))
     }
   }

@@ -38,7 +38,7 @@ test('curl, redis-cli, ioredis and grpc-js use TLS, and the admin port is plain'
   const url = `https://localhost:${http}`
   assert.is(await run('curl', '-s', '--cacert', ca.file, '-d', '{"a":1}', `${url}/set`), '{"set":1}')
   assert.match(await run('curl', '-sS', `${url}/get/a`), /certificate/)
-  assert.match(await run('curl', '-s', '--cacert', ca.file, '-H', 'accept: text/html', url), new RegExp(`curl ${url}/get/abc-1`))
+  assert.match(await run('curl', '-sL', '--cacert', ca.file, '-H', 'accept: text/html', url), /console\.js/)
 
   const cli = ['-h', 'localhost', '--tls', '--cacert', ca.file]
   assert.is(await run('redis-cli', '-p', `${resp}`, ...cli, 'GET', 'a'), '1')

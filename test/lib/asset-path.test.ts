@@ -37,7 +37,7 @@ test('a missing asset is an error with its name', () => {
 })
 
 test('the peer protocol is found', () => {
-  assert.match(assetPath('proto/peer.proto'), /proto\/peer\.proto$/)
+  assert.match(assetPath('proto/jackdaw/peer/v1/peer.proto'), /proto\/jackdaw\/peer\/v1\/peer\.proto$/)
 })
 
 test.run()

@@ -98,7 +98,7 @@ test('an entry that is truncated at any byte is malformed', () => {
   }
 })
 
-test('the layout matches proto/peer.proto', () => {
+test('the layout matches proto/jackdaw/peer/v1/peer.proto', () => {
   const expected = new ByteWriter()
     .u8(1 | 4)
     .u48(SAMPLE.ms)

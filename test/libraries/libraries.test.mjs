@@ -76,6 +76,17 @@ test('node-redis: transaction of several keys, and a scan', async () => {
   deepEqual(found.sort(), NAMES.map((name) => `scanned:${name}`).sort())
 })
 
+test('node-redis: the client-side cache drops values that others change', async () => {
+  const near = await createClient({ url: URL, RESP: 3, clientSideCache: { ttl: 0, maxEntries: 100 } }).connect()
+  for (const name of NAMES) await nodeRedis.set(name, 'old')
+  for (let round = 0; round < 2; round++) for (const name of NAMES) equal(await near.get(name), 'old')
+  // The server empties the cache when it may have missed changes, for example after a pause.
+  equal(near.clientSideCache.stats().hitCount > 0, true)
+  for (const name of NAMES) await nodeRedis.set(name, 'new')
+  for (const name of NAMES) while ((await near.get(name)) !== 'new') await setTimeout(10)
+  near.destroy()
+})
+
 test('rate-limiter-flexible: concurrent requests do not exceed the limit', async () => {
   for (const options of [{ storeClient: ioredis }, { storeClient: nodeRedis, useRedisPackage: true }]) {
     const limiter = new RateLimiterRedis({ points: 10, duration: 600, keyPrefix: `limit:${options.useRedisPackage}`, ...options })

@@ -1,4 +1,4 @@
-// Package libraries tests go-redis and redsync, with REDIS_PORT on this machine.
+// Package libraries tests go-redis, redsync and rueidis, with REDIS_PORT on this machine.
 package libraries
 
 import (
@@ -13,6 +13,7 @@ import (
 	"github.com/go-redsync/redsync/v4"
 	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
 	"github.com/redis/go-redis/v9"
+	"github.com/redis/rueidis"
 )
 
 const workers = 4
@@ -122,4 +123,36 @@ func TestRedsyncMutexExcludesOthers(t *testing.T) {
 		return nil
 	})
 	expect(t, client, "stock", 5*workers)
+}
+
+func TestRueidisDropsValuesThatOthersChange(t *testing.T) {
+	writer := connect(t)
+	client, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{"127.0.0.1:" + os.Getenv("REDIS_PORT")}})
+	check(t, err)
+	defer client.Close()
+	read := func(key string) rueidis.RedisResult {
+		return client.DoCache(t.Context(), client.B().Get().Key(key).Cache(), time.Minute)
+	}
+	hits := 0
+	for i := range 50 {
+		key := fmt.Sprintf("user:%02d", i)
+		check(t, writer.Set(t.Context(), key, "old", 0).Err())
+		check(t, read(key).Error())
+		if read(key).IsCacheHit() {
+			hits++
+		}
+		check(t, writer.Set(t.Context(), key, "new", 0).Err())
+		for {
+			value, err := read(key).ToString()
+			check(t, err)
+			if value == "new" {
+				break
+			}
+			time.Sleep(10 * time.Millisecond)
+		}
+	}
+	// The server empties the cache when it may have missed changes, for example after a pause.
+	if hits == 0 {
+		t.Error("nothing was cached")
+	}
 }

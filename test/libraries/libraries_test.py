@@ -1,4 +1,4 @@
-"""redis-py, Django's RedisCache and django-redis, with REDIS_PORT on this machine."""
+"""redis-py, Celery, Django's RedisCache and django-redis, with REDIS_PORT on this machine."""
 
 import os
 import time
@@ -7,6 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import django
 import redis
+from celery import Celery
+from celery.contrib.testing.worker import start_worker
 from django.conf import settings
 
 PORT = int(os.environ["REDIS_PORT"])
@@ -131,6 +133,18 @@ class DjangoCache(unittest.TestCase):
     def test_add_and_touch(self):
         self.assertEqual([self.cache.add("a", 1), self.cache.add("a", 2)], [True, False])
         self.assertEqual([self.cache.touch("a", 0), self.cache.get("a")], [True, None])
+
+
+class CeleryWorker(unittest.TestCase):
+    def test_worker_gets_the_tasks_and_their_results_come_back(self):
+        app = Celery(broker=URL, backend=URL)
+
+        @app.task(name="add")
+        def add(one, other):
+            return one + other
+
+        with start_worker(app, pool="solo", perform_ping_check=False):
+            self.assertEqual([add.delay(i, 1).get(timeout=30) for i in range(5)], [1, 2, 3, 4, 5])
 
 
 class DjangoSession(unittest.TestCase):

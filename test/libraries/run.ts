@@ -3,19 +3,23 @@
  * member and against three. Each new connection goes to the next member, as with a Kubernetes
  * Service.
  *
- * Each ecosystem has one test program, for its usual test framework. The program and its libraries
- * run in `~/.cache/jackdaw-libraries`. An ecosystem whose tool is missing is skipped. The last line
- * is `N passed, N failed`.
+ * Most ecosystems have an example, which docs/use-it-from.md shows. It prints what its comments
+ * say. Some ecosystems also have a test program, for their usual test framework. All run in
+ * `~/.cache/jackdaw-libraries`. An ecosystem whose tool is missing is skipped.
+ *
+ * At the end, the client for Node.js is tested with the oldest version that it supports. The last
+ * line is `N passed, N failed`.
  */
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { cpSync, existsSync, readFileSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, connect, createServer, type Server } from 'node:net'
 import { homedir } from 'node:os'
 import { pipeline } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
-import { Processes } from '../support/processes.ts'
+import manifest from '../../src/client/package.json' with { type: 'json' }
+import { type Process, Processes } from '../support/processes.ts'
 
 type Command = readonly [program: string, ...args: string[]]
 
@@ -24,13 +28,20 @@ interface Ecosystem {
   /** The libraries. They are installed again after a change of this file. */
   readonly lockFile: string
   readonly install: readonly [Command, ...Command[]]
-  readonly test: Command
+  /** The last argument is a file in the folder `examples`. */
+  readonly example?: Command
+  readonly tests?: Tests
+}
+
+interface Tests {
+  readonly command: Command
   /** Match one line of the output for each test. */
   readonly passed: RegExp
   readonly failed: RegExp
 }
 
 const SOURCE = fileURLToPath(new URL('.', import.meta.url))
+const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 const CACHE = `${process.env['XDG_CACHE_HOME'] || `${homedir()}/.cache`}/jackdaw-libraries`
 /**
  * Limit for each command. Longer than that of `go test`, which is 10 minutes and also ends the test
@@ -43,30 +54,39 @@ const ECOSYSTEMS: readonly Ecosystem[] = [
     name: 'Python',
     lockFile: 'requirements.txt',
     install: [
-      ['python3', '-m', 'venv', 'venv'],
+      ['python3', '-m', 'venv', '--clear', 'venv'],
       ['venv/bin/python', '-m', 'pip', 'install', '--quiet', '--requirement', 'requirements.txt'],
     ],
-    test: ['venv/bin/python', 'libraries_test.py'],
-    passed: /\.\.\. ok$/gm,
-    failed: /\.\.\. (?:FAIL|ERROR)$/gm,
+    example: ['venv/bin/python', 'python.py'],
+    tests: { command: ['venv/bin/python', 'libraries_test.py'], passed: /\.\.\. ok$/gm, failed: /\.\.\. (?:FAIL|ERROR)$/gm },
   },
   {
     name: 'Node.js',
     lockFile: 'package-lock.json',
     install: [['npm', 'ci', '--no-audit', '--no-fund', '--loglevel=error']],
-    test: [process.execPath, '--test-reporter=tap', '--test-force-exit', 'libraries.test.mjs'],
-    passed: /^ok /gm,
-    failed: /^not ok /gm,
+    tests: {
+      command: [process.execPath, '--test-reporter=tap', '--test-force-exit', 'libraries.test.mjs'],
+      passed: /^ok /gm,
+      failed: /^not ok /gm,
+    },
   },
   {
     name: 'Go',
     lockFile: 'go.sum',
     // Compiles the libraries.
     install: [['go', 'test', '-run=^$']],
-    test: ['go', 'test', '-v', '-count=1'],
-    passed: /^--- PASS/gm,
-    failed: /^--- FAIL/gm,
+    example: ['go', 'run', 'go.go'],
+    tests: { command: ['go', 'test', '-v', '-count=1'], passed: /^--- PASS/gm, failed: /^--- FAIL/gm },
   },
+  {
+    name: 'Java',
+    lockFile: 'pom.xml',
+    install: [['mvn', '-q', '-B', 'dependency:copy-dependencies', '-DoutputDirectory=lib']],
+    example: ['java', '-cp', 'lib/*', 'Java.java'],
+  },
+  { name: 'curl', lockFile: 'curl-packages.txt', install: [debianPackages('curl-packages.txt')], example: ['sh', 'curl.sh'] },
+  { name: 'PHP', lockFile: 'php-packages.txt', install: [debianPackages('php-packages.txt')], example: ['php', 'php.php'] },
+  { name: 'Ruby', lockFile: 'ruby-packages.txt', install: [debianPackages('ruby-packages.txt')], example: ['ruby', 'ruby.rb'] },
 ]
 
 const total = { passed: 0, failed: 0 }
@@ -76,13 +96,19 @@ for (const names of [['jackdaw-0'], ['jackdaw-0', 'jackdaw-1', 'jackdaw-2']]) {
   const processes = new Processes(names)
   try {
     await processes.startAll()
-    const service = await openService([...processes.members.values()].map(({ respPort }) => respPort))
-    for (const ecosystem of ready) await test(ecosystem, names.length, (service.address() as AddressInfo).port)
+    const members = [...processes.members.values()]
+    const service = await openService(members.map(({ respPort }) => respPort))
+    const { port } = service.address() as AddressInfo
+    for (const { name, example, tests } of ready) {
+      if (example !== undefined) await testExample(name, example, members, port)
+      if (tests !== undefined) await test(name, tests, names.length, port)
+    }
     service.close()
   } finally {
     await processes.close()
   }
 }
+await testOldestNode()
 console.log(`${total.passed} passed, ${total.failed} failed`)
 process.exitCode = total.failed === 0 ? 0 : 1
 
@@ -91,6 +117,10 @@ async function install({ name, lockFile, install }: Ecosystem): Promise<boolean>
   const [[tool]] = install
   if (spawnSync(tool, ['--help']).error !== undefined) {
     console.log(`skipped  ${name}: ${tool} is not installed`)
+    return false
+  }
+  if (tool === 'apt-get' && process.getuid?.() !== 0) {
+    console.log(`skipped  ${name}: only root can install its packages`)
     return false
   }
   const installed = `${CACHE}/installed/${lockFile}`
@@ -108,17 +138,48 @@ async function install({ name, lockFile, install }: Ecosystem): Promise<boolean>
   return true
 }
 
-async function test(ecosystem: Ecosystem, members: number, port: number): Promise<void> {
+/** Runs the example with the ports of the members, and compares its output with its comments. */
+async function testExample(name: string, example: Command, members: readonly Process[], port: number): Promise<void> {
+  const url = (members[0] as Process).url
+  await fetch(`${url}/flush`, { method: 'POST' })
+  const file = example.at(-1) as string
+  const program = readFileSync(`${ROOT}/examples/${file}`, 'utf8')
+  mkdirSync(`${CACHE}/examples`, { recursive: true })
+  writeFileSync(`${CACHE}/examples/${file}`, program.replaceAll('6379', String(port)).replaceAll('localhost:8080', url))
+  const { succeeded, output } = await run([...example.slice(0, -1), `examples/${file}`] as unknown as Command)
+  const printed = output.replace(/^SLF4J.*$/gm, '').replace(/\s/g, '')
+  const promised = [...program.matchAll(/(?:#|\/\/) (.*)$/gm)].map(([, text]) => text).join('')
+  const isRight = succeeded && printed === promised.replace(/\s/g, '')
+  total[isRight ? 'passed' : 'failed']++
+  console.log(`${isRight ? 'ok   ' : 'FAIL '} example for ${name}, cluster of ${members.length}${isRight ? '' : `\n${output}`}`)
+}
+
+async function testOldestNode(): Promise<void> {
+  const version = `${manifest.engines.node.replace('>=', '')}.0`
+  const install = await run(['npm', 'install', '--no-audit', '--no-fund', '--prefix', 'oldest', `node@${version}`])
+  process.env['README_NODE'] = `${CACHE}/oldest/node_modules/node/bin/node`
+  const { succeeded, output } = install.succeeded ? await run([process.execPath, `${ROOT}/test/client/readme.test.ts`]) : install
+  total[succeeded ? 'passed' : 'failed']++
+  console.log(`${succeeded ? 'ok   ' : 'FAIL '} client for Node.js ${version}${succeeded ? '' : `\n${output}`}`)
+}
+
+/** Installs the packages that are listed in a file. */
+function debianPackages(file: string): Command {
+  const packages = readFileSync(`${SOURCE}/${file}`, 'utf8').trim().split(' ')
+  return ['apt-get', 'install', '--yes', '--no-install-recommends', ...packages]
+}
+
+async function test(name: string, tests: Tests, members: number, port: number): Promise<void> {
   const startedMs = performance.now()
   cpSync(SOURCE, CACHE, { recursive: true })
-  const { succeeded, output } = await run(ecosystem.test, port)
-  const passed = output.match(ecosystem.passed)?.length ?? 0
-  const failed = output.match(ecosystem.failed)?.length ?? 0
+  const { succeeded, output } = await run(tests.command, port)
+  const passed = output.match(tests.passed)?.length ?? 0
+  const failed = output.match(tests.failed)?.length ?? 0
   total.passed += passed
   // A program can also fail outside its tests.
   total.failed += succeeded && passed > 0 ? failed : Math.max(1, failed)
   const seconds = ((performance.now() - startedMs) / 1000).toFixed(1)
-  const what = `${ecosystem.name}, cluster of ${members}: ${passed} passed, ${failed} failed, ${seconds} s`
+  const what = `${name}, cluster of ${members}: ${passed} passed, ${failed} failed, ${seconds} s`
   console.log(succeeded ? `ok    ${what}` : `FAIL  ${what}\n${output}`)
 }
 

@@ -6,7 +6,6 @@
 import { SILENT } from '../../src/lib/logger.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import type { Member, MemberMeta } from '../../src/membership/membership.ts'
-import type { SwimOptions } from '../../src/membership/options.ts'
 import { Swim } from '../../src/membership/swim.ts'
 import type { ExchangeTransport } from '../../src/transport/transport.ts'
 import { FakeClock, HostClock } from '../support/fake-clock.ts'
@@ -43,13 +42,11 @@ export class SwimCluster {
   exchangesPass = true
   exchangesBegun = 0
   readonly #random: SeededRandom
-  readonly #options: Partial<SwimOptions>
   #generation = 1_000
 
-  constructor(seed: number, network: Partial<NetworkOptions> = {}, options: Partial<SwimOptions> = {}) {
+  constructor(seed: number, network: Partial<NetworkOptions> = {}) {
     this.#random = new SeededRandom(seed)
     this.network = new MemoryNetwork(this.clock, new SeededRandom(seed + 1), network)
-    this.#options = options
   }
 
   /** Starts a process. An earlier one with this name keeps running. */
@@ -68,7 +65,6 @@ export class SwimCluster {
       exchanges: this.#interruptible(host.exchanges(PORT), clock),
       self: { name, generation, address: `${at}:${PORT}`, meta: meta(uid, at) },
       clusterId: rest.clusterId ?? 'cluster',
-      options: this.#options,
       events: {
         memberChanged: (member, previous) =>
           tell(`${member.name}/${member.generation} ${previous === undefined ? 'unknown' : previous.state} -> ${member.state}`),

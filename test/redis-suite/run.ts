@@ -14,16 +14,22 @@ import { parseArgs } from 'node:util'
 import { Processes } from '../support/processes.ts'
 
 const UNITS =
-  'type/string type/incr bitops bitfield keyspace expire scan protocol multi quit pubsub info querybuf introspection scripting'.split(' ')
+  'type/string type/incr type/list type/list-2 type/list-3 type/set type/hash type/zset sort dump bitops bitfield keyspace expire scan protocol multi quit pubsub tracking info querybuf introspection scripting'.split(
+    ' ',
+  )
 const KNOWN_FAILURES = new URL('known-failures.md', import.meta.url)
 
 /** Tests that need replicas, DEBUG or much memory are not run. */
 const SUITE_FLAGS = ['--durable', '--ignore-encoding', '--ignore-digest', '--dont-clean', '--timeout', '60']
 const TAGS = '-needs:debug -needs:repl -needs:save -large-memory'
 const SKIPPED = [
+  // Leaves a client that still waits during the next tests.
+  'SWAPDB awakes blocked client',
   // Scripts that run until SCRIPT KILL, and a user that stays logged in.
   '/.*(SCRIPT KILL|[Tt]imedout|SHUTDOWN NOSAVE).*',
   'Script ACL check',
+  // There are no streams, and the test leaves its subscriber behind.
+  'Keyspace notifications: stream events test',
   // Scripts end after 500 ms, and this one needs more on a busy machine.
   'EVAL - cmsgpack pack/unpack smoke test',
 ]
@@ -37,6 +43,10 @@ const PATCHES: readonly (readonly [file: string, from: string, to: string])[] = 
   ['tests/support/server.tcl', '        r config set $param $val', '        catch {r config set $param $val}'],
   ['tests/support/util.tcl', 'proc config_set {param value {options {}}}', 'proc config_set {param value {options mayfail}}'],
   ['tests/support/util.tcl', 'proc config_get_set {param value {options {}}}', 'proc config_get_set {param value {options mayfail}}'],
+  ['tests/unit/type/list.tcl', 'r config set list-', 'config_set list-'],
+  ['tests/unit/type/hash.tcl', 'r config set', 'config_set'],
+  ['tests/unit/keyspace.tcl', 'r config set', 'config_set'],
+  ['tests/unit/type/zset.tcl', 'r config set ', 'config_set '],
   ['tests/unit/querybuf.tcl', '    r config set hz 100', ''],
   // Without the same tests for functions.
   ['tests/unit/scripting.tcl', 'foreach is_eval {0 1}', 'foreach is_eval {1}'],
@@ -62,7 +72,7 @@ try {
   cpSync(`${source}/tests`, `${folder}/tests`, { recursive: true })
   for (const [file, from, to] of PATCHES) {
     const path = `${folder}/${file}`
-    writeFileSync(path, readFileSync(path, 'utf8').replace(from, to))
+    writeFileSync(path, readFileSync(path, 'utf8').replaceAll(from, to))
   }
   await processes.startAll()
   const port = String(processes.members.get('jackdaw-0')?.respPort)

@@ -3,6 +3,7 @@
  * calls that take a millisecond, a recorder of what a stream says, a store.
  */
 import * as assert from 'uvu/assert'
+import type { Delta } from '../../src/lib/delta.ts'
 import { Entry, VALUE_STRING } from '../../src/lib/entry.ts'
 import { HybridClock } from '../../src/lib/hybrid-clock.ts'
 import { SILENT } from '../../src/lib/logger.ts'
@@ -10,6 +11,7 @@ import { SeededRandom } from '../../src/lib/random.ts'
 import type { RequestBatch } from '../../src/lib/request-batch.ts'
 import { SlotSet } from '../../src/lib/slot-set.ts'
 import type { Term } from '../../src/placement/index.ts'
+import { ChangeStream } from '../../src/replication/core/change-stream.ts'
 import type { Context } from '../../src/replication/core/context.ts'
 import type { PeerCalls, PeerIdentity, PeerLink } from '../../src/replication/core/peers.ts'
 import { type PurgeWatermarksBySlot, WatermarkTable } from '../../src/replication/core/watermark-table.ts'
@@ -44,6 +46,7 @@ export function newStore(maxMemoryBytes: number = 512 * 1024 * 1024): Store {
  */
 export function contextOf(given: Pick<Context, 'self' | 'clock' | 'calls' | 'table' | 'view'> & Partial<Context>): Context {
   return {
+    changes: new ChangeStream({ ...given, changesUntilMs: () => Number.NEGATIVE_INFINITY, acknowledge: () => {} }),
     hybrid: new HybridClock(given.clock),
     logger: SILENT,
     store: newStore(),
@@ -61,6 +64,7 @@ export function contextOf(given: Pick<Context, 'self' | 'clock' | 'calls' | 'tab
     routesChanged: () => {},
     routesChangedSoon: () => {},
     tablePublished: () => {},
+    replicaDropped: () => {},
     ...given,
   }
 }
@@ -119,6 +123,9 @@ export class Recorder implements ReceiverEvents {
   confirmed: SlotSet = new SlotSet()
   elsewhere: SlotSet = new SlotSet()
 
+  observes = false
+  awaited: SlotSet | null = null
+
   /** Answers this for every entry. */
   refusedSlot = -1
 
@@ -133,6 +140,11 @@ export class Recorder implements ReceiverEvents {
     assert.is(this.#ahead.shift(), read.keyBytes().toString('latin1'), 'another entry was ahead')
     const what = read.tombstone ? 'tombstone' : read.valueBytes().toString('latin1')
     this.told.push(`entry ${read.keyBytes().toString('latin1')}=${what} @${read.ms}-${read.counter}-${read.writer}`)
+    return this.refusedSlot
+  }
+
+  delta(_session: ReplicationReceiver, read: Entry, { ms, counter, writer, start, end }: Delta): number {
+    this.told.push(`delta ${read.keyBytes().toString('latin1')} from ${ms}-${counter}-${writer}, ${end - start} bytes`)
     return this.refusedSlot
   }
 
@@ -170,6 +182,10 @@ export class Recorder implements ReceiverEvents {
 
   gap(): void {
     this.told.push('gap')
+  }
+
+  changed(buffer: Buffer, start: number, end: number, event: number, origin: string): void {
+    this.told.push(`change ${event} ${buffer.toString('latin1', start, end)} ${origin}`.trim())
   }
 
   statusFor(): ReplicaStatus {

@@ -1,10 +1,16 @@
 /** Local replicas: entries of a stream, and when a copy is in sync. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { CommandRunner, HASH_GET, HASH_SET, putString, stringBytes } from '../../src/collections/index.ts'
+import { ByteReader } from '../../src/lib/bytes.ts'
+import { Delta } from '../../src/lib/delta.ts'
 import { Entry } from '../../src/lib/entry.ts'
+import { VALUE_HASH } from '../../src/lib/item.ts'
+import { SlotSet } from '../../src/lib/slot-set.ts'
 import { sameTerm } from '../../src/placement/index.ts'
+import { encodeSlotSet, KIND_RESEND_ENTRY, KIND_TRANSFER_OFFER } from '../../src/replication/core/messages.ts'
 import { NOT_REPLICATED, STREAMING } from '../../src/replication/stream/sender.ts'
-import { entry, term } from './fakes.ts'
+import { entry, peer, term } from './fakes.ts'
 import { EARLIER, KEY, LATER, Scene, SLOT } from './replica-scene.ts'
 
 const test = suite('local replicas')
@@ -70,6 +76,100 @@ test('a mirrored entry that the primary lacks was removed there: it is not store
   assert.is(scene.store.slotEntries(SLOT), 1)
   const later = entry(`{${KEY}}later`, 'v', scene.hybrid.current().ms + 1000)
   assert.is(scene.localReplicas.applyMirrored(later, SLOT), 'applied', 'it is newer than any removal')
+})
+
+test('a delta is applied to the version before it, and without this version the whole entry is requested', () => {
+  const scene = new Scene().streamed(EARLIER, 'v')
+  const sender = scene.of(EARLIER.name)
+  const commands = new CommandRunner()
+  const requested: string[] = []
+  scene.network.join(peer(EARLIER.name)).handle(KIND_RESEND_ENTRY, (_from, key) => requested.push(key.toString()))
+  const set = (field: string, value: string): Buffer => {
+    const command = Buffer.alloc(1 + stringBytes(field.length) + stringBytes(value.length), HASH_SET)
+    return command.subarray(
+      0,
+      putString(command, putString(command, 1, Buffer.from(field), 0, field.length), Buffer.from(value), 0, value.length),
+    )
+  }
+  const first = set('a', '1'.repeat(300))
+  assert.is(commands.run(first, 0, first.length, null), null)
+  const { buffer, start, end } = commands.collection
+  const hash = entry(KEY, '', EARLIER.ms + 10, 0, EARLIER.name).setValue(buffer, start, end)
+  hash.kind = VALUE_HASH
+  sender.writeEntry(hash)
+  const change = (ms: number, from: number): void => {
+    const command = set('b', String(ms))
+    const version = { ms: EARLIER.ms + from, counter: 0, writer: EARLIER.name }
+    const changed = entry(KEY, '', EARLIER.ms + ms, 0, EARLIER.name)
+    sender.write((frames) => frames.delta(changed, new Delta().set(version, command, 0, command.length)))
+  }
+  change(20, 10)
+  scene.pass(10)
+  const found = new Entry()
+  assert.ok(scene.store.peek(Buffer.from(KEY), 0, KEY.length, found))
+  assert.is(found.ms, EARLIER.ms + 20)
+  assert.is(found.kind, VALUE_HASH)
+  const read = Buffer.of(HASH_GET, 1, 0x62)
+  assert.is(commands.run(read, 0, read.length, found), null)
+  assert.is(commands.results.view().toString('latin1'), '\x0220')
+  change(40, 30)
+  change(50, 40)
+  scene.pass(10)
+  assert.equal(requested, [KEY], 'once for all deltas')
+  scene.store.peek(Buffer.from(KEY), 0, KEY.length, found)
+  assert.is(found.ms, EARLIER.ms + 20)
+})
+
+test('a change is confirmed when the requested entry has arrived, and refused if it does not arrive', () => {
+  const scene = new Scene().streamed(EARLIER, 'v')
+  const sender = scene.of(EARLIER.name)
+  const arrivals: string[] = []
+  const change = (ms: number): Entry => {
+    const evicted = entry(`{${KEY}}evicted`, 'value', EARLIER.ms + ms, 0, EARLIER.name)
+    const before = { ms: EARLIER.ms + ms - 1, counter: 0, writer: EARLIER.name }
+    sender.write((frames) => frames.delta(evicted, new Delta().set(before, Buffer.alloc(0), 0, 0)))
+    sender.onAcknowledged(SLOT, (arrival) => arrivals.push(arrival))
+    scene.pass(10)
+    return evicted
+  }
+  change(10)
+  const latest = change(20)
+  assert.equal(arrivals, [])
+  sender.writeEntry(latest)
+  scene.pass(10)
+  assert.equal(arrivals.splice(0), ['held', 'held'])
+  change(30)
+  scene.pass(1000).localReplicas.markSilentOutOfSync(scene.clock.now())
+  assert.equal(arrivals, [])
+  sender.sendHeartbeat()
+  scene.pass(10)
+  assert.equal(arrivals, ['void'])
+})
+
+test('a member that takes a slot over first waits for the entries that it has requested', () => {
+  for (const isAnswered of [true, false]) {
+    const scene = new Scene().streamed(EARLIER, 'v').compared(EARLIER, true)
+    const sender = scene.of(EARLIER.name)
+    const slots = SlotSet.of([SLOT])
+    let number = 0
+    const calls = scene.network.join(peer(EARLIER.name))
+    calls.call('me', KIND_TRANSFER_OFFER, encodeSlotSet(slots), 100, (_failure, body) => {
+      number = new ByteReader(body as Buffer).u32()
+    })
+    scene.pass(10)
+    const evicted = entry(`{${KEY}}evicted`, 'value', EARLIER.ms + 20, 0, EARLIER.name)
+    const before = { ms: EARLIER.ms + 10, counter: 0, writer: EARLIER.name }
+    sender.write((frames) => frames.delta(evicted, new Delta().set(before, Buffer.alloc(0), 0, 0)))
+    sender.write((frames) => frames.transfer(number, term('me', 300), slots))
+    scene.pass(100)
+    assert.not(scene.table.isPrimary(SLOT))
+    if (isAnswered) sender.writeEntry(evicted)
+    scene.pass(10)
+    assert.is(scene.table.isPrimary(SLOT), isAnswered)
+    assert.is(scene.store.slotEntries(SLOT), isAnswered ? 2 : 1)
+    scene.pass(2000)
+    assert.is(scene.table.isPrimary(SLOT), isAnswered, 'without an answer, the former owner takes the slot back')
+  }
 })
 
 test.run()

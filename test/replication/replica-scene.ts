@@ -91,6 +91,7 @@ export class Scene {
       nextEpoch: () => 1,
       reset: () => {},
       followsOtherPrimary: () => {},
+      observerChanged: () => {},
     })
     const back = new FakeLink(this.clock, peer(name), (message) => sender.received(message))
     const handlers = this.localReplicas.accepted(back)

@@ -6,6 +6,7 @@
 // deadline: 240 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { FEATURE_LEVEL } from '../../src/lib/protocol.ts'
 import { SLOT_COUNT } from '../../src/lib/slot.ts'
 import type { Cluster } from '../support/cluster.ts'
 import { previousRelease } from './chaos/rewrites.ts'
@@ -60,7 +61,7 @@ for (const seed of [1, 2]) {
     assert.ok(ranges(run) > 10_000, `${ranges(run)} ranges before`)
     update(run, updated, 0)
     run.clock.advance(15_000)
-    assert.equal(levels(run), [1, 1, 1])
+    assert.equal(levels(run), [FEATURE_LEVEL, FEATURE_LEVEL, FEATURE_LEVEL])
     workload.stop()
     run.untilAgreed()
     assert.ok(ranges(run) <= 300, `${ranges(run)} ranges afterwards`)
@@ -76,7 +77,7 @@ test('an old member that joins afterwards gets no slots, is not ready, and forwa
   const run = cluster({ nodes: 4, seed: 3, codeOf: (name) => (old.has(name) ? previous : undefined) })
   run.startAll()
   run.untilReady()
-  assert.equal(levels(run), [1, 1, 1, 1])
+  assert.ok(levels(run).every((level) => level === FEATURE_LEVEL))
   const workload = new Workload(run, { keys: 10, intervalMs: 100, oneExecutor: true })
   old.add('jackdaw-3')
   run.stop('jackdaw-3', () => run.start('jackdaw-3'))
@@ -87,7 +88,7 @@ test('an old member that joins afterwards gets no slots, is not ready, and forwa
   assert.not(node.ready().ok)
   assert.is(node.stats().replication.primarySlots, 0)
   assert.is(node.stats().replication.inSyncSlots, 0)
-  assert.equal(levels(run).slice(0, 3), [1, 1, 1])
+  assert.equal(levels(run).slice(0, 3), [FEATURE_LEVEL, FEATURE_LEVEL, FEATURE_LEVEL])
 
   // The slots of a member that crashes go to the others.
   run.kill('jackdaw-1', true)

@@ -60,6 +60,7 @@ function use(whole: Cluster, random: Random): void {
     () => cache.transact([setOf(key, '1'), operationOf(OPERATION_COPY, key, key), getOf(key)], ignore, ignore),
     () => cache.scan({ prefix: Buffer.from('key'), suffix: NO_BYTES, after: null, values: true }).next(ignore),
     () => cache.scanSlots(0, 20, ignore),
+    () => cache.exportSlots(0, ignore),
     () => cache.size(ignore),
     () => cache.randomKey(ignore),
     () => cache.publish(Buffer.from('channel'), Buffer.from('message'), ignore),

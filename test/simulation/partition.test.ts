@@ -132,4 +132,29 @@ test('by default the smaller side serves', () => {
   run.close()
 })
 
+test('a member that stops after a partition first brings its writes to the owners, also if a link is still broken', () => {
+  const run = cluster({ nodes: 3, seed: 14 })
+  run.startAll()
+  run.untilReady()
+  const alone = run.life('jackdaw-2')
+  const late = run.life('jackdaw-0')
+  cutApart(run, [alone])
+  run.clock.advance(SETTLED_MS)
+  assert.equal(writeAll(run, [alone], 'x'), new Map([['', KEYS]]))
+  run.network.joinAll()
+  run.network.cut(alone.host, late.host)
+  run.network.cut(late.host, alone.host)
+  run.clock.advance(3000)
+  let stopped = false
+  run.stop('jackdaw-2', () => {
+    stopped = true
+  })
+  run.clock.advance(10_000)
+  assert.not(stopped)
+  run.network.joinAll()
+  run.runUntil(() => stopped, 10_000, 'the stop to end', 100)
+  assert.equal(readAll(run, [late]), new Map([['x', KEYS]]))
+  run.close()
+})
+
 test.run()

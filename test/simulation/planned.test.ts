@@ -50,6 +50,25 @@ for (let ordinal = 0; ordinal < 3; ordinal++) {
   })
 }
 
+test('a member that started with a clock that was set back can transfer its slots when it stops', () => {
+  const run = cluster({ nodes: 3, seed: 15 })
+  run.startAll()
+  run.untilReady()
+  run.setWallOffset('jackdaw-2', -HOUR_MS)
+  const stop = (): void => {
+    let stopped = false
+    run.stop('jackdaw-2', () => {
+      stopped = true
+    })
+    run.runUntil(() => stopped, 10_000, 'the stop to end', 100)
+  }
+  stop()
+  run.start('jackdaw-2')
+  run.runUntil(() => run.life('jackdaw-2').node.stats().replication.primarySlots > 0, 60_000, 'its slots to return', 100)
+  stop()
+  run.close()
+})
+
 for (let seed = 21; seed <= 24; seed++) {
   test(`3 to 5 and back to 3 loses nothing and fails no request (seed ${seed})`, () => {
     const run = cluster({ nodes: 3, seed, replicas: seed % 2 === 0 ? 2 : 1 })

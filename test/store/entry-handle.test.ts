@@ -47,7 +47,7 @@ const CHANGES: readonly [what: string, change: (store: Store, put: (key: string,
   ['the key was dropped', (store) => store.drop(Buffer.from('a'), 0, 1, { ms: 1, counter: 0, writer: 'me' })],
   ['its slot was dropped', (store) => store.dropSlot(slotOf(Buffer.from('a')), 1)],
   ['all was cleared', (store) => store.clear()],
-  ['a floor was raised', (store) => store.flushThrough({ ms: 3, counter: 0 }, 1000, 0)],
+  ['a floor was raised', (store) => store.invalidate({ scope: 'database', database: 0, ms: 3, counter: 0 }, 1000)],
   [
     'others came and went',
     (store, put) => {

@@ -9,7 +9,7 @@ import { suite, type Test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Entry, NEVER, VALUE_JSON, VALUE_STRING } from '../../src/lib/entry.ts'
 import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
-import type { Version } from '../../src/lib/version.ts'
+import type { Stamp, Version } from '../../src/lib/version.ts'
 import type { DropReason, EvictionPolicy, Store } from '../../src/store/store.ts'
 import { fill, type Held, latin1, read, slotOfKey } from './held.ts'
 import { type MakeStore, START_MS, TOMBSTONE_MS, Trial } from './trial.ts'
@@ -147,9 +147,9 @@ export function storeSuite(name: string, make: MakeStore, limitBytes: number = 1
     for (let i = 0; i < filled >> 1; i++) {
       for (let j = 0; j < 8; j++) {
         const key = latin1(`k${10 * ((8 * i + j) % Math.ceil(filled / 10))}`)
-        store.get(key, 0, key.length, START_MS, into)
+        store.get(key, 0, key.length, START_MS + 100 * i, into)
       }
-      put(store, { key: `n${i}`, value })
+      put(store, { key: `n${i}`, value }, START_MS + 100 * i)
     }
     const old = evicted.filter((key) => key.startsWith('k'))
     const read = old.filter((key) => key.endsWith('0')).length
@@ -239,25 +239,79 @@ export function storeSuite(name: string, make: MakeStore, limitBytes: number = 1
         onDrop: () => drops++,
       } as const
       const store = make(options)
-      assert.equal(store.flushWatermark, { ms: 0, counter: 0 })
+      assert.equal(store.rules.highest, { ms: 0, counter: 0 })
       const count = 1_000
       const above = Array.from({ length: count }, (_, i) => i).filter(isAbove)
       for (let i = 0; i < count; i++) put(store, { key: `k${i}`, tombstone: i % 7 === 0, counter: 5, ms: START_MS + (isAbove(i) ? 1 : 0) })
-      store.flushThrough({ ms: START_MS, counter: 5 }, START_MS, 0)
-      assert.equal(store.flushWatermark, { ms: START_MS, counter: 5 })
+      flush(store, { ms: START_MS, counter: 5 }, START_MS)
+      assert.equal(store.rules.highest, { ms: START_MS, counter: 5 })
       for (let i = 0; i < count; i++) {
         const key = latin1(`k${i}`)
         assert.is(store.peek(key, 0, key.length, new Entry()), isAbove(i), `k${i}`)
       }
       assert.is(store.stats().entries + store.stats().tombstones, above.length)
-      store.flushThrough({ ms: START_MS, counter: 4 }, START_MS, 0)
-      assert.equal(store.flushWatermark, { ms: START_MS, counter: 5 })
+      flush(store, { ms: START_MS, counter: 4 }, START_MS)
+      assert.equal(store.rules.highest, { ms: START_MS, counter: 5 })
       assert.is(put(store, { key: 'late', ms: START_MS, counter: 5 }), 'stale')
       assert.is(put(store, { key: 'later', ms: START_MS, counter: 6 }), 'applied')
       store.clear()
       assert.is(put(store, { key: 'late', ms: START_MS, counter: 5 }), 'stale', 'the floor outlives what it removed')
       assert.is(drops, 0)
     }
+  })
+
+  test('an invalidated prefix is invisible at once, and is removed in small steps', () => {
+    let drops = 0
+    const store = make({
+      maxMemoryBytes: ROOMY_BYTES,
+      evictionPolicy: 'allkeys-lru',
+      tombstoneMs: TOMBSTONE_MS,
+      onDrop: () => drops++,
+    })
+    const other = roomy(make)
+    const count = 3_000
+    const keyOf = (i: number): string => `${i % 3 === 0 ? 'user:' : 'cart:'}${i}`
+    const isCovered = (i: number): boolean => i % 3 === 0 && i % 2 === 0
+    for (let i = 0; i < count; i++) {
+      const entry = { key: keyOf(i), ms: START_MS + (i % 2), tombstone: i % 7 === 0 }
+      put(store, entry)
+      if (!isCovered(i)) put(other, entry)
+    }
+    const rule = { scope: 'prefix', prefix: latin1('user:'), ms: START_MS, counter: 0 } as const
+    assert.ok(store.invalidate(rule, START_MS))
+    assert.not.ok(store.invalidate(rule, START_MS), 'it is known')
+    const { entries } = store.stats()
+    assert.ok(entries > other.stats().entries, 'most entries are still there')
+    assert.equal(searchKeys(store, START_MS), searchKeys(other, START_MS))
+    const into = new Entry()
+    for (let i = 0; i < count; i++) {
+      const key = latin1(keyOf(i))
+      const isVisible = !isCovered(i) && i % 7 !== 0
+      assert.is(store.get(key, 0, key.length, START_MS, into), isVisible, keyOf(i))
+      assert.is(store.describe(key, 0, key.length, START_MS) !== null, isVisible)
+      if (i % 60 === 0) assert.not.ok(store.peek(key, 0, key.length, into), 'a write finds no older version')
+      if (i % 30 === 6) assert.is(put(store, { key: keyOf(i) }), 'stale', 'older entries are not accepted')
+      const slot = slotOfKey(keyOf(i))
+      if (i % 30 === 12) assert.equal(store.slotDigest(slot), other.slotDigest(slot), 'digests are those of the visible entries')
+      if (i % 30 === 18) store.scanSlot(slot, null, (found) => assert.ok(other.peek(found.key, found.keyStart, found.keyEnd, into)) ?? true)
+    }
+    for (let i = 0; i < 100; i++) {
+      assert.is(
+        store.randomKey(START_MS, 0, () => true, into),
+        'found',
+      )
+      assert.ok(other.peek(into.key, into.keyStart, into.keyEnd, new Entry()))
+    }
+    assert.is(store.forgetRules(START_MS + TOMBSTONE_MS), null, 'a rule stays as long as it hides entries')
+    let steps = 0
+    while (store.sweep(START_MS, 1, () => false)) steps++
+    assert.ok(steps > 2, `${steps} steps`)
+    assert.equal({ ...store.stats(), bytes: 0 }, { ...other.stats(), bytes: 0 })
+    assert.is(drops, 0)
+    assert.is(put(store, { key: 'user:0' }), 'stale', 'the rule stays')
+    assert.is(store.forgetRules(START_MS + TOMBSTONE_MS - 1), null)
+    assert.equal(store.forgetRules(START_MS + TOMBSTONE_MS), { ms: START_MS, counter: 0 })
+    assert.is(put(store, { key: 'user:0' }), 'applied')
   })
 
   test('a flush does not change the other entries or their idle times', () => {
@@ -267,16 +321,16 @@ export function storeSuite(name: string, make: MakeStore, limitBytes: number = 1
     put(store, { key: 'k7', value: 'new', ms: START_MS + 2 })
     put(store, { key: 'k8', value: 'new', ms: START_MS + 1, expiresAtMs: START_MS + 90_000, kind: VALUE_JSON })
     store.get(latin1('k8'), 0, 2, START_MS + 20_000, new Entry())
-    store.flushThrough({ ms: START_MS, counter: 0xffff }, START_MS + 30_000, 0)
+    flush(store, { ms: START_MS, counter: 0xffff }, START_MS + 30_000)
     assert.equal(searchKeys(store, START_MS), ['k7', 'k8'])
     const into = new Entry()
     assert.ok(store.peek(latin1('k8'), 0, 2, into))
     assert.equal(read(into), heldOf({ key: 'k8', value: 'new', ms: START_MS + 1, expiresAtMs: START_MS + 90_000, kind: VALUE_JSON }))
     assert.is(store.describe(latin1('k8'), 0, 2, START_MS + 30_000)?.idleMs, 10_000)
     assert.is(store.describe(latin1('k7'), 0, 2, START_MS + 30_000)?.idleMs, 30_000)
-    store.flushThrough({ ms: START_MS + 1, counter: 0 }, START_MS, 0)
+    flush(store, { ms: START_MS + 1, counter: 0 }, START_MS)
     assert.equal(searchKeys(store, START_MS), ['k7'])
-    store.flushThrough({ ms: START_MS + 2, counter: 0 }, START_MS, 0)
+    flush(store, { ms: START_MS + 2, counter: 0 }, START_MS)
     assert.equal(searchKeys(store, START_MS), [])
   })
 
@@ -438,8 +492,12 @@ function heldOf(some: Partial<Held> & { readonly key: string }): Held {
   return { value: '', kind: VALUE_STRING, tombstone: false, expiresAtMs: NEVER, ms: START_MS, counter: 0, writer: 'jackdaw-0', ...some }
 }
 
-function put(store: Store, some: Partial<Held> & { readonly key: string }): string {
-  return store.apply(fill(new Entry(), heldOf(some)), START_MS)
+function put(store: Store, some: Partial<Held> & { readonly key: string }, nowMs: number = START_MS): string {
+  return store.apply(fill(new Entry(), heldOf(some)), nowMs)
+}
+
+function flush(store: Store, stamp: Stamp, nowMs: number): void {
+  store.invalidate({ scope: 'database', database: 0, ...stamp }, nowMs)
 }
 
 function searchKeys(store: Store, nowMs: number): string[] {
@@ -495,11 +553,11 @@ function stepArbitrary(valueLengths: readonly number[]): fc.Arbitrary<Step> {
       trial.dropSlot(slotOfKey(of.key), of.most ?? undefined),
     ),
     step(1, 'clear', fc.constant(null), (trial) => trial.clear()),
-    step(2, 'raiseFloor', stamp, (trial, of) => trial.raiseFloor(versionAt(trial, of))),
+    step(3, 'invalidate', fc.record({ prefix: affix, stamp }), (trial, of) => trial.invalidate(of.prefix, versionAt(trial, of.stamp))),
     // Up to the version of an existing entry, so later entries stay.
-    step(1, 'raiseFloorTo', key, (trial, of) => {
-      const held = trial.held.get(of)
-      if (held !== undefined) trial.raiseFloor(held)
+    step(2, 'invalidateTo', fc.record({ prefix: affix, key }), (trial, of) => {
+      const held = trial.held.get(of.key)
+      if (held !== undefined) trial.invalidate(of.prefix, held)
     }),
     step(2, 'randomKey', fc.record({ of: fc.constantFrom('all', 'odd', 'one', 'none'), key }), (trial, { of, key: one }) => {
       trial.randomKey((slot) => of === 'all' || (of === 'odd' && slot % 2 === 1) || (of === 'one' && slot === slotOfKey(one)))

@@ -89,8 +89,9 @@ for (const policy of ['allkeys-lru', 'allkeys-lfu'] as const) {
     for (let i = 0; i < 1_000; i++) set(store, `told${i}`)
     for (let i = 0; i < 1_000; i++) set(store, `silent${i}`)
     for (let round = 0; round < 12; round++) {
-      for (let i = 0; i < 1_000; i++) store.touch(latin1(`told${i}`), 0, `told${i}`.length, NOW_MS, 32)
-      for (let i = 0; i < 150; i++) set(store, `more${round}-${i}`)
+      const nowMs = NOW_MS + 100 * (round + 1)
+      for (let i = 0; i < 1_000; i++) store.touch(latin1(`told${i}`), 0, `told${i}`.length, nowMs, 32)
+      for (let i = 0; i < 150; i++) set(store, `more${round}-${i}`, { nowMs })
     }
     store.touch(latin1('nobody'), 0, 6, NOW_MS, 32)
     assert.not(store.peek(latin1('nobody'), 0, 6, new Entry()))
@@ -214,6 +215,14 @@ test('noeviction removes tombstones, but no live entries', () => {
   // Other keys are in other slots, whose tables may differ by a few bytes.
   assert.ok(again > 0.98 * count, `${again} after ${count}`)
   assert.ok(dropped.every(({ key }) => key.startsWith('k')))
+})
+
+test('values that grow in turns evict nothing while there is memory', () => {
+  const { store, dropped } = storeOf(64 * MIB, 'allkeys-lru')
+  for (let bytes = 5_000; bytes < 300_000; bytes = Math.floor(bytes * 1.25)) {
+    for (const key of ['a', 'b']) assert.is(set(store, key, { bytes }), 'applied')
+  }
+  assert.equal(dropped, [])
 })
 
 for (const policy of ['allkeys-lru', 'noeviction'] as const) {

@@ -1,8 +1,16 @@
 import { SeededRandom } from '../../src/lib/random.ts'
-import { createStore } from '../../src/store/index.ts'
+import { createStore, type Store, type StoreOptions } from '../../src/store/index.ts'
 import { storeSuite } from './model.ts'
 
 /** The fixed tables use a quarter of this limit. */
 const LIMIT_BYTES = 1024 * 1024
 
 storeSuite('store', (options) => createStore(options, new SeededRandom(1)), LIMIT_BYTES).run()
+
+// Each step may end the load.
+const loading = (options: StoreOptions): Store => {
+  const store = createStore(options, new SeededRandom(1))
+  store.beginLoad()
+  return store
+}
+storeSuite('store that is being loaded', loading, LIMIT_BYTES).run()

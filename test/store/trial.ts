@@ -60,6 +60,7 @@ export class Trial {
   readonly #digestOf = new Map<string, string>()
   readonly #contentOf = new Map<string, string>()
   readonly #slots = new Set<number>()
+  readonly #rules: (Stamp & { readonly prefix: string })[] = []
 
   constructor(make: MakeStore, options: TrialOptions) {
     this.#options = options
@@ -153,13 +154,20 @@ export class Trial {
     this.check()
   }
 
-  raiseFloor(stamp: Stamp): void {
-    const before = this.store.flushWatermark
-    this.store.flushThrough(stamp, this.now, 0)
-    const { ms, counter } = compareStamps(stamp, before) > 0 ? stamp : before
-    assert.equal(this.store.flushWatermark, { ms, counter }, 'the floor never falls')
-    for (const [key, held] of this.held) if (compareStamps(held, stamp) <= 0) this.held.delete(key)
+  /** Without a prefix, the whole database is flushed. */
+  invalidate(prefix: string, { ms, counter }: Stamp): void {
+    const before = this.store.rules.highest
+    const isNews = !this.#rules.some((rule) => rule.prefix === prefix && compareStamps(rule, { ms, counter }) >= 0)
+    const scope = prefix === '' ? ({ scope: 'database', database: 0 } as const) : ({ scope: 'prefix', prefix: latin1(prefix) } as const)
+    assert.is(this.store.invalidate({ ...scope, ms, counter }, this.now), isNews)
+    this.#rules.push({ prefix, ms, counter })
+    assert.equal(this.store.rules.highest, compareStamps({ ms, counter }, before) > 0 ? { ms, counter } : before, 'it never falls')
+    for (const [key, held] of this.held) if (this.#isInvalidated(held)) this.held.delete(key)
     this.check()
+  }
+
+  #isInvalidated(held: Held): boolean {
+    return this.#rules.some((rule) => held.key.startsWith(rule.prefix) && compareStamps(held, rule) <= 0)
   }
 
   randomKey(mayPick: (slot: number) => boolean): void {
@@ -344,7 +352,7 @@ export class Trial {
           value: '',
           tombstone: true,
           expiresAtMs: NEVER,
-          ms: Math.max(this.now, this.store.flushWatermark.ms, held.ms) + 1,
+          ms: Math.max(this.now, this.store.rules.highest.ms, held.ms) + 1,
         })
       }
       this.wait(TOMBSTONE_MS + 100)
@@ -384,7 +392,7 @@ export class Trial {
     this.#doing = { what: 'apply', key }
     const outcome = this.store.apply(entry, this.now)
     this.#doing = null
-    if (compareStamps(next, this.store.flushWatermark) <= 0) assert.is(outcome, 'stale', 'what the floor covers does not come back')
+    if (this.#isInvalidated(next)) assert.is(outcome, 'stale', 'what a rule covers does not come back')
     else if (order <= 0) assert.is(outcome, order === 0 ? 'same' : 'stale')
     else if (outcome === 'full') this.#checkFull(next, old)
     else assert.is(outcome, 'applied')

@@ -61,6 +61,11 @@ export class Browser {
     return this.#page.evaluate(expression)
   }
 
+  /** The width of the page in CSS pixels. */
+  async resize(width: number, height: number): Promise<void> {
+    await this.#page.setViewport({ width, height })
+  }
+
   /** Waits until the expression is true. */
   async until(expression: string): Promise<void> {
     await this.#page.waitForFunction(expression)

@@ -10,9 +10,9 @@ import type { Argument } from './raw-resp.ts'
 
 /**
  * How the replies of two servers may differ: not at all, by some seconds or milliseconds, in the
- * order of keys, or for EXEC as each queued command.
+ * order of keys or of pairs, or for EXEC as each queued command.
  */
-export type Likeness = 'equal' | 'seconds' | 'milliseconds' | 'keys' | 'scan' | 'exec'
+export type Likeness = 'equal' | 'seconds' | 'milliseconds' | 'keys' | 'pairs' | 'scan' | 'exec'
 
 export interface StreamedCommand {
   readonly args: readonly Argument[]

@@ -25,7 +25,9 @@ import {
   IF_PRESENT,
   IF_VERSION,
   OPERATION_DELETE,
+  OPERATION_EXPIRE,
   OPERATION_GET,
+  OPERATION_INCREMENT,
   OPERATION_SET,
   type Operation,
   type Outcome,
@@ -33,7 +35,7 @@ import {
   UNLESS_VERSION,
 } from '../../src/cache/operation.ts'
 import { compareBytes, endsWith, NO_BYTES, startsWith } from '../../src/lib/bytes.ts'
-import { Entry, VALUE_STRING, type ValueKind } from '../../src/lib/entry.ts'
+import { Entry, VALUE_JSON, VALUE_STRING, type ValueKind } from '../../src/lib/entry.ts'
 import { CacheError } from '../../src/lib/errors.ts'
 import { FakeTopology } from './fake-topology.ts'
 
@@ -168,6 +170,25 @@ export class FakeCache implements Cache {
     })
   }
 
+  invalidate(prefix: Buffer, done: Parameters<Cache['flush']>[0]): void {
+    this.#answer(() => {
+      if (this.failure !== null) {
+        done(this.failure, null)
+        return
+      }
+      for (const key of this.#keysWith(prefix)) this.held.delete(key)
+      done(null, { unreached: this.unreached })
+    })
+  }
+
+  count(prefix: Buffer, done: (error: CacheError | null, keys: number) => void): void {
+    this.#answer(() => done(this.failure, this.#keysWith(prefix).length))
+  }
+
+  #keysWith(prefix: Buffer): readonly string[] {
+    return [...this.held.keys()].filter((key) => key.startsWith(prefix.toString('latin1')))
+  }
+
   transact(): void {
     assert.fail('transactions are not faked')
   }
@@ -190,6 +211,10 @@ export class FakeCache implements Cache {
     assert.fail('walks in the order of slots are not faked')
   }
 
+  exportSlots(): void {
+    assert.fail('exports are not faked')
+  }
+
   size(): void {
     assert.fail('the size is not faked')
   }
@@ -200,6 +225,10 @@ export class FakeCache implements Cache {
 
   publish(): void {
     assert.fail('messages are not faked')
+  }
+
+  observe(): () => void {
+    return () => {}
   }
 
   confirm(_slots: Iterable<number>, _since: number, _wanted: number, _timeoutMs: number, done: (replicas: number) => void): void {
@@ -257,6 +286,16 @@ export class FakeCache implements Cache {
         const value = Buffer.from(operation.value.subarray(operation.valueStart, operation.valueEnd))
         if (met) this.held.set(name, { key, value, kind: operation.kind, ttlMs, counter: ++this.#writes })
         break
+      }
+      case OPERATION_EXPIRE:
+        if (old !== undefined && met) this.held.set(name, { ...old, ttlMs: operation.expiryMs || null, counter: ++this.#writes })
+        break
+      case OPERATION_INCREMENT: {
+        const value = Buffer.from(String(Number(old?.value ?? 0) + Number(operation.valueBytes())))
+        const sum: Held = { key, value, kind: VALUE_JSON, ttlMs: old?.ttlMs ?? null, counter: ++this.#writes }
+        this.held.set(name, sum)
+        lend(sum, true, (entry) => done(null, outcomeOf(sum, { existed: old !== undefined, written: true, entry })))
+        return
       }
       case OPERATION_DELETE:
         if (met) this.held.delete(name)

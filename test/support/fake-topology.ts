@@ -8,6 +8,7 @@ import type {
   ClusterMember,
   ClusterReport,
   ClusterSnapshot,
+  Departure,
   JoinResult,
   MemberStats,
   SlotRange,
@@ -71,6 +72,10 @@ export class FakeTopology implements Topology {
   retiredName: string | null = 'fake'
   #picture: ClusterSnapshot | null = null
 
+  departureOf(_key: Buffer, done: (departure: Departure) => void): void {
+    done({ reason: null, ms: 0 })
+  }
+
   snapshot(): ClusterSnapshot {
     const { version, members, ranges } = this
     const last = this.#picture
@@ -128,6 +133,7 @@ export function singleMemberInfo(name: string): ClusterInfo {
     isComplete: () => true,
     isMigrating: () => false,
     replicas: () => [],
+    departureOf: () => ({ reason: null, ms: 0 }),
     ready: () => true,
     join: () => 'asked',
     removeSeed: () => false,

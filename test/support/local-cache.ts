@@ -9,6 +9,7 @@ import type { SlotOwnership } from '../../src/cache/ownership.ts'
 import { type Clock, SystemClock } from '../../src/lib/clock.ts'
 import { HybridClock } from '../../src/lib/hybrid-clock.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
+import { ChangeStream } from '../../src/replication/core/change-stream.ts'
 import { createStore, type EvictionPolicy, type Store } from '../../src/store/index.ts'
 import { singleMemberInfo } from './fake-topology.ts'
 
@@ -36,6 +37,13 @@ export function localCache(options: LocalCacheOptions = {}): LocalCache {
   const hybrid = new HybridClock(clock)
   const random = new SeededRandom(1)
   const store = createStore({ maxMemoryBytes, evictionPolicy, tombstoneMs: 900_000 }, random)
+  const changes = new ChangeStream({
+    self: () => ({ name: 'local', generation: 1 }),
+    clock,
+    table: { owners: () => [], ownerVersion: 0 },
+    changesUntilMs: () => Number.NEGATIVE_INFINITY,
+    acknowledge: () => {},
+  })
   const clusterCache = new ClusterCache({
     clock,
     random,
@@ -52,7 +60,7 @@ export function localCache(options: LocalCacheOptions = {}): LocalCache {
       fetchKeys: (_keys, _slot, done) => done(),
       fenced: false,
       refusesWrites: false,
-      backlogMs: 0,
+      wasPaused: false,
       writesMayWait: false,
       staleMs: () => Number.POSITIVE_INFINITY,
       otherMembers: () => [],
@@ -60,10 +68,16 @@ export function localCache(options: LocalCacheOptions = {}): LocalCache {
       route: () => 'here',
       term: () => null,
       adoptTerms: () => {},
-      write: (entry) => store.apply(entry, hybrid.physicalMs()),
-      flushThrough: (floor, database) => {
-        hybrid.observe(floor)
-        store.flushThrough(floor, hybrid.physicalMs(), database)
+      write: (entry) => {
+        const result = store.apply(entry, hybrid.physicalMs())
+        if (changes.isObserved && result === 'applied') changes.report(entry, entry.event)
+        return result
+      },
+      observe: (listener, ready) => changes.observe(listener, ready),
+      invalidate: (rule) => {
+        hybrid.observe(rule)
+        store.invalidate(rule, hybrid.physicalMs())
+        changes.reportInvalidation(rule)
       },
       hasReplica: options.confirmable ?? (() => options.confirm !== undefined),
       waitForAck: options.confirm ?? ((_slot, _all, _timeoutMs, done) => done(false)),

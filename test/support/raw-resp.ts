@@ -19,7 +19,7 @@ export function encodeCommand(args: readonly Argument[]): Buffer {
 }
 
 /** Returns the end of the reply that begins at `at`, or -1 if it is incomplete. */
-function endOfReply(bytes: Buffer, at: number): number {
+export function endOfReply(bytes: Buffer, at: number): number {
   const line = bytes.indexOf('\r\n', at, 'latin1')
   if (line < 0) return -1
   const type = String.fromCharCode(bytes[at] as number)

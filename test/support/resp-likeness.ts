@@ -3,7 +3,24 @@
  * allowed differences.
  */
 import type { Likeness } from './command-stream.ts'
-import { elementsOf, integerOf } from './raw-resp.ts'
+import { type Argument, elementsOf, integerOf } from './raw-resp.ts'
+
+/** Commands whose replies have no fixed order. */
+const UNORDERED: ReadonlyMap<string, Likeness> = new Map([
+  ['KEYS', 'keys'],
+  ['SCAN', 'scan'],
+  ['SMEMBERS', 'keys'],
+  ['SINTER', 'keys'],
+  ['SUNION', 'keys'],
+  ['SDIFF', 'keys'],
+  ['HKEYS', 'keys'],
+  ['HVALS', 'keys'],
+  ['HGETALL', 'pairs'],
+])
+
+export function likenessOf(command: Argument): Likeness {
+  return UNORDERED.get(String(command).toUpperCase()) ?? 'equal'
+}
 
 /** Maximum time between the executions on both servers, including rounding to seconds. */
 const TOLERANCE_MS = 10_000
@@ -17,6 +34,8 @@ export function alike(likeness: Likeness, queued: readonly Likeness[], one: Buff
       return near(one, other, TOLERANCE_MS)
     case 'keys':
       return sameSet(elementsOf(one), elementsOf(other))
+    case 'pairs':
+      return sameSet(pairsOf(elementsOf(one)), pairsOf(elementsOf(other)))
     case 'scan':
       return samePage(elementsOf(one), elementsOf(other))
     case 'exec':
@@ -37,6 +56,10 @@ function sameSet(one: readonly Buffer[] | null, other: readonly Buffer[] | null)
   if (one === null || other === null || one.length !== other.length) return false
   const sorted = (elements: readonly Buffer[]): string => JSON.stringify(elements.map((bytes) => bytes.toString('latin1')).sort())
   return sorted(one) === sorted(other)
+}
+
+function pairsOf(elements: readonly Buffer[] | null): Buffer[] | null {
+  return elements?.flatMap((key, i) => (i % 2 === 0 ? [Buffer.concat([key, elements[i + 1] as Buffer])] : [])) ?? null
 }
 
 /** A cursor and keys. */

@@ -14,6 +14,8 @@ grpcRoute:
   parentRefs:
     - name: public
   hostnames: [grpc.cache.example.com]
+backup:
+  enabled: true
 metrics:
   serviceMonitor:
     enabled: true

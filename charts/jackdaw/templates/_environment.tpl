@@ -41,6 +41,12 @@
 - name: JACKDAW_MAX_MEMORY_BYTES
   value: {{ include "jackdaw.plain" . | quote }}
 {{- end }}
+- name: JACKDAW_DATA_DIR
+  value: {{ ternary "/data" "" .Values.persistence.enabled | quote }}
+{{- if .Values.persistence.enabled }}
+- name: JACKDAW_PERSIST_SYNC
+  value: {{ .Values.persistence.sync | quote }}
+{{- end }}
 - name: JACKDAW_DRAIN_MS
   value: {{ int .Values.stop.drainMs | quote }}
 - name: JACKDAW_STOP_TIMEOUT_MS

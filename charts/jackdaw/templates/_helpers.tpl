@@ -29,6 +29,17 @@ app.kubernetes.io/name: jackdaw-test
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end -}}
 
+{{/* Names of CronJobs have at most 52 characters. */}}
+{{- define "jackdaw.backupName" -}}
+{{- include "jackdaw.fullname" . | trunc 45 | trimSuffix "-" -}}-backup
+{{- end -}}
+
+{{/* Labels for the pods that write backups. */}}
+{{- define "jackdaw.backupLabels" -}}
+app.kubernetes.io/name: jackdaw-backup
+app.kubernetes.io/instance: {{ .Release.Name }}
+{{- end -}}
+
 {{- define "jackdaw.serviceAccountName" -}}
 {{- .Values.serviceAccount.name | default (include "jackdaw.fullname" .) -}}
 {{- end -}}

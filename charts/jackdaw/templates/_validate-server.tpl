@@ -49,6 +49,8 @@ zone: zoneLabel
 replicas: replicas
 partition: options.partition
 start-wait-ms: options.startWaitMs
+data-dir: persistence.enabled
+persist-sync: persistence.sync
 max-memory-bytes: maxMemoryBytes
 eviction-policy: options.evictionPolicy
 max-key-bytes: options.maxKeyBytes
@@ -60,6 +62,7 @@ output-buffer-limit-bytes: options.outputBufferLimitBytes
 idle-timeout-ms: options.idleTimeoutMs
 forward-timeout-ms: options.forwardTimeoutMs
 max-stale-ms: options.maxStaleMs
+notify-keyspace-events: options.notifyKeyspaceEvents
 drain-ms: stop.drainMs
 stop-timeout-ms: stop.timeoutMs
 acl-file: auth.existingSecret

@@ -15,6 +15,7 @@ _validate-words.tpl what the Kubernetes API would reject.
 {{- include "jackdaw.validateOptions" . -}}
 {{- include "jackdaw.validateWords" . -}}
 {{- include "jackdaw.validateExtras" . -}}
+{{- include "jackdaw.validateBackup" . -}}
 {{- end -}}
 
 {{/* The number of pods, and which of them are updated. */}}
@@ -119,6 +120,18 @@ in src/config/options.ts, which a test compares). The chart also requires 10 s f
 {{- if not (has . $alerts) -}}
 {{- fail (printf "metrics.prometheusRule.disabled has %s, but there is no such alert: the alerts are %s" . (join ", " $alerts)) -}}
 {{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* A CronJob that cannot log in would fail unseen. */}}
+{{- define "jackdaw.validateBackup" -}}
+{{- if .Values.backup.enabled -}}
+{{- if and .Values.auth.existingSecret (not .Values.backup.passwordSecret) -}}
+{{- fail "backup.passwordSecret is empty, but auth.existingSecret requires a login: set the secret with the password of backup.user" -}}
+{{- end -}}
+{{- if and (include "jackdaw.tlsSecret" .) (eq .Values.tls.clients "require") (not .Values.backup.certificateSecret) -}}
+{{- fail "backup.certificateSecret is empty, but tls.clients is require: set the secret with a client certificate" -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}

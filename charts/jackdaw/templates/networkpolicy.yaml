@@ -1,6 +1,7 @@
 {{- if .Values.networkPolicy.enabled }}
 {{- $members := list (dict "podSelector" (dict "matchLabels" (include "jackdaw.selectorLabels" . | fromYaml))) }}
 {{- $tests := list (dict "podSelector" (dict "matchLabels" (include "jackdaw.testLabels" . | fromYaml))) }}
+{{- $backups := list (dict "podSelector" (dict "matchLabels" (include "jackdaw.backupLabels" . | fromYaml))) }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -26,7 +27,7 @@ spec:
         - port: 50051
       {{- with .Values.networkPolicy.clients }}
       from:
-        {{- concat . $tests | toYaml | nindent 8 }}
+        {{- concat . $tests (ternary $backups list $.Values.backup.enabled) | toYaml | nindent 8 }}
       {{- end }}
     # Gossip and replication between members.
     - ports:

@@ -126,7 +126,8 @@ spec:
               port: admin
             periodSeconds: 1
             timeoutSeconds: 1
-            failureThreshold: 60
+            {{- /* The ports open after the data was read from disk. */}}
+            failureThreshold: {{ .Values.persistence.enabled | ternary 900 60 }}
           # Waits for 90 s, because a restart empties the pod, and on a node without free CPU all
           # pods can be slow at the same time. Other members take over the slots of a blocked member
           # long before that.
@@ -155,6 +156,10 @@ spec:
           volumeMounts:
             - name: tmp
               mountPath: /tmp
+            {{- if .Values.persistence.enabled }}
+            - name: data
+              mountPath: /data
+            {{- end }}
             # Mounts the whole folder, because Kubernetes does not update files that are mounted
             # with subPath.
             - name: member-keys
@@ -235,3 +240,24 @@ spec:
       affinity:
         {{- toYaml . | nindent 8 }}
       {{- end }}
+  {{- with .Values.persistence }}
+  {{- if .enabled }}
+  persistentVolumeClaimRetentionPolicy:
+    whenDeleted: {{ .whenDeleted }}
+    whenScaled: {{ .whenScaled }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+        labels:
+          {{- include "jackdaw.selectorLabels" $ | nindent 10 }}
+      spec:
+        accessModes:
+          - {{ .accessMode }}
+        {{- with .storageClass }}
+        storageClassName: {{ . }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ .size }}
+  {{- end }}
+  {{- end }}

@@ -323,3 +323,31 @@ tests:
     asserts:
       - notExists:
           path: spec.template.metadata.annotations
+  - it: keeps entries in memory only by default, because the image uses /data
+    asserts:
+      - notExists:
+          path: spec.volumeClaimTemplates
+      - contains:
+          path: spec.template.spec.containers[0].env
+          content: { name: JACKDAW_DATA_DIR, value: "" }
+  - it: gives each pod a volume for its data
+    set:
+      persistence.enabled: true
+      persistence.size: 2Gi
+      persistence.storageClass: fast
+    asserts:
+      - equal:
+          path: spec.volumeClaimTemplates[0].spec
+          value:
+            accessModes: [ReadWriteOnce]
+            storageClassName: fast
+            resources: { requests: { storage: 2Gi } }
+      - contains:
+          path: spec.template.spec.containers[0].volumeMounts
+          content: { name: data, mountPath: /data }
+      - contains:
+          path: spec.template.spec.containers[0].env
+          content: { name: JACKDAW_DATA_DIR, value: /data }
+      - equal:
+          path: spec.template.spec.containers[0].startupProbe.failureThreshold
+          value: 900

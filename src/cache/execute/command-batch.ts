@@ -1,17 +1,22 @@
 /**
- * Command batches: executes consecutive GET and SET commands without options, and returns their
- * results in the same call.
+ * Command batches: executes consecutive requests for one key each, and returns their results in the
+ * same call.
  *
- * This is a faster form of `ClusterCache.execute` for two operations. It creates no objects for
- * each command, and looks up all keys together. It stops at the first command that cannot be
- * answered immediately and without an error. The caller executes that one in the normal way.
+ * This is a faster form of `ClusterCache.execute`: it checks the state of this member once, and
+ * looks up all keys together. Plain reads and writes of strings create no operation. A batch stops
+ * at the first request that cannot be answered immediately and without an error. The caller
+ * executes that one in the normal way.
  */
-import { Entry, VALUE_STRING } from '../../lib/entry.ts'
+import { Entry, isCollection, VALUE_STRING } from '../../lib/entry.ts'
 import { EntryHandle } from '../../lib/entry-handle.ts'
-import type { RequestBatch } from '../../lib/request-batch.ts'
+import { EVENT_NEW_KEY, EVENT_SET } from '../../lib/key-event.ts'
 import { slotOf } from '../../lib/slot.ts'
 import type { Context } from '../context.ts'
+import { IS_OPERATION, type OnOutcome, OPERATION_GET, type Operation, type OperationBatch } from '../operation.ts'
 import type { LargeWrites } from './large-writes.ts'
+import type { OperationCheck } from './operation-check.ts'
+import type { OperationCounters } from './operation-counters.ts'
+import type { Operations } from './operations.ts'
 
 /** Receives the results of a batch in order. */
 export interface BatchReplies {
@@ -32,24 +37,27 @@ export interface BatchReplies {
 const LONG_BYTES = 4096
 
 export class CommandBatchExecutor {
-  getsTotal = 0
-  hitsTotal = 0
-  setsTotal = 0
   readonly #context: Context
   readonly #largeWrites: LargeWrites
+  readonly #operations: Operations
+  readonly #check: OperationCheck
+  readonly #counters: OperationCounters
   /** Refers to memory of the store. */
   readonly #found = new Entry()
   readonly #written = new Entry()
   readonly #handle = new EntryHandle()
 
-  constructor(context: Context, largeWrites: LargeWrites) {
+  constructor(context: Context, largeWrites: LargeWrites, operations: Operations, check: OperationCheck, counters: OperationCounters) {
     this.#context = context
     this.#largeWrites = largeWrites
+    this.#operations = operations
+    this.#check = check
+    this.#counters = counters
     this.#written.kind = VALUE_STRING
   }
 
-  /** Returns the number of executed commands. */
-  execute(run: RequestBatch, answers: BatchReplies): number {
+  /** Returns the number of executed requests. `each` gets the outcomes of operations. */
+  execute(run: OperationBatch, answers: BatchReplies, each: OnOutcome): number {
     const { count, slot, valueStart, valueEnd } = run
     const authority = this.#context.authority
     if (authority.fenced || authority.hasIncompleteSlots || authority.hasLockedSlots) return 0
@@ -62,6 +70,7 @@ export class CommandBatchExecutor {
     this.#context.store.lookUpBatch(run)
     let hits = 0
     let sets = 0
+    let operations = 0
     let i = 0
     while (i < count && authority.isPrimary(slot[i] as number)) {
       let bytes = 0
@@ -70,7 +79,12 @@ export class CommandBatchExecutor {
         sets++
         answers.ok(this.#written, this.#handle.live)
         bytes = (valueEnd[i] as number) - (valueStart[i] as number)
+      } else if (valueStart[i] === IS_OPERATION) {
+        bytes = this.#operate(run, i, each)
+        if (bytes < 0) break
+        operations++
       } else if (this.#context.store.getAt(run, i, nowMs, found)) {
+        if (isCollection(found.kind)) break
         hits++
         bytes = found.valueEnd - found.valueStart
         answers.bulk(found.value, found.valueStart, found.valueEnd, found)
@@ -80,14 +94,15 @@ export class CommandBatchExecutor {
       i++
       if (bytes >= LONG_BYTES) break
     }
-    this.getsTotal += i - sets
-    this.hitsTotal += hits
-    this.setsTotal += sets
+    const counters = this.#counters
+    counters.gets += i - sets - operations
+    counters.hits += hits
+    counters.sets += sets
     return i
   }
 
   /** False, without any change, if there is no memory or not yet. */
-  #set(run: RequestBatch, i: number, nowMs: number): boolean {
+  #set(run: OperationBatch, i: number, nowMs: number): boolean {
     const { buffer } = run
     if (!this.#largeWrites.mayBegin((run.valueEnd[i] as number) - (run.keyStart[i] as number))) return false
     const handle = this.#handle
@@ -95,7 +110,27 @@ export class CommandBatchExecutor {
     const held = this.#context.store.handleAt(run, i, nowMs, handle)
     entry.setKey(buffer, run.keyStart[i] as number, run.keyEnd[i] as number)
     entry.setValue(buffer, run.valueStart[i] as number, run.valueEnd[i] as number)
-    this.#context.hybrid.stamp(entry, this.#context.store.flushWatermark, held ? handle : null)
+    entry.event = handle.live ? EVENT_SET : EVENT_SET + EVENT_NEW_KEY
+    this.#context.hybrid.stamp(entry, this.#context.store.rules.highest, held ? handle : null)
     return this.#context.authority.write(entry, run.slot[i] as number, handle) !== 'full'
+  }
+
+  /** Returns the size of the result, or -1, without any change, after an error. */
+  #operate(run: OperationBatch, i: number, each: OnOutcome): number {
+    const operation = run.operations[i] as Operation
+    const { code } = operation
+    if (this.#check.refusalOf(operation) !== null || !this.#largeWrites.mayBegin(operation.bytes)) return -1
+    const operations = this.#operations
+    const slot = run.slot[i] as number
+    const outcome =
+      code === OPERATION_GET
+        ? operations.run(operation, slot)
+        : operations.runFound(operation, slot, this.#context.store.peekAt(run, i, operations.found, operations.handle))
+    if (outcome.error !== null) return -1
+    this.#counters.count(code)
+    if (code === OPERATION_GET && outcome.existed) this.#counters.hits++
+    each(i, outcome)
+    const { entry } = outcome
+    return entry === null ? 0 : entry.valueEnd - entry.valueStart
   }
 }

@@ -4,13 +4,13 @@
  * If no replica could acknowledge a write, it is rejected before it is executed. If the
  * acknowledgement does not arrive in time, the write stays, and the error says so.
  */
-import { CacheError, type ErrorCode } from '../../lib/errors.ts'
+import { CacheError, ERRORS, type ErrorCode } from '../../lib/errors.ts'
 import type { OutcomeDone } from '../cache.ts'
-import { ACK_ALL, ACK_LOCAL, type AckMode, copyOutcome, type Operation, type Outcome, operationRow } from '../operation.ts'
+import { ACK_ALL, ACK_LOCAL, type AckMode, copyOutcome, type OnOutcome, type Operation, type Outcome, operationRow } from '../operation.ts'
 import type { SlotOwnership } from '../ownership.ts'
+import { writesRefused } from './operation-check.ts'
 import type { Effect, Operations } from './operations.ts'
 
-export type OnOutcome = (index: number, outcome: Outcome) => void
 export type Done = (error: CacheError | null) => void
 
 export class Executor {
@@ -107,7 +107,7 @@ export function reportOutcome(outcome: Outcome, done: OutcomeDone): void {
 
 /** The error for a request that was not executed. */
 export function unchangedError(code: ErrorCode): CacheError {
-  return new CacheError(code, MESSAGES[code] ?? code)
+  return new CacheError(code, MESSAGES[code] ?? ERRORS[code].meaning)
 }
 
 const MESSAGES: Partial<Record<ErrorCode, string>> = {
@@ -118,11 +118,6 @@ const MESSAGES: Partial<Record<ErrorCode, string>> = {
   OVERFLOW: 'the sum is out of range',
   VALUE_TOO_LARGE: 'the value would be over the limit',
   TRY_AGAIN: 'the request had to wait, and the key was written meanwhile: it was not executed',
-}
-
-/** The error for writes in a minority partition. */
-export function writesRefused(): CacheError {
-  return new CacheError('PARTITIONED', 'this member sees less than half of the cluster: writes are refused, nothing was written')
 }
 
 function noReplicas(): CacheError {

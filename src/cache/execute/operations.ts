@@ -13,21 +13,39 @@
  * - An increment or an append is executed if the key has a value, because it undoes nothing.
  * - Any other write fails with `TRY_AGAIN`, because the state that it was meant for is gone.
  */
+import { CommandRunner, writesCollection } from '../../collections/index.ts'
 import { accessFields, writtenFieldsEnd } from '../../lib/bit-field.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
-import { Entry, NEVER, VALUE_JSON, VALUE_STRING, type ValueKind } from '../../lib/entry.ts'
+import { Delta, MIN_DELTA_BYTES } from '../../lib/delta.ts'
+import { Entry, isCollection, NEVER, VALUE_JSON, VALUE_STRING, type ValueKind } from '../../lib/entry.ts'
 import { EntryHandle } from '../../lib/entry-handle.ts'
 import type { ErrorCode } from '../../lib/errors.ts'
 import { type HybridClock, MAX_LEAD_MS } from '../../lib/hybrid-clock.ts'
+import {
+  EVENT_APPEND,
+  EVENT_COPY_TO,
+  EVENT_DELETE,
+  EVENT_EXPIRE,
+  EVENT_INCREMENT,
+  EVENT_INCREMENT_FLOAT,
+  EVENT_MOVE_FROM,
+  EVENT_MOVE_TO,
+  EVENT_NEW_KEY,
+  EVENT_PERSIST,
+  EVENT_RENAME_FROM,
+  EVENT_RENAME_TO,
+  EVENT_SET,
+  EVENT_SET_BITS,
+  EVENT_SET_RANGE,
+  EVENT_SET_WITH_EXPIRY,
+} from '../../lib/key-event.ts'
+import { addFloat, addInteger } from '../../lib/numbers.ts'
 import { slotOf } from '../../lib/slot.ts'
-import { databaseOf } from '../../lib/stored-key.ts'
 import type { Store } from '../../store/index.ts'
 import {
   ALWAYS,
-  BITS_AND,
-  BITS_COPY,
-  BITS_NOT,
-  BITS_OR,
+  ANY_TYPE,
+  EXPIRY_AT,
   EXPIRY_IN,
   EXPIRY_KEEP,
   EXPIRY_NONE,
@@ -44,13 +62,14 @@ import {
   IF_VOLATILE,
   IF_VOLATILE_AND_EARLIER,
   isIdempotent,
+  KEEP_OLD_EXPIRY,
   LATE_MS,
+  MAX_COLLECTION_BYTES,
   MAY_BE_MISSING,
   MAYBE_LATER,
   NO_TOUCH,
   OPERATION_APPEND,
   OPERATION_BIT_FIELD,
-  OPERATION_COMBINE_BITS,
   OPERATION_COPY,
   OPERATION_DELETE,
   OPERATION_EXPIRE,
@@ -58,10 +77,12 @@ import {
   OPERATION_INCREMENT,
   OPERATION_INCREMENT_FLOAT,
   OPERATION_OBJECT,
+  OPERATION_READ_COLLECTION,
   OPERATION_RENAME,
   OPERATION_REQUIRE,
   OPERATION_SET,
   OPERATION_SET_RANGE,
+  OPERATION_WRITE_COLLECTION,
   type Operation,
   type Outcome,
   operationRow,
@@ -70,7 +91,6 @@ import {
   WAS_LIVE,
 } from '../operation.ts'
 import type { SlotOwnership } from '../ownership.ts'
-import { addFloat, addInteger } from './numbers.ts'
 import { maxReplyBytes, type ValueLength } from './transaction-size.ts'
 
 class Result implements Outcome {
@@ -108,7 +128,7 @@ class Result implements Outcome {
 }
 
 /** The store, or the entries of a transaction over several slots. */
-type Entries = Pick<Store, 'get' | 'peek' | 'describe' | 'hasRoom' | 'flushWatermark' | 'flushWatermarks'>
+type Entries = Pick<Store, 'get' | 'peek' | 'describe' | 'hasRoom' | 'rules'>
 
 /** Whether a write was executed without an error, and whether anything was written. */
 export interface Effect {
@@ -125,7 +145,7 @@ const STORES: readonly number[] = [
   OPERATION_SET_RANGE,
   OPERATION_COPY,
   OPERATION_BIT_FIELD,
-  OPERATION_COMBINE_BITS,
+  OPERATION_WRITE_COLLECTION,
 ]
 
 /** Receives the writes. */
@@ -140,21 +160,28 @@ export class Operations {
   readonly #hybrid: HybridClock
   readonly #name: () => string
   readonly #maxValueBytes: number
-  /** The entry of the key before the operation. Refers to memory of the store. */
-  readonly #found = new Entry()
+  /**
+   * The entry of the key before the operation, and the result of its lookup. Refers to memory of
+   * the store.
+   */
+  readonly found: Entry = new Entry()
+  readonly handle: EntryHandle = new EntryHandle()
   /** The same for a second key. */
   readonly #other = new Entry()
   readonly #written = new Entry()
   readonly #old = new Entry()
   readonly #oldBytes = Buffer.allocUnsafeSlow(OLD_BYTES)
   readonly #result = new Result()
+  readonly #commands = new CommandRunner()
+  /** The strings that a command returns, as the value of an entry. */
+  readonly #answer = new Entry()
+  readonly #delta = new Delta()
   /** Whether the key of the current operation has a live entry. */
   #live = false
   #known = false
   #nowMs = 0
   /** The time for the version of a late write, else 0. */
   #versionMs = 0
-  readonly #handle = new EntryHandle()
 
   constructor(store: Entries, authority: Writes, hybrid: HybridClock, name: () => string, maxValueBytes: number) {
     this.#store = store
@@ -165,11 +192,12 @@ export class Operations {
   }
 
   /** The fast path of `run(GET)`. `null` for a miss. */
-  get(key: Buffer, start: number, end: number, slot: number): Outcome {
+  get(key: Buffer, start: number, end: number, slot: number, anyType: boolean = false): Outcome {
     const result = this.#result.clear()
-    const found = this.#found
+    const found = this.found
     if (!this.#store.get(key, start, end, this.#hybrid.physicalMs(), found, slot)) return result
     result.existed = true
+    if (!anyType && isCollection(found.kind)) return this.#fail('WRONG_TYPE')
     result.entry = found
     result.length = found.valueEnd - found.valueStart
     return result.versionOf(found)
@@ -181,11 +209,21 @@ export class Operations {
    */
   run(operation: Operation, slot: number): Outcome {
     if (operation.code === OPERATION_GET) return this.#read(operation, slot)
+    const { key, keyStart, keyEnd } = operation
+    return this.runFound(operation, slot, this.#store.peek(key, keyStart, keyEnd, this.found, slot, this.handle))
+  }
+
+  /**
+   * The same for an operation other than GET, after `Store.peek` or `peekAt` has returned `known`
+   * for its key and filled `found` and `handle`.
+   */
+  runFound(operation: Operation, slot: number, known: boolean): Outcome {
     this.#result.clear()
-    this.#look(operation.key, operation.keyStart, operation.keyEnd, slot)
-    // After a long pause, the present time is closer to the receipt of most requests.
-    this.#versionMs = operation.afterPause ? 0 : this.#versionMsOf(operation)
+    this.#describeFound(known)
+    this.#written.origin = operation.origin
+    this.#versionMs = this.#versionMsOf(operation)
     if (this.isSuperseded(operation)) return this.#superseded(operation)
+    if (this.#live && isCollection(this.found.kind) && needsString(operation)) return this.#fail('WRONG_TYPE')
     switch (operation.code) {
       case OPERATION_SET:
         return this.#set(operation, slot)
@@ -202,11 +240,12 @@ export class Operations {
         return this.#setRange(operation, slot)
       case OPERATION_BIT_FIELD:
         return this.#bitField(operation, slot)
-      case OPERATION_COMBINE_BITS:
-        return this.#combineBits(operation, slot)
       case OPERATION_RENAME:
       case OPERATION_COPY:
         return this.#transfer(operation, slot)
+      case OPERATION_READ_COLLECTION:
+      case OPERATION_WRITE_COLLECTION:
+        return this.#runCommand(operation, slot)
       case OPERATION_REQUIRE:
         return this.#require(operation)
       case OPERATION_OBJECT:
@@ -259,10 +298,8 @@ export class Operations {
     const { code, key, keyStart, keyEnd, value, valueStart, valueEnd } = operation
     const row = operationRow(code)
     if (row?.writes !== true) return false
-    // After a pause, this member executes its input in order, which supersedes nothing.
-    const ownMs = operation.afterPause ? this.#hybrid.physicalMs() - LATE_MS : Number.POSITIVE_INFINITY
-    if (this.#isNewer(key, keyStart, keyEnd, versionMs, row.adds, ownMs)) return true
-    return row.twoKeys && this.#isNewer(value, valueStart, valueEnd, versionMs, false, ownMs)
+    if (this.#isNewer(key, keyStart, keyEnd, versionMs, row.adds)) return true
+    return row.twoKeys && this.#isNewer(value, valueStart, valueEnd, versionMs, false)
   }
 
   #versionMsOf({ receivedMs }: Operation): number {
@@ -271,17 +308,15 @@ export class Operations {
     return versionMs < this.#hybrid.physicalMs() ? versionMs : 0
   }
 
-  /** Versions that this member has created since `ownMs` do not count. */
-  #isNewer(key: Buffer, start: number, end: number, versionMs: number, adds: boolean, ownMs: number): boolean {
+  #isNewer(key: Buffer, start: number, end: number, versionMs: number, adds: boolean): boolean {
     const found = this.#other
     const nowMs = this.#hybrid.physicalMs()
     const beforeMs = versionMs + this.#hybrid.skewMs
-    const flushed = (this.#store.flushWatermarks[databaseOf(key, start)]?.ms ?? 0) > beforeMs + FLUSH_MARGIN_MS
-    if (!this.#store.peek(key, start, end, found)) return flushed
+    const isInvalidated = this.#store.rules.latestMs(key, start, end) > beforeMs + FLUSH_MARGIN_MS
+    if (!this.#store.peek(key, start, end, found)) return isInvalidated
     if (adds && !found.tombstone && !found.isExpired(nowMs)) return false
-    if (found.ms >= ownMs && found.writer === this.#name()) return flushed
     // After all clocks were set back, versions are ahead of them for a while.
-    return flushed || (found.ms > beforeMs && found.ms <= nowMs + MAX_LEAD_MS)
+    return isInvalidated || (found.ms > beforeMs && found.ms <= nowMs + MAX_LEAD_MS)
   }
 
   #superseded(operation: Operation): Outcome {
@@ -308,10 +343,14 @@ export class Operations {
   }
 
   #look(key: Buffer, start: number, end: number, slot: number): void {
-    const found = this.#found
+    this.#describeFound(this.#store.peek(key, start, end, this.found, slot, this.handle))
+  }
+
+  #describeFound(known: boolean): void {
+    const { found } = this
     this.#nowMs = this.#hybrid.physicalMs()
-    this.#known = this.#store.peek(key, start, end, found, slot, this.#handle)
-    this.#live = this.#known && !found.tombstone && !found.isExpired(this.#nowMs)
+    this.#known = known
+    this.#live = known && !found.tombstone && !found.isExpired(this.#nowMs)
     const result = this.#result
     result.existed = this.#live
     if (this.#known) result.versionOf(found)
@@ -320,12 +359,13 @@ export class Operations {
 
   #read(operation: Operation, slot: number): Outcome {
     const { flags, key, keyStart, keyEnd } = operation
-    if ((flags & (HEAD | NO_TOUCH)) === 0) return this.get(key, keyStart, keyEnd, slot)
+    if ((flags & (HEAD | NO_TOUCH)) === 0) return this.get(key, keyStart, keyEnd, slot, (flags & ANY_TYPE) !== 0)
     const result = this.#result.clear()
     this.#look(key, keyStart, keyEnd, slot)
-    const found = this.#found
+    const found = this.found
     if (!this.#live) return result
     if ((flags & NO_TOUCH) === 0) this.#store.get(key, keyStart, keyEnd, this.#nowMs, found)
+    if (isCollection(found.kind) && (flags & (HEAD | ANY_TYPE)) === 0) return this.#fail('WRONG_TYPE')
     result.entry = found
     if ((flags & HEAD) !== 0) found.setValue(NO_BYTES)
     return result
@@ -350,30 +390,37 @@ export class Operations {
 
   #expire(operation: Operation, slot: number): Outcome {
     if (!this.#live) return this.#unwritten(null)
-    const found = this.#found
+    const found = this.found
     const old = this.#oldFor(operation)
     const expiresAtMs = this.#expiryOf(operation)
     if (expiresAtMs === found.expiresAtMs && expiresAtMs === NEVER) return this.#unwritten(old)
     if (operation.condition !== ALWAYS && !this.#holds(operation, expiresAtMs)) return this.#unwritten(old)
     if (this.#isPast(expiresAtMs)) return this.#bury(operation, slot, old)
+    const { kind, value, valueStart, valueEnd } = found
+    if (isCollection(kind) && valueEnd - valueStart > MIN_DELTA_BYTES) {
+      this.#written.setValue(value, valueStart, valueEnd)
+      return this.#write(operation, slot, kind, expiresAtMs, old, this.#delta.set(found, NO_BYTES, 0, 0))
+    }
     // The value must not refer to the store during a write.
     this.#written.setValue(Buffer.from(found.valueBytes()))
-    return this.#write(operation, slot, found.kind, expiresAtMs, old)
+    return this.#write(operation, slot, kind, expiresAtMs, old)
   }
 
   #increment(operation: Operation, slot: number): Outcome {
     if (operation.condition !== ALWAYS && !this.#holds(operation, NEVER)) return this.#unwritten(null)
     const add = operation.code === OPERATION_INCREMENT ? addInteger : addFloat
-    const sum = add(this.#live ? this.#found : null, operation)
+    const sum = add(this.#live ? this.found : null, operation)
     if (!Buffer.isBuffer(sum)) return this.#fail(sum)
     this.#written.setValue(sum)
-    return this.#write(operation, slot, VALUE_JSON, this.#expiryKept(), this.#written)
+    const keptMs = this.#expiryKept()
+    const keeps = operation.expiry === EXPIRY_NONE || (keptMs !== NEVER && (operation.flags & KEEP_OLD_EXPIRY) !== 0)
+    return this.#write(operation, slot, VALUE_JSON, keeps ? keptMs : this.#expiryOf(operation), this.#written)
   }
 
   #append(operation: Operation, slot: number): Outcome {
     if (operation.condition !== ALWAYS && !this.#holds(operation, NEVER)) return this.#unwritten(null)
     const { value, valueStart, valueEnd } = operation
-    const stored = this.#live ? this.#found.valueBytes() : NO_BYTES
+    const stored = this.#live ? this.found.valueBytes() : NO_BYTES
     if (stored.length + valueEnd - valueStart > this.#maxValueBytes) return this.#fail('VALUE_TOO_LARGE')
     this.#written.setValue(Buffer.concat([stored, value.subarray(valueStart, valueEnd)]))
     return this.#write(operation, slot, VALUE_STRING, this.#expiryKept(), null)
@@ -385,7 +432,7 @@ export class Operations {
     if (operation.condition !== ALWAYS && !this.#holds(operation, NEVER)) return this.#unwritten(null)
     const end = offset + valueEnd - valueStart
     if (end > this.#maxValueBytes) return this.#fail('VALUE_TOO_LARGE')
-    const stored = this.#live ? this.#found.valueBytes() : NO_BYTES
+    const stored = this.#live ? this.found.valueBytes() : NO_BYTES
     const result = Buffer.alloc(Math.max(stored.length, end))
     stored.copy(result)
     value.copy(result, offset, valueStart, valueEnd)
@@ -398,7 +445,7 @@ export class Operations {
     const accesses = operation.valueBytes()
     const end = writtenFieldsEnd(accesses)
     if (end > this.#maxValueBytes) return this.#fail('VALUE_TOO_LARGE')
-    const stored = this.#live ? this.#found.valueBytes() : NO_BYTES
+    const stored = this.#live ? this.found.valueBytes() : NO_BYTES
     const value = Buffer.alloc(Math.max(stored.length, end))
     stored.copy(value)
     const { results, changed } = accessFields(accesses, value)
@@ -408,15 +455,31 @@ export class Operations {
     return this.#write(operation, slot, VALUE_STRING, this.#expiryKept(), answer)
   }
 
-  #combineBits(operation: Operation, slot: number): Outcome {
-    const { value, valueStart, valueEnd, offset } = operation
-    const other = this.#other
-    const known = this.#store.peek(value, valueStart, valueEnd, other)
-    const isLive = known && !other.tombstone && !other.isExpired(this.#nowMs)
-    const result = combineBits(offset, this.#live ? this.#found.valueBytes() : NO_BYTES, isLive ? other.valueBytes() : NO_BYTES)
-    if (result.length === 0) return this.#bury(operation, slot, null)
-    this.#written.setValue(result)
-    return this.#write(operation, slot, VALUE_STRING, NEVER, null)
+  #runCommand(operation: Operation, slot: number): Outcome {
+    const { value, valueStart, valueEnd } = operation
+    const isRead = operation.code === OPERATION_READ_COLLECTION
+    if (isRead === writesCollection(value[valueStart] as number)) return this.#fail('INTERNAL')
+    const commands = this.#commands
+    const found = this.found
+    const error = commands.run(value, valueStart, valueEnd, this.#live ? found : null)
+    if (error !== null) return this.#fail(error)
+    const { collection, count, effect, results } = commands
+    const answer = this.#answer.setKey(operation.key, operation.keyStart, operation.keyEnd).setValue(results.buffer, 0, results.length)
+    if (isRead && this.#live) this.#store.get(operation.key, operation.keyStart, operation.keyEnd, this.#nowMs, found, slot, this.handle)
+    if (!commands.changed) this.#unwritten(answer)
+    else if (collection.length === 0) this.#bury(operation, slot, answer)
+    else if (collection.end - collection.start > MAX_COLLECTION_BYTES) return this.#fail('VALUE_TOO_LARGE')
+    else {
+      this.#written.setValue(collection.buffer, collection.start, collection.end)
+      const delta = !this.#live
+        ? undefined
+        : effect === null
+          ? this.#delta.set(found, value, valueStart, valueEnd)
+          : this.#delta.set(found, effect, 0, effect.length)
+      this.#write(operation, slot, collection.kind, this.#expiryKept(), answer, delta)
+    }
+    this.#result.length = count
+    return this.#result
   }
 
   /**
@@ -433,12 +496,14 @@ export class Operations {
     const known = this.#store.peek(target, 0, target.length, other)
     const taken = known && !other.tombstone && !other.isExpired(this.#nowMs)
     if ((condition === IF_ABSENT && taken) || isSame) return this.#unwritten(null)
-    const source = this.#found.copy()
+    const source = this.found.copy()
     const entry = this.#written
     entry.tombstone = false
     entry.needsTombstone = false
     entry.kind = source.kind
     entry.expiresAtMs = source.expiresAtMs
+    const isMove = (operation.flags & MAY_BE_MISSING) !== 0
+    entry.event = (isRename ? EVENT_RENAME_TO : isMove ? EVENT_MOVE_TO : EVENT_COPY_TO) + (taken ? 0 : EVENT_NEW_KEY)
     entry.setKey(target).setValue(source.value)
     // The caller has checked that both keys are in one slot, or that all slots are here.
     if (!this.#put(entry, known ? other : null, slotOf(target, 0, target.length))) return this.#fail('OUT_OF_MEMORY')
@@ -448,7 +513,7 @@ export class Operations {
     }
     // The write may have evicted the source.
     this.#look(key, keyStart, keyEnd, slot)
-    const outcome = this.#bury(operation, slot, null)
+    const outcome = this.#bury(operation, slot, null, isMove ? EVENT_MOVE_FROM : EVENT_RENAME_FROM)
     this.#result.existed = true
     this.#result.written = true
     return outcome
@@ -472,7 +537,7 @@ export class Operations {
   /** Whether the condition is met. `expiresAtMs` is the new expiry. */
   #holds(operation: Operation, expiresAtMs: number): boolean {
     const { condition, flags } = operation
-    const found = this.#found
+    const found = this.found
     const live = this.#live
     const oldMs = lastingUntil(live ? found.expiresAtMs : NEVER)
     const newMs = lastingUntil(expiresAtMs)
@@ -513,12 +578,12 @@ export class Operations {
    */
   #oldFor({ flags }: Operation): Entry | null {
     if ((flags & WANT_OLD) === 0 || !this.#live) return null
-    const found = this.#found
+    const found = this.found
     return found.bytes > OLD_BYTES ? found.copy() : found.copyTo(this.#old, this.#oldBytes)
   }
 
   #expiryKept(): number {
-    return this.#live ? this.#found.expiresAtMs : NEVER
+    return this.#live ? this.found.expiresAtMs : NEVER
   }
 
   #expiryOf({ expiry, expiryMs }: Operation): number {
@@ -536,7 +601,7 @@ export class Operations {
    * Replaces a live entry by a tombstone. Without a live entry, writes a tombstone only if older
    * writes may be waiting at another member.
    */
-  #bury(operation: Operation, slot: number, old: Entry | null): Outcome {
+  #bury(operation: Operation, slot: number, old: Entry | null, event: number = EVENT_DELETE): Outcome {
     const result = this.#result
     result.length = 0
     if (!this.#live && !this.#authority.writesMayWait) {
@@ -547,22 +612,25 @@ export class Operations {
     entry.tombstone = true
     entry.kind = VALUE_STRING
     entry.expiresAtMs = NEVER
+    entry.event = event
     entry.setKey(operation.key, operation.keyStart, operation.keyEnd).setValue(NO_BYTES)
-    if (!this.#put(entry, this.#known ? this.#found : null, slot, this.#handle)) return this.#fail('OUT_OF_MEMORY')
+    if (!this.#put(entry, this.#known ? this.found : null, slot, this.handle)) return this.#fail('OUT_OF_MEMORY')
     result.written = true
     result.entry = old
     return result.versionOf(entry)
   }
 
   /** Writes the value in `#written` under the key of the operation. */
-  #write(operation: Operation, slot: number, kind: ValueKind, expiresAtMs: number, answer: Entry | null): Outcome {
+  #write(operation: Operation, slot: number, kind: ValueKind, expiresAtMs: number, answer: Entry | null, delta?: Delta): Outcome {
     const entry = this.#written
     entry.tombstone = false
     entry.needsTombstone = false
     entry.kind = kind
     entry.expiresAtMs = expiresAtMs
+    entry.event =
+      (operation.code === OPERATION_WRITE_COLLECTION ? this.#commands.event : eventOf(operation)) + (this.#live ? 0 : EVENT_NEW_KEY)
     entry.setKey(operation.key, operation.keyStart, operation.keyEnd)
-    if (!this.#put(entry, this.#known ? this.#found : null, slot, this.#handle)) return this.#fail('OUT_OF_MEMORY')
+    if (!this.#put(entry, this.#known ? this.found : null, slot, this.handle, delta)) return this.#fail('OUT_OF_MEMORY')
     const result = this.#result
     result.written = true
     result.entry = answer
@@ -571,11 +639,11 @@ export class Operations {
   }
 
   /** Sets the version of the entry and stores it. Returns false if there is no memory. */
-  #put(entry: Entry, replaced: Entry | null, slot: number, handle?: EntryHandle): boolean {
-    if (this.#versionMs === 0) this.#hybrid.stamp(entry, this.#store.flushWatermark, replaced)
-    else this.#hybrid.stampAt(this.#versionMs, entry, this.#store.flushWatermark, replaced)
+  #put(entry: Entry, replaced: Entry | null, slot: number, handle?: EntryHandle, delta?: Delta): boolean {
+    if (this.#versionMs === 0) this.#hybrid.stamp(entry, this.#store.rules.highest, replaced)
+    else this.#hybrid.stampAt(this.#versionMs, entry, this.#store.rules.highest, replaced)
     entry.writer = this.#name()
-    return this.#authority.write(entry, slot, handle) !== 'full'
+    return this.#authority.write(entry, slot, handle, delta) !== 'full'
   }
 
   #unwritten(entry: Entry | null): Outcome {
@@ -592,16 +660,31 @@ export class Operations {
   }
 }
 
-function combineBits(code: number, own: Buffer, other: Buffer): Buffer {
-  if (code === BITS_COPY) return Buffer.from(other)
-  if (code === BITS_NOT) return Buffer.from(other.map((byte) => ~byte))
-  const [long, short] = own.length >= other.length ? [own, other] : [other, own]
-  const result = code === BITS_AND ? Buffer.alloc(long.length) : Buffer.from(long)
-  for (let i = 0; i < short.length; i++) {
-    const [a, b] = [long[i] as number, short[i] as number]
-    result[i] = code === BITS_AND ? a & b : code === BITS_OR ? a | b : a ^ b
+/** What observers are told of a write that has stored a value. */
+function eventOf({ code, expiry, kind, offset }: Operation): number {
+  switch (code) {
+    case OPERATION_EXPIRE:
+      return expiry === EXPIRY_NONE ? EVENT_PERSIST : EVENT_EXPIRE
+    case OPERATION_INCREMENT:
+      return EVENT_INCREMENT
+    case OPERATION_INCREMENT_FLOAT:
+      return EVENT_INCREMENT_FLOAT
+    case OPERATION_APPEND:
+      return EVENT_APPEND
+    case OPERATION_SET_RANGE:
+      return EVENT_SET_RANGE
+    case OPERATION_BIT_FIELD:
+      return EVENT_SET_BITS
+    default:
+      if (isCollection(kind) && offset !== 0) return offset
+      return expiry === EXPIRY_IN || expiry === EXPIRY_AT ? EVENT_SET_WITH_EXPIRY : EVENT_SET
   }
-  return result
+}
+
+/** Whether the operation fails if its value is a collection. */
+function needsString({ code, condition, flags }: Operation): boolean {
+  if ((flags & ANY_TYPE) !== 0) return false
+  return operationRow(code)?.needsString === true || condition === IF_EQUAL || (flags & WANT_OLD) !== 0
 }
 
 function lastingUntil(expiresAtMs: number): number {

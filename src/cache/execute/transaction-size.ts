@@ -12,17 +12,18 @@ import {
   HEAD,
   OPERATION_APPEND,
   OPERATION_BIT_FIELD,
-  OPERATION_COMBINE_BITS,
   OPERATION_COPY,
   OPERATION_DELETE,
   OPERATION_EXPIRE,
   OPERATION_GET,
   OPERATION_INCREMENT,
   OPERATION_INCREMENT_FLOAT,
+  OPERATION_READ_COLLECTION,
   OPERATION_RENAME,
   OPERATION_REQUIRE,
   OPERATION_SET,
   OPERATION_SET_RANGE,
+  OPERATION_WRITE_COLLECTION,
   type Operation,
   WANT_OLD,
 } from '../operation.ts'
@@ -74,11 +75,11 @@ export function maxReplyBytes(list: readonly Operation[], lengthOf: ValueLength,
         sizes.grow(key, keyStart, keyEnd, Math.min(sum, maxValueBytes))
         break
       }
+      case OPERATION_WRITE_COLLECTION:
+        sizes.grow(key, keyStart, keyEnd, sizes.of(key, keyStart, keyEnd) + given)
+        break
       case OPERATION_SET_RANGE:
         if (given > 0 && offset + given <= maxValueBytes) sizes.grow(key, keyStart, keyEnd, offset + given)
-        break
-      case OPERATION_COMBINE_BITS:
-        sizes.grow(key, keyStart, keyEnd, sizes.of(value, valueStart, valueEnd))
         break
       case OPERATION_RENAME:
       case OPERATION_COPY:
@@ -90,7 +91,14 @@ export function maxReplyBytes(list: readonly Operation[], lengthOf: ValueLength,
   return bytes
 }
 
-const ALWAYS_TELL: readonly number[] = [OPERATION_GET, OPERATION_INCREMENT, OPERATION_INCREMENT_FLOAT, OPERATION_BIT_FIELD]
+const ALWAYS_TELL: readonly number[] = [
+  OPERATION_GET,
+  OPERATION_INCREMENT,
+  OPERATION_INCREMENT_FLOAT,
+  OPERATION_BIT_FIELD,
+  OPERATION_READ_COLLECTION,
+  OPERATION_WRITE_COLLECTION,
+]
 
 /** Whether the outcome may have an entry. */
 function tellsEntry({ code, flags }: Operation): boolean {

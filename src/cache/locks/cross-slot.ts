@@ -23,7 +23,7 @@ import { slotOf } from '../../lib/slot.ts'
 import type { Context } from '../context.ts'
 import { Operations } from '../execute/operations.ts'
 import { type AckMode, LATE_MS, type Requester } from '../operation.ts'
-import { ANSWER_DONE, ANSWER_ERROR, decodeError } from '../remote/messages.ts'
+import { ANSWER_DONE, ANSWER_ERROR, decodeError } from '../remote/operation-messages.ts'
 import { LockedEntries } from './locked-entries.ts'
 import { KIND_LOCK, KIND_UNLOCK, LOCK_MS, MAX_LOCKED_KEYS, MAX_WAIT_MS, type SlotLocks } from './slot-locks.ts'
 
@@ -89,8 +89,12 @@ export class CrossSlotTransactions {
       // The primaries would refuse to write after the end of a lock, but perhaps not all of them.
       if (abandoned || clock.now() - attempt.lockedMs > LOCK_MS / 2) this.#abort(attempt, attempt.keys.length, null)
       else {
+        const startedMs = clock.now()
         request.run(new Operations(entries, entries, hybrid, name, limits.maxValueBytes))
-        this.#commit(attempt)
+        // The next attempt would take as long.
+        const isTooSlow = clock.now() - startedMs > LOCK_MS / 2 && clock.now() - attempt.lockedMs > LOCK_MS
+        if (isTooSlow && entries.hasWrites) this.#abort(attempt, attempt.keys.length, tooSlow())
+        else this.#commit(attempt)
       }
     })
   }
@@ -170,6 +174,7 @@ export class CrossSlotTransactions {
     for (const [name, list] of primaries) {
       const body = new ByteWriter(256).u48(attempt.number).u8(request.ack).u32(ackMs).u32(list.length)
       for (const entry of list) encodeEntry(body, entry)
+      for (const { event, origin } of list) body.u8(event).text(origin)
       this.#call(name, KIND_UNLOCK, body.toBuffer(), forwardTimeoutMs, (failure, answer) => {
         if (list.length > 0) results.push(readResult(failure, answer))
         if (--open > 0) return
@@ -185,6 +190,10 @@ export class CrossSlotTransactions {
     if (name === this.#context.name()) this.#locks.serve(name, kind, body, (answer) => done(null, answer))
     else calls.call(name, kind, body, timeoutMs, done, true)
   }
+}
+
+function tooSlow(): CacheError {
+  return new CacheError('TRY_AGAIN', `keys of several slots are locked for ${LOCK_MS} ms, which was too short: nothing was written`)
 }
 
 /** What became of one primary's part. */

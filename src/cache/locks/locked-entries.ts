@@ -13,31 +13,25 @@ import type { SlotOwnership } from '../ownership.ts'
 const ENTRY_OVERHEAD_BYTES = 64
 
 export class LockedEntries
-  implements
-    Pick<Store, 'get' | 'peek' | 'describe' | 'hasRoom' | 'flushWatermark' | 'flushWatermarks'>,
-    Pick<SlotOwnership, 'write' | 'writesMayWait'>
+  implements Pick<Store, 'get' | 'peek' | 'describe' | 'hasRoom' | 'rules'>, Pick<SlotOwnership, 'write' | 'writesMayWait'>
 {
   /** By key, as latin1. */
   readonly #entries = new Map<string, Entry>()
   readonly #written = new Map<string, Entry>()
-  readonly #store: Pick<Store, 'flushWatermark' | 'flushWatermarks'>
+  readonly rules: Store['rules']
   readonly #ownership: Pick<SlotOwnership, 'writesMayWait'>
 
-  constructor(store: Pick<Store, 'flushWatermark' | 'flushWatermarks'>, ownership: Pick<SlotOwnership, 'writesMayWait'>) {
-    this.#store = store
+  constructor({ rules }: Pick<Store, 'rules'>, ownership: Pick<SlotOwnership, 'writesMayWait'>) {
+    this.rules = rules
     this.#ownership = ownership
-  }
-
-  get flushWatermark(): Store['flushWatermark'] {
-    return this.#store.flushWatermark
-  }
-
-  get flushWatermarks(): Store['flushWatermarks'] {
-    return this.#store.flushWatermarks
   }
 
   get writesMayWait(): boolean {
     return this.#ownership.writesMayWait
+  }
+
+  get hasWrites(): boolean {
+    return this.#written.size > 0
   }
 
   /** The entries that were written, the last one of each key. */

@@ -12,10 +12,11 @@ import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import type { Timer } from '../../lib/clock.ts'
 import { Entry } from '../../lib/entry.ts'
 import { decodeEntry, encodeEntry } from '../../lib/entry-codec.ts'
+import { EVENT_SET } from '../../lib/key-event.ts'
 import { slotOf } from '../../lib/slot.ts'
 import type { Context } from '../context.ts'
 import { ACK_ALL, ACK_LOCAL, type AckMode } from '../operation.ts'
-import { ANSWER_DONE, ANSWER_REFUSED, encodeError } from '../remote/messages.ts'
+import { ANSWER_DONE, ANSWER_REFUSED, encodeError } from '../remote/operation-messages.ts'
 
 /**
  * Call: locks slots and returns the entries of keys.
@@ -29,6 +30,7 @@ export const KIND_LOCK = 32
  * Call: writes entries and releases the locks.
  *
  *     call     u48 number | u8 acknowledgement | u32 ms to wait for it | u32 n | n x entry
+ *              | n x (u8 event | text origin)
  *     answer   u8 0, or u8 2 if the locks have ended and nothing was written, or u8 3 and an error
  */
 export const KIND_UNLOCK = 33
@@ -174,6 +176,11 @@ export class SlotLocks {
     const timeoutMs = reader.u32()
     const count = Math.min(reader.u32(), MAX_LOCKED_KEYS)
     const entries = Array.from({ length: count }, () => decodeEntry(reader, new Entry()))
+    // The previous release sends no events.
+    for (const entry of entries) {
+      entry.event = reader.remaining > 0 ? reader.u8() : EVENT_SET
+      entry.origin = reader.remaining > 0 ? reader.text() : ''
+    }
     const lock = this.#locks.get(id)
     const ownership = this.#context.authority
     const isValid = lock !== undefined && !ownership.fenced && [...lock.slots].every((slot) => ownership.isPrimary(slot))

@@ -15,7 +15,7 @@
  * nothing.
  */
 import type { ByteReader, ByteWriter } from '../../lib/bytes.ts'
-import { Entry, NEVER, VALUE_JSON, VALUE_STRING } from '../../lib/entry.ts'
+import { Entry, isCollection, NEVER, VALUE_JSON, VALUE_STRING } from '../../lib/entry.ts'
 import type { ErrorCode } from '../../lib/errors.ts'
 import { NameCache } from '../../lib/name-cache.ts'
 import { BATCH_CAPACITY, NO_VALUE, type RequestBatch } from '../../lib/request-batch.ts'
@@ -23,8 +23,8 @@ import { slotOf } from '../../lib/slot.ts'
 import { encodeStamp } from '../../lib/stamp-codec.ts'
 import { encodeTerm, type Term } from '../../placement/index.ts'
 import type { BatchReplies } from '../execute/command-batch.ts'
-import { OPERATION_GET, OPERATION_SET, type Operation, type Outcome } from '../operation.ts'
-import { ANSWER_DONE, ANSWER_ERROR, ANSWER_REFUSED, EXISTED, readOutcome, WRITTEN, writeOutcome } from './messages.ts'
+import { ANY_TYPE, OPERATION_GET, OPERATION_SET, type Operation, type Outcome } from '../operation.ts'
+import { ANSWER_DONE, ANSWER_ERROR, ANSWER_REFUSED, EXISTED, readOutcome, WRITTEN, writeOutcome } from './operation-messages.ts'
 
 /** Call: executes these operations at the primary of their slots, independently and in order. */
 export const KIND_BATCH = 31
@@ -41,7 +41,7 @@ const EXPIRES = 4
 export function writeAnswer(writer: ByteWriter, operation: Operation, outcome: Outcome): void {
   const { entry } = outcome
   // The flags of a GET change its response.
-  if (entry === null || operation.code !== OPERATION_GET || operation.flags !== 0) {
+  if (entry === null || operation.code !== OPERATION_GET || (operation.flags & ~ANY_TYPE) !== 0 || isCollection(entry.kind)) {
     writeOutcome(writer.u8(ANSWER_DONE), outcome)
     return
   }

@@ -21,7 +21,7 @@ import { reportOutcome } from '../execute/executor.ts'
 import { ACK_LOCAL, isIdempotent, OPERATION_GET, type Operation, operationRow } from '../operation.ts'
 import { Batch, type SlotRetry, type Unexecuted } from './batch.ts'
 import { ANSWER_RETRY_SINGLE, ANSWER_VALUE, DecodedOutcome, KIND_BATCH } from './batch-messages.ts'
-import { ANSWER_DONE, ANSWER_ERROR, ANSWER_REFUSED, decodeError } from './messages.ts'
+import { ANSWER_DONE, ANSWER_ERROR, ANSWER_REFUSED, decodeError } from './operation-messages.ts'
 import { errorAfterFailure, type OperationRequest, possiblyApplied } from './remote-request.ts'
 import type { RequestRouter } from './request-router.ts'
 

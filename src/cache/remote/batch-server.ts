@@ -9,12 +9,11 @@
  */
 
 import { ByteReader, ByteWriter, MalformedError } from '../../lib/bytes.ts'
-import { RequestBatch } from '../../lib/request-batch.ts'
 import type { OutcomeDone } from '../cache.ts'
 import type { Context } from '../context.ts'
 import type { CommandBatchExecutor } from '../execute/command-batch.ts'
 import type { Executor } from '../execute/executor.ts'
-import { ACK_LOCAL, isInSlot, LATE_MS, Operation, operationRow } from '../operation.ts'
+import { ACK_LOCAL, isInSlot, LATE_MS, Operation, OperationBatch, operationRow } from '../operation.ts'
 import {
   ANSWER_RETRY_SINGLE,
   KIND_BATCH,
@@ -24,11 +23,14 @@ import {
   writeError,
   writeNotOwner,
 } from './batch-messages.ts'
-import { readOperation } from './messages.ts'
+import { readOperation } from './operation-messages.ts'
 
 /** No further operation is started above this answer size. The last value may exceed it. */
 const MAX_ANSWER_BYTES = 512 * 1024
 const KEPT_BYTES = 1024 * 1024
+
+/** `readCommandBatch` reads plain requests only. */
+const NO_OPERATIONS = (): void => {}
 
 export class BatchServer {
   readonly #context: Context
@@ -37,7 +39,7 @@ export class BatchServer {
   #answer = new ByteWriter(MAX_ANSWER_BYTES / 8)
   readonly #answers = new PeerBatchReplies(this.#answer)
   readonly #runs: CommandBatchExecutor
-  readonly #run = new RequestBatch()
+  readonly #run = new OperationBatch()
   /** Number of the next operations to execute one by one. */
   #single = 0
   refusedTotal = 0
@@ -63,11 +65,10 @@ export class BatchServer {
     const reader = new ByteReader(body)
     const count = reader.u16()
     const waitedMs = reader.u32() + this.#context.hybrid.transitMs(reader.u48())
-    const { backlogMs } = this.#context.authority
     const answer = this.#answer
     answer.reset()
     // Writes of a late batch must be compared with newer versions.
-    this.#single = waitedMs + backlogMs >= LATE_MS ? count : 0
+    this.#single = waitedMs >= LATE_MS ? count : 0
     let left = count
     while (left > 0) {
       if (this.#single === 0) {
@@ -77,7 +78,7 @@ export class BatchServer {
       try {
         const slot = reader.u16()
         readOperation(reader, this.#operation)
-        this.#operation.setWaited(waitedMs, backlogMs, this.#context.clock.now())
+        this.#operation.receivedMs = waitedMs === 0 ? 0 : this.#context.clock.now() - waitedMs
         this.#one(slot)
         left--
         this.#single--
@@ -101,7 +102,7 @@ export class BatchServer {
   #runOf(reader: ByteReader, left: number): number {
     const run = this.#run
     const count = this.#answer.length > MAX_ANSWER_BYTES ? 0 : readCommandBatch(reader.buffer, reader.at, left, run)
-    const executed = count === 0 ? 0 : this.#runs.execute(run, this.#answers)
+    const executed = count === 0 ? 0 : this.#runs.execute(run, this.#answers, NO_OPERATIONS)
     if (executed > 0) reader.skip((run.end[executed - 1] as number) - reader.at)
     if (executed < count) this.#single = executed === 0 ? count : 1
     else this.#single = count === 0 ? 1 : 0

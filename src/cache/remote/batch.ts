@@ -6,7 +6,7 @@ import { ByteReader, ByteWriter, NO_BYTES } from '../../lib/bytes.ts'
 import type { OutcomeDone } from '../cache.ts'
 import { Operation, operationRow, type Requester } from '../operation.ts'
 import { MAX_BATCH_OPERATIONS } from './batch-messages.ts'
-import { readOperation, writeOperation } from './messages.ts'
+import { readOperation, writeOperation } from './operation-messages.ts'
 
 const SLOT_BYTES = 2
 const LENGTH_BYTES = 4

@@ -1,21 +1,32 @@
 /**
- * Cluster commands: operations that involve all members, such as counting keys, random keys, flush,
- * publish and WAIT.
+ * Cluster commands: operations that involve all members, such as counting keys, random keys,
+ * invalidation, publish and WAIT.
  */
 
-import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
+import { ByteReader, ByteWriter, NO_BYTES } from '../../lib/bytes.ts'
 import { Entry } from '../../lib/entry.ts'
 import { CacheError } from '../../lib/errors.ts'
+import { decodeRule, encodeRule, MAX_RULE_PREFIX_BYTES } from '../../lib/invalidation-rule.ts'
 import { SLOT_COUNT } from '../../lib/slot.ts'
 import { decodeStamp, encodeStamp } from '../../lib/stamp-codec.ts'
 import { DATABASES } from '../../lib/stored-key.ts'
 import { compareStamps, MAX_COUNTER, type Stamp } from '../../lib/version.ts'
 import type { FlushResult, Subscriber } from '../cache.ts'
 import type { Context } from '../context.ts'
-import { writesRefused } from '../execute/executor.ts'
+import { writesRefused } from '../execute/operation-check.ts'
 import { FLUSH_MARGIN_MS } from '../operation.ts'
 import type { FanOut, MemberAnswer, Question } from './fan-out.ts'
-import { ANSWER_DONE, KIND_CLOCK, KIND_FLUSH, KIND_PUBLISH, KIND_RANDOM_KEY, KIND_SIZE, KIND_WAIT } from './messages.ts'
+import {
+  ANSWER_DONE,
+  KIND_CLOCK,
+  KIND_COUNT,
+  KIND_FLUSH,
+  KIND_INVALIDATE,
+  KIND_PUBLISH,
+  KIND_RANDOM_KEY,
+  KIND_SIZE,
+  KIND_WAIT,
+} from './operation-messages.ts'
 
 /** Timeout for one member's part of a flush or a message. */
 const ASK_MS = 1000
@@ -23,6 +34,11 @@ const ASK_MS = 1000
 const TELL_AGAIN_MS = 50
 /** Limit for the time that another member may let this one wait for replicas. */
 const MAX_CONFIRM_MS = 3_600_000
+
+/** Number of keys that are counted between two turns of the event loop. */
+const COUNT_STEPS = 5000
+
+type InvalidationDone = (error: CacheError | null, result: FlushResult | null) => void
 
 /** By database. */
 type Sizes = readonly number[]
@@ -36,7 +52,7 @@ export class ClusterCommands {
     kind: KIND_SIZE,
     writeQuery: () => {},
     readQuery: () => null,
-    answer: (_query, done) => done(this.#sizesHere()),
+    answer: (_query, done) => done(this.keysHere()),
     writeAnswer: (writer, sizes) => {
       for (const keys of sizes) writer.f64(keys)
     },
@@ -53,17 +69,32 @@ export class ClusterCommands {
     readAnswer: (reader) => (reader.u8() === 1 ? Buffer.from(reader.block()) : null),
   }
 
+  /** The number of keys with a stored prefix. */
+  readonly #countOf: Question<Buffer, number> = {
+    kind: KIND_COUNT,
+    writeQuery: (writer, prefix) => writer.block(prefix),
+    readQuery: (reader) => reader.block(MAX_RULE_PREFIX_BYTES),
+    answer: (prefix, done) => this.#countHere(prefix, done),
+    writeAnswer: (writer, keys) => writer.f64(keys),
+    readAnswer: (reader) => reader.f64(),
+  }
+
   constructor(context: Context, planner: FanOut) {
     this.#context = context
     this.#planner = planner
     const { authority, calls } = context
     planner.serve(this.#sizes)
     planner.serve(this.#randomKeyOf)
+    planner.serve(this.#countOf)
     calls.handle(KIND_CLOCK, (_from, _body, respond) => respond?.(stampBody(this.#latest())))
     calls.handle(KIND_FLUSH, (_from, body, respond) => {
       const reader = new ByteReader(body)
-      const watermark = decodeStamp(reader)
-      this.#flushHere(watermark, readDatabase(reader))
+      const stamp = decodeStamp(reader)
+      this.#flushHere(stamp, readDatabase(reader))
+      respond?.(Buffer.of(ANSWER_DONE))
+    })
+    calls.handle(KIND_INVALIDATE, (_from, body, respond) => {
+      authority.invalidate(decodeRule(new ByteReader(body)))
       respond?.(Buffer.of(ANSWER_DONE))
     })
     calls.handle(KIND_WAIT, (_from, body, respond) => {
@@ -101,21 +132,67 @@ export class ClusterCommands {
     })
   }
 
+  /** Flushes a database, or all. See `Cache.flush`. */
+  flush(database: number | null, done: InvalidationDone): void {
+    this.#stampAboveAll(
+      () => FLUSH_MARGIN_MS,
+      done,
+      (stamp, unreached) => {
+        this.#flushHere(stamp, database)
+        const body = encodeStamp(new ByteWriter(16), stamp).u8(database ?? DATABASES)
+        this.#tellOthers(KIND_FLUSH, body.toBuffer(), unreached, done)
+      },
+    )
+  }
+
+  /** Invalidates the keys with a stored prefix. See `Cache.invalidate`. */
+  invalidate(prefix: Buffer, done: InvalidationDone): void {
+    if (this.#context.store.rules.isFull) {
+      done(new CacheError('TRY_AGAIN', 'too many different prefixes were invalidated in the last seconds'), null)
+      return
+    }
+    // Versions that are ahead of the clock would win against those of writes that had to wait. So
+    // this is only accepted if a member may be writing that has not got the rule.
+    this.#stampAboveAll(
+      (unreached) => (unreached.size > 0 ? FLUSH_MARGIN_MS : 0),
+      done,
+      ({ ms, counter }, unreached) => {
+        const rule = { scope: 'prefix', prefix, ms, counter } as const
+        this.#context.authority.invalidate(rule)
+        this.#tellOthers(KIND_INVALIDATE, encodeRule(new ByteWriter(64), rule).toBuffer(), unreached, done)
+      },
+    )
+  }
+
+  /** The number of keys with a stored prefix. Reads them all. */
+  count(prefix: Buffer, done: (error: CacheError | null, keys: number) => void): void {
+    this.#planner.ask(this.#countOf, prefix, (error, answers) => {
+      done(
+        error,
+        answers.reduce((sum, { answer }) => sum + answer, 0),
+      )
+    })
+  }
+
   /**
-   * Asks all members for their clocks, and flushes a database, or all, up to a stamp above them.
-   * See `Cache.flush`.
+   * Asks all members for their clocks, and calls `next` with a stamp that is `marginMs` above them,
+   * and with the members that may only be isolated. These keep their entries until they are reached
+   * again.
    */
-  flush(database: number | null, done: (error: CacheError | null, result: FlushResult | null) => void): void {
+  #stampAboveAll(
+    marginMs: (unreached: ReadonlySet<string>) => number,
+    done: InvalidationDone,
+    next: (stamp: Stamp, unreached: Set<string>) => void,
+  ): void {
     if (this.#context.authority.refusesWrites) {
       done(writesRefused(), null)
       return
     }
-    // These members may only be isolated. They keep their entries until they are reached again.
     const unreached = new Set(this.#context.authority.unreachableMembers())
     let latest = this.#latest()
     this.#askOthers(
       KIND_CLOCK,
-      Buffer.alloc(0),
+      NO_BYTES,
       (name, body) => {
         if (body === null) unreached.add(name)
         else {
@@ -124,22 +201,23 @@ export class ClusterCommands {
         }
       },
       () => {
-        // Repeated flushes must not move the stamp further and further ahead of the clock.
-        const isAhead = latest.ms >= this.#context.hybrid.physicalMs() + FLUSH_MARGIN_MS
-        const floor = { ms: latest.ms + (isAhead ? 1 : FLUSH_MARGIN_MS), counter: 0 }
-        this.#flushHere(floor, database)
-        this.#askOthers(
-          KIND_FLUSH,
-          encodeStamp(new ByteWriter(16), floor)
-            .u8(database ?? DATABASES)
-            .toBuffer(),
-          (name, body) => {
-            // Without the clock of a member, its entries may be above the stamp.
-            if (body === null) unreached.add(name)
-          },
-          () => done(null, { unreached: [...unreached] }),
-        )
+        const margin = marginMs(unreached)
+        // Repeated commands must not move the stamp further and further ahead of the clock.
+        const isAhead = latest.ms >= this.#context.hybrid.physicalMs() + margin
+        next(margin === 0 ? latest : { ms: latest.ms + (isAhead ? 1 : margin), counter: 0 }, unreached)
       },
+    )
+  }
+
+  #tellOthers(kind: number, body: Buffer, unreached: Set<string>, done: InvalidationDone): void {
+    this.#askOthers(
+      kind,
+      body,
+      (name, answer) => {
+        // Without the clock of a member, its entries may be above the stamp.
+        if (answer === null) unreached.add(name)
+      },
+      () => done(null, { unreached: [...unreached] }),
     )
   }
 
@@ -242,7 +320,7 @@ export class ClusterCommands {
         this.#sampleFrom(database, others, done)
       }
     }
-    this.#planner.ask(this.#randomKeyOf, database, answered, sampled)
+    this.#planner.ask(this.#randomKeyOf, database, answered, (name) => name === sampled)
   }
 
   #deliver(channel: Buffer, message: Buffer): number {
@@ -257,10 +335,10 @@ export class ClusterCommands {
    */
   #latest(): Stamp {
     const clock = this.#context.hybrid.current()
-    const { flushWatermark, highestStamp } = this.#context.store
+    const { rules, highestStamp } = this.#context.store
     const latest = compareStamps(clock, highestStamp) > 0 ? clock : highestStamp
-    // Stamps above a flush watermark that is ahead of the clock are in its millisecond.
-    return compareStamps(latest, flushWatermark) > 0 ? latest : { ms: flushWatermark.ms, counter: MAX_COUNTER }
+    // Stamps above a rule that is ahead of the clock are in its millisecond.
+    return compareStamps(latest, rules.highest) > 0 ? latest : { ms: rules.highest.ms, counter: MAX_COUNTER }
   }
 
   #askOthers(kind: number, body: Buffer, each: (name: string, answer: Buffer | null) => void, done: () => void): void {
@@ -276,12 +354,24 @@ export class ClusterCommands {
   }
 
   /** `null`: all databases. */
-  #flushHere(watermark: Stamp, database: number | null): void {
-    if (database !== null) this.#context.authority.flushThrough(watermark, database)
-    else for (let each = 0; each < DATABASES; each++) this.#context.authority.flushThrough(watermark, each)
+  #flushHere({ ms, counter }: Stamp, flushed: number | null): void {
+    const databases = flushed === null ? Array.from({ length: DATABASES }, (_, database) => database) : [flushed]
+    for (const database of databases) this.#context.authority.invalidate({ scope: 'database', database, ms, counter })
   }
 
-  #sizesHere(): Sizes {
+  #countHere(prefix: Buffer, done: (keys: number) => void, after: Buffer | null = null, counted: number = 0): void {
+    const { authority, clock, hybrid, store } = this.#context
+    let keys = counted
+    const next = store.search({ prefix, suffix: NO_BYTES, after }, hybrid.physicalMs(), COUNT_STEPS, (_entry, slot) => {
+      if (authority.isPrimary(slot)) keys++
+      return true
+    })
+    if (next === null) done(keys)
+    else clock.soon(() => this.#countHere(prefix, done, next, keys))
+  }
+
+  /** The number of keys in the primary slots of this member, by database. */
+  keysHere(): Sizes {
     const sizes: number[] = new Array(DATABASES).fill(0)
     const used = this.#context.store.stats().databases.flatMap(({ entries }, database) => (entries === 0 ? [] : [database]))
     for (let slot = 0; slot < SLOT_COUNT; slot++) {

@@ -13,7 +13,7 @@ import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { CacheError } from '../../lib/errors.ts'
 import { SLOT_COUNT } from '../../lib/slot.ts'
 import type { Context } from '../context.ts'
-import { ANSWER_DONE, ANSWER_REFUSED } from './messages.ts'
+import { ANSWER_DONE, ANSWER_REFUSED } from './operation-messages.ts'
 
 const RETRY_MS = 10
 /** Some routes change without an event. */
@@ -105,23 +105,29 @@ export class FanOut {
   }
 
   /**
-   * Asks all members of one plan, or only `only`, and returns their answers. Makes new plans until
-   * one was valid for all, or until the timeout. Immediate if this member has all slots.
+   * Asks the members of one plan, except those that `isAsked` excludes, and returns their answers.
+   * Makes new plans until one was valid for all, or until the timeout. Immediate if this member has
+   * all slots. The name of this member is `null`.
    */
-  ask<Query, Answer>(question: Question<Query, Answer>, query: Query, done: Asked<Answer>, only?: string | null): void {
-    this.#ask(question, query, only, this.#context.clock.now() + this.#context.forwardTimeoutMs, done)
+  ask<Query, Answer>(
+    question: Question<Query, Answer>,
+    query: Query,
+    done: Asked<Answer>,
+    isAsked: (name: string | null) => boolean = () => true,
+  ): void {
+    this.#ask(question, query, isAsked, this.#context.clock.now() + this.#context.forwardTimeoutMs, done)
   }
 
   #ask<Query, Answer>(
     question: Question<Query, Answer>,
     query: Query,
-    only: string | null | undefined,
+    isAsked: (name: string | null) => boolean,
     deadlineMs: number,
     done: Asked<Answer>,
   ): void {
     const retry = (): void => {
       if (this.#context.clock.now() < deadlineMs)
-        this.#context.clock.after(RETRY_MS, () => this.#ask(question, query, only, deadlineMs, done))
+        this.#context.clock.after(RETRY_MS, () => this.#ask(question, query, isAsked, deadlineMs, done))
       else done(new CacheError('TRY_AGAIN', `not every slot was served by a member within ${this.#context.forwardTimeoutMs} ms`), [])
     }
     const plan = this.#makePlan()
@@ -129,7 +135,7 @@ export class FanOut {
       retry()
       return
     }
-    const members = plan.members.filter(({ name }) => only === undefined || name === only)
+    const members = plan.members.filter(({ name }) => isAsked(name))
     const answers: MemberAnswer<Answer>[] = []
     let open = members.length
     let stale = false

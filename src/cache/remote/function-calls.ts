@@ -3,7 +3,7 @@
  * the `AtomicHandler` there executes them. So they cost one message and lock no slot.
  *
  *     call     u16 slot | u32 ms to wait | u8 acknowledgement | u32 n | n x (u32 length | key) |
- *              u32 length | request
+ *              u32 length | request | text origin
  *     answer   u8 0 | u32 length | result, or an error or refusal as for other requests
  */
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
@@ -13,14 +13,14 @@ import type { Executor } from '../execute/executor.ts'
 import type { Operations } from '../execute/operations.ts'
 import type { AckMode, Operation, Outcome } from '../operation.ts'
 import type { CacheCalls } from '../ownership.ts'
-import { ANSWER_DONE, encodeError } from './messages.ts'
+import { ANSWER_DONE, encodeError } from './operation-messages.ts'
 import { MAX_ANSWER_BYTES } from './remote-request.ts'
 import type { RequestRouter } from './request-router.ts'
 
 /** Call: executes an atomic request at the primary of its slot. */
 const KIND_FUNCTION = 34
 
-export type ExecuteWith = (operations: Operations) => (operation: Operation) => Outcome
+export type ExecuteWith = (operations: Operations, origin: string) => (operation: Operation) => Outcome
 
 export class FunctionCalls {
   readonly #router: RequestRouter
@@ -44,7 +44,7 @@ export class FunctionCalls {
 
   /** Executes a request of this member's client at the primary of the slot. */
   run(request: AtomicRequest, slot: number): void {
-    const { keys, ack, requester, run, encode, onResult, done } = request
+    const { keys, ack, requester, origin, run, encode, onResult, done } = request
     this.#router.run({
       kind: KIND_FUNCTION,
       slot,
@@ -56,11 +56,12 @@ export class FunctionCalls {
       get abandoned() {
         return requester?.gone === true
       },
-      execute: (confirmMs) => this.#executor.runFunction((operations) => run(this.#executeWith(operations)), slot, ack, confirmMs, done),
+      execute: (confirmMs) =>
+        this.#executor.runFunction((operations) => run(this.#executeWith(operations, origin)), slot, ack, confirmMs, done),
       encode: (patienceMs) => {
         const writer = new ByteWriter(256).u16(slot).u32(Math.max(0, patienceMs)).u8(ack).u32(keys.length)
         for (const key of keys) writer.block(key)
-        return writer.block(encode()).toBuffer()
+        return writer.block(encode()).text(origin).toBuffer()
       },
       onAnswer: (reader) => {
         onResult(reader.block())
@@ -78,6 +79,8 @@ export class FunctionCalls {
     const keys: Buffer[] = []
     for (let left = reader.u32(); left > 0; left--) keys.push(reader.block())
     const body = reader.block()
+    // The previous release sends none.
+    const origin = reader.remaining > 0 ? reader.text() : ''
     const handler = this.#handler
     const [first] = keys
     if (handler === null || first === undefined) {
@@ -87,7 +90,7 @@ export class FunctionCalls {
     const execute = (confirmMs: number): void => {
       let result: Buffer = Buffer.of()
       const run = (operations: Operations): void => {
-        result = handler(body, keys, this.#executeWith(operations), databaseOf(first, 0))
+        result = handler(body, keys, this.#executeWith(operations, origin), databaseOf(first, 0))
       }
       this.#executor.runFunction(run, slot, ack, confirmMs, (error) => {
         if (error !== null) respond(encodeError(error.code, error.message))

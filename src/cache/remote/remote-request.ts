@@ -6,8 +6,8 @@
 import { type ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { CacheError } from '../../lib/errors.ts'
 import type { OutcomeDone } from '../cache.ts'
-import { type Done, type Executor, type OnOutcome, reportOutcome } from '../execute/executor.ts'
-import { isIdempotent, OPERATION_DELETE, OPERATION_SET, type Operation, type Outcome, operationRow } from '../operation.ts'
+import { type Done, type Executor, reportOutcome } from '../execute/executor.ts'
+import { isIdempotent, type OnOutcome, OPERATION_DELETE, OPERATION_SET, type Operation, type Outcome, operationRow } from '../operation.ts'
 import {
   ANSWER_DONE,
   type DecodedRequest,
@@ -17,7 +17,7 @@ import {
   KIND_TRANSACTION,
   readOutcome,
   writeOutcome,
-} from './messages.ts'
+} from './operation-messages.ts'
 
 /**
  * Limit for the results of a transaction for another member. One value of the largest size fits,

@@ -29,7 +29,7 @@ import {
   encodeError,
   KIND_OPERATION,
   KIND_TRANSACTION,
-} from './messages.ts'
+} from './operation-messages.ts'
 import { errorAfterFailure, PeerRequest, type RemoteRequest, type Request } from './remote-request.ts'
 
 const MAX_QUEUED = 20_000
@@ -338,7 +338,7 @@ export class RequestRouter {
       return
     }
     const allWaitedMs = waitedMs + this.#context.hybrid.transitMs(sentMs)
-    for (const operation of operations) operation.setWaited(allWaitedMs, this.#context.authority.backlogMs, this.#context.clock.now())
+    for (const operation of operations) operation.receivedMs = allWaitedMs === 0 ? 0 : this.#context.clock.now() - allWaitedMs
     this.serve(new PeerRequest(request, this.#executor, respond, this.refusal(slot, respond)), timeoutMs)
   }
 
@@ -347,6 +347,11 @@ export class RequestRouter {
    * request fails.
    */
   serve(request: Request, timeoutMs: number): void {
+    // The other member knows how old the request is, and sends it again.
+    if (this.#context.authority.wasPaused) {
+      request.fail(new CacheError('TRY_AGAIN', 'this member was paused'))
+      return
+    }
     const deadlineMs = this.#context.clock.now() + Math.min(timeoutMs, this.#context.forwardTimeoutMs) / 2
     this.#attempt(pendingOf(request, null, deadlineMs))
   }

@@ -6,17 +6,21 @@
  * No member has to remember a scan, and slots may move meanwhile. A page takes whole slots until it
  * has enough keys or has examined enough entries. Only a large slot (hash tags) is divided into
  * parts, with the help of `scan-buffer.ts`. A page ends before such a slot.
+ *
+ * An export has the same cursors, and pages with the values of all databases. The owner of the
+ * first slot reads each of its slots at one moment, so that changes of several keys in one slot are
+ * exported completely or not at all.
  */
 
 import type { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { Entry } from '../../lib/entry.ts'
 import { decodeEntry, encodeEntry } from '../../lib/entry-codec.ts'
-import type { CacheError } from '../../lib/errors.ts'
-import { databaseOf } from '../../lib/stored-key.ts'
+import { CacheError } from '../../lib/errors.ts'
+import { DATABASES, databaseOf } from '../../lib/stored-key.ts'
 import type { SlotPage } from '../cache.ts'
 import type { Context } from '../context.ts'
 import type { FanOut, Question } from '../remote/fan-out.ts'
-import { type CursorQuery, KIND_CURSOR_SCAN, readCursorScan, writeCursorScan } from '../remote/messages.ts'
+import { type CursorQuery, KIND_CURSOR_SCAN, KIND_EXPORT, readCursorScan, writeCursorScan } from '../remote/operation-messages.ts'
 import { CURSORS_PER_SLOT, cursorOf, END, slotOfCursor } from './cursor.ts'
 import { ScanBuffer } from './scan-buffer.ts'
 
@@ -29,6 +33,20 @@ const WHOLE_SLOT_ENTRIES = 1000
 const MAX_LOOKED_AT = 10_000
 /** Limit for the keys of a page, which must fit into one message. */
 const MAX_PAGE_BYTES = 1024 * 1024
+
+/** Which entries are on a page, and how many. */
+interface Selection {
+  /** `null`: all databases, with values. Only slots that follow each other at this member. */
+  readonly database: number | null
+  /** The page ends with the slot in which it reaches this number. */
+  readonly count: number
+  /** Larger slots are divided. */
+  readonly wholeSlotEntries: number
+  readonly wholeSlotBytes: number
+}
+
+/** The limits for a whole slot keep the pause of other requests at about 10 ms. */
+const EXPORT: Selection = { database: null, count: 1000, wholeSlotEntries: 10_000, wholeSlotBytes: 8 * 1024 * 1024 }
 
 interface Found {
   readonly position: number
@@ -50,8 +68,19 @@ export class CursorScan {
     kind: KIND_CURSOR_SCAN,
     writeQuery: writeCursorScan,
     readQuery: readCursorScan,
-    answer: (query, done) => this.#page(query, done),
-    writeAnswer: writePage,
+    answer: ({ cursor, count, database }, done) => {
+      const wholeSlotEntries = Math.max(WHOLE_SLOT_ENTRIES, count)
+      this.#page(cursor, { database, count, wholeSlotEntries, wholeSlotBytes: MAX_PAGE_BYTES }, done)
+    },
+    writeAnswer: (writer, page) => writePage(writer, page, false),
+    readAnswer: readPage,
+  }
+  readonly #export: Question<number, MemberPage> = {
+    kind: KIND_EXPORT,
+    writeQuery: (writer, cursor) => writer.u32(cursor),
+    readQuery: (reader) => reader.u32(),
+    answer: (cursor, done) => this.#page(cursor, EXPORT, done),
+    writeAnswer: (writer, page) => writePage(writer, page, true),
     readAnswer: readPage,
   }
 
@@ -60,6 +89,7 @@ export class CursorScan {
     this.#planner = planner
     this.#ahead = new ScanBuffer(context)
     planner.serve(this.#question)
+    planner.serve(this.#export)
   }
 
   /** See `Cache.scanSlots`. */
@@ -77,23 +107,46 @@ export class CursorScan {
     })
   }
 
+  /** See `Cache.exportSlots`. */
+  exportPage(cursor: number, done: (error: CacheError | null, page: SlotPage | null) => void): void {
+    const from = Math.min(cursor, END - 1)
+    const { authority } = this.#context
+    const isOwner = (name: string | null): boolean => authority.route(slotOfCursor(from)) === (name ?? 'here')
+    this.#planner.ask(
+      this.#export,
+      from,
+      (error, [first]) => {
+        if (error !== null) done(error, null)
+        else if (first === undefined) done(new CacheError('TRY_AGAIN', 'the slot has just moved'), null)
+        else {
+          const { found, end } = first.answer
+          done(null, { entries: found.map(({ entry }) => entry), cursor: end === END ? 0 : end })
+        }
+      },
+      isOwner,
+    )
+  }
+
   /** Immediate, except for pages of a large slot. `undefined` if the member must be asked again. */
-  #page({ cursor, count, database }: CursorQuery, done: (page: MemberPage | undefined) => void): void {
+  #page(cursor: number, selection: Selection, done: (page: MemberPage | undefined) => void): void {
+    const { database, count } = selection
     const found: Found[] = []
     let position = cursor
     let lookedAt = 0
-    const room = new PageLimit(found)
+    const room = new PageLimit(found, selection.wholeSlotBytes)
     while (position < END && found.length < count && lookedAt < MAX_LOOKED_AT && !room.full) {
       const slot = slotOfCursor(position)
       const entries = this.#context.store.slotEntries(slot)
       const next = (slot + 1) * CURSORS_PER_SLOT
-      if (this.#context.store.slotLive(slot, database) === 0 || !this.#context.authority.isPrimary(slot)) {
+      const isPrimary = this.#context.authority.isPrimary(slot)
+      if (!isPrimary && database === null) break
+      if (!isPrimary || (database === null ? entries : this.#context.store.slotLive(slot, database)) === 0) {
         position = next
         continue
       }
-      if (entries > Math.max(WHOLE_SLOT_ENTRIES, count)) {
+      if (entries > selection.wholeSlotEntries) {
         if (position > cursor) break
-        this.#part(slot, position, Math.max(1, Math.floor((CURSORS_PER_SLOT * count) / entries)), database, done)
+        this.#part(slot, position, Math.max(1, Math.floor((CURSORS_PER_SLOT * count) / entries)), selection, done)
         return
       }
       lookedAt += entries
@@ -104,14 +157,14 @@ export class CursorScan {
   }
 
   /** Returns the end: after the slot, or before it if the page has no room. */
-  #collect(slot: number, from: number, database: number, room: PageLimit): number {
+  #collect(slot: number, from: number, database: number | null, room: PageLimit): number {
     const nowMs = this.#context.hybrid.physicalMs()
     room.end = (slot + 1) * CURSORS_PER_SLOT
     this.#context.store.scanSlot(slot, null, (entry) => {
       const position = cursorOf(slot, entry.key, entry.keyStart, entry.keyEnd)
       if (position < from || position >= room.end || entry.tombstone || entry.isExpired(nowMs)) return true
-      if (databaseOf(entry.key, entry.keyStart) !== database) return true
-      room.add({ position, entry: entry.copy(false) })
+      if (!isOf(entry.key, entry.keyStart, database)) return true
+      room.add({ position, entry: entry.copy(database === null) })
       return true
     })
     room.close()
@@ -119,7 +172,8 @@ export class CursorScan {
   }
 
   /** The current entries of keys in the scan buffer. */
-  #part(slot: number, from: number, parts: number, database: number, done: (page: MemberPage | undefined) => void): void {
+  #part(slot: number, from: number, parts: number, selection: Selection, done: (page: MemberPage | undefined) => void): void {
+    const { database, wholeSlotBytes } = selection
     this.#ahead.take(from, parts, (taken) => {
       if (taken === null) {
         done(undefined)
@@ -128,13 +182,13 @@ export class CursorScan {
       const nowMs = this.#context.hybrid.physicalMs()
       const held = this.#held
       const found: Found[] = []
-      const room = new PageLimit(found)
+      const room = new PageLimit(found, wholeSlotBytes)
       room.end = taken.end
       for (const key of taken.keys) {
-        if (databaseOf(key, 0) !== database) continue
+        if (!isOf(key, 0, database)) continue
         if (!this.#context.store.peek(key, 0, key.length, held, slot) || held.tombstone || held.isExpired(nowMs)) continue
         const position = cursorOf(slot, key, 0, key.length)
-        if (position < room.end) room.add({ position, entry: held.copy(false) })
+        if (position < room.end) room.add({ position, entry: held.copy(database === null) })
       }
       room.close()
       done({ found, end: room.end })
@@ -142,19 +196,28 @@ export class CursorScan {
   }
 }
 
+/** `null`: of any database that clients can select. */
+function isOf(key: Buffer, start: number, database: number | null): boolean {
+  const own = databaseOf(key, start)
+  return database === null ? own < DATABASES : own === database
+}
+
 /**
- * Limits a page to `MAX_PAGE_BYTES`. The keys with the highest positions are left for the next
- * page.
+ * A page is full with `MAX_PAGE_BYTES`, and has at most `maxBytes`, or a single entry. The keys
+ * with the highest positions are left for the next page.
  */
 class PageLimit {
   /** Keys at or above this position are not added. */
   end = END
   readonly #found: Found[]
+  readonly #maxBytes: number
   #bytes = 0
-  #cutAbove = 2 * MAX_PAGE_BYTES
+  #cutAbove: number
 
-  constructor(found: Found[]) {
+  constructor(found: Found[], maxBytes: number) {
     this.#found = found
+    this.#maxBytes = maxBytes
+    this.#cutAbove = 2 * maxBytes
   }
 
   get full(): boolean {
@@ -169,16 +232,17 @@ class PageLimit {
   }
 
   close(): void {
-    if (this.#bytes > MAX_PAGE_BYTES) this.#cut()
+    if (this.#bytes > this.#maxBytes) this.#cut()
   }
 
   #cut(): void {
     const list = this.#found.sort((a, b) => a.position - b.position)
     let bytes = 0
     let kept = 0
-    // Keys of the same position stay together.
-    while (kept < list.length && (bytes < MAX_PAGE_BYTES || list[kept]?.position === list[kept - 1]?.position)) {
-      bytes += (list[kept] as Found).entry.bytes
+    for (const { position, entry } of list) {
+      // Keys of the same position stay together.
+      if (kept > 0 && bytes + entry.bytes > this.#maxBytes && position !== list[kept - 1]?.position) break
+      bytes += entry.bytes
       kept++
     }
     this.#cutAbove = 2 * bytes
@@ -190,9 +254,9 @@ class PageLimit {
   }
 }
 
-function writePage(writer: ByteWriter, { found, end }: MemberPage): void {
+function writePage(writer: ByteWriter, { found, end }: MemberPage, values: boolean): void {
   writer.u32(end).u32(found.length)
-  for (const { position, entry } of found) encodeEntry(writer.u32(position), entry, false)
+  for (const { position, entry } of found) encodeEntry(writer.u32(position), entry, values)
 }
 
 /** The entries refer to the answer. */

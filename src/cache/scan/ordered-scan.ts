@@ -12,7 +12,15 @@ import type { Entry } from '../../lib/entry.ts'
 import type { Scan, ScanQuery } from '../cache.ts'
 import type { Context } from '../context.ts'
 import type { FanOut, MemberAnswer, Question } from '../remote/fan-out.ts'
-import { KIND_SCAN, type ScanQuery as PageQuery, type PartialPage, readPage, readScan, writePage, writeScan } from '../remote/messages.ts'
+import {
+  KIND_SCAN,
+  type ScanQuery as PageQuery,
+  type PartialPage,
+  readPage,
+  readScan,
+  writePage,
+  writeScan,
+} from '../remote/operation-messages.ts'
 
 /** Number of entries to examine in one call of the store, which takes about 1 ms. */
 const MAX_STEPS = 2000

@@ -12,7 +12,6 @@
  * the beginning gets a new buffer. The buffers are dropped when the set of slots of this member
  * changes, because the last page may have come from another member.
  */
-import { ByteWriter } from '../../lib/bytes.ts'
 import type { Context } from '../context.ts'
 import { CURSORS_PER_SLOT, cursorOf, slotOfCursor } from './cursor.ts'
 
@@ -40,22 +39,6 @@ export interface BufferedKeys {
 }
 
 export type TakenDone = (taken: BufferedKeys | null) => void
-
-/** The keys of a range of positions in one slot. */
-interface BufferedRange {
-  readonly from: number
-  readonly to: number
-  /** By position, counted from `from`, and for `to`: the number of keys before it. */
-  readonly first: Uint32Array
-  /**
-   * The indexes of the keys in the order of positions; by index, the end of each key; and the bytes
-   * of all keys.
-   */
-  readonly order: Uint32Array
-  readonly ends: Uint32Array
-  readonly bytes: Buffer
-  usedMs: number
-}
 
 interface Waiting {
   readonly from: number
@@ -125,7 +108,7 @@ export class ScanBuffer {
     const piece = Math.max(SCANNED_PER_TURN, Math.ceil(entries / MAX_TURNS))
     const slotEnd = (slot + 1) * CURSORS_PER_SLOT
     const wanted = Math.max(parts, Math.floor((CURSORS_PER_SLOT * KEPT_KEYS) / Math.max(entries, 1)))
-    const found = new Collected(from, Math.min(slotEnd, from + wanted))
+    const range = new BufferedRange(from, Math.min(slotEnd, from + wanted))
     let position: number | null = null
     const step = (): void => {
       if (primaryVersion !== this.#context.authority.primaryVersion) {
@@ -135,7 +118,7 @@ export class ScanBuffer {
       }
       let looked = 0
       position = this.#context.store.scanSlot(slot, position, ({ key, keyStart, keyEnd }) => {
-        found.add(cursorOf(slot, key, keyStart, keyEnd), key, keyStart, keyEnd)
+        range.add(cursorOf(slot, key, keyStart, keyEnd), key, keyStart, keyEnd)
         return ++looked < piece
       })
       if (position !== null) {
@@ -143,21 +126,17 @@ export class ScanBuffer {
         return
       }
       this.#forgetOld()
-      const kept = found.kept(this.#context.clock.now())
-      if (!this.#spoilt) this.#keep(slot, kept)
-      this.#give(kept, from, parts, done)
+      if (!this.#spoilt) this.#keep(slot, range)
+      this.#give(range, from, parts, done)
       this.#lookNext()
     }
     step()
   }
 
   #give(kept: BufferedRange, from: number, parts: number, done: TakenDone): void {
-    const { first, order, ends, bytes } = kept
     kept.usedMs = this.#context.clock.now()
     const end = Math.min(from + parts, kept.to)
-    const numbers = order.subarray(first[from - kept.from], first[end - kept.from])
-    const keys = Array.from(numbers, (number) => bytes.subarray(number === 0 ? 0 : (ends[number - 1] as number), ends[number] as number))
-    done({ keys, end })
+    done({ keys: kept.keys(from, end), end })
   }
 
   #keep(slot: number, kept: BufferedRange): void {
@@ -178,58 +157,41 @@ export class ScanBuffer {
   }
 }
 
-/** Collects the keys of a range of positions. The range shrinks if there are too many keys. */
-class Collected {
-  readonly #from: number
-  #to: number
-  #positions: number[] = []
-  #ends: number[] = []
-  #bytes = new ByteWriter()
+/** The keys of a range of positions in one slot. The range shrinks if there are too many keys. */
+class BufferedRange {
+  readonly from: number
+  to: number
+  usedMs = 0
+  /** By position, counted from `from`: keys, as latin1. Strings cost less memory than buffers. */
+  readonly #keys: string[][]
+  #count = 0
+  #bytes = 0
 
   constructor(from: number, to: number) {
-    this.#from = from
-    this.#to = to
+    this.from = from
+    this.to = to
+    this.#keys = Array.from({ length: to - from }, () => [])
   }
 
   add(position: number, key: Buffer, start: number, end: number): void {
-    if (position < this.#from || position >= this.#to) return
-    this.#positions.push(position)
-    this.#ends.push(this.#bytes.raw(key, start, end).length)
-    while (this.#isTooMuch && this.#to > this.#from + 1) this.#narrow()
+    if (position < this.from || position >= this.to) return
+    this.#keys[position - this.from]?.push(key.toString('latin1', start, end))
+    this.#count++
+    this.#bytes += end - start
+    while ((this.#bytes > KEPT_BYTES || this.#count > 2 * KEPT_KEYS) && this.to > this.from + 1) this.#halve()
   }
 
-  kept(usedMs: number): BufferedRange {
-    const first = new Uint32Array(this.#to - this.#from + 1)
-    for (const position of this.#positions) {
-      const next = position - this.#from + 1
-      first[next] = (first[next] as number) + 1
-    }
-    for (let i = 1; i < first.length; i++) first[i] = (first[i] as number) + (first[i - 1] as number)
-    const handle = first.slice()
-    const order = new Uint32Array(this.#positions.length)
-    for (const [number, position] of this.#positions.entries()) {
-      const at = position - this.#from
-      order[handle[at] as number] = number
-      handle[at] = (handle[at] as number) + 1
-    }
-    return { from: this.#from, to: this.#to, first, order, ends: Uint32Array.from(this.#ends), bytes: this.#bytes.toBuffer(), usedMs }
+  /** The keys from one position up to another one, in order. */
+  keys(from: number, to: number): Buffer[] {
+    const names = this.#keys.slice(from - this.from, to - this.from).flat()
+    return names.map((name) => Buffer.from(name, 'latin1'))
   }
 
-  get #isTooMuch(): boolean {
-    return this.#bytes.length > KEPT_BYTES || this.#ends.length > 2 * KEPT_KEYS
-  }
-
-  /** Halves the range. */
-  #narrow(): void {
-    const [positions, ends, bytes] = [this.#positions, this.#ends, this.#bytes.view()]
-    this.#to = this.#from + ((this.#to - this.#from) >> 1)
-    this.#positions = []
-    this.#ends = []
-    this.#bytes = new ByteWriter()
-    for (const [i, position] of positions.entries()) {
-      if (position >= this.#to) continue
-      this.#positions.push(position)
-      this.#ends.push(this.#bytes.raw(bytes, i === 0 ? 0 : (ends[i - 1] as number), ends[i] as number).length)
+  #halve(): void {
+    this.to = this.from + ((this.to - this.from) >> 1)
+    for (const name of this.#keys.splice(this.to - this.from).flat()) {
+      this.#count--
+      this.#bytes -= name.length
     }
   }
 }

@@ -1,5 +1,5 @@
 /** What the cache needs to describe the cluster: members, copies and the state of replication. */
-import type { ClusterMember, CopyInfo, JoinResult, ReplicaStats } from './topology.ts'
+import type { ClusterMember, CopyInfo, Departure, JoinResult, ReplicaStats } from './topology.ts'
 
 export interface ClusterInfo {
   /** Changes whenever the result of `members` or `copies` may change. */
@@ -26,6 +26,9 @@ export interface ClusterInfo {
   replicas(): readonly ReplicaStats[]
 
   ready(): boolean
+
+  /** When and why this member has removed the stored key. */
+  departureOf(key: Buffer): Departure
 
   join(address: string): JoinResult
 

@@ -4,13 +4,24 @@
  */
 import { formatAddress } from '../../lib/address.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
+import { Entry } from '../../lib/entry.ts'
 import { CacheError } from '../../lib/errors.ts'
 import { SLOT_COUNT } from '../../lib/slot.ts'
 import type { Context } from '../context.ts'
 import type { ClusterInfo } from './cluster-info.ts'
 import { clusterReport } from './cluster-report.ts'
-import type { ClusterMember, ClusterReport, ClusterSnapshot, CopyInfo, JoinResult, MemberStats, SlotRange, Topology } from './topology.ts'
-import { decodeMemberStats, encodeMemberStats, KIND_DECOMMISSION, KIND_MEMBER_STATS } from './topology-messages.ts'
+import type {
+  ClusterMember,
+  ClusterReport,
+  ClusterSnapshot,
+  CopyInfo,
+  Departure,
+  JoinResult,
+  MemberStats,
+  SlotRange,
+  Topology,
+} from './topology.ts'
+import { decodeMemberStats, encodeMemberStats, KIND_DECOMMISSION, KIND_DEPARTURE, KIND_MEMBER_STATS } from './topology-messages.ts'
 
 /**
  * Maximum age of a snapshot while routes change constantly. Clients with an old one are redirected.
@@ -37,6 +48,7 @@ export class ClusterTopology implements Topology {
     this.#context = context
     this.#clusterInfo = clusterInfo
     calls.handle(KIND_MEMBER_STATS, (_from, _body, respond) => respond?.(encodeMemberStats(this.#ownStats())))
+    calls.handle(KIND_DEPARTURE, (_from, body, respond) => respond?.(Buffer.from(JSON.stringify(this.#ownDepartureOf(body)))))
     calls.handle(KIND_DECOMMISSION, (_from, _body, respond) => {
       clusterInfo.decommission()
       respond?.(NO_BYTES)
@@ -112,6 +124,16 @@ export class ClusterTopology implements Topology {
     this.#figures((figures) => done(clusterReport(this.snapshot(), figures, withRanges)))
   }
 
+  departureOf(key: Buffer, done: (departure: Departure) => void): void {
+    const all = [this.#ownDepartureOf(key)]
+    const finish = (): void => {
+      // Each removal after the latest of these times was noticed by a member that is alive.
+      const removals = all.filter(({ reason }) => reason !== null)
+      done((removals.length > 0 ? removals : all).reduce((latest, each) => (each.ms > latest.ms ? each : latest)))
+    }
+    this.#askOthers(KIND_DEPARTURE, key, (_name, body) => all.push(JSON.parse(body.toString()) as Departure), finish)
+  }
+
   join(address: string): JoinResult {
     return this.#clusterInfo.join(address)
   }
@@ -135,16 +157,30 @@ export class ClusterTopology implements Topology {
 
   #figures(done: (byName: ReadonlyMap<string, MemberStats>) => void): void {
     const figures = new Map([[this.self, this.#ownStats()]])
+    const heard = (name: string, body: Buffer): void => void figures.set(name, decodeMemberStats(body))
+    this.#askOthers(KIND_MEMBER_STATS, NO_BYTES, heard, () => done(figures))
+  }
+
+  /** Asks the other live members. Calls `heard` for each response, then `done`. */
+  #askOthers(kind: number, request: Buffer, heard: (name: string, body: Buffer) => void, done: () => void): void {
     const others = this.#clusterInfo.members().filter(({ name, state }) => name !== this.self && isThere(state))
     let open = others.length
-    if (open === 0) done(figures)
+    if (open === 0) done()
     for (const { name } of others) {
-      this.#context.calls.call(name, KIND_MEMBER_STATS, NO_BYTES, MEMBER_STATS_MS, (_failure, body) => {
-        if (body !== null) figures.set(name, decodeMemberStats(body))
+      this.#context.calls.call(name, kind, request, MEMBER_STATS_MS, (_failure, body) => {
+        if (body !== null) heard(name, body)
         open--
-        if (open === 0) done(figures)
+        if (open === 0) done()
       })
     }
+  }
+
+  /** Deleted keys leave a tombstone first. */
+  #ownDepartureOf(key: Buffer): Departure {
+    const departure = this.#clusterInfo.departureOf(key)
+    const found = new Entry()
+    const isDeleted = this.#context.store.peek(key, 0, key.length, found) && found.tombstone && found.writer !== ''
+    return isDeleted && (departure.reason === null || found.ms > departure.ms) ? { reason: 'deleted', ms: found.ms } : departure
   }
 
   #ranges(): SlotRange[] {

@@ -7,6 +7,9 @@ export const KIND_MEMBER_STATS = 40
 /** Call: the receiver leaves permanently. */
 export const KIND_DECOMMISSION = 41
 
+/** Call: when and why the receiver has removed a key. The response is JSON. */
+export const KIND_DEPARTURE = 42
+
 const MAX_LAG_MS = 0xffffffff
 
 export function encodeMemberStats(figures: MemberStats): Buffer {

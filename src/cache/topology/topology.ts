@@ -8,6 +8,9 @@
  */
 import type { CacheError } from '../../lib/errors.ts'
 import type { ProtocolPorts } from '../../lib/protocol-ports.ts'
+import type { Departure } from '../../store/index.ts'
+
+export type { Departure } from '../../store/index.ts'
 
 export type MemberState = 'alive' | 'suspect' | 'dead' | 'left'
 
@@ -166,6 +169,9 @@ export interface Topology {
 
   /** Up to `count` of them in no order, without expired ones. */
   listKeysHere(slot: number, count: number): Buffer[]
+
+  /** Asks all live members when and why a stored key was removed. Takes up to a second. */
+  departureOf(key: Buffer, done: (departure: Departure) => void): void
 
   /**
    * The snapshot with the statistics of every live member, within a second. `withRanges` adds the

@@ -1,23 +1,44 @@
 /**
- * Cache service: the calls of proto/cache.proto. Each one translates a request for the cache and
+ * Cache service: the calls of cache.proto. Each one translates a request for the cache and
  * the result for the client.
  */
 import type { Limits } from '../../cache/cache.ts'
-import { ALWAYS, EXPIRY_IN, MAX_STALE_MS, OPERATION_DELETE, OPERATION_GET, OPERATION_SET, Operation } from '../../cache/operation.ts'
-import { CacheError } from '../../lib/errors.ts'
-import type { UserCache } from '../user-cache.ts'
 import {
+  ALWAYS,
+  EXPIRY_IN,
+  KEEP_OLD_EXPIRY,
+  OPERATION_DELETE,
+  OPERATION_EXPIRE,
+  OPERATION_GET,
+  OPERATION_INCREMENT,
+  OPERATION_SET,
+  Operation,
+} from '../../cache/operation.ts'
+import { CacheError } from '../../lib/errors.ts'
+import { deleteInParallel, executeInParallel } from '../parallel-operations.ts'
+import { keyNotFound, type UserCache } from '../user-cache.ts'
+import {
+  type DeleteManyRequest,
+  type DeleteManyResponse,
   type DeleteRequest,
   type DeleteResponse,
+  type EntryMessage,
+  type ExpireRequest,
   entryMessage,
   type FlushResponse,
+  type GetManyRequest,
+  type GetManyResponse,
   type GetRequest,
   type GetResponse,
+  type IncrementRequest,
+  type IncrementResponse,
   readAck,
   readCondition,
   readKind,
+  readMaxStaleMs,
   readTtlMs,
   readVersion,
+  type SetManyRequest,
   type SetRequest,
   type SetResponse,
   versionMessage,
@@ -25,12 +46,18 @@ import {
 import { type Caller, type Done, type Methods, unary } from './method.ts'
 import { type SearchCall, SearchStream, type SearchStreamOptions } from './search-stream.ts'
 
+/** Maximum number of keys in a request, as over HTTP. */
+const MAX_ITEMS = 10_000
+
 export class CacheService {
   readonly #limits: Limits
+  readonly #maxMessageBytes: number
   readonly #searchOptions: SearchStreamOptions
 
-  constructor(limits: Limits, search: SearchStreamOptions) {
+  /** `maxMessageBytes` limits the response to `GetMany`. */
+  constructor(limits: Limits, maxMessageBytes: number, search: SearchStreamOptions) {
     this.#limits = limits
+    this.#maxMessageBytes = maxMessageBytes
     this.#searchOptions = search
   }
 
@@ -39,20 +66,24 @@ export class CacheService {
       Get: unary<GetRequest, GetResponse>('get', (request, done, caller) => this.#get(request, done, caller)),
       Set: unary<SetRequest, SetResponse>('set', (request, done, caller) => this.#set(request, done, caller)),
       Delete: unary<DeleteRequest, DeleteResponse>('del', (request, done, caller) => this.#delete(request, done, caller)),
+      Increment: unary<IncrementRequest, IncrementResponse>('incrby', (request, done, caller) => this.#increment(request, done, caller)),
+      Expire: unary<ExpireRequest, object>('pexpire', (request, done, caller) => this.#expire(request, done, caller)),
+      GetMany: unary<GetManyRequest, GetManyResponse>('get', (request, done, caller) => this.#getMany(request, done, caller)),
+      SetMany: unary<SetManyRequest, object>('set', (request, done, caller) => this.#setMany(request, done, caller)),
+      DeleteMany: unary<DeleteManyRequest, DeleteManyResponse>('del', (request, done, caller) => this.#deleteMany(request, done, caller)),
       Search: { permission: 'search', run: (call: SearchCall, cache) => this.#search(call, cache) },
       Flush: unary<object, FlushResponse>('flushall', (_request, done, { cache }) => cache.flush(done)),
     }
   }
 
   #get({ key, max_stale_ms }: GetRequest, done: Done<GetResponse>, { cache }: Caller): void {
-    if (max_stale_ms > MAX_STALE_MS) throw new CacheError('BODY_INVALID', `max_stale_ms must be at most ${MAX_STALE_MS}`)
     const operation = new Operation().reset(OPERATION_GET).setKey(key)
-    operation.maxStaleMs = max_stale_ms
+    operation.maxStaleMs = readMaxStaleMs(max_stale_ms)
     cache.execute(operation, (error, outcome) => {
       if (outcome === null) {
         done(error, null)
       } else if (outcome.entry === null) {
-        done(new CacheError('KEY_NOT_FOUND', 'no value is stored under the key'), null)
+        done(keyNotFound(), null)
       } else {
         const { key: _, ...found } = entryMessage(outcome.entry)
         done(null, found)
@@ -88,6 +119,80 @@ export class CacheService {
     })
   }
 
+  #increment({ key, by = '1', ttl_ms, ack }: IncrementRequest, done: Done<IncrementResponse>, caller: Caller): void {
+    const operation = new Operation().reset(OPERATION_INCREMENT).setKey(key).setValue(Buffer.from(by))
+    if (ttl_ms !== undefined) operation.setExpiry(EXPIRY_IN, readTtlMs(ttl_ms)).flags = KEEP_OLD_EXPIRY
+    operation.ack = readAck(ack)
+    operation.requester = caller
+    caller.cache.execute(operation, (error, outcome) => {
+      if (outcome === null || outcome.entry === null) done(error, null)
+      else done(null, { value: outcome.entry.valueBytes().toString() })
+    })
+  }
+
+  #expire({ key, ttl_ms, ack }: ExpireRequest, done: Done<object>, caller: Caller): void {
+    const operation = new Operation().reset(OPERATION_EXPIRE).setKey(key)
+    if (ttl_ms !== undefined) operation.setExpiry(EXPIRY_IN, readTtlMs(ttl_ms))
+    operation.ack = readAck(ack)
+    operation.requester = caller
+    caller.cache.execute(operation, (error, outcome) => {
+      if (outcome === null) done(error, null)
+      else if (outcome.existed) done(null, {})
+      else done(keyNotFound(), null)
+    })
+  }
+
+  #getMany({ keys, max_stale_ms }: GetManyRequest, done: Done<GetManyResponse>, { cache }: Caller): void {
+    const maxStaleMs = readMaxStaleMs(max_stale_ms)
+    const operations = checkCount(keys).map((key) => {
+      const operation = new Operation().reset(OPERATION_GET).setKey(key)
+      operation.maxStaleMs = maxStaleMs
+      return operation
+    })
+    const found: (EntryMessage | undefined)[] = new Array(keys.length).fill(undefined)
+    let bytes = 0
+    executeInParallel(
+      cache,
+      this.#searchOptions.clock,
+      operations,
+      (index, { entry }) => {
+        if (entry === null) return
+        bytes += entry.bytes
+        if (bytes <= this.#maxMessageBytes) found[index] = { ...entryMessage(entry), key: keys[index] as Buffer }
+      },
+      (error) => {
+        if (error !== null) done(error, null)
+        else if (bytes <= this.#maxMessageBytes) done(null, { entries: found.filter((entry) => entry !== undefined) })
+        else done(new CacheError('MESSAGE_TOO_LARGE', `the entries are over ${this.#maxMessageBytes} bytes`), null)
+      },
+    )
+  }
+
+  #setMany({ pairs, ttl_ms, ack: sentAck }: SetManyRequest, done: Done<object>, caller: Caller): void {
+    const ttlMs = ttl_ms === undefined ? null : readTtlMs(ttl_ms)
+    const ack = readAck(sentAck)
+    const requests = checkCount(pairs).map(({ key, value, kind }) => ({
+      key,
+      value,
+      kind: readKind(kind, value),
+      ttlMs,
+      ack,
+      requester: caller,
+    }))
+    caller.cache.setMany(requests, (error, result) => {
+      const failure = error ?? result?.error ?? null
+      if (failure === null) done(null, {})
+      else done(failure, null)
+    })
+  }
+
+  #deleteMany({ keys, ack }: DeleteManyRequest, done: Done<DeleteManyResponse>, caller: Caller): void {
+    deleteInParallel(caller.cache, this.#searchOptions.clock, checkCount(keys), readAck(ack), caller, (error, deleted) => {
+      if (error === null) done(null, { deleted })
+      else done(error, null)
+    })
+  }
+
   #search(call: SearchCall, cache: UserCache): void {
     const { prefix, suffix, cursor, values } = call.request
     if (cursor.length > this.#limits.maxKeyBytes) throw new CacheError('QUERY_INVALID', 'cursor must come from an earlier page')
@@ -98,4 +203,9 @@ export class CacheService {
 
 function notMet(): CacheError {
   return new CacheError('PRECONDITION_FAILED', 'a condition of the request is not met')
+}
+
+function checkCount<T>(items: readonly T[]): readonly T[] {
+  if (items.length > MAX_ITEMS) throw new CacheError('BODY_TOO_LARGE', `the request has more than ${MAX_ITEMS} keys`)
+  return items
 }

@@ -1,5 +1,5 @@
 /**
- * Cluster service: the calls of proto/cluster.proto.
+ * Cluster service: the calls of cluster.proto.
  */
 import type { ClusterReport, MemberReport, Topology } from '../../cache/cache.ts'
 import { CacheError } from '../../lib/errors.ts'

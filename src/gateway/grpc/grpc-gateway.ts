@@ -1,5 +1,5 @@
 /**
- * The gRPC server: proto/cache.proto, proto/cluster.proto, health and reflection, on grpc-js.
+ * The gRPC server: cache.proto, cluster.proto, health and reflection, on grpc-js.
  *
  * It limits the number of connections, the calls on each connection and their memory
  * (connection.ts), the size of a message, the time for a request to arrive and for a response to be
@@ -28,7 +28,7 @@ import { watchCalls } from './call-watch.ts'
 import { ClusterService } from './cluster-service.ts'
 import { Connections } from './connection.ts'
 import { GrpcCounters, type GrpcStats, type ObserveCall } from './grpc-stats.ts'
-import { Health } from './health.ts'
+import { Health, healthDefinition } from './health.ts'
 import { Listener } from './listener.ts'
 import { implementationOf, type Methods } from './method.ts'
 
@@ -61,9 +61,12 @@ const MAX_CONCURRENT_CALLS = 100
 /** A connection without an answer is closed after the sum of both. */
 const PING_MS = 30_000
 const PING_TIMEOUT_MS = 10_000
-const PROTO_FILES = ['proto/cache.proto', 'proto/cluster.proto', 'proto/health.proto'] as const
-/** Field names stay as in the proto file, because reflection returns them. */
-const PROTO_OPTIONS = { keepCase: true, longs: Number, enums: String, defaults: true, oneofs: true }
+const PROTO_FILES = ['proto/jackdaw/cache/v1/cache.proto', 'proto/jackdaw/cluster/v1/cluster.proto'] as const
+/**
+ * Field names stay as in the proto file, because reflection returns them. 64-bit integers are
+ * strings, because JavaScript numbers have fewer digits.
+ */
+const PROTO_OPTIONS = { keepCase: true, longs: String, enums: String, defaults: true, oneofs: true }
 
 export class GrpcGateway {
   readonly #clock: Clock
@@ -102,7 +105,7 @@ export class GrpcGateway {
       this.#injector?.injectConnection(socket)
     }
     this.#listener = new Listener({ clock, logger, maxClients, prefaceTimeoutMs: idleTimeoutMs || requestDeadlineMs(0), tls, connected })
-    const cacheService = new CacheService(cache.limits, { clock, counters: this.#counters, stallTimeoutMs: idleTimeoutMs })
+    const cacheService = new CacheService(cache.limits, maxMessageBytes, { clock, counters: this.#counters, stallTimeoutMs: idleTimeoutMs })
     this.#addServices(
       { [CACHE_SERVICE]: cacheService.methods(), [CLUSTER_SERVICE]: new ClusterService(cache.topology).methods() },
       logins,
@@ -147,10 +150,8 @@ export class GrpcGateway {
 
   /** `services` are those that need a login, by name. */
   #addServices(services: Readonly<Record<string, Methods>>, logins: CallLogins, logger: Logger): void {
-    const definition = loadSync(
-      PROTO_FILES.map((name) => assetPath(name)),
-      PROTO_OPTIONS,
-    )
+    const files = PROTO_FILES.map((name) => assetPath(name))
+    const definition = { ...loadSync(files, PROTO_OPTIONS), ...healthDefinition(PROTO_OPTIONS) }
     for (const [name, methods] of Object.entries(services)) {
       logins.add(name, methods)
       this.#server.addService(

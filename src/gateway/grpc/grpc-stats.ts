@@ -5,7 +5,22 @@ import { status } from '@grpc/grpc-js'
 const STATUS_NAMES: Readonly<Record<number, string>> = Object.fromEntries(
   Object.entries(status).flatMap(([name, code]) => (typeof code === 'number' && code !== status.OK ? [[code, name]] : [])),
 )
-const METHODS = ['get', 'set', 'delete', 'search', 'flush', 'describe', 'register', 'unregister', 'other'] as const
+const METHODS = [
+  'get',
+  'set',
+  'delete',
+  'increment',
+  'expire',
+  'getmany',
+  'setmany',
+  'deletemany',
+  'search',
+  'flush',
+  'describe',
+  'register',
+  'unregister',
+  'other',
+] as const
 /** `other`: health and reflection. */
 export type GrpcMethod = (typeof METHODS)[number]
 

@@ -1,6 +1,9 @@
 /**
- * Health service: `grpc.health.v1.Health` (proto/health.proto), which reports the result of
+ * Health service: the standard service `grpc.health.v1.Health`, which reports the result of
  * `ready()`. While clients watch it, readiness is polled.
+ *
+ * The service is defined here and not in `proto/`, because clients have its generated code in the
+ * health package of their language, and two copies cannot be loaded together.
  */
 import {
   type ServerUnaryCall,
@@ -9,6 +12,7 @@ import {
   status,
   type UntypedServiceImplementation,
 } from '@grpc/grpc-js'
+import { fromJSON, type Options, type PackageDefinition } from '@grpc/proto-loader'
 import type { Clock, Timer } from '../../lib/clock.ts'
 
 type Serving = 'SERVING' | 'NOT_SERVING' | 'SERVICE_UNKNOWN'
@@ -19,6 +23,20 @@ interface HealthRequest {
 
 interface HealthResponse {
   readonly status: Serving
+}
+
+/** https://github.com/grpc/grpc/blob/master/doc/health-checking.md */
+export function healthDefinition(options: Options): PackageDefinition {
+  const call = { requestType: 'HealthCheckRequest', responseType: 'HealthCheckResponse', comment: '' }
+  const nested = {
+    Health: { methods: { Check: call, Watch: { ...call, responseStream: true } } },
+    HealthCheckRequest: { fields: { service: { type: 'string', id: 1 } } },
+    HealthCheckResponse: {
+      fields: { status: { type: 'ServingStatus', id: 1 } },
+      nested: { ServingStatus: { values: { UNKNOWN: 0, SERVING: 1, NOT_SERVING: 2, SERVICE_UNKNOWN: 3 } } },
+    },
+  }
+  return fromJSON({ nested: { grpc: { nested: { health: { nested: { v1: { nested } } } } } } }, options)
 }
 
 type Watch = ServerWritableStream<HealthRequest, HealthResponse>

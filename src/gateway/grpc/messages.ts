@@ -1,5 +1,5 @@
 /**
- * Messages of proto/cache.proto as proto-loader returns them, and their translation from and to the
+ * Messages of cache.proto as proto-loader returns them, and their translation from and to the
  * types of the cache. Invalid fields cause a `CacheError`.
  */
 import {
@@ -10,6 +10,7 @@ import {
   IF_ABSENT,
   IF_PRESENT,
   IF_VERSION,
+  MAX_STALE_MS,
   type Operation,
   type Outcome,
 } from '../../cache/operation.ts'
@@ -27,6 +28,14 @@ export interface VersionMessage {
   readonly ms: number
   readonly counter: number
   readonly writer: string
+}
+
+/** A 64-bit integer of a request, with all digits. */
+type Long = string
+
+/** A version in a request. */
+export interface SentVersion extends Omit<VersionMessage, 'ms'> {
+  readonly ms: Long
 }
 
 export interface EntryMessage {
@@ -48,12 +57,12 @@ export interface SetRequest {
   readonly key: Buffer
   readonly value: Buffer
   readonly kind: KindMessage
-  readonly ttl_ms?: number
+  readonly ttl_ms?: Long
   /** The name of the field that was sent. */
   readonly condition?: 'if_absent' | 'if_present' | 'if_version'
   readonly if_absent?: boolean
   readonly if_present?: boolean
-  readonly if_version?: VersionMessage
+  readonly if_version?: SentVersion
   readonly ack: AckMessage
 }
 
@@ -64,12 +73,53 @@ export interface SetResponse {
 
 export interface DeleteRequest {
   readonly key: Buffer
-  readonly if_version: VersionMessage | null
+  readonly if_version: SentVersion | null
   readonly ack: AckMessage
 }
 
 export interface DeleteResponse {
   readonly existed: boolean
+}
+
+export interface IncrementRequest {
+  readonly key: Buffer
+  readonly by?: Long
+  readonly ttl_ms?: Long
+  readonly ack: AckMessage
+}
+
+export interface IncrementResponse {
+  readonly value: Long
+}
+
+export interface ExpireRequest {
+  readonly key: Buffer
+  readonly ttl_ms?: Long
+  readonly ack: AckMessage
+}
+
+export interface GetManyRequest {
+  readonly keys: readonly Buffer[]
+  readonly max_stale_ms: number
+}
+
+export interface GetManyResponse {
+  readonly entries: readonly EntryMessage[]
+}
+
+export interface SetManyRequest {
+  readonly pairs: readonly Pick<SetRequest, 'key' | 'value' | 'kind'>[]
+  readonly ttl_ms?: Long
+  readonly ack: AckMessage
+}
+
+export interface DeleteManyRequest {
+  readonly keys: readonly Buffer[]
+  readonly ack: AckMessage
+}
+
+export interface DeleteManyResponse {
+  readonly deleted: number
 }
 
 export interface SearchRequest {
@@ -115,14 +165,21 @@ export function readAck(ack: AckMessage): AckMode {
   return mode
 }
 
-export function readTtlMs(ttlMs: number): number {
+export function readTtlMs(sent: Long): number {
+  const ttlMs = Number(sent)
   if (ttlMs < 1 || ttlMs > MAX_TTL_MS) {
     throw new CacheError('TTL_INVALID', 'ttl_ms must be at least 1 and at most ten years (315360000000); leave it out for none')
   }
   return ttlMs
 }
 
-export function readVersion(operation: Operation, { ms, counter, writer }: VersionMessage): void {
+export function readMaxStaleMs(maxStaleMs: number): number {
+  if (maxStaleMs > MAX_STALE_MS) throw new CacheError('BODY_INVALID', `max_stale_ms must be at most ${MAX_STALE_MS}`)
+  return maxStaleMs
+}
+
+export function readVersion(operation: Operation, { ms: sentMs, counter, writer }: SentVersion): void {
+  const ms = Number(sentMs)
   if (ms >= VERSION_MS_END || counter >= VERSION_COUNTER_END) {
     throw new CacheError('BODY_INVALID', 'if_version must come from an earlier response')
   }

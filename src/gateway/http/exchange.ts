@@ -8,6 +8,7 @@ import type { OutgoingHttpHeaders } from 'node:http'
 import type { FastifyReply } from 'fastify'
 import type { Requester } from '../../cache/operation.ts'
 import type { Clock } from '../../lib/clock.ts'
+import { CacheError } from '../../lib/errors.ts'
 import type { Logger } from '../../lib/logger.ts'
 import type { UserCache } from '../user-cache.ts'
 import { connectionOf, loginOf } from './connection.ts'
@@ -77,6 +78,17 @@ export class Exchange implements Requester {
   /** Returns the key in the path. */
   key(maxKeyBytes: number): Buffer {
     return keyOf(this.target, prefixOf(this.route), maxKeyBytes)
+  }
+
+  /** Throws `QUERY_INVALID` if the query has a parameter that the route does not have. */
+  refuseUnknownParameters(): void {
+    if (!this.target.includes('?')) return
+    this.#query ??= new Query(this.target)
+    const known = (this.#route?.parameters ?? []).filter((parameter) => parameter.in === 'query').map(({ name }) => name)
+    const unknown = this.#query.names.find((name) => !known.includes(name))
+    if (unknown === undefined) return
+    const hint = known.length === 0 ? 'this path has none' : `this path has ${known.join(', ')}`
+    throw new CacheError('QUERY_INVALID', `there is no parameter ${JSON.stringify(unknown)}: ${hint}`)
   }
 
   /** Returns a parameter of the route, or `null` if the request does not have it. */

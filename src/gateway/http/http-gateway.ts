@@ -27,10 +27,10 @@ import { Exchange, type ExchangeContext } from './exchange.ts'
 import { HttpCounters, type HttpStats, type ObserveRequest } from './http-stats.ts'
 import { Listener } from './listener.ts'
 import { BodyReader } from './request/body-reader.ts'
-import { JSON_BODY_TYPES } from './request/media-type.ts'
+import { DEFAULT_BODY_TYPES, JSON_FORM, mediaTypeOf } from './request/media-type.ts'
 import { isPublicName, refusalOf } from './request/request-guard.ts'
 import { pathOf } from './request/request-target.ts'
-import { patternOf, type ReadyState, type Route } from './routes/route.ts'
+import { patternOf, type ReadyState, type Route, type RouteBody, type RouteParts } from './routes/route.ts'
 import { RouteTable } from './routes/route-table.ts'
 
 export interface HttpGatewayOptions {
@@ -41,6 +41,8 @@ export interface HttpGatewayOptions {
   readonly observe: ObserveRequest
   /** Called by `/ready` and `/v1/readiness`. Must be fast and must not throw. */
   readonly ready: () => ReadyState
+  /** See `RouteParts.overview`. */
+  readonly overview: RouteParts['overview']
   /** Version of Jackdaw, for `/openapi.json`. */
   readonly version: string
   /** Larger bodies are rejected with 413. In base64, a value takes 4/3 of its size. */
@@ -91,6 +93,9 @@ const PERCENT_ENCODED_BYTES = 3
 const PUBLIC_NAME =
   'protected mode: without a password, this member is not served under a public name. Use localhost or an IP address, ' +
   'set a password (--password-file or --acl-file), or let everybody in with --protected-mode=off'
+/** Paths that people and tools try on this port. */
+const ADMIN_PATH = /^\/(metrics|healthz?|livez|readyz|startupz)$/
+const ON_ADMIN_PORT = 'metrics and health checks are on the admin port (adminPort, by default 9090): /metrics, /livez, /readyz'
 const BYTE_ORDER_MARK = Buffer.from('\ufeff')
 
 export class HttpGateway {
@@ -231,7 +236,7 @@ export class HttpGateway {
           return
         }
         loginOf(raw.socket).authorize(headers.authorization, route.permission, (error) => {
-          const refusal = error ?? (route.body === undefined ? null : refusalOfType(route, request))
+          const refusal = error ?? (route.body === undefined ? null : refusalOfType(route.body, request))
           if (refusal === null) next()
           else new Exchange(this.#context, route, reply).fail(refusal)
         })
@@ -240,6 +245,7 @@ export class HttpGateway {
       handler: (request, reply) => {
         const exchange = new Exchange(this.#context, route, reply)
         try {
+          if (route.permission !== null) exchange.refuseUnknownParameters()
           route.handle(exchange, bodyOf(route, request))
         } catch (error) {
           exchange.fail(error)
@@ -262,7 +268,8 @@ export class HttpGateway {
   #refuseRoute(request: FastifyRequest, reply: FastifyReply): void {
     const exchange = new Exchange(this.#context, null, reply)
     const allow = this.#routes.allowAt(pathOf(exchange.target))
-    if (allow === null) exchange.fail(new CacheError('ROUTE_NOT_FOUND', 'there is no such path'))
+    if (allow === null)
+      exchange.fail(new CacheError('ROUTE_NOT_FOUND', ADMIN_PATH.test(exchange.target) ? ON_ADMIN_PORT : 'there is no such path'))
     else if (request.method === 'OPTIONS') exchange.header('allow', allow).sendNothing(204)
     else exchange.header('allow', allow).fail(new CacheError('METHOD_NOT_ALLOWED', `this path supports ${allow}`))
   }
@@ -306,15 +313,14 @@ export class HttpGateway {
  * Returns `null` if the body may be read. A request without a content type gets the first type of
  * the route, because Fastify requires one.
  */
-function refusalOfType({ body }: Route, { raw, headers }: FastifyRequest): CacheError | null {
-  const types: readonly string[] = body?.types ?? []
+function refusalOfType({ types }: RouteBody, { raw, headers }: FastifyRequest): CacheError | null {
   const encoding = headers['content-encoding'] ?? 'identity'
   if (encoding.toLowerCase() !== 'identity')
     return new CacheError('MEDIA_TYPE_UNSUPPORTED', 'send the body as it is, without a content encoding')
-  const type = headers['content-type'] ?? ''
+  const type = mediaTypeOf(headers['content-type'])
   if (type === '') raw.headers['content-type'] = types[0]
-  else if (!types.includes((type.split(';', 1)[0] ?? '').trim().toLowerCase())) {
-    return new CacheError('MEDIA_TYPE_UNSUPPORTED', `send ${types[0]}, or no content type`)
+  else if (![...DEFAULT_BODY_TYPES, ...types].includes(type)) {
+    return new CacheError('MEDIA_TYPE_UNSUPPORTED', `send ${types.join(' or ')}, or no content type`)
   }
   return null
 }
@@ -323,9 +329,10 @@ function refusalOfType({ body }: Route, { raw, headers }: FastifyRequest): Cache
  * Returns the body without a byte order mark, which some Windows tools write before JSON (RFC 8259,
  * section 8.1).
  */
-function bodyOf({ body: expected }: Route, { body }: FastifyRequest): Buffer {
+function bodyOf({ body: expected }: Route, { body, headers }: FastifyRequest): Buffer {
   if (expected === undefined || !Buffer.isBuffer(body)) return NO_BYTES
-  return expected.types === JSON_BODY_TYPES && BYTE_ORDER_MARK.equals(body.subarray(0, 3)) ? body.subarray(3) : body
+  const isJson = expected.types[0] === JSON_FORM || mediaTypeOf(headers['content-type']) === JSON_FORM
+  return isJson && BYTE_ORDER_MARK.equals(body.subarray(0, 3)) ? body.subarray(3) : body
 }
 
 function continueUnlessTooLarge(app: FastifyInstance, maxBodyBytes: number, request: IncomingMessage, response: ServerResponse): void {

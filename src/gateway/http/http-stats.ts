@@ -1,11 +1,15 @@
 /** Request counters of the HTTP server. */
 const HTTP_ROUTES = [
   '/',
+  '/get',
   '/get/{key}',
   '/set',
   '/search',
+  '/delete',
+  '/incr/{key}',
   '/v1/{key}',
   '/flush',
+  '/invalidate',
   '/keys',
   '/keys/{key}',
   '/v1/keys/{key}',
@@ -19,6 +23,11 @@ const HTTP_ROUTES = [
   '/openapi.json',
   '/docs',
   '/docs/{file}',
+  '/console',
+  '/console/{file}',
+  '/console/overview',
+  '/console/keys',
+  '/explain/{key}',
   'other',
 ] as const
 /** The path template, never the path of a request. `other`: no route matched. */

@@ -13,7 +13,6 @@ import { TLSSocket } from 'node:tls'
 import { isSameMachine } from '../../access/index.ts'
 import { LATE_MS } from '../../cache/operation.ts'
 import { formatAddress } from '../../lib/address.ts'
-import type { RequestBatch } from '../../lib/request-batch.ts'
 import { TimeSlice } from '../../lib/time-slice.ts'
 import type { ClientAccount, ClientMemory, MemoryClient } from '../client-memory.ts'
 import { certificateName } from '../client-tls.ts'
@@ -43,8 +42,6 @@ export interface ConnectionContext extends ExecutorContext {
   readonly hub: GatewayState
   readonly reader: SocketReader
   readonly writers: ReplyBufferPool
-  /** Shared by all connections: it is filled and executed within one call. */
-  readonly run: RequestBatch
   readonly counters: RespCounters
   readonly parserLimits: ParserLimits
   readonly clientMemory: ClientMemory
@@ -152,6 +149,10 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     return this.#executor.inTransaction
   }
 
+  get ended(): boolean {
+    return this.#endedMs >= 0
+  }
+
   get queued(): number {
     return this.#executor.queued
   }
@@ -168,9 +169,13 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     return this.source.pendingBytes + this.#waitingInput.bytes + (this.#working ? this.source.commandBytes : 0)
   }
 
-  /** No command is in progress, incomplete or waiting. */
+  /** No command is in progress, incomplete or waiting, except for one that waits for its keys. */
   get quiet(): boolean {
-    return this.#executor.idle && !this.#commandWaiting && !this.source.partial && this.outputBytes === 0
+    return (this.#executor.idle || this.#executor.waitsForKeys) && !this.#commandWaiting && !this.source.partial && this.outputBytes === 0
+  }
+
+  unblock(error: string | null): boolean {
+    return this.#executor.unblock(error)
   }
 
   multi(): void {
@@ -206,7 +211,9 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   end(): void {
     if (this.#endedMs >= 0 || this.#closed) return
+    this.#executor.unblock(FORCED)
     this.#endedMs = this.#context.hub.clock.now()
+    this.#context.hub.tracking.turnOff(this.session)
     this.#dropInput()
     this.#schedule()
   }
@@ -373,6 +380,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   #onEnd(): void {
     this.#inputEnded = true
     this.session.gone = true
+    if (this.#executor.waitsForKeys) this.destroy()
     this.#work()
   }
 
@@ -470,17 +478,11 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     if (source.pendingBytes === 0 && executor.idle) executor.release()
   }
 
-  /**
-   * Executes a batch of plain GET and SET requests. Returns false if the next request is of another
-   * kind or has to wait.
-   */
+  /** Returns false if the next command does not belong in a batch or has to wait. */
   #executeBatch(): boolean {
-    const { cache, run } = this.#context
-    if (this.source.plain(cache.limits, run) === 0 || !this.#executor.takesRuns) return false
-    const executed = this.#executor.executeRun(run)
-    if (executed === 0) return false
-    this.source.passed(run.end[executed - 1] as number)
-    return true
+    const end = this.#executor.executeBatch(this.source)
+    if (end >= 0) this.source.passed(end)
+    return end >= 0
   }
 
   #yield(): void {
@@ -569,13 +571,16 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     this.#dropInput()
     this.#reportMemory()
     this.giveBack()
-    const { pubsub, trace } = this.#context.hub
+    const { pubsub, trace, tracking } = this.#context.hub
     trace.removeMonitor(this.session)
+    tracking.turnOff(this.session)
     for (const channel of this.session.channels) pubsub.unsubscribe(channel, this)
     for (const pattern of this.session.patterns) pubsub.unsubscribePattern(pattern, this)
     this.#context.left(this)
   }
 }
 
+/** As in Redis, when a replica can no longer serve the client. */
+const FORCED = 'UNBLOCKED force unblock from blocking operation, the connection is closed by the server'
 const MESSAGE = Buffer.from('message')
 const PATTERN_MESSAGE = Buffer.from('pmessage')

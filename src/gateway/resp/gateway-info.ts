@@ -6,6 +6,7 @@ import { REDIS_VERSION } from './commands/server/connection.ts'
 import type { RespStats } from './resp-stats.ts'
 import type { ErrorStats } from './session/error-stats.ts'
 import { mergeSections } from './session/info.ts'
+import type { KeyTracking } from './session/key-tracking.ts'
 import type { CommandTimes, InfoSection } from './session/session.ts'
 
 export interface GatewayFacts {
@@ -18,6 +19,7 @@ export interface GatewayFacts {
   readonly maxClients: number
   readonly channels: number
   readonly patterns: number
+  readonly tracking: KeyTracking
   readonly blockedClients: number
   readonly watchingClients: number
   readonly watchedKeys: number
@@ -96,6 +98,7 @@ function describe(facts: GatewayFacts): readonly InfoSection[] {
         ['maxclients', maxClients],
         ['blocked_clients', facts.blockedClients],
         ['pubsub_clients', stats.subscribers],
+        ['tracking_clients', facts.tracking.clients],
         ['watching_clients', facts.watchingClients],
         ['total_watched_keys', facts.watchedKeys],
       ],
@@ -111,7 +114,7 @@ function describe(facts: GatewayFacts): readonly InfoSection[] {
   ]
 }
 
-function counted({ stats, reset, channels, patterns, rates, commands, errors }: GatewayFacts): readonly InfoSection[] {
+function counted({ stats, reset, channels, patterns, tracking, rates, commands, errors }: GatewayFacts): readonly InfoSection[] {
   const since = (name: Counter): number => stats[name] - (reset?.[name] ?? 0)
   return [
     {
@@ -129,6 +132,9 @@ function counted({ stats, reset, channels, patterns, rates, commands, errors }: 
         ['total_error_replies', errors.total],
         ['pubsub_channels', channels],
         ['pubsub_patterns', patterns],
+        ['tracking_total_keys', tracking.keys],
+        ['tracking_total_items', tracking.items],
+        ['tracking_total_prefixes', tracking.prefixes],
       ],
     },
     { name: 'Commandstats', fields: commands.map(statsLine) },

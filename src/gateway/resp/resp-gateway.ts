@@ -16,10 +16,10 @@ import type { Cache, ClusterMember } from '../../cache/cache.ts'
 import type { Clock, Timer } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
 import type { Random } from '../../lib/random.ts'
-import { RequestBatch } from '../../lib/request-batch.ts'
 import { ScriptEngine } from '../../scripting/index.ts'
 import type { ClientMemory } from '../client-memory.ts'
 import { type ClientTls, protectedBy } from '../client-tls.ts'
+import { KeyWaiters } from '../key-waiters.ts'
 import { RefusedConnections } from '../refused-connections.ts'
 import { stopListening } from '../stop-listening.ts'
 import { COMMANDS } from './commands/command-list.ts'
@@ -27,7 +27,9 @@ import { CommandTable } from './commands/command-table.ts'
 import { runId } from './commands/server/cluster-replies.ts'
 import { REDIS_VERSION } from './commands/server/connection.ts'
 import { Connection, type ConnectionContext, type RespCounters } from './connection.ts'
+import { AtomicCommands } from './execute/atomic-commands.ts'
 import { NOWHERE } from './execute/buffered-reply.ts'
+import { CommandBatch } from './execute/command-batch.ts'
 import { CommandStats, type ObserveRespCommand } from './execute/command-stats.ts'
 import { InFlightRequestPool } from './execute/in-flight-request.ts'
 import { ClusterRedirects } from './execute/redirects.ts'
@@ -40,8 +42,10 @@ import { ScriptRunner } from './scripts/script-runner.ts'
 import { scriptSession } from './scripts/script-session.ts'
 import { CommandTrace } from './session/command-trace.ts'
 import { ErrorStats } from './session/error-stats.ts'
-import { PubSub } from './session/pubsub.ts'
-import type { GatewayState, InfoSection, Pause, RedisSettings, Session } from './session/session.ts'
+import { KeyTracking } from './session/key-tracking.ts'
+import { KeyspaceEvents, refusalOfFlags } from './session/keyspace-events.ts'
+import { MEMBER_CHANNEL, PubSub } from './session/pubsub.ts'
+import type { GatewayState, InfoSection, Pause, RedisSettings, Session, Snapshots } from './session/session.ts'
 import { EVENT_READER, SharedReadBuffer } from './shared-read-buffer.ts'
 
 export interface RespGatewayOptions {
@@ -68,6 +72,8 @@ export interface RespGatewayOptions {
   readonly debugCommands: boolean
   /** Maximum age in ms of the data that READONLY clients read. 0: they read from the primary. */
   readonly maxStaleMs: number
+  /** The events that clients can subscribe to, as in Redis. Default: none. */
+  readonly notifyKeyspaceEvents?: string
   readonly observe: ObserveRespCommand
   /** Sections of INFO that come from other parts of the member. */
   readonly info: () => readonly InfoSection[]
@@ -75,6 +81,8 @@ export interface RespGatewayOptions {
   readonly random: Random
   /** Parameters of CONFIG other than `maxclients` and `timeout`. */
   readonly settings: RedisSettings
+  /** Default: none. */
+  readonly snapshots?: Snapshots | null
 }
 
 const CHECK_MS = 1_000
@@ -97,6 +105,7 @@ const SOCKET_OPTIONS = {
   keepAliveInitialDelay: KEEP_ALIVE_DELAY_MS,
 }
 const CLUSTER_ENABLED = 'cluster-enabled'
+const KEYSPACE_EVENTS = 'notify-keyspace-events'
 
 /** Upper limit for parameters of CONFIG that are numbers. */
 const MAX_SETTING = 999_999_999
@@ -116,9 +125,13 @@ export class RespGateway {
   readonly #sessions = new Map<number, Session>()
   readonly #refused: RefusedConnections
   readonly #pubsub: PubSub
+  readonly #tracking: KeyTracking
+  readonly #keyspaceEvents: KeyspaceEvents
   readonly #trace: CommandTrace
   readonly #scripts: ScriptCache
   readonly #scriptRunner: ScriptRunner
+  readonly #atomic: AtomicCommands
+  readonly #waiters: KeyWaiters
   readonly #readBuffer = new SharedReadBuffer()
   readonly #commandStats: CommandStats
   readonly #redirects: ClusterRedirects
@@ -159,24 +172,32 @@ export class RespGateway {
     this.#startedMs = options.clock.now()
     const table = new CommandTable(COMMANDS)
     this.#pubsub = new PubSub(options.clock)
+    this.#tracking = new KeyTracking(options.cache, options.clock)
+    this.#keyspaceEvents = new KeyspaceEvents(options.cache, this.#pubsub, options.notifyKeyspaceEvents ?? '')
     this.#trace = new CommandTrace(options.clock)
     this.#commandStats = new CommandStats(options.clock, table.all, options.observe)
     this.#redirects = new ClusterRedirects(options.cache.topology)
     this.#scripts = new ScriptCache(options.cache)
+    this.#atomic = new AtomicCommands(table, options.logger, options.clientMemory.limits.connectionBytes)
+    this.#waiters = new KeyWaiters(options.cache, options.clock, ({ cause }) => cause === 'set')
     this.#scriptRunner = new ScriptRunner({
       cache: options.cache,
       engine: this.#buildEngine(),
       scripts: this.#scripts,
       table,
+      atomic: this.#atomic,
       logger: options.logger,
       session: (user) => scriptSession(this.#context.hub, options.cache, user),
       maxReplyBytes: options.clientMemory.limits.connectionBytes,
     })
     this.#context = this.#buildContext(table, false, options.tls)
     this.#clusterContext = this.#buildContext(table, true, options.clusterTls)
-    this.#unsubscribe = options.cache.subscribe((channel, message) =>
-      this.#scripts.receive(channel, message) ? 0 : this.#pubsub.deliver(channel, message),
-    )
+    this.#unsubscribe = options.cache.subscribe((channel, message) => {
+      if (!channel.equals(MEMBER_CHANNEL)) return this.#pubsub.deliver(channel, message)
+      this.#scripts.receive(message)
+      this.#keyspaceEvents.receive(message)
+      return 0
+    })
     options.access.onChange(() => {
       for (const connection of this.#connections.values()) connection.renewUser()
     })
@@ -296,6 +317,8 @@ export class RespGateway {
     return {
       cache,
       table,
+      atomic: this.#atomic,
+      waiters: this.#waiters,
       logger,
       clientMemory,
       maxReplyBytes: clientMemory.limits.connectionBytes,
@@ -308,7 +331,7 @@ export class RespGateway {
       hub: this.#buildHub(cluster),
       reader: tls === undefined ? this.#readBuffer : EVENT_READER,
       writers: new ReplyBufferPool(this.#errorStats),
-      run: new RequestBatch(),
+      batch: new CommandBatch(table, cache.limits),
       counters: this.#counters,
       parserLimits: {
         maxBulkBytes: Math.max(maxValueBytes, maxKeyBytes),
@@ -333,10 +356,13 @@ export class RespGateway {
       maxStaleMs,
       cluster,
       pubsub: this.#pubsub,
+      tracking: this.#tracking,
+      keyspaceEvents: this.#keyspaceEvents,
       trace: this.#trace,
       scripts: this.#scriptRunner,
       sessions: this.#sessions,
       settings: this.#settings(cluster),
+      snapshots: this.#options.snapshots ?? null,
       get pause() {
         return gateway.#pause
       },
@@ -421,21 +447,26 @@ export class RespGateway {
   #settings(cluster: boolean): RedisSettings {
     const { settings } = this.#options
     const trace = this.#trace
+    const tracking = this.#tracking
+    const events = this.#keyspaceEvents
     const own: Readonly<Record<string, NumberSetting>> = {
       maxclients: { min: 1, get: () => this.#maxClients, set: (value) => (this.#maxClients = value) },
       timeout: { min: 0, get: () => Math.ceil(this.#idleTimeoutMs / 1000), set: (value) => (this.#idleTimeoutMs = value * 1000) },
       'slowlog-log-slower-than': { min: -1, get: () => trace.slowerThanUs, set: (value) => (trace.slowerThanUs = value) },
       'slowlog-max-len': { min: 0, get: () => trace.slowLog.maxLength, set: (value) => (trace.slowLog.maxLength = value) },
+      'tracking-table-max-keys': { min: 1, get: () => tracking.maxKeys, set: (value) => (tracking.maxKeys = value) },
       'latency-monitor-threshold': { min: 0, get: () => trace.latencyThresholdMs, set: (value) => (trace.latencyThresholdMs = value) },
     }
     return {
-      names: () => [...Object.keys(own), CLUSTER_ENABLED, ...settings.names()],
+      names: () => [...Object.keys(own), CLUSTER_ENABLED, KEYSPACE_EVENTS, ...settings.names()],
       get: (name) => {
         if (name === CLUSTER_ENABLED) return cluster ? 'yes' : 'no'
+        if (name === KEYSPACE_EVENTS) return events.flags
         return own[name] === undefined ? settings.get(name) : String(own[name].get())
       },
       refusal: (name, value) => {
         if (name === CLUSTER_ENABLED) return "can't set immutable config"
+        if (name === KEYSPACE_EVENTS) return refusalOfFlags(value)
         const setting = own[name]
         if (setting === undefined) return settings.refusal(name, value)
         if (!/^-?[0-9]{1,15}$/.test(value)) return "argument couldn't be parsed into an integer"
@@ -443,7 +474,8 @@ export class RespGateway {
         return fits ? null : `argument must be between ${setting.min} and ${MAX_SETTING} inclusive`
       },
       set: (name, value) => {
-        if (own[name] === undefined) settings.set(name, value)
+        if (name === KEYSPACE_EVENTS) events.flags = value
+        else if (own[name] === undefined) settings.set(name, value)
         else own[name].set(Number(value))
       },
     }
@@ -462,6 +494,7 @@ export class RespGateway {
       maxClients: this.#maxClients,
       channels: this.#pubsub.channelCount,
       patterns: this.#pubsub.patternCount,
+      tracking: this.#tracking,
       blockedClients: sessions.filter(({ control }) => control.blocked).length,
       watchingClients: watching.length,
       watchedKeys: watching.reduce((sum, { watches }) => sum + watches.length, 0),

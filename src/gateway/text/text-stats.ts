@@ -1,5 +1,5 @@
 /** Counters of the text server. */
-import { COMMAND_NAMES, type CommandName } from './command.ts'
+import { COMMAND_NAMES, type CommandName } from './command-parser.ts'
 
 /**
  * Called once for each line, when its response is complete. `seconds` is the time since the line

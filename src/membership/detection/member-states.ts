@@ -10,52 +10,34 @@
  * then refute it. Without this rule, a member that was isolated, and has declared all others dead,
  * would be believed when it returns.
  */
-import type { Clock } from '../../lib/clock.ts'
-import type { Logger } from '../../lib/logger.ts'
+import type { Context } from '../context.ts'
 import type { Gossiper } from '../gossip/gossiper.ts'
-import type { MemberList } from '../gossip/member-list.ts'
-import type { MembershipEvents } from '../membership.ts'
-import type { SwimOptions } from '../options.ts'
 import { compareGenerations, compareRecords, isLive, type MemberRecord } from '../record.ts'
-import { Suspicion, suspicionOptions } from './suspicion.ts'
+import { Suspicion } from './suspicion.ts'
 
 export class MemberStates {
-  readonly #clock: Clock
-  readonly #options: SwimOptions
-  readonly #list: MemberList
+  readonly #context: Context
   readonly #gossiper: Gossiper
-  readonly #events: Pick<MembershipEvents, 'memberChanged'>
-  readonly #log: Logger
   readonly #suspicions = new Map<string, Suspicion>()
   suspicionsTotal = 0
 
-  constructor(
-    clock: Clock,
-    options: SwimOptions,
-    list: MemberList,
-    gossiper: Gossiper,
-    events: Pick<MembershipEvents, 'memberChanged'>,
-    log: Logger,
-  ) {
-    this.#clock = clock
-    this.#options = options
-    this.#list = list
+  constructor(context: Context, gossiper: Gossiper) {
+    this.#context = context
     this.#gossiper = gossiper
-    this.#events = events
-    this.#log = log
   }
 
   /** This member and the live others. */
   get size(): number {
-    return this.#list.live().length + 1
+    return this.#context.list.live().length + 1
   }
 
   /** An update about another member, from any source. */
   applyUpdate(record: MemberRecord): void {
-    const held = this.#list.get(record.name)
+    const { list, logger } = this.#context
+    const held = list.get(record.name)
     if (held === undefined) {
-      if (this.#list.makeRoom()) this.#adopt(record, undefined)
-      else this.#log.warn({ member: record.name }, 'member ignored: the member list is full')
+      if (list.makeRoom()) this.#adopt(record, undefined)
+      else logger.warn({ member: record.name }, 'member ignored: the member list is full')
       return
     }
     const later = compareGenerations(record, held)
@@ -72,22 +54,32 @@ export class MemberStates {
 
   /** An update from a push/pull with `source`. */
   applyPushPull(record: MemberRecord, source: string): void {
-    const held = this.#list.get(record.name)
+    const held = this.#context.list.get(record.name)
     const concluded = record.state === 'dead' && !record.confirmedGone
     const isSuspicion = concluded && held !== undefined && isLive(held) && compareGenerations(record, held) === 0
     this.applyUpdate(isSuspicion ? { ...record, state: 'suspect', suspectedBy: source } : record)
   }
 
+  /** A probe of the member has failed. */
+  suspect(target: MemberRecord): void {
+    const { list, own } = this.#context
+    const held = list.get(target.name)
+    if (held === undefined || compareGenerations(held, target) !== 0 || !isLive(held)) return
+    this.applyUpdate({ ...held, state: 'suspect', suspectedBy: own.record.name })
+    this.#gossiper.promptly()
+  }
+
   /** Declares suspects dead whose deadline has passed, and returns them. */
-  declareDead(suspectedBy: string): MemberRecord[] {
-    const nowMs = this.#clock.now()
+  declareDead(): MemberRecord[] {
+    const { clock, list, logger, own } = this.#context
+    const nowMs = clock.now()
     const convicted: MemberRecord[] = []
     for (const [name, suspicion] of [...this.#suspicions]) {
       if (suspicion.deadlineMs > nowMs) continue
-      const held = this.#list.get(name)
+      const held = list.get(name)
       if (held === undefined || held.state !== 'suspect') continue
-      const dead: MemberRecord = { ...held, state: 'dead', suspectedBy }
-      this.#log.info({ member: name, generation: held.generation }, 'suspect declared dead')
+      const dead: MemberRecord = { ...held, state: 'dead', suspectedBy: own.record.name }
+      logger.info({ member: name, generation: held.generation }, 'suspect declared dead')
       this.applyUpdate(dead)
       convicted.push(dead)
     }
@@ -96,7 +88,7 @@ export class MemberStates {
 
   /** This process was paused. The messages that it missed are no evidence against others. */
   extendDeadlines(): void {
-    for (const suspicion of this.#suspicions.values()) suspicion.extendDeadline(this.#clock.now())
+    for (const suspicion of this.#suspicions.values()) suspicion.extendDeadline(this.#context.clock.now())
   }
 
   /**
@@ -106,28 +98,30 @@ export class MemberStates {
   #end(held: MemberRecord): MemberRecord {
     const ended: MemberRecord = { ...held, state: 'dead' }
     this.#suspicions.delete(held.name)
-    this.#list.put(ended)
-    this.#events.memberChanged(ended, held)
+    this.#context.list.put(ended)
+    this.#context.events.memberChanged(ended, held)
     return ended
   }
 
   #adopt(record: MemberRecord, previous: MemberRecord | undefined): void {
+    const { clock, events, list } = this.#context
     if (record.state === 'suspect') {
-      const { probeIntervalMs, suspicionMultiplier, suspicionMaxMultiplier } = this.#options
-      const options = suspicionOptions(this.size, probeIntervalMs, suspicionMultiplier, suspicionMaxMultiplier)
-      this.#suspicions.set(record.name, new Suspicion(options, record.suspectedBy, this.#clock.now()))
+      this.#suspicions.set(record.name, new Suspicion(this.size, record.suspectedBy, clock.now()))
       this.suspicionsTotal++
     } else {
       this.#suspicions.delete(record.name)
     }
-    this.#list.put(record)
+    list.put(record)
     this.#gossiper.spread(record)
-    if (previous === undefined || tellsApart(record, previous)) this.#events.memberChanged(record, previous)
+    if (previous === undefined || tellsApart(record, previous)) events.memberChanged(record, previous)
   }
 
   /** Whether the member has had no chance to refute the suspicion, as far as is known here. */
   #wasNotHeard(held: MemberRecord): boolean {
-    return held.state === 'alive' || (held.state === 'suspect' && this.#suspicions.get(held.name)?.isTooYoung(this.#clock.now()) === true)
+    return (
+      held.state === 'alive' ||
+      (held.state === 'suspect' && this.#suspicions.get(held.name)?.isTooYoung(this.#context.clock.now()) === true)
+    )
   }
 
   #confirm(update: MemberRecord, held: MemberRecord): void {

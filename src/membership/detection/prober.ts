@@ -6,29 +6,23 @@
  * members, and with a ping over TCP in case only UDP is blocked. The probe fails if its interval
  * ends without any ack. A relay that gets no answer sends a nack. If nacks are missing too, the
  * problem is probably on this side, and the awareness score rises.
- *
- * `ProberPort` sends the messages and decides what a failure means.
  */
-import type { Clock, Timer } from '../../lib/clock.ts'
+import type { Timer } from '../../lib/clock.ts'
 import type { Address } from '../../transport/transport.ts'
-import { NACK_SHARE, type SwimOptions } from '../options.ts'
+import type { Context } from '../context.ts'
+import type { Exchanger } from '../gossip/exchanger.ts'
+import type { Gossiper } from '../gossip/gossiper.ts'
+import { INDIRECT_PROBES, MAX_PROBE_TIMEOUT_MS, MIN_PROBE_TIMEOUT_MS, NACK_SHARE, PROBE_INTERVAL_MS } from '../options.ts'
+import type { PeerClocks } from '../peer-clocks.ts'
 import { isSameMember, type MemberIdentity, type MemberRecord } from '../record.ts'
-import type { PingRequest } from '../wire/codec.ts'
-import type { Awareness } from './awareness.ts'
+import type { Ack, GossipMessage, PingRequest } from '../wire/codec.ts'
+import type { MemberStates } from './member-states.ts'
 
-/**
- * What the prober needs of its member. `later` works like `Clock.after`, but does nothing after the
- * member is closed.
- */
-export interface ProberPort {
-  later(ms: number, fn: () => void): Timer
-  sendPing(to: Address, sequence: number, target: MemberIdentity): void
-  sendPingRequest(relay: MemberRecord, sequence: number, target: MemberRecord, nackAfterMs: number): void
-  sendAck(to: Address, sequence: number, from: MemberIdentity): void
-  sendNack(to: Address, sequence: number): void
-  pingByExchange(target: MemberRecord, timeoutMs: number, answered: () => void): void
-  chooseRelays(target: MemberRecord, count: number): readonly MemberRecord[]
-  probeFailed(target: MemberRecord): void
+export interface ProberParts {
+  readonly gossiper: Gossiper
+  readonly exchanger: Exchanger
+  readonly states: MemberStates
+  readonly clocks: PeerClocks
 }
 
 interface Probe {
@@ -49,12 +43,11 @@ const ROUND_TRIPS_KEPT = 64
 /** Limit for pings on behalf of other members. Further requests are ignored. */
 const MAX_RELAYED = 256
 const MAX_SEQUENCE = 2 ** 32
+const MAX_NACK_AFTER_MS = 0xffff
 
 export class Prober {
-  readonly #clock: Clock
-  readonly #options: SwimOptions
-  readonly #awareness: Awareness
-  readonly #port: ProberPort
+  readonly #context: Context
+  readonly #parts: ProberParts
   readonly #probes = new Map<number, Probe>()
   readonly #relayed = new Map<number, Relayed>()
   readonly #roundTripsMs: number[] = []
@@ -63,18 +56,15 @@ export class Prober {
   probesTotal = 0
   failuresTotal = 0
 
-  constructor(clock: Clock, firstSequence: number, options: SwimOptions, awareness: Awareness, port: ProberPort) {
-    this.#clock = clock
+  constructor(context: Context, parts: ProberParts, firstSequence: number) {
+    this.#context = context
+    this.#parts = parts
     this.#sequence = firstSequence
-    this.#options = options
-    this.#awareness = awareness
-    this.#port = port
   }
 
   /** Three times the slowest of the last 64 round trips, within its limits. */
   get timeoutMs(): number {
-    const { minProbeTimeoutMs, maxProbeTimeoutMs } = this.#options
-    return Math.min(maxProbeTimeoutMs, Math.max(minProbeTimeoutMs, 3 * Math.max(0, ...this.#roundTripsMs)))
+    return Math.min(MAX_PROBE_TIMEOUT_MS, Math.max(MIN_PROBE_TIMEOUT_MS, 3 * Math.max(0, ...this.#roundTripsMs)))
   }
 
   /**
@@ -83,32 +73,34 @@ export class Prober {
    */
   probe(target: MemberRecord, urgent: boolean): void {
     for (const running of this.#probes.values()) if (running.target.name === target.name) return
+    const { awareness, clock, later } = this.#context
     const sequence = this.#nextSequence()
-    const probe: Probe = { target, sentMs: this.#clock.now(), relays: 0, nacks: 0, timers: [] }
+    const probe: Probe = { target, sentMs: clock.now(), relays: 0, nacks: 0, timers: [] }
     this.#probes.set(sequence, probe)
     this.probesTotal++
-    const intervalMs = this.#awareness.scale(this.#options.probeIntervalMs)
+    const intervalMs = awareness.scale(PROBE_INTERVAL_MS)
     const timeoutMs = urgent ? 0 : this.timeoutMs
-    probe.timers.push(this.#port.later(intervalMs, () => this.#fail(sequence)))
-    this.#port.sendPing(target.address, sequence, target)
+    probe.timers.push(later(intervalMs, () => this.#fail(sequence)))
+    this.#ping(target.address, sequence, target)
     if (urgent) this.#probeIndirectly(sequence, intervalMs)
-    else probe.timers.push(this.#port.later(timeoutMs, () => this.#probeIndirectly(sequence, intervalMs - timeoutMs)))
+    else probe.timers.push(later(timeoutMs, () => this.#probeIndirectly(sequence, intervalMs - timeoutMs)))
   }
 
-  /** Returns the time of the ping if this ack answers a probe of this member, else null. */
-  acked(sequence: number, from: MemberIdentity): number | null {
+  /** An ack for a probe of this member, or for one on behalf of another member. */
+  acked(ack: Ack): void {
+    const { sequence, from } = ack
     const probe = this.#probes.get(sequence)
     if (probe !== undefined) {
-      if (!isSameMember(from, probe.target)) return null
-      if (probe.relays === 0) this.#noteRoundTrip(this.#clock.now() - probe.sentMs)
+      if (!isSameMember(from, probe.target)) return
+      if (probe.relays === 0) this.#noteRoundTrip(this.#context.clock.now() - probe.sentMs)
       this.#succeed(sequence)
-      return probe.sentMs
+      this.#noteClock(ack, probe.sentMs)
+      return
     }
     const relayed = this.#relayed.get(sequence)
-    if (relayed === undefined || !isSameMember(from, relayed.request.target)) return null
+    if (relayed === undefined || !isSameMember(from, relayed.request.target)) return
     this.#endRelayed(sequence)
-    this.#port.sendAck(relayed.requester, relayed.request.sequence, from)
-    return null
+    this.#parts.gossiper.send(relayed.requester, { type: 'ack', sequence: relayed.request.sequence, from })
   }
 
   nacked(sequence: number): void {
@@ -119,12 +111,14 @@ export class Prober {
   /** Sends a ping on behalf of another member. */
   relay(requester: Address, request: PingRequest): void {
     if (this.#relayed.size >= MAX_RELAYED) return
+    const { later } = this.#context
     const sequence = this.#nextSequence()
     const relayed: Relayed = { requester, request, timers: [] }
     this.#relayed.set(sequence, relayed)
-    relayed.timers.push(this.#port.later(request.nackAfterMs, () => this.#port.sendNack(requester, request.sequence)))
-    relayed.timers.push(this.#port.later(2 * this.#options.probeIntervalMs, () => this.#endRelayed(sequence)))
-    this.#port.sendPing(request.address, sequence, request.target)
+    const sendNack = (): void => this.#parts.gossiper.send(requester, { type: 'nack', sequence: request.sequence })
+    relayed.timers.push(later(request.nackAfterMs, sendNack))
+    relayed.timers.push(later(2 * PROBE_INTERVAL_MS, () => this.#endRelayed(sequence)))
+    this.#ping(request.address, sequence, request.target)
   }
 
   /** Ends all probes without a result. Used after a pause and before the member leaves. */
@@ -133,25 +127,49 @@ export class Prober {
     for (const sequence of [...this.#relayed.keys()]) this.#endRelayed(sequence)
   }
 
+  #ping(to: Address, sequence: number, target: MemberIdentity): void {
+    const { list, own } = this.#context
+    const ping: GossipMessage = { type: 'ping', sequence, target, source: own.record }
+    const held = list.get(target.name)
+    // The suspicion comes first, so that the ack can already refute it (buddy system of Lifeguard).
+    if (held?.state === 'suspect') this.#parts.gossiper.send(to, { type: 'member', record: held }, ping)
+    else this.#parts.gossiper.send(to, ping)
+  }
+
   #probeIndirectly(sequence: number, remainingMs: number): void {
     const probe = this.#probes.get(sequence)
     if (probe === undefined) return
-    const relays = this.#port.chooseRelays(probe.target, this.#options.indirectProbes)
+    const { clock, list } = this.#context
+    const { exchanger, gossiper } = this.#parts
+    const { target } = probe
+    const relays = list.sampleLive(INDIRECT_PROBES, target.name)
+    const nackAfterMs = Math.min(Math.floor(remainingMs * NACK_SHARE), MAX_NACK_AFTER_MS)
     probe.relays = relays.length
-    for (const relay of relays) this.#port.sendPingRequest(relay, sequence, probe.target, Math.floor(remainingMs * NACK_SHARE))
-    this.#port.pingByExchange(probe.target, remainingMs, () => this.#succeed(sequence))
+    for (const relay of relays)
+      gossiper.send(relay.address, { type: 'ping-request', sequence, target, address: target.address, nackAfterMs })
+    const sentMs = clock.now()
+    exchanger.ping(target, remainingMs, (ack) => {
+      this.#noteClock(ack, sentMs)
+      this.#succeed(sequence)
+    })
+  }
+
+  #noteClock({ from, clock }: Ack, sentMs: number): void {
+    const held = this.#context.list.get(from.name)
+    if (clock === undefined || held === undefined || !isSameMember(held, from)) return
+    this.#parts.clocks.onAck(from, clock, sentMs, this.#context.clock.now())
   }
 
   #succeed(sequence: number): void {
-    if (this.#end(sequence) !== undefined) this.#awareness.apply(-1)
+    if (this.#end(sequence) !== undefined) this.#context.awareness.apply(-1)
   }
 
   #fail(sequence: number): void {
     const probe = this.#end(sequence)
     if (probe === undefined) return
     this.failuresTotal++
-    this.#awareness.apply(probe.relays === 0 ? 1 : probe.relays - probe.nacks)
-    this.#port.probeFailed(probe.target)
+    this.#context.awareness.apply(probe.relays === 0 ? 1 : probe.relays - probe.nacks)
+    this.#parts.states.suspect(probe.target)
   }
 
   #end(sequence: number): Probe | undefined {

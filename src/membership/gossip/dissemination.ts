@@ -5,6 +5,8 @@
  * take the updates that were sent least often, newest first, and remove those that were sent often
  * enough. The number of members limits the queue.
  */
+import { RETRANSMIT_MULTIPLIER } from '../options.ts'
+
 interface Broadcast {
   readonly message: Buffer
   readonly order: number
@@ -15,8 +17,8 @@ interface Broadcast {
  * How often each member sends one update: 4 times in a cluster of up to 9 members, 8 times with up
  * to 99.
  */
-export function retransmitLimit(multiplier: number, members: number): number {
-  return multiplier * Math.ceil(Math.log10(members + 1))
+export function retransmitLimit(members: number): number {
+  return RETRANSMIT_MULTIPLIER * Math.ceil(Math.log10(members + 1))
 }
 
 export class Dissemination {

@@ -5,44 +5,37 @@
  * members with different records would not agree otherwise. Exchanges of an unknown type, which
  * later versions may add, are not answered.
  */
-import type { Address, ExchangeTransport } from '../../transport/transport.ts'
+import type { Address } from '../../transport/transport.ts'
+import type { Context } from '../context.ts'
+import { EXCHANGE_TIMEOUT_MS } from '../options.ts'
+import type { PeerClocks } from '../peer-clocks.ts'
 import { isSameMember, type MemberIdentity, type MemberRecord } from '../record.ts'
-import type { Ack, Codec, ExchangeMessage, PushPull } from '../wire/codec.ts'
-
-/** What the exchanger needs of its member. */
-export interface ExchangerPort {
-  self(): MemberRecord
-  others(): readonly MemberRecord[]
-  merge(state: PushPull): void
-  /** The time that an ack reports. */
-  clock(): Pick<Ack, 'clock'>
-  refused(reason: string, from: Address): void
-  /** Runs `fn` as a turn of this member, or not at all after it is closed. */
-  turn(fn: () => void): void
-}
+import type { Ack, ExchangeMessage, PushPull } from '../wire/codec.ts'
 
 export class Exchanger {
-  readonly #transport: ExchangeTransport
-  readonly #codec: Codec
-  readonly #timeoutMs: number
-  readonly #port: ExchangerPort
+  readonly #context: Context
+  readonly #clocks: PeerClocks
+  readonly #merge: (state: PushPull) => void
+  readonly #refused: (reason: string, from: Address) => void
 
-  constructor(transport: ExchangeTransport, codec: Codec, timeoutMs: number, port: ExchangerPort) {
-    this.#transport = transport
-    this.#codec = codec
-    this.#timeoutMs = timeoutMs
-    this.#port = port
+  /** `merge` gets the records of another member, `refused` the reason why a message is invalid. */
+  constructor(context: Context, clocks: PeerClocks, merge: (state: PushPull) => void, refused: (reason: string, from: Address) => void) {
+    this.#context = context
+    this.#clocks = clocks
+    this.#merge = merge
+    this.#refused = refused
   }
 
   listen(): void {
-    this.#transport.onExchange((message, from, respond) => {
-      this.#port.turn(() => {
+    const { codec, exchanges, list, turn } = this.#context
+    exchanges.onExchange((message, from, respond) => {
+      turn(() => {
         const asked = this.#decode(message, from)
         if (asked?.type === 'push-pull') {
-          this.#port.merge(asked)
-          respond(this.#codec.encodeExchange(this.#state(this.#port.others())))
+          this.#merge(asked)
+          respond(codec.encodeExchange(this.#state(list.all())))
         } else if (asked?.type === 'ping') {
-          respond(this.#codec.encodeExchange(this.#answerTo(asked.target, asked.sequence)))
+          respond(codec.encodeExchange(this.#answerTo(asked.target, asked.sequence)))
         }
       })
     })
@@ -53,41 +46,42 @@ export class Exchanger {
    * undefined.
    */
   pushPull(to: Address, done: (name: string | undefined) => void): void {
-    this.#exchange(to, this.#state(this.#port.others()), this.#timeoutMs, (answer) => {
-      if (answer?.type === 'push-pull') this.#port.merge(answer)
+    this.#exchange(to, this.#state(this.#context.list.all()), EXCHANGE_TIMEOUT_MS, (answer) => {
+      if (answer?.type === 'push-pull') this.#merge(answer)
       done(answer?.type === 'push-pull' ? answer.source.name : undefined)
     })
   }
 
   /** Calls `answered` if this process of the target answers in time. */
   ping(target: MemberRecord, timeoutMs: number, answered: (ack: Ack) => void): void {
-    const ping: ExchangeMessage = { type: 'ping', sequence: 0, target, source: this.#port.self() }
+    const ping: ExchangeMessage = { type: 'ping', sequence: 0, target, source: this.#context.own.record }
     this.#exchange(target.address, ping, timeoutMs, (answer) => {
       if (answer?.type === 'ack' && isSameMember(answer.from, target)) answered(answer)
-      else if (answer?.type === 'push-pull') this.#port.merge(answer)
+      else if (answer?.type === 'push-pull') this.#merge(answer)
     })
   }
 
   #answerTo(target: MemberIdentity, sequence: number): ExchangeMessage {
-    const self = this.#port.self()
-    return isSameMember(target, self) ? { type: 'ack', sequence, from: self, ...this.#port.clock() } : this.#state([])
+    const self = this.#context.own.record
+    return isSameMember(target, self) ? { type: 'ack', sequence, from: self, ...this.#clocks.own() } : this.#state([])
   }
 
   #state(others: readonly MemberRecord[]): PushPull {
-    const self = this.#port.self()
+    const self = this.#context.own.record
     return { type: 'push-pull', source: self, records: [self, ...others] }
   }
 
   #exchange(to: Address, message: ExchangeMessage, timeoutMs: number, done: (answer: ExchangeMessage | null) => void): void {
-    this.#transport.exchange(to, this.#codec.encodeExchange(message), timeoutMs, (_error, answer) => {
-      this.#port.turn(() => done(answer === null ? null : this.#decode(answer, to)))
+    const { codec, exchanges, turn } = this.#context
+    exchanges.exchange(to, codec.encodeExchange(message), timeoutMs, (_error, answer) => {
+      turn(() => done(answer === null ? null : this.#decode(answer, to)))
     })
   }
 
   #decode(message: Buffer, from: Address): ExchangeMessage | null {
-    const decoded = this.#codec.decodeExchange(message)
+    const decoded = this.#context.codec.decodeExchange(message)
     if (decoded.ok) return decoded.value
-    this.#port.refused(decoded.reason, from)
+    this.#refused(decoded.reason, from)
     return null
   }
 }

@@ -3,43 +3,24 @@
  *
  * Every packet also carries as many updates as fit. A gossip round sends updates to a few random
  * members, and nothing if there are no updates. Urgent updates start an extra round, at most one
- * every `promptGossipIntervalMs`.
+ * every `PROMPT_GOSSIP_INTERVAL_MS`.
  */
-import type { Clock, Timer } from '../../lib/clock.ts'
-import type { Address, PacketTransport } from '../../transport/transport.ts'
-import type { SwimOptions } from '../options.ts'
+import type { Address } from '../../transport/transport.ts'
+import type { Context } from '../context.ts'
+import { GOSSIP_PEERS, PROMPT_GOSSIP_INTERVAL_MS } from '../options.ts'
 import type { MemberRecord } from '../record.ts'
-import { type Codec, encodeMessage, type GossipMessage, MAX_MESSAGES, PACKET_HEAD_BYTES } from '../wire/codec.ts'
+import { encodeMessage, type GossipMessage, MAX_MESSAGES, PACKET_HEAD_BYTES } from '../wire/codec.ts'
 import { Dissemination, retransmitLimit } from './dissemination.ts'
-import type { MemberList } from './member-list.ts'
 
 export class Gossiper {
-  readonly #clock: Clock
-  readonly #packets: PacketTransport
-  readonly #codec: Codec
-  readonly #options: SwimOptions
-  readonly #list: MemberList
-  readonly #later: (ms: number, fn: () => void) => Timer
+  readonly #context: Context
   readonly #update = new Dissemination()
   #lastPromptMs = Number.NEGATIVE_INFINITY
   #promptDue = false
   packetsSentTotal = 0
 
-  /** `later` works like `Clock.after`, but does nothing after the member is closed. */
-  constructor(
-    clock: Clock,
-    packets: PacketTransport,
-    codec: Codec,
-    options: SwimOptions,
-    list: MemberList,
-    later: (ms: number, fn: () => void) => Timer,
-  ) {
-    this.#clock = clock
-    this.#packets = packets
-    this.#codec = codec
-    this.#options = options
-    this.#list = list
-    this.#later = later
+  constructor(context: Context) {
+    this.#context = context
   }
 
   /** Whether an update about this member is still being sent. */
@@ -57,38 +38,40 @@ export class Gossiper {
    * one packet get one each.
    */
   send(to: Address, ...messages: readonly GossipMessage[]): void {
+    const { codec, list, packets } = this.#context
     const said = messages.map(encodeMessage)
     const used = totalBytes(said)
     const [first, ...others] = messages
-    if (used > this.#packets.maxPacketBytes && first !== undefined && others.length > 0) {
+    if (used > packets.maxPacketBytes && first !== undefined && others.length > 0) {
       this.send(to, first)
       this.send(to, ...others)
       return
     }
-    const limit = retransmitLimit(this.#options.retransmitMultiplier, this.#list.live().length + 1)
-    const update = this.#update.take(this.#packets.maxPacketBytes - used, MAX_MESSAGES - said.length, limit)
+    const limit = retransmitLimit(list.live().length + 1)
+    const update = this.#update.take(packets.maxPacketBytes - used, MAX_MESSAGES - said.length, limit)
     this.packetsSentTotal++
-    this.#packets.send(to, this.#codec.encodePacket([...said, ...update]))
+    packets.send(to, codec.encodePacket([...said, ...update]))
   }
 
   round(): void {
     if (this.#update.size === 0) return
-    for (const member of this.#list.sampleLive(this.#options.gossipPeers)) {
+    for (const member of this.#context.list.sampleLive(GOSSIP_PEERS)) {
       if (this.#update.size > 0) this.send(member.address)
     }
   }
 
   /** Starts an extra round now, or as soon as the last one is long enough ago. */
   promptly(): void {
+    const { clock, later } = this.#context
     if (this.#promptDue) return
-    const waitMs = this.#lastPromptMs + this.#options.promptGossipIntervalMs - this.#clock.now()
+    const waitMs = this.#lastPromptMs + PROMPT_GOSSIP_INTERVAL_MS - clock.now()
     if (waitMs <= 0) {
-      this.#lastPromptMs = this.#clock.now()
+      this.#lastPromptMs = clock.now()
       this.round()
       return
     }
     this.#promptDue = true
-    this.#later(waitMs, () => {
+    later(waitMs, () => {
       this.#promptDue = false
       this.promptly()
     })

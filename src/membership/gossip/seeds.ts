@@ -8,7 +8,7 @@
  */
 import type { Random } from '../../lib/random.ts'
 import type { Address } from '../../transport/transport.ts'
-import { FIRST_SEED_DELAY_MS, MAX_SEED_DELAY_MS } from '../options.ts'
+import { ANNOUNCE_INTERVAL_MS, FIRST_SEED_DELAY_MS, MAX_SEED_DELAY_MS } from '../options.ts'
 
 interface Seed {
   readonly address: Address
@@ -27,15 +27,10 @@ const MAX_SEEDS = 256
 
 export class Seeds {
   readonly #random: Random
-  readonly #leisureMs: number
   #seeds = new Map<Address, Seed>()
 
-  /**
-   * After joining, a seed that does not answer is contacted again after `leisureMs` to twice that.
-   */
-  constructor(random: Random, leisureMs: number) {
+  constructor(random: Random) {
     this.#random = random
-    this.#leisureMs = leisureMs
   }
 
   /** Seeds that were in the list before keep their back-off. */
@@ -71,7 +66,7 @@ export class Seeds {
     const backoffMs = FIRST_SEED_DELAY_MS * 2 ** Math.min(seed.attempts++, 10)
     const jitter = this.#random.next()
     if (backoffMs <= MAX_SEED_DELAY_MS) seed.dueMs = nowMs + backoffMs * (0.75 + jitter / 2)
-    else if (joined) seed.dueMs = nowMs + this.#leisureMs * (1 + jitter)
+    else if (joined) seed.dueMs = nowMs + ANNOUNCE_INTERVAL_MS * (1 + jitter)
     else seed.dueMs = nowMs + MAX_SEED_DELAY_MS * (0.75 + jitter / 2)
   }
 }

@@ -24,7 +24,7 @@ const MAX_EXTRA_BYTES = 256
 const STATES: readonly MemberState[] = ['alive', 'suspect', 'dead', 'left']
 const FLAG_CONFIRMED_GONE = 1
 const FLAG_LEAVING = 1
-const FLAG_FOR_GOOD = 2
+const FLAG_DECOMMISSIONED = 2
 
 /** Throws a `RangeError` if the meta exceeds 512 bytes. */
 export function encodeMeta(meta: MemberMeta): Buffer {
@@ -33,7 +33,7 @@ export function encodeMeta(meta: MemberMeta): Buffer {
     .text(meta.peerAddress)
     .text(meta.uid)
     .text(meta.zone)
-    .u8((meta.leaving ? FLAG_LEAVING : 0) | (meta.decommissioned ? FLAG_FOR_GOOD : 0))
+    .u8((meta.leaving ? FLAG_LEAVING : 0) | (meta.decommissioned ? FLAG_DECOMMISSIONED : 0))
     .u48(meta.tableVersion)
     .u8(meta.protocolMin)
     .u8(meta.protocolMax)
@@ -60,7 +60,7 @@ function decodeMeta(bytes: Buffer): MemberMeta {
     uid,
     zone,
     leaving: (flags & FLAG_LEAVING) !== 0,
-    decommissioned: (flags & FLAG_FOR_GOOD) !== 0,
+    decommissioned: (flags & FLAG_DECOMMISSIONED) !== 0,
     tableVersion: reader.u48(),
     protocolMin: reader.u8(),
     protocolMax: reader.u8(),

@@ -1,8 +1,10 @@
 /** What the parts of replication share. `Replication` creates it from the options of `node.ts`. */
 import type { Clock } from '../../lib/clock.ts'
+import type { Entry } from '../../lib/entry.ts'
 import type { HybridClock } from '../../lib/hybrid-clock.ts'
 import type { Logger } from '../../lib/logger.ts'
 import type { ClusterView } from '../../placement/index.ts'
+import type { ChangeStream } from './change-stream.ts'
 import type { PeerCalls, PeerIdentity } from './peers.ts'
 import type { SlotStore } from './slot-store.ts'
 import type { SlotTable } from './slot-table.ts'
@@ -36,6 +38,8 @@ export interface ReplicationOptions {
   readonly refusesWrites: () => boolean
   /** Routes may have changed, so waiting requests are tried again. Called once for many changes. */
   readonly routesChanged: () => void
+  /** The primary has removed an entry, and so has this replica. The entry may be a tombstone. */
+  readonly replicaDropped: (entry: Entry) => void
   /** The routing table has a new version, which gossip announces. */
   readonly tablePublished: (version: number) => void
 }
@@ -43,6 +47,7 @@ export interface ReplicationOptions {
 export interface Context extends ReplicationOptions {
   readonly table: SlotTable
   readonly watermarks: WatermarkTable
+  readonly changes: ChangeStream
   readonly view: () => ClusterView
   /**
    * This member transfers all slots and accepts none: it is stopping, or it cannot stream to most

@@ -4,6 +4,7 @@
  * some.
  */
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
+import { decodeRule, encodeRule, type InvalidationRule } from '../../lib/invalidation-rule.ts'
 import { SLOT_COUNT } from '../../lib/slot.ts'
 import { SlotSet } from '../../lib/slot-set.ts'
 import { decodeStamp, encodeStamp } from '../../lib/stamp-codec.ts'
@@ -37,6 +38,11 @@ export const KIND_TERMS = 8
  * Call: returns the receiver's entry of one key. The previous release also sends kinds 9 and 10.
  */
 export const KIND_FETCH_KEY = 11
+/**
+ * Notification: the caller lacks the previous version of an entry. The receiver writes the whole
+ * entry into the replication stream.
+ */
+export const KIND_RESEND_ENTRY = 12
 
 /**
  * The routing table of a member: its slots that are in sync, and the slots it is primary of, by
@@ -45,20 +51,25 @@ export const KIND_FETCH_KEY = 11
 export interface RoutingTableMessage {
   readonly version: number
   readonly primaryVersion: number
-  /** By database: entries up to this stamp were flushed. */
-  readonly flushWatermarks: readonly Stamp[]
+  readonly rules: readonly InvalidationRule[]
   readonly complete: SlotSet
   readonly primaries: ReadonlyMap<Term, SlotSet>
 }
 
 export function encodeTable(table: RoutingTableMessage): Buffer {
   const writer = new ByteWriter(8 * 1024).u48(table.version).u48(table.primaryVersion)
-  encodeStamp(writer, table.flushWatermarks[0] ?? ZERO_STAMP)
+  const databases: Stamp[] = new Array(DATABASES).fill(ZERO_STAMP)
+  for (const rule of table.rules) if (rule.scope === 'database') databases[rule.database] = rule
+  encodeStamp(writer, databases[0] as Stamp)
   table.complete.encode(writer)
   encodeTerms(writer, table.primaries)
   // The previous release reads a list here, and nothing after it.
-  writer.u8(0).u8(table.flushWatermarks.length)
-  for (const stamp of table.flushWatermarks) encodeStamp(writer, stamp)
+  writer.u8(0).u8(DATABASES)
+  for (const stamp of databases) encodeStamp(writer, stamp)
+  // Earlier versions end here.
+  const others = table.rules.filter(({ scope }) => scope !== 'database')
+  writer.u32(others.length)
+  for (const rule of others) encodeRule(writer, rule)
   return writer.toBuffer()
 }
 
@@ -72,8 +83,11 @@ export function decodeTable(body: Buffer): RoutingTableMessage {
   // Earlier versions end here, or with a list.
   const isWhole = reader.remaining > 1 && reader.u8() === 0
   const databases = isWhole ? Math.min(reader.u8(), DATABASES) : 0
-  const flushWatermarks = databases === 0 ? [first] : Array.from({ length: databases }, () => decodeStamp(reader))
-  return { version, primaryVersion, flushWatermarks, complete, primaries }
+  const stamps = databases === 0 ? [first] : Array.from({ length: databases }, () => decodeStamp(reader))
+  const rules: InvalidationRule[] = []
+  for (const [database, { ms, counter }] of stamps.entries()) if (ms > 0) rules.push({ scope: 'database', database, ms, counter })
+  for (let left = isWhole && reader.remaining > 0 ? reader.u32() : 0; left > 0; left--) rules.push(decodeRule(reader))
+  return { version, primaryVersion, rules, complete, primaries }
 }
 
 export function encodeTerms(writer: ByteWriter, terms: ReadonlyMap<Term, SlotSet>): ByteWriter {

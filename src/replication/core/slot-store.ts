@@ -1,17 +1,21 @@
 /** What replication needs of the store. `Store` implements it. */
+import type { Delta } from '../../lib/delta.ts'
 import type { Entry } from '../../lib/entry.ts'
 import type { EntryHandle } from '../../lib/entry-handle.ts'
+import type { InvalidationRule } from '../../lib/invalidation-rule.ts'
 import type { RequestBatch } from '../../lib/request-batch.ts'
+import type { StoreLog } from '../../lib/store-log.ts'
 import type { Stamp, Version } from '../../lib/version.ts'
 
 /** The entry was applied, was already there, was older than the stored one, or found no memory. */
 export type ApplyResult = 'applied' | 'same' | 'stale' | 'full'
 
 export interface SlotStore {
-  apply(entry: Entry, nowMs: number, slot?: number, place?: EntryHandle): ApplyResult
+  readonly log: StoreLog | null
+  apply(entry: Entry, nowMs: number, slot?: number, place?: EntryHandle, delta?: Delta): ApplyResult
   lookUpBatch(run: RequestBatch): void
   handleAt(run: RequestBatch, i: number, nowMs: number, place: EntryHandle): boolean
-  peek(key: Buffer, start: number, end: number, into: Entry, slot?: number): boolean
+  peek(key: Buffer, start: number, end: number, into: Entry, slot?: number, place?: EntryHandle): boolean
   touch(key: Buffer, start: number, end: number, nowMs: number, uses: number): void
   sampleReads(every: number, listener: (entry: Entry, slot: number) => void): void
   drop(key: Buffer, start: number, end: number, version: Version): boolean
@@ -19,6 +23,7 @@ export interface SlotStore {
   slotEntries(slot: number): number
   slotDigest(slot: number): { readonly high: number; readonly low: number }
   dropSlot(slot: number, most: number): number
-  readonly flushWatermarks: readonly Stamp[]
-  flushThrough(stamp: Stamp, nowMs: number, database: number): void
+  readonly rules: Iterable<InvalidationRule>
+  invalidate(rule: InvalidationRule, nowMs: number): boolean
+  forgetRules(nowMs: number): Stamp | null
 }

@@ -22,8 +22,8 @@ export const MIGRATING = 3
 export type Role = typeof NONE | typeof CANDIDATE | typeof PRIMARY | typeof MIGRATING
 
 /**
- * The member that has every entry of a copy. `any`: every owner of the slot has them. `none`: the
- * entries come from several owners, and no member is known to have all.
+ * The member that has every entry of a copy. `any`: every owner of the slot has them, until one
+ * crashes. `none`: no member is known to have all.
  */
 export type MergedInto = PeerIdentity | 'any' | 'none'
 
@@ -201,6 +201,9 @@ export class SlotTable {
     const role = this.#roles[slot] as Role
     if (known === term || !this.#prevails(term, known, role)) return false
     const completed = this.isInSync(slot)
+    // The in-sync replicas may have crashed with the owner, and this may be the only copy.
+    const isOnlyCopy = this.hasCopy(slot) && known !== null && this.#events.isGone(known.name, known.generation)
+    if (isOnlyCopy && this.#mergedInto[slot] === 'any') this.#mergedInto[slot] = 'none'
     this.#setTerm(slot, term)
     if (role === NONE) this.#weigh(slot)
     else {

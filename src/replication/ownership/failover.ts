@@ -317,7 +317,7 @@ export class Failover {
 
   #takeOver(round: Round, slots: SlotSet, hasQuorum: boolean): void {
     if (slots.size === 0) return
-    const { table } = this.#context
+    const { table, view } = this.#context
     const failoverFetch = new Map<string, FetchRequest>()
     const lost = new SlotSet()
     for (const slot of slots) {
@@ -341,8 +341,12 @@ export class Failover {
     }
     for (const slot of slots) table.beginFailover(slot)
     const attempt = this.#attempt
+    const quorum = view().quorum()
     this.#parts.failoverFetch.get(slots, failoverFetch, (ready) => {
-      if (!this.#context.isFenced() && attempt === this.#attempt) this.#take(ready, lost, hasQuorum)
+      if (this.#context.isFenced() || attempt !== this.#attempt) return
+      // The majority may have been lost while the entries were fetched.
+      if (view().quorum() === quorum) this.#take(ready, lost, hasQuorum)
+      else this.cancelAll()
     })
   }
 

@@ -18,7 +18,6 @@ export class Fence {
   readonly #replicas: Pick<Replicas, 'lastAckMs'>
   readonly #failover: Pick<Failover, 'query' | 'cancelAll'>
   #lastTickMs: number
-  #stalledMs = 0
   /** End of the last pause. */
   #resumedMs = Number.NEGATIVE_INFINITY
   #untilMs = 0
@@ -37,17 +36,14 @@ export class Fence {
    * tick.
    */
   get isFenced(): boolean {
-    const nowMs = this.#context.clock.turn()
-    this.#notice(nowMs)
-    return nowMs < this.#untilMs
+    return this.wasPaused || this.#context.clock.turn() < this.#untilMs
   }
 
-  /** See `SlotOwnership.backlogMs`. */
-  get backlogMs(): number {
+  /** See `SlotOwnership.wasPaused`. */
+  get wasPaused(): boolean {
     const nowMs = this.#context.clock.turn()
     this.#notice(nowMs)
-    const sinceMs = nowMs - this.#resumedMs
-    return sinceMs < AFTER_STALL_MS ? this.#stalledMs + sinceMs : 0
+    return nowMs - this.#resumedMs < AFTER_STALL_MS && this.#context.view().ring.names.length > 1
   }
 
   tick(nowMs: number): void {
@@ -60,7 +56,6 @@ export class Fence {
     const stalledMs = nowMs - this.#lastTickMs
     if (stalledMs < STALL_MS) return
     this.#lastTickMs = nowMs
-    this.#stalledMs = stalledMs
     this.#resumedMs = nowMs
     this.#raise(nowMs, stalledMs, { stalledMs: Math.round(stalledMs) }, 'event loop was blocked: fenced until peers confirm ownership')
   }

@@ -3,10 +3,10 @@
  *
  * A member sends its table to all others when it changes. Gossip carries the version of the table.
  * A member that learns of a newer version fetches it, through a third member if necessary. The
- * table also has the stamp of the last flush, for members that the flush did not reach.
+ * table also has the invalidation rules, for members that FLUSHALL or INVALIDATE did not reach.
  */
+import { type InvalidationRule, MIN_RULE_MS } from '../../lib/invalidation-rule.ts'
 import { SlotSet } from '../../lib/slot-set.ts'
-import { compareStamps, type Stamp } from '../../lib/version.ts'
 import type { Term } from '../../placement/index.ts'
 import type { Context } from '../core/context.ts'
 import { decodeTable, encodeTable, KIND_ROUTING_TABLE, KIND_ROUTING_TABLE_REQUEST } from '../core/messages.ts'
@@ -106,15 +106,17 @@ export class RoutingTableBroadcast {
   }
 
   /**
-   * Deletes everything of a database up to this stamp here, and later on the other members. A stamp
-   * that is not higher than the last one has no effect.
+   * Applies an invalidation rule here, and later on the other members. A known rule has no effect.
    */
-  flushThrough(watermark: Stamp, database: number): void {
-    const { hybrid, store } = this.#context
-    if (compareStamps(watermark, store.flushWatermarks[database] ?? watermark) <= 0) return
-    hybrid.observe(watermark)
-    store.flushThrough(watermark, hybrid.physicalMs(), database)
-    this.changed(true)
+  invalidate(rule: InvalidationRule): void {
+    const { changes, hybrid, store } = this.#context
+    const nowMs = hybrid.physicalMs()
+    if (!store.invalidate(rule, nowMs)) return
+    hybrid.observe(rule)
+    changes.reportInvalidation(rule)
+    // Members forget older rules, and must not get them again from each other.
+    if (rule.scope === 'database') this.changed(true)
+    else if (rule.ms > nowMs - MIN_RULE_MS) this.changed(false)
   }
 
   close(): void {
@@ -134,7 +136,7 @@ export class RoutingTableBroadcast {
     const { store, table } = this.#context
     return encodeTable({
       version: this.version,
-      flushWatermarks: store.flushWatermarks,
+      rules: [...store.rules],
       primaryVersion: table.primaryVersion,
       complete: table.inSyncSet(),
       primaries: table.primariesByTerm(),
@@ -142,9 +144,10 @@ export class RoutingTableBroadcast {
   }
 
   #read(from: PeerIdentity, body: Buffer): void {
-    const { version, primaryVersion, flushWatermarks, complete, primaries } = decodeTable(body)
+    const { version, primaryVersion, rules, complete, primaries } = decodeTable(body)
+    // They may be newer than the version.
+    for (const rule of rules) this.invalidate(rule)
     if (this.#has(from, version)) return
-    for (const [database, watermark] of flushWatermarks.entries()) this.flushThrough(watermark, database)
     const { table } = this.#context
     const primary = new SlotSet()
     table.batch(() => {

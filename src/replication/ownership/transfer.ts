@@ -141,6 +141,12 @@ export class OwnershipTransfer {
     return false
   }
 
+  /** Whether this member would still accept the transfer with this number. */
+  isAwaited(number: number, nowMs: number): boolean {
+    this.#giveUpAwaiting(nowMs)
+    return this.#awaited.has(number)
+  }
+
   #giveUpAwaiting(nowMs: number): void {
     for (const number of this.#awaited.keys()) {
       const request = this.#requests.get(number)

@@ -10,13 +10,15 @@
  * If this member cannot stream to a live member for `UNREACHABLE_AFTER_MS`, it assigns its slots to
  * the next members in preference order. Only the primary decides this.
  */
-import type { Entry } from '../../lib/entry.ts'
+import { type Delta, MIN_DELTA_BYTES } from '../../lib/delta.ts'
+import { Entry } from '../../lib/entry.ts'
 import type { EntryHandle } from '../../lib/entry-handle.ts'
-import { SLOT_COUNT } from '../../lib/slot.ts'
+import { SLOT_COUNT, slotOf } from '../../lib/slot.ts'
 import { SlotSet } from '../../lib/slot-set.ts'
 import { ZERO_STAMP } from '../../lib/version.ts'
 import { sameTerm, type Term } from '../../placement/index.ts'
 import type { Context } from '../core/context.ts'
+import { KIND_RESEND_ENTRY } from '../core/messages.ts'
 import type { PeerIdentity } from '../core/peers.ts'
 import type { ApplyResult } from '../core/slot-store.ts'
 import { addToGroup } from '../core/slot-table.ts'
@@ -57,6 +59,7 @@ export class Replicas {
   constructor(context: Context) {
     this.#context = context
     this.#assignments = new AssignmentCache(context, this.#senders)
+    context.calls.handle(KIND_RESEND_ENTRY, (from, key) => this.#resend(from, key))
   }
 
   markDirty(): void {
@@ -102,6 +105,7 @@ export class Replicas {
         nextEpoch: () => ++this.#epochs,
         reset: () => this.markDirty(),
         followsOtherPrimary: () => clock.after(REFOLLOW_MS, () => this.markDirty()),
+        observerChanged: () => this.#observersChanged(),
       }),
     )
     this.#snapshots.set(peer.name, new SnapshotSender(peer, clock, store, this.snapshotTotals))
@@ -115,30 +119,60 @@ export class Replicas {
     this.#assignments.sessionsChanged()
     this.#snapshots.get(name)?.fail()
     this.#snapshots.delete(name)
+    this.#observersChanged()
     this.markDirty()
+  }
+
+  #observersChanged(): void {
+    this.#context.changes.setObservers([...this.#senders.values()].filter(({ isObserver }) => isObserver))
   }
 
   /**
    * Applies an entry of a slot that this member is primary of, and streams it to the replicas. The
-   * caller sets the version.
+   * caller sets the version. `delta`: how the value follows from the previous one.
    */
-  write(entry: Entry, slot: number, place?: EntryHandle): ApplyResult {
-    const outcome = this.#context.store.apply(entry, this.#context.hybrid.physicalMs(), slot, place)
-    if (outcome === 'applied') this.append(entry, slot)
+  write(entry: Entry, slot: number, place?: EntryHandle, delta?: Delta): ApplyResult {
+    const outcome = this.#context.store.apply(entry, this.#context.hybrid.physicalMs(), slot, place, delta)
+    if (outcome === 'applied') {
+      this.append(entry, slot, delta)
+      this.#context.store.log?.commit()
+    }
     return outcome
   }
 
   /** Streams a change of a slot that this member is primary of. */
-  append(entry: Entry, slot: number): void {
+  append(entry: Entry, slot: number, delta?: Delta): void {
     // The only member has nothing to do.
     if (this.#senders.size === 0) return
     const replicas = this.#bySlot[slot] as readonly ReplicationSender[]
+    if (delta !== undefined && entry.valueEnd - entry.valueStart > MIN_DELTA_BYTES) {
+      for (const replica of replicas) {
+        if (replica.hasPrevious(entry, slot)) replica.write((frames) => frames.delta(entry, delta))
+        else this.#writeWhole(replica, entry, slot)
+      }
+      return
+    }
     for (let i = 0; i < replicas.length; i++) (replicas[i] as ReplicationSender).writeEntry(entry)
   }
 
   /** Sends a read hint for an entry, so that replicas evict similar entries. */
   writeReadHint(entry: Entry, slot: number): void {
     for (const sender of this.#bySlot[slot] as readonly ReplicationSender[]) sender.touch(entry)
+  }
+
+  /**
+   * Writes a whole entry into the stream of a replica that lacks its previous version. Also if the
+   * slot was transferred since: the replica may be its new owner.
+   */
+  #resend(peer: PeerIdentity, key: Buffer): void {
+    const sender = this.sender(peer)
+    if (sender !== undefined) this.#writeWhole(sender, new Entry().setKey(key), slotOf(key, 0, key.length))
+  }
+
+  /** The stored value, because that of `entry` may have moved in the store. */
+  #writeWhole(replica: ReplicationSender, { key, keyStart, keyEnd }: Entry, slot: number): void {
+    const stored = new Entry()
+    if (this.#context.store.peek(key, keyStart, keyEnd, stored, slot)) replica.writeEntry(stored)
   }
 
   writeDrop(entry: Entry, slot: number): void {

@@ -1,8 +1,10 @@
 /**
- * The frames of the replication stream and of snapshots. `proto/peer.proto` describes the layout.
+ * The frames of the replication stream and of snapshots. `peer.proto` describes the layout.
  */
-import { type ByteReader, ByteWriter } from '../../lib/bytes.ts'
-import type { Entry } from '../../lib/entry.ts'
+import { type ByteReader, ByteWriter, copyBytes } from '../../lib/bytes.ts'
+import type { Delta } from '../../lib/delta.ts'
+import { encodeDelta } from '../../lib/delta-codec.ts'
+import { Entry } from '../../lib/entry.ts'
 import { encodeEntry } from '../../lib/entry-codec.ts'
 import type { MessagePool } from '../../lib/message-pool.ts'
 import { SlotSet } from '../../lib/slot-set.ts'
@@ -23,6 +25,8 @@ export const FRAME_PURGE_WATERMARKS = 8
 export const FRAME_PROGRESS = 11
 export const FRAME_READ_HINT = 12
 const FRAME_NO_OP = 13
+export const FRAME_CHANGES = 14
+export const FRAME_DELTA = 15
 
 /** The header of a message: epoch, sequence, last sequence, stamp. */
 export const MESSAGE_HEADER_BYTES = 4 + 6 + 6 + 8
@@ -35,33 +39,45 @@ export interface DigestCheck {
   readonly low: number
 }
 
-/**
- * Messages and heartbeats return the latest `StreamAck.sentMs`, or 0. The previous release reads a
- * count before it.
- */
-function encodeProgress(writer: ByteWriter, echo: number): ByteWriter {
-  return writer.u48(0).u48(echo)
+/** What the sender had read when it closed a message or heartbeat. */
+export interface Progress {
+  /** The latest `StreamAck.sentMs`, or 0. */
+  readonly echo: number
+  /** The stream has all changes of keys since the acknowledgement that asked for them. */
+  readonly hasChanges: boolean
 }
 
-export function decodeProgress(reader: ByteReader): number {
-  // Earlier versions do not return it.
-  if (reader.remaining === 0) return 0
-  reader.skip(6)
-  return reader.u48()
+export const NO_PROGRESS: Progress = { echo: 0, hasChanges: false }
+
+/** The previous release reads a count before the echo. */
+function encodeProgress(writer: ByteWriter, echo: number, hasChanges: boolean): ByteWriter {
+  writer.u48(0).u48(echo)
+  return hasChanges ? writer.u8(1) : writer
 }
+
+export function decodeProgress(reader: ByteReader): Progress {
+  // Earlier versions do not return it.
+  if (reader.remaining === 0) return NO_PROGRESS
+  reader.skip(6)
+  return { echo: reader.u48(), hasChanges: reader.remaining > 0 && reader.u8() === 1 }
+}
+
+const NO_ENTRY = new Entry()
 
 /** Collects the frames of one message. */
 export class FrameWriter {
   /** The frames, after room for the header. */
   readonly #writer = new ByteWriter(16 * 1024)
   readonly #touches = new ByteWriter(1024)
+  /** Apart from the other frames, so that these stay consecutive and are looked up together. */
+  readonly #changes = new ByteWriter(1024)
 
   constructor() {
     this.reset()
   }
 
   get bytes(): number {
-    return this.#writer.length - MESSAGE_HEADER_BYTES
+    return this.#writer.length - MESSAGE_HEADER_BYTES + this.#changes.length
   }
 
   get hasTouches(): boolean {
@@ -73,9 +89,31 @@ export class FrameWriter {
     if (this.#touches.length < MAX_READ_HINT_BYTES) this.#touches.u16(keyEnd - keyStart).raw(key, keyStart, keyEnd)
   }
 
+  /** Adds a change for a member that observes this one. `null`: any key may have changed. */
+  change(entry: Entry | null, event: number): void {
+    const { key, keyStart, keyEnd, origin } = entry ?? NO_ENTRY
+    const length = keyEnd - keyStart
+    const at = this.#changes.claim(3 + length)
+    const { buffer } = this.#changes
+    buffer[at] = event
+    buffer[at + 1] = length >>> 8
+    buffer[at + 2] = length
+    copyBytes(key, keyStart, keyEnd, buffer, at + 3)
+    if (origin === '') this.#changes.u8(0)
+    else this.#changes.text(origin)
+  }
+
   entry(entry: Entry): void {
     const at = this.#begin(FRAME_ENTRY)
     encodeEntry(this.#writer, entry)
+    this.#end(at)
+  }
+
+  /** The entry without its value, the version before it, and the command that changed the value. */
+  delta(entry: Entry, delta: Delta): void {
+    const at = this.#begin(FRAME_DELTA)
+    encodeEntry(this.#writer, entry, false)
+    encodeDelta(this.#writer, delta)
     this.#end(at)
   }
 
@@ -128,14 +166,22 @@ export class FrameWriter {
     this.#end(at)
   }
 
-  /** Returns the whole message and starts the next one. */
-  finish(epoch: number, sequence: number, stamp: Stamp, echo: number, memory: MessagePool | null = null): Buffer {
+  /** Returns the whole message and starts the next one. See `Progress`. */
+  finish(
+    epoch: number,
+    sequence: number,
+    stamp: Stamp,
+    echo: number,
+    memory: MessagePool | null = null,
+    hasChanges: boolean = false,
+  ): Buffer {
     if (this.hasTouches) {
       this.#writer.u8(FRAME_READ_HINT).block(this.#touches.view())
       this.#touches.reset()
     }
+    if (this.#changes.length > 0) this.#writer.u8(FRAME_CHANGES).block(this.#changes.view())
     const at = this.#begin(FRAME_PROGRESS)
-    encodeProgress(this.#writer, echo)
+    encodeProgress(this.#writer, echo, hasChanges)
     this.#end(at)
     HEADER.reset()
     encodeStamp(HEADER.u32(epoch).u48(sequence).u48(sequence), stamp)
@@ -150,6 +196,7 @@ export class FrameWriter {
   reset(): void {
     this.#writer.reset()
     this.#touches.reset()
+    this.#changes.reset()
     this.#writer.claim(MESSAGE_HEADER_BYTES)
   }
 
@@ -180,9 +227,9 @@ export class FrameWriter {
 
 const HEADER = new ByteWriter(MESSAGE_HEADER_BYTES)
 
-export function heartbeat(epoch: number, last: number, stamp: Stamp, echo: number): Buffer {
-  const writer = new ByteWriter(MESSAGE_HEADER_BYTES + 12).u32(epoch).u48(0).u48(last)
-  return encodeProgress(encodeStamp(writer, stamp), echo).toBuffer()
+export function heartbeat(epoch: number, last: number, stamp: Stamp, echo: number, hasChanges: boolean = false): Buffer {
+  const writer = new ByteWriter(MESSAGE_HEADER_BYTES + 13).u32(epoch).u48(0).u48(last)
+  return encodeProgress(encodeStamp(writer, stamp), echo, hasChanges).toBuffer()
 }
 
 /** What a replica reports about the slots that it follows. */
@@ -205,12 +252,21 @@ export interface StreamAck {
   readonly status: ReplicaStatus | null
   /** Slots for which the replica had no memory, among the acknowledged writes. */
   readonly refused?: SlotSet | null | undefined
+  /**
+   * Slots with entries that the replica has requested as a whole. Their writes are not confirmed
+   * until these have arrived.
+   */
+  readonly awaited?: SlotSet | null | undefined
+  /** The replica wants to learn of all changes of keys. */
+  readonly observes?: boolean
 }
 
 const WITH_ELSEWHERE = 1
 const WITH_REFUSED = 2
+const OBSERVES = 4
+const WITH_AWAITED = 8
 
-export function encodeAck({ epoch, sequence, sentMs, status, refused }: StreamAck): Buffer {
+export function encodeAck({ epoch, sequence, sentMs, status, refused, awaited, observes }: StreamAck): Buffer {
   const writer = new ByteWriter(32)
     .u32(epoch)
     .u48(sequence)
@@ -218,9 +274,11 @@ export function encodeAck({ epoch, sequence, sentMs, status, refused }: StreamAc
   status?.complete.encode(writer)
   // Earlier versions do not read this field.
   const elsewhere = status === null || status.otherPrimary.size === 0 ? null : status.otherPrimary
-  writer.u48(sentMs).u8((elsewhere === null ? 0 : WITH_ELSEWHERE) | (refused ? WITH_REFUSED : 0))
+  const parts = (elsewhere === null ? 0 : WITH_ELSEWHERE) | (refused ? WITH_REFUSED : 0) | (awaited ? WITH_AWAITED : 0)
+  writer.u48(sentMs).u8(parts | (observes ? OBSERVES : 0))
   elsewhere?.encode(writer)
   refused?.encode(writer)
+  awaited?.encode(writer)
   return writer.toBuffer()
 }
 
@@ -233,5 +291,7 @@ export function decodeAck(reader: ByteReader): StreamAck {
   const parts = knowsMore ? reader.u8() : 0
   const otherPrimary = (parts & WITH_ELSEWHERE) === 0 ? new SlotSet() : SlotSet.decode(reader)
   const refused = (parts & WITH_REFUSED) === 0 ? null : SlotSet.decode(reader)
-  return { epoch, sequence, sentMs, status: complete === null ? null : { complete, otherPrimary }, refused }
+  const awaited = (parts & WITH_AWAITED) === 0 ? null : SlotSet.decode(reader)
+  const status = complete === null ? null : { complete, otherPrimary }
+  return { epoch, sequence, sentMs, status, refused, awaited, observes: (parts & OBSERVES) !== 0 }
 }

@@ -13,6 +13,8 @@
  */
 import { ByteReader, MalformedError, NO_BYTES } from '../../lib/bytes.ts'
 import type { Clock } from '../../lib/clock.ts'
+import { Delta } from '../../lib/delta.ts'
+import { decodeDelta } from '../../lib/delta-codec.ts'
 import { Entry } from '../../lib/entry.ts'
 import { decodeEntry, keyEndAt, keyStartAt } from '../../lib/entry-codec.ts'
 import { BATCH_CAPACITY, RequestBatch } from '../../lib/request-batch.ts'
@@ -27,7 +29,9 @@ import {
   type DigestCheck,
   decodeProgress,
   encodeAck,
+  FRAME_CHANGES,
   FRAME_COMPARE,
+  FRAME_DELTA,
   FRAME_DROP,
   FRAME_ENTRY,
   FRAME_FOLLOW,
@@ -38,6 +42,8 @@ import {
   FRAME_READ_HINT,
   FRAME_TRANSFER,
   FRAME_UNFOLLOW,
+  NO_PROGRESS,
+  type Progress,
   type ReplicaStatus,
 } from './frames.ts'
 
@@ -46,6 +52,8 @@ export interface ReceiverEvents {
   lookUpBatch(run: RequestBatch): void
   /** Applies entry `i` of the batch. Returns its slot if there was no memory for it, else -1. */
   entry(session: ReplicationReceiver, entry: Entry, run: RequestBatch, i: number): number
+  /** Applies a change to the value of an entry. Returns the same as `entry`. */
+  delta(session: ReplicationReceiver, entry: Entry, delta: Delta): number
   dropped(entry: Entry): void
   /** A client has read the entry at the primary. Only its key is set. */
   touched(entry: Entry): void
@@ -59,6 +67,12 @@ export interface ReceiverEvents {
   /** The stream has lost frames, so the slots that it covered are incomplete. */
   gap(session: ReplicationReceiver): void
   statusFor(session: ReplicationReceiver): ReplicaStatus
+  /** See `StreamAck.awaited`. */
+  readonly awaited: SlotSet | null
+  /** See `StreamAck.observes`. */
+  readonly observes: boolean
+  /** The key `buffer[start, end)` of the primary has changed. See `ChangeStream.received`. */
+  changed(buffer: Buffer, start: number, end: number, event: number, origin: string): void
 }
 
 export class ReplicationReceiver {
@@ -68,6 +82,7 @@ export class ReplicationReceiver {
   readonly #clock: Clock
   readonly #events: ReceiverEvents
   readonly #entry = new Entry()
+  readonly #delta = new Delta()
   /** The keys of the next entries. */
   readonly #run = new RequestBatch()
   /** The body of the present frame. */
@@ -86,8 +101,13 @@ export class ReplicationReceiver {
   #refusedOnLink: SlotSet | null = null
   /** The copies have everything that the primary had written at this time, in ms of the clock. */
   upToDateAtMs = Number.NEGATIVE_INFINITY
-  /** The acknowledged time that the present message returns. 0: none. */
-  #echo = 0
+  /**
+   * This member has all changes that the primary had made at this time, in ms of the clock.
+   * `-Infinity` while the primary does not report them.
+   */
+  changesUntilMs = Number.NEGATIVE_INFINITY
+  /** Of the present message. */
+  #progress: Progress = NO_PROGRESS
   #statusDue = true
   #ackDue = false
 
@@ -131,11 +151,11 @@ export class ReplicationReceiver {
       if (!first) this.#events.gap(this)
     }
     if (sequence === 0) {
-      this.#echo = decodeProgress(reader)
+      this.#progress = decodeProgress(reader)
       if (last === this.#applied) this.#reached(stamp)
     } else if (sequence === this.#applied + 1) {
       this.#applied = sequence
-      this.#echo = 0
+      this.#progress = NO_PROGRESS
       try {
         this.#frames(reader)
       } catch (error) {
@@ -150,7 +170,8 @@ export class ReplicationReceiver {
     this.#ackSoon()
   }
 
-  #refuse(slot: number): void {
+  /** The next acknowledgement reports that a write of the slot is missing here. -1: none is. */
+  refuse(slot: number): void {
     if (slot < 0) return
     this.#refused ??= new SlotSet()
     this.#refused.add(slot)
@@ -160,7 +181,10 @@ export class ReplicationReceiver {
 
   #reached(stamp: Stamp): void {
     this.position = stamp
-    if (this.#echo > 0) this.upToDateAtMs = this.#echo
+    const { echo, hasChanges } = this.#progress
+    if (echo === 0) return
+    this.upToDateAtMs = echo
+    this.changesUntilMs = hasChanges ? echo : Number.NEGATIVE_INFINITY
   }
 
   #ackSoon(): void {
@@ -172,7 +196,8 @@ export class ReplicationReceiver {
       const status = this.#statusDue ? this.#events.statusFor(this) : null
       this.#statusDue = false
       const sentMs = Math.floor(this.#clock.now())
-      this.#link.send(encodeAck({ epoch: this.#epoch, sequence: this.#applied, sentMs, status, refused: this.#refused }))
+      const { awaited, observes } = this.#events
+      this.#link.send(encodeAck({ epoch: this.#epoch, sequence: this.#applied, sentMs, status, refused: this.#refused, awaited, observes }))
       this.#refused = null
     })
   }
@@ -187,7 +212,7 @@ export class ReplicationReceiver {
         const end = run.end[i] as number
         reader.skip(end - reader.at)
         const entry = decodeEntry(this.#body.over(reader.buffer, start, end), this.#entry)
-        this.#refuse(this.#events.entry(this, entry, run, i))
+        this.refuse(this.#events.entry(this, entry, run, i))
       }
       if (count > 0) continue
       const type = reader.u8()
@@ -202,6 +227,11 @@ export class ReplicationReceiver {
       case FRAME_ENTRY:
         // A complete entry would have been part of the batch.
         throw new MalformedError('an entry that ends too early')
+      case FRAME_DELTA: {
+        const entry = decodeEntry(body, this.#entry)
+        this.refuse(this.#events.delta(this, entry, decodeDelta(body, this.#delta)))
+        break
+      }
       case FRAME_DROP: {
         this.#entry.setVersion(body.u48(), body.u16(), body.text())
         const length = body.u16()
@@ -228,7 +258,15 @@ export class ReplicationReceiver {
         this.#events.transfer(this, body.u32(), decodeTerm(body), SlotSet.decode(body))
         break
       case FRAME_PROGRESS:
-        this.#echo = decodeProgress(body)
+        this.#progress = decodeProgress(body)
+        break
+      case FRAME_CHANGES:
+        while (body.remaining > 0) {
+          const event = body.u8()
+          const length = body.u16()
+          const start = body.skip(length)
+          this.#events.changed(body.buffer, start, start + length, event, body.text())
+        }
         break
       case FRAME_READ_HINT:
         while (body.remaining > 0) {

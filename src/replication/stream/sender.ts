@@ -72,6 +72,8 @@ export interface SenderEvents {
   reset(sender: ReplicationSender): void
   /** The replica follows another owner of these slots. */
   followsOtherPrimary(sender: ReplicationSender): void
+  /** The member has begun or ceased to observe this one. */
+  observerChanged(sender: ReplicationSender): void
 }
 
 export class ReplicationSender {
@@ -95,6 +97,8 @@ export class ReplicationSender {
   readonly #waiting: Waiting[] = []
   /** In ascending order of the sequence. */
   readonly #ackWaiters = new Set<AckWaiter>()
+  /** See `hasPrevious`: keys, as latin1. */
+  readonly #sentWhole = new Set<string>()
   /** Slots that this member no longer owns and that may still have waiters. */
   #lost: SlotSet | null = null
   #link: PeerLink | null = null
@@ -109,6 +113,8 @@ export class ReplicationSender {
   lastAckMs = Number.NEGATIVE_INFINITY
   /** When the replica sent its latest acknowledgement, by its own clock. Returned to it. */
   #echo = 0
+  /** The member wants to learn of all changes of keys. */
+  isObserver = false
   #flushScheduled = false
   #closed = false
   /** The slots that it follows but does not have in sync. Must not be modified. */
@@ -162,8 +168,21 @@ export class ReplicationSender {
       this.#complete.add(slot)
       this.#failedSnapshots[slot] = 0
     } else this.#complete.delete(slot)
+    if (state <= STREAMING) this.#sentWhole.clear()
     this.states[slot] = state
     this.sinceMs[slot] = this.#clock.turn()
+  }
+
+  /**
+   * Whether the replica should have the previous version of an entry that is being written. A copy
+   * that is not in sync may lack it, so it gets the whole entry the first time.
+   */
+  hasPrevious({ key, keyStart, keyEnd }: Entry, slot: number): boolean {
+    if (this.states[slot] === IN_SYNC) return true
+    const name = key.toString('latin1', keyStart, keyEnd)
+    if (this.#sentWhole.has(name)) return true
+    this.#sentWhole.add(name)
+    return false
   }
 
   /** `setState` for many slots. */
@@ -277,6 +296,14 @@ export class ReplicationSender {
     else this.#flushSoon()
   }
 
+  /** See `FrameWriter.change`. */
+  writeChange(entry: Entry | null, event: number): void {
+    if (this.#closed) return
+    this.#frames.change(entry, event)
+    if (this.#frames.bytes >= FLUSH_BYTES) this.flush()
+    else this.#flushSoon()
+  }
+
   /** Adds a read hint to the next message or heartbeat. */
   touch(entry: Entry): void {
     if (this.isOpen) this.#frames.touch(entry)
@@ -291,7 +318,7 @@ export class ReplicationSender {
     const sequence = this.#nextSequence++
     // A stamp of its own separates what the replica has received from later writes.
     const stamp = this.#hybrid.next()
-    const message = this.#frames.finish(this.#epoch, sequence, stamp, this.#echo, this.#memory)
+    const message = this.#frames.finish(this.#epoch, sequence, stamp, this.#echo, this.#memory, this.isObserver)
     this.#waiting.push({ sequence, message, sinceMs: this.#clock.now() })
     this.#waitingBytes += message.length
     if (this.#waitingBytes > MAX_BACKLOG_BYTES) this.#giveUp()
@@ -312,7 +339,7 @@ export class ReplicationSender {
     // Without any writes, no new stamp is needed. A member whose clock is not settled cannot create
     // stamps.
     const stamp = last === 0 ? this.#hybrid.current() : this.#hybrid.next()
-    this.#link?.send(heartbeat(this.#epoch, last, stamp, this.#echo))
+    this.#link?.send(heartbeat(this.#epoch, last, stamp, this.#echo, this.isObserver))
   }
 
   opened(link: PeerLink): void {
@@ -341,8 +368,14 @@ export class ReplicationSender {
     this.#rejectLost()
     // Before waiters end: a replica that follows another owner acknowledges nothing.
     if (ack.status !== null && ack.epoch === this.#epoch) this.#believe(ack.sequence, ack.status)
-    this.#release(sequence, ack.refused ?? null)
+    this.#release(sequence, ack.refused ?? null, ack.awaited ?? null)
     this.#pump()
+    if (ack.observes !== this.isObserver) {
+      this.isObserver = ack.observes === true
+      this.#events.observerChanged(this)
+      // The member waits for the confirmation.
+      this.sendHeartbeat()
+    }
   }
 
   close(): void {
@@ -353,7 +386,7 @@ export class ReplicationSender {
     this.#reject('gone')
   }
 
-  #release(sequence: number, refused: SlotSet | null): void {
+  #release(sequence: number, refused: SlotSet | null, awaited: SlotSet | null): void {
     this.#ackedSequence = Math.max(this.#ackedSequence, sequence)
     let released = 0
     for (const { sequence: own, message } of this.#waiting) {
@@ -366,6 +399,7 @@ export class ReplicationSender {
     if (released > 0) this.#waiting.splice(0, released)
     for (const waiter of this.#ackWaiters) {
       if (waiter.sequence > this.#ackedSequence) break
+      if (awaited?.has(waiter.slot) === true && refused?.has(waiter.slot) !== true) continue
       this.#ackWaiters.delete(waiter)
       // The replica may have read the write without having memory for it.
       waiter.done(refused?.has(waiter.slot) === true ? 'void' : 'held')

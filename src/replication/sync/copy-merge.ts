@@ -57,6 +57,11 @@ export class CopyMerge {
     this.#closed = true
   }
 
+  /** Whether this member may have entries that the owners of their slots lack. */
+  get isPending(): boolean {
+    return this.#due.size > 0
+  }
+
   /** Runs once a second. O(slots). */
   review(): void {
     const { isGone, self, table } = this.#context

@@ -8,16 +8,16 @@
  *
  * The primary raises the watermark when it purges a tombstone, and so does each replica that
  * removes the same tombstone. The primary also sends it before comparisons and transfers. A
- * candidate takes the highest one it receives. The time until which a copy was in sync is known to
- * the second and rounded down: a deposed primary and its replicas count as in sync until they last
- * heard the new primary.
+ * candidate takes the highest one it receives. A deposed primary and its replicas count as in sync
+ * until they last heard the new primary. A deletion that waited for its owner has an earlier
+ * version, so a copy has seen only the tombstones that are `LONGEST_WAIT_MS` older than that.
  */
 import type { Entry } from '../../lib/entry.ts'
 import { SLOT_COUNT } from '../../lib/slot.ts'
 import type { Context } from '../core/context.ts'
 import type { PeerIdentity } from '../core/peers.ts'
 import { MIGRATING, NONE, PRIMARY } from '../core/slot-table.ts'
-import { CLOCK_DOUBT_MS, CONTACT_GAP_MS } from '../options.ts'
+import { CONTACT_GAP_MS, LONGEST_WAIT_MS } from '../options.ts'
 import type { Replicas } from '../replicas/replicas.ts'
 import type { SlotStreams } from '../stream/slot-streams.ts'
 
@@ -59,11 +59,13 @@ export class PurgeWatermarks {
   /**
    * Whether old tombstones of the slot may be purged: only after all replicas have them, and only
    * by a member that sees a majority. In a minority partition, other members may have the only
-   * copies.
+   * copies. Under a minority term, an earlier owner may return, own the slot again, and need the
+   * tombstones.
    */
   mayPurge(slot: number): boolean {
     const { clock, table, view } = this.#context
-    return table.isPrimary(slot) && view().quorum() === 'most' && this.#replicas.inSyncForMs(slot, clock.now()) >= 0
+    if (!table.isPrimary(slot) || table.term(slot)?.hasQuorum !== true || view().quorum() !== 'most') return false
+    return this.#replicas.inSyncForMs(slot, clock.now()) >= 0
   }
 
   /**
@@ -99,7 +101,7 @@ export class PurgeWatermarks {
    * that this member has not seen since their last contact.
    */
   onDeposed(slot: number, by: PeerIdentity): void {
-    this.#syncedMs[slot] = Math.min(this.#inSyncMs(slot), Math.max(0, (this.#contacts.get(by.name) ?? 0) - CLOCK_DOUBT_MS))
+    this.#syncedMs[slot] = Math.min(this.#inSyncMs(slot), Math.max(0, (this.#contacts.get(by.name) ?? 0) - LONGEST_WAIT_MS))
   }
 
   /** A member was declared dead. Stores the exact time of the last contact. */
@@ -108,15 +110,26 @@ export class PurgeWatermarks {
   }
 
   /**
-   * Runs once a second: updates how far each copy is in sync.
+   * Runs once a second: updates how far each copy is in sync, and forgets old invalidation rules.
    */
   review(): void {
     const { table } = this.#context
+    this.#forgetRules()
     for (const { peer, lastAckMs } of this.#replicas.all()) this.#contact(peer, lastAckMs)
     for (const slot of table.inSyncSet()) {
       if (this.#unproven[slot] === 1 && (table.role(slot) === NONE || this.mayPurge(slot))) this.#unproven[slot] = 0
-      this.#syncedMs[slot] = this.#inSyncMs(slot)
+      this.#syncedMs[slot] = Math.max(this.#syncedMs[slot] as number, this.#inSyncMs(slot) - LONGEST_WAIT_MS)
     }
+  }
+
+  /**
+   * An invalidation rule ends like a tombstone in every slot. Not in a minority partition, because
+   * the other members may not have the rule.
+   */
+  #forgetRules(): void {
+    const { hybrid, store, view, watermarks } = this.#context
+    const forgotten = view().quorum() === 'most' ? store.forgetRules(hybrid.physicalMs()) : null
+    if (forgotten !== null) for (let slot = 0; slot < SLOT_COUNT; slot++) watermarks.raise(slot, forgotten)
   }
 
   /**

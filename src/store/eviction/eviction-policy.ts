@@ -2,7 +2,8 @@
  * Eviction policy: what the store remembers of an entry's accesses, in 32 bits, and how evictable
  * that makes the entry.
  *
- * - `lru`: the time of the last access, by a clock that advances with accesses (`lru-clock.ts`).
+ * - `lru`: the time of the last access, exact to 8 ms. Redis has one second. This also orders the
+ *   entries of a small and busy store.
  * - `lfu`: the 8-bit logarithmic counter of Redis (evict.c, "LFU implementation"). It grows more
  *   and more slowly, and decreases by one for each minute without access.
  * - `ttl`: the entry that expires first is evicted first. The last access is stored too.
@@ -13,11 +14,12 @@
  */
 import type { Random } from '../../lib/random.ts'
 import type { EvictionPolicy } from '../store.ts'
-import { LruClock } from './lru-clock.ts'
 
 /** Which live entries may be evicted. */
 export type EvictionScope = 'all' | 'volatile' | 'none'
 
+/** The unit of the last access. 32 bits tell 198 days apart. */
+const ACCESS_MS = 8
 const LFU_FIRST = 5
 const LFU_LOG_FACTOR = 10
 const LFU_MAX = 255
@@ -25,7 +27,6 @@ const LFU_MINUTE_MS = 60_000
 
 export class EvictionRanking {
   readonly #random: Random
-  readonly #clock = new LruClock()
   scope: EvictionScope = 'none'
   #order: 'lru' | 'lfu' | 'ttl' = 'lru'
 
@@ -39,26 +40,21 @@ export class EvictionRanking {
     this.#order = policy.endsWith('lfu') ? 'lfu' : policy.endsWith('ttl') ? 'ttl' : 'lru'
   }
 
-  /** Must be called now and then with the number of entries. */
-  setEntryCount(entries: number): void {
-    this.#clock.setEntryCount(entries)
-  }
-
   /** The value for a new entry. Counts as an access. */
   onInsert(nowMs: number): number {
     if (this.#order === 'lfu') return lfuMark(minutesOf(nowMs), LFU_FIRST)
-    return this.#clock.tick(nowMs)
+    return accessTime(nowMs)
   }
 
   /** The value for an entry after an access. */
   onRead(mark: number, nowMs: number): number {
-    if (this.#order !== 'lfu') return this.#clock.tick(nowMs)
+    if (this.#order !== 'lfu') return accessTime(nowMs)
     return lfuMark(minutesOf(nowMs), this.#counted(decayed(mark, nowMs)))
   }
 
   /** Like `onRead`, for an entry that was read `uses` times at its primary. */
   onReadHint(mark: number, nowMs: number, uses: number): number {
-    if (this.#order !== 'lfu') return this.#clock.tick(nowMs)
+    if (this.#order !== 'lfu') return accessTime(nowMs)
     let counter = decayed(mark, nowMs)
     for (let i = 0; i < uses; i++) counter = this.#counted(counter)
     return lfuMark(minutesOf(nowMs), counter)
@@ -73,7 +69,7 @@ export class EvictionRanking {
   evictionRank(mark: number, expiresAtMs: number, nowMs: number): number {
     if (this.#order === 'ttl') return -expiresAtMs
     if (this.#order === 'lfu') return LFU_MAX - decayed(mark, nowMs)
-    return this.#clock.age(mark)
+    return age(mark, nowMs)
   }
 
   /**
@@ -86,13 +82,22 @@ export class EvictionRanking {
 
   /** Time since the last access in ms. `null` if the policy counts accesses instead. */
   idleMs(mark: number, nowMs: number): number | null {
-    return this.#order === 'lfu' ? null : this.#clock.idleMs(mark, nowMs)
+    return this.#order === 'lfu' ? null : Math.max(0, age(mark, nowMs)) * ACCESS_MS
   }
 
   /** The access counter, 0 to 255. `null` if the policy stores the last access instead. */
   frequency(mark: number, nowMs: number): number | null {
     return this.#order === 'lfu' ? decayed(mark, nowMs) : null
   }
+}
+
+function accessTime(nowMs: number): number {
+  return (nowMs / ACCESS_MS) >>> 0
+}
+
+/** In units of `ACCESS_MS`. Below 0 if the clock was set back. */
+function age(mark: number, nowMs: number): number {
+  return (accessTime(nowMs) - mark) | 0
 }
 
 function minutesOf(nowMs: number): number {

@@ -174,8 +174,12 @@ export class Evictor {
         continue
       }
       if (done) return true
-      if (this.#prepared === 0 && arena.spareUnits >= wanted) this.#prepared = arena.allocate(units)
-      if (this.#isPrepared(units)) return true
+      const free = arena.spareUnits >= wanted ? arena.allocate(units) : 0
+      if (free !== 0) {
+        this.#release()
+        this.#prepared = free
+        return true
+      }
       if (!this.#clearMore(units, true) && ++failures > MOVED_RUNS) return true
       left -= CLEARED_TOGETHER
     }

@@ -51,12 +51,15 @@ export class Sweeper {
   }
 
   #review(wheel: ExpiryWheel, reason: DropReason, nowMs: number, mayDrop: MayDrop): void {
+    /** The first entry that must stay. When it comes again, all were reviewed. */
+    let first = 0
     for (; this.#stepsLeft > 0; this.#stepsLeft--) {
       const address = wheel.aside()
-      if (address === 0) return
+      if (address === 0 || address === first) return
       // The clock may have been set back.
       if (!wheel.isDue(address, nowMs)) wheel.reschedule(address)
       else if (this.#dropIfAllowed(address, reason, mayDrop)) this.#removed++
+      else if (first === 0) first = address
     }
   }
 

@@ -12,6 +12,7 @@ import { Entry, NEVER } from '../../lib/entry.ts'
 import type { Random } from '../../lib/random.ts'
 import { SLOT_COUNT, slotOf } from '../../lib/slot.ts'
 import { DATABASE_NUMBERS, databaseOf } from '../../lib/stored-key.ts'
+import { InvalidationRules } from '../invalidation-rules.ts'
 import { Arena, BLOCK_BUCKET, BLOCK_ENTRY, type BlockType } from '../memory/arena.ts'
 import { RecordLayout } from '../memory/record-layout.ts'
 import { UNIT_BYTES } from '../memory/segments.ts'
@@ -21,7 +22,7 @@ import { ExpiryWheel } from './expiry-wheel.ts'
 import { HalfSipHash } from './half-sip-hash.ts'
 import { isReversedLeaf, LEAF_UNITS } from './leaves.ts'
 import { type Allocate, SlotTables } from './slot-tables.ts'
-import { SortedIndex } from './sorted-index.ts'
+import { leavesFor, SortedIndex } from './sorted-index.ts'
 
 /** Size of the tables by slot, which does not depend on the entries. */
 export const FIXED_BYTES: number = 512 * 1024
@@ -31,12 +32,17 @@ export class Indexes {
   readonly writers: WriterIds = new WriterIds()
   readonly records: RecordLayout
   readonly tables: SlotTables
-  readonly forward: SortedIndex
-  readonly backward: SortedIndex
+  readonly #forward: SortedIndex
+  readonly #backward: SortedIndex
+  /** Leaves for entries that are not in the sorted indexes yet. `null` unless there can be any. */
+  #loading: number[] | null = null
   /** Entries that expire, without tombstones. */
   readonly volatile: ExpiryWheel
   readonly tombstones: ExpiryWheel
   readonly digests: SlotDigests = new SlotDigests()
+  readonly rules: InvalidationRules = new InvalidationRules()
+  /** Entries with these prefixes may exist that a rule has made invisible. */
+  readonly invisible: Buffer[] = []
   readonly #hash: HalfSipHash
   /** By slot: number of entries without tombstones. */
   readonly #live = new Uint32Array(SLOT_COUNT)
@@ -59,16 +65,28 @@ export class Indexes {
     this.arena = new Arena(arenaBytes, segmentBytes)
     this.records = new RecordLayout(this.arena, this.writers)
     this.tables = new SlotTables(this.arena, this.records)
-    this.forward = new SortedIndex(this.arena, this.records, false)
-    this.backward = new SortedIndex(this.arena, this.records, true)
+    this.#forward = new SortedIndex(this.arena, this.records, false)
+    this.#backward = new SortedIndex(this.arena, this.records, true)
     this.volatile = new ExpiryWheel(this.records, 0)
     this.tombstones = new ExpiryWheel(this.records, tombstoneMs)
     this.#hash = HalfSipHash.keyedBy(random)
   }
 
+  /** All entries in the order of their keys. */
+  get forward(): SortedIndex {
+    this.endLoad()
+    return this.#forward
+  }
+
+  /** All entries in the order of their reversed keys. */
+  get backward(): SortedIndex {
+    this.endLoad()
+    return this.#backward
+  }
+
   /** Size of all indexes in bytes. */
   get bytes(): number {
-    const directories = this.forward.directoryBytes + this.backward.directoryBytes + this.tables.directoryBytes
+    const directories = this.#forward.directoryBytes + this.#backward.directoryBytes + this.tables.directoryBytes
     return FIXED_BYTES + directories + this.arena.takenBytes
   }
 
@@ -76,6 +94,25 @@ export class Indexes {
   liveEntries(slot: number, database: number): number {
     if (database !== 0) return this.#otherLive.get(slot * DATABASE_NUMBERS + database) ?? 0
     return (this.#live[slot] as number) - (this.#otherLive.get(slot * DATABASE_NUMBERS) ?? 0)
+  }
+
+  /** Whether clients can see the entry. */
+  isVisible(address: number, nowMs: number): boolean {
+    return this.records.isLive(address, nowMs) && (this.invisible.length === 0 || !this.isInvisible(address))
+  }
+
+  /** The same as `isInvalidated`, and faster for most entries. */
+  isInvisible(address: number): boolean {
+    for (const prefix of this.invisible) if (this.records.keyBeginsWith(address, prefix)) return this.isInvalidated(address)
+    return false
+  }
+
+  /** Whether a rule has made the entry invisible. */
+  isInvalidated(address: number): boolean {
+    const { records } = this
+    const start = records.keyStart(address)
+    const end = start + records.keyLength(address)
+    return this.rules.covers(records.bytesOf(address), start, end, records.msOf(address), records.counterOf(address))
   }
 
   /** Memory of an entry including its part of the indexes. O(1). */
@@ -110,8 +147,44 @@ export class Indexes {
   index(address: number, slot: number, hash: number): void {
     this.arena.setType(address, BLOCK_ENTRY)
     this.tables.insert(slot, hash, address)
-    if (this.forward.insert(address, this.#forwardLeaf)) this.#forwardLeaf = 0
-    if (this.backward.insert(address, this.#backwardLeaf)) this.#backwardLeaf = 0
+    if (this.#loading !== null) {
+      this.#keepLeaves(this.#loading)
+      return
+    }
+    if (this.#forward.insert(address, this.#forwardLeaf)) this.#forwardLeaf = 0
+    if (this.#backward.insert(address, this.#backwardLeaf)) this.#backwardLeaf = 0
+  }
+
+  /**
+   * Until `endLoad`, or until a sorted index is needed, new entries are not added to these indexes.
+   * All are added together at the end, which is faster. Only for an empty store.
+   */
+  beginLoad(): void {
+    if (this.entries === 0) this.#loading = []
+  }
+
+  endLoad(): void {
+    const leaves = this.#loading
+    if (leaves === null) return
+    this.#loading = null
+    const addresses = new Uint32Array(this.entries)
+    let count = 0
+    const gather = (_hash: number, address: number): boolean => {
+      addresses[count++] = address
+      return true
+    }
+    for (let slot = 0; slot < SLOT_COUNT; slot++) this.tables.visit(slot, 0, gather)
+    // The order of their memory, which is faster to read.
+    const found = addresses.subarray(0, count).sort()
+    for (const index of [this.#forward, this.#backward]) index.build(found, leaves)
+    for (const leaf of leaves) this.arena.free(leaf)
+  }
+
+  #keepLeaves(leaves: number[]): void {
+    if (leaves.length >= 2 * leavesFor(this.entries)) return
+    leaves.push(this.#forwardLeaf, this.#backwardLeaf)
+    this.#forwardLeaf = 0
+    this.#backwardLeaf = 0
   }
 
   /** Adds an entry to digest, counters and expiry wheels. */
@@ -170,8 +243,10 @@ export class Indexes {
     const start = records.keyStart(address)
     const end = start + records.keyLength(address)
     const slot = slotOf(bytes, start, end)
-    this.forward.remove(address)
-    this.backward.remove(address)
+    if (this.#loading === null) {
+      this.#forward.remove(address)
+      this.#backward.remove(address)
+    }
     this.tables.remove(slot, this.#hash.of(bytes, start, end), address)
     this.unaccount(address, slot)
   }
@@ -183,8 +258,10 @@ export class Indexes {
     const start = records.keyStart(from)
     const end = start + records.keyLength(from)
     this.arena.setType(to, BLOCK_ENTRY)
-    this.forward.replace(from, to)
-    this.backward.replace(from, to)
+    if (this.#loading === null) {
+      this.#forward.replace(from, to)
+      this.#backward.replace(from, to)
+    }
     this.tables.replace(slotOf(bytes, start, end), this.#hash.of(bytes, start, end), from, to)
   }
 
@@ -201,14 +278,15 @@ export class Indexes {
     const owner = words[first + 1] as number
     if (type === BLOCK_ENTRY) this.#moveEntry(from, to)
     else if (type === BLOCK_BUCKET) this.tables.moveBucket(from, to)
-    else (isReversedLeaf(owner) ? this.backward : this.forward).moveLeaf(from, to)
+    else (isReversedLeaf(owner) ? this.#backward : this.#forward).moveLeaf(from, to)
     arena.free(from)
   }
 
   clear(): void {
     this.tables.clear()
-    this.forward.clear()
-    this.backward.clear()
+    this.#forward.clear()
+    this.#backward.clear()
+    if (this.#loading !== null) this.#loading = []
     this.volatile.clear()
     this.tombstones.clear()
     this.digests.clear()

@@ -15,12 +15,6 @@ const OWNER = 1
 const FIRST = 2
 const REVERSED = 1
 export const LEAF_UNITS = (FIRST + LEAF_REFERENCES) / 2
-/**
- * Words that exist even in the shortest entry, including the unit after it. Every entry is followed
- * by another unit.
- */
-const HEAD_WORD = 4
-const KEY_WORD = 9
 const LINE_WORDS = 16
 /** For so few entries, comparing is as fast as reading ahead. */
 const FEW = 4
@@ -147,24 +141,10 @@ export class Leaves {
     return few
   }
 
-  /**
-   * Reads one word of the header and one of the key of each entry, to load them into the cache.
-   * Independent reads overlap in the processor, so this takes a tenth of the time that comparing
-   * the keys would wait.
-   */
+  /** Loads the beginning of each entry into the cache. */
   prefetch(at: number): void {
-    const { words: segments, shift, mask } = this.#arena
-    const words = this.#wordsAt(at)
     const first = this.#firstWordAt(at)
-    const last = first + (this.#directory.counts[at] as number)
-    let sum = 0
-    for (let place = first; place < last; place++) {
-      const address = words[place] as number
-      const entry = segments[address >>> shift] as Uint32Array
-      const head = (address & mask) << 1
-      sum = (sum + (entry[head + HEAD_WORD] as number) + (entry[head + KEY_WORD] as number)) | 0
-    }
-    this.#fetched[0] = sum
+    this.#records.prefetch(this.#wordsAt(at), first, first + (this.#directory.counts[at] as number), 1)
   }
 
   #wordsAt(at: number): Uint32Array {

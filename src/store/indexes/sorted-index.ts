@@ -19,6 +19,7 @@ import { type Random, randomBelow } from '../../lib/random.ts'
 import { type Arena, BLOCK_LEAF } from '../memory/arena.ts'
 import type { RecordLayout } from '../memory/record-layout.ts'
 import { UNIT_BYTES } from '../memory/segments.ts'
+import { BulkOrder } from './bulk-order.ts'
 import { InnerNodes } from './inner-nodes.ts'
 import { KeyComparator } from './key-comparator.ts'
 import { LEAF_REFERENCES, LEAF_UNITS, Leaves } from './leaves.ts'
@@ -27,8 +28,15 @@ import { LEAF_REFERENCES, LEAF_UNITS, Leaves } from './leaves.ts'
 const SMALL_LEAF = 80
 /** The largest size of a merged leaf, which leaves room to grow. */
 const JOINED_LEAVES = 192
+/** The size of a leaf when an index is built, which leaves room to grow. */
+const BUILT_LEAF = 224
 /** The most entries that `sample` returns. */
 const MAX_SAMPLED = 8
+
+/** The most leaves of a built index: two neighbours together are larger than one leaf. */
+export function leavesFor(entries: number): number {
+  return Math.ceil(entries / (BUILT_LEAF / 2))
+}
 
 export class SortedIndex {
   readonly #arena: Arena
@@ -99,6 +107,22 @@ export class SortedIndex {
     leaves.moveFrom(lower, middle, next)
     leaves.append(reading.compare(directory.firstKeys[next] as number, key, start, end) < 0 ? next : lower, address)
     return true
+  }
+
+  /**
+   * Builds an empty index. Takes up to `leavesFor` leaves from the end of a list. The records must
+   * be complete.
+   */
+  build(addresses: Uint32Array, leaves: number[]): void {
+    const directory = this.#directory
+    const order = new BulkOrder(this.#records, this.#reading, addresses, BUILT_LEAF)
+    let at = -1
+    order.visitGroups((from, to) => {
+      if (at < 0 || (directory.counts[at] as number) + to - from > BUILT_LEAF)
+        at = this.#open(leaves.pop() as number, at, order.leastOf(from, to))
+      for (let place = from; place < to; place++) this.#leaves.append(at, order.addressAt(place))
+    })
+    this.#entries = addresses.length
   }
 
   /** The entry must exist, and its record must be complete. */

@@ -8,14 +8,14 @@
  * bytes of key and value follow.
  */
 import { type Bytes, compareBytes, copyBytes } from '../../lib/bytes.ts'
-import { type Entry, NEVER, VALUE_JSON, VALUE_STRING } from '../../lib/entry.ts'
+import { type Entry, NEVER, type ValueKind } from '../../lib/entry.ts'
 import type { Arena } from './arena.ts'
 import { SIZE_SHIFT } from './free-lists.ts'
 import { UNIT_BYTES } from './segments.ts'
 import type { WriterIds } from './writer-ids.ts'
 
 export const MAX_KEY_BYTES = 0xffff
-export const MAX_VALUE_BYTES = 2 ** 28 - 1
+export const MAX_VALUE_BYTES = 2 ** 26 - 1
 
 const LAST_ACCESS = 1
 const MS_LOW = 2
@@ -27,15 +27,23 @@ const EXPIRY_HIGH = 7
 const NEXT = 8
 const PREVIOUS = 9
 
+/**
+ * The words that `prefetch` reads. They exist even in the shortest entry, including the unit after
+ * it. Every entry is followed by another unit.
+ */
+const HEAD_WORD = 4
+const KEY_WORD = 9
+
 const UNIT_SHIFT = Math.log2(UNIT_BYTES)
 const HEADER_BYTES = 24
 const TEMPORARY_BYTES = 16
 
-const JSON_BIT = 1
-const TOMBSTONE_BIT = 2
-const TEMPORARY_BIT = 4
-const OUTLIVED_BIT = 8
-const LENGTH_SHIFT = 4
+/** The kind of the value has three bits. */
+const KIND_BITS = 7
+const TOMBSTONE_BIT = 8
+const TEMPORARY_BIT = 16
+const OUTLIVED_BIT = 32
+const LENGTH_SHIFT = 6
 
 /** The destination for a stamp. */
 export interface Stamped {
@@ -46,6 +54,8 @@ export interface Stamped {
 export class RecordLayout {
   readonly #arena: Arena
   readonly #writers: WriterIds
+  /** Stores the words that were read ahead, so that the compiler keeps the reads. */
+  readonly #fetched = new Int32Array(1)
 
   constructor(arena: Arena, writers: WriterIds) {
     this.#arena = arena
@@ -79,7 +89,7 @@ export class RecordLayout {
     words[at + MS_HIGH] = Math.floor(entry.ms / 2 ** 32) | (entry.counter << 16)
     words[at + VALUE] =
       (valueLength << LENGTH_SHIFT) |
-      (entry.kind === VALUE_JSON ? JSON_BIT : 0) |
+      entry.kind |
       (entry.tombstone ? TOMBSTONE_BIT : 0) |
       (temporary ? TEMPORARY_BIT : 0) |
       (temporary && entry.needsTombstone ? OUTLIVED_BIT : 0)
@@ -97,8 +107,9 @@ export class RecordLayout {
 
   /**
    * Overwrites an entry in place if only version, kind, value and the time of expiry differ: both
-   * expire or neither does, they have the same writer, and need a block of the same size. Returns
-   * false, without any change, otherwise. `replaced` gets the old version.
+   * expire or neither does, they have the same writer, and need a block of the same size, or the
+   * value is there already. Returns false, without any change, otherwise. `replaced` gets the old
+   * version.
    */
   overwrite(address: number, entry: Entry, writer: number, replaced: Stamped): boolean {
     const arena = this.#arena
@@ -111,11 +122,11 @@ export class RecordLayout {
     const expires = entry.expiresAtMs !== NEVER
     const header = expires ? HEADER_BYTES + TEMPORARY_BYTES : HEADER_BYTES
     const units = (header + keyLength + valueLength + UNIT_BYTES - 1) >>> UNIT_SHIFT
+    const hasValue = this.hasValue(address, entry)
     if (
       key >>> 16 !== writer ||
-      (words[at] as number) >>> SIZE_SHIFT !== units ||
+      (!hasValue && ((words[at] as number) >>> SIZE_SHIFT !== units || units > arena.sharedUnits)) ||
       ((words[at + VALUE] as number) & (TEMPORARY_BIT | TOMBSTONE_BIT)) !== (expires ? TEMPORARY_BIT : 0) ||
-      units > arena.sharedUnits ||
       entry.tombstone
     )
       return false
@@ -124,15 +135,20 @@ export class RecordLayout {
     replaced.counter = high >>> 16
     words[at + MS_LOW] = entry.ms
     words[at + MS_HIGH] = Math.floor(entry.ms / 2 ** 32) | (entry.counter << 16)
-    const kind = entry.kind === VALUE_JSON ? JSON_BIT : 0
+    const { kind } = entry
     words[at + VALUE] = (valueLength << LENGTH_SHIFT) | kind
     if (expires) {
       words[at + VALUE] = (valueLength << LENGTH_SHIFT) | kind | TEMPORARY_BIT | (entry.needsTombstone ? OUTLIVED_BIT : 0)
       words[at + EXPIRY_LOW] = entry.expiresAtMs
       words[at + EXPIRY_HIGH] = Math.floor(entry.expiresAtMs / 2 ** 32)
     }
-    copyBytes(entry.value, valueStart, valueEnd, arena.bytes[address >>> arena.shift] as Buffer, 4 * at + header + keyLength)
+    if (!hasValue) copyBytes(entry.value, valueStart, valueEnd, arena.bytes[address >>> arena.shift] as Buffer, 4 * at + header + keyLength)
     return true
+  }
+
+  /** Whether the value of `entry` is the stored one itself, which was changed in place. */
+  hasValue(address: number, { value, valueStart }: Entry): boolean {
+    return value === this.bytesOf(address) && valueStart === this.keyStart(address) + this.keyLength(address)
   }
 
   /** Sets all fields of `into`, which refers to the block afterwards. */
@@ -158,12 +174,29 @@ export class RecordLayout {
     into.value = bytes
     into.valueStart = keyEnd
     into.valueEnd = keyEnd + (value >>> LENGTH_SHIFT)
-    into.kind = (value & JSON_BIT) !== 0 ? VALUE_JSON : VALUE_STRING
+    into.kind = (value & KIND_BITS) as ValueKind
     into.tombstone = (value & TOMBSTONE_BIT) !== 0
     into.needsTombstone = (value & OUTLIVED_BIT) !== 0
     into.ms = (high & 0xffff) * 2 ** 32 + (words[at + MS_LOW] as number)
     into.counter = high >>> 16
     into.writer = this.#writers.nameOf(key >>> 16)
+  }
+
+  /**
+   * Reads one word of the header and one of the key of each entry, to load them into the cache.
+   * Independent reads overlap in the processor, so this takes a tenth of the time that comparing
+   * the keys would wait. `addresses` has an address at every `step` from `from` to `to`.
+   */
+  prefetch(addresses: Uint32Array, from: number, to: number, step: number): void {
+    const { words: segments, shift, mask } = this.#arena
+    let sum = 0
+    for (let at = from; at < to; at += step) {
+      const address = addresses[at] as number
+      const entry = segments[address >>> shift] as Uint32Array
+      const head = (address & mask) << 1
+      sum = (sum + (entry[head + HEAD_WORD] as number) + (entry[head + KEY_WORD] as number)) | 0
+    }
+    this.#fetched[0] = sum
   }
 
   isTombstone(address: number): boolean {

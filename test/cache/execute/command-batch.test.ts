@@ -5,14 +5,15 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ClusterCache } from '../../../src/cache/cluster-cache.ts'
-import { EXPIRY_IN, type Operation } from '../../../src/cache/operation.ts'
+import type { BatchReplies } from '../../../src/cache/execute/command-batch.ts'
+import { EXPIRY_IN, IS_OPERATION, OPERATION_INCREMENT, type Operation, OperationBatch } from '../../../src/cache/operation.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
-import { BATCH_CAPACITY, NO_VALUE, RequestBatch } from '../../../src/lib/request-batch.ts'
+import { BATCH_CAPACITY, NO_VALUE } from '../../../src/lib/request-batch.ts'
 import { slotOf } from '../../../src/lib/slot.ts'
 import type { StoreOptions } from '../../../src/store/index.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { singleMemberInfo } from '../../support/fake-topology.ts'
-import { ask, deleteOf, getOf, setOf } from '../../support/operations.ts'
+import { ask, deleteOf, getOf, operationOf, setOf } from '../../support/operations.ts'
 import { FakeMember, FakeNetwork } from '../fakes.ts'
 
 const test = suite('command batch')
@@ -43,8 +44,8 @@ function setting(options: Partial<StoreOptions> = {}): Setting {
   return { clock, member, cache }
 }
 
-function runOf(requests: readonly Request[]): RequestBatch {
-  const run = new RequestBatch()
+function runOf(requests: readonly Request[]): OperationBatch {
+  const run = new OperationBatch()
   const parts: Buffer[] = []
   let at = 0
   const put = (text: string): number => {
@@ -66,11 +67,12 @@ function runOf(requests: readonly Request[]): RequestBatch {
 /** The number of executed requests, and their results. */
 function execute({ cache }: Setting, requests: readonly Request[]): { readonly executed: number; readonly answers: (string | null)[] } {
   const answers: (string | null)[] = []
-  const executed = cache.executeRun(runOf(requests), {
+  const replies: BatchReplies = {
     bulk: (bytes, start, end) => answers.push(bytes.toString('utf8', start, end)),
     nil: () => answers.push(null),
     ok: () => answers.push('OK'),
-  })
+  }
+  const executed = cache.executeRun(runOf(requests), replies, () => assert.unreachable())
   assert.is(answers.length, executed)
   return { executed, answers }
 }
@@ -162,6 +164,29 @@ test('a batch stops before a write that does not fit into memory', () => {
   assert.ok(stored > 50)
   assert.equal(execute(one, [['key-0'], ['another', value], ['key-1']]).answers, [value])
   assert.is(one.cache.stats().setsTotal, stored)
+})
+
+test('a batch executes operations between reads and writes, and stops before one that fails', () => {
+  const one = setting()
+  const run = runOf([['n', '5'], ['n'], ['n'], ['n'], ['n']])
+  for (const [i, value] of [
+    [1, '2'],
+    [3, 'x'],
+  ] as const) {
+    run.operations[i] = operationOf(OPERATION_INCREMENT, 'n', value)
+    run.valueStart[i] = IS_OPERATION
+  }
+  const answers: string[] = []
+  const replies: BatchReplies = {
+    bulk: (bytes, start, end) => answers.push(bytes.toString('utf8', start, end)),
+    nil: () => assert.unreachable(),
+    ok: () => answers.push('OK'),
+  }
+  const executed = one.cache.executeRun(run, replies, (i, { entry }) => answers.push(`${i}: ${entry?.valueBytes()}`))
+  assert.is(executed, 3)
+  assert.equal(answers, ['OK', '1: 7', '7'])
+  const { getsTotal, setsTotal, otherOperationsTotal } = one.cache.stats()
+  assert.equal({ getsTotal, setsTotal, otherOperationsTotal }, { getsTotal: 1, setsTotal: 1, otherOperationsTotal: 1 })
 })
 
 test('a large value ends a batch, so that the caller checks its time slice', () => {

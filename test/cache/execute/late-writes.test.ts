@@ -214,36 +214,28 @@ test('a batch that was delayed on the network replaces nothing newer', () => {
   assert.is(scene.ask('b', getOf('{k}2')).told?.entry?.value, 'other')
 })
 
-test('after a pause of the process, a write is executed only if the key has not changed', () => {
-  for (const changed of [true, false]) {
-    const scene = new Scene()
-    scene.find('a')
-    scene.ask('b', setOf('k', 'before'))
-    scene.wait(GIVEN_UP_MS)
-    if (changed) scene.ask('b', setOf('k', 'second'))
-    scene.wait(700)
-    scene.cluster.member('a').backlogMs = 1000
-    const first = scene.ask('a', setOf('k', 'first'))
-    assert.is(first.state, changed ? 'TRY_AGAIN' : 'done')
-    assert.is(scene.value, changed ? 'second' : 'first')
-    scene.cluster.member('a').backlogMs = 0
-    assert.is(scene.ask('a', setOf('k', 'third')).state, 'done')
-    assert.is(scene.value, 'third')
-  }
-})
-
-test('after a pause of the process, all waiting writes to one key are executed in order', () => {
+test('just after a pause of the process, the writes of its clients are refused, because they may be old', () => {
   const scene = new Scene()
   scene.find('a')
-  scene.wait(3000)
-  scene.cluster.member('a').backlogMs = 2000
-  const asked = ['1', '2', '3'].map((value) => ask(scene.cluster.cache('a'), setOf('k', value)))
-  scene.wait(10)
-  assert.equal(
-    asked.map(({ state }) => state),
-    ['done', 'done', 'done'],
-  )
-  assert.is(scene.value, '3')
+  scene.ask('b', setOf('k', 'before'))
+  scene.cluster.member('a').wasPaused = true
+  assert.is(scene.ask('a', setOf('k', 'old')).state, 'TRY_AGAIN')
+  assert.is(scene.ask('a', getOf('k')).told?.entry?.value, 'before')
+  scene.cluster.member('a').wasPaused = false
+  assert.is(scene.ask('a', setOf('k', 'new')).state, 'done')
+  assert.is(scene.value, 'new')
+})
+
+test('a member that was paused does not execute a request of another member, which sends it again', () => {
+  const scene = new Scene()
+  scene.find('a')
+  scene.cluster.member('b').wasPaused = true
+  const first = askTransaction(scene.cluster.cache('a'), [setOf('k', 'first')])
+  scene.wait(100)
+  assert.is(first.state, 'pending')
+  scene.cluster.member('b').wasPaused = false
+  scene.wait(100)
+  assert.is(first.state, 'done')
 })
 
 test('different clocks do not make a write older than what its client has read', () => {

@@ -23,6 +23,7 @@ import {
   IF_VERSION,
   IF_VOLATILE,
   IF_VOLATILE_AND_EARLIER,
+  KEEP_OLD_EXPIRY,
   NO_TOUCH,
   OPERATION_APPEND,
   OPERATION_COPY,
@@ -232,7 +233,13 @@ interface Step {
 }
 
 const CONDITIONS = [ALWAYS, ALWAYS, ALWAYS, ...Object.values(EXPIRE_CONDITIONS)]
-const ANSWER_OLD: readonly number[] = [OPERATION_SET, OPERATION_DELETE, OPERATION_EXPIRE]
+const FLAGS: ReadonlyMap<number, number> = new Map([
+  [OPERATION_GET, HEAD | NO_TOUCH],
+  [OPERATION_SET, WANT_OLD],
+  [OPERATION_DELETE, WANT_OLD],
+  [OPERATION_EXPIRE, WANT_OLD],
+  [OPERATION_INCREMENT, KEEP_OLD_EXPIRY],
+])
 
 /**
  * Conditions about the expiry are only for EXPIRE. Of the others, the model supports only IF_ABSENT
@@ -263,7 +270,7 @@ const steps: fc.Arbitrary<Step> = fc
       fc.constantFrom('', '1', '-7', '9223372036854775807', 'x'.repeat(40)),
       fc.string({ maxLength: 12, unit: 'grapheme-ascii' }),
     ),
-    flags: fc.constantFrom(0, WANT_OLD, HEAD, NO_TOUCH, HEAD | NO_TOUCH),
+    flags: fc.constantFrom(0, WANT_OLD, HEAD, NO_TOUCH, HEAD | NO_TOUCH, KEEP_OLD_EXPIRY),
     condition: fc.constantFrom(...CONDITIONS),
     expiry: fc.constantFrom<ExpiryMode>(EXPIRY_NONE, EXPIRY_KEEP, EXPIRY_IN, EXPIRY_AT),
     expiryMs: fc.oneof(fc.integer({ min: 1, max: 3000 }), fc.double({ min: 0.01, max: 50, noNaN: true })),
@@ -274,9 +281,8 @@ const steps: fc.Arbitrary<Step> = fc
   })
   .map(({ code, key, other, value, flags, condition, expiry, expiryMs, kind, offset, named, advanceMs }) => {
     const moves = code === OPERATION_RENAME || code === OPERATION_COPY
-    const reads = code === OPERATION_GET
     const change = {
-      flags: reads ? flags & ~WANT_OLD : ANSWER_OLD.includes(code) ? flags & WANT_OLD : 0,
+      flags: flags & (FLAGS.get(code) ?? 0),
       condition: conditionFor(code, condition),
       expiry,
       expiryMs: expiry === EXPIRY_AT ? EPOCH_MS + expiryMs : expiryMs,

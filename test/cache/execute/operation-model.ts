@@ -8,6 +8,7 @@ import {
   EXPIRY_AT,
   EXPIRY_IN,
   EXPIRY_KEEP,
+  EXPIRY_NONE,
   HEAD,
   IF_ABSENT,
   IF_EARLIER,
@@ -18,6 +19,7 @@ import {
   IF_VERSION,
   IF_VOLATILE,
   IF_VOLATILE_AND_EARLIER,
+  KEEP_OLD_EXPIRY,
   NO_TOUCH,
   OPERATION_APPEND,
   OPERATION_COPY,
@@ -154,7 +156,9 @@ export class OperationModel {
         if (!isInteger(stored) || !isInteger(value)) return { error: 'NOT_AN_INTEGER' }
         const sum = BigInt(stored) + BigInt(value)
         if (sum < MIN_INTEGER || sum > MAX_INTEGER) return { error: 'OVERFLOW' }
-        return { store: { value: String(sum), kind: VALUE_JSON, expiresAtMs: kept }, answersNew: true }
+        const keeps = operation.expiry === EXPIRY_NONE || (kept !== NEVER && (operation.flags & KEEP_OLD_EXPIRY) !== 0)
+        const expiresAtMs = keeps ? kept : (expiryOf(operation, live, nowMs) ?? NEVER)
+        return { store: { value: String(sum), kind: VALUE_JSON, expiresAtMs }, answersNew: true }
       }
       case OPERATION_APPEND:
         return this.#bounded({ value: (live?.value ?? '') + value, kind: VALUE_STRING, expiresAtMs: kept })

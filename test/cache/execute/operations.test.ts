@@ -10,7 +10,6 @@ import {
   isIdempotent,
   OPERATION_APPEND,
   OPERATION_BIT_FIELD,
-  OPERATION_COMBINE_BITS,
   OPERATION_COPY,
   OPERATION_DELETE,
   OPERATION_EXPIRE,
@@ -18,10 +17,12 @@ import {
   OPERATION_INCREMENT,
   OPERATION_INCREMENT_FLOAT,
   OPERATION_OBJECT,
+  OPERATION_READ_COLLECTION,
   OPERATION_RENAME,
   OPERATION_REQUIRE,
   OPERATION_SET,
   OPERATION_SET_RANGE,
+  OPERATION_WRITE_COLLECTION,
   type Operation,
   operationRow,
 } from '../../../src/cache/operation.ts'
@@ -232,14 +233,16 @@ test('the operation table knows which operations write, have two keys, and may b
     [OPERATION_REQUIRE, 'require', false, true, false],
     [OPERATION_OBJECT, 'describe', false, true, false],
     [OPERATION_BIT_FIELD, 'bit-field', true, false, false],
-    [OPERATION_COMBINE_BITS, 'combine-bits', true, false, true],
+    [OPERATION_READ_COLLECTION, 'read-collection', false, true, false],
+    [OPERATION_WRITE_COLLECTION, 'write-collection', true, false, false],
   ]
   for (const [code, name, writes, repeatable, twoKeys] of wanted) {
-    const adds = code === OPERATION_INCREMENT || code === OPERATION_INCREMENT_FLOAT || code === OPERATION_APPEND
-    assert.equal(operationRow(code), { name, writes, repeatable, twoKeys, adds })
+    const adds = [OPERATION_INCREMENT, OPERATION_INCREMENT_FLOAT, OPERATION_APPEND, OPERATION_WRITE_COLLECTION].includes(code)
+    const needsString = (adds && code !== OPERATION_WRITE_COLLECTION) || [OPERATION_SET_RANGE, OPERATION_BIT_FIELD].includes(code)
+    assert.equal(operationRow(code), { name, writes, repeatable, twoKeys, adds, needsString })
     assert.is(isIdempotent(operationOf(code, 'k')), repeatable)
   }
-  for (const code of [0, 15, 99, 255, -1]) assert.is(operationRow(code), undefined)
+  for (const code of [0, 16, 99, 255, -1]) assert.is(operationRow(code), undefined)
 })
 
 test('the executed operations match the operation table', () => {

@@ -6,13 +6,11 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { maxReplyBytes } from '../../../src/cache/execute/transaction-size.ts'
 import {
-  BITS_XOR,
   EXPIRY_IN,
   HEAD,
   IF_ABSENT,
   OPERATION_APPEND,
   OPERATION_BIT_FIELD,
-  OPERATION_COMBINE_BITS,
   OPERATION_COPY,
   OPERATION_EXPIRE,
   OPERATION_INCREMENT,
@@ -24,7 +22,7 @@ import {
   type Operation,
   WANT_OLD,
 } from '../../../src/cache/operation.ts'
-import { ANSWER_DONE, ANSWER_ERROR, decodeError, encodeRequest, KIND_TRANSACTION } from '../../../src/cache/remote/messages.ts'
+import { ANSWER_DONE, ANSWER_ERROR, decodeError, encodeRequest, KIND_TRANSACTION } from '../../../src/cache/remote/operation-messages.ts'
 import { MAX_ANSWER_BYTES } from '../../../src/cache/remote/remote-request.ts'
 import { ADD_TO_FIELD, encodeFieldAccesses, type FieldAccess, SATURATE } from '../../../src/lib/bit-field.ts'
 import { ByteReader } from '../../../src/lib/bytes.ts'
@@ -59,7 +57,6 @@ function randomOperation(random: SeededRandom): Operation {
     () => operationOf(OPERATION_APPEND, key, value),
     () => operationOf(OPERATION_SET_RANGE, key, value, { offset: Math.floor(random.next() * 30_000) }),
     () => operationOf(OPERATION_BIT_FIELD, key, bitFields(random)),
-    () => operationOf(OPERATION_COMBINE_BITS, key, pick(KEYS), { offset: BITS_XOR }),
     () => operationOf(OPERATION_RENAME, key, pick(KEYS)),
     () => operationOf(OPERATION_COPY, key, pick(KEYS)),
     () => operationOf(OPERATION_EXPIRE, key, '', { flags: WANT_OLD, expiry: EXPIRY_IN, expiryMs: 1000 }),

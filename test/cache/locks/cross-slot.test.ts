@@ -3,6 +3,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { KIND_LOCK, KIND_UNLOCK } from '../../../src/cache/locks/slot-locks.ts'
 import {
+  ACK_LOCAL,
   ACK_REPLICA,
   IF_ABSENT,
   OPERATION_COPY,
@@ -176,6 +177,29 @@ test('a lock whose owner is gone ends after a second', () => {
   const set = ask(cluster.cache('a'), setOf(one, 'later'))
   cluster.clock.advance(1100)
   assert.is(set.state, 'done')
+})
+
+test('a request that runs for longer than its locks fails at once and writes nothing', () => {
+  const cluster = new CacheCluster()
+  const [one, two] = keysOfAll(cluster)
+  const errors: (string | undefined)[] = []
+  let runs = 0
+  cluster.cache('c').atomically({
+    keys: [Buffer.from(one), Buffer.from(two)],
+    ack: ACK_LOCAL,
+    requester: null,
+    origin: '',
+    run: (execute) => {
+      runs++
+      execute(setOf(one, 'v'))
+      cluster.clock.advance(1200)
+    },
+    encode: () => Buffer.alloc(0),
+    onResult: () => {},
+    done: (error) => errors.push(error?.code),
+  })
+  cluster.clock.advance(6000)
+  assert.equal([runs, errors, read(cluster, one), lockedSlots(cluster)], [1, ['TRY_AGAIN'], undefined, 0])
 })
 
 test('a member that cannot be reached: nothing is written, and the transaction waits for it', () => {

@@ -18,7 +18,7 @@ import {
   WANT_OLD,
 } from '../../../src/cache/operation.ts'
 import { KIND_BATCH } from '../../../src/cache/remote/batch-messages.ts'
-import { ANSWER_DONE, KIND_OPERATION } from '../../../src/cache/remote/messages.ts'
+import { ANSWER_DONE, KIND_OPERATION } from '../../../src/cache/remote/operation-messages.ts'
 import { ByteReader, MalformedError } from '../../../src/lib/bytes.ts'
 import { NEVER, VALUE_JSON } from '../../../src/lib/entry.ts'
 import { randomBelow, SeededRandom } from '../../../src/lib/random.ts'

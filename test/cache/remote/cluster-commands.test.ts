@@ -5,7 +5,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { FlushResult } from '../../../src/cache/cache.ts'
-import { KIND_CLOCK } from '../../../src/cache/remote/messages.ts'
+import { KIND_CLOCK } from '../../../src/cache/remote/operation-messages.ts'
 import { Entry } from '../../../src/lib/entry.ts'
 import { SLOT_COUNT, slotOf } from '../../../src/lib/slot.ts'
 import { compareVersions } from '../../../src/lib/version.ts'
@@ -227,7 +227,7 @@ test('after a flush with a stamp ahead of the clock, all keys can be written, de
   const cluster = new CacheCluster(['a'])
   const cache = cluster.cache('a')
   const { store, hybrid } = cluster.member('a')
-  store.flushThrough({ ms: hybrid.physicalMs() + 3_600_000, counter: 7 }, hybrid.physicalMs(), 0)
+  store.invalidate({ scope: 'database', database: 0, ms: hybrid.physicalMs() + 3_600_000, counter: 7 }, hybrid.physicalMs())
   for (let i = 0; i < 5; i++) {
     for (const text of ['once', 'twice']) {
       for (const key of ['k', 'l']) {

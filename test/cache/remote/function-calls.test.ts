@@ -31,6 +31,7 @@ function append(cluster: CacheCluster, by: string, key: string, ack: AckMode = A
     keys: [Buffer.from(key)],
     ack,
     requester: null,
+    origin: '',
     run: () => events.push('run here'),
     encode: () => Buffer.from('text'),
     onResult: (result) => events.push(String(result)),

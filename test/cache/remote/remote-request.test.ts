@@ -33,7 +33,7 @@ import {
   KIND_OPERATION,
   KIND_TRANSACTION,
   writeOutcome,
-} from '../../../src/cache/remote/messages.ts'
+} from '../../../src/cache/remote/operation-messages.ts'
 import { TransactionRequest } from '../../../src/cache/remote/remote-request.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../../src/lib/bytes.ts'
 import { slotOf } from '../../../src/lib/slot.ts'

@@ -5,7 +5,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { EXPIRY_IN, OPERATION_DELETE, OPERATION_SET } from '../../../src/cache/operation.ts'
-import { ANSWER_REFUSED, encodeRequest, KIND_OPERATION } from '../../../src/cache/remote/messages.ts'
+import { ANSWER_REFUSED, encodeRequest, KIND_OPERATION } from '../../../src/cache/remote/operation-messages.ts'
 import { ByteReader } from '../../../src/lib/bytes.ts'
 import { Entry, VALUE_JSON } from '../../../src/lib/entry.ts'
 import { slotOf } from '../../../src/lib/slot.ts'

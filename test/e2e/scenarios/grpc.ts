@@ -7,7 +7,7 @@ import type { Scenario } from '../scenario.ts'
 
 const NAMESPACE = 'jackdaw-e2e-grpc'
 const HOST = `grpc.${NAMESPACE}.example.com`
-const PROTO = fileURLToPath(new URL('../../../proto/cache.proto', import.meta.url))
+const PROTO = fileURLToPath(new URL('../../../proto/jackdaw/cache/v1/cache.proto', import.meta.url))
 const KEYS = 100
 const DEADLINE_MS = 5_000
 /** Time from readiness of the pods until the ingress has a route. */

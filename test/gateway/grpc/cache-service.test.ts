@@ -1,4 +1,4 @@
-/** The calls of proto/cache.proto with a generated client over real sockets. */
+/** The calls of proto/jackdaw/cache/v1/cache.proto with a generated client over real sockets. */
 
 import { status } from '@grpc/grpc-js'
 import { suite } from 'uvu'
@@ -12,6 +12,7 @@ import { SILENT } from '../../../src/lib/logger.ts'
 import { accessWith } from '../../support/access.ts'
 import { clientMemory } from '../../support/client-memory.ts'
 import { FAKE_MS, FAKE_WRITER } from '../../support/fake-cache.ts'
+import { FakeClock } from '../../support/fake-clock.ts'
 import { localCache } from '../../support/local-cache.ts'
 import { type Failure, GrpcClient } from './grpc-client.ts'
 import { CACHE, failuresOf, until, withGateway } from './running.ts'
@@ -74,6 +75,63 @@ test('a condition that is not met is FAILED_PRECONDITION without a write, and fa
     assert.equal(await client.call('Set', { key: k, value, if_version: version(2) }), { existed: true, version: version(3) })
     assert.equal(await client.call('Set', { key: k, value, if_present: true }), { existed: true, version: version(4) })
     assert.equal(await client.call('Delete', { key: k, if_version: version(4) }), { existed: true })
+  }))
+
+/** With a real cache of one member on a clock of its own. */
+function withLocalGateway(use: (running: { client: GrpcClient; clock: FakeClock }) => Promise<void>): Promise<void> {
+  const clock = new FakeClock()
+  return withGateway({ cache: localCache({ clock }).cache }, ({ client }) => use({ client, clock }))
+}
+
+test('a counter has all digits of a 64-bit integer, and keeps its first TTL', () =>
+  withLocalGateway(async ({ client, clock }) => {
+    const k = Buffer.from('visits')
+    assert.equal(await client.call('Increment', { key: k, ttl_ms: 5000 }), { value: 1 })
+    clock.advance(3000)
+    await client.call('Increment', { key: k, by: '9007199254740993', ttl_ms: 5000 })
+    assert.equal(await client.call('Increment', { key: k, by: '-9007199254740992' }), { value: 2 })
+    assert.is((await client.call<Failure>('Increment', { key: k, by: '9223372036854775807' })).name, 'overflow')
+    clock.advance(3000)
+    assert.equal(await client.call('Increment', { key: k, by: -5 }), { value: -5 })
+  }))
+
+test('Expire sets and removes the time to live', () =>
+  withLocalGateway(async ({ client }) => {
+    const k = Buffer.from('k')
+    const expiresAtMs = async (): Promise<number> => Number((await client.call<GetResponse>('Get', { key: k })).expires_at_ms)
+    assert.is((await client.call<Failure>('Expire', { key: k, ttl_ms: 5 })).name, 'key_not_found')
+    await client.call('Set', { key: k, value })
+    assert.equal(await client.call('Expire', { key: k, ttl_ms: 5000 }), {})
+    assert.ok((await expiresAtMs()) > 0)
+    for (const _ of ['removes it', 'has no effect']) assert.equal(await client.call('Expire', { key: k }), {})
+    assert.is(await expiresAtMs(), 0)
+    assert.is((await client.call<Failure>('Expire', { key: k, ttl_ms: 0 })).name, 'ttl_invalid')
+  }))
+
+test('several keys are set, read and deleted in one call', () =>
+  withLocalGateway(async ({ client }) => {
+    const [a, b, none] = ['a', 'b', 'none'].map((name) => Buffer.from(name))
+    const pairs = [
+      { key: b, value: Buffer.from('[1]'), kind: 'KIND_JSON' },
+      { key: a, value },
+    ]
+    assert.equal(await client.call('SetMany', { pairs, ttl_ms: 5000 }), {})
+    const { entries } = await client.call<SearchResponse>('GetMany', { keys: [a, none, b] })
+    assert.equal(
+      entries.map((entry) => [entry.key, entry.value, entry.kind, Number(entry.expires_at_ms) > 0]),
+      [
+        [a, value, 'KIND_STRING', true],
+        [b, Buffer.from('[1]'), 'KIND_JSON', true],
+      ],
+    )
+    assert.equal(await client.call('DeleteMany', { keys: [a, none, b] }), { deleted: 2 })
+    assert.is((await client.call<Failure>('SetMany', { pairs: [pairs[1], { ...pairs[0], value: Buffer.from('x') }] })).name, 'body_invalid')
+    assert.equal(await client.call('GetMany', { keys: [a, b] }), { entries: [] })
+    const large = { key: a, value: Buffer.alloc(1024 * 1024) }
+    await client.call('Set', large)
+    await client.call('Set', { ...large, key: b })
+    assert.is((await client.call<Failure>('GetMany', { keys: [a, b] })).name, 'message_too_large')
+    assert.is((await client.call<Failure>('DeleteMany', { keys: Array.from({ length: 10_001 }, () => a) })).name, 'body_too_large')
   }))
 
 test('the acknowledgement mode is passed with each write', () =>

@@ -1,4 +1,4 @@
-/** The calls of proto/cluster.proto. */
+/** The calls of proto/jackdaw/cluster/v1/cluster.proto. */
 import { status } from '@grpc/grpc-js'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

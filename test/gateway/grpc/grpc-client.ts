@@ -41,11 +41,11 @@ export class GrpcClient {
   readonly metadata = new Metadata()
 
   /**
-   * `service` is a full name, `file` a proto file in `proto/` or an absolute path. With `ca`, the
-   * client uses TLS.
+   * `service` is a full name. `file` is a name such as `cache.proto`, or an absolute path. With
+   * `ca`, the client uses TLS.
    */
   constructor(port: number, service: string, file: string, options: object = {}, ca: Buffer | null = null) {
-    const definition = loadSync(file.startsWith('/') ? file : `${root}proto/${file}`, OPTIONS)
+    const definition = loadSync(file.startsWith('/') ? file : `${root}proto/jackdaw/${file.replace('.proto', '')}/v1/${file}`, OPTIONS)
     let found: unknown = loadPackageDefinition(definition)
     for (const name of service.split('.')) found = (found as GrpcObject)[name]
     const local = { 'grpc.use_local_subchannel_pool': 1, ...options }

@@ -44,7 +44,7 @@ function descriptorSet(files: readonly Buffer[]): Buffer {
 }
 
 function health({ connect }: Running): GrpcClient {
-  return connect(HEALTH, 'health.proto')
+  return connect(HEALTH, new URL('../../support/fixtures/health.proto', import.meta.url).pathname)
 }
 
 test('a health check returns the current readiness for the server and each service', () => {

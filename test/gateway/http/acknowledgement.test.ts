@@ -17,6 +17,9 @@ interface Context {
 const test = suite<Context>('http acknowledgement')
 
 const WRITES: readonly (readonly [method: string, path: string, body: string])[] = [
+  ['POST', '/incr/a', ''],
+  ['PATCH', '/v1/a?ttl=1', ''],
+  ['POST', '/delete', '["b"]'],
   ['POST', '/set', '{"a":1,"b":2}'],
   ['PUT', '/v1/a', 'v'],
   ['POST', '/v1/a', 'v'],
@@ -37,8 +40,9 @@ test.after.each(async ({ gateway }) => {
   await gateway.close(0)
 })
 
-function send(port: number, method: string, path: string, body: string): Promise<Answer> {
-  return call(port, path, body === '' ? { method } : { method, body })
+function send(port: number, method: string, path: string, ack: string, body: string): Promise<Answer> {
+  const url = ack === '' ? path : `${path}${path.includes('?') ? '&' : '?'}${ack}`
+  return call(port, url, body === '' ? { method } : { method, body })
 }
 
 function code(answer: Answer): string {
@@ -49,13 +53,13 @@ test('the mode is passed with each write, and the default is local', async ({ po
   for (const [method, path, body] of WRITES) {
     for (const [query, ack] of [
       ['', ACK_LOCAL],
-      ['?ack=local', ACK_LOCAL],
-      ['?ack=replica', ACK_REPLICA],
-      ['?ack=all', ACK_ALL],
+      ['ack=local', ACK_LOCAL],
+      ['ack=replica', ACK_REPLICA],
+      ['ack=all', ACK_ALL],
     ] as const) {
       cache.acks.length = 0
-      assert.ok((await send(port, method, `${path}${query}`, body)).status < 300, `${method} ${path}`)
-      assert.equal([...new Set(cache.acks)], [ack], `${method} ${path}${query}`)
+      assert.ok((await send(port, method, path, query, body)).status < 300, `${method} ${path}`)
+      assert.equal([...new Set(cache.acks)], [ack], `${method} ${path} ${query}`)
     }
   }
 })
@@ -70,7 +74,7 @@ test('a conditional write also uses the mode', async ({ port, cache }) => {
 test('an invalid mode is rejected without a write', async ({ port, cache }) => {
   for (const [method, path, body] of WRITES) {
     for (const ack of ['', 'ALL', 'one', '1']) {
-      assert.is(code(await send(port, method, `${path}?ack=${ack}`, body)), '400 query_invalid', `${method} ${path}?ack=${ack}`)
+      assert.is(code(await send(port, method, path, `ack=${ack}`, body)), '400 query_invalid', `${method} ${path}?ack=${ack}`)
     }
   }
   assert.is(cache.executed + cache.held.size, 0)
@@ -79,9 +83,9 @@ test('an invalid mode is rejected without a write', async ({ port, cache }) => {
 test('missing replicas are 503, and a missing acknowledgement is 504', async ({ port, cache }) => {
   for (const [method, path, body] of WRITES) {
     cache.failure = new CacheError('NO_REPLICAS', 'nobody is there')
-    assert.is(code(await send(port, method, `${path}?ack=replica`, body)), '503 no_replicas')
+    assert.is(code(await send(port, method, path, 'ack=replica', body)), '503 no_replicas')
     cache.failure = new CacheError('NOT_CONFIRMED', 'nobody answers')
-    assert.is(code(await send(port, method, `${path}?ack=replica`, body)), '504 not_confirmed')
+    assert.is(code(await send(port, method, path, 'ack=replica', body)), '504 not_confirmed')
   }
 })
 
@@ -112,7 +116,7 @@ test('the OpenAPI document has the parameter on exactly these routes', async ({ 
       assert.match(JSON.stringify(responses), /no_replicas.*not_confirmed/s)
     }
   }
-  assert.equal(told.sort(), WRITES.map(([method, path]) => `${method} ${path.replace(/a$/, '{key}')}`).sort())
+  assert.equal(told.sort(), WRITES.map(([method, path]) => `${method} ${path.replace(/a(\?.*)?$/, '{key}')}`).sort())
 })
 
 test.run()

@@ -77,7 +77,8 @@ test('the key is the rest of the path, decoded once, with slashes', async ({ por
     const got = await call(port, `/get/${encodeURIComponent(key)}`, { headers: { accept: 'text/plain' } })
     assert.is(`${got.status} ${got.text}`, `200 value of ${key}`)
   }
-  assert.is((await call(port, '/get/a/b/c?x=1')).text, '"value of a/b/c"')
+  assert.is((await call(port, '/get/a/b/c?max-stale=1')).text, '"value of a/b/c"')
+  assert.match((await call(port, '/get/a/b/c?x=1')).text, /there is no parameter \\"x\\": this path has max-stale/)
   assert.is((await call(port, '/get//')).text, '"value of /"')
   assert.is((await call(port, '/get/a+b')).text, '"value of a+b"')
   assert.match(await raw(port, `GET http://any.host/get/a HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n`), /"value of a"$/)
@@ -238,7 +239,7 @@ test('a client that waits for 100 Continue receives it, unless its body is too l
 })
 
 test('unknown paths are 404, and known ones list their methods', async ({ port }) => {
-  for (const path of ['/get', '/sets', '/set/', '/search/x', '/favicon.ico', '/%ff']) {
+  for (const path of ['/gets', '/sets', '/set/', '/search/x', '/favicon.ico', '/%ff']) {
     const answer = errorOf(await call(port, path))
     assert.is(answer, path === '/%ff' ? '400 key_invalid' : '404 route_not_found', path)
   }
@@ -255,7 +256,7 @@ test('unknown paths are 404, and known ones list their methods', async ({ port }
     ['PUT', '/v1/ping', 'GET, HEAD, OPTIONS'],
     ['DELETE', '/v1/readiness', 'GET, HEAD, OPTIONS'],
     ['PUT', '/v1/keys/a', 'POST, GET, HEAD, DELETE, OPTIONS'],
-    ['PATCH', '/v1/a/b', 'GET, HEAD, PUT, POST, DELETE, OPTIONS'],
+    ['TRACE', '/v1/a/b', 'GET, HEAD, PUT, POST, PATCH, DELETE, OPTIONS'],
     ['PUT', '/keys', 'POST, OPTIONS'],
   ]
   for (const [method, path, allow] of cases) {
@@ -274,11 +275,14 @@ test('invalid HTTP is answered with JSON, and the connection is closed', async (
   assert.is(gateway.stats().malformedTotal, 3)
 })
 
-test('/ returns a web page to browsers and the pairs to other clients', async ({ port }) => {
+test('the paths of the admin port say where they are', async ({ port }) => {
+  for (const path of ['/metrics', '/healthz']) assert.match((await call(port, path)).text, 'admin port')
+  assert.not.match((await call(port, '/metric')).text, 'admin port')
+})
+
+test('/ redirects browsers to the console and returns the pairs to other clients', async ({ port }) => {
   const page = await call(port, '/', { headers: { accept: 'text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8' } })
-  assert.is(page.headers['content-type'], 'text/html; charset=utf-8')
-  assert.is(page.headers.vary, 'accept')
-  assert.match(page.text, 'curl')
+  assert.equal([page.status, page.headers.location, page.headers.vary], [302, '/console', 'accept'])
   for (const accept of ['*/*', 'application/json', 'application/json, text/plain, */*']) {
     assert.is((await call(port, '/', { headers: { accept } })).text, '{}')
   }

@@ -13,6 +13,7 @@ export function httpServer(options: Pick<HttpGatewayOptions, 'cache'> & Partial<
     logger: SILENT,
     observe: () => {},
     ready: () => ({ ok: true, reason: '' }),
+    overview: (_afterStep, done) => done({}),
     version: '1.2.3',
     maxBodyBytes: 16 * 1024,
     clientMemory: clientMemory(),

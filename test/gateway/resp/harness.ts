@@ -95,6 +95,11 @@ export function gatewaysOf(test: Test): (options?: Partial<RespGatewayOptions>) 
   }
 }
 
+/** A command as client libraries encode it. */
+export function bulks(...words: readonly string[]): string {
+  return `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`
+}
+
 function brief(text: string): string {
   return JSON.stringify(text.length > 1000 ? `${text.slice(0, 1000)}... (${text.length} bytes)` : text)
 }

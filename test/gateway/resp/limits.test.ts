@@ -132,6 +132,11 @@ test('EXEC answers what fits, and an error for each value that does not', async 
     `MULTI\nGET k\nGET k\nGET k\nMGET a k\nSET a 1\nGET a\nEXEC\nGET a`,
     `+OK\r\n${'+QUEUED\r\n'.repeat(6)}*6\r\n${bulk(value).repeat(2)}${TOO_LARGE.repeat(2)}+OK\r\n$1\r\n1\r\n$1\r\n1\r\n`,
   )
+  // SINTER needs all results together.
+  await client.ask(
+    `MULTI\nSINTER s\nGET k\nGET k\nGET k\nSET a 2\nEXEC\nGET a`,
+    `+OK\r\n${'+QUEUED\r\n'.repeat(5)}*5\r\n*0\r\n${bulk(value).repeat(2)}${TOO_LARGE}+OK\r\n$1\r\n2\r\n`,
+  )
 })
 
 test('commands in EXEC that are no operations share its limit', async () => {
@@ -140,7 +145,7 @@ test('commands in EXEC that are no operations share its limit', async () => {
   client.send('COMMAND\r\nECHO end\r\n')
   const commands = (await client.readTo('$3\r\nend\r\n')).slice(0, -'$3\r\nend\r\n'.length)
   const fitting = Math.floor((256 * 1024 - 21 * 128) / commands.length)
-  assert.ok(fitting > 5 && fitting < 19)
+  assert.ok(fitting > 1 && fitting < 19)
   await client.ask(
     `MULTI\n${'COMMAND\n'.repeat(20)}PING\nEXEC\nPING`,
     `+OK\r\n${'+QUEUED\r\n'.repeat(21)}*21\r\n${commands.repeat(fitting)}${TOO_LARGE.replace('1048576', '262144').repeat(20 - fitting)}+PONG\r\n+PONG\r\n`,

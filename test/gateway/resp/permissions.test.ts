@@ -100,6 +100,9 @@ test('keys: every path of execution refuses them', async () => {
   await one.ask('MGET b a', NO_KEY)
   await one.ask('INCR a', NO_KEY)
   await one.ask('RENAME b a', NO_KEY)
+  await one.ask('SORT bl STORE a', NO_KEY)
+  await one.ask('SORT bl BY nosort STORE b2', ':0\r\n')
+  for (const option of ['BY b*', 'GET b*', 'GET #']) await one.ask(`SORT bl ${option}`, NO_KEY)
   await one.ask('MULTI\nSET a 1\nEXEC', `+OK\r\n${NO_KEY}-EXECABORT Transaction discarded because of previous errors.\r\n`)
   await one.ask('EVAL "return 1" 1 a', NO_KEY)
   await one.ask('WATCH a', NO_KEY)
@@ -110,6 +113,9 @@ test('commands and channels of other categories are refused', async () => {
   const one = await client()
   await one.ask('AUTH web secret', '+OK\r\n')
   await one.ask('FLUSHALL', noCommand('flushall'))
+  await one.ask('INVALIDATE PREFIX b', NO_KEY)
+  await one.ask('INVALIDATE DRYRUN PREFIX b', NO_KEY)
+  await one.ask('INVALIDATE PREFIX a:1', '+OK\r\n')
   await one.ask('CONFIG SET maxclients 1', noCommand('config|set'))
   await one.ask('SUBSCRIBE news other', NO_CHANNEL)
   await one.ask('PSUBSCRIBE news.*', NO_CHANNEL)
@@ -133,6 +139,13 @@ test('the commands of a script are checked, too', async () => {
   )
 })
 
+test('SEARCH with VALUES needs the permission for GET', async () => {
+  const { client } = await start({ access: accessWith('user default on nopass ~* +search') })
+  const one = await client()
+  await one.ask('SEARCH', '*2\r\n$0\r\n\r\n*0\r\n')
+  await one.ask('SEARCH VALUES', noCommand('get'))
+})
+
 test('lists show only keys that the user may read', async () => {
   const { client } = await start({ access: accessWith('user default on nopass ~* +@all\nuser web on >secret ~a* %W~c* +@all') })
   const one = await client()
@@ -141,6 +154,7 @@ test('lists show only keys that the user may read', async () => {
   await one.ask('AUTH web secret', '+OK\r\n')
   await one.ask('KEYS *', '*2\r\n$2\r\na1\r\n$2\r\na2\r\n')
   await one.ask('SEARCH', '*2\r\n$0\r\n\r\n*2\r\n$2\r\na1\r\n$2\r\na2\r\n')
+  await one.ask('SEARCH VALUES', '*2\r\n$0\r\n\r\n*4\r\n$2\r\na1\r\n$1\r\n1\r\n$2\r\na2\r\n$1\r\n1\r\n')
   await one.ask('DEL a2', ':1\r\n')
   await one.ask('SCAN 0 COUNT 1000', '*2\r\n$1\r\n0\r\n*1\r\n$2\r\na1\r\n')
   await one.ask('RANDOMKEY', '$2\r\na1\r\n')

@@ -2,7 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { OPERATION_GET, Operation } from '../../../src/cache/operation.ts'
-import { executeInParallel } from '../../../src/gateway/resp/execute/parallel-operations.ts'
+import { executeInParallel } from '../../../src/gateway/parallel-operations.ts'
 import { SystemClock } from '../../../src/lib/clock.ts'
 import { forEachInSlices } from '../../../src/lib/time-slice.ts'
 import { localCache } from '../../support/local-cache.ts'

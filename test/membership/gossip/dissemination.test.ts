@@ -15,7 +15,7 @@ for (const [members, limit] of [
   [99, 8],
   [100, 12],
 ] as const) {
-  test(`with ${members} members, an update is sent ${limit} times`, () => assert.is(retransmitLimit(4, members), limit))
+  test(`with ${members} members, an update is sent ${limit} times`, () => assert.is(retransmitLimit(members), limit))
 }
 
 test('new updates are sent first, then those with the fewest transmissions', () => {

@@ -10,7 +10,7 @@ const nobodyIsMet = (): boolean => false
 
 /** Returns the times at which a seed without a response is contacted. */
 function attempts(joined: boolean, untilMs: number): number[] {
-  const seeds = new Seeds(new SeededRandom(1), 5_000)
+  const seeds = new Seeds(new SeededRandom(1))
   seeds.replace(['a:1'], 0)
   const times: number[] = []
   for (let nowMs = 0; nowMs < untilMs; nowMs += 10) {
@@ -41,7 +41,7 @@ test('after joining: the first attempts are as fast, and later ones are 5 to 10 
 })
 
 test('a seed that is being contacted or has been met is skipped', () => {
-  const seeds = new Seeds(new SeededRandom(1), 5_000)
+  const seeds = new Seeds(new SeededRandom(1))
   seeds.replace(['a:1', 'b:1', 'c:1'], 0)
   assert.equal(
     seeds.takeDue(0, 9, (address) => address === 'b:1'),
@@ -51,7 +51,7 @@ test('a seed that is being contacted or has been met is skipped', () => {
 })
 
 test('the member that responded at a seed is remembered', () => {
-  const seeds = new Seeds(new SeededRandom(1), 5_000)
+  const seeds = new Seeds(new SeededRandom(1))
   seeds.replace(['host-name:1'], 0)
   seeds.takeDue(0, 1, nobodyIsMet)
   seeds.tried('host-name:1', 'a-0', true, 0)
@@ -62,7 +62,7 @@ test('the member that responded at a seed is remembered', () => {
 })
 
 test('a new list keeps the backoff of its known seeds', () => {
-  const seeds = new Seeds(new SeededRandom(1), 5_000)
+  const seeds = new Seeds(new SeededRandom(1))
   seeds.replace(['a:1'], 0)
   seeds.takeDue(0, 1, nobodyIsMet)
   seeds.tried('a:1', undefined, false, 0)

@@ -188,6 +188,16 @@ test('a leaving member does not refute', () => {
   assert.not(node.events.some((line) => line.endsWith('declared dead')))
 })
 
+test('a process that has not joined learns of no member from a packet, because its generation may still change', () => {
+  const cluster = new SwimCluster(1)
+  const node = cluster.start('a-0', { seeds: [] })
+  const scripted = new ScriptedNode(cluster, 'p-0')
+  scripted.tell(node, scripted.record)
+  assert.equal(node.swim.members(), [])
+  scripted.pushPull(node, [scripted.record])
+  assert.is(node.swim.members().length, 1)
+})
+
 test('an earlier process with our name is informed about this one', () => {
   const { cluster, node, scripted } = scene()
   cluster.clock.advance(2_000)

@@ -3,6 +3,7 @@ import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ByteReader, ByteWriter, MalformedError } from '../../../src/lib/bytes.ts'
+import type { InvalidationRule } from '../../../src/lib/invalidation-rule.ts'
 import { SLOT_COUNT } from '../../../src/lib/slot.ts'
 import { SlotSet } from '../../../src/lib/slot-set.ts'
 import { ZERO_STAMP } from '../../../src/lib/version.ts'
@@ -58,14 +59,20 @@ function plain(groups: ReadonlyMap<Term, SlotSet>): unknown {
   return [...groups].map(([of, slots]) => [of, [...slots]])
 }
 
+function ruleFor(scope: number | Uint8Array, index: number): InvalidationRule {
+  const stamp = { ms: 2 ** 47 - index, counter: index }
+  return typeof scope === 'number'
+    ? { scope: 'database', ...stamp, database: scope }
+    : { scope: 'prefix', ...stamp, prefix: Buffer.from(scope) }
+}
+
 test('a table comes back as it was published', () => {
   const tables = fc.record({
     version: fc.integer({ min: 0, max: 2 ** 48 - 1 }),
     primaryVersion: fc.integer({ min: 0, max: 2 ** 48 - 1 }),
-    flushWatermarks: fc.array(fc.record({ ms: fc.integer({ min: 0, max: 2 ** 47 }), counter: fc.integer({ min: 0, max: 0xffff }) }), {
-      minLength: 1,
-      maxLength: 16,
-    }),
+    rules: fc
+      .uniqueArray(fc.oneof(fc.integer({ min: 0, max: 15 }), fc.uint8Array({ minLength: 1, maxLength: 256 })))
+      .map((scopes) => scopes.map(ruleFor)),
     complete: slotSets,
     primaries: fc.array(fc.tuple(terms, slotSets), { maxLength: 5 }).map((groups) => new Map(groups)),
   })
@@ -74,10 +81,10 @@ test('a table comes back as it was published', () => {
       const back = decodeTable(encodeTable(table))
       assert.is(back.version, table.version)
       assert.is(back.primaryVersion, table.primaryVersion)
-      assert.equal(
-        back.flushWatermarks,
-        table.flushWatermarks.map((stamp) => ({ ...stamp })),
-      )
+      const describe = (rule: InvalidationRule): string =>
+        `${rule.scope === 'prefix' ? rule.prefix.toString('hex') : rule.database} ${rule.ms} ${rule.counter}`
+      const sorted = (rules: readonly InvalidationRule[]): string[] => rules.map(describe).sort()
+      assert.equal(sorted(back.rules), sorted(table.rules))
       assert.ok(back.complete.equals(table.complete))
       assert.equal(plain(back.primaries), plain(table.primaries))
     }),
@@ -86,9 +93,7 @@ test('a table comes back as it was published', () => {
 
 test('a table of all slots under one term each fits, and comes back', () => {
   const primaries = new Map(Array.from({ length: SLOT_COUNT }, (_, slot) => [term('me', slot), SlotSet.of([slot])]))
-  const back = decodeTable(
-    encodeTable({ version: 1, primaryVersion: 2, flushWatermarks: [ZERO_STAMP], complete: SlotSet.all(), primaries }),
-  )
+  const back = decodeTable(encodeTable({ version: 1, primaryVersion: 2, rules: [], complete: SlotSet.all(), primaries }))
   assert.is(back.primaries.size, SLOT_COUNT)
   assert.is(back.complete.size, SLOT_COUNT)
   assert.equal(plain(back.primaries), plain(primaries))
@@ -163,7 +168,7 @@ test('what is appended by a later version is ignored', () => {
   const table = {
     version: 1,
     primaryVersion: 2,
-    flushWatermarks: [ZERO_STAMP],
+    rules: [],
     complete: SlotSet.of([3]),
     primaries: new Map([[term('a', 1), SlotSet.of([3])]]),
   }
@@ -179,13 +184,13 @@ test('what is truncated at any byte is malformed', () => {
   const table = encodeTable({
     version: 1,
     primaryVersion: 2,
-    flushWatermarks: [ZERO_STAMP],
+    rules: [],
     complete: slots,
     primaries: new Map([[term('a', 1), slots]]),
   })
   /** Last, the lengths with which earlier versions end the message. */
   const cases: readonly (readonly [Buffer, (body: Buffer) => unknown, ...number[]])[] = [
-    [table, decodeTable, table.length - 9, table.length - 10],
+    [table, decodeTable, table.length - 4, table.length - 133, table.length - 134],
     [encodeSlotSet(slots), decodeSlotSet],
     [encodeSlotStatus(slots, () => status), decodeSlotStatus, encodeSlotStatus(slots, () => status).length - 8],
   ]

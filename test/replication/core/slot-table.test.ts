@@ -361,4 +361,16 @@ test('slots are gathered by key', () => {
   )
 })
 
+test('a copy that every owner had needs no merge after a transfer, but after a crash: the replicas may have crashed too', () => {
+  for (const isCrash of [false, true]) {
+    const { gone, table } = new Told()
+    table.adopt(SLOT, term('a', 1))
+    table.copyReceived(SLOT)
+    table.markMerged(SLOT, 'any')
+    if (isCrash) gone.add('a/1')
+    table.adopt(SLOT, term('b', 2))
+    assert.is(table.needsMerge(SLOT), isCrash)
+  }
+})
+
 test.run()

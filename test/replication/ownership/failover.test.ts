@@ -51,7 +51,7 @@ class Scene {
   readonly failover: Failover
   readonly failoverFetch: FailoverFetch
   readonly found: string[] = []
-  readonly #present = new ClusterView({ ringNames: NAMES, present: present('me', 'third'), confirmedGone: ['holder'], replicas: 1 })
+  view = new ClusterView({ ringNames: NAMES, present: present('me', 'third'), confirmedGone: ['holder'], replicas: 1 })
 
   /**
    * `believed`: whose term the third goes by. Where that is none that `me` knows, its copy is
@@ -79,7 +79,7 @@ class Scene {
       clock: this.clock,
       calls,
       table: this.table,
-      view: () => this.#present,
+      view: () => this.view,
       isGone: (name) => name === 'holder' && this.holderIsGone,
     })
     const replicas = new Replicas(context)
@@ -172,6 +172,20 @@ test('a slot whose holder is back by then is left to it, with a copy that is to 
   assert.ok(sameTerm(scene.table.term(SLOT), term('holder', 5)))
   assert.not(scene.table.isInSync(SLOT))
   assert.not(scene.taken.includes(SLOT))
+})
+
+test('a candidate that loses sight of the majority while it fetches entries begins again', () => {
+  const scene = new Scene()
+  scene.view = new ClusterView({ ringNames: NAMES, present: present('me'), confirmedGone: ['holder'], replicas: 1 })
+  scene.onFetched?.()
+  scene.clock.advance(10)
+  assert.is(scene.table.role(SLOT), NONE)
+  for (let i = 0; i < 20; i++) {
+    scene.failover.tick(scene.clock.now())
+    scene.clock.advance(TICK_MS)
+  }
+  assert.is(scene.table.role(SLOT), PRIMARY)
+  assert.is(scene.table.term(SLOT)?.hasQuorum, false)
 })
 
 test('a better copy whose member takes this one for the holder is not waited for: it would wait for ever', () => {

@@ -34,7 +34,8 @@ function scene(): Scene {
   const held = new SlotSet()
   held.add(7)
   const table = { primariesByTerm: () => new Map([[term('a', 1), held]]), adopt: () => {} }
-  const context = { clock, logger: SILENT, table, routesChangedSoon: () => {} } as unknown as Context
+  const view = { ring: { names: ['a', 'b'] } }
+  const context = { clock, logger: SILENT, table, view: () => view, routesChangedSoon: () => {} } as unknown as Context
   const made: Scene = {
     clock,
     fence: new Fence(
@@ -69,14 +70,17 @@ test('it is down while the event loop turns', () => {
   assert.is(s.queries, 0)
 })
 
-test('a pause of a second raises it before the first tick, until the others have answered', () => {
+test('a pause of a second raises it before the first tick, until the others have answered and the old input was read', () => {
   const s = scene()
   s.tickFor(200)
   s.clock.advance(1_000)
   assert.is(s.fence.isFenced, true)
   assert.is(s.queries, 1)
   s.answer()
-  assert.is(s.fence.isFenced, false)
+  s.clock.advance(99)
+  assert.equal([s.fence.isFenced, s.fence.wasPaused], [true, true])
+  s.clock.advance(1)
+  assert.equal([s.fence.isFenced, s.fence.wasPaused], [false, false])
 })
 
 test('it stays up where somebody could not be asked, who is asked again', () => {
@@ -86,8 +90,9 @@ test('it stays up where somebody could not be asked, who is asked again', () => 
   assert.is(s.fence.isFenced, true)
   s.answer(1)
   assert.is(s.fence.isFenced, true)
-  s.clock.advance(50)
+  s.clock.advance(100)
   assert.is(s.queries, 2)
+  assert.is(s.fence.isFenced, true)
   s.answer()
   assert.is(s.fence.isFenced, false)
 })

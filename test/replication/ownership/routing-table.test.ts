@@ -5,7 +5,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SlotSet } from '../../../src/lib/slot-set.ts'
-import { ZERO_STAMP } from '../../../src/lib/version.ts'
 import { ClusterView } from '../../../src/placement/index.ts'
 import type { Context } from '../../../src/replication/core/context.ts'
 import { encodeTable } from '../../../src/replication/core/messages.ts'
@@ -65,7 +64,7 @@ function tableOf(version: number): Buffer {
   return encodeTable({
     version,
     primaryVersion: version,
-    flushWatermarks: [ZERO_STAMP],
+    rules: [],
     complete: new SlotSet(),
     primaries: new Map([[term(OTHER.name, 5), SlotSet.of([7])]]),
   })

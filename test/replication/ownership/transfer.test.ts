@@ -10,7 +10,13 @@ import { HybridClock } from '../../../src/lib/hybrid-clock.ts'
 import { slotOf } from '../../../src/lib/slot.ts'
 import { SlotSet } from '../../../src/lib/slot-set.ts'
 import { ClusterView, compareTerms, type Term } from '../../../src/placement/index.ts'
-import { decodeSlotSet, encodeSlotSet, KIND_TRANSFER_OFFER, KIND_TRANSFER_STATUS } from '../../../src/replication/core/messages.ts'
+import {
+  decodeSlotSet,
+  encodeSlotSet,
+  KIND_RESEND_ENTRY,
+  KIND_TRANSFER_OFFER,
+  KIND_TRANSFER_STATUS,
+} from '../../../src/replication/core/messages.ts'
 import { MIGRATING, NONE, PRIMARY, SlotTable } from '../../../src/replication/core/slot-table.ts'
 import { OwnershipTransfer } from '../../../src/replication/ownership/transfer.ts'
 import { Replicas } from '../../../src/replication/replicas/replicas.ts'
@@ -96,6 +102,7 @@ class Member {
         store.apply(read, 0)
         return -1
       },
+      delta: () => -1,
       dropped: () => {},
       touched: () => {},
       follow: (_session, under, slots) => {
@@ -133,6 +140,9 @@ class Member {
         session.statusChanged()
       },
       gap: () => {},
+      awaited: null,
+      observes: false,
+      changed: () => {},
       statusFor: (session) => {
         const complete = new SlotSet()
         for (const slot of table.inSyncSet()) if (table.term(slot)?.name === session.peer.name) complete.add(slot)
@@ -360,6 +370,29 @@ test('all that was written before the grant is there when the heir takes over', 
   scene.clock.advance(200)
   assert.ok(written > 10 && looked > 0)
   assert.ok(scene.b.table.isPrimary(slot))
+})
+
+test('the former owner of a slot still sends an entry that the new one has requested', () => {
+  const scene = new Scene()
+  const key = Buffer.from('some key')
+  const slot = slotOf(key)
+  scene.held([slot])
+  scene.a.write('some key', 'v')
+  scene.clock.advance(10)
+  const found = entry('', '', 0)
+  assert.ok(scene.b.store.peek(key, 0, key.length, found))
+  scene.b.store.drop(key, 0, key.length, found)
+  for (const role of [MIGRATING, NONE]) {
+    if (role === MIGRATING) scene.announces = false
+    scene.leave()
+    scene.clock.advance(200)
+    assert.is(scene.a.table.role(slot), role)
+    scene.b.calls.tell('a', KIND_RESEND_ENTRY, key)
+    scene.clock.advance(10)
+    assert.ok(scene.b.store.peek(key, 0, key.length, found))
+    scene.b.store.drop(key, 0, key.length, found)
+    scene.announces = true
+  }
 })
 
 test('the preferred member gets its slots back once it has been complete for 5 s, and no others', () => {

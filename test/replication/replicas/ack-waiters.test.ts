@@ -34,6 +34,7 @@ class Follower {
       nextEpoch: () => ++epoch,
       reset: () => {},
       followsOtherPrimary: () => {},
+      observerChanged: () => {},
     })
     this.#receivers = new ReplicationReceiver(peer('primary'), clock, this.#recorder)
     this.connect()

@@ -31,6 +31,7 @@ class Scene {
       nextEpoch: () => 1,
       reset: () => {},
       followsOtherPrimary: () => {},
+      observerChanged: () => {},
     })
     this.sessions.set(name, session)
     this.assignments.sessionsChanged()

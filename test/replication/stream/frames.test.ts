@@ -169,7 +169,7 @@ test('a check of more slots than there are is malformed', () => {
 })
 
 test('a heartbeat of an earlier version returns nothing', () => {
-  assert.is(decodeProgress(new ByteReader(Buffer.alloc(0))), 0)
+  assert.equal(decodeProgress(new ByteReader(Buffer.alloc(0))), { echo: 0, hasChanges: false })
 })
 
 test('a heartbeat has no frames', () => {
@@ -207,6 +207,7 @@ test('an acknowledgement comes back as it went in, with or without a status', ()
       sentMs: fc.integer({ min: 0, max: 2 ** 48 - 1 }),
       status: fc.option(fc.record({ complete: slotSets, otherPrimary: slotSets })),
       refused: fc.option(slotSets),
+      awaited: fc.option(slotSets),
     },
     { noNullPrototype: true },
   )
@@ -217,6 +218,8 @@ test('an acknowledgement comes back as it went in, with or without a status', ()
       assert.equal([back.sequence, back.sentMs], [ack.sequence, ack.sentMs])
       assert.is(back.refused === null, ack.refused === null)
       if (ack.refused) assert.ok(back.refused?.equals(ack.refused))
+      assert.is(back.awaited === null, ack.awaited === null)
+      if (ack.awaited) assert.ok(back.awaited?.equals(ack.awaited))
       assert.is(back.status === null, ack.status === null)
       if (ack.status === null) return
       assert.ok(back.status?.complete.equals(ack.status.complete))
@@ -230,7 +233,7 @@ test('an acknowledgement that is truncated is malformed, but for one that ends a
     const writer = new ByteWriter(64)
     status?.complete.encode(writer)
     const earlier = 4 + 6 + 1 + writer.length
-    const whole = encodeAck({ epoch: 1, sequence: 2, sentMs: 3, status, refused: SLOTS })
+    const whole = encodeAck({ epoch: 1, sequence: 2, sentMs: 3, status, refused: SLOTS, awaited: SLOTS })
     for (let length = 0; length < whole.length; length++) {
       if (length === earlier) {
         const { sequence, sentMs, refused } = decodeAck(new ByteReader(whole.subarray(0, length)))

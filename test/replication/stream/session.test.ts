@@ -37,6 +37,7 @@ class Session {
     followsOtherPrimary: () => {
       this.disownings++
     },
+    observerChanged: () => {},
   })
   out: FakeLink | null = null
   back: FakeLink | null = null

@@ -104,14 +104,21 @@ test('a beaten primary was in sync until the other was heard of last: what was c
   const lastHeardMs = scene.hybrid.physicalMs()
   scene.review(20, false)
   assert.is(scene.deposed(lastHeardMs + 5000), 1)
-  const inSync = new Scene().held().review(3, true).answered().review(10, true)
-  assert.is(inSync.deposed(inSync.hybrid.physicalMs() - 5000), 0, 'it would have seen that')
+  const inSync = new Scene().held().review(3, true).answered().review(20, true)
+  assert.is(inSync.deposed(inSync.hybrid.physicalMs() - 15_000), 0, 'it would have seen that')
+})
+
+test('a deletion that waited for a new owner has a version from before the last contact, and the copy has not seen it', () => {
+  const scene = new Scene().held().review(3, true).answered().review(20, true)
+  const lastHeardMs = scene.hybrid.physicalMs()
+  scene.review(20, false)
+  assert.is(scene.deposed(lastHeardMs - 5000), 1)
 })
 
 test('an acknowledgement after a silence does not count before the other has said what it holds', () => {
   for (const answered of [false, true]) {
     const scene = new Scene().held().review(3, true).answered().review(10, true).review(20, false)
-    const deletedMs = scene.hybrid.physicalMs() - 5000
+    const deletedMs = scene.hybrid.physicalMs() - 15_000
     scene.review(1, true)
     assert.equal(
       scene.asked.map((one) => one.peer.name),
@@ -132,7 +139,7 @@ test('who claimed with a copy that was not complete is in sync no further than t
     scene.watermarks.beforeTakeover(SLOT)
     scene.held().review(3, true).answered()
     const deletedMs = scene.hybrid.physicalMs()
-    scene.review(10, true)
+    scene.review(20, true)
     assert.is(scene.deposed(deletedMs), discarded)
   }
 })
@@ -146,6 +153,14 @@ test('tombstones are collected by who sees more than half of all, and holds the 
   assert.not(scene.watermarks.mayPurge(SLOT))
 })
 
+test('under a minority term no tombstone is purged: an earlier owner with a quorum term may return without it', () => {
+  const scene = new Scene()
+  scene.table.take(SLOT, { ...term('me', 1), hasQuorum: false })
+  assert.not(scene.watermarks.mayPurge(SLOT))
+  scene.table.take(SLOT, term('me', 2))
+  assert.ok(scene.watermarks.mayPurge(SLOT))
+})
+
 test('what is at or below the mark is doubtful, but for tombstones; without a mark nothing is', () => {
   const scene = new Scene()
   const of = (ms: number, counter: number): boolean => scene.known.mayBeDeleted(entry(KEY, 'v', ms, counter), SLOT)
@@ -155,6 +170,22 @@ test('what is at or below the mark is doubtful, but for tombstones; without a ma
   const tombstone = entry(KEY, '', 9)
   tombstone.tombstone = true
   assert.not(scene.known.mayBeDeleted(tombstone, SLOT))
+})
+
+test('an old invalidation rule becomes the purge watermark of all slots, where the others must have it', () => {
+  const scene = new Scene()
+  const ms = scene.hybrid.physicalMs()
+  scene.store.invalidate({ scope: 'prefix', prefix: Buffer.from('user:'), ms, counter: 0 }, ms)
+  scene.clock.advance(890_000)
+  scene.review(1, true)
+  assert.is([...scene.store.rules].length, 1, 'it is not old enough')
+  scene.present = ['me']
+  scene.clock.advance(20_000)
+  scene.review(1, false)
+  assert.is([...scene.store.rules].length, 1, 'most members may not have it')
+  scene.present = ['me', 'other']
+  scene.review(1, true)
+  assert.equal([[...scene.store.rules], scene.known.of(SLOT), scene.known.of(0)], [[], { ms, counter: 0 }, { ms, counter: 0 }])
 })
 
 test.run()

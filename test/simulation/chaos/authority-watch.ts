@@ -194,9 +194,9 @@ export class AuthorityWatch {
       this.#verdict.broken(this.#plan.strict.flawless ? 'planned moves have one executor' : 'one member executes', both)
       return
     }
-    const handed = watched.granted[slot] ?? null
-    const theirs = replication.term(slot)
-    if (handed !== null && sameTerm(handed, theirs) && this.#knowsAlive(life, handed)) {
+    // A later term replaces a grant: the other member may be cut off from those who took it over.
+    const isGrant = before !== null && sameTerm(watched.granted[slot] ?? null, before)
+    if (isGrant && sameTerm(before, replication.term(slot)) && this.#knowsAlive(life, before)) {
       this.#verdict.broken('planned moves have one executor', `${both}, to whom it had granted the slot and who is alive to it`)
     }
     const unmet = life.node.internals.membership.member(other.life.name) === undefined

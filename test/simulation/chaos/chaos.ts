@@ -9,10 +9,12 @@ import { SLOT_COUNT } from '../../../src/lib/slot.ts'
 import { type Cluster, cluster } from '../../support/cluster.ts'
 import { AuthorityWatch } from './authority-watch.ts'
 import { Clients } from './clients.ts'
+import { Collections } from './collections.ts'
 import { DataWatch } from './data-watch.ts'
 import { Faults } from './faults.ts'
 import { Fleeting } from './fleeting.ts'
 import { Impatient } from './impatient.ts'
+import { NearCaches } from './near-caches.ts'
 import { describePlan, planOf } from './plan.ts'
 import { previousRelease } from './rewrites.ts'
 import { Scripts } from './scripts.ts'
@@ -70,6 +72,8 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
   const impatient = new Impatient(run, plan, { trace, verdict })
   const transfers = new Transfers(run, plan, { clients, trace, verdict })
   const scripts = new Scripts(run, plan, { clients, trace, verdict })
+  const collections = new Collections(run, plan, { clients, trace, verdict })
+  const nearCaches = new NearCaches(run, plan, { faults, trace, verdict })
   const authority = new AuthorityWatch(run, plan, faults, verdict)
   const data = new DataWatch(run, plan, { clients, faults, trace, verdict })
   run.watcher = {
@@ -98,6 +102,8 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
   impatient.start()
   transfers.start()
   scripts.start()
+  collections.start()
+  nearCaches.start()
   run.clock.advance(QUIET_MS)
   faults.begin()
   run.clock.advance(plan.chaosMs)
@@ -109,6 +115,8 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
   impatient.stop()
   transfers.stop()
   scripts.stop()
+  collections.stop()
+  nearCaches.stop()
   const evicting = plan.kind === 'pressure'
   // A move may be under way at the very moment at which all agree: the heir has taken its slots,
   // and who gave them has not heard of it (seed 79).
@@ -117,6 +125,8 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
     clients.underWay === 0 &&
     transfers.idle &&
     scripts.idle &&
+    collections.idle &&
+    nearCaches.idle &&
     !moving() &&
     run.disagreement(evicting) === null &&
     membershipDisagreement(run.lives.values()) === null &&
@@ -133,6 +143,8 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
     fleeting.judge()
     transfers.judge()
     scripts.judge()
+    collections.judge()
+    nearCaches.judge()
     if (!within(STRENGTHEN_MS, () => weakSlots(run.lives.values()) === 0, 250)) {
       verdict.broken(
         'weak becomes strong',

@@ -4,7 +4,9 @@
  * and end, when a copy is deleted, and every so often.
  */
 import { ACK_REPLICA } from '../../../src/cache/operation.ts'
-import { Entry } from '../../../src/lib/entry.ts'
+import { showAsJson } from '../../../src/collections/index.ts'
+import { Entry, isCollection } from '../../../src/lib/entry.ts'
+import { VALUE_HASH } from '../../../src/lib/item.ts'
 import { SLOT_COUNT } from '../../../src/lib/slot.ts'
 import { compareStamps } from '../../../src/lib/version.ts'
 import { sameTerm } from '../../../src/placement/index.ts'
@@ -89,8 +91,8 @@ export class DataWatch {
     this.#trace.effect(`${life.name} starts at ${life.host}`)
     const { replication, store } = life.node.internals
     const write = replication.write.bind(replication)
-    replication.write = (entry, slot, place) => {
-      const outcome = write(entry, slot, place)
+    replication.write = (entry, slot, place, delta) => {
+      const outcome = write(entry, slot, place, delta)
       this.#trace.effect(`${life.name} writes ${entry.keyBytes()} at ${entry.ms}-${entry.counter}: ${outcome}`)
       return outcome
     }
@@ -147,8 +149,7 @@ export class DataWatch {
     }
     if (network.stalledBytes > 0) this.#verdict.broken('queues are bounded', `at rest ${network.stalledBytes} bytes wait on streams`)
     if (clock.pending > MAX_TIMERS * lives.size) this.#verdict.broken('queues are bounded', `${clock.pending} timers at rest`)
-    // Members that are full drop each what it likes.
-    if (this.#plan.kind !== 'pressure') this.#compareContents()
+    this.#compareContents()
   }
 
   #look(): void {
@@ -238,7 +239,8 @@ export class DataWatch {
   #mayBeForgotten(entry: Entry): boolean {
     const key = entry.keyBytes().toString()
     if (key.startsWith(FLEETING)) return true
-    for (const { node } of this.#cluster.lives.values()) if (compareStamps(entry, node.internals.store.flushWatermark) <= 0) return true
+    for (const { node } of this.#cluster.lives.values())
+      if (entry.ms <= node.internals.store.rules.latestMs(entry.key, entry.keyStart, entry.keyEnd)) return true
     if (this.#plan.lifetimes.tombstoneMs === undefined) return false
     const history = this.#clients.histories.find((one) => one.key === key)
     return history?.steps.some(({ value, fate }) => value === undefined && fate !== 'refused') === true
@@ -261,7 +263,8 @@ export class DataWatch {
         const found = contentsOf(life, slot)
         for (const key of new Set([...wanted.keys(), ...found.keys()])) {
           const [one, other] = [wanted.get(key), found.get(key)]
-          if (one === other) continue
+          // Members that are full drop each what it likes.
+          if (one === other || (this.#plan.kind === 'pressure' && versionOf(one) !== versionOf(other))) continue
           const differ = `slot ${slot}: ${key} is ${one} at ${primary.name} and ${other} at ${life.name}`
           this.#verdict.broken('owners hold the same', differ)
         }
@@ -306,12 +309,26 @@ function holds({ node }: Life, entry: Entry): boolean {
   return node.internals.store.peek(key, 0, key.length, found) && compareStamps(found, entry) >= 0
 }
 
+const VERSION = ' of '
+
+function versionOf(content: string | undefined): string {
+  return content?.slice(content.lastIndexOf(VERSION)) ?? ''
+}
+
+/** Two copies of a hash may have its fields in another order. */
+function textOf(entry: Entry): string {
+  if (!isCollection(entry.kind)) return entry.valueBytes().toString().slice(0, 20)
+  const isHash = entry.kind === VALUE_HASH
+  const json = JSON.parse(showAsJson(entry.copy()).valueBytes().toString()) as object
+  return isHash ? Object.entries(json).sort().join() : JSON.stringify(json)
+}
+
 /** By key: the version and what it says. */
 function contentsOf(life: Life, slot: number): Map<string, string> {
   return new Map(
     entriesOf(life, slot).map((entry) => {
-      const value = entry.tombstone ? 'deleted' : entry.valueBytes().toString().slice(0, 20)
-      return [entry.keyBytes().toString(), `${value} of ${entry.ms}-${entry.counter}/${entry.writer}`]
+      const version = `${entry.ms}-${entry.counter}/${entry.writer}`
+      return [entry.keyBytes().toString(), `${entry.tombstone ? 'deleted' : textOf(entry)}${VERSION}${version}`]
     }),
   )
 }

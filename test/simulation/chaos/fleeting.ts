@@ -1,11 +1,12 @@
 /**
- * Fleeting clients: they write keys that expire soon, read them again, and flush the cache now and
- * then. What is past its time, or was written before a flush, is never to be read again: not while
- * members come and go, and not at rest.
+ * Fleeting clients: they write keys that expire soon, read them again, and now and then flush the
+ * cache or invalidate some of its keys. What is past its time, or was written before that, is never
+ * to be read again: not while members come and go, and not at rest.
  *
- * Only what was acknowledged counts, and only where all clocks agree. A flush is judged at rest:
- * until then the other side of a cut has not heard of it.
+ * Only what was acknowledged counts, and only where all clocks agree. If a flush or an invalidation
+ * did not reach all members, it is judged at rest: the other side of a cut has not heard of it.
  */
+import type { FlushResult } from '../../../src/cache/cache.ts'
 import { ACK_REPLICA, EXPIRY_IN } from '../../../src/cache/operation.ts'
 import type { Cluster, Life } from '../../support/cluster.ts'
 import { getOf, setOf } from '../../support/operations.ts'
@@ -21,6 +22,8 @@ const LONGEST_MS = 6000
 /** Members' clocks agree to within less, where the machines' do. */
 const CLOCK_DOUBT_MS = 500
 const FLUSH_SHARE = 0.01
+const INVALIDATION_SHARE = 0.03
+const INVALIDATED_READS = 5
 /** Requests under way at a time, at most; what is not answered within so long is given up. */
 export const FLEETING_CLIENTS = 4
 /** How their keys begin. */
@@ -37,6 +40,16 @@ interface Written {
   acknowledgedMs: number
 }
 
+interface Removal {
+  /** Of the keys. Empty for a flush. */
+  readonly prefix: string
+  readonly beganMs: number
+  readonly answeredMs: number
+  readonly life: Life
+  /** Every member has confirmed it. */
+  readonly whole: boolean
+}
+
 interface FleetingParts {
   readonly clients: Clients
   readonly trace: Trace
@@ -49,8 +62,8 @@ export class Fleeting {
   readonly #parts: FleetingParts
   /** By value: no two writes have the same. */
   readonly #written = new Map<string, Written>()
-  /** Flushes that were answered. */
-  readonly #flushes: { readonly beganMs: number; readonly life: Life; readonly whole: boolean }[] = []
+  /** Flushes and invalidations that were answered. */
+  readonly #removals: Removal[] = []
   #writing = false
   #underWay = 0
 
@@ -86,6 +99,7 @@ export class Fleeting {
     const draw = random.next()
     const key = Math.floor(random.next() * KEYS)
     if (draw < FLUSH_SHARE) this.#flush()
+    else if (draw < FLUSH_SHARE + INVALIDATION_SHARE) this.#invalidate(1 + (key % 3))
     else if (draw < 0.5) this.#write(key)
     else this.#read(key, false)
   }
@@ -116,12 +130,13 @@ export class Fleeting {
       life.node.cache.execute(getOf(nameOf(key)), (_error, outcome) => {
         over()
         const value = outcome?.entry?.valueBytes().toString()
-        if (value !== undefined) this.#judge(`${nameOf(key)}, read through ${life.name}, has "${value}"`, value, sentMs, atRest)
+        if (value !== undefined) this.#judge(nameOf(key), `read through ${life.name}, has "${value}"`, value, sentMs, atRest)
       }),
     )
   }
 
-  #judge(what: string, value: string, sentMs: number, atRest: boolean): void {
+  #judge(name: string, found: string, value: string, sentMs: number, atRest: boolean): void {
+    const what = `${name}, ${found}`
     const { verdict } = this.#parts
     const written = this.#written.get(value)
     if (written === undefined) {
@@ -134,10 +149,12 @@ export class Fleeting {
     if (ttlMs > 0 && overMs > CLOCK_DOUBT_MS) {
       verdict.broken('expired stays expired', `${what}, which was to live for ${ttlMs} ms, ${Math.round(overMs)} ms after its end`)
     }
-    // If a flush did not reach all members, it can be lost with the member that executed it.
-    const flush = this.#flushes.find(({ beganMs, life, whole }) => beganMs > acknowledgedMs && (whole || !life.clock.dead))
-    if (atRest && flush !== undefined) {
-      verdict.broken('flushed stays flushed', `${what}, acknowledged ${Math.round(flush.beganMs - acknowledgedMs)} ms before a flush`)
+    const removals = this.#removals.filter(({ prefix, beganMs }) => name.startsWith(prefix) && beganMs > acknowledgedMs)
+    // If it did not reach all members, it can be lost with the member that executed it.
+    const before = removals.find(({ answeredMs, life, whole }) => (atRest ? whole || !life.clock.dead : whole && answeredMs <= sentMs))
+    if (before !== undefined) {
+      const kind = before.prefix === '' ? 'a flush' : `the invalidation of ${before.prefix}*`
+      verdict.broken('flushed stays flushed', `${what}, acknowledged ${Math.round(before.beganMs - acknowledgedMs)} ms before ${kind}`)
     }
   }
 
@@ -152,14 +169,36 @@ export class Fleeting {
         over()
         trace.effect(`${life.name} answers flush with ${error?.code ?? 'ok'}`)
         if (error !== null) return
-        // Whoever was not reached, or is not known there, goes on below the line until it hears of
-        // it.
-        const everybody = life.node.internals.replication.otherMembers().length + 1 === this.#cluster.lives.size
-        const whole = result?.unreached.length === 0 && everybody
-        this.#flushes.push({ beganMs, life, whole })
+        const whole = this.#removed('', beganMs, life, result)
         if (whole) clock.after(FLUSH_MARGIN_MS, () => clients.endForgetting())
       }),
     )
+  }
+
+  /** Invalidates a quarter of the keys, and reads some of them as soon as that is answered. */
+  #invalidate(digit: number): void {
+    const prefix = nameOf(digit)
+    const beganMs = this.#cluster.clock.now()
+    this.#at((life, over) =>
+      life.node.cache.invalidate(Buffer.from(prefix), (error, result) => {
+        over()
+        this.#parts.trace.effect(`${life.name} answers invalidation of ${prefix} with ${error?.code ?? 'ok'}`)
+        if (error !== null) return
+        this.#removed(prefix, beganMs, life, result)
+        for (let i = 0; i < INVALIDATED_READS; i++) this.#read(10 * digit + i, false)
+      }),
+    )
+  }
+
+  /**
+   * Returns whether every member has confirmed it. Whoever was not reached, or is not known there,
+   * goes on below the line until it hears of it.
+   */
+  #removed(prefix: string, beganMs: number, life: Life, result: FlushResult | null): boolean {
+    const everybody = life.node.internals.replication.otherMembers().length + 1 === this.#cluster.lives.size
+    const whole = result?.unreached.length === 0 && everybody
+    this.#removals.push({ prefix, beganMs, answeredMs: this.#cluster.clock.now(), life, whole })
+    return whole
   }
 
   /**

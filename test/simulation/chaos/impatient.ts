@@ -85,10 +85,10 @@ export class Impatient {
   started(life: Life): void {
     const { replication, store } = life.node.internals
     const write = replication.write.bind(replication)
-    replication.write = (entry, slot, place) => {
+    replication.write = (entry, slot, place, delta) => {
       const known = store.peek(entry.key, entry.keyStart, entry.keyEnd, this.#found, slot)
       const before = known ? this.#found.copy() : null
-      const outcome = write(entry, slot, place)
+      const outcome = write(entry, slot, place, delta)
       const key = entry.keyBytes().toString()
       // Where clocks disagree nobody can tell which write is older.
       if (outcome === 'applied' && before !== null && key.startsWith(HASTY) && this.#plan.strict.ordered)

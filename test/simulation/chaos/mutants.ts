@@ -174,7 +174,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'return operation.condition === ALWAYS && (operation.flags & WANT_OLD) === 0',
       },
     ],
-    seed: 2976,
+    seed: 24,
   },
   'few-claim-at-once': {
     consequence: 'who sees less than half of all claims at once what the others hold, before anybody can say that they are alive',
@@ -209,6 +209,11 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   'late-writes-replace': {
     consequence: 'a write that waited, and that its client gave up, replaces what was acknowledged meanwhile',
     rewrites: [{ file: 'cache/execute/operations.ts', find: 'if (this.isSuperseded(operation))', replace: 'if (false)' }],
+    seed: 39,
+  },
+  'old-input-executed': {
+    consequence: 'a member that was suspended executes writes whose clients have written the keys again since',
+    rewrites: [{ file: 'cache/execute/operation-check.ts', find: 'if (writes && authority.wasPaused) return unknownAge()', replace: '' }],
     seed: 7,
   },
   'slots-not-locked': {
@@ -220,5 +225,45 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     consequence: 'a script whose answer was lost is sent again, and runs twice',
     rewrites: [{ file: 'cache/remote/function-calls.ts', find: 'isIdempotent: false', replace: 'isIdempotent: true' }],
     seed: 612,
+  },
+  'deltas-on-other-versions': {
+    consequence: 'a replica applies a change to another version of a collection than the primary, so the copies differ',
+    rewrites: [
+      {
+        file: 'replication/local-replicas.ts',
+        find: 'if (!isKnown || compareVersions(found, delta) !== 0 || ',
+        replace: 'if (!isKnown || ',
+      },
+      // New copies usually get whole entries, so other versions are rare.
+      { file: 'replication/stream/sender.ts', find: 'if (this.states[slot] === IN_SYNC) return true', replace: 'return true' },
+    ],
+    seed: 178,
+  },
+  'invalidation-not-repeated': {
+    consequence: 'a client keeps an old value for ever if the report of its change overtakes the reply that has it',
+    rewrites: [{ file: 'gateway/resp/session/tracked-client.ts', find: 'if (read.changed.size > 0)', replace: 'if (false)' }],
+    seed: 8,
+  },
+  'invalidation-answered-early': {
+    consequence: 'an invalidation is answered before the other members have it, and they still serve old values',
+    rewrites: [
+      {
+        file: 'cache/remote/cluster-commands.ts',
+        find: 'this.#tellOthers(KIND_INVALIDATE, encodeRule(new ByteWriter(64), rule).toBuffer(), unreached, done)',
+        replace: 'done(null, { unreached: [...unreached] })',
+      },
+    ],
+    seed: 3,
+  },
+  'silence-ignored': {
+    consequence: 'clients keep old values for as long as a member that is cut off cannot report its changes',
+    rewrites: [
+      {
+        file: 'replication/core/change-stream.ts',
+        find: 'const fromMs = Math.max(this.#sinceMs, nowMs - GAP_MS)',
+        replace: 'const fromMs = this.#sinceMs',
+      },
+    ],
+    seed: 148,
   },
 }

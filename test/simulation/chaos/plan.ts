@@ -75,6 +75,10 @@ export interface Plan {
   readonly transfers: boolean
   /** Clients that run scripts. */
   readonly scripts: boolean
+  /** Clients that change lists and hashes. */
+  readonly collections: boolean
+  /** Clients that keep values in their own memory. */
+  readonly nearCaches: boolean
   readonly faults: readonly Fault[]
   readonly chaosMs: number
   readonly strict: Strictness
@@ -115,6 +119,10 @@ const IMPATIENT = 8
 const TRANSFER_SEEDS: readonly number[] = [1, 11, 14]
 /** Four of 32 seeds run scripts: two planned, one of them with an update, crashes and mixed. */
 const SCRIPT_SEEDS: readonly number[] = [4, 9, 17, 27]
+/** Five of 32 seeds have collections: planned, crashes, pressure and two mixed. */
+const COLLECTION_SEEDS: readonly number[] = [6, 13, 17, 18, 27]
+/** Five of 32 seeds have clients with near caches: planned, crashes, pressure and two mixed. */
+const NEAR_CACHE_SEEDS: readonly number[] = [8, 20, 21, 25, 27]
 /** Two of sixteen seeds begin with the previous release: planned and mixed. */
 const UPDATE_SEEDS: readonly number[] = [9, 12]
 /** Both a tenth of what they are in the world, or less: an exile has to be longer than the two. */
@@ -182,6 +190,8 @@ export function planOf(seed: number): Plan {
     impatient,
     transfers: TRANSFER_SEEDS.includes(seed % RARE),
     scripts: SCRIPT_SEEDS.includes(seed % (2 * RARE)),
+    collections: COLLECTION_SEEDS.includes(seed % (2 * RARE)),
+    nearCaches: NEAR_CACHE_SEEDS.includes(seed % (2 * RARE)),
     faults,
     chaosMs: Math.max(...faults.map((fault) => fault.atMs + fault.forMs)),
     strict: {

@@ -36,7 +36,7 @@ export function fewerSlots(slots: number): Rewrite {
 
 /** The previous release: it gossips no feature level, and scatters the slots. */
 const PREVIOUS: readonly Rewrite[] = [
-  { file: 'lib/protocol.ts', find: 'FEATURE_LEVEL = 1', replace: 'FEATURE_LEVEL = 0' },
+  { file: 'lib/protocol.ts', find: 'FEATURE_LEVEL = 3', replace: 'FEATURE_LEVEL = 0' },
   { file: 'membership/wire/record-codec.ts', find: '    .u8(meta.featureLevel)\n    .u8(meta.maxFeatureLevel)\n', replace: '' },
   { file: 'membership/wire/record-codec.ts', find: 'featureLevel: reader.remaining === 0 ? 0 : reader.u8()', replace: 'featureLevel: 0' },
   {

@@ -6,6 +6,7 @@
 import { ACK_REPLICA } from '../../../src/cache/operation.ts'
 import { COMMANDS } from '../../../src/gateway/resp/commands/command-list.ts'
 import { CommandTable } from '../../../src/gateway/resp/commands/command-table.ts'
+import { AtomicCommands } from '../../../src/gateway/resp/execute/atomic-commands.ts'
 import { ScriptCache } from '../../../src/gateway/resp/scripts/script-cache.ts'
 import { ScriptRunner } from '../../../src/gateway/resp/scripts/script-runner.ts'
 import { scriptSession } from '../../../src/gateway/resp/scripts/script-session.ts'
@@ -85,6 +86,7 @@ export class Scripts {
       engine: this.#engine,
       scripts,
       table: this.#table,
+      atomic: new AtomicCommands(this.#table, SILENT, 2 ** 20),
       logger: SILENT,
       session,
       maxReplyBytes: 2 ** 20,

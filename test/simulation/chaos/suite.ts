@@ -31,6 +31,9 @@ const ONCE: ReadonlyMap<number, string> = new Map([
   [600296, 'the same, after a pause'],
   [610386, 'a candidate called its copy in sync although the primary was alive and had not been heard for eight seconds'],
   [740302, 'the new primary confirmed a deletion of a deposed one, which it discarded'],
+  [960000, 'a member took over the slots of one that was cut off, and transferred them: this passed for a failed transfer to the latter'],
+  [1100955, 'members that started together used two placements for some ms, and two took the same slots'],
+  [1101327, 'a member that was suspended gave a new write the time at which the pause began, and an older one replaced it'],
   [2040, 'a weak term granted by who once had a strong one was beaten by that: each of the two took the other for the holder, for ever'],
 ])
 

@@ -27,6 +27,8 @@ export const INVARIANTS = {
   'only what was asked for': 'no value is read that was never written, nothing refused is executed, and nothing is executed twice',
   'transfers are atomic': 'no request sees a part of a transaction over several slots, and no update of one is lost',
   'scripts are atomic': 'no script is executed twice or in part, and no request sees a part of one',
+  'collections keep changes': 'no acknowledged change of a list or hash is lost, and none is made twice',
+  'near caches are current': 'no client that tracks its keys keeps an old value for much longer than a second',
   'no copy goes before it is replaced': 'no copy is deleted whose entries are not with all owners',
   'eviction leaves copies complete':
     'an entry that is dropped takes nothing from the completeness of its copy, or a full cache could not roll',

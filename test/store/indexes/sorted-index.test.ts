@@ -6,7 +6,7 @@ import * as assert from 'uvu/assert'
 import { Entry } from '../../../src/lib/entry.ts'
 import { randomBelow, SeededRandom, shuffle } from '../../../src/lib/random.ts'
 import { LEAF_UNITS } from '../../../src/store/indexes/leaves.ts'
-import { SortedIndex } from '../../../src/store/indexes/sorted-index.ts'
+import { leavesFor, SortedIndex } from '../../../src/store/indexes/sorted-index.ts'
 import { Arena, BLOCK_ENTRY } from '../../../src/store/memory/arena.ts'
 import { RecordLayout } from '../../../src/store/memory/record-layout.ts'
 import { WriterIds } from '../../../src/store/memory/writer-ids.ts'
@@ -40,6 +40,13 @@ class Bench {
     this.held.set(key, address)
   }
 
+  /** Builds the index from all keys at once. */
+  build(keys: Iterable<string>): void {
+    for (const key of keys) if (!this.held.has(key)) this.held.set(key, this.#write(key))
+    const leaves = Array.from({ length: leavesFor(this.held.size) }, () => this.arena.allocate(LEAF_UNITS))
+    this.order.build(Uint32Array.from(this.held.values()), leaves)
+  }
+
   remove(key: string): void {
     const address = this.held.get(key)
     if (address === undefined) return
@@ -56,6 +63,15 @@ class Bench {
     this.order.replace(from, to)
     this.arena.free(from)
     this.held.set(key, to)
+  }
+
+  finds(key: string): boolean {
+    let isFound = false
+    this.order.visitMatching(latin1(key), (address) => {
+      isFound = this.keyOf(address) === key
+      return !isFound
+    })
+    return isFound
   }
 
   /** Returns the key as this index reads it. */
@@ -130,6 +146,28 @@ for (const reversed of [false, true]) {
       if (i % 20_000 === 0) bench.check()
     }
     bench.check()
+  })
+
+  test(`an index that is built at once is in order, and can be changed: keys ${name}`, () => {
+    const random = new SeededRandom(2)
+    const numbers = shuffle(
+      random,
+      Array.from({ length: 20_000 }, (_, i) => String(i).padStart(6, '0')),
+    )
+    const tails = Array.from({ length: 1_000 }, (_, i) => `a${'\x00'.repeat(i)}`)
+    const some = Array.from({ length: 60_000 }, () => someKey(random))
+    for (const readings of [[], ['a'], numbers, tails, some, [...some, ...tails]]) {
+      const bench = new Bench(reversed)
+      const keys = readings.map((reading) => bench.reading(reading))
+      bench.build(keys)
+      if (keys.length > 0) bench.check()
+      for (const key of keys.slice(0, 2_000)) assert.ok(bench.finds(key), `${JSON.stringify(key)} is in its leaf`)
+      for (let i = 0; i < 10_000; i++) {
+        bench.add(someKey(random))
+        bench.remove(keys[i] ?? '')
+      }
+      bench.check()
+    }
   })
 
   test(`keys can be added and removed in order: keys ${name}`, () => {

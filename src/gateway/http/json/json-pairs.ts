@@ -11,13 +11,16 @@ import type { Limits, SetRequest } from '../../../cache/cache.ts'
 import { ACK_LOCAL, type AckMode, type Requester } from '../../../cache/operation.ts'
 import { VALUE_JSON, VALUE_STRING, type ValueKind } from '../../../lib/entry.ts'
 import { CacheError } from '../../../lib/errors.ts'
-import { CLOSE_BRACE, COLON, COMMA, JsonScanner, OPEN_BRACE, QUOTE } from '../../../lib/json-scanner.ts'
+import { CLOSE_BRACE, CLOSE_BRACKET, COLON, COMMA, JsonScanner, OPEN_BRACE, OPEN_BRACKET, QUOTE } from '../../../lib/json-scanner.ts'
 
 /**
  * Maximum number of pairs in a body. Each pair uses a few hundred bytes while the request runs,
  * many times the size of the smallest pair in the body.
  */
 export const MAX_PAIRS = 100_000
+
+/** Maximum number of keys in a list. */
+export const MAX_KEYS = 10_000
 
 const BASE64_NAME = Buffer.from('$base64')
 const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/
@@ -123,6 +126,33 @@ export function readValue(scanner: JsonScanner, body: Buffer, maxValueBytes: num
   }
   checkLength(value, maxValueBytes, key)
   return { value, kind }
+}
+
+/** Returns the value of a body that is one JSON value. */
+export function readBodyValue(body: Buffer, maxValueBytes: number, key: Buffer): { value: Buffer; kind: ValueKind } {
+  if (!isUtf8(body)) throw new CacheError('BODY_INVALID', 'the body is not valid UTF-8')
+  const scanner = new JsonScanner(body)
+  const read = readValue(scanner, body, maxValueBytes, key)
+  if (scanner.peek() !== -1) throw scanner.error('unexpected data after the value')
+  return read
+}
+
+/** Returns the keys of a body that is an array of strings, each key once. */
+export function readKeys(body: Buffer, maxKeyBytes: number): Buffer[] {
+  if (!isUtf8(body)) throw new CacheError('BODY_INVALID', 'the body is not valid UTF-8')
+  const scanner = new JsonScanner(body)
+  const keys = new Map<string, Buffer>()
+  scanner.expect(OPEN_BRACKET, 'the array of keys')
+  if (!scanner.take(CLOSE_BRACKET)) {
+    do {
+      const key = readKey(scanner, maxKeyBytes)
+      keys.set(key.toString('latin1'), key)
+      if (keys.size > MAX_KEYS) throw new CacheError('BODY_TOO_LARGE', `the body has more than ${MAX_KEYS} keys`)
+    } while (scanner.take(COMMA))
+    scanner.expect(CLOSE_BRACKET, 'the end of the array')
+  }
+  if (scanner.peek() !== -1) throw scanner.error('unexpected data after the array')
+  return [...keys.values()]
 }
 
 export function checkLength(value: Buffer, maxValueBytes: number, key: Buffer): void {

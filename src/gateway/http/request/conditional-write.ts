@@ -5,9 +5,21 @@
  * is read and compared here, and the write requires exactly this version. If another client has
  * written in between, both steps are repeated.
  */
-import { HEAD, IF_ABSENT, IF_VERSION, NO_TOUCH, OPERATION_DELETE, OPERATION_GET, Operation } from '../../../cache/operation.ts'
+import {
+  ALWAYS,
+  EXPIRY_NONE,
+  HEAD,
+  IF_ABSENT,
+  IF_VERSION,
+  NO_TOUCH,
+  OPERATION_DELETE,
+  OPERATION_EXPIRE,
+  OPERATION_GET,
+  Operation,
+  type Outcome,
+} from '../../../cache/operation.ts'
 import { CacheError } from '../../../lib/errors.ts'
-import type { UserCache } from '../../user-cache.ts'
+import { keyNotFound, type UserCache } from '../../user-cache.ts'
 import { formatEntityTag, meetsIfMatch, meetsIfNoneMatch, type Preconditions } from './entity-tag.ts'
 
 /**
@@ -20,8 +32,8 @@ const MAX_ATTEMPTS = 10
 export type WriteDone = (error: CacheError | null, tag: string | null) => void
 
 /**
- * `operation` is a SET or DELETE without a condition. Its buffers must stay unchanged until `done`
- * is called.
+ * `operation` is a SET, DELETE or EXPIRE without a condition. Its buffers must stay unchanged until
+ * `done` is called.
  */
 export function writeIf(cache: UserCache, operation: Operation, preconditions: Preconditions, done: WriteDone): void {
   if (preconditions.ifMatch === null && preconditions.ifNoneMatch === null) write(cache, operation, done, () => done(null, null))
@@ -52,6 +64,10 @@ function attempt(cache: UserCache, operation: Operation, preconditions: Precondi
       done(null, null)
       return
     }
+    if (current === null && operation.code === OPERATION_EXPIRE) {
+      done(keyNotFound(), null)
+      return
+    }
     operation.condition = current === null ? IF_ABSENT : IF_VERSION
     operation.setVersion(found.ms, found.counter, found.writer)
     write(cache, operation, done, () => {
@@ -64,7 +80,15 @@ function attempt(cache: UserCache, operation: Operation, preconditions: Precondi
 function write(cache: UserCache, operation: Operation, done: WriteDone, unwritten: () => void): void {
   cache.execute(operation, (error, outcome) => {
     if (error !== null || outcome === null) done(error, null)
-    else if (outcome.written) done(null, operation.code === OPERATION_DELETE ? null : formatEntityTag(outcome))
+    else if (operation.code === OPERATION_EXPIRE && !outcome.existed) done(keyNotFound(), null)
+    else if (outcome.written || keepsExpiry(operation, outcome))
+      done(null, operation.code === OPERATION_DELETE ? null : formatEntityTag(outcome))
     else unwritten()
   })
+}
+
+/** The entry had no expiry, and is to have none. */
+function keepsExpiry({ code, expiry, condition, ms, counter, writer }: Operation, outcome: Outcome): boolean {
+  if (code !== OPERATION_EXPIRE || expiry !== EXPIRY_NONE) return false
+  return condition === ALWAYS || (outcome.ms === ms && outcome.counter === counter && outcome.writer === writer)
 }

@@ -3,7 +3,7 @@
  * `"ms-counter-writer"`. It is a strong tag: two values with the same version have the same bytes.
  */
 import { CacheError } from '../../../lib/errors.ts'
-import { formatStamp, type Version } from '../../../lib/version.ts'
+import { formatVersion, type Version } from '../../../lib/version.ts'
 
 /** The value of `If-Match` or `If-None-Match`. */
 export interface EntityTags {
@@ -17,7 +17,7 @@ export interface EntityTags {
 const ONE_TAG = /[ \t]*(W\/)?("[\x21\x23-\x7e\x80-\xff]*")[ \t]*(,|$)/y
 
 export function formatEntityTag(version: Version): string {
-  return `"${formatStamp(version)}-${version.writer}"`
+  return `"${formatVersion(version)}"`
 }
 
 /**

@@ -8,7 +8,13 @@ export const OCTETS_TYPE = 'application/octet-stream'
 /** The formats of `/get/{key}`. The first one is the default. */
 export const VALUE_FORMS = [JSON_FORM, 'text/plain', OCTETS_TYPE] as const
 
-/** `curl -d` sends the form type by default, and many clients send plain text. */
-export const JSON_BODY_TYPES = [JSON_FORM, 'application/x-www-form-urlencoded', 'text/plain'] as const
-/** The types that routes for plain text accept. */
-export const TEXT_BODY_TYPES = ['text/plain', OCTETS_TYPE, 'application/x-www-form-urlencoded'] as const
+/**
+ * Every route with a body accepts these types as its default one, because `curl -d` sends the form
+ * type, and many clients send plain text.
+ */
+export const DEFAULT_BODY_TYPES: readonly string[] = ['application/x-www-form-urlencoded', 'text/plain']
+
+/** Returns the type in a `Content-Type` header, in lower case and without parameters. */
+export function mediaTypeOf(header: string | undefined): string {
+  return ((header ?? '').split(';', 1)[0] ?? '').trim().toLowerCase()
+}

@@ -2,7 +2,8 @@
  * Parameters of requests, in the query, in headers or in the path. Each object defines both the
  * parser and the description in the OpenAPI document, so that they agree.
  *
- * Unknown parameters are ignored, because proxies and browsers add their own.
+ * Unknown parameters of the query are refused where a typing error would change the result: with
+ * `?TTL=5`, a value would never expire.
  */
 import { ACK_ALL, ACK_LOCAL, ACK_REPLICA, type AckMode, MAX_STALE_MS } from '../../../cache/operation.ts'
 import type { Bytes } from '../../../lib/bytes.ts'
@@ -16,6 +17,8 @@ export type Schema = Readonly<Record<string, unknown>>
 export interface Parameter<T> {
   readonly name: string
   readonly in: 'path' | 'query' | 'header'
+  /** Default: only parameters in the path are required. */
+  readonly required?: boolean
   readonly description: string
   readonly schema: Schema
   readonly example?: string | number | boolean
@@ -35,6 +38,34 @@ export const TTL: Parameter<number> = {
   schema: { type: 'string', pattern: TTL_PATTERN },
   error: 'TTL_INVALID',
   parse: parseTtlMs,
+}
+
+/** Returns `null` for `none`. */
+export const NEW_TTL: Parameter<number | null> = {
+  name: 'ttl',
+  in: 'query',
+  required: true,
+  description: 'The new time to live, as in `PUT`. `none`: the value does not expire.',
+  schema: { type: 'string', pattern: `^none$|${TTL_PATTERN}` },
+  example: '5m',
+  error: 'TTL_INVALID',
+  parse: (text) => (text === 'none' ? null : parseTtlMs(text)),
+}
+
+const INTEGER_PATTERN = '^-?\\d{1,19}$'
+const INTEGER = new RegExp(INTEGER_PATTERN)
+
+/** Kept as text, because JavaScript numbers have fewer digits. */
+export const BY: Parameter<string> = {
+  name: 'by',
+  in: 'query',
+  description: 'The number to add, a 64-bit integer. It can be negative.',
+  schema: { type: 'integer', format: 'int64', default: 1 },
+  error: 'QUERY_INVALID',
+  parse: (text) => {
+    if (!INTEGER.test(text)) throw new CacheError('QUERY_INVALID', 'by must be a 64-bit integer')
+    return text
+  },
 }
 
 const ACKS: ReadonlyMap<string, AckMode> = new Map([
@@ -78,17 +109,11 @@ export const MAX_STALE: Parameter<number> = {
 export const PREFIX = bytesParameter('prefix', 'The beginning of the key.')
 export const SUFFIX = bytesParameter('suffix', 'The end of the key.')
 
-export const VALUES: Parameter<boolean> = {
-  name: 'values',
-  in: 'query',
-  description: '`true` returns an object of keys and values instead of an array of keys.',
-  schema: { type: 'boolean', default: false },
-  error: 'QUERY_INVALID',
-  parse: (text) => {
-    if (text !== 'true' && text !== 'false') throw new CacheError('QUERY_INVALID', 'values must be true or false')
-    return text === 'true'
-  },
-}
+export const VALUES = booleanParameter('values', '`true` returns an object of keys and values instead of an array of keys.')
+export const DRY_RUN = booleanParameter(
+  'dryrun',
+  '`true` counts the keys and deletes nothing. This reads all of them, and can take seconds.',
+)
 
 export const LIMIT = integerParameter(
   'limit',
@@ -148,11 +173,11 @@ export const CACHE_CONTROL: Parameter<number | null> = {
  * The rest of the path. `keyOf` in request-target.ts reads it, because routers decode keys to
  * strings.
  */
-export function keyParameter(maxKeyBytes: number): Parameter<never> {
+export function keyParameter(maxKeyBytes: number, slash: string = 'A slash may be encoded or not.'): Parameter<never> {
   return {
     name: 'key',
     in: 'path',
-    description: `1 to ${maxKeyBytes} bytes of UTF-8, percent-encoded once. A slash may be encoded or not.`,
+    description: `1 to ${maxKeyBytes} bytes of UTF-8, percent-encoded once. ${slash}`,
     schema: { type: 'string', minLength: 1, maxLength: maxKeyBytes },
     example: 'abc-1',
     error: 'KEY_INVALID',
@@ -162,7 +187,7 @@ export function keyParameter(maxKeyBytes: number): Parameter<never> {
   }
 }
 
-function integerParameter(name: string, description: string, minimum: number, maximum: number): Parameter<number> {
+export function integerParameter(name: string, description: string, minimum: number, maximum: number): Parameter<number> {
   return {
     name,
     in: 'query',
@@ -175,6 +200,20 @@ function integerParameter(name: string, description: string, minimum: number, ma
         throw new CacheError('QUERY_INVALID', `${name} must be a whole number from ${minimum} to ${maximum}`)
       }
       return number
+    },
+  }
+}
+
+function booleanParameter(name: string, description: string): Parameter<boolean> {
+  return {
+    name,
+    in: 'query',
+    description,
+    schema: { type: 'boolean', default: false },
+    error: 'QUERY_INVALID',
+    parse: (text) => {
+      if (text !== 'true' && text !== 'false') throw new CacheError('QUERY_INVALID', `${name} must be true or false`)
+      return text === 'true'
     },
   }
 }

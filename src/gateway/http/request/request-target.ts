@@ -67,6 +67,11 @@ export class Query {
     }
   }
 
+  /** The names of all parameters. */
+  get names(): readonly string[] {
+    return [...this.#parameters.keys()]
+  }
+
   text(name: string): string | null {
     return this.#parameters.get(name) ?? null
   }

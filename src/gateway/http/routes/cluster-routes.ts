@@ -3,8 +3,10 @@
  * `DELETE /register/{address}` decommissions one.
  */
 import { CacheError } from '../../../lib/errors.ts'
+import type { JsonScanner } from '../../../lib/json-scanner.ts'
 import type { Exchange } from '../exchange.ts'
-import { JSON_BODY_TYPES, JSON_FORM, JSON_TYPE } from '../request/media-type.ts'
+import { type ObjectSchema, readMembers, readText } from '../json/json-members.ts'
+import { JSON_FORM, JSON_TYPE } from '../request/media-type.ts'
 import type { Parameter, Schema } from '../request/parameter.ts'
 import { BODY_ERRORS, type Route, type RouteParts } from './route.ts'
 
@@ -13,6 +15,12 @@ const MAX_ADDRESS_BYTES = 260
 const ADDRESS_EXAMPLE = '10.0.0.8:7946'
 
 const ADDRESS_SCHEMA: Schema = { type: 'string', minLength: 1, maxLength: MAX_ADDRESS_BYTES }
+const ADDRESS_BODY: ObjectSchema = {
+  type: 'object',
+  required: ['address'],
+  properties: { address: ADDRESS_SCHEMA },
+  additionalProperties: false,
+}
 
 const RANGES: Parameter<boolean> = {
   name: 'ranges',
@@ -41,6 +49,71 @@ const ADDRESS: Parameter<never> = {
 
 /** Deprecated: the next release removes `figures.lost`. */
 const LOST = { conflict: 0, stop: 0, discarded: 0, atLeast: 0, atMost: 0, windowMs: 0 }
+
+const COUNT: Schema = { type: 'integer', minimum: 0 }
+const TEXT: Schema = { type: 'string' }
+const FLAG: Schema = { type: 'boolean' }
+const ADDRESS_OR_NULL: Schema = { type: ['string', 'null'] }
+
+/** An object that has all these properties. */
+function objectOf(properties: Readonly<Record<string, Schema>>): Schema {
+  return { type: 'object', required: Object.keys(properties), properties }
+}
+
+const FIGURES_SCHEMA = objectOf({
+  ready: FLAG,
+  primarySlots: COUNT,
+  completeSlots: COUNT,
+  entries: COUNT,
+  bytes: COUNT,
+  maxBytes: COUNT,
+  digest: TEXT,
+  followers: {
+    type: 'array',
+    items: objectOf({ name: TEXT, lagMs: { type: 'number', minimum: 0 }, backlogBytes: COUNT, incompleteSlots: COUNT }),
+  },
+  lost: objectOf(Object.fromEntries(Object.keys(LOST).map((name) => [name, COUNT]))),
+})
+
+const MEMBER_SCHEMA = objectOf({
+  name: TEXT,
+  state: { type: 'string', enum: ['alive', 'suspect', 'dead', 'left'] },
+  leaving: FLAG,
+  zone: TEXT,
+  generation: COUNT,
+  incarnation: COUNT,
+  tableVersion: COUNT,
+  addresses: objectOf({
+    gossip: ADDRESS_OR_NULL,
+    peer: ADDRESS_OR_NULL,
+    http: ADDRESS_OR_NULL,
+    resp: ADDRESS_OR_NULL,
+    cluster: ADDRESS_OR_NULL,
+    text: ADDRESS_OR_NULL,
+    grpc: ADDRESS_OR_NULL,
+  }),
+  slots: COUNT,
+  weakSlots: COUNT,
+  figures: { oneOf: [FIGURES_SCHEMA, { type: 'null' }] },
+})
+
+const RANGES_SCHEMA: Schema = {
+  type: 'array',
+  description: 'First and last slot of each range. Only with `ranges=true`.',
+  items: { type: 'array', items: COUNT, minItems: 2, maxItems: 2 },
+}
+
+const REPORT_SCHEMA = objectOf({
+  seenBy: TEXT,
+  version: COUNT,
+  slots: COUNT,
+  unservedSlots: COUNT,
+  uncopiedSlots: COUNT,
+  members: {
+    type: 'array',
+    items: { ...MEMBER_SCHEMA, properties: { ...(MEMBER_SCHEMA['properties'] as object), ranges: RANGES_SCHEMA } },
+  },
+})
 
 const REPORT_EXAMPLE = {
   seenBy: 'jackdaw-0',
@@ -107,7 +180,7 @@ export function clusterRoutes(parts: RouteParts): Route[] {
         'Each live member reports its own `figures`. They are `null` if a member does not respond within a second. `unservedSlots` is the number of slots without a primary, `uncopiedSlots` the number of slots without an in-sync replica. `lost` is deprecated and always 0.',
       parameters: [RANGES],
       answers: [
-        { status: 200, description: 'The members.', contents: [{ type: JSON_FORM, schema: { type: 'object' }, example: REPORT_EXAMPLE }] },
+        { status: 200, description: 'The members.', contents: [{ type: JSON_FORM, schema: REPORT_SCHEMA, example: REPORT_EXAMPLE }] },
       ],
       errors: [],
       handle: (exchange) => sendReport(parts, exchange),
@@ -124,10 +197,9 @@ export function clusterRoutes(parts: RouteParts): Route[] {
       parameters: [],
       body: {
         description: '`host:port` of any member. The port must be the gossip port of this member, unless both have a loopback address.',
-        types: JSON_BODY_TYPES,
         required: true,
-        schema: { type: 'object', required: ['address'], properties: { address: ADDRESS_SCHEMA } },
-        example: { address: ADDRESS_EXAMPLE },
+        types: [JSON_FORM],
+        contents: [{ type: JSON_FORM, schema: ADDRESS_BODY, example: { address: ADDRESS_EXAMPLE } }],
       },
       answers: [
         {
@@ -191,14 +263,7 @@ function unregister({ cache }: RouteParts, exchange: Exchange): void {
 }
 
 function readAddress(body: Buffer): string {
-  let parsed: unknown
-  try {
-    parsed = JSON.parse(body.toString())
-  } catch (cause) {
-    throw new CacheError('BODY_INVALID', 'the body is not JSON', { cause })
-  }
-  const address = typeof parsed === 'object' && parsed !== null && 'address' in parsed ? parsed.address : null
-  if (typeof address !== 'string' || address.length > MAX_ADDRESS_BYTES)
-    throw new CacheError('BODY_INVALID', 'send {"address":"host:port"}')
-  return address
+  const address = readText(readMembers(body, ADDRESS_BODY).get('address') as JsonScanner, 'address')
+  if (address.length > MAX_ADDRESS_BYTES) throw new CacheError('BODY_INVALID', 'the address is too long')
+  return address.toString()
 }

@@ -8,13 +8,13 @@ import { ACK_LOCAL, EXPIRY_IN, OPERATION_DELETE, OPERATION_GET, OPERATION_SET, O
 import { ByteWriter } from '../../../lib/bytes.ts'
 import { Entry, VALUE_STRING, type ValueKind } from '../../../lib/entry.ts'
 import type { JsonScanner } from '../../../lib/json-scanner.ts'
+import { keyNotFound } from '../../user-cache.ts'
 import type { Exchange } from '../exchange.ts'
 import { type ObjectSchema, readMembers, readText } from '../json/json-members.ts'
 import { checkLength, decodeBase64, readKey, readValue } from '../json/json-pairs.ts'
 import { appendString, appendValue } from '../json/json-text.ts'
-import { JSON_BODY_TYPES, JSON_FORM, JSON_TYPE } from '../request/media-type.ts'
+import { JSON_FORM, JSON_TYPE } from '../request/media-type.ts'
 import { ACK, keyParameter, MAX_STALE, TTL } from '../request/parameter.ts'
-import { keyNotFound } from './pairs-routes.ts'
 import { ANY_JSON, BODY_ERRORS, CACHE_ERRORS, type Route, type RouteParts, WRITE_ERRORS } from './route.ts'
 
 const OPEN_KEY = Buffer.from('{"key":')
@@ -39,9 +39,8 @@ export function keysRoutes(parts: RouteParts): Route[] {
     properties: { value: { type: 'string', contentEncoding: 'base64', maxLength: Math.ceil(limits.maxValueBytes / 3) * 4 } },
     additionalProperties: false,
   }
-  const body = { types: JSON_BODY_TYPES, required: true }
-  const recordContents = [{ type: JSON_FORM, schema: record, example: RECORD }]
-  const base64Contents = [{ type: JSON_FORM, schema: base64, example: BASE64_RECORD }]
+  const recordContents = [{ type: JSON_FORM, schema: record, example: RECORD }] as const
+  const base64Contents = [{ type: JSON_FORM, schema: base64, example: BASE64_RECORD }] as const
   const writeErrors = ['KEY_INVALID', 'VALUE_TOO_LARGE', 'OUT_OF_MEMORY', ...BODY_ERRORS, ...WRITE_ERRORS] as const
   return [
     {
@@ -52,7 +51,7 @@ export function keysRoutes(parts: RouteParts): Route[] {
       tag: 'keys',
       summary: 'Sets a key to a JSON value',
       parameters: [TTL, ACK],
-      body: { ...body, description: 'The key and any JSON value.', schema: record, example: RECORD },
+      body: { description: 'The key and any JSON value.', required: true, types: [JSON_FORM], contents: recordContents },
       answers: [
         { status: 201, description: 'The key and the value.', contents: recordContents, headers: { Location: 'The path of the key.' } },
       ],
@@ -91,12 +90,18 @@ export function keysRoutes(parts: RouteParts): Route[] {
       tag: 'base64',
       summary: 'Sets a key to bytes, given in base64',
       parameters: [key, TTL, ACK],
-      body: { ...body, description: 'The value in base64, with padding.', schema: base64, example: BASE64_RECORD },
+      body: { description: 'The value in base64, with padding.', required: true, types: [JSON_FORM], contents: base64Contents },
       answers: [
         {
           status: 200,
           description: 'The value was stored.',
-          contents: [{ type: JSON_FORM, schema: { type: 'object', properties: { set: { type: 'integer' } } }, example: { set: 1 } }],
+          contents: [
+            {
+              type: JSON_FORM,
+              schema: { type: 'object', required: ['set'], properties: { set: { type: 'integer' } } },
+              example: { set: 1 },
+            },
+          ],
         },
       ],
       errors: writeErrors,
@@ -127,7 +132,11 @@ export function keysRoutes(parts: RouteParts): Route[] {
           status: 200,
           description: 'The key does not exist now. `deleted` is `true` if it existed.',
           contents: [
-            { type: JSON_FORM, schema: { type: 'object', properties: { deleted: { type: 'boolean' } } }, example: { deleted: true } },
+            {
+              type: JSON_FORM,
+              schema: { type: 'object', required: ['deleted'], properties: { deleted: { type: 'boolean' } } },
+              example: { deleted: true },
+            },
           ],
         },
       ],

@@ -12,6 +12,7 @@ const TAGS: readonly { readonly name: string; readonly description: string }[] =
   { name: 'base64', description: 'Values as bytes in base64.' },
   { name: 'probes', description: 'Liveness and readiness.' },
   { name: 'cluster', description: 'The members of the cluster.' },
+  { name: 'console', description: 'The web console.' },
   { name: 'documents', description: 'This documentation.' },
 ]
 
@@ -26,7 +27,7 @@ const EVERY_ROUTE: readonly ErrorCode[] = ['REQUEST_INVALID']
 const EVERY_CHANGE: readonly ErrorCode[] = [...EVERY_ROUTE, 'FORBIDDEN']
 
 /** Errors of every route that needs a permission. */
-const LOGIN_ERRORS: readonly ErrorCode[] = ['UNAUTHENTICATED', 'PERMISSION_DENIED']
+const CACHE_ROUTE_ERRORS: readonly ErrorCode[] = ['UNAUTHENTICATED', 'PERMISSION_DENIED', 'QUERY_INVALID']
 
 const SECURITY_SCHEMES = {
   basic: { type: 'http', scheme: 'basic', description: 'User and password. Without a user name, the user is `default`.' },
@@ -99,7 +100,7 @@ function operationOf(route: Route): Record<string, unknown> {
           requestBody: {
             description: body.description,
             required: body.required,
-            content: Object.fromEntries(body.types.map((type) => [type, { schema: body.schema, example: body.example }])),
+            content: Object.fromEntries(body.contents.map((content) => [content.type, contentOf(content)])),
           },
         }),
     // An empty object: a login is only needed if users are configured.
@@ -122,9 +123,9 @@ function headOf(route: Route): Record<string, unknown> {
   }
 }
 
-function parameterOf({ name, in: place, description, schema, example }: Parameter<unknown>): Record<string, unknown> {
+function parameterOf({ name, in: place, required, description, schema, example }: Parameter<unknown>): Record<string, unknown> {
   const shown = example === undefined ? {} : { example }
-  return { name, in: place, required: place === 'path', description, schema, ...shown }
+  return { name, in: place, required: required ?? place === 'path', description, schema, ...shown }
 }
 
 function responsesOf(route: Route): Record<string, unknown> {
@@ -160,7 +161,7 @@ function contentOf({ schema, example }: Content): Record<string, unknown> {
 function errorsOf(route: Route): Map<number, ErrorCode[]> {
   const codes = new Set([
     ...(route.method === 'GET' ? EVERY_ROUTE : EVERY_CHANGE),
-    ...(route.permission === null ? [] : LOGIN_ERRORS),
+    ...(route.permission === null ? [] : CACHE_ROUTE_ERRORS),
     ...route.parameters.map(({ error }) => error),
     ...route.errors,
   ])

@@ -4,26 +4,40 @@
  */
 
 import type { SetManyResult } from '../../../cache/cache.ts'
-import { ACK_LOCAL, OPERATION_GET, Operation } from '../../../cache/operation.ts'
+import { ACK_LOCAL, EXPIRY_IN, KEEP_OLD_EXPIRY, OPERATION_GET, OPERATION_INCREMENT, Operation } from '../../../cache/operation.ts'
 import { ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
 import type { Entry } from '../../../lib/entry.ts'
 import { CacheError } from '../../../lib/errors.ts'
 import { COMMA } from '../../../lib/json-scanner.ts'
+import { keyNotFound } from '../../user-cache.ts'
 import { errorObject } from '../error-response.ts'
 import type { Exchange } from '../exchange.ts'
 import { PairReader } from '../json/json-pairs.ts'
 import { appendString, appendValue } from '../json/json-text.ts'
 import { preferred } from '../request/accept.ts'
-import { HTML_TYPE, JSON_BODY_TYPES, JSON_FORM, JSON_TYPE, OCTETS_TYPE, TEXT_TYPE, VALUE_FORMS } from '../request/media-type.ts'
-import { ACK, cursorParameter, keyParameter, LIMIT, MAX_STALE, type Parameter, PREFIX, SUFFIX, TTL, VALUES } from '../request/parameter.ts'
-import { landingPage } from './landing-page.ts'
-import { ANY_JSON, BODY_ERRORS, CACHE_ERRORS, type Content, PAIRS, type Route, type RouteParts, WRITE_ERRORS } from './route.ts'
+import { JSON_FORM, JSON_TYPE, OCTETS_TYPE, TEXT_TYPE, VALUE_FORMS } from '../request/media-type.ts'
+import {
+  ACK,
+  BY,
+  cursorParameter,
+  keyParameter,
+  LIMIT,
+  MAX_STALE,
+  type Parameter,
+  PREFIX,
+  type Schema,
+  SUFFIX,
+  TTL,
+  VALUES,
+} from '../request/parameter.ts'
+import { ANY_JSON, BINARY, BODY_ERRORS, CACHE_ERRORS, type Content, PAIRS, type Route, type RouteParts, WRITE_ERRORS } from './route.ts'
 import { ScanResponse, SKIPPED_KEYS_HEADER } from './scan-response.ts'
 
 const PAGE_FORMS = [JSON_FORM, 'text/html'] as const
 
 const EXAMPLE = { 'abc-1': 1, 'abc-2': 2, 'xyz-1': 'three', 'xyz-2': 4 }
-const KEYS: Content = { type: JSON_FORM, schema: { type: 'array', items: { type: 'string' } }, example: ['abc-1', 'abc-2'] }
+const KEYS: Schema = { type: 'array', items: { type: 'string' } }
+const FOUND: Content = { type: JSON_FORM, schema: { oneOf: [KEYS, PAIRS] }, example: ['abc-1', 'abc-2'] }
 const ALL: Content = { type: JSON_FORM, schema: PAIRS, example: EXAMPLE }
 const SKIPPED = {
   [SKIPPED_KEYS_HEADER]: 'Number of omitted keys that are not UTF-8. Absent if there are none. A trailer if the response is streamed.',
@@ -50,7 +64,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
           contents: [
             { type: JSON_FORM, schema: ANY_JSON, example: 'three' },
             { type: 'text/plain', schema: { type: 'string' }, example: 'three' },
-            { type: OCTETS_TYPE, schema: {} },
+            { type: OCTETS_TYPE, schema: BINARY },
           ],
         },
       ],
@@ -67,7 +81,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
       description:
         'Numbers keep their digits. `{"$base64":"..."}` sets bytes. All pairs are validated before the first one is written. If some pairs then cannot be written or acknowledged, the response is an error that lists their keys.',
       parameters: [TTL, ACK],
-      body: { description: 'Keys and values.', types: JSON_BODY_TYPES, required: true, schema: PAIRS, example: EXAMPLE },
+      body: { description: 'Keys and values.', required: true, types: [JSON_FORM], contents: [ALL] },
       answers: [
         {
           status: 200,
@@ -85,6 +99,26 @@ export function pairsRoutes(parts: RouteParts): Route[] {
       handle: (exchange, body) => set(parts, exchange, body),
     },
     {
+      method: 'POST',
+      path: '/incr/{key}',
+      permission: 'incrby',
+      operationId: 'increment',
+      tag: 'pairs',
+      summary: 'Adds a number to the value of a key',
+      description:
+        'A missing key counts as 0. `ttl` applies only if the value has no TTL, so the counter starts again when the time is over.',
+      parameters: [keyParameter(limits.maxKeyBytes), BY, TTL, ACK],
+      answers: [
+        {
+          status: 200,
+          description: 'The sum. It can have more digits than a JavaScript number.',
+          contents: [{ type: JSON_FORM, schema: { type: 'integer', format: 'int64' }, example: 5 }],
+        },
+      ],
+      errors: ['NOT_AN_INTEGER', 'OVERFLOW', 'WRONG_TYPE', 'OUT_OF_MEMORY', ...WRITE_ERRORS],
+      handle: (exchange) => increment(parts, exchange),
+    },
+    {
       method: 'GET',
       path: '/search',
       permission: 'search',
@@ -98,7 +132,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
         {
           status: 200,
           description: 'An array of keys. With `values=true`, an object of keys and values.',
-          contents: [KEYS],
+          contents: [FOUND],
           headers: { Link: 'With `limit`, if there are more keys: `</search?...>; rel="next"`.', ...SKIPPED },
         },
       ],
@@ -112,15 +146,16 @@ export function pairsRoutes(parts: RouteParts): Route[] {
       operationId: 'getAll',
       tag: 'pairs',
       summary: 'Returns all keys and values as one JSON object',
-      description: 'The response is streamed. With `Accept: text/html`, as browsers send it, the response is a web page with examples.',
+      description: 'The response is streamed. With `Accept: text/html`, as browsers send it, the response redirects to the web console.',
       parameters: [],
       answers: [
         {
           status: 200,
           description: 'All keys and values.',
-          contents: [ALL, { type: 'text/html', schema: { type: 'string' }, example: '<!doctype html>...' }],
+          contents: [ALL],
           headers: SKIPPED,
         },
+        { status: 302, description: 'Redirects browsers to the console.', contents: [], headers: { Location: '`/console`.' } },
       ],
       errors: CACHE_ERRORS,
       handle: (exchange) => all(parts, exchange),
@@ -137,10 +172,6 @@ function get({ cache }: RouteParts, exchange: Exchange): void {
     else if (outcome?.entry == null) exchange.fail(keyNotFound())
     else sendValue(exchange, outcome.entry)
   })
-}
-
-export function keyNotFound(): CacheError {
-  return new CacheError('KEY_NOT_FOUND', 'no value is stored under the key')
 }
 
 function set({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
@@ -163,6 +194,19 @@ function set({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
   readNext()
 }
 
+function increment({ cache }: RouteParts, exchange: Exchange): void {
+  const by = Buffer.from(exchange.parameter(BY) ?? '1')
+  const operation = new Operation().reset(OPERATION_INCREMENT).setKey(exchange.key(cache.limits.maxKeyBytes)).setValue(by)
+  const ttlMs = exchange.parameter(TTL)
+  if (ttlMs !== null) operation.setExpiry(EXPIRY_IN, ttlMs).flags = KEEP_OLD_EXPIRY
+  operation.ack = exchange.parameter(ACK) ?? ACK_LOCAL
+  operation.requester = exchange
+  exchange.cache.execute(operation, (error, outcome) => {
+    if (error !== null || outcome === null || outcome.entry === null) exchange.fail(error)
+    else exchange.send(200, JSON_TYPE, outcome.entry.valueBytes().toString())
+  })
+}
+
 function search({ outputBufferLimitBytes }: RouteParts, cursor: Parameter<Buffer>, exchange: Exchange): void {
   const values = exchange.parameter(VALUES) ?? false
   const limit = exchange.parameter(LIMIT)
@@ -177,9 +221,7 @@ function search({ outputBufferLimitBytes }: RouteParts, cursor: Parameter<Buffer
 function all({ outputBufferLimitBytes }: RouteParts, exchange: Exchange): void {
   exchange.header('vary', 'accept')
   if (preferred(exchange.reply.request.headers.accept, PAGE_FORMS) === 'text/html') {
-    const { headers, protocol } = exchange.reply.request
-    exchange.header('content-security-policy', "frame-ancestors 'none'")
-    exchange.send(200, HTML_TYPE, landingPage(headers.host, String(headers['x-forwarded-proto'] ?? protocol)))
+    exchange.header('location', '/console').sendNothing(302)
     return
   }
   const scan = exchange.cache.scan({ prefix: NO_BYTES, suffix: NO_BYTES, after: null, values: true })

@@ -1,7 +1,10 @@
 /** Route table: all routes by path. */
 import type { Cache } from '../../../cache/cache.ts'
+import { batchRoutes } from './batch-routes.ts'
 import { clusterRoutes } from './cluster-routes.ts'
+import { consoleRoutes } from './console-routes.ts'
 import { docsRoutes } from './docs-routes.ts'
+import { INVALIDATION_ROUTES } from './invalidation-routes.ts'
 import { keysRoutes } from './keys-routes.ts'
 import { pairsRoutes } from './pairs-routes.ts'
 import { probeRoutes } from './probe-routes.ts'
@@ -22,7 +25,16 @@ export class RouteTable {
   readonly paths: readonly RoutePath[]
 
   constructor(parts: RouteParts, version: string) {
-    const documented = [...pairsRoutes(parts), ...textRoutes(parts), ...keysRoutes(parts), ...probeRoutes(parts), ...clusterRoutes(parts)]
+    const documented = [
+      ...pairsRoutes(parts),
+      ...batchRoutes(parts),
+      ...textRoutes(parts),
+      ...INVALIDATION_ROUTES,
+      ...keysRoutes(parts),
+      ...probeRoutes(parts),
+      ...clusterRoutes(parts),
+      ...consoleRoutes(parts),
+    ]
     this.paths = byPath([...documented, ...docsRoutes(documented, version)])
   }
 
@@ -31,7 +43,7 @@ export class RouteTable {
    * longest prefix wins.
    */
   allowAt(path: string): string | null {
-    if (path === '*') return METHODS.filter((method) => method !== 'PATCH' && method !== 'TRACE').join(', ')
+    if (path === '*') return METHODS.filter((method) => method !== 'TRACE').join(', ')
     let best: RoutePath | null = null
     for (const candidate of this.paths) {
       if (candidate.path === path) return allowOf(candidate.methods.keys())
@@ -44,7 +56,7 @@ export class RouteTable {
 /** Returns the routes for documentation. Their handlers have no cache and must not be called. */
 export function routeTable(): readonly RoutePath[] {
   const cache = { limits: { maxKeyBytes: 1024, maxValueBytes: 2 ** 20 } } as Cache
-  return new RouteTable({ cache, ready: () => ({ ok: true, reason: '' }), outputBufferLimitBytes: 0 }, '').paths
+  return new RouteTable({ cache, ready: () => ({ ok: true, reason: '' }), overview: () => {}, outputBufferLimitBytes: 0 }, '').paths
 }
 
 /** Whether `path` matches a template that ends in a parameter. */

@@ -11,7 +11,7 @@ import type { Exchange } from '../exchange.ts'
 import type { HttpRoute } from '../http-stats.ts'
 import type { Parameter, Schema } from '../request/parameter.ts'
 
-export type Method = 'GET' | 'PUT' | 'POST' | 'DELETE'
+export type Method = 'GET' | 'PUT' | 'POST' | 'PATCH' | 'DELETE'
 
 /** Media type, schema and example of a body. */
 export interface Content {
@@ -22,11 +22,14 @@ export interface Content {
 
 export interface RouteBody {
   readonly description: string
-  /** Accepted media types in lower case. The first one is the default. */
+  /**
+   * The accepted media types in lower case. The first one is the default. `DEFAULT_BODY_TYPES` are
+   * accepted, too.
+   */
   readonly types: readonly [string, ...string[]]
+  /** The documented formats. Generated clients work best with a single one. */
+  readonly contents: readonly Content[]
   readonly required: boolean
-  readonly schema: Schema
-  readonly example: unknown
 }
 
 export interface RouteAnswer {
@@ -68,8 +71,13 @@ export interface ReadyState {
 /** What the handlers use. */
 export interface RouteParts {
   /** `Exchange.cache` has the keys, as the user may use them. */
-  readonly cache: Pick<Cache, 'limits' | 'topology'>
+  readonly cache: Pick<Cache, 'limits' | 'topology' | 'nowMs'>
   readonly ready: () => ReadyState
+  /**
+   * Calls `done` with the state of the cluster for the console, within two seconds. The history
+   * begins after a step, 0 for all of it.
+   */
+  readonly overview: (afterStep: number, done: (overview: object) => void) => void
   /** Maximum size of unread responses for each connection. */
   readonly outputBufferLimitBytes: number
 }
@@ -85,6 +93,7 @@ export const BODY_ERRORS: readonly ErrorCode[] = ['BODY_INVALID', 'BODY_TOO_LARG
 
 /** References to schemas that openapi.ts defines. */
 export const ANY_JSON: Schema = { $ref: '#/components/schemas/Json' }
+export const BINARY: Schema = { type: 'string', format: 'binary' }
 export const PAIRS: Schema = { $ref: '#/components/schemas/Pairs' }
 
 /** Returns the path in Fastify's syntax. */

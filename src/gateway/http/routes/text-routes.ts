@@ -1,21 +1,33 @@
 /**
- * Text routes: values as plain bytes. `/v1/{key}` and `/flush`.
+ * Value routes: `/v1/{key}` is one value of any type, and `/flush` deletes all.
  *
- * The entity tag of a value is its version (see entity-tag.ts), so clients can make conditional
- * reads and writes.
+ * The content type says whether a value is JSON. The entity tag is the version of the value (see
+ * entity-tag.ts), so clients can make conditional reads and writes.
  */
 
 import { isUtf8 } from 'node:buffer'
 import type { FlushResult } from '../../../cache/cache.ts'
-import { ACK_LOCAL, EXPIRY_IN, OPERATION_DELETE, OPERATION_GET, OPERATION_SET, Operation } from '../../../cache/operation.ts'
+import {
+  ACK_LOCAL,
+  EXPIRY_IN,
+  OPERATION_DELETE,
+  OPERATION_EXPIRE,
+  OPERATION_GET,
+  OPERATION_SET,
+  Operation,
+} from '../../../cache/operation.ts'
+import { NEVER, VALUE_JSON } from '../../../lib/entry.ts'
 import { CacheError } from '../../../lib/errors.ts'
+import { keyNotFound } from '../../user-cache.ts'
 import type { Exchange } from '../exchange.ts'
+import { readBodyValue } from '../json/json-pairs.ts'
 import { writeIf } from '../request/conditional-write.ts'
 import { formatEntityTag, meetsIfMatch, meetsIfNoneMatch, type Preconditions } from '../request/entity-tag.ts'
-import { JSON_TYPE, OCTETS_TYPE, TEXT_BODY_TYPES, TEXT_TYPE } from '../request/media-type.ts'
-import { ACK, CACHE_CONTROL, IF_MATCH, IF_NONE_MATCH, keyParameter, MAX_STALE, TTL } from '../request/parameter.ts'
-import { keyNotFound } from './pairs-routes.ts'
+import { JSON_FORM, JSON_TYPE, mediaTypeOf, OCTETS_TYPE, TEXT_TYPE } from '../request/media-type.ts'
+import { ACK, CACHE_CONTROL, IF_MATCH, IF_NONE_MATCH, keyParameter, MAX_STALE, NEW_TTL, TTL } from '../request/parameter.ts'
 import {
+  ANY_JSON,
+  BINARY,
   BODY_ERRORS,
   CACHE_ERRORS,
   CHANGE_ERRORS,
@@ -29,26 +41,30 @@ import {
 
 const OK: Content = { type: 'text/plain', schema: { type: 'string' }, example: 'OK' }
 const TAG = { ETag: 'The version of the value: `"ms-counter-writer"`.' }
+/** Routes of their own have these paths. */
+const RESERVED =
+  'Encode a slash as `%2F`, because paths below `/v1/keys/` are other routes. The keys `ping` and `readiness` are at `/get/{key}` and `/keys/{key}`.'
+const TTL_HEADER = 'x-jackdaw-ttl-ms'
 const GONE: RouteAnswer = { status: 204, description: 'The key does not exist now.', contents: [] }
 
 export function textRoutes(parts: RouteParts): Route[] {
   const { limits } = parts.cache
-  const key = keyParameter(limits.maxKeyBytes)
+  const key = keyParameter(limits.maxKeyBytes, RESERVED)
   const shared = { path: '/v1/{key}', tag: 'texts' } as const
-  const write = (method: Method, operationId: string, summary: string): Route => ({
+  const write = (method: Method, operationId: string, summary: string, content: Content): Route => ({
     ...shared,
     method,
     permission: 'set',
     operationId,
     summary,
-    description: 'The body is the value and may have any bytes. It replaces the old value and its TTL.',
+    description:
+      'The body replaces the old value and its TTL. With `Content-Type: application/json`, it is stored as JSON, as by `POST /set`. Otherwise it is a string of any bytes. `PUT` and `POST` do the same. For generated clients, this document has one format for each: JSON for `PUT`, bytes for `POST`.',
     parameters: [key, TTL, CACHE_CONTROL, ACK, IF_MATCH, IF_NONE_MATCH],
     body: {
       description: `The value, at most ${limits.maxValueBytes} bytes.`,
-      types: TEXT_BODY_TYPES,
       required: false,
-      schema: { type: 'string' },
-      example: 'a value',
+      types: [OCTETS_TYPE, JSON_FORM],
+      contents: [content],
     },
     answers: [{ status: 200, description: 'The value was stored.', contents: [OK], headers: TAG }],
     errors: ['PRECONDITION_FAILED', 'VALUE_TOO_LARGE', 'OUT_OF_MEMORY', ...BODY_ERRORS, ...WRITE_ERRORS],
@@ -84,32 +100,45 @@ export function textRoutes(parts: RouteParts): Route[] {
       ...shared,
       method: 'GET',
       permission: 'get',
-      operationId: 'getText',
-      summary: 'Returns a value as bytes',
-      description: 'A JSON value is returned as its text. The content type is `application/octet-stream` if the value is not UTF-8.',
+      operationId: 'getBytes',
+      summary: 'Returns a value as it was written',
+      description:
+        'The content type is `application/json` for JSON, `text/plain` for strings, and `application/octet-stream` for strings that are not UTF-8.',
       parameters: [key, MAX_STALE, IF_MATCH, IF_NONE_MATCH],
       answers: [
         {
           status: 200,
           description: 'The value.',
           contents: [
+            { type: OCTETS_TYPE, schema: BINARY },
             { type: 'text/plain', schema: { type: 'string' }, example: 'a value' },
-            { type: OCTETS_TYPE, schema: {} },
+            { type: JSON_FORM, schema: ANY_JSON, example: { price: 6 } },
           ],
-          headers: TAG,
+          headers: { ...TAG, [TTL_HEADER]: 'The remaining time to live in milliseconds. Absent if the value does not expire.' },
         },
         { status: 304, description: 'The value has a version that `If-None-Match` lists.', contents: [], headers: TAG },
       ],
       errors: ['KEY_NOT_FOUND', 'PRECONDITION_FAILED', ...CACHE_ERRORS],
       handle: (exchange) => get(parts, exchange),
     },
-    write('PUT', 'putText', 'Sets a key to bytes'),
-    write('POST', 'postText', 'Same as `PUT`'),
+    write('PUT', 'putValue', 'Sets a key to JSON or bytes', { type: JSON_FORM, schema: ANY_JSON, example: { price: 6 } }),
+    write('POST', 'postBytes', 'Same as `PUT`', { type: OCTETS_TYPE, schema: BINARY }),
+    {
+      ...shared,
+      method: 'PATCH',
+      permission: 'pexpire',
+      operationId: 'patchTtl',
+      summary: 'Changes the time to live of a value',
+      parameters: [key, NEW_TTL, ACK, IF_MATCH, IF_NONE_MATCH],
+      answers: [{ status: 204, description: 'The value has this time to live now.', contents: [], headers: TAG }],
+      errors: ['KEY_NOT_FOUND', 'PRECONDITION_FAILED', 'OUT_OF_MEMORY', ...WRITE_ERRORS],
+      handle: (exchange) => expire(parts, exchange),
+    },
     {
       ...shared,
       method: 'DELETE',
       permission: 'del',
-      operationId: 'deleteText',
+      operationId: 'deleteValue',
       summary: 'Deletes a key',
       parameters: [key, ACK, IF_MATCH, IF_NONE_MATCH],
       answers: [GONE],
@@ -137,13 +166,15 @@ function get({ cache }: RouteParts, exchange: Exchange): void {
     }
     const tag = formatEntityTag(outcome)
     exchange.header('etag', tag)
+    if (entry.expiresAtMs !== NEVER) exchange.header(TTL_HEADER, String(Math.max(1, Math.ceil(entry.expiresAtMs - cache.nowMs))))
     if (!meetsIfMatch(preconditions, tag)) {
       exchange.fail(new CacheError('PRECONDITION_FAILED', `the value has the version ${tag}`))
     } else if (!meetsIfNoneMatch(preconditions, tag)) {
       exchange.sendNothing(304)
     } else {
       const value = Buffer.from(entry.valueBytes())
-      exchange.header('x-content-type-options', 'nosniff').send(200, isUtf8(value) ? TEXT_TYPE : OCTETS_TYPE, value)
+      const type = entry.kind === VALUE_JSON ? JSON_TYPE : isUtf8(value) ? TEXT_TYPE : OCTETS_TYPE
+      exchange.header('x-content-type-options', 'nosniff').send(200, type, value)
     }
   })
 }
@@ -151,6 +182,10 @@ function get({ cache }: RouteParts, exchange: Exchange): void {
 function put({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
   const { maxKeyBytes, maxValueBytes } = cache.limits
   const operation = new Operation().reset(OPERATION_SET).setKey(exchange.key(maxKeyBytes)).setValue(body)
+  if (mediaTypeOf(exchange.reply.request.headers['content-type']) === JSON_FORM) {
+    const { value, kind } = readBodyValue(body, maxValueBytes, operation.key)
+    operation.setValue(value).kind = kind
+  }
   const ttlMs = exchange.parameter(TTL) ?? exchange.parameter(CACHE_CONTROL)
   if (ttlMs !== null) operation.setExpiry(EXPIRY_IN, ttlMs)
   operation.ack = exchange.parameter(ACK) ?? ACK_LOCAL
@@ -163,6 +198,20 @@ function put({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
   writeIf(exchange.cache, operation, preconditions, (error, tag) => {
     if (error !== null) exchange.fail(error)
     else exchange.header('etag', tag ?? '').sendText(200, 'OK')
+  })
+}
+
+function expire({ cache }: RouteParts, exchange: Exchange): void {
+  const operation = new Operation().reset(OPERATION_EXPIRE).setKey(exchange.key(cache.limits.maxKeyBytes))
+  if (exchange.text(NEW_TTL) === null) throw new CacheError('TTL_INVALID', 'ttl is missing: send a duration, or none')
+  const ttlMs = exchange.parameter(NEW_TTL)
+  if (ttlMs !== null) operation.setExpiry(EXPIRY_IN, ttlMs)
+  operation.ack = exchange.parameter(ACK) ?? ACK_LOCAL
+  operation.requester = exchange
+  operation.receivedMs = exchange.context.clock.now()
+  writeIf(exchange.cache, operation, preconditionsOf(exchange), (error, tag) => {
+    if (error !== null) exchange.fail(error)
+    else exchange.header('etag', tag ?? '').sendNothing(204)
   })
 }
 

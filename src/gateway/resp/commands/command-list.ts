@@ -1,7 +1,18 @@
 /**
  * All commands, in the order of COMMAND and of the documentation.
  */
+import { HASH_COMMANDS } from './collections/hash.ts'
+import { LIST_COMMANDS } from './collections/list.ts'
+import { LIST_MOVE_COMMANDS } from './collections/list-moves.ts'
+import { SET_COMMANDS } from './collections/set.ts'
+import { SET_OPERATION_COMMANDS } from './collections/set-operations.ts'
+import { SORT_COMMANDS } from './collections/sort.ts'
+import { SORTED_SET_COMMANDS } from './collections/sorted-set.ts'
+import { SORTED_SET_COMBINATION_COMMANDS } from './collections/sorted-set-combinations.ts'
+import { SORTED_SET_RANGE_COMMANDS } from './collections/sorted-set-range.ts'
 import type { CommandRow } from './command.ts'
+import { DUMP_COMMANDS } from './dump/dump.ts'
+import { EXPORT_COMMAND } from './dump/export.ts'
 import { ENTRY_COMMANDS } from './keys/entry.ts'
 import { GENERIC_COMMANDS } from './keys/generic.ts'
 import { aclCommand } from './server/acl.ts'
@@ -17,8 +28,19 @@ import { STRING_COMMANDS } from './strings/string.ts'
 
 export const COMMANDS: readonly CommandRow[] = [
   ...STRING_COMMANDS,
+  ...HASH_COMMANDS,
+  ...LIST_COMMANDS,
+  ...LIST_MOVE_COMMANDS,
+  ...SET_COMMANDS,
+  ...SET_OPERATION_COMMANDS,
+  ...SORTED_SET_COMMANDS,
+  ...SORTED_SET_RANGE_COMMANDS,
+  ...SORTED_SET_COMBINATION_COMMANDS,
+  ...SORT_COMMANDS,
   ...ENTRY_COMMANDS,
   ...GENERIC_COMMANDS,
+  ...DUMP_COMMANDS,
+  EXPORT_COMMAND,
   ...TRANSACTION_COMMANDS,
   ...SCRIPTING_COMMANDS,
   ...PUBSUB_COMMANDS,

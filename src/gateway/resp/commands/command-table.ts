@@ -9,7 +9,7 @@ import assert from 'node:assert/strict'
 import type { User } from '../../../access/index.ts'
 import type { Arguments } from '../protocol/arguments.ts'
 import { ReplyError, wrongNumberOfArguments } from '../protocol/reply-error.ts'
-import type { Action, CommandRow, KeySpec } from './command.ts'
+import type { Action, CommandRow } from './command.ts'
 
 const BUCKETS = 1024
 const CASE_BIT = 0x20
@@ -24,10 +24,13 @@ export class ResolvedCommand {
   /** Includes the name of the container. */
   readonly arity: number
   readonly writes: boolean
+  /** CLIENT TRACKING remembers its keys. The commands of a script are asked themselves. */
+  readonly reads: boolean
+  /** `CommandBatch` can contain it. */
+  readonly isBatched: boolean
   /** In the ACL category `dangerous`. */
   readonly dangerous: boolean
   readonly subcommands: readonly ResolvedCommand[]
-  readonly #countsKeys: boolean
 
   constructor(row: CommandRow, id: number, container: string | null, subcommands: readonly ResolvedCommand[]) {
     this.row = row
@@ -36,25 +39,15 @@ export class ResolvedCommand {
     this.action = row.action
     this.arity = row.arity
     this.writes = row.flags.includes('write')
+    this.reads = row.flags.includes('readonly') && row.group !== 'scripting'
+    this.isBatched = row.action.kind === 'one' && row.flags.includes('fast') && row.keys[0] === 1 && row.keys[1] === 1
     this.dangerous = row.flags.includes('admin') || row.categories?.includes('dangerous') === true
     this.subcommands = subcommands
-    this.#countsKeys = row.flags.includes('movablekeys')
-  }
-
-  /** Where the keys are, as in `CommandRow.keys`. */
-  keysIn(args: Arguments): KeySpec {
-    return this.#countsKeys ? countedKeys(args, 0, this.row.keys) : this.row.keys
   }
 
   accepts(count: number): boolean {
     return this.arity >= 0 ? count === this.arity : count >= -this.arity
   }
-}
-
-/** Positions of the keys of EVAL, whose name is argument `name`: their number comes before them. */
-export function countedKeys(args: Arguments, name: number, [, , , access, lastAccess]: KeySpec): KeySpec {
-  const count = args.count > name + 2 ? Number(args.text(name + 2, 'latin1')) : 0
-  return count > 0 ? [3, 2 + count, 1, access, lastAccess] : [0, 0, 0, 0, 0]
 }
 
 export class CommandTable {

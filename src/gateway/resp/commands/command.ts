@@ -7,7 +7,7 @@
  * transactions or the location of keys.
  */
 import type { Category } from '../../../access/index.ts'
-import type { Cache, Limits } from '../../../cache/cache.ts'
+import type { Cache, Execute, Limits } from '../../../cache/cache.ts'
 import type { Operation, Outcome } from '../../../cache/operation.ts'
 import type { Entry } from '../../../lib/entry.ts'
 import type { Arguments } from '../protocol/arguments.ts'
@@ -17,6 +17,10 @@ import type { Session } from '../session/session.ts'
 export type CommandGroup =
   | 'string'
   | 'bitmap'
+  | 'hash'
+  | 'list'
+  | 'set'
+  | 'sortedset'
   | 'generic'
   | 'connection'
   | 'pubsub'
@@ -64,6 +68,15 @@ export interface CommandRow {
   readonly flags: readonly CommandFlag[]
   /** Which arguments are keys, and what the command does with them. See `reads` in row.ts. */
   readonly keys: KeySpec
+  /** The argument with the number of keys, which follow it. `keys` has no positions then. */
+  readonly keyCountAt?: number
+  /** Argument 1 is a key that the command only writes, in addition to the keys of `keyCountAt`. */
+  readonly writesFirst?: true
+  /**
+   * For SORT: the key after STORE is written, and patterns after BY and GET stand for further keys
+   * that are read.
+   */
+  readonly sorts?: true
   /** Which arguments are channels: the first one, all, or all as patterns. */
   readonly channels?: 'first' | 'all' | 'patterns'
   readonly group: CommandGroup
@@ -84,7 +97,7 @@ export interface CommandRow {
   readonly action: Action
 }
 
-export type Action = OneOperation | ManyOperations | SessionCommand | SubcommandTable
+export type Action = OneOperation | ManyOperations | AtomicCommand | SessionCommand | SubcommandTable
 
 /** A command of one operation. This is the hot path: it allocates nothing. */
 export interface OneOperation {
@@ -117,6 +130,22 @@ export interface ManyOperations {
   readonly prepare: (args: Arguments, limits: Limits) => Operation[]
   /** `outcomes[i]` is `null` if operation `i` was not executed. */
   readonly answer: (reply: ReplyWriter, outcomes: readonly (SavedOutcome | null)[], args: Arguments) => void
+}
+
+/** A command whose operations depend on the results of earlier ones. */
+export interface AtomicCommand {
+  readonly kind: 'atomic'
+  /**
+   * Executes operations on the keys of the command without interruption, and writes one reply. Can
+   * be called again if nothing could be stored. `execute` throws a `CacheError` if an operation
+   * fails. Its outcome is valid until the next one.
+   */
+  readonly run: (args: Arguments, execute: Execute, reply: ReplyWriter, cache: Pick<Cache, 'alone'>) => void
+  /**
+   * For a command that blocks while its reply is null: how long at most. 0 for no limit. Throws
+   * `ReplyError`. In transactions and scripts, the command replies null at once.
+   */
+  readonly timeoutMs?: (args: Arguments) => number
 }
 
 /** A command on the session or on the whole cache. */

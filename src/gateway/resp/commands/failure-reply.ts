@@ -23,6 +23,16 @@ export function failureText(error: ErrorCode, operation: number): string {
       return operation === OPERATION_INCREMENT_FLOAT
         ? 'ERR increment would produce NaN or Infinity'
         : 'ERR increment or decrement would overflow'
+    case 'WRONG_TYPE':
+      return 'WRONGTYPE Operation against a key holding the wrong kind of value'
+    case 'HASH_NOT_INTEGER':
+      return 'ERR hash value is not an integer'
+    case 'HASH_NOT_NUMBER':
+      return 'ERR hash value is not a float'
+    case 'INDEX_OUT_OF_RANGE':
+      return 'ERR index out of range'
+    case 'SCORE_NOT_A_NUMBER':
+      return 'ERR resulting score is not a number (NaN)'
     case 'SAME_KEY':
       return 'ERR source and destination objects are the same'
     case 'KEY_NOT_FOUND':

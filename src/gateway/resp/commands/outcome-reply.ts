@@ -16,6 +16,11 @@ const IN_REDIS_WORDS: ReadonlySet<ErrorCode> = new Set([
   'KEY_NOT_FOUND',
   'SAME_KEY',
   'VALUE_TOO_LARGE',
+  'WRONG_TYPE',
+  'HASH_NOT_INTEGER',
+  'HASH_NOT_NUMBER',
+  'INDEX_OUT_OF_RANGE',
+  'SCORE_NOT_A_NUMBER',
 ])
 
 /** The text of Redis Cluster. */

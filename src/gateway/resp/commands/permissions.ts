@@ -2,14 +2,19 @@
  * The permissions of commands: their ACL categories, as Redis derives them from the flags, and
  * whether a user may execute a command with its arguments.
  */
-import { type Category, type CommandPermission, READS, type User, WRITES } from '../../../access/index.ts'
+import type { Category, CommandPermission, User } from '../../../access/index.ts'
 import type { Arguments } from '../protocol/arguments.ts'
-import { type CommandGroup, type CommandRow, READS_BY_OPTION } from './command.ts'
+import type { CommandGroup, CommandRow } from './command.ts'
 import type { ResolvedCommand } from './command-table.ts'
+import { accessTo, keyAfter, keyPatternAt } from './key-positions.ts'
 
 const BY_GROUP: Partial<Readonly<Record<CommandGroup, Category>>> = {
   string: 'string',
   bitmap: 'bitmap',
+  hash: 'hash',
+  list: 'list',
+  set: 'set',
+  sortedset: 'sortedset',
   generic: 'keyspace',
   search: 'keyspace',
   connection: 'connection',
@@ -65,21 +70,9 @@ export function denialOf(user: User, command: ResolvedCommand, args: Arguments):
 
 /** Returns the argument with the first key that the user may not use in this way, or 0. */
 function deniedKey(user: User, command: ResolvedCommand, args: Arguments): number {
-  const keys = command.keysIn(args)
-  const step = keys[2]
-  const end = keys[1] < 0 ? args.count + keys[1] : keys[1]
-  for (let i = keys[0]; i > 0 && i <= end && i < args.count; i += step) {
-    let access = i === end ? keys[4] : keys[3]
-    if ((access & READS_BY_OPTION) !== 0) access = hasReadingOption(args) ? READS | WRITES : WRITES
-    if (!user.mayUseKey(access, args.buffer, args.start(i), args.end(i))) return i
-  }
-  return 0
-}
-
-/** SET with GET returns the old value, and IFEQ tells whether it is the given one. */
-function hasReadingOption(args: Arguments): boolean {
-  for (let i = 3; i < args.count; i++) if (args.is(i, 'GET') || args.is(i, 'IFEQ')) return true
-  return false
+  for (let i = keyAfter(command.row, args, 0); i > 0; i = keyAfter(command.row, args, i))
+    if (!user.mayUseKey(accessTo(command.row, args, i), args.buffer, args.start(i), args.end(i))) return i
+  return keyPatternAt(command.row, args)
 }
 
 function deniedChannel(user: User, channels: NonNullable<CommandRow['channels']>, args: Arguments): number {

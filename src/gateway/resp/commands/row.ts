@@ -6,7 +6,15 @@ import type { Operation, Outcome } from '../../../cache/operation.ts'
 import type { CacheError } from '../../../lib/errors.ts'
 import type { Arguments } from '../protocol/arguments.ts'
 import type { ReplyWriter } from '../protocol/reply-writer.ts'
-import { type CommandFlag, type CommandRow, type DeferredReply, type KeySpec, READS_BY_OPTION, type SessionCommand } from './command.ts'
+import {
+  type Call,
+  type CommandFlag,
+  type CommandRow,
+  type DeferredReply,
+  type KeySpec,
+  READS_BY_OPTION,
+  type SessionCommand,
+} from './command.ts'
 import { errorText } from './outcome-reply.ts'
 
 const NO_OPERATION = 0
@@ -17,6 +25,8 @@ export const NO_KEY: KeySpec = [0, 0, 0, 0, 0]
 export const ONE_KEY: KeyRange = [1, 1, 1]
 export const TWO_KEYS: KeyRange = [1, 2, 1]
 export const ALL_KEYS: KeyRange = [1, -1, 1]
+/** Another argument follows the keys. */
+export const KEYS_BEFORE_LAST: KeyRange = [1, -2, 1]
 /** Keys and values alternate. */
 export const PAIRED_KEYS: KeyRange = [1, -1, 2]
 /** The key of a subcommand. */
@@ -85,6 +95,20 @@ export function answerLength(reply: ReplyWriter, { length }: Outcome): void {
 
 export function answerWritten(reply: ReplyWriter, { written }: Outcome): void {
   reply.integer(written ? 1 : 0)
+}
+
+/** Replies when `begin` calls its argument, which is now or later. */
+export function replyWhen(call: Call, begin: (ready: () => void) => void, answer: (reply: ReplyWriter) => void): void {
+  let isReady = false
+  let later: DeferredReply | null = null
+  begin(() => {
+    isReady = true
+    if (later === null) return
+    answer(later.reply)
+    later.finish()
+  })
+  if (isReady) answer(call.reply)
+  else later = call.later()
 }
 
 /** For commands that are no operation on a key. */

@@ -9,28 +9,35 @@ import type { User } from '../../../access/index.ts'
 import type { Cache } from '../../../cache/cache.ts'
 import { ACK_LOCAL, copyOutcome, OPERATION_GET, type Outcome } from '../../../cache/operation.ts'
 import type { CacheError } from '../../../lib/errors.ts'
-import { NO_VALUE, type RequestBatch } from '../../../lib/request-batch.ts'
-import type { Call, DeferredReply, ManyOperations, SavedOutcome } from '../commands/command.ts'
+import type { KeyWaiters } from '../../key-waiters.ts'
+import { executeInParallel } from '../../parallel-operations.ts'
+import type { Call, DeferredReply, ManyOperations, OneOperation, SavedOutcome } from '../commands/command.ts'
 import { type CommandTable, type ResolvedCommand, resolveCommand } from '../commands/command-table.ts'
 import { failureText } from '../commands/failure-reply.ts'
 import { errorText, OPERATION_OVERHEAD_BYTES, outcomeBytes, replyTooLarge, writeCacheError } from '../commands/outcome-reply.ts'
 import { denialOf, NO_PERMISSION } from '../commands/permissions.ts'
 import { Arguments } from '../protocol/arguments.ts'
+import type { Parser } from '../protocol/parser.ts'
 import { ReplyError } from '../protocol/reply-error.ts'
 import type { ReplyWriter } from '../protocol/reply-writer.ts'
 import type { CommandTrace } from '../session/command-trace.ts'
 import type { Session } from '../session/session.ts'
+import type { TrackedRead } from '../session/tracked-client.ts'
+import type { AtomicCall, AtomicCommands, AtomicDone } from './atomic-commands.ts'
+import { BlockedCommand } from './blocked-command.ts'
 import { BufferedReply } from './buffered-reply.ts'
+import type { CommandBatch } from './command-batch.ts'
 import type { CommandStats } from './command-stats.ts'
 import { runDirect, runOf } from './direct-command.ts'
 import { NO_ARGUMENTS } from './in-flight-request.ts'
-import { executeInParallel } from './parallel-operations.ts'
-import { adaptTo, type Output, Pipeline, type PipelineContext } from './pipeline.ts'
+import { adaptTo, type Output, Pipeline, type PipelineContext, rememberKeys } from './pipeline.ts'
 import type { ClusterRedirects } from './redirects.ts'
 import { type Queued, TransactionRun } from './transaction.ts'
 
 export interface ExecutorContext extends PipelineContext {
   readonly table: CommandTable
+  /** Shared by all connections: it is filled and executed within one call. */
+  readonly batch: CommandBatch
   /**
    * Limit for all commands of a transaction. Each command counts its arguments, plus 400 bytes for
    * itself and for each of its keys.
@@ -38,6 +45,9 @@ export interface ExecutorContext extends PipelineContext {
   readonly maxTransactionBytes: number
   /** Limit for one reply, equal to the output limit of a connection. */
   readonly maxReplyBytes: number
+  readonly atomic: AtomicCommands
+  /** For commands that wait for lists and sorted sets. */
+  readonly waiters: KeyWaiters
   /** Redirects cluster clients; `null` for standalone clients. */
   readonly redirects: ClusterRedirects | null
 }
@@ -66,8 +76,6 @@ export class Executor {
   readonly #commandStats: CommandStats
   readonly #trace: CommandTrace
   readonly #pipeline: Pipeline
-  readonly #getCommand: ResolvedCommand
-  readonly #setCommand: ResolvedCommand
   readonly #redirects: ClusterRedirects | null
   /** The reply of a command that has not finished, other than a single operation. */
   #deferred: DeferredReply | null = null
@@ -77,6 +85,8 @@ export class Executor {
   #command: ResolvedCommand | null = null
   #commandArgs = NO_ARGUMENTS
   #commandStartedMs = 0
+  /** What the client may keep of its reply. */
+  #read: TrackedRead | null = null
   /**
    * Commands need no further checks: the client is logged in, is not in MULTI, is no RESP2
    * subscriber, wants replies, and did not send ASKING.
@@ -86,6 +96,8 @@ export class Executor {
   #user: User | null = null
   /** The user, if single operations need a check. */
   #limitedUser: User | null = null
+  /** A command that waits for a change of its keys. */
+  #blocked: BlockedCommand | null = null
   #queue: Queued[] | null = null
   /** The user who queued the commands. */
   #queueUser: User | null = null
@@ -104,8 +116,6 @@ export class Executor {
     this.#trace = session.hub.trace
     this.#pipeline = new Pipeline(session, output, context)
     this.#redirects = context.redirects
-    this.#getCommand = this.#table.named('GET')
-    this.#setCommand = this.#table.named('SET')
     this.refresh()
   }
 
@@ -127,6 +137,17 @@ export class Executor {
   /** The command in progress blocks on purpose. */
   get blocked(): boolean {
     return this.#deferred !== null && this.#command?.row.flags.includes('blocking') === true
+  }
+
+  /** The client waits for a change of keys. */
+  get waitsForKeys(): boolean {
+    return this.#blocked !== null
+  }
+
+  /** Ends this wait with an error, or as after its timeout. Returns false if there is none. */
+  unblock(error: string | null): boolean {
+    this.#blocked?.end(error)
+    return this.#blocked !== null
   }
 
   get inTransaction(): boolean {
@@ -155,6 +176,7 @@ export class Executor {
   /** Discards all further replies. */
   close(): void {
     this.#closed = true
+    this.unblock(null)
     this.#queue = null
     this.#pipeline.close()
   }
@@ -202,67 +224,76 @@ export class Executor {
   }
 
   /**
-   * Whether a batch of plain requests can be executed now: no other command is in progress, and no
+   * Whether commands can be executed in batches now: no other command is in progress, and no
    * setting of the client affects them.
    */
-  get takesRuns(): boolean {
-    const { hub, noTouch, ack, writtenSlots, receivedMs } = this.#session
+  get #takesBatches(): boolean {
+    const { hub, database, noTouch, ack, writtenSlots, receivedMs, tracking } = this.#session
     return (
       receivedMs === 0 &&
       this.#unrestricted &&
       this.#deferred === null &&
+      // Keys of other databases are stored with a prefix.
+      database === 0 &&
       hub.pause === null &&
       !this.#trace.every &&
       !noTouch &&
       ack === ACK_LOCAL &&
-      writtenSlots === null
+      writtenSlots === null &&
+      (tracking === null || !(tracking.keepsReplies || tracking.options.noLoop))
     )
   }
 
   /**
-   * Executes the requests of a batch whose keys are on this member, and starts those that follow.
-   * Returns how many were executed or started. The caller parses the next request on its own.
+   * Executes the commands at the start of the input that belong in one batch, as far as their keys
+   * are on this member, and starts those that follow. Returns the end of the last one in the input,
+   * or -1 if the caller has to parse the next command on its own.
    */
-  executeRun(run: RequestBatch): number {
-    if (this.#limitedUser !== null) {
-      run.count = permittedCount(this.#limitedUser, run)
-      if (run.count === 0) return 0
-    }
-    const executed = this.#pipeline.idle ? this.#executeLocally(run) : 0
-    const begun = this.#redirects === null ? this.#startBatch(run, executed) : executed
-    if (begun === 0) return 0
+  executeBatch(source: Parser): number {
+    if (!this.#takesBatches) return -1
+    const { batch } = this.#context
+    batch.read(source, this.#limitedUser)
+    if (batch.count === 0) return -1
+    const executed = this.#pipeline.idle ? this.#executeLocally(batch) : 0
+    const begun = this.#redirects === null ? this.#startBatch(batch, executed) : executed
+    if (begun === 0) return -1
     const session = this.#session
     session.commands += begun
-    session.lastCommand = this.#commandOf(run, begun - 1).name
+    session.lastCommand = batch.commandOf(begun - 1).name
     this.#lastWasSingle = true
-    return begun
+    return batch.end[begun - 1] as number
   }
 
-  #executeLocally(run: RequestBatch): number {
-    const executed = this.#cache.executeRun(run, this.#output.reply())
-    let sets = 0
-    for (let i = 0; i < executed; i++) if (run.valueStart[i] !== NO_VALUE) sets++
-    this.#commandStats.countMany(this.#getCommand.id, executed - sets)
-    this.#commandStats.countMany(this.#setCommand.id, sets)
-    if (sets > 0) this.#session.writes(this.#cache)
+  #executeLocally(batch: CommandBatch): number {
+    const reply = this.#output.reply()
+    const executed = this.#cache.executeRun(batch, reply, (i, outcome) => {
+      const { action } = batch.commandOf(i)
+      ;(action as OneOperation).answer(reply, outcome, NO_ARGUMENTS, (action as OneOperation).needsTime === true ? this.#cache.nowMs : 0)
+    })
+    let writes = false
+    for (let i = 0; i < executed; ) {
+      const command = batch.commandOf(i)
+      const first = i
+      do i++
+      while (i < executed && batch.commandOf(i) === command)
+      this.#commandStats.countMany(command.id, i - first)
+      writes ||= command.writes
+    }
+    if (writes) this.#session.writes(this.#cache)
     return executed
   }
 
   /**
-   * Starts the requests from `i` on. Stops after a reply that came at once, if the next keys can be
-   * looked up as a batch or the reply was long. Returns the index of the next request.
+   * Starts the commands from `i` on. Stops after a reply that came at once, if the next keys can be
+   * looked up as a batch or the reply was long. Returns the index of the next command.
    */
-  #startBatch(run: RequestBatch, i: number): number {
+  #startBatch(batch: CommandBatch, i: number): number {
     const pipeline = this.#pipeline
-    for (; i < run.count; i++) {
-      if (!pipeline.beginPlain(this.#commandOf(run, i), run, i)) return i
+    for (; i < batch.count; i++) {
+      if (!pipeline.beginAt(batch, i)) return i
       if (pipeline.idle || pipeline.lastBytes >= LONG_BYTES) return i + 1
     }
     return i
-  }
-
-  #commandOf(run: RequestBatch, i: number): ResolvedCommand {
-    return run.valueStart[i] === NO_VALUE ? this.#getCommand : this.#setCommand
   }
 
   multi(): void {
@@ -286,6 +317,7 @@ export class Executor {
       throw new ReplyError('EXECABORT Transaction discarded because the permissions of the user have changed.')
     }
     if (this.#aborted) throw new ReplyError('EXECABORT Transaction discarded because of previous errors.')
+    for (const { command, args } of queue) rememberKeys(this.#session, command, args)
     const later = this.#later(this.#repliesOff(), new Arguments())
     this.#deferredBytes = this.#queuedBytes
     // The slots that a transaction writes to are not tracked. The next WAIT covers all slots.
@@ -304,6 +336,7 @@ export class Executor {
       adapt: (operation) => adaptTo(this.#session, operation, false, this.#cache),
       gone: () => this.#closed,
       maxReplyBytes: this.#context.maxReplyBytes,
+      atomic: this.#context.atomic,
       runDirect: (queued, reply, done) => this.#directInTransaction(queued, reply, done),
       done: () => later.finish(),
     }).run()
@@ -346,6 +379,8 @@ export class Executor {
     const session = this.#session
     if (session.replyMode === 'skip') session.replyMode = 'on'
     else if (session.replyMode === 'skipping') session.replyMode = 'skip'
+    // CLIENT CACHING is valid for the next command, or for all of a transaction.
+    if (session.tracking !== null && this.#queue === null && !session.lastCommand.startsWith('client|')) session.tracking.caching = false
     this.refresh()
   }
 
@@ -365,7 +400,13 @@ export class Executor {
       this.#limitedUser = user === null || this.#table.isOpenTo(user) ? null : user
     }
     const subscriber = session.protocol === 2 && session.subscriptions > 0
-    this.#unrestricted = user !== null && this.#queue === null && !subscriber && session.replyMode === 'on' && !session.asking
+    this.#unrestricted =
+      user !== null &&
+      this.#queue === null &&
+      !subscriber &&
+      session.replyMode === 'on' &&
+      !session.asking &&
+      session.tracking?.caching !== true
   }
 
   #mayWrite(command: ResolvedCommand): boolean {
@@ -430,6 +471,10 @@ export class Executor {
     this.#command = command
     this.#commandArgs = args
     this.#commandStartedMs = session.hub.clock.now()
+    if (command.action.kind !== 'one') {
+      this.#read = session.tracking?.begin() ?? null
+      rememberKeys(session, command, args)
+    }
     try {
       this.#run(command, args, silent)
     } finally {
@@ -439,11 +484,15 @@ export class Executor {
     }
   }
 
+  /** The reply was written. */
   #traceEnd(): void {
+    if (this.#read !== null) this.#session.tracking?.end(this.#read)
+    this.#read = null
     const command = this.#command
     if (command === null) return
     const durationMs = this.#session.hub.clock.now() - this.#commandStartedMs
-    if (durationMs >= this.#trace.thresholdMs) this.#trace.finished(this.#session, command, this.#commandArgs, durationMs)
+    const isSlow = durationMs >= this.#trace.thresholdMs && !command.row.flags.includes('blocking')
+    if (isSlow) this.#trace.finished(this.#session, command, this.#commandArgs, durationMs)
     this.#command = null
     this.#commandArgs = NO_ARGUMENTS
   }
@@ -456,6 +505,10 @@ export class Executor {
       this.#commandStats.count(command.id)
       this.#refuseTooManyKeys(command, action, args)
       this.#many(action, command.writes, args, silent)
+    } else if (action.kind === 'atomic') {
+      refuseTooMany(args)
+      this.#commandStats.count(command.id)
+      this.#executeAtomically(command, action.timeoutMs?.(args), args, silent)
     } else {
       refuseTooMany(args)
       this.#commandStats.count(command.id)
@@ -507,6 +560,21 @@ export class Executor {
     if (!finished) later = this.#later(silent, args)
   }
 
+  /** With `timeoutMs`, the command blocks the client while its reply is null. */
+  #executeAtomically(command: ResolvedCommand, timeoutMs: number | undefined, args: Arguments, silent: boolean): void {
+    const { reply, finish } = this.#later(silent, args)
+    const session = this.#session
+    const call: AtomicCall = { session, protocol: session.protocol, commands: [{ command, args }], watches: [] }
+    const done: AtomicDone = (error, replies) => {
+      this.#blocked = null
+      if (replies === null) reply.error(errorText(error as CacheError, OPERATION_GET))
+      else reply.raw(replies)
+      finish()
+    }
+    if (timeoutMs === undefined) this.#context.atomic.run(call, done)
+    else this.#blocked = new BlockedCommand(call, timeoutMs, this.#context, done)
+  }
+
   #call(args: Arguments, silent: boolean): Call {
     const session = this.#session
     return {
@@ -548,9 +616,9 @@ export class Executor {
         // A command that failed after `later` has already been answered.
         if (this.#closed || this.#deferred !== later) return
         this.#deferred = null
-        this.#traceEnd()
         if (collector.bytes > maxReplyBytes) this.#output.reply().error(replyTooLarge(maxReplyBytes))
         else collector.moveTo(this.#output.reply())
+        this.#traceEnd()
         this.refresh()
         this.#output.proceed()
       },
@@ -564,20 +632,6 @@ export class Executor {
   #writerFor(silent: boolean): ReplyWriter {
     return silent ? this.#context.nowhere : this.#output.reply()
   }
-}
-
-/** Returns how many requests from the start of the batch the user may execute. */
-function permittedCount(user: User, run: RequestBatch): number {
-  const { buffer, count, keyStart, keyEnd, valueStart } = run
-  const reads = user.mayRun('get')
-  const writes = user.mayRun('set')
-  for (let i = 0; i < count; i++) {
-    const start = keyStart[i] as number
-    const end = keyEnd[i] as number
-    const isPermitted = valueStart[i] === NO_VALUE ? reads && user.mayRead(buffer, start, end) : writes && user.mayWrite(buffer, start, end)
-    if (!isPermitted) return i
-  }
-  return count
 }
 
 function refuseTooMany(args: Arguments): void {

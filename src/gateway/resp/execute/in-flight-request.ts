@@ -10,6 +10,7 @@ import type { CacheError } from '../../../lib/errors.ts'
 import type { ResolvedCommand } from '../commands/command-table.ts'
 import { Arguments } from '../protocol/arguments.ts'
 import type { ErrorCounter } from '../protocol/reply-writer.ts'
+import type { TrackedRead } from '../session/tracked-client.ts'
 import { BufferedReply } from './buffered-reply.ts'
 
 /** For commands whose reply does not depend on the arguments. */
@@ -26,7 +27,7 @@ export interface RequestOwner {
 }
 
 export class InFlightRequest {
-  readonly operation = new Operation()
+  operation: Operation = new Operation()
   readonly done: (error: CacheError | null, outcome: Outcome | null) => void
   owner: RequestOwner | null = null
   state: RequestState = 'idle'
@@ -39,6 +40,8 @@ export class InFlightRequest {
   readonly held: BufferedReply
   isHeld = false
   next: InFlightRequest | null = null
+  /** The client may keep the reply, which was not written yet. */
+  read: TrackedRead | null = null
 
   constructor(errors: ErrorCounter) {
     this.held = new BufferedReply(errors)

@@ -10,6 +10,7 @@
 import type { Cache } from '../../../cache/cache.ts'
 import {
   ACK_LOCAL,
+  IS_OPERATION,
   MAYBE_LATER,
   NO_TOUCH,
   OPERATION_GET,
@@ -20,15 +21,17 @@ import {
 } from '../../../cache/operation.ts'
 import type { CacheError } from '../../../lib/errors.ts'
 import type { Logger } from '../../../lib/logger.ts'
-import { NO_VALUE, type RequestBatch } from '../../../lib/request-batch.ts'
+import { NO_VALUE } from '../../../lib/request-batch.ts'
 import type { OneOperation } from '../commands/command.ts'
 import type { ResolvedCommand } from '../commands/command-table.ts'
+import { keyAfter } from '../commands/key-positions.ts'
 import { errorText, writeCacheError } from '../commands/outcome-reply.ts'
 import { Arguments } from '../protocol/arguments.ts'
 import type { ReplyWriter } from '../protocol/reply-writer.ts'
 import type { CommandTrace } from '../session/command-trace.ts'
 import type { ErrorStats } from '../session/error-stats.ts'
 import type { Session } from '../session/session.ts'
+import type { CommandBatch } from './command-batch.ts'
 import type { CommandStats } from './command-stats.ts'
 import { type InFlightRequest, type InFlightRequestPool, NO_ARGUMENTS, type RequestOwner } from './in-flight-request.ts'
 
@@ -136,16 +139,20 @@ export class Pipeline implements RequestOwner {
     return this.#start(request, command, args, silent)
   }
 
-  /** Same as `begin` for request `i` of a batch, a GET or a SET. */
-  beginPlain(command: ResolvedCommand, run: RequestBatch, i: number): boolean {
+  /** Same as `begin` for request `i` of a batch. */
+  beginAt(run: CommandBatch, i: number): boolean {
     const request = this.#spare ?? this.#context.requestPool.take(this)
     this.#spare = request
     const { buffer, keyStart, keyEnd, valueStart, valueEnd } = run
-    const writes = valueStart[i] !== NO_VALUE
-    const operation = request.operation.reset(writes ? OPERATION_SET : OPERATION_GET)
-    operation.setKey(buffer, keyStart[i] as number, keyEnd[i] as number)
-    if (writes) operation.setValue(buffer, valueStart[i] as number, valueEnd[i] as number)
-    return this.#start(request, command, NO_ARGUMENTS, false)
+    const valueAt = valueStart[i] as number
+    if (valueAt === IS_OPERATION) {
+      request.operation = run.exchange(i, request.operation)
+    } else {
+      const operation = request.operation.reset(valueAt === NO_VALUE ? OPERATION_GET : OPERATION_SET)
+      operation.setKey(buffer, keyStart[i] as number, keyEnd[i] as number)
+      if (valueAt !== NO_VALUE) operation.setValue(buffer, valueAt, valueEnd[i] as number)
+    }
+    return this.#start(request, run.commandOf(i), NO_ARGUMENTS, false)
   }
 
   /** Starts the prepared operation. */
@@ -158,6 +165,11 @@ export class Pipeline implements RequestOwner {
     request.command = command
     request.args = args
     request.silent = silent
+    const { tracking } = this.#session
+    if (tracking !== null) {
+      request.read = tracking.begin()
+      rememberKeys(this.#session, command, args)
+    }
     this.#cache.execute(operation, request.done)
     if (isAnswered(request)) {
       this.#commandStats.count(command.id)
@@ -165,7 +177,7 @@ export class Pipeline implements RequestOwner {
       if (request.isHeld) {
         this.#chain(request)
         if (request === this.#head) this.#advance()
-      }
+      } else this.#endRead(request)
       return true
     }
     request.state = 'late'
@@ -254,6 +266,12 @@ export class Pipeline implements RequestOwner {
     action.answer(reply, outcome as Outcome, request.args, action.needsTime === true ? this.#cache.nowMs : 0)
   }
 
+  /** The reply of the request was written. */
+  #endRead(request: InFlightRequest): void {
+    if (request.read !== null) this.#session.tracking?.end(request.read)
+    request.read = null
+  }
+
   /** Sends the first replies of the list, up to the first operation that is still in progress. */
   #advance(): void {
     let request = this.#head
@@ -263,6 +281,7 @@ export class Pipeline implements RequestOwner {
         request.held.moveTo(this.#output.reply())
         request.isHeld = false
       }
+      this.#endRead(request)
       this.#head = request.next
       request.next = null
       if (this.#spare === null) this.#spare = request
@@ -273,10 +292,17 @@ export class Pipeline implements RequestOwner {
   }
 }
 
+/** Remembers the keys that a command reads, if the client tracks them. */
+export function rememberKeys({ tracking }: Session, { reads, row }: ResolvedCommand, args: Arguments): void {
+  if (tracking === null || !reads) return
+  for (let i = keyAfter(row, args, 0); i > 0; i = keyAfter(row, args, i)) tracking.remember(args.text(i, 'latin1'))
+}
+
 /** Applies the settings of the client, such as CLIENT NO-TOUCH, to an operation. */
 export function adaptTo(session: Session, operation: Operation, writes: boolean, cache: Cache): void {
   if (session.noTouch && operation.code === OPERATION_GET) operation.flags |= NO_TOUCH
   if (session.ack !== ACK_LOCAL && operationRow(operation.code)?.writes === true) operation.ack = session.ack
+  if (session.tracking !== null) operation.origin = session.tracking.origin
   if (!writes) operation.maxStaleMs = session.maxStaleMs
   if (!writes) return
   operation.requester = session

@@ -10,6 +10,7 @@
 import type { Topology } from '../../../cache/cache.ts'
 import { slotOfClientKey } from '../../../lib/slot.ts'
 import type { ResolvedCommand } from '../commands/command-table.ts'
+import { keyAfter } from '../commands/key-positions.ts'
 import { CROSS_SLOT } from '../commands/outcome-reply.ts'
 import type { Arguments } from '../protocol/arguments.ts'
 import type { Session } from '../session/session.ts'
@@ -68,11 +69,8 @@ const NO_KEYS = -1
 const SEVERAL_SLOTS = -2
 
 function slotOfKeys(command: ResolvedCommand, args: Arguments): number {
-  const [first, last, step] = command.keysIn(args)
-  if (first === 0) return NO_KEYS
-  const end = last < 0 ? args.count + last : last
   let slot = NO_KEYS
-  for (let i = first; i <= end && i < args.count; i += step) {
+  for (let i = keyAfter(command.row, args, 0); i > 0; i = keyAfter(command.row, args, i)) {
     const own = slotOfClientKey(args.buffer, args.start(i), args.end(i))
     if (slot !== NO_KEYS && own !== slot) return SEVERAL_SLOTS
     slot = own

@@ -13,28 +13,20 @@
  * takes their place.
  */
 import type { Cache } from '../../../cache/cache.ts'
-import {
-  copyOutcome,
-  IF_UNCHANGED,
-  OPERATION_GET,
-  OPERATION_REQUIRE,
-  Operation,
-  type Outcome,
-  operationRow,
-  WAS_LIVE,
-} from '../../../cache/operation.ts'
+import { copyOutcome, OPERATION_GET, Operation, type Outcome, operationRow } from '../../../cache/operation.ts'
 import type { Clock } from '../../../lib/clock.ts'
 import { CacheError, ERRORS } from '../../../lib/errors.ts'
 import { forEachInSlices, TimeSlice } from '../../../lib/time-slice.ts'
+import { executeBySlot, worse } from '../../parallel-operations.ts'
 import type { SavedOutcome } from '../commands/command.ts'
 import type { ResolvedCommand } from '../commands/command-table.ts'
 import { CROSS_SLOT, errorText, outcomeBytes, replyTooLarge } from '../commands/outcome-reply.ts'
 import type { Arguments } from '../protocol/arguments.ts'
 import { ReplyError } from '../protocol/reply-error.ts'
 import type { ReplyWriter } from '../protocol/reply-writer.ts'
-import type { Watch } from '../session/session.ts'
+import type { Session, Watch } from '../session/session.ts'
+import { type AtomicCommands, requirement } from './atomic-commands.ts'
 import { BufferedReply } from './buffered-reply.ts'
-import { executeBySlot, worse } from './parallel-operations.ts'
 
 export interface Queued {
   readonly command: ResolvedCommand
@@ -62,7 +54,7 @@ export interface TransactionOptions {
   readonly queue: readonly Queued[]
   readonly watches: readonly Watch[]
   /** Its cache changes with SELECT. */
-  readonly session: { readonly cache: Cache }
+  readonly session: Session
   readonly clock: Clock
   /** Gets all of EXEC's reply before `done` is called. */
   readonly reply: ReplyWriter
@@ -74,6 +66,7 @@ export interface TransactionOptions {
   /** Gives an operation what the client has said about all of its. */
   readonly adapt: (operation: Operation) => void
   readonly runDirect: RunDirect
+  readonly atomic: AtomicCommands
   readonly done: () => void
   /** What is answered may be as large as this in all. */
   readonly maxReplyBytes: number
@@ -143,7 +136,35 @@ export class TransactionRun {
       this.#direct(queued, next)
       return
     }
-    this.#transact(next)
+    const rest = this.#queue.slice(this.#at)
+    const end = rest.findIndex(({ command }) => !isOnKeys(command))
+    const commands = end < 0 ? rest : rest.slice(0, end)
+    if (commands.some(({ command }) => command.action.kind === 'atomic')) this.#executeAtomically(commands, next)
+    else this.#transact(next)
+  }
+
+  /** Executes commands of which one depends on the results of its operations. */
+  #executeAtomically(commands: readonly Queued[], next: (goOn: boolean) => void): void {
+    const first = !this.#begun
+    this.#begun = true
+    this.#at += commands.length
+    const { session, watches } = this.#options
+    const reply = this.#reply
+    this.#options.atomic.run({ session, protocol: reply.protocol, commands, watches: first ? watches : [] }, (error, replies) => {
+      if (first && error !== null) {
+        reply.error(errorText(error, OPERATION_GET))
+        next(false)
+      } else if (error === null && replies === null) {
+        reply.nilArray()
+        next(false)
+      } else {
+        if (first) reply.array(this.#queue.length)
+        if (replies === null) for (const _ of commands) reply.error(errorText(error as CacheError, OPERATION_GET))
+        else reply.raw(replies)
+        this.#held += replies?.length ?? 0
+        next(true)
+      }
+    })
   }
 
   #direct(queued: Queued, next: (goOn: boolean) => void): void {
@@ -168,7 +189,7 @@ export class TransactionRun {
   #transact(next: (goOn: boolean) => void): void {
     const first = !this.#begun
     this.#begun = true
-    const operations = first ? requirements(this.#options.watches) : []
+    const operations = first ? this.#options.watches.map(requirement) : []
     const required = operations.length
     const parts: Part[] = []
     for (; this.#at < this.#queue.length; this.#at++) {
@@ -268,21 +289,7 @@ function isOnOneSlot(operations: readonly Operation[]): boolean {
 }
 
 function isOnKeys({ action }: ResolvedCommand): boolean {
-  return action.kind === 'one' || action.kind === 'many'
-}
-
-/**
- * A read of each watched key must answer what it did; where one does not, all that follows is left
- * out.
- */
-function requirements(watches: readonly Watch[]): Operation[] {
-  return watches.map(({ key, existed, ms, counter, writer }) => {
-    const operation = new Operation().reset(OPERATION_REQUIRE).setKey(key).setVersion(ms, counter, writer)
-    operation.isStored = true
-    operation.condition = IF_UNCHANGED
-    operation.flags = existed ? WAS_LIVE : 0
-    return operation
-  })
+  return action.kind === 'one' || action.kind === 'many' || action.kind === 'atomic'
 }
 
 /** Puts the command's operations behind those there are. */

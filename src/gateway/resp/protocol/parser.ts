@@ -15,7 +15,7 @@
 import { NO_BYTES } from '../../../lib/bytes.ts'
 import type { RequestBatch } from '../../../lib/request-batch.ts'
 import { Arguments } from './arguments.ts'
-import { type GetSetLimits, parseGetSetBatch } from './get-set-parser.ts'
+import { type BatchLimits, type OperationParser, parseBatch } from './batch-parser.ts'
 import { splitWords } from './inline.ts'
 
 export interface ParserLimits {
@@ -155,13 +155,13 @@ export class Parser {
   }
 
   /**
-   * Reads the plain GET and SET requests at the start of the input into `run`. They remain in the
-   * input until `passed` is called.
+   * Reads the commands at the start of the input into `run`, as far as they belong in a batch, and
+   * returns their number. They remain in the input until `passed` is called.
    */
-  plain(limits: GetSetLimits, run: RequestBatch): number {
+  readBatch(limits: BatchLimits, run: RequestBatch, operations: OperationParser | null = null): number {
     if (this.#missingArguments >= 0) return 0
     this.#commandStart = this.#unreadStart
-    parseGetSetBatch(this.#input, this.#unreadStart, this.#unreadEnd, limits, run)
+    parseBatch(this.#input, this.#unreadStart, this.#unreadEnd, limits, run, operations)
     return run.count
   }
 

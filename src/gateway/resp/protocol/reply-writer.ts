@@ -191,7 +191,7 @@ export class ReplyWriter {
   }
 
   double(value: number): void {
-    const text = value === Infinity ? 'inf' : value === -Infinity ? '-inf' : Number.isNaN(value) ? 'nan' : String(value)
+    const text = doubleText(value)
     if (this.protocol === 3) this.#line(COMMA, text)
     else this.text(text)
   }
@@ -286,4 +286,10 @@ export class ReplyWriter {
     else bytes.copy(slab, at, start, end)
     this.#at = at + length
   }
+}
+
+/** The shortest text that stands for this number. */
+export function doubleText(value: number): string {
+  if (Number.isFinite(value)) return Object.is(value, -0) ? '-0' : String(value)
+  return Number.isNaN(value) ? 'nan' : value > 0 ? 'inf' : '-inf'
 }

@@ -9,7 +9,7 @@
 import { hash } from 'node:crypto'
 import type { Cache } from '../../../cache/cache.ts'
 import { parseScript, type Script } from '../../../scripting/index.ts'
-import { SCRIPT_CHANNEL } from '../session/pubsub.ts'
+import { MEMBER_CHANNEL } from '../session/pubsub.ts'
 
 /** Total length of the loaded scripts, and of all. */
 const MAX_LOADED_BYTES = 8 * 1024 * 1024
@@ -63,34 +63,32 @@ export class ScriptCache {
 
   /** Stores a correct script at all members that can be reached. The others ask for it. */
   load(body: Buffer, done: () => void): void {
-    this.#cache.publish(SCRIPT_CHANNEL, message(LOAD, body), done)
+    this.#cache.publish(MEMBER_CHANNEL, message(LOAD, body), done)
   }
 
   /** Asks the other members for a script that is not known here. */
   fetch(sha: string, done: (script: Script | undefined) => void): void {
-    this.#cache.publish(SCRIPT_CHANNEL, message(WANTED, Buffer.from(sha)), () => done(this.get(sha)))
+    this.#cache.publish(MEMBER_CHANNEL, message(WANTED, Buffer.from(sha)), () => done(this.get(sha)))
   }
 
   flush(done: () => void): void {
-    this.#cache.publish(SCRIPT_CHANNEL, message(FLUSH), done)
+    this.#cache.publish(MEMBER_CHANNEL, message(FLUSH), done)
   }
 
-  /** Handles a message of any member. False: it belongs to the clients. */
-  receive(channel: Buffer, bytes: Buffer): boolean {
-    if (!channel.equals(SCRIPT_CHANNEL)) return false
+  /** Handles a message on `MEMBER_CHANNEL`. */
+  receive(bytes: Buffer): void {
     const type = bytes[0]
     const body = bytes.subarray(1)
     if (type === LOAD || type === KEEP) {
       this.#add(body, type === LOAD && this.hasRoom(body))
     } else if (type === WANTED) {
       const stored = this.#scripts.get(body.toString('latin1'))
-      if (stored !== undefined) this.#cache.publish(SCRIPT_CHANNEL, message(stored.loaded ? LOAD : KEEP, stored.script.body), () => {})
+      if (stored !== undefined) this.#cache.publish(MEMBER_CHANNEL, message(stored.loaded ? LOAD : KEEP, stored.script.body), () => {})
     } else if (type === FLUSH) {
       this.#scripts.clear()
       this.#bytes = 0
       this.#loadedBytes = 0
     }
-    return true
   }
 
   #add(body: Buffer, loaded: boolean): Script {

@@ -7,22 +7,22 @@
  */
 import { DEFAULT_USER } from '../../../access/index.ts'
 import type { Cache, Execute } from '../../../cache/cache.ts'
-import { copyOutcome, OPERATION_GET, OPERATION_REQUIRE, Operation } from '../../../cache/operation.ts'
+import { OPERATION_GET } from '../../../cache/operation.ts'
 import { ByteReader, ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
-import { CacheError, ERRORS } from '../../../lib/errors.ts'
 import type { Logger } from '../../../lib/logger.ts'
 import { slotOfClientKey } from '../../../lib/slot.ts'
 import { type Protocol, parseScript, type Script, type ScriptEngine, type ScriptInput } from '../../../scripting/index.ts'
-import type { ManyOperations, OneOperation, SavedOutcome } from '../commands/command.ts'
 import { type CommandTable, type ResolvedCommand, resolveCommand } from '../commands/command-table.ts'
+import { keyAfter } from '../commands/key-positions.ts'
 import { errorText, writeCacheError } from '../commands/outcome-reply.ts'
 import { type Denial, denialOf } from '../commands/permissions.ts'
+import { type AtomicCommands, COMMANDS_REQUEST, executeCommand } from '../execute/atomic-commands.ts'
+import { CommandReply } from '../execute/command-reply.ts'
 import { runDirect } from '../execute/direct-command.ts'
-import { adaptTo } from '../execute/pipeline.ts'
+import { adaptTo, rememberKeys } from '../execute/pipeline.ts'
 import { TransactionRun } from '../execute/transaction.ts'
 import { Arguments } from '../protocol/arguments.ts'
 import { ReplyError } from '../protocol/reply-error.ts'
-import { type ReplySink, ReplyWriter } from '../protocol/reply-writer.ts'
 import type { ScriptCall, Scripts, Session } from '../session/session.ts'
 import type { ScriptCache } from './script-cache.ts'
 
@@ -31,6 +31,7 @@ export interface ScriptRunnerOptions {
   readonly engine: ScriptEngine
   readonly scripts: ScriptCache
   readonly table: CommandTable
+  readonly atomic: AtomicCommands
   readonly logger: Logger
   /** Stands for the client of another member who has this user. */
   readonly session: (user: string) => Session
@@ -55,7 +56,6 @@ interface Context {
 
 const SHA_LENGTH = 40
 const LENGTH_BYTES = 4
-const SLAB_BYTES = 16 * 1024
 /** The reply to a transaction of one command begins with `*1`, unless it failed as a whole. */
 const ARRAY_HEADER_BYTES = 4
 const STAR = 0x2a
@@ -69,11 +69,15 @@ export class ScriptRunner implements Scripts {
   /** For commands that are answered at once. */
   readonly #reply = new CommandReply()
   readonly #args = new Arguments()
-  readonly #operation = new Operation()
 
   constructor(options: ScriptRunnerOptions) {
     this.#options = options
-    options.cache.handleAtomic((request, ...rest) => this.#serve(new ByteReader(request), ...rest))
+    const { atomic, cache } = options
+    cache.handleAtomic((request, keys, execute, database) =>
+      request[0] === COMMANDS_REQUEST
+        ? atomic.serve(new ByteReader(request, 1), cache.select(database), execute)
+        : this.#serve(new ByteReader(request), keys, execute, database),
+    )
   }
 
   run(call: ScriptCall, done: (reply: Buffer) => void): void {
@@ -161,14 +165,20 @@ export class ScriptRunner implements Scripts {
       return
     }
     let reply = NO_BYTES
+    const { tracking } = session
     cache.atomically({
       keys,
       ack: session.ack,
       requester: session,
+      origin: tracking?.origin ?? '',
       run: (execute) => {
         reply = this.#runAtomically(input, { session, readOnly, atomic: { execute, mayUse: this.#usable(keys) } })
       },
-      encode: () => encodeRequest(input, readOnly, session.user?.name ?? ''),
+      encode: () => {
+        // Another member does not say which of the keys the script has read.
+        for (const key of keys) tracking?.remember(key.toString('latin1'))
+        return encodeRequest(input, readOnly, session.user?.name ?? '')
+      },
       onResult: (result) => {
         reply = result
       },
@@ -236,6 +246,7 @@ export class ScriptRunner implements Scripts {
       const command = resolved(table, args)
       const { action } = command
       session.hub.trace.started(session, command, args, 'lua')
+      rememberKeys(session, command, args)
       if (command.row.flags.includes('noscript') || CHANGES_SESSION.has(command.name))
         throw new ReplyError('ERR This Redis command is not allowed from script')
       refuseDenied(session, command, args)
@@ -256,6 +267,7 @@ export class ScriptRunner implements Scripts {
           adapt: (operation) => adaptTo(session, operation, command.writes, cache),
           gone: () => false,
           maxReplyBytes,
+          atomic: this.#options.atomic,
           runDirect: () => {},
           done: () => {
             const bytes = reply.toBuffer()
@@ -264,8 +276,7 @@ export class ScriptRunner implements Scripts {
         }).run()
       } else {
         if (!mayUseKeys(atomic, command, args)) throw new ReplyError('ERR Script attempted to access a non local key in a cluster node')
-        if (action.kind === 'one') this.#executeOne(action, args, writer, atomic)
-        else this.#executeMany(action, args, writer, atomic)
+        executeCommand(command, args, atomic.execute, writer, cache)
         finish()
       }
     } catch (error) {
@@ -274,61 +285,10 @@ export class ScriptRunner implements Scripts {
     }
   }
 
-  #executeOne(action: OneOperation, args: Arguments, reply: ReplyWriter, { execute }: Atomic): void {
-    const operation = this.#operation
-    action.prepare(args, operation)
-    const outcome = execute(operation)
-    if (outcome.error !== null) reply.error(errorText(new CacheError(outcome.error, ERRORS[outcome.error].meaning), operation.code))
-    else action.answer(reply, outcome, args, action.needsTime === true ? this.#options.cache.nowMs : 0)
-  }
-
-  #executeMany(action: ManyOperations, args: Arguments, reply: ReplyWriter, { execute }: Atomic): void {
-    const operations = action.prepare(args, this.#options.cache.limits)
-    const outcomes: (SavedOutcome | null)[] = new Array(operations.length).fill(null)
-    for (let i = 0; i < operations.length; i++) {
-      const operation = operations[i] as Operation
-      const outcome = copyOutcome(execute(operation))
-      outcomes[i] = outcome
-      if (operation.code === OPERATION_REQUIRE && !outcome.written) i += operation.offset
-    }
-    action.answer(reply, outcomes, args)
-  }
-
   #failure(error: unknown): Buffer {
     const reply = new CommandReply()
     writeCacheError(reply.writer, error, this.#options.logger)
     return reply.toBuffer()
-  }
-}
-
-/** Collects the reply to one command. */
-class CommandReply implements ReplySink {
-  readonly writer = new ReplyWriter(this, SLAB_BYTES)
-  #chunks: Buffer[] = []
-
-  constructor(protocol: Protocol = 2) {
-    this.open(protocol)
-  }
-
-  open(protocol: Protocol): this {
-    this.writer.protocol = protocol
-    return this
-  }
-
-  take(buffer: Buffer, end: number): boolean {
-    const copy = Buffer.allocUnsafe(end)
-    buffer.copy(copy, 0, 0, end)
-    this.#chunks.push(copy)
-    return true
-  }
-
-  /** Removes the reply and returns it. It is valid until the next command. */
-  toBuffer(): Buffer {
-    const last = this.writer.withdraw()
-    if (this.#chunks.length === 0) return last
-    const reply = Buffer.concat([...this.#chunks, last])
-    this.#chunks = []
-    return reply
   }
 }
 
@@ -370,9 +330,7 @@ function refuseDenied({ user, hub, client }: Session, command: ResolvedCommand, 
 }
 
 function mayUseKeys({ mayUse }: Atomic, command: ResolvedCommand, args: Arguments): boolean {
-  const [first, last, step] = command.keysIn(args)
-  const end = last < 0 ? args.count + last : last
-  for (let i = first; i > 0 && i <= end && i < args.count; i += step) if (!mayUse(args, i)) return false
+  for (let i = keyAfter(command.row, args, 0); i > 0; i = keyAfter(command.row, args, i)) if (!mayUse(args, i)) return false
   return true
 }
 

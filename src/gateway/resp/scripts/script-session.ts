@@ -17,8 +17,10 @@ const NO_CONNECTION: SessionControl = {
   message: nothing,
   patternMessage: nothing,
   inTransaction: false,
+  ended: false,
   queued: 0,
   blocked: false,
+  unblock: () => false,
   outputBytes: 0,
   inputBytes: 0,
 }

@@ -41,7 +41,7 @@ export function clientLine(session: Session): string {
     ['events', 'r'],
     ['cmd', session.lastCommand === '' ? 'NULL' : session.lastCommand],
     ['user', session.user?.name ?? '(none)'],
-    ['redir', -1],
+    ['redir', session.tracking?.options.redirect ?? -1],
     ['resp', session.protocol],
     ['lib-name', session.libName],
     ['lib-ver', session.libVersion],
@@ -56,6 +56,9 @@ function flagsOf(session: Session): string {
     session.control.inTransaction ? 'x' : '',
     session.control.blocked ? 'b' : '',
     session.subscriptions > 0 ? 'P' : '',
+    session.tracking === null ? '' : 't',
+    session.tracking?.isRedirectBroken === true ? 'R' : '',
+    session.tracking?.options.broadcast === true ? 'B' : '',
     session.noEvict ? 'e' : '',
     session.noTouch ? 'T' : '',
   ].join('')

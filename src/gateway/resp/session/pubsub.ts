@@ -14,8 +14,13 @@ import type { Clock } from '../../../lib/clock.ts'
 import { matchesGlob } from '../../../lib/glob.ts'
 import { TimeSlice } from '../../../lib/time-slice.ts'
 
-/** For messages between members about scripts. Clients cannot use it. */
-export const SCRIPT_CHANNEL: Buffer = Buffer.from('\0scripts')
+/**
+ * For messages between the RESP servers of the members, about scripts and keyspace notifications.
+ * The first byte is the type. Clients cannot use it.
+ */
+export const MEMBER_CHANNEL: Buffer = Buffer.from('\0scripts')
+/** The channels of keyspace notifications begin with it. */
+const KEY_EVENTS = '__key'
 
 /**
  * A small message for up to this many receivers is delivered at once, if no other message waits.
@@ -60,6 +65,8 @@ export class PubSub {
   readonly #waiting: Delivery[] = []
   #waitingBytes = 0
   deliveredTotal = 0
+  /** Number of channels and patterns with subscribers that may match those of key events. */
+  #keyEventNames = 0
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -74,6 +81,11 @@ export class PubSub {
     return this.#patterns.size
   }
 
+  /** Whether a client may have subscribed to events of `KeyspaceEvents`. */
+  get hearsKeyEvents(): boolean {
+    return this.#keyEventNames > 0
+  }
+
   channels(): Iterable<string> {
     return this.#channels.keys()
   }
@@ -84,24 +96,32 @@ export class PubSub {
 
   subscribe(channel: string, receiver: Receiver): void {
     const receivers = this.#channels.get(channel)
-    if (receivers === undefined) this.#channels.set(channel, new Set([receiver]))
-    else receivers.add(receiver)
+    if (receivers === undefined) {
+      this.#channels.set(channel, new Set([receiver]))
+      if (channel.startsWith(KEY_EVENTS)) this.#keyEventNames++
+    } else receivers.add(receiver)
   }
 
   unsubscribe(channel: string, receiver: Receiver): void {
     const receivers = this.#channels.get(channel)
-    if (receivers?.delete(receiver) && receivers.size === 0) this.#channels.delete(channel)
+    if (!receivers?.delete(receiver) || receivers.size > 0) return
+    this.#channels.delete(channel)
+    if (channel.startsWith(KEY_EVENTS)) this.#keyEventNames--
   }
 
   subscribePattern(pattern: string, receiver: Receiver): void {
     const known = this.#patterns.get(pattern)
-    if (known === undefined) this.#patterns.set(pattern, { bytes: Buffer.from(pattern, 'latin1'), receivers: new Set([receiver]) })
-    else known.receivers.add(receiver)
+    if (known === undefined) {
+      this.#patterns.set(pattern, { bytes: Buffer.from(pattern, 'latin1'), receivers: new Set([receiver]) })
+      if (mayMatchKeyEvents(pattern)) this.#keyEventNames++
+    } else known.receivers.add(receiver)
   }
 
   unsubscribePattern(pattern: string, receiver: Receiver): void {
     const known = this.#patterns.get(pattern)
-    if (known?.receivers.delete(receiver) && known.receivers.size === 0) this.#patterns.delete(pattern)
+    if (!known?.receivers.delete(receiver) || known.receivers.size > 0) return
+    this.#patterns.delete(pattern)
+    if (mayMatchKeyEvents(pattern)) this.#keyEventNames--
   }
 
   /**
@@ -158,6 +178,12 @@ export class PubSub {
     this.#waiting.shift()
     this.#waitingBytes -= message.length + receivers.length * RECEIVER_BYTES
   }
+}
+
+/** Compares the part of the pattern before its first special character. */
+function mayMatchKeyEvents(pattern: string): boolean {
+  const literal = pattern.replace(/[*?[\\].*/s, '')
+  return literal.startsWith(KEY_EVENTS) || (literal !== pattern && KEY_EVENTS.startsWith(literal))
 }
 
 /**

@@ -10,7 +10,10 @@ import { ACK_LOCAL, type AckMode, type Requester } from '../../../cache/operatio
 import type { Clock } from '../../../lib/clock.ts'
 import type { ReplyWriter } from '../protocol/reply-writer.ts'
 import type { CommandTrace } from './command-trace.ts'
+import type { KeyTracking } from './key-tracking.ts'
+import type { KeyspaceEvents } from './keyspace-events.ts'
 import type { PubSub, Receiver } from './pubsub.ts'
+import type { TrackedClient } from './tracked-client.ts'
 
 /** A watched key and its version at the time of WATCH. */
 export interface Watch {
@@ -40,8 +43,15 @@ export interface SessionControl extends Receiver {
   readonly queued: number
   /** The client waits for a command that blocks on purpose. */
   readonly blocked: boolean
+  /**
+   * Ends a command that waits for its keys with an error, or as after its timeout. Returns false if
+   * there is none.
+   */
+  unblock(error: string | null): boolean
   /** Closes the connection after the pending replies were sent. No further command is executed. */
   end(): void
+  /** The server has closed its side, so `send` has no effect. */
+  readonly ended: boolean
   /** Closes the connection at once. */
   destroy(): void
   /** Writes a message that is no reply. It is sent at the end of this event-loop turn. */
@@ -111,16 +121,28 @@ export interface Scripts {
   flush(done: () => void): void
 }
 
+/** The data on disk, for BGSAVE and LASTSAVE. */
+export interface Snapshots {
+  /** Returns false if a snapshot is being written, or the disk fails. */
+  beginSnapshot(): boolean
+  /** `snapshotMs`: when the last snapshot was complete, in ms since 1970. */
+  stats(): { readonly snapshotMs: number }
+}
+
 /** State that all sessions of the server share. */
 export interface GatewayState {
   readonly access: AccessControl
   readonly clock: Clock
   readonly version: string
   readonly pubsub: PubSub
+  readonly tracking: KeyTracking
+  readonly keyspaceEvents: KeyspaceEvents
   readonly trace: CommandTrace
   readonly scripts: Scripts
   readonly sessions: ReadonlyMap<number, Session>
   readonly settings: RedisSettings
+  /** `null`: the member has no data directory. */
+  readonly snapshots: Snapshots | null
   readonly debugCommands: boolean
   /** Maximum age in ms of the data that READONLY clients read. */
   readonly maxStaleMs: number
@@ -204,6 +226,8 @@ export class Session implements Requester {
    * The same for writes that a WAIT has covered but not confirmed. It is reset by the next write.
    */
   askedSince = -1
+  /** `null` unless CLIENT TRACKING is on. */
+  tracking: TrackedClient | null = null
   /** Subscribed channels and patterns, as latin1 strings. */
   readonly channels = new Set<string>()
   readonly patterns = new Set<string>()

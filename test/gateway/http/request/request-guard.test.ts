@@ -140,15 +140,6 @@ test('a body with an unsupported encoding is rejected', async ({ port, cache }) 
   assert.is((await call(port, '/v1/k', { body: 'x', headers: { 'content-encoding': 'Identity' } })).status, 200)
 })
 
-test('the page at / shows the requested address, and cannot contain injected text', async ({ port }) => {
-  const page = async (headers: Record<string, string>): Promise<string> =>
-    (await call(port, '/', { headers: { accept: 'text/html', ...headers } })).text
-  assert.match(await page({}), `curl http://127.0.0.1:${port}/get/abc-1`)
-  assert.match(await page({ host: 'cache.example.com', 'x-forwarded-proto': 'https' }), 'curl https://cache.example.com/get/abc-1')
-  const slipped = await page({ host: 'x$(rm)' })
-  assert.not.match(slipped, '$(rm)')
-})
-
 test('/docs/ redirects to /docs', async ({ port }) => {
   const answer = await call(port, '/docs/')
   assert.is(answer.status, 308)

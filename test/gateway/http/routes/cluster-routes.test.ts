@@ -63,7 +63,16 @@ test('an address is registered, already known, or rejected', async ({ cache, por
   topology.joining = 'refused'
   assert.match(await register('{"address":"10.0.0.8:80"}'), /^400 .*gossip port/)
   assert.equal(topology.joined, ['10.0.0.8:7946', '10.0.0.8:7946', 'nonsense', '10.0.0.8:80'])
-  for (const body of ['', '{', '[]', 'null', '"10.0.0.8:1"', '{"address":7}', `{"address":"${'x'.repeat(300)}:1"}`]) {
+  for (const body of [
+    '',
+    '{',
+    '[]',
+    'null',
+    '"10.0.0.8:1"',
+    '{"address":7}',
+    '{"address":"10.0.0.8:1","port":1}',
+    `{"address":"${'x'.repeat(300)}:1"}`,
+  ]) {
     assert.match(await register(body), /^400 .*body_invalid/, body)
   }
   assert.is(topology.joined.length, 4)

@@ -2,12 +2,15 @@
  * Compares the OpenAPI document with the server, and checks that its page loads nothing from other
  * hosts.
  */
+import { Ajv2020 } from 'ajv/dist/2020.js'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { HttpGateway } from '../../../../src/gateway/http/index.ts'
 import { ERRORS } from '../../../../src/lib/errors.ts'
 import { FakeCache } from '../../../support/fake-cache.ts'
-import { call } from '../../../support/http-client.ts'
+import { FakeTopology } from '../../../support/fake-topology.ts'
+import { type Call, call } from '../../../support/http-client.ts'
+import { localCache } from '../../../support/local-cache.ts'
 import { httpServer } from '../http-server.ts'
 
 interface Operation {
@@ -60,11 +63,15 @@ function operations({ paths }: Document): [path: string, method: string, operati
 /** The public routes. */
 const PROMISED = [
   'get,head /get/{key}',
+  'post /get',
   'post /set',
+  'post /delete',
+  'post /incr/{key}',
   'get,head /search',
   'get,head /',
-  'get,head,put,post,delete /v1/{key}',
+  'get,head,put,post,patch,delete /v1/{key}',
   'delete,post /flush',
+  'post /invalidate',
   'post /keys',
   'get,head,delete /keys/{key}',
   'post,get,head,delete /v1/keys/{key}',
@@ -76,6 +83,11 @@ const PROMISED = [
   'post /register',
   'delete /register/{address}',
   'get,head /openapi.json',
+  'get,head /console',
+  'get,head /console/overview',
+  'get,head /console/keys',
+  'get,head /explain/{key}',
+  'get,head /console/{file}',
   'get,head /docs',
   'get,head /docs/{file}',
 ]
@@ -103,7 +115,7 @@ test('the methods of each path match the server', async ({ port, document }) => 
     }
   }
   const server = await call(port, '*', { method: 'OPTIONS' })
-  assert.is(`${server.status} ${server.headers.allow}`, '204 GET, HEAD, POST, PUT, DELETE, OPTIONS')
+  assert.is(`${server.status} ${server.headers.allow}`, '204 GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS')
 })
 
 test('every operation has a unique id, a summary, a tag, errors and examples', ({ document }) => {
@@ -135,7 +147,8 @@ test('every operation has a unique id, a summary, a tag, errors and examples', (
         assert.ok(type === 'application/octet-stream' || 'example' in shown || 'examples' in shown, `${where} ${status} ${type}`)
       }
     }
-    for (const { example } of Object.values(operation.requestBody?.content ?? {})) assert.ok(example !== undefined, where)
+    for (const [type, { example }] of Object.entries(operation.requestBody?.content ?? {}))
+      assert.ok(type === 'application/octet-stream' || example !== undefined, where)
   }
 })
 
@@ -152,13 +165,77 @@ test('references are valid, and errors are from the error table', ({ document })
 
 test('every example is accepted by the server', async ({ port, document }) => {
   for (const [path, method, { requestBody }] of operations(document)) {
-    for (const [type, { example }] of Object.entries(requestBody?.content ?? {})) {
+    for (const [type, { example = 'bytes' }] of Object.entries(requestBody?.content ?? {})) {
       const body = typeof example === 'string' ? example : JSON.stringify(example)
       const answer = await call(port, path.replace('{key}', 'k'), { method: method.toUpperCase(), body, headers: { 'content-type': type } })
       assert.ok(answer.status >= 200 && answer.status < 300, `${method} ${path} ${type}: ${answer.text}`)
     }
   }
 })
+
+/** A request for each operation that returns JSON, in this order. */
+const REQUESTS: Readonly<Record<string, readonly [path: string, options?: Call]>> = {
+  setPairs: ['/set?ttl=1h', { body: '{"a":1,"b":{"c":[]}}' }],
+  getValue: ['/get/b'],
+  getPairs: ['/get', { body: '["a","b","none"]' }],
+  increment: ['/incr/n?by=-5', { method: 'POST' }],
+  search: ['/search?limit=1'],
+  consoleKeys: ['/console/keys?prefix=a'],
+  explain: ['/explain/a'],
+  getAll: ['/'],
+  putValue: ['/v1/j', { method: 'PUT', body: '{"price":6}', headers: { 'content-type': 'application/json' } }],
+  getBytes: ['/v1/j'],
+  createKey: ['/keys', { body: '{"key":"k","value":null}' }],
+  getKey: ['/keys/k'],
+  setBase64: ['/v1/keys/x', { body: '{"value":"/wA="}' }],
+  getBase64: ['/v1/keys/x'],
+  deleteBase64: ['/v1/keys/x', { method: 'DELETE' }],
+  deleteKeys: ['/delete', { body: '["a","none"]' }],
+  cluster: ['/cluster?ranges=true'],
+  register: ['/register', { body: '{"address":"127.0.0.1:7946"}' }],
+  unregister: ['/register/127.0.0.1:7946', { method: 'DELETE' }],
+  flush: ['/flush', { method: 'DELETE' }],
+  postFlush: ['/flush', { method: 'POST' }],
+  invalidate: ['/invalidate?prefix=user:&dryrun=true', { method: 'POST' }],
+  consoleOverview: ['/console/overview'],
+  openApi: ['/openapi.json'],
+}
+
+test('responses have the documented status, type and schema', async ({ document }) => {
+  const cache = Object.defineProperty(localCache().cache, 'topology', { value: new FakeTopology() })
+  const gateway = httpServer({ cache })
+  const port = await gateway.listen('127.0.0.1', 0)
+  const ajv = new Ajv2020({ strict: false, validateFormats: false })
+  ajv.addSchema({ $id: 'document', ...closed(document) })
+  const pointerTo = (...names: string[]): string =>
+    `document#/${names.map((name) => encodeURIComponent(name.replaceAll('~', '~0').replaceAll('/', '~1'))).join('/')}`
+  for (const [path, method, { operationId, responses }] of operations(document)) {
+    const hasJson = Object.entries(responses).some(([status, { content = {} }]) => status < '300' && 'application/json' in content)
+    if (hasJson) assert.ok(operationId in REQUESTS, `no request for ${method} ${path}`)
+  }
+  for (const [operationId, [url, options]] of Object.entries(REQUESTS)) {
+    const [path = '', method = ''] = operations(document).find(([, , operation]) => operation.operationId === operationId) ?? []
+    const { status, text, headers } = await call(port, url, options)
+    assert.ok(status < 300, `${operationId}: ${text}`)
+    const documented = document.paths[path]?.[method]?.responses[status]
+    assert.ok(documented, `${operationId}: ${status}`)
+    const type = String(headers['content-type'] ?? '').split(';')[0] as string
+    assert.equal(type === '', documented?.content === undefined, `${operationId}: ${type}`)
+    if (type === '') continue
+    assert.ok(documented?.content?.[type], `${operationId}: ${type}`)
+    const schema = { $ref: pointerTo('paths', path, method, 'responses', String(status), 'content', type, 'schema') }
+    const value = type === 'application/json' ? JSON.parse(text) : text
+    assert.ok(ajv.validate(schema, value), `${operationId}: ${ajv.errorsText()} in ${text.slice(0, 500)}`)
+  }
+  await gateway.close(0)
+})
+
+/** The document without the freedom to add properties, so that undocumented ones are found. */
+function closed(document: Document): Document {
+  return JSON.parse(JSON.stringify(document), (_name, value) =>
+    value?.type === 'object' && value.properties !== undefined ? { ...value, additionalProperties: false } : value,
+  )
+}
 
 test('the documented limits are enforced', async ({ port, document }) => {
   const search = document.paths['/search']?.['get']?.parameters ?? []
@@ -201,7 +278,6 @@ test('the page loads only its own files, and its policy allows nothing else', as
   for (const path of ['/docs/none.js', '/docs/..%2Fpackage.json', '/docs/../package.json', '/docs/swagger-ui.css/x']) {
     assert.is((await call(port, path)).status, 404, path)
   }
-  assert.match((await call(port, '/', { headers: { accept: 'text/html' } })).text, 'href="/docs"')
 })
 
 test.run()

@@ -3,10 +3,13 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { HEAD } from '../../../../src/cache/operation.ts'
 import type { HttpGateway } from '../../../../src/gateway/http/index.ts'
-import { VALUE_JSON } from '../../../../src/lib/entry.ts'
+import { Entry, VALUE_JSON } from '../../../../src/lib/entry.ts'
 import { CacheError } from '../../../../src/lib/errors.ts'
+import { VALUE_LIST } from '../../../../src/lib/item.ts'
 import { FAKE_MS, FAKE_WRITER, FakeCache } from '../../../support/fake-cache.ts'
+import { FakeClock } from '../../../support/fake-clock.ts'
 import { type Answer, call } from '../../../support/http-client.ts'
+import { localCache } from '../../../support/local-cache.ts'
 import { httpServer } from '../http-server.ts'
 
 interface Context {
@@ -67,7 +70,7 @@ test('any bytes are a value, and JSON is returned as its text', async ({ port, c
 })
 
 test('a wrong content type is 415, a large value 413, an invalid key 400, and nothing is written', async ({ port, cache }) => {
-  for (const type of ['application/json', 'image/png', 'nonsense', 'text/plainer']) {
+  for (const type of ['application/xml', 'image/png', 'nonsense', 'text/plainer']) {
     assert.is(code(await call(port, '/v1/k', { body: '1', headers: { 'content-type': type } })), '415 media_type_unsupported', type)
   }
   assert.is(code(await call(port, '/v1/k', { body: 'x'.repeat(4097) })), '413 value_too_large')
@@ -106,6 +109,50 @@ test('ttl, or else max-age, sets the TTL', async ({ port, cache }) => {
     assert.match(answer.text, /10 years|ms, s, m, h or d/)
   }
   assert.is(cache.held.size, 0)
+})
+
+test('JSON is stored as JSON, and is updated under a condition', async ({ port, cache }) => {
+  const json = { 'content-type': 'Application/JSON; charset=utf-8' }
+  const put = (body: string, headers = {}): Promise<Answer> =>
+    call(port, '/v1/p', { method: 'PUT', body, headers: { ...json, ...headers } })
+  assert.is((await put('\ufeff {"price":5} ')).status, 200)
+  const read = await call(port, '/v1/p')
+  assert.is(`${read.headers['content-type']} ${read.text}`, 'application/json; charset=utf-8 {"price":5}')
+  const [first, second] = await Promise.all(['{"price":6}', '{"price":7}'].map((body) => put(body, { 'if-match': read.headers.etag })))
+  assert.equal([first?.status, second?.status], [200, 412])
+  assert.is((await call(port, '/get/p')).text, '{"price":6}')
+  // As in POST /set, strings and bytes are no JSON for other protocols.
+  await put('"three"')
+  assert.is((await call(port, '/v1/p')).text, 'three')
+  await put('{"$base64":"/wA="}')
+  assert.equal((await call(port, '/v1/p')).body, Buffer.from([0xff, 0]))
+  for (const body of ['', 'x', '{"a":1} 2', '{"a":}']) assert.is(code(await put(body)), '400 body_invalid', body)
+  assert.is(code(await put(`"${'x'.repeat(4097)}"`)), '413 value_too_large')
+  assert.equal(cache.held.get('p')?.value, Buffer.from([0xff, 0]))
+})
+
+test('the TTL of a value is returned, changed and removed', async () => {
+  const clock = new FakeClock()
+  const gateway = httpServer({ cache: localCache({ clock }).cache })
+  const port = await gateway.listen('127.0.0.1', 0)
+  const patch = (query: string, headers = {}): Promise<Answer> => call(port, `/v1/k${query}`, { method: 'PATCH', headers })
+  const left = async (): Promise<unknown> => (await call(port, '/v1/k', { method: 'HEAD' })).headers['x-jackdaw-ttl-ms']
+  assert.is(code(await patch('?ttl=5')), '404 key_not_found')
+  assert.is(code(await patch('?ttl=5', { 'if-none-match': '"a"' })), '404 key_not_found')
+  const { etag } = (await call(port, '/v1/k', { method: 'PUT', body: 'v' })).headers
+  assert.is(await left(), undefined)
+  const changed = await patch('?ttl=5', { 'if-match': etag })
+  assert.is(changed.status, 204)
+  assert.not.equal(changed.headers.etag, etag)
+  clock.advance(1000)
+  assert.is(await left(), '4000')
+  assert.is((await patch('?ttl=5', { 'if-match': etag })).status, 412)
+  for (const headers of [{}, { 'if-match': '*' }]) {
+    for (const _ of ['removes it', 'has no effect']) assert.is((await patch('?ttl=none', headers)).status, 204)
+    assert.is(await left(), undefined)
+  }
+  for (const query of ['', '?ttl=', '?ttl=0', '?ttl=x']) assert.is(code(await patch(query)), '400 ttl_invalid', query)
+  await gateway.close(0)
 })
 
 test('conditional reads return 304 or 412', async ({ port, cache }) => {
@@ -166,6 +213,26 @@ test('conditional writes check the version', async ({ port, cache }) => {
     assert.is((await call(port, '/v1/k', { method: 'DELETE', headers: { 'if-match': now } })).status, 412)
     assert.is((await call(port, '/v1/k', { method: 'DELETE', headers: { 'if-none-match': now } })).status, 204)
   }
+})
+
+test('conditional writes check the version of a list', async () => {
+  const { cache, store } = localCache()
+  const gateway = httpServer({ cache })
+  const port = await gateway.listen('127.0.0.1', 0)
+  const list = new Entry().setKey(Buffer.from('k')).setVersion(1, 0, 'm')
+  list.kind = VALUE_LIST
+  // The kind and the number of items.
+  list.setValue(Buffer.of(VALUE_LIST, 0, 0))
+  store.apply(list, 1)
+  for (const [method, query] of [
+    ['PUT', ''],
+    ['PATCH', '?ttl=5'],
+    ['DELETE', ''],
+  ] as const)
+    assert.is((await call(port, `/v1/k${query}`, { method, headers: { 'if-match': '"a"' } })).status, 412, method)
+  const { etag } = (await call(port, '/v1/k')).headers
+  assert.is((await call(port, '/v1/k', { method: 'DELETE', headers: { 'if-match': etag } })).status, 204)
+  await gateway.close(0)
 })
 
 test('the condition is checked again if another client writes in between', async ({ port, cache }) => {

@@ -2,8 +2,10 @@
  * Speaker: says commands straight to their rows, on a real cache of one node, and answers the
  * replies as they would travel. No parser, no socket, no MULTI: those are tried elsewhere.
  */
-import { copyOutcome, Operation, type Outcome } from '../../../../src/cache/operation.ts'
+import type { Cache } from '../../../../src/cache/cache.ts'
+import { ACK_LOCAL, copyOutcome, Operation, type Outcome } from '../../../../src/cache/operation.ts'
 import type {
+  AtomicCommand,
   Call,
   CommandRow,
   DeferredReply,
@@ -11,20 +13,20 @@ import type {
   OneOperation,
   SavedOutcome,
 } from '../../../../src/gateway/resp/commands/command.ts'
-import { ENTRY_COMMANDS } from '../../../../src/gateway/resp/commands/keys/entry.ts'
-import { GENERIC_COMMANDS } from '../../../../src/gateway/resp/commands/keys/generic.ts'
+import { COMMANDS } from '../../../../src/gateway/resp/commands/command-list.ts'
 import { errorText } from '../../../../src/gateway/resp/commands/outcome-reply.ts'
-import { STRING_COMMANDS } from '../../../../src/gateway/resp/commands/strings/string.ts'
+import { executeCommand } from '../../../../src/gateway/resp/execute/atomic-commands.ts'
 import { BufferedReply } from '../../../../src/gateway/resp/execute/buffered-reply.ts'
 import { Arguments } from '../../../../src/gateway/resp/protocol/arguments.ts'
 import { ReplyError } from '../../../../src/gateway/resp/protocol/reply-error.ts'
 import { type ReplySink, ReplyWriter } from '../../../../src/gateway/resp/protocol/reply-writer.ts'
+import { NO_BYTES } from '../../../../src/lib/bytes.ts'
 import type { CacheError } from '../../../../src/lib/errors.ts'
 import { userWith } from '../../../support/access.ts'
 import { FakeClock } from '../../../support/fake-clock.ts'
 import { type LocalCacheOptions, localCache } from '../../../support/local-cache.ts'
 
-const ROWS = new Map([...STRING_COMMANDS, ...ENTRY_COMMANDS, ...GENERIC_COMMANDS].map((row) => [row.name, row]))
+const ROWS = new Map(COMMANDS.map((row) => [row.name, row]))
 
 export class Speaker {
   readonly clock = new FakeClock()
@@ -33,10 +35,16 @@ export class Speaker {
   readonly #sessions = new Map<number, unknown>()
   readonly #operation = new Operation()
   protocol: 2 | 3 = 2
+  /** What atomic commands are told of the cluster. */
+  alone = true
 
   constructor(options: Omit<LocalCacheOptions, 'clock'> = {}) {
     this.local = localCache({ ...options, clock: this.clock })
-    this.#session = { id: 1, user: userWith('allkeys'), hub: { clock: this.clock, sessions: this.#sessions } } as unknown as Call['session']
+    this.#session = {
+      id: 1,
+      user: userWith('allkeys +@all'),
+      hub: { clock: this.clock, sessions: this.#sessions },
+    } as unknown as Call['session']
     this.#sessions.set(1, this.#session)
   }
 
@@ -73,6 +81,7 @@ export class Speaker {
     if (action.kind === 'one') this.#one(action, args, reply)
     else if (action.kind === 'many') this.#many(action, args, reply)
     else if (action.kind === 'direct') this.#direct(action.run, args, reply)
+    else if (action.kind === 'atomic') this.#atomic(action, args, reply)
   }
 
   #one(action: OneOperation, args: Arguments, reply: ReplyWriter): void {
@@ -107,6 +116,20 @@ export class Speaker {
     }
     if (failure !== null) reply.error(errorText(failure, operations[0]?.code ?? 0))
     else action.answer(reply, outcomes, args)
+  }
+
+  #atomic(action: AtomicCommand, args: Arguments, reply: ReplyWriter): void {
+    const { cache } = this.local
+    cache.atomically({
+      keys: [],
+      ack: ACK_LOCAL,
+      requester: null,
+      origin: '',
+      run: (execute) => executeCommand({ action }, args, execute, reply, { alone: this.alone } as Cache),
+      encode: () => NO_BYTES,
+      onResult: () => {},
+      done: () => {},
+    })
   }
 
   /**

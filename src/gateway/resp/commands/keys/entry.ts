@@ -1,19 +1,23 @@
 /**
- * GETENTRY and SETJSON, two commands of Jackdaw.
+ * GETENTRY, SETJSON and DELIFVERSION, commands of Jackdaw.
  *
  * A value is a string or JSON (see docs/protocol.md). The commands of Redis return the bytes of
  * both kinds and write strings. To copy entries between caches, or to share JSON with HTTP clients,
- * the kind is needed too: GETENTRY returns an entry with its kind and TTL, and SETJSON writes JSON.
+ * the kind is needed too: GETENTRY returns an entry with its kind, and SETJSON writes JSON.
+ *
+ * GETENTRY also returns the version, which is the entity tag of HTTP. `SET ... IFVERSION` and
+ * DELIFVERSION write only if the entry still has it.
  */
-import { OPERATION_GET, OPERATION_SET, type Operation, type Outcome } from '../../../../cache/operation.ts'
+import { OPERATION_DELETE, OPERATION_GET, OPERATION_SET, type Operation, type Outcome } from '../../../../cache/operation.ts'
 import { NEVER, VALUE_JSON } from '../../../../lib/entry.ts'
 import { isJson, MAX_DEPTH } from '../../../../lib/json-scanner.ts'
+import { formatVersion } from '../../../../lib/version.ts'
 import type { Arguments } from '../../protocol/arguments.ts'
 import { ReplyError } from '../../protocol/reply-error.ts'
 import type { ReplyWriter } from '../../protocol/reply-writer.ts'
 import type { CommandRow } from '../command.ts'
-import { answerSet, applySetOptions, hasSetOptions } from '../options/set-options.ts'
-import { ONE_KEY, on, reads, sets, withValue } from '../row.ts'
+import { answerSet, applySetOptions, hasSetOptions, requireVersion } from '../options/set-options.ts'
+import { answerWritten, ONE_KEY, on, reads, sets, withValue, writes } from '../row.ts'
 import { NO_EXPIRY, remainingMs } from './expire.ts'
 
 const VALUE_AT = 2
@@ -32,10 +36,11 @@ function answerEntry(reply: ReplyWriter, { entry }: Outcome, _args: Arguments, n
     reply.nil()
     return
   }
-  reply.array(3)
+  reply.array(4)
   reply.bulk(entry.kind === VALUE_JSON ? KIND_JSON : KIND_STRING)
   reply.bulk(entry.value, entry.valueStart, entry.valueEnd)
   reply.integer(entry.expiresAtMs === NEVER ? NO_EXPIRY : remainingMs(entry.expiresAtMs, nowMs))
+  reply.text(formatVersion(entry))
 }
 
 export const ENTRY_COMMANDS: readonly CommandRow[] = [
@@ -46,7 +51,7 @@ export const ENTRY_COMMANDS: readonly CommandRow[] = [
     keys: reads(ONE_KEY),
     group: 'string',
     summary:
-      'Returns the kind of a value (`string` or `json`), the value, and its remaining TTL in ms (-1: no expiry). Returns null if the key does not exist.',
+      'Returns the kind of a value (`string` or `json`), the value, its remaining TTL in ms (-1: no expiry), and its version. Returns null if the key does not exist.',
     since: '0.1.0',
     complexity: 'O(1)',
     syntax: 'key',
@@ -68,7 +73,23 @@ export const ENTRY_COMMANDS: readonly CommandRow[] = [
     since: '0.1.0',
     complexity: 'O(N) with the length of the value.',
     syntax:
-      'key json [NX | XX | IFEQ comparison-value] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]',
+      'key json [NX | XX | IFEQ comparison-value | IFVERSION version] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]',
     action: { kind: 'one', prepare: prepareSetJson, needsArguments: hasSetOptions, answer: answerSet },
+  },
+  {
+    name: 'DELIFVERSION',
+    arity: 3,
+    flags: ['write', 'fast'],
+    keys: writes(ONE_KEY),
+    group: 'string',
+    summary: 'Deletes a key if its value has this version. Returns 1 if it was deleted.',
+    since: '0.1.0',
+    complexity: 'O(1)',
+    syntax: 'key version',
+    action: {
+      kind: 'one',
+      prepare: (args, operation) => requireVersion(on(operation, OPERATION_DELETE, args, 1), args, 2),
+      answer: answerWritten,
+    },
   },
 ]

@@ -20,10 +20,13 @@ import { integerArgument } from '../options/integer-argument.ts'
 import { answerOk, answerWritten, COPIED_KEYS, MOVED_KEYS, ONE_KEY, on, probes, updates, withValue } from '../row.ts'
 import { MULTIPLE_GENERIC_COMMANDS } from '../strings/multiple.ts'
 import { EXPIRE_COMMANDS } from './expire.ts'
+import { EXPLAIN } from './explain.ts'
+import { INVALIDATE } from './invalidate.ts'
 import { KEYSPACE_COMMANDS } from './keyspace.ts'
 import { MEMORY } from './memory.ts'
 import { OBJECT } from './object.ts'
 import { SEARCH } from './search.ts'
+import { typeName } from './type-name.ts'
 
 const MAX_INT = 2 ** 31 - 1
 const COPY_OPTIONS_AT = 3
@@ -65,7 +68,7 @@ const SINGLE: readonly CommandRow[] = [
     flags: ['readonly', 'fast'],
     keys: probes(ONE_KEY),
     group: 'generic',
-    summary: 'Returns `string` if the key exists, otherwise `none`.',
+    summary: 'Returns the type of the value: `string`, `list`, `set`, `zset`, `hash`, or `none` without a key.',
     since: '1.0.0',
     complexity: 'O(1)',
     syntax: 'key',
@@ -74,7 +77,7 @@ const SINGLE: readonly CommandRow[] = [
       prepare: (args, operation) => {
         on(operation, OPERATION_GET, args, 1).flags = HEAD | NO_TOUCH
       },
-      answer: (reply, { existed }) => reply.simple(existed ? 'string' : 'none'),
+      answer: (reply, { entry }) => reply.simple(entry === null ? 'none' : typeName(entry.kind)),
     },
   },
   {
@@ -142,7 +145,9 @@ export const GENERIC_COMMANDS: readonly CommandRow[] = [
   ...SINGLE,
   ...EXPIRE_COMMANDS,
   ...KEYSPACE_COMMANDS,
+  INVALIDATE,
   SEARCH,
+  EXPLAIN,
   OBJECT,
   MEMORY,
 ]

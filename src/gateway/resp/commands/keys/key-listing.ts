@@ -1,5 +1,5 @@
 /**
- * KeyList: collects keys in byte order for KEYS and SEARCH.
+ * KeyList: collects keys in byte order for KEYS and SEARCH, with their values if they are wanted.
  *
  * The keys are stored as encoded bulk strings, so they take little memory, which is limited. Other
  * clients are served between two pages and, if the filter is slow, within a page. The listing ends
@@ -7,7 +7,8 @@
  */
 import type { User } from '../../../../access/index.ts'
 import type { ScanQuery } from '../../../../cache/cache.ts'
-import { ByteWriter } from '../../../../lib/bytes.ts'
+import { showAsJson } from '../../../../collections/index.ts'
+import { type Bytes, ByteWriter } from '../../../../lib/bytes.ts'
 import type { Entry } from '../../../../lib/entry.ts'
 import type { CacheError } from '../../../../lib/errors.ts'
 import { forEachInSlices } from '../../../../lib/time-slice.ts'
@@ -24,6 +25,7 @@ interface KeyWalkOptions {
 }
 
 class KeyList {
+  readonly #values: boolean
   readonly #bulks = new ByteWriter()
   /** The last key, for the cursor. */
   last: Buffer | null = null
@@ -31,23 +33,35 @@ class KeyList {
   /** There are more keys than the limits allow. */
   more = false
 
+  /** `values`: the value of each key follows it. */
+  constructor(values: boolean) {
+    this.#values = values
+  }
+
   get bytes(): number {
     return this.#bulks.length
   }
 
   add(entry: Entry): void {
-    const { key, keyStart, keyEnd } = entry
-    this.#bulks
-      .raw(Buffer.from(`$${keyEnd - keyStart}\r\n`, 'latin1'))
-      .raw(key, keyStart, keyEnd)
-      .raw(LINE_END)
+    this.#bulk(entry.key, entry.keyStart, entry.keyEnd)
+    if (this.#values) {
+      const { value, valueStart, valueEnd } = showAsJson(entry)
+      this.#bulk(value, valueStart, valueEnd)
+    }
     this.last = entry.keyBytes()
     this.count++
   }
 
   write(reply: ReplyWriter): void {
-    reply.array(this.count)
+    reply.array(this.#values ? this.count * 2 : this.count)
     reply.raw(this.#bulks.toBuffer())
+  }
+
+  #bulk(bytes: Bytes, start: number, end: number): void {
+    this.#bulks
+      .raw(Buffer.from(`$${end - start}\r\n`, 'latin1'))
+      .raw(bytes, start, end)
+      .raw(LINE_END)
   }
 }
 
@@ -69,7 +83,7 @@ export function listKeys(
   const { clock, sessions } = session.hub
   const mayRead = readableBy(session.user)
   const scan = cache.scan(query)
-  const keys = new KeyList()
+  const keys = new KeyList(query.values)
 
   function gather(entry: Entry): boolean {
     if (!matches(entry) || !mayRead(entry)) return true

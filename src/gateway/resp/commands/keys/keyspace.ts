@@ -8,12 +8,13 @@ import type { Entry } from '../../../../lib/entry.ts'
 import type { CacheError } from '../../../../lib/errors.ts'
 import { matchesGlob } from '../../../../lib/glob.ts'
 import { forEachInSlices } from '../../../../lib/time-slice.ts'
-import { INVALID_CURSOR, ReplyError, SYNTAX_ERROR } from '../../protocol/reply-error.ts'
+import { ReplyError, SYNTAX_ERROR } from '../../protocol/reply-error.ts'
 import type { Call, CommandRow, SessionCommand } from '../command.ts'
-import { integerArgument } from '../options/integer-argument.ts'
 import { patternArgument } from '../options/name-argument.ts'
+import { type ScanOptions, scanOptions } from '../options/scan-options.ts'
 import { finishWithError, NO_KEY } from '../row.ts'
 import { listKeys, readableBy } from './key-listing.ts'
+import { typeName } from './type-name.ts'
 
 /** Limit for the reply of KEYS: half of the default output limit of a connection. */
 const MAX_KEYS_BYTES = 16 * 1024 * 1024
@@ -21,13 +22,8 @@ const MAX_KEYS_BYTES = 16 * 1024 * 1024
 /** RANDOMKEY draws so many keys before it searches for one that the user may read. */
 const MAX_DRAWS = 20
 
-const DEFAULT_COUNT = 10
 /** Larger values of COUNT have the same effect. */
 const MAX_COUNT = 10_000
-/** An empty cursor is 0, as in Redis. */
-const CURSOR = /^\d{0,15}$/
-/** Cursors of the cache are below this. */
-const CURSOR_END = 2 ** 48
 
 /** Returns the prefix that all keys matching the pattern have. */
 export function literalPrefix(pattern: Buffer): Buffer {
@@ -67,44 +63,23 @@ function runKeys(call: Call): void {
   )
 }
 
-interface ScanOptions {
-  readonly cursor: number
-  readonly count: number
-  readonly matches: (entry: Entry) => boolean
-}
-
-/** As in Redis, the cursor is checked before the options. */
-function scanOptions(args: Call['args'], limits: Limits): ScanOptions {
-  const text = args.text(1, 'latin1')
-  const cursor = CURSOR.test(text) ? Number(text) : CURSOR_END
-  if (cursor >= CURSOR_END) throw new ReplyError(INVALID_CURSOR)
-  let count = DEFAULT_COUNT
-  let pattern: Buffer | null = null
-  let otherType = false
-  for (let i = 2; i < args.count; i += 2) {
-    if (i + 1 === args.count) throw new ReplyError(SYNTAX_ERROR)
-    if (args.is(i, 'COUNT')) {
-      const asked = integerArgument(args, i + 1)
-      if (asked < 1) throw new ReplyError(SYNTAX_ERROR)
-      count = Math.min(MAX_COUNT, Number(asked))
-    } else if (args.is(i, 'MATCH')) {
-      pattern = patternArgument(args, i + 1, limits)
-    } else if (args.is(i, 'TYPE')) {
-      otherType = !args.is(i + 1, 'STRING')
-    } else {
-      throw new ReplyError(SYNTAX_ERROR)
-    }
-  }
-  const glob = pattern
-  const matches = ({ key, keyStart, keyEnd }: Entry): boolean => !otherType && (glob === null || matchesGlob(glob, key, keyStart, keyEnd))
-  return { cursor, count, matches }
+function keyScanOptions(args: Call['args'], { maxKeyBytes }: Limits): ScanOptions & { readonly type: string | null } {
+  let type: string | null = null
+  const options = scanOptions(args, 1, { maxCount: MAX_COUNT, maxKeyBytes }, (i) => {
+    if (!args.is(i, 'TYPE') || i + 1 === args.count) return 0
+    type = args.text(i + 1, 'latin1').toLowerCase()
+    return 2
+  })
+  return { ...options, type }
 }
 
 function runScan(call: Call): void {
   const { limits } = call.cache
-  scanOptions(call.args, limits)
+  keyScanOptions(call.args, limits)
   const later = call.later()
-  const { cursor, count, matches } = scanOptions(later.args, limits)
+  const { cursor, count, pattern, type } = keyScanOptions(later.args, limits)
+  const matches = ({ key, keyStart, keyEnd, kind }: Entry): boolean =>
+    (type === null || type === typeName(kind)) && (pattern === null || matchesGlob(pattern, key, keyStart, keyEnd))
   call.cache.scanSlots(cursor, count, (error, page) => {
     if (error !== null) return finishWithError(later, error)
     const { entries, cursor: next } = page as SlotPage

@@ -1,10 +1,13 @@
 /**
  * OBJECT and MEMORY USAGE: information about a key other than its value.
  *
- * ENCODING returns what Redis would use, for tools that ask. Jackdaw stores all strings in the same
- * way.
+ * ENCODING returns what Redis would use by default, for tools that ask. Jackdaw stores all values
+ * of a type in the same way.
  */
-import { NO_TOUCH, OPERATION_GET, OPERATION_OBJECT, type Operation, type Outcome } from '../../../../cache/operation.ts'
+import { ANY_TYPE, NO_TOUCH, OPERATION_GET, OPERATION_OBJECT, type Operation, type Outcome } from '../../../../cache/operation.ts'
+import { Collection } from '../../../../collections/index.ts'
+import { type Entry, isCollection } from '../../../../lib/entry.ts'
+import { VALUE_HASH, VALUE_LIST, VALUE_SET, VALUE_SORTED_SET } from '../../../../lib/item.ts'
 import type { Arguments } from '../../protocol/arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../protocol/reply-error.ts'
 import type { ReplyWriter } from '../../protocol/reply-writer.ts'
@@ -15,12 +18,19 @@ import { containerRow, helpRow, on, probes, SUBCOMMAND_KEY } from '../row.ts'
 /** Redis stores longer strings separately from their header. */
 const EMBEDDED_BYTES = 44
 
+/** Limits for the compact encodings of collections: items of sets and hashes, members, bytes. */
+const COMPACT_ITEMS = 512
+const COMPACT_MEMBERS = 128
+const COMPACT_BYTES = 64
+
 const KEY_AT = 2
 const USAGE_OPTIONS_AT = 3
 
 const TAKES_TIME = 'Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.'
 const NO_FREQUENCY = `ERR An LFU maxmemory policy is not selected, access frequency not tracked. ${TAKES_TIME}`
 const NO_IDLE_TIME = `ERR An LFU maxmemory policy is selected, idle time not tracked. ${TAKES_TIME}`
+
+const collection = new Collection()
 
 function describe(args: Arguments, operation: Operation): void {
   on(operation, OPERATION_OBJECT, args, KEY_AT)
@@ -43,9 +53,23 @@ function answerFact(reply: ReplyWriter, { existed }: Outcome, fact: number, refu
   else reply.integer(fact)
 }
 
-function encodingOf(value: Buffer, start: number, end: number): string {
-  if (parseInteger(value, start, end) !== null) return 'int'
-  return end - start <= EMBEDDED_BYTES ? 'embstr' : 'raw'
+function encodingOf({ kind, value, valueStart, valueEnd }: Entry): string {
+  if (kind === VALUE_LIST) return 'quicklist'
+  if (isCollection(kind)) return collectionEncoding(collection.open(value, valueStart, valueEnd))
+  if (parseInteger(value, valueStart, valueEnd) !== null) return 'int'
+  return valueEnd - valueStart <= EMBEDDED_BYTES ? 'embstr' : 'raw'
+}
+
+function collectionEncoding({ buffer, items, kind, length }: Collection): string {
+  let isCompact = length <= (kind === VALUE_SORTED_SET ? COMPACT_MEMBERS : COMPACT_ITEMS)
+  for (let more = isCompact && items.first(); more && isCompact; more = items.next()) {
+    const { keyStart, keyEnd, valueStart, valueEnd } = items
+    if (kind === VALUE_SET) isCompact = parseInteger(buffer, keyStart, keyEnd) !== null
+    else isCompact = keyEnd - keyStart <= COMPACT_BYTES && (kind !== VALUE_HASH || valueEnd - valueStart <= COMPACT_BYTES)
+  }
+  if (kind === VALUE_SET) return isCompact ? 'intset' : 'hashtable'
+  if (isCompact) return 'listpack'
+  return kind === VALUE_HASH ? 'hashtable' : 'skiplist'
 }
 
 const OBJECT_SUBCOMMANDS: readonly CommandRow[] = [
@@ -55,18 +79,18 @@ const OBJECT_SUBCOMMANDS: readonly CommandRow[] = [
     flags: ['readonly'],
     keys: probes(SUBCOMMAND_KEY),
     group: 'generic',
-    summary: 'Returns the encoding that Redis would use for the value: `int`, `embstr` or `raw`.',
+    summary: 'Returns the encoding that Redis would use for the value, such as `embstr` or `listpack`.',
     since: '2.2.3',
     complexity: 'O(1)',
     syntax: 'key',
     action: {
       kind: 'one',
       prepare: (args, operation) => {
-        on(operation, OPERATION_GET, args, KEY_AT).flags = NO_TOUCH
+        on(operation, OPERATION_GET, args, KEY_AT).flags = NO_TOUCH | ANY_TYPE
       },
       answer: (reply, { entry }) => {
         if (entry === null) reply.nil()
-        else reply.text(encodingOf(entry.value, entry.valueStart, entry.valueEnd))
+        else reply.text(encodingOf(entry))
       },
     },
   },

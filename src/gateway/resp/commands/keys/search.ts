@@ -7,6 +7,7 @@ import type { Arguments } from '../../protocol/arguments.ts'
 import { INVALID_CURSOR, ReplyError, SYNTAX_ERROR } from '../../protocol/reply-error.ts'
 import type { Call, CommandRow } from '../command.ts'
 import { integerArgument } from '../options/integer-argument.ts'
+import { NO_PERMISSION } from '../permissions.ts'
 import { finishWithError, NO_KEY } from '../row.ts'
 import { listKeys } from './key-listing.ts'
 
@@ -20,6 +21,7 @@ interface Search {
   readonly suffix: Bytes
   readonly limit: number
   readonly after: Bytes | null
+  readonly values: boolean
 }
 
 function searchOf(args: Arguments, maxKeyBytes: number): Search {
@@ -27,7 +29,13 @@ function searchOf(args: Arguments, maxKeyBytes: number): Search {
   let suffix: Bytes = NO_BYTES
   let limit = DEFAULT_LIMIT
   let after: Bytes | null = null
+  let values = false
   for (let i = 1; i < args.count; i += 2) {
+    if (args.is(i, 'VALUES')) {
+      values = true
+      i--
+      continue
+    }
     if (i + 1 === args.count) throw new ReplyError(SYNTAX_ERROR)
     if (args.is(i, 'PREFIX')) prefix = args.bytes(i + 1)
     else if (args.is(i, 'SUFFIX')) suffix = args.bytes(i + 1)
@@ -35,7 +43,7 @@ function searchOf(args: Arguments, maxKeyBytes: number): Search {
     else if (args.is(i, 'CURSOR')) after = cursorArgument(args, i + 1, maxKeyBytes)
     else throw new ReplyError(SYNTAX_ERROR)
   }
-  return { prefix, suffix, limit, after }
+  return { prefix, suffix, limit, after, values }
 }
 
 function limitArgument(args: Arguments, i: number): number {
@@ -59,12 +67,12 @@ function cursorArgument(args: Arguments, i: number, maxKeyBytes: number): Buffer
 
 function runSearch(call: Call): void {
   const { maxKeyBytes } = call.cache.limits
-  searchOf(call.args, maxKeyBytes)
+  if (searchOf(call.args, maxKeyBytes).values && !call.session.user?.mayRun('get')) throw new ReplyError(NO_PERMISSION.command('get'))
   const later = call.later()
-  const { prefix, suffix, limit, after } = searchOf(later.args, maxKeyBytes)
+  const { prefix, suffix, limit, after, values } = searchOf(later.args, maxKeyBytes)
   listKeys(
     call,
-    { query: { prefix, suffix, after, values: false }, matches: () => true, maxKeys: limit, maxBytes: MAX_PAGE_BYTES },
+    { query: { prefix, suffix, after, values }, matches: () => true, maxKeys: limit, maxBytes: MAX_PAGE_BYTES },
     (error, keys) => {
       if (error !== null) return finishWithError(later, error)
       later.reply.array(2)
@@ -81,9 +89,10 @@ export const SEARCH: CommandRow = {
   flags: ['readonly'],
   keys: NO_KEY,
   group: 'search',
-  summary: 'Returns a cursor for the next page (empty at the end) and the keys with a prefix and a suffix, in byte order.',
+  summary:
+    'Returns a cursor for the next page (empty at the end) and the keys with a prefix and a suffix, in byte order. With VALUES, each key is followed by its value.',
   since: '0.1.0',
   complexity: 'O(N) with the number of keys that have the prefix or, if they are fewer, the suffix; others have their turn meanwhile.',
-  syntax: '[PREFIX prefix] [SUFFIX suffix] [LIMIT count] [CURSOR cursor]',
+  syntax: '[PREFIX prefix] [SUFFIX suffix] [LIMIT count] [CURSOR cursor] [VALUES]',
   action: { kind: 'direct', run: runSearch },
 }

@@ -13,7 +13,7 @@ const ZERO = 0x30
 const SHORT_DIGITS = 15
 const LONGEST = 20
 
-const MAX_INTEGER = 2n ** 63n - 1n
+export const MAX_INTEGER: bigint = 2n ** 63n - 1n
 export const MIN_INTEGER: bigint = -(2n ** 63n)
 
 /** Returns `null` if the bytes are no 64-bit integer. */
@@ -36,6 +36,13 @@ export function integerArgument(args: Arguments, i: number): number | bigint {
   const value = parseInteger(args.buffer, args.start(i), args.end(i))
   if (value === null) throw new ReplyError(NOT_AN_INTEGER)
   return value
+}
+
+/** Throws `error` unless the argument is a 64-bit integer from `least` on. */
+export function countArgument(args: Arguments, i: number, error: string, least: number = 0): number | bigint {
+  const count = parseInteger(args.buffer, args.start(i), args.end(i))
+  if (count === null || count < least) throw new ReplyError(error)
+  return count
 }
 
 function exactInteger(digits: string): number | bigint | null {

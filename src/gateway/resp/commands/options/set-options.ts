@@ -11,10 +11,12 @@ import {
   IF_ABSENT,
   IF_EQUAL,
   IF_PRESENT,
+  IF_VERSION,
   type Operation,
   type Outcome,
   WANT_OLD,
 } from '../../../../cache/operation.ts'
+import { parseVersion } from '../../../../lib/version.ts'
 import type { Arguments } from '../../protocol/arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../protocol/reply-error.ts'
 import type { ReplyWriter } from '../../protocol/reply-writer.ts'
@@ -22,6 +24,9 @@ import { answerValue } from '../row.ts'
 import { type ExpiryUnit, expiryUnit, setExpiry } from './expiry-argument.ts'
 
 const OPTIONS_AT = 3
+/** Names of members have at most 253 characters. */
+const MAX_VERSION_BYTES = 300
+const INVALID_VERSION = 'ERR the version must come from GETENTRY'
 
 /**
  * Applies the options after `SET key value` to the operation. `command` is the name in error
@@ -41,6 +46,8 @@ export function applySetOptions(args: Arguments, operation: Operation, command: 
       operation.condition = IF_EQUAL
       operation.offset = expected.length
       operation.setValue(Buffer.concat([expected, operation.valueBytes()]))
+    } else if (args.is(i, 'IFVERSION') && condition === ALWAYS && i + 1 < args.count) {
+      requireVersion(operation, args, ++i)
     } else if (args.is(i, 'GET')) {
       operation.flags |= WANT_OLD
     } else if (args.is(i, 'KEEPTTL') && unit === null) {
@@ -54,6 +61,14 @@ export function applySetOptions(args: Arguments, operation: Operation, command: 
     }
   }
   if (unit !== null) setExpiry(operation, args, amountAt, unit, command)
+}
+
+/** The condition that the entry has the version in argument `i`, as `GETENTRY` returns it. */
+export function requireVersion(operation: Operation, args: Arguments, i: number): void {
+  const version = args.length(i) > MAX_VERSION_BYTES ? null : parseVersion(args.text(i))
+  if (version === null) throw new ReplyError(INVALID_VERSION)
+  operation.condition = IF_VERSION
+  operation.setVersion(version.ms, version.counter, version.writer)
 }
 
 export function hasSetOptions({ count }: Arguments): boolean {
@@ -73,7 +88,7 @@ export function answerSet(reply: ReplyWriter, outcome: Outcome, args: Arguments)
     }
     if (args.is(i, 'NX')) refused = outcome.existed
     else if (args.is(i, 'XX')) refused = !outcome.existed
-    else if (args.is(i, 'IFEQ')) {
+    else if (args.is(i, 'IFEQ') || args.is(i, 'IFVERSION')) {
       refused = !outcome.written
       // The expected value could have the name of an option.
       i++

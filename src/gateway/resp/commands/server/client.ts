@@ -7,7 +7,9 @@ import { ReplyError, SYNTAX_ERROR } from '../../protocol/reply-error.ts'
 import { type ClientType, clientLine, typeOf } from '../../session/client-line.ts'
 import type { Session } from '../../session/session.ts'
 import type { Call, CommandFlag, CommandRow } from '../command.ts'
+import { integerArgument } from '../options/integer-argument.ts'
 import { containerRow, directRows, helpRow } from '../row.ts'
+import { TRACKING_COMMANDS, TRACKING_HELP } from './client-tracking.ts'
 
 /** Limit for names, which the member keeps and returns in CLIENT LIST. */
 const MAX_NAME_BYTES = 1024
@@ -52,8 +54,11 @@ const HELP = [
   '    Set information about the client library: LIB-NAME, LIB-VER.',
   'SETNAME <name>',
   '    Set the name of this connection.',
+  'UNBLOCK <clientid> [TIMEOUT|ERROR]',
+  '    End the command for which a client waits, as after its timeout or with an error.',
   'UNPAUSE',
   '    Resume clients after PAUSE.',
+  ...TRACKING_HELP,
 ]
 
 const row = directRows('connection', (name) => (name === 'LIST' || name === 'KILL' ? 'O(N) with N connections.' : 'O(1)'))
@@ -133,10 +138,12 @@ export const CLIENT_COMMAND: CommandRow = containerRow(
       '3.0.0',
       pause,
     ),
+    row('UNBLOCK', -3, ADMIN, 'Ends a command that waits for its keys.', 'client-id [TIMEOUT | ERROR]', '5.0.0', unblock),
     row('UNPAUSE', 2, ADMIN, 'Resumes clients after `CLIENT PAUSE`.', '', '6.2.0', ({ session, reply }) => {
       session.hub.setPause(null)
       reply.ok()
     }),
+    ...TRACKING_COMMANDS,
     helpRow('CLIENT', 'connection', '5.0.0', HELP),
   ],
 )
@@ -301,6 +308,14 @@ function readCondition(session: Session, args: Arguments, i: number): (other: Se
 function cut(session: Session, self: Session): void {
   if (session === self) session.control.end()
   else session.control.destroy()
+}
+
+function unblock({ args, session, reply }: Call): void {
+  const isError = args.count === 4 && args.is(3, 'ERROR')
+  if (args.count > 4) throw new ReplyError(SYNTAX_ERROR)
+  if (args.count === 4 && !isError && !args.is(3, 'TIMEOUT')) throw new ReplyError('ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR')
+  const client = session.hub.sessions.get(Number(integerArgument(args, 2)))
+  reply.integer(client?.control.unblock(isError ? 'UNBLOCKED client unblocked via CLIENT UNBLOCK' : null) === true ? 1 : 0)
 }
 
 function pause({ args, session, reply }: Call): void {

@@ -4,11 +4,11 @@
 
 import { READS, WRITES } from '../../../../access/index.ts'
 import { matchesGlob } from '../../../../lib/glob.ts'
-import type { Arguments } from '../../protocol/arguments.ts'
+import { Arguments } from '../../protocol/arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../protocol/reply-error.ts'
 import type { ReplyWriter } from '../../protocol/reply-writer.ts'
 import { type Call, type CommandRow, READS_BY_OPTION, type SessionCommand } from '../command.ts'
-import { countedKeys } from '../command-table.ts'
+import { keyAfter } from '../key-positions.ts'
 import { patternArgument } from '../options/name-argument.ts'
 import { categoriesOf } from '../permissions.ts'
 import { helpRow, NO_KEY } from '../row.ts'
@@ -217,22 +217,18 @@ function getKeys({ args, reply }: Call, rows: readonly CommandRow[]): void {
   const child = args.count > 3 ? subcommandsOf(found).find((candidate) => args.is(3, candidate.name)) : undefined
   const each = child ?? found
   const count = args.count - 2
-  const keys = each.flags.includes('movablekeys') ? countedKeys(args, 2, each.keys) : each.keys
-  if (keys[0] === 0) throw new ReplyError('ERR The command has no key arguments')
+  // The command without the two words before it.
+  const inner = new Arguments()
+  inner.reset(args.buffer)
+  for (let i = 2; i < args.count; i++) inner.add(args.start(i), args.end(i))
+  if (each.keys[0] === 0 && each.keyCountAt === undefined) throw new ReplyError('ERR The command has no key arguments')
   if (each.arity >= 0 ? count !== each.arity : count < -each.arity) {
     throw new ReplyError('ERR Invalid number of arguments specified for command')
   }
-  const positions = keyPositions(keys, count)
-  reply.array(positions.length)
-  for (const position of positions) writeArgument(reply, args, position + 2)
-}
-
-/** Positions of the keys in a command of `count` arguments. */
-function keyPositions([first, last, step]: CommandRow['keys'], count: number): number[] {
   const positions: number[] = []
-  const end = last < 0 ? count + last : last
-  for (let at = first; at <= end && at < count; at += step) positions.push(at)
-  return positions
+  for (let i = keyAfter(each, inner, 0); i > 0; i = keyAfter(each, inner, i)) positions.push(i)
+  reply.array(positions.length)
+  for (const position of positions) writeArgument(reply, inner, position)
 }
 
 function writeArgument(reply: ReplyWriter, args: Arguments, i: number): void {

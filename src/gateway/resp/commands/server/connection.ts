@@ -162,6 +162,7 @@ function reset({ session, reply }: Call): void {
   session.control.discard()
   session.hub.trace.removeMonitor(session)
   unsubscribeAll(session)
+  session.hub.tracking.turnOff(session)
   session.protocol = 2
   session.name = ''
   session.noEvict = false

@@ -9,12 +9,12 @@ import { forEachInSlices } from '../../../../lib/time-slice.ts'
 import type { Arguments } from '../../protocol/arguments.ts'
 import { ReplyError } from '../../protocol/reply-error.ts'
 import type { ReplyWriter } from '../../protocol/reply-writer.ts'
-import { SCRIPT_CHANNEL } from '../../session/pubsub.ts'
+import { MEMBER_CHANNEL } from '../../session/pubsub.ts'
 import type { Session } from '../../session/session.ts'
 import type { Call, CommandRow, DeferredReply } from '../command.ts'
 import { checkChannel, patternArgument } from '../options/name-argument.ts'
 import { errorText } from '../outcome-reply.ts'
-import { helpRow, NO_KEY } from '../row.ts'
+import { helpRow, NO_KEY, replyWhen } from '../row.ts'
 
 /** Limit for the names of all subscriptions of one client. */
 const MAX_NAME_BYTES = 1024 * 1024
@@ -179,21 +179,27 @@ export function unsubscribeAll(session: Session): void {
   }
 }
 
-function subscribe({ args, session, reply, cache }: Call, word: string, kind: Kind): void {
+function subscribe(call: Call, word: string, kind: Kind): void {
+  const { args, session, cache } = call
   for (let i = 1; i < args.count; i++) kind.check(args, i, cache.limits)
   let bytes = 0
   for (const { names } of [CHANNELS, PATTERNS]) for (const name of names(session)) bytes += name.length + NAME_OVERHEAD_BYTES
   for (let i = 1; i < args.count; i++) bytes += args.length(i) + NAME_OVERHEAD_BYTES
   if (bytes > MAX_NAME_BYTES) throw new ReplyError(`ERR the names that a client listens to are limited to ${MAX_NAME_BYTES} bytes in all`)
   const names = kind.names(session)
+  const confirmations: [name: string, subscriptions: number][] = []
   for (let i = 1; i < args.count; i++) {
     const name = args.text(i, 'latin1')
     if (!names.has(name)) {
       names.add(name)
       kind.add(session, name)
     }
-    confirm(reply, session, word, args.bytes(i))
+    confirmations.push([name, session.subscriptions])
   }
+  const begin = (ready: () => void): void => session.hub.keyspaceEvents.subscribed(ready)
+  replyWhen(call, begin, (reply) => {
+    for (const [name, subscriptions] of confirmations) confirm(reply, session, word, Buffer.from(name, 'latin1'), subscriptions)
+  })
 }
 
 function unsubscribe({ args, session, reply }: Call, word: string, kind: Kind): void {
@@ -208,13 +214,19 @@ function unsubscribe({ args, session, reply }: Call, word: string, kind: Kind): 
 }
 
 /** Confirmations are push messages, so CLIENT REPLY OFF does not suppress them. */
-function confirm(reply: ReplyWriter, session: Session, word: string, name: Buffer | null): void {
+function confirm(
+  reply: ReplyWriter,
+  session: Session,
+  word: string,
+  name: Buffer | null,
+  subscriptions: number = session.subscriptions,
+): void {
   const write = (target: ReplyWriter): void => {
     target.push(3)
     target.text(word)
     if (name === null) target.nil()
     else target.bulk(name)
-    target.integer(session.subscriptions)
+    target.integer(subscriptions)
   }
   if (session.replyMode === 'on') write(reply)
   else session.control.send(write)
@@ -224,7 +236,7 @@ function publish(call: Call): void {
   const { args, cache, session } = call
   checkChannel(args, 1, cache.limits)
   const channel = args.copy(1)
-  if (channel.equals(SCRIPT_CHANNEL)) throw new ReplyError('ERR this channel is reserved for scripts')
+  if (channel.equals(MEMBER_CHANNEL)) throw new ReplyError('ERR this channel is reserved for scripts')
   let later: DeferredReply | null = null
   let answered = false
   session.publishing = true

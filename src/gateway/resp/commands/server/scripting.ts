@@ -46,6 +46,7 @@ function evalRow(name: string, isSha: boolean, readOnly: boolean, summary: strin
     arity: -3,
     flags: readOnly ? ['readonly', 'noscript', 'stale', 'movablekeys'] : ['noscript', 'stale', 'movablekeys'],
     keys: readOnly ? reads(COUNTED_KEYS) : updates(COUNTED_KEYS),
+    keyCountAt: 2,
     group: 'scripting',
     summary,
     since,

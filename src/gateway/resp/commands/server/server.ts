@@ -48,7 +48,7 @@ const BIRD = String.raw`
 
 const row = directRows('server', () => 'O(1)')
 
-const NO_PERSISTENCE = 'there is no persistence'
+const NO_PERSISTENCE = 'ERR this member keeps its data in memory only: see the option dataDir'
 
 /** A command of Redis that has no meaning here. It fails with the reason. */
 function failing(name: string, arity: number, syntax: string, since: string, reason: string): CommandRow {
@@ -97,13 +97,26 @@ export const SERVER_COMMANDS: readonly CommandRow[] = [
     }),
     helpRow('CONFIG', 'server', '5.0.0', CONFIG_HELP),
   ]),
-  failing('SAVE', 1, '', '1.0.0', NO_PERSISTENCE),
-  failing('BGSAVE', -1, '[SCHEDULE]', '1.0.0', NO_PERSISTENCE),
-  failing('BGREWRITEAOF', 1, '', '1.0.0', NO_PERSISTENCE),
+  failing('SAVE', 1, '', '1.0.0', 'use BGSAVE, which does not block'),
+  row('BGSAVE', -1, ADMIN, 'Writes a snapshot to the data directory, in the background.', '[SCHEDULE]', '1.0.0', save),
+  row('BGREWRITEAOF', 1, ADMIN, 'Same as BGSAVE: the snapshot replaces the log.', '', '1.0.0', save),
+  row('LASTSAVE', 1, ['loading', 'stale', 'fast'], 'Returns the Unix time of the last snapshot, in seconds.', '', '1.0.0', lastSave),
   failing('SHUTDOWN', -1, '[NOSAVE | SAVE] [NOW] [FORCE] [ABORT]', '1.0.0', 'stop the process or delete its pod'),
   failing('REPLICAOF', 3, 'host port', '5.0.0', 'members replicate by themselves'),
   row('DEBUG', -2, ADMIN, 'For tests of clients. Needs the option `debugCommands`.', 'subcommand [argument ...]', '1.0.0', debug),
 ]
+
+function save({ args, session, reply }: Call): void {
+  const { snapshots } = session.hub
+  if (snapshots === null) throw new ReplyError(NO_PERSISTENCE)
+  const begins = snapshots.beginSnapshot()
+  if (!begins && !args.is(1, 'SCHEDULE')) throw new ReplyError('ERR Background save already in progress')
+  reply.simple(args.is(0, 'BGSAVE') ? 'Background saving started' : 'Background append only file rewriting started')
+}
+
+function lastSave({ session, reply }: Call): void {
+  reply.integer(Math.floor((session.hub.snapshots?.stats().snapshotMs ?? 0) / 1000))
+}
 
 function info({ args, session, reply }: Call): void {
   const wanted: string[] = []

@@ -2,17 +2,14 @@
  * Commands on the bits of a value. Bit 0 is the highest bit of the first byte.
  *
  * SETBIT and BITFIELD are one operation at the primary of the key (see `lib/bit-field.ts`), and
- * BITOP is a transaction. The others read the value.
+ * BITOP is executed atomically. The others read the value.
  */
+import type { Execute } from '../../../../cache/cache.ts'
 import {
-  BITS_AND,
-  BITS_COPY,
-  BITS_NOT,
-  BITS_OR,
-  BITS_XOR,
   OPERATION_BIT_FIELD,
-  OPERATION_COMBINE_BITS,
+  OPERATION_DELETE,
   OPERATION_GET,
+  OPERATION_SET,
   Operation,
   type Outcome,
 } from '../../../../cache/operation.ts'
@@ -33,7 +30,6 @@ import type { Arguments } from '../../protocol/arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../protocol/reply-error.ts'
 import type { ReplyWriter } from '../../protocol/reply-writer.ts'
 import type { CommandRow } from '../command.ts'
-import { answeredFailure } from '../failure-reply.ts'
 import { integerArgument, parseInteger } from '../options/integer-argument.ts'
 import { ONE_KEY, on, reads, updates } from '../row.ts'
 
@@ -229,28 +225,29 @@ function findBit(value: Buffer, bit: number, start: number, end: number): number
 
 const SOURCES_AT = 3
 
-/**
- * Copies the first source to the destination, and combines the others with it. If the destination
- * is a source too, it must be the first one.
- */
-function prepareBitOp(args: Arguments): Operation[] {
-  const code = args.is(1, 'AND') ? BITS_AND : args.is(1, 'OR') ? BITS_OR : args.is(1, 'XOR') ? BITS_XOR : BITS_NOT
-  if (code === BITS_NOT && !args.is(1, 'NOT')) throw new ReplyError(SYNTAX_ERROR)
-  if (code === BITS_NOT && args.count > SOURCES_AT + 1) {
-    throw new ReplyError('ERR BITOP NOT must be called with a single source key.')
+/** A missing key is an empty value, and shorter values are filled with zeros. */
+function runBitOp(args: Arguments, execute: Execute, reply: ReplyWriter): void {
+  const isNot = args.is(1, 'NOT')
+  const combine = args.is(1, 'AND') ? and : args.is(1, 'OR') ? or : args.is(1, 'XOR') ? xor : null
+  if (combine === null && !isNot) throw new ReplyError(SYNTAX_ERROR)
+  if (isNot && args.count > SOURCES_AT + 1) throw new ReplyError('ERR BITOP NOT must be called with a single source key.')
+  const values: Buffer[] = []
+  for (let i = SOURCES_AT; i < args.count; i++) {
+    values.push(Buffer.from(bytesOf(execute(on(new Operation(), OPERATION_GET, args, i)))))
   }
-  const sources = Array.from({ length: args.count - SOURCES_AT }, (_, i) => args.bytes(SOURCES_AT + i))
-  const destination = args.bytes(2)
-  const others = sources.filter((source) => !source.equals(destination))
-  const own = sources.length - others.length
-  // A value that is combined with itself twice by XOR is the same again.
-  const first = own === 0 ? [] : own % 2 === 0 ? [destination, destination] : [destination]
-  return [...first, ...others].map((source, i) => {
-    const operation = on(new Operation(), OPERATION_COMBINE_BITS, args, 2).setValue(source)
-    operation.offset = i === 0 && code !== BITS_NOT ? BITS_COPY : code
-    return operation
-  })
+  const result = Buffer.alloc(Math.max(...values.map(({ length }) => length)))
+  for (let i = 0; i < result.length; i++) {
+    const bytes = values.map((value) => value[i] ?? 0)
+    result[i] = combine === null ? ~(bytes[0] as number) : bytes.reduce(combine)
+  }
+  const write = on(new Operation(), result.length === 0 ? OPERATION_DELETE : OPERATION_SET, args, 2)
+  execute(write.setValue(result))
+  reply.integer(result.length)
 }
+
+const and = (a: number, b: number): number => a & b
+const or = (a: number, b: number): number => a | b
+const xor = (a: number, b: number): number => a ^ b
 
 export const BIT_COMMANDS: readonly CommandRow[] = [
   {
@@ -319,14 +316,7 @@ export const BIT_COMMANDS: readonly CommandRow[] = [
     since: '2.6.0',
     complexity: 'O(N) with the total length of the values.',
     syntax: 'AND | OR | XOR | NOT destkey key [key ...]',
-    action: {
-      kind: 'many',
-      atomic: true,
-      prepare: prepareBitOp,
-      answer: (reply, outcomes) => {
-        if (!answeredFailure(reply, outcomes, OPERATION_COMBINE_BITS)) reply.integer(outcomes.at(-1)?.length ?? 0)
-      },
-    },
+    action: { kind: 'atomic', run: runBitOp },
   },
   {
     name: 'BITFIELD',

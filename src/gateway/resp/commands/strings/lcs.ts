@@ -51,6 +51,10 @@ function optionsOf(args: Arguments): Options {
 }
 
 function answer(reply: ReplyWriter, outcomes: readonly (SavedOutcome | null)[], args: Arguments): void {
+  if (outcomes.some((outcome) => outcome?.error === 'WRONG_TYPE')) {
+    reply.error('ERR The specified keys must contain string values')
+    return
+  }
   if (answeredFailure(reply, outcomes, OPERATION_GET)) return
   const [a, b] = outcomes.map((outcome) => outcome?.entry?.valueBytes() ?? NO_BYTES) as [Buffer, Buffer]
   const options = optionsOf(args)

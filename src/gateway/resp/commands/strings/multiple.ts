@@ -7,6 +7,7 @@
  */
 import type { Limits } from '../../../../cache/cache.ts'
 import {
+  ANY_TYPE,
   HEAD,
   IF_ABSENT,
   NO_TOUCH,
@@ -17,6 +18,7 @@ import {
   Operation,
   type Outcome,
 } from '../../../../cache/operation.ts'
+import { isCollection } from '../../../../lib/entry.ts'
 import type { Arguments } from '../../protocol/arguments.ts'
 import { ReplyError, wrongNumberOfArguments } from '../../protocol/reply-error.ts'
 import type { CommandRow, ManyOperations } from '../command.ts'
@@ -92,19 +94,19 @@ export const MULTIPLE_STRING_COMMANDS: readonly CommandRow[] = [
     flags: ['readonly', 'fast'],
     keys: reads(ALL_KEYS),
     group: 'string',
-    summary: 'Returns the values of several keys.',
+    summary: 'Returns the values of several keys, null for keys that have none or a collection.',
     since: '1.0.0',
     complexity: 'O(N) with the number of keys.',
     syntax: 'key [key ...]',
     action: {
       kind: 'many',
       atomic: false,
-      prepare: (args) => onEach(args, OPERATION_GET, 0),
+      prepare: (args) => onEach(args, OPERATION_GET, ANY_TYPE),
       answer: (reply, outcomes) => {
         if (answeredFailure(reply, outcomes, OPERATION_GET)) return
         reply.array(outcomes.length)
         for (const outcome of outcomes) {
-          if (outcome === null) reply.nil()
+          if (outcome?.entry == null || isCollection(outcome.entry.kind)) reply.nil()
           else answerValue(reply, outcome)
         }
       },

@@ -2,12 +2,19 @@
  * Commands that increment a number. The cache stores the sum as a JSON number, so that HTTP returns
  * a number too.
  */
-import { OPERATION_INCREMENT, OPERATION_INCREMENT_FLOAT, type Operation, type Outcome } from '../../../../cache/operation.ts'
+import {
+  KEEP_OLD_EXPIRY,
+  OPERATION_INCREMENT,
+  OPERATION_INCREMENT_FLOAT,
+  type Operation,
+  type Outcome,
+} from '../../../../cache/operation.ts'
 import type { Entry } from '../../../../lib/entry.ts'
 import type { Arguments } from '../../protocol/arguments.ts'
-import { ReplyError } from '../../protocol/reply-error.ts'
+import { ReplyError, SYNTAX_ERROR } from '../../protocol/reply-error.ts'
 import type { ReplyWriter } from '../../protocol/reply-writer.ts'
 import type { CommandRow } from '../command.ts'
+import { expiryUnit, MILLISECONDS_FROM_NOW, SECONDS_FROM_NOW, setExpiry } from '../options/expiry-argument.ts'
 import { integerArgument, MIN_INTEGER } from '../options/integer-argument.ts'
 import { answerValue, ONE_KEY, on, updates, withValue } from '../row.ts'
 
@@ -32,6 +39,36 @@ function subtract(args: Arguments, operation: Operation): void {
 function answerSum(reply: ReplyWriter, { entry }: Outcome): void {
   const { value, valueStart, valueEnd } = entry as Entry
   reply.integerText(value, valueStart, valueEnd)
+}
+
+/** Reads the options of INCREX, in any order. An option that is repeated is a syntax error. */
+function prepareIncrex(args: Arguments, operation: Operation): void {
+  on(operation, OPERATION_INCREMENT, args, 1)
+  let expiryAt = 0
+  let amountAt = 0
+  for (let i = 2; i < args.count; i++) {
+    const unit = expiryUnit(args, i)
+    if (args.is(i, 'ENX') && operation.flags === 0) operation.flags = KEEP_OLD_EXPIRY
+    else if (i + 1 < args.count && args.is(i, 'BYINT') && amountAt === 0) amountAt = ++i
+    else if (i + 1 < args.count && (unit === SECONDS_FROM_NOW || unit === MILLISECONDS_FROM_NOW) && expiryAt === 0) {
+      setExpiry(operation, args, ++i, unit, 'increx')
+      expiryAt = i
+    } else throw new ReplyError(SYNTAX_ERROR)
+  }
+  if (operation.flags !== 0 && expiryAt === 0) throw new ReplyError(SYNTAX_ERROR)
+  if (amountAt === 0) operation.setValue(PLUS_ONE)
+  else withValue(operation, args, amountAt)
+}
+
+function answerIncrex(reply: ReplyWriter, outcome: Outcome, args: Arguments): void {
+  reply.array(2)
+  answerSum(reply, outcome)
+  for (let i = 2; i < args.count; i++) {
+    if (!args.is(i, 'BYINT')) continue
+    reply.integer(integerArgument(args, i + 1))
+    return
+  }
+  reply.integer(1)
 }
 
 export const NUMBER_COMMANDS: readonly CommandRow[] = [
@@ -86,6 +123,19 @@ export const NUMBER_COMMANDS: readonly CommandRow[] = [
     complexity: 'O(1)',
     syntax: 'key decrement',
     action: { kind: 'one', prepare: subtract, answer: answerSum },
+  },
+  {
+    name: 'INCREX',
+    arity: -2,
+    flags: ['write', 'denyoom', 'fast'],
+    keys: updates(ONE_KEY),
+    group: 'string',
+    summary:
+      'Increments an integer and sets its TTL. With `ENX`, only if the key has no TTL, as a rate limit needs. Returns the sum and the increment.',
+    since: '8.8.0',
+    complexity: 'O(1)',
+    syntax: 'key [BYINT increment] [EX seconds | PX milliseconds] [ENX]',
+    action: { kind: 'one', prepare: prepareIncrex, needsArguments: () => true, answer: answerIncrex },
   },
   {
     name: 'INCRBYFLOAT',

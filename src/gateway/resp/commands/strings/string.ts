@@ -12,8 +12,10 @@ import {
   type Operation,
   WANT_OLD,
 } from '../../../../cache/operation.ts'
+import { isCollection } from '../../../../lib/entry.ts'
 import type { Arguments } from '../../protocol/arguments.ts'
 import type { CommandRow } from '../command.ts'
+import { failureText } from '../failure-reply.ts'
 import { type ExpiryUnit, MILLISECONDS_FROM_NOW, SECONDS_FROM_NOW, setExpiry } from '../options/expiry-argument.ts'
 import { answerSet, applySetOptions, hasSetOptions } from '../options/set-options.ts'
 import { answerLength, answerOk, answerValue, answerWritten, ONE_KEY, on, probes, reads, sets, updates, withValue, writes } from '../row.ts'
@@ -65,7 +67,7 @@ const SINGLE: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(1)',
     syntax:
-      'key value [NX | XX | IFEQ comparison-value] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]',
+      'key value [NX | XX | IFEQ comparison-value | IFVERSION version] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]',
     action: {
       kind: 'one',
       prepare: (args, operation) => {
@@ -200,7 +202,10 @@ const SINGLE: readonly CommandRow[] = [
       prepare: (args, operation) => {
         on(operation, OPERATION_GET, args, 1).flags = HEAD
       },
-      answer: answerLength,
+      answer: (reply, outcome) => {
+        if (outcome.entry !== null && isCollection(outcome.entry.kind)) reply.error(failureText('WRONG_TYPE', OPERATION_GET))
+        else answerLength(reply, outcome)
+      },
     },
   },
 ]

@@ -94,20 +94,46 @@ test('FLUSHALL, FLUSHDB and FLUSH empty the cache, as often as they are said', (
   }
 })
 
+test('INVALIDATE deletes the keys with a prefix, and counts them with DRYRUN', () => {
+  const speaker = new Speaker()
+  speaker.say('MSET', 'user:1:a', '1', 'user:1:b', '1', 'user:2:a', '1')
+  assert.is(speaker.say('INVALIDATE', 'DRYRUN', 'PREFIX', 'user:1:'), ':2\r\n')
+  assert.is(speaker.say('INVALIDATE', 'PREFIX', 'user:1:'), '+OK\r\n')
+  assert.is(speaker.say('KEYS', '*'), array('user:2:a'))
+  speaker.say('SET', 'user:1:a', '2')
+  assert.is(speaker.say('GET', 'user:1:a'), '$1\r\n2\r\n')
+  for (const words of [['PREFIX'], ['SUFFIX', 'a'], ['PREFIX', 'a', 'DRYRUN'], ['DRYRUN', 'PREFIX']])
+    assert.match(speaker.say('INVALIDATE', ...words), /^-ERR (syntax error|wrong number)/)
+  for (const prefix of ['', 'x'.repeat(255)]) assert.match(speaker.say('INVALIDATE', 'PREFIX', prefix), /^-ERR the prefix/)
+})
+
 test('RANDOMKEY answers a key, and nothing when there is none', () => {
   assert.is(filled('a').say('RANDOMKEY'), '$1\r\na\r\n')
   assert.is(new Speaker().say('RANDOMKEY'), '$-1\r\n')
 })
 
+/** A reply to SEARCH. */
+function page(cursor: string, ...elements: string[]): string {
+  return `*2\r\n$${cursor.length}\r\n${cursor}\r\n${array(...elements)}`
+}
+
 test('SEARCH pages through what has the prefix and the suffix', () => {
   const speaker = filled('app:1:x', 'app:2:x', 'app:3:x', 'app:3:y', 'other:x')
-  const page = (cursor: string, ...keys: string[]): string => `*2\r\n$${cursor.length}\r\n${cursor}\r\n${array(...keys)}`
   const cursor = Buffer.from('app:2:x').toString('base64url')
   assert.is(speaker.say('SEARCH'), page('', 'app:1:x', 'app:2:x', 'app:3:x', 'app:3:y', 'other:x'))
   assert.is(speaker.say('SEARCH', 'LIMIT', 2, 'suffix', ':x', 'Prefix', 'app:'), page(cursor, 'app:1:x', 'app:2:x'))
   assert.is(speaker.say('SEARCH', 'CURSOR', cursor, 'PREFIX', 'app:', 'SUFFIX', ':x', 'LIMIT', 2), page('', 'app:3:x'))
   assert.is(speaker.say('SEARCH', 'CURSOR', '', 'SUFFIX', 'y'), page('', 'app:3:y'))
   assert.is(speaker.say('SEARCH', 'PREFIX', 'other:', 'LIMIT', 1), page('', 'other:x'))
+})
+
+test('SEARCH VALUES returns each key with its value, and collections as JSON', () => {
+  const speaker = new Speaker()
+  speaker.say('SET', 'a:1', 'one')
+  speaker.say('RPUSH', 'a:2', 'x')
+  speaker.say('SET', 'b', 'other')
+  assert.is(speaker.say('SEARCH', 'VALUES', 'PREFIX', 'a:'), page('', 'a:1', 'one', 'a:2', '["x"]'))
+  assert.is(speaker.say('SEARCH', 'PREFIX', 'a:', 'LIMIT', 1, 'VALUES'), page(Buffer.from('a:1').toString('base64url'), 'a:1', 'one'))
 })
 
 test('SEARCH refuses limits and cursors that are none', () => {

@@ -104,6 +104,20 @@ test('SET IFEQ and DELIFEQ write only if the key has this value', () => {
   ])
 })
 
+test('INCREX sets a TTL, with ENX only if the key has none', () => {
+  const speaker = new Speaker()
+  const lines = (...pairs: (readonly [string, string])[]): void => conversation(speaker, pairs)
+  lines(['INCREX n', '*2\r\n:1\r\n:1\r\n'], ['TTL n', ':-1\r\n'], ['INCREX n BYINT -3 ENX PX 5000', '*2\r\n:-2\r\n:-3\r\n'])
+  speaker.clock.advance(1000)
+  lines(['INCREX n EX 5 ENX', '*2\r\n:-1\r\n:1\r\n'], ['PTTL n', ':4000\r\n'])
+  lines(['INCREX n EX 7', '*2\r\n:0\r\n:1\r\n'], ['PTTL n', ':7000\r\n'], ['INCREX n', '*2\r\n:1\r\n:1\r\n'], ['PTTL n', ':7000\r\n'])
+  for (const options of ['ENX', 'EX', 'BYINT', 'EXAT 5', 'EX 5 PX 5', 'EX 5 ENX ENX', 'BYINT 1 BYINT 1'])
+    lines([`INCREX n ${options}`, SYNTAX])
+  lines(['INCREX n EX 0', "-ERR invalid expire time in 'increx' command\r\n"], ['GET n', bulk('1')])
+  lines(['INCREX n BYINT x', '-ERR value is not an integer or out of range\r\n'], ['SET s text', OK])
+  lines(['INCREX s', '-ERR value is not an integer or out of range\r\n'])
+})
+
 test('a moment in the past leaves nothing, and SET says OK', () => {
   conversation(new Speaker(), [
     ['SET k v EXAT 1', OK],

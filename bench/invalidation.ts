@@ -1,0 +1,94 @@
+/**
+ * What invalidation by prefix costs a member, in CPU time and without network.
+ *
+ * `node bench/invalidation.ts [--entries 10000000]`: keys of about 20 bytes, values of 20. One of
+ * ten entries begins with the prefix that is invalidated. Reads are measured in turns: without
+ * rules, with 100 rules for other prefixes, and while the entries are being removed. The removal
+ * runs in the steps of `Maintenance`, which also leaves half of the time for requests.
+ */
+import { parseArgs } from 'node:util'
+import { Entry } from '../src/lib/entry.ts'
+import type { InvalidationRule } from '../src/lib/invalidation-rule.ts'
+import { SeededRandom } from '../src/lib/random.ts'
+import { createStore, type Store } from '../src/store/index.ts'
+
+const START_MS = 1_767_225_600_000
+const READS = 200_000
+const ROUNDS = 9
+/** As in `Maintenance`. */
+const SLICE_MS = 2
+const STEPS = 50
+
+const { values: options } = parseArgs({ options: { entries: { type: 'string', default: '10000000' } } })
+const entries = Number(options.entries)
+const random = new SeededRandom(1)
+const into = new Entry()
+
+/** CPU time of this thread in ms. */
+function spentMs(): number {
+  const { user, system } = process.threadCpuUsage()
+  return (user + system) / 1000
+}
+
+function keyOf(i: number): Buffer {
+  return Buffer.from(i % 10 === 0 ? `user:42:${i}` : `cart:${i % 97}:${i}`)
+}
+
+function filled(): Store {
+  const store = createStore({ maxMemoryBytes: entries * 250 + 2 ** 26, evictionPolicy: 'noeviction', tombstoneMs: 900_000 }, random)
+  const entry = new Entry().setValue(Buffer.alloc(20, 'v'))
+  for (let i = 0; i < entries; i++) store.apply(entry.setKey(keyOf(i)).setVersion(START_MS, 0, 'a'), START_MS)
+  return store
+}
+
+function rule(prefix: string): InvalidationRule {
+  return { scope: 'prefix', prefix: Buffer.from(prefix), ms: START_MS + 1, counter: 0 }
+}
+
+/** Reads random keys that are not invalidated. Returns ns for each. */
+function read(store: Store): number {
+  const keys = Array.from({ length: READS }, () => keyOf(10 * Math.floor((random.next() * entries) / 10) + 1))
+  const begunMs = spentMs()
+  for (const key of keys) store.get(key, 0, key.length, START_MS, into)
+  return ((spentMs() - begunMs) * 1e6) / READS
+}
+
+function median(figures: readonly number[]): number {
+  return figures.toSorted((a, b) => a - b)[figures.length >> 1] as number
+}
+
+const plain = filled()
+const ruled = entries > 2_000_000 ? plain : filled()
+const without: number[] = []
+const withRules: number[] = []
+read(plain)
+if (ruled === plain) for (let i = 0; i < ROUNDS; i++) without.push(read(plain))
+for (let i = 0; i < 100; i++) ruled.invalidate(rule(`other:${i}:`), START_MS)
+while (ruled.sweep(START_MS, STEPS, () => false));
+for (let i = 0; i < ROUNDS; i++) {
+  if (ruled !== plain) without.push(read(plain))
+  withRules.push(read(ruled))
+}
+
+const begunMs = spentMs()
+ruled.invalidate(rule('user:42:'), START_MS)
+const hiddenMs = spentMs() - begunMs
+const during: number[] = []
+let longestMs = 0
+let removalMs = 0
+for (let more = true, slice = 0; more; slice++) {
+  const sliceMs = spentMs()
+  while (more && spentMs() - sliceMs < SLICE_MS) more = ruled.sweep(START_MS, STEPS, () => false)
+  longestMs = Math.max(longestMs, spentMs() - sliceMs)
+  removalMs += spentMs() - sliceMs
+  if (slice % 50 === 0 && during.length < ROUNDS) during.push(read(ruled))
+}
+console.table({
+  'GET without rules, ns': Math.round(median(without)),
+  'GET with 100 rules, ns': Math.round(median(withRules)),
+  'GET during the removal, ns': Math.round(median(during)),
+  'keys invalidated': entries / 10,
+  'until they are invisible, ms': Number(hiddenMs.toFixed(2)),
+  'CPU time to remove them, ms': Math.round(removalMs),
+  'longest step, ms': Number(longestMs.toFixed(1)),
+})

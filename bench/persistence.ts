@@ -1,0 +1,74 @@
+/**
+ * The cost of a data directory: SET with and without it, beside redis-server with `appendonly` and
+ * `appendfsync everysec`. Then the figures of `bench/disk.ts`, which needs no network.
+ */
+import { runProgram } from './children.ts'
+import { redisBenchmark, type Sample } from './load.ts'
+import { SERVER_CORE } from './machine.ts'
+import { decimals, ratioText, type Section, thousands } from './report.ts'
+import { measureInTurn, type Plan, Samples } from './rounds.ts'
+import type { Subject } from './server-process.ts'
+import { parseTable } from './store-figures.ts'
+
+const LOAD = { command: 'SET', pipeline: 16, connections: 50, keys: 100_000, valueBytes: 100 } as const
+const REQUESTS = 3_000_000
+const QUICK_REQUESTS = 500_000
+const WHAT = 'SET'
+const ENTRIES = 10_000_000
+const QUICK_ENTRIES = 200_000
+const DISK_LIMIT_MS = 30 * 60_000
+
+/** `pairs`: each server without and with its data on disk. */
+export async function measurePersistence(
+  plan: Plan,
+  pairs: readonly (readonly [Subject, Subject])[],
+  notes: readonly string[],
+): Promise<Section> {
+  const samples = new Samples<Sample>()
+  const requests = plan.quick ? QUICK_REQUESTS : REQUESTS
+  const subjects = pairs.flat() as [Subject, ...Subject[]]
+  await measureInTurn('persistence', plan, subjects, async (server, { name }) => {
+    await redisBenchmark(server, { ...LOAD, requests: requests / 4 })
+    samples.add(WHAT, name, await redisBenchmark(server, { ...LOAD, requests }))
+  })
+  const perSecond = (sample: Sample): number => sample.perSecond
+  return {
+    title: 'Data on disk: SET, pipeline 16',
+    text:
+      'Requests per second in memory and with data on disk, synced once a second, the ratio of both, and CPU time in µs per request. ' +
+      'Goal: at least the ratio of redis-server.',
+    head: ['', 'in memory', 'on disk', 'ratio', 'CPU in memory', 'CPU on disk'],
+    rows: pairs.map(([memory, disk]) => [
+      memory.name,
+      thousands(samples.median(WHAT, memory.name, perSecond)),
+      thousands(samples.median(WHAT, disk.name, perSecond)),
+      ratioText(samples.ratio(WHAT, disk.name, memory.name, perSecond)),
+      decimals(
+        samples.median(WHAT, memory.name, (sample) => sample.cpuMicros),
+        2,
+      ),
+      decimals(
+        samples.median(WHAT, disk.name, (sample) => sample.cpuMicros),
+        2,
+      ),
+    ]),
+    notes,
+  }
+}
+
+export async function measureDisk(plan: Plan): Promise<Section> {
+  const entries = String(plan.quick ? QUICK_ENTRIES : ENTRIES)
+  console.error('persistence: recovery, disk space and pauses, which takes minutes')
+  const program = new URL('disk.ts', import.meta.url).pathname
+  const args = ['--cpu-list', String(SERVER_CORE), process.execPath, program, '--entries', entries]
+  const [head, ...rows] = parseTable(await runProgram('taskset', args, DISK_LIMIT_MS))
+  return {
+    title: 'Data on disk: recovery, disk space and pauses',
+    text:
+      `\`node bench/disk.ts --entries ${entries}\`, which explains the rows. Goals: 400,000 entries per second recovered, at most three ` +
+      'times the size of the data, and turns of the event loop of at most 1 ms (p99.9) and 20 ms (worst).',
+    head,
+    rows,
+    notes: [],
+  }
+}

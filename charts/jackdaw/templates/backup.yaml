@@ -1,0 +1,131 @@
+{{- if .Values.backup.enabled }}
+{{- $backup := .Values.backup }}
+{{- $name := include "jackdaw.backupName" . }}
+{{- $tls := include "jackdaw.requiresTls" (dict "root" . "option" "respTls") }}
+{{- if not $backup.existingClaim }}
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: {{ $name }}
+  labels:
+    {{- include "jackdaw.labels" . | nindent 4 }}
+  annotations:
+    # `helm uninstall` keeps the backups.
+    helm.sh/resource-policy: keep
+spec:
+  accessModes:
+    - ReadWriteOnce
+  {{- with $backup.storageClass }}
+  storageClassName: {{ . }}
+  {{- end }}
+  resources:
+    requests:
+      storage: {{ $backup.size }}
+---
+{{- end }}
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: {{ $name }}
+  labels:
+    {{- include "jackdaw.labels" . | nindent 4 }}
+spec:
+  schedule: {{ $backup.schedule | quote }}
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    metadata:
+      labels:
+        {{- include "jackdaw.backupLabels" . | nindent 8 }}
+    spec:
+      backoffLimit: 3
+      template:
+        metadata:
+          labels:
+            {{- include "jackdaw.backupLabels" . | nindent 12 }}
+        spec:
+          restartPolicy: Never
+          automountServiceAccountToken: false
+          enableServiceLinks: false
+          {{- with include "jackdaw.imagePullSecrets" . }}
+          {{- . | nindent 10 }}
+          {{- end }}
+          securityContext:
+            {{- toYaml .Values.podSecurityContext | nindent 12 }}
+          containers:
+            - name: backup
+              image: {{ include "jackdaw.image" . | quote }}
+              {{- with .Values.image.pullPolicy }}
+              imagePullPolicy: {{ . }}
+              {{- end }}
+              securityContext:
+                {{- toYaml .Values.securityContext | nindent 16 }}
+              command: [jackdaw]
+              args:
+                - backup
+                - /backups
+                - --keep={{ int $backup.keep }}
+                - --timeout=60s
+                {{- if $backup.certificateSecret }}
+                - --cert=/etc/jackdaw/client/tls.crt
+                - --cert-key=/etc/jackdaw/client/tls.key
+                {{- end }}
+              env:
+                - name: JACKDAW_ADDRESSES
+                  value: {{ $tls | empty | ternary "" "rediss://" }}{{ include "jackdaw.fullname" . }}.{{ .Release.Namespace }}.svc:{{ .Values.service.respPort }}
+                {{- if $tls }}
+                - name: NODE_EXTRA_CA_CERTS
+                  value: /etc/jackdaw/tls/ca.crt
+                {{- end }}
+                {{- with $backup.user }}
+                - name: JACKDAW_USER
+                  value: {{ . | quote }}
+                {{- end }}
+                {{- with $backup.passwordSecret }}
+                - name: JACKDAW_PASSWORD
+                  valueFrom:
+                    secretKeyRef:
+                      name: {{ . }}
+                      key: password
+                {{- end }}
+              resources:
+                {{- toYaml $backup.resources | nindent 16 }}
+              volumeMounts:
+                - name: backups
+                  mountPath: /backups
+                {{- if $tls }}
+                - name: tls
+                  mountPath: /etc/jackdaw/tls
+                  readOnly: true
+                {{- end }}
+                {{- if $backup.certificateSecret }}
+                - name: client
+                  mountPath: /etc/jackdaw/client
+                  readOnly: true
+                {{- end }}
+          volumes:
+            - name: backups
+              persistentVolumeClaim:
+                claimName: {{ $backup.existingClaim | default $name }}
+            {{- if $tls }}
+            - name: tls
+              secret:
+                secretName: {{ include "jackdaw.tlsSecret" . }}
+                items:
+                  - key: ca.crt
+                    path: ca.crt
+            {{- end }}
+            {{- with $backup.certificateSecret }}
+            - name: client
+              secret:
+                secretName: {{ . }}
+                defaultMode: 0440
+            {{- end }}
+          {{- with .Values.nodeSelector }}
+          nodeSelector:
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
+          {{- with .Values.tolerations }}
+          tolerations:
+            {{- toYaml . | nindent 12 }}
+          {{- end }}
+{{- end }}

@@ -1,0 +1,24 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+func main() {
+	ctx := context.Background()
+	cache := redis.NewClient(&redis.Options{Addr: "localhost:6379"})
+	defer cache.Close()
+
+	if err := cache.Set(ctx, "user:7", "Ada", time.Minute).Err(); err != nil {
+		panic(err)
+	}
+	fmt.Println(cache.Get(ctx, "user:7").Val()) // Ada
+	fmt.Println(cache.Incr(ctx, "visits").Val()) // 1
+	for keys := cache.Scan(ctx, 0, "user:*", 0).Iterator(); keys.Next(ctx); {
+		fmt.Println(keys.Val()) // user:7
+	}
+}

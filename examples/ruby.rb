@@ -1,0 +1,8 @@
+require 'redis'
+
+cache = Redis.new(host: 'localhost', port: 6379)
+
+cache.set('user:7', 'Ada', ex: 60)
+puts cache.get('user:7') # Ada
+puts cache.incr('visits') # 1
+cache.scan_each(match: 'user:*') { |key| puts key } # user:7

@@ -1,0 +1,99 @@
+/**
+ * Checks an operation before it is executed or sent to its primary: limits for keys, values and
+ * expiry, and whether the cluster accepts it at present.
+ */
+import { isCollection } from '../../lib/entry.ts'
+import { CacheError } from '../../lib/errors.ts'
+import { MAX_RULE_PREFIX_BYTES } from '../../lib/invalidation-rule.ts'
+import { PREFIX_BYTES } from '../../lib/stored-key.ts'
+import type { Context } from '../context.ts'
+import {
+  EXPIRY_AT,
+  EXPIRY_IN,
+  EXPIRY_NONE,
+  MAX_COLLECTION_BYTES,
+  MAX_EXPIRY_MS,
+  OPERATION_GET,
+  OPERATION_READ_COLLECTION,
+  OPERATION_SET,
+  OPERATION_WRITE_COLLECTION,
+  type Operation,
+  operationRow,
+} from '../operation.ts'
+
+/** The feature level from which on all members support collections. */
+const COLLECTIONS_LEVEL = 2
+/** The same for invalidation rules for prefixes. */
+const RULES_LEVEL = 3
+/** The longest prefix that clients can invalidate. */
+const MAX_PREFIX_BYTES = MAX_RULE_PREFIX_BYTES - PREFIX_BYTES
+
+export class OperationCheck {
+  readonly #context: Context
+  readonly #topology: { readonly featureLevel: number }
+
+  constructor(context: Context, topology: { readonly featureLevel: number }) {
+    this.#context = context
+    this.#topology = topology
+  }
+
+  /** Returns why the operation is refused, or `null`. */
+  refusalOf(operation: Operation): CacheError | null {
+    const { code, keyStart, keyEnd, valueStart, valueEnd, expiry } = operation
+    const { authority, limits } = this.#context
+    const { maxKeyBytes } = limits
+    const storesCollection = isCollection(operation.kind)
+    const maxValueBytes = storesCollection || code === OPERATION_READ_COLLECTION ? MAX_COLLECTION_BYTES : limits.maxValueBytes
+    const keyBytes = keyEnd - keyStart - (operation.isStored && operation.key[keyStart] === 0 ? PREFIX_BYTES : 0)
+    if (keyBytes > maxKeyBytes || keyEnd === keyStart) return keyRefusal(keyBytes, maxKeyBytes)
+    if (code === OPERATION_GET) return null
+    // Checked here, because the primary may be on the other side of the partition, and the write
+    // would wait for it.
+    const writes = operationRow(code)?.writes === true
+    if (writes && authority.refusesWrites) return writesRefused()
+    if (writes && authority.wasPaused) return unknownAge()
+    if ((storesCollection || code === OPERATION_WRITE_COLLECTION) && this.#topology.featureLevel < COLLECTIONS_LEVEL)
+      return new CacheError('TRY_AGAIN', 'a member of an earlier version does not support collections')
+    const valueBytes = valueEnd - valueStart
+    if (operationRow(code)?.twoKeys && (valueBytes > maxKeyBytes || valueBytes === 0)) return keyRefusal(valueBytes, maxKeyBytes)
+    if (valueBytes > maxValueBytes)
+      return new CacheError('VALUE_TOO_LARGE', `the value has ${valueBytes} bytes, over the limit of ${maxValueBytes}`)
+    if (expiry === EXPIRY_NONE) return null
+    return this.#checkExpiry(operation)
+  }
+
+  /** Returns why the keys with a prefix cannot be invalidated or counted, or `null`. */
+  refusalOfPrefix({ length }: Buffer): CacheError | null {
+    if (length === 0) return new CacheError('KEY_INVALID', 'the prefix is empty')
+    if (length > MAX_PREFIX_BYTES)
+      return new CacheError('KEY_INVALID', `the prefix has ${length} bytes, over the limit of ${MAX_PREFIX_BYTES}`)
+    if (this.#topology.featureLevel >= RULES_LEVEL) return null
+    return new CacheError('TRY_AGAIN', 'a member of an earlier version does not support invalidation')
+  }
+
+  #checkExpiry({ code, expiry, expiryMs }: Operation): CacheError | null {
+    if (expiry !== EXPIRY_IN && expiry !== EXPIRY_AT) return null
+    const from = expiry === EXPIRY_IN ? this.#context.hybrid.physicalMs() : 0
+    // EXPIRE with a past time deletes the key. SET with a past time is an error.
+    const positive = code !== OPERATION_SET || expiry === EXPIRY_AT || expiryMs > 0
+    if (positive && from + expiryMs <= MAX_EXPIRY_MS && expiryMs >= -MAX_EXPIRY_MS) return null
+    return new CacheError('TTL_INVALID', `the time to live is above 0 and at most ${MAX_EXPIRY_MS - Math.floor(from)} ms`)
+  }
+}
+
+function keyRefusal(bytes: number, maxKeyBytes: number): CacheError {
+  return new CacheError('KEY_INVALID', bytes === 0 ? 'the key is empty' : `the key has ${bytes} bytes, over the limit of ${maxKeyBytes}`)
+}
+
+/** The error for writes in a minority partition. */
+export function writesRefused(): CacheError {
+  return new CacheError('PARTITIONED', 'this member sees less than half of the cluster: writes are refused, nothing was written')
+}
+
+/**
+ * The error for a write that this member has read just after a pause. Its client may have given it
+ * up and written the key again.
+ */
+export function unknownAge(): CacheError {
+  return new CacheError('TRY_AGAIN', 'this member was suspended and does not know when the request was sent: nothing was written')
+}

@@ -1,0 +1,319 @@
+/**
+ * Messages between members for the cache: operations on keys, pages of scans, counts, flushes and
+ * published messages. Read with `ByteReader`, which throws `MalformedError`. The primary converts a
+ * time to live to an expiry time by its own clock.
+ */
+import { ByteReader, ByteWriter, copyBytes, MalformedError } from '../../lib/bytes.ts'
+import { Entry, type ValueKind } from '../../lib/entry.ts'
+import { decodeEntry, encodeEntry } from '../../lib/entry-codec.ts'
+import type { ErrorCode } from '../../lib/errors.ts'
+import { ERRORS } from '../../lib/errors.ts'
+import { VALUE_SORTED_SET } from '../../lib/item.ts'
+import { encodeStamp } from '../../lib/stamp-codec.ts'
+import {
+  ACK_ALL,
+  ACK_LOCAL,
+  ACK_REPLICA,
+  EXPIRY_AT,
+  EXPIRY_IN,
+  EXPIRY_KEEP,
+  EXPIRY_NONE,
+  IF_UNCHANGED,
+  IF_VERSION,
+  MAX_EXPIRY_MS,
+  Operation,
+  type Outcome,
+  UNLESS_VERSION,
+} from '../operation.ts'
+
+/** Call: executes an operation at the primary of its slot. */
+export const KIND_OPERATION = 20
+/** Call: a page of keys in byte order, of the slots that the receiver is primary of. */
+export const KIND_SCAN = 21
+/** Call: executes a transaction at the primary of its slot. */
+export const KIND_TRANSACTION = 22
+/** Call: keys of a range of the slots that the receiver is primary of. */
+export const KIND_CURSOR_SCAN = 23
+/** Call: number of keys in the slots that the receiver is primary of. */
+export const KIND_SIZE = 24
+/** Call: a random key of the slots that the receiver is primary of. */
+export const KIND_RANDOM_KEY = 25
+/** Call: the hybrid clock of the receiver. */
+export const KIND_CLOCK = 26
+/** Call: deletes everything up to a stamp. */
+export const KIND_FLUSH = 27
+/** Call: a message for the subscribers of a channel. */
+export const KIND_PUBLISH = 28
+/** Call: number of replicas that have everything written to these slots. */
+export const KIND_WAIT = 29
+/** Call: applies an invalidation rule. */
+export const KIND_INVALIDATE = 30
+/** Call: number of keys with a prefix in the slots that the receiver is primary of. */
+export const KIND_COUNT = 36
+/** Call: entries of all databases in slots that follow each other, for an export. */
+export const KIND_EXPORT = 35
+
+const HAS_EXPIRY = 1
+const HAS_VERSION = 2
+const HAS_OFFSET = 4
+const MAX_OFFSET = 0xffffffff
+const HAS_ACK = 8
+/**
+ * Size of an operation without optional fields: code, presence bits, kind, flags, condition, and
+ * the lengths of key and value.
+ */
+const PLAIN_BYTES = 13
+
+/**
+ * A call of kind `KIND_OPERATION` or `KIND_TRANSACTION`:
+ *
+ *     u16 slot | u32 ms to wait | [u32 n, for a transaction] | n x operation |
+ *     u32 ms that it has waited | u48 time of sending, in ms since 1970
+ */
+export function encodeRequest(
+  kind: number,
+  operations: readonly Operation[],
+  slot: number,
+  patienceMs: number,
+  { waitedMs, sentMs }: Waited = { waitedMs: 0, sentMs: 0 },
+): Buffer {
+  const writer = new ByteWriter(256).u16(slot).u32(Math.max(0, patienceMs))
+  if (kind === KIND_TRANSACTION) writer.u32(operations.length)
+  for (const operation of operations) writeOperation(writer, operation)
+  return writer.u32(waitedMs).u48(sentMs).toBuffer()
+}
+
+/** How long a request waited before it was sent, and when it was sent, in ms since 1970. */
+export interface Waited {
+  readonly waitedMs: number
+  readonly sentMs: number
+}
+
+export interface DecodedRequest extends Waited {
+  readonly kind: number
+  readonly slot: number
+  /** After this time, the request must not be started. */
+  readonly timeoutMs: number
+  /** They refer to the body. */
+  readonly operations: readonly Operation[]
+}
+
+export function decodeRequest(kind: number, body: Buffer): DecodedRequest {
+  const reader = new ByteReader(body)
+  const slot = reader.u16()
+  const timeoutMs = reader.u32()
+  const operations: Operation[] = []
+  for (let left = kind === KIND_TRANSACTION ? reader.u32() : 1; left > 0; left--) operations.push(readOperation(reader, new Operation()))
+  return { kind, slot, timeoutMs, operations, waitedMs: reader.u32(), sentMs: reader.u48() }
+}
+
+/** Other operations have no version, and their origin takes its place in messages. */
+function namesVersion(condition: number): boolean {
+  return condition === IF_VERSION || condition === UNLESS_VERSION || condition === IF_UNCHANGED
+}
+
+/** The last bytes are the key, the length of the value, and the value. */
+export function writeOperation(writer: ByteWriter, operation: Operation): void {
+  const { code, flags, condition, expiry, expiryMs, ack, kind, offset, key, keyStart, keyEnd, value, valueStart, valueEnd } = operation
+  const named = namesVersion(condition)
+  const present =
+    (expiry === EXPIRY_NONE ? 0 : HAS_EXPIRY) |
+    (named || operation.origin !== '' ? HAS_VERSION : 0) |
+    (offset === 0 ? 0 : HAS_OFFSET) |
+    (ack === ACK_LOCAL ? 0 : HAS_ACK)
+  if (present === 0) {
+    writePlain(writer, operation)
+    return
+  }
+  writer.u8(code).u8(present).u8(kind).u8(flags).u8(condition)
+  if ((present & HAS_EXPIRY) !== 0) writer.u8(expiry).f64(expiryMs)
+  if ((present & HAS_VERSION) !== 0) encodeStamp(writer, operation).text(named ? operation.writer : operation.origin)
+  // A larger offset is beyond the largest value anyway.
+  if ((present & HAS_OFFSET) !== 0) writer.u32(Math.min(offset, MAX_OFFSET))
+  if ((present & HAS_ACK) !== 0) writer.u8(ack)
+  writer.block(key, keyStart, keyEnd).block(value, valueStart, valueEnd)
+}
+
+/**
+ * `writeOperation` for operations without optional fields, which most are. Checks the buffer once.
+ */
+function writePlain(writer: ByteWriter, operation: Operation): void {
+  const { key, keyStart, keyEnd, value, valueStart, valueEnd } = operation
+  const keyBytes = keyEnd - keyStart
+  const valueBytes = valueEnd - valueStart
+  let at = writer.claim(PLAIN_BYTES + keyBytes + valueBytes)
+  const { buffer } = writer
+  buffer[at] = operation.code
+  buffer[at + 1] = 0
+  buffer[at + 2] = operation.kind
+  buffer[at + 3] = operation.flags
+  buffer[at + 4] = operation.condition
+  at = putLength(buffer, at + 5, keyBytes)
+  copyBytes(key, keyStart, keyEnd, buffer, at)
+  at = putLength(buffer, at + keyBytes, valueBytes)
+  copyBytes(value, valueStart, valueEnd, buffer, at)
+}
+
+/** Returns the position after the length. */
+function putLength(buffer: Buffer, at: number, length: number): number {
+  buffer[at] = length >>> 24
+  buffer[at + 1] = length >>> 16
+  buffer[at + 2] = length >>> 8
+  buffer[at + 3] = length
+  return at + 4
+}
+
+/** `operation` refers to the bytes of the reader afterwards. */
+export function readOperation(reader: ByteReader, operation: Operation): Operation {
+  operation.reset(reader.u8())
+  const present = reader.u8()
+  operation.kind = Math.min(reader.u8(), VALUE_SORTED_SET) as ValueKind
+  operation.flags = reader.u8()
+  operation.condition = reader.u8()
+  if ((present & HAS_EXPIRY) !== 0) {
+    const mode = reader.u8()
+    if (mode !== EXPIRY_KEEP && mode !== EXPIRY_IN && mode !== EXPIRY_AT) throw new MalformedError(`there is no expiry mode ${mode}`)
+    const expiryMs = reader.f64()
+    if (!(Math.abs(expiryMs) <= MAX_EXPIRY_MS)) throw new MalformedError(`${expiryMs} ms is no expiry`)
+    operation.setExpiry(mode, expiryMs)
+  }
+  if ((present & HAS_VERSION) !== 0) {
+    operation.setVersion(reader.u48(), reader.u16(), reader.text())
+    if (!namesVersion(operation.condition)) operation.origin = operation.writer
+  }
+  if ((present & HAS_OFFSET) !== 0) operation.offset = reader.u32()
+  if ((present & HAS_ACK) !== 0) operation.ack = reader.u8() === ACK_ALL ? ACK_ALL : ACK_REPLICA
+  const keyBytes = reader.u32()
+  const keyStart = reader.skip(keyBytes)
+  const valueBytes = reader.u32()
+  const valueStart = reader.skip(valueBytes)
+  return operation.setKey(reader.buffer, keyStart, keyStart + keyBytes).setValue(reader.buffer, valueStart, valueStart + valueBytes)
+}
+
+/** Bits of an outcome. */
+export const EXISTED = 1
+export const WRITTEN = 2
+const HAS_ENTRY = 4
+const FAILED = 8
+const DESCRIBED = 16
+
+/** After `ANSWER_DONE` of an operation, and after each index in the answer to a transaction. */
+export function writeOutcome(writer: ByteWriter, outcome: Outcome): void {
+  const { error, existed, written, entry, length, idleMs, frequency, writer: author } = outcome
+  const described = idleMs >= 0 || frequency >= 0
+  writer.u8(
+    (existed ? EXISTED : 0) |
+      (written ? WRITTEN : 0) |
+      (entry === null ? 0 : HAS_ENTRY) |
+      (error === null ? 0 : FAILED) |
+      (described ? DESCRIBED : 0),
+  )
+  if (error !== null) writer.text(error)
+  encodeStamp(writer.u32(length), outcome).text(author)
+  if (described) writer.f64(idleMs).f64(frequency)
+  if (entry !== null) encodeEntry(writer, entry)
+}
+
+/** The entry refers to the bytes of the reader. */
+export function readOutcome(reader: ByteReader): Outcome {
+  const bits = reader.u8()
+  const error = (bits & FAILED) !== 0 ? errorCode(reader.text()) : null
+  const length = reader.u32()
+  const ms = reader.u48()
+  const counter = reader.u16()
+  const writer = reader.text()
+  const described = (bits & DESCRIBED) !== 0
+  const idleMs = described ? reader.f64() : -1
+  const frequency = described ? reader.f64() : -1
+  const entry = (bits & HAS_ENTRY) !== 0 ? decodeEntry(reader, new Entry()) : null
+  const existed = (bits & EXISTED) !== 0
+  return { error, existed, written: (bits & WRITTEN) !== 0, entry, length, idleMs, frequency, ms, counter, writer }
+}
+
+/** First byte of the answer to an operation or a scan. */
+export const ANSWER_DONE = 0
+/**
+ * Not executed: the receiver is not primary of the slot, or the plan is outdated. Its known terms
+ * may follow.
+ */
+export const ANSWER_REFUSED = 2
+/** Not executed: the code and message of an error follow. */
+export const ANSWER_ERROR = 3
+
+export function encodeError(code: ErrorCode, message: string): Buffer {
+  return new ByteWriter(64).u8(ANSWER_ERROR).text(code).block(Buffer.from(message)).toBuffer()
+}
+
+export function decodeError(reader: ByteReader): { code: ErrorCode; message: string } {
+  const text = reader.text()
+  const message = reader.block().toString()
+  return { code: errorCode(text), message }
+}
+
+function errorCode(text: string): ErrorCode {
+  return Object.hasOwn(ERRORS, text) ? (text as ErrorCode) : 'INTERNAL'
+}
+
+export interface ScanQuery {
+  readonly prefix: Buffer
+  readonly suffix: Buffer
+  readonly after: Buffer | null
+  readonly values: boolean
+}
+
+export function writeScan(writer: ByteWriter, { prefix, suffix, after, values }: ScanQuery): void {
+  writer
+    .block(prefix)
+    .block(suffix)
+    .u8((values ? 1 : 0) | (after === null ? 0 : 2))
+  if (after !== null) writer.block(after)
+}
+
+export function readScan(reader: ByteReader): ScanQuery {
+  const prefix = reader.block()
+  const suffix = reader.block()
+  const flags = reader.u8()
+  return { prefix, suffix, values: (flags & 1) !== 0, after: (flags & 2) !== 0 ? reader.block() : null }
+}
+
+export interface CursorQuery {
+  /** The first position. */
+  readonly cursor: number
+  readonly count: number
+  readonly database: number
+}
+
+export function writeCursorScan(writer: ByteWriter, { cursor, count, database }: CursorQuery): void {
+  writer.u32(cursor).u32(count).u8(database)
+}
+
+export function readCursorScan(reader: ByteReader): CursorQuery {
+  // The previous release has one database.
+  return { cursor: reader.u32(), count: reader.u32(), database: reader.remaining > 0 ? reader.u8() : 0 }
+}
+
+/**
+ * One member's part of a page: entries above `after`, and the last key that was examined, or `null`
+ * for all.
+ */
+export interface PartialPage {
+  readonly entries: readonly Entry[]
+  readonly scannedTo: Buffer | null
+}
+
+export function writePage(writer: ByteWriter, { entries, scannedTo }: PartialPage, values: boolean): void {
+  writer.u8(scannedTo === null ? 0 : 1)
+  if (scannedTo !== null) writer.block(scannedTo)
+  writer.u32(entries.length)
+  for (const entry of entries) encodeEntry(writer, entry, values)
+}
+
+/** The entries own their bytes. */
+export function readPage(reader: ByteReader): PartialPage {
+  const scannedTo = reader.u8() === 1 ? Buffer.from(reader.block()) : null
+  const count = reader.u32()
+  const entries: Entry[] = []
+  const owned = new ByteReader(Buffer.from(reader.raw(reader.remaining)))
+  for (let i = 0; i < count; i++) entries.push(decodeEntry(owned, new Entry()))
+  return { entries, scannedTo }
+}

@@ -1,0 +1,40 @@
+/** Reads entries in any format that `import` accepts: an export, or an RDB file of Redis. */
+import { boundedLines } from './bounded-lines.ts'
+import { type DumpEntry, readDumpLine } from './dump-line.ts'
+import { UsageError } from './exit-code.ts'
+import { decompressed, peek } from './export-files.ts'
+import { isRdb, RDB_MAGIC_BYTES, readRdb } from './rdb-file.ts'
+
+/** The largest value has 48 MiB, and JSON may need six characters for each byte. */
+const MAX_LINE_BYTES = 300 * 1024 * 1024
+
+/**
+ * Throws `UsageError` after the entries before a malformed line or a missing end. `nowMs` decides
+ * which entries of an RDB file have expired.
+ */
+export async function* readEntries(input: AsyncIterable<Buffer>, nowMs: number): AsyncGenerator<DumpEntry, void, undefined> {
+  const { first, chunks } = await peek(decompressed(input), RDB_MAGIC_BYTES)
+  if (isRdb(first)) yield* readRdb(chunks, nowMs)
+  else yield* readExport(chunks)
+}
+
+async function* readExport(chunks: AsyncIterable<Buffer>): AsyncGenerator<DumpEntry, void, undefined> {
+  let entries = 0
+  let hasBegun = false
+  for await (const { text, number } of boundedLines(chunks, MAX_LINE_BYTES)) {
+    if (text.trim() === '') continue
+    const line = readDumpLine(text)
+    if (typeof line === 'string') throw new UsageError(`line ${number}: ${line}`)
+    if (!('export' in line)) {
+      entries++
+      yield line
+      continue
+    }
+    const isBegin = line.export === 'begin'
+    if (isBegin === hasBegun || (!isBegin && line.entries !== entries))
+      throw new UsageError(`line ${number}: a part of the export is missing before it`)
+    hasBegun = isBegin
+    entries = 0
+  }
+  if (hasBegun) throw new UsageError('the end of the export is missing: it was interrupted, and has only a part of the entries')
+}

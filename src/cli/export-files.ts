@@ -1,0 +1,104 @@
+/**
+ * Files of exports. The name of a file decides about its compression: `.zst` or `.gz`. Reading
+ * recognises both by their first bytes. In a folder, each export has a file with its time.
+ */
+import { createReadStream, createWriteStream } from 'node:fs'
+import { readdir, rename, rm, stat } from 'node:fs/promises'
+import { join } from 'node:path'
+import { type Duplex, Readable } from 'node:stream'
+import { pipeline } from 'node:stream/promises'
+import { createGunzip, createGzip, createZstdCompress, createZstdDecompress } from 'node:zlib'
+import { UsageError } from './exit-code.ts'
+
+const NAME = /^jackdaw-\d{8}T\d{6}Z\.jsonl\.zst$/
+const PARTIAL = '.partial'
+const GZIP = Buffer.of(0x1f, 0x8b)
+const ZSTD = Buffer.of(0x28, 0xb5, 0x2f, 0xfd)
+
+export async function isFolder(path: string): Promise<boolean> {
+  return (await stat(path).catch(() => null))?.isDirectory() === true
+}
+
+/** Writes to a temporary file and renames it, so that `path` never contains a partial export. */
+export async function writeWhole(path: string, lines: AsyncIterable<string>): Promise<void> {
+  const partial = path + PARTIAL
+  const compressor = path.endsWith('.zst') ? [createZstdCompress()] : path.endsWith('.gz') ? [createGzip()] : []
+  try {
+    await pipeline([Readable.from(lines), ...compressor, createWriteStream(partial, { flush: true })])
+    await rename(partial, path)
+  } catch (error) {
+    await rm(partial, { force: true })
+    throw error
+  }
+}
+
+/** Writes a new file to the folder, and then removes all but the newest `keep` of its exports. */
+export async function writeToFolder(folder: string, keep: number, nowMs: number, lines: AsyncIterable<string>): Promise<void> {
+  const time = new Date(nowMs).toISOString().replace(/[-:]|\.\d+/g, '')
+  const name = `jackdaw-${time}.jsonl.zst`
+  await writeWhole(join(folder, name), lines)
+  const names = await readdir(folder)
+  // A process that was killed leaves a partial file.
+  const interrupted = names.filter((each) => each.endsWith(PARTIAL) && NAME.test(each.slice(0, -PARTIAL.length)) && each < name)
+  for (const each of [...exportsIn(names).slice(keep), ...interrupted]) await rm(join(folder, each))
+}
+
+/** Newest first. */
+function exportsIn(names: readonly string[]): string[] {
+  return names
+    .filter((name) => NAME.test(name))
+    .sort()
+    .reverse()
+}
+
+/** Opens a file, or the newest export of a folder. */
+export async function openFile(
+  path: string,
+): Promise<{ readonly file: Readable & { readonly bytesRead: number }; readonly bytes: number }> {
+  const newest = (await isFolder(path)) ? exportsIn(await readdir(path))[0] : ''
+  if (newest === undefined) throw new UsageError(`the folder ${path} has no backup`)
+  const name = join(path, newest)
+  const { size } = await stat(name)
+  return { file: createReadStream(name, { highWaterMark: 1024 * 1024 }), bytes: size }
+}
+
+/** The content, without its compression. Throws `UsageError` if the compressed data are damaged. */
+export async function* decompressed(input: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void, undefined> {
+  const { first, chunks } = await peek(input, ZSTD.length)
+  const startsWith = (magic: Buffer): boolean => first.subarray(0, magic.length).equals(magic)
+  if (startsWith(GZIP)) yield* through(chunks, createGunzip())
+  else if (startsWith(ZSTD)) yield* through(chunks, createZstdDecompress())
+  else yield* chunks
+}
+
+/** Returns at least the first `bytes` bytes, if there are as many, and all chunks. */
+export async function peek(
+  input: AsyncIterable<Buffer>,
+  bytes: number,
+): Promise<{ readonly first: Buffer; readonly chunks: AsyncIterable<Buffer> }> {
+  const iterator = input[Symbol.asyncIterator]()
+  let first = Buffer.alloc(0)
+  while (first.length < bytes) {
+    const { value, done } = await iterator.next()
+    if (done === true) break
+    first = Buffer.concat([first, value])
+  }
+  const all = async function* (): AsyncGenerator<Buffer, void, undefined> {
+    yield first
+    yield* { [Symbol.asyncIterator]: () => iterator }
+  }
+  return { first, chunks: all() }
+}
+
+async function* through(chunks: AsyncIterable<Buffer>, decompressor: Duplex): AsyncGenerator<Buffer, void, undefined> {
+  const done = pipeline(Readable.from(chunks), decompressor)
+  // The loop below throws the same error.
+  done.catch(() => {})
+  try {
+    yield* decompressor
+  } catch (error) {
+    if (error instanceof Error && 'errno' in error && !('syscall' in error))
+      throw new UsageError(`the file is damaged or ends early: ${error.message}`)
+    throw error
+  }
+}

@@ -1,0 +1,365 @@
+/**
+ * Reads the RDB files of Redis and Valkey (`rdb.c`), such as `dump.rdb`:
+ *
+ *     "REDIS" and 4 digits, or "VALKEY" and 3 digits | parts | CRC-64 of everything before
+ *
+ * Each part begins with a byte: an operation, such as the number of the database for the following
+ * keys, or the type of a value, after which the key and the value follow. A value has the format of
+ * DUMP without its end. So values are not decoded here, only their length is found, and the server
+ * restores them. The memory is limited to the largest value.
+ */
+import { ByteReader, MalformedError } from '../lib/bytes.ts'
+import { Crc64, crc64 } from '../lib/crc64.ts'
+import { readLength, readString, skipStringHead } from '../lib/rdb-string.ts'
+import type { DumpEntry } from './dump-line.ts'
+import { UsageError } from './exit-code.ts'
+
+export const RDB_MAGIC_BYTES = 9
+const MAGIC = /^(?:REDIS\d|VALKEY)\d{3}$/
+
+/** Operations. */
+const SLOT_INFO = 244
+const FUNCTION = 245
+const MODULE_DATA = 247
+const IDLE_TIME = 248
+const FREQUENCY = 249
+const DESCRIPTION = 250
+const SIZES = 251
+const EXPIRY_MS = 252
+const EXPIRY_SECONDS = 253
+const DATABASE = 254
+const END = 255
+
+const STRING = 0
+const LIST = 1
+const SET = 2
+const OLD_SORTED_SET = 3
+const HASH = 4
+const SORTED_SET = 5
+const MODULE = 7
+const QUICKLIST = 14
+const QUICKLIST_2 = 18
+const VALKEY_EXPIRING_HASH = 22
+const EXPIRING_HASH = 24
+const EXPIRING_HASH_LISTPACK = 25
+/** The types of streams, by their version. */
+const STREAMS: readonly (number | undefined)[] = [undefined, 15, 19, 21, 26, 27]
+/** Types whose value is one string. */
+const COMPACT: ReadonlySet<number> = new Set([9, 10, 11, 12, 13, 16, 17, 20])
+
+const NAMES: Readonly<Record<number, string>> = {
+  [MODULE]: 'module value',
+  ...Object.fromEntries(STREAMS.map((type) => [type, 'stream'])),
+  [VALKEY_EXPIRING_HASH]: 'hash with expiring fields',
+  [EXPIRING_HASH]: 'hash with expiring fields',
+  [EXPIRING_HASH_LISTPACK]: 'hash with expiring fields',
+}
+
+/** Checksums exist since this version. 0 means that they are turned off. */
+const CHECKSUM_VERSION = 5
+const NO_CHECKSUM = Buffer.alloc(8)
+/** Above the largest value of Jackdaw and the largest string of Redis. */
+const MAX_VALUE_BYTES = 512 * 1024 * 1024
+/** A length or the head of a string is shorter. */
+const MAX_HEAD_BYTES = 20
+const INITIAL_BYTES = 4 * 1024 * 1024
+
+export function isRdb(start: Buffer): boolean {
+  return MAGIC.test(start.toString('latin1', 0, RDB_MAGIC_BYTES))
+}
+
+/** Returns the name of a type that Jackdaw does not have, from a value as DUMP returns it. */
+export function typeNameOf(dumped: Buffer): string {
+  return NAMES[dumped[0] ?? -1] ?? 'value in the format of a later release'
+}
+
+/** Expired entries are left out. Throws `UsageError` if the file is damaged or not complete. */
+export async function* readRdb(chunks: AsyncIterable<Buffer>, nowMs: number): AsyncGenerator<DumpEntry, void, undefined> {
+  const file = new RdbFile(chunks)
+  try {
+    yield* file.entries(nowMs)
+  } catch (error) {
+    if (error instanceof MalformedError) throw new UsageError(`the RDB file is damaged: ${error.message}`)
+    throw error
+  }
+}
+
+class RdbFile {
+  readonly #input: Input
+  #version = 0
+
+  constructor(chunks: AsyncIterable<Buffer>) {
+    this.#input = new Input(chunks)
+  }
+
+  async *entries(nowMs: number): AsyncGenerator<DumpEntry, void, undefined> {
+    const input = this.#input
+    this.#version = Number(/\d+$/.exec((await input.bytes(RDB_MAGIC_BYTES)).toString())?.[0])
+    let database = 0
+    let expiresAtMs = Infinity
+    for (;;) {
+      input.mark()
+      const part = await input.u8()
+      if (part === END) break
+      if (part === DATABASE) database = await input.length()
+      else if (part === EXPIRY_MS) expiresAtMs = Number((await input.bytes(8)).readBigInt64LE())
+      else if (part === EXPIRY_SECONDS) expiresAtMs = 1000 * (await input.bytes(4)).readInt32LE()
+      else if (part >= SLOT_INFO) await this.#skipOperation(part)
+      else {
+        const key = readString(new ByteReader(await this.#value(STRING)), () => {})
+        const value = await this.#value(part)
+        if (expiresAtMs > nowMs) yield this.#entry(key, part, value, expiresAtMs - nowMs, database)
+        expiresAtMs = Infinity
+      }
+    }
+    await this.#checkEnd()
+  }
+
+  #entry(key: Buffer, type: number, value: Buffer, ttlMs: number, database: number): DumpEntry {
+    const common = { key, ttlMs: ttlMs === Infinity ? null : ttlMs, database }
+    if (type === STRING) return { ...common, kind: 'string', value: readString(new ByteReader(value), () => {}) }
+    const dumped = Buffer.concat([Buffer.of(type), value, Buffer.of(this.#version, 0)])
+    return { ...common, kind: 'dump', value: Buffer.concat([dumped, crc64(dumped)]) }
+  }
+
+  async #checkEnd(): Promise<void> {
+    const sum = this.#input.checksum()
+    if (this.#version >= CHECKSUM_VERSION) {
+      const written = await this.#input.bytes(NO_CHECKSUM.length)
+      if (!written.equals(sum) && !written.equals(NO_CHECKSUM)) throw new MalformedError('its checksum is wrong')
+    }
+    if (await this.#input.hasMore()) throw new MalformedError('more data follow after its end, which were not stored')
+  }
+
+  async #skipOperation(operation: number): Promise<void> {
+    const input = this.#input
+    if (operation === DESCRIPTION) await input.skipStrings(2)
+    else if (operation === FUNCTION) await input.skipStrings(1)
+    else if (operation === SIZES) await input.skipLengths(2)
+    else if (operation === SLOT_INFO) await input.skipLengths(3)
+    else if (operation === IDLE_TIME) await input.skipLengths(1)
+    else if (operation === FREQUENCY) await input.skip(1)
+    else if (operation === MODULE_DATA) await this.#skipModule()
+    else throw this.#unknown(operation)
+  }
+
+  /** Returns the bytes of a value. */
+  async #value(type: number): Promise<Buffer> {
+    const input = this.#input
+    input.mark()
+    if (type === STRING || COMPACT.has(type)) await input.skipStrings(1)
+    else if (type === LIST || type === SET || type === QUICKLIST) await input.skipStrings(await input.length())
+    else if (type === HASH) await input.skipStrings(2 * (await input.length()))
+    else if (type === SORTED_SET) await this.#repeat(() => this.#skipStringsAnd(1, 8))
+    else if (type === OLD_SORTED_SET) await this.#repeat(() => this.#skipOldScore())
+    else if (type === QUICKLIST_2) await this.#repeat(() => this.#skipLengthAndString())
+    else if (type === VALKEY_EXPIRING_HASH) await this.#repeat(() => this.#skipStringsAnd(2, 8))
+    else if (type === EXPIRING_HASH) await this.#skipExpiringHash()
+    else if (type === EXPIRING_HASH_LISTPACK) {
+      await input.skip(8)
+      await input.skipStrings(1)
+    } else if (type === MODULE) await this.#skipModule()
+    else if (STREAMS.includes(type)) await this.#skipStream(STREAMS.indexOf(type))
+    else throw this.#unknown(type)
+    return input.marked()
+  }
+
+  #unknown(part: number): UsageError {
+    return new UsageError(
+      `the RDB file has version ${this.#version} and a part of the unknown type ${part}: export the entries from the running server instead`,
+    )
+  }
+
+  async #repeat(skip: () => Promise<void>): Promise<void> {
+    for (let left = await this.#input.length(); left > 0; left--) await skip()
+  }
+
+  async #skipStringsAnd(strings: number, bytes: number): Promise<void> {
+    await this.#input.skipStrings(strings)
+    await this.#input.skip(bytes)
+  }
+
+  async #skipLengthAndString(): Promise<void> {
+    await this.#input.skipLengths(1)
+    await this.#input.skipStrings(1)
+  }
+
+  /** The score is text after its length. From 253 on, the length stands for a special value. */
+  async #skipOldScore(): Promise<void> {
+    await this.#input.skipStrings(1)
+    const length = await this.#input.u8()
+    if (length < 253) await this.#input.skip(length)
+  }
+
+  async #skipExpiringHash(): Promise<void> {
+    await this.#input.skip(8)
+    await this.#repeat(async () => {
+      await this.#input.skipLengths(1)
+      await this.#input.skipStrings(2)
+    })
+  }
+
+  /** Numbers and strings follow the module's id, each after a code for its type. 0 is the end. */
+  async #skipModule(): Promise<void> {
+    const input = this.#input
+    await input.skipLengths(1)
+    for (let code = await input.length(); code !== 0; code = await input.length()) {
+      if (code === 1 || code === 2) await input.skipLengths(1)
+      else if (code === 3) await input.skip(4)
+      else if (code === 4) await input.skip(8)
+      else if (code === 5) await input.skipStrings(1)
+      else throw new MalformedError(`a module has data of the unknown type ${code}`)
+    }
+  }
+
+  async #skipStream(version: number): Promise<void> {
+    const input = this.#input
+    await this.#repeat(() => input.skipStrings(2))
+    // The number of items, and the last id; then the first and the last deleted id, and a counter.
+    await input.skipLengths(version === 1 ? 3 : 8)
+    await this.#repeat(() => this.#skipConsumerGroup(version))
+    if (version < 4) return
+    // The ids of producers that repeat messages, between limits and counters.
+    await input.skipLengths(2)
+    await this.#repeat(async () => {
+      await input.skipStrings(1)
+      await this.#repeat(async () => {
+        await input.skipStrings(1)
+        await input.skipLengths(2)
+      })
+    })
+    await input.skipLengths(2)
+  }
+
+  async #skipConsumerGroup(version: number): Promise<void> {
+    const input = this.#input
+    await input.skipStrings(1)
+    await input.skipLengths(version === 1 ? 2 : 3)
+    // Messages that are not acknowledged: of the group, and of each consumer.
+    await this.#repeat(async () => {
+      await input.skip(16 + 8)
+      await input.skipLengths(1)
+    })
+    await this.#repeat(async () => {
+      await this.#skipStringsAnd(1, version < 3 ? 8 : 16)
+      await this.#repeat(() => input.skip(16))
+    })
+    if (version >= 5) await this.#repeat(() => input.skip(16))
+  }
+}
+
+/** The bytes of a file, from a mark on in one buffer. */
+class Input {
+  readonly #chunks: AsyncIterator<Buffer>
+  readonly #sum = new Crc64()
+  readonly #reader = new ByteReader(Buffer.alloc(0))
+  #buffer = Buffer.allocUnsafe(INITIAL_BYTES)
+  /** Positions in the buffer: of the mark, of the next byte, and after the last one. */
+  #mark = 0
+  #at = 0
+  #end = 0
+  /** The bytes before this position are in the checksum. */
+  #summed = 0
+
+  constructor(chunks: AsyncIterable<Buffer>) {
+    this.#chunks = chunks[Symbol.asyncIterator]()
+  }
+
+  /** Begins the part that `marked` returns. */
+  mark(): void {
+    this.#mark = this.#at
+  }
+
+  /** Returns a copy. */
+  marked(): Buffer {
+    return Buffer.from(this.#buffer.subarray(this.#mark, this.#at))
+  }
+
+  async u8(): Promise<number> {
+    if (this.#at === this.#end) await this.#need(1)
+    return this.#buffer[this.#at++] as number
+  }
+
+  /** Returns a copy of the next bytes. */
+  async bytes(length: number): Promise<Buffer> {
+    this.mark()
+    await this.skip(length)
+    return this.marked()
+  }
+
+  async length(): Promise<number> {
+    if (this.#end - this.#at < MAX_HEAD_BYTES) await this.#tryToHave(MAX_HEAD_BYTES)
+    return this.#read(readLength)
+  }
+
+  async skip(length: number): Promise<void> {
+    if (this.#end - this.#at < length) await this.#need(length)
+    this.#at += length
+  }
+
+  async skipLengths(count: number): Promise<void> {
+    for (let left = count; left > 0; left--) await this.length()
+  }
+
+  async skipStrings(count: number): Promise<void> {
+    for (let left = count; left > 0; left--) {
+      if (this.#end - this.#at < MAX_HEAD_BYTES) await this.#tryToHave(MAX_HEAD_BYTES)
+      const length = this.#read(skipStringHead)
+      if (this.#end - this.#at < length) await this.#need(length)
+      this.#at += length
+    }
+  }
+
+  async hasMore(): Promise<boolean> {
+    this.mark()
+    return this.#tryToHave(1)
+  }
+
+  /** The checksum of all bytes that were read. */
+  checksum(): Buffer {
+    this.#addToSum()
+    return this.#sum.digest()
+  }
+
+  #read<T>(read: (reader: ByteReader) => T): T {
+    const value = read(this.#reader.over(this.#buffer, this.#at, this.#end))
+    this.#at = this.#reader.at
+    return value
+  }
+
+  async #need(length: number): Promise<void> {
+    if (!(await this.#tryToHave(length))) throw new MalformedError('it ends early')
+  }
+
+  /** Returns false if the file has fewer bytes. */
+  async #tryToHave(length: number): Promise<boolean> {
+    if (this.#at - this.#mark + length > MAX_VALUE_BYTES) throw new MalformedError('it has a value of more than 512 MiB')
+    while (this.#end - this.#at < length) {
+      const { value, done } = await this.#chunks.next()
+      if (done === true) return false
+      this.#append(value)
+    }
+    return true
+  }
+
+  #append(chunk: Buffer): void {
+    if (this.#end + chunk.length > this.#buffer.length) {
+      this.#addToSum()
+      const kept = this.#buffer.subarray(this.#mark, this.#end)
+      const needed = kept.length + chunk.length
+      // Doubled, so that a large value is copied only a few times.
+      if (2 * needed > this.#buffer.length) this.#buffer = Buffer.allocUnsafe(2 * needed)
+      kept.copy(this.#buffer)
+      this.#at -= this.#mark
+      this.#summed -= this.#mark
+      this.#end = kept.length
+      this.#mark = 0
+    }
+    this.#end += chunk.copy(this.#buffer, this.#end)
+  }
+
+  #addToSum(): void {
+    this.#sum.update(this.#buffer, this.#summed, this.#at)
+    this.#summed = this.#at
+  }
+}

@@ -1,0 +1,66 @@
+/**
+ * The parts of a collection command: what it gets, and what it returns.
+ *
+ * Commands run at the primary of their key and again, with the same arguments, at replicas that
+ * have a copy of the same version. So a command depends on nothing but its arguments and the
+ * collection. One that chooses items at random gets random numbers as arguments, and sets `effect`
+ * to a command that names the chosen items.
+ */
+import { ByteWriter } from '../lib/bytes.ts'
+import type { ErrorCode } from '../lib/errors.ts'
+import type { CollectionKind } from '../lib/item.ts'
+import { Collection } from './collection.ts'
+import { StringReader, writeNull, writeString } from './strings.ts'
+
+/**
+ * A command that can return an item several times fails with `MESSAGE_TOO_LARGE` when its results
+ * are longer than this.
+ */
+export const MAX_RESULT_BYTES = 48 * 1024 * 1024
+
+export interface CollectionCommand {
+  readonly kind: CollectionKind
+  /** What observers are told of a change: see `lib/key-event.ts`. `null` for a read. */
+  readonly event: number | null
+  /**
+   * Runs the command on `call.collection`, which is empty if there is no key. Must not change
+   * anything if it returns an error. Throws `MalformedError` for arguments that the protocol
+   * servers never send.
+   */
+  readonly run: (call: Call) => ErrorCode | null
+}
+
+/** One object for all commands. */
+export class Call {
+  readonly collection: Collection = new Collection()
+  readonly args: StringReader = new StringReader()
+  /** The returned strings. See `strings.ts`. */
+  readonly results: ByteWriter = new ByteWriter()
+  /** The returned number: for example, of added items. */
+  count = 0
+  /** Whether the collection has changed. */
+  changed = false
+  /** The event of the command. */
+  event = 0
+  /** The command that replicas execute instead, or `null`. */
+  effect: Buffer | null = null
+  /** For new items. */
+  readonly item: ByteWriter = new ByteWriter()
+
+  /** Returns a string. */
+  add(bytes: Buffer, start: number, end: number): void {
+    writeString(this.results, bytes, start, end)
+  }
+
+  addNull(): void {
+    writeNull(this.results)
+  }
+}
+
+export function readRow(kind: CollectionKind, run: CollectionCommand['run']): CollectionCommand {
+  return { kind, event: null, run }
+}
+
+export function writeRow(kind: CollectionKind, event: number, run: CollectionCommand['run']): CollectionCommand {
+  return { kind, event, run }
+}

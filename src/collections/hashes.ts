@@ -1,0 +1,107 @@
+/** Commands on hashes. Items are fields with their values. */
+import { Entry } from '../lib/entry.ts'
+import type { ErrorCode } from '../lib/errors.ts'
+import { VALUE_HASH } from '../lib/item.ts'
+import { EVENT_HASH_DELETE, EVENT_HASH_INCREMENT, EVENT_HASH_INCREMENT_FLOAT, EVENT_HASH_SET } from '../lib/key-event.ts'
+import { addFloat, addInteger } from '../lib/numbers.ts'
+import { type Call, type CollectionCommand, MAX_RESULT_BYTES, readRow, writeRow } from './call.ts'
+import { allItems, countItems, randomItems, removeItems, scanItems } from './items.ts'
+import { writeString } from './strings.ts'
+
+/** Sets fields: n x (field, value). `count`: new fields. */
+export const HASH_SET = 1
+/** Sets a field that does not exist: field, value. `count`: 1 if it was set. */
+export const HASH_SET_NEW = 2
+/** Returns the values of fields, null for missing ones. */
+export const HASH_GET = 3
+/** Deletes fields. `count`: deleted fields. */
+export const HASH_DELETE = 4
+/** `count`: number of fields. */
+export const HASH_LENGTH = 5
+/** Returns all fields and values. */
+export const HASH_ALL = 6
+/** Adds an integer to a field, or a fraction: field, amount. Returns the sum. */
+export const HASH_INCREMENT = 7
+export const HASH_INCREMENT_FLOAT = 8
+/** See `scanItems`. */
+export const HASH_SCAN = 9
+/** See `randomItems`. */
+export const HASH_RANDOM = 10
+
+function setFields(call: Call): null {
+  const { args, collection } = call
+  const { items } = collection
+  const { buffer } = args
+  collection.edit(args.count() / 2, args.remainingBytes, items.longestFor(args))
+  while (args.hasMore) {
+    const { at, start, end } = args.next()
+    args.next()
+    if (items.find(buffer, start, end)) {
+      items.replace(buffer, at, args.end)
+    } else {
+      items.add(buffer, at, args.end)
+      call.count++
+    }
+  }
+  call.changed = true
+  return null
+}
+
+function setNewField(call: Call): null {
+  const { args, collection } = call
+  const { start, end } = args.next()
+  if (collection.items.find(args.buffer, start, end)) return null
+  args.rewind()
+  return setFields(call)
+}
+
+function getFields(call: Call): ErrorCode | null {
+  const { args, collection } = call
+  const { items } = collection
+  while (args.hasMore) {
+    const { start, end } = args.next()
+    if (items.find(args.buffer, start, end)) call.add(collection.buffer, items.valueStart, items.valueEnd)
+    else call.addNull()
+    if (call.results.length > MAX_RESULT_BYTES) return 'MESSAGE_TOO_LARGE'
+  }
+  return null
+}
+
+const stored = new Entry()
+const amount = new Entry()
+
+/** Adds the argument after the field to its value, with the sums of INCR or INCRBYFLOAT. */
+function increment(sum: typeof addInteger, invalid: ErrorCode): CollectionCommand['run'] {
+  return (call) => {
+    const { args, collection, results } = call
+    const { items } = collection
+    const field = args.bytes()
+    amount.setValue(args.bytes())
+    const exists = items.find(field, 0, field.length)
+    const result = sum(exists ? stored.setValue(collection.buffer, items.valueStart, items.valueEnd) : null, amount)
+    if (!Buffer.isBuffer(result)) return result === 'OVERFLOW' || !Buffer.isBuffer(sum(null, amount)) ? result : invalid
+    writeString(results, result)
+    const { item } = call
+    item.reset()
+    writeString(item, field)
+    writeString(item, result)
+    collection.edit(1, item.length, exists && item.length <= items.itemBytes ? 0 : items.leafBytes)
+    if (items.find(field, 0, field.length)) items.replace(item.buffer, 0, item.length)
+    else items.add(item.buffer, 0, item.length)
+    call.changed = true
+    return null
+  }
+}
+
+export const HASH_COMMANDS: Readonly<Record<number, CollectionCommand>> = {
+  [HASH_SET]: writeRow(VALUE_HASH, EVENT_HASH_SET, setFields),
+  [HASH_SET_NEW]: writeRow(VALUE_HASH, EVENT_HASH_SET, setNewField),
+  [HASH_GET]: readRow(VALUE_HASH, getFields),
+  [HASH_DELETE]: writeRow(VALUE_HASH, EVENT_HASH_DELETE, removeItems),
+  [HASH_LENGTH]: readRow(VALUE_HASH, countItems),
+  [HASH_ALL]: readRow(VALUE_HASH, allItems),
+  [HASH_INCREMENT]: writeRow(VALUE_HASH, EVENT_HASH_INCREMENT, increment(addInteger, 'HASH_NOT_INTEGER')),
+  [HASH_INCREMENT_FLOAT]: writeRow(VALUE_HASH, EVENT_HASH_INCREMENT_FLOAT, increment(addFloat, 'HASH_NOT_NUMBER')),
+  [HASH_SCAN]: readRow(VALUE_HASH, scanItems),
+  [HASH_RANDOM]: readRow(VALUE_HASH, randomItems),
+}

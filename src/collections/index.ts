@@ -1,0 +1,12 @@
+/** Lists, sets, hashes and sorted sets, each in the value of one entry. */
+export { MAX_RESULT_BYTES } from './call.ts'
+export { Collection } from './collection.ts'
+export * from './combinations.ts'
+export * from './hashes.ts'
+export { KEYS, VALUES } from './items.ts'
+export { showAsJson } from './json.ts'
+export * from './lists.ts'
+export { CommandRunner, createCollection, writesCollection } from './runner.ts'
+export * from './sets.ts'
+export * from './sorted-sets.ts'
+export { putString, StringReader, stringBytes, writeDouble, writeString } from './strings.ts'

@@ -1,0 +1,99 @@
+/** Commands that sets, hashes and sorted sets have in common. */
+import type { ErrorCode } from '../lib/errors.ts'
+import { matchesGlob } from '../lib/glob.ts'
+import { VALUE_SORTED_SET } from '../lib/item.ts'
+import { randomBelow, SeededRandom, shuffle } from '../lib/random.ts'
+import { type Call, MAX_RESULT_BYTES } from './call.ts'
+import type { Sequence } from './sequence.ts'
+import { stringEnd } from './strings.ts'
+
+/** Which parts of an item a command returns. Members of sets are keys, and scores are values. */
+export const KEYS = 1
+export const VALUES = 2
+
+/** `count`: number of items. */
+export function countItems(call: Call): null {
+  call.count = call.collection.length
+  return null
+}
+
+/** Returns all items, in their order. */
+export function allItems({ collection, results }: Call): null {
+  const { buffer, items } = collection
+  for (let more = items.first(); more; more = items.next()) results.raw(buffer, items.at, items.at + items.itemBytes)
+  return null
+}
+
+/** Removes the items with these keys. `count`: removed items. Not for sorted sets. */
+export function removeItems(call: Call): null {
+  const { args, collection } = call
+  const { items } = collection
+  while (args.hasMore) {
+    const { start, end } = args.next()
+    if (!items.find(args.buffer, start, end)) continue
+    collection.edit(0, 0)
+    items.remove()
+    call.count++
+  }
+  call.changed = call.count > 0
+  return null
+}
+
+/**
+ * Returns some items: parts, cursor, number of items, and optionally a pattern for the keys.
+ * `count`: the next cursor, 0 at the end. See `Sequence.scan`.
+ */
+export function scanItems(call: Call): null {
+  const { args, collection, results } = call
+  const { buffer, isLarge, kind } = collection
+  const sequence: Sequence = isLarge && kind === VALUE_SORTED_SET ? collection.members : collection.items
+  const parts = args.integer()
+  const cursor = args.integer()
+  const count = args.integer()
+  const pattern = args.hasMore ? args.bytes() : null
+  call.count = sequence.scan(cursor, count, () => {
+    const { at, itemBytes, keyStart, keyEnd } = sequence
+    if (pattern !== null && !matchesGlob(pattern, buffer, keyStart, keyEnd)) return
+    results.raw(buffer, (parts & KEYS) === 0 ? keyEnd : at, (parts & VALUES) === 0 ? keyEnd : at + itemBytes)
+  })
+  return null
+}
+
+/**
+ * Returns items chosen at random: parts, a random number of 32 bits, number of items. A negative
+ * number of items allows repetitions.
+ */
+export function randomItems({ args, collection, results }: Call): ErrorCode | null {
+  const { buffer, items, length } = collection
+  const parts = args.integer()
+  const random = new SeededRandom(args.integer())
+  const count = args.integer()
+  if (length === 0) return null
+  const indexes =
+    count < 0 ? Array.from({ length: -count }, () => randomBelow(random, length)) : distinct(random, length, Math.min(count, length))
+  let index = 0
+  items.seek(index)
+  const positions = indexes
+    .sort((a, b) => a - b)
+    .map((next) => {
+      items.advance(next - index)
+      index = next
+      return items.at
+    })
+  for (const at of shuffle(random, positions)) {
+    const keyEnd = stringEnd(buffer, at)
+    results.raw(buffer, at, (parts & VALUES) === 0 ? keyEnd : stringEnd(buffer, keyEnd))
+    if (results.length > MAX_RESULT_BYTES) return 'MESSAGE_TOO_LARGE'
+  }
+  return null
+}
+
+/** Returns `count` different integers below `end`. Algorithm of R. W. Floyd. */
+function distinct(random: SeededRandom, end: number, count: number): number[] {
+  const chosen = new Set<number>()
+  for (let i = end - count; i < end; i++) {
+    const drawn = randomBelow(random, i + 1)
+    chosen.add(chosen.has(drawn) ? i : drawn)
+  }
+  return [...chosen]
+}

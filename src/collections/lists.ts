@@ -1,0 +1,249 @@
+/**
+ * Commands on lists. Items are elements. Numbers are decimal integers, and negative positions count
+ * from the end: -1 is the last element.
+ */
+import { VALUE_LIST } from '../lib/item.ts'
+import {
+  EVENT_LIST_INSERT,
+  EVENT_LIST_POP_LEFT,
+  EVENT_LIST_POP_RIGHT,
+  EVENT_LIST_PUSH_LEFT,
+  EVENT_LIST_PUSH_RIGHT,
+  EVENT_LIST_REMOVE,
+  EVENT_LIST_SET,
+  EVENT_LIST_TRIM,
+} from '../lib/key-event.ts'
+import { type Call, type CollectionCommand, readRow, writeRow } from './call.ts'
+import { LEAF_BYTES } from './sequence.ts'
+import { stringEnd, writeString } from './strings.ts'
+
+/** Adds elements at the start or at the end, one after the other. `count`: the new length. */
+export const LIST_PUSH_LEFT = 50
+export const LIST_PUSH_RIGHT = 51
+/** The same, only if the list exists. `count`: the length. */
+export const LIST_EXTEND_LEFT = 52
+export const LIST_EXTEND_RIGHT = 53
+/** Removes and returns elements from the start or the end: the number of them, default 1. */
+export const LIST_POP_LEFT = 54
+export const LIST_POP_RIGHT = 55
+/** `count`: the length. */
+export const LIST_LENGTH = 56
+/** Returns elements: position of the first and of the last one. */
+export const LIST_RANGE = 57
+/** Removes all other elements: position of the first and of the last one that stay. */
+export const LIST_TRIM = 58
+/** Replaces an element: position, element. */
+export const LIST_SET = 59
+/** Inserts an element: `before` or `after`, the element there, the new one. `count`: the length. */
+export const LIST_INSERT = 60
+/**
+ * Removes equal elements: how many at most, and the element. A negative number of them begins at
+ * the end, and 0 removes all. `count`: removed elements.
+ */
+export const LIST_REMOVE = 61
+/**
+ * Returns positions of an element: the element, the number of the first wanted occurrence, how many
+ * positions at most, how many elements to examine at most. A negative occurrence counts from the
+ * end, and 0 is no limit.
+ */
+export const LIST_POSITIONS = 62
+
+const LETTER_B = 0x62
+const LOWER_CASE = 0x20
+
+function push(isLeft: boolean): CollectionCommand['run'] {
+  return (call) => {
+    const { args, collection } = call
+    const { items } = collection
+    const bytes = args.remainingBytes
+    // Two leaves in a row have more than `LEAF_BYTES`. None is divided.
+    collection.edit(Math.min(args.count(), 2 + Math.floor((2 * bytes) / LEAF_BYTES)), bytes, 0)
+    if (isLeft) items.first()
+    else items.end()
+    while (args.hasMore) {
+      const { buffer, at, end } = args.next()
+      items.insert(buffer, at, end)
+      if (!isLeft) items.next()
+    }
+    call.count = collection.length
+    call.changed = true
+    return null
+  }
+}
+
+function extend(isLeft: boolean): CollectionCommand['run'] {
+  const add = push(isLeft)
+  return (call) => (call.collection.length === 0 ? null : add(call))
+}
+
+function returnItem({ collection, results }: Call): void {
+  const { at, itemBytes } = collection.items
+  results.raw(collection.buffer, at, at + itemBytes)
+}
+
+function popLeft(call: Call): null {
+  const { items, length } = call.collection
+  const count = Math.min(length, poppedCount(call))
+  if (count === 0) return null
+  items.first()
+  for (let i = 0; i < count; i++, items.next()) returnItem(call)
+  items.first()
+  return removeItems(call, count)
+}
+
+function popRight(call: Call): null {
+  const { items, length } = call.collection
+  const count = Math.min(length, poppedCount(call))
+  if (count === 0) return null
+  if (count === 1) {
+    items.last()
+    returnItem(call)
+    return removeItems(call, 1)
+  }
+  items.seek(length - count)
+  const positions: number[] = []
+  for (let i = 0; i < count; i++, items.next()) positions.push(items.at)
+  const { buffer } = call.collection
+  for (const at of positions.reverse()) call.results.raw(buffer, at, stringEnd(buffer, at))
+  items.seek(length - count)
+  return removeItems(call, count)
+}
+
+function poppedCount({ args }: Call): number {
+  return args.hasMore ? args.integer() : 1
+}
+
+/** Removes items from the cursor on. */
+function removeItems(call: Call, count: number): null {
+  call.collection.edit(0, 0)
+  call.collection.items.remove(count)
+  call.changed = true
+  return null
+}
+
+/** Reads the first and the last position. Returns the first one and the number of elements. */
+function rangeOf({ args, collection: { length } }: Call): [start: number, count: number] {
+  const first = args.integer()
+  const last = args.integer()
+  const start = Math.max(0, first < 0 ? length + first : first)
+  const end = Math.min(length, (last < 0 ? length + last : last) + 1)
+  return start < end ? [start, end - start] : [0, 0]
+}
+
+function range(call: Call): null {
+  const { items } = call.collection
+  const [start, count] = rangeOf(call)
+  if (count > 0) items.seek(start)
+  for (let i = 0; i < count; i++, items.next()) returnItem(call)
+  return null
+}
+
+function trim(call: Call): null {
+  const { items, length } = call.collection
+  const [start, count] = rangeOf(call)
+  if (count === length) return null
+  call.collection.edit(0, 0)
+  items.seek(start + count)
+  items.remove(length - start - count)
+  items.first()
+  items.remove(start)
+  call.changed = true
+  return null
+}
+
+function set(call: Call): 'KEY_NOT_FOUND' | 'INDEX_OUT_OF_RANGE' | null {
+  const { args, collection } = call
+  const { items, length } = collection
+  if (length === 0) return 'KEY_NOT_FOUND'
+  const position = args.integer()
+  const index = position < 0 ? length + position : position
+  if (index < 0 || index >= length) return 'INDEX_OUT_OF_RANGE'
+  const { buffer, at, end } = args.next()
+  items.seek(index)
+  collection.edit(1, end - at, items.leafBytes)
+  items.seek(index)
+  items.replace(buffer, at, end)
+  call.changed = true
+  return null
+}
+
+function insert(call: Call): null {
+  const { args, collection } = call
+  const { items } = collection
+  const { buffer } = args
+  const isBefore = ((buffer[args.next().start] as number) | LOWER_CASE) === LETTER_B
+  const { start, end } = args.next()
+  let more = items.first()
+  while (more && !items.hasKey(buffer, start, end)) more = items.next()
+  if (!more) return null
+  const index = items.index + (isBefore ? 0 : 1)
+  const item = args.next()
+  collection.edit(1, item.end - item.at, items.leafBytes)
+  items.seek(index)
+  items.insert(buffer, item.at, item.end)
+  call.count = collection.length
+  call.changed = true
+  return null
+}
+
+function remove(call: Call): null {
+  const { args, collection } = call
+  const { items } = collection
+  const most = args.integer()
+  const { buffer, start, end } = args.next()
+  let skipped = 0
+  if (most < 0) {
+    for (let more = items.first(); more; more = items.next()) if (items.hasKey(buffer, start, end)) skipped++
+    skipped = Math.max(0, skipped + most)
+  }
+  for (let more = items.first(); more && (most <= 0 || call.count < most); ) {
+    if (!items.hasKey(buffer, start, end) || skipped-- > 0) {
+      more = items.next()
+      continue
+    }
+    collection.edit(0, 0)
+    more = items.remove()
+    call.count++
+  }
+  call.changed = call.count > 0
+  return null
+}
+
+function positions(call: Call): null {
+  const { args, collection } = call
+  const { items, length } = collection
+  const { buffer, start, end } = args.next()
+  const occurrence = args.integer()
+  const most = args.integer() || length
+  const examined = Math.min(length, args.integer() || length)
+  const isBackwards = occurrence < 0
+  const skipped = Math.abs(occurrence) - 1
+  const first = isBackwards ? length - examined : 0
+  const found: number[] = []
+  items.seek(first)
+  for (let i = first; i < first + examined && (isBackwards || found.length < skipped + most); i++, items.next()) {
+    if (items.hasKey(buffer, start, end)) found.push(i)
+  }
+  if (isBackwards) found.reverse()
+  for (const position of found.slice(skipped, skipped + most)) writeString(call.results, Buffer.from(String(position)))
+  return null
+}
+
+export const LIST_COMMANDS: Readonly<Record<number, CollectionCommand>> = {
+  [LIST_PUSH_LEFT]: writeRow(VALUE_LIST, EVENT_LIST_PUSH_LEFT, push(true)),
+  [LIST_PUSH_RIGHT]: writeRow(VALUE_LIST, EVENT_LIST_PUSH_RIGHT, push(false)),
+  [LIST_EXTEND_LEFT]: writeRow(VALUE_LIST, EVENT_LIST_PUSH_LEFT, extend(true)),
+  [LIST_EXTEND_RIGHT]: writeRow(VALUE_LIST, EVENT_LIST_PUSH_RIGHT, extend(false)),
+  [LIST_POP_LEFT]: writeRow(VALUE_LIST, EVENT_LIST_POP_LEFT, popLeft),
+  [LIST_POP_RIGHT]: writeRow(VALUE_LIST, EVENT_LIST_POP_RIGHT, popRight),
+  [LIST_LENGTH]: readRow(VALUE_LIST, (call) => {
+    call.count = call.collection.length
+    return null
+  }),
+  [LIST_RANGE]: readRow(VALUE_LIST, range),
+  [LIST_TRIM]: writeRow(VALUE_LIST, EVENT_LIST_TRIM, trim),
+  [LIST_SET]: writeRow(VALUE_LIST, EVENT_LIST_SET, set),
+  [LIST_INSERT]: writeRow(VALUE_LIST, EVENT_LIST_INSERT, insert),
+  [LIST_REMOVE]: writeRow(VALUE_LIST, EVENT_LIST_REMOVE, remove),
+  [LIST_POSITIONS]: readRow(VALUE_LIST, positions),
+}

@@ -1,0 +1,80 @@
+/**
+ * Command runner: executes encoded commands on the value of an entry.
+ *
+ *     command   u8 code | arguments, as strings
+ */
+import { MalformedError } from '../lib/bytes.ts'
+import type { Delta } from '../lib/delta.ts'
+import { type Entry, isCollection } from '../lib/entry.ts'
+import type { ErrorCode } from '../lib/errors.ts'
+import { Call, type CollectionCommand } from './call.ts'
+import type { Collection } from './collection.ts'
+import { HASH_COMMANDS } from './hashes.ts'
+import { LIST_COMMANDS } from './lists.ts'
+import { SET_COMMANDS } from './sets.ts'
+import { SORTED_SET_COMMANDS } from './sorted-sets.ts'
+
+const COMMANDS: readonly (CollectionCommand | undefined)[] = Object.assign(
+  [],
+  HASH_COMMANDS,
+  SET_COMMANDS,
+  LIST_COMMANDS,
+  SORTED_SET_COMMANDS,
+)
+
+/** Whether the command with this code can change a collection. */
+export function writesCollection(code: number): boolean {
+  return (COMMANDS[code]?.event ?? null) !== null
+}
+
+export class CommandRunner extends Call {
+  /**
+   * Executes the command in `command[start, end)` on a live entry, or on an empty collection.
+   * Returns why nothing was changed, or `null`. The results and the changed value are valid until
+   * the next call. The value may be in the memory of `found`: then it was changed in place.
+   */
+  run(command: Buffer, start: number, end: number, found: Entry | null): ErrorCode | null {
+    const row = COMMANDS[command[start] as number]
+    if (row === undefined) return 'INTERNAL'
+    if (found === null) this.collection.create(row.kind)
+    else if (found.kind !== row.kind) return 'WRONG_TYPE'
+    else this.collection.open(found.value, found.valueStart, found.valueEnd)
+    this.args.over(command, start + 1, end)
+    this.results.reset()
+    this.count = 0
+    this.changed = false
+    this.event = row.event ?? 0
+    this.effect = null
+    try {
+      const error = row.run(this)
+      if (this.changed) this.collection.finish()
+      return error
+    } catch (error) {
+      if (error instanceof MalformedError) return 'INTERNAL'
+      throw error
+    }
+  }
+
+  /**
+   * Changes the value as at the primary. `found` must have the previous version. Without a command,
+   * only the expiry has changed. Returns false if that is not possible.
+   */
+  follow({ command, start, end }: Delta, found: Entry): boolean {
+    if (start < end) return this.run(command, start, end, found) === null && this.changed
+    this.collection.open(found.value, found.valueStart, found.valueEnd)
+    return isCollection(found.kind)
+  }
+}
+
+const creator = new CommandRunner()
+
+/**
+ * Executes a command with encoded arguments on an empty collection, and returns the collection. It
+ * is valid until the next call. Throws `MalformedError` if the command fails.
+ */
+export function createCollection(code: number, strings: Buffer): Collection {
+  const command = Buffer.concat([Buffer.of(code), strings])
+  const error = creator.run(command, 0, command.length, null)
+  if (error !== null) throw new MalformedError(error)
+  return creator.collection
+}

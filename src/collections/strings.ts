@@ -1,0 +1,179 @@
+/**
+ * Strings: a list of byte strings in a buffer. The arguments and results of collection commands and
+ * the items of collections have this form, so that items are copied without another encoding.
+ *
+ *     string   u8 length, below 254 | bytes
+ *              u8 255 | u32 length, little-endian | bytes
+ *     null     u8 254, in results only
+ */
+import { type ByteWriter, copyBytes, MalformedError, NO_BYTES } from '../lib/bytes.ts'
+
+const NULL_MARK = 0xfe
+const LONG_MARK = 0xff
+const LONG_HEADER_BYTES = 5
+const DOUBLE_BYTES = 8
+
+const MINUS = 0x2d
+const ZERO = 0x30
+
+/**
+ * The methods of Buffer for numbers check their arguments, which took a tenth of the time of a
+ * command on a large collection.
+ */
+export function uint32At(buffer: Buffer, at: number): number {
+  return (
+    ((buffer[at] as number) |
+      ((buffer[at + 1] as number) << 8) |
+      ((buffer[at + 2] as number) << 16) |
+      ((buffer[at + 3] as number) << 24)) >>>
+    0
+  )
+}
+
+export function putUint32(buffer: Buffer, at: number, value: number): void {
+  buffer[at] = value
+  buffer[at + 1] = value >>> 8
+  buffer[at + 2] = value >>> 16
+  buffer[at + 3] = value >>> 24
+}
+
+/** Size of a string of `length` bytes in this form. */
+export function stringBytes(length: number): number {
+  return length + (length < NULL_MARK ? 1 : LONG_HEADER_BYTES)
+}
+
+/** The position of the content of the string at `at`. */
+export function contentStart(buffer: Buffer, at: number): number {
+  return buffer[at] === LONG_MARK ? at + LONG_HEADER_BYTES : at + 1
+}
+
+/** The end of the string at `at`. */
+export function stringEnd(buffer: Buffer, at: number): number {
+  const length = buffer[at] as number
+  return length === LONG_MARK ? at + LONG_HEADER_BYTES + uint32At(buffer, at + 1) : at + 1 + length
+}
+
+export function writeString(writer: ByteWriter, bytes: Buffer, start: number = 0, end: number = bytes.length): void {
+  const at = writer.claim(stringBytes(end - start))
+  putString(writer.buffer, at, bytes, start, end)
+}
+
+/** Writes a string to `buffer[at]`, which must have room. Returns its end. */
+export function putString(buffer: Buffer, at: number, bytes: Buffer, start: number, end: number): number {
+  const length = end - start
+  let to = at + 1
+  if (length < NULL_MARK) buffer[at] = length
+  else {
+    buffer[at] = LONG_MARK
+    putUint32(buffer, at + 1, length)
+    to = at + LONG_HEADER_BYTES
+  }
+  copyBytes(bytes, start, end, buffer, to)
+  return to + length
+}
+
+/** Writes a number as a string of 8 bytes. */
+export function writeDouble(writer: ByteWriter, value: number): void {
+  writer.u8(DOUBLE_BYTES)
+  const at = writer.claim(DOUBLE_BYTES)
+  writer.buffer.writeDoubleLE(value, at)
+}
+
+export function writeNull(writer: ByteWriter): void {
+  writer.u8(NULL_MARK)
+}
+
+const double = new Float64Array(1)
+const doubleWords = new Uint32Array(double.buffer)
+
+/** The number of the string at `at`, which `writeDouble` has written. */
+export function doubleAt(buffer: Buffer, at: number): number {
+  doubleWords[0] = uint32At(buffer, at + 1)
+  doubleWords[1] = uint32At(buffer, at + 5)
+  return double[0] as number
+}
+
+/** Reads a list of strings one by one. Throws `MalformedError` if the last one is incomplete. */
+export class StringReader {
+  buffer: Buffer = NO_BYTES
+  /** The present string, including its length. */
+  at = 0
+  /** Its content. */
+  start = 0
+  end = 0
+  isNull = false
+  #limit = 0
+  #first = 0
+
+  constructor(buffer: Buffer = NO_BYTES, start: number = 0, end: number = buffer.length) {
+    this.over(buffer, start, end)
+  }
+
+  over(buffer: Buffer, start: number, end: number): this {
+    this.buffer = buffer
+    this.end = start
+    this.#first = start
+    this.#limit = end
+    return this
+  }
+
+  /** Moves before the first string again. */
+  rewind(): void {
+    this.end = this.#first
+  }
+
+  get hasMore(): boolean {
+    return this.end < this.#limit
+  }
+
+  /** Size of the remaining strings. */
+  get remainingBytes(): number {
+    return this.#limit - this.end
+  }
+
+  /** A view of the remaining strings, encoded. */
+  rest(): Buffer {
+    return this.buffer.subarray(this.end, this.#limit)
+  }
+
+  /** Moves to the next string. */
+  next(): this {
+    const { buffer, end: at } = this
+    this.at = at
+    this.isNull = buffer[at] === NULL_MARK
+    this.start = contentStart(buffer, at)
+    this.end = this.isNull ? this.start : this.start > this.#limit ? this.start : stringEnd(buffer, at)
+    if (this.end > this.#limit) throw new MalformedError('a string is incomplete')
+    return this
+  }
+
+  /** Moves to the next string and returns a view of it. */
+  bytes(): Buffer {
+    this.next()
+    return this.buffer.subarray(this.start, this.end)
+  }
+
+  /** Moves to the next string, which has 8 bytes. */
+  double(): number {
+    this.next()
+    if (this.end - this.start !== DOUBLE_BYTES) throw new MalformedError('expected a double')
+    return this.buffer.readDoubleLE(this.start)
+  }
+
+  /** Moves to the next string, which is a decimal integer. The result is rounded above 2^53. */
+  integer(): number {
+    const { buffer, start, end } = this.next()
+    const isNegative = buffer[start] === MINUS
+    let value = 0
+    for (let at = isNegative ? start + 1 : start; at < end; at++) value = 10 * value + (buffer[at] as number) - ZERO
+    return isNegative ? -value : value
+  }
+
+  /** Number of the remaining strings. O(n). */
+  count(): number {
+    const { buffer } = this
+    let count = 0
+    for (let at = this.end; at < this.#limit; count++) at = buffer[at] === NULL_MARK ? at + 1 : stringEnd(buffer, at)
+    return count
+  }
+}

@@ -1,0 +1,213 @@
+/**
+ * Chart: one of the small charts that share a time axis and a cursor. uPlot draws the lines. The
+ * names of the lines are at their ends, so that there is no legend.
+ */
+import type { JSX } from 'preact'
+import { useEffect, useRef } from 'preact/hooks'
+import uPlot from 'uplot'
+import { clock } from './format.ts'
+import type { Line } from './history.ts'
+import { MEMBER_COLOURS } from './parts.tsx'
+
+export interface ChartLine {
+  /** At the end of the line. May be empty. */
+  readonly name: string
+  readonly values: Line
+  readonly dash?: readonly number[]
+  /** The line has the colour of this member. */
+  readonly member?: number
+  /** A limit instead of a measurement. */
+  readonly isLimit?: boolean
+}
+
+export interface Scale {
+  readonly min: number
+  readonly max: number
+  readonly ticks: readonly number[]
+  readonly isLogarithmic?: boolean
+}
+
+export interface ChartProps {
+  /** What the chart shows, with its latest values. */
+  readonly label: string
+  readonly times: readonly number[]
+  readonly lines: readonly ChartLine[]
+  readonly scale: Scale
+  readonly format: (value: number) => string
+  /** Times of failures. */
+  readonly marks: readonly number[]
+  /** Index of the time to show, or `null`. */
+  readonly cursor: number | null
+  readonly onCursor: (index: number | null) => void
+}
+
+const HEIGHT = 104
+const AXIS_WIDTH = 52
+const NAME_WIDTH = 48
+const NAME_HEIGHT = 13
+const QUARTER_MS = 5 * 60_000
+const FONT = '11px Inter, system-ui, -apple-system, "Segoe UI", sans-serif'
+
+export function Chart(props: ChartProps): JSX.Element {
+  const box = useRef<HTMLDivElement>(null)
+  const plot = useRef<uPlot | null>(null)
+  const latest = useRef(props)
+  latest.current = props
+  const shape = `${props.lines.map(({ name, member }) => `${name} ${member}`).join()} ${props.scale.isLogarithmic}`
+
+  // A new chart is needed only if its lines have changed.
+  useEffect(() => {
+    const element = box.current as HTMLDivElement
+    const made = new uPlot(optionsOf(element, latest), dataOf(latest.current), element)
+    plot.current = made
+    const observer = new ResizeObserver(() => made.setSize({ width: element.clientWidth, height: HEIGHT }))
+    observer.observe(element)
+    const redraw = (): void => made.redraw(false, true)
+    addEventListener('themechange', redraw)
+    const scheme = matchMedia('(prefers-color-scheme: dark)')
+    scheme.addEventListener('change', redraw)
+    return () => {
+      observer.disconnect()
+      removeEventListener('themechange', redraw)
+      scheme.removeEventListener('change', redraw)
+      made.destroy()
+    }
+  }, [shape])
+
+  useEffect(() => plot.current?.setData(dataOf(props)))
+
+  return <div class="plot" ref={box} role="img" aria-label={props.label} />
+}
+
+function dataOf({ times, lines }: ChartProps): uPlot.AlignedData {
+  return [times, ...lines.map(({ values }) => values)] as uPlot.AlignedData
+}
+
+function optionsOf(element: HTMLElement, latest: { readonly current: ChartProps }): uPlot.Options {
+  const colour = colours(element)
+  const axis = { font: FONT, stroke: () => colour('dim'), ticks: { show: false } }
+  const { lines, scale } = latest.current
+  return {
+    width: element.clientWidth,
+    height: HEIGHT,
+    padding: [12, NAME_WIDTH, 0, 0],
+    legend: { show: false },
+    cursor: { x: false, y: false, points: { show: false }, drag: { x: false, y: false, setScale: false } },
+    scales: {
+      x: { time: false, range: () => [latest.current.times[0] ?? 0, latest.current.times.at(-1) ?? 1] },
+      y: { distr: scale.isLogarithmic === true ? 3 : 1, range: () => [latest.current.scale.min, latest.current.scale.max] },
+    },
+    axes: [
+      {
+        ...axis,
+        size: 18,
+        gap: 4,
+        grid: { show: false },
+        splits: (_plot, _axis, from, to) => {
+          const first = Math.ceil((from + QUARTER_MS / 5) / QUARTER_MS) * QUARTER_MS
+          return [0, 1, 2, 3].map((i) => first + i * QUARTER_MS).filter((ms) => ms <= to - QUARTER_MS / 10)
+        },
+        values: (_plot, splits) => splits.map((ms) => clock(ms, false)),
+      },
+      {
+        ...axis,
+        size: AXIS_WIDTH,
+        gap: 6,
+        grid: { stroke: () => colour('line'), width: 1 },
+        splits: () => [...latest.current.scale.ticks],
+        // Logarithmic scales would drop some of them.
+        filter: (_plot, splits) => splits,
+        values: (_plot, splits) => splits.map((value) => latest.current.format(value)),
+      },
+    ],
+    series: [
+      {},
+      ...lines.map(({ dash, member, isLimit }) => ({
+        stroke: () => colour(isLimit === true ? 'edge' : member === undefined ? 'ink' : `m${member % MEMBER_COLOURS}`),
+        width: 1.5,
+        points: { show: false },
+        ...(dash === undefined ? {} : { dash: [...dash] }),
+      })),
+    ],
+    hooks: {
+      draw: [(plot) => drawNames(plot, latest.current, colour), (plot) => drawMarks(plot, latest.current, colour)],
+      setCursor: [({ cursor }) => latest.current.onCursor(cursor.left === undefined || cursor.left < 0 ? null : (cursor.idx ?? null))],
+    },
+  }
+}
+
+/** Returns the value of a colour token. Canvases do not know CSS variables. */
+function colours(element: HTMLElement): (token: string) => string {
+  const probe = document.createElement('i')
+  element.append(probe)
+  return (token) => {
+    probe.style.color = `var(--${token})`
+    return getComputedStyle(probe).color
+  }
+}
+
+/** Writes the names at the ends of the lines, far enough apart to be legible. */
+function drawNames(plot: uPlot, { lines }: ChartProps, colour: (token: string) => string): void {
+  const { ctx, bbox } = plot
+  const ratio = devicePixelRatio
+  const names = lines.flatMap(({ name, values, member, isLimit }) => {
+    const value = values.findLast((each) => each !== null) ?? null
+    return name === '' || value === null ? [] : [{ name, member, isLimit, y: plot.valToPos(value, 'y', true) / ratio }]
+  })
+  names.sort((a, b) => a.y - b.y)
+  const bottom = (bbox.top + bbox.height) / ratio
+  for (const [i, each] of names.entries()) each.y = Math.max(each.y, (names[i - 1]?.y ?? Number.NEGATIVE_INFINITY) + NAME_HEIGHT)
+  let limit = bottom
+  for (const each of names.toReversed()) {
+    each.y = Math.min(each.y, limit)
+    limit = each.y - NAME_HEIGHT
+  }
+  ctx.save()
+  ctx.scale(ratio, ratio)
+  ctx.textBaseline = 'middle'
+  const x = (bbox.left + bbox.width) / ratio + 6
+  for (const { name, member, isLimit, y } of names) {
+    ctx.font = member === undefined ? FONT : `600 ${FONT}`
+    ctx.textAlign = member === undefined ? 'left' : 'center'
+    if (member !== undefined) {
+      ctx.fillStyle = colour(`m${member % MEMBER_COLOURS}`)
+      ctx.fillRect(x, y - 6, 13, 12)
+    }
+    ctx.fillStyle = colour(isLimit === true ? 'dim' : member === undefined ? 'ink' : `t${member % MEMBER_COLOURS}`)
+    ctx.fillText(name, member === undefined ? x : x + 6.5, y + 0.5)
+  }
+  ctx.restore()
+}
+
+/** Draws the cursor and the failures. */
+function drawMarks(plot: uPlot, { marks, times, cursor }: ChartProps, colour: (token: string) => string): void {
+  const { ctx, bbox } = plot
+  const ratio = devicePixelRatio
+  const verticalAt = (ms: number): number => {
+    const x = Math.round(plot.valToPos(ms, 'x', true)) + 0.5
+    ctx.beginPath()
+    ctx.moveTo(x, bbox.top - 4 * ratio)
+    ctx.lineTo(x, bbox.top + bbox.height)
+    ctx.stroke()
+    return x
+  }
+  ctx.save()
+  ctx.lineWidth = ratio
+  ctx.strokeStyle = colour('bad')
+  ctx.fillStyle = colour('bad')
+  ctx.setLineDash([2 * ratio, 2 * ratio])
+  for (const ms of marks) {
+    if (ms < (times[0] ?? 0)) continue
+    const x = verticalAt(ms)
+    ctx.beginPath()
+    ctx.moveTo(x - 4 * ratio, bbox.top - 10 * ratio)
+    ctx.lineTo(x + 4 * ratio, bbox.top - 10 * ratio)
+    ctx.lineTo(x, bbox.top - 4 * ratio)
+    ctx.fill()
+  }
+  const shown = cursor === null ? undefined : times[cursor]
+  ctx.setLineDash([])
+  ctx.strokeStyle = colour('ink')
+  if (shown !== undefined) verticalAt(shown)
+  ctx.restore()
+}

@@ -1,0 +1,98 @@
+/** Deletes all keys with a prefix, in parts, after a preview of their number. */
+import type { JSX } from 'preact'
+import { useRef, useState } from 'preact/hooks'
+import type { KeyList } from '../gateway/key-facts.ts'
+import { type ApiError, getJson, request } from './api.ts'
+import { whole } from './format.ts'
+
+const PART = '1000'
+/** From this number on, the prefix must be typed. */
+const MANY = 1000
+const EXAMPLES = 5
+
+interface DeleteAllProps {
+  readonly prefix: string
+  /** The first keys and their number. */
+  readonly found: KeyList
+  readonly onDeleted: () => void
+}
+
+export function DeleteAll({ prefix, found, onDeleted }: DeleteAllProps): JSX.Element {
+  const dialog = useRef<HTMLDialogElement>(null)
+  const [typed, setTyped] = useState('')
+  /** `null`: it has not begun. */
+  const [deleted, setDeleted] = useState<number | null>(null)
+  const [error, setError] = useState('')
+  const { keys, count, isComplete } = found
+  const total = `${isComplete ? '' : 'more than '}${whole(count)} ${count === 1 ? 'key' : 'keys'}`
+  const needsTyping = count > MANY
+
+  const run = async (): Promise<void> => {
+    setDeleted(0)
+    setError('')
+    try {
+      let cursor: string | null = null
+      let sum = 0
+      do {
+        const parameters = new URLSearchParams({ prefix, limit: PART, ...(cursor === null ? {} : { cursor }) })
+        const part: KeyList = await getJson<KeyList>(`/console/keys?${parameters}`)
+        const body = JSON.stringify(part.keys.map(({ key }) => key))
+        const answer = await request('/delete', { method: 'POST', body, headers: { 'content-type': 'application/json' } })
+        sum += ((await answer.json()) as { deleted: number }).deleted
+        setDeleted(sum)
+        cursor = part.cursor
+      } while (cursor !== null)
+      dialog.current?.close()
+      onDeleted()
+    } catch (failure) {
+      setError(`${(failure as ApiError).message} The keys that are left can be deleted again.`)
+    }
+    setDeleted(null)
+  }
+  const open = (): void => {
+    setTyped('')
+    setError('')
+    dialog.current?.showModal()
+  }
+  return (
+    <>
+      <button type="button" class="btn danger" onClick={open}>
+        Delete all…
+      </button>
+      <dialog ref={dialog} aria-label="Delete all of these keys?">
+        <h2>Delete {total}?</h2>
+        <p>
+          All keys that start with <code>{prefix}</code>, on all members. This cannot be undone.
+        </p>
+        <ul class="mono examples">
+          {keys.slice(0, EXAMPLES).map(({ key }) => (
+            <li key={key}>{key}</li>
+          ))}
+          {count > EXAMPLES && <li class="dim">and more</li>}
+        </ul>
+        {needsTyping && (
+          <label>
+            Type <b class="mono">{prefix}</b> to confirm
+            <input class="field mono" autocomplete="off" value={typed} onInput={(event) => setTyped(event.currentTarget.value)} />
+          </label>
+        )}
+        <p role="status" class={error === '' ? '' : 'bad'}>
+          {error === '' ? deleted !== null && `${whole(deleted)} deleted so far.` : error}
+        </p>
+        <div class="actions">
+          <button type="button" class="btn" disabled={deleted !== null} onClick={() => dialog.current?.close()}>
+            Cancel
+          </button>
+          <button
+            type="button"
+            class="btn danger main"
+            disabled={deleted !== null || (needsTyping && typed !== prefix)}
+            onClick={() => void run()}
+          >
+            Delete {total}
+          </button>
+        </div>
+      </dialog>
+    </>
+  )
+}

@@ -1,0 +1,82 @@
+/**
+ * The history of all members as lines of charts. The browser asks only for new samples and keeps
+ * the others.
+ */
+import type { Sample } from '../monitoring/history.ts'
+import type { Overview } from '../monitoring/overview-types.ts'
+
+/** The latest step is not shown, because some members may not have sampled it yet. */
+const SAMPLES = 180
+/** So many steps are requested again. */
+const OVERLAP = 2
+
+/** One value for each step. `null`: there is none, which is a gap in the line. */
+export type Line = readonly (number | null)[]
+
+export class History {
+  /** The samples of each member by step. */
+  readonly #members = new Map<string, Map<number, Sample>>()
+  #figures: readonly string[] = []
+  #last = 0
+  #stepMs = 1
+
+  /** Samples after this step are missing or may be incomplete. */
+  get knownStep(): number {
+    return Math.max(0, this.#last - OVERLAP)
+  }
+
+  /** The time of each step in ms since 1970. */
+  get times(): number[] {
+    return Array.from({ length: SAMPLES }, (_, i) => (this.#last - SAMPLES + i) * this.#stepMs)
+  }
+
+  add({ samples, figures, stepMs, members }: Overview): void {
+    this.#figures = figures
+    this.#stepMs = stepMs
+    for (const [name, list] of Object.entries(samples)) {
+      const known = this.#members.get(name) ?? new Map<number, Sample>()
+      this.#members.set(name, known)
+      for (const sample of list) {
+        known.set(sample[0], sample)
+        this.#last = Math.max(this.#last, sample[0])
+      }
+      for (const step of known.keys()) if (step < this.#last - SAMPLES) known.delete(step)
+    }
+    for (const name of this.#members.keys()) if (!members.some((member) => member.name === name)) this.#members.delete(name)
+  }
+
+  /** `figure` of one member. */
+  of(name: string, figure: string): Line {
+    const at = this.#figures.indexOf(figure) + 1
+    const samples = this.#members.get(name)
+    return this.#each((step) => samples?.get(step)?.[at] ?? null)
+  }
+
+  /** `figure` of all members, added up. */
+  sum(...figures: readonly string[]): Line {
+    return this.#merge(figures, (values) => values.reduce((sum, value) => sum + value, 0))
+  }
+
+  /** The highest value of `figure` among the members. */
+  max(figure: string): Line {
+    return this.#merge([figure], (values) => Math.max(...values))
+  }
+
+  #merge(figures: readonly string[], merge: (values: number[]) => number): Line {
+    const columns = figures.map((figure) => this.#figures.indexOf(figure) + 1)
+    const members = [...this.#members.values()]
+    return this.#each((step) => {
+      const values = members.flatMap((samples) => columns.map((at) => samples.get(step)?.[at] ?? null)).filter((value) => value !== null)
+      return values.length === 0 ? null : merge(values)
+    })
+  }
+
+  #each(valueAt: (step: number) => number | null): Line {
+    return Array.from({ length: SAMPLES }, (_, i) => valueAt(this.#last - SAMPLES + i))
+  }
+}
+
+/** `part / whole` for each step. A gap where `whole` is 0. */
+export function share(part: Line, whole: Line): Line {
+  return part.map((value, i) => (value === null || !whole[i] ? null : value / whole[i]))
+}

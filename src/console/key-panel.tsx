@@ -1,0 +1,287 @@
+/** The selected key: where it is, what is stored under it, and changes of it. */
+import type { JSX } from 'preact'
+import { useCallback, useEffect, useRef, useState } from 'preact/hooks'
+import type { KeyExplanation } from '../gateway/key-facts.ts'
+import { type ApiError, getJson, request } from './api.ts'
+import { bytes, clock, span, whole } from './format.ts'
+import { Icon, MemberName, type MemberNumbers } from './parts.tsx'
+import { readStart, type ShownValue, TYPE_NAMES, ValueView } from './value.tsx'
+
+interface Loaded {
+  readonly name: string
+  readonly facts: KeyExplanation
+  readonly value: ShownValue | null
+}
+
+interface KeyPanelProps {
+  readonly name: string | null
+  readonly numbers: MemberNumbers
+  readonly mayWrite: boolean
+  readonly onBack: () => void
+  readonly onDeleted: () => void
+}
+
+export function KeyPanel({ name, numbers, mayWrite, onBack, onDeleted }: KeyPanelProps): JSX.Element {
+  const [loaded, setLoaded] = useState<Loaded | null>(null)
+  const [message, setMessage] = useState('')
+  const [draft, setDraft] = useState<string | null>(null)
+  const latest = useRef(name)
+  latest.current = name
+
+  const load = useCallback(async (wanted: string): Promise<void> => {
+    const path = encodeURIComponent(wanted)
+    try {
+      const facts = await getJson<KeyExplanation>(`/explain/${path}`)
+      const value = facts.value === null ? null : await readStart(await request(`/v1/${path}`), facts.value.type)
+      if (latest.current === wanted) setLoaded({ name: wanted, facts, value })
+    } catch (error) {
+      if (latest.current === wanted) setMessage((error as ApiError).message)
+    }
+  }, [])
+
+  useEffect(() => {
+    setMessage('')
+    setDraft(null)
+    if (name !== null) void load(name)
+  }, [name, load])
+
+  if (name === null) {
+    return (
+      <section class="panel" aria-label="Key">
+        <p class="pad dim">Select a key to see its value.</p>
+      </section>
+    )
+  }
+  const shown = loaded?.name === name ? loaded : null
+  /** Sends a change. Shows the error if it is refused. */
+  const change = async (options: RequestInit, query: string, done: () => void): Promise<void> => {
+    try {
+      await request(`/v1/${encodeURIComponent(name)}${query}`, {
+        ...options,
+        headers: { 'if-match': shown?.value?.tag ?? '*', ...options.headers },
+      })
+      setMessage('')
+      done()
+    } catch (error) {
+      const { status, message: reason } = error as ApiError
+      setMessage(
+        status === 412 ? 'Not changed: somebody else has changed this key since you opened it. Select it again.' : `Not changed: ${reason}`,
+      )
+    }
+  }
+  return (
+    <section class="panel" aria-label="Key">
+      <div class="head">
+        <button type="button" class="btn back" aria-label="Back to the list" onClick={onBack}>
+          ←
+        </button>
+        <h2 class="keyname">{name}</h2>
+        {shown?.facts.value != null && (
+          <Actions
+            mayWrite={mayWrite}
+            shown={shown}
+            draft={draft}
+            setDraft={setDraft}
+            change={change}
+            reload={() => {
+              setDraft(null)
+              void load(name)
+            }}
+            onDeleted={onDeleted}
+          />
+        )}
+      </div>
+      {message !== '' && (
+        <p class="pad bad" role="alert">
+          {message}
+        </p>
+      )}
+      {shown?.facts.absence != null && (
+        <p class="absent">
+          <Icon name={shown.facts.absence.reason === 'evicted' ? 'warn' : 'gone'} /> <b>This key does not exist.</b>{' '}
+          {shown.facts.absence.text}
+        </p>
+      )}
+      {shown !== null && <Facts facts={shown.facts} numbers={numbers} />}
+      {shown?.value != null && (
+        <div class="value">
+          {draft === null ? (
+            <ValueView value={shown.value} name={name} />
+          ) : (
+            <textarea
+              class="field"
+              aria-label="Value"
+              spellcheck={false}
+              value={draft}
+              onInput={(event) => setDraft(event.currentTarget.value)}
+            />
+          )}
+        </div>
+      )}
+    </section>
+  )
+}
+
+interface ActionsProps {
+  readonly mayWrite: boolean
+  readonly shown: Loaded
+  readonly draft: string | null
+  readonly setDraft: (draft: string | null) => void
+  readonly change: (options: RequestInit, query: string, done: () => void) => Promise<void>
+  readonly reload: () => void
+  readonly onDeleted: () => void
+}
+
+function Actions({ mayWrite, shown, draft, setDraft, change, reload, onDeleted }: ActionsProps): JSX.Element {
+  const deletion = useRef<HTMLDialogElement>(null)
+  const expiry = useRef<HTMLDialogElement>(null)
+  const { name, facts, value } = shown
+  if (!mayWrite) return <span class="dim">Read-only: your login may not write.</span>
+  if (draft !== null) {
+    const isJson = value?.kind === 'json'
+    const isValid = !isJson || isJsonText(draft)
+    const left = facts.value?.expiresInMs
+    const save = (): void => {
+      const headers = { 'content-type': isJson ? 'application/json' : 'text/plain' }
+      void change({ method: 'PUT', body: draft, headers }, left == null ? '' : `?ttl=${Math.max(1, Math.round(left))}ms`, reload)
+    }
+    return (
+      <div class="actions">
+        {!isValid && <span class="bad">This is not valid JSON yet.</span>}
+        <button type="button" class="btn" onClick={() => setDraft(null)}>
+          Cancel
+        </button>
+        <button type="button" class="btn main" disabled={!isValid} onClick={save}>
+          Save
+        </button>
+      </div>
+    )
+  }
+  const isEditable = value?.isComplete === true && value.text !== null && (facts.value?.type === 'json' || facts.value?.type === 'string')
+  return (
+    <div class="actions">
+      {isEditable && (
+        <button
+          type="button"
+          class="btn"
+          onClick={() => setDraft(value?.kind === 'json' ? JSON.stringify(JSON.parse(value.text ?? ''), null, 2) : (value?.text ?? ''))}
+        >
+          Edit
+        </button>
+      )}
+      <button type="button" class="btn" onClick={() => expiry.current?.showModal()}>
+        Set TTL
+      </button>
+      <button type="button" class="btn danger" onClick={() => deletion.current?.showModal()}>
+        Delete
+      </button>
+      <dialog ref={deletion} aria-label="Delete this key?">
+        <form method="dialog">
+          <h2>Delete this key?</h2>
+          <p class="mono">{name}</p>
+          <p>This cannot be undone.</p>
+          <div class="actions">
+            <button type="submit" class="btn">
+              Cancel
+            </button>
+            <button type="submit" class="btn danger main" onClick={() => void change({ method: 'DELETE' }, '', onDeleted)}>
+              Delete
+            </button>
+          </div>
+        </form>
+      </dialog>
+      <dialog ref={expiry} aria-label="Set TTL">
+        <form
+          method="dialog"
+          onSubmit={(event) => {
+            const ttl = String(new FormData(event.currentTarget).get('ttl')).trim()
+            void change({ method: 'PATCH' }, `?ttl=${encodeURIComponent(ttl === '' ? 'none' : ttl)}`, reload)
+          }}
+        >
+          <h2>Set TTL</h2>
+          <label>
+            Expires after
+            <input class="field" name="ttl" defaultValue="30m" autocomplete="off" />
+          </label>
+          <p class="dim">For example 90s, 30m, 2h or 1d. Empty: never.</p>
+          <div class="actions">
+            <button type="button" class="btn" onClick={() => expiry.current?.close()}>
+              Cancel
+            </button>
+            <button type="submit" class="btn main">
+              Set TTL
+            </button>
+          </div>
+        </form>
+      </dialog>
+    </div>
+  )
+}
+
+function Facts({ facts, numbers }: { readonly facts: KeyExplanation; readonly numbers: MemberNumbers }): JSX.Element {
+  const { slot, primary, replicas, value } = facts
+  const nowMs = Date.now()
+  return (
+    <dl class="facts">
+      {value !== null && (
+        <>
+          <div>
+            <dt>Expires</dt>
+            <dd>
+              {value.expiresInMs === null ? 'never' : `in ${span(value.expiresInMs)}`}
+              <small>{value.expiresInMs === null ? 'can still be evicted' : `at ${clock(nowMs + value.expiresInMs)} UTC`}</small>
+            </dd>
+          </div>
+          <div>
+            <dt>Value</dt>
+            <dd>
+              {TYPE_NAMES[value.type]}, {bytes(value.bytes)}
+              <small>{bytes(value.memoryBytes)} in memory</small>
+            </dd>
+          </div>
+          <div>
+            <dt>Written</dt>
+            <dd>
+              {span(nowMs - value.writtenMs)} ago
+              <small>
+                at {clock(value.writtenMs)} UTC by {value.writer}
+              </small>
+            </dd>
+          </div>
+        </>
+      )}
+      <div>
+        <dt>Primary</dt>
+        <dd>
+          {primary === null ? <span class="bad">none</span> : <MemberName name={primary} numbers={numbers} />}
+          <small>slot {whole(slot)}</small>
+        </dd>
+      </div>
+      <div>
+        <dt>{replicas.length > 1 ? 'Replicas' : 'Replica'}</dt>
+        <dd>
+          {replicas.length === 0 && <span class="dim">none</span>}
+          {replicas.map(({ name, inSync }) => (
+            <span key={name} class="replica">
+              <MemberName name={name} numbers={numbers} />
+              {!inSync && (
+                <span class="warn">
+                  <Icon name="warn" /> copying
+                </span>
+              )}
+            </span>
+          ))}
+        </dd>
+      </div>
+    </dl>
+  )
+}
+
+function isJsonText(text: string): boolean {
+  try {
+    JSON.parse(text)
+    return true
+  } catch {
+    return false
+  }
+}

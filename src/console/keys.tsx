@@ -1,0 +1,181 @@
+/** Keys: search while typing, and the key that is selected. */
+import type { JSX } from 'preact'
+import { useCallback, useEffect, useRef, useState } from 'preact/hooks'
+import type { KeyList } from '../gateway/key-facts.ts'
+import { type ApiError, getJson } from './api.ts'
+import { DeleteAll } from './delete-all.tsx'
+import { span, whole } from './format.ts'
+import { useShortcuts } from './help.tsx'
+import { KeyPanel } from './key-panel.tsx'
+import { type MemberNumbers, Switch } from './parts.tsx'
+import { TYPE_NAMES } from './value.tsx'
+
+/** Typing pauses of this length start a search. */
+const PAUSE_MS = 150
+
+type Match = 'prefix' | 'suffix'
+
+const NOTHING: KeyList = { keys: [], count: 0, isComplete: false, cursor: null, mayWrite: false }
+
+/** `argument` is the text to search for at first. */
+export function KeysView({ argument, numbers }: { readonly argument: string; readonly numbers: MemberNumbers }): JSX.Element {
+  const [text, setText] = useState(argument)
+  const [match, setMatch] = useState<Match>('prefix')
+  const [found, setFound] = useState<KeyList>(NOTHING)
+  const [error, setError] = useState<string | null>(null)
+  const [selected, setSelected] = useState<string | null>(null)
+  const [isOpen, setIsOpen] = useState(false)
+  const field = useRef<HTMLInputElement>(null)
+  const list = useRef<HTMLDivElement>(null)
+  const search = useRef(0)
+
+  useEffect(() => setText(argument), [argument])
+
+  const load = useCallback(async (wanted: string, by: Match, earlier: KeyList | null): Promise<void> => {
+    const number = ++search.current
+    const parameters = new URLSearchParams({ [by]: wanted, ...(earlier?.cursor == null ? {} : { cursor: earlier.cursor }) })
+    try {
+      const part = await getJson<KeyList>(`/console/keys?${parameters}`)
+      // Responses can overtake each other.
+      if (number !== search.current) return
+      setFound(earlier === null ? part : { ...part, keys: [...earlier.keys, ...part.keys], count: earlier.keys.length + part.count })
+      setError(null)
+    } catch (failure) {
+      if (number === search.current) setError((failure as ApiError).message)
+    }
+  }, [])
+
+  useEffect(() => {
+    const timer = setTimeout(() => void load(text, match, null), text === '' ? 0 : PAUSE_MS)
+    return () => clearTimeout(timer)
+  }, [text, match, load])
+
+  const step = (by: number): void => {
+    const at = found.keys.findIndex(({ key }) => key === selected)
+    const next = found.keys[Math.max(0, at + by)]
+    if (next === undefined) return
+    setSelected(next.key)
+    list.current?.children[found.keys.indexOf(next)]?.scrollIntoView({ block: 'nearest' })
+  }
+  useShortcuts({
+    '/': (event) => {
+      event.preventDefault()
+      field.current?.focus()
+    },
+    j: () => step(1),
+    k: () => step(-1),
+  })
+  const moved = (event: KeyboardEvent): void => {
+    if (event.key !== 'ArrowDown' && event.key !== 'ArrowUp') return
+    event.preventDefault()
+    step(event.key === 'ArrowDown' ? 1 : -1)
+  }
+  /** The selected key may be one of those that are gone. */
+  const deleted = (): void => {
+    setIsOpen(false)
+    setSelected(null)
+    void load(text, match, null)
+  }
+  const total = `${found.isComplete ? '' : 'more than '}${whole(found.count)}`
+  return (
+    <>
+      <h1 class="sr">Keys</h1>
+      <div class={`keys ${isOpen ? 'open' : ''}`}>
+        <section class="panel" aria-label="Search">
+          <div class="find">
+            <input
+              ref={field}
+              class="field mono"
+              type="search"
+              placeholder="Search keys"
+              aria-label="Search keys"
+              value={text}
+              autocomplete="off"
+              spellcheck={false}
+              autocapitalize="off"
+              onInput={(event) => setText(event.currentTarget.value)}
+              onKeyDown={moved}
+            />
+            <Switch label="Match" options={{ prefix: 'Prefix', suffix: 'Suffix' }} value={match} onChange={setMatch} />
+          </div>
+          <div class="row found">
+            <p role="status">
+              {error !== null ? (
+                <span class="bad">{error}</span>
+              ) : (
+                <>
+                  <b>
+                    {total} {found.count === 1 ? 'key' : 'keys'}
+                  </b>
+                  {text !== '' && (
+                    <>
+                      {' '}
+                      {match === 'prefix' ? 'starting' : 'ending'} with <code>{text}</code>
+                    </>
+                  )}
+                </>
+              )}
+            </p>
+            {found.mayWrite && text !== '' && match === 'prefix' && found.count > 0 && (
+              <DeleteAll prefix={text} found={found} onDeleted={deleted} />
+            )}
+          </div>
+          {text !== '' && found.isComplete && !found.keys.some(({ key }) => key === text) && (
+            <button
+              type="button"
+              class="btn more"
+              onClick={() => {
+                setSelected(text)
+                setIsOpen(true)
+              }}
+            >
+              Why is there no key “{text}”?
+            </button>
+          )}
+          <div class="cols dim" aria-hidden="true">
+            <span>Key, sorted</span>
+            <span>Type</span>
+            <span class="num">Expires</span>
+          </div>
+          <div class="list" ref={list} role="listbox" aria-label="Keys" tabIndex={0} onKeyDown={moved}>
+            {found.keys.map(({ key, type, expiresInMs }) => (
+              // biome-ignore lint/a11y/useKeyWithClickEvents: the list handles the keyboard
+              <div
+                key={key}
+                role="option"
+                tabIndex={-1}
+                aria-selected={key === selected}
+                onClick={() => {
+                  setSelected(key)
+                  setIsOpen(true)
+                }}
+              >
+                <Matched name={key} text={text} match={match} />
+                <span class="dim">{TYPE_NAMES[type]}</span>
+                <span class={`num ${expiresInMs === null ? 'dim' : ''}`}>{expiresInMs === null ? 'never' : span(expiresInMs)}</span>
+              </div>
+            ))}
+          </div>
+          {found.cursor !== null && (
+            <button type="button" class="btn more" onClick={() => void load(text, match, found)}>
+              Show more keys
+            </button>
+          )}
+        </section>
+        <KeyPanel name={selected} numbers={numbers} mayWrite={found.mayWrite} onBack={() => setIsOpen(false)} onDeleted={deleted} />
+      </div>
+    </>
+  )
+}
+
+/** The name of a key, with the text that was searched for in bold. */
+function Matched({ name, text, match }: { readonly name: string; readonly text: string; readonly match: Match }): JSX.Element {
+  const at = match === 'prefix' ? text.length : name.length - text.length
+  const [before, after] = [name.slice(0, at), name.slice(at)]
+  return (
+    <code title={name}>
+      {match === 'prefix' ? <b>{before}</b> : before}
+      {match === 'prefix' ? after : <b>{after}</b>}
+    </code>
+  )
+}

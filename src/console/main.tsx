@@ -1,0 +1,158 @@
+/**
+ * The web console. The views are parts of one page, and the address says which one is shown. The
+ * page asks the member that served it once a second, unless its tab is hidden.
+ */
+import { type JSX, render } from 'preact'
+import { useEffect, useRef, useState } from 'preact/hooks'
+import { durationOf } from '../lib/words.ts'
+import type { Overview } from '../monitoring/overview-types.ts'
+import { type ApiError, getJson } from './api.ts'
+import { clock } from './format.ts'
+import { Help, useShortcuts } from './help.tsx'
+import { History } from './history.ts'
+import { KeysView } from './keys.tsx'
+import { OverviewView } from './overview.tsx'
+import { Icon, MemberNumbers } from './parts.tsx'
+import { nextTheme, useTheme } from './theme.ts'
+
+const INTERVAL_MS = 1000
+
+const VIEWS = { overview: 'Overview', keys: 'Keys' } as const
+type View = keyof typeof VIEWS
+
+/** The view and its argument in the address: `#keys/user:`. */
+function addressed(): { readonly view: View; readonly argument: string } {
+  const [name = '', ...rest] = location.hash.slice(1).split('/')
+  return { view: name in VIEWS ? (name as View) : 'overview', argument: decodeURIComponent(rest.join('/')) }
+}
+
+interface State {
+  readonly overview: Overview | null
+  readonly error: ApiError | null
+  /** When the last response arrived, in ms of the browser. */
+  readonly heardMs: number
+}
+
+/** Asks for the overview once a second. */
+function useOverview(history: History): State {
+  const [state, setState] = useState<State>({ overview: null, error: null, heardMs: Date.now() })
+  useEffect(() => {
+    let timer = 0
+    const ask = async (): Promise<void> => {
+      clearTimeout(timer)
+      if (document.hidden) return
+      try {
+        const overview = await getJson<Overview>(`/console/overview?after=${history.knownStep}`)
+        history.add(overview)
+        setState({ overview, error: null, heardMs: Date.now() })
+      } catch (error) {
+        setState((last) => ({ ...last, error: error as ApiError }))
+      }
+      timer = setTimeout(ask, INTERVAL_MS)
+    }
+    const changed = (): void => void ask()
+    document.addEventListener('visibilitychange', changed)
+    changed()
+    return () => {
+      clearTimeout(timer)
+      document.removeEventListener('visibilitychange', changed)
+    }
+  }, [history])
+  return state
+}
+
+function Console(): JSX.Element {
+  const history = useRef(new History()).current
+  const { overview, error, heardMs } = useOverview(history)
+  const [{ view, argument }, setAddress] = useState(addressed)
+  const [byMember, setByMember] = useState(false)
+  const [theme, setTheme] = useTheme()
+  const help = useRef<HTMLDialogElement>(null)
+  useEffect(() => {
+    const changed = (): void => setAddress(addressed())
+    addEventListener('hashchange', changed)
+    return () => removeEventListener('hashchange', changed)
+  }, [])
+  useShortcuts({
+    1: () => location.assign('#overview'),
+    2: () => location.assign('#keys'),
+    m: () => setByMember((value) => !value),
+    t: () => setTheme(nextTheme(theme)),
+    '?': () => help.current?.showModal(),
+  })
+  return (
+    <>
+      <a class="skip" href="#main">
+        Skip to content
+      </a>
+      <header class="top">
+        <div class="brand">jackdaw</div>
+        <nav class="tabs" aria-label="Views">
+          {Object.entries(VIEWS).map(([name, title]) => (
+            <a key={name} href={`#${name}`} aria-current={name === view ? 'page' : undefined}>
+              {title}
+            </a>
+          ))}
+        </nav>
+        <div class="end">
+          {overview !== null &&
+            (error === null ? <span class="dim">Live, {clock(overview.nowMs)} UTC</span> : <span class="bad">Not live</span>)}
+          <span class="sr" role="status">
+            {error === null ? `${overview?.verdict.title ?? ''} ${overview?.verdict.update.title ?? ''}` : error.message}
+          </span>
+          <a class="btn plain hint" href="/docs">
+            HTTP API
+          </a>
+          <button type="button" class="btn plain" onClick={() => setTheme(nextTheme(theme))}>
+            Theme: {theme}
+          </button>
+          <button type="button" class="btn plain hint" aria-label="Keyboard shortcuts" onClick={() => help.current?.showModal()}>
+            <kbd>?</kbd>
+          </button>
+        </div>
+      </header>
+      <main id="main" tabIndex={-1}>
+        {error !== null && <Problem error={error} overview={overview} heardMs={heardMs} />}
+        {overview === null ? (
+          error === null && <p class="dim">Loading.</p>
+        ) : view === 'keys' ? (
+          <KeysView argument={argument} numbers={new MemberNumbers(overview.members.map(({ name }) => name))} />
+        ) : (
+          <OverviewView overview={overview} history={history} isStale={error !== null} byMember={byMember} setByMember={setByMember} />
+        )}
+      </main>
+      <Help dialog={help} />
+    </>
+  )
+}
+
+interface ProblemProps {
+  readonly error: ApiError
+  readonly overview: Overview | null
+  readonly heardMs: number
+}
+
+/** Why there are no new figures, and what can be done. */
+function Problem({ error, overview, heardMs }: ProblemProps): JSX.Element {
+  const isRefused = error.status === 401 || error.status === 403
+  return (
+    <section class="verdict failed" aria-label="Problem">
+      <Icon name="bad" />
+      <h1>{isRefused ? 'This page needs a login.' : error.message}</h1>
+      <p>
+        {isRefused
+          ? `${error.message}. Reload the page to log in with a user who may run 'cluster|report'.`
+          : overview === null
+            ? 'The page tries again every second.'
+            : `The figures below are ${durationOf(Date.now() - heardMs)} old, from ${clock(overview.nowMs)} UTC. The page tries again every second.`}
+      </p>
+      <div class="roll">
+        <span class="dim">Rolling update</span>
+        <b>Unknown</b>
+        <span class="dim">no current figures</span>
+      </div>
+    </section>
+  )
+}
+
+render(<Console />, document.getElementById('console') as HTMLElement)

@@ -1,0 +1,324 @@
+/** Overview: is every key served, would it survive a failure, and what has happened? */
+import type { JSX } from 'preact'
+import { useRef } from 'preact/hooks'
+import { countOf, durationOf } from '../lib/words.ts'
+import type { ShownEvent } from '../monitoring/events.ts'
+import type { Overview, ShownCopy, ShownMember, SlotGroup } from '../monitoring/overview-types.ts'
+import { Charts } from './charts.tsx'
+import { ago, bytes, clock, milliseconds, percent, whole } from './format.ts'
+import type { History } from './history.ts'
+import { Bar, Icon, type IconName, MEMBER_COLOURS, MemberName, MemberNumbers, Panel } from './parts.tsx'
+
+const LEVEL_CLASSES = { ok: '', warn: 'warned', bad: 'failed' } as const
+/** One mark of the slot map. */
+const SLOTS_PER_MARK = 64
+const FULL_SHARE = 0.95
+
+export interface OverviewProps {
+  readonly overview: Overview
+  readonly history: History
+  readonly isStale: boolean
+  readonly byMember: boolean
+  readonly setByMember: (byMember: boolean) => void
+}
+
+export function OverviewView({ overview, history, isStale, byMember, setByMember }: OverviewProps): JSX.Element {
+  const { members, events, copies, slots } = overview
+  const numbers = new MemberNumbers(members.map(({ name }) => name))
+  const isEmpty = members.every(({ keys }) => keys === 0 || keys === null)
+  return (
+    <>
+      {!isStale && <VerdictPanel {...overview.verdict} />}
+      <div class={`over ${isStale ? 'stale' : ''}`}>
+        <div class="stack">
+          <Members members={members} numbers={numbers} seenBy={overview.seenBy} />
+          <Charts history={history} members={members} events={events} numbers={numbers} byMember={byMember} setByMember={setByMember} />
+          <Slots groups={slots} members={members} numbers={numbers} uncopied={overview.uncopied} />
+        </div>
+        <div class="stack">
+          {isEmpty && <FirstKey respPort={overview.respPort} />}
+          {members.length > 1 && <Copies copies={copies} numbers={numbers} />}
+          <Events events={events} nowMs={overview.nowMs} />
+        </div>
+      </div>
+    </>
+  )
+}
+
+function VerdictPanel({ level, title, text, checks, update }: Overview['verdict']): JSX.Element {
+  return (
+    <section class={`verdict ${LEVEL_CLASSES[level]}`} aria-label="Health">
+      <Icon name={level} />
+      <h1>{title}</h1>
+      <p>{text}</p>
+      <ul class="checks">
+        {checks.map((check) => (
+          <li key={check.text}>
+            <Icon name={check.level} /> {check.text}
+          </li>
+        ))}
+      </ul>
+      <div class="roll">
+        <span class="dim">Rolling update</span>
+        <b>{update.title}</b>
+        <span class="dim">{update.reason}</span>
+      </div>
+    </section>
+  )
+}
+
+const STATES: Readonly<Record<ShownMember['state'], readonly [IconName, string]>> = {
+  ready: ['ok', 'Ready'],
+  copying: ['warn', 'Copying'],
+  leaving: ['warn', 'Stopping'],
+  unknown: ['warn', 'No response'],
+  down: ['bad', 'Down'],
+}
+
+function Members({
+  members,
+  numbers,
+  seenBy,
+}: {
+  readonly members: readonly ShownMember[]
+  readonly numbers: MemberNumbers
+  readonly seenBy: string
+}): JSX.Element {
+  const versions = [...new Set(members.map(({ version }) => version).filter((version) => version !== ''))].sort()
+  const hasZones = members.some(({ zone }) => zone !== '')
+  const limits = new Set(members.map(({ maxBytes }) => maxBytes).filter((limit) => limit !== null))
+  const [limit] = limits.size === 1 ? limits : []
+  const note = `${versions.length === 1 ? `version ${versions[0]}` : `versions ${versions.join(', ')}`}, as seen by ${seenBy}`
+  return (
+    <Panel title="Members" note={note}>
+      <table class="cards">
+        <thead>
+          <tr>
+            <th>Name</th>
+            <th>State</th>
+            {hasZones && <th>Zone</th>}
+            {versions.length > 1 && <th>Version</th>}
+            <th>Memory{limit === undefined ? '' : ` of ${bytes(limit)}`}</th>
+            <th class="num">Requests</th>
+            <th class="num">Replication lag</th>
+            <th class="num">Keys</th>
+            <th class="num">CPU</th>
+          </tr>
+        </thead>
+        <tbody>
+          {members.map((member) => {
+            const { name, state, downMs, zone, version, keys, requests, cpu, lagMs } = member
+            const [icon, text] = STATES[state]
+            return (
+              <tr key={name}>
+                <td>
+                  <MemberName name={name} numbers={numbers} />
+                </td>
+                <td class="nowrap">
+                  <Icon name={icon} /> {text}
+                  {downMs !== null && ` for ${durationOf(downMs)}`}
+                </td>
+                {hasZones && (
+                  <td data-label="Zone" class="dim">
+                    {zone}
+                  </td>
+                )}
+                {versions.length > 1 && <td data-label="Version">{version}</td>}
+                <td data-label="Memory" class="nowrap">
+                  <Memory {...member} />
+                </td>
+                <Figure label="Requests" value={requests} format={(value) => `${whole(value)}/s`} />
+                <Figure label="Lag" value={members.length > 1 ? lagMs : null} format={milliseconds} />
+                <Figure label="Keys" value={keys} format={whole} />
+                <Figure label="CPU" value={cpu} format={percent} />
+              </tr>
+            )
+          })}
+        </tbody>
+      </table>
+    </Panel>
+  )
+}
+
+function Memory({ bytes: used, maxBytes }: ShownMember): JSX.Element {
+  if (used === null || maxBytes === null) return <span class="dim">–</span>
+  const share = used / maxBytes
+  return (
+    <>
+      <Bar share={share} class={share > FULL_SHARE ? 'full' : ''} />
+      {bytes(used)}
+    </>
+  )
+}
+
+interface FigureProps {
+  readonly label: string
+  readonly value: number | null
+  readonly format: (value: number) => string
+}
+
+function Figure({ label, value, format }: FigureProps): JSX.Element {
+  return (
+    <td class="num" data-label={label}>
+      {value === null ? <span class="dim">–</span> : format(value)}
+    </td>
+  )
+}
+
+interface SlotsProps {
+  readonly groups: readonly SlotGroup[]
+  readonly members: readonly ShownMember[]
+  readonly numbers: MemberNumbers
+  readonly uncopied: Overview['uncopied']
+}
+
+function Slots({ groups, members, numbers, uncopied }: SlotsProps): JSX.Element {
+  const dialog = useRef<HTMLDialogElement>(null)
+  const hasReplicas = members.length > 1
+  const unserved = groups.filter(({ primary }) => primary === null).reduce((sum, { slots }) => sum + slots, 0)
+  return (
+    <Panel title="Slots by primary" note={`one mark is ${SLOTS_PER_MARK} of 16,384 slots`}>
+      <div class="pad">
+        <div class="slots">
+          {members.map(({ name }) => {
+            const own = groups.filter(({ primary }) => primary === name)
+            const total = own.reduce((sum, { slots }) => sum + slots, 0)
+            const bare = hasReplicas ? own.filter(({ replicas }) => replicas.length === 0).reduce((sum, { slots }) => sum + slots, 0) : 0
+            return (
+              <div class="slot-row" key={name}>
+                <MemberName name={name} numbers={numbers} />
+                <div class="cells" aria-hidden="true">
+                  {own.map((group) => (
+                    <Marks key={group.replicas.join()} group={group} numbers={numbers} hasReplicas={hasReplicas} />
+                  ))}
+                </div>
+                <span class="dim">
+                  <b>{whole(total)}</b> {total === 1 ? 'slot' : 'slots'}
+                  {bare > 0 && (
+                    <>
+                      , <span class="warn">{whole(bare)} without replica</span>
+                    </>
+                  )}
+                </span>
+              </div>
+            )
+          })}
+        </div>
+        <p class="legend">
+          {hasReplicas && <span>Top: primary. Bottom: replica.</span>}
+          {hasReplicas && uncopied.length > 0 && (
+            <button type="button" class="link" onClick={() => dialog.current?.showModal()}>
+              Which slots have no replica?
+            </button>
+          )}
+          {unserved > 0 && <span class="bad">{countOf(unserved, 'slot')} without a primary</span>}
+        </p>
+        <dialog ref={dialog} aria-label="Slots without a replica">
+          <h2>Slots without a replica</h2>
+          <p class="mono ranges">{uncopied.map(([from, to]) => (from === to ? whole(from) : `${whole(from)}–${whole(to)}`)).join('   ')}</p>
+          <div class="actions">
+            <button type="button" class="btn" onClick={() => dialog.current?.close()}>
+              Close
+            </button>
+          </div>
+        </dialog>
+      </div>
+    </Panel>
+  )
+}
+
+interface MarksProps {
+  readonly group: SlotGroup
+  readonly numbers: MemberNumbers
+  readonly hasReplicas: boolean
+}
+
+function Marks({ group: { primary, replicas, slots }, numbers, hasReplicas }: MarksProps): JSX.Element {
+  const colourOf = (name: string): string => `c${numbers.of(name) % MEMBER_COLOURS}`
+  const isBare = hasReplicas && replicas.length === 0
+  const title = `${countOf(slots, 'slot')}: primary ${primary}${hasReplicas ? `, ${isBare ? 'no replica' : `replica ${replicas.join(', ')}`}` : ''}`
+  return (
+    <>
+      {Array.from({ length: Math.max(1, Math.round(slots / SLOTS_PER_MARK)) }, (_, i) => (
+        <i key={i} title={title} class={isBare ? 'bare' : ''}>
+          <b class={colourOf(primary ?? '')} />
+          {replicas.map((name) => (
+            <b key={name} class={colourOf(name)} />
+          ))}
+          {isBare && <b class="none" />}
+        </i>
+      ))}
+    </>
+  )
+}
+
+function Copies({ copies, numbers }: { readonly copies: readonly ShownCopy[]; readonly numbers: MemberNumbers }): JSX.Element {
+  return (
+    <Panel title="Copies" note={copies.length === 0 ? undefined : `${copies.length} in progress`} class="early">
+      {copies.length === 0 && <p class="pad dim">None. Every replica is in sync.</p>}
+      {copies.map(({ from, to, slots, done, leftMs }) => (
+        <div class="move" key={`${from} ${to}`}>
+          <div class="row">
+            <span>
+              {countOf(slots, 'slot')} from <MemberName name={from} numbers={numbers} />
+            </span>
+            <b>{percent(done / slots)}</b>
+          </div>
+          <span class="dim">
+            to <MemberName name={to} numbers={numbers} />
+          </span>
+          <Bar share={done / slots} />
+          <div class="row dim">
+            <span>
+              {whole(done)} of {whole(slots)} in sync
+            </span>
+            <span>{leftMs === null ? '' : `about ${durationOf(leftMs)} left`}</span>
+          </div>
+        </div>
+      ))}
+    </Panel>
+  )
+}
+
+const EVENT_ICONS: Partial<Record<ShownEvent['kind'], IconName>> = { failed: 'bad', ready: 'ok' }
+
+function Events({ events, nowMs }: { readonly events: readonly ShownEvent[]; readonly nowMs: number }): JSX.Element {
+  return (
+    <Panel title="Events" note="UTC" class="early">
+      {events.length === 0 && <p class="pad dim">None since the members started.</p>}
+      <ol class="events">
+        {events.map(({ ms, kind, text }) => {
+          const icon = EVENT_ICONS[kind]
+          return (
+            <li key={`${ms} ${kind} ${text}`}>
+              <time dateTime={new Date(ms).toISOString()}>
+                {clock(ms)}
+                <small>{ago(nowMs - ms)}</small>
+              </time>
+              <span>
+                {icon !== undefined && <Icon name={icon} />} {text}
+              </span>
+            </li>
+          )
+        })}
+      </ol>
+    </Panel>
+  )
+}
+
+function FirstKey({ respPort }: { readonly respPort: number }): JSX.Element {
+  const host = location.hostname
+  return (
+    <Panel title="Write the first key" class="early">
+      <div class="pad">
+        <p class="dim">This cache is empty. Any of these writes a key:</p>
+        <pre>{`curl -d '{"hello":"world"}' ${location.origin}/set
+redis-cli -h ${host} -p ${respPort} SET hello world
+jackdaw set hello world`}</pre>
+        <p>
+          <a href="/docs">All HTTP routes, to try here</a>
+        </p>
+      </div>
+    </Panel>
+  )
+}

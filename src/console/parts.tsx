@@ -1,0 +1,124 @@
+/** Small parts that several views use. */
+import type { ComponentChildren, JSX } from 'preact'
+
+export type IconName = 'ok' | 'warn' | 'bad' | 'gone'
+
+/** Each has its own shape, because colours alone are not enough. */
+const ICONS: Readonly<Record<IconName, JSX.Element>> = {
+  ok: (
+    <>
+      <circle cx="8" cy="8" r="7" fill="none" stroke="currentColor" stroke-width="1.6" />
+      <path d="M4.8 8.3l2.2 2.2 4.2-4.8" fill="none" stroke="currentColor" stroke-width="1.6" />
+    </>
+  ),
+  gone: (
+    <>
+      <circle cx="8" cy="8" r="7" fill="none" stroke="currentColor" stroke-width="1.6" />
+      <path d="M4.8 8h6.4" stroke="currentColor" stroke-width="1.6" />
+    </>
+  ),
+  warn: (
+    <>
+      <path d="M8 1.6L15 14H1z" fill="none" stroke="currentColor" stroke-width="1.6" stroke-linejoin="round" />
+      <path d="M8 6v4M8 11.2v1.4" stroke="currentColor" stroke-width="1.6" />
+    </>
+  ),
+  bad: (
+    <>
+      <path d="M5 1h6l4 4v6l-4 4H5l-4-4V5z" fill="currentColor" />
+      <path d="M5.4 5.4l5.2 5.2M10.6 5.4l-5.2 5.2" stroke="var(--panel)" stroke-width="1.7" />
+    </>
+  ),
+}
+
+export function Icon({ name }: { readonly name: IconName }): JSX.Element {
+  return (
+    <svg class={`ico ${name}`} viewBox="0 0 16 16" aria-hidden="true">
+      {ICONS[name]}
+    </svg>
+  )
+}
+
+/** Members have numbers and colours, which are the same in all views. */
+export class MemberNumbers {
+  readonly #numbers = new Map<string, number>()
+
+  constructor(names: readonly string[]) {
+    const ordinals = names.map((name) => Number(/-(\d{1,2})$/.exec(name)?.[1] ?? Number.NaN))
+    const areDistinct = new Set(ordinals).size === names.length && !ordinals.some(Number.isNaN)
+    for (const [i, name] of names.entries()) this.#numbers.set(name, areDistinct ? (ordinals[i] as number) : i)
+  }
+
+  of(name: string): number {
+    return this.#numbers.get(name) ?? 0
+  }
+}
+
+/** Further members use the colours again. Their numbers still differ. */
+export const MEMBER_COLOURS = 6
+
+export function MemberTag({ number }: { readonly number: number }): JSX.Element {
+  return (
+    <span class={`m m${number % MEMBER_COLOURS}`} aria-hidden="true">
+      {number}
+    </span>
+  )
+}
+
+export function MemberName({ name, numbers }: { readonly name: string; readonly numbers: MemberNumbers }): JSX.Element {
+  return (
+    <span class="nowrap">
+      <MemberTag number={numbers.of(name)} />
+      {name}
+    </span>
+  )
+}
+
+interface PanelProps {
+  readonly title: string
+  readonly note?: ComponentChildren
+  readonly children: ComponentChildren
+  readonly class?: string
+}
+
+export function Panel({ title, note, children, class: name = '' }: PanelProps): JSX.Element {
+  return (
+    <section class={`panel ${name}`} aria-label={title}>
+      <header>
+        <h2>{title}</h2>
+        {note !== undefined && <span class="dim">{note}</span>}
+      </header>
+      {children}
+    </section>
+  )
+}
+
+/** `share` is 0 to 1. */
+export function Bar({ share, class: name = '' }: { readonly share: number; readonly class?: string }): JSX.Element {
+  return (
+    <span class={`bar ${name}`}>
+      <i style={{ width: `${Math.min(100, share * 100)}%` }} />
+    </span>
+  )
+}
+
+interface SwitchProps<T extends string> {
+  readonly label: string
+  readonly options: Readonly<Record<T, string>>
+  readonly value: T
+  readonly onChange: (value: T) => void
+}
+
+/** Buttons of which one is chosen. */
+export function Switch<T extends string>({ label, options, value, onChange }: SwitchProps<T>): JSX.Element {
+  return (
+    // biome-ignore lint/a11y/useSemanticElements: browsers lay out fieldsets differently
+    <span class="seg" role="group" aria-label={label}>
+      {(Object.entries(options) as [T, string][]).map(([option, text]) => (
+        <button type="button" key={option} aria-pressed={option === value} onClick={() => onChange(option)}>
+          {text}
+        </button>
+      ))}
+    </span>
+  )
+}

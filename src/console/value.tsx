@@ -1,0 +1,136 @@
+/**
+ * Values by kind: JSON and collections as a tree, text, and other bytes in hexadecimal. Of a large
+ * value, only the first part is read.
+ */
+import type { JSX } from 'preact'
+import { useState } from 'preact/hooks'
+import type { ShownType } from '../gateway/key-facts.ts'
+import { bytes, whole } from './format.ts'
+
+const MAX_BYTES = 64 * 1024
+const HEX_BYTES = 512
+const ROW_BYTES = 16
+/** Members of an object or array that are shown at once. */
+const PART = 100
+
+export const TYPE_NAMES: Readonly<Record<ShownType, string>> = {
+  string: 'text',
+  json: 'JSON',
+  list: 'list',
+  set: 'set',
+  hash: 'hash',
+  zset: 'sorted set',
+}
+
+export interface ShownValue {
+  readonly kind: 'json' | 'text' | 'bytes'
+  readonly isComplete: boolean
+  /** `null` if the value is not UTF-8. */
+  readonly text: string | null
+  readonly start: Uint8Array
+  /** The version of the value, as an entity tag. */
+  readonly tag: string | null
+}
+
+/** Reads the first 64 KiB of a response. */
+export async function readStart(response: Response, type: ShownType): Promise<ShownValue> {
+  const reader = (response.body as ReadableStream<Uint8Array>).getReader()
+  const start = new Uint8Array(MAX_BYTES)
+  let length = 0
+  let isComplete = false
+  while (!isComplete && length < MAX_BYTES) {
+    const { done, value } = await reader.read()
+    if (done) isComplete = true
+    else {
+      start.set(value.subarray(0, MAX_BYTES - length), length)
+      length += value.length
+    }
+  }
+  if (length > MAX_BYTES) isComplete = false
+  void reader.cancel()
+  const read = start.subarray(0, Math.min(length, MAX_BYTES))
+  const text = decode(read, isComplete)
+  const isJson = type !== 'string' && isComplete && text !== null
+  return { kind: isJson ? 'json' : text === null ? 'bytes' : 'text', isComplete, text, start: read, tag: response.headers.get('etag') }
+}
+
+/** `null` if the bytes are not UTF-8. The last character may be incomplete in a part. */
+function decode(part: Uint8Array, isComplete: boolean): string | null {
+  try {
+    return new TextDecoder('utf-8', { fatal: true }).decode(part, { stream: !isComplete })
+  } catch {
+    return null
+  }
+}
+
+export function ValueView({ value, name }: { readonly value: ShownValue; readonly name: string }): JSX.Element {
+  const { kind, isComplete, text, start } = value
+  return (
+    <>
+      {kind === 'json' && (
+        <div class="tree">
+          <Tree value={JSON.parse(text ?? 'null')} />
+        </div>
+      )}
+      {kind === 'text' && <pre>{text}</pre>}
+      {kind === 'bytes' && (
+        <>
+          <p class="dim">{start.length <= HEX_BYTES ? 'Bytes:' : `The first ${HEX_BYTES} bytes:`}</p>
+          <pre class="hex">{hexOf(start.subarray(0, HEX_BYTES))}</pre>
+        </>
+      )}
+      {!isComplete && <p class="dim">This is the first part, {bytes(start.length)}.</p>}
+      {(!isComplete || kind === 'bytes') && (
+        <a class="btn" href={`/v1/${encodeURIComponent(name)}`} download={name}>
+          Download the value
+        </a>
+      )}
+    </>
+  )
+}
+
+function Tree({ value, name }: { readonly value: unknown; readonly name?: string }): JSX.Element {
+  const [shown, setShown] = useState(PART)
+  const label = name === undefined ? null : <span class="k">{name}: </span>
+  if (value === null || typeof value !== 'object') {
+    return (
+      <>
+        {label}
+        {JSON.stringify(value)}
+      </>
+    )
+  }
+  const members = Object.entries(value)
+  const count = Array.isArray(value) ? `[${members.length}]` : `{${members.length}}`
+  return (
+    <details open>
+      <summary>
+        {label}
+        <span class="dim">{count}</span>
+      </summary>
+      <ul>
+        {members.slice(0, shown).map(([key, member]) => (
+          <li key={key}>
+            <Tree name={key} value={member} />
+          </li>
+        ))}
+        {members.length > shown && (
+          <li>
+            <button type="button" class="link" onClick={() => setShown(shown + PART * 10)}>
+              {whole(members.length - shown)} more
+            </button>
+          </li>
+        )}
+      </ul>
+    </details>
+  )
+}
+
+function hexOf(part: Uint8Array): string {
+  const rows: string[] = []
+  for (let at = 0; at < part.length; at += ROW_BYTES) {
+    const row = Array.from(part.subarray(at, at + ROW_BYTES), (byte) => byte.toString(16).padStart(2, '0'))
+    rows.push(`${at.toString(16).padStart(4, '0')}  ${row.join(' ')}`)
+  }
+  return rows.join('\n')
+}

@@ -1,0 +1,233 @@
+/**
+ * StatefulSet state: what the Kubernetes API has reported about one StatefulSet, as candidates,
+ * expected names and deleted pods.
+ *
+ * The class gets complete lists and single events, and returns what has changed. The last state
+ * stays valid while the API is unavailable.
+ *
+ * A pod counts as deleted (`DeletedPod`) only with proof:
+ *
+ * - The API reports that the pod with this UID was deleted.
+ * - The API reports another UID with the same name.
+ * - A complete list lacks the UID. Such a list must contain the pod of this process, or it comes
+ *   from a server that has lost its state, or has the wrong selector.
+ *
+ * The same deletion may be reported twice.
+ *
+ * A pod whose label no longer matches the selector looks deleted, so removing the label removes the
+ * member from the cluster. A pod without an owner reference (a StatefulSet deleted with
+ * `--cascade=orphan`) stays a member.
+ */
+import { isIP } from 'node:net'
+import { formatAddress } from '../lib/address.ts'
+import type { Address } from '../transport/transport.ts'
+import type { Candidate, DiscoverySnapshot } from './discovery.ts'
+
+/** Limit for the number of replicas, because the names are listed. */
+const MAX_REPLICAS = 4096
+
+export interface StatefulSetPodsOptions {
+  /** The name of the StatefulSet. Other pods that match the selector are ignored. */
+  readonly statefulSet: string
+  /** The UID of this pod, which every valid list contains. */
+  readonly selfUid: string
+  /** The gossip port of all pods. */
+  readonly gossipPort: number
+}
+
+/** The pod with this UID was deleted. */
+export interface DeletedPod {
+  readonly name: string
+  readonly uid: string
+}
+
+export interface StateChange {
+  /** The snapshot has changed. */
+  readonly changed: boolean
+  readonly gone: readonly DeletedPod[]
+}
+
+export interface ListChange extends StateChange {
+  /** The list contained this pod, and every item had a UID. */
+  readonly believed: boolean
+}
+
+/** Candidates of this source always have a name. */
+interface Pod extends Candidate {
+  readonly name: string
+}
+
+const UNCHANGED: StateChange = { changed: false, gone: [] }
+
+/** The fields of a pod that are used. All may be missing. */
+interface PodObject {
+  readonly metadata?: {
+    readonly name?: unknown
+    readonly uid?: unknown
+    readonly deletionTimestamp?: unknown
+    readonly ownerReferences?: readonly { readonly kind?: unknown; readonly name?: unknown }[]
+  }
+  readonly status?: {
+    readonly phase?: unknown
+    readonly podIP?: unknown
+    readonly containerStatuses?: readonly ContainerStatus[]
+  }
+}
+
+interface ContainerStatus {
+  readonly restartCount?: unknown
+  readonly state?: { readonly running?: unknown; readonly terminated?: unknown }
+  readonly lastState?: { readonly terminated?: unknown }
+}
+
+interface StatefulSetObject {
+  readonly metadata?: { readonly name?: unknown }
+  readonly spec?: { readonly replicas?: unknown; readonly ordinals?: { readonly start?: unknown } }
+}
+
+export class StatefulSetPods {
+  readonly #statefulSet: string
+  readonly #selfUid: string
+  readonly #gossipPort: number
+  /** By name, which is unique in a namespace. */
+  readonly #pods = new Map<string, Pod>()
+  /** A valid list was received. */
+  #podsListed = false
+  /** `null` until the StatefulSet was received. */
+  #wanted: readonly string[] | null = null
+
+  /** Throws a `RangeError` if the UID of this pod is empty, because no list would be valid. */
+  constructor(options: StatefulSetPodsOptions) {
+    if (options.selfUid === '') throw new RangeError('the UID of the own pod must be known')
+    this.#statefulSet = options.statefulSet
+    this.#selfUid = options.selfUid
+    this.#gossipPort = options.gossipPort
+  }
+
+  /** Loaded means both collections. With the pods alone, no member would be expected. */
+  snapshot(): DiscoverySnapshot {
+    if (!this.#podsListed || this.#wanted === null) return { candidates: [], wanted: [], isLoaded: false }
+    return { candidates: [...this.#pods.values()], wanted: this.#wanted, isLoaded: true }
+  }
+
+  /** `items` are all pods that match the selector, including other ones. O(items + known pods). */
+  podsListed(items: readonly unknown[]): ListChange {
+    const uids = items.map(readUid)
+    const present = new Set(uids)
+    const believed = present.has(this.#selfUid) && !present.has(null)
+    let changed = believed && !this.#podsListed
+    this.#podsListed ||= believed
+    const gone: DeletedPod[] = []
+    if (believed) {
+      for (const { name, uid } of [...this.#pods.values()]) {
+        if (present.has(uid)) continue
+        this.#pods.delete(name)
+        gone.push({ name, uid })
+        changed = true
+      }
+    }
+    for (const item of items) {
+      const pod = this.#read(item)
+      if (pod === null) continue
+      // Only a list that is not valid can contradict a known UID here.
+      const known = this.#pods.get(pod.name)
+      if (known !== undefined && (known.uid !== pod.uid || isSame(known, pod))) continue
+      this.#pods.set(pod.name, pod)
+      changed = true
+    }
+    return { changed, gone, believed }
+  }
+
+  /** `ADDED` or `MODIFIED`. */
+  podSeen(object: unknown): StateChange {
+    const pod = this.#read(object)
+    if (pod === null) return UNCHANGED
+    const known = this.#pods.get(pod.name)
+    if (known !== undefined && isSame(known, pod)) return UNCHANGED
+    this.#pods.set(pod.name, pod)
+    return { changed: true, gone: known === undefined || known.uid === pod.uid ? [] : [{ name: known.name, uid: known.uid }] }
+  }
+
+  /** `DELETED`. */
+  podDeleted(object: unknown): StateChange {
+    const pod = this.#read(object)
+    if (pod === null) return UNCHANGED
+    // The name may already belong to a new pod.
+    const changed = this.#pods.get(pod.name)?.uid === pod.uid
+    if (changed) this.#pods.delete(pod.name)
+    return { changed, gone: [{ name: pod.name, uid: pod.uid }] }
+  }
+
+  /**
+   * Any event of the StatefulSet. After its deletion, the last size stays valid, because the pods
+   * may continue to run.
+   */
+  statefulSetSeen(object: unknown): StateChange {
+    const { metadata, spec } = (object ?? {}) as StatefulSetObject
+    if (metadata?.name !== this.#statefulSet) return UNCHANGED
+    // The server sets the default, so an object without a size is invalid.
+    const replicas = spec?.replicas
+    const first = spec?.ordinals?.start ?? 0
+    if (!isCount(replicas) || !isCount(first) || replicas > MAX_REPLICAS) return UNCHANGED
+    const wanted = Array.from({ length: replicas }, (_, index) => `${this.#statefulSet}-${first + index}`)
+    if (this.#wanted !== null && this.#wanted.length === wanted.length && this.#wanted[0] === wanted[0]) return UNCHANGED
+    this.#wanted = wanted
+    return { changed: true, gone: [] }
+  }
+
+  /** `null` for other pods and invalid objects. */
+  #read(object: unknown): Pod | null {
+    const { metadata, status } = (object ?? {}) as PodObject
+    const name = metadata?.name
+    const uid = readUid(object)
+    if (typeof name !== 'string' || name === '' || uid === null) return null
+    if (this.#pods.get(name)?.uid !== uid && !this.#owns(metadata?.ownerReferences)) return null
+    const finished = status?.phase === 'Succeeded' || status?.phase === 'Failed'
+    return {
+      name,
+      // Another pod may have the address of a finished one.
+      address: finished ? null : this.#address(status?.podIP),
+      uid,
+      isStopped: finished || (status?.phase === 'Pending' && !hasRun(status.containerStatuses)),
+      stopping: typeof metadata?.deletionTimestamp === 'string',
+    }
+  }
+
+  #owns(references: unknown): boolean {
+    if (!Array.isArray(references)) return false
+    return references.some((reference) => reference?.kind === 'StatefulSet' && reference.name === this.#statefulSet)
+  }
+
+  #address(ip: unknown): Address | null {
+    if (typeof ip !== 'string') return null
+    return isIP(ip) === 0 ? null : formatAddress(ip, this.#gossipPort)
+  }
+}
+
+function readUid(object: unknown): string | null {
+  const uid = (object as PodObject | null | undefined)?.metadata?.uid
+  return typeof uid === 'string' && uid !== '' ? uid : null
+}
+
+/**
+ * A pod is `Pending` until its last container has started. This container may have been running for
+ * long.
+ */
+function hasRun(containers: unknown): boolean {
+  if (!Array.isArray(containers)) return false
+  return containers.some(
+    (container: ContainerStatus | null) =>
+      container?.state?.running !== undefined ||
+      container?.state?.terminated !== undefined ||
+      container?.lastState?.terminated !== undefined ||
+      (container?.restartCount ?? 0) !== 0,
+  )
+}
+
+function isCount(value: unknown): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= 0
+}
+
+function isSame(a: Candidate, b: Candidate): boolean {
+  return a.uid === b.uid && a.address === b.address && a.isStopped === b.isStopped && a.stopping === b.stopping
+}

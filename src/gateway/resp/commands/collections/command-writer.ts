@@ -1,0 +1,72 @@
+/**
+ * Command writer: encodes commands for `src/collections`, one after the other, in blocks of memory.
+ *
+ * Operations refer to these bytes, and some wait. So the bytes are never overwritten, and the next
+ * block begins when the present one is full.
+ */
+import type { Operation } from '../../../../cache/operation.ts'
+import { putString, stringBytes } from '../../../../collections/index.ts'
+
+const BLOCK_BYTES = 64 * 1024
+/** Longer commands get memory of their own, so that they do not keep a block. */
+const MAX_SHARED_BYTES = 4096
+
+const ZERO = 0x30
+const DOUBLE_BYTES = 8
+
+export class CommandWriter {
+  #block: Buffer = Buffer.allocUnsafeSlow(BLOCK_BYTES)
+  /** The end of the last command in the block. */
+  #used = 0
+  #buffer: Buffer = this.#block
+  #start = 0
+  #at = 0
+
+  /** Begins the command `code`, whose arguments have up to `bytes` as strings. */
+  begin(code: number, bytes: number): this {
+    if (bytes >= MAX_SHARED_BYTES) {
+      this.#buffer = Buffer.allocUnsafeSlow(bytes + 1)
+      this.#start = 0
+    } else {
+      if (this.#used + bytes >= BLOCK_BYTES) {
+        this.#block = Buffer.allocUnsafeSlow(BLOCK_BYTES)
+        this.#used = 0
+      }
+      this.#buffer = this.#block
+      this.#start = this.#used
+    }
+    this.#buffer[this.#start] = code
+    this.#at = this.#start + 1
+    return this
+  }
+
+  string(bytes: Buffer, start: number, end: number): this {
+    this.#at = putString(this.#buffer, this.#at, bytes, start, end)
+    return this
+  }
+
+  /** A decimal integer from 0 to 99. */
+  smallInteger(value: number): this {
+    const buffer = this.#buffer
+    buffer[this.#at++] = value < 10 ? 1 : 2
+    if (value >= 10) buffer[this.#at++] = ZERO + Math.floor(value / 10)
+    buffer[this.#at++] = ZERO + (value % 10)
+    return this
+  }
+
+  double(value: number): this {
+    this.#buffer[this.#at] = DOUBLE_BYTES
+    this.#at = this.#buffer.writeDoubleLE(value, this.#at + 1)
+    return this
+  }
+
+  /** Ends the command, which becomes the value of the operation. */
+  end(operation: Operation): Operation {
+    if (this.#buffer === this.#block) this.#used = this.#at
+    return operation.setValue(this.#buffer, this.#start, this.#at)
+  }
+}
+
+/** Size of `smallInteger` at most, and of `double`. */
+export const SMALL_INTEGER_BYTES: number = stringBytes(2)
+export const SCORE_BYTES: number = stringBytes(DOUBLE_BYTES)

@@ -1,0 +1,73 @@
+/**
+ * Blocked command: an atomic command that is executed again after changes of its keys, until its
+ * reply is not null, its time is over, or it is ended.
+ */
+import type { Timer } from '../../../lib/clock.ts'
+import type { Attempt, KeyWaiters } from '../../key-waiters.ts'
+import { keyAfter } from '../commands/key-positions.ts'
+import { MOVED_KEYS } from '../commands/row.ts'
+import type { AtomicCall, AtomicCommands, AtomicDone } from './atomic-commands.ts'
+
+const NULL_REPLIES = ['*-1\r\n', '$-1\r\n', '_\r\n'].map((reply) => Buffer.from(reply))
+/** Between two attempts while a slot cannot be locked. */
+const RETRY_MS = 100
+const WRONG_TYPE = Buffer.from('-WRONGTYPE')
+
+export interface BlockedCommandContext {
+  readonly atomic: AtomicCommands
+  readonly waiters: KeyWaiters
+}
+
+export class BlockedCommand {
+  readonly #protocol: 2 | 3
+  readonly #stop: () => Promise<boolean>
+  readonly #timer: Timer | null
+  readonly #done: AtomicDone
+  #ended = false
+
+  /** `timeoutMs`: 0 for no limit. `done` is called once, never during this call. */
+  constructor(call: AtomicCall, timeoutMs: number, { atomic, waiters }: BlockedCommandContext, done: AtomicDone) {
+    const { session, protocol, commands } = call
+    const [{ command, args }] = commands as [AtomicCall['commands'][0]]
+    const keys: Buffer[] = []
+    for (let i = keyAfter(command.row, args, 0); i > 0; i = keyAfter(command.row, args, i)) keys.push(args.bytes(i))
+    // Only a command that moves elements can fail because of another key than the one it waits for.
+    const waitsForType = command.row.keys !== MOVED_KEYS
+    let isFirst = true
+    const attempt = (): Promise<Attempt> =>
+      new Promise((resolve) => {
+        const wasBlocked = !isFirst
+        isFirst = false
+        atomic.run(call, (error, replies) => {
+          if (replies !== null && NULL_REPLIES.some((reply) => reply.equals(replies))) resolve('nothing')
+          else if (wasBlocked && waitsForType && isWrongType(replies)) resolve('unfit')
+          else if (wasBlocked && error?.code === 'TRY_AGAIN')
+            session.hub.clock.after(RETRY_MS, () => resolve(this.#ended ? 'unfit' : attempt()))
+          else {
+            this.#timer?.cancel()
+            resolve('done')
+            done(error, replies)
+          }
+        })
+      })
+    this.#protocol = protocol
+    this.#done = done
+    this.#timer = timeoutMs === 0 ? null : session.hub.clock.after(timeoutMs, () => this.end(null))
+    this.#stop = waiters.wait({ database: session.database, keys, attempt })
+  }
+
+  /** Ends the command with an error, or as after its timeout, unless it succeeds just now. */
+  end(error: string | null): void {
+    if (this.#ended) return
+    this.#ended = true
+    this.#timer?.cancel()
+    const reply = error !== null ? `-${error}\r\n` : this.#protocol === 3 ? '_\r\n' : '*-1\r\n'
+    void this.#stop().then((isDone) => {
+      if (!isDone) this.#done(null, Buffer.from(reply))
+    })
+  }
+}
+
+function isWrongType(replies: Buffer | null): boolean {
+  return replies?.subarray(0, WRONG_TYPE.length).equals(WRONG_TYPE) === true
+}

@@ -1,0 +1,113 @@
+/**
+ * The format of the files on disk.
+ *
+ *     file     "JDKDATA" | u8 version | text cluster | text member | batches
+ *     batch    u32 mark | u32 length | u32 CRC-32 of the records | records
+ *     record   u8 1 | entry, as between members
+ *              u8 2 | entry without its value | stamp | text writer | u32 length | command
+ *              u8 3 | invalidation rule, as between members
+ *              u8 4 | u16 slot: the copy of the slot was moved to another member
+ *
+ * Records can be applied twice and late, because the newest version of a key wins.
+ */
+import { crc32 } from 'node:zlib'
+import { type ByteReader, ByteWriter, MalformedError } from '../lib/bytes.ts'
+import type { Delta } from '../lib/delta.ts'
+import { encodeDelta } from '../lib/delta-codec.ts'
+import type { Entry } from '../lib/entry.ts'
+import { encodeEntry } from '../lib/entry-codec.ts'
+import { encodeRule, type InvalidationRule } from '../lib/invalidation-rule.ts'
+
+export const RECORD_ENTRY = 1
+export const RECORD_DELTA = 2
+export const RECORD_RULE = 3
+export const RECORD_SLOT_DROPPED = 4
+
+const MAGIC = 'JDKDATA'
+const VERSION = 1
+const BATCH_MARK = 0x4a_44_4b_42
+const MARK_BYTES = Buffer.from('JDKB')
+export const BATCH_HEADER_BYTES = 12
+
+/** Which member wrote a file. A member without a cluster has an empty name. */
+export interface Owner {
+  readonly clusterId: string
+  readonly name: string
+}
+
+export function fileHeader({ clusterId, name }: Owner): Buffer {
+  return new ByteWriter(64).raw(Buffer.from(MAGIC)).u8(VERSION).text(clusterId).text(name).toBuffer()
+}
+
+/** Returns `null` if the header is damaged. Throws an `Error` for a later version. */
+export function readFileHeader(reader: ByteReader, file: string): Owner | null {
+  try {
+    if (reader.raw(MAGIC.length).toString() !== MAGIC) return null
+    const version = reader.u8()
+    if (version > VERSION) throw new Error(`${file} was written by a later release of Jackdaw (format ${version}, not ${VERSION})`)
+    return { clusterId: reader.text(), name: reader.text() }
+  } catch (error) {
+    if (error instanceof MalformedError) return null
+    throw error
+  }
+}
+
+/** Collects the records of one batch. */
+export class BatchWriter {
+  readonly #writer = new ByteWriter(64 * 1024)
+
+  constructor() {
+    this.#writer.claim(BATCH_HEADER_BYTES)
+  }
+
+  /** Size of the records. */
+  get bytes(): number {
+    return this.#writer.length - BATCH_HEADER_BYTES
+  }
+
+  entry(entry: Entry): void {
+    encodeEntry(this.#writer.u8(RECORD_ENTRY), entry)
+  }
+
+  delta(entry: Entry, delta: Delta): void {
+    encodeEntry(this.#writer.u8(RECORD_DELTA), entry, false)
+    encodeDelta(this.#writer, delta)
+  }
+
+  rule(rule: InvalidationRule): void {
+    encodeRule(this.#writer.u8(RECORD_RULE), rule)
+  }
+
+  slotDropped(slot: number): void {
+    this.#writer.u8(RECORD_SLOT_DROPPED).u16(slot)
+  }
+
+  /** The whole batch, valid until `reset`. */
+  finish(): Buffer {
+    const batch = this.#writer.view()
+    batch.writeUInt32BE(BATCH_MARK, 0)
+    batch.writeUInt32BE(this.bytes, 4)
+    batch.writeUInt32BE(crc32(batch.subarray(BATCH_HEADER_BYTES)), 8)
+    return batch
+  }
+
+  reset(): void {
+    this.#writer.reset()
+    this.#writer.claim(BATCH_HEADER_BYTES)
+  }
+}
+
+/** The length of the records of the batch at `buffer[at]`, or -1 if there is none. */
+export function batchBytes(buffer: Buffer, at: number): number {
+  return buffer.readUInt32BE(at) === BATCH_MARK ? buffer.readUInt32BE(at + 4) : -1
+}
+
+export function isIntact(buffer: Buffer, at: number, bytes: number): boolean {
+  const start = at + BATCH_HEADER_BYTES
+  return crc32(buffer.subarray(start, start + bytes)) === buffer.readUInt32BE(at + 8)
+}
+
+/** The next position at which a batch may begin, or -1. */
+export function nextBatch(buffer: Buffer, from: number): number {
+  return buffer.indexOf(MARK_BYTES, from)
+}

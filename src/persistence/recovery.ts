@@ -1,0 +1,193 @@
+/**
+ * Recovery: reads the files of an earlier process into the store.
+ *
+ * The last complete snapshot comes first, then the logs that were begun with it or later. A batch
+ * that is damaged is skipped, and the next one is found by its mark. So a file that was cut off at
+ * any byte loses only what was not written completely.
+ */
+import { CommandRunner } from '../collections/index.ts'
+import { ByteReader, MalformedError, NO_BYTES } from '../lib/bytes.ts'
+import type { Clock } from '../lib/clock.ts'
+import { Delta } from '../lib/delta.ts'
+import { decodeDelta } from '../lib/delta-codec.ts'
+import { Entry } from '../lib/entry.ts'
+import { decodeEntry } from '../lib/entry-codec.ts'
+import { EntryHandle } from '../lib/entry-handle.ts'
+import { decodeRule, type InvalidationRule } from '../lib/invalidation-rule.ts'
+import { SLOT_COUNT } from '../lib/slot.ts'
+import { TimeSlice } from '../lib/time-slice.ts'
+import { compareVersions } from '../lib/version.ts'
+import type { Disk } from './disk.ts'
+import {
+  BATCH_HEADER_BYTES,
+  batchBytes,
+  isIntact,
+  nextBatch,
+  type Owner,
+  RECORD_DELTA,
+  RECORD_ENTRY,
+  RECORD_RULE,
+  RECORD_SLOT_DROPPED,
+  readFileHeader,
+} from './records.ts'
+
+/** A longer batch is damaged: no entry is so large. */
+const MAX_BATCH_BYTES = 128 * 1024 * 1024
+/** A header is shorter. */
+const MAX_HEADER_BYTES = 1024
+/** The part of the memory limit that recovery can use. */
+const SPARE = 1.25
+
+/** What recovery needs of the store. */
+export interface RecoveredStore {
+  apply(entry: Entry, nowMs: number, slot?: number, place?: EntryHandle): string
+  peek(key: Buffer, start: number, end: number, into: Entry, slot?: number, place?: EntryHandle): boolean
+  drop(key: Buffer, start: number, end: number, version: Entry): boolean
+  dropSlot(slot: number, most: number): number
+  stats(): { readonly maxBytes: number }
+  setMaxMemory(bytes: number): void
+  beginLoad(): void
+  endLoad(): void
+  invalidate(rule: InvalidationRule, nowMs: number): boolean
+}
+
+export interface Recovered {
+  /** Number of applied records. */
+  readonly records: number
+  /** Number of records without room in memory. */
+  readonly refused: number
+  /** Bytes that could not be read, by file. */
+  readonly damaged: ReadonlyMap<string, number>
+}
+
+/** `snapshot-12` and `log-12`. */
+export function numberOf(file: string, kind: 'snapshot' | 'log'): number {
+  const [, number] = new RegExp(`^${kind}-(\\d+)$`).exec(file) ?? []
+  return number === undefined ? -1 : Number(number)
+}
+
+export class Recovery {
+  readonly #store: RecoveredStore
+  readonly #turn: TimeSlice
+  readonly #clock: Clock
+  readonly #entry = new Entry()
+  readonly #found = new Entry()
+  readonly #place = new EntryHandle()
+  readonly #delta = new Delta()
+  readonly #commands = new CommandRunner()
+  readonly #damaged = new Map<string, number>()
+  #nowMs = 0
+  #records = 0
+  #refused = 0
+
+  constructor(store: RecoveredStore, clock: Clock) {
+    this.#store = store
+    this.#clock = clock
+    this.#turn = new TimeSlice(clock)
+  }
+
+  /** Throws an `Error` if the files belong to another member or to a later release. */
+  async run(disk: Disk, owner: Owner): Promise<Recovered> {
+    const files = disk.list()
+    const snapshot = Math.max(...files.map((file) => numberOf(file, 'snapshot')), 0)
+    const logs = files.map((file) => numberOf(file, 'log')).filter((number) => number >= snapshot)
+    const { maxBytes } = this.#store.stats()
+    // An entry and its next version are in memory at the same time.
+    this.#store.setMaxMemory(maxBytes * SPARE)
+    this.#store.beginLoad()
+    if (snapshot > 0) await this.#read(disk, `snapshot-${snapshot}`, owner)
+    for (const log of logs.sort((a, b) => a - b)) await this.#read(disk, `log-${log}`, owner)
+    this.#store.endLoad()
+    this.#store.setMaxMemory(maxBytes)
+    return { records: this.#records, refused: this.#refused, damaged: this.#damaged }
+  }
+
+  async #read(disk: Disk, file: string, owner: Owner): Promise<void> {
+    let rest: Buffer = NO_BYTES
+    let isOpen = false
+    this.#turn.begin()
+    for (const part of disk.readParts(file)) {
+      let buffer = rest.length === 0 ? part : Buffer.concat([rest, part])
+      if (!isOpen) {
+        buffer = buffer.subarray(checkHeader(buffer, file, owner))
+        isOpen = true
+      }
+      rest = buffer.subarray(this.#readBatches(buffer, file, false))
+      if (this.#turn.overNow()) {
+        await new Promise<void>((resolve) => this.#clock.soon(resolve))
+        this.#turn.begin()
+      }
+    }
+    this.#readBatches(rest, file, true)
+  }
+
+  /** Returns the position of the first batch that is not complete yet. `isEnd`: no more follows. */
+  #readBatches(buffer: Buffer, file: string, isEnd: boolean): number {
+    let at = 0
+    while (buffer.length - at >= BATCH_HEADER_BYTES) {
+      const bytes = batchBytes(buffer, at)
+      const end = at + BATCH_HEADER_BYTES + bytes
+      const isPossible = bytes >= 0 && bytes <= MAX_BATCH_BYTES
+      if (isPossible && end > buffer.length && !isEnd) return at
+      if (isPossible && end <= buffer.length && isIntact(buffer, at, bytes)) {
+        this.#readRecords(new ByteReader(buffer, at + BATCH_HEADER_BYTES, end))
+        at = end
+        continue
+      }
+      const next = nextBatch(buffer, at + 1)
+      const skipped = (next < 0 ? buffer.length : next) - at
+      this.#damaged.set(file, (this.#damaged.get(file) ?? 0) + skipped)
+      at += skipped
+    }
+    return at
+  }
+
+  #readRecords(reader: ByteReader): void {
+    const store = this.#store
+    this.#nowMs = this.#clock.wallMs()
+    while (reader.remaining > 0) {
+      const type = reader.u8()
+      this.#records++
+      if (type === RECORD_ENTRY) this.#apply(decodeEntry(reader, this.#entry))
+      else if (type === RECORD_DELTA) this.#applyDelta(reader)
+      else if (type === RECORD_RULE) store.invalidate(decodeRule(reader), this.#nowMs)
+      else if (type === RECORD_SLOT_DROPPED) store.dropSlot(reader.u16() % SLOT_COUNT, Number.POSITIVE_INFINITY)
+      else throw new MalformedError(`there is no record of type ${type}`)
+    }
+  }
+
+  /** An older version must not stay if there is no room for this one. */
+  #apply(entry: Entry, place?: EntryHandle): void {
+    if (this.#store.apply(entry, this.#nowMs, undefined, place) !== 'full') return
+    this.#refused++
+    const { key, keyStart, keyEnd } = entry
+    const found = this.#found
+    if (this.#store.peek(key, keyStart, keyEnd, found)) this.#store.drop(key, keyStart, keyEnd, found)
+  }
+
+  /** Without the version before it, the earlier one stays, as if the change had been lost. */
+  #applyDelta(reader: ByteReader): void {
+    const entry = decodeEntry(reader, this.#entry)
+    const delta = decodeDelta(reader, this.#delta)
+    const found = this.#found
+    const { key, keyStart, keyEnd } = entry
+    if (!this.#store.peek(key, keyStart, keyEnd, found, undefined, this.#place) || compareVersions(found, entry) >= 0) return
+    if (compareVersions(found, delta) !== 0 || !this.#commands.follow(delta, found)) return
+    const { collection } = this.#commands
+    entry.kind = collection.kind
+    entry.setValue(collection.buffer, collection.start, collection.end)
+    this.#apply(entry, this.#place)
+  }
+}
+
+/** Returns the length of the header, or 0 if it is damaged. */
+function checkHeader(buffer: Buffer, file: string, owner: Owner): number {
+  const reader = new ByteReader(buffer, 0, Math.min(buffer.length, MAX_HEADER_BYTES))
+  const found = readFileHeader(reader, file)
+  if (found === null) return 0
+  const { clusterId, name } = found
+  if (clusterId !== owner.clusterId) throw new Error(`the data belongs to the cluster '${clusterId}', not to '${owner.clusterId}'`)
+  if (name !== owner.name && name !== '' && owner.name !== '')
+    throw new Error(`the data belongs to the member '${name}', not to '${owner.name}': set the name, or use another folder`)
+  return reader.at
+}

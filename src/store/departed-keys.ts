@@ -1,0 +1,84 @@
+/**
+ * Departed keys: when and why keys were removed without a request of a client, and deletions whose
+ * tombstone is gone. `EXPLAIN` asks for them.
+ *
+ * Only a fingerprint of each key is kept, in buckets of eight. If a bucket is full, its oldest
+ * record is replaced. So a bucket has all keys that were removed after its oldest record. Two keys
+ * rarely have the same fingerprint, and then only the explanation is wrong.
+ */
+import type { Bytes } from '../lib/bytes.ts'
+import { HalfSipHash } from './indexes/half-sip-hash.ts'
+
+const REASONS = ['evicted', 'expired', 'deleted'] as const
+export type DepartureReason = (typeof REASONS)[number]
+
+/** The last removal of a key. */
+export interface Departure {
+  /** `null`: the key was not removed after `ms`. */
+  readonly reason: DepartureReason | null
+  /** In ms since 1970, to the second. */
+  readonly ms: number
+}
+
+const BUCKET = 8
+/** Two words: the fingerprint, and the time with the reason. A bucket is one cache line. */
+const RECORD_WORDS = 2
+const BUCKET_WORDS = BUCKET * RECORD_WORDS
+/** The part of the memory limit that is used in addition to it. */
+const MEMORY_SHARE = 1 / 1024
+const MAX_BUCKETS = 2 ** 17
+const HASH = new HalfSipHash(1, 2)
+
+export class DepartedKeys {
+  readonly #sinceMs: number
+  readonly #buckets: number
+  /** Times are seconds since `#sinceMs`, from 1 on, times four, plus the number of the reason. */
+  readonly #words: Uint32Array
+
+  /** `nowMs` is the time from which on all removals are reported. */
+  constructor(maxMemoryBytes: number, nowMs: number) {
+    const buckets = Math.floor((maxMemoryBytes * MEMORY_SHARE) / BUCKET_WORDS / Uint32Array.BYTES_PER_ELEMENT)
+    this.#sinceMs = nowMs
+    this.#buckets = Math.min(MAX_BUCKETS, Math.max(1, buckets))
+    this.#words = new Uint32Array(this.#buckets * BUCKET_WORDS)
+  }
+
+  /** Allocates nothing. */
+  add(key: Bytes, start: number, end: number, reason: DepartureReason, ms: number): void {
+    const words = this.#words
+    const hash = HASH.of(key, start, end)
+    const first = this.#bucketOf(hash)
+    let oldest = first
+    for (let at = first; at < first + BUCKET_WORDS; at += RECORD_WORDS) {
+      if (words[at] === hash) {
+        oldest = at
+        break
+      }
+      if ((words[at + 1] as number) < (words[oldest + 1] as number)) oldest = at
+    }
+    words[oldest] = hash
+    words[oldest + 1] = Math.max(1, Math.floor((ms - this.#sinceMs) / 1000)) * 4 + REASONS.indexOf(reason)
+  }
+
+  /** The last removal of a key, or the time since which it was not removed. */
+  find(key: Bytes): Departure {
+    const words = this.#words
+    const hash = HASH.of(key, 0, key.length)
+    const first = this.#bucketOf(hash)
+    let oldest = Number.POSITIVE_INFINITY
+    for (let at = first; at < first + BUCKET_WORDS; at += RECORD_WORDS) {
+      const time = words[at + 1] as number
+      if (time > 0 && words[at] === hash) return { reason: REASONS[time % 4] ?? null, ms: this.#msOf(time) }
+      oldest = Math.min(oldest, time)
+    }
+    return { reason: null, ms: this.#msOf(oldest) }
+  }
+
+  #msOf(time: number): number {
+    return this.#sinceMs + Math.floor(time / 4) * 1000
+  }
+
+  #bucketOf(hash: number): number {
+    return Math.floor((hash / 2 ** 32) * this.#buckets) * BUCKET_WORDS
+  }
+}

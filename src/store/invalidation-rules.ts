@@ -1,0 +1,89 @@
+/**
+ * The invalidation rules of a store: a stamp for each database, and a limited number of prefixes.
+ *
+ * An entry at or below the stamp of a rule for its key is invisible, and is not accepted any more.
+ * New versions are above all rules (`highest`), so one comparison is enough for a recent entry.
+ */
+import type { Bytes } from '../lib/bytes.ts'
+import { type InvalidationRule, MIN_RULE_MS } from '../lib/invalidation-rule.ts'
+import { DATABASE_NUMBERS, DATABASES, databaseOf } from '../lib/stored-key.ts'
+import { compareStamps, type Stamp, ZERO_STAMP } from '../lib/version.ts'
+import { PrefixRules } from './prefix-rules.ts'
+import type { Rules } from './store.ts'
+
+/** With more rules for prefixes, the oldest are forgotten before their time. */
+const KEPT_RULES = 1000
+/** With so many, no further prefix is accepted from clients. */
+const MAX_RULES = 3000
+
+export class InvalidationRules implements Rules {
+  readonly prefixes: PrefixRules = new PrefixRules()
+  highest: Stamp = ZERO_STAMP
+  /** By database, and below every stamp until the first flush. */
+  readonly #ms = new Float64Array(DATABASE_NUMBERS).fill(-1)
+  readonly #counters = new Uint16Array(DATABASE_NUMBERS)
+  /** The milliseconds of `highest`, or -1 without rules. */
+  #highestMs = -1
+
+  get isFull(): boolean {
+    return this.prefixes.size >= MAX_RULES
+  }
+
+  *[Symbol.iterator](): IterableIterator<InvalidationRule> {
+    for (let database = 0; database < DATABASES; database++) {
+      const ms = this.databaseMs(database)
+      if (ms >= 0) yield { scope: 'database', database, ms, counter: this.#counters[database] as number }
+    }
+    yield* this.prefixes
+  }
+
+  /** Whether a version of the key `key[start, end)` is invisible. */
+  covers(key: Bytes, start: number, end: number, ms: number, counter: number): boolean {
+    if (ms > this.#highestMs) return false
+    const database = databaseOf(key, start)
+    const flushedMs = this.databaseMs(database)
+    if (ms < flushedMs || (ms === flushedMs && counter <= (this.#counters[database] as number))) return true
+    const rule = this.prefixes.size === 0 ? null : this.prefixes.latest(key, start, end)
+    return rule !== null && (ms < rule.ms || (ms === rule.ms && counter <= rule.counter))
+  }
+
+  latestMs(key: Bytes, start: number, end: number): number {
+    return Math.max(0, this.databaseMs(databaseOf(key, start)), this.prefixes.latest(key, start, end)?.ms ?? 0)
+  }
+
+  /** The milliseconds of the rule for a whole database. -1 without one. */
+  databaseMs(database: number): number {
+    return this.#ms[database] as number
+  }
+
+  /** Returns false, without any change, if there is a rule for the same keys that is as late. */
+  raise(rule: InvalidationRule): boolean {
+    const { ms, counter } = rule
+    if (rule.scope === 'prefix') {
+      if (!this.prefixes.raise(rule)) return false
+    } else {
+      const { database } = rule
+      if (ms < this.databaseMs(database) || (ms === this.databaseMs(database) && counter <= (this.#counters[database] as number)))
+        return false
+      this.#ms[database] = ms
+      this.#counters[database] = counter
+    }
+    if (compareStamps(rule, this.highest) > 0) this.highest = { ms, counter }
+    this.#highestMs = this.highest.ms
+    return true
+  }
+
+  /** See `Store.forgetRules`. */
+  forget(nowMs: number, lifetimeMs: number): Stamp | null {
+    let latest: Stamp | null = null
+    let left = this.prefixes.size
+    for (const rule of [...this.prefixes].sort(compareStamps)) {
+      const ageMs = nowMs - rule.ms
+      if (ageMs < lifetimeMs && (left <= KEPT_RULES || ageMs < MIN_RULE_MS)) break
+      this.prefixes.delete(rule)
+      latest = { ms: rule.ms, counter: rule.counter }
+      left--
+    }
+    return latest
+  }
+}

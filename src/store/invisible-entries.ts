@@ -1,0 +1,80 @@
+/**
+ * Invisible entries: finds the entries that a new rule has made invisible, so that the store can
+ * remove them in small steps.
+ *
+ * The sorted index finds them by their prefix. Meanwhile, `Indexes.invisible` has the prefix, and
+ * reads compare its entries with the rules. A slot whose digest is needed is cleaned first, because
+ * other members may have removed more or fewer entries.
+ */
+import { NO_BYTES } from '../lib/bytes.ts'
+import { SLOT_COUNT } from '../lib/slot.ts'
+import type { Indexes } from './indexes/indexes.ts'
+
+/** Smaller steps would sort the same leaf of the index again and again. */
+const MIN_STEPS = 256
+
+export class InvisibleEntries {
+  readonly #indexes: Indexes
+  /** The first key with the first prefix of `Indexes.invisible` that was not examined yet. */
+  #from: Buffer | null = null
+  /** By slot: 1 if it has no invisible entries. */
+  readonly #isClean = new Uint8Array(SLOT_COUNT)
+
+  constructor(indexes: Indexes) {
+    this.#indexes = indexes
+  }
+
+  /** A rule has made entries with this prefix invisible. */
+  add(prefix: Buffer): void {
+    this.#indexes.invisible.push(prefix)
+    this.#isClean.fill(0)
+  }
+
+  /**
+   * Examines at least `steps` entries, and returns the addresses of those that must be removed now.
+   */
+  next(steps: number): readonly number[] {
+    const { invisible, records } = this.#indexes
+    const [prefix] = invisible
+    if (prefix === undefined) return []
+    const { forward } = this.#indexes
+    const found: number[] = []
+    const isInvalidated = (address: number): boolean => this.#indexes.isInvalidated(address)
+    const stoppedAt = forward.scan(prefix, this.#from ?? prefix, Math.max(steps, MIN_STEPS), false, isInvalidated, (address) => {
+      found.push(address)
+      return true
+    })
+    if (stoppedAt === 0) {
+      invisible.shift()
+      this.#from = null
+    } else {
+      const start = records.keyStart(stoppedAt)
+      // The smallest key above the last one.
+      this.#from = Buffer.concat([records.bytesOf(stoppedAt).subarray(start, start + records.keyLength(stoppedAt)), Buffer.alloc(1)])
+    }
+    return found
+  }
+
+  /** The addresses of the invisible entries of a slot, which must be removed now. */
+  inSlot(slot: number): readonly number[] {
+    if (this.#indexes.invisible.length === 0 || this.#isClean[slot] === 1) return []
+    this.#isClean[slot] = 1
+    const found: number[] = []
+    this.#indexes.tables.visit(slot, 0, (_hash, address) => {
+      if (this.#indexes.isInvalidated(address)) found.push(address)
+      return true
+    })
+    return found
+  }
+
+  /** The store was cleared. */
+  clear(): void {
+    this.#indexes.invisible.length = 0
+    this.#from = null
+  }
+}
+
+/** The prefix of all stored keys of a database. All other entries are visible for database 0. */
+export function prefixOfDatabase(database: number): Buffer {
+  return database === 0 ? NO_BYTES : Buffer.of(0, database)
+}

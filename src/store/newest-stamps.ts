@@ -1,0 +1,88 @@
+/**
+ * Newest stamps: the highest stamp of all entries, and the highest milliseconds of each slot and
+ * database. A flush of everything is therefore detected without examining any entry, and a flush of
+ * nearly everything examines only the slots with recent writes.
+ */
+import { Entry } from '../lib/entry.ts'
+import { SLOT_COUNT } from '../lib/slot.ts'
+import { DATABASE_NUMBERS, databaseOf } from '../lib/stored-key.ts'
+import { type Stamp, ZERO_STAMP } from '../lib/version.ts'
+import type { Indexes } from './indexes/indexes.ts'
+
+/** A copy of an entry, and its access value. */
+interface KeptEntry {
+  readonly entry: Entry
+  readonly mark: number
+}
+
+export class NewestStamps {
+  readonly #indexes: Indexes
+  #ms = -1
+  #counter = 0
+  readonly #msIn = new Float64Array(DATABASE_NUMBERS).fill(-1)
+  readonly #msOf = new Float64Array(SLOT_COUNT)
+  /** By slot: 1 if it may have entries outside database 0. */
+  readonly #isMixed = new Uint8Array(SLOT_COUNT)
+
+  constructor(indexes: Indexes) {
+    this.#indexes = indexes
+  }
+
+  /** The highest stored stamp. `ZERO_STAMP` without entries. */
+  get highest(): Stamp {
+    return this.#ms < 0 ? ZERO_STAMP : { ms: this.#ms, counter: this.#counter }
+  }
+
+  /** Whether every entry was flushed with its database. */
+  get areFlushed(): boolean {
+    // An entry in the last millisecond may have a higher counter.
+    return this.#msIn.every((ms, database) => ms < this.#indexes.rules.databaseMs(database) || ms === -1)
+  }
+
+  /** Must be called for every stored entry. */
+  note(slot: number, { key, keyStart, ms, counter }: Entry): void {
+    const database = databaseOf(key, keyStart)
+    if (database !== 0) this.#isMixed[slot] = 1
+    if (ms > (this.#msOf[slot] as number)) this.#msOf[slot] = ms
+    if (ms > (this.#msIn[database] as number)) this.#msIn[database] = ms
+    if (ms < this.#ms || (ms === this.#ms && counter <= this.#counter)) return
+    this.#ms = ms
+    this.#counter = counter
+  }
+
+  clear(): void {
+    this.#ms = -1
+    this.#counter = 0
+    this.#msIn.fill(-1)
+    this.#msOf.fill(0)
+    this.#isMixed.fill(0)
+  }
+
+  /**
+   * Copies of all visible entries. `null` if there are more than `mostEntries`, or their keys and
+   * values have more than `mostBytes`.
+   */
+  copyVisible(mostEntries: number, mostBytes: number): KeptEntry[] | null {
+    const { tables, records, rules } = this.#indexes
+    const kept: KeptEntry[] = []
+    let bytes = 0
+    for (let slot = 0; slot < SLOT_COUNT; slot++) {
+      if ((this.#msOf[slot] as number) < rules.databaseMs(0) && this.#isMixed[slot] === 0) continue
+      tables.visit(slot, 0, (_hash, address) => {
+        if (this.#indexes.isInvalidated(address)) return true
+        const entry = new Entry()
+        records.readInto(address, entry)
+        bytes += entry.bytes
+        if (kept.length >= mostEntries || bytes > mostBytes) {
+          bytes = Number.POSITIVE_INFINITY
+          return false
+        }
+        entry.setKey(Buffer.from(entry.keyBytes())).setValue(Buffer.from(entry.valueBytes()))
+        kept.push({ entry, mark: records.lastAccessOf(address) })
+        return true
+      })
+      if (bytes > mostBytes) return null
+    }
+    return kept
+  }
+}

@@ -1,0 +1,79 @@
+/**
+ * Prefix rules: finds the rules for a key among up to some thousand prefixes.
+ *
+ * The rules are in a hash table. A key is looked up once for each length that occurs, with a hash
+ * (FNV-1a) that continues from the shorter prefix to the longer one. That takes about 10 ns for
+ * each length, and allocates nothing.
+ */
+import { type Bytes, startsWith } from '../lib/bytes.ts'
+import type { PrefixRule } from '../lib/invalidation-rule.ts'
+import { compareStamps } from '../lib/version.ts'
+
+const SEED = 0x811c9dc5
+const PRIME = 0x01000193
+
+export class PrefixRules {
+  /** By the hash of the prefix. */
+  readonly #rules = new Map<number, readonly PrefixRule[]>()
+  /** The lengths of all prefixes, in ascending order. */
+  #lengths: readonly number[] = []
+  /** The number of prefixes by length. */
+  readonly #counts = new Map<number, number>()
+  size = 0
+
+  /** Returns false, without any change, if there is a rule with this prefix that is as late. */
+  raise(rule: PrefixRule): boolean {
+    const hash = hashOf(rule.prefix)
+    const rules = this.#rules.get(hash) ?? []
+    const known = rules.find(({ prefix }) => prefix.equals(rule.prefix))
+    if (known !== undefined && compareStamps(rule, known) <= 0) return false
+    this.#rules.set(hash, [...rules.filter((other) => other !== known), rule])
+    if (known === undefined) this.#count(rule.prefix.length, 1)
+    return true
+  }
+
+  *[Symbol.iterator](): IterableIterator<PrefixRule> {
+    for (const rules of this.#rules.values()) yield* rules
+  }
+
+  /** Removes a rule of this table. */
+  delete(rule: PrefixRule): void {
+    const hash = hashOf(rule.prefix)
+    const others = (this.#rules.get(hash) ?? []).filter((other) => other !== rule)
+    if (others.length > 0) this.#rules.set(hash, others)
+    else this.#rules.delete(hash)
+    this.#count(rule.prefix.length, -1)
+  }
+
+  /** The rule with the latest stamp for the key `key[start, end)`, or `null`. */
+  latest(key: Bytes, start: number, end: number): PrefixRule | null {
+    let latest: PrefixRule | null = null
+    let hash = SEED
+    let at = start
+    for (const length of this.#lengths) {
+      if (start + length > end) break
+      for (; at < start + length; at++) hash = Math.imul(hash ^ (key[at] as number), PRIME)
+      const rules = this.#rules.get(hash)
+      if (rules === undefined) continue
+      for (const rule of rules) {
+        const applies = rule.prefix.length === length && startsWith(key, start, end, rule.prefix)
+        if (applies && (latest === null || compareStamps(rule, latest) > 0)) latest = rule
+      }
+    }
+    return latest
+  }
+
+  #count(length: number, by: 1 | -1): void {
+    this.size += by
+    const count = (this.#counts.get(length) ?? 0) + by
+    if (count === 0) this.#counts.delete(length)
+    else this.#counts.set(length, count)
+    if (this.#lengths.length !== this.#counts.size) this.#lengths = [...this.#counts.keys()].sort((a, b) => a - b)
+  }
+}
+
+function hashOf(prefix: Buffer): number {
+  let hash = SEED
+  for (const byte of prefix) hash = Math.imul(hash ^ byte, PRIME)
+  return hash
+}

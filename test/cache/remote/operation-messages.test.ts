@@ -1,0 +1,366 @@
+/** Encoding of the cache's messages between members: operations, errors, scans and pages. */
+import fc from 'fast-check'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import {
+  ACK_ALL,
+  ACK_LOCAL,
+  ACK_REPLICA,
+  EXPIRY_AT,
+  EXPIRY_IN,
+  EXPIRY_KEEP,
+  EXPIRY_NONE,
+  IF_UNCHANGED,
+  IF_VERSION,
+  OPERATION_SET,
+  Operation,
+  type Outcome,
+  UNLESS_VERSION,
+} from '../../../src/cache/operation.ts'
+import {
+  ANSWER_ERROR,
+  type CursorQuery,
+  decodeError,
+  decodeRequest,
+  encodeError,
+  encodeRequest,
+  KIND_OPERATION,
+  KIND_TRANSACTION,
+  readCursorScan,
+  readOutcome,
+  readPage,
+  readScan,
+  type ScanQuery,
+  writeCursorScan,
+  writeOutcome,
+  writePage,
+  writeScan,
+} from '../../../src/cache/remote/operation-messages.ts'
+import { ByteReader, ByteWriter, MalformedError } from '../../../src/lib/bytes.ts'
+import { Entry, VALUE_JSON, VALUE_STRING } from '../../../src/lib/entry.ts'
+import { ERRORS, type ErrorCode } from '../../../src/lib/errors.ts'
+import { fill, type Held, read } from '../../store/held.ts'
+
+const test = suite('cache messages')
+
+const malformed = (error: Error): boolean => error instanceof MalformedError
+const plain = { noNullPrototype: true }
+const bytes = fc.uint8Array({ maxLength: 60 }).map((array) => Buffer.from(array))
+
+const EXPIRIES = [EXPIRY_NONE, EXPIRY_KEEP, EXPIRY_IN, EXPIRY_AT] as const
+/** Conditions that use a version. Other operations are sent without it. */
+const NAMING: readonly number[] = [IF_VERSION, UNLESS_VERSION, IF_UNCHANGED]
+
+const u48 = fc.integer({ min: 0, max: 2 ** 48 - 1 })
+const stampMs = fc.integer({ min: 0, max: 2 ** 47 })
+const u16 = fc.integer({ min: 0, max: 0xffff })
+const u32 = fc.integer({ min: 0, max: 0xffffffff })
+const u8 = fc.integer({ min: 0, max: 255 })
+const names = fc.string({ maxLength: 63 })
+
+/** Key and value are in the middle of a larger buffer, as in the input of a client. */
+const operations: fc.Arbitrary<Operation> = fc
+  .record({
+    code: u8,
+    flags: u8,
+    condition: fc.oneof(fc.constantFrom(...NAMING), u8),
+    expiry: fc.constantFrom(...EXPIRIES),
+    expiryMs: fc.oneof(fc.constantFrom(0, 0.5, 1, -1, 2 ** 47, -(2 ** 47)), fc.double({ min: -(2 ** 47), max: 2 ** 47, noNaN: true })),
+    kind: fc.constantFrom(VALUE_STRING, VALUE_JSON),
+    offset: fc.oneof(fc.constant(0), u32),
+    ack: fc.constantFrom(ACK_LOCAL, ACK_REPLICA, ACK_ALL),
+    key: bytes,
+    value: bytes,
+    ms: u48,
+    counter: u16,
+    writer: names,
+  })
+  .map(({ code, key, value, ...rest }) => {
+    const all = Buffer.concat([Buffer.from('<<'), key, Buffer.from('|'), value, Buffer.from('>>')])
+    const operation = new Operation().reset(code).setKey(all, 2, 2 + key.length)
+    return Object.assign(operation.setValue(all, 3 + key.length, 3 + key.length + value.length), rest)
+  })
+
+/** Returns the fields that matter for this operation. */
+function meaning(operation: Operation): object {
+  const { code, flags, condition, expiry, expiryMs, ack, kind, offset, key, keyStart, keyEnd, value, valueStart, valueEnd } = operation
+  const version = NAMING.includes(condition) ? { ms: operation.ms, counter: operation.counter, writer: operation.writer } : null
+  return {
+    code,
+    flags,
+    condition,
+    expiry: expiry === EXPIRY_NONE ? [expiry] : [expiry, expiryMs],
+    ack,
+    kind,
+    offset,
+    key: Buffer.from(key.subarray(keyStart, keyEnd)),
+    value: Buffer.from(value.subarray(valueStart, valueEnd)),
+    version,
+  }
+}
+
+const outcomes: fc.Arbitrary<{ outcome: Outcome; entry: Held | null }> = fc
+  .record(
+    {
+      error: fc.option(fc.constantFrom(...(Object.keys(ERRORS) as ErrorCode[]))),
+      existed: fc.boolean(),
+      written: fc.boolean(),
+      length: u32,
+      described: fc.option(
+        fc.record({ idleMs: fc.integer({ min: -1, max: 2 ** 48 }), frequency: fc.integer({ min: -1, max: 255 }) }, plain),
+      ),
+      ms: stampMs,
+      counter: u16,
+      writer: names,
+      entry: fc.option(
+        fc.record(
+          {
+            key: fc.string(),
+            value: fc.string(),
+            kind: fc.constantFrom(VALUE_STRING, VALUE_JSON),
+            tombstone: fc.boolean(),
+            expiresAtMs: u48,
+            ms: stampMs,
+            counter: u16,
+            writer: names,
+          },
+          plain,
+        ),
+      ),
+    },
+    plain,
+  )
+  .map(({ described, entry, ...rest }) => ({
+    outcome: { ...rest, ...(described ?? { idleMs: -1, frequency: -1 }), entry: entry === null ? null : fill(new Entry(), entry) },
+    entry,
+  }))
+
+function readerOf(write: (writer: ByteWriter) => void): ByteReader {
+  const writer = new ByteWriter()
+  write(writer)
+  return new ByteReader(writer.toBuffer())
+}
+
+const scans: fc.Arbitrary<ScanQuery> = fc.record(
+  {
+    prefix: bytes,
+    suffix: bytes,
+    after: fc.option(bytes),
+    values: fc.boolean(),
+  },
+  plain,
+)
+
+const held = (key: string, value: string): Held => ({
+  key,
+  value,
+  kind: VALUE_JSON,
+  tombstone: false,
+  expiresAtMs: 77,
+  ms: 5,
+  counter: 6,
+  writer: 'w',
+})
+
+class NoOutcome implements Outcome {
+  readonly error = null
+  readonly existed = true
+  readonly written = false
+  readonly entry = null
+  readonly length = 0
+  readonly idleMs = -1
+  readonly frequency = -1
+  readonly ms = 0
+  readonly counter = 0
+  readonly writer = ''
+}
+
+const waits = fc.record({ waitedMs: fc.nat(), sentMs: fc.nat() }, { noNullPrototype: true })
+
+test('an operation is decoded as it was encoded', () => {
+  fc.assert(
+    fc.property(operations, u16, fc.nat(), waits, (operation, slot, timeoutMs, waited) => {
+      const asked = decodeRequest(KIND_OPERATION, encodeRequest(KIND_OPERATION, [operation], slot, timeoutMs, waited))
+      assert.equal(
+        { ...asked, operations: asked.operations.map(meaning) },
+        { kind: KIND_OPERATION, slot, timeoutMs, ...waited, operations: [meaning(operation)] },
+      )
+    }),
+  )
+})
+
+test('a transaction is decoded as it was encoded, in the same order', () => {
+  fc.assert(
+    fc.property(fc.array(operations, { maxLength: 8 }), u16, fc.nat(), waits, (list, slot, timeoutMs, waited) => {
+      const asked = decodeRequest(KIND_TRANSACTION, encodeRequest(KIND_TRANSACTION, list, slot, timeoutMs, waited))
+      assert.equal(
+        { ...asked, operations: asked.operations.map(meaning) },
+        { kind: KIND_TRANSACTION, slot, timeoutMs, ...waited, operations: list.map(meaning) },
+      )
+    }),
+  )
+})
+
+test('a passed time limit becomes 0, and fractions are rounded down', () => {
+  for (const [given, read] of [
+    [-5, 0],
+    [0, 0],
+    [4.9, 4],
+  ] as const) {
+    assert.is(decodeRequest(KIND_OPERATION, encodeRequest(KIND_OPERATION, [new Operation()], 0, given)).timeoutMs, read)
+    assert.is(decodeRequest(KIND_TRANSACTION, encodeRequest(KIND_TRANSACTION, [], 0, given)).timeoutMs, read)
+  }
+})
+
+test('an outcome is decoded as it was encoded', () => {
+  fc.assert(
+    fc.property(fc.array(outcomes, { minLength: 1, maxLength: 4 }), (list) => {
+      const writer = new ByteWriter()
+      for (const { outcome } of list) writeOutcome(writer, outcome)
+      const reader = new ByteReader(writer.toBuffer())
+      for (const { outcome, entry } of list) {
+        const back = readOutcome(reader)
+        assert.equal({ ...back, entry: null }, { ...outcome, entry: null })
+        assert.equal(back.entry === null ? null : read(back.entry), entry)
+      }
+      assert.is(reader.remaining, 0)
+    }),
+  )
+})
+
+test('an unknown error code becomes INTERNAL', () => {
+  for (const name of ['FROM_TOMORROW', 'toString', '__proto__', 'constructor', '']) {
+    const answer = new ByteWriter().text(name).block(Buffer.from('x')).toBuffer()
+    assert.equal(decodeError(new ByteReader(answer)), { code: 'INTERNAL', message: 'x' }, name)
+  }
+})
+
+test('an invalid expiry or expiry mode is malformed', () => {
+  for (const expiryMs of [Number.NaN, Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY, 2 ** 47 + 1, -(2 ** 48)]) {
+    const operation = new Operation().reset(OPERATION_SET).setKey(Buffer.from('k')).setExpiry(EXPIRY_AT, expiryMs)
+    assert.throws(() => decodeRequest(KIND_OPERATION, encodeRequest(KIND_OPERATION, [operation], 1, 5)), malformed, `${expiryMs}`)
+  }
+  const operation = new Operation().reset(OPERATION_SET).setKey(Buffer.from('k')).setExpiry(EXPIRY_AT, 5)
+  const body = encodeRequest(KIND_OPERATION, [operation], 1, 5)
+  const at = body.indexOf(EXPIRY_AT, 11)
+  for (const mode of [EXPIRY_NONE, 4, 255]) {
+    body[at] = mode
+    assert.throws(() => decodeRequest(KIND_OPERATION, body), malformed, `mode ${mode}`)
+  }
+})
+
+test('an offset above 32 bits is decoded as one that is out of range', () => {
+  for (const offset of [2 ** 32 - 1, 2 ** 32, 2 ** 32 + 5, 2 ** 53]) {
+    const operation = new Operation().reset(OPERATION_SET).setKey(Buffer.from('k'))
+    operation.offset = offset
+    assert.is(decodeRequest(KIND_OPERATION, encodeRequest(KIND_OPERATION, [operation], 1, 5)).operations[0]?.offset, 2 ** 32 - 1)
+  }
+})
+
+test('a request for slots is decoded as it was encoded', () => {
+  fc.assert(
+    fc.property(fc.record<CursorQuery>({ cursor: u32, count: u32, database: fc.integer({ min: 0, max: 15 }) }, plain), (request) =>
+      assert.equal(readCursorScan(readerOf((writer) => writeCursorScan(writer, request))), request),
+    ),
+  )
+})
+
+test('a scan is decoded as it was encoded', () => {
+  fc.assert(fc.property(scans, (scan) => assert.equal(readScan(readerOf((writer) => writeScan(writer, scan))), scan)))
+})
+
+test('an error keeps its message, and an unknown code becomes INTERNAL', () => {
+  for (const code of Object.keys(ERRORS) as ErrorCode[]) {
+    const reader = new ByteReader(encodeError(code, `why: ${code} ☹`))
+    assert.is(reader.u8(), ANSWER_ERROR)
+    assert.equal(decodeError(reader), { code, message: `why: ${code} ☹` })
+  }
+  const unknown = new ByteWriter().text('FROM_TOMORROW').block(Buffer.from('x')).toBuffer()
+  assert.equal(decodeError(new ByteReader(unknown)), { code: 'INTERNAL', message: 'x' })
+})
+
+test('a page is decoded as it was encoded, with or without values, and its entries own their bytes', () => {
+  const entries = [held('a', 'one'), held('b', ''), held('\xff\x00', 'three')].map((each) => fill(new Entry(), each))
+  for (const scannedTo of [null, Buffer.from('b'), Buffer.alloc(0)]) {
+    for (const values of [true, false]) {
+      const reader = readerOf((writer) => writePage(writer, { entries, scannedTo }, values))
+      const page = readPage(reader)
+      reader.buffer.fill(0)
+      assert.equal(page.scannedTo, scannedTo)
+      const wanted = entries.map(read).map((each) => (values ? each : { ...each, value: '' }))
+      assert.equal(page.entries.map(read), wanted)
+    }
+  }
+})
+
+test('a message that is truncated at any byte is malformed', () => {
+  const operation = new Operation().reset(OPERATION_SET).setKey(Buffer.from('key')).setValue(Buffer.from('value')).setExpiry(EXPIRY_IN, 5)
+  operation.condition = IF_VERSION
+  operation.offset = 7
+  operation.setVersion(1, 2, 'writer')
+  const entry = fill(new Entry(), held('a', 'one'))
+  const outcome: Outcome = {
+    error: 'OVERFLOW',
+    existed: true,
+    written: true,
+    entry,
+    length: 3,
+    idleMs: 4,
+    frequency: 5,
+    ms: 6,
+    counter: 7,
+    writer: 'w',
+  }
+  const told = new ByteWriter()
+  writeOutcome(told, outcome)
+  const scan: ScanQuery = { prefix: Buffer.from('p'), suffix: Buffer.from('s'), after: Buffer.from('a'), values: true }
+  const page = { entries: [fill(new Entry(), held('a', 'one'))], scannedTo: Buffer.from('b') }
+  const cursorScan = (body: Buffer): unknown => readCursorScan(new ByteReader(body))
+  const cases: readonly (readonly [Buffer, (body: Buffer) => unknown])[] = [
+    [encodeRequest(KIND_OPERATION, [operation], 9, 5000), (body) => decodeRequest(KIND_OPERATION, body)],
+    [encodeRequest(KIND_TRANSACTION, [operation, operation], 9, 5000), (body) => decodeRequest(KIND_TRANSACTION, body)],
+    [told.toBuffer(), (body) => readOutcome(new ByteReader(body))],
+    [readerOf((writer) => writeCursorScan(writer, { cursor: 2, count: 3, database: 0 })).buffer, cursorScan],
+    [readerOf((writer) => writeScan(writer, scan)).buffer, (body) => readScan(new ByteReader(body))],
+    [readerOf((writer) => writePage(writer, page, true)).buffer, (body) => readPage(new ByteReader(body))],
+    [encodeError('BUSY', 'why').subarray(1), (body) => decodeError(new ByteReader(body))],
+  ]
+  for (const [whole, decode] of cases) {
+    // The previous release does not send the last field.
+    const optionalBytes = decode === cursorScan ? 1 : 0
+    for (let length = 0; length < whole.length; length++)
+      if (length !== whole.length - optionalBytes) assert.throws(() => decode(whole.subarray(0, length)), malformed, `${length} bytes`)
+  }
+})
+
+test('a page with a count of four billion entries ends with its data', () => {
+  assert.throws(() => readPage(new ByteReader(new ByteWriter().u8(0).u32(0xffffffff).toBuffer())), malformed)
+})
+
+test('a length never exceeds the received data', () => {
+  const operation = new Operation().reset(OPERATION_SET).setKey(Buffer.from('key')).setValue(Buffer.from('value'))
+  const single = encodeRequest(KIND_OPERATION, [operation], 9, 5000)
+  const many = encodeRequest(KIND_TRANSACTION, [operation], 9, 5000)
+  const outcome = new ByteWriter()
+  writeOutcome(outcome, { ...new NoOutcome(), entry: fill(new Entry(), held('a', 'one')) })
+  const cases: readonly (readonly [Buffer, (body: Buffer) => unknown])[] = [
+    [single, (body) => decodeRequest(KIND_OPERATION, body)],
+    [many, (body) => decodeRequest(KIND_TRANSACTION, body)],
+    [outcome.toBuffer(), (body) => readOutcome(new ByteReader(body))],
+  ]
+  for (const [whole, decode] of cases) {
+    for (let at = 0; at + 4 <= whole.length; at++) {
+      const body = Buffer.from(whole)
+      body.writeUInt32BE(0xffffffff, at)
+      const before = process.memoryUsage().arrayBuffers
+      try {
+        decode(body)
+      } catch (error) {
+        assert.ok(malformed(error as Error), `four large bytes at ${at}: ${error}`)
+      }
+      assert.ok(process.memoryUsage().arrayBuffers - before < 16 * 1024 * 1024, `four large bytes at ${at}`)
+    }
+  }
+})
+
+test.run()

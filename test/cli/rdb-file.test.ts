@@ -1,0 +1,152 @@
+/** Reads files that redis-server has written, and stores their entries in Jackdaw. */
+import { readFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { readEntries } from '../../src/cli/dump-entries.ts'
+import type { DumpEntry } from '../../src/cli/dump-line.ts'
+import { UsageError } from '../../src/cli/exit-code.ts'
+import { typeNameOf } from '../../src/cli/rdb-file.ts'
+import type { Command } from '../../src/client/index.ts'
+import { crc64 } from '../../src/lib/crc64.ts'
+import { redisVersion } from '../support/redis-server.ts'
+import { Peer } from './peer.ts'
+
+const test = suite('cli: RDB files')
+
+const numbers = (count: number): number[] => Array.from({ length: count }, (_, i) => i)
+const LONG = 'compressed '.repeat(2000)
+
+/** Redis has up to three encodings for each type, by size and content. */
+const VALUES: readonly Command[] = [
+  ['SET', 'string', 'text'],
+  ['SET', LONG.slice(0, 900), LONG],
+  ...[0, -1, 200, -70_000, 2 ** 40].map((number) => ['SET', `number ${number}`, number]),
+  ['SET', '123', 'a key that is a number'],
+  ['RPUSH', 'short list', 'a', 'b', 7, -300_000],
+  ['RPUSH', 'long list', ...numbers(3000), LONG, 'x'.repeat(9000)],
+  // Larger than an argument may be, also when it is compressed.
+  [
+    'RPUSH',
+    'huge list',
+    ...numbers(400).map((item) =>
+      numbers(250)
+        .map((i) => Math.sqrt(250 * item + i + 0.5))
+        .join(''),
+    ),
+  ],
+  ['SADD', 'numbers', 1, 2, 3],
+  ['SADD', 'large numbers', ...numbers(600).map((number) => number * 2 ** 40)],
+  ['SADD', 'short set', 'a', 'b'],
+  ['SADD', 'long set', ...numbers(1000).map((number) => `member ${number}`)],
+  ['HSET', 'short hash', 'a', 1, 'b', 'two'],
+  ['HSET', 'long hash', ...numbers(2000).map((number) => `${number} field or value`)],
+  ['ZADD', 'short sorted set', 1.5, 'a', '-inf', 'b', 3, 'c'],
+  ['ZADD', 'long sorted set', ...numbers(2000).flatMap((number) => [number / 7, `member ${number}`])],
+  ['ZADD', 'infinite', 'inf', 'a', ...numbers(500).flatMap((number) => [number, `member ${number}`])],
+  ['PEXPIRE', 'string', 500_000],
+  ['PEXPIRE', 'long list', 600_000],
+]
+
+async function* chunksOf(bytes: Buffer, size: number): AsyncGenerator<Buffer> {
+  for (let at = 0; at < bytes.length; at += size) yield bytes.subarray(at, at + size)
+}
+
+async function read(bytes: Buffer, { size = 65_536, nowMs = 0 } = {}): Promise<DumpEntry[] | string> {
+  const entries: DumpEntry[] = []
+  try {
+    for await (const entry of readEntries(chunksOf(bytes, size), nowMs)) entries.push(entry)
+  } catch (error) {
+    assert.instance(error, UsageError)
+    return (error as Error).message
+  }
+  return entries
+}
+
+/** The entries without their TTLs, which differ by the time that has passed. */
+function contentOf(lines: string): string[] {
+  return lines
+    .replace(/,"ttlMs":\d+/g, '')
+    .split('\n')
+    .sort()
+}
+
+if (redisVersion() !== null) {
+  test('a dump.rdb has the same entries as the server that wrote it', async () => {
+    const [redis, copied, imported] = [await Peer.redis(), await Peer.jackdaw(), await Peer.jackdaw()]
+    try {
+      for (const database of [0, 9]) await redis.client(database).pipeline(VALUES)
+      await redis
+        .client()
+        .pipeline([
+          ['XADD', 'stream', '*', 'a', 'b'],
+          ['XGROUP', 'CREATE', 'stream', 'group', 0],
+          ['XREADGROUP', 'GROUP', 'group', 'consumer', 'STREAMS', 'stream', '>'],
+          ['SET', 'gone', 'x', 'PX', 1],
+          ['FUNCTION', 'LOAD', "#!lua name=f\nredis.register_function('f', function() return 1 end)"],
+          ['SAVE'],
+        ])
+      const file = await readFile(join(redis.folder, 'dump.rdb'))
+      const keys = 2 * (VALUES.length - 2)
+      assert.equal(await imported.load(file), [keys, { stream: 1 }])
+      await copied.load(await redis.lines())
+      assert.equal(contentOf(await imported.lines()), contentOf(await copied.lines()))
+      const ttlMs = await imported.client(9).ttl('long list')
+      assert.ok(ttlMs !== null && ttlMs > 500_000 && ttlMs <= 600_000, `${ttlMs}`)
+
+      const nowMs = Date.now()
+      const entries = await read(file, { nowMs })
+      assert.equal(await read(file, { nowMs, size: 7 }), entries, 'in any chunks')
+      assert.is((await read(file, { nowMs: nowMs + 550_000 })).length, entries.length - 2, 'without expired entries')
+      for (let length = 9; length < file.length; length += 4999)
+        assert.match(String(await read(file.subarray(0, length))), /^the RDB file is damaged/)
+      const damaged = Buffer.from(file)
+      damaged[file.indexOf('text')] = 0
+      assert.match(String(await read(damaged)), 'its checksum is wrong')
+      assert.match(String(await read(Buffer.concat([file, Buffer.from('*1')]))), 'more data follow after its end')
+    } finally {
+      for (const peer of [redis, copied, imported]) await peer.close()
+    }
+  })
+}
+
+/** A file with one key and a value in hexadecimal digits. */
+function fileOf(magic: string, value: string): Buffer {
+  const bytes = Buffer.concat([Buffer.from(magic), Buffer.from(`${value.slice(0, 2)}016b${value.slice(2)}ff`, 'hex')])
+  return Buffer.concat([bytes, crc64(bytes)])
+}
+
+test('a compressed string that claims a terabyte is damaged, and no memory is allocated for it', async () => {
+  assert.is(await read(fileOf('REDIS0011', '00c302810000010000000000' + '0041')), 'the RDB file is damaged: LZF data are too short')
+})
+
+test('a string that claims an exabyte is damaged, and the file is not read any further', async () => {
+  assert.is(await read(fileOf('REDIS0011', '00811000000000000000')), 'the RDB file is damaged: it has a value of more than 512 MiB')
+})
+
+test('types that Jackdaw does not have are skipped and named', async () => {
+  for (const [magic, value, name] of [
+    ['REDIS0011', '07810102030405060708020505017804000000000000000000', 'module value'],
+    ['REDIS0012', '1800000000000000010200016101620501630164', 'hash with expiring fields'],
+    ['REDIS0012', '1900000000000000010161', 'hash with expiring fields'],
+    // Written by Redis 8.8: with ids of producers, and with a consumer group.
+    [
+      'REDIS0014',
+      '1b0110000001a2a69c566c0000000000000000c3293311330000001400030100010101816102000102200a05000181620204600a2015c00a0002600a0101ff0381000001a2a69c566c0281000001a2a69c566c0000000300406440640202703201046969643381000001a2a69c566c020870726f647563657202046969643181000001a2a69c566c00046969643281000001a2a69c566c010300',
+      'stream',
+    ],
+    [
+      'REDIS0014',
+      '1b01100000000000000001000000000000000128280000000f00020100010101816102000102010001000181620204010201010100018162020401ff020201010100000201016702010202000000000000000100000000000000016c569ca6a201000001000000000000000200000000000000016c569ca6a2010000010101636c569ca6a20100006c569ca6a20100000200000000000000010000000000000001000000000000000200000000000000010040644064000000',
+      'stream',
+    ],
+    ['VALKEY080', '160101610162ffffffffffffffff', 'hash with expiring fields'],
+  ] as const) {
+    const [entry, ...others] = (await read(fileOf(magic, value))) as DumpEntry[]
+    assert.equal([entry?.key.toString(), others], ['k', []], value)
+    assert.is(typeNameOf(entry?.value as Buffer), name)
+  }
+  assert.match(String(await read(fileOf('REDIS0099', '63'))), 'the RDB file has version 99 and a part of the unknown type 99')
+})
+
+test.run()

@@ -1,0 +1,155 @@
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import {
+  Collection,
+  CommandRunner,
+  HASH_DELETE,
+  HASH_SET,
+  LIST_POP_LEFT,
+  LIST_PUSH_RIGHT,
+  SET_ADD,
+  SET_REMOVE,
+  SORTED_SET_ADD,
+  SORTED_SET_REMOVE,
+  writeDouble,
+  writeString,
+} from '../../src/collections/index.ts'
+import { ByteWriter } from '../../src/lib/bytes.ts'
+import { Entry } from '../../src/lib/entry.ts'
+import { type CollectionKind, VALUE_HASH, VALUE_LIST, VALUE_SET, VALUE_SORTED_SET } from '../../src/lib/item.ts'
+import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
+
+const test = suite('refused changes')
+
+/** Encodes a command. Numbers are doubles. */
+function command(code: number, values: readonly (number | string)[]): Buffer {
+  const writer = new ByteWriter().u8(code)
+  for (const value of values) {
+    if (typeof value === 'number') writeDouble(writer, value)
+    else writeString(writer, Buffer.from(value))
+  }
+  return writer.toBuffer()
+}
+
+/** A value in a store that can refuse to replace it. */
+class Stored {
+  #value: Buffer | null = null
+  readonly #entry = new Entry()
+  readonly #runner = new CommandRunner()
+  changedInPlace = 0
+  refused = 0
+
+  constructor(kind: CollectionKind) {
+    this.#entry.kind = kind
+  }
+
+  /** Returns whether the command was executed. */
+  run(bytes: Buffer, refuses: boolean): boolean {
+    const value = this.#value
+    const former = value === null ? null : Buffer.from(value)
+    assert.is(this.#runner.run(bytes, 0, bytes.length, value === null ? null : this.#entry.setValue(value)), null)
+    const { changed, collection } = this.#runner
+    if (!changed) return true
+    if (collection.buffer === value) {
+      this.changedInPlace++
+      if (collection.length === 0) this.#value = null
+      return true
+    }
+    if (former !== null && value !== null) assert.ok(former.equals(value), 'the stored value changes only if nothing is moved')
+    if (refuses) this.refused++
+    else this.#value = collection.length === 0 ? null : Buffer.from(collection.buffer.subarray(collection.start, collection.end))
+    return !refuses
+  }
+
+  get bytes(): number {
+    return this.#value?.length ?? 0
+  }
+
+  /** Returns the keys with their values. */
+  get items(): [key: string, value: string | number][] {
+    if (this.#value === null) return []
+    const { buffer, items, kind } = new Collection().open(this.#value, 0, this.#value.length)
+    const found: [string, string | number][] = []
+    for (let more = items.first(); more; more = items.next()) {
+      const key = buffer.toString('latin1', items.keyStart, items.keyEnd)
+      if (kind === VALUE_SORTED_SET) found.push([key, buffer.readDoubleLE(items.valueStart)])
+      else found.push([key, items.hasValues ? buffer.toString('latin1', items.valueStart, items.valueEnd) : ''])
+    }
+    return found
+  }
+}
+
+const KINDS: { name: string; kind: CollectionKind; add: number; remove: number }[] = [
+  { name: 'list', kind: VALUE_LIST, add: LIST_PUSH_RIGHT, remove: LIST_POP_LEFT },
+  { name: 'set', kind: VALUE_SET, add: SET_ADD, remove: SET_REMOVE },
+  { name: 'hash', kind: VALUE_HASH, add: HASH_SET, remove: HASH_DELETE },
+  { name: 'sorted set', kind: VALUE_SORTED_SET, add: SORTED_SET_ADD, remove: SORTED_SET_REMOVE },
+]
+
+for (const { name, kind, add, remove } of KINDS) {
+  test(`a ${name} stays as it was when the store has no memory for a change`, () => {
+    const random = new SeededRandom(kind)
+    const stored = new Stored(kind)
+    const model = new Map<string, string | number>()
+    const padding = (): string => 'x'.repeat(random.next() < 0.03 ? randomBelow(random, 4000) : randomBelow(random, 20))
+    for (let step = 0; step < 3000; step++) {
+      const refuses = step > 300 && random.next() < 0.8
+      const count = 1 + randomBelow(random, random.next() < 0.1 ? 100 : 4)
+      if (random.next() < (step < 2000 ? 0.7 : 0.3)) {
+        const items = Array.from({ length: count }, (_, i): [string, string | number] => {
+          // The elements of the list are all different.
+          const key =
+            kind === VALUE_LIST ? `${step}:${i}:${padding()}` : `${randomBelow(random, 5000)}`.padEnd(randomBelow(random, 30), 'y')
+          return [key, kind === VALUE_HASH ? padding() : kind === VALUE_SORTED_SET ? randomBelow(random, 1000) : '']
+        })
+        const args = kind === VALUE_HASH || kind === VALUE_SORTED_SET ? items.flat() : items.map(([key]) => key)
+        if (stored.run(command(add, kind === VALUE_SORTED_SET ? ['0', ...args] : args), refuses)) {
+          for (const [key, value] of items) model.set(key, value)
+        }
+      } else {
+        const keys = kind === VALUE_LIST ? [...model.keys()].slice(0, count) : [...model.keys()].filter(() => random.next() < count / 100)
+        if (stored.run(command(remove, kind === VALUE_LIST ? [String(count)] : keys), refuses)) for (const key of keys) model.delete(key)
+      }
+      if (step % 100 === 0) assert.equal(stored.items.sort(), [...model].sort(), `step ${step}`)
+    }
+    assert.ok(stored.refused > 100, `${stored.refused} refused`)
+    assert.ok(stored.changedInPlace > 100, `${stored.changedInPlace} changed in place`)
+  })
+}
+
+/** FNV-1a, as in `sequence.ts`. */
+function hashOf(text: string, from: number): number {
+  let hash = from
+  for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)
+  return hash
+}
+
+/** Returns 2^n members with the same hash: each part has two forms that lead to the same state. */
+function equalHashes(parts: number): string[] {
+  let members = ['']
+  let state = 0x811c9dc5 | 0
+  for (let part = 0; part < parts; part++) {
+    const seen = new Map<number, string>()
+    for (let i = 0; ; i++) {
+      const text = Math.imul(i, 0x9e3779b1).toString(36).padStart(7, '0')
+      const next = hashOf(text, state)
+      const other = seen.get(next)
+      seen.set(next, text)
+      if (other === undefined) continue
+      members = members.flatMap((member) => [member + text, member + other])
+      state = next
+      break
+    }
+  }
+  return members
+}
+
+test('members with equal hashes are seldom copied', () => {
+  const stored = new Stored(VALUE_SET)
+  const members = equalHashes(11)
+  for (let i = 0; i < members.length; i += 4) stored.run(command(SET_ADD, members.slice(i, i + 4)), false)
+  assert.is(stored.items.length, members.length)
+  assert.ok(stored.bytes < 8 * members.join('').length, `${stored.bytes} bytes`)
+})
+
+test.run()

@@ -1,0 +1,43 @@
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { CommandRunner, KEYS, SET_ADD, SET_ALL, SET_POP, writeString } from '../../src/collections/index.ts'
+import { ByteWriter } from '../../src/lib/bytes.ts'
+import { Entry } from '../../src/lib/entry.ts'
+import { VALUE_SET } from '../../src/lib/item.ts'
+
+const test = suite('sets')
+
+function command(code: number, ...strings: readonly (string | number)[]): Buffer {
+  const writer = new ByteWriter().u8(code)
+  for (const string of strings) writeString(writer, Buffer.from(String(string)))
+  return writer.toBuffer()
+}
+
+/** A copy of a set, as the primary or a replica has it. */
+class Copy {
+  #entry: Entry | null = null
+  readonly #commands = new CommandRunner()
+
+  /** Returns the results, and the command for replicas. */
+  run(bytes: Buffer): { readonly results: Buffer; readonly effect: Buffer } {
+    assert.is(this.#commands.run(bytes, 0, bytes.length, this.#entry), null)
+    const { buffer, start, end } = this.#commands.collection
+    if (this.#commands.changed) this.#entry = new Entry().setValue(Buffer.from(buffer.subarray(start, end)))
+    if (this.#entry !== null) this.#entry.kind = VALUE_SET
+    return { results: this.#commands.results.toBuffer(), effect: this.#commands.effect ?? bytes }
+  }
+}
+
+test('a replica removes the members that SPOP has chosen', () => {
+  const [primary, replica] = [new Copy(), new Copy()]
+  const members = Array.from({ length: 3000 }, (_, i) => `member:${i}`)
+  for (const copy of [primary, replica]) copy.run(command(SET_ADD, ...members))
+  for (const count of [1, 7, 500, 2000]) {
+    const { results, effect } = primary.run(command(SET_POP, KEYS, 12345, count))
+    assert.ok(results.length > 8 * count)
+    replica.run(effect)
+    assert.equal(replica.run(command(SET_ALL)).results, primary.run(command(SET_ALL)).results)
+  }
+})
+
+test.run()

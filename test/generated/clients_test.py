@@ -1,0 +1,117 @@
+"""Calls every route and method with the clients that openapi-python-client and protoc generated."""
+
+import importlib
+import os
+import pkgutil
+import unittest
+from io import BytesIO
+
+import grpc
+from grpc_health.v1 import health_pb2, health_pb2_grpc
+from http_client import Client, api
+from http_client.models import (
+    CreateKeyBody,
+    Pairs,
+    RegisterBody,
+    SetBase64Body,
+)
+from http_client.types import File
+from jackdaw.cache.v1 import cache_pb2 as cache
+from jackdaw.cache.v1 import cache_pb2_grpc
+from jackdaw.cluster.v1 import cluster_pb2, cluster_pb2_grpc
+
+BYTES = b"\xff\x00"
+
+
+class HttpTest(unittest.TestCase):
+    def setUp(self):
+        self.client = Client(base_url=os.environ["URL"])
+        self.called = set()
+
+    def call(self, name, *args, **kwargs):
+        """Returns the parsed body, or the headers if there is none."""
+        self.called.add(name)
+        module = importlib.import_module(f"http_client.api.{name}")
+        response = module.sync_detailed(*args, client=self.client, **kwargs)
+        self.assertLess(response.status_code, 300, response.content)
+        return response.headers if response.parsed is None else response.parsed
+
+    def test_every_route(self):
+        pairs = Pairs.from_dict({"a": 1, "b": [2]})
+        self.assertEqual(self.call("pairs.set_pairs", body=pairs, ttl="1h").set_, 2)
+        self.assertEqual(self.call("pairs.get_value", "b"), [2])
+        self.assertEqual(self.call("pairs.get_pairs", body=["a", "none"]).to_dict(), {"a": 1})
+        self.assertEqual(self.call("pairs.increment", "a", by=4), 5)
+        self.assertEqual(self.call("pairs.search", prefix="a"), ["a"])
+        self.assertEqual(self.call("pairs.search", prefix="a", values=True).to_dict(), {"a": 5})
+        self.assertEqual(self.call("pairs.get_all").to_dict(), {"a": 5, "b": [2]})
+        self.assertEqual(self.call("texts.invalidate", prefix="a", dryrun=True).keys, 1)
+        self.assertEqual(self.call("pairs.delete_keys", body=["a", "b", "none"]).deleted, 2)
+
+        self.call("texts.post_bytes", "k/1", body=File(payload=BytesIO(BYTES)))
+        self.assertEqual(self.call("texts.get_bytes", "k/1").payload.read(), BYTES)
+        self.call("texts.put_value", "k/1", body={"price": 6}, if_match="*")
+        self.assertEqual(self.call("pairs.get_value", "k/1"), {"price": 6})
+        self.assertIn("etag", self.call("texts.patch_ttl", "k/1", ttl="5m"))
+        self.assertIn("x-jackdaw-ttl-ms", self.call("texts.get_bytes_head", "k/1"))
+        self.call("texts.delete_value", "k/1")
+
+        created = self.call("keys.create_key", body=CreateKeyBody(key="k", value=1))
+        self.assertEqual(created.value, 1)
+        self.assertEqual(self.call("keys.get_key", "k").to_dict(), {"key": "k", "value": 1})
+        self.assertTrue(self.call("keys.explain", "k").to_dict())
+        self.call("keys.delete_key", "k")
+        self.call("base64.set_base_64", "k", body=SetBase64Body(value="/wA="))
+        self.assertEqual(self.call("base64.get_base_64", "k").value, "/wA=")
+        self.assertTrue(self.call("base64.delete_base_64", "k").deleted)
+
+        report = self.call("cluster.cluster", ranges=True)
+        self.assertEqual([report.members[0].state, report.unserved_slots], ["alive", 0])
+        self.assertTrue(report.members[0].figures.ready)
+        gossip = report.members[0].addresses.gossip
+        self.assertEqual(self.call("cluster.register", body=RegisterBody(address=gossip)).state, "member")
+        self.call("texts.flush")
+        self.call("texts.post_flush")
+        for name in ["live", "ping", "ready", "readiness"]:
+            self.assertEqual(self.call(f"probes.{name}"), "OK")
+
+        # The others have no data, or end the member.
+        skipped = ("_head", "cluster.unregister")
+        packages = [name for _, name, _ in pkgutil.iter_modules(api.__path__) if name not in ("console", "documents")]
+        for package in packages:
+            path = [f"{api.__path__[0]}/{package}"]
+            for _, name, _ in pkgutil.iter_modules(path):
+                if not f"{package}.{name}".endswith(skipped):
+                    self.assertIn(f"{package}.{name}", self.called)
+
+
+class GrpcTest(unittest.TestCase):
+    def test_every_method(self):
+        channel = grpc.insecure_channel(os.environ["GRPC"])
+        stub = cache_pb2_grpc.CacheStub(channel)
+        version = stub.Set(cache.SetRequest(key=BYTES, value=b"1", ttl_ms=60_000)).version
+        self.assertEqual(stub.Get(cache.GetRequest(key=BYTES)).version, version)
+        stub.Set(cache.SetRequest(key=BYTES, value=b"2", if_version=version))
+        self.assertEqual(stub.Increment(cache.IncrementRequest(key=BYTES, by=2**53)).value, 2**53 + 2)
+        stub.Expire(cache.ExpireRequest(key=BYTES))
+        self.assertEqual(stub.Get(cache.GetRequest(key=BYTES)).expires_at_ms, 0)
+        stub.SetMany(cache.SetManyRequest(pairs=[cache.Pair(key=b"a", value=b"x"), cache.Pair(key=b"b", value=b"y")]))
+        entries = stub.GetMany(cache.GetManyRequest(keys=[b"b", b"none", b"a"])).entries
+        self.assertEqual([entry.value for entry in entries], [b"y", b"x"])
+        found = [entry.key for page in stub.Search(cache.SearchRequest(prefix=b"a")) for entry in page.entries]
+        self.assertEqual(found, [b"a"])
+        self.assertEqual(stub.DeleteMany(cache.DeleteManyRequest(keys=[b"a", b"b", b"none"])).deleted, 2)
+        self.assertTrue(stub.Delete(cache.DeleteRequest(key=BYTES)).existed)
+        self.assertEqual(list(stub.Flush(cache.FlushRequest()).unreached), [])
+
+        cluster = cluster_pb2_grpc.ClusterStub(channel)
+        member = cluster.Describe(cluster_pb2.DescribeRequest()).members[0]
+        self.assertTrue(cluster.Register(cluster_pb2.RegisterRequest(address=member.addresses.gossip)).met)
+
+        health = health_pb2_grpc.HealthStub(channel)
+        status = health.Check(health_pb2.HealthCheckRequest(service="jackdaw.cache.v1.Cache")).status
+        self.assertEqual(status, health_pb2.HealthCheckResponse.SERVING)
+
+
+if __name__ == "__main__":
+    unittest.main(verbosity=2)

@@ -1,0 +1,146 @@
+/** The web console of a real member in a real browser. Without Chromium, the tests are skipped. */
+// deadline: 240 s
+import { readFileSync } from 'node:fs'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import type { KeyExplanation } from '../../src/gateway/key-facts.ts'
+import { Browser, browserPath } from '../support/browser.ts'
+import { call } from '../support/http-client.ts'
+import { kill, type LoneMember, startLoneMember } from '../support/lone-member.ts'
+
+interface Context {
+  member: LoneMember
+  browser: Browser
+  url: string
+}
+
+const installed = browserPath()
+const test = suite<Context>('integration: console')
+const AXE = readFileSync(new URL(import.meta.resolve('axe-core')), 'utf8')
+
+/** What axe finds in the page, with the first element of each rule. */
+async function violations(browser: Browser): Promise<unknown> {
+  await browser.evaluate(`${AXE}; null`)
+  return browser.evaluate(
+    'axe.run().then(({ violations }) => violations.map(({ id, nodes }) => [id, nodes[0].html, nodes[0].failureSummary]))',
+  )
+}
+
+if (installed === null) {
+  test('Chromium is not installed, so the console is not tested', () => {
+    assert.is(browserPath(), null)
+  })
+} else {
+  test.before(async (context) => {
+    context.member = await startLoneMember()
+    context.browser = await Browser.start(installed)
+    context.url = `http://127.0.0.1:${context.member.ports.http}`
+  })
+
+  test.after(async ({ browser, member }) => {
+    await browser?.close()
+    await kill(member)
+  })
+
+  test('a browser that opens / sees whether every key is served', async ({ browser, url, member }) => {
+    await browser.open(url)
+    await browser.until('document.querySelector("h1") !== null')
+    assert.is(await browser.evaluate('location.pathname'), '/console')
+    assert.equal(await browser.texts('h1'), ['Every key is served.'])
+    assert.match((await browser.texts('tbody tr')).join(), /lone\s+Ready/)
+    assert.match((await browser.texts('pre')).join(), `redis-cli -h 127.0.0.1 -p ${member.ports.resp} SET hello world`)
+  })
+
+  test('axe finds no violations, in light and dark, wide and narrow', async ({ browser }) => {
+    for (const [width, height] of [
+      [1440, 900],
+      [390, 844],
+    ] as const) {
+      await browser.resize(width, height)
+      for (const theme of ['light', 'dark']) {
+        await browser.evaluate(`document.documentElement.dataset.theme = '${theme}'`)
+        assert.equal(await violations(browser), [], `${width} ${theme}`)
+      }
+      assert.ok(await browser.evaluate('document.documentElement.scrollWidth <= innerWidth'), `${width}: the page is too wide`)
+    }
+    await browser.resize(1280, 1600)
+  })
+
+  test('Keys finds keys while typing, and shows hostile ones as text', async ({ browser, url, member }) => {
+    const { http } = member.ports
+    const hostile = '<img src=x onerror=alert(1)>'
+    const pairs = { [hostile]: '<script>alert(2)</script>', 'cart:1': { items: [1, 2] }, 'cart:2': 'text', 'user:1': 1 }
+    await call(http, '/set?ttl=1h', { body: JSON.stringify(pairs) })
+    await browser.open(`${url}/console#keys/cart:`)
+    await browser.until('document.querySelectorAll(".list div").length === 2')
+    assert.match((await browser.texts('.found')).join(), '2 keys starting with cart:')
+    await browser.type('input[type=search]', '<img')
+    await browser.until('document.querySelectorAll(".list div").length === 1')
+    await browser.click('.list div')
+    await browser.until('document.querySelector(".value pre") !== null')
+    assert.equal(await browser.texts('.keyname'), [hostile])
+    assert.equal(await browser.texts('.value pre'), ['<script>alert(2)</script>'])
+    assert.equal(await violations(browser), [])
+  })
+
+  test('an edited value keeps its type and its TTL, and does not replace a newer one', async ({ browser, member }) => {
+    const { http } = member.ports
+    const edit = async (text: string): Promise<void> => {
+      await browser.click('.head .actions .btn')
+      await browser.type('textarea', text)
+      await browser.click('.head .main')
+    }
+    await browser.type('input[type=search]', 'cart:1')
+    await browser.until('document.querySelector(".list div")?.innerText.includes("cart:1")')
+    await browser.click('.list div')
+    await browser.until('document.querySelector(".tree") !== null')
+    await edit('{"items":[3]}')
+    await browser.until('document.querySelector(".tree")?.innerText.includes("3")')
+    assert.is((await call(http, '/get/cart:1')).text, '{"items":[3]}')
+    const { value } = JSON.parse((await call(http, '/explain/cart:1')).text) as KeyExplanation
+    assert.is(value?.type, 'json')
+    assert.ok((value?.expiresInMs ?? 0) > 3_000_000)
+
+    await call(http, '/set', { body: '{"cart:1":"newer"}' })
+    await edit('{"items":[4]}')
+    await browser.until('document.querySelector("[role=alert]") !== null')
+    assert.match((await browser.texts('[role=alert]')).join(), 'somebody else has changed this key')
+    assert.is((await call(http, '/get/cart:1')).text, '"newer"')
+    browser.complaints.length = 0
+  })
+
+  test('all keys with a prefix are deleted after a preview of their number', async ({ browser, member }) => {
+    await browser.type('input[type=search]', 'cart:')
+    await browser.until('document.querySelectorAll(".list div").length === 2')
+    await browser.click('.found .danger')
+    assert.match((await browser.texts('dialog[open]')).join(), /Delete 2 keys\?.*cart:1\s+cart:2/s)
+    await browser.click('dialog[open] .main')
+    await browser.until('document.querySelectorAll(".list div").length === 0')
+    assert.is((await call(member.ports.http, '/search')).text, '["<img src=x onerror=alert(1)>","user:1"]')
+    await browser.type('input[type=search]', 'cart:1')
+    await browser.until('document.querySelector("button.more")?.innerText.includes("cart:1")')
+    await browser.click('button.more')
+    await browser.until('document.querySelector(".absent") !== null')
+    assert.match((await browser.texts('.absent')).join(), 'A client deleted it')
+  })
+
+  test('the page loads nothing from other hosts, and its policy allows no inline code', async ({ browser, url, member }) => {
+    assert.equal(
+      browser.asked.filter((asked) => !asked.startsWith(`${url}/`)),
+      [],
+    )
+    assert.equal(browser.complaints, [])
+    const policy = String((await call(member.ports.http, '/console')).headers['content-security-policy'])
+    assert.match(policy, "default-src 'none'; script-src 'self'; style-src 'self';")
+    assert.not.match(policy, /unsafe|\*/)
+    assert.is((await call(member.ports.http, '/console/..%2Fmain.tsx')).status, 404)
+  })
+
+  test('without a response, the page says how old its figures are', async ({ browser, member }) => {
+    await kill(member)
+    await browser.until('document.querySelector("h1").innerText.startsWith("No connection to 127.0.0.1")')
+    assert.match((await browser.texts('.verdict')).join(), /figures below are .* old.*Unknown/s)
+  })
+}
+
+test.run()

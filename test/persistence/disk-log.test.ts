@@ -1,0 +1,221 @@
+/** Persistence: what is on disk after power cuts, damage and failures. */
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { Entry, VALUE_STRING } from '../../src/lib/entry.ts'
+import { SILENT } from '../../src/lib/logger.ts'
+import { type Random, randomBelow, SeededRandom } from '../../src/lib/random.ts'
+import { DiskLog, type SyncMode } from '../../src/persistence/disk-log.ts'
+import { type Recovered, Recovery } from '../../src/persistence/recovery.ts'
+import { createStore, type Store } from '../../src/store/index.ts'
+import { FakeClock } from '../support/fake-clock.ts'
+import { FakeDisk } from './fake-disk.ts'
+
+const test = suite('persistence')
+const OWNER = { clusterId: 'c', name: 'm' }
+
+/** One process with a store and a log. */
+class Process {
+  readonly clock: FakeClock
+  readonly disk: FakeDisk
+  readonly store: Store
+  readonly log: DiskLog
+  readonly recovered: Recovered
+
+  private constructor(clock: FakeClock, disk: FakeDisk, store: Store, recovered: Recovered, sync: SyncMode) {
+    this.clock = clock
+    this.disk = disk
+    this.store = store
+    this.recovered = recovered
+    this.log = new DiskLog({ clock, disk, logger: SILENT, owner: OWNER, store, sync })
+    store.log = this.log
+  }
+
+  static async start(clock: FakeClock, disk: FakeDisk, sync: SyncMode = 'everysec'): Promise<Process> {
+    const store = createStore(
+      { maxMemoryBytes: 256 * 1024 * 1024, evictionPolicy: 'allkeys-lru', tombstoneMs: 900_000 },
+      new SeededRandom(1),
+    )
+    const recovery = new Recovery(store, clock)
+    // Recovery gives other events their turn.
+    const turns = setInterval(() => clock.advance(0), 0)
+    const recovered = await recovery.run(disk, OWNER)
+    clearInterval(turns)
+    return new Process(clock, disk, store, recovered, sync)
+  }
+
+  write(key: string, value: string | null, ms: number): void {
+    const entry = new Entry().setKey(Buffer.from(key)).setVersion(ms, 0, 'm')
+    entry.kind = VALUE_STRING
+    entry.tombstone = value === null
+    if (value !== null) entry.setValue(Buffer.from(value))
+    assert.is(this.store.apply(entry, 1), 'applied')
+    this.log.commit()
+  }
+
+  versionOf(key: string): number {
+    const found = new Entry()
+    return this.store.peek(Buffer.from(key), 0, key.length, found) ? found.ms : 0
+  }
+}
+
+function key(random: Random): string {
+  return `key:${randomBelow(random, 300)}`
+}
+
+test('everything that was synced survives power cuts at any time, and nothing older returns', async () => {
+  for (let seed = 1; seed <= 40; seed++) {
+    const random = new SeededRandom(seed)
+    let clock = new FakeClock()
+    let current = await Process.start(clock, new FakeDisk(clock))
+    let ms = 0
+    for (let cut = 0; cut < 3; cut++) {
+      /** By key: the last version, and the last one that was written two seconds before the cut. */
+      const written = new Map<string, number>()
+      const synced = new Map<string, number>()
+      for (let step = 0, steps = randomBelow(random, 600); step < steps; step++) {
+        const name = key(random)
+        current.write(name, random.next() < 0.3 ? null : 'x'.repeat(randomBelow(random, 300)), ++ms)
+        written.set(name, ms)
+        if (random.next() < 0.02) current.log.rewrite()
+        clock.advance(randomBelow(random, 5))
+      }
+      if (random.next() < 0.5) {
+        clock.advance(2100)
+        for (const [name, version] of written) synced.set(name, version)
+        for (let i = 0; i < 20; i++) {
+          const name = key(random)
+          current.write(name, 'later', ++ms)
+          written.set(name, ms)
+        }
+      }
+      const before = new Map([...Array(300).keys()].map((i) => [`key:${i}`, current.versionOf(`key:${i}`)]))
+      clock = new FakeClock()
+      current = await Process.start(clock, current.disk.afterPowerCut(clock, random))
+      for (const [name, version] of before) {
+        const found = current.versionOf(name)
+        assert.ok(found <= version, `seed ${seed}: ${name} has a version from nowhere`)
+        assert.ok(
+          found >= (synced.get(name) ?? 0),
+          `seed ${seed}, cut ${cut}: ${name} is back at ${found}, and ${synced.get(name)} was synced`,
+        )
+      }
+    }
+  }
+})
+
+test('invalidation rules survive, in the log and in a snapshot', async () => {
+  const clock = new FakeClock()
+  const process = await Process.start(clock, new FakeDisk(clock))
+  for (const name of ['user:1', 'user:2', 'cart:1']) process.write(name, 'v', 5)
+  process.store.invalidate({ scope: 'prefix', prefix: Buffer.from('user:'), ms: 9, counter: 1 }, 1)
+  process.write('user:2', 'v', 10)
+  for (const rewrites of [false, true]) {
+    if (rewrites) process.log.rewrite()
+    clock.advance(5000)
+    const after = await Process.start(new FakeClock(), process.disk.afterPowerCut(new FakeClock(), new SeededRandom(1)))
+    assert.equal(
+      ['user:1', 'user:2', 'cart:1'].map((name) => after.versionOf(name)),
+      [0, 10, 5],
+    )
+    assert.equal([...after.store.rules], [{ scope: 'prefix', prefix: Buffer.from('user:'), ms: 9, counter: 1 }])
+  }
+})
+
+test('with always, a write is on disk when it returns', async () => {
+  const clock = new FakeClock()
+  const process = await Process.start(clock, new FakeDisk(clock), 'always')
+  for (let i = 1; i <= 50; i++) process.write(`k${i}`, 'v', i)
+  const after = await Process.start(clock, process.disk.afterPowerCut(clock, new SeededRandom(1)))
+  for (let i = 1; i <= 50; i++) assert.is(after.versionOf(`k${i}`), i)
+})
+
+test('with always, an invalidation is on disk when it returns', async () => {
+  const clock = new FakeClock()
+  const process = await Process.start(clock, new FakeDisk(clock), 'always')
+  process.write('user:1', 'v', 5)
+  process.store.invalidate({ scope: 'prefix', prefix: Buffer.from('user:'), ms: 9, counter: 0 }, 1)
+  const after = await Process.start(clock, process.disk.afterPowerCut(clock, new SeededRandom(1)))
+  assert.is(after.versionOf('user:1'), 0)
+})
+
+test('a damaged part is skipped and counted, and what follows is read', async () => {
+  const clock = new FakeClock()
+  const process = await Process.start(clock, new FakeDisk(clock), 'always')
+  clock.advance(100)
+  for (let i = 1; i <= 50; i++) process.write(`k${i}`, 'some value', i)
+  const log = [...process.disk.files].find(([name]) => name.startsWith('log-'))
+  const bytes = log?.[1].bytes as Buffer
+  bytes.fill(0, bytes.length >> 1, (bytes.length >> 1) + 10)
+  const after = await Process.start(clock, new FakeDisk(clock, process.disk.files))
+  const missing = Array.from({ length: 50 }, (_, i) => after.versionOf(`k${i + 1}`)).filter((ms) => ms === 0).length
+  assert.ok(missing >= 1 && missing <= 2, `${missing} are missing`)
+  assert.is(after.recovered.damaged.size, 1)
+})
+
+test('a damaged file header loses no entries', async () => {
+  const clock = new FakeClock()
+  const process = await Process.start(clock, new FakeDisk(clock), 'always')
+  for (let i = 1; i <= 50; i++) process.write(`k${i}`, 'some value', i)
+  for (const [name, { bytes }] of process.disk.files) if (name.startsWith('log-')) bytes.fill(0, 0, 4)
+  const after = await Process.start(clock, new FakeDisk(clock, process.disk.files))
+  for (let i = 1; i <= 50; i++) assert.is(after.versionOf(`k${i}`), i)
+})
+
+test('the last change is on disk without another one after it', async () => {
+  for (let offset = 0; offset < 100; offset += 5) {
+    const clock = new FakeClock()
+    const process = await Process.start(clock, new FakeDisk(clock))
+    process.write('a', 'v', 1)
+    clock.advance(930 + offset)
+    process.write('b', 'v', 2)
+    clock.advance(2100)
+    const after = await Process.start(clock, process.disk.afterPowerCut(clock, new SeededRandom(1)))
+    assert.is(after.versionOf('b'), 2, `written after ${930 + offset} ms`)
+  }
+})
+
+test('after a full disk, a snapshot has what was not written', async () => {
+  const clock = new FakeClock()
+  const process = await Process.start(clock, new FakeDisk(clock))
+  clock.advance(100)
+  process.disk.isFull = true
+  process.write('a', 'v', 1)
+  clock.advance(1000)
+  assert.is(process.log.stats().failuresTotal, 1)
+  process.write('b', 'v', 2)
+  process.disk.isFull = false
+  clock.advance(12_000)
+  const after = await Process.start(clock, process.disk.afterPowerCut(clock, new SeededRandom(1)))
+  assert.is(after.versionOf('a'), 1)
+  assert.is(after.versionOf('b'), 2)
+})
+
+test('while the same keys are overwritten, the files have at most three times the size of the data', async () => {
+  const clock = new FakeClock()
+  const process = await Process.start(clock, new FakeDisk(clock))
+  const keys = 1000
+  const value = 'x'.repeat(100_000)
+  let most = 0
+  for (let ms = 1; ms <= 7 * keys; ms++) {
+    process.write(`k${ms % keys}`, value, ms)
+    clock.advance(7)
+    if (ms > keys) most = Math.max(most, process.disk.usedBytes)
+  }
+  assert.ok(process.log.stats().snapshotsTotal >= 4)
+  assert.ok(most < 3 * keys * value.length * 1.01, `${most} bytes`)
+})
+
+test('data of another member is refused', async () => {
+  const clock = new FakeClock()
+  const { disk } = await Process.start(clock, new FakeDisk(clock))
+  clock.advance(100)
+  const store = createStore({ maxMemoryBytes: 2 ** 26, evictionPolicy: 'allkeys-lru', tombstoneMs: 1 }, new SeededRandom(1))
+  try {
+    await new Recovery(store, clock).run(disk, { clusterId: 'c', name: 'other' })
+    assert.unreachable('it was read')
+  } catch (error) {
+    assert.is((error as Error).message, "the data belongs to the member 'm', not to 'other': set the name, or use another folder")
+  }
+})
+
+test.run()

@@ -1,0 +1,178 @@
+/**
+ * Collections: clients that change lists and hashes with `ack=replica`. Each run appends its number
+ * to a list, or sets a field of its own in a hash, and some delete a field again. So each number
+ * must be there exactly once, or not at all.
+ */
+import {
+  ACK_REPLICA,
+  OPERATION_READ_COLLECTION,
+  OPERATION_WRITE_COLLECTION,
+  Operation,
+  type Outcome,
+} from '../../../src/cache/operation.ts'
+import {
+  HASH_DELETE,
+  HASH_GET,
+  HASH_SET,
+  LIST_PUSH_RIGHT,
+  LIST_RANGE,
+  putString,
+  StringReader,
+  stringBytes,
+} from '../../../src/collections/index.ts'
+import type { CacheError } from '../../../src/lib/errors.ts'
+import { SeededRandom } from '../../../src/lib/random.ts'
+import type { Cluster } from '../../support/cluster.ts'
+import { ClientLoop, TIMEOUT_MS } from './client-loop.ts'
+import type { Clients } from './clients.ts'
+import type { Plan } from './plan.ts'
+import type { Trace } from './trace.ts'
+import type { Verdict } from './verdict.ts'
+
+const LISTS = ['list-0', 'list-1']
+const HASHES = ['hash-0', 'hash-1']
+/** So large that replicas soon get changes instead of whole values. */
+const VALUE = Buffer.alloc(60, 'v')
+
+type Fate = 'acknowledged' | 'refused' | 'unknown'
+
+interface Run {
+  readonly key: string
+  fate: Fate
+  /** Of the deletion of the field. */
+  deleted: Fate | null
+}
+
+interface Answer {
+  readonly error: CacheError | null
+  readonly strings: readonly (string | null)[]
+}
+
+interface CollectionsParts {
+  readonly clients: Clients
+  readonly trace: Trace
+  readonly verdict: Verdict
+}
+
+export class Collections {
+  readonly #plan: Plan
+  readonly #cluster: Cluster
+  readonly #parts: CollectionsParts
+  readonly #random: SeededRandom
+  readonly #loop: ClientLoop
+  /** The index is the number of the run. */
+  readonly #runs: Run[] = []
+
+  constructor(cluster: Cluster, plan: Plan, parts: CollectionsParts) {
+    this.#cluster = cluster
+    this.#plan = plan
+    this.#parts = parts
+    this.#random = new SeededRandom(plan.seed ^ 0xc0_11ec)
+    this.#loop = new ClientLoop(cluster, this.#random, () => this.#next())
+  }
+
+  start(): void {
+    if (this.#plan.collections) this.#loop.start()
+  }
+
+  stop(): void {
+    this.#loop.stop()
+  }
+
+  get idle(): boolean {
+    return this.#loop.idle
+  }
+
+  /** At rest. */
+  judge(): void {
+    if (!this.#plan.collections || this.#plan.kind === 'pressure') return
+    for (const key of LISTS)
+      this.#read(key, LIST_RANGE, [Buffer.from('0'), Buffer.from('-1')], (found) => {
+        for (const [number, run] of this.#runs.entries())
+          if (run.key === key) this.#judgeRun(number, run, found.filter((one) => one === String(number)).length)
+      })
+    for (const key of HASHES) {
+      const numbers = [...this.#runs.keys()].filter((number) => this.#runs[number]?.key === key)
+      const fields = numbers.map((number) => Buffer.from(String(number)))
+      this.#read(key, HASH_GET, fields, (found) => {
+        for (const [i, number] of numbers.entries()) this.#judgeRun(number, this.#runs[number] as Run, found[i] === null ? 0 : 1)
+      })
+    }
+    this.#cluster.runUntil(() => this.idle, 2 * TIMEOUT_MS, 'the collections to be read')
+  }
+
+  #read(key: string, code: number, strings: readonly Buffer[], judge: (found: readonly (string | null)[]) => void): void {
+    this.#ask(OPERATION_READ_COLLECTION, key, code, strings, (answer) => {
+      if (answer === null || answer.error !== null)
+        this.#parts.verdict.broken('one view', `${key} cannot be read at rest: ${answer?.error?.message}`)
+      else judge(answer.strings)
+    })
+  }
+
+  #judgeRun(number: number, { key, fate, deleted }: Run, count: number): void {
+    // After a partition, the newest version of each key wins.
+    const mayBeLost = !this.#plan.strict.oneExecutor || this.#parts.clients.memoryLost
+    const isLost = count === 0 && fate === 'acknowledged' && deleted === null && !mayBeLost
+    const isBack = count > 0 && deleted === 'acknowledged' && !mayBeLost
+    if (count > 1 || (count > 0 && fate === 'refused') || isLost || isBack)
+      this.#parts.verdict.broken('collections keep changes', `${fate} run ${number} (deletion ${deleted}) is ${count} times in ${key}`)
+  }
+
+  #next(): void {
+    const own = this.#runs.findIndex(({ key, fate, deleted }) => HASHES.includes(key) && fate === 'acknowledged' && deleted === null)
+    if (own >= 0 && this.#random.next() < 0.2) {
+      const run = this.#runs[own] as Run
+      run.deleted = 'unknown'
+      this.#write(run.key, HASH_DELETE, [Buffer.from(String(own))], (fate) => {
+        run.deleted = fate === 'refused' ? null : fate
+      })
+      return
+    }
+    const keys = [...LISTS, ...HASHES]
+    const run: Run = { key: keys[Math.floor(this.#random.next() * keys.length)] as string, fate: 'unknown', deleted: null }
+    const number = Buffer.from(String(this.#runs.push(run) - 1))
+    const isList = LISTS.includes(run.key)
+    this.#write(run.key, isList ? LIST_PUSH_RIGHT : HASH_SET, isList ? [number] : [number, VALUE], (fate) => {
+      run.fate = fate
+    })
+  }
+
+  #write(key: string, code: number, strings: readonly Buffer[], done: (fate: Fate) => void): void {
+    this.#ask(OPERATION_WRITE_COLLECTION, key, code, strings, (answer) => {
+      const error = answer?.error
+      const fate = error === null ? 'acknowledged' : error?.row.touched === 'no' ? 'refused' : 'unknown'
+      done(fate)
+      if (this.#plan.strict.flawless && fate !== 'acknowledged' && error?.code !== 'NO_REPLICAS')
+        this.#parts.verdict.broken('planned moves lose nothing', `${strings[0]} in ${key}: ${error?.message ?? 'no response'}`)
+    })
+  }
+
+  /** `done` gets `null` if no response arrived in time. */
+  #ask(operationCode: number, key: string, code: number, strings: readonly Buffer[], done: (answer: Answer | null) => void): void {
+    const command = Buffer.alloc(1 + strings.reduce((sum, { length }) => sum + stringBytes(length), 0), code)
+    let at = 1
+    for (const string of strings) at = putString(command, at, string, 0, string.length)
+    this.#loop.ask<Answer>(
+      (life, respond) => {
+        const operation = new Operation().reset(operationCode).setKey(Buffer.from(key)).setValue(command)
+        if (operationCode === OPERATION_WRITE_COLLECTION) operation.ack = ACK_REPLICA
+        life.node.cache.execute(operation, (error, outcome) => respond({ error, strings: outcome === null ? [] : stringsOf(outcome) }))
+      },
+      (life, answer) => {
+        this.#parts.trace.effect(`${life?.name} answers ${strings[0]} in ${key} with ${answer?.error?.code ?? answer?.strings.length}`)
+        // Nothing was sent if no member is ready.
+        if (life !== null) done(answer)
+      },
+    )
+  }
+}
+
+function stringsOf({ entry }: Outcome): (string | null)[] {
+  const reader = entry === null ? new StringReader() : new StringReader(entry.value, entry.valueStart, entry.valueEnd)
+  const strings: (string | null)[] = []
+  while (reader.hasMore) {
+    const { buffer, isNull, start, end } = reader.next()
+    strings.push(isNull ? null : buffer.toString('latin1', start, end))
+  }
+  return strings
+}

@@ -1,0 +1,83 @@
+/** Sends the same commands to redis-server and to a gateway, and compares the replies. */
+import type { RespGateway } from '../../src/gateway/resp/index.ts'
+import { localCache } from './local-cache.ts'
+import { type Argument, encodeCommand, RawClient } from './raw-resp.ts'
+import { RedisServer } from './redis-server.ts'
+import { alike, likenessOf } from './resp-likeness.ts'
+import { respClient } from './resp-server.ts'
+
+const BATCH = 50
+/** Number of commands before a difference that are printed. */
+const SHOWN = 8
+const SHOWN_CHARACTERS = 300
+
+type Alike = (command: readonly Argument[], wanted: Buffer, answered: Buffer) => boolean
+
+const alikeByName: Alike = ([name], wanted, answered) => alike(likenessOf(name as Argument), [], wanted, answered)
+
+export class RedisTwin {
+  readonly #redis: RedisServer
+  readonly #gateway: RespGateway
+  readonly theirs: RawClient
+  readonly ours: RawClient
+  readonly #sent: string[] = []
+
+  private constructor(redis: RedisServer, gateway: RespGateway, theirs: RawClient, ours: RawClient) {
+    this.#redis = redis
+    this.#gateway = gateway
+    this.theirs = theirs
+    this.ours = ours
+  }
+
+  static async start(protocol: 2 | 3 = 2): Promise<RedisTwin> {
+    const redis = await RedisServer.start()
+    const gateway = respClient({ cache: localCache().cache })
+    const port = await gateway.listen('127.0.0.1', 0)
+    const theirs = await RawClient.connect({ path: redis.path })
+    const ours = await RawClient.connect({ port, host: '127.0.0.1' })
+    for (const client of [theirs, ours]) await client.ask('HELLO', String(protocol))
+    return new RedisTwin(redis, gateway, theirs, ours)
+  }
+
+  /**
+   * Sends the commands together. Throws at the first reply that is not `alike`. By default, only
+   * the order of unordered replies may differ.
+   */
+  async run(commands: readonly (readonly Argument[])[], alike: Alike = alikeByName): Promise<void> {
+    const input = Buffer.concat(commands.map(encodeCommand))
+    const [wanted, answered] = await Promise.all([this.theirs, this.ours].map((client) => client.exchange([input], commands.length)))
+    for (const [i, command] of commands.entries()) {
+      this.#sent.push(shown(command.join(' ')))
+      const [one, other] = [wanted?.[i] as Buffer, answered?.[i] as Buffer]
+      if (alike(command, one, other)) continue
+      throw new Error(`${this.#sent.slice(-SHOWN).join('\n')}\nredis-server: ${shown(one)}\njackdaw:      ${shown(other)}`)
+    }
+    this.#sent.splice(0, this.#sent.length - SHOWN)
+  }
+
+  /** Sends one command for each line, with words between spaces. */
+  async runLines(lines: string): Promise<void> {
+    for (const line of lines.trim().split('\n')) await this.run([line.trim().split(' ')])
+  }
+
+  async close(): Promise<void> {
+    this.theirs.close()
+    this.ours.close()
+    await this.#gateway.close(0)
+    await this.#redis.close()
+  }
+}
+
+/** Runs `count` commands on new servers. */
+export async function compareWithRedis(count: number, next: () => Argument[], alike?: Alike): Promise<void> {
+  const twin = await RedisTwin.start()
+  try {
+    for (let done = 0; done < count; done += BATCH) await twin.run(Array.from({ length: BATCH }, next), alike)
+  } finally {
+    await twin.close()
+  }
+}
+
+function shown(text: string | Buffer): string {
+  return JSON.stringify(text.toString('latin1').slice(0, SHOWN_CHARACTERS))
+}
