@@ -15,6 +15,7 @@ import type { Clock } from './lib/clock.ts'
 import type { Logger } from './lib/logger.ts'
 import type { ProtocolPorts } from './lib/protocol-ports.ts'
 import type { Random } from './lib/random.ts'
+import type { RequestLog } from './lib/request-log.ts'
 import type { Metrics } from './observability/index.ts'
 import { type OutputBytes, type ProtocolStats, registerProtocolMetrics } from './protocol-metrics.ts'
 import type { ProtocolTls } from './protocol-tls.ts'
@@ -27,6 +28,7 @@ export interface ProtocolServersOptions {
   readonly logger: Logger
   readonly version: string
   readonly metrics: Metrics
+  readonly requests: RequestLog
   readonly tls: ProtocolTls
   readonly ready: () => { readonly ok: boolean; readonly reason: string }
   /** The sections of INFO about the node, and the parameters of CONFIG. */
@@ -57,7 +59,7 @@ export class ProtocolServers {
   readonly #grpc: GrpcGateway
 
   constructor(options: Options, parts: ProtocolServersOptions) {
-    const { access, cache, clock, random, logger, version, metrics, tls, ready, info, settings, snapshots, overview } = parts
+    const { access, cache, clock, random, logger, version, metrics, requests, tls, ready, info, settings, snapshots, overview } = parts
     const { maxClients, maxInputBytes, outputBufferLimitBytes, idleTimeoutMs, maxBodyBytes } = options
     const observe = registerProtocolMetrics(
       metrics,
@@ -65,7 +67,7 @@ export class ProtocolServers {
       () => this.#outputBytes(),
     )
     const clientMemory = new ClientMemory({ connectionBytes: outputBufferLimitBytes, totalBytes: maxInputBytes }, clock, logger)
-    const common = { access, cache, clock, logger, clientMemory, maxClients, outputBufferLimitBytes, idleTimeoutMs }
+    const common = { access, cache, clock, logger, requests, clientMemory, maxClients, outputBufferLimitBytes, idleTimeoutMs }
     this.durations = observe.durations
     this.#access = access
     this.#options = options

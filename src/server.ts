@@ -14,6 +14,7 @@ import type { Clock } from './lib/clock.ts'
 import type { Logger } from './lib/logger.ts'
 import type { ProtocolPorts } from './lib/protocol-ports.ts'
 import type { Random } from './lib/random.ts'
+import { RequestLog } from './lib/request-log.ts'
 import { MemberKeys } from './member-keys.ts'
 import { type Counters, Monitor } from './monitoring/index.ts'
 import { Node } from './node.ts'
@@ -134,6 +135,7 @@ export class Server {
     registerPersistenceMetrics(metrics, persistence)
     const draining = { reason: 'draining: this member is stopping', ok: false }
     const ready = (): ProbeResult => (server.#draining ? draining : node.ready())
+    const requests = new RequestLog(clock, logger, options.slowRequestMs)
     const protocolServers = new ProtocolServers(options, {
       access,
       cache: node.cache,
@@ -142,6 +144,7 @@ export class Server {
       logger,
       version,
       metrics,
+      requests,
       tls,
       ready,
       info: () => nodeInfoSections(node, options, persistence?.stats() ?? null),

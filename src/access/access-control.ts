@@ -26,7 +26,8 @@ const PROTECTED =
 
 const ALL_RIGHTS = `user ${DEFAULT_USER} on nopass ~* &* +@all`
 /** Administrative commands that only read. */
-const READING = '+config|get +config|help +client|list +role +monitor +slowlog|get +slowlog|len +latency|latest +latency|history'
+const READING =
+  '+config|get +config|help +client|list +role +monitor +slowlog|get +slowlog|explain +slowlog|len +latency|latest +latency|history'
 
 export interface AccessControlOptions {
   readonly commands: CommandIndex

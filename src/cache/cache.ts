@@ -19,6 +19,7 @@ import type { Bytes } from '../lib/bytes.ts'
 import type { Entry, ValueKind } from '../lib/entry.ts'
 import type { CacheError } from '../lib/errors.ts'
 import type { ChangeListener } from '../lib/key-event.ts'
+import type { Timing } from '../lib/timing.ts'
 import type { Limits } from './context.ts'
 import type { BatchReplies } from './execute/command-batch.ts'
 import type { AckMode, OnOutcome, Operation, OperationBatch, Outcome, Requester } from './operation.ts'
@@ -53,6 +54,7 @@ export interface AtomicRequest {
   /** When the writes count as acknowledged. */
   readonly ack: AckMode
   readonly requester: Requester | null
+  readonly timing?: Timing
   /** The `Operation.origin` of all operations. */
   readonly origin: string
   /**
@@ -190,7 +192,11 @@ export interface Cache {
   handleAtomic(handler: AtomicHandler): void
 
   /** Checks all requests before it writes any. Each key is then written independently. */
-  setMany(requests: readonly SetRequest[], done: (error: CacheError | null, result: SetManyResult | null) => void): void
+  setMany(
+    requests: readonly SetRequest[],
+    done: (error: CacheError | null, result: SetManyResult | null) => void,
+    timing?: Timing | null,
+  ): void
 
   scan(query: ScanQuery): Scan
 

@@ -8,6 +8,7 @@ import type { HybridClock } from '../lib/hybrid-clock.ts'
 import type { ChangeListener } from '../lib/key-event.ts'
 import { slotOf } from '../lib/slot.ts'
 import { forEachInSlices } from '../lib/time-slice.ts'
+import type { Timing } from '../lib/timing.ts'
 import type { AtomicHandler, AtomicRequest, Execute, Limits, OutcomeDone, SetManyResult, SetRequest } from './cache.ts'
 import type { Context } from './context.ts'
 import { type BatchReplies, CommandBatchExecutor } from './execute/command-batch.ts'
@@ -97,7 +98,7 @@ export class ClusterCache {
   #replicaReadsForwardedTotal = 0
 
   constructor({ clusterInfo, ...context }: ClusterCacheOptions) {
-    const { clock, hybrid, store, authority, calls, name, forwardTimeoutMs, limits } = context
+    const { clock, hybrid, store, authority, name, forwardTimeoutMs, limits } = context
     const fanOut = new FanOut(context)
     this.#clock = clock
     this.limits = limits
@@ -113,7 +114,7 @@ export class ClusterCache {
     this.#executor = new Executor(this.#operations, authority)
     this.#confirmMs = forwardTimeoutMs * CONFIRM_SHARE
     this.#forwarder = new RequestRouter(context, this.#executor, this.#largeWrites)
-    this.#functions = new FunctionCalls(calls, this.#forwarder, this.#executor, (entries, origin) => this.#executeWith(entries, origin))
+    this.#functions = new FunctionCalls(context, this.#forwarder, this.#executor, (entries, origin) => this.#executeWith(entries, origin))
     const locks = new SlotLocks(context, () => this.#forwarder.retryQueued())
     this.#crossSlot = new CrossSlotTransactions(context, locks)
     const requestFor: RequestFor = (operation, slot, done) => this.#remoteRequestFor(operation, slot, done)
@@ -235,6 +236,7 @@ export class ClusterCache {
       keys: list.flatMap(keysOf),
       ack: strongestAck(list),
       requester: list[0]?.requester ?? null,
+      timing: list[0]?.timing ?? null,
       run: (entries) => {
         outcomes = []
         refusal = entries.refusalOf(list)
@@ -249,7 +251,7 @@ export class ClusterCache {
 
   atomically(request: AtomicRequest): void {
     this.#transactionsTotal++
-    const { keys, ack, requester, origin, run, done } = request
+    const { keys, ack, requester, timing = null, origin, run, done } = request
     if (this.#authority.wasPaused) {
       done(unknownAge())
       return
@@ -262,7 +264,7 @@ export class ClusterCache {
     const slots = new Set(keys.map((key) => slotOf(key, 0, key.length)))
     const [slot] = slots
     if (slots.size === 1 && slot !== undefined) this.#functions.run(request, slot)
-    else this.#crossSlot.run({ keys, ack, requester, run: (entries) => run(this.#executeWith(entries, origin)), done })
+    else this.#crossSlot.run({ keys, ack, requester, timing, run: (entries) => run(this.#executeWith(entries, origin)), done })
   }
 
   handleAtomic(handler: AtomicHandler): void {
@@ -279,7 +281,11 @@ export class ClusterCache {
     }
   }
 
-  setMany(requests: readonly SetRequest[], done: (error: CacheError | null, result: SetManyResult | null) => void): void {
+  setMany(
+    requests: readonly SetRequest[],
+    done: (error: CacheError | null, result: SetManyResult | null) => void,
+    timing: Timing | null = null,
+  ): void {
     const scratch = new Operation()
     let refusal: CacheError | null = null
     const check = (request: SetRequest): boolean => {
@@ -287,12 +293,16 @@ export class ClusterCache {
       return refusal === null
     }
     forEachInSlices(this.#clock, requests, check, () => {
-      if (refusal === null) this.#setChecked(requests, done)
+      if (refusal === null) this.#setChecked(requests, done, timing)
       else done(refusal, null)
     })
   }
 
-  #setChecked(requests: readonly SetRequest[], done: (error: CacheError | null, result: SetManyResult | null) => void): void {
+  #setChecked(
+    requests: readonly SetRequest[],
+    done: (error: CacheError | null, result: SetManyResult | null) => void,
+    timing: Timing | null,
+  ): void {
     let open = requests.length
     let set = 0
     let firstError: CacheError | null = null
@@ -306,7 +316,9 @@ export class ClusterCache {
     }
     finish()
     const execute = ([i, request]: [number, SetRequest]): boolean => {
-      this.execute(setOf(new Operation(), request), (error) => {
+      const operation = setOf(new Operation(), request)
+      operation.timing = timing
+      this.execute(operation, (error) => {
         errors[i] = error
         if (error === null) set++
         else firstError ??= error

@@ -10,6 +10,7 @@ import type { Entry } from '../lib/entry.ts'
 import type { CacheError } from '../lib/errors.ts'
 import type { ChangeListener } from '../lib/key-event.ts'
 import { BELOW_DATABASE_0, clientKey, PREFIX_BYTES, storedKey } from '../lib/stored-key.ts'
+import type { Timing } from '../lib/timing.ts'
 import type {
   AtomicHandler,
   AtomicRequest,
@@ -132,15 +133,23 @@ export class Database implements Cache {
     }
   }
 
-  setMany(requests: readonly SetRequest[], done: (error: CacheError | null, result: SetManyResult | null) => void): void {
+  setMany(
+    requests: readonly SetRequest[],
+    done: (error: CacheError | null, result: SetManyResult | null) => void,
+    timing?: Timing | null,
+  ): void {
     const stored = requests.map((request) => {
       const key = this.#stored(this.#index, request.key)
       return key === request.key ? request : { ...request, key }
     })
-    this.#cache.setMany(stored, (error, result) => {
-      if (result === null) done(error, null)
-      else done(null, { ...result, failed: result.failed.map(clientKey), unconfirmed: result.unconfirmed.map(clientKey) })
-    })
+    this.#cache.setMany(
+      stored,
+      (error, result) => {
+        if (result === null) done(error, null)
+        else done(null, { ...result, failed: result.failed.map(clientKey), unconfirmed: result.unconfirmed.map(clientKey) })
+      },
+      timing,
+    )
   }
 
   scan({ prefix, suffix, after, values }: ScanQuery): Scan {

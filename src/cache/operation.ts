@@ -12,6 +12,7 @@ import type { ErrorCode } from '../lib/errors.ts'
 import { Item, VALUE_STRING } from '../lib/item.ts'
 import { BATCH_CAPACITY, RequestBatch } from '../lib/request-batch.ts'
 import { slotOf, slotOfClientKey } from '../lib/slot.ts'
+import type { Timing } from '../lib/timing.ts'
 
 /** Returns the entry and counts as an access for eviction. See `HEAD` and `NO_TOUCH`. */
 export const OPERATION_GET = 1
@@ -197,6 +198,8 @@ export class Operation extends Item {
    */
   receivedMs = 0
   requester: Requester | null = null
+  /** The stopwatch of the client's request. */
+  timing: Timing | null = null
   /**
    * Identifies the client to observers of changes, so that it does not hear of its own. Usually
    * empty.
@@ -226,6 +229,7 @@ export class Operation extends Item {
     this.batch = 0
     this.receivedMs = 0
     this.requester = null
+    this.timing = null
     this.origin = ''
     this.isStored = false
     this.targetDatabase = null
@@ -259,6 +263,7 @@ export class Operation extends Item {
     copy.maxStaleMs = this.maxStaleMs
     copy.receivedMs = this.receivedMs
     copy.requester = this.requester
+    copy.timing = this.timing
     copy.origin = this.origin
     copy.isStored = this.isStored
     copy.targetDatabase = this.targetDatabase

@@ -86,6 +86,7 @@ export interface Options {
   readonly password: Password | null
   readonly protectedMode: 'on' | 'off'
   readonly logLevel: LogLevel
+  readonly slowRequestMs: number
   readonly debugCommands: 'off' | 'on'
 }
 
@@ -490,6 +491,13 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     type: { kind: 'choice', values: ['debug', 'info', 'warn', 'error', 'silent'] },
     fallback: 'info',
     doc: 'Minimum severity of log messages. Values never appear in the log.',
+  },
+  slowRequestMs: {
+    type: { kind: 'integer', unit: 'ms', min: 0, max: 3_600_000 },
+    fallback: 100,
+    doc: 'A request that takes this long gets a log line that says where the time went, at most one line a second. 0 turns the lines off.',
+    higher: 'fewer lines; the slow log still has requests from 10 ms on',
+    lower: 'more lines; below 10 ms, also more entries in the slow log',
   },
   debugCommands: {
     type: { kind: 'choice', values: ['off', 'on'] },

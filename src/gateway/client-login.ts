@@ -68,6 +68,11 @@ export class ClientLogin {
     return cache
   }
 
+  /** `host:port` of the client. */
+  get address(): string {
+    return this.#client.address
+  }
+
   /** Whether the client must log in before it may use the cache. */
   get isRequired(): boolean {
     return this.#current() === null

@@ -9,11 +9,15 @@ import { ANY_TYPE, HEAD, OPERATION_GET, OPERATION_INCREMENT, type Operation } fr
 import { showAsJson } from '../collections/index.ts'
 import type { Bytes } from '../lib/bytes.ts'
 import { CacheError } from '../lib/errors.ts'
+import type { Timing } from '../lib/timing.ts'
 import { explainKey } from './explain-key.ts'
 import type { KeyExplanation } from './key-facts.ts'
 
 export class UserCache {
   readonly user: User
+  /** Of a cache from `forRequest`: the first key that the request has used. */
+  firstKey: Buffer | null = null
+  #timing: Timing | null = null
   readonly #cache: Cache
   readonly #denied: (reason: 'command' | 'key', object: string) => void
 
@@ -24,8 +28,19 @@ export class UserCache {
     this.#denied = denied
   }
 
+  /** The same cache for one request, whose operations are measured with `timing`. */
+  forRequest(timing: Timing): UserCache {
+    const cache = new UserCache(this.#cache, this.user, this.#denied)
+    cache.#timing = timing
+    return cache
+  }
+
   execute(operation: Operation, done: OutcomeDone): void {
     const { code, key, keyStart, keyEnd } = operation
+    if (this.#timing !== null) {
+      operation.timing = this.#timing
+      this.firstKey ??= keyEnd - keyStart === key.length ? key : key.subarray(keyStart, keyEnd)
+    }
     const allowed =
       (code === OPERATION_GET || this.user.mayWrite(key, keyStart, keyEnd)) &&
       ((code !== OPERATION_GET && code !== OPERATION_INCREMENT) || this.user.mayRead(key, keyStart, keyEnd))
@@ -51,7 +66,8 @@ export class UserCache {
   /** Writes nothing if one of the keys is not allowed. */
   setMany(requests: readonly SetRequest[], done: (error: CacheError | null, result: SetManyResult | null) => void): void {
     const refused = requests.find(({ key }) => !this.user.mayWrite(key))
-    if (refused === undefined) this.#cache.setMany(requests, done)
+    if (this.#timing !== null) this.firstKey ??= requests[0]?.key ?? null
+    if (refused === undefined) this.#cache.setMany(requests, done, this.#timing)
     else done(this.#refuse(refused.key, 0, refused.key.length), null)
   }
 

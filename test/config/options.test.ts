@@ -91,6 +91,7 @@ test('all options have defaults', () => {
     password: null,
     protectedMode: 'on',
     logLevel: 'info',
+    slowRequestMs: 100,
     debugCommands: 'off',
     dataDir: null,
     persistSync: 'everysec',

@@ -70,6 +70,7 @@ password-file: auth.existingSecret
 password: auth.existingSecret
 protected-mode: options.protectedMode
 log-level: logLevel
+slow-request-ms: options.slowRequestMs
 {{- end -}}
 
 {{/* Options for extraArgs and extraEnv, with their allowed values. A test compares them with the server's options. */}}

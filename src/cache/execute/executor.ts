@@ -5,6 +5,7 @@
  * acknowledgement does not arrive in time, the write stays, and the error says so.
  */
 import { CacheError, ERRORS, type ErrorCode } from '../../lib/errors.ts'
+import type { Timing } from '../../lib/timing.ts'
 import type { OutcomeDone } from '../cache.ts'
 import { ACK_ALL, ACK_LOCAL, type AckMode, copyOutcome, type OnOutcome, type Operation, type Outcome, operationRow } from '../operation.ts'
 import type { SlotOwnership } from '../ownership.ts'
@@ -38,7 +39,7 @@ export class Executor {
       saved = copyOutcome(this.#operations.run(operation, slot))
       return { asked: saved.error === null, wrote: saved.written }
     }
-    this.#confirmed(run, slot, operation.ack, confirmMs, (error) => {
+    this.#confirmed(run, slot, operation.ack, confirmMs, operation.timing, (error) => {
       if (error === null) reportOutcome(saved as unknown as Outcome, done)
       else done(error, null)
     })
@@ -57,27 +58,38 @@ export class Executor {
     const refusal = this.#operations.refusalOf(list)
     if (this.#authority.refusesWrites && list.some(({ code }) => operationRow(code)?.writes)) done(writesRefused())
     else if (refusal !== null) done(unchangedError(refusal))
-    else this.#confirmed(() => this.#operations.runAll(list, each), slot, strongestAck(list), confirmMs, done)
+    else this.#confirmed(() => this.#operations.runAll(list, each), slot, strongestAck(list), confirmMs, list[0]?.timing ?? null, done)
   }
 
   /** Runs a function of several operations without interruption. */
-  runFunction(run: (operations: Operations) => void, slot: number, ack: AckMode, confirmMs: number, done: Done): void {
+  runFunction(
+    run: (operations: Operations) => void,
+    slot: number,
+    ack: AckMode,
+    confirmMs: number,
+    timing: Timing | null,
+    done: Done,
+  ): void {
     const runWithOperations = (): Effect => {
       run(this.#operations)
       return { asked: true, wrote: true }
     }
-    this.#confirmed(runWithOperations, slot, ack, confirmMs, done)
+    this.#confirmed(runWithOperations, slot, ack, confirmMs, timing, done)
   }
 
   /** Calls `run`, unless no replica could acknowledge its writes, and waits for them. */
-  #confirmed(run: () => Effect, slot: number, ack: AckMode, confirmMs: number, done: Done): void {
+  #confirmed(run: () => Effect, slot: number, ack: AckMode, confirmMs: number, timing: Timing | null, done: Done): void {
     if (ack !== ACK_LOCAL && !this.#authority.hasReplica(slot)) {
       done(noReplicas())
       return
     }
     const { asked, wrote } = run()
-    if (ack === ACK_LOCAL || !asked) done(null)
-    else this.#confirm(slot, ack, wrote, confirmMs, done)
+    if (ack === ACK_LOCAL || !asked) {
+      done(null)
+      return
+    }
+    timing?.enter('replicate')
+    this.#confirm(slot, ack, wrote, confirmMs, done)
   }
 
   /**

@@ -20,9 +20,10 @@ import { Entry } from '../../lib/entry.ts'
 import { decodeEntry, encodeEntry } from '../../lib/entry-codec.ts'
 import { CacheError } from '../../lib/errors.ts'
 import { slotOf } from '../../lib/slot.ts'
+import type { Timing } from '../../lib/timing.ts'
 import type { Context } from '../context.ts'
 import { Operations } from '../execute/operations.ts'
-import { type AckMode, LATE_MS, type Requester } from '../operation.ts'
+import { ACK_LOCAL, type AckMode, LATE_MS, type Requester } from '../operation.ts'
 import { ANSWER_DONE, ANSWER_ERROR, decodeError } from '../remote/operation-messages.ts'
 import { LockedEntries } from './locked-entries.ts'
 import { KIND_LOCK, KIND_UNLOCK, LOCK_MS, MAX_LOCKED_KEYS, MAX_WAIT_MS, type SlotLocks } from './slot-locks.ts'
@@ -34,6 +35,7 @@ export interface CrossSlotRequest {
   readonly keys: readonly Buffer[]
   readonly ack: AckMode
   readonly requester: Requester | null
+  readonly timing: Timing | null
   /** Executes operations on these keys. Called again if nothing could be written. */
   readonly run: (operations: Operations) => void
   /** Called once, at the latest after the timeout. */
@@ -77,6 +79,7 @@ export class CrossSlotTransactions {
       request.done(new CacheError('TRY_AGAIN', `the keys could not be locked within ${forwardTimeoutMs} ms: nothing was written`))
       return
     }
+    request.timing?.enter('queue')
     const keys = this.#byPrimary(request.keys)
     if (keys === null) {
       this.#retry(request, deadlineMs)
@@ -90,6 +93,7 @@ export class CrossSlotTransactions {
       if (abandoned || clock.now() - attempt.lockedMs > LOCK_MS / 2) this.#abort(attempt, attempt.keys.length, null)
       else {
         const startedMs = clock.now()
+        request.timing?.enter('execute')
         request.run(new Operations(entries, entries, hybrid, name, limits.maxValueBytes))
         // The next attempt would take as long.
         const isTooSlow = clock.now() - startedMs > LOCK_MS / 2 && clock.now() - attempt.lockedMs > LOCK_MS
@@ -169,6 +173,7 @@ export class CrossSlotTransactions {
     for (const [name, own] of keys) for (const key of own) owners.set(slotOf(key, 0, key.length), primaries.get(name) as Entry[])
     for (const entry of entries.written) owners.get(slotOf(entry.key, entry.keyStart, entry.keyEnd))?.push(entry)
     const ackMs = Math.max(0, attempt.deadlineMs - clock.now())
+    request.timing?.enter(request.ack === ACK_LOCAL ? 'forward' : 'replicate')
     const results: Result[] = []
     let open = primaries.size
     for (const [name, list] of primaries) {

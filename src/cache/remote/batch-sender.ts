@@ -88,6 +88,7 @@ export class BatchSender {
       this.#collecting.push(batch)
       this.#departSoon()
     }
+    operation.timing?.forward(name, this.#context.clock.turn())
     batch.add(operation, slot, done)
     return true
   }
@@ -241,6 +242,7 @@ export class BatchSender {
     const operation = batch.operation(i)
     const retry = batch.retries.get(slot) ?? { slot, deadlineMs: batch.deadlineMs, inFlight: 0, queue: [] }
     if (batch.retries.has(slot) && batch.hasPredecessor(i)) {
+      operation.timing?.enter('queue')
       retry.queue.push({ operation, done })
       return
     }
@@ -270,6 +272,7 @@ export class BatchSender {
     }
     const batch = this.#open(name, deadlineMs)
     for (const { operation, done } of queue) {
+      operation.timing?.forward(name)
       operation.batch = batch.count === 0 ? 0 : batch.number
       batch.add(operation, slot, done)
     }

@@ -3,6 +3,7 @@
  * operations are answered, so that unanswered ones can be retried. Batches are reused.
  */
 import { ByteReader, ByteWriter, NO_BYTES } from '../../lib/bytes.ts'
+import type { Timing } from '../../lib/timing.ts'
 import type { OutcomeDone } from '../cache.ts'
 import { Operation, operationRow, type Requester } from '../operation.ts'
 import { MAX_BATCH_OPERATIONS } from './batch-messages.ts'
@@ -49,6 +50,7 @@ export class Batch {
   readonly #keyEnds: number[] = []
   readonly #hasPredecessor: boolean[] = []
   readonly #requesters: (Requester | null)[] = []
+  readonly #timings: (Timing | null)[] = []
   /** By slot. */
   readonly retries = new Map<number, SlotRetry>()
 
@@ -68,6 +70,7 @@ export class Batch {
     for (let i = 0; i < this.count; i++) {
       this.#dones[i] = NOBODY
       this.#requesters[i] = null
+      this.#timings[i] = null
     }
     this.count = 0
     this.sent = NO_BYTES
@@ -100,6 +103,7 @@ export class Batch {
     this.#hasPredecessor[i] = operation.batch === this.number
     operation.batch = this.number
     this.#requesters[i] = operation.requester
+    this.#timings[i] = operation.timing
   }
 
   /**
@@ -139,6 +143,7 @@ export class Batch {
   operation(i: number): Operation {
     const operation = readOperation(new ByteReader(this.sent, (this.#starts[i] as number) + SLOT_BYTES), new Operation())
     operation.requester = this.#requesters[i] as Requester | null
+    operation.timing = this.#timings[i] as Timing | null
     operation.receivedMs = this.receivedMs
     return operation.copy()
   }

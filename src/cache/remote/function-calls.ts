@@ -4,16 +4,17 @@
  *
  *     call     u16 slot | u32 ms to wait | u8 acknowledgement | u32 n | n x (u32 length | key) |
  *              u32 length | request | text origin
- *     answer   u8 0 | u32 length | result, or an error or refusal as for other requests
+ *     answer   u8 0 | u32 length | result | timing, or an error or refusal as for other requests
  */
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { databaseOf } from '../../lib/stored-key.ts'
+import { Timing } from '../../lib/timing.ts'
 import type { AtomicHandler, AtomicRequest } from '../cache.ts'
+import type { Context } from '../context.ts'
 import type { Executor } from '../execute/executor.ts'
 import type { Operations } from '../execute/operations.ts'
 import type { AckMode, Operation, Outcome } from '../operation.ts'
-import type { CacheCalls } from '../ownership.ts'
-import { ANSWER_DONE, encodeError } from './operation-messages.ts'
+import { ANSWER_DONE, encodeError, readTiming, TIMING_BYTES, writeTiming } from './operation-messages.ts'
 import { MAX_ANSWER_BYTES } from './remote-request.ts'
 import type { RequestRouter } from './request-router.ts'
 
@@ -29,12 +30,12 @@ export class FunctionCalls {
   #handler: AtomicHandler | null = null
 
   /** `executeWith` checks the operations of a function before it executes them. */
-  constructor(calls: CacheCalls, router: RequestRouter, executor: Executor, executeWith: ExecuteWith) {
+  constructor({ calls, clock }: Context, router: RequestRouter, executor: Executor, executeWith: ExecuteWith) {
     this.#router = router
     this.#executor = executor
     this.#executeWith = executeWith
     calls.handle(KIND_FUNCTION, (_from, body, respond) => {
-      if (respond !== null) this.#serve(new ByteReader(Buffer.from(body)), respond)
+      if (respond !== null) this.#serve(new ByteReader(Buffer.from(body)), new Timing(clock).start(), respond)
     })
   }
 
@@ -44,12 +45,13 @@ export class FunctionCalls {
 
   /** Executes a request of this member's client at the primary of the slot. */
   run(request: AtomicRequest, slot: number): void {
-    const { keys, ack, requester, origin, run, encode, onResult, done } = request
+    const { keys, ack, requester, timing = null, origin, run, encode, onResult, done } = request
     this.#router.run({
       kind: KIND_FUNCTION,
       slot,
       keys,
       bytes: bytesOf(keys),
+      timing,
       writes: true,
       isIdempotent: false,
       possiblyApplied: false,
@@ -57,7 +59,7 @@ export class FunctionCalls {
         return requester?.gone === true
       },
       execute: (confirmMs) =>
-        this.#executor.runFunction((operations) => run(this.#executeWith(operations, origin)), slot, ack, confirmMs, done),
+        this.#executor.runFunction((operations) => run(this.#executeWith(operations, origin)), slot, ack, confirmMs, timing, done),
       encode: (patienceMs) => {
         const writer = new ByteWriter(256).u16(slot).u32(Math.max(0, patienceMs)).u8(ack).u32(keys.length)
         for (const key of keys) writer.block(key)
@@ -65,6 +67,7 @@ export class FunctionCalls {
       },
       onAnswer: (reader) => {
         onResult(reader.block())
+        readTiming(reader, timing)
         done(null)
       },
       fail: done,
@@ -72,7 +75,7 @@ export class FunctionCalls {
   }
 
   /** Executes a request of another member. */
-  #serve(reader: ByteReader, respond: (answer: Buffer) => void): void {
+  #serve(reader: ByteReader, timing: Timing, respond: (answer: Buffer) => void): void {
     const slot = reader.u16()
     const timeoutMs = reader.u32()
     const ack = reader.u8() as AckMode
@@ -92,14 +95,14 @@ export class FunctionCalls {
       const run = (operations: Operations): void => {
         result = handler(body, keys, this.#executeWith(operations, origin), databaseOf(first, 0))
       }
-      this.#executor.runFunction(run, slot, ack, confirmMs, (error) => {
-        if (error !== null) respond(encodeError(error.code, error.message))
+      this.#executor.runFunction(run, slot, ack, confirmMs, timing, (error) => {
+        if (error !== null) respond(encodeError(error.code, error.message, timing))
         else if (result.length > MAX_ANSWER_BYTES) respond(encodeError('OUTCOME_UNKNOWN', 'it was executed, but its result is too large'))
-        else respond(new ByteWriter(result.length + 8).u8(ANSWER_DONE).block(result).toBuffer())
+        else respond(writeTiming(new ByteWriter(result.length + 8 + TIMING_BYTES).u8(ANSWER_DONE).block(result), timing).toBuffer())
       })
     }
     const fail = this.#router.refusal(slot, respond)
-    this.#router.serve({ slot, keys, bytes: bytesOf(keys) + body.length, execute, fail }, timeoutMs)
+    this.#router.serve({ slot, keys, bytes: bytesOf(keys) + body.length, timing, execute, fail }, timeoutMs)
   }
 }
 

@@ -10,6 +10,7 @@ import type { ErrorCode } from '../../lib/errors.ts'
 import { ERRORS } from '../../lib/errors.ts'
 import { VALUE_SORTED_SET } from '../../lib/item.ts'
 import { encodeStamp } from '../../lib/stamp-codec.ts'
+import type { Timing } from '../../lib/timing.ts'
 import {
   ACK_ALL,
   ACK_LOCAL,
@@ -240,8 +241,28 @@ export const ANSWER_REFUSED = 2
 /** Not executed: the code and message of an error follow. */
 export const ANSWER_ERROR = 3
 
-export function encodeError(code: ErrorCode, message: string): Buffer {
-  return new ByteWriter(64).u8(ANSWER_ERROR).text(code).block(Buffer.from(message)).toBuffer()
+export function encodeError(code: ErrorCode, message: string, timing: Timing | null = null): Buffer {
+  return writeTiming(new ByteWriter(64).u8(ANSWER_ERROR).text(code).block(Buffer.from(message)), timing).toBuffer()
+}
+
+export const TIMING_BYTES = 12
+const MAX_PHASE_US = 0xffffffff
+
+/**
+ * Ends the answer to a single request with the phases at the primary. Earlier releases neither
+ * send nor read them.
+ *
+ *     u32 µs queue | u32 µs execute | u32 µs replicate
+ */
+export function writeTiming(writer: ByteWriter, timing: Timing | null): ByteWriter {
+  if (timing === null) return writer
+  const { queueMs, executeMs, replicateMs } = timing.update()
+  for (const ms of [queueMs, executeMs, replicateMs]) writer.u32(Math.min(Math.round(ms * 1000), MAX_PHASE_US))
+  return writer
+}
+
+export function readTiming(reader: ByteReader, timing: Timing | null): void {
+  if (reader.remaining >= TIMING_BYTES) timing?.addRemote(reader.u32() / 1000, reader.u32() / 1000, reader.u32() / 1000)
 }
 
 export function decodeError(reader: ByteReader): { code: ErrorCode; message: string } {

@@ -5,6 +5,7 @@
  */
 import { type ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { CacheError } from '../../lib/errors.ts'
+import type { Timing } from '../../lib/timing.ts'
 import type { OutcomeDone } from '../cache.ts'
 import { type Done, type Executor, reportOutcome } from '../execute/executor.ts'
 import { isIdempotent, type OnOutcome, OPERATION_DELETE, OPERATION_SET, type Operation, type Outcome, operationRow } from '../operation.ts'
@@ -16,7 +17,10 @@ import {
   KIND_OPERATION,
   KIND_TRANSACTION,
   readOutcome,
+  readTiming,
+  TIMING_BYTES,
   writeOutcome,
+  writeTiming,
 } from './operation-messages.ts'
 
 /**
@@ -32,6 +36,7 @@ export interface Request {
   readonly keys: readonly Buffer[]
   /** Memory of the request while it waits. */
   readonly bytes: number
+  readonly timing: Timing | null
   /**
    * Executes the request here and answers it immediately, or after the acknowledgement, at the
    * latest after `confirmMs`.
@@ -77,6 +82,10 @@ abstract class OperationList {
     return this.list.flatMap(keysOf)
   }
 
+  get timing(): Timing | null {
+    return this.list[0]?.timing ?? null
+  }
+
   get bytes(): number {
     return this.list.reduce((sum, operation) => sum + operation.bytes, 0)
   }
@@ -120,7 +129,9 @@ export class OperationRequest extends ClientRequest implements RemoteRequest {
   }
 
   onAnswer(reader: ByteReader): void {
-    reportOutcome(readOutcome(reader), this.#told)
+    const outcome = readOutcome(reader)
+    readTiming(reader, this.timing)
+    reportOutcome(outcome, this.#told)
   }
 
   readonly #told: OutcomeDone = (error, outcome) => {
@@ -162,6 +173,7 @@ export class TransactionRequest extends ClientRequest implements RemoteRequest {
     const count = reader.u32()
     const outcomes: [number, Outcome][] = []
     for (let i = 0; i < count; i++) outcomes.push([reader.u32(), readOutcome(reader)])
+    readTiming(reader, this.timing)
     for (const [index, outcome] of outcomes) this.#each(index, outcome)
     this.#done(null)
   }
@@ -198,8 +210,9 @@ export class PeerRequest extends OperationList implements Request {
       this.#respond(encodeError('MESSAGE_TOO_LARGE', why))
       return
     }
-    const answer = new ByteWriter(bytes).u8(ANSWER_DONE)
-    const done = (error: CacheError | null): void => this.#respond(error === null ? answer.view() : encodeError(error.code, error.message))
+    const answer = new ByteWriter(bytes + TIMING_BYTES).u8(ANSWER_DONE)
+    const done = (error: CacheError | null): void =>
+      this.#respond(error === null ? writeTiming(answer, this.timing).view() : encodeError(error.code, error.message, this.timing))
     if (!this.#isTransaction) {
       this.executor.run(this.list[0] as Operation, this.slot, confirmMs, (error, outcome) => {
         if (outcome !== null) writeOutcome(answer, outcome)

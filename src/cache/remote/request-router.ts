@@ -14,6 +14,7 @@
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { CacheError } from '../../lib/errors.ts'
 import { SlotSet } from '../../lib/slot-set.ts'
+import { Timing } from '../../lib/timing.ts'
 import { decodeTerm, encodeTerm, type Term } from '../../placement/index.ts'
 import type { Context } from '../context.ts'
 import type { Executor } from '../execute/executor.ts'
@@ -29,6 +30,7 @@ import {
   encodeError,
   KIND_OPERATION,
   KIND_TRANSACTION,
+  readTiming,
 } from './operation-messages.ts'
 import { errorAfterFailure, PeerRequest, type RemoteRequest, type Request } from './remote-request.ts'
 
@@ -198,23 +200,30 @@ export class RequestRouter {
   #execute(pending: Pending, admission: 'execute' | 'fetch'): void {
     const { request } = pending
     if (!pending.hasRoom && !this.#largeWrites.mayBegin(request.bytes)) {
+      request.timing?.enter('queue')
       this.#largeWrites.wait(request.bytes, () => {
         pending.hasRoom = true
         this.#attempt(pending)
       })
     } else if (admission === 'execute') {
-      request.execute((pending.deadlineMs - this.#context.clock.now()) * CONFIRM_SHARE)
+      this.#executeNow(pending)
     } else if (this.#asking >= MAX_ASKING || this.#closed) {
       this.#enqueue(pending)
     } else {
       this.#asking++
+      request.timing?.enter('queue')
       this.#context.authority.fetchKeys(request.keys, request.slot, () => {
         this.#asking--
-        if (!this.#closed && this.#context.authority.executes(request.slot))
-          request.execute((pending.deadlineMs - this.#context.clock.now()) * CONFIRM_SHARE)
+        if (!this.#closed && this.#context.authority.executes(request.slot)) this.#executeNow(pending)
         else this.#enqueue(pending)
       })
     }
+  }
+
+  #executeNow({ request, deadlineMs }: Pending): void {
+    const nowMs = this.#context.clock.now()
+    request.timing?.enter('execute', nowMs)
+    request.execute((deadlineMs - nowMs) * CONFIRM_SHARE)
   }
 
   #send(pending: Pending, request: RemoteRequest, name: string): void {
@@ -227,6 +236,7 @@ export class RequestRouter {
       this.#enqueue(pending)
       return
     }
+    request.timing?.forward(name)
     let left = true
     this.#context.calls.call(
       name,
@@ -277,6 +287,7 @@ export class RequestRouter {
       request.onAnswer(reader)
     } else if (answer === ANSWER_ERROR) {
       const { code, message } = decodeError(reader)
+      readTiming(reader, request.timing)
       request.fail(new CacheError(code, message))
     } else {
       this.#refused(pending, reader.u8() === 1 ? decodeTerm(reader) : null)
@@ -294,6 +305,7 @@ export class RequestRouter {
     } else {
       if (!pending.waited) this.#queuedTotal++
       pending.waited = true
+      request.timing?.enter('queue')
       const waiting = this.#queued.get(request.slot)
       if (waiting === undefined) {
         this.#queued.set(request.slot, { list: [pending], endMs: deadlineMs, local: pending.remote === null })
@@ -338,7 +350,11 @@ export class RequestRouter {
       return
     }
     const allWaitedMs = waitedMs + this.#context.hybrid.transitMs(sentMs)
-    for (const operation of operations) operation.receivedMs = allWaitedMs === 0 ? 0 : this.#context.clock.now() - allWaitedMs
+    const timing = new Timing(this.#context.clock).start()
+    for (const operation of operations) {
+      operation.receivedMs = allWaitedMs === 0 ? 0 : this.#context.clock.now() - allWaitedMs
+      operation.timing = timing
+    }
     this.serve(new PeerRequest(request, this.#executor, respond, this.refusal(slot, respond)), timeoutMs)
   }
 

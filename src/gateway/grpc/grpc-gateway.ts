@@ -19,6 +19,7 @@ import type { Cache } from '../../cache/cache.ts'
 import { assetPath } from '../../lib/asset-path.ts'
 import type { Clock } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
+import { RequestLog } from '../../lib/request-log.ts'
 import type { ClientMemory } from '../client-memory.ts'
 import type { ClientTls } from '../client-tls.ts'
 import { requestDeadlineMs } from '../request-timeout.ts'
@@ -30,13 +31,15 @@ import { Connections } from './connection.ts'
 import { GrpcCounters, type GrpcStats, type ObserveCall } from './grpc-stats.ts'
 import { Health, healthDefinition } from './health.ts'
 import { Listener } from './listener.ts'
-import { implementationOf, type Methods } from './method.ts'
+import { implementationOf, type MethodContext, type Methods } from './method.ts'
 
 export interface GrpcGatewayOptions {
   readonly access: AccessControl
   readonly cache: Cache
   readonly clock: Clock
   readonly logger: Logger
+  /** Shared by the protocol servers of a member. Default: a log for this server alone. */
+  readonly requests?: RequestLog
   readonly observe: ObserveCall
   /** The result of the health service until the server drains. */
   readonly ready: () => boolean
@@ -79,7 +82,7 @@ export class GrpcGateway {
   #draining = false
 
   constructor(options: GrpcGatewayOptions) {
-    const { cache, clock, logger, maxClients, clientMemory, tls, idleTimeoutMs } = options
+    const { cache, clock, logger, maxClients, clientMemory, tls, idleTimeoutMs, requests = new RequestLog(clock) } = options
     const { maxKeyBytes, maxValueBytes } = cache.limits
     this.#clock = clock
     this.#counters = new GrpcCounters(options.observe)
@@ -109,7 +112,7 @@ export class GrpcGateway {
     this.#addServices(
       { [CACHE_SERVICE]: cacheService.methods(), [CLUSTER_SERVICE]: new ClusterService(cache.topology).methods() },
       logins,
-      logger,
+      { clock, logger, requests },
     )
   }
 
@@ -149,14 +152,14 @@ export class GrpcGateway {
   }
 
   /** `services` are those that need a login, by name. */
-  #addServices(services: Readonly<Record<string, Methods>>, logins: CallLogins, logger: Logger): void {
+  #addServices(services: Readonly<Record<string, Methods>>, logins: CallLogins, context: MethodContext): void {
     const files = PROTO_FILES.map((name) => assetPath(name))
     const definition = { ...loadSync(files, PROTO_OPTIONS), ...healthDefinition(PROTO_OPTIONS) }
     for (const [name, methods] of Object.entries(services)) {
       logins.add(name, methods)
       this.#server.addService(
         definition[name] as ServiceDefinition,
-        implementationOf(methods, (metadata) => logins.cacheOf(metadata), logger),
+        implementationOf(methods, (metadata) => logins.cacheOf(metadata), context),
       )
     }
     this.#server.addService(definition[HEALTH_SERVICE] as ServiceDefinition, this.#health.implementation())

@@ -10,8 +10,11 @@ import type {
   UntypedServiceImplementation,
 } from '@grpc/grpc-js'
 import type { Requester } from '../../cache/operation.ts'
+import type { Clock } from '../../lib/clock.ts'
 import { CacheError } from '../../lib/errors.ts'
 import type { Logger } from '../../lib/logger.ts'
+import type { RequestLog } from '../../lib/request-log.ts'
+import { Timing } from '../../lib/timing.ts'
 import type { Permission } from '../client-login.ts'
 import type { UserCache } from '../user-cache.ts'
 import { statusOf } from './status.ts'
@@ -62,21 +65,43 @@ export function unary<Request, Response>(
   }
 }
 
+export interface MethodContext {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly requests: RequestLog
+}
+
 /** Returns the handlers for grpc-js. `cacheOf` returns the cache for the user of a call. */
 export function implementationOf(
   methods: Methods,
   cacheOf: (metadata: Metadata) => UserCache,
-  logger: Logger,
+  { clock, logger, requests }: MethodContext,
 ): UntypedServiceImplementation {
   const handlerOf = ({ run }: Method): UntypedHandleCall => {
-    const handler = (call: Call, callback?: sendUnaryData<unknown>): void => {
+    const handler = (call: Call, respond?: sendUnaryData<unknown>): void => {
+      const timing = new Timing(clock).start()
+      const cache = cacheOf(call.metadata).forRequest(timing)
+      // A stream of responses is not reported, because its client sets the pace.
+      const callback: typeof respond =
+        respond &&
+        ((error, response) => {
+          respond(error, response)
+          if (timing.update().durationMs < requests.thresholdMs) return
+          requests.add({
+            protocol: 'grpc',
+            command: call.getPath().slice(1),
+            key: cache.firstKey,
+            clientAddress: call.getPeer(),
+            timing,
+          })
+        })
       const fail = (error: unknown): void => {
         if (!(error instanceof CacheError)) logger.error({ err: error, path: call.getPath() }, 'internal error')
         if (callback === undefined) call.emit('error', statusOf(error))
         else callback(statusOf(error))
       }
       try {
-        run(call, cacheOf(call.metadata), callback)
+        run(call, cache, callback)
       } catch (error) {
         fail(error)
       }

@@ -10,6 +10,8 @@ import type { Requester } from '../../cache/operation.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { CacheError } from '../../lib/errors.ts'
 import type { Logger } from '../../lib/logger.ts'
+import type { RequestLog } from '../../lib/request-log.ts'
+import { Timing } from '../../lib/timing.ts'
 import type { UserCache } from '../user-cache.ts'
 import { connectionOf, loginOf } from './connection.ts'
 import { errorBody, toCacheError } from './error-response.ts'
@@ -29,6 +31,7 @@ export interface ExchangeContext {
   readonly clock: Clock
   readonly logger: Logger
   readonly counters: HttpCounters
+  readonly requests: RequestLog
   /** True after `drain()`. */
   draining: boolean
 }
@@ -45,7 +48,8 @@ export class Exchange implements Requester {
   readonly route: HttpRoute
   readonly reply: FastifyReply
   readonly #route: ExchangeRoute | null
-  readonly #startedMs: number
+  readonly #timing: Timing
+  #cache: UserCache | null = null
   #query: Query | null = null
 
   /** `route` is `null` if no route matched. */
@@ -54,7 +58,7 @@ export class Exchange implements Requester {
     this.route = route?.path ?? 'other'
     this.reply = reply
     this.#route = route
-    this.#startedMs = context.clock.now()
+    this.#timing = new Timing(context.clock).start()
   }
 
   /** Path and query of the request, as the client sent them. */
@@ -68,7 +72,9 @@ export class Exchange implements Requester {
 
   /** The cache as the user may use it. */
   get cache(): UserCache {
-    return loginOf(this.reply.request.raw.socket).cache
+    const { cache } = loginOf(this.reply.request.raw.socket)
+    if (this.#cache?.user !== cache.user) this.#cache = cache.forRequest(this.#timing)
+    return this.#cache
   }
 
   get isHead(): boolean {
@@ -157,6 +163,18 @@ export class Exchange implements Requester {
   }
 
   #count(status: number): void {
-    this.context.counters.count(this.route, status, (this.context.clock.now() - this.#startedMs) / 1000)
+    const { counters, requests } = this.context
+    const { durationMs } = this.#timing.update()
+    counters.count(this.route, status, durationMs / 1000)
+    // Probes and pages do not use the cache.
+    if (this.#cache === null || durationMs < requests.thresholdMs) return
+    const { method, socket } = this.reply.request.raw
+    requests.add({
+      protocol: 'http',
+      command: `${method} ${this.route}`,
+      key: this.#cache.firstKey,
+      clientAddress: loginOf(socket).address,
+      timing: this.#timing,
+    })
   }
 }

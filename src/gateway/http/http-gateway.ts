@@ -18,6 +18,7 @@ import { NO_BYTES } from '../../lib/bytes.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { CacheError } from '../../lib/errors.ts'
 import type { Logger } from '../../lib/logger.ts'
+import { RequestLog } from '../../lib/request-log.ts'
 import type { ClientMemory } from '../client-memory.ts'
 import type { ClientTls } from '../client-tls.ts'
 import { stopListening } from '../stop-listening.ts'
@@ -38,6 +39,8 @@ export interface HttpGatewayOptions {
   readonly cache: Cache
   readonly clock: Clock
   readonly logger: Logger
+  /** Shared by the protocol servers of a member. Default: a log for this server alone. */
+  readonly requests?: RequestLog
   readonly observe: ObserveRequest
   /** Called by `/ready` and `/v1/readiness`. Must be fast and must not throw. */
   readonly ready: () => ReadyState
@@ -108,11 +111,11 @@ export class HttpGateway {
   readonly #app: FastifyInstance
 
   constructor(options: HttpGatewayOptions) {
-    const { clock, logger, clientMemory, maxClients, tls } = options
+    const { clock, logger, clientMemory, maxClients, tls, requests = new RequestLog(clock) } = options
     this.#options = options
     this.#clock = clock
     this.#counters = new HttpCounters(options.observe)
-    this.#context = { clock, logger, counters: this.#counters, draining: false }
+    this.#context = { clock, logger, requests, counters: this.#counters, draining: false }
     this.#routes = new RouteTable(options, options.version)
     this.#listener = new Listener({ context: this.#context, loginParts: options, clientMemory, maxClients, tls })
     this.#app = this.#build()

@@ -16,6 +16,7 @@ import type { Cache, ClusterMember } from '../../cache/cache.ts'
 import type { Clock, Timer } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
 import type { Random } from '../../lib/random.ts'
+import type { RequestLog } from '../../lib/request-log.ts'
 import { ScriptEngine } from '../../scripting/index.ts'
 import type { ClientMemory } from '../client-memory.ts'
 import { type ClientTls, protectedBy } from '../client-tls.ts'
@@ -74,6 +75,8 @@ export interface RespGatewayOptions {
   readonly maxStaleMs: number
   /** The events that clients can subscribe to, as in Redis. Default: none. */
   readonly notifyKeyspaceEvents?: string
+  /** Shared by the protocol servers of a member. Default: a log for this server alone. */
+  readonly requests?: RequestLog
   readonly observe: ObserveRespCommand
   /** Sections of INFO that come from other parts of the member. */
   readonly info: () => readonly InfoSection[]
@@ -146,7 +149,7 @@ export class RespGateway {
     crossProtocolLoggedMs: Number.NEGATIVE_INFINITY,
   }
   readonly #errorStats = new ErrorStats()
-  readonly #requestPool = new InFlightRequestPool(this.#errorStats)
+  readonly #requestPool: InFlightRequestPool
   readonly #unsubscribe: () => void
   readonly #startedMs: number
   #maxClients: number
@@ -174,7 +177,8 @@ export class RespGateway {
     this.#pubsub = new PubSub(options.clock)
     this.#tracking = new KeyTracking(options.cache, options.clock)
     this.#keyspaceEvents = new KeyspaceEvents(options.cache, this.#pubsub, options.notifyKeyspaceEvents ?? '')
-    this.#trace = new CommandTrace(options.clock)
+    this.#requestPool = new InFlightRequestPool(this.#errorStats, options.clock)
+    this.#trace = new CommandTrace(options.clock, options.requests)
     this.#commandStats = new CommandStats(options.clock, table.all, options.observe)
     this.#redirects = new ClusterRedirects(options.cache.topology)
     this.#scripts = new ScriptCache(options.cache)
@@ -447,13 +451,14 @@ export class RespGateway {
   #settings(cluster: boolean): RedisSettings {
     const { settings } = this.#options
     const trace = this.#trace
+    const { requests } = trace
     const tracking = this.#tracking
     const events = this.#keyspaceEvents
     const own: Readonly<Record<string, NumberSetting>> = {
       maxclients: { min: 1, get: () => this.#maxClients, set: (value) => (this.#maxClients = value) },
       timeout: { min: 0, get: () => Math.ceil(this.#idleTimeoutMs / 1000), set: (value) => (this.#idleTimeoutMs = value * 1000) },
-      'slowlog-log-slower-than': { min: -1, get: () => trace.slowerThanUs, set: (value) => (trace.slowerThanUs = value) },
-      'slowlog-max-len': { min: 0, get: () => trace.slowLog.maxLength, set: (value) => (trace.slowLog.maxLength = value) },
+      'slowlog-log-slower-than': { min: -1, get: () => requests.slowerThanUs, set: (value) => (requests.slowerThanUs = value) },
+      'slowlog-max-len': { min: 0, get: () => requests.slowLog.maxLength, set: (value) => (requests.slowLog.maxLength = value) },
       'tracking-table-max-keys': { min: 1, get: () => tracking.maxKeys, set: (value) => (tracking.maxKeys = value) },
       'latency-monitor-threshold': { min: 0, get: () => trace.latencyThresholdMs, set: (value) => (trace.latencyThresholdMs = value) },
     }

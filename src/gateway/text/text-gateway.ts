@@ -16,6 +16,7 @@ import type { AccessControl } from '../../access/index.ts'
 import type { Cache } from '../../cache/cache.ts'
 import type { Clock, Timer } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
+import { RequestLog } from '../../lib/request-log.ts'
 import type { ClientMemory } from '../client-memory.ts'
 import { type ClientTls, protectedBy } from '../client-tls.ts'
 import { RefusedConnections } from '../refused-connections.ts'
@@ -28,6 +29,8 @@ export interface TextGatewayOptions {
   readonly cache: Cache
   readonly clock: Clock
   readonly logger: Logger
+  /** Shared by the protocol servers of a member. Default: a log for this server alone. */
+  readonly requests?: RequestLog
   readonly observe: ObserveTextCommand
   /** Further connections receive `ERROR: too many clients` and are closed. */
   readonly maxClients: number
@@ -62,13 +65,13 @@ export class TextGateway {
   #draining = false
 
   constructor(options: TextGatewayOptions) {
-    const { access, cache, clock, clientMemory } = options
+    const { access, cache, clock, clientMemory, requests = new RequestLog(clock) } = options
     const { maxKeyBytes, maxValueBytes } = cache.limits
     this.#options = options
     this.#refused = new RefusedConnections(clock, TOO_MANY_CLIENTS)
     this.#counters = new TextCounters(options.observe)
     const maxLineBytes = ESCAPED_BYTES * (maxKeyBytes + maxValueBytes) + LINE_MARGIN_BYTES
-    this.#context = { access, cache, clock, counters: this.#counters, maxLineBytes, clientMemory }
+    this.#context = { access, cache, clock, requests, counters: this.#counters, maxLineBytes, clientMemory }
     const settings = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS }
     this.#server = createServer(
       settings,

@@ -15,7 +15,10 @@ import { ByteWriter, NO_BYTES } from '../../lib/bytes.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { VALUE_JSON } from '../../lib/entry.ts'
 import type { CacheError } from '../../lib/errors.ts'
+import type { RequestLog } from '../../lib/request-log.ts'
+import { clientKey } from '../../lib/stored-key.ts'
 import { TIME_SLICE_MS } from '../../lib/time-slice.ts'
+import { Timing } from '../../lib/timing.ts'
 import { ClientLogin } from '../client-login.ts'
 import type { ClientAccount, ClientMemory, MemoryClient } from '../client-memory.ts'
 import { requestDeadlineMs } from '../request-timeout.ts'
@@ -30,6 +33,7 @@ export interface SessionContext {
   readonly cache: Cache
   readonly clock: Clock
   readonly counters: TextCounters
+  readonly requests: RequestLog
   readonly maxLineBytes: number
   readonly clientMemory: ClientMemory
 }
@@ -71,6 +75,7 @@ export class TextSession implements MemoryClient, Requester {
   readonly #waitingInput = new WaitingInput()
   readonly #command = new TextCommand()
   readonly #operation = new Operation()
+  readonly #timing: Timing
   readonly #login: ClientLogin
   readonly #pauseBytes: number
   #out = new ByteWriter()
@@ -104,6 +109,7 @@ export class TextSession implements MemoryClient, Requester {
     this.#socket = socket
     this.#context = context
     this.#reader = new LineReader(context.maxLineBytes)
+    this.#timing = new Timing(context.clock)
     this.#login = new ClientLogin(context, 'text', socket)
     this.#account = context.clientMemory.open(this)
     this.#pauseBytes = Math.min(PAUSE_BYTES, context.clientMemory.limits.connectionBytes / 2)
@@ -338,6 +344,7 @@ export class TextSession implements MemoryClient, Requester {
     const operation = this.#operation.reset(code).setKey(bytes, keyStart, keyEnd)
     if (code === OPERATION_SET) operation.setValue(bytes, valueStart, valueEnd)
     operation.requester = this
+    operation.timing = this.#timing.start(this.#sinceMs)
     this.#waiting = true
     this.#login.cache.execute(operation, this.#outcomeDone)
   }
@@ -447,12 +454,25 @@ export class TextSession implements MemoryClient, Requester {
 
   /** The response to the current command is complete. */
   #answered(): void {
-    const { clock, counters } = this.#context
+    const { clock, counters, requests } = this.#context
     const now = clock.now()
     counters.count(this.#command.name, (now - this.#sinceMs) / 1000)
+    if (now - this.#sinceMs >= requests.thresholdMs) this.#report(now)
+    this.#operation.timing = null
     this.#sinceMs = this.#activeMs = now
     this.#waiting = false
     this.#run()
+  }
+
+  #report(nowMs: number): void {
+    const operation = this.#operation
+    this.#context.requests.add({
+      protocol: 'text',
+      command: this.#command.name,
+      key: operation.timing === null ? null : clientKey(operation.keyBytes()),
+      clientAddress: this.#login.address,
+      timing: (operation.timing ?? this.#timing.start(this.#sinceMs)).update(nowMs),
+    })
   }
 
   #flush(): void {

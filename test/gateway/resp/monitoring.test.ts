@@ -105,7 +105,7 @@ test('SLOWLOG and LATENCY include the time in which another member executes a co
   await client.expect('$-1\r\n')
   client.send('SLOWLOG GET\r\nLATENCY LATEST\r\nPING\r\n')
   const text = await client.readTo('+PONG\r\n')
-  assert.match(text, /^\*1\r\n\*6\r\n:0\r\n:\d+\r\n:150000\r\n\*1\r\n\$3\r\nget\r\n/)
+  assert.match(text, /^\*1\r\n\*6\r\n:0\r\n:\d+\r\n:150000\r\n\*2\r\n\$3\r\nget\r\n\$3\r\nfar\r\n/)
   assert.match(text, /\*1\r\n\*4\r\n\$12\r\nfast-command\r\n:\d+\r\n:150\r\n:150\r\n/)
   await client.ask('LATENCY RESET\nLATENCY RESET\nLATENCY HISTORY fast-command', ':1\r\n:0\r\n*0\r\n')
 })

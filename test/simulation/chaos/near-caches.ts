@@ -73,7 +73,7 @@ class Server {
       table,
       logger: SILENT,
       errorStats,
-      requestPool: new InFlightRequestPool(errorStats),
+      requestPool: new InFlightRequestPool(errorStats, clock),
       commandStats: new CommandStats(clock, table.all, () => {}),
       nowhere: new ReplyWriter({ take: () => true }, 64),
       maxTransactionBytes: 2 ** 20,

@@ -70,6 +70,7 @@ export class AtomicCommands {
       keys,
       ack: session.ack,
       requester: session,
+      timing: session.timing,
       origin: session.tracking?.origin ?? '',
       run: (execute) => {
         result = this.#execute(call, cache, execute)

@@ -14,6 +14,7 @@ import { executeInParallel } from '../../parallel-operations.ts'
 import type { Call, DeferredReply, ManyOperations, OneOperation, SavedOutcome } from '../commands/command.ts'
 import { type CommandTable, type ResolvedCommand, resolveCommand } from '../commands/command-table.ts'
 import { failureText } from '../commands/failure-reply.ts'
+import { keyAfter } from '../commands/key-positions.ts'
 import { errorText, OPERATION_OVERHEAD_BYTES, outcomeBytes, replyTooLarge, writeCacheError } from '../commands/outcome-reply.ts'
 import { denialOf, NO_PERMISSION } from '../commands/permissions.ts'
 import { Arguments } from '../protocol/arguments.ts'
@@ -81,10 +82,9 @@ export class Executor {
   #deferred: DeferredReply | null = null
   /** Bytes of its arguments. */
   #deferredBytes = 0
-  /** The command in progress, for the trace. `null` for a single operation of the fast path. */
+  /** The command in progress, for the trace. `null` for a single operation. */
   #command: ResolvedCommand | null = null
   #commandArgs = NO_ARGUMENTS
-  #commandStartedMs = 0
   /** What the client may keep of its reply. */
   #read: TrackedRead | null = null
   /**
@@ -468,18 +468,17 @@ export class Executor {
       for (const queued of this.#queue ?? []) this.#trace.started(session, queued.command, queued.args)
     }
     this.#trace.started(session, command, args)
-    this.#command = command
-    this.#commandArgs = args
-    this.#commandStartedMs = session.hub.clock.now()
+    // The pipeline reports single operations.
     if (command.action.kind !== 'one') {
+      this.#command = command
+      this.#commandArgs = args
+      session.timing.start()
       this.#read = session.tracking?.begin() ?? null
       rememberKeys(session, command, args)
     }
     try {
       this.#run(command, args, silent)
     } finally {
-      // The pipeline reports an operation that is still in progress.
-      if (!this.#pipeline.idle) this.#command = null
       if (this.#deferred === null) this.#traceEnd()
     }
   }
@@ -490,9 +489,12 @@ export class Executor {
     this.#read = null
     const command = this.#command
     if (command === null) return
-    const durationMs = this.#session.hub.clock.now() - this.#commandStartedMs
-    const isSlow = durationMs >= this.#trace.thresholdMs && !command.row.flags.includes('blocking')
-    if (isSlow) this.#trace.finished(this.#session, command, this.#commandArgs, durationMs)
+    const timing = this.#session.timing.update()
+    if (timing.durationMs >= this.#trace.thresholdMs) {
+      const args = this.#commandArgs
+      const keyAt = keyAfter(command.row, args, 0)
+      this.#trace.finished(this.#session, command, args, keyAt === 0 ? null : args.bytes(keyAt), timing)
+    }
     this.#command = null
     this.#commandArgs = NO_ARGUMENTS
   }

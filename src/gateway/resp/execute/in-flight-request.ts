@@ -5,8 +5,12 @@
  * members come from a pool that all connections share.
  */
 import { Operation, type Outcome } from '../../../cache/operation.ts'
-import { NO_BYTES } from '../../../lib/bytes.ts'
+import { copyBytes, NO_BYTES } from '../../../lib/bytes.ts'
+import type { Clock } from '../../../lib/clock.ts'
 import type { CacheError } from '../../../lib/errors.ts'
+import { MAX_LOGGED_BYTES } from '../../../lib/slow-log.ts'
+import { clientKey, PREFIX_BYTES } from '../../../lib/stored-key.ts'
+import { Timing } from '../../../lib/timing.ts'
 import type { ResolvedCommand } from '../commands/command-table.ts'
 import { Arguments } from '../protocol/arguments.ts'
 import type { ErrorCounter } from '../protocol/reply-writer.ts'
@@ -42,10 +46,26 @@ export class InFlightRequest {
   next: InFlightRequest | null = null
   /** The client may keep the reply, which was not written yet. */
   read: TrackedRead | null = null
+  readonly timing: Timing
+  readonly #key = Buffer.alloc(PREFIX_BYTES + MAX_LOGGED_BYTES)
+  #keyBytes = 0
 
-  constructor(errors: ErrorCounter) {
+  constructor(errors: ErrorCounter, clock: Clock) {
+    this.timing = new Timing(clock)
     this.held = new BufferedReply(errors)
     this.done = (error, outcome) => this.owner?.arrived(this, error, outcome)
+  }
+
+  /** The start of the client's key at the last `keepKey`. */
+  get key(): Buffer {
+    return clientKey(this.#key.subarray(0, this.#keyBytes))
+  }
+
+  /** Copies the start of the key for the slow log, because the input is overwritten. */
+  keepKey(): void {
+    const { key, keyStart, keyEnd } = this.operation
+    this.#keyBytes = Math.min(keyEnd - keyStart, this.#key.length)
+    copyBytes(key, keyStart, keyStart + this.#keyBytes, this.#key, 0)
   }
 
   /** Releases the input that the operation refers to. */
@@ -59,14 +79,16 @@ export class InFlightRequest {
 
 export class InFlightRequestPool {
   readonly #errors: ErrorCounter
+  readonly #clock: Clock
   readonly #idle: InFlightRequest[] = []
 
-  constructor(errors: ErrorCounter) {
+  constructor(errors: ErrorCounter, clock: Clock) {
+    this.#clock = clock
     this.#errors = errors
   }
 
   take(owner: RequestOwner): InFlightRequest {
-    const request = this.#idle.pop() ?? new InFlightRequest(this.#errors)
+    const request = this.#idle.pop() ?? new InFlightRequest(this.#errors, this.#clock)
     request.owner = owner
     return request
   }

@@ -14,7 +14,9 @@ import {
   MAYBE_LATER,
   NO_TOUCH,
   OPERATION_GET,
+  OPERATION_READ_COLLECTION,
   OPERATION_SET,
+  OPERATION_WRITE_COLLECTION,
   type Operation,
   type Outcome,
   operationRow,
@@ -22,6 +24,7 @@ import {
 import type { CacheError } from '../../../lib/errors.ts'
 import type { Logger } from '../../../lib/logger.ts'
 import { NO_VALUE } from '../../../lib/request-batch.ts'
+import { clientKey } from '../../../lib/stored-key.ts'
 import type { OneOperation } from '../commands/command.ts'
 import type { ResolvedCommand } from '../commands/command-table.ts'
 import { keyAfter } from '../commands/key-positions.ts'
@@ -170,8 +173,15 @@ export class Pipeline implements RequestOwner {
       request.read = tracking.begin()
       rememberKeys(this.#session, command, args)
     }
+    // An operation on a collection can take long without waiting.
+    const isTimed = this.#trace.every || operation.code === OPERATION_READ_COLLECTION || operation.code === OPERATION_WRITE_COLLECTION
+    const timing = isTimed ? request.timing.start() : request.timing.start(this.#commandStats.startedMs)
+    operation.timing = timing
     this.#cache.execute(operation, request.done)
     if (isAnswered(request)) {
+      if (isTimed && timing.update().durationMs >= this.#trace.thresholdMs) {
+        this.#trace.finished(this.#session, command, args, clientKey(operation.keyBytes()), timing)
+      }
       this.#commandStats.count(command.id)
       // The reply waits for earlier ones.
       if (request.isHeld) {
@@ -181,6 +191,7 @@ export class Pipeline implements RequestOwner {
       return true
     }
     request.state = 'late'
+    request.keepKey()
     // Otherwise `#mayBegin` has set the slot.
     if (this.#head === null) request.slot = operation.slot
     request.startedMs = this.#commandStats.startedMs
@@ -242,7 +253,9 @@ export class Pipeline implements RequestOwner {
       this.#countSlot(request.slot, -1)
       const command = request.command as ResolvedCommand
       const durationMs = this.#commandStats.countLate(command.id, request.startedMs)
-      if (durationMs >= this.#trace.thresholdMs) this.#trace.finished(this.#session, command, request.args, durationMs)
+      if (durationMs >= this.#trace.thresholdMs) {
+        this.#trace.finished(this.#session, command, request.args, request.key, request.timing.update())
+      }
     }
     if (late ? request === this.#head : this.#head === null) {
       this.#answer(request, request.silent ? this.#context.nowhere : this.#output.reply(), error, outcome)
@@ -300,6 +313,7 @@ export function rememberKeys({ tracking }: Session, { reads, row }: ResolvedComm
 
 /** Applies the settings of the client, such as CLIENT NO-TOUCH, to an operation. */
 export function adaptTo(session: Session, operation: Operation, writes: boolean, cache: Cache): void {
+  operation.timing = session.timing
   if (session.noTouch && operation.code === OPERATION_GET) operation.flags |= NO_TOUCH
   if (session.ack !== ACK_LOCAL && operationRow(operation.code)?.writes === true) operation.ack = session.ack
   if (session.tracking !== null) operation.origin = session.tracking.origin

@@ -170,6 +170,7 @@ export class ScriptRunner implements Scripts {
       keys,
       ack: session.ack,
       requester: session,
+      timing: session.timing,
       origin: tracking?.origin ?? '',
       run: (execute) => {
         reply = this.#runAtomically(input, { session, readOnly, atomic: { execute, mayUse: this.#usable(keys) } })

@@ -1,18 +1,20 @@
 /**
- * CommandTrace: passes commands to MONITOR clients, to the slow log and to the latency monitor.
+ * CommandTrace: passes commands to MONITOR clients, to the request log and to the latency monitor.
  *
- * A command that consists of one operation on this member takes microseconds, so it is not timed
- * individually, and `every` is false. MONITOR and a threshold below 1 ms set `every`: then each
- * command is reported and timed, which costs throughput.
+ * One operation on a string of this member takes microseconds, so it is not timed individually,
+ * and `every` is false. MONITOR and a threshold below 1 ms set `every`: then each command is
+ * reported and timed, which costs throughput.
  *
  * The duration includes the time in which other members execute the command. A command that blocks
  * on purpose, such as WAIT, is not slow.
  */
 import type { Clock } from '../../../lib/clock.ts'
+import { RequestLog } from '../../../lib/request-log.ts'
+import { MAX_LOGGED_BYTES } from '../../../lib/slow-log.ts'
+import type { Timing } from '../../../lib/timing.ts'
 import type { Arguments } from '../protocol/arguments.ts'
 import type { ReplyWriter } from '../protocol/reply-writer.ts'
 import { LatencyMonitor } from './latency-monitor.ts'
-import { SlowLog } from './slow-log.ts'
 
 interface TracedClient {
   readonly address: string
@@ -27,47 +29,32 @@ interface TracedCommand {
 }
 
 /** A lower threshold also concerns single operations on this member. */
-const SINGLE_OPERATION_US = 1000
+const SINGLE_OPERATION_MS = 1
 const MAX_MONITORED_BYTES = 4096
 /** As in Redis. */
 const MAX_LOGGED_ARGUMENTS = 32
-const MAX_LOGGED_BYTES = 128
 
 export class CommandTrace {
-  readonly slowLog = new SlowLog()
+  readonly requests: RequestLog
   readonly latency = new LatencyMonitor()
-  /** Every command must be reported, not only slow ones. */
-  every = false
-  /** The lowest duration that is reported to `finished`. */
-  thresholdMs = 0
+  /** Threshold of the latency monitor. 0: off. */
+  latencyThresholdMs = 0
   readonly #clock: Clock
   readonly #monitors = new Set<TracedClient>()
-  #slowerThanUs = 10_000
-  #latencyThresholdMs = 0
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, requests: RequestLog = new RequestLog(clock)) {
     this.#clock = clock
-    this.#update()
+    this.requests = requests
   }
 
-  /** Threshold of the slow log. Negative: off. */
-  get slowerThanUs(): number {
-    return this.#slowerThanUs
+  /** Every command must be reported, not only slow ones. */
+  get every(): boolean {
+    return this.#monitors.size > 0 || this.requests.thresholdMs < SINGLE_OPERATION_MS
   }
 
-  set slowerThanUs(us: number) {
-    this.#slowerThanUs = us
-    this.#update()
-  }
-
-  /** Threshold of the latency monitor. 0: off. */
-  get latencyThresholdMs(): number {
-    return this.#latencyThresholdMs
-  }
-
-  set latencyThresholdMs(ms: number) {
-    this.#latencyThresholdMs = ms
-    this.#update()
+  /** The lowest duration that is reported to `finished`. */
+  get thresholdMs(): number {
+    return Math.min(this.requests.thresholdMs, this.latencyThresholdMs || Number.POSITIVE_INFINITY)
   }
 
   isMonitor(client: TracedClient): boolean {
@@ -76,11 +63,10 @@ export class CommandTrace {
 
   addMonitor(client: TracedClient): void {
     this.#monitors.add(client)
-    this.#update()
   }
 
   removeMonitor(client: TracedClient): void {
-    if (this.#monitors.delete(client)) this.#update()
+    this.#monitors.delete(client)
   }
 
   /**
@@ -97,25 +83,30 @@ export class CommandTrace {
   }
 
   /** Call this when a command has taken at least `thresholdMs`. `args` may be empty. */
-  finished(client: TracedClient, command: TracedCommand, args: Arguments, durationMs: number): void {
+  finished(client: TracedClient, command: TracedCommand, args: Arguments, key: Buffer | null, timing: Timing): void {
     if (command.row.flags.includes('blocking')) return
+    const { durationMs } = timing
     const time = Math.floor(this.#clock.wallMs() / 1000)
-    if (this.#latencyThresholdMs > 0 && durationMs >= this.#latencyThresholdMs) {
+    if (this.latencyThresholdMs > 0 && durationMs >= this.latencyThresholdMs) {
       this.latency.add(command.row.flags.includes('fast') ? 'fast-command' : 'command', time, Math.round(durationMs))
     }
-    const durationUs = Math.round(durationMs * 1000)
-    if (this.#slowerThanUs < 0 || durationUs < this.#slowerThanUs) return
-    const shown = args.count <= MAX_LOGGED_ARGUMENTS ? args.count : MAX_LOGGED_ARGUMENTS - 1
-    const words = args.count === 0 ? [command.name] : visibleArguments(command, args, shown, MAX_LOGGED_BYTES)
-    if (shown < args.count) words.push(`... (${args.count - shown} more arguments)`)
-    this.slowLog.add({ time, durationUs, args: words, clientAddress: client.address, clientName: client.name })
+    this.requests.add({
+      protocol: 'resp',
+      command: command.name,
+      key,
+      args: args.count === 0 ? undefined : loggedArguments(command, args),
+      clientAddress: client.address,
+      clientName: client.name,
+      timing,
+    })
   }
+}
 
-  #update(): void {
-    const slowMs = this.#slowerThanUs < 0 ? Number.POSITIVE_INFINITY : this.#slowerThanUs / 1000
-    this.thresholdMs = Math.min(slowMs, this.#latencyThresholdMs || Number.POSITIVE_INFINITY)
-    this.every = this.#monitors.size > 0 || this.thresholdMs * 1000 < SINGLE_OPERATION_US
-  }
+function loggedArguments(command: TracedCommand, args: Arguments): string[] {
+  const shown = args.count <= MAX_LOGGED_ARGUMENTS ? args.count : MAX_LOGGED_ARGUMENTS - 1
+  const words = visibleArguments(command, args, shown, MAX_LOGGED_BYTES)
+  if (shown < args.count) words.push(`... (${args.count - shown} more arguments)`)
+  return words
 }
 
 /** The first `count` arguments as latin1, without credentials. Longer ones are cut. */

@@ -8,6 +8,7 @@ import type { AccessControl, LoggedClient, User } from '../../../access/index.ts
 import type { Cache } from '../../../cache/cache.ts'
 import { ACK_LOCAL, type AckMode, type Requester } from '../../../cache/operation.ts'
 import type { Clock } from '../../../lib/clock.ts'
+import { Timing } from '../../../lib/timing.ts'
 import type { ReplyWriter } from '../protocol/reply-writer.ts'
 import type { CommandTrace } from './command-trace.ts'
 import type { KeyTracking } from './key-tracking.ts'
@@ -168,6 +169,8 @@ export class Session implements Requester {
   readonly createdAtMs: number
   readonly hub: GatewayState
   readonly control: SessionControl
+  /** Of the command in progress. The single operations of the pipeline have their own. */
+  readonly timing: Timing
   /** The client runs on this machine. */
   readonly local: boolean
   /** `null`: the client has to log in. */
@@ -246,6 +249,7 @@ export class Session implements Requester {
     this.localAddress = options.localAddress
     this.local = options.local
     this.hub = options.hub
+    this.timing = new Timing(this.hub.clock)
     this.user = options.hub.access.anonymous(options.local)
     this.control = options.control
     this.cache = options.cache.select(0)

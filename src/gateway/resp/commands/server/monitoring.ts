@@ -2,6 +2,7 @@
  * Commands for monitoring: ROLE, MONITOR, SLOWLOG and LATENCY. They cover this member only.
  */
 
+import type { SlowRequest } from '../../../../lib/slow-log.ts'
 import { ReplyError } from '../../protocol/reply-error.ts'
 import type { ReplyWriter } from '../../protocol/reply-writer.ts'
 import type { Call, CommandFlag, CommandRow } from '../command.ts'
@@ -37,16 +38,27 @@ export const MONITORING_COMMANDS: readonly CommandRow[] = [
   }),
   containerRow('SLOWLOG', 'server', '2.2.12', 'Container for commands about slow commands.', [
     row('GET', -2, ADMIN, 'Returns the last slow commands of this member. -1: all.', '[count]', '2.2.12', slowCommands),
+    row(
+      'EXPLAIN',
+      -2,
+      ADMIN,
+      'Returns the last slow requests of this member, and where their time went. -1: all.',
+      '[count]',
+      '0.1.0',
+      explainSlow,
+    ),
     row('LEN', 2, ADMIN, 'Returns the number of entries in the slow log.', '', '2.2.12', ({ session, reply }) => {
-      reply.integer(session.hub.trace.slowLog.length)
+      reply.integer(session.hub.trace.requests.slowLog.length)
     }),
     row('RESET', 2, ADMIN, 'Clears the slow log.', '', '2.2.12', ({ session, reply }) => {
-      session.hub.trace.slowLog.clear()
+      session.hub.trace.requests.slowLog.clear()
       reply.ok()
     }),
     helpRow('SLOWLOG', 'server', '6.2.0', [
       'GET [<count>]',
       '    Return the last <count> entries (default: 10, -1: all): ID, Unix time, duration in microseconds, arguments, client address, client name.',
+      'EXPLAIN [<count>]',
+      '    Return the same entries with their time in queue, forward, execute and replicate.',
       'LEN',
       '    Return the number of entries.',
       'RESET',
@@ -71,16 +83,50 @@ export const MONITORING_COMMANDS: readonly CommandRow[] = [
   ]),
 ]
 
-function slowCommands({ args, session, reply }: Call): void {
+function slowRequests({ args, session }: Call): readonly SlowRequest[] {
   const count = args.count > 2 ? integerArgument(args, 2) : DEFAULT_COUNT
   if (count < -1 || args.count > 3) throw new ReplyError('ERR count should be greater than or equal to -1')
-  const entries = session.hub.trace.slowLog.newest(count === -1 ? Number.POSITIVE_INFINITY : Number(count))
+  return session.hub.trace.requests.slowLog.newest(count === -1 ? Number.POSITIVE_INFINITY : Number(count))
+}
+
+function explainSlow(call: Call): void {
+  const { reply } = call
+  const entries = slowRequests(call)
   reply.array(entries.length)
-  for (const { id, time, durationUs, args: words, clientAddress, clientName } of entries) {
+  for (const { id, atMs, protocol, command, key, clientAddress, forwardedTo, durationMs, phases } of entries) {
+    const fields = Object.entries({
+      id,
+      time: Math.floor(atMs / 1000),
+      protocol,
+      command,
+      key,
+      client: clientAddress,
+      'forwarded-to': forwardedTo || null,
+      'duration-us': durationMs * 1000,
+      'queue-us': phases.queueMs * 1000,
+      'forward-us': phases.forwardMs * 1000,
+      'execute-us': phases.executeMs * 1000,
+      'replicate-us': phases.replicateMs * 1000,
+    })
+    reply.map(fields.length)
+    for (const [name, value] of fields) {
+      reply.text(name)
+      if (value === null) reply.nil()
+      else if (typeof value === 'number') reply.integer(Math.round(value))
+      else reply.bulk(Buffer.from(value, 'latin1'))
+    }
+  }
+}
+
+function slowCommands(call: Call): void {
+  const { reply } = call
+  const entries = slowRequests(call)
+  reply.array(entries.length)
+  for (const { id, atMs, durationMs, args: words, clientAddress, clientName } of entries) {
     reply.array(6)
     reply.integer(id)
-    reply.integer(time)
-    reply.integer(durationUs)
+    reply.integer(Math.floor(atMs / 1000))
+    reply.integer(Math.round(durationMs * 1000))
     reply.array(words.length)
     for (const word of words) reply.bulk(Buffer.from(word, 'latin1'))
     reply.text(clientAddress)

@@ -1,0 +1,63 @@
+/**
+ * Slow log: the last requests of all protocols that took longer than a threshold, in the memory of
+ * the member that received them. `RequestLog` fills it.
+ */
+import type { Phases } from './timing.ts'
+
+/** Keys and arguments are cut at this length, as in Redis. */
+export const MAX_LOGGED_BYTES = 128
+
+export interface SlowRequest {
+  readonly id: number
+  /** The end of the request, in ms since 1970. */
+  readonly atMs: number
+  readonly protocol: 'http' | 'resp' | 'text' | 'grpc'
+  /** A command, a route such as `GET /get/{key}`, or a gRPC method. Contains no key. */
+  readonly command: string
+  /** The first key as latin1, if the request has one. */
+  readonly key: string | null
+  /** The words that SLOWLOG GET shows, as latin1. They can contain values. */
+  readonly args: readonly string[]
+  readonly clientAddress: string
+  readonly clientName: string
+  /** See `Timing.forwardedTo`. */
+  readonly forwardedTo: string
+  readonly durationMs: number
+  readonly phases: Phases
+}
+
+export class SlowLog {
+  /** The newest first. */
+  #entries: SlowRequest[] = []
+  #nextId = 0
+  #maxLength = 128
+
+  get length(): number {
+    return this.#entries.length
+  }
+
+  get maxLength(): number {
+    return this.#maxLength
+  }
+
+  set maxLength(length: number) {
+    this.#maxLength = length
+    this.#entries.length = Math.min(length, this.#entries.length)
+  }
+
+  /** Returns the id of the entry. */
+  add(request: Omit<SlowRequest, 'id'>): number {
+    this.#entries.unshift({ id: this.#nextId, ...request })
+    this.#entries.length = Math.min(this.#maxLength, this.#entries.length)
+    return this.#nextId++
+  }
+
+  /** Returns the newest `count` entries. */
+  newest(count: number): readonly SlowRequest[] {
+    return this.#entries.slice(0, count)
+  }
+
+  clear(): void {
+    this.#entries = []
+  }
+}

@@ -1,0 +1,90 @@
+/**
+ * Timing: a stopwatch that says where the time of one request went, for the slow log and for spans.
+ *
+ * A request is in one phase at a time, so the phases add up to its duration. It begins in
+ * `execute`, and the cache changes the phase only if the request has to wait. A request with
+ * several operations is in the phase that one of them entered last.
+ */
+import type { Clock } from './clock.ts'
+
+type Phase = 'queue' | 'forward' | 'execute' | 'replicate'
+
+export interface Phases {
+  /** Waiting for a primary, a lock or memory. */
+  readonly queueMs: number
+  /** Waiting for another member, without the phases which that member has reported. */
+  readonly forwardMs: number
+  readonly executeMs: number
+  /** Waiting for the acknowledgement of replicas. */
+  readonly replicateMs: number
+}
+
+export class Timing implements Phases {
+  queueMs = 0
+  forwardMs = 0
+  executeMs = 0
+  replicateMs = 0
+  /** The member that the request was last forwarded to. Empty if there is none. */
+  forwardedTo = ''
+  readonly #clock: Clock
+  #phase: Phase = 'execute'
+  #sinceMs = 0
+  #remoteMs = 0
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** Until the last `update`. */
+  get durationMs(): number {
+    return this.queueMs + this.forwardMs + this.executeMs + this.replicateMs
+  }
+
+  /** Begins a request. All times are by `Clock.now`. */
+  start(nowMs: number = this.#clock.now()): this {
+    this.queueMs = this.forwardMs = this.executeMs = this.replicateMs = this.#remoteMs = 0
+    this.forwardedTo = ''
+    this.#phase = 'execute'
+    this.#sinceMs = nowMs
+    return this
+  }
+
+  enter(phase: Phase, nowMs: number = this.#clock.now()): void {
+    this.update(nowMs)
+    this.#phase = phase
+  }
+
+  forward(member: string, nowMs: number = this.#clock.now()): void {
+    this.enter('forward', nowMs)
+    this.forwardedTo = member
+  }
+
+  /** Adds the time until `nowMs` to the current phase. */
+  update(nowMs: number = this.#clock.now()): this {
+    const ms = nowMs - this.#sinceMs
+    // `Clock.turn` can be earlier than the start.
+    if (ms <= 0) return this
+    this.#sinceMs = nowMs
+    if (this.#phase === 'execute') this.executeMs += ms
+    else if (this.#phase === 'forward') this.forwardMs += ms
+    else if (this.#phase === 'queue') this.queueMs += ms
+    else this.replicateMs += ms
+    return this
+  }
+
+  /**
+   * Moves the phases that the primary has reported out of `forward`. The sum stays the same. The
+   * reports of parallel operations overlap, so only the longest one counts.
+   */
+  addRemote(queueMs: number, executeMs: number, replicateMs: number): void {
+    const reportedMs = queueMs + executeMs + replicateMs
+    const movedMs = Math.min(this.update().forwardMs, reportedMs - this.#remoteMs)
+    if (movedMs <= 0) return
+    const share = movedMs / reportedMs
+    this.#remoteMs += movedMs
+    this.forwardMs -= movedMs
+    this.queueMs += queueMs * share
+    this.executeMs += executeMs * share
+    this.replicateMs += replicateMs * share
+  }
+}
