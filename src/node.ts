@@ -230,6 +230,7 @@ export class Node {
       reachesMost: () => this.#reach.reachesMost,
       unknownMembers: () => this.#unknownMembers(),
       unreachableMembers: () => this.#unreachableMembers(),
+      isAnyAbsent: () => this.#isAnyMissing() || this.#snapshot.wanted.some((name) => this.#view.generationOf(name) === undefined),
       refusesWrites: () => this.#minority,
       routesChanged: () => this.#cache.routesChanged(),
       replicaDropped: (entry) => this.#noteDeparture(entry),

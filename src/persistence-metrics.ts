@@ -8,6 +8,7 @@ export function registerPersistenceMetrics(metrics: Metrics, persistence: Persis
   const counter = (name: string, help: string, of: (stats: PersistenceStats) => number): void =>
     metrics.counter(`jackdaw_disk_${name}`, help, () => (persistence === null ? 0 : of(persistence.stats())))
   gauge('behind_seconds', 'Age of the oldest change that is not synced to disk.', ({ behindMs }) => behindMs / 1000)
+  gauge('behind_bytes', 'Size of the changes that wait for the disk.', ({ behindBytes }) => behindBytes)
   gauge('log_bytes', 'Size of the log since the last snapshot.', ({ logBytes }) => logBytes)
   gauge('snapshot_bytes', 'Size of the last snapshot.', ({ snapshotBytes }) => snapshotBytes)
   gauge('free_bytes', 'Free space of the volume.', () => persistence?.freeBytes ?? 0)

@@ -4,8 +4,14 @@ import type { Entry } from './entry.ts'
 import type { InvalidationRule } from './invalidation-rule.ts'
 
 export interface StoreLog {
+  /** By slot: the copy has every change up to this time, in ms since 1970. 0: unknown. */
+  readonly checkpoints: Float64Array
+  /** Appends `checkpoints` to the log. */
+  writeCheckpoints(): void
   /** An entry was stored. `delta`: how a large value follows from the previous one. */
   applied(entry: Entry, delta: Delta | undefined): void
+  /** This version of a key was removed without a tombstone, for example by eviction. */
+  dropped(entry: Entry): void
   /** A client waits for the change. Returns when it is on disk, if that is required. */
   commit(): void
   /** The copy of a slot was moved to another member. */

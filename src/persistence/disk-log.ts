@@ -59,11 +59,15 @@ export interface DiskLogParts {
   readonly owner: Owner
   readonly store: LoggedStore
   readonly sync: SyncMode
+  /** Those that recovery has found. */
+  readonly checkpoints: Float64Array
 }
 
 export interface DiskLogStats {
   /** Time since everything was last on disk, in ms. 0 if nothing waits. */
   readonly behindMs: number
+  /** Size of the changes that are not written yet. */
+  readonly behindBytes: number
   readonly logBytes: number
   readonly snapshotBytes: number
   readonly snapshotsTotal: number
@@ -74,6 +78,7 @@ export interface DiskLogStats {
 }
 
 export class DiskLog implements StoreLog {
+  readonly checkpoints: Float64Array
   readonly #parts: DiskLogParts
   /** The file of new changes. `null` after a failure. */
   #file: DiskFile | null = null
@@ -99,6 +104,7 @@ export class DiskLog implements StoreLog {
   /** Begins a new log after those of earlier processes, and a snapshot. */
   constructor(parts: DiskLogParts) {
     this.#parts = parts
+    this.checkpoints = parts.checkpoints
     this.#number = Math.max(0, ...parts.disk.list().map((file) => Math.max(numberOf(file, 'log'), numberOf(file, 'snapshot'))))
     this.rewrite()
     this.#scheduleSync()
@@ -107,6 +113,7 @@ export class DiskLog implements StoreLog {
   stats(): DiskLogStats {
     return {
       behindMs: this.#unsyncedSinceMs < 0 ? 0 : this.#parts.clock.now() - this.#unsyncedSinceMs,
+      behindBytes: this.#batch.bytes + this.#spare.bytes,
       logBytes: this.#logBytes,
       snapshotBytes: this.#snapshotBytes,
       snapshotsTotal: this.#snapshotsTotal,
@@ -122,11 +129,22 @@ export class DiskLog implements StoreLog {
     this.#collected()
   }
 
+  dropped(entry: Entry): void {
+    this.#batch.dropped(entry)
+    this.#collected()
+  }
+
+  writeCheckpoints(): void {
+    this.#batch.checkpoints(this.checkpoints)
+    this.#collected()
+  }
+
   commit(): void {
     if (this.#parts.sync === 'always' && this.#batch.bytes > 0) this.#writeNow()
   }
 
   slotDropped(slot: number): void {
+    this.checkpoints[slot] = 0
     this.#batch.slotDropped(slot)
     this.#collected()
   }
@@ -268,17 +286,14 @@ export class DiskLog implements StoreLog {
   #scheduleSync(): void {
     this.#parts.clock.after(SYNC_MS, () => {
       if (this.#closed !== null) return
-      if (this.#parts.sync === 'everysec' && this.#unsyncedSinceMs >= 0) this.#syncFile(() => {})
+      if (this.#parts.sync === 'everysec' && this.#unsyncedSinceMs >= 0 && !this.#syncing) this.#syncFile()
       this.#scheduleSync()
     })
   }
 
-  #syncFile(done: () => void): void {
+  #syncFile(): void {
     const file = this.#file
-    if (file === null || this.#syncing) {
-      done()
-      return
-    }
+    if (file === null) return
     const startedMs = this.#parts.clock.now()
     const bytes = this.#logBytes
     this.#syncing = true
@@ -288,7 +303,6 @@ export class DiskLog implements StoreLog {
       else if (error !== null) this.#failed(error)
       // Changes that were written since the start of the sync may not be on disk.
       else this.#unsyncedSinceMs = this.#batch.bytes > 0 || this.#writing || bytes !== this.#logBytes ? startedMs : -1
-      done()
     })
   }
 
@@ -296,11 +310,15 @@ export class DiskLog implements StoreLog {
     const done = this.#closed
     if (done === null || this.#writing) return
     this.#closed = () => {}
-    this.#syncFile(() => {
-      this.#file?.close()
-      this.#file = null
-      done()
-    })
+    const file = this.#file
+    this.#file = null
+    if (file === null) done()
+    else
+      file.sync((error) => {
+        if (error !== null) this.#parts.logger.error({ error: error.message }, 'the last changes may not be on disk')
+        file.close()
+        done()
+      })
   }
 
   /** Writes all entries in small steps, one batch at a time, so that requests are served. */
@@ -316,6 +334,7 @@ export class DiskLog implements StoreLog {
       return
     }
     for (const rule of store.rules) batch.rule(rule)
+    batch.checkpoints(this.checkpoints)
     let slot = 0
     let position: number | null = null
     let bytes = 0

@@ -7,6 +7,8 @@
  *              u8 2 | entry without its value | stamp | text writer | u32 length | command
  *              u8 3 | invalidation rule, as between members
  *              u8 4 | u16 slot: the copy of the slot was moved to another member
+ *              u8 5 | entry without its value: this version was removed without a tombstone
+ *              u8 6 | checkpoints of all slots, as runs: u16 number of slots | u48 ms
  *
  * Records can be applied twice and late, because the newest version of a key wins.
  */
@@ -17,11 +19,14 @@ import { encodeDelta } from '../lib/delta-codec.ts'
 import type { Entry } from '../lib/entry.ts'
 import { encodeEntry } from '../lib/entry-codec.ts'
 import { encodeRule, type InvalidationRule } from '../lib/invalidation-rule.ts'
+import { SLOT_COUNT } from '../lib/slot.ts'
 
 export const RECORD_ENTRY = 1
 export const RECORD_DELTA = 2
 export const RECORD_RULE = 3
 export const RECORD_SLOT_DROPPED = 4
+export const RECORD_DROPPED = 5
+export const RECORD_CHECKPOINTS = 6
 
 const MAGIC = 'JDKDATA'
 const VERSION = 1
@@ -82,6 +87,20 @@ export class BatchWriter {
     this.#writer.u8(RECORD_SLOT_DROPPED).u16(slot)
   }
 
+  dropped(entry: Entry): void {
+    encodeEntry(this.#writer.u8(RECORD_DROPPED), entry, false)
+  }
+
+  checkpoints(checkpoints: Float64Array): void {
+    this.#writer.u8(RECORD_CHECKPOINTS)
+    let first = 0
+    for (let slot = 1; slot <= checkpoints.length; slot++) {
+      if (checkpoints[slot] === checkpoints[first]) continue
+      this.#writer.u16(slot - first).u48(checkpoints[first] as number)
+      first = slot
+    }
+  }
+
   /** The whole batch, valid until `reset`. */
   finish(): Buffer {
     const batch = this.#writer.view()
@@ -95,6 +114,17 @@ export class BatchWriter {
     this.#writer.reset()
     this.#writer.claim(BATCH_HEADER_BYTES)
   }
+}
+
+/** Reads the body of a `RECORD_CHECKPOINTS`. */
+export function readCheckpoints(reader: ByteReader): Float64Array {
+  const checkpoints = new Float64Array(SLOT_COUNT)
+  for (let first = 0; first < SLOT_COUNT; ) {
+    const end = first + reader.u16()
+    checkpoints.fill(reader.u48(), first, end)
+    first = end
+  }
+  return checkpoints
 }
 
 /** The length of the records of the batch at `buffer[at]`, or -1 if there is none. */

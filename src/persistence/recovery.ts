@@ -24,10 +24,13 @@ import {
   isIntact,
   nextBatch,
   type Owner,
+  RECORD_CHECKPOINTS,
   RECORD_DELTA,
+  RECORD_DROPPED,
   RECORD_ENTRY,
   RECORD_RULE,
   RECORD_SLOT_DROPPED,
+  readCheckpoints,
   readFileHeader,
 } from './records.ts'
 
@@ -58,6 +61,8 @@ export interface Recovered {
   readonly refused: number
   /** Bytes that could not be read, by file. */
   readonly damaged: ReadonlyMap<string, number>
+  /** See `StoreLog.checkpoints`. Those behind a gap in the files do not count. */
+  readonly checkpoints: Float64Array
 }
 
 /** `snapshot-12` and `log-12`. */
@@ -68,7 +73,6 @@ export function numberOf(file: string, kind: 'snapshot' | 'log'): number {
 
 export class Recovery {
   readonly #store: RecoveredStore
-  readonly #turn: TimeSlice
   readonly #clock: Clock
   readonly #entry = new Entry()
   readonly #found = new Entry()
@@ -76,6 +80,8 @@ export class Recovery {
   readonly #delta = new Delta()
   readonly #commands = new CommandRunner()
   readonly #damaged = new Map<string, number>()
+  readonly #checkpoints = new Float64Array(SLOT_COUNT)
+  #mayHaveGap = false
   #nowMs = 0
   #records = 0
   #refused = 0
@@ -83,11 +89,26 @@ export class Recovery {
   constructor(store: RecoveredStore, clock: Clock) {
     this.#store = store
     this.#clock = clock
-    this.#turn = new TimeSlice(clock)
   }
 
-  /** Throws an `Error` if the files belong to another member or to a later release. */
+  /** Runs `steps`, and lets other events run in between. */
   async run(disk: Disk, owner: Owner): Promise<Recovered> {
+    const turn = new TimeSlice(this.#clock).begin()
+    const steps = this.steps(disk, owner)
+    for (;;) {
+      const step = steps.next()
+      if (step.done) return step.value
+      if (!turn.overNow()) continue
+      await new Promise<void>((resolve) => this.#clock.soon(resolve))
+      turn.begin()
+    }
+  }
+
+  /**
+   * Reads a part of a file in each step. Throws an `Error` if the files belong to another member or
+   * to a later release.
+   */
+  *steps(disk: Disk, owner: Owner): Generator<void, Recovered> {
     const files = disk.list()
     const snapshot = Math.max(...files.map((file) => numberOf(file, 'snapshot')), 0)
     const logs = files.map((file) => numberOf(file, 'log')).filter((number) => number >= snapshot)
@@ -95,17 +116,21 @@ export class Recovery {
     // An entry and its next version are in memory at the same time.
     this.#store.setMaxMemory(maxBytes * SPARE)
     this.#store.beginLoad()
-    if (snapshot > 0) await this.#read(disk, `snapshot-${snapshot}`, owner)
-    for (const log of logs.sort((a, b) => a - b)) await this.#read(disk, `log-${log}`, owner)
+    if (snapshot > 0) yield* this.#read(disk, `snapshot-${snapshot}`, owner)
+    if (this.#damaged.size > 0) this.#checkpoints.fill(0)
+    for (const log of logs.sort((a, b) => a - b)) {
+      // A log may have lost its end, so changes can be missing before the next one.
+      this.#mayHaveGap = log > snapshot
+      yield* this.#read(disk, `log-${log}`, owner)
+    }
     this.#store.endLoad()
     this.#store.setMaxMemory(maxBytes)
-    return { records: this.#records, refused: this.#refused, damaged: this.#damaged }
+    return { records: this.#records, refused: this.#refused, damaged: this.#damaged, checkpoints: this.#checkpoints }
   }
 
-  async #read(disk: Disk, file: string, owner: Owner): Promise<void> {
+  *#read(disk: Disk, file: string, owner: Owner): Generator<void> {
     let rest: Buffer = NO_BYTES
     let isOpen = false
-    this.#turn.begin()
     for (const part of disk.readParts(file)) {
       let buffer = rest.length === 0 ? part : Buffer.concat([rest, part])
       if (!isOpen) {
@@ -113,10 +138,7 @@ export class Recovery {
         isOpen = true
       }
       rest = buffer.subarray(this.#readBatches(buffer, file, false))
-      if (this.#turn.overNow()) {
-        await new Promise<void>((resolve) => this.#clock.soon(resolve))
-        this.#turn.begin()
-      }
+      yield
     }
     this.#readBatches(rest, file, true)
   }
@@ -151,9 +173,24 @@ export class Recovery {
       if (type === RECORD_ENTRY) this.#apply(decodeEntry(reader, this.#entry))
       else if (type === RECORD_DELTA) this.#applyDelta(reader)
       else if (type === RECORD_RULE) store.invalidate(decodeRule(reader), this.#nowMs)
-      else if (type === RECORD_SLOT_DROPPED) store.dropSlot(reader.u16() % SLOT_COUNT, Number.POSITIVE_INFINITY)
+      else if (type === RECORD_SLOT_DROPPED) this.#dropSlot(reader.u16() % SLOT_COUNT)
+      else if (type === RECORD_DROPPED) this.#drop(decodeEntry(reader, this.#entry))
+      else if (type === RECORD_CHECKPOINTS) this.#noteCheckpoints(readCheckpoints(reader))
       else throw new MalformedError(`there is no record of type ${type}`)
     }
+  }
+
+  #dropSlot(slot: number): void {
+    this.#store.dropSlot(slot, Number.POSITIVE_INFINITY)
+    this.#checkpoints[slot] = 0
+  }
+
+  #drop(entry: Entry): void {
+    this.#store.drop(entry.key, entry.keyStart, entry.keyEnd, entry)
+  }
+
+  #noteCheckpoints(checkpoints: Float64Array): void {
+    if (!this.#mayHaveGap && this.#damaged.size === 0) this.#checkpoints.set(checkpoints)
   }
 
   /** An older version must not stay if there is no room for this one. */

@@ -20,7 +20,7 @@ import { EVENT_MERGED, EVENT_MERGED_DELETE } from '../lib/key-event.ts'
 import type { RequestBatch } from '../lib/request-batch.ts'
 import { SLOT_COUNT, slotOf } from '../lib/slot.ts'
 import { SlotSet } from '../lib/slot-set.ts'
-import { compareStamps, compareVersions } from '../lib/version.ts'
+import { compareStamps, compareVersions, type Stamp } from '../lib/version.ts'
 import { sameTerm, type Term } from '../placement/index.ts'
 import type { Context } from './core/context.ts'
 import { encodeTerms, KIND_RESEND_ENTRY, KIND_TERMS } from './core/messages.ts'
@@ -171,6 +171,10 @@ export class LocalReplicas implements ReceiverEvents {
     this.#context.watermarks.raiseAll(watermarks)
   }
 
+  heldCheckpoints(held: ReadonlyMap<number, Stamp>): void {
+    this.#context.checkpoints.hold(held)
+  }
+
   unfollow(session: ReplicationReceiver, slots: SlotSet): void {
     const { table } = this.#context
     session.streamedSlots.removeAll(slots)
@@ -300,10 +304,21 @@ export class LocalReplicas implements ReceiverEvents {
         this.#streams.refused.delete(slot)
         table.markOutOfSync(slot)
         // A snapshot follows. Entries here that it does not contain would be taken for newer ones.
-        this.#parts.watermarks.discardBelowWatermark(slot)
+        if (!table.restored.has(slot)) this.#parts.watermarks.discardBelowWatermark(slot)
       }
     }
     if (isAwaited) session.statusChanged()
+  }
+
+  /**
+   * Entries of a snapshot are about to be applied. A restored copy keeps its own until now, because
+   * discarding those of all slots in one turn would take seconds.
+   */
+  snapshotBegins(from: PeerIdentity, slot: number): void {
+    const { checkpoints, table } = this.#context
+    if (!table.restored.has(slot) || table.role(slot) !== NONE || !sameProcess(table.term(slot), from)) return
+    checkpoints.discardRestored(slot)
+    this.#parts.watermarks.discardBelowWatermark(slot)
   }
 
   /** Snapshots were applied. */

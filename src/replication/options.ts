@@ -220,6 +220,16 @@ export const TABLE_FETCH_AFTER_MS = 100
 /** Wait after a failed fetch of a table. */
 export const TABLE_RETRY_MS = 1000
 
+// Checkpoints
+
+/** Period of checkpoints on disk. Higher: more entries are merged after all members restart. */
+export const CHECKPOINT_MS = 5000
+/**
+ * Checkpoints stay held for so long after the last absent member has returned. Lower: a member that
+ * connects slowly discards entries that only its disk has.
+ */
+export const HOLD_CHECKPOINT_MS = 10_000
+
 // Tombstones
 
 /**

@@ -16,6 +16,7 @@ import { SLOT_COUNT } from '../lib/slot.ts'
 import { SlotSet } from '../lib/slot-set.ts'
 import { ClusterView, type Term } from '../placement/index.ts'
 import { ChangeStream } from './core/change-stream.ts'
+import { Checkpoints } from './core/checkpoints.ts'
 import type { Context, ReplicationOptions } from './core/context.ts'
 import { decodeSlotSet, decodeTerms, encodeSlotSet, encodeTerms, KIND_MAY_DELETE_COPY, KIND_TERMS } from './core/messages.ts'
 import type { PeerIdentity, PeerLink, PeerLinkEvents } from './core/peers.ts'
@@ -62,6 +63,7 @@ export class Replication {
   readonly #context: Context
   readonly #table: SlotTable
   readonly #changes: ChangeStream
+  readonly #streams: SlotStreams
   readonly #replicas: Replicas
   readonly #ackWaiters: AckWaiters
   readonly #transfer: OwnershipTransfer
@@ -113,6 +115,7 @@ export class Replication {
       ...options,
       table: this.#table,
       watermarks: new WatermarkTable(),
+      checkpoints: new Checkpoints(options, this.#table),
       changes: this.#changes,
       view: () => this.#view,
       leaving: () => this.#leaving || !options.reachesMost(),
@@ -127,6 +130,7 @@ export class Replication {
     const watermarks = new PurgeWatermarks(context, replicas, streams, routingTables)
     const localReplicas = new LocalReplicas(context, { replicas, streams, transfer, watermarks })
     const failoverFetch = new FailoverFetch(context, { replicas, watermarks, localReplicas })
+    this.#streams = streams
     this.#replicas = replicas
     this.#ackWaiters = new AckWaiters(options.clock, replicas)
     this.#transfer = transfer
@@ -177,12 +181,10 @@ export class Replication {
     return this.route(slot) === null || this.#transfer.isImporting(slot, this.#context.clock.now()) ? 'wait' : 'forward'
   }
 
-  /**
-   * The store has entries from disk. They count as incomplete copies: if a slot has an owner, that
-   * owner knows what is right, and otherwise a failover takes the newest version of each key.
-   */
+  /** The store has entries from disk. See `core/checkpoints.ts`. */
   restored(): void {
-    for (let slot = 0; slot < SLOT_COUNT; slot++) if (this.#context.store.slotEntries(slot) > 0) this.#table.copyReceived(slot)
+    this.#context.checkpoints.restore()
+    this.#watermarks.restore()
   }
 
   /** Whether any slot is incomplete. */
@@ -431,6 +433,7 @@ export class Replication {
       this.#localReplicas.markSilentOutOfSync(nowMs)
       this.#copyMerge.review()
       this.#watermarks.review()
+      if (!this.#fence.isFenced) this.#context.checkpoints.review(nowMs, this.#view, this.#streams)
       this.#strengthen(nowMs)
     }
     this.#failover.tick(nowMs)
@@ -516,10 +519,11 @@ export class Replication {
     return closeOnMalformed(link, this.#context.logger, {
       message: (message) => {
         const refused = new Set<number>()
-        const number = readSnapshotMessage(message, (entry, slot, isMirror) => {
+        const apply = (entry: Entry, slot: number, isMirror: boolean): void => {
           const outcome = isMirror ? this.#localReplicas.applyMirrored(entry, slot) : this.#localReplicas.apply(entry, slot)
           if (outcome === 'full') refused.add(slot)
-        })
+        }
+        const number = readSnapshotMessage(message, apply, (slot) => this.#localReplicas.snapshotBegins(link.peer, slot))
         link.send(encodeSnapshotAck(number, refused))
       },
       closed: () => {},

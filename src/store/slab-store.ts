@@ -115,7 +115,11 @@ export class SlabStore implements Store {
     this.#maxMemoryBytes = maxMemoryBytes
     this.#indexes = new Indexes(arenaBytesFor(maxMemoryBytes), segmentBytesFor(maxMemoryBytes), options.tombstoneMs, random)
     this.#eviction = new EvictionRanking(options.evictionPolicy, random)
-    this.#evictor = new Evictor(this.#indexes, options, this.#eviction, random)
+    const onDrop = (entry: Entry, slot: number, reason: DropReason): void => {
+      if (reason === 'evicted') this.log?.dropped(entry)
+      options.onDrop?.(entry, slot, reason)
+    }
+    this.#evictor = new Evictor(this.#indexes, { ...options, onDrop }, this.#eviction, random)
     this.#finder = new BatchLookup(this.#indexes)
     this.#search = new KeySearch(this.#indexes)
     this.#sweeper = new Sweeper(this.#indexes, this.#evictor)
@@ -287,6 +291,10 @@ export class SlabStore implements Store {
     const address = this.#find(key, start, end)
     if (address === 0 || this.#indexes.records.compareVersion(address, version.ms, version.counter, version.writer) !== 0) return false
     this.#revision++
+    if (this.log !== null) {
+      this.#indexes.records.readInto(address, this.#scanned)
+      this.log.dropped(this.#scanned)
+    }
     this.#remove(address)
     this.#clearIfEmpty()
     return true

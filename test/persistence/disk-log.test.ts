@@ -26,7 +26,7 @@ class Process {
     this.disk = disk
     this.store = store
     this.recovered = recovered
-    this.log = new DiskLog({ clock, disk, logger: SILENT, owner: OWNER, store, sync })
+    this.log = new DiskLog({ clock, disk, logger: SILENT, owner: OWNER, store, sync, checkpoints: recovered.checkpoints })
     store.log = this.log
   }
 
@@ -150,6 +150,61 @@ test('a damaged part is skipped and counted, and what follows is read', async ()
   const missing = Array.from({ length: 50 }, (_, i) => after.versionOf(`k${i + 1}`)).filter((ms) => ms === 0).length
   assert.ok(missing >= 1 && missing <= 2, `${missing} are missing`)
   assert.is(after.recovered.damaged.size, 1)
+})
+
+test('entries that were dropped or evicted stay away', async () => {
+  const clock = new FakeClock()
+  const process = await Process.start(clock, new FakeDisk(clock))
+  clock.advance(1000)
+  process.write('dropped', 'v', 1)
+  process.store.drop(Buffer.from('dropped'), 0, 7, { ms: 1, counter: 0, writer: 'm' })
+  process.store.setMaxMemory(8 * 1024 * 1024)
+  for (let i = 0; i < 1000; i++) {
+    process.write(`k${i}`, 'x'.repeat(20_000), 2)
+    clock.advance(20)
+  }
+  clock.advance(2000)
+  const after = await Process.start(clock, process.disk.afterPowerCut(clock, new SeededRandom(1)))
+  assert.ok(process.store.stats().evictedTotal > 0)
+  assert.is(after.versionOf('dropped'), 0)
+  assert.is(after.store.stats().entries, process.store.stats().entries)
+})
+
+test('a checkpoint behind a damaged part does not count', async () => {
+  const clock = new FakeClock()
+  const process = await Process.start(clock, new FakeDisk(clock))
+  for (const ms of [100, 200]) {
+    clock.advance(2000)
+    process.write('a', `before ${ms}`, ms)
+    clock.advance(2000)
+    process.log.checkpoints.fill(ms, 5, 7)
+    process.log.writeCheckpoints()
+  }
+  clock.advance(2000)
+  const recovered = async (): Promise<number[]> => {
+    const after = await Process.start(clock, process.disk.afterPowerCut(clock, new SeededRandom(1)))
+    return [...after.recovered.checkpoints.subarray(4, 8)]
+  }
+  assert.equal(await recovered(), [0, 200, 200, 0])
+  const bytes = process.disk.files.get('log-1')?.bytes as Buffer
+  bytes.write('?', bytes.indexOf('before 200'))
+  assert.equal(await recovered(), [0, 100, 100, 0])
+})
+
+test('close syncs the last change, also while an earlier sync is in progress', async () => {
+  for (let ms = 940; ms <= 1040; ms += 20) {
+    const clock = new FakeClock()
+    const process = await Process.start(clock, new FakeDisk(clock))
+    clock.advance(ms)
+    process.write('a', 'v', 1)
+    clock.advance(25)
+    let isClosed = false
+    process.log.close(() => {
+      isClosed = true
+    })
+    clock.runUntilTrue(() => isClosed, 1000, 'the log is closed', 1)
+    for (const { bytes, syncedBytes } of process.disk.files.values()) assert.is(syncedBytes, bytes.length, `after ${ms} ms`)
+  }
 })
 
 test('a damaged file header loses no entries', async () => {

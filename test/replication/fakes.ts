@@ -12,6 +12,7 @@ import type { RequestBatch } from '../../src/lib/request-batch.ts'
 import { SlotSet } from '../../src/lib/slot-set.ts'
 import type { Term } from '../../src/placement/index.ts'
 import { ChangeStream } from '../../src/replication/core/change-stream.ts'
+import { Checkpoints } from '../../src/replication/core/checkpoints.ts'
 import type { Context } from '../../src/replication/core/context.ts'
 import type { PeerCalls, PeerIdentity, PeerLink } from '../../src/replication/core/peers.ts'
 import { type PurgeWatermarksBySlot, WatermarkTable } from '../../src/replication/core/watermark-table.ts'
@@ -45,7 +46,7 @@ export function newStore(maxMemoryBytes: number = 512 * 1024 * 1024): Store {
  * beaten is counted nowhere. `given` says what is so, or otherwise.
  */
 export function contextOf(given: Pick<Context, 'self' | 'clock' | 'calls' | 'table' | 'view'> & Partial<Context>): Context {
-  return {
+  const context = {
     changes: new ChangeStream({ ...given, changesUntilMs: () => Number.NEGATIVE_INFINITY, acknowledge: () => {} }),
     hybrid: new HybridClock(given.clock),
     logger: SILENT,
@@ -60,6 +61,7 @@ export function contextOf(given: Pick<Context, 'self' | 'clock' | 'calls' | 'tab
     reachesMost: () => true,
     unknownMembers: () => [],
     unreachableMembers: () => [],
+    isAnyAbsent: () => false,
     refusesWrites: () => false,
     routesChanged: () => {},
     routesChangedSoon: () => {},
@@ -67,6 +69,7 @@ export function contextOf(given: Pick<Context, 'self' | 'clock' | 'calls' | 'tab
     replicaDropped: () => {},
     ...given,
   }
+  return { checkpoints: new Checkpoints(context, given.table), ...context }
 }
 
 /**
@@ -175,6 +178,8 @@ export class Recorder implements ReceiverEvents {
   transfer(_session: ReplicationReceiver, number: number, under: Term, slots: SlotSet): void {
     this.told.push(`grant ${number} ${words(under)}: ${[...slots]}`)
   }
+
+  heldCheckpoints(): void {}
 
   watermarks(watermarks: PurgeWatermarksBySlot): void {
     this.told.push(`marks ${[...watermarks].map(([slot, { ms, counter }]) => `${slot}@${ms}-${counter}`)}`)

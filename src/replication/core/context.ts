@@ -5,6 +5,7 @@ import type { HybridClock } from '../../lib/hybrid-clock.ts'
 import type { Logger } from '../../lib/logger.ts'
 import type { ClusterView } from '../../placement/index.ts'
 import type { ChangeStream } from './change-stream.ts'
+import type { Checkpoints } from './checkpoints.ts'
 import type { PeerCalls, PeerIdentity } from './peers.ts'
 import type { SlotStore } from './slot-store.ts'
 import type { SlotTable } from './slot-table.ts'
@@ -34,6 +35,8 @@ export interface ReplicationOptions {
   readonly unknownMembers: () => readonly string[]
   /** Expected members that may be running but cannot be reached. */
   readonly unreachableMembers: () => readonly string[]
+  /** Whether an expected member is not live, even if it is known to be stopped. */
+  readonly isAnyAbsent: () => boolean
   /** This member is in a minority partition and configured to reject writes there. */
   readonly refusesWrites: () => boolean
   /** Routes may have changed, so waiting requests are tried again. Called once for many changes. */
@@ -47,6 +50,7 @@ export interface ReplicationOptions {
 export interface Context extends ReplicationOptions {
   readonly table: SlotTable
   readonly watermarks: WatermarkTable
+  readonly checkpoints: Checkpoints
   readonly changes: ChangeStream
   readonly view: () => ClusterView
   /**

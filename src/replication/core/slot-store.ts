@@ -12,6 +12,7 @@ export type ApplyResult = 'applied' | 'same' | 'stale' | 'full'
 
 export interface SlotStore {
   readonly log: StoreLog | null
+  readonly highestStamp: Stamp
   apply(entry: Entry, nowMs: number, slot?: number, place?: EntryHandle, delta?: Delta): ApplyResult
   lookUpBatch(run: RequestBatch): void
   handleAt(run: RequestBatch, i: number, nowMs: number, place: EntryHandle): boolean

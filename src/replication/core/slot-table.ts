@@ -60,6 +60,8 @@ const NO_SLOTS = new SlotSet()
 export class SlotTable {
   /** Slots of a transaction over several slots. They are not transferred while it runs. */
   readonly lockedSlots = new SlotSet()
+  /** Copies from disk that were neither found equal to their owner's nor replaced yet. */
+  readonly restored = new SlotSet()
   readonly #events: SlotTableEvents
   readonly #terms: (Term | null)[] = new Array(SLOT_COUNT).fill(null)
   readonly #inSyncTerm: (Term | null)[] = new Array(SLOT_COUNT).fill(null)
@@ -164,8 +166,17 @@ export class SlotTable {
     this.#hasCopy[slot] = 1
   }
 
-  /** Whether the copy may have entries that the owner of the slot lacks. */
+  copyRestored(slot: number): void {
+    this.#hasCopy[slot] = 1
+    this.restored.add(slot)
+  }
+
+  /**
+   * Whether the copy may have entries that the owner of the slot lacks. For a restored copy,
+   * `core/checkpoints.ts` decides first.
+   */
   needsMerge(slot: number): boolean {
+    if (this.restored.has(slot)) return false
     const into = this.#mergedInto[slot] as MergedInto
     return into !== 'any' && (into === 'none' || !sameProcess(into, this.#terms[slot] as Term | null))
   }
@@ -183,6 +194,7 @@ export class SlotTable {
   /** The copy of the slot was deleted. */
   copyDeleted(slot: number): void {
     this.#hasCopy[slot] = 0
+    this.restored.delete(slot)
     this.#mergedInto[slot] = 'any'
     this.#doubtedUnder[slot] = null
     this.markOutOfSync(slot)
@@ -219,6 +231,7 @@ export class SlotTable {
   /** The copy has everything that was written under `term` and before. */
   markInSync(slot: number, term: Term): void {
     this.#hasCopy[slot] = 1
+    this.restored.delete(slot)
     if (sameTerm(this.#inSyncTerm[slot] as Term | null, term)) return
     this.#inSyncTerm[slot] = term
     this.#weigh(slot)
@@ -261,6 +274,7 @@ export class SlotTable {
     this.#setTerm(slot, term)
     this.#inSyncTerm[slot] = term
     this.#hasCopy[slot] = 1
+    this.restored.delete(slot)
     this.#mergedInto[slot] = term
     this.#weigh(slot)
     if (this.#roles[slot] === PRIMARY) this.#primariesChanged()

@@ -158,13 +158,14 @@ export class Failover {
 
   /** The state of this member's own copy. */
   #status(slot: number): SlotStatus {
-    const { hybrid, table, watermarks } = this.#context
+    const { checkpoints, hybrid, table, watermarks } = this.#context
     const { streams } = this.#parts
     const term = table.term(slot)
     const watermark = watermarks.of(slot)
     const role = table.role(slot)
     if (role === PRIMARY || role === CANDIDATE) return { term, copy: COPY_PRIMARY, position: hybrid.current(), watermark }
     if (table.isInSync(slot)) return { term, copy: COPY_IN_SYNC, position: streams.of(slot)?.position ?? (term as Term), watermark }
+    if (table.restored.has(slot)) return { term, copy: COPY_PARTIAL, position: { ms: checkpoints.restoredMs(slot), counter: 0 }, watermark }
     return { term, copy: table.hasCopy(slot) ? COPY_PARTIAL : COPY_NONE, position: streams.position(slot), watermark }
   }
 
@@ -274,8 +275,15 @@ export class Failover {
     if (waits.better === 0) this.#leftSinceMs = -1
     else if (this.#leftSinceMs < 0) this.#leftSinceMs = nowMs
     if (waits.unknown + waits.few > 0) logger.debug({ ...waits, unknownMembers }, 'failover postponed')
-    this.#takeOver(round, quorumSlots, true)
-    this.#takeOver(round, minoritySlots, false)
+    for (const slots of this.#byCheckpoint(quorumSlots)) this.#takeOver(round, slots, true)
+    for (const slots of this.#byCheckpoint(minoritySlots)) this.#takeOver(round, slots, false)
+  }
+
+  /** One fetch has one stamp, and a restored copy must not fetch entries below its checkpoint. */
+  #byCheckpoint(slots: SlotSet): Iterable<SlotSet> {
+    const groups = new Map<number, SlotSet>()
+    for (const slot of slots) addToGroup(groups, this.#context.checkpoints.restoredMs(slot), slot)
+    return groups.values()
   }
 
   #isOurs(term: Term | null): boolean {
@@ -316,7 +324,6 @@ export class Failover {
   }
 
   #takeOver(round: Round, slots: SlotSet, hasQuorum: boolean): void {
-    if (slots.size === 0) return
     const { table, view } = this.#context
     const failoverFetch = new Map<string, FetchRequest>()
     const lost = new SlotSet()
@@ -329,7 +336,7 @@ export class Failover {
         if (theirs === undefined || theirs.copy === COPY_NONE) continue
         anyInSync ||= rankOf(theirs, table.term(slot)) >= COPY_IN_SYNC
         if (complete && compareStamps(theirs.position, mine.position) <= 0) continue
-        const since = complete ? mine.position : ZERO_STAMP
+        const since = complete || table.restored.has(slot) ? mine.position : ZERO_STAMP
         const fetch = failoverFetch.get(name)
         if (fetch === undefined) failoverFetch.set(name, { slots: SlotSet.of([slot]), since })
         else {
@@ -372,6 +379,7 @@ export class Failover {
     if (taken.size === 0) return
     this.#parts.lostSlots.lost(lostOfThese)
     for (const slot of taken) this.#parts.watermarks.beforeTakeover(slot)
+    for (const slot of taken) this.#context.checkpoints.beforeTakeover(slot)
     const term: Term = { ...hybrid.nextAbove(floor), ...self(), hasQuorum }
     for (const slot of taken) {
       // A slot that was migrating still has replicas under its old term. They have to follow the

@@ -403,6 +403,8 @@ export class Replicas {
   #writeWatermarks(sender: ReplicationSender, slots: Iterable<number>): void {
     const watermarks = this.#context.watermarks.forSlots(slots)
     if (watermarks.size > 0) sender.write((frames) => frames.watermarks(watermarks))
+    const held = this.#context.checkpoints.heldOf(slots)
+    if (held.size > 0) sender.write((frames) => frames.heldCheckpoints(held))
   }
 
   #fill(sender: ReplicationSender, slot: number): void {

@@ -27,6 +27,7 @@ export const FRAME_READ_HINT = 12
 const FRAME_NO_OP = 13
 export const FRAME_CHANGES = 14
 export const FRAME_DELTA = 15
+export const FRAME_HELD_CHECKPOINTS = 16
 
 /** The header of a message: epoch, sequence, last sequence, stamp. */
 export const MESSAGE_HEADER_BYTES = 4 + 6 + 6 + 8
@@ -163,6 +164,12 @@ export class FrameWriter {
   watermarks(watermarks: PurgeWatermarksBySlot): void {
     const at = this.#begin(FRAME_PURGE_WATERMARKS)
     encodePurgeWatermarks(this.#writer, watermarks)
+    this.#end(at)
+  }
+
+  heldCheckpoints(held: ReadonlyMap<number, Stamp>): void {
+    const at = this.#begin(FRAME_HELD_CHECKPOINTS)
+    encodePurgeWatermarks(this.#writer, held)
     this.#end(at)
   }
 

@@ -36,6 +36,7 @@ import {
   FRAME_ENTRY,
   FRAME_FOLLOW,
   FRAME_HEADER_BYTES,
+  FRAME_HELD_CHECKPOINTS,
   FRAME_IN_SYNC,
   FRAME_PROGRESS,
   FRAME_PURGE_WATERMARKS,
@@ -64,6 +65,8 @@ export interface ReceiverEvents {
   transfer(session: ReplicationReceiver, number: number, term: Term, slots: SlotSet): void
   /** The primary has purged tombstones of these slots. */
   watermarks(watermarks: PurgeWatermarksBySlot): void
+  /** The primary may lack entries above these stamps. See `core/checkpoints.ts`. */
+  heldCheckpoints(held: ReadonlyMap<number, Stamp>): void
   /** The stream has lost frames, so the slots that it covered are incomplete. */
   gap(session: ReplicationReceiver): void
   statusFor(session: ReplicationReceiver): ReplicaStatus
@@ -277,6 +280,9 @@ export class ReplicationReceiver {
         break
       case FRAME_PURGE_WATERMARKS:
         this.#events.watermarks(decodePurgeWatermarks(body))
+        break
+      case FRAME_HELD_CHECKPOINTS:
+        this.#events.heldCheckpoints(decodePurgeWatermarks(body))
         break
       default:
         // A frame of a later version. Its length allows to skip it.

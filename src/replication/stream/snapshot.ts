@@ -186,10 +186,14 @@ export class SnapshotSender {
 }
 
 /**
- * Calls `apply` for each entry of a message, and returns the number to acknowledge. Throws
- * `MalformedError`.
+ * Calls `begin` for each slot of a message and `apply` for its entries. Returns the number to
+ * acknowledge. Throws `MalformedError`.
  */
-export function readSnapshotMessage(message: Buffer, apply: (entry: Entry, slot: number, isMirror: boolean) => void): number {
+export function readSnapshotMessage(
+  message: Buffer,
+  apply: (entry: Entry, slot: number, isMirror: boolean) => void,
+  begin?: (slot: number) => void,
+): number {
   const reader = new ByteReader(message)
   const min = reader.u8()
   const max = reader.u8()
@@ -200,6 +204,7 @@ export function readSnapshotMessage(message: Buffer, apply: (entry: Entry, slot:
     const slot = reader.u16() % SLOT_COUNT
     const isMirror = reader.u8() === IS_MIRROR
     const entries = reader.u32()
+    begin?.(slot)
     for (let i = 0; i < entries; i++) {
       const length = reader.u32()
       const start = reader.skip(length)

@@ -90,6 +90,12 @@ export class PurgeWatermarks {
     return doubtful.length
   }
 
+  /** Restored copies have seen the tombstones up to their checkpoints. */
+  restore(): void {
+    const { checkpoints, table } = this.#context
+    for (const slot of table.restored) this.#syncedMs[slot] = checkpoints.restoredMs(slot)
+  }
+
   /** This member is about to take over the slot. */
   beforeTakeover(slot: number): void {
     this.discardBelowWatermark(slot)

@@ -122,6 +122,7 @@ class Member {
         session.statusChanged()
       },
       watermarks: () => {},
+      heldCheckpoints: () => {},
       complete: (session, under, checks) => {
         for (const { slot } of checks) table.markInSync(slot, under)
         session.statusChanged()

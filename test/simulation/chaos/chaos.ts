@@ -7,6 +7,7 @@
 import { FEATURE_LEVEL } from '../../../src/lib/protocol.ts'
 import { SLOT_COUNT } from '../../../src/lib/slot.ts'
 import { type Cluster, cluster } from '../../support/cluster.ts'
+import { Disks } from '../../support/disks.ts'
 import { AuthorityWatch } from './authority-watch.ts'
 import { Clients } from './clients.ts'
 import { Collections } from './collections.ts'
@@ -76,14 +77,17 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
   const nearCaches = new NearCaches(run, plan, { faults, trace, verdict })
   const authority = new AuthorityWatch(run, plan, faults, verdict)
   const data = new DataWatch(run, plan, { clients, faults, trace, verdict })
+  const disks = plan.disks ? new Disks(seed) : null
   run.watcher = {
     started(life) {
+      disks?.started(life)
       authority.started(life)
       data.started(life)
       if (plan.impatient) impatient.started(life)
       if (plan.scripts) scripts.started(life)
     },
     ended(life) {
+      disks?.ended(life)
       authority.ended(life)
       data.ended(life)
     },

@@ -79,6 +79,8 @@ export interface Plan {
   readonly collections: boolean
   /** Clients that keep values in their own memory. */
   readonly nearCaches: boolean
+  /** Members have volumes, and restart with what a power cut has left of them. */
+  readonly disks: boolean
   readonly faults: readonly Fault[]
   readonly chaosMs: number
   readonly strict: Strictness
@@ -123,6 +125,8 @@ const SCRIPT_SEEDS: readonly number[] = [4, 9, 17, 27]
 const COLLECTION_SEEDS: readonly number[] = [6, 13, 17, 18, 27]
 /** Five of 32 seeds have clients with near caches: planned, crashes, pressure and two mixed. */
 const NEAR_CACHE_SEEDS: readonly number[] = [8, 20, 21, 25, 27]
+/** Eight of 64 seeds have volumes: two planned, two of crashes, pressure and three mixed. */
+const DISK_SEEDS: readonly number[] = [33, 37, 38, 43, 46, 48, 49, 59]
 /** Two of sixteen seeds begin with the previous release: planned and mixed. */
 const UPDATE_SEEDS: readonly number[] = [9, 12]
 /** Both a tenth of what they are in the world, or less: an exile has to be longer than the two. */
@@ -192,6 +196,7 @@ export function planOf(seed: number): Plan {
     scripts: SCRIPT_SEEDS.includes(seed % (2 * RARE)),
     collections: COLLECTION_SEEDS.includes(seed % (2 * RARE)),
     nearCaches: NEAR_CACHE_SEEDS.includes(seed % (2 * RARE)),
+    disks: DISK_SEEDS.includes(seed % (4 * RARE)),
     faults,
     chaosMs: Math.max(...faults.map((fault) => fault.atMs + fault.forMs)),
     strict: {

@@ -1,0 +1,134 @@
+/**
+ * Checkpoints: decide which entries of a restored copy count. Without a data directory, this module
+ * does nothing.
+ *
+ * The checkpoint of a slot is the time up to which the copy on disk has every change. A restored
+ * copy is behind, so the owner of the slot is right: an entry that the owner lacks was deleted,
+ * expired or evicted. The restored copy discards its entries when the owner's snapshot arrives.
+ *
+ * An owner may lack entries itself, if it took over without an in-sync copy or is in a minority.
+ * Its checkpoint is then *held*: it does not advance, and the replicas are told. A restored copy
+ * keeps its entries above a held checkpoint and merges them (`sync/copy-merge.ts`). Checkpoints
+ * advance again when all expected members have returned.
+ *
+ * If all copies of a slot are restored, the one with the latest checkpoint takes over
+ * (`ownership/failover.ts`).
+ */
+
+import type { Clock } from '../../lib/clock.ts'
+import type { Entry } from '../../lib/entry.ts'
+import type { HybridClock } from '../../lib/hybrid-clock.ts'
+import { SLOT_COUNT } from '../../lib/slot.ts'
+import type { Stamp } from '../../lib/version.ts'
+import type { ClusterView } from '../../placement/index.ts'
+import { CHECKPOINT_MS, HOLD_CHECKPOINT_MS, LONGEST_WAIT_MS } from '../options.ts'
+import type { SlotStore } from './slot-store.ts'
+import type { SlotTable } from './slot-table.ts'
+
+/** See `ReplicationOptions`. */
+interface CheckpointOptions {
+  readonly clock: Clock
+  readonly hybrid: HybridClock
+  readonly store: SlotStore
+  readonly isAnyAbsent: () => boolean
+}
+
+export class Checkpoints {
+  readonly #options: CheckpointOptions
+  readonly #table: SlotTable
+  /** By slot: the held checkpoint of its owner, in ms since 1970. */
+  readonly #held = new Map<number, number>()
+  /** No restored entry has a later version, in ms since 1970. */
+  #newestRestoredMs = 0
+  /** In ms of the clock. */
+  #holdUntilMs = 0
+  #writtenMs = 0
+
+  constructor(options: CheckpointOptions, table: SlotTable) {
+    this.#options = options
+    this.#table = table
+  }
+
+  /** Marks the copies that the store has loaded from disk. An empty copy counts too. */
+  restore(): void {
+    const { store } = this.#options
+    this.#newestRestoredMs = store.highestStamp.ms
+    for (let slot = 0; slot < SLOT_COUNT; slot++) if (store.slotEntries(slot) > 0 || this.#msOf(slot) > 0) this.#table.copyRestored(slot)
+  }
+
+  /** The checkpoint of a restored copy in ms since 1970. 0 for other copies. */
+  restoredMs(slot: number): number {
+    return this.#table.restored.has(slot) ? this.#msOf(slot) : 0
+  }
+
+  /** The held checkpoints among these slots, for a replica. */
+  heldOf(slots: Iterable<number>): Map<number, Stamp> {
+    const held = new Map<number, Stamp>()
+    for (const slot of slots) {
+      const ms = this.#held.get(slot)
+      if (ms !== undefined) held.set(slot, { ms, counter: 0 })
+    }
+    return held
+  }
+
+  /** A primary has sent its held checkpoints. */
+  hold(held: ReadonlyMap<number, Stamp>): void {
+    if (this.#options.store.log !== null) for (const [slot, { ms }] of held) this.#held.set(slot, ms)
+  }
+
+  /** This member is about to take over the slot. */
+  beforeTakeover(slot: number): void {
+    const { clock, store } = this.#options
+    if (store.log === null || this.#table.wasInSync(slot)) return
+    this.#held.set(slot, this.restoredMs(slot))
+    this.#holdUntilMs = clock.now() + HOLD_CHECKPOINT_MS
+  }
+
+  /**
+   * The owner's snapshot replaces a restored copy: discards the entries for which the owner is
+   * right. O(entries of the slot).
+   */
+  discardRestored(slot: number): void {
+    const { store } = this.#options
+    const heldMs = this.#held.get(slot) ?? Number.POSITIVE_INFINITY
+    // Later entries come from the owner's stream.
+    const untilMs = Math.min(heldMs, this.#newestRestoredMs)
+    const discarded: Entry[] = []
+    if (untilMs > 0) {
+      store.scanSlot(slot, null, (entry) => {
+        if (entry.ms <= untilMs) discarded.push(entry.copy(false))
+        return true
+      })
+    }
+    for (const entry of discarded) store.drop(entry.key, entry.keyStart, entry.keyEnd, entry)
+    this.#table.restored.delete(slot)
+    if (heldMs < this.#newestRestoredMs) this.#table.markMerged(slot, 'none')
+  }
+
+  /** Runs once a second. O(slots). */
+  review(nowMs: number, view: ClusterView, streams: { position(slot: number): Stamp }): void {
+    const { hybrid, isAnyAbsent, store } = this.#options
+    const table = this.#table
+    if (store.log === null) return
+    if (isAnyAbsent()) this.#holdUntilMs = nowMs + HOLD_CHECKPOINT_MS
+    if (view.quorum() !== 'most') {
+      for (let slot = 0; slot < SLOT_COUNT; slot++)
+        if (table.wasInSync(slot) && !this.#held.has(slot)) this.#held.set(slot, this.#msOf(slot))
+    } else if (nowMs >= this.#holdUntilMs) {
+      for (const slot of this.#held.keys()) if (!table.restored.has(slot)) this.#held.delete(slot)
+    }
+    if (nowMs - this.#writtenMs < CHECKPOINT_MS) return
+    this.#writtenMs = nowMs
+    const ownMs = hybrid.physicalMs()
+    for (const slot of table.inSyncSet()) {
+      // A write that had to wait arrives later than its version says.
+      const completeMs = (table.isPrimary(slot) ? ownMs : streams.position(slot).ms) - LONGEST_WAIT_MS
+      store.log.checkpoints[slot] = this.#held.get(slot) ?? Math.max(this.#msOf(slot), Math.floor(completeMs))
+    }
+    store.log.writeCheckpoints()
+  }
+
+  #msOf(slot: number): number {
+    return this.#options.store.log?.checkpoints[slot] ?? 0
+  }
+}

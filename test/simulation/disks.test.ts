@@ -1,0 +1,213 @@
+/**
+ * Members restart with their disks, after power cuts: alone, together, late, and with old or empty
+ * volumes. No synced write is lost, and no deleted or replaced value returns. `SEEDS=100` runs more
+ * seeds than usual.
+ */
+// deadline: 900 s
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import type { FakeDisk } from '../persistence/fake-disk.ts'
+import type { ClusterOptions, Life } from '../support/cluster.ts'
+import { FEW_SLOTS, fewerSlots, rewrite } from './chaos/rewrites.ts'
+
+rewrite([fewerSlots(FEW_SLOTS)])
+const { cluster, get } = await import('../support/cluster.ts')
+const { Disks } = await import('../support/disks.ts')
+const { deleteOf, setOf } = await import('../support/operations.ts')
+
+const test = suite('simulation: disks')
+
+const SEEDS = Number(process.env['SEEDS'] ?? 2)
+const KEYS = 300
+/** Long enough for old tombstones to be purged, and for checkpoints to pass all writes. */
+const LONG_MS = 45_000
+const SYNCED_MS = 1500
+const FULL = { maxMemoryBytes: 640 * 1024 }
+
+class Scene {
+  readonly run
+  readonly disks
+  /** In an order that depends on the seed. */
+  readonly names: [string, string, string]
+  readonly #expected = new Map<string, string | undefined>()
+  #rounds = 0
+
+  constructor(seed: number, options: Partial<ClusterOptions>) {
+    this.run = cluster({ nodes: 3, seed, ...options, node: { tombstoneMs: 20_000, ...options.node } })
+    this.disks = new Disks(seed)
+    this.run.watcher = this.disks
+    const nameOf = (i: number): string => this.run.platform.nameOf((seed + i) % 3)
+    this.names = [nameOf(0), nameOf(1), nameOf(2)]
+    this.start(...this.names)
+    this.change()
+    this.age()
+  }
+
+  /** Replaces about half of the keys and deletes a quarter. Waits until that is synced. */
+  change(): void {
+    this.#rounds++
+    for (let i = 0; i < KEYS; i++) {
+      const draw = this.run.random.next()
+      if (draw < 0.75) this.#write(`key:${i}`, draw < 0.5 ? `round ${this.#rounds}` : undefined)
+    }
+    this.run.clock.advance(SYNCED_MS)
+  }
+
+  /** Writes so much that a `FULL` member evicts most keys. */
+  evict(): void {
+    for (let i = 0; i < 1000; i++) this.#write(`filler:${i}`, 'x'.repeat(2000))
+  }
+
+  /** Afterwards, neither memory nor the disks of running members have tombstones. */
+  age(): void {
+    this.run.clock.advance(LONG_MS)
+    for (const log of this.disks.logs.values()) log.rewrite()
+    this.run.clock.advance(SYNCED_MS)
+  }
+
+  kill(...names: string[]): void {
+    for (const name of names) this.run.kill(name)
+  }
+
+  start(...names: string[]): void {
+    for (const name of names) this.run.start(name)
+    this.settle()
+  }
+
+  settle(): void {
+    this.run.runUntil(() => this.run.disagreement(true) === null, 90_000, 'the members to agree', 250)
+    // Slots return to their preferred owners.
+    this.run.clock.advance(10_000)
+  }
+
+  /** Keys that do not have their last value. */
+  wrongKeys(mayMiss: boolean): string[] {
+    const wrong: string[] = []
+    let open = this.#expected.size
+    for (const [key, expected] of this.#expected) {
+      get(this.#member(), key, (error, value) => {
+        if (error !== null || (value !== expected && !(mayMiss && value === undefined)))
+          wrong.push(`${key}: ${error ?? value}, not ${expected}`)
+        open--
+      })
+    }
+    this.run.runUntil(() => open === 0, 10_000, 'the keys to be read')
+    return wrong
+  }
+
+  #write(key: string, value: string | undefined): void {
+    let isDone = false
+    this.#member().node.cache.execute(value === undefined ? deleteOf(key) : setOf(key, value), (error) => {
+      assert.is(error, null)
+      isDone = true
+    })
+    this.run.runUntil(() => isDone, 10_000, `${key} to be written`, 1)
+    this.#expected.set(key, value)
+  }
+
+  #member(): Life {
+    return this.run.lives.values().next().value as Life
+  }
+}
+
+function scenario(name: string, options: Partial<ClusterOptions>, play: (scene: Scene, a: string, b: string, c: string) => void): void {
+  test(name, () => {
+    for (let seed = 1; seed <= SEEDS; seed++) {
+      const scene = new Scene(seed, options)
+      play(scene, ...scene.names)
+      const wrong = scene.wrongKeys(options.node === FULL)
+      assert.is(wrong.length, 0, `seed ${seed}: ${wrong.length} keys, such as ${wrong[0]}`)
+      scene.run.close()
+    }
+  })
+}
+
+scenario('all members lose power again and again, and keep what was synced', {}, (scene, a, b, c) => {
+  for (let round = 0; round < 3; round++) {
+    scene.change()
+    scene.kill(a, b, c)
+    scene.start(a, b, c)
+  }
+})
+
+scenario('two of three members lose power, and bring back the slots that the third had lost', {}, (scene, a, b) => {
+  scene.kill(a, b)
+  scene.settle()
+  scene.change()
+  scene.start(a, b)
+})
+
+scenario('without replicas, a member brings back its slots', { replicas: 0 }, (scene, a) => {
+  scene.kill(a)
+  scene.settle()
+  scene.start(a)
+})
+
+scenario('members that start late merge their entries into those of the first', {}, (scene, a, b, c) => {
+  scene.kill(a, b, c)
+  scene.start(a)
+  scene.change()
+  scene.start(b)
+  scene.start(c)
+})
+
+scenario('a member with an empty volume that starts first does not empty the cache', {}, (scene, a, b, c) => {
+  scene.kill(a, b, c)
+  scene.disks.volumes.delete(a)
+  scene.start(a)
+  scene.start(b, c)
+})
+
+for (const isLate of [false, true]) {
+  scenario(`an old volume brings no deleted key back when it starts ${isLate ? 'after' : 'with'} all others`, {}, (scene, a, b, c) => {
+    scene.kill(a)
+    scene.settle()
+    scene.change()
+    scene.age()
+    scene.kill(b, c)
+    if (isLate) scene.start(b, c)
+    scene.start(...(isLate ? [a] : [a, b, c]))
+  })
+}
+
+scenario('a volume that is reset to an earlier state brings nothing back, also after the next power cut', {}, (scene, a, b, c) => {
+  scene.kill(a)
+  const earlier = scene.disks.volumes.get(a) as FakeDisk
+  scene.start(a)
+  scene.change()
+  scene.age()
+  scene.kill(a)
+  scene.disks.volumes.set(a, earlier)
+  scene.start(a)
+  scene.run.clock.advance(LONG_MS)
+  scene.kill(a, b, c)
+  scene.start(a, b, c)
+})
+
+scenario('a value that was replaced and then evicted does not return from a disk', { node: FULL }, (scene, a, b) => {
+  scene.kill(a)
+  scene.settle()
+  scene.change()
+  scene.evict()
+  scene.run.start(a)
+  // The owner of half of the slots fails while the copies are compared.
+  scene.run.clock.advance(scene.run.random.next() * 1000)
+  scene.kill(b)
+  scene.settle()
+})
+
+scenario('the writes of a majority survive its power cut, although a minority still serves', {}, (scene, a, b, c) => {
+  const { network, lives } = scene.run
+  const alone = [...lives.values()].at(-1) as Life
+  for (const { host } of lives.values()) {
+    network.cut(alone.host, host)
+    network.cut(host, alone.host)
+  }
+  scene.run.clock.advance(15_000)
+  scene.change()
+  const others = [a, b, c].filter((name) => name !== alone.name)
+  scene.kill(...others)
+  scene.start(...others)
+})
+
+test.run()
