@@ -6,6 +6,7 @@
  * cluster view for replication. When routes change, replication notifies the cache. The subsystems
  * do not know each other.
  */
+
 import { type Cache, type CacheCalls, type CacheStats, ClusterCache, type ClusterInfo, Database, type Limits } from './cache/index.ts'
 import { ClockSync } from './clock-sync.ts'
 import { NodeClusterInfo } from './cluster-info.ts'
@@ -19,6 +20,7 @@ import type { Logger } from './lib/logger.ts'
 import { FEATURE_LEVEL, PROTOCOL_MAX, PROTOCOL_MIN } from './lib/protocol.ts'
 import { NO_PORTS, type ProtocolPorts } from './lib/protocol-ports.ts'
 import type { Random } from './lib/random.ts'
+import { databaseOf, LEASES } from './lib/stored-key.ts'
 import type { Member, MembershipEvents, MembershipStats, OwnIdentity, Swim } from './membership/index.ts'
 import { ClusterView, type Presence, RingMembers } from './placement/index.ts'
 import { type PeerIdentity, Replication, type ReplicationStats, TICK_MS } from './replication/index.ts'
@@ -424,6 +426,7 @@ export class Node {
 
   /** Remembers why an entry was removed. */
   #noteDeparture({ key, keyStart, keyEnd, tombstone, expiresAtMs, ms, writer }: Entry): void {
+    if (databaseOf(key, keyStart) === LEASES) return
     const nowMs = this.#hybrid.physicalMs()
     const isExpired = expiresAtMs !== NEVER && expiresAtMs <= nowMs
     if (!tombstone) this.#departed.add(key, keyStart, keyEnd, isExpired ? 'expired' : 'evicted', isExpired ? expiresAtMs : nowMs)

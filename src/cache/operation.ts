@@ -7,7 +7,7 @@
  * executed.
  */
 import { NO_BYTES } from '../lib/bytes.ts'
-import type { Entry } from '../lib/entry.ts'
+import { type Entry, NEVER } from '../lib/entry.ts'
 import type { ErrorCode } from '../lib/errors.ts'
 import { Item, VALUE_STRING } from '../lib/item.ts'
 import { BATCH_CAPACITY, RequestBatch } from '../lib/request-batch.ts'
@@ -74,6 +74,19 @@ export const OPERATION_BIT_FIELD = 13
  */
 export const OPERATION_READ_COLLECTION = 14
 export const OPERATION_WRITE_COLLECTION = 15
+/**
+ * Returns the entry. If it is missing or expires within `offset` ms, and nobody has the lease of
+ * the key, grants the lease until the given expiry: `written` is true, and the version of the
+ * outcome is the token. With `IF_LEASE`, ends the lease instead.
+ */
+export const OPERATION_LEASE = 16
+/** Limit for the `offset` of LEASE: 30 days. */
+export const MAX_REFRESH_MS = 2_592_000_000
+
+/** Whether the entry expires within `refreshMs`. */
+export function needsRefresh({ expiresAtMs }: Entry, refreshMs: number, nowMs: number): boolean {
+  return expiresAtMs !== NEVER && expiresAtMs - nowMs < refreshMs
+}
 
 /** What happens to the expiry. */
 export const EXPIRY_NONE = 0
@@ -123,6 +136,8 @@ export const IF_UNCHANGED = 10
  * bytes.
  */
 export const IF_EQUAL = 11
+/** For SET and LEASE: `ms`, `counter` and `writer` are the token of the key's valid lease. */
+export const IF_LEASE = 12
 
 /** Flags. */
 export const WANT_OLD = 1
@@ -359,7 +374,14 @@ const ROWS: readonly (OperationRow | undefined)[] = [
   row('bit-field', { needsString: true }),
   row('read-collection', { writes: false, repeatable: true }),
   row('write-collection', { adds: true }),
+  // If the first attempt was granted, nobody has its token, and the lease expires.
+  row('lease', { repeatable: true }),
 ]
+
+/** Whether the result depends on the lease of the key. */
+export function usesLease({ code, condition }: Operation): boolean {
+  return code === OPERATION_LEASE || condition === IF_LEASE
+}
 
 /** `undefined` for an unknown code. */
 export function operationRow(code: number): OperationRow | undefined {

@@ -13,7 +13,7 @@
 import { ServerError } from './errors.ts'
 import { parseInfo, type ServerInfo } from './info.ts'
 import { parseJson, toJson } from './json.ts'
-import { type LoadCounters, type LoadOptions, Loads, loadedBytes } from './loads.ts'
+import { type JsonLoadOptions, type LoadCounters, type LoadOptions, Loads, loadedBytes } from './loads.ts'
 import { NearCache } from './near-cache.ts'
 import { type ClientOptions, checkObject, checkTtl, checkWhole, expiryWords, readOptions } from './options.ts'
 import { type KeysOptions, type SearchOptions, scan, search } from './pages.ts'
@@ -60,6 +60,7 @@ export interface ClientCounters extends ConnectionCounters, LoadCounters {
 const CALLS_AT_A_TIME = 64
 /** Size of the values that are stored concurrently. A single value may be larger. */
 const BYTES_AT_A_TIME = 4 * 1024 * 1024
+const DEFAULT_LEASE_MS = 10_000
 const NO_KEY = -2
 const NO_EXPIRY = -1
 
@@ -73,7 +74,7 @@ export class JackdawClient {
     const settings = readOptions(options)
     this.#sender = new Sender(settings)
     this.#near = settings.near.length === 0 ? null : new NearCache(settings)
-    this.#loads = new Loads(this.#sender, this.#near)
+    this.#loads = new Loads(this.#sender, this.#near, settings.clock)
   }
 
   /** Returns the value, or null if the key does not exist. */
@@ -219,8 +220,18 @@ export class JackdawClient {
   }
 
   /** Same as `getOrSet` for JSON. Every caller receives its own object. */
-  async getOrSetJson<T>(key: Key, load: () => T | Promise<T>, options: LoadOptions = {}): Promise<T> {
+  async getOrSetJson<T>(key: Key, load: () => T | Promise<T>, options: JsonLoadOptions = {}): Promise<T> {
     return parseJson<T>(key, await this.#loads.getOrSet(key, async () => Buffer.from(toJson(await load())), options, 'SETJSON'))
+  }
+
+  /**
+   * `getOrSetJson` with a lease: of all processes, only one calls `compute`, and the others wait
+   * for its value. The value is not stored if the key is written, deleted or invalidated meanwhile,
+   * or if `compute` takes longer than `leaseMs` (default 10 s).
+   */
+  async getOrCompute<T>(key: Key, ttlMs: number, compute: () => T | Promise<T>, options: Omit<JsonLoadOptions, 'ttlMs'> = {}): Promise<T> {
+    const { leaseMs = DEFAULT_LEASE_MS, ...others } = checkObject(options)
+    return this.getOrSetJson(key, compute, { ...others, leaseMs, ttlMs: checkTtl(ttlMs) })
   }
 
   /**

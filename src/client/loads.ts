@@ -1,12 +1,17 @@
 /**
  * Loads of `getOrSet`: concurrent callers for one key share one read and one load. A write of the
  * key ends the sharing, and the loaded value is not stored. See `JackdawClient.getOrSet`.
+ *
+ * With `leaseMs`, processes share the load too: only the one with the lease of the key loads.
  */
+
+import { type Clock, MAX_TIMER_MS } from './clock.ts'
 import { JackdawError } from './errors.ts'
 import type { NearCache } from './near-cache.ts'
 import { checkObject, checkWhole, expiryWords, refuseUnknown } from './options.ts'
-import { bytesOrNull, entryOrNull, type StoredEntry } from './reply-shape.ts'
-import type { Sender, TtlOptions } from './sender.ts'
+import { arrayOf, bytesOrNull, entryOrNull, type StoredEntry } from './reply-shape.ts'
+import type { Reply } from './resp.ts'
+import type { Command, Sender, TtlOptions } from './sender.ts'
 import { idOf, SingleFlight, untilAborted } from './single-flight.ts'
 
 type Key = string | Uint8Array
@@ -14,10 +19,42 @@ type Key = string | Uint8Array
 export interface LoadOptions extends TtlOptions {
   /**
    * If the value expires within this time, `getOrSet` returns it and loads a new one in the
-   * background, once per process. Must be less than `ttlMs`. Default 0: no early load.
+   * background. Must be less than `ttlMs`. Default 0: no early load.
    */
   readonly refreshMs?: number | undefined
+  /**
+   * Only one process loads the value, and has this much time, at most 300,000. A later value is not
+   * stored. Default: 10,000 for `getOrCompute`, otherwise 0, with which each process loads.
+   */
+  readonly leaseMs?: number | undefined
+  /**
+   * How long a process waits for the one with the lease. Then it loads the value itself, and does
+   * not store it. Default: twice `leaseMs`.
+   */
+  readonly waitMs?: number | undefined
 }
+
+export interface JsonLoadOptions extends LoadOptions {
+  /** The time to live of `null`, for a record that does not exist. Default: `ttlMs`. */
+  readonly missingTtlMs?: number | undefined
+}
+
+interface Load {
+  readonly key: Key
+  readonly compute: () => Promise<Buffer>
+  /** The command that stores a value, without its condition. */
+  readonly command: (value: Buffer) => Command
+  readonly leaseMs: number
+  readonly waitMs: number
+  readonly timeoutMs: number | undefined
+}
+
+/** The limit of the server. */
+const MAX_LEASE_MS = 300_000
+/** The pauses of a process that waits for a value. */
+const FIRST_PAUSE_MS = 5
+const MAX_PAUSE_MS = 100
+const NULL = Buffer.from('null')
 
 export interface LoadCounters {
   /** Number of times that `getOrSet` called `load` because the read failed. */
@@ -29,13 +66,15 @@ export interface LoadCounters {
 export class Loads {
   readonly #sender: Sender
   readonly #near: NearCache | null
+  readonly #clock: Clock
   readonly #flights = new SingleFlight<Buffer>()
   /** Loads in the background. */
-  readonly #refreshes = new SingleFlight<Buffer>()
+  readonly #refreshes = new SingleFlight<void>()
   #failedLookUps = 0
   #unstored = 0
 
-  constructor(sender: Sender, near: NearCache | null) {
+  constructor(sender: Sender, near: NearCache | null, clock: Clock) {
+    this.#clock = clock
     this.#sender = sender
     this.#near = near
   }
@@ -45,33 +84,82 @@ export class Loads {
   }
 
   /** `name`: the command that stores the value. */
-  async getOrSet(key: Key, load: () => Promise<Buffer>, options: LoadOptions, name: 'SET' | 'SETJSON'): Promise<Buffer> {
-    const { ttlMs, refreshMs = 0, timeoutMs, signal, ...unknown } = checkObject(options)
+  async getOrSet(key: Key, compute: () => Promise<Buffer>, options: JsonLoadOptions, name: 'SET' | 'SETJSON'): Promise<Buffer> {
+    const { ttlMs, missingTtlMs, refreshMs = 0, leaseMs = 0, waitMs = 2 * leaseMs, timeoutMs, signal, ...unknown } = checkObject(options)
     refuseUnknown(unknown)
     checkWhole('refreshMs', refreshMs, 0, Math.max(0, (ttlMs ?? 0) - 1))
-    const expiry = expiryWords(ttlMs)
-    const store = async (written: AbortSignal, condition: readonly string[]): Promise<Buffer> => {
-      const value = await load()
-      this.#near?.drop(key)
-      const nature = { key, impatient: true, effect: 'repeatable' } as const
-      const stored = await this.#sender
-        .one([name, key, value, ...expiry, ...condition], nature, { timeoutMs, signal: written })
-        .catch(noError)
-      this.#near?.drop(key)
-      if (stored === undefined && !written.aborted) this.#unstored++
-      return value
-    }
+    checkWhole('leaseMs', leaseMs, 0, MAX_LEASE_MS)
+    checkWhole('waitMs', waitMs, 0, leaseMs === 0 ? 0 : MAX_TIMER_MS)
+    if (missingTtlMs !== undefined && name === 'SET') throw new TypeError('missingTtlMs needs JSON values')
+    const [expiry, missingExpiry] = [expiryWords(ttlMs), expiryWords(missingTtlMs)]
+    const isMissing = (value: Buffer): boolean => missingTtlMs !== undefined && value.equals(NULL)
+    const command = (value: Buffer): Command => [name, key, value, ...(isMissing(value) ? missingExpiry : expiry)]
+    const load: Load = { key, compute, command, leaseMs, waitMs, timeoutMs }
     const id = idOf(key)
     const flight = this.#flights.fly(id, async (written) => {
       const found = await this.#lookUp(key, refreshMs > 0, timeoutMs).catch(noError)
       if (found === undefined) this.#failedLookUps++
+      if (found === null && leaseMs > 0) return this.#fillOrWait(load, written)
       // Other processes may have written the key during the load.
-      if (!found) return store(written, ['NX'])
+      if (!found) return this.#fill(load, ['NX'], written)
       // An error of the source has no effect before the value expires.
-      if (found.ttlMs < refreshMs) this.#refreshes.fly(id, (signal) => store(signal, ['IFVERSION', found.version])).catch(() => {})
+      if (found.ttlMs < refreshMs && !isMissing(found.value))
+        this.#refreshes.fly(id, (signal) => this.#refresh(load, refreshMs, found.version, signal)).catch(() => {})
       return found.value
     })
     return untilAborted(flight, signal)
+  }
+
+  /** Asks again after pauses, because `WAIT` would delay all other calls on the connection. */
+  async #fillOrWait(load: Load, written: AbortSignal): Promise<Buffer> {
+    const clock = this.#clock
+    const untilMs = clock.now() + load.waitMs
+    for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
+      const lease = await this.#getLease(load, 0).catch(noError)
+      if (lease === undefined) {
+        this.#failedLookUps++
+        return this.#fill(load, ['NX'], written)
+      }
+      if (lease.value !== null) return lease.value
+      if (lease.token !== null) return this.#fill(load, ['IFLEASE', lease.token], written)
+      if (clock.now() >= untilMs) break
+      await new Promise<void>((resolve) => clock.after(Math.min(pauseMs, untilMs - clock.now()), resolve, true))
+    }
+    this.#unstored++
+    return load.compute()
+  }
+
+  async #refresh(load: Load, refreshMs: number, version: string, written: AbortSignal): Promise<void> {
+    if (load.leaseMs === 0) await this.#fill(load, ['IFVERSION', version], written)
+    else {
+      const { token } = await this.#getLease(load, refreshMs)
+      if (token !== null) await this.#fill(load, ['IFLEASE', token], written)
+    }
+  }
+
+  /** Computes the value and stores it. After a failure, another process gets the lease at once. */
+  async #fill(load: Load, condition: Command, written: AbortSignal): Promise<Buffer> {
+    const token = condition[0] === 'IFLEASE' ? condition[1] : undefined
+    let reply: Reply | undefined
+    try {
+      const value = await load.compute()
+      this.#near?.drop(load.key)
+      reply = await this.#send(load, [...load.command(value), ...condition], written).catch(noError)
+      this.#near?.drop(load.key)
+      if ((reply === undefined || (reply === null && token !== undefined)) && !written.aborted) this.#unstored++
+      return value
+    } finally {
+      if (reply === undefined && token !== undefined) this.#send(load, ['DELLEASE', load.key, token]).catch(() => {})
+    }
+  }
+
+  async #getLease(load: Load, refreshMs: number): Promise<{ readonly value: Buffer | null; readonly token: Buffer | null }> {
+    const [value, token] = arrayOf(await this.#send(load, ['GETLEASE', load.key, load.leaseMs, 'REFRESH', refreshMs]))
+    return { value: bytesOrNull(value), token: bytesOrNull(token) }
+  }
+
+  #send({ key, timeoutMs }: Load, command: Command, signal?: AbortSignal): Promise<Reply> {
+    return this.#sender.one(command, { key, impatient: true, effect: 'repeatable' }, { timeoutMs, signal })
   }
 
   /** Only with `whole` are the time to live and the version certainly right. */

@@ -49,6 +49,15 @@ export class UserCache {
     else done(this.#refuse(key, keyStart, keyEnd), null)
   }
 
+  /** Throws `PERMISSION_DENIED` unless the user may take the lease of a key. */
+  checkLease(key: Buffer): void {
+    if (!this.user.mayRun('getlease')) {
+      this.#denied('command', 'getlease')
+      throw new CacheError('PERMISSION_DENIED', `the user '${this.user.name}' may not run 'getlease'`)
+    }
+    if (!this.user.mayRead(key) || !this.user.mayWrite(key)) throw this.#refuse(key, 0, key.length)
+  }
+
   /** See `Cache.keepsOrder`. */
   keepsOrder(operation: Operation): boolean {
     return this.#cache.keepsOrder(operation)

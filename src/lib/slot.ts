@@ -3,7 +3,9 @@
  * distribution model"): CRC16/XMODEM of the key, or of the text between the first `{` and the next
  * `}` if it is not empty.
  */
+
 import type { Bytes } from './bytes.ts'
+import { LEASE_PREFIX_BYTES, LEASES, PREFIX_BYTES } from './stored-key.ts'
 
 export const SLOT_COUNT = 16_384
 
@@ -24,7 +26,8 @@ const T3 = nextTable(T2)
  * `stored-key.ts`). Allocates nothing.
  */
 export function slotOf(bytes: Bytes, start: number = 0, end: number = bytes.length): number {
-  return slotOfClientKey(bytes, bytes[start] === 0 && end > start + 1 ? start + 2 : start, end)
+  if (bytes[start] !== 0 || end <= start + 1) return slotOfClientKey(bytes, start, end)
+  return slotOfClientKey(bytes, start + (bytes[start + 1] === LEASES ? LEASE_PREFIX_BYTES : PREFIX_BYTES), end)
 }
 
 /** The slot of a key as the client sends it. */

@@ -14,6 +14,9 @@ export const DATABASE_NUMBERS = 32
 /** The number in the prefix of keys of database 0. */
 const ESCAPED = 31
 export const PREFIX_BYTES = 2
+/** The number in the prefix of leases. A third byte is the database of the leased key. */
+export const LEASES = 16
+export const LEASE_PREFIX_BYTES = 3
 /** Above the keys of all other databases, and below those of database 0. */
 export const BELOW_DATABASE_0: Buffer = Buffer.of(0, ESCAPED - 1)
 
@@ -21,6 +24,11 @@ export const BELOW_DATABASE_0: Buffer = Buffer.of(0, ESCAPED - 1)
 export function storedKey(database: number, key: Buffer): Buffer {
   if (database === 0 && key.length > 0 && key[0] !== 0) return key
   return Buffer.concat([Buffer.of(0, database === 0 ? ESCAPED : database), key])
+}
+
+/** The key of the lease for a stored key. Both are in the same slot. */
+export function leaseKey(key: Buffer): Buffer {
+  return Buffer.concat([Buffer.of(0, LEASES, databaseOf(key, 0)), clientKey(key)])
 }
 
 /** The client's key, as a view. */

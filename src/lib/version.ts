@@ -24,6 +24,10 @@ export function compareStamps(a: Stamp, b: Stamp): number {
   return a.ms - b.ms || a.counter - b.counter
 }
 
+export function laterStamp(a: Stamp, b: Stamp): Stamp {
+  return compareStamps(a, b) < 0 ? b : a
+}
+
 export function compareVersions(a: Version, b: Version): number {
   return a.ms - b.ms || a.counter - b.counter || (a.writer < b.writer ? -1 : a.writer > b.writer ? 1 : 0)
 }
@@ -38,11 +42,14 @@ export function formatVersion(version: Version): string {
   return `${formatStamp(version)}-${version.writer}`
 }
 
+/** The limit for the name of a member in messages. */
+const MAX_WRITER_BYTES = 255
 const VERSION = /^(\d{1,15})-(\d{1,5})-(.+)$/s
 
 /** Returns `null` if `text` is not the result of `formatVersion`. */
 export function parseVersion(text: string): Version | null {
   const [, ms, counter, writer] = VERSION.exec(text) ?? []
   if (writer === undefined || Number(ms) >= MAX_STAMP_MS || Number(counter) > MAX_COUNTER) return null
+  if (Buffer.byteLength(writer) > MAX_WRITER_BYTES) return null
   return { ms: Number(ms), counter: Number(counter), writer }
 }

@@ -27,7 +27,7 @@ import type { Random } from '../lib/random.ts'
 import type { RequestBatch } from '../lib/request-batch.ts'
 import { slotOf } from '../lib/slot.ts'
 import type { StoreLog } from '../lib/store-log.ts'
-import { DATABASES } from '../lib/stored-key.ts'
+import { DATABASES, LEASES } from '../lib/stored-key.ts'
 import type { Stamp, Version } from '../lib/version.ts'
 import { EvictionRanking } from './eviction/eviction-policy.ts'
 import { Evictor } from './eviction/evictor.ts'
@@ -327,6 +327,10 @@ export class SlabStore implements Store {
 
   slotLive(slot: number, database: number): number {
     return this.#indexes.liveEntries(slot, database)
+  }
+
+  mayHaveLeases(slot: number): boolean {
+    return this.#indexes.liveIn[LEASES] !== 0 && this.slotLive(slot, LEASES) > 0
   }
 
   randomKey(nowMs: number, database: number, mayPick: (slot: number) => boolean, into: Entry): RandomKeyOutcome {

@@ -114,6 +114,8 @@ export interface Rules extends Iterable<InvalidationRule> {
   readonly isFull: boolean
   /** The highest stamp of all rules, or `ZERO_STAMP`. New versions must be above it. */
   readonly highest: Stamp
+  /** Whether a version of the key `key[start, end)` is invisible. */
+  covers(key: Bytes, start: number, end: number, ms: number, counter: number): boolean
   /** The milliseconds of the latest rule for the key `key[start, end)`. 0 without one. */
   latestMs(key: Bytes, start: number, end: number): number
 }
@@ -204,6 +206,9 @@ export interface Store {
    * removed yet count. O(1).
    */
   slotLive(slot: number, database: number): number
+
+  /** False if no key of the slot has a lease. O(1). */
+  mayHaveLeases(slot: number): boolean
 
   /**
    * Returns a random live entry of a database from the slots for which `mayPick` returns true. Does

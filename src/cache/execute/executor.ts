@@ -7,12 +7,25 @@
 import { CacheError, ERRORS, type ErrorCode } from '../../lib/errors.ts'
 import type { Timing } from '../../lib/timing.ts'
 import type { OutcomeDone } from '../cache.ts'
-import { ACK_ALL, ACK_LOCAL, type AckMode, copyOutcome, type OnOutcome, type Operation, type Outcome, operationRow } from '../operation.ts'
+import {
+  ACK_ALL,
+  ACK_LOCAL,
+  type AckMode,
+  copyOutcome,
+  type OnOutcome,
+  OPERATION_LEASE,
+  type Operation,
+  type Outcome,
+  operationRow,
+} from '../operation.ts'
 import type { SlotOwnership } from '../ownership.ts'
 import { writesRefused } from './operation-check.ts'
 import type { Effect, Operations } from './operations.ts'
 
 export type Done = (error: CacheError | null) => void
+
+/** The wait for a replica uses up the time of a lease, so it is short. */
+const LEASE_CONFIRM_MS = 500
 
 export class Executor {
   readonly #operations: Operations
@@ -34,6 +47,10 @@ export class Executor {
       reportOutcome(this.#operations.run(operation, slot), done)
       return
     }
+    if (operation.code === OPERATION_LEASE) {
+      this.#lease(operation, slot, confirmMs, done)
+      return
+    }
     let saved: Outcome | null = null
     const run = (): Effect => {
       saved = copyOutcome(this.#operations.run(operation, slot))
@@ -43,6 +60,20 @@ export class Executor {
       if (error === null) reportOutcome(saved as unknown as Outcome, done)
       else done(error, null)
     })
+  }
+
+  /**
+   * Waits until a replica has a new lease, so that a failover does not grant a second one. Without
+   * a confirmation, the client still gets the token: nobody else could compute the value.
+   */
+  #lease(operation: Operation, slot: number, confirmMs: number, done: OutcomeDone): void {
+    const outcome = this.#operations.run(operation, slot)
+    if (!outcome.written || !this.#authority.hasReplica(slot)) {
+      reportOutcome(outcome, done)
+      return
+    }
+    const saved = copyOutcome(outcome)
+    this.#authority.waitForAck(slot, false, Math.min(confirmMs, LEASE_CONFIRM_MS), () => done(null, saved))
   }
 
   /** See `Operations.answerBytes`. */

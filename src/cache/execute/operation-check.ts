@@ -19,12 +19,14 @@ import {
   OPERATION_WRITE_COLLECTION,
   type Operation,
   operationRow,
+  usesLease,
 } from '../operation.ts'
 
 /** The feature level from which on all members support collections. */
 const COLLECTIONS_LEVEL = 2
 /** The same for invalidation rules for prefixes. */
 const RULES_LEVEL = 3
+const LEASES_LEVEL = 3
 /** The longest prefix that clients can invalidate. */
 const MAX_PREFIX_BYTES = MAX_RULE_PREFIX_BYTES - PREFIX_BYTES
 
@@ -54,6 +56,8 @@ export class OperationCheck {
     if (writes && authority.wasPaused) return unknownAge()
     if ((storesCollection || code === OPERATION_WRITE_COLLECTION) && this.#topology.featureLevel < COLLECTIONS_LEVEL)
       return new CacheError('TRY_AGAIN', 'a member of an earlier version does not support collections')
+    if (usesLease(operation) && this.#topology.featureLevel < LEASES_LEVEL)
+      return new CacheError('TRY_AGAIN', 'a member of an earlier version does not support leases')
     const valueBytes = valueEnd - valueStart
     if (operationRow(code)?.twoKeys && (valueBytes > maxKeyBytes || valueBytes === 0)) return keyRefusal(valueBytes, maxKeyBytes)
     if (valueBytes > maxValueBytes)

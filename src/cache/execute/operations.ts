@@ -12,7 +12,11 @@
  * - A plain SET or DELETE succeeds without effect, as if executed just before the newer write.
  * - An increment or an append is executed if the key has a value, because it undoes nothing.
  * - Any other write fails with `TRY_AGAIN`, because the state that it was meant for is gone.
+ *
+ * A value that was computed under a lease is as old as the lease, and gets its version from the
+ * token. So a write or a deletion during the computation wins, also if it arrives after the value.
  */
+
 import { CommandRunner, writesCollection } from '../../collections/index.ts'
 import { accessFields, writtenFieldsEnd } from '../../lib/bit-field.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
@@ -41,6 +45,7 @@ import {
 } from '../../lib/key-event.ts'
 import { addFloat, addInteger } from '../../lib/numbers.ts'
 import { slotOf } from '../../lib/slot.ts'
+import { laterStamp, type Stamp, type Version } from '../../lib/version.ts'
 import type { Store } from '../../store/index.ts'
 import {
   ALWAYS,
@@ -55,6 +60,7 @@ import {
   IF_EARLIER,
   IF_EQUAL,
   IF_LATER,
+  IF_LEASE,
   IF_PERSISTENT,
   IF_PRESENT,
   IF_UNCHANGED,
@@ -68,6 +74,7 @@ import {
   MAY_BE_MISSING,
   MAYBE_LATER,
   NO_TOUCH,
+  needsRefresh,
   OPERATION_APPEND,
   OPERATION_BIT_FIELD,
   OPERATION_COPY,
@@ -76,6 +83,7 @@ import {
   OPERATION_GET,
   OPERATION_INCREMENT,
   OPERATION_INCREMENT_FLOAT,
+  OPERATION_LEASE,
   OPERATION_OBJECT,
   OPERATION_READ_COLLECTION,
   OPERATION_RENAME,
@@ -91,6 +99,7 @@ import {
   WAS_LIVE,
 } from '../operation.ts'
 import type { SlotOwnership } from '../ownership.ts'
+import { LeaseEntries } from './lease-entries.ts'
 import { maxReplyBytes, type ValueLength } from './transaction-size.ts'
 
 class Result implements Outcome {
@@ -119,7 +128,7 @@ class Result implements Outcome {
     return this
   }
 
-  versionOf({ ms, counter, writer }: Entry): this {
+  versionOf({ ms, counter, writer }: Version): this {
     this.ms = ms
     this.counter = counter
     this.writer = writer
@@ -128,7 +137,7 @@ class Result implements Outcome {
 }
 
 /** The store, or the entries of a transaction over several slots. */
-type Entries = Pick<Store, 'get' | 'peek' | 'describe' | 'hasRoom' | 'rules'>
+type Entries = Pick<Store, 'get' | 'peek' | 'describe' | 'hasRoom' | 'rules' | 'mayHaveLeases'>
 
 /** Whether a write was executed without an error, and whether anything was written. */
 export interface Effect {
@@ -160,6 +169,7 @@ export class Operations {
   readonly #hybrid: HybridClock
   readonly #name: () => string
   readonly #maxValueBytes: number
+  readonly #leases: LeaseEntries
   /**
    * The entry of the key before the operation, and the result of its lookup. Refers to memory of
    * the store.
@@ -182,6 +192,8 @@ export class Operations {
   #nowMs = 0
   /** The time for the version of a late write, else 0. */
   #versionMs = 0
+  /** The token of a write under a lease. */
+  #token: Stamp | null = null
 
   constructor(store: Entries, authority: Writes, hybrid: HybridClock, name: () => string, maxValueBytes: number) {
     this.#store = store
@@ -189,6 +201,7 @@ export class Operations {
     this.#hybrid = hybrid
     this.#name = name
     this.#maxValueBytes = maxValueBytes
+    this.#leases = new LeaseEntries(store, authority, hybrid, name)
   }
 
   /** The fast path of `run(GET)`. `null` for a miss. */
@@ -220,6 +233,8 @@ export class Operations {
   runFound(operation: Operation, slot: number, known: boolean): Outcome {
     this.#result.clear()
     this.#describeFound(known)
+    if (operation.code === OPERATION_LEASE) return this.#lease(operation, slot)
+    this.#token = operation.condition === IF_LEASE ? operation : null
     this.#written.origin = operation.origin
     this.#versionMs = this.#versionMsOf(operation)
     if (this.isSuperseded(operation)) return this.#superseded(operation)
@@ -302,8 +317,8 @@ export class Operations {
     return row.twoKeys && this.#isNewer(value, valueStart, valueEnd, versionMs, false)
   }
 
-  #versionMsOf({ receivedMs }: Operation): number {
-    if (receivedMs === 0) return 0
+  #versionMsOf({ receivedMs, condition }: Operation): number {
+    if (receivedMs === 0 || condition === IF_LEASE) return 0
     const versionMs = this.#hybrid.physicalAt(receivedMs) + LATE_MS
     return versionMs < this.#hybrid.physicalMs() ? versionMs : 0
   }
@@ -519,6 +534,32 @@ export class Operations {
     return outcome
   }
 
+  #lease(operation: Operation, slot: number): Outcome {
+    const { found } = this
+    const result = this.#result
+    const key = operation.keyBytes()
+    if (operation.condition === IF_LEASE) {
+      result.written = this.#hasLease(operation)
+      if (result.written) this.#leases.end(key, slot)
+      return result
+    }
+    if (this.#live && isCollection(found.kind)) return this.#fail('WRONG_TYPE')
+    const current = this.#known ? found : null
+    const isFresh = this.#live && !needsRefresh(found, operation.offset, this.#nowMs)
+    if (isFresh || this.#leases.tokenOf(key, current) !== null) return this.#unwritten(this.#live ? found : null)
+    // The write of the lease may move or evict the entry.
+    result.entry = this.#live ? found.copy() : null
+    const token = this.#leases.grant(key, slot, current, this.#expiryOf(operation))
+    if (token === null) return this.#fail('OUT_OF_MEMORY')
+    result.written = true
+    return result.versionOf(token)
+  }
+
+  #hasLease(operation: Operation): boolean {
+    const token = this.#leases.tokenOf(operation.keyBytes(), this.#known ? this.found : null)
+    return token !== null && isVersion(token, operation)
+  }
+
   #require(operation: Operation): Outcome {
     this.#result.written = this.#holds(operation, NEVER)
     return this.#result
@@ -554,6 +595,8 @@ export class Operations {
         return !live || !isVersion(found, operation)
       case IF_EQUAL:
         return live && hasValue(found, operation)
+      case IF_LEASE:
+        return this.#hasLease(operation)
       case IF_PERSISTENT:
         return live && found.expiresAtMs === NEVER
       case IF_VOLATILE:
@@ -605,6 +648,7 @@ export class Operations {
     const result = this.#result
     result.length = 0
     if (!this.#live && !this.#authority.writesMayWait) {
+      if (this.#store.mayHaveLeases(slot)) this.#leases.end(operation.keyBytes(), slot)
       result.entry = old
       return result
     }
@@ -640,10 +684,14 @@ export class Operations {
 
   /** Sets the version of the entry and stores it. Returns false if there is no memory. */
   #put(entry: Entry, replaced: Entry | null, slot: number, handle?: EntryHandle, delta?: Delta): boolean {
-    if (this.#versionMs === 0) this.#hybrid.stamp(entry, this.#store.rules.highest, replaced)
+    const token = this.#token
+    if (token !== null) this.#hybrid.stampAt(token.ms, entry, laterStamp(token, this.#store.rules.highest), replaced)
+    else if (this.#versionMs === 0) this.#hybrid.stamp(entry, this.#store.rules.highest, replaced)
     else this.#hybrid.stampAt(this.#versionMs, entry, this.#store.rules.highest, replaced)
     entry.writer = this.#name()
-    return this.#authority.write(entry, slot, handle, delta) !== 'full'
+    if (this.#authority.write(entry, slot, handle, delta) === 'full') return false
+    if (this.#store.mayHaveLeases(slot)) this.#leases.end(entry.keyBytes(), slot)
+    return true
   }
 
   #unwritten(entry: Entry | null): Outcome {
@@ -698,6 +746,6 @@ function hasValue(found: Entry, { value, valueStart, valueEnd, offset }: Operati
   )
 }
 
-function isVersion(found: Entry, { ms, counter, writer }: Operation): boolean {
+function isVersion(found: Version, { ms, counter, writer }: Operation): boolean {
   return found.ms === ms && found.counter === counter && found.writer === writer
 }

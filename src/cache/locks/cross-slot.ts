@@ -140,6 +140,7 @@ export class CrossSlotTransactions {
       if (reader !== null && result === ANSWER_DONE) {
         if (i === 0) attempt.lockedMs = this.#context.clock.now()
         for (let k = 0; k < keys.length; k++) if (reader.u8() === 1) attempt.entries.add(decodeEntry(reader, new Entry()))
+        while (reader.remaining > 0) attempt.entries.addLease(decodeEntry(reader, new Entry()))
         this.#lock(attempt, i + 1, done)
       } else if (reader !== null && result === ANSWER_ERROR) {
         const { code, message } = decodeError(reader)

@@ -20,6 +20,7 @@ export class LockedEntries
   readonly #written = new Map<string, Entry>()
   readonly rules: Store['rules']
   readonly #ownership: Pick<SlotOwnership, 'writesMayWait'>
+  #hasLeases = false
 
   constructor({ rules }: Pick<Store, 'rules'>, ownership: Pick<SlotOwnership, 'writesMayWait'>) {
     this.rules = rules
@@ -42,6 +43,15 @@ export class LockedEntries
   /** An entry of a primary. It owns its bytes. */
   add(entry: Entry): void {
     this.#entries.set(entry.key.toString('latin1', entry.keyStart, entry.keyEnd), entry)
+  }
+
+  addLease(lease: Entry): void {
+    this.#hasLeases = true
+    this.add(lease)
+  }
+
+  mayHaveLeases(): boolean {
+    return this.#hasLeases
   }
 
   peek(key: Buffer, start: number, end: number, into: Entry): boolean {

@@ -14,6 +14,7 @@ import { Entry } from '../../lib/entry.ts'
 import { decodeEntry, encodeEntry } from '../../lib/entry-codec.ts'
 import { EVENT_SET } from '../../lib/key-event.ts'
 import { slotOf } from '../../lib/slot.ts'
+import { leaseKey } from '../../lib/stored-key.ts'
 import type { Context } from '../context.ts'
 import { ACK_ALL, ACK_LOCAL, type AckMode } from '../operation.ts'
 import { ANSWER_DONE, ANSWER_REFUSED, encodeError } from '../remote/operation-messages.ts'
@@ -168,13 +169,18 @@ export class SlotLocks {
       respond(encodeError('MESSAGE_TOO_LARGE', `the entries of the transaction are over the limit of ${MAX_LOCKED_BYTES} bytes`))
       return
     }
+    // Writes of the transaction check and end the leases of their keys.
+    const { store } = this.#context
+    for (const lease of keys.filter((key) => store.mayHaveLeases(slotOf(key))).map(leaseKey))
+      if (store.peek(lease, 0, lease.length, found)) encodeEntry(writer, found)
     respond(writer.toBuffer())
   }
 
   #unlock(id: string, reader: ByteReader, respond: Respond): void {
     const ack = readAck(reader)
     const timeoutMs = reader.u32()
-    const count = Math.min(reader.u32(), MAX_LOCKED_KEYS)
+    // Each key can have a lease.
+    const count = Math.min(reader.u32(), 2 * MAX_LOCKED_KEYS)
     const entries = Array.from({ length: count }, () => decodeEntry(reader, new Entry()))
     // The previous release sends no events.
     for (const entry of entries) {

@@ -19,6 +19,7 @@ import {
   EXPIRY_IN,
   EXPIRY_KEEP,
   EXPIRY_NONE,
+  IF_LEASE,
   IF_UNCHANGED,
   IF_VERSION,
   MAX_EXPIRY_MS,
@@ -110,7 +111,7 @@ export function decodeRequest(kind: number, body: Buffer): DecodedRequest {
 
 /** Other operations have no version, and their origin takes its place in messages. */
 function namesVersion(condition: number): boolean {
-  return condition === IF_VERSION || condition === UNLESS_VERSION || condition === IF_UNCHANGED
+  return condition === IF_VERSION || condition === UNLESS_VERSION || condition === IF_UNCHANGED || condition === IF_LEASE
 }
 
 /** The last bytes are the key, the length of the value, and the value. */

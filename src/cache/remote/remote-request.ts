@@ -3,12 +3,23 @@
  * does not know its content. The request can be executed here, be encoded for another member, and
  * read the answer.
  */
+
 import { type ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { CacheError } from '../../lib/errors.ts'
 import type { Timing } from '../../lib/timing.ts'
+import { leaseKey } from '../../lib/stored-key.ts'
 import type { OutcomeDone } from '../cache.ts'
 import { type Done, type Executor, reportOutcome } from '../execute/executor.ts'
-import { isIdempotent, type OnOutcome, OPERATION_DELETE, OPERATION_SET, type Operation, type Outcome, operationRow } from '../operation.ts'
+import {
+  isIdempotent,
+  type OnOutcome,
+  OPERATION_DELETE,
+  OPERATION_SET,
+  type Operation,
+  type Outcome,
+  operationRow,
+  usesLease,
+} from '../operation.ts'
 import {
   ANSWER_DONE,
   type DecodedRequest,
@@ -79,7 +90,7 @@ abstract class OperationList {
   }
 
   get keys(): Buffer[] {
-    return this.list.flatMap(keysOf)
+    return [...this.list.flatMap(keysOf), ...this.list.filter(usesLease).map((operation) => leaseKey(operation.keyBytes()))]
   }
 
   get timing(): Timing | null {

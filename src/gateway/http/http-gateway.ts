@@ -9,6 +9,7 @@
  * `Connection: close`, so that clients and proxies reconnect elsewhere. `close()` accepts no more
  * connections and finishes the current requests.
  */
+
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
@@ -21,6 +22,7 @@ import type { Logger } from '../../lib/logger.ts'
 import { RequestLog } from '../../lib/request-log.ts'
 import type { ClientMemory } from '../client-memory.ts'
 import type { ClientTls } from '../client-tls.ts'
+import { LeaseReads } from '../lease-reads.ts'
 import { stopListening } from '../stop-listening.ts'
 import { connectionOf, loginOf } from './connection.ts'
 import { errorResponse, toCacheError, toParseError } from './error-response.ts'
@@ -106,6 +108,7 @@ export class HttpGateway {
   readonly #clock: Clock
   readonly #context: ExchangeContext
   readonly #counters: HttpCounters
+  readonly #leases: LeaseReads
   readonly #routes: RouteTable
   readonly #listener: Listener
   readonly #app: FastifyInstance
@@ -116,7 +119,8 @@ export class HttpGateway {
     this.#clock = clock
     this.#counters = new HttpCounters(options.observe)
     this.#context = { clock, logger, requests, counters: this.#counters, draining: false }
-    this.#routes = new RouteTable(options, options.version)
+    this.#leases = new LeaseReads(options.cache, clock)
+    this.#routes = new RouteTable({ ...options, leases: this.#leases }, options.version)
     this.#listener = new Listener({ context: this.#context, loginParts: options, clientMemory, maxClients, tls })
     this.#app = this.#build()
   }
@@ -137,6 +141,7 @@ export class HttpGateway {
    */
   async close(graceMs: number): Promise<void> {
     this.drain()
+    this.#leases.close()
     const deadline = this.#clock.after(graceMs, () => this.#app.server.closeAllConnections())
     await this.#answerLast(Math.min(LINGER_MS, graceMs / 2))
     await this.#app.close()

@@ -10,6 +10,7 @@
  * to leave. `close()` accepts no more connections and closes the existing ones between two
  * commands, a few at a time, so that the clients do not all reconnect at the same moment.
  */
+
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import type { AccessControl } from '../../access/index.ts'
 import type { Cache, ClusterMember } from '../../cache/cache.ts'
@@ -21,6 +22,7 @@ import { ScriptEngine } from '../../scripting/index.ts'
 import type { ClientMemory } from '../client-memory.ts'
 import { type ClientTls, protectedBy } from '../client-tls.ts'
 import { KeyWaiters } from '../key-waiters.ts'
+import { LeaseReads } from '../lease-reads.ts'
 import { RefusedConnections } from '../refused-connections.ts'
 import { stopListening } from '../stop-listening.ts'
 import { COMMANDS } from './commands/command-list.ts'
@@ -135,6 +137,7 @@ export class RespGateway {
   readonly #scriptRunner: ScriptRunner
   readonly #atomic: AtomicCommands
   readonly #waiters: KeyWaiters
+  readonly #leases: LeaseReads
   readonly #readBuffer = new SharedReadBuffer()
   readonly #commandStats: CommandStats
   readonly #redirects: ClusterRedirects
@@ -184,6 +187,7 @@ export class RespGateway {
     this.#scripts = new ScriptCache(options.cache)
     this.#atomic = new AtomicCommands(table, options.logger, options.clientMemory.limits.connectionBytes)
     this.#waiters = new KeyWaiters(options.cache, options.clock, ({ cause }) => cause === 'set')
+    this.#leases = new LeaseReads(options.cache, options.clock)
     this.#scriptRunner = new ScriptRunner({
       cache: options.cache,
       engine: this.#buildEngine(),
@@ -237,6 +241,7 @@ export class RespGateway {
   async close(graceMs: number): Promise<void> {
     const { clock } = this.#options
     this.#closing = true
+    this.#leases.close()
     this.#checkTimer?.cancel()
     this.#setPause(null)
     const closed = Promise.all(
@@ -362,6 +367,7 @@ export class RespGateway {
       pubsub: this.#pubsub,
       tracking: this.#tracking,
       keyspaceEvents: this.#keyspaceEvents,
+      leases: this.#leases,
       trace: this.#trace,
       scripts: this.#scriptRunner,
       sessions: this.#sessions,

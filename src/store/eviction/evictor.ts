@@ -17,9 +17,11 @@
  * `noeviction`. Otherwise a full store would stay full for `tombstoneMs` after all entries were
  * deleted.
  */
+
 import { NO_BYTES } from '../../lib/bytes.ts'
 import { Entry } from '../../lib/entry.ts'
 import type { Random } from '../../lib/random.ts'
+import { databaseOf, LEASES } from '../../lib/stored-key.ts'
 import type { Indexes } from '../indexes/indexes.ts'
 import { BLOCK_ENTRY, BLOCK_HELD, type BlockType } from '../memory/arena.ts'
 import { UNIT_BYTES } from '../memory/segments.ts'
@@ -281,9 +283,9 @@ export class Evictor {
   drop(address: number, slot: number, reason: DropReason): void {
     const { arena, records } = this.#indexes
     this.#indexes.remove(address)
-    if (reason === 'evicted') this.evictedTotal++
-    else if (reason === 'expired') this.expiredTotal++
     records.readInto(address, this.#dropped)
+    if (reason === 'evicted') this.evictedTotal++
+    else if (reason === 'expired' && databaseOf(this.#dropped.key, this.#dropped.keyStart) !== LEASES) this.expiredTotal++
     this.#options.onDrop?.(this.#dropped, slot, reason)
     arena.free(address)
   }

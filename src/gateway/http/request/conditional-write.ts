@@ -10,6 +10,7 @@ import {
   EXPIRY_NONE,
   HEAD,
   IF_ABSENT,
+  IF_LEASE,
   IF_VERSION,
   NO_TOUCH,
   OPERATION_DELETE,
@@ -32,11 +33,15 @@ const MAX_ATTEMPTS = 10
 export type WriteDone = (error: CacheError | null, tag: string | null) => void
 
 /**
- * `operation` is a SET, DELETE or EXPIRE without a condition. Its buffers must stay unchanged until
- * `done` is called.
+ * `operation` is a SET, DELETE or EXPIRE without a condition, or has `IF_LEASE`. Its buffers must
+ * stay unchanged until `done` is called.
  */
 export function writeIf(cache: UserCache, operation: Operation, preconditions: Preconditions, done: WriteDone): void {
-  if (preconditions.ifMatch === null && preconditions.ifNoneMatch === null) write(cache, operation, done, () => done(null, null))
+  const isUnconditional = preconditions.ifMatch === null && preconditions.ifNoneMatch === null
+  if (operation.condition === IF_LEASE) {
+    if (isUnconditional) write(cache, operation, done, () => done(new CacheError('PRECONDITION_FAILED', 'the lease has ended'), null))
+    else done(new CacheError('REQUEST_INVALID', 'Cache-Lease-Token cannot be combined with If-Match or If-None-Match'), null)
+  } else if (isUnconditional) write(cache, operation, done, () => done(null, null))
   else attempt(cache, operation, preconditions, MAX_ATTEMPTS, done)
 }
 

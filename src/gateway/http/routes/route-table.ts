@@ -1,5 +1,4 @@
 /** Route table: all routes by path. */
-import type { Cache } from '../../../cache/cache.ts'
 import { batchRoutes } from './batch-routes.ts'
 import { clusterRoutes } from './cluster-routes.ts'
 import { consoleRoutes } from './console-routes.ts'
@@ -55,8 +54,8 @@ export class RouteTable {
 
 /** Returns the routes for documentation. Their handlers have no cache and must not be called. */
 export function routeTable(): readonly RoutePath[] {
-  const cache = { limits: { maxKeyBytes: 1024, maxValueBytes: 2 ** 20 } } as Cache
-  return new RouteTable({ cache, ready: () => ({ ok: true, reason: '' }), overview: () => {}, outputBufferLimitBytes: 0 }, '').paths
+  const cache = { limits: { maxKeyBytes: 1024, maxValueBytes: 2 ** 20 } }
+  return new RouteTable({ cache } as RouteParts, '').paths
 }
 
 /** Whether `path` matches a template that ends in a parameter. */

@@ -4,9 +4,11 @@
  *
  * Every GET route also supports HEAD, and every path supports OPTIONS, without rows of their own.
  */
+
 import type { Cache } from '../../../cache/cache.ts'
 import type { ErrorCode } from '../../../lib/errors.ts'
 import type { Permission } from '../../client-login.ts'
+import type { LeaseReads } from '../../lease-reads.ts'
 import type { Exchange } from '../exchange.ts'
 import type { HttpRoute } from '../http-stats.ts'
 import type { Parameter, Schema } from '../request/parameter.ts'
@@ -72,6 +74,7 @@ export interface ReadyState {
 export interface RouteParts {
   /** `Exchange.cache` has the keys, as the user may use them. */
   readonly cache: Pick<Cache, 'limits' | 'topology' | 'nowMs'>
+  readonly leases: Pick<LeaseReads, 'read'>
   readonly ready: () => ReadyState
   /**
    * Calls `done` with the state of the cluster for the console, within two seconds. The history

@@ -10,26 +10,29 @@ import type { FlushResult } from '../../../cache/cache.ts'
 import {
   ACK_LOCAL,
   EXPIRY_IN,
+  IF_LEASE,
   OPERATION_DELETE,
   OPERATION_EXPIRE,
   OPERATION_GET,
   OPERATION_SET,
   Operation,
 } from '../../../cache/operation.ts'
-import { NEVER, VALUE_JSON } from '../../../lib/entry.ts'
+import { type Entry, NEVER, VALUE_JSON } from '../../../lib/entry.ts'
 import { CacheError } from '../../../lib/errors.ts'
+import { formatVersion } from '../../../lib/version.ts'
+import { releaseOf } from '../../lease-reads.ts'
 import { keyNotFound } from '../../user-cache.ts'
 import type { Exchange } from '../exchange.ts'
 import { readBodyValue } from '../json/json-pairs.ts'
 import { writeIf } from '../request/conditional-write.ts'
 import { formatEntityTag, meetsIfMatch, meetsIfNoneMatch, type Preconditions } from '../request/entity-tag.ts'
+import { LEASE, LEASE_TOKEN } from '../request/lease.ts'
 import { JSON_FORM, JSON_TYPE, mediaTypeOf, OCTETS_TYPE, TEXT_TYPE } from '../request/media-type.ts'
 import { ACK, CACHE_CONTROL, IF_MATCH, IF_NONE_MATCH, keyParameter, MAX_STALE, NEW_TTL, TTL } from '../request/parameter.ts'
 import {
   ANY_JSON,
   BINARY,
   BODY_ERRORS,
-  CACHE_ERRORS,
   CHANGE_ERRORS,
   type Content,
   type Method,
@@ -59,7 +62,7 @@ export function textRoutes(parts: RouteParts): Route[] {
     summary,
     description:
       'The body replaces the old value and its TTL. With `Content-Type: application/json`, it is stored as JSON, as by `POST /set`. Otherwise it is a string of any bytes. `PUT` and `POST` do the same. For generated clients, this document has one format for each: JSON for `PUT`, bytes for `POST`.',
-    parameters: [key, TTL, CACHE_CONTROL, ACK, IF_MATCH, IF_NONE_MATCH],
+    parameters: [key, TTL, CACHE_CONTROL, ACK, IF_MATCH, IF_NONE_MATCH, LEASE_TOKEN],
     body: {
       description: `The value, at most ${limits.maxValueBytes} bytes.`,
       required: false,
@@ -104,7 +107,7 @@ export function textRoutes(parts: RouteParts): Route[] {
       summary: 'Returns a value as it was written',
       description:
         'The content type is `application/json` for JSON, `text/plain` for strings, and `application/octet-stream` for strings that are not UTF-8.',
-      parameters: [key, MAX_STALE, IF_MATCH, IF_NONE_MATCH],
+      parameters: [key, MAX_STALE, IF_MATCH, IF_NONE_MATCH, LEASE],
       answers: [
         {
           status: 200,
@@ -114,11 +117,15 @@ export function textRoutes(parts: RouteParts): Route[] {
             { type: 'text/plain', schema: { type: 'string' }, example: 'a value' },
             { type: JSON_FORM, schema: ANY_JSON, example: { price: 6 } },
           ],
-          headers: { ...TAG, [TTL_HEADER]: 'The remaining time to live in milliseconds. Absent if the value does not expire.' },
+          headers: {
+            ...TAG,
+            [TTL_HEADER]: 'The remaining time to live in milliseconds. Absent if the value does not expire.',
+            [LEASE_TOKEN.name]: 'The client has the lease, and should compute a new value.',
+          },
         },
         { status: 304, description: 'The value has a version that `If-None-Match` lists.', contents: [], headers: TAG },
       ],
-      errors: ['KEY_NOT_FOUND', 'PRECONDITION_FAILED', ...CACHE_ERRORS],
+      errors: ['KEY_NOT_FOUND', 'PRECONDITION_FAILED', 'WRONG_TYPE', 'OUT_OF_MEMORY', ...CHANGE_ERRORS],
       handle: (exchange) => get(parts, exchange),
     },
     write('PUT', 'putValue', 'Sets a key to JSON or bytes', { type: JSON_FORM, schema: ANY_JSON, example: { price: 6 } }),
@@ -140,7 +147,7 @@ export function textRoutes(parts: RouteParts): Route[] {
       permission: 'del',
       operationId: 'deleteValue',
       summary: 'Deletes a key',
-      parameters: [key, ACK, IF_MATCH, IF_NONE_MATCH],
+      parameters: [key, ACK, IF_MATCH, IF_NONE_MATCH, LEASE_TOKEN],
       answers: [GONE],
       errors: ['PRECONDITION_FAILED', ...WRITE_ERRORS],
       handle: (exchange) => remove(parts, exchange),
@@ -150,33 +157,41 @@ export function textRoutes(parts: RouteParts): Route[] {
   ]
 }
 
-function get({ cache }: RouteParts, exchange: Exchange): void {
+function get({ cache, leases }: RouteParts, exchange: Exchange): void {
   const preconditions = preconditionsOf(exchange)
-  const operation = new Operation().reset(OPERATION_GET).setKey(exchange.key(cache.limits.maxKeyBytes))
-  operation.maxStaleMs = exchange.parameter(MAX_STALE) ?? 0
-  exchange.cache.execute(operation, (error, outcome) => {
-    if (error !== null || outcome === null) {
-      exchange.fail(error)
-      return
-    }
-    const { entry } = outcome
-    if (entry === null) {
-      exchange.fail(keyNotFound())
-      return
-    }
-    const tag = formatEntityTag(outcome)
-    exchange.header('etag', tag)
-    if (entry.expiresAtMs !== NEVER) exchange.header(TTL_HEADER, String(Math.max(1, Math.ceil(entry.expiresAtMs - cache.nowMs))))
-    if (!meetsIfMatch(preconditions, tag)) {
-      exchange.fail(new CacheError('PRECONDITION_FAILED', `the value has the version ${tag}`))
-    } else if (!meetsIfNoneMatch(preconditions, tag)) {
-      exchange.sendNothing(304)
-    } else {
-      const value = Buffer.from(entry.valueBytes())
-      const type = entry.kind === VALUE_JSON ? JSON_TYPE : isUtf8(value) ? TEXT_TYPE : OCTETS_TYPE
-      exchange.header('x-content-type-options', 'nosniff').send(200, type, value)
-    }
+  const key = exchange.key(cache.limits.maxKeyBytes)
+  const maxStaleMs = exchange.parameter(MAX_STALE) ?? 0
+  const lease = exchange.parameter(LEASE)
+  if (lease === null) {
+    const operation = new Operation().reset(OPERATION_GET).setKey(key)
+    operation.maxStaleMs = maxStaleMs
+    exchange.cache.execute(operation, (error, outcome) => {
+      if (outcome?.entry == null) exchange.fail(error ?? keyNotFound())
+      else sendEntry(cache, exchange, outcome.entry, preconditions)
+    })
+    return
+  }
+  exchange.cache.checkLease(key)
+  leases.read({ ...lease, database: 0, key, requester: exchange }, ({ error, entry, token }) => {
+    if (token !== null) exchange.header(LEASE_TOKEN.name, formatVersion(token)).header('cache-control', 'no-store')
+    if (entry === null) exchange.fail(error ?? keyNotFound())
+    else sendEntry(cache, exchange, entry, preconditions)
   })
+}
+
+function sendEntry(cache: RouteParts['cache'], exchange: Exchange, entry: Entry, preconditions: Preconditions): void {
+  const tag = formatEntityTag(entry)
+  exchange.header('etag', tag)
+  if (entry.expiresAtMs !== NEVER) exchange.header(TTL_HEADER, String(Math.max(1, Math.ceil(entry.expiresAtMs - cache.nowMs))))
+  if (!meetsIfMatch(preconditions, tag)) {
+    exchange.fail(new CacheError('PRECONDITION_FAILED', `the value has the version ${tag}`))
+  } else if (!meetsIfNoneMatch(preconditions, tag)) {
+    exchange.sendNothing(304)
+  } else {
+    const value = Buffer.from(entry.valueBytes())
+    const type = entry.kind === VALUE_JSON ? JSON_TYPE : isUtf8(value) ? TEXT_TYPE : OCTETS_TYPE
+    exchange.header('x-content-type-options', 'nosniff').send(200, type, value)
+  }
 }
 
 function put({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
@@ -192,6 +207,8 @@ function put({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
   operation.requester = exchange
   operation.receivedMs = exchange.context.clock.now()
   const preconditions = preconditionsOf(exchange)
+  const token = exchange.parameter(LEASE_TOKEN)
+  if (token !== null) operation.setVersion(token.ms, token.counter, token.writer).condition = IF_LEASE
   if (body.length > maxValueBytes) {
     throw new CacheError('VALUE_TOO_LARGE', `the value has ${body.length} bytes, over maxValueBytes (${maxValueBytes})`)
   }
@@ -216,7 +233,9 @@ function expire({ cache }: RouteParts, exchange: Exchange): void {
 }
 
 function remove({ cache }: RouteParts, exchange: Exchange): void {
-  const operation = new Operation().reset(OPERATION_DELETE).setKey(exchange.key(cache.limits.maxKeyBytes))
+  const key = exchange.key(cache.limits.maxKeyBytes)
+  const token = exchange.parameter(LEASE_TOKEN)
+  const operation = token === null ? new Operation().reset(OPERATION_DELETE).setKey(key) : releaseOf(key, token)
   operation.ack = exchange.parameter(ACK) ?? ACK_LOCAL
   operation.requester = exchange
   operation.receivedMs = exchange.context.clock.now()

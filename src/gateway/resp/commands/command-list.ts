@@ -1,6 +1,7 @@
 /**
  * All commands, in the order of COMMAND and of the documentation.
  */
+
 import { HASH_COMMANDS } from './collections/hash.ts'
 import { LIST_COMMANDS } from './collections/list.ts'
 import { LIST_MOVE_COMMANDS } from './collections/list-moves.ts'
@@ -15,6 +16,7 @@ import { DUMP_COMMANDS } from './dump/dump.ts'
 import { EXPORT_COMMAND } from './dump/export.ts'
 import { ENTRY_COMMANDS } from './keys/entry.ts'
 import { GENERIC_COMMANDS } from './keys/generic.ts'
+import { LEASE_COMMANDS } from './keys/lease.ts'
 import { aclCommand } from './server/acl.ts'
 import { CLUSTER_COMMANDS } from './server/cluster.ts'
 import { commandCommand } from './server/command.ts'
@@ -38,6 +40,7 @@ export const COMMANDS: readonly CommandRow[] = [
   ...SORTED_SET_COMBINATION_COMMANDS,
   ...SORT_COMMANDS,
   ...ENTRY_COMMANDS,
+  ...LEASE_COMMANDS,
   ...GENERIC_COMMANDS,
   ...DUMP_COMMANDS,
   EXPORT_COMMAND,

@@ -4,11 +4,13 @@
  * `control` has the operations that need the socket or the command queue, `hub` the state that all
  * sessions share. So commands can be tested without either.
  */
+
 import type { AccessControl, LoggedClient, User } from '../../../access/index.ts'
 import type { Cache } from '../../../cache/cache.ts'
 import { ACK_LOCAL, type AckMode, type Requester } from '../../../cache/operation.ts'
 import type { Clock } from '../../../lib/clock.ts'
 import { Timing } from '../../../lib/timing.ts'
+import type { LeaseReads } from '../../lease-reads.ts'
 import type { ReplyWriter } from '../protocol/reply-writer.ts'
 import type { CommandTrace } from './command-trace.ts'
 import type { KeyTracking } from './key-tracking.ts'
@@ -138,6 +140,7 @@ export interface GatewayState {
   readonly pubsub: PubSub
   readonly tracking: KeyTracking
   readonly keyspaceEvents: KeyspaceEvents
+  readonly leases: LeaseReads
   readonly trace: CommandTrace
   readonly scripts: Scripts
   readonly sessions: ReadonlyMap<number, Session>

@@ -10,6 +10,7 @@ import {
   EXPIRY_KEEP,
   IF_ABSENT,
   IF_EQUAL,
+  IF_LEASE,
   IF_PRESENT,
   IF_VERSION,
   type Operation,
@@ -48,6 +49,8 @@ export function applySetOptions(args: Arguments, operation: Operation, command: 
       operation.setValue(Buffer.concat([expected, operation.valueBytes()]))
     } else if (args.is(i, 'IFVERSION') && condition === ALWAYS && i + 1 < args.count) {
       requireVersion(operation, args, ++i)
+    } else if (args.is(i, 'IFLEASE') && condition === ALWAYS && i + 1 < args.count) {
+      requireLease(operation, args, ++i)
     } else if (args.is(i, 'GET')) {
       operation.flags |= WANT_OLD
     } else if (args.is(i, 'KEEPTTL') && unit === null) {
@@ -65,9 +68,19 @@ export function applySetOptions(args: Arguments, operation: Operation, command: 
 
 /** The condition that the entry has the version in argument `i`, as `GETENTRY` returns it. */
 export function requireVersion(operation: Operation, args: Arguments, i: number): void {
-  const version = args.length(i) > MAX_VERSION_BYTES ? null : parseVersion(args.text(i))
-  if (version === null) throw new ReplyError(INVALID_VERSION)
   operation.condition = IF_VERSION
+  readVersion(operation, args, i, INVALID_VERSION)
+}
+
+/** The condition that argument `i` is the token of the key's lease. */
+export function requireLease(operation: Operation, args: Arguments, i: number): void {
+  operation.condition = IF_LEASE
+  readVersion(operation, args, i, 'ERR the token must come from GETLEASE')
+}
+
+function readVersion(operation: Operation, args: Arguments, i: number, error: string): void {
+  const version = args.length(i) > MAX_VERSION_BYTES ? null : parseVersion(args.text(i))
+  if (version === null) throw new ReplyError(error)
   operation.setVersion(version.ms, version.counter, version.writer)
 }
 
@@ -88,7 +101,7 @@ export function answerSet(reply: ReplyWriter, outcome: Outcome, args: Arguments)
     }
     if (args.is(i, 'NX')) refused = outcome.existed
     else if (args.is(i, 'XX')) refused = !outcome.existed
-    else if (args.is(i, 'IFEQ') || args.is(i, 'IFVERSION')) {
+    else if (args.is(i, 'IFEQ') || args.is(i, 'IFVERSION') || args.is(i, 'IFLEASE')) {
       refused = !outcome.written
       // The expected value could have the name of an option.
       i++

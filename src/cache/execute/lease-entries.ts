@@ -1,0 +1,72 @@
+/**
+ * Lease entries: the right of one client to compute the value of a key (Nishtala et al., "Scaling
+ * Memcache at Facebook", 2013). `gateway/lease-reads.ts` lets the other clients wait.
+ *
+ * A lease is an internal entry without a value in the slot of its key, so it is replicated,
+ * transferred and expired like any other. Its version is the token. A lease is valid until it
+ * expires, or until its key is written, deleted or invalidated.
+ */
+import { Entry } from '../../lib/entry.ts'
+import type { HybridClock } from '../../lib/hybrid-clock.ts'
+import { leaseKey } from '../../lib/stored-key.ts'
+import { compareVersions, laterStamp, type Version } from '../../lib/version.ts'
+import type { Store } from '../../store/index.ts'
+import type { SlotOwnership } from '../ownership.ts'
+
+type Entries = Pick<Store, 'peek' | 'rules'>
+
+/** An expiry that has passed on all clocks. */
+const LONG_AGO_MS = 1
+
+/** All keys are stored keys of clients. `current` is the stored version of the key, if any. */
+export class LeaseEntries {
+  readonly #store: Entries
+  readonly #authority: Pick<SlotOwnership, 'write'>
+  readonly #hybrid: HybridClock
+  readonly #name: () => string
+
+  constructor(store: Entries, authority: Pick<SlotOwnership, 'write'>, hybrid: HybridClock, name: () => string) {
+    this.#store = store
+    this.#authority = authority
+    this.#hybrid = hybrid
+    this.#name = name
+  }
+
+  /** The token of the valid lease of a key, or `null`. */
+  tokenOf(key: Buffer, current: Version | null): Version | null {
+    const lease = this.#peek(key)
+    if (lease === null || !this.#isLive(lease)) return null
+    // Plain SETs, merges and invalidations do not look for leases.
+    if (current !== null && compareVersions(current, lease) > 0) return null
+    return this.#store.rules.covers(key, 0, key.length, lease.ms, lease.counter) ? null : lease
+  }
+
+  /** Replaces the lease of a key. Returns the token, or `null` if there is no memory. */
+  grant(key: Buffer, slot: number, current: Version | null, expiresAtMs: number): Version | null {
+    const lease = new Entry().setKey(leaseKey(key))
+    const { highest } = this.#store.rules
+    this.#hybrid.stamp(lease, laterStamp(highest, current ?? highest), this.#peek(key))
+    lease.writer = this.#name()
+    lease.expiresAtMs = expiresAtMs
+    return this.#authority.write(lease, slot) === 'full' ? null : lease
+  }
+
+  /**
+   * Ends the lease of a key, if there is one. An expired lease replaces it, because a tombstone for
+   * each computed value would stay for minutes. An overwrite of the same size needs no memory.
+   */
+  end(key: Buffer, slot: number): void {
+    const lease = this.#peek(key)
+    if (lease !== null && this.#isLive(lease)) this.grant(key, slot, null, LONG_AGO_MS)
+  }
+
+  #isLive(lease: Entry): boolean {
+    return !lease.tombstone && !lease.isExpired(this.#hybrid.physicalMs())
+  }
+
+  #peek(key: Buffer): Entry | null {
+    const stored = leaseKey(key)
+    const lease = new Entry()
+    return this.#store.peek(stored, 0, stored.length, lease) ? lease : null
+  }
+}

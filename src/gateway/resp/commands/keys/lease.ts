@@ -1,0 +1,84 @@
+/**
+ * GETLEASE and DELLEASE, commands of Jackdaw against stampedes (see `gateway/lease-reads.ts`). The
+ * client with the lease stores its value with `SET ... IFLEASE`.
+ */
+import { MAX_REFRESH_MS, OPERATION_LEASE } from '../../../../cache/operation.ts'
+import { formatVersion } from '../../../../lib/version.ts'
+import { type LeaseResult, MAX_LEASE_MS } from '../../../lease-reads.ts'
+import type { Arguments } from '../../protocol/arguments.ts'
+import { ReplyError, SYNTAX_ERROR } from '../../protocol/reply-error.ts'
+import type { ReplyWriter } from '../../protocol/reply-writer.ts'
+import type { Call, CommandRow } from '../command.ts'
+import { integerArgument } from '../options/integer-argument.ts'
+import { requireLease } from '../options/set-options.ts'
+import { errorText } from '../outcome-reply.ts'
+import { answerWritten, ONE_KEY, on, replyWhen, updates, writes } from '../row.ts'
+
+function milliseconds(args: Arguments, i: number, name: string, least: number, most: number): number {
+  const ms = Number(integerArgument(args, i))
+  if (ms < least || ms > most) throw new ReplyError(`ERR ${name} must be from ${least} to ${most} ms`)
+  return ms
+}
+
+function getLease(call: Call): void {
+  const { args, session } = call
+  const leaseMs = milliseconds(args, 2, 'the lease', 1, MAX_LEASE_MS)
+  const request = { database: session.database, key: args.copy(1), leaseMs, waitMs: 0, refreshMs: 0, requester: session }
+  if (args.count % 2 === 0) throw new ReplyError(SYNTAX_ERROR)
+  for (let i = 3; i < args.count; i += 2) {
+    if (args.is(i, 'WAIT')) request.waitMs = milliseconds(args, i + 1, 'WAIT', 0, MAX_LEASE_MS)
+    else if (args.is(i, 'REFRESH')) request.refreshMs = milliseconds(args, i + 1, 'REFRESH', 0, MAX_REFRESH_MS)
+    else throw new ReplyError(SYNTAX_ERROR)
+  }
+  let result: LeaseResult
+  const read = (ready: () => void): void =>
+    session.hub.leases.read(request, (found) => {
+      result = found
+      ready()
+    })
+  replyWhen(call, read, (reply) => answer(reply, result))
+}
+
+function answer(reply: ReplyWriter, { error, entry, token }: LeaseResult): void {
+  if (error !== null) {
+    reply.error(errorText(error, OPERATION_LEASE))
+    return
+  }
+  reply.array(2)
+  if (entry === null) reply.nil()
+  else reply.bulk(entry.value, entry.valueStart, entry.valueEnd)
+  if (token === null) reply.nil()
+  else reply.text(formatVersion(token))
+}
+
+export const LEASE_COMMANDS: readonly CommandRow[] = [
+  {
+    name: 'GETLEASE',
+    arity: -3,
+    flags: ['write', 'blocking', 'noscript', 'no_multi'],
+    keys: updates(ONE_KEY),
+    group: 'string',
+    summary:
+      'Returns the value of a key or null, and a token or null. If the value is missing, one client gets a token for `SET ... IFLEASE`, and the others can wait.',
+    since: '0.1.0',
+    complexity: 'O(1)',
+    syntax: 'key lease-milliseconds [WAIT milliseconds] [REFRESH milliseconds]',
+    action: { kind: 'direct', run: getLease },
+  },
+  {
+    name: 'DELLEASE',
+    arity: 3,
+    flags: ['write', 'fast'],
+    keys: writes(ONE_KEY),
+    group: 'string',
+    summary: 'Ends a lease without a new value, so that another client gets it. Returns 1 if the token was valid.',
+    since: '0.1.0',
+    complexity: 'O(1)',
+    syntax: 'key token',
+    action: {
+      kind: 'one',
+      prepare: (args, operation) => requireLease(on(operation, OPERATION_LEASE, args, 1), args, 2),
+      answer: answerWritten,
+    },
+  },
+]
