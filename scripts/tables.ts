@@ -9,7 +9,13 @@ import { fileURLToPath } from 'node:url'
 import { tables } from './tables/index.ts'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
-const FILES = ['docs/operations.md', 'docs/protocol.md', 'docs/use-it-from.md', 'charts/jackdaw/README.md'] as const
+const FILES = [
+  'docs/operations.md',
+  'docs/protocol.md',
+  'docs/use-it-from.md',
+  'docs/caching-patterns.md',
+  'charts/jackdaw/README.md',
+] as const
 const TABLE = /(<!-- table: ([a-z-]+) -->\n)[\s\S]*?(<!-- end -->)/g
 
 const check = process.argv[2] === '--check'

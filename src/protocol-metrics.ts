@@ -43,7 +43,8 @@ const OPERATING_ROUTES: readonly HttpRoute[] = [
   '/v1/readiness',
 ]
 const BLOCKING_COMMANDS = COMMANDS.filter(({ flags }) => flags.includes('blocking')).map(({ name }) => name.toLowerCase())
-const UNTIMED: ReadonlySet<string> = new Set([...OPERATING_ROUTES, ...BLOCKING_COMMANDS])
+/** A gRPC call of `watch` lasts as long as its client wants. */
+const UNTIMED: ReadonlySet<string> = new Set([...OPERATING_ROUTES, ...BLOCKING_COMMANDS, 'watch'])
 
 /** In seconds. */
 export const LATENCY_BOUNDS: readonly number[] = [

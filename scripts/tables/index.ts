@@ -1,5 +1,5 @@
 /** All generated tables and examples by name. Each ends with a line feed. */
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { type AnyOptionRow, envOf, flagOf, OPTION_NAMES, OPTION_TABLE } from '../../src/config/option-table.ts'
 import { defaultText } from '../../src/config/options.ts'
 import { describe } from '../../src/config/value-type.ts'
@@ -31,7 +31,16 @@ export function tables(): Readonly<Record<string, string>> {
     'example-php': example('php', 'php.php'),
     'example-ruby': example('ruby', 'ruby.rb'),
     'example-curl': example('sh', 'curl.sh'),
+    ...patterns(),
   }
+}
+
+/** `pattern-NAME` shows `examples/patterns/NAME.mjs`, `.py` and `.sh`. */
+function patterns(): Record<string, string> {
+  const names = readdirSync(new URL('../../examples/patterns', import.meta.url)).map((file) => file.replace(/\..*/, ''))
+  const programs = (path: string): string =>
+    `Node.js:\n\n${example('js', `${path}.mjs`)}\nPython:\n\n${example('python', `${path}.py`)}\ncurl:\n\n${example('sh', `${path}.sh`)}`
+  return Object.fromEntries(names.map((name) => [`pattern-${name}`, programs(`patterns/${name}`)]))
 }
 
 function example(language: string, file: string): string {

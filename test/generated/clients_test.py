@@ -54,6 +54,8 @@ class HttpTest(unittest.TestCase):
         self.assertEqual(self.call("pairs.get_value", "k/1"), {"price": 6})
         self.assertIn("etag", self.call("texts.patch_ttl", "k/1", ttl="5m"))
         self.assertIn("x-jackdaw-ttl-ms", self.call("texts.get_bytes_head", "k/1"))
+        token = self.call("texts.get_bytes_head", "k/1", cache_lease="1m; refresh=1h")["cache-lease-token"]
+        self.call("texts.put_value", "k/1", body={"price": 7}, cache_lease_token=token)
         self.call("texts.delete_value", "k/1")
 
         created = self.call("keys.create_key", body=CreateKeyBody(key="k", value=1))
@@ -75,8 +77,10 @@ class HttpTest(unittest.TestCase):
         for name in ["live", "ping", "ready", "readiness"]:
             self.assertEqual(self.call(f"probes.{name}"), "OK")
 
-        # The others have no data, or end the member.
-        skipped = ("_head", "cluster.unregister")
+        self.assertEqual(self.call("keys.watch_head", prefix="a")["content-type"], "text/event-stream")
+
+        # The others have no data, end the member, or never end.
+        skipped = ("_head", "cluster.unregister", "keys.watch")
         packages = [name for _, name, _ in pkgutil.iter_modules(api.__path__) if name not in ("console", "documents")]
         for package in packages:
             path = [f"{api.__path__[0]}/{package}"]
@@ -101,7 +105,12 @@ class GrpcTest(unittest.TestCase):
         found = [entry.key for page in stub.Search(cache.SearchRequest(prefix=b"a")) for entry in page.entries]
         self.assertEqual(found, [b"a"])
         self.assertEqual(stub.DeleteMany(cache.DeleteManyRequest(keys=[b"a", b"b", b"none"])).deleted, 2)
+        watch = stub.Watch(cache.WatchRequest(prefix=BYTES))
+        changes = (change for response in watch for change in response.changes)
+        self.assertEqual(next(changes).cause, cache.CAUSE_RESET)
         self.assertTrue(stub.Delete(cache.DeleteRequest(key=BYTES)).existed)
+        self.assertEqual(next(changes), cache.Change(cause=cache.CAUSE_DELETE, key=BYTES))
+        watch.cancel()
         self.assertEqual(list(stub.Flush(cache.FlushRequest()).unreached), [])
 
         cluster = cluster_pb2_grpc.ClusterStub(channel)

@@ -103,6 +103,7 @@ for (const names of [['jackdaw-0'], ['jackdaw-0', 'jackdaw-1', 'jackdaw-2']]) {
       if (example !== undefined) await testExample(name, example, members, port)
       if (tests !== undefined) await test(name, tests, names.length, port)
     }
+    await testPatterns(members, port)
     service.close()
   } finally {
     await processes.close()
@@ -152,6 +153,18 @@ async function testExample(name: string, example: Command, members: readonly Pro
   const isRight = succeeded && printed === promised.replace(/\s/g, '')
   total[isRight ? 'passed' : 'failed']++
   console.log(`${isRight ? 'ok   ' : 'FAIL '} example for ${name}, cluster of ${members.length}${isRight ? '' : `\n${output}`}`)
+}
+
+async function testPatterns(members: readonly Process[], port: number): Promise<void> {
+  const { succeeded, output } = await run([
+    process.execPath,
+    `${ROOT}/test/integration/caching-patterns.test.ts`,
+    (members[0] as Process).url,
+    String(port),
+    'venv/bin/python',
+  ])
+  total[succeeded ? 'passed' : 'failed']++
+  console.log(`${succeeded ? 'ok   ' : 'FAIL '} caching patterns, cluster of ${members.length}${succeeded ? '' : `\n${output}`}`)
 }
 
 async function testOldestNode(): Promise<void> {

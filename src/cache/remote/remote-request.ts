@@ -6,8 +6,8 @@
 
 import { type ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { CacheError } from '../../lib/errors.ts'
-import type { Timing } from '../../lib/timing.ts'
 import { leaseKey } from '../../lib/stored-key.ts'
+import type { Timing } from '../../lib/timing.ts'
 import type { OutcomeDone } from '../cache.ts'
 import { type Done, type Executor, reportOutcome } from '../execute/executor.ts'
 import {

@@ -2,6 +2,7 @@
  * Cache service: the calls of cache.proto. Each one translates a request for the cache and
  * the result for the client.
  */
+import type { ServerWritableStream } from '@grpc/grpc-js'
 import type { Limits } from '../../cache/cache.ts'
 import {
   ALWAYS,
@@ -15,6 +16,7 @@ import {
   Operation,
 } from '../../cache/operation.ts'
 import { CacheError } from '../../lib/errors.ts'
+import type { KeyWatches } from '../key-watches.ts'
 import { deleteInParallel, executeInParallel } from '../parallel-operations.ts'
 import { keyNotFound, type UserCache } from '../user-cache.ts'
 import {
@@ -42,21 +44,28 @@ import {
   type SetRequest,
   type SetResponse,
   versionMessage,
+  type WatchRequest,
+  type WatchResponse,
 } from './messages.ts'
 import { type Caller, type Done, type Methods, unary } from './method.ts'
 import { type SearchCall, SearchStream, type SearchStreamOptions } from './search-stream.ts'
+import { statusOf } from './status.ts'
+
+type WatchCall = ServerWritableStream<WatchRequest, WatchResponse>
 
 /** Maximum number of keys in a request, as over HTTP. */
 const MAX_ITEMS = 10_000
 
 export class CacheService {
   readonly #limits: Limits
+  readonly #watches: KeyWatches
   readonly #maxMessageBytes: number
   readonly #searchOptions: SearchStreamOptions
 
   /** `maxMessageBytes` limits the response to `GetMany`. */
-  constructor(limits: Limits, maxMessageBytes: number, search: SearchStreamOptions) {
+  constructor(limits: Limits, watches: KeyWatches, maxMessageBytes: number, search: SearchStreamOptions) {
     this.#limits = limits
+    this.#watches = watches
     this.#maxMessageBytes = maxMessageBytes
     this.#searchOptions = search
   }
@@ -71,6 +80,7 @@ export class CacheService {
       GetMany: unary<GetManyRequest, GetManyResponse>('get', (request, done, caller) => this.#getMany(request, done, caller)),
       SetMany: unary<SetManyRequest, object>('set', (request, done, caller) => this.#setMany(request, done, caller)),
       DeleteMany: unary<DeleteManyRequest, DeleteManyResponse>('del', (request, done, caller) => this.#deleteMany(request, done, caller)),
+      Watch: { permission: 'search', run: (call: WatchCall, cache) => this.#watch(call, cache) },
       Search: { permission: 'search', run: (call: SearchCall, cache) => this.#search(call, cache) },
       Flush: unary<object, FlushResponse>('flushall', (_request, done, { cache }) => cache.flush(done)),
     }
@@ -191,6 +201,19 @@ export class CacheService {
       if (error === null) done(null, { deleted })
       else done(error, null)
     })
+  }
+
+  #watch(call: WatchCall, { user }: UserCache): void {
+    if (call.cancelled) return
+    const stop = this.#watches.start(call.request.prefix, user, {
+      write: (changes, sent) =>
+        call.write(
+          { changes: changes.map(({ cause, key }) => ({ cause: `CAUSE_${cause.toUpperCase()}`, key: Buffer.from(key, 'latin1') })) },
+          sent,
+        ),
+      end: (reason) => call.emit('error', statusOf(reason)),
+    })
+    call.on('cancelled', stop)
   }
 
   #search(call: SearchCall, cache: UserCache): void {

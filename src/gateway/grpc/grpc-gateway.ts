@@ -10,6 +10,7 @@
  * still served. `close()` accepts no more connections, sends GOAWAY to clients, and finishes the
  * current calls.
  */
+
 import type { Socket } from 'node:net'
 import { type ConnectionInjector, Server, ServerCredentials, type ServiceDefinition } from '@grpc/grpc-js'
 import { loadSync } from '@grpc/proto-loader'
@@ -22,6 +23,7 @@ import type { Logger } from '../../lib/logger.ts'
 import { RequestLog } from '../../lib/request-log.ts'
 import type { ClientMemory } from '../client-memory.ts'
 import type { ClientTls } from '../client-tls.ts'
+import { KeyWatches } from '../key-watches.ts'
 import { requestDeadlineMs } from '../request-timeout.ts'
 import { CacheService } from './cache-service.ts'
 import { CallLogins } from './call-logins.ts'
@@ -76,6 +78,7 @@ export class GrpcGateway {
   readonly #counters: GrpcCounters
   readonly #server: Server
   readonly #listener: Listener
+  readonly #watches: KeyWatches
   readonly #health: Health
   readonly #connections: Connections
   #injector: ConnectionInjector | null = null
@@ -108,7 +111,12 @@ export class GrpcGateway {
       this.#injector?.injectConnection(socket)
     }
     this.#listener = new Listener({ clock, logger, maxClients, prefaceTimeoutMs: idleTimeoutMs || requestDeadlineMs(0), tls, connected })
-    const cacheService = new CacheService(cache.limits, maxMessageBytes, { clock, counters: this.#counters, stallTimeoutMs: idleTimeoutMs })
+    this.#watches = new KeyWatches(options)
+    const cacheService = new CacheService(cache.limits, this.#watches, maxMessageBytes, {
+      clock,
+      counters: this.#counters,
+      stallTimeoutMs: idleTimeoutMs,
+    })
     this.#addServices(
       { [CACHE_SERVICE]: cacheService.methods(), [CLUSTER_SERVICE]: new ClusterService(cache.topology).methods() },
       logins,
@@ -132,6 +140,7 @@ export class GrpcGateway {
   async close(graceMs: number): Promise<void> {
     this.drain()
     this.#health.close()
+    this.#watches.close()
     const deadline = this.#clock.after(graceMs, () => this.#listener.destroy())
     const closed = this.#listener.close()
     await new Promise<void>((resolve) => this.#server.tryShutdown(() => resolve()))

@@ -15,6 +15,7 @@ const METHODS = [
   'setmany',
   'deletemany',
   'search',
+  'watch',
   'flush',
   'describe',
   'register',

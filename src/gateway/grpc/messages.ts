@@ -130,6 +130,14 @@ export interface SearchRequest {
   readonly values: boolean
 }
 
+export interface WatchRequest {
+  readonly prefix: Buffer
+}
+
+export interface WatchResponse {
+  readonly changes: readonly { readonly cause: string; readonly key: Buffer }[]
+}
+
 export interface SearchResponse {
   readonly entries: readonly EntryMessage[]
   readonly cursor: Buffer

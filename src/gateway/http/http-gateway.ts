@@ -22,6 +22,7 @@ import type { Logger } from '../../lib/logger.ts'
 import { RequestLog } from '../../lib/request-log.ts'
 import type { ClientMemory } from '../client-memory.ts'
 import type { ClientTls } from '../client-tls.ts'
+import { KeyWatches } from '../key-watches.ts'
 import { LeaseReads } from '../lease-reads.ts'
 import { stopListening } from '../stop-listening.ts'
 import { connectionOf, loginOf } from './connection.ts'
@@ -109,6 +110,7 @@ export class HttpGateway {
   readonly #context: ExchangeContext
   readonly #counters: HttpCounters
   readonly #leases: LeaseReads
+  readonly #watches: KeyWatches
   readonly #routes: RouteTable
   readonly #listener: Listener
   readonly #app: FastifyInstance
@@ -120,7 +122,8 @@ export class HttpGateway {
     this.#counters = new HttpCounters(options.observe)
     this.#context = { clock, logger, requests, counters: this.#counters, draining: false }
     this.#leases = new LeaseReads(options.cache, clock)
-    this.#routes = new RouteTable({ ...options, leases: this.#leases }, options.version)
+    this.#watches = new KeyWatches(options)
+    this.#routes = new RouteTable({ ...options, leases: this.#leases, watches: this.#watches }, options.version)
     this.#listener = new Listener({ context: this.#context, loginParts: options, clientMemory, maxClients, tls })
     this.#app = this.#build()
   }
@@ -142,6 +145,7 @@ export class HttpGateway {
   async close(graceMs: number): Promise<void> {
     this.drain()
     this.#leases.close()
+    this.#watches.close()
     const deadline = this.#clock.after(graceMs, () => this.#app.server.closeAllConnections())
     await this.#answerLast(Math.min(LINGER_MS, graceMs / 2))
     await this.#app.close()

@@ -10,6 +10,7 @@ const HTTP_ROUTES = [
   '/v1/{key}',
   '/flush',
   '/invalidate',
+  '/watch',
   '/keys',
   '/keys/{key}',
   '/v1/keys/{key}',

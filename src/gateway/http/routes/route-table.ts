@@ -1,4 +1,5 @@
 /** Route table: all routes by path. */
+
 import { batchRoutes } from './batch-routes.ts'
 import { clusterRoutes } from './cluster-routes.ts'
 import { consoleRoutes } from './console-routes.ts'
@@ -9,6 +10,7 @@ import { pairsRoutes } from './pairs-routes.ts'
 import { probeRoutes } from './probe-routes.ts'
 import { allowOf, type Method, type Route, type RouteParts } from './route.ts'
 import { textRoutes } from './text-routes.ts'
+import { watchRoutes } from './watch-routes.ts'
 
 /** The methods that Fastify supports by default. */
 const METHODS = ['GET', 'HEAD', 'POST', 'PUT', 'PATCH', 'DELETE', 'OPTIONS', 'TRACE'] as const
@@ -30,6 +32,7 @@ export class RouteTable {
       ...textRoutes(parts),
       ...INVALIDATION_ROUTES,
       ...keysRoutes(parts),
+      ...watchRoutes(parts),
       ...probeRoutes(parts),
       ...clusterRoutes(parts),
       ...consoleRoutes(parts),

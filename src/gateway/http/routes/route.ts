@@ -8,6 +8,7 @@
 import type { Cache } from '../../../cache/cache.ts'
 import type { ErrorCode } from '../../../lib/errors.ts'
 import type { Permission } from '../../client-login.ts'
+import type { KeyWatches } from '../../key-watches.ts'
 import type { LeaseReads } from '../../lease-reads.ts'
 import type { Exchange } from '../exchange.ts'
 import type { HttpRoute } from '../http-stats.ts'
@@ -75,6 +76,7 @@ export interface RouteParts {
   /** `Exchange.cache` has the keys, as the user may use them. */
   readonly cache: Pick<Cache, 'limits' | 'topology' | 'nowMs'>
   readonly leases: Pick<LeaseReads, 'read'>
+  readonly watches: Pick<KeyWatches, 'start'>
   readonly ready: () => ReadyState
   /**
    * Calls `done` with the state of the cluster for the console, within two seconds. The history
