@@ -16,6 +16,7 @@ import {
   OPERATION_GET,
   OPERATION_INCREMENT,
   OPERATION_INCREMENT_FLOAT,
+  OPERATION_LEASE,
   OPERATION_OBJECT,
   OPERATION_READ_COLLECTION,
   OPERATION_RENAME,
@@ -235,6 +236,7 @@ test('the operation table knows which operations write, have two keys, and may b
     [OPERATION_BIT_FIELD, 'bit-field', true, false, false],
     [OPERATION_READ_COLLECTION, 'read-collection', false, true, false],
     [OPERATION_WRITE_COLLECTION, 'write-collection', true, false, false],
+    [OPERATION_LEASE, 'lease', true, true, false],
   ]
   for (const [code, name, writes, repeatable, twoKeys] of wanted) {
     const adds = [OPERATION_INCREMENT, OPERATION_INCREMENT_FLOAT, OPERATION_APPEND, OPERATION_WRITE_COLLECTION].includes(code)
@@ -242,7 +244,7 @@ test('the operation table knows which operations write, have two keys, and may b
     assert.equal(operationRow(code), { name, writes, repeatable, twoKeys, adds, needsString })
     assert.is(isIdempotent(operationOf(code, 'k')), repeatable)
   }
-  for (const code of [0, 16, 99, 255, -1]) assert.is(operationRow(code), undefined)
+  for (const code of [0, 17, 99, 255, -1]) assert.is(operationRow(code), undefined)
 })
 
 test('the executed operations match the operation table', () => {

@@ -72,6 +72,7 @@ const PROMISED = [
   'get,head,put,post,patch,delete /v1/{key}',
   'delete,post /flush',
   'post /invalidate',
+  'get,head /watch',
   'post /keys',
   'get,head,delete /keys/{key}',
   'post,get,head,delete /v1/keys/{key}',
@@ -110,6 +111,8 @@ test('the methods of each path match the server', async ({ port, document }) => 
     const allowed = String(options.headers.allow).toLowerCase().split(', ')
     assert.equal(allowed.filter((method) => method !== 'options').sort(), Object.keys(methods).sort(), path)
     for (const method of ['get', 'head', 'put', 'post', 'delete', 'patch', 'trace']) {
+      // This response never ends.
+      if (`${method} ${path}` === 'get /watch') continue
       const { status } = await call(port, url, { method: method.toUpperCase() })
       assert.is(status === 405, !(method in methods), `${method} ${path}: ${status}`)
     }
