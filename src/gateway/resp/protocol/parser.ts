@@ -159,6 +159,8 @@ export class Parser {
    * returns their number. They remain in the input until `passed` is called.
    */
   readBatch(limits: BatchLimits, run: RequestBatch, operations: OperationParser | null = null): number {
+    // `run` may still have the requests of another connection.
+    run.count = 0
     if (this.#missingArguments >= 0) return 0
     this.#commandStart = this.#unreadStart
     parseBatch(this.#input, this.#unreadStart, this.#unreadEnd, limits, run, operations)
