@@ -9,7 +9,8 @@ import { fileURLToPath } from 'node:url'
 import { build, type Plugin } from 'esbuild'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
-const dist = `${root}/dist`
+/** Tests name another folder for `dist`. */
+const dist = `${process.argv[2] ?? root}/dist`
 
 /**
  * CommonJS packages call `require` for Node's own modules and use `__dirname`, which ES modules do
@@ -19,11 +20,15 @@ const dist = `${root}/dist`
 const REQUIRE = `import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);`
 const PACKAGE_FOLDER = `const packageFolder = import.meta.dirname + '/package/build';`
 
-/** `jackdaw start` loads the bundle of the server instead of a second copy. */
-const serverBeside: Plugin = {
-  name: 'server-beside',
+/**
+ * `jackdaw start` loads the bundle of the server instead of a second copy. The server reads the
+ * bundle with OpenTelemetry only if tracing is on.
+ */
+const bundlesBeside: Plugin = {
+  name: 'bundles-beside',
   setup({ onResolve }) {
     onResolve({ filter: /^\.\.\/main\.ts$/ }, () => ({ path: './main.js', external: true }))
+    onResolve({ filter: /^\.\/observability\/tracing\.ts$/ }, () => ({ path: './tracing.js', external: true }))
   },
 }
 
@@ -31,6 +36,7 @@ rmSync(dist, { recursive: true, force: true })
 const { warnings } = await build({
   entryPoints: {
     main: `${root}/src/main.ts`,
+    tracing: `${root}/src/observability/tracing.ts`,
     'jackdaw-cli': `${root}/src/cli/main.ts`,
   },
   outdir: dist,
@@ -40,7 +46,7 @@ const { warnings } = await build({
   target: 'node26',
   banner: { js: `${REQUIRE} ${PACKAGE_FOLDER}` },
   define: { __dirname: 'packageFolder' },
-  plugins: [serverBeside],
+  plugins: [bundlesBeside],
   logLevel: 'info',
 })
 chmodSync(`${dist}/jackdaw-cli.js`, 0o755)

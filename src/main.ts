@@ -35,7 +35,7 @@ function optionsOrExit(): ReturnType<typeof processOptions> {
   }
 }
 
-async function run({ options, advice }: ReturnType<typeof processOptions>): Promise<void> {
+async function run({ options, advice, otlpProtocol }: ReturnType<typeof processOptions>): Promise<void> {
   const { logger, lostLines } = openLog(options.logLevel, options.name)
   const clock = new SystemClock()
   let server: Server | null = null
@@ -77,6 +77,7 @@ async function run({ options, advice }: ReturnType<typeof processOptions>): Prom
     logger,
     version: packageJson.version,
     lostLogLines: lostLines,
+    otlpProtocol,
     replaced,
     scaledUpAgain: () => {
       logger.info({}, 'scaled up again while stopping: restarting')

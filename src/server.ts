@@ -6,7 +6,7 @@
  * still served while the slots are transferred. Then the listeners close, and the other members are
  * told that this one has left.
  */
-import type { Options } from './config/index.ts'
+import type { Options, OtlpProtocol } from './config/index.ts'
 import { type Discovery, DnsDiscovery, ownHosts, StaticDiscovery, systemResolver } from './discovery/index.ts'
 import { Gossip } from './gossip.ts'
 import { formatAddress } from './lib/address.ts'
@@ -20,6 +20,7 @@ import { type Counters, Monitor } from './monitoring/index.ts'
 import { Node } from './node.ts'
 import { describeProcess, registerNodeMetrics } from './node-metrics.ts'
 import { AdminServer, Metrics, type ProbeResult } from './observability/index.ts'
+import type { Tracing } from './observability/tracing.ts'
 import { Persistence } from './persistence/index.ts'
 import { registerPersistenceMetrics } from './persistence-metrics.ts'
 import { LATENCY_BOUNDS, requestsOf } from './protocol-metrics.ts'
@@ -36,6 +37,8 @@ export interface ServerParts {
   readonly version: string
   /** Number of log lines that could not be written. */
   readonly lostLogLines: () => number
+  /** How spans are exported. Default: tracing is off. */
+  readonly otlpProtocol?: OtlpProtocol | null
   /** A newer process with the same name runs, so this one must exit. */
   readonly replaced: () => void
   /** The process must stop in order and be started again. */
@@ -68,12 +71,13 @@ export class Server {
   readonly #admin: AdminServer
   readonly #sockets: Sockets
   readonly #persistence: Persistence | null
+  readonly #tracing: Tracing | null
   #draining = false
 
   private constructor(
     options: Options,
     parts: ServerParts,
-    { node, monitor, protocolServers, admin, sockets, persistence }: OpenParts,
+    { node, monitor, protocolServers, admin, sockets, persistence, tracing }: OpenParts,
     ports: ServerPorts,
   ) {
     this.#options = options
@@ -85,6 +89,7 @@ export class Server {
     this.#admin = admin
     this.#sockets = sockets
     this.#persistence = persistence
+    this.#tracing = tracing
     this.ports = ports
   }
 
@@ -96,6 +101,7 @@ export class Server {
     const { clock, random, logger, version } = parts
     const tls = await ProtocolTls.open(options, clock, logger)
     const access = await openAccess(options, clock, logger)
+    const tracing = await openTracing(options, parts)
     const sockets = await openSockets(options, parts)
     const { gossip, peer } = sockets.ports
     const node = new Node(
@@ -136,6 +142,7 @@ export class Server {
     const draining = { reason: 'draining: this member is stopping', ok: false }
     const ready = (): ProbeResult => (server.#draining ? draining : node.ready())
     const requests = new RequestLog(clock, logger, options.slowRequestMs)
+    if (tracing !== null) requests.traceTo(tracing)
     const protocolServers = new ProtocolServers(options, {
       access,
       cache: node.cache,
@@ -184,7 +191,7 @@ export class Server {
       ...protocolPorts,
       admin: await admin.listen(options.host, options.adminPort),
     }
-    const server = new Server(options, parts, { node, monitor, protocolServers, admin, sockets, persistence }, ports)
+    const server = new Server(options, parts, { node, monitor, protocolServers, admin, sockets, persistence, tracing }, ports)
     node.start()
     monitor.start()
     logger.info({ ...ports, advertise: options.advertiseHost, version }, 'listening')
@@ -228,7 +235,7 @@ export class Server {
     this.#monitor.close()
     await this.#admin.close()
     await this.#sockets.close()
-    await this.#persistence?.close()
+    await Promise.all([this.#persistence?.close(), this.#tracing?.close()])
   }
 }
 
@@ -239,6 +246,7 @@ interface OpenParts {
   readonly admin: AdminServer
   readonly sockets: Sockets
   readonly persistence: Persistence | null
+  readonly tracing: Tracing | null
 }
 
 /** What the history of the console is made of. */
@@ -300,6 +308,14 @@ async function openPersistence(
 function unusable(path: string, { message }: Error): Error {
   const advice = 'Give this user a writable volume there, or set JACKDAW_DATA_DIR to nothing to keep entries in memory only'
   return new Error(`user ${process.getuid?.()} cannot use the data directory ${path}: ${message}. ${advice}`)
+}
+
+/** OpenTelemetry is loaded only if it is used. */
+async function openTracing({ name }: Options, parts: ServerParts): Promise<Tracing | null> {
+  if (!parts.otlpProtocol) return null
+  const { Tracing } = await import('./observability/tracing.ts')
+  parts.logger.info({ protocol: parts.otlpProtocol }, 'tracing is on')
+  return new Tracing(parts.otlpProtocol, name, parts)
 }
 
 /** The Kubernetes client is loaded only if it is used, because it needs memory and 0.1 s. */

@@ -317,6 +317,14 @@ topologySpread:
   # scheduler ignores nodes without one.
   zones: false
 
+tracing:
+  # -- URL of an OpenTelemetry collector, such as `http://collector.monitoring:4318`. Empty: no
+  # traces. Other `OTEL_*` variables go into `extraEnv`. With `networkPolicy.egress.enabled`, add
+  # the collector to `networkPolicy.egress.extra`.
+  endpoint: ""
+  # -- Protocol of the collector: http/protobuf, http/json or grpc (usually port 4317).
+  protocol: http/protobuf
+
 metrics:
   # -- Add the annotations `prometheus.io/*` to the pods, unless a ServiceMonitor or PodMonitor is
   # enabled.

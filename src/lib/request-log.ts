@@ -3,6 +3,9 @@
  * slow log and to the log. Protocol servers compare the duration with `thresholdMs` first, so that
  * they describe only the requests that are wanted.
  *
+ * With tracing, a request gets spans if it has a `traceparent` or a log line, or if it is a sample.
+ * For a sample, the threshold drops to 0 until the next request is added.
+ *
  * A log line has the id of its entry in the slow log instead of the key, because keys are logged at
  * level `debug` only.
  */
@@ -21,15 +24,25 @@ export interface FinishedRequest extends Pick<SlowRequest, 'protocol' | 'command
   readonly clientName?: string
   /** Updated at the end of the request. */
   readonly timing: Timing
+  /** The status code of HTTP or gRPC. */
+  readonly status?: number | undefined
+  /** Headers or metadata, for `traceparent` and `tracestate`. */
+  readonly headers?: Readonly<Record<string, unknown>>
+}
+
+export interface SpanRecorder {
+  /** Returns the id of the trace, unless the sampler has dropped it. */
+  record(request: FinishedRequest): string | undefined
 }
 
 /** Minimum time between two log lines. */
 const LINE_INTERVAL_MS = 1000
+const SAMPLE_INTERVAL_MS = 100
 const OFF = Number.POSITIVE_INFINITY
 
 export class RequestLog {
   readonly slowLog = new SlowLog()
-  /** Faster requests need not be added. */
+  /** Faster requests need not be added, unless they have a `traceparent` and `isTracing`. */
   thresholdMs = 0
   readonly #clock: Clock
   readonly #logger: Logger
@@ -37,6 +50,8 @@ export class RequestLog {
   #slowerThanUs = 10_000
   #nextLineMs = Number.NEGATIVE_INFINITY
   #skippedLines = 0
+  #spans: SpanRecorder | null = null
+  #isSampleDue = false
 
   /** Requests that take at least `slowRequestMs` get a log line. 0: none. */
   constructor(clock: Clock, logger: Logger = SILENT, slowRequestMs: number = 0) {
@@ -56,29 +71,58 @@ export class RequestLog {
     this.#update()
   }
 
+  get isTracing(): boolean {
+    return this.#spans !== null
+  }
+
+  /** Turns tracing on. */
+  traceTo(spans: SpanRecorder): void {
+    this.#spans = spans
+    this.#setSampleDue(true)
+  }
+
   add(request: FinishedRequest): void {
     const entry = entryOf(request, this.#clock.wallMs())
     const isSlow = this.#slowerThanUs >= 0 && entry.durationMs >= this.#slowerThanUs / 1000
     const id = isSlow ? this.slowLog.add(entry) : undefined
-    if (entry.durationMs >= this.#lineThresholdMs) this.#writeLine(entry, id)
+    const hasLine = entry.durationMs >= this.#lineThresholdMs && this.#takeLine()
+    const hasSpans = this.#takeSample() || hasLine || request.headers?.['traceparent'] !== undefined
+    const traceId = hasSpans ? this.#spans?.record(request) : undefined
+    if (hasLine) this.#writeLine(entry, id, traceId)
   }
 
-  #writeLine(entry: Omit<SlowRequest, 'id'>, slowLogId: number | undefined): void {
+  #takeSample(): boolean {
+    if (!this.#isSampleDue) return false
+    this.#setSampleDue(false)
+    this.#clock.after(SAMPLE_INTERVAL_MS, () => this.#setSampleDue(true))
+    return true
+  }
+
+  #setSampleDue(isDue: boolean): void {
+    this.#isSampleDue = isDue
+    this.#update()
+  }
+
+  #takeLine(): boolean {
     const nowMs = this.#clock.now()
     if (nowMs < this.#nextLineMs) {
       this.#skippedLines++
-      return
+      return false
     }
+    this.#nextLineMs = nowMs + LINE_INTERVAL_MS
+    return true
+  }
+
+  #writeLine(entry: Omit<SlowRequest, 'id'>, slowLogId: number | undefined, traceId: string | undefined): void {
     const { protocol, command, key, clientAddress: client, forwardedTo, durationMs, phases } = entry
     const skipped = this.#skippedLines
-    this.#logger.info({ slowLogId, protocol, command, client, forwardedTo, durationMs, ...phases, skipped }, 'slow request')
+    this.#logger.info({ slowLogId, traceId, protocol, command, client, forwardedTo, durationMs, ...phases, skipped }, 'slow request')
     if (key !== null) this.#logger.debug({ slowLogId, key: Buffer.from(key, 'latin1').toString() }, 'key of the slow request')
-    this.#nextLineMs = nowMs + LINE_INTERVAL_MS
     this.#skippedLines = 0
   }
 
   #update(): void {
-    this.thresholdMs = Math.min(this.#slowerThanUs < 0 ? OFF : this.#slowerThanUs / 1000, this.#lineThresholdMs)
+    this.thresholdMs = this.#isSampleDue ? 0 : Math.min(this.#slowerThanUs < 0 ? OFF : this.#slowerThanUs / 1000, this.#lineThresholdMs)
   }
 }
 

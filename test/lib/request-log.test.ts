@@ -9,7 +9,7 @@ const test = suite('request log')
 
 function scene(slowRequestMs: number) {
   const clock = new FakeClock()
-  const info: { skipped?: number }[] = []
+  const info: { skipped?: number; traceId?: string }[] = []
   const debug: object[] = []
   const log = new RequestLog(
     clock,
@@ -23,7 +23,7 @@ function scene(slowRequestMs: number) {
     if (timing.update().durationMs < log.thresholdMs) return
     log.add({ protocol: 'resp', command: 'set', key: Buffer.from('kéy'), args: ['SET', 'kéy', 'value'], clientAddress: 'c:1', timing })
   }
-  return { clock, log, info, debug, request }
+  return { log, info, debug, request }
 }
 
 test('a line has the phases and the id in the slow log, the key at level debug only, and no value', () => {
@@ -31,7 +31,17 @@ test('a line has the phases and the id in the slow log, the key at level debug o
   for (const ms of [9, 99, 100]) request(ms)
   const phases = { queueMs: 0, forwardMs: 100, executeMs: 0, replicateMs: 0 }
   assert.equal(info, [
-    { slowLogId: 1, protocol: 'resp', command: 'set', client: 'c:1', forwardedTo: 'b', durationMs: 100, ...phases, skipped: 0 },
+    {
+      slowLogId: 1,
+      traceId: undefined,
+      protocol: 'resp',
+      command: 'set',
+      client: 'c:1',
+      forwardedTo: 'b',
+      durationMs: 100,
+      ...phases,
+      skipped: 0,
+    },
   ])
   assert.equal(debug, [{ slowLogId: 1, key: 'kéy' }])
   assert.equal(
@@ -58,6 +68,16 @@ test('the lines and the slow log are turned off independently', () => {
   log.slowerThanUs = -1
   request(5000)
   assert.equal([info.length, log.slowLog.length], [2, 1])
+})
+
+test('tracing takes ten samples a second, and each request with a log line', () => {
+  const { log, info, request } = scene(5)
+  let traces = 0
+  log.traceTo({ record: () => `trace ${++traces}` })
+  for (let i = 0; i < 950; i++) request(1)
+  assert.is(traces, 10)
+  request(5)
+  assert.is(info[0]?.traceId, 'trace 11')
 })
 
 test.run()

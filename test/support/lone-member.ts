@@ -11,6 +11,8 @@ import { until } from './processes.ts'
 const MAIN = new URL('../../src/main.ts', import.meta.url).pathname
 
 export interface LoneMemberSettings {
+  /** The program. Default: `src/main.ts`. */
+  readonly main?: string
   readonly stdio?: StdioOptions
   readonly env?: NodeJS.ProcessEnv
   /** Additional options without `--`. */
@@ -27,7 +29,7 @@ export interface LoneMember {
 }
 
 /** Resolves when the member is ready. Rejects if it exits first. */
-export async function startLoneMember({ stdio, env, options, before = ':' }: LoneMemberSettings = {}): Promise<LoneMember> {
+export async function startLoneMember({ main = MAIN, stdio, env, options, before = ':' }: LoneMemberSettings = {}): Promise<LoneMember> {
   const free = await freePorts(PORT_NAMES.length)
   const ports = Object.fromEntries(PORT_NAMES.map((name, i) => [name, free[i]])) as LoneMember['ports']
   const flags = {
@@ -38,7 +40,7 @@ export async function startLoneMember({ stdio, env, options, before = ':' }: Lon
     'stop-timeout-ms': 10_000,
     ...options,
   }
-  const argv = [process.execPath, ...NODE_FLAGS, MAIN, ...Object.entries(flags).map(([name, value]) => `--${name}=${value}`)]
+  const argv = [process.execPath, ...NODE_FLAGS, main, ...Object.entries(flags).map(([name, value]) => `--${name}=${value}`)]
   const child = spawn('sh', ['-c', `${before}; exec "$@"`, 'sh', ...argv], {
     stdio: stdio ?? ['ignore', 'ignore', 'inherit'],
     env: { ...process.env, ...env },

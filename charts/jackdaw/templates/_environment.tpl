@@ -90,6 +90,12 @@
   value: /etc/jackdaw/tls/ca.crt
 {{- end }}
 {{- end }}
+{{- with (.Values.tracing).endpoint }}
+- name: OTEL_EXPORTER_OTLP_ENDPOINT
+  value: {{ quote . }}
+- name: OTEL_EXPORTER_OTLP_PROTOCOL
+  value: {{ $.Values.tracing.protocol }}
+{{- end }}
 {{- range $name, $value := .Values.options }}
 - name: JACKDAW_{{ snakecase $name | upper }}
   value: {{ include "jackdaw.plain" $value | quote }}

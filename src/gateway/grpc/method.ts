@@ -86,13 +86,16 @@ export function implementationOf(
         respond &&
         ((error, response) => {
           respond(error, response)
-          if (timing.update().durationMs < requests.thresholdMs) return
+          const isTraced = requests.isTracing && call.metadata.get('traceparent').length > 0
+          if (timing.update().durationMs < requests.thresholdMs && !isTraced) return
           requests.add({
             protocol: 'grpc',
             command: call.getPath().slice(1),
             key: cache.firstKey,
             clientAddress: call.getPeer(),
             timing,
+            status: error === null ? 0 : error.code,
+            headers: call.metadata.getMap(),
           })
         })
       const fail = (error: unknown): void => {

@@ -167,14 +167,17 @@ export class Exchange implements Requester {
     const { durationMs } = this.#timing.update()
     counters.count(this.route, status, durationMs / 1000)
     // Probes and pages do not use the cache.
-    if (this.#cache === null || durationMs < requests.thresholdMs) return
-    const { method, socket } = this.reply.request.raw
+    if (this.#cache === null) return
+    const { method, socket, headers } = this.reply.request.raw
+    if (durationMs < requests.thresholdMs && !(requests.isTracing && 'traceparent' in headers)) return
     requests.add({
       protocol: 'http',
       command: `${method} ${this.route}`,
       key: this.#cache.firstKey,
       clientAddress: loginOf(socket).address,
       timing: this.#timing,
+      status,
+      headers,
     })
   }
 }

@@ -1,0 +1,131 @@
+/**
+ * Tracing: turns finished requests into spans of OpenTelemetry, and exports them with OTLP. The
+ * packages read the `OTEL_*` variables themselves. This file is loaded only if tracing is on, so
+ * `index.ts` does not export it.
+ *
+ * The member that received a request creates all its spans from the `Timing`. So the durations of
+ * the phases are measured, but their positions follow the usual order. Spans have no keys or
+ * values. Attributes follow the semantic conventions for HTTP, RPC and databases.
+ */
+import {
+  type Attributes,
+  DiagLogLevel,
+  defaultTextMapGetter,
+  diag,
+  ROOT_CONTEXT,
+  type Span,
+  SpanKind,
+  SpanStatusCode,
+  type Tracer,
+  trace,
+} from '@opentelemetry/api'
+import { millisToHrTime, setGlobalErrorHandler, W3CTraceContextPropagator } from '@opentelemetry/core'
+import { OTLPTraceExporter as GrpcExporter } from '@opentelemetry/exporter-trace-otlp-grpc'
+import { OTLPTraceExporter as JsonExporter } from '@opentelemetry/exporter-trace-otlp-http'
+import { OTLPTraceExporter as ProtobufExporter } from '@opentelemetry/exporter-trace-otlp-proto'
+import { defaultResource, detectResources, envDetector, resourceFromAttributes } from '@opentelemetry/resources'
+import { BasicTracerProvider, BatchSpanProcessor } from '@opentelemetry/sdk-trace-base'
+import type { Clock } from '../lib/clock.ts'
+import type { Logger } from '../lib/logger.ts'
+import type { FinishedRequest, SpanRecorder } from '../lib/request-log.ts'
+import type { Timing } from '../lib/timing.ts'
+
+const EXPORTERS = { 'http/protobuf': ProtobufExporter, 'http/json': JsonExporter, grpc: GrpcExporter }
+const WARNING_INTERVAL_MS = 60_000
+/** A stop waits this long for the collector. */
+const CLOSE_MS = 500
+/** UNKNOWN, DEADLINE_EXCEEDED, UNIMPLEMENTED, INTERNAL, UNAVAILABLE and DATA_LOSS. */
+const GRPC_SERVER_ERRORS: readonly number[] = [2, 4, 12, 13, 14, 15]
+
+export interface TracingParts {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly version: string
+}
+
+export class Tracing implements SpanRecorder {
+  readonly #clock: Clock
+  readonly #logger: Logger
+  readonly #provider: BasicTracerProvider
+  readonly #tracer: Tracer
+  readonly #propagator = new W3CTraceContextPropagator()
+  #nextWarningMs = Number.NEGATIVE_INFINITY
+
+  constructor(protocol: keyof typeof EXPORTERS, member: string, { clock, logger, version }: TracingParts) {
+    this.#clock = clock
+    this.#logger = logger
+    const warn = this.#warn
+    diag.setLogger({ error: warn, warn, info: warn, debug: warn, verbose: warn }, DiagLogLevel.WARN)
+    setGlobalErrorHandler(warn)
+    const own = resourceFromAttributes({ 'service.name': 'jackdaw', 'service.version': version, 'service.instance.id': member })
+    this.#provider = new BasicTracerProvider({
+      resource: defaultResource()
+        .merge(own)
+        .merge(detectResources({ detectors: [envDetector] })),
+      spanProcessors: [new BatchSpanProcessor(new EXPORTERS[protocol]())],
+    })
+    this.#tracer = this.#provider.getTracer('jackdaw', version)
+  }
+
+  record(request: FinishedRequest): string | undefined {
+    const { protocol, command, status = 0, headers = {}, timing } = request
+    const endMs = this.#clock.wallMs()
+    const startMs = endMs - timing.durationMs
+    const parent = this.#propagator.extract(ROOT_CONTEXT, headers, defaultTextMapGetter)
+    const span = this.#tracer.startSpan(command, { kind: SpanKind.SERVER, startTime: millisToHrTime(startMs) }, parent)
+    if (!span.isRecording()) return undefined
+    span.setAttribute('jackdaw.protocol', protocol).setAttributes(attributesOf(request))
+    if (protocol === 'grpc' ? GRPC_SERVER_ERRORS.includes(status) : status >= 500) span.setStatus({ code: SpanStatusCode.ERROR })
+    // A request that did not wait has only one phase.
+    if (timing.executeMs < timing.durationMs) this.#recordPhases(span, startMs, timing)
+    span.end(millisToHrTime(endMs))
+    return span.spanContext().traceId
+  }
+
+  /** Exports the remaining spans. Never rejects. */
+  close(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#clock.after(CLOSE_MS, resolve)
+      void this.#provider.shutdown().catch(this.#warn).then(resolve)
+    })
+  }
+
+  /** `forward` contains the work of the primary, with half of its own time on each side. */
+  #recordPhases(request: Span, startMs: number, { queueMs, forwardMs, executeMs, replicateMs, forwardedTo }: Timing): void {
+    this.#child(request, 'queue', startMs, queueMs)
+    const attributes = forwardedTo === '' ? {} : { 'jackdaw.forwarded_to': forwardedTo }
+    const parent =
+      forwardMs === 0 ? request : this.#child(request, 'forward', startMs + queueMs, forwardMs + executeMs + replicateMs, attributes)
+    const arrivedMs = startMs + queueMs + forwardMs / 2
+    this.#child(parent, 'execute', arrivedMs, executeMs)
+    this.#child(parent, 'replicate', arrivedMs + executeMs, replicateMs)
+  }
+
+  /** Returns the new span. A phase without a duration gets none, and the parent is returned. */
+  #child(parent: Span, name: string, startMs: number, durationMs: number, attributes: Attributes = {}): Span {
+    if (durationMs === 0) return parent
+    const span = this.#tracer.startSpan(name, { startTime: millisToHrTime(startMs), attributes }, trace.setSpan(ROOT_CONTEXT, parent))
+    span.end(millisToHrTime(startMs + durationMs))
+    return span
+  }
+
+  readonly #warn = (problem: unknown): void => {
+    if (this.#clock.now() < this.#nextWarningMs) return
+    this.#nextWarningMs = this.#clock.now() + WARNING_INTERVAL_MS
+    // A host name with several addresses gives one error for each.
+    const error = String(problem instanceof AggregateError ? problem.errors[0] : problem)
+    this.#logger.warn({ error }, 'tracing has a problem: spans may be lost')
+  }
+}
+
+function attributesOf({ protocol, command, status }: FinishedRequest): Attributes {
+  if (protocol === 'http') {
+    const [method, route] = command.split(' ')
+    return { 'http.request.method': method, 'http.route': route, 'http.response.status_code': status }
+  }
+  if (protocol === 'grpc') {
+    const [service, method] = command.split('/')
+    return { 'rpc.system': 'grpc', 'rpc.service': service, 'rpc.method': method, 'rpc.grpc.status_code': status }
+  }
+  return { 'db.system.name': 'jackdaw', 'db.operation.name': command }
+}
