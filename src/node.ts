@@ -211,6 +211,7 @@ export class Node {
         maxMemoryBytes: options.maxMemoryBytes,
         evictionPolicy: options.evictionPolicy,
         tombstoneMs: options.tombstoneMs ?? TOMBSTONE_MS,
+        onTagInvalidated: (entry, slot) => this.#replication.onEntryInvalidated(entry, slot),
         onDrop: (entry, slot, reason) => {
           this.#noteDeparture(entry)
           this.#replication.onEntryDropped(entry, slot, reason === 'evicted')

@@ -22,10 +22,11 @@ import type { ChangeListener } from '../lib/key-event.ts'
 import type { Timing } from '../lib/timing.ts'
 import type { Limits } from './context.ts'
 import type { BatchReplies } from './execute/command-batch.ts'
-import type { AckMode, OnOutcome, Operation, OperationBatch, Outcome, Requester } from './operation.ts'
+import type { AckMode, KeyGroup, OnOutcome, Operation, OperationBatch, Outcome, Requester } from './operation.ts'
 import type { Topology } from './topology/topology.ts'
 
 export type { Limits } from './context.ts'
+export type { KeyGroup } from './operation.ts'
 export type { ClusterMember, ClusterReport, ClusterSnapshot, Departure, MemberReport, SlotRange, Topology } from './topology/topology.ts'
 
 /** Exactly one of the two is `null`. The `error` of an outcome becomes the error. */
@@ -37,6 +38,8 @@ export interface SetRequest {
   readonly kind: ValueKind
   /** Time to live in ms. `null` for none. */
   readonly ttlMs: number | null
+  /** The result of `tagList`. Default: no tags. */
+  readonly tags?: Buffer
   /** Default: `ACK_LOCAL`. */
   readonly ack?: AckMode
   readonly requester?: Requester | null
@@ -230,13 +233,13 @@ export interface Cache {
   flush(done: (error: CacheError | null, result: FlushResult | null) => void): void
 
   /**
-   * Makes all keys with a prefix invisible that were written before, and removes them soon. The
-   * prefix has 1 to 254 bytes. After an error, nothing was invalidated.
+   * Makes all keys of a group invisible that were written before, and removes them soon. After an
+   * error, nothing was invalidated.
    */
-  invalidate(prefix: Buffer, done: (error: CacheError | null, result: FlushResult | null) => void): void
+  invalidate(group: KeyGroup, done: (error: CacheError | null, result: FlushResult | null) => void): void
 
-  /** The number of keys with a prefix, as above. O(number of keys). */
-  count(prefix: Buffer, done: (error: CacheError | null, keys: number) => void): void
+  /** The number of keys of a group. Reads all keys with the prefix, and for tags all keys. */
+  count(group: KeyGroup, done: (error: CacheError | null, keys: number) => void): void
 
   /**
    * Delivers a message to the subscribers on all members, at most once, and returns their number.

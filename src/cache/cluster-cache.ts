@@ -2,6 +2,7 @@
  * The cache of a cluster: checks limits, finds the slot, and executes the request here or passes it
  * to the request router, a scan or a cluster command.
  */
+import { NO_BYTES } from '../lib/bytes.ts'
 import type { Clock } from '../lib/clock.ts'
 import type { CacheError } from '../lib/errors.ts'
 import type { HybridClock } from '../lib/hybrid-clock.ts'
@@ -9,7 +10,7 @@ import type { ChangeListener } from '../lib/key-event.ts'
 import { slotOf } from '../lib/slot.ts'
 import { forEachInSlices } from '../lib/time-slice.ts'
 import type { Timing } from '../lib/timing.ts'
-import type { AtomicHandler, AtomicRequest, Execute, Limits, OutcomeDone, SetManyResult, SetRequest } from './cache.ts'
+import type { AtomicHandler, AtomicRequest, Execute, KeyGroup, Limits, OutcomeDone, SetManyResult, SetRequest } from './cache.ts'
 import type { Context } from './context.ts'
 import { type BatchReplies, CommandBatchExecutor } from './execute/command-batch.ts'
 import { Executor, reportOutcome, strongestAck, unchangedError } from './execute/executor.ts'
@@ -330,9 +331,9 @@ export class ClusterCache {
     forEachInSlices(this.#clock, requests.entries(), execute, () => {})
   }
 
-  /** Why the keys with a prefix cannot be invalidated or counted, or `null`. */
-  refusalOfPrefix(prefix: Buffer): CacheError | null {
-    return this.#check.refusalOfPrefix(prefix)
+  /** Why the keys cannot be invalidated or counted, or `null`. */
+  refusalOfGroup(group: KeyGroup): CacheError | null {
+    return this.#check.refusalOfGroup(group)
   }
 
   /** See `Cache.observe`. */
@@ -424,8 +425,11 @@ function secondSlot({ value, valueStart, valueEnd }: Operation): number {
   return slotOf(value, valueStart, valueEnd)
 }
 
-function setOf(operation: Operation, { key, value, kind, ttlMs, ack = ACK_LOCAL, requester = null }: SetRequest): Operation {
-  operation.reset(OPERATION_SET).setKey(key).setValue(value)
+function setOf(
+  operation: Operation,
+  { key, value, kind, ttlMs, tags = NO_BYTES, ack = ACK_LOCAL, requester = null }: SetRequest,
+): Operation {
+  operation.reset(OPERATION_SET).setKey(key).setValue(value).setTags(tags)
   operation.kind = kind
   operation.ack = ack
   operation.requester = requester

@@ -5,11 +5,13 @@
  * The slot of a stored key is the slot of the client's key, so a key can be moved between databases
  * within its slot.
  */
-import type { Bytes } from '../lib/bytes.ts'
+
+import { type Bytes, NO_BYTES } from '../lib/bytes.ts'
 import type { Entry } from '../lib/entry.ts'
 import type { CacheError } from '../lib/errors.ts'
 import type { ChangeListener } from '../lib/key-event.ts'
 import { BELOW_DATABASE_0, clientKey, PREFIX_BYTES, storedKey } from '../lib/stored-key.ts'
+import { hashTag } from '../lib/tags.ts'
 import type { Timing } from '../lib/timing.ts'
 import type {
   AtomicHandler,
@@ -17,6 +19,7 @@ import type {
   Cache,
   Execute,
   FlushResult,
+  KeyGroup,
   Limits,
   OutcomeDone,
   Scan,
@@ -197,16 +200,22 @@ export class Database implements Cache {
     this.#cache.commands.flush(null, done)
   }
 
-  invalidate(prefix: Buffer, done: (error: CacheError | null, result: FlushResult | null) => void): void {
-    const refusal = this.#cache.refusalOfPrefix(prefix)
-    if (refusal === null) this.#cache.commands.invalidate(storedKey(this.#index, prefix), done)
-    else done(refusal, null)
+  invalidate(group: KeyGroup, done: (error: CacheError | null, result: FlushResult | null) => void): void {
+    const refusal = this.#cache.refusalOfGroup(group)
+    if (refusal !== null) done(refusal, null)
+    else if ('tags' in group) this.#cache.commands.invalidateTags(this.#hashes(group.tags), done)
+    else this.#cache.commands.invalidate(storedKey(this.#index, group), done)
   }
 
-  count(prefix: Buffer, done: (error: CacheError | null, keys: number) => void): void {
-    const refusal = this.#cache.refusalOfPrefix(prefix)
-    if (refusal === null) this.#cache.commands.count(storedKey(this.#index, prefix), done)
-    else done(refusal, 0)
+  count(group: KeyGroup, done: (error: CacheError | null, keys: number) => void): void {
+    const refusal = this.#cache.refusalOfGroup(group)
+    if (refusal !== null) done(refusal, 0)
+    else if ('tags' in group) this.#cache.commands.count({ prefix: NO_BYTES, hashes: this.#hashes(group.tags) }, done)
+    else this.#cache.commands.count({ prefix: storedKey(this.#index, group), hashes: [] }, done)
+  }
+
+  #hashes(tags: readonly Buffer[]): number[] {
+    return tags.map((tag) => hashTag(this.#index, tag))
   }
 
   publish(channel: Buffer, message: Buffer, done: (error: CacheError | null, receivers: number) => void): void {

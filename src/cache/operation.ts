@@ -19,6 +19,7 @@ export const OPERATION_GET = 1
 /**
  * Stores `value` as `kind`, with the given expiry and condition. `WANT_OLD` returns the replaced
  * entry. For a collection, `offset` can be a number of `lib/key-event.ts` instead of `EVENT_SET`.
+ * `tags` replace those of the entry. All other operations keep them.
  */
 export const OPERATION_SET = 2
 /** `WANT_OLD` returns the deleted entry. Deleting a missing key changes nothing. */
@@ -183,6 +184,9 @@ export const LATE_MS = 200
  */
 export const FLUSH_MARGIN_MS = 250
 
+/** The keys with a prefix of 1 to 254 bytes, or those with any of 1 to 64 tags. */
+export type KeyGroup = Buffer | { readonly tags: readonly Buffer[] }
+
 /** The client that sent an operation. */
 export interface Requester {
   /** The client has closed its connection, or its deadline has passed. */
@@ -248,6 +252,7 @@ export class Operation extends Item {
     this.origin = ''
     this.isStored = false
     this.targetDatabase = null
+    this.tagsLength = 0
     return this.setKey(NO_BYTES).setValue(NO_BYTES).setVersion(0, 0, '')
   }
 
@@ -282,7 +287,7 @@ export class Operation extends Item {
     copy.origin = this.origin
     copy.isStored = this.isStored
     copy.targetDatabase = this.targetDatabase
-    return copy.setKey(Buffer.from(this.keyBytes())).setValue(Buffer.from(this.valueBytes()))
+    return copy.setKey(Buffer.from(this.keyBytes())).setValue(Buffer.from(this.valueBytes())).copyTags(this)
   }
 }
 

@@ -6,10 +6,12 @@
  * A JSON value has `"kind": "json"`, and its text is the value. So numbers with many digits are not
  * rounded. A value of another type has `"kind": "dump"`: it is what DUMP returned, for RESTORE.
  * Without `kind`, the value is a string. An entry of another database than 0 has `"database"`.
+ * A string or a JSON value can have an array of `"tags"`.
  *
  * The first line is `{"export": "begin"}`, and the last one `{"export": "end", "entries": ...}`.
  * Without the last one, the export was interrupted. Other programs need to write neither.
  */
+import { refusalOfTags } from '../lib/tags.ts'
 import { fromJsonBytes, toJsonBytes } from './json-bytes.ts'
 
 type DumpKind = (typeof KINDS)[number]
@@ -21,22 +23,24 @@ export interface DumpEntry {
   /** Null if the entry does not expire. */
   readonly ttlMs: number | null
   readonly database: number
+  readonly tags?: readonly Buffer[]
 }
 
 /** The first line, or the last one with the number of entries. */
 export type DumpMark = { readonly export: 'begin' } | { readonly export: 'end'; readonly entries: number }
 
 const KINDS = ['string', 'json', 'dump'] as const
-const FIELDS = new Set(['key', 'value', 'kind', 'ttlMs', 'database'])
+const FIELDS = new Set(['key', 'value', 'kind', 'ttlMs', 'database', 'tags'])
 
 /** Returns a line with its line end. */
-export function writeDumpLine({ key, value, kind, ttlMs, database }: DumpEntry): string {
+export function writeDumpLine({ key, value, kind, ttlMs, database, tags = [] }: DumpEntry): string {
   const line = {
     key: toJsonBytes(key),
     value: toJsonBytes(value),
     ...(kind === 'string' ? {} : { kind }),
     ...(ttlMs === null ? {} : { ttlMs }),
     ...(database === 0 ? {} : { database }),
+    ...(tags.length === 0 ? {} : { tags: tags.map(toJsonBytes) }),
   }
   return `${JSON.stringify(line)}\n`
 }
@@ -54,7 +58,16 @@ export function readDumpLine(line: string): DumpEntry | DumpMark | string {
     return 'not JSON'
   }
   if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) return 'not a JSON object'
-  const { key, value, kind = 'string', ttlMs = null, database = 0, export: mark, entries } = parsed as Readonly<Record<string, unknown>>
+  const {
+    key,
+    value,
+    kind = 'string',
+    ttlMs = null,
+    database = 0,
+    tags,
+    export: mark,
+    entries,
+  } = parsed as Readonly<Record<string, unknown>>
   if (mark === 'begin') return { export: mark }
   if (mark === 'end' && isCount(entries)) return { export: mark, entries }
   const unknown = Object.keys(parsed).find((field) => !FIELDS.has(field))
@@ -65,7 +78,12 @@ export function readDumpLine(line: string): DumpEntry | DumpMark | string {
   if (!KINDS.includes(kind as DumpKind)) return '"kind" must be "string", "json" or "dump"'
   if (ttlMs !== null && !(isCount(ttlMs) && ttlMs >= 1)) return '"ttlMs" must be a whole number from 1'
   if (!isCount(database)) return '"database" must be a whole number from 0'
-  return { key: keyBytes, value: valueBytes, kind: kind as DumpKind, ttlMs, database }
+  const entry = { key: keyBytes, value: valueBytes, kind: kind as DumpKind, ttlMs, database }
+  if (tags === undefined) return entry
+  if (kind === 'dump') return 'only strings and JSON values can have "tags"'
+  const names = Array.isArray(tags) ? tags.map(fromJsonBytes) : [null]
+  if (!names.every((name) => name !== null)) return '"tags" must be an array of strings, or of {"$base64": ...}'
+  return refusalOfTags(names)?.message ?? { ...entry, tags: names }
 }
 
 function isCount(value: unknown): value is number {

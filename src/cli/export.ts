@@ -78,8 +78,8 @@ async function readPage(client: JackdawClient, cursor: string): Promise<SlotPage
   return {
     cursor: next.toString(),
     entries: entries.map((reply) => {
-      const [database, key, kind, value, ttlMs] = reply as [number, Buffer, Buffer, Buffer, number]
-      return dumpEntry(key, value, kind.toString() as DumpEntry['kind'], ttlMs < 0 ? Infinity : ttlMs, database)
+      const [database, key, kind, value, ttlMs, ...tags] = reply as [number, Buffer, Buffer, Buffer, number, ...Buffer[]]
+      return { ...dumpEntry(key, value, kind.toString() as DumpEntry['kind'], ttlMs < 0 ? Infinity : ttlMs, database), tags }
     }),
   }
 }

@@ -78,8 +78,8 @@ export async function importEntries(
 }
 
 async function storeOne(client: JackdawClient, entry: DumpEntry, counts: ImportCounts): Promise<void> {
-  const { key, value, kind, ttlMs } = entry
-  const options = { ttlMs: ttlMs ?? undefined }
+  const { key, value, kind, ttlMs, tags } = entry
+  const options = { ttlMs: ttlMs ?? undefined, tags }
   try {
     if (kind === 'dump') await client.command(['RESTORE', key, ttlMs ?? 0, value, 'REPLACE'], { idempotent: true })
     else await client.set(key, value, { ...options, json: kind === 'json' })

@@ -21,6 +21,7 @@ interface ReadOptions extends GetOptions {
 }
 
 interface SetOptions extends AckOptions {
+  readonly tags?: readonly string[]
   readonly ttl?: number
   readonly ifAbsent?: true
   readonly ifPresent?: true
@@ -57,6 +58,7 @@ export function addKeyCommands(shell: Shell): void {
 
   clientCommand(shell, 'set <key> [value]', 'set the value of a key; prints nothing')
     .option('--ttl <duration>', TTL, readDuration)
+    .option('--tags <tags...>', 'tags for `invalidate`')
     .option('--if-version <version>', 'only if the key still has this version, as `get --json` prints it; otherwise exit code 1')
     .option('--if-absent', 'only if the key does not exist; otherwise exit code 1')
     .option('--if-present', 'only if the key exists; otherwise exit code 1')
@@ -147,13 +149,13 @@ async function getJson({ client, terminal }: Session<GetOptions>, key: string): 
 
 async function set({ client, terminal, json, options, operands }: Session<SetOptions>): Promise<ExitCode> {
   const [key, given] = operands as [string, string | undefined]
-  const { ttl, ifAbsent, ifPresent, ifVersion, stdin, asJson } = options
+  const { ttl, tags, ifAbsent, ifPresent, ifVersion, stdin, asJson } = options
   if ([ifAbsent, ifPresent, ifVersion].filter((condition) => condition !== undefined).length > 1) {
     throw new UsageError('only one of --if-absent, --if-present and --if-version can be given')
   }
   if ((given === undefined) === (stdin === undefined)) throw new UsageError('give the value either after the key or with --stdin')
   const value: Value = given ?? (await buffer(terminal.input))
-  const stored = await client.set(key, value, { ttlMs: ttl, ifAbsent, ifPresent, ifVersion, json: asJson })
+  const stored = await client.set(key, value, { ttlMs: ttl, tags, ifAbsent, ifPresent, ifVersion, json: asJson })
   if (json) await terminal.writeJson({ key, stored })
   else if (!stored) terminal.say(`\`${key}\` ${ifAbsent ? 'already exists' : ifPresent ? 'does not exist' : 'has another version'}`)
   return stored ? EXIT.ok : EXIT.negative

@@ -1,7 +1,12 @@
 /** Commands for servers: `start`, `ping`, `stats` and `flush`. */
-import { EXIT, type ExitCode } from './exit-code.ts'
+import { EXIT, type ExitCode, UsageError } from './exit-code.ts'
 import { clientCommand, type Session, type Shell, withClient } from './session.ts'
 import type { Terminal } from './terminal.ts'
+
+interface InvalidateOptions {
+  readonly tags?: readonly string[]
+  readonly dryRun?: true
+}
 
 export function addServerCommands(shell: Shell): void {
   shell.program
@@ -17,10 +22,11 @@ export function addServerCommands(shell: Shell): void {
   clientCommand(shell, 'flush', 'delete all keys; asks for confirmation in a terminal')
     .option('-y, --yes', 'do not ask for confirmation')
     .action(withClient<{ readonly yes?: true }>(shell, flush))
-  clientCommand(shell, 'invalidate', 'delete all keys with a prefix')
-    .argument('<prefix>')
+  clientCommand(shell, 'invalidate', 'delete all keys with a prefix or a tag')
+    .argument('[prefix]')
+    .option('--tags <tags...>', 'the keys with any of these tags, instead of a prefix')
     .option('--dry-run', 'only print the number of keys')
-    .action(withClient<{ readonly dryRun?: true }>(shell, invalidate))
+    .action(withClient<InvalidateOptions>(shell, invalidate))
 }
 
 /**
@@ -68,9 +74,11 @@ async function flush({ client, terminal, json, options }: Session<{ readonly yes
   return EXIT.ok
 }
 
-async function invalidate({ client, terminal, json, options, operands }: Session<{ readonly dryRun?: true }>): Promise<ExitCode> {
-  const prefix = String(operands[0])
-  const words = options.dryRun ? ['INVALIDATE', 'DRYRUN', 'PREFIX', prefix] : ['INVALIDATE', 'PREFIX', prefix]
+async function invalidate({ client, terminal, json, options, operands }: Session<InvalidateOptions>): Promise<ExitCode> {
+  const prefix = operands[0] as string | undefined
+  if ((prefix === undefined) === (options.tags === undefined)) throw new UsageError('give either a prefix or --tags')
+  const group = prefix === undefined ? ['TAG', ...(options.tags ?? [])] : ['PREFIX', prefix]
+  const words = ['INVALIDATE', ...(options.dryRun ? ['DRYRUN'] : []), ...group]
   const reply = await client.command(words, { idempotent: true })
   if (json) await terminal.writeJson(options.dryRun ? { keys: reply } : { invalidated: true })
   else if (options.dryRun) await terminal.write(`${reply}\n`)

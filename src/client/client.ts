@@ -15,21 +15,21 @@ import { parseInfo, type ServerInfo } from './info.ts'
 import { parseJson, toJson } from './json.ts'
 import { type JsonLoadOptions, type LoadCounters, type LoadOptions, Loads, loadedBytes } from './loads.ts'
 import { NearCache } from './near-cache.ts'
-import { type ClientOptions, checkObject, checkTtl, checkWhole, expiryWords, readOptions } from './options.ts'
+import { type ClientOptions, checkObject, checkTags, checkTtl, checkWhole, expiryWords, readOptions, tagWords } from './options.ts'
 import { type KeysOptions, type SearchOptions, scan, search } from './pages.ts'
 import { keysOf, natureOf, refuseUnshareable } from './raw-commands.ts'
 import { arrayOf, bytesOf, bytesOrNull, entryOrNull, numberOf, type StoredEntry } from './reply-shape.ts'
 import type { Effect } from './request.ts'
 import type { Argument, Reply } from './resp.ts'
 import type { ConnectionCounters } from './router.ts'
-import { type CallOptions, type Command, READ, Sender, type TtlOptions } from './sender.ts'
+import { type CallOptions, type Command, READ, Sender, type TtlOptions, type WriteOptions } from './sender.ts'
 import { untilAborted } from './single-flight.ts'
 
 /** Strings are UTF-8. */
 export type Key = string | Uint8Array
 export type Value = string | Uint8Array
 
-export interface SetOptions extends TtlOptions {
+export interface SetOptions extends WriteOptions {
   /** Only if the key does not exist. */
   readonly ifAbsent?: boolean | undefined
   /** Only if the key exists. */
@@ -109,14 +109,14 @@ export class JackdawClient {
 
   /** Returns false if the condition was not met. */
   async set(key: Key, value: Value, options: SetOptions = {}): Promise<boolean> {
-    const { ttlMs, ifAbsent = false, ifPresent = false, ifVersion, json = false, ...call } = checkObject(options)
+    const { ttlMs, tags, ifAbsent = false, ifPresent = false, ifVersion, json = false, ...call } = checkObject(options)
     const condition: Argument[] = []
     if (ifAbsent) condition.push('NX')
     if (ifPresent) condition.push('XX')
     if (ifVersion !== undefined) condition.push('IFVERSION', ifVersion)
     if (Number(ifAbsent) + Number(ifPresent) + Number(ifVersion !== undefined) > 1)
       throw new TypeError('ifAbsent, ifPresent and ifVersion exclude each other')
-    const command = [json ? 'SETJSON' : 'SET', key, value, ...expiryWords(ttlMs), ...condition]
+    const command = [json ? 'SETJSON' : 'SET', key, value, ...expiryWords(ttlMs), ...condition, ...tagWords(tags)]
     return (await this.#write(key, command, condition.length > 0 ? 'once' : 'repeatable', call)) !== null
   }
 
@@ -133,16 +133,17 @@ export class JackdawClient {
    * the current value, or null if the key does not exist. If another client writes the key in the
    * meantime, `change` is called again with the new value.
    *
-   * Without `ttlMs`, the remaining TTL stays. `timeoutMs` applies to each read and write.
+   * Without `ttlMs`, the remaining TTL stays. `tags` must be given again. `timeoutMs` applies to
+   * each read and write.
    */
-  async updateJson<T>(key: Key, change: (value: T | null) => T | Promise<T>, options: TtlOptions = {}): Promise<T> {
-    const { ttlMs, ...call } = checkObject(options)
+  async updateJson<T>(key: Key, change: (value: T | null) => T | Promise<T>, options: WriteOptions = {}): Promise<T> {
+    const { ttlMs, tags, ...call } = checkObject(options)
     const expiry = expiryWords(ttlMs)
     for (;;) {
       const entry = await this.getEntry(key, call)
       const value = await change(entry === null ? null : parseJson<T>(key, entry.value))
       const condition = entry === null ? ['NX'] : ['IFVERSION', entry.version]
-      const command = ['SETJSON', key, toJson(value), ...(ttlMs === undefined ? ['KEEPTTL'] : expiry), ...condition]
+      const command = ['SETJSON', key, toJson(value), ...(ttlMs === undefined ? ['KEEPTTL'] : expiry), ...condition, ...tagWords(tags)]
       if ((await this.#write(key, command, 'once', call)) !== null) return value
     }
   }
@@ -171,6 +172,20 @@ export class JackdawClient {
   }
 
   /**
+   * Deletes all keys that were written with any of 1 to 64 tags, in a time that does not depend on
+   * their number. Rejects with `ServerError` if a member did not respond, which follows later.
+   */
+  async invalidateTags(tags: readonly Key[], options: CallOptions = {}): Promise<void> {
+    const command = ['INVALIDATE', 'TAG', ...checkTags(tags)]
+    await this.#loads.endedBy(null, () => this.#sender.one(command, { effect: 'repeatable' }, options))
+  }
+
+  /** Same as `invalidateTags`, for the keys with a prefix of 1 to 254 bytes. */
+  async invalidatePrefix(prefix: Key, options: CallOptions = {}): Promise<void> {
+    await this.#loads.endedBy(null, () => this.#sender.one(['INVALIDATE', 'PREFIX', prefix], { effect: 'repeatable' }, options))
+  }
+
+  /**
    * Returns the values in the order of the keys, with null for missing ones. `timeoutMs` applies to
    * each key.
    */
@@ -182,7 +197,7 @@ export class JackdawClient {
    * Stores all pairs. `timeoutMs` applies to each of them. If the call rejects, some pairs may have
    * been stored.
    */
-  async setMany(entries: Iterable<readonly [Key, Value]>, options: TtlOptions = {}): Promise<void> {
+  async setMany(entries: Iterable<readonly [Key, Value]>, options: WriteOptions = {}): Promise<void> {
     const set = ([key, value]: readonly [Key, Value]) => this.set(key, value, options)
     await each(entries, set, ([, value]) => value.length)
   }
@@ -193,7 +208,7 @@ export class JackdawClient {
   }
 
   /** Same as `setMany` for JSON. */
-  async setManyJson(entries: Iterable<readonly [Key, unknown]>, options: TtlOptions = {}): Promise<void> {
+  async setManyJson(entries: Iterable<readonly [Key, unknown]>, options: WriteOptions = {}): Promise<void> {
     const texts = Array.from(entries, ([key, value]) => [key, toJson(value)] as const)
     await each(
       texts,

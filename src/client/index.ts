@@ -32,4 +32,4 @@ export type { Acknowledgement, ClientOptions, Credentials, FinishedCall, TlsOpti
 export type { KeysOptions, SearchOptions, WalkOptions } from './pages.ts'
 export type { StoredEntry } from './reply-shape.ts'
 export type { Argument, Reply } from './resp.ts'
-export type { CallOptions, Command, TtlOptions } from './sender.ts'
+export type { CallOptions, Command, TtlOptions, WriteOptions } from './sender.ts'

@@ -104,6 +104,8 @@ export interface Settings extends Readonly<Required<Omit<ClientOptions, 'address
 const TLS_SCHEME = 'rediss://'
 const DEFAULT_ADDRESS = '127.0.0.1:6379'
 const MAX_ADDRESSES = 1024
+const MAX_TAGS = 64
+const MAX_TAG_BYTES = 255
 
 const ACKNOWLEDGEMENTS: readonly Acknowledgement[] = ['local', 'replica', 'all']
 
@@ -189,6 +191,19 @@ export function checkWhole(name: string, value: number, least: number, most: num
 
 export function checkTtl(ttlMs: number): number {
   return checkWhole('ttlMs', ttlMs, 1, Number.MAX_SAFE_INTEGER)
+}
+
+/** Throws `TypeError` or `RangeError` for tags that the server would refuse. */
+export function checkTags<T>(tags: readonly T[]): readonly T[] {
+  if (!Array.isArray(tags)) throw new TypeError('tags must be an array')
+  if (tags.length > MAX_TAGS || tags.some((tag) => tag.length === 0 || Buffer.byteLength(tag) > MAX_TAG_BYTES))
+    throw new RangeError(`there can be ${MAX_TAGS} tags of 1 to ${MAX_TAG_BYTES} bytes each`)
+  return tags
+}
+
+/** Arguments of SET for tags. */
+export function tagWords<T>(tags: readonly T[] = []): (T | string | number)[] {
+  return checkTags(tags).length === 0 ? [] : ['TAGS', tags.length, ...tags]
 }
 
 /** Arguments of SET for a time to live. */

@@ -25,6 +25,14 @@ export interface TtlOptions extends CallOptions {
   readonly ttlMs?: number | undefined
 }
 
+export interface WriteOptions extends TtlOptions {
+  /**
+   * For `invalidateTags`: up to 64 tags of 1 to 255 bytes. They replace those of the old value.
+   * Default: none.
+   */
+  readonly tags?: readonly (string | Uint8Array)[] | undefined
+}
+
 export type Command = readonly Argument[]
 
 /** The properties of a request that the router needs. */

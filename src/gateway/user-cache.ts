@@ -4,7 +4,7 @@
  * are returned as JSON. The RESP server checks keys itself, because its commands have several keys.
  */
 import type { User } from '../access/index.ts'
-import type { Cache, FlushResult, OutcomeDone, Scan, ScanQuery, SetManyResult, SetRequest } from '../cache/cache.ts'
+import type { Cache, FlushResult, KeyGroup, OutcomeDone, Scan, ScanQuery, SetManyResult, SetRequest } from '../cache/cache.ts'
 import { ANY_TYPE, HEAD, OPERATION_GET, OPERATION_INCREMENT, type Operation } from '../cache/operation.ts'
 import { showAsJson } from '../collections/index.ts'
 import type { Bytes } from '../lib/bytes.ts'
@@ -108,15 +108,24 @@ export class UserCache {
     this.#cache.flush(done)
   }
 
-  /** The user must be allowed to write all keys with the prefix. */
-  invalidate(prefix: Buffer, done: (error: CacheError | null, result: FlushResult | null) => void): void {
-    if (this.user.mayWritePrefix(prefix)) this.#cache.invalidate(prefix, done)
-    else done(this.#refuse(prefix, 0, prefix.length), null)
+  invalidate(group: KeyGroup, done: (error: CacheError | null, result: FlushResult | null) => void): void {
+    const refusal = this.#refusalOf(group)
+    if (refusal === null) this.#cache.invalidate(group, done)
+    else done(refusal, null)
   }
 
-  count(prefix: Buffer, done: (error: CacheError | null, keys: number) => void): void {
-    if (this.user.mayWritePrefix(prefix)) this.#cache.count(prefix, done)
-    else done(this.#refuse(prefix, 0, prefix.length), 0)
+  count(group: KeyGroup, done: (error: CacheError | null, keys: number) => void): void {
+    const refusal = this.#refusalOf(group)
+    if (refusal === null) this.#cache.count(group, done)
+    else done(refusal, 0)
+  }
+
+  /** The user must be allowed to write all keys with the prefix. Any key can have a tag. */
+  #refusalOf(group: KeyGroup): CacheError | null {
+    if (!('tags' in group)) return this.user.mayWritePrefix(group) ? null : this.#refuse(group, 0, group.length)
+    if (this.user.writesAllKeys) return null
+    this.#denied('key', '*')
+    return new CacheError('PERMISSION_DENIED', `the user '${this.user.name}' may not write all keys, and any key can have a tag`)
   }
 
   #refuse(key: Bytes, start: number, end: number): CacheError {

@@ -1,16 +1,18 @@
 /**
  * Encoding of an entry in messages between members, which peer.proto also describes: flags,
- * version, expiry, key, value. The decoded entry refers to the received bytes, so nothing is copied
- * until the store needs it.
+ * version, expiry, key, value, tags. The decoded entry refers to the received bytes, so nothing is
+ * copied until the store needs it.
  *
  * Every write is encoded once for each replica and decoded there. So both functions check the
  * bounds once for all fields of fixed size, and allocate nothing.
  */
+
 import { type ByteReader, type ByteWriter, copyBytes } from './bytes.ts'
 import { type Entry, NEVER, VALUE_JSON, type ValueKind } from './entry.ts'
 import { VALUE_SORTED_SET } from './item.ts'
 import { NameCache } from './name-cache.ts'
 import { checkedMs } from './stamp-codec.ts'
+import { decodeTags, encodeTags } from './tags.ts'
 
 const FLAG_JSON = 1
 const FLAG_TOMBSTONE = 2
@@ -22,6 +24,8 @@ const FLAG_OUTLIVED = 8
  */
 const COLLECTION_SHIFT = 4
 const COLLECTION_BITS = 7 << COLLECTION_SHIFT
+/** Since feature level 3. */
+const FLAG_TAGS = 128
 
 const STAMP_BYTES = 8
 const EXPIRY_BYTES = 6
@@ -34,15 +38,15 @@ const MAX_KEY_BYTES = 0xffff
 const HIGH = 2 ** 32
 
 /**
- * Maximum number of bytes that `encodeEntry` adds to key, value and writer, for the size of
- * messages.
+ * Maximum number of bytes that `encodeEntry` adds to key, value and writer of an entry without
+ * tags.
  */
 export const ENTRY_OVERHEAD = 24
 
 const NAMES = new NameCache()
 
 /** Throws a `RangeError` if the key or the writer's name is too long for its length field. */
-export function encodeEntry(writer: ByteWriter, entry: Entry, withValue: boolean = true): void {
+export function encodeEntry(writer: ByteWriter, entry: Entry, withValue: boolean = true, withTags: boolean = withValue): void {
   const { key, keyStart, keyEnd, expiresAtMs } = entry
   const name = NAMES.bytesOf(entry.writer)
   const expires = expiresAtMs !== NEVER
@@ -52,9 +56,11 @@ export function encodeEntry(writer: ByteWriter, entry: Entry, withValue: boolean
   if (keyLength > MAX_KEY_BYTES) throw new RangeError(`a key of ${keyLength} bytes does not fit a field of ${MAX_KEY_BYTES}`)
   let at = writer.claim(FIXED_BYTES + name.length + (expires ? EXPIRY_BYTES : 0) + keyLength + valueLength)
   const { buffer } = writer
+  const hasTags = withTags && entry.tagsLength > 0
   buffer[at] =
     (entry.kind <= VALUE_JSON ? entry.kind : (entry.kind - VALUE_JSON) << COLLECTION_SHIFT) | (entry.tombstone ? FLAG_TOMBSTONE : 0)
   if (expires) buffer[at] = (buffer[at] as number) | FLAG_EXPIRES | (entry.needsTombstone ? FLAG_OUTLIVED : 0)
+  if (hasTags) buffer[at] = (buffer[at] as number) | FLAG_TAGS
   putMs(buffer, at + 1, entry.ms)
   buffer[at + 7] = entry.counter >>> 8
   buffer[at + 8] = entry.counter
@@ -76,6 +82,7 @@ export function encodeEntry(writer: ByteWriter, entry: Entry, withValue: boolean
   buffer[at + 2] = valueLength >>> 8
   buffer[at + 3] = valueLength
   if (valueLength > 0) copyBytes(entry.value, entry.valueStart, entry.valueEnd, buffer, at + 4)
+  if (hasTags) encodeTags(writer, entry)
 }
 
 /**
@@ -102,6 +109,8 @@ export function decodeEntry(reader: ByteReader, into: Entry): Entry {
   const valueLength = reader.u32()
   const valueStart = reader.skip(valueLength)
   into.setValue(buffer, valueStart, valueStart + valueLength)
+  if ((flags & FLAG_TAGS) === 0) into.tagsLength = 0
+  else decodeTags(reader, into)
   return into
 }
 

@@ -3,13 +3,15 @@
  * The store and decoders fill an entry, and the receiver reads it before the next call. One object
  * is reused, so that requests allocate none.
  */
-import { copyBytes, NO_BYTES } from './bytes.ts'
+import { copyBytes } from './bytes.ts'
 import { Item } from './item.ts'
 
 export { isCollection, VALUE_JSON, VALUE_STRING, type ValueKind } from './item.ts'
 
 /** `expiresAtMs` of an entry without expiry. */
 export const NEVER = 0
+/** `expiresAtMs` of an entry that has ended because one of its tags was invalidated. */
+export const INVALIDATED = 1
 
 export class Entry extends Item {
   /** The key was deleted. The value is empty. */
@@ -29,19 +31,20 @@ export class Entry extends Item {
   /** The client that has written it, if that client does not want to be told. Not stored either. */
   origin = ''
 
-  /** An independent copy that owns its bytes, optionally without the value. */
+  /** An independent copy that owns its bytes, optionally without the value and its tags. */
   copy(withValue: boolean = true): Entry {
-    return this.#describe(new Entry())
-      .setKey(Buffer.from(this.keyBytes()))
-      .setValue(withValue ? Buffer.from(this.valueBytes()) : NO_BYTES)
+    const copy = this.#describe(new Entry()).setKey(Buffer.from(this.keyBytes()))
+    return withValue ? copy.setValue(Buffer.from(this.valueBytes())).copyTags(this) : copy
   }
 
-  /** A copy whose key and value are in `buffer`, which must have room. Allocates nothing. */
+  /** A copy without tags in `buffer`, which must have room. Allocates nothing. */
   copyTo(copy: Entry, buffer: Buffer): Entry {
     const keyBytes = this.keyEnd - this.keyStart
     copyBytes(this.key, this.keyStart, this.keyEnd, buffer, 0)
     copyBytes(this.value, this.valueStart, this.valueEnd, buffer, keyBytes)
-    return this.#describe(copy).setKey(buffer, 0, keyBytes).setValue(buffer, keyBytes, this.bytes)
+    return this.#describe(copy)
+      .setKey(buffer, 0, keyBytes)
+      .setValue(buffer, keyBytes, this.bytes - this.tagsLength)
   }
 
   #describe(copy: Entry): Entry {

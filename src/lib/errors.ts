@@ -52,6 +52,7 @@ export const ERRORS = {
   BODY_INVALID: row(400, 'ERR', GRPC_INVALID_ARGUMENT, 'no', 'The request body does not have the format that the route expects.'),
   QUERY_INVALID: row(400, 'ERR', GRPC_INVALID_ARGUMENT, 'no', 'A query parameter is malformed or out of range.'),
   TTL_INVALID: row(400, 'ERR', GRPC_INVALID_ARGUMENT, 'no', 'The time to live is not a positive duration, or is over the limit.'),
+  TAG_INVALID: row(400, 'ERR', GRPC_INVALID_ARGUMENT, 'no', 'A tag is empty or over 255 bytes, or there are more than 64 tags.'),
   SAME_KEY: row(400, 'ERR', GRPC_INVALID_ARGUMENT, 'no', 'A key cannot be copied or moved to itself.'),
   NOT_AN_INTEGER: row(409, 'ERR', GRPC_FAILED_PRECONDITION, 'no', 'The value or the increment is not a 64-bit integer.'),
   NOT_A_NUMBER: row(409, 'ERR', GRPC_FAILED_PRECONDITION, 'no', 'The value or the increment is not a decimal number.'),

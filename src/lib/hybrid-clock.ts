@@ -139,7 +139,8 @@ export class HybridClock {
   }
 }
 
-function raiseAbove(stamp: { ms: number; counter: number }, floor: Stamp): void {
+/** Changes `stamp` to the next one after `floor`, unless it is above it. */
+export function raiseAbove(stamp: { ms: number; counter: number }, floor: Stamp): void {
   if (stamp.ms > floor.ms || (stamp.ms === floor.ms && stamp.counter > floor.counter)) return
   const full = floor.counter >= MAX_COUNTER
   stamp.ms = full ? floor.ms + 1 : floor.ms

@@ -31,10 +31,14 @@ export abstract class Item {
   ms = 0
   counter = 0
   writer = ''
+  /** A list of `tags.ts`, unless its length is 0. Collections and tombstones have none. */
+  tags: Buffer = NO_BYTES
+  tagsStart = 0
+  tagsLength = 0
 
-  /** Size of key and value. */
+  /** Size of key, value and tags. */
   get bytes(): number {
-    return this.keyEnd - this.keyStart + this.valueEnd - this.valueStart
+    return this.keyEnd - this.keyStart + this.valueEnd - this.valueStart + this.tagsLength
   }
 
   setKey(bytes: Buffer, start: number = 0, end: number = bytes.length): this {
@@ -49,6 +53,18 @@ export abstract class Item {
     this.valueStart = start
     this.valueEnd = end
     return this
+  }
+
+  setTags(bytes: Buffer, start: number = 0, length: number = bytes.length): this {
+    this.tags = bytes
+    this.tagsStart = start
+    this.tagsLength = length
+    return this
+  }
+
+  /** Sets the tags to a copy of those of an item, which may be this one. */
+  copyTags({ tags, tagsStart, tagsLength }: Item): this {
+    return this.setTags(tagsLength === 0 ? NO_BYTES : Buffer.from(tags.subarray(tagsStart, tagsStart + tagsLength)))
   }
 
   setVersion(ms: number, counter: number, writer: string): this {

@@ -13,6 +13,6 @@ export const PROTOCOL_MAX = 1
  *
  * 1: each member is primary of contiguous slots; databases 1 to 15.
  * 2: collections.
- * 3: invalidation rules for prefixes.
+ * 3: invalidation rules for prefixes; tags.
  */
 export const FEATURE_LEVEL = 3

@@ -1,7 +1,9 @@
 /** What the store tells a log on disk: every change that a restart must not undo. */
+
 import type { Delta } from './delta.ts'
 import type { Entry } from './entry.ts'
 import type { InvalidationRule } from './invalidation-rule.ts'
+import type { TagRule } from './tags.ts'
 
 export interface StoreLog {
   /** By slot: the copy has every change up to this time, in ms since 1970. 0: unknown. */
@@ -18,4 +20,5 @@ export interface StoreLog {
   slotDropped(slot: number): void
   /** The entries that the rule covers were removed. */
   invalidated(rule: InvalidationRule): void
+  tagsInvalidated(rules: readonly TagRule[]): void
 }

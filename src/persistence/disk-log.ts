@@ -12,6 +12,7 @@
  * If the disk fails, or is slower than the changes for too long, the log gives up what is not
  * written and begins again with a new snapshot. The cache serves from memory meanwhile.
  */
+
 import type { Clock, Timer } from '../lib/clock.ts'
 import type { Delta } from '../lib/delta.ts'
 import { MIN_DELTA_BYTES } from '../lib/delta.ts'
@@ -20,6 +21,7 @@ import type { InvalidationRule } from '../lib/invalidation-rule.ts'
 import type { Logger } from '../lib/logger.ts'
 import { SLOT_COUNT } from '../lib/slot.ts'
 import type { StoreLog } from '../lib/store-log.ts'
+import type { TagRule } from '../lib/tags.ts'
 import type { Disk, DiskFile } from './disk.ts'
 import { BatchWriter, fileHeader, type Owner } from './records.ts'
 import { numberOf } from './recovery.ts'
@@ -50,6 +52,7 @@ const MAX_STEPS = 8
 export interface LoggedStore {
   scanSlot(slot: number, from: number | null, visit: (entry: Entry) => boolean): number | null
   readonly rules: Iterable<InvalidationRule>
+  readonly tagRules: { after(number: number): readonly TagRule[] }
 }
 
 export interface DiskLogParts {
@@ -147,6 +150,12 @@ export class DiskLog implements StoreLog {
     this.checkpoints[slot] = 0
     this.#batch.slotDropped(slot)
     this.#collected()
+  }
+
+  tagsInvalidated(rules: readonly TagRule[]): void {
+    this.#batch.tagRules(rules)
+    this.#collected()
+    this.commit()
   }
 
   invalidated(rule: InvalidationRule): void {
@@ -335,6 +344,7 @@ export class DiskLog implements StoreLog {
     }
     for (const rule of store.rules) batch.rule(rule)
     batch.checkpoints(this.checkpoints)
+    batch.tagRules(store.tagRules.after(0))
     let slot = 0
     let position: number | null = null
     let bytes = 0

@@ -9,9 +9,11 @@
  *              u8 4 | u16 slot: the copy of the slot was moved to another member
  *              u8 5 | entry without its value: this version was removed without a tombstone
  *              u8 6 | checkpoints of all slots, as runs: u16 number of slots | u48 ms
+ *              u8 7 | rules for tags, as between members
  *
  * Records can be applied twice and late, because the newest version of a key wins.
  */
+
 import { crc32 } from 'node:zlib'
 import { type ByteReader, ByteWriter, MalformedError } from '../lib/bytes.ts'
 import type { Delta } from '../lib/delta.ts'
@@ -20,6 +22,7 @@ import type { Entry } from '../lib/entry.ts'
 import { encodeEntry } from '../lib/entry-codec.ts'
 import { encodeRule, type InvalidationRule } from '../lib/invalidation-rule.ts'
 import { SLOT_COUNT } from '../lib/slot.ts'
+import { encodeTagRules, type TagRule } from '../lib/tags.ts'
 
 export const RECORD_ENTRY = 1
 export const RECORD_DELTA = 2
@@ -27,6 +30,7 @@ export const RECORD_RULE = 3
 export const RECORD_SLOT_DROPPED = 4
 export const RECORD_DROPPED = 5
 export const RECORD_CHECKPOINTS = 6
+export const RECORD_TAG_RULES = 7
 
 const MAGIC = 'JDKDATA'
 const VERSION = 1
@@ -77,6 +81,10 @@ export class BatchWriter {
   delta(entry: Entry, delta: Delta): void {
     encodeEntry(this.#writer.u8(RECORD_DELTA), entry, false)
     encodeDelta(this.#writer, delta)
+  }
+
+  tagRules(rules: readonly TagRule[]): void {
+    if (rules.length > 0) encodeTagRules(this.#writer.u8(RECORD_TAG_RULES), rules)
   }
 
   rule(rule: InvalidationRule): void {

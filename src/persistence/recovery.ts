@@ -5,6 +5,7 @@
  * that is damaged is skipped, and the next one is found by its mark. So a file that was cut off at
  * any byte loses only what was not written completely.
  */
+
 import { CommandRunner } from '../collections/index.ts'
 import { ByteReader, MalformedError, NO_BYTES } from '../lib/bytes.ts'
 import type { Clock } from '../lib/clock.ts'
@@ -15,6 +16,7 @@ import { decodeEntry } from '../lib/entry-codec.ts'
 import { EntryHandle } from '../lib/entry-handle.ts'
 import { decodeRule, type InvalidationRule } from '../lib/invalidation-rule.ts'
 import { SLOT_COUNT } from '../lib/slot.ts'
+import { decodeTagRules, type TagRule } from '../lib/tags.ts'
 import { TimeSlice } from '../lib/time-slice.ts'
 import { compareVersions } from '../lib/version.ts'
 import type { Disk } from './disk.ts'
@@ -30,6 +32,7 @@ import {
   RECORD_ENTRY,
   RECORD_RULE,
   RECORD_SLOT_DROPPED,
+  RECORD_TAG_RULES,
   readCheckpoints,
   readFileHeader,
 } from './records.ts'
@@ -52,6 +55,7 @@ export interface RecoveredStore {
   beginLoad(): void
   endLoad(): void
   invalidate(rule: InvalidationRule, nowMs: number): boolean
+  invalidateTags(rules: readonly TagRule[], nowMs: number): void
 }
 
 export interface Recovered {
@@ -176,6 +180,7 @@ export class Recovery {
       else if (type === RECORD_SLOT_DROPPED) this.#dropSlot(reader.u16() % SLOT_COUNT)
       else if (type === RECORD_DROPPED) this.#drop(decodeEntry(reader, this.#entry))
       else if (type === RECORD_CHECKPOINTS) this.#noteCheckpoints(readCheckpoints(reader))
+      else if (type === RECORD_TAG_RULES) store.invalidateTags(decodeTagRules(reader), this.#nowMs)
       else throw new MalformedError(`there is no record of type ${type}`)
     }
   }

@@ -239,3 +239,12 @@ export const HOLD_CHECKPOINT_MS = 10_000
 export const UNASSIGNED_COPY_MS = 15_000
 /** A longer interval between two reviews counts as a silence. Above `REVIEW_MS`. */
 export const CONTACT_GAP_MS = 1500
+
+/**
+ * Interval in which rules for tags are passed on. Observers get a reset if a rule is not applied
+ * after one to two intervals. Higher: fewer resets, and clients keep old values for longer.
+ */
+export const TAG_RULES_MS = 400
+
+/** Each rule takes 16 bytes. Higher: more is repeated after a call has failed. */
+export const TAG_RULES_PER_CALL = 4096

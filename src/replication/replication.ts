@@ -6,12 +6,13 @@
  * what a deposed primary does. Input comes through its methods and the connections to other
  * members. `tick` must be called every `TICK_MS`.
  */
+
 import { ByteReader, ByteWriter } from '../lib/bytes.ts'
 import type { Delta } from '../lib/delta.ts'
-import type { Entry } from '../lib/entry.ts'
+import { type Entry, INVALIDATED } from '../lib/entry.ts'
 import type { EntryHandle } from '../lib/entry-handle.ts'
 import type { InvalidationRule } from '../lib/invalidation-rule.ts'
-import { type ChangeListener, EVENT_EVICTED, EVENT_EXPIRED } from '../lib/key-event.ts'
+import { type ChangeListener, EVENT_EVICTED, EVENT_EXPIRED, EVENT_MERGED_DELETE } from '../lib/key-event.ts'
 import { SLOT_COUNT } from '../lib/slot.ts'
 import { SlotSet } from '../lib/slot-set.ts'
 import { ClusterView, type Term } from '../placement/index.ts'
@@ -49,6 +50,7 @@ import { SlotStreams } from './stream/slot-streams.ts'
 import { encodeSnapshotAck, readSnapshotMessage } from './stream/snapshot.ts'
 import { CopyMerge } from './sync/copy-merge.ts'
 import { FailoverFetch } from './sync/failover-fetch.ts'
+import { TagRuleSync } from './sync/tag-rule-sync.ts'
 import { ExpiryTombstones } from './tombstones/expiry-tombstones.ts'
 import { PurgeWatermarks } from './tombstones/purge-watermark.ts'
 
@@ -68,6 +70,7 @@ export class Replication {
   readonly #ackWaiters: AckWaiters
   readonly #transfer: OwnershipTransfer
   readonly #routingTables: RoutingTableBroadcast
+  readonly #tagRules: TagRuleSync
   readonly #watermarks: PurgeWatermarks
   readonly #expiryTombstones: ExpiryTombstones
   readonly #localReplicas: LocalReplicas
@@ -123,6 +126,8 @@ export class Replication {
       routesChangedSoon: () => this.#routesSoon(),
     }
     this.#context = context
+    // First, so that a new connection has the rules before the routing table.
+    this.#tagRules = new TagRuleSync(context)
     const streams = new SlotStreams(context)
     const replicas = new Replicas(context)
     const transfer = new OwnershipTransfer(context, replicas, streams)
@@ -309,8 +314,15 @@ export class Replication {
       this.#localReplicas.noteEviction()
       return
     }
-    if (!entry.tombstone && this.#changes.isObserved) this.#changes.report(entry, evicted ? EVENT_EVICTED : EVENT_EXPIRED)
+    if (!entry.tombstone && this.#changes.isObserved && entry.expiresAtMs !== INVALIDATED)
+      this.#changes.report(entry, evicted ? EVENT_EVICTED : EVENT_EXPIRED)
     if (entry.tombstone || evicted || !this.#expiryTombstones.onExpired(entry, slot)) this.#replicas.writeDrop(entry, slot)
+  }
+
+  /** A tag of the entry was invalidated. As for prefixes, there is no keyspace notification. */
+  onEntryInvalidated(entry: Entry, slot: number): void {
+    // A transfer can be reverted without a reset.
+    if (this.#changes.isObserved && this.#table.role(slot) !== NONE) this.#changes.report(entry, EVENT_MERGED_DELETE)
   }
 
   /** Only the primary removes expired entries, and tombstones once all replicas have them. */
@@ -364,6 +376,7 @@ export class Replication {
     this.#watermarks.onMemberGone(name)
     this.#replicas.peerGone(name)
     this.#routingTables.forget(name)
+    this.#tagRules.forget(name)
     this.#failover.markDirty()
     this.#routesSoon()
   }
@@ -438,6 +451,7 @@ export class Replication {
     }
     this.#failover.tick(nowMs)
     this.#replicas.tick(nowMs)
+    this.#tagRules.tick(nowMs)
     this.#changes.tick(nowMs)
     if (nowMs - this.#lastBeatMs >= BEAT_MS) {
       this.#lastBeatMs = nowMs

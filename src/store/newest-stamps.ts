@@ -3,9 +3,11 @@
  * database. A flush of everything is therefore detected without examining any entry, and a flush of
  * nearly everything examines only the slots with recent writes.
  */
+
 import { Entry } from '../lib/entry.ts'
 import { SLOT_COUNT } from '../lib/slot.ts'
 import { DATABASE_NUMBERS, databaseOf } from '../lib/stored-key.ts'
+import { tagStamp } from '../lib/tags.ts'
 import { type Stamp, ZERO_STAMP } from '../lib/version.ts'
 import type { Indexes } from './indexes/indexes.ts'
 
@@ -28,7 +30,7 @@ export class NewestStamps {
     this.#indexes = indexes
   }
 
-  /** The highest stored stamp. `ZERO_STAMP` without entries. */
+  /** The highest stored stamp of a version or of tags. `ZERO_STAMP` without entries. */
   get highest(): Stamp {
     return this.#ms < 0 ? ZERO_STAMP : { ms: this.#ms, counter: this.#counter }
   }
@@ -40,11 +42,19 @@ export class NewestStamps {
   }
 
   /** Must be called for every stored entry. */
-  note(slot: number, { key, keyStart, ms, counter }: Entry): void {
+  note(slot: number, entry: Entry): void {
+    const { key, keyStart, ms, counter } = entry
     const database = databaseOf(key, keyStart)
     if (database !== 0) this.#isMixed[slot] = 1
     if (ms > (this.#msOf[slot] as number)) this.#msOf[slot] = ms
     if (ms > (this.#msIn[database] as number)) this.#msIn[database] = ms
+    this.#raise(ms, counter)
+    if (entry.tagsLength === 0) return
+    const stamp = tagStamp(entry)
+    this.#raise(stamp.ms, stamp.counter)
+  }
+
+  #raise(ms: number, counter: number): void {
     if (ms < this.#ms || (ms === this.#ms && counter <= this.#counter)) return
     this.#ms = ms
     this.#counter = counter
@@ -77,7 +87,7 @@ export class NewestStamps {
           bytes = Number.POSITIVE_INFINITY
           return false
         }
-        entry.setKey(Buffer.from(entry.keyBytes())).setValue(Buffer.from(entry.valueBytes()))
+        entry.setKey(Buffer.from(entry.keyBytes())).setValue(Buffer.from(entry.valueBytes())).copyTags(entry)
         kept.push({ entry, mark: records.lastAccessOf(address) })
         return true
       })

@@ -12,15 +12,18 @@
  * - Expiry: expired entries and old tombstones are found by time (`expiry-wheel.ts`, `sweeper.ts`).
  * - Invalidation: rules make old entries invisible at once (`invalidation-rules.ts`). They are
  *   removed in small steps (`invisible-entries.ts`).
+ * - Tags: a rule (`tag-rules.ts`) makes the entries with a tag (`tag-index.ts`) expire.
  *
  * At most 32 GiB can be addressed. The cost of an operation is proportional to what is requested. A
  * large value may evict thousands of small entries, and a flush examines the entries around its
  * stamp.
  */
+
+import { type TagRule } from '../lib/tags.ts'
 import assert from 'node:assert/strict'
 import { NO_BYTES } from '../lib/bytes.ts'
 import type { Delta } from '../lib/delta.ts'
-import { Entry, NEVER } from '../lib/entry.ts'
+import { Entry, INVALIDATED, NEVER } from '../lib/entry.ts'
 import type { EntryHandle } from '../lib/entry-handle.ts'
 import type { InvalidationRule } from '../lib/invalidation-rule.ts'
 import type { Random } from '../lib/random.ts'
@@ -77,6 +80,8 @@ const MAX_KEPT = 100_000
 const KEPT_SHARE = 1 / 8
 /** Number of entries of a flushed database that are removed together. */
 const FLUSH_STEPS = 10_000
+/** Number of entries that are examined at once when tags are invalidated. Often, this is all. */
+const TAG_STEPS = 256
 
 export class SlabStore implements Store {
   log: StoreLog | null = null
@@ -93,6 +98,12 @@ export class SlabStore implements Store {
   readonly #scanned = new Entry()
   /** A copy of an entry whose bytes are in the arena. */
   readonly #copied = new Entry()
+  readonly #invalid = new Entry()
+  readonly #onTagInvalidated: StoreOptions['onTagInvalidated']
+  /** The number of the rule whose entries are being read from the tag index. */
+  #tagRule = 0
+  /** Above the rules for tags that were forgotten since the last `forgetRules`, or 0. */
+  #forgottenMs = 0
   /** The last two buffers that were found to be outside the arena, often of a key and a value. */
   #outsider: Buffer = NO_BYTES
   #earlierOutsider: Buffer = NO_BYTES
@@ -111,6 +122,7 @@ export class SlabStore implements Store {
   constructor(options: StoreOptions, random: Random) {
     const { maxMemoryBytes } = options
     this.#random = random
+    this.#onTagInvalidated = options.onTagInvalidated
     this.#tombstoneMs = options.tombstoneMs
     this.#maxMemoryBytes = maxMemoryBytes
     this.#indexes = new Indexes(arenaBytesFor(maxMemoryBytes), segmentBytesFor(maxMemoryBytes), options.tombstoneMs, random)
@@ -130,6 +142,10 @@ export class SlabStore implements Store {
 
   get rules(): Rules {
     return this.#indexes.rules
+  }
+
+  get tagRules(): Store['tagRules'] {
+    return this.#indexes.tagRules
   }
 
   get highestStamp(): Stamp {
@@ -243,6 +259,7 @@ export class SlabStore implements Store {
       if (entry.expiresAtMs !== NEVER && !entry.needsTombstone) entry.needsTombstone = records.lastsLongerThan(old, entry.expiresAtMs)
     }
     if (entry.keyEnd - entry.keyStart > MAX_KEY_BYTES || entry.valueEnd - entry.valueStart > MAX_VALUE_BYTES) return 'full'
+    if (entry.tagsLength > 0 && this.#indexes.tagRules.covers(entry)) return this.apply(endOf(entry), nowMs, slot)
     // A value that was changed in place is not copied.
     const hasValue = old !== 0 && records.hasValue(old, entry)
     let source = hasValue ? entry : this.#outside(entry)
@@ -385,10 +402,11 @@ export class SlabStore implements Store {
   sweep(nowMs: number, maxSteps: number, mayDrop: (slot: number, reason: DropReason) => boolean): boolean {
     this.#revision++
     this.#removeAll(this.#invisible.next(maxSteps))
+    const hasTagRules = this.#applyTagRules(maxSteps)
     const more = this.#sweeper.sweep(nowMs, maxSteps, mayDrop)
     const shrinks = this.#evictor.shrink(nowMs, maxSteps)
     this.#clearIfEmpty()
-    return more || shrinks || this.#indexes.invisible.length > 0
+    return more || shrinks || hasTagRules || this.#indexes.invisible.length > 0
   }
 
   clear(): void {
@@ -412,9 +430,24 @@ export class SlabStore implements Store {
     return true
   }
 
+  invalidateTags(rules: readonly TagRule[], nowMs: number): void {
+    const { tagRules } = this.#indexes
+    const added = rules.filter((rule) => tagRules.raise(rule, nowMs))
+    if (added.length === 0) return
+    this.log?.tagsInvalidated(added)
+    // The log on disk can have any number of rules.
+    const { isOverfull } = tagRules
+    this.#applyTagRules(isOverfull ? Number.POSITIVE_INFINITY : TAG_STEPS)
+    if (isOverfull) this.#forgottenMs = Math.max(this.#forgottenMs, tagRules.forget(nowMs, this.#tombstoneMs, 0))
+  }
+
   forgetRules(nowMs: number): Stamp | null {
+    const { invisible, rules, tagRules } = this.#indexes
+    const ms = Math.max(this.#forgottenMs, tagRules.forget(nowMs, this.#tombstoneMs))
+    this.#forgottenMs = 0
     // Entries that wait for their removal must stay invisible.
-    return this.#indexes.invisible.length > 0 ? null : this.#indexes.rules.forget(nowMs, this.#tombstoneMs)
+    const latest = invisible.length > 0 ? null : rules.forget(nowMs, this.#tombstoneMs)
+    return ms > (latest?.ms ?? 0) ? { ms, counter: 0 } : latest
   }
 
   beginLoad(): void {
@@ -511,7 +544,7 @@ export class SlabStore implements Store {
     const leavesOwn = arena.isOwn(old) && units <= arena.sharedUnits
     if (fits && !leavesOwn) return old
     // An entry that does not grow may use the reserve.
-    const larger = entry.valueEnd - entry.valueStart > records.valueLength(old)
+    const larger = entry.valueEnd - entry.valueStart > records.valueLength(old) || (entry.tagsLength > 0 && !fits)
     if (larger && !this.#evictor.makeRoom(units)) return 0
     // A block can only be extended in place if its entry is not in any sum that depends on its
     // size.
@@ -543,10 +576,42 @@ export class SlabStore implements Store {
    * would not be enough, because a change of the entry follows.
    */
   #withoutInvisible(address: number): number {
+    if (address !== 0 && this.#indexes.hasInvalidTag(address)) this.#end(address)
     if (this.#indexes.invisible.length === 0 || address === 0 || !this.#indexes.isInvisible(address)) return address
     this.#revision++
     this.#remove(address)
     return 0
+  }
+
+  /** Examines up to `steps` entries for new rules for tags. Returns whether there are more. */
+  #applyTagRules(steps: number): boolean {
+    const { tagRules, tags } = this.#indexes
+    for (let left = steps; left > 0 && tagRules.applied < tagRules.last; left--) {
+      if (!tags.isReading) {
+        const [rule] = tagRules.after(tagRules.applied, 1)
+        assert(rule !== undefined, 'a rule was forgotten before it was applied')
+        this.#tagRule = rule.number
+        tags.begin(rule.hash)
+      }
+      const address = tags.next()
+      if (address === 0) tagRules.applied = this.#tagRule
+      else if (this.#indexes.hasInvalidTag(address)) this.#end(address)
+    }
+    return tagRules.applied < tagRules.last
+  }
+
+  /** Replaces an entry in its block by `endOf` it. Its tags leave room for the expiry. */
+  #end(address: number): void {
+    const { arena, records, writers } = this.#indexes
+    const slot = this.#indexes.slotOfEntry(address)
+    records.readInto(address, this.#invalid)
+    const ended = endOf(this.#invalid)
+    const writer = writers.acquire(ended.writer)
+    this.#indexes.unaccount(address, slot)
+    records.write(address, ended, writer)
+    arena.shrink(address, records.unitsFor(ended))
+    this.#indexes.account(address, slot)
+    this.#onTagInvalidated?.(ended, slot)
   }
 
   #removeAll(addresses: readonly number[]): void {
@@ -579,9 +644,10 @@ export class SlabStore implements Store {
    * overwritten.
    */
   #outside(entry: Entry): Entry {
-    if (this.#isOutside(entry.key) && (entry.value === entry.key || this.#isOutside(entry.value))) return entry
+    const hasTagsOutside = entry.tagsLength === 0 || this.#isOutside(entry.tags)
+    if (hasTagsOutside && this.#isOutside(entry.key) && (entry.value === entry.key || this.#isOutside(entry.value))) return entry
     const copied = this.#copied
-    copied.setKey(Buffer.from(entry.keyBytes())).setValue(Buffer.from(entry.valueBytes()))
+    copied.setKey(Buffer.from(entry.keyBytes())).setValue(Buffer.from(entry.valueBytes())).copyTags(entry)
     copied.setVersion(entry.ms, entry.counter, entry.writer)
     copied.kind = entry.kind
     copied.tombstone = entry.tombstone
@@ -603,6 +669,17 @@ export class SlabStore implements Store {
     }
     return true
   }
+}
+
+/**
+ * The same version as an expired entry. It is not simply removed, because another copy may have
+ * an older value without the tag, which would return.
+ */
+function endOf(entry: Entry): Entry {
+  const ended = entry.copy(false)
+  ended.expiresAtMs = INVALIDATED
+  ended.needsTombstone = true
+  return ended
 }
 
 function arenaBytesFor(maxMemoryBytes: number): number {

@@ -9,6 +9,7 @@
  * and only `peek` and `scanSlot` return them. An expired entry is hidden from `get` and `search` at
  * once, and is removed by the next `sweep` or before any other entry is evicted.
  */
+
 import type { Bytes } from '../lib/bytes.ts'
 import type { Delta } from '../lib/delta.ts'
 import type { Entry } from '../lib/entry.ts'
@@ -16,7 +17,9 @@ import type { EntryHandle } from '../lib/entry-handle.ts'
 import type { InvalidationRule } from '../lib/invalidation-rule.ts'
 import type { RequestBatch } from '../lib/request-batch.ts'
 import type { StoreLog } from '../lib/store-log.ts'
+import type { TagRule } from '../lib/tags.ts'
 import type { Stamp, Version } from '../lib/version.ts'
+import type { TagRules } from './tag-rules.ts'
 
 /** Why an entry was removed without a newer version. */
 export type DropReason = 'evicted' | 'expired' | 'tombstone-collected'
@@ -61,6 +64,11 @@ export interface StoreOptions {
    * call.
    */
   readonly onDrop?: (entry: Entry, slot: number, reason: DropReason) => void
+  /**
+   * The rule for a tag has ended an entry. Called like `onDrop`, which follows when the entry is
+   * removed as an expired one.
+   */
+  readonly onTagInvalidated?: (entry: Entry, slot: number) => void
 }
 
 /** Names that end in `Total` are counted since the start. */
@@ -252,8 +260,17 @@ export interface Store {
    */
   invalidate(rule: InvalidationRule, nowMs: number): boolean
 
+  readonly tagRules: Readonly<Pick<TagRules, 'last' | 'applied' | 'isFull' | 'latest' | 'after'>>
+
   /**
-   * Removes the rules for prefixes that are older than `tombstoneMs`, and the oldest of too many.
+   * Adds rules for tags, and hides the entries that they cover at once. These entries, and those
+   * that arrive later, keep their version, lose their value and get the expiry `INVALIDATED`: some
+   * hundred now, the others in the next calls of `sweep`.
+   */
+  invalidateTags(rules: readonly TagRule[], nowMs: number): void
+
+  /**
+   * Removes the rules for prefixes and tags older than `tombstoneMs`, and the oldest of too many.
    * Returns the highest of their stamps, or `null`. Entries below it are accepted again, so the
    * caller must make sure that none arrives.
    */

@@ -194,6 +194,7 @@ test('gRPC accepts both forms in the metadata, and has its own status codes', ()
       const { code, name } = await get('other')
       assert.equal([code, name], [status.PERMISSION_DENIED, 'permission_denied'])
       assert.is((await client.call<Failure>('Flush')).code, status.PERMISSION_DENIED)
+      assert.match((await client.call<Failure>('Invalidate', { tags: [Buffer.from('session:1')] })).details, 'may not write all keys')
     }
     const { messages } = await client.collect<{ entries: { key: Buffer }[] }>('Search', {})
     assert.equal(

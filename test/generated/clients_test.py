@@ -50,7 +50,8 @@ class HttpTest(unittest.TestCase):
 
         self.call("texts.post_bytes", "k/1", body=File(payload=BytesIO(BYTES)))
         self.assertEqual(self.call("texts.get_bytes", "k/1").payload.read(), BYTES)
-        self.call("texts.put_value", "k/1", body={"price": 6}, if_match="*")
+        self.call("texts.put_value", "k/1", body={"price": 6}, if_match="*", cache_tag="a, b")
+        self.assertEqual(self.call("texts.invalidate", tags="b", dryrun=True).keys, 1)
         self.assertEqual(self.call("pairs.get_value", "k/1"), {"price": 6})
         self.assertIn("etag", self.call("texts.patch_ttl", "k/1", ttl="5m"))
         self.assertIn("x-jackdaw-ttl-ms", self.call("texts.get_bytes_head", "k/1"))
@@ -111,6 +112,8 @@ class GrpcTest(unittest.TestCase):
         self.assertTrue(stub.Delete(cache.DeleteRequest(key=BYTES)).existed)
         self.assertEqual(next(changes), cache.Change(cause=cache.CAUSE_DELETE, key=BYTES))
         watch.cancel()
+        stub.Set(cache.SetRequest(key=b"tagged", value=b"v", tags=[b"t"]))
+        self.assertEqual(stub.Invalidate(cache.InvalidateRequest(tags=[b"t"], dry_run=True)).keys, 1)
         self.assertEqual(list(stub.Flush(cache.FlushRequest()).unreached), [])
 
         cluster = cluster_pb2_grpc.ClusterStub(channel)

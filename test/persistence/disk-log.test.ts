@@ -1,9 +1,11 @@
 /** Persistence: what is on disk after power cuts, damage and failures. */
+
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Entry, VALUE_STRING } from '../../src/lib/entry.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 import { type Random, randomBelow, SeededRandom } from '../../src/lib/random.ts'
+import { hashTag, tagList, tagNames } from '../../src/lib/tags.ts'
 import { DiskLog, type SyncMode } from '../../src/persistence/disk-log.ts'
 import { type Recovered, Recovery } from '../../src/persistence/recovery.ts'
 import { createStore, type Store } from '../../src/store/index.ts'
@@ -118,6 +120,32 @@ test('invalidation rules survive, in the log and in a snapshot', async () => {
       [0, 10, 5],
     )
     assert.equal([...after.store.rules], [{ scope: 'prefix', prefix: Buffer.from('user:'), ms: 9, counter: 1 }])
+  }
+})
+
+test('tags and their rules survive, in the log and in a snapshot', async () => {
+  const clock = new FakeClock()
+  const process = await Process.start(clock, new FakeDisk(clock))
+  const names = [Buffer.from('a'), Buffer.from('b')] as const
+  for (const name of names)
+    process.store.apply(
+      new Entry()
+        .setKey(name)
+        .setTags(tagList([name]))
+        .setVersion(5, 0, 'w'),
+      5,
+    )
+  process.store.invalidateTags([{ hash: hashTag(0, names[0]), ms: 9, counter: 0 }], 9)
+  for (const rewrites of [false, true]) {
+    if (rewrites) process.log.rewrite()
+    clock.advance(5000)
+    const { store } = await Process.start(new FakeClock(), process.disk.afterPowerCut(new FakeClock(), new SeededRandom(1)))
+    const found = new Entry()
+    assert.equal(
+      names.map((name) => store.get(name, 0, 1, 10, found) && tagNames(found).join()),
+      [false, 'b'],
+    )
+    assert.is(store.tagRules.after(0).length, 1)
   }
 })
 

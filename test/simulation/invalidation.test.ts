@@ -3,20 +3,34 @@
  * member that it did not reach follows when it is back, however long that takes.
  */
 // deadline: 240 s
+
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { FlushResult } from '../../src/cache/cache.ts'
-import { type Cluster, cluster, get, type Life, set } from '../support/cluster.ts'
+import type { FlushResult, KeyGroup } from '../../src/cache/cache.ts'
+import { OPERATION_APPEND } from '../../src/cache/operation.ts'
+import { tagList } from '../../src/lib/tags.ts'
+import { type Cluster, cluster, get, type Life } from '../support/cluster.ts'
+import { setOf } from '../support/operations.ts'
 
 const test = suite('simulation: invalidation')
 
 const KEYS = 60
 
-function write(run: Cluster, prefix: string, value: string): void {
-  const lives = [...run.lives.values()]
-  let open = KEYS
-  for (let i = 0; i < KEYS; i++) {
-    set(lives[i % lives.length] as Life, `${prefix}${i}`, value, (error) => {
+interface WriteOptions {
+  readonly lives?: readonly Life[]
+  /** Default: the prefix. */
+  readonly tag?: string
+  readonly code?: number
+  readonly keys?: number
+}
+
+function write(run: Cluster, prefix: string, value: string, options: WriteOptions = {}): void {
+  const { lives = [...run.lives.values()], tag = prefix, code, keys = KEYS } = options
+  let open = keys
+  for (let i = 0; i < keys; i++) {
+    const operation = setOf(`${prefix}${i}`, value).setTags(tagList([Buffer.from(tag)]))
+    operation.code = code ?? operation.code
+    lives[i % lives.length]?.node.cache.execute(operation, (error) => {
       assert.is(error, null)
       open--
     })
@@ -42,9 +56,9 @@ function read(run: Cluster, prefix: string): string[] {
   return [...found]
 }
 
-function invalidate(run: Cluster, life: Life, prefix: string): FlushResult {
+function invalidate(run: Cluster, life: Life, group: KeyGroup): FlushResult {
   let result: FlushResult | null = null
-  life.node.cache.invalidate(Buffer.from(prefix), (error, answer) => {
+  life.node.cache.invalidate(group, (error, answer) => {
     assert.is(error, null)
     result = answer
   })
@@ -52,9 +66,9 @@ function invalidate(run: Cluster, life: Life, prefix: string): FlushResult {
   return result as unknown as FlushResult
 }
 
-function count(run: Cluster, life: Life, prefix: string): number {
+function count(run: Cluster, life: Life, group: KeyGroup): number {
   let keys = -1
-  life.node.cache.count(Buffer.from(prefix), (error, answer) => {
+  life.node.cache.count(group, (error, answer) => {
     assert.is(error, null)
     keys = answer
   })
@@ -62,68 +76,153 @@ function count(run: Cluster, life: Life, prefix: string): number {
   return keys
 }
 
-test('an invalidation hides the older values of a prefix at all members, and nothing else', () => {
-  const run = cluster({ nodes: 3, seed: 1, network: { loss: 0.02, maxDelayMs: 3 } })
+function cutOffFirst(run: Cluster): [Life, Life, Life] {
+  const [alone, ...others] = [...run.lives.values()] as [Life, Life, Life]
+  for (const other of others) {
+    run.network.cut(alone.host, other.host)
+    run.network.cut(other.host, alone.host)
+  }
+  return [alone, ...others]
+}
+
+function started(): Cluster {
+  const run = cluster({ nodes: 3, seed: 4 })
   run.startAll()
   run.untilReady()
-  const [first, second] = [...run.lives.values()] as [Life, Life]
-  for (const prefix of ['user:1:', 'user:2:']) write(run, prefix, 'old')
-  assert.is(count(run, first, 'user:'), 2 * KEYS)
-  const snapshots = (): number => [...run.lives.values()].reduce((sum, { node }) => sum + node.stats().replication.differedTotal, 0)
-  const before = snapshots()
-  for (let round = 0; round < 3; round++) {
-    assert.equal(invalidate(run, second, 'user:1:').unreached, [])
-    assert.equal(read(run, 'user:1:'), ['nothing'])
-    write(run, 'user:1:', `new ${round}`)
-    assert.equal(read(run, 'user:1:'), [`new ${round}`], 'what is written afterwards stays')
-  }
-  assert.equal(read(run, 'user:2:'), ['old'])
-  assert.is(count(run, first, 'user:'), 2 * KEYS)
-  run.clock.advance(60_000)
-  assert.is(snapshots(), before, 'no copy is taken for a different one')
-  run.close()
-})
+  run.clock.advance(10_000)
+  return run
+}
 
-for (const [why, tombstoneMs, cutMs] of [
-  ['for a moment', 900_000, 500],
-  ['until its slots have other owners', 900_000, 15_000],
-  ['for longer than the rule exists', 5000, 30_000],
-] as const) {
-  test(`a member that was cut off ${why} brings no invalidated value back`, () => {
-    const run = cluster({ nodes: 3, seed: 2, node: { tombstoneMs } })
+const GROUPS = {
+  prefix: (name: string): KeyGroup => Buffer.from(name),
+  tag: (name: string): KeyGroup => ({ tags: [Buffer.from(name)] }),
+}
+
+for (const [by, group] of Object.entries(GROUPS)) {
+  test(`${by}: an invalidation hides the older values at all members, and nothing else`, () => {
+    const run = cluster({ nodes: 3, seed: 1, network: { loss: 0.02, maxDelayMs: 3 } })
+    run.startAll()
+    run.untilReady()
+    const [first, second] = [...run.lives.values()] as [Life, Life]
+    for (const prefix of ['user:1:', 'user:2:']) write(run, prefix, 'old')
+    assert.is(count(run, first, group('user:1:')), KEYS)
+    const snapshots = (): number => [...run.lives.values()].reduce((sum, { node }) => sum + node.stats().replication.differedTotal, 0)
+    const before = snapshots()
+    for (let round = 0; round < 3; round++) {
+      assert.equal(invalidate(run, second, group('user:1:')).unreached, [])
+      assert.equal(read(run, 'user:1:'), ['nothing'])
+      write(run, 'user:1:', `new ${round}`)
+      assert.equal(read(run, 'user:1:'), [`new ${round}`], 'what is written afterwards stays')
+    }
+    assert.equal(read(run, 'user:2:'), ['old'])
+    assert.is(count(run, first, group('user:1:')), KEYS)
+    run.clock.advance(60_000)
+    assert.is(snapshots(), before, 'no copy is taken for a different one')
+    run.close()
+  })
+
+  for (const [why, tombstoneMs, cutMs] of [
+    ['for a moment', 900_000, 500],
+    ['until its slots have other owners', 900_000, 15_000],
+    ['for longer than the rule exists', 5000, 30_000],
+  ] as const) {
+    test(`${by}: a member that was cut off ${why} brings no invalidated value back`, () => {
+      const run = cluster({ nodes: 3, seed: 2, node: { tombstoneMs } })
+      run.startAll()
+      run.untilReady()
+      write(run, 'user:1:', 'old')
+      write(run, 'user:2:', 'kept')
+      run.clock.advance(2000)
+      const [alone, ...others] = cutOffFirst(run)
+      run.clock.advance(100)
+      assert.equal(invalidate(run, others[0] as Life, group('user:1:')).unreached, [alone.name])
+      run.clock.advance(cutMs)
+      run.network.joinAll()
+      run.untilAgreed(90_000)
+      assert.equal(read(run, 'user:1:'), ['nothing'])
+      if (cutMs < tombstoneMs) assert.equal(read(run, 'user:2:'), ['kept'])
+      run.close()
+    })
+  }
+
+  test(`${by}: a member that crashes after the invalidation brings nothing back, and neither do its replicas`, () => {
+    const run = cluster({ nodes: 3, seed: 3 })
     run.startAll()
     run.untilReady()
     write(run, 'user:1:', 'old')
-    write(run, 'user:2:', 'kept')
-    run.clock.advance(2000)
-    const [alone, ...others] = [...run.lives.values()] as [Life, ...Life[]]
-    for (const other of others) {
-      run.network.cut(alone.host, other.host)
-      run.network.cut(other.host, alone.host)
-    }
-    run.clock.advance(100)
-    assert.equal(invalidate(run, others[0] as Life, 'user:1:').unreached, [alone.name])
-    run.clock.advance(cutMs)
-    run.network.joinAll()
-    run.untilAgreed(90_000)
+    const [first, , last] = [...run.lives.values()] as [Life, Life, Life]
+    invalidate(run, first, group('user:1:'))
+    run.kill(last.name)
+    run.clock.advance(5000)
+    run.start(last.name)
+    run.untilReady()
     assert.equal(read(run, 'user:1:'), ['nothing'])
-    if (cutMs < tombstoneMs) assert.equal(read(run, 'user:2:'), ['kept'])
     run.close()
   })
 }
 
-test('a member that crashes after the invalidation brings nothing back, and neither do its replicas', () => {
-  const run = cluster({ nodes: 3, seed: 3 })
-  run.startAll()
-  run.untilReady()
-  write(run, 'user:1:', 'old')
-  const [first, , last] = [...run.lives.values()] as [Life, Life, Life]
-  invalidate(run, first, 'user:1:')
-  run.kill(last.name)
-  run.clock.advance(5000)
-  run.start(last.name)
-  run.untilReady()
-  assert.equal(read(run, 'user:1:'), ['nothing'])
+test('tag: a value that the invalidated one had replaced does not return from a member that was cut off', () => {
+  const run = started()
+  write(run, 'k', 'first', { tag: 'other' })
+  run.clock.advance(2000)
+  const [, ...lives] = cutOffFirst(run)
+  run.clock.advance(10_000)
+  write(run, 'k', 'second', { lives })
+  invalidate(run, lives[0], GROUPS.tag('k'))
+  run.clock.advance(2000)
+  run.network.joinAll()
+  run.untilAgreed(90_000)
+  assert.equal(read(run, 'k'), ['nothing'])
+  run.close()
+})
+
+test('tag: a rule of the smaller side also covers values that the other side has changed since', () => {
+  const run = started()
+  write(run, 'k', 'old')
+  run.clock.advance(2000)
+  const [alone, ...lives] = cutOffFirst(run)
+  run.clock.advance(10_000)
+  invalidate(run, alone, GROUPS.tag('k'))
+  run.clock.advance(2000)
+  write(run, 'k', '+', { lives, code: OPERATION_APPEND })
+  run.network.joinAll()
+  run.untilAgreed(90_000)
+  assert.equal(read(run, 'k'), ['nothing'])
+  run.close()
+})
+
+test('tag: a write that has waited since before the invalidation is covered by it', () => {
+  const run = started()
+  const [life] = [...run.lives.values()] as [Life]
+  const late = setOf('k0', 'old').setTags(tagList([Buffer.from('k')]))
+  late.receivedMs = life.clock.now()
+  run.clock.advance(2000)
+  invalidate(run, life, GROUPS.tag('k'))
+  life.node.cache.execute(late, (error) => assert.is(error, null))
+  run.clock.advance(100)
+  assert.equal(read(run, 'k'), ['nothing'])
+  run.close()
+})
+
+test('tag: observers hear of each key once, or get a reset if the members take too long', () => {
+  const run = started()
+  const lives = [...run.lives.values()] as [Life, Life, Life]
+  write(run, 'few', 'v')
+  write(run, 'many', 'v', { keys: 1500 })
+  const told: string[] = []
+  const listener = { changed: (key: string) => told.push(key), invalidated: () => {}, reset: () => told.push('reset') }
+  lives[0].node.cache.observe(listener, () => {})
+  run.clock.advance(2000)
+  told.length = 0
+  invalidate(run, lives[1], GROUPS.tag('few'))
+  run.clock.advance(2000)
+  assert.equal(told.sort(), Array.from({ length: KEYS }, (_, i) => `few${i}`).sort())
+  lives[2].node.internals.store.sweep = () => false
+  invalidate(run, lives[1], GROUPS.tag('many'))
+  for (const ms of [1000, 3000]) {
+    run.clock.advance(ms)
+    assert.is(told.filter((key) => key === 'reset').length, 1)
+  }
   run.close()
 })
 

@@ -7,6 +7,7 @@ import * as assert from 'node:assert/strict'
 import type {
   Cache,
   FlushResult,
+  KeyGroup,
   Limits,
   OutcomeDone,
   Scan,
@@ -170,22 +171,23 @@ export class FakeCache implements Cache {
     })
   }
 
-  invalidate(prefix: Buffer, done: Parameters<Cache['flush']>[0]): void {
+  invalidate(group: KeyGroup, done: Parameters<Cache['flush']>[0]): void {
     this.#answer(() => {
       if (this.failure !== null) {
         done(this.failure, null)
         return
       }
-      for (const key of this.#keysWith(prefix)) this.held.delete(key)
+      for (const key of this.#keysWith(group)) this.held.delete(key)
       done(null, { unreached: this.unreached })
     })
   }
 
-  count(prefix: Buffer, done: (error: CacheError | null, keys: number) => void): void {
-    this.#answer(() => done(this.failure, this.#keysWith(prefix).length))
+  count(group: KeyGroup, done: (error: CacheError | null, keys: number) => void): void {
+    this.#answer(() => done(this.failure, this.#keysWith(group).length))
   }
 
-  #keysWith(prefix: Buffer): readonly string[] {
+  #keysWith(prefix: KeyGroup): readonly string[] {
+    if ('tags' in prefix) throw new Error('this cache keeps no tags')
     return [...this.held.keys()].filter((key) => key.startsWith(prefix.toString('latin1')))
   }
 

@@ -2,15 +2,18 @@
  * Checks an operation before it is executed or sent to its primary: limits for keys, values and
  * expiry, and whether the cluster accepts it at present.
  */
+
 import { isCollection } from '../../lib/entry.ts'
 import { CacheError } from '../../lib/errors.ts'
 import { MAX_RULE_PREFIX_BYTES } from '../../lib/invalidation-rule.ts'
 import { PREFIX_BYTES } from '../../lib/stored-key.ts'
+import { refusalOfTags } from '../../lib/tags.ts'
 import type { Context } from '../context.ts'
 import {
   EXPIRY_AT,
   EXPIRY_IN,
   EXPIRY_NONE,
+  type KeyGroup,
   MAX_COLLECTION_BYTES,
   MAX_EXPIRY_MS,
   OPERATION_GET,
@@ -24,7 +27,7 @@ import {
 
 /** The feature level from which on all members support collections. */
 const COLLECTIONS_LEVEL = 2
-/** The same for invalidation rules for prefixes. */
+/** The same for invalidation rules for prefixes, and for tags. */
 const RULES_LEVEL = 3
 const LEASES_LEVEL = 3
 /** The longest prefix that clients can invalidate. */
@@ -58,6 +61,8 @@ export class OperationCheck {
       return new CacheError('TRY_AGAIN', 'a member of an earlier version does not support collections')
     if (usesLease(operation) && this.#topology.featureLevel < LEASES_LEVEL)
       return new CacheError('TRY_AGAIN', 'a member of an earlier version does not support leases')
+    if (operation.tagsLength > 0 && this.#topology.featureLevel < RULES_LEVEL)
+      return new CacheError('TRY_AGAIN', 'a member of an earlier version does not support tags')
     const valueBytes = valueEnd - valueStart
     if (operationRow(code)?.twoKeys && (valueBytes > maxKeyBytes || valueBytes === 0)) return keyRefusal(valueBytes, maxKeyBytes)
     if (valueBytes > maxValueBytes)
@@ -66,12 +71,10 @@ export class OperationCheck {
     return this.#checkExpiry(operation)
   }
 
-  /** Returns why the keys with a prefix cannot be invalidated or counted, or `null`. */
-  refusalOfPrefix({ length }: Buffer): CacheError | null {
-    if (length === 0) return new CacheError('KEY_INVALID', 'the prefix is empty')
-    if (length > MAX_PREFIX_BYTES)
-      return new CacheError('KEY_INVALID', `the prefix has ${length} bytes, over the limit of ${MAX_PREFIX_BYTES}`)
-    if (this.#topology.featureLevel >= RULES_LEVEL) return null
+  /** Returns why the keys cannot be invalidated or counted, or `null`. */
+  refusalOfGroup(group: KeyGroup): CacheError | null {
+    const refusal = 'tags' in group ? refusalOfTags(group.tags) : prefixRefusal(group)
+    if (refusal !== null || this.#topology.featureLevel >= RULES_LEVEL) return refusal
     return new CacheError('TRY_AGAIN', 'a member of an earlier version does not support invalidation')
   }
 
@@ -83,6 +86,12 @@ export class OperationCheck {
     if (positive && from + expiryMs <= MAX_EXPIRY_MS && expiryMs >= -MAX_EXPIRY_MS) return null
     return new CacheError('TTL_INVALID', `the time to live is above 0 and at most ${MAX_EXPIRY_MS - Math.floor(from)} ms`)
   }
+}
+
+function prefixRefusal({ length }: Buffer): CacheError | null {
+  if (length === 0) return new CacheError('KEY_INVALID', 'the prefix is empty')
+  if (length <= MAX_PREFIX_BYTES) return null
+  return new CacheError('KEY_INVALID', `the prefix has ${length} bytes, over the limit of ${MAX_PREFIX_BYTES}`)
 }
 
 function keyRefusal(bytes: number, maxKeyBytes: number): CacheError {

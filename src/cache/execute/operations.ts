@@ -24,7 +24,7 @@ import { Delta, MIN_DELTA_BYTES } from '../../lib/delta.ts'
 import { Entry, isCollection, NEVER, VALUE_JSON, VALUE_STRING, type ValueKind } from '../../lib/entry.ts'
 import { EntryHandle } from '../../lib/entry-handle.ts'
 import type { ErrorCode } from '../../lib/errors.ts'
-import { type HybridClock, MAX_LEAD_MS } from '../../lib/hybrid-clock.ts'
+import { type HybridClock, MAX_LEAD_MS, raiseAbove } from '../../lib/hybrid-clock.ts'
 import {
   EVENT_APPEND,
   EVENT_COPY_TO,
@@ -46,6 +46,7 @@ import {
 import { addFloat, addInteger } from '../../lib/numbers.ts'
 import { slotOf } from '../../lib/slot.ts'
 import { laterStamp, type Stamp, type Version } from '../../lib/version.ts'
+import { setTagStamp } from '../../lib/tags.ts'
 import type { Store } from '../../store/index.ts'
 import {
   ALWAYS,
@@ -137,7 +138,7 @@ class Result implements Outcome {
 }
 
 /** The store, or the entries of a transaction over several slots. */
-type Entries = Pick<Store, 'get' | 'peek' | 'describe' | 'hasRoom' | 'rules' | 'mayHaveLeases'>
+type Entries = Pick<Store, 'get' | 'peek' | 'describe' | 'hasRoom' | 'rules' | 'tagRules' | 'mayHaveLeases'>
 
 /** Whether a write was executed without an error, and whether anything was written. */
 export interface Effect {
@@ -519,7 +520,7 @@ export class Operations {
     entry.expiresAtMs = source.expiresAtMs
     const isMove = (operation.flags & MAY_BE_MISSING) !== 0
     entry.event = (isRename ? EVENT_RENAME_TO : isMove ? EVENT_MOVE_TO : EVENT_COPY_TO) + (taken ? 0 : EVENT_NEW_KEY)
-    entry.setKey(target).setValue(source.value)
+    entry.setKey(target).setValue(source.value).copyTags(source)
     // The caller has checked that both keys are in one slot, or that all slots are here.
     if (!this.#put(entry, known ? other : null, slotOf(target, 0, target.length))) return this.#fail('OUT_OF_MEMORY')
     if (operation.code === OPERATION_COPY) {
@@ -654,6 +655,7 @@ export class Operations {
     }
     const entry = this.#written
     entry.tombstone = true
+    entry.tagsLength = 0
     entry.kind = VALUE_STRING
     entry.expiresAtMs = NEVER
     entry.event = event
@@ -674,12 +676,25 @@ export class Operations {
     entry.event =
       (operation.code === OPERATION_WRITE_COLLECTION ? this.#commands.event : eventOf(operation)) + (this.#live ? 0 : EVENT_NEW_KEY)
     entry.setKey(operation.key, operation.keyStart, operation.keyEnd)
+    const isSet = operation.code === OPERATION_SET
+    entry.tagsLength = 0
+    if (isSet && operation.tagsLength > 0) this.#stampTags(entry.copyTags(operation))
+    else if (!isSet && this.#live && this.found.tagsLength > 0) entry.copyTags(this.found)
     if (!this.#put(entry, this.#known ? this.found : null, slot, this.handle, delta)) return this.#fail('OUT_OF_MEMORY')
     const result = this.#result
     result.written = true
     result.entry = answer
     result.length = entry.valueEnd - entry.valueStart
     return result.versionOf(entry)
+  }
+
+  /** New tags are above their rules, unless the write has waited since before one of them. */
+  #stampTags(entry: Entry): void {
+    const stamp = { ms: this.#versionMs === 0 ? this.#nowMs : this.#versionMs, counter: 0 }
+    const rule = this.#store.tagRules.latest(entry)
+    const isLate = rule !== null && this.#versionMs !== 0 && rule.ms > this.#versionMs + this.#hybrid.skewMs + FLUSH_MARGIN_MS
+    if (rule !== null && !isLate) raiseAbove(stamp, rule)
+    setTagStamp(entry, stamp)
   }
 
   /** Sets the version of the entry and stores it. Returns false if there is no memory. */

@@ -13,17 +13,19 @@ import type { SlotOwnership } from '../ownership.ts'
 const ENTRY_OVERHEAD_BYTES = 64
 
 export class LockedEntries
-  implements Pick<Store, 'get' | 'peek' | 'describe' | 'hasRoom' | 'rules'>, Pick<SlotOwnership, 'write' | 'writesMayWait'>
+  implements Pick<Store, 'get' | 'peek' | 'describe' | 'hasRoom' | 'rules' | 'tagRules'>, Pick<SlotOwnership, 'write' | 'writesMayWait'>
 {
   /** By key, as latin1. */
   readonly #entries = new Map<string, Entry>()
   readonly #written = new Map<string, Entry>()
   readonly rules: Store['rules']
+  readonly tagRules: Store['tagRules']
   readonly #ownership: Pick<SlotOwnership, 'writesMayWait'>
   #hasLeases = false
 
-  constructor({ rules }: Pick<Store, 'rules'>, ownership: Pick<SlotOwnership, 'writesMayWait'>) {
+  constructor({ rules, tagRules }: Pick<Store, 'rules' | 'tagRules'>, ownership: Pick<SlotOwnership, 'writesMayWait'>) {
     this.rules = rules
+    this.tagRules = tagRules
     this.#ownership = ownership
   }
 
@@ -58,6 +60,7 @@ export class LockedEntries
     const entry = this.#entries.get(key.toString('latin1', start, end))
     if (entry === undefined) return false
     into.setKey(key, start, end).setValue(entry.value, entry.valueStart, entry.valueEnd).setVersion(entry.ms, entry.counter, entry.writer)
+    into.setTags(entry.tags, entry.tagsStart, entry.tagsLength)
     into.kind = entry.kind
     into.tombstone = entry.tombstone
     into.expiresAtMs = entry.expiresAtMs

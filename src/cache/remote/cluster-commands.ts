@@ -10,6 +10,7 @@ import { decodeRule, encodeRule, MAX_RULE_PREFIX_BYTES } from '../../lib/invalid
 import { SLOT_COUNT } from '../../lib/slot.ts'
 import { decodeStamp, encodeStamp } from '../../lib/stamp-codec.ts'
 import { DATABASES } from '../../lib/stored-key.ts'
+import { decodeTagRules, encodeTagRules, hashTags, MAX_TAGS } from '../../lib/tags.ts'
 import { compareStamps, MAX_COUNTER, type Stamp } from '../../lib/version.ts'
 import type { FlushResult, Subscriber } from '../cache.ts'
 import type { Context } from '../context.ts'
@@ -22,6 +23,7 @@ import {
   KIND_COUNT,
   KIND_FLUSH,
   KIND_INVALIDATE,
+  KIND_INVALIDATE_TAGS,
   KIND_PUBLISH,
   KIND_RANDOM_KEY,
   KIND_SIZE,
@@ -39,6 +41,12 @@ const MAX_CONFIRM_MS = 3_600_000
 const COUNT_STEPS = 5000
 
 type InvalidationDone = (error: CacheError | null, result: FlushResult | null) => void
+
+/** The keys with a stored prefix. If there are hashes of tags, only those with one of the tags. */
+interface CountQuery {
+  readonly prefix: Buffer
+  readonly hashes: readonly number[]
+}
 
 /** By database. */
 type Sizes = readonly number[]
@@ -69,12 +77,17 @@ export class ClusterCommands {
     readAnswer: (reader) => (reader.u8() === 1 ? Buffer.from(reader.block()) : null),
   }
 
-  /** The number of keys with a stored prefix. */
-  readonly #countOf: Question<Buffer, number> = {
+  readonly #countOf: Question<CountQuery, number> = {
     kind: KIND_COUNT,
-    writeQuery: (writer, prefix) => writer.block(prefix),
-    readQuery: (reader) => reader.block(MAX_RULE_PREFIX_BYTES),
-    answer: (prefix, done) => this.#countHere(prefix, done),
+    writeQuery: (writer, { prefix, hashes }) => {
+      writer.block(prefix).u8(hashes.length)
+      for (const hash of hashes) writer.f64(hash)
+    },
+    readQuery: (reader) => ({
+      prefix: reader.block(MAX_RULE_PREFIX_BYTES),
+      hashes: Array.from({ length: reader.u8() }, () => reader.f64()),
+    }),
+    answer: (query, done) => this.#countHere(query, done),
     writeAnswer: (writer, keys) => writer.f64(keys),
     readAnswer: (reader) => reader.f64(),
   }
@@ -95,6 +108,10 @@ export class ClusterCommands {
     })
     calls.handle(KIND_INVALIDATE, (_from, body, respond) => {
       authority.invalidate(decodeRule(new ByteReader(body)))
+      respond?.(Buffer.of(ANSWER_DONE))
+    })
+    calls.handle(KIND_INVALIDATE_TAGS, (_from, body, respond) => {
+      context.store.invalidateTags(decodeTagRules(new ByteReader(body)), context.hybrid.physicalMs())
       respond?.(Buffer.of(ANSWER_DONE))
     })
     calls.handle(KIND_WAIT, (_from, body, respond) => {
@@ -164,9 +181,30 @@ export class ClusterCommands {
     )
   }
 
-  /** The number of keys with a stored prefix. Reads them all. */
-  count(prefix: Buffer, done: (error: CacheError | null, keys: number) => void): void {
-    this.#planner.ask(this.#countOf, prefix, (error, answers) => {
+  /** Invalidates the tags with these hashes. See `Cache.invalidate`. */
+  invalidateTags(hashes: readonly number[], done: InvalidationDone): void {
+    const { hybrid, store } = this.#context
+    if (store.tagRules.isFull) {
+      done(new CacheError('TRY_AGAIN', 'too many different tags were invalidated in the last seconds'), null)
+      return
+    }
+    this.#stampAboveAll(
+      () => 0,
+      done,
+      (latest, unreached) => {
+        // From the clock, so that thousands of commands a second do not add their margins up.
+        const aheadMs = hybrid.physicalMs() + FLUSH_MARGIN_MS
+        const { ms, counter } = unreached.size > 0 && aheadMs > latest.ms ? { ms: aheadMs, counter: 0 } : latest
+        const rules = hashes.map((hash) => ({ ms, counter, hash }))
+        store.invalidateTags(rules, hybrid.physicalMs())
+        this.#tellOthers(KIND_INVALIDATE_TAGS, encodeTagRules(new ByteWriter(64), rules).toBuffer(), unreached, done)
+      },
+    )
+  }
+
+  /** Reads all keys with the prefix. */
+  count(query: CountQuery, done: (error: CacheError | null, keys: number) => void): void {
+    this.#planner.ask(this.#countOf, query, (error, answers) => {
       done(
         error,
         answers.reduce((sum, { answer }) => sum + answer, 0),
@@ -359,15 +397,18 @@ export class ClusterCommands {
     for (const database of databases) this.#context.authority.invalidate({ scope: 'database', database, ms, counter })
   }
 
-  #countHere(prefix: Buffer, done: (keys: number) => void, after: Buffer | null = null, counted: number = 0): void {
+  #countHere(query: CountQuery, done: (keys: number) => void, after: Buffer | null = null, counted: number = 0): void {
     const { authority, clock, hybrid, store } = this.#context
+    const { prefix, hashes } = query
+    const found = new Float64Array(MAX_TAGS)
+    const hasTag = (entry: Entry): boolean => found.subarray(0, hashTags(entry, found)).some((hash) => hashes.includes(hash))
     let keys = counted
-    const next = store.search({ prefix, suffix: NO_BYTES, after }, hybrid.physicalMs(), COUNT_STEPS, (_entry, slot) => {
-      if (authority.isPrimary(slot)) keys++
+    const next = store.search({ prefix, suffix: NO_BYTES, after }, hybrid.physicalMs(), COUNT_STEPS, (entry, slot) => {
+      if (authority.isPrimary(slot) && (hashes.length === 0 || hasTag(entry))) keys++
       return true
     })
     if (next === null) done(keys)
-    else clock.soon(() => this.#countHere(prefix, done, next, keys))
+    else clock.soon(() => this.#countHere(query, done, next, keys))
   }
 
   /** The number of keys in the primary slots of this member, by database. */

@@ -3,6 +3,7 @@
  * published messages. Read with `ByteReader`, which throws `MalformedError`. The primary converts a
  * time to live to an expiry time by its own clock.
  */
+
 import { ByteReader, ByteWriter, copyBytes, MalformedError } from '../../lib/bytes.ts'
 import { Entry, type ValueKind } from '../../lib/entry.ts'
 import { decodeEntry, encodeEntry } from '../../lib/entry-codec.ts'
@@ -10,6 +11,7 @@ import type { ErrorCode } from '../../lib/errors.ts'
 import { ERRORS } from '../../lib/errors.ts'
 import { VALUE_SORTED_SET } from '../../lib/item.ts'
 import { encodeStamp } from '../../lib/stamp-codec.ts'
+import { decodeTags, encodeTags } from '../../lib/tags.ts'
 import type { Timing } from '../../lib/timing.ts'
 import {
   ACK_ALL,
@@ -50,7 +52,9 @@ export const KIND_PUBLISH = 28
 export const KIND_WAIT = 29
 /** Call: applies an invalidation rule. */
 export const KIND_INVALIDATE = 30
-/** Call: number of keys with a prefix in the slots that the receiver is primary of. */
+/** Call: applies rules for tags. */
+export const KIND_INVALIDATE_TAGS = 39
+/** Call: number of keys with a prefix or tags in the slots that the receiver is primary of. */
 export const KIND_COUNT = 36
 /** Call: entries of all databases in slots that follow each other, for an export. */
 export const KIND_EXPORT = 35
@@ -60,6 +64,8 @@ const HAS_VERSION = 2
 const HAS_OFFSET = 4
 const MAX_OFFSET = 0xffffffff
 const HAS_ACK = 8
+/** Since feature level 3. */
+const HAS_TAGS = 16
 /**
  * Size of an operation without optional fields: code, presence bits, kind, flags, condition, and
  * the lengths of key and value.
@@ -122,7 +128,8 @@ export function writeOperation(writer: ByteWriter, operation: Operation): void {
     (expiry === EXPIRY_NONE ? 0 : HAS_EXPIRY) |
     (named || operation.origin !== '' ? HAS_VERSION : 0) |
     (offset === 0 ? 0 : HAS_OFFSET) |
-    (ack === ACK_LOCAL ? 0 : HAS_ACK)
+    (ack === ACK_LOCAL ? 0 : HAS_ACK) |
+    (operation.tagsLength === 0 ? 0 : HAS_TAGS)
   if (present === 0) {
     writePlain(writer, operation)
     return
@@ -133,6 +140,7 @@ export function writeOperation(writer: ByteWriter, operation: Operation): void {
   // A larger offset is beyond the largest value anyway.
   if ((present & HAS_OFFSET) !== 0) writer.u32(Math.min(offset, MAX_OFFSET))
   if ((present & HAS_ACK) !== 0) writer.u8(ack)
+  if ((present & HAS_TAGS) !== 0) encodeTags(writer, operation)
   writer.block(key, keyStart, keyEnd).block(value, valueStart, valueEnd)
 }
 
@@ -185,6 +193,7 @@ export function readOperation(reader: ByteReader, operation: Operation): Operati
   }
   if ((present & HAS_OFFSET) !== 0) operation.offset = reader.u32()
   if ((present & HAS_ACK) !== 0) operation.ack = reader.u8() === ACK_ALL ? ACK_ALL : ACK_REPLICA
+  if ((present & HAS_TAGS) !== 0) decodeTags(reader, operation)
   const keyBytes = reader.u32()
   const keyStart = reader.skip(keyBytes)
   const valueBytes = reader.u32()
@@ -213,7 +222,7 @@ export function writeOutcome(writer: ByteWriter, outcome: Outcome): void {
   if (error !== null) writer.text(error)
   encodeStamp(writer.u32(length), outcome).text(author)
   if (described) writer.f64(idleMs).f64(frequency)
-  if (entry !== null) encodeEntry(writer, entry)
+  if (entry !== null) encodeEntry(writer, entry, true, false)
 }
 
 /** The entry refers to the bytes of the reader. */
@@ -327,7 +336,7 @@ export function writePage(writer: ByteWriter, { entries, scannedTo }: PartialPag
   writer.u8(scannedTo === null ? 0 : 1)
   if (scannedTo !== null) writer.block(scannedTo)
   writer.u32(entries.length)
-  for (const entry of entries) encodeEntry(writer, entry, values)
+  for (const entry of entries) encodeEntry(writer, entry, values, false)
 }
 
 /** The entries own their bytes. */

@@ -17,6 +17,7 @@ import {
 } from '../../cache/operation.ts'
 import { CacheError } from '../../lib/errors.ts'
 import type { KeyWatches } from '../key-watches.ts'
+import { tagList } from '../../lib/tags.ts'
 import { deleteInParallel, executeInParallel } from '../parallel-operations.ts'
 import { keyNotFound, type UserCache } from '../user-cache.ts'
 import {
@@ -34,6 +35,8 @@ import {
   type GetResponse,
   type IncrementRequest,
   type IncrementResponse,
+  type InvalidateRequest,
+  type InvalidateResponse,
   readAck,
   readCondition,
   readKind,
@@ -83,6 +86,9 @@ export class CacheService {
       Watch: { permission: 'search', run: (call: WatchCall, cache) => this.#watch(call, cache) },
       Search: { permission: 'search', run: (call: SearchCall, cache) => this.#search(call, cache) },
       Flush: unary<object, FlushResponse>('flushall', (_request, done, { cache }) => cache.flush(done)),
+      Invalidate: unary<InvalidateRequest, InvalidateResponse>('invalidate', (request, done, caller) =>
+        this.#invalidate(request, done, caller),
+      ),
     }
   }
 
@@ -103,7 +109,7 @@ export class CacheService {
 
   #set(request: SetRequest, done: Done<SetResponse>, caller: Caller): void {
     const { key, value } = request
-    const operation = new Operation().reset(OPERATION_SET).setKey(key).setValue(value)
+    const operation = new Operation().reset(OPERATION_SET).setKey(key).setValue(value).setTags(tagList(request.tags))
     operation.ack = readAck(request.ack)
     operation.requester = caller
     readCondition(operation, request)
@@ -181,11 +187,12 @@ export class CacheService {
   #setMany({ pairs, ttl_ms, ack: sentAck }: SetManyRequest, done: Done<object>, caller: Caller): void {
     const ttlMs = ttl_ms === undefined ? null : readTtlMs(ttl_ms)
     const ack = readAck(sentAck)
-    const requests = checkCount(pairs).map(({ key, value, kind }) => ({
+    const requests = checkCount(pairs).map(({ key, value, kind, tags }) => ({
       key,
       value,
       kind: readKind(kind, value),
       ttlMs,
+      tags: tagList(tags),
       ack,
       requester: caller,
     }))
@@ -214,6 +221,13 @@ export class CacheService {
       end: (reason) => call.emit('error', statusOf(reason)),
     })
     call.on('cancelled', stop)
+  }
+
+  #invalidate({ prefix, tags, dry_run }: InvalidateRequest, done: Done<InvalidateResponse>, { cache }: Caller): void {
+    if (prefix.length > 0 === tags.length > 0) throw new CacheError('QUERY_INVALID', 'send either prefix or tags')
+    const group = tags.length > 0 ? { tags } : prefix
+    if (dry_run) cache.count(group, (error, keys) => done(error, error === null ? { keys } : null))
+    else cache.invalidate(group, done)
   }
 
   #search(call: SearchCall, cache: UserCache): void {

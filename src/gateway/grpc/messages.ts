@@ -63,6 +63,7 @@ export interface SetRequest {
   readonly if_absent?: boolean
   readonly if_present?: boolean
   readonly if_version?: SentVersion
+  readonly tags: readonly Buffer[]
   readonly ack: AckMessage
 }
 
@@ -70,6 +71,14 @@ export interface SetResponse {
   readonly existed: boolean
   readonly version: VersionMessage
 }
+
+export interface InvalidateRequest {
+  readonly prefix: Buffer
+  readonly tags: readonly Buffer[]
+  readonly dry_run: boolean
+}
+
+export type InvalidateResponse = FlushResponse | { readonly keys: number }
 
 export interface DeleteRequest {
   readonly key: Buffer
@@ -108,7 +117,7 @@ export interface GetManyResponse {
 }
 
 export interface SetManyRequest {
-  readonly pairs: readonly Pick<SetRequest, 'key' | 'value' | 'kind'>[]
+  readonly pairs: readonly Pick<SetRequest, 'key' | 'value' | 'kind' | 'tags'>[]
   readonly ttl_ms?: Long
   readonly ack: AckMessage
 }

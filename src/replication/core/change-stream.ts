@@ -109,10 +109,14 @@ export class ChangeStream {
    * read a key again before its primary had the rule.
    */
   reportInvalidation(rule: InvalidationRule): void {
-    if (rule.scope === 'database') {
-      for (const observer of this.#observers) observer.writeChange(null, 0)
-      this.reset()
-    } else this.report(new Entry().setKey(rule.prefix), EVENT_INVALIDATED)
+    if (rule.scope === 'database') this.reportReset()
+    else this.report(new Entry().setKey(rule.prefix), EVENT_INVALIDATED)
+  }
+
+  /** Any key of this member may have changed. */
+  reportReset(): void {
+    for (const observer of this.#observers) observer.writeChange(null, 0)
+    this.reset()
   }
 
   /** A change of the key `buffer[start, end)` at another member. No key: any may have changed. */

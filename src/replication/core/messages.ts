@@ -43,6 +43,8 @@ export const KIND_FETCH_KEY = 11
  * entry into the replication stream.
  */
 export const KIND_RESEND_ENTRY = 12
+/** Call: rules for tags that the receiver may have missed. */
+export const KIND_TAG_RULES = 13
 
 /**
  * The routing table of a member: its slots that are in sync, and the slots it is primary of, by

@@ -1,10 +1,12 @@
 /** What replication needs of the store. `Store` implements it. */
+
 import type { Delta } from '../../lib/delta.ts'
 import type { Entry } from '../../lib/entry.ts'
 import type { EntryHandle } from '../../lib/entry-handle.ts'
 import type { InvalidationRule } from '../../lib/invalidation-rule.ts'
 import type { RequestBatch } from '../../lib/request-batch.ts'
 import type { StoreLog } from '../../lib/store-log.ts'
+import type { TagRule } from '../../lib/tags.ts'
 import type { Stamp, Version } from '../../lib/version.ts'
 
 /** The entry was applied, was already there, was older than the stored one, or found no memory. */
@@ -26,5 +28,11 @@ export interface SlotStore {
   dropSlot(slot: number, most: number): number
   readonly rules: Iterable<InvalidationRule>
   invalidate(rule: InvalidationRule, nowMs: number): boolean
+  readonly tagRules: {
+    readonly last: number
+    readonly applied: number
+    after(number: number, most: number): readonly (TagRule & { readonly number: number })[]
+  }
+  invalidateTags(rules: readonly TagRule[], nowMs: number): void
   forgetRules(nowMs: number): Stamp | null
 }

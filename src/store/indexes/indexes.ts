@@ -7,6 +7,7 @@
  * changes the same structures. `reserve` therefore allocates everything first. The following steps
  * allocate nothing and cannot fail.
  */
+
 import type { Bytes } from '../../lib/bytes.ts'
 import { Entry, NEVER } from '../../lib/entry.ts'
 import type { Random } from '../../lib/random.ts'
@@ -17,12 +18,14 @@ import { Arena, BLOCK_BUCKET, BLOCK_ENTRY, type BlockType } from '../memory/aren
 import { RecordLayout } from '../memory/record-layout.ts'
 import { UNIT_BYTES } from '../memory/segments.ts'
 import { WriterIds } from '../memory/writer-ids.ts'
+import { TagRules } from '../tag-rules.ts'
 import { SlotDigests } from './digest.ts'
 import { ExpiryWheel } from './expiry-wheel.ts'
 import { HalfSipHash } from './half-sip-hash.ts'
 import { isReversedLeaf, LEAF_UNITS } from './leaves.ts'
 import { type Allocate, SlotTables } from './slot-tables.ts'
 import { leavesFor, SortedIndex } from './sorted-index.ts'
+import { TagIndex } from './tag-index.ts'
 
 /** Size of the tables by slot, which does not depend on the entries. */
 export const FIXED_BYTES: number = 512 * 1024
@@ -43,6 +46,8 @@ export class Indexes {
   readonly rules: InvalidationRules = new InvalidationRules()
   /** Entries with these prefixes may exist that a rule has made invisible. */
   readonly invisible: Buffer[] = []
+  readonly tags: TagIndex
+  readonly tagRules: TagRules = new TagRules()
   readonly #hash: HalfSipHash
   /** By slot: number of entries without tombstones. */
   readonly #live = new Uint32Array(SLOT_COUNT)
@@ -69,6 +74,7 @@ export class Indexes {
     this.#backward = new SortedIndex(this.arena, this.records, true)
     this.volatile = new ExpiryWheel(this.records, 0)
     this.tombstones = new ExpiryWheel(this.records, tombstoneMs)
+    this.tags = new TagIndex(this.records, arenaBytes)
     this.#hash = HalfSipHash.keyedBy(random)
   }
 
@@ -98,7 +104,17 @@ export class Indexes {
 
   /** Whether clients can see the entry. */
   isVisible(address: number, nowMs: number): boolean {
-    return this.records.isLive(address, nowMs) && (this.invisible.length === 0 || !this.isInvisible(address))
+    return (
+      this.records.isLive(address, nowMs) && (this.invisible.length === 0 || !this.isInvisible(address)) && !this.hasInvalidTag(address)
+    )
+  }
+
+  /** Whether the rule for a tag covers the entry, and has not been applied to it yet. */
+  hasInvalidTag(address: number): boolean {
+    const { tagRules } = this
+    if (tagRules.applied === tagRules.last || !this.records.hasTags(address)) return false
+    this.records.readInto(address, this.#shown)
+    return tagRules.covers(this.#shown)
   }
 
   /** The same as `isInvalidated`, and faster for most entries. */
@@ -187,7 +203,7 @@ export class Indexes {
     this.#backwardLeaf = 0
   }
 
-  /** Adds an entry to digest, counters and expiry wheels. */
+  /** Adds an entry to digest, counters, expiry wheels and tag index. */
   account(address: number, slot: number): void {
     const { records } = this
     const units = this.arena.sizeOf(address)
@@ -201,6 +217,7 @@ export class Indexes {
     const shown = this.#shown
     records.readInto(address, shown)
     if (!tombstone) this.#count(slot, shown, 1)
+    if (shown.tagsLength > 0) this.tags.add(address, shown)
     this.digests.add(slot, shown.key, shown.keyStart, shown.keyEnd, shown, shown.tombstone)
   }
 
@@ -218,6 +235,7 @@ export class Indexes {
     const shown = this.#shown
     records.readInto(address, shown)
     if (!tombstone) this.#count(slot, shown, -1)
+    if (shown.tagsLength > 0) this.tags.remove(address)
     this.digests.subtract(slot, shown.key, shown.keyStart, shown.keyEnd, shown, shown.tombstone)
     this.writers.release(records.writerOf(address))
   }
@@ -290,6 +308,7 @@ export class Indexes {
     this.volatile.clear()
     this.tombstones.clear()
     this.digests.clear()
+    this.tags.clear()
     this.writers.clear()
     this.#live.fill(0)
     this.#otherLive.clear()
@@ -321,6 +340,7 @@ export class Indexes {
   #moveEntry(from: number, to: number): void {
     const { records } = this
     this.redirect(from, to)
+    if (records.hasTags(from)) this.tags.remove(from, to)
     if (!records.isTemporary(from)) return
     const tombstone = records.isTombstone(from)
     ;(tombstone ? this.tombstones : this.volatile).move(from, to)

@@ -6,9 +6,14 @@
  * flags, 5 the length of the key and the writer id. A temporary entry (one that expires, or a
  * tombstone) has four more: the expiry (low, high) and its neighbours in the expiry wheel. The
  * bytes of key and value follow.
+ *
+ * An entry with tags continues at the next word: the number of tags and the length of their list,
+ * a link of the tag index for each tag, and the list.
  */
+
 import { type Bytes, compareBytes, copyBytes } from '../../lib/bytes.ts'
 import { type Entry, NEVER, type ValueKind } from '../../lib/entry.ts'
+import { countTags } from '../../lib/tags.ts'
 import type { Arena } from './arena.ts'
 import { SIZE_SHIFT } from './free-lists.ts'
 import { UNIT_BYTES } from './segments.ts'
@@ -40,10 +45,14 @@ const TEMPORARY_BYTES = 16
 
 /** The kind of the value has three bits. */
 const KIND_BITS = 7
+/** Added to the kind of a string or a JSON value with tags. */
+const TAGGED = 6
 const TOMBSTONE_BIT = 8
 const TEMPORARY_BIT = 16
 const OUTLIVED_BIT = 32
 const LENGTH_SHIFT = 6
+
+export const TAG_LINK_WORDS = 3
 
 /** The destination for a stamp. */
 export interface Stamped {
@@ -65,6 +74,10 @@ export class RecordLayout {
   /** Size of the block for an entry. */
   unitsFor(entry: Entry): number {
     const header = isTemporary(entry) ? HEADER_BYTES + TEMPORARY_BYTES : HEADER_BYTES
+    if (entry.tagsLength > 0) {
+      const words = Math.ceil((header + entry.bytes - entry.tagsLength) / 4) + 1 + TAG_LINK_WORDS * countTags(entry)
+      return Math.ceil((4 * words + entry.tagsLength) / UNIT_BYTES)
+    }
     return Math.ceil((header + entry.bytes) / UNIT_BYTES)
   }
 
@@ -89,7 +102,7 @@ export class RecordLayout {
     words[at + MS_HIGH] = Math.floor(entry.ms / 2 ** 32) | (entry.counter << 16)
     words[at + VALUE] =
       (valueLength << LENGTH_SHIFT) |
-      entry.kind |
+      (entry.tagsLength === 0 ? entry.kind : TAGGED + entry.kind) |
       (entry.tombstone ? TOMBSTONE_BIT : 0) |
       (temporary ? TEMPORARY_BIT : 0) |
       (temporary && entry.needsTombstone ? OUTLIVED_BIT : 0)
@@ -103,13 +116,19 @@ export class RecordLayout {
     const bytes = arena.bytes[address >>> arena.shift] as Buffer
     copyBytes(entry.key, entry.keyStart, entry.keyEnd, bytes, to)
     copyBytes(entry.value, entry.valueStart, entry.valueEnd, bytes, to + keyLength)
+    if (entry.tagsLength === 0) return
+    const { tags, tagsStart, tagsLength } = entry
+    const link = this.firstTagLink(address)
+    const count = countTags(entry)
+    words[link - 1] = (count << 16) | tagsLength
+    copyBytes(tags, tagsStart, tagsStart + tagsLength, bytes, 4 * (link + TAG_LINK_WORDS * count))
   }
 
   /**
    * Overwrites an entry in place if only version, kind, value and the time of expiry differ: both
    * expire or neither does, they have the same writer, and need a block of the same size, or the
-   * value is there already. Returns false, without any change, otherwise. `replaced` gets the old
-   * version.
+   * value is there already. Neither may have tags. Returns false, without any change, otherwise.
+   * `replaced` gets the old version.
    */
   overwrite(address: number, entry: Entry, writer: number, replaced: Stamped): boolean {
     const arena = this.#arena
@@ -127,6 +146,8 @@ export class RecordLayout {
       key >>> 16 !== writer ||
       (!hasValue && ((words[at] as number) >>> SIZE_SHIFT !== units || units > arena.sharedUnits)) ||
       ((words[at + VALUE] as number) & (TEMPORARY_BIT | TOMBSTONE_BIT)) !== (expires ? TEMPORARY_BIT : 0) ||
+      ((words[at + VALUE] as number) & TAGGED) === TAGGED ||
+      entry.tagsLength > 0 ||
       entry.tombstone
     )
       return false
@@ -180,6 +201,32 @@ export class RecordLayout {
     into.ms = (high & 0xffff) * 2 ** 32 + (words[at + MS_LOW] as number)
     into.counter = high >>> 16
     into.writer = this.#writers.nameOf(key >>> 16)
+    into.tagsLength = 0
+    if ((value & TAGGED) === TAGGED) this.#readTags(words, into)
+  }
+
+  #readTags(words: Uint32Array, into: Entry): void {
+    const at = (into.valueEnd + 3) >>> 2
+    const sizes = words[at] as number
+    into.kind = (into.kind - TAGGED) as ValueKind
+    into.setTags(into.value, 4 * (at + 1 + TAG_LINK_WORDS * (sizes >>> 16)), sizes & 0xffff)
+  }
+
+  hasTags(address: number): boolean {
+    return (this.#word(address, VALUE) & TAGGED) === TAGGED
+  }
+
+  /** The position in `wordsOf`. Only for an entry with tags, like `tagCount`. */
+  firstTagLink(address: number): number {
+    return ((this.keyStart(address) + this.keyLength(address) + this.valueLength(address) + 3) >>> 2) + 1
+  }
+
+  tagCount(address: number): number {
+    return (this.wordsOf(address)[this.firstTagLink(address) - 1] as number) >>> 16
+  }
+
+  wordsOf(address: number): Uint32Array {
+    return this.#arena.words[address >>> this.#arena.shift] as Uint32Array
   }
 
   /**

@@ -115,6 +115,8 @@ test('commands and channels of other categories are refused', async () => {
   await one.ask('FLUSHALL', noCommand('flushall'))
   await one.ask('INVALIDATE PREFIX b', NO_KEY)
   await one.ask('INVALIDATE DRYRUN PREFIX b', NO_KEY)
+  await one.ask('INVALIDATE TAG a:1', NO_KEY)
+  await one.ask('INVALIDATE DRYRUN TAG a:1', NO_KEY)
   await one.ask('INVALIDATE PREFIX a:1', '+OK\r\n')
   await one.ask('CONFIG SET maxclients 1', noCommand('config|set'))
   await one.ask('SUBSCRIBE news other', NO_CHANNEL)

@@ -1,13 +1,15 @@
 /**
  * Fleeting clients: they write keys that expire soon, read them again, and now and then flush the
- * cache or invalidate some of its keys. What is past its time, or was written before that, is never
- * to be read again: not while members come and go, and not at rest.
+ * cache or invalidate a prefix or a tag. What is past its time, or was written before that, is
+ * never to be read again: not while members come and go, and not at rest.
  *
  * Only what was acknowledged counts, and only where all clocks agree. If a flush or an invalidation
  * did not reach all members, it is judged at rest: the other side of a cut has not heard of it.
  */
+
 import type { FlushResult } from '../../../src/cache/cache.ts'
 import { ACK_REPLICA, EXPIRY_IN } from '../../../src/cache/operation.ts'
+import { tagList } from '../../../src/lib/tags.ts'
 import type { Cluster, Life } from '../../support/cluster.ts'
 import { getOf, setOf } from '../../support/operations.ts'
 import type { Clients } from './clients.ts'
@@ -24,6 +26,9 @@ const CLOCK_DOUBT_MS = 500
 const FLUSH_SHARE = 0.01
 const INVALIDATION_SHARE = 0.03
 const INVALIDATED_READS = 5
+const TAG_SHARE = 0.05
+/** Each write has one of these, whatever the previous value had. Empty: no tag. */
+const TAGS = ['', 'a', 'b']
 /** Requests under way at a time, at most; what is not answered within so long is given up. */
 export const FLEETING_CLIENTS = 4
 /** How their keys begin. */
@@ -33,6 +38,8 @@ const TIMEOUT_MS = 8000
 const FLUSH_MARGIN_MS = 500
 
 interface Written {
+  readonly key: number
+  readonly tag: string
   readonly sentMs: number
   /** For how long it is to live; 0 for ever. */
   readonly ttlMs: number
@@ -41,8 +48,10 @@ interface Written {
 }
 
 interface Removal {
-  /** Of the keys. Empty for a flush. */
+  /** Of the keys. Empty for a flush and for a tag. */
   readonly prefix: string
+  /** Empty for all values. */
+  readonly tag: string
   readonly beganMs: number
   readonly answeredMs: number
   readonly life: Life
@@ -100,6 +109,7 @@ export class Fleeting {
     const key = Math.floor(random.next() * KEYS)
     if (draw < FLUSH_SHARE) this.#flush()
     else if (draw < FLUSH_SHARE + INVALIDATION_SHARE) this.#invalidate(1 + (key % 3))
+    else if (draw > 1 - TAG_SHARE) this.#invalidateTag(TAGS[1 + (key % 2)] as string)
     else if (draw < 0.5) this.#write(key)
     else this.#read(key, false)
   }
@@ -112,9 +122,11 @@ export class Fleeting {
     const { clock, random } = this.#cluster
     const value = `fleeting ${this.#written.size}`
     const ttlMs = random.next() < 0.3 ? 0 : Math.floor(SHORTEST_MS + random.next() * (LONGEST_MS - SHORTEST_MS))
-    const written: Written = { sentMs: clock.now(), ttlMs, acknowledgedMs: Number.POSITIVE_INFINITY }
+    const tag = TAGS[this.#written.size % TAGS.length] as string
+    const written: Written = { key, tag, sentMs: clock.now(), ttlMs, acknowledgedMs: Number.POSITIVE_INFINITY }
     this.#written.set(value, written)
     const operation = setOf(nameOf(key), value, { ack: ACK_REPLICA, ...(ttlMs === 0 ? {} : { expiry: EXPIRY_IN, expiryMs: ttlMs }) })
+    if (tag !== '') operation.setTags(tagList([Buffer.from(tag)]))
     this.#at((life, over) =>
       life.node.cache.execute(operation, (error) => {
         over()
@@ -149,11 +161,13 @@ export class Fleeting {
     if (ttlMs > 0 && overMs > CLOCK_DOUBT_MS) {
       verdict.broken('expired stays expired', `${what}, which was to live for ${ttlMs} ms, ${Math.round(overMs)} ms after its end`)
     }
-    const removals = this.#removals.filter(({ prefix, beganMs }) => name.startsWith(prefix) && beganMs > acknowledgedMs)
+    const removals = this.#removals.filter(
+      ({ prefix, tag, beganMs }) => name.startsWith(prefix) && (tag === '' || tag === written.tag) && beganMs > acknowledgedMs,
+    )
     // If it did not reach all members, it can be lost with the member that executed it.
     const before = removals.find(({ answeredMs, life, whole }) => (atRest ? whole || !life.clock.dead : whole && answeredMs <= sentMs))
     if (before !== undefined) {
-      const kind = before.prefix === '' ? 'a flush' : `the invalidation of ${before.prefix}*`
+      const kind = before.prefix + before.tag === '' ? 'a flush' : `the invalidation of ${before.tag || `${before.prefix}*`}`
       verdict.broken('flushed stays flushed', `${what}, acknowledged ${Math.round(before.beganMs - acknowledgedMs)} ms before ${kind}`)
     }
   }
@@ -190,14 +204,29 @@ export class Fleeting {
     )
   }
 
+  /** Invalidates a tag, and reads the last keys with it as soon as that is answered. */
+  #invalidateTag(tag: string): void {
+    const beganMs = this.#cluster.clock.now()
+    this.#at((life, over) =>
+      life.node.cache.invalidate({ tags: [Buffer.from(tag)] }, (error, result) => {
+        over()
+        this.#parts.trace.effect(`${life.name} answers invalidation of the tag ${tag} with ${error?.code ?? 'ok'}`)
+        if (error !== null) return
+        this.#removed('', beganMs, life, result, tag)
+        const tagged = [...this.#written.values()].filter((written) => written.tag === tag)
+        for (const { key } of tagged.slice(-INVALIDATED_READS)) this.#read(key, false)
+      }),
+    )
+  }
+
   /**
    * Returns whether every member has confirmed it. Whoever was not reached, or is not known there,
    * goes on below the line until it hears of it.
    */
-  #removed(prefix: string, beganMs: number, life: Life, result: FlushResult | null): boolean {
+  #removed(prefix: string, beganMs: number, life: Life, result: FlushResult | null, tag: string = ''): boolean {
     const everybody = life.node.internals.replication.otherMembers().length + 1 === this.#cluster.lives.size
     const whole = result?.unreached.length === 0 && everybody
-    this.#removals.push({ prefix, beganMs, answeredMs: this.#cluster.clock.now(), life, whole })
+    this.#removals.push({ prefix, tag, beganMs, answeredMs: this.#cluster.clock.now(), life, whole })
     return whole
   }
 

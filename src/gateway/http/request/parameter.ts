@@ -5,9 +5,11 @@
  * Unknown parameters of the query are refused where a typing error would change the result: with
  * `?TTL=5`, a value would never expire.
  */
+
 import { ACK_ALL, ACK_LOCAL, ACK_REPLICA, type AckMode, MAX_STALE_MS } from '../../../cache/operation.ts'
 import type { Bytes } from '../../../lib/bytes.ts'
 import { CacheError, type ErrorCode } from '../../../lib/errors.ts'
+import { MAX_TAG_BYTES, MAX_TAGS, tagList } from '../../../lib/tags.ts'
 import { type EntityTags, parseEntityTags } from './entity-tag.ts'
 import { MAX_TTL_MS, parseDurationMs, parseTtlMs, TTL_PATTERN } from './ttl.ts'
 
@@ -108,6 +110,28 @@ export const MAX_STALE: Parameter<number> = {
 
 export const PREFIX = bytesParameter('prefix', 'The beginning of the key.')
 export const SUFFIX = bytesParameter('suffix', 'The end of the key.')
+
+const TAG_LIMITS = `Up to ${MAX_TAGS} tags of up to ${MAX_TAG_BYTES} bytes, separated by commas.`
+
+/** Returns the list for `Operation.setTags`. */
+export const CACHE_TAG: Parameter<Buffer> = {
+  name: 'Cache-Tag',
+  in: 'header',
+  description: `Tags for \`POST /invalidate\`. They replace those of the old value. ${TAG_LIMITS}`,
+  schema: { type: 'string' },
+  error: 'TAG_INVALID',
+  // Node.js returns each byte of a header as one character.
+  parse: (text) => tagList(splitTags(text, 'latin1')),
+}
+
+export const TAGS: Parameter<Buffer[]> = {
+  name: 'tags',
+  in: 'query',
+  description: `Selects the keys with any of these tags. ${TAG_LIMITS}`,
+  schema: { type: 'string' },
+  error: 'TAG_INVALID',
+  parse: (text) => splitTags(text, 'utf8'),
+}
 
 export const VALUES = booleanParameter('values', '`true` returns an object of keys and values instead of an array of keys.')
 export const DRY_RUN = booleanParameter(
@@ -231,4 +255,9 @@ function tagsParameter(name: string, description: string): Parameter<EntityTags>
     error: 'REQUEST_INVALID',
     parse: (text) => parseEntityTags(name, text),
   }
+}
+
+/** Ignores empty elements and the spaces around the others (RFC 9110, section 5.6.1). */
+function splitTags(text: string, encoding: BufferEncoding): Buffer[] {
+  return (text.match(/[^, \t](?:[^,]*[^, \t])?/g) ?? []).map((tag) => Buffer.from(tag, encoding))
 }

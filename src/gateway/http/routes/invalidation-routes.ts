@@ -2,7 +2,7 @@
 import { CacheError } from '../../../lib/errors.ts'
 import type { Exchange } from '../exchange.ts'
 import { JSON_TYPE } from '../request/media-type.ts'
-import { DRY_RUN, PREFIX } from '../request/parameter.ts'
+import { DRY_RUN, PREFIX, TAGS } from '../request/parameter.ts'
 import { CHANGE_ERRORS, type Route } from './route.ts'
 
 const ANSWER = {
@@ -17,9 +17,9 @@ export const INVALIDATION_ROUTES: readonly Route[] = [
     permission: 'invalidate',
     operationId: 'invalidate',
     tag: 'texts',
-    summary: 'Deletes all keys with a prefix',
+    summary: 'Deletes all keys with a prefix or a tag',
     description: 'After the response, no member returns a value of these keys that was written before the request.',
-    parameters: [PREFIX, DRY_RUN],
+    parameters: [PREFIX, TAGS, DRY_RUN],
     answers: [
       { status: 204, description: 'The keys were deleted.', contents: [] },
       {
@@ -36,15 +36,17 @@ export const INVALIDATION_ROUTES: readonly Route[] = [
 
 function invalidate(exchange: Exchange): void {
   const prefix = exchange.parameter(PREFIX)
-  if (prefix === null) throw new CacheError('QUERY_INVALID', 'prefix is missing')
+  const tags = exchange.parameter(TAGS)
+  if ((prefix === null) === (tags === null)) throw new CacheError('QUERY_INVALID', 'send either prefix or tags')
+  const group = prefix === null ? { tags: tags ?? [] } : Buffer.from(prefix)
   if (exchange.parameter(DRY_RUN) === true) {
-    exchange.cache.count(Buffer.from(prefix), (error, keys) => {
+    exchange.cache.count(group, (error, keys) => {
       if (error !== null) exchange.fail(error)
       else exchange.send(200, JSON_TYPE, JSON.stringify({ keys }))
     })
     return
   }
-  exchange.cache.invalidate(Buffer.from(prefix), (error, result) => {
+  exchange.cache.invalidate(group, (error, result) => {
     if (error !== null || result === null) exchange.fail(error)
     else if (result.unreached.length === 0) exchange.sendNothing(204)
     else exchange.send(200, JSON_TYPE, JSON.stringify({ unreached: result.unreached }))

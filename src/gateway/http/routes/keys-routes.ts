@@ -5,7 +5,7 @@
 
 import type { Limits } from '../../../cache/cache.ts'
 import { ACK_LOCAL, EXPIRY_IN, OPERATION_DELETE, OPERATION_GET, OPERATION_SET, Operation, type Outcome } from '../../../cache/operation.ts'
-import { ByteWriter } from '../../../lib/bytes.ts'
+import { ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
 import { Entry, VALUE_STRING, type ValueKind } from '../../../lib/entry.ts'
 import type { JsonScanner } from '../../../lib/json-scanner.ts'
 import { keyNotFound } from '../../user-cache.ts'
@@ -14,7 +14,7 @@ import { type ObjectSchema, readMembers, readText } from '../json/json-members.t
 import { checkLength, decodeBase64, readKey, readValue } from '../json/json-pairs.ts'
 import { appendString, appendValue } from '../json/json-text.ts'
 import { JSON_FORM, JSON_TYPE } from '../request/media-type.ts'
-import { ACK, keyParameter, MAX_STALE, TTL } from '../request/parameter.ts'
+import { ACK, CACHE_TAG, keyParameter, MAX_STALE, TTL } from '../request/parameter.ts'
 import { ANY_JSON, BODY_ERRORS, CACHE_ERRORS, type Route, type RouteParts, WRITE_ERRORS } from './route.ts'
 
 const OPEN_KEY = Buffer.from('{"key":')
@@ -50,7 +50,7 @@ export function keysRoutes(parts: RouteParts): Route[] {
       operationId: 'createKey',
       tag: 'keys',
       summary: 'Sets a key to a JSON value',
-      parameters: [TTL, ACK],
+      parameters: [TTL, CACHE_TAG, ACK],
       body: { description: 'The key and any JSON value.', required: true, types: [JSON_FORM], contents: recordContents },
       answers: [
         { status: 201, description: 'The key and the value.', contents: recordContents, headers: { Location: 'The path of the key.' } },
@@ -89,7 +89,7 @@ export function keysRoutes(parts: RouteParts): Route[] {
       operationId: 'setBase64',
       tag: 'base64',
       summary: 'Sets a key to bytes, given in base64',
-      parameters: [key, TTL, ACK],
+      parameters: [key, TTL, CACHE_TAG, ACK],
       body: { description: 'The value in base64, with padding.', required: true, types: [JSON_FORM], contents: base64Contents },
       answers: [
         {
@@ -168,6 +168,7 @@ function setBase64(limits: Limits, schema: ObjectSchema, exchange: Exchange, bod
 function store(exchange: Exchange, key: Buffer, value: Buffer, kind: ValueKind, done: () => void): void {
   const operation = new Operation().reset(OPERATION_SET).setKey(key).setValue(value)
   operation.kind = kind
+  operation.setTags(exchange.parameter(CACHE_TAG) ?? NO_BYTES)
   const ttlMs = exchange.parameter(TTL)
   if (ttlMs !== null) operation.setExpiry(EXPIRY_IN, ttlMs)
   operation.ack = exchange.parameter(ACK) ?? ACK_LOCAL

@@ -19,6 +19,7 @@ import { JSON_FORM, JSON_TYPE, OCTETS_TYPE, TEXT_TYPE, VALUE_FORMS } from '../re
 import {
   ACK,
   BY,
+  CACHE_TAG,
   cursorParameter,
   keyParameter,
   LIMIT,
@@ -80,7 +81,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
       summary: 'Sets one or more keys to JSON values',
       description:
         'Numbers keep their digits. `{"$base64":"..."}` sets bytes. All pairs are validated before the first one is written. If some pairs then cannot be written or acknowledged, the response is an error that lists their keys.',
-      parameters: [TTL, ACK],
+      parameters: [TTL, CACHE_TAG, ACK],
       body: { description: 'Keys and values.', required: true, types: [JSON_FORM], contents: [ALL] },
       answers: [
         {
@@ -177,16 +178,20 @@ function get({ cache }: RouteParts, exchange: Exchange): void {
 function set({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
   const ttlMs = exchange.parameter(TTL)
   const ack = exchange.parameter(ACK) ?? ACK_LOCAL
+  const tags = exchange.parameter(CACHE_TAG)
   if (body.length === 0) throw new CacheError('BODY_INVALID', 'the body is empty: send a JSON object of pairs')
   const reader = new PairReader(body, ttlMs, cache.limits, ack, exchange)
   const readNext = (): void => {
     try {
       if (!reader.read()) exchange.context.clock.soon(readNext)
       else
-        exchange.cache.setMany(reader.requests, (error, result) => {
-          if (error !== null || result === null) exchange.fail(error)
-          else sendResult(exchange, result)
-        })
+        exchange.cache.setMany(
+          tags === null ? reader.requests : reader.requests.map((request) => ({ ...request, tags })),
+          (error, result) => {
+            if (error !== null || result === null) exchange.fail(error)
+            else sendResult(exchange, result)
+          },
+        )
     } catch (error) {
       exchange.fail(error)
     }

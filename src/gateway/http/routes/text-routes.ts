@@ -5,6 +5,7 @@
  * entity-tag.ts), so clients can make conditional reads and writes.
  */
 
+import { NO_BYTES } from '../../../lib/bytes.ts'
 import { isUtf8 } from 'node:buffer'
 import type { FlushResult } from '../../../cache/cache.ts'
 import {
@@ -28,7 +29,7 @@ import { writeIf } from '../request/conditional-write.ts'
 import { formatEntityTag, meetsIfMatch, meetsIfNoneMatch, type Preconditions } from '../request/entity-tag.ts'
 import { LEASE, LEASE_TOKEN } from '../request/lease.ts'
 import { JSON_FORM, JSON_TYPE, mediaTypeOf, OCTETS_TYPE, TEXT_TYPE } from '../request/media-type.ts'
-import { ACK, CACHE_CONTROL, IF_MATCH, IF_NONE_MATCH, keyParameter, MAX_STALE, NEW_TTL, TTL } from '../request/parameter.ts'
+import { ACK, CACHE_CONTROL, CACHE_TAG, IF_MATCH, IF_NONE_MATCH, keyParameter, MAX_STALE, NEW_TTL, TTL } from '../request/parameter.ts'
 import {
   ANY_JSON,
   BINARY,
@@ -62,7 +63,7 @@ export function textRoutes(parts: RouteParts): Route[] {
     summary,
     description:
       'The body replaces the old value and its TTL. With `Content-Type: application/json`, it is stored as JSON, as by `POST /set`. Otherwise it is a string of any bytes. `PUT` and `POST` do the same. For generated clients, this document has one format for each: JSON for `PUT`, bytes for `POST`.',
-    parameters: [key, TTL, CACHE_CONTROL, ACK, IF_MATCH, IF_NONE_MATCH, LEASE_TOKEN],
+    parameters: [key, TTL, CACHE_CONTROL, CACHE_TAG, ACK, IF_MATCH, IF_NONE_MATCH, LEASE_TOKEN],
     body: {
       description: `The value, at most ${limits.maxValueBytes} bytes.`,
       required: false,
@@ -201,6 +202,7 @@ function put({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
     const { value, kind } = readBodyValue(body, maxValueBytes, operation.key)
     operation.setValue(value).kind = kind
   }
+  operation.setTags(exchange.parameter(CACHE_TAG) ?? NO_BYTES)
   const ttlMs = exchange.parameter(TTL) ?? exchange.parameter(CACHE_CONTROL)
   if (ttlMs !== null) operation.setExpiry(EXPIRY_IN, ttlMs)
   operation.ack = exchange.parameter(ACK) ?? ACK_LOCAL

@@ -1,7 +1,9 @@
 /** EXPORT, a command of Jackdaw for backups: the entries of all databases, page by page. */
+
 import type { SlotPage } from '../../../../cache/cache.ts'
 import { type Entry, isCollection, NEVER, VALUE_JSON } from '../../../../lib/entry.ts'
 import { clientKey, databaseOf } from '../../../../lib/stored-key.ts'
+import { tagNames } from '../../../../lib/tags.ts'
 import { forEachInSlices } from '../../../../lib/time-slice.ts'
 import { ReplyError } from '../../protocol/reply-error.ts'
 import type { ReplyWriter } from '../../protocol/reply-writer.ts'
@@ -37,13 +39,15 @@ function runExport(call: Call): void {
 function writeEntry(reply: ReplyWriter, entry: Entry, nowMs: number): void {
   const { kind, value, valueStart, valueEnd, expiresAtMs } = entry
   const key = entry.keyBytes()
-  reply.array(5)
+  const tags = tagNames(entry)
+  reply.array(5 + tags.length)
   reply.integer(databaseOf(key, 0))
   reply.bulk(clientKey(key))
   reply.text(isCollection(kind) ? 'dump' : kind === VALUE_JSON ? 'json' : 'string')
   if (isCollection(kind)) reply.bulk(dumpValue(entry))
   else reply.bulk(value, valueStart, valueEnd)
   reply.integer(expiresAtMs === NEVER ? NO_EXPIRY : Math.max(0, Math.ceil(expiresAtMs - nowMs)))
+  for (const tag of tags) reply.bulk(tag)
 }
 
 export const EXPORT_COMMAND: CommandRow = {
@@ -54,7 +58,7 @@ export const EXPORT_COMMAND: CommandRow = {
   group: 'server',
   categories: ['keyspace', 'dangerous'],
   summary:
-    'Returns the next cursor and a page of the entries of all databases: database, key, kind (`string`, `json` or `dump`), value (that of DUMP for collections), and remaining TTL in ms (-1: no expiry). The user must be allowed to read all keys.',
+    'Returns the next cursor and a page of the entries of all databases: database, key, kind (`string`, `json` or `dump`), value (that of DUMP for collections), remaining TTL in ms (-1: no expiry), and any tags. The user must be allowed to read all keys.',
   since: '0.1.0',
   complexity: 'O(1) for a call, O(N) for all.',
   syntax: 'cursor',

@@ -1,17 +1,28 @@
 /** INVALIDATE: throws away all entries that belong together. A command of Jackdaw. */
-import type { FlushResult } from '../../../../cache/cache.ts'
+
+import type { FlushResult, KeyGroup } from '../../../../cache/cache.ts'
 import type { CacheError } from '../../../../lib/errors.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../protocol/reply-error.ts'
 import type { Call, CommandRow } from '../command.ts'
+import { tagArguments } from '../options/tag-arguments.ts'
 import { NO_PERMISSION } from '../permissions.ts'
 import { finishWithError, NO_KEY } from '../row.ts'
 
+/** Reads `PREFIX prefix` or `TAG tag ...`. The user must be allowed to write all such keys. */
+function groupArguments({ args, session: { user } }: Call, at: number): KeyGroup {
+  if (args.is(at, 'TAG')) {
+    if (user?.writesAllKeys !== true) throw new ReplyError(NO_PERMISSION.key('*'))
+    return { tags: tagArguments(args, at + 1, args.count - at - 1) }
+  }
+  if (args.count !== at + 2 || !args.is(at, 'PREFIX')) throw new ReplyError(SYNTAX_ERROR)
+  const prefix = Buffer.from(args.bytes(at + 1))
+  if (user?.mayWritePrefix(prefix) !== true) throw new ReplyError(NO_PERMISSION.key(prefix.toString()))
+  return prefix
+}
+
 function runInvalidate(call: Call): void {
   const isDryRun = call.args.is(1, 'DRYRUN')
-  const scope = isDryRun ? 2 : 1
-  if (call.args.count !== scope + 2 || !call.args.is(scope, 'PREFIX')) throw new ReplyError(SYNTAX_ERROR)
-  const prefix = Buffer.from(call.args.bytes(scope + 1))
-  if (call.session.user?.mayWritePrefix(prefix) !== true) throw new ReplyError(NO_PERMISSION.key(prefix.toString()))
+  const group = groupArguments(call, isDryRun ? 2 : 1)
   const later = call.later()
   const counted = (error: CacheError | null, keys: number): void => {
     if (error !== null) {
@@ -31,8 +42,8 @@ function runInvalidate(call: Call): void {
     else later.reply.error(`ERR invalidated, but ${unreached.join(', ')} did not respond and will follow later`)
     later.finish()
   }
-  if (isDryRun) call.cache.count(prefix, counted)
-  else call.cache.invalidate(prefix, invalidated)
+  if (isDryRun) call.cache.count(group, counted)
+  else call.cache.invalidate(group, invalidated)
 }
 
 export const INVALIDATE: CommandRow = {
@@ -41,9 +52,9 @@ export const INVALIDATE: CommandRow = {
   flags: ['write'],
   keys: NO_KEY,
   group: 'generic',
-  summary: 'Deletes all keys with a prefix in the selected database. With DRYRUN, returns their number instead.',
+  summary: 'Deletes all keys with a prefix, or with any of the tags, in the selected database. With DRYRUN, returns their number instead.',
   since: '0.1.0',
   complexity: 'O(1); memory is released in small steps. O(N) with DRYRUN.',
-  syntax: '[DRYRUN] PREFIX prefix',
+  syntax: '[DRYRUN] <PREFIX prefix | TAG tag [tag ...]>',
   action: { kind: 'direct', run: runInvalidate },
 }

@@ -5,6 +5,7 @@
  * An option may be repeated, but not combined with a conflicting one. `SET k v EX 10 EX 20` is
  * valid, and the last value applies.
  */
+
 import {
   ALWAYS,
   EXPIRY_KEEP,
@@ -17,12 +18,15 @@ import {
   type Outcome,
   WANT_OLD,
 } from '../../../../cache/operation.ts'
+import { tagList } from '../../../../lib/tags.ts'
 import { parseVersion } from '../../../../lib/version.ts'
 import type { Arguments } from '../../protocol/arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../protocol/reply-error.ts'
 import type { ReplyWriter } from '../../protocol/reply-writer.ts'
 import { answerValue } from '../row.ts'
 import { type ExpiryUnit, expiryUnit, setExpiry } from './expiry-argument.ts'
+import { integerArgument } from './integer-argument.ts'
+import { tagArguments } from './tag-arguments.ts'
 
 const OPTIONS_AT = 3
 /** Names of members have at most 253 characters. */
@@ -51,6 +55,10 @@ export function applySetOptions(args: Arguments, operation: Operation, command: 
       requireVersion(operation, args, ++i)
     } else if (args.is(i, 'IFLEASE') && condition === ALWAYS && i + 1 < args.count) {
       requireLease(operation, args, ++i)
+    } else if (args.is(i, 'TAGS') && operation.tagsLength === 0 && i + 1 < args.count) {
+      const count = Number(integerArgument(args, ++i))
+      if (count !== 0) operation.setTags(tagList(tagArguments(args, i + 1, count)))
+      i += count
     } else if (args.is(i, 'GET')) {
       operation.flags |= WANT_OLD
     } else if (args.is(i, 'KEEPTTL') && unit === null) {
@@ -100,6 +108,7 @@ export function answerSet(reply: ReplyWriter, outcome: Outcome, args: Arguments)
       return
     }
     if (args.is(i, 'NX')) refused = outcome.existed
+    else if (args.is(i, 'TAGS')) i += 1 + Number(integerArgument(args, i + 1))
     else if (args.is(i, 'XX')) refused = !outcome.existed
     else if (args.is(i, 'IFEQ') || args.is(i, 'IFVERSION') || args.is(i, 'IFLEASE')) {
       refused = !outcome.written

@@ -107,6 +107,35 @@ test('INVALIDATE deletes the keys with a prefix, and counts them with DRYRUN', (
   for (const prefix of ['', 'x'.repeat(255)]) assert.match(speaker.say('INVALIDATE', 'PREFIX', prefix), /^-ERR the prefix/)
 })
 
+test('INVALIDATE TAG deletes the keys with any of the tags', () => {
+  const speaker = new Speaker()
+  const say = (line: string): string => speaker.say(...line.split(' '))
+  for (const line of ['SET a 1 TAGS 2 x y EX 9', 'SETJSON b 1 TAGS 1 y', 'SET c 1 TAGS 2 GET XX', 'SET d 1 TAGS 0'])
+    assert.is(say(line), '+OK\r\n', line)
+  assert.is(say('INVALIDATE DRYRUN TAG x y'), ':2\r\n')
+  assert.is(say('INVALIDATE TAG x GET'), '+OK\r\n')
+  assert.is(say('KEYS *'), array('b', 'd'))
+  for (let i = 0; i < 3; i++) {
+    assert.is(say('SET a 2 NX TAGS 1 x'), '+OK\r\n')
+    assert.is(say('GET a'), '$1\r\n2\r\n', 'in the same millisecond')
+    say('INVALIDATE TAG x')
+  }
+  for (const tags of ['', ' 2 x', ' -1', ' x', ' 1 ', ` 1 ${'x'.repeat(256)}`, ` 65${' x'.repeat(65)}`, ' 1 x TAGS 1 y'])
+    assert.match(say(`SET e 1 TAGS${tags}`), /^-ERR /, tags)
+  assert.match(say('INVALIDATE DRYRUN TAG'), /^-ERR there must be 1 to 64 tags/)
+})
+
+test('commands that change a value keep its tags, and commands that replace it remove them', () => {
+  const keep = ['EXPIRE k 9', 'GETEX k EX 9', 'INCR k', 'APPEND k 12345', 'SETRANGE k 9 a', 'SETBIT k 0 1', 'RENAME k l', 'COPY k l']
+  for (const line of [...keep, 'SET k 2', 'SET k 2 KEEPTTL', 'GETSET k 2', 'MSET k 2', 'SET k 2 TAGS 1 u']) {
+    const speaker = new Speaker()
+    speaker.say('SET', 'k', '1', 'TAGS', '1', 't')
+    assert.not.match(speaker.say(...line.split(' ')), /^-/)
+    speaker.say('INVALIDATE', 'TAG', 't')
+    assert.is(speaker.say('EXISTS', 'k', 'l'), keep.includes(line) ? ':0\r\n' : ':1\r\n', line)
+  }
+})
+
 test('RANDOMKEY answers a key, and nothing when there is none', () => {
   assert.is(filled('a').say('RANDOMKEY'), '$1\r\na\r\n')
   assert.is(new Speaker().say('RANDOMKEY'), '$-1\r\n')

@@ -1,0 +1,101 @@
+/**
+ * What clients of three members on this machine see of an invalidation, in real time.
+ *
+ * `node bench/invalidation-cluster.ts [--entries 10000000] [--seconds 5]`: one of ten keys has the
+ * tag that is invalidated, and another one the prefix. The pause is the longest PING at any member
+ * until all copies are removed. At the end, 50 callers invalidate different tags for some seconds.
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { parseArgs } from 'node:util'
+import { Processes, until } from '../test/support/processes.ts'
+import { encodeCommand, RawClient } from '../test/support/raw-resp.ts'
+
+const BATCH = 1000
+const CALLERS = 50
+const VALUE = 'v'.repeat(20)
+const OK = 0x2b
+
+const { values: options } = parseArgs({
+  options: { entries: { type: 'string', default: '10000000' }, seconds: { type: 'string', default: '5' } },
+})
+const entries = Math.ceil(Number(options.entries) / BATCH) * BATCH
+const processes = new Processes(['a', 'b', 'c'], { 'max-memory-bytes': entries * 120 + 2 ** 27 })
+const clients: RawClient[] = []
+
+async function connect(member: number): Promise<RawClient> {
+  const client = await RawClient.connect({ host: '127.0.0.1', port: [...processes.members.values()][member % 3]?.respPort ?? 0 })
+  clients.push(client)
+  return client
+}
+
+/** Returns the time until the last reply in ms. Rejects after an error. */
+async function send(client: RawClient, commands: readonly string[][]): Promise<number> {
+  const begunMs = performance.now()
+  const replies = await client.exchange([Buffer.concat(commands.map((words) => encodeCommand(words)))], commands.length)
+  const refused = replies.find((reply) => reply[0] !== OK)
+  if (refused !== undefined) throw new Error(String(refused))
+  return performance.now() - begunMs
+}
+
+function setOf(i: number): string[] {
+  return i % 10 === 0 ? ['SET', `page:${i}`, VALUE, 'TAGS', '1', 'product:881'] : ['SET', `user:${i % 10}:${i}`, VALUE]
+}
+
+/** The entries of all members, with those of replicas. */
+async function storedEntries(): Promise<number> {
+  let sum = 0
+  for (const { adminUrl } of processes.members.values())
+    sum += Number(/^jackdaw_entries\b\S* (\d+)/m.exec(await (await fetch(`${adminUrl}/metrics`)).text())?.[1])
+  return sum
+}
+
+async function measure(command: string[]): Promise<Record<string, number>> {
+  const left = (await storedEntries()) - (2 * entries) / 10
+  const caller = await connect(0)
+  let longestMs = 0
+  let isOver = false
+  const probes = [0, 1, 2].map(async (member) => {
+    for (const client = await connect(member); !isOver; await sleep(2)) {
+      const ms = await send(client, [['PING']])
+      longestMs = Math.max(longestMs, ms)
+    }
+  })
+  const begunMs = performance.now()
+  const answerMs = await send(caller, [command])
+  while ((await storedEntries()) > left) await sleep(250)
+  const removalMs = performance.now() - begunMs
+  isOver = true
+  await Promise.all(probes)
+  return { 'invisible, ms': Math.round(answerMs), 'removed, ms': Math.round(removalMs), 'longest pause, ms': Math.round(longestMs) }
+}
+
+/** Only the invalidations that the members accept count. */
+async function tagsPerSecond(seconds: number): Promise<number> {
+  const endMs = performance.now() + 1000 * seconds
+  let sent = 0
+  let accepted = 0
+  const invalidate = async (_: unknown, caller: number): Promise<void> => {
+    for (const client = await connect(caller); performance.now() < endMs; ) {
+      const [reply] = await client.exchange([encodeCommand(['INVALIDATE', 'TAG', `other:${sent++}`])], 1)
+      if (reply?.[0] === OK) accepted++
+    }
+  }
+  await Promise.all(Array.from({ length: CALLERS }, invalidate))
+  return Math.round(accepted / seconds)
+}
+
+try {
+  await processes.startAll()
+  let next = 0
+  const fill = async (member: number): Promise<void> => {
+    const nextBatch = (): string[][] => Array.from({ length: BATCH }, () => setOf(next++))
+    for (const client = await connect(member); next < entries; ) await send(client, nextBatch())
+  }
+  await Promise.all([0, 1, 2].map(fill))
+  await until(async () => (await storedEntries()) === 2 * entries, 120_000, 'two copies of each entry')
+  console.table({ tag: await measure(['INVALIDATE', 'TAG', 'product:881']), prefix: await measure(['INVALIDATE', 'PREFIX', 'user:1:']) })
+  console.log(`${await tagsPerSecond(Number(options.seconds))} different tags invalidated per second`)
+} finally {
+  for (const client of clients) client.close()
+  await processes.close()
+}

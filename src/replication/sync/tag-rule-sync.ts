@@ -1,0 +1,87 @@
+/**
+ * Tag rule sync: passes the rules for tags on to members that INVALIDATE did not reach.
+ *
+ * There are too many of these rules for the routing table. Each member therefore sends each other
+ * one the rules that this process has not confirmed: regularly, and first of all on a new
+ * connection.
+ *
+ * Observers of changes hear of each key when the store applies a rule to it. If the store needs
+ * longer than `TAG_RULES_MS` for that, they get a reset.
+ */
+import { ByteReader, ByteWriter, NO_BYTES } from '../../lib/bytes.ts'
+import { decodeTagRules, encodeTagRules } from '../../lib/tags.ts'
+import type { Context } from '../core/context.ts'
+import { KIND_TAG_RULES } from '../core/messages.ts'
+import type { PeerIdentity } from '../core/peers.ts'
+import { CALL_TIMEOUT_MS, TAG_RULES_MS, TAG_RULES_PER_CALL } from '../options.ts'
+
+/** What one process of a member was sent. */
+interface Progress {
+  readonly generation: number
+  /** The process has the rules up to this number. */
+  confirmed: number
+  openCalls: number
+}
+
+export class TagRuleSync {
+  readonly #context: Context
+  readonly #peers = new Map<string, Progress>()
+  #lastRoundMs = 0
+  /** The number of the last rule at the previous round, and at the last reset of the observers. */
+  #due = 0
+  #reset = 0
+
+  constructor(context: Context) {
+    this.#context = context
+    const { calls, hybrid, store } = context
+    calls.onOpen((peer) => this.#send(peer))
+    calls.handle(KIND_TAG_RULES, (_from, body, respond) => {
+      store.invalidateTags(decodeTagRules(new ByteReader(body)), hybrid.physicalMs())
+      respond?.(NO_BYTES)
+    })
+  }
+
+  tick(nowMs: number): void {
+    const { changes, self, store, view } = this.#context
+    const { applied, last } = store.tagRules
+    if (last === 0 || nowMs - this.#lastRoundMs < TAG_RULES_MS) return
+    this.#lastRoundMs = nowMs
+    if (this.#due > Math.max(applied, this.#reset)) {
+      this.#reset = last
+      changes.reportReset()
+    }
+    this.#due = last
+    for (const peer of view().present()) if (peer.name !== self().name && this.#progressOf(peer).openCalls === 0) this.#send(peer)
+  }
+
+  forget(name: string): void {
+    this.#peers.delete(name)
+  }
+
+  #progressOf({ name, generation }: PeerIdentity): Progress {
+    const known = this.#peers.get(name)
+    if (known?.generation === generation) return known
+    const progress = { generation, confirmed: 0, openCalls: 0 }
+    this.#peers.set(name, progress)
+    return progress
+  }
+
+  #send(peer: PeerIdentity): void {
+    const { relayedCalls, store } = this.#context
+    const progress = this.#progressOf(peer)
+    let hasFailed = false
+    for (let sent = progress.confirmed; !hasFailed; ) {
+      const from = sent
+      const rules = store.tagRules.after(from, TAG_RULES_PER_CALL)
+      const to = rules.at(-1)?.number
+      if (to === undefined) return
+      sent = to
+      progress.openCalls++
+      relayedCalls.call(peer.name, KIND_TAG_RULES, encodeTagRules(new ByteWriter(256), rules).toBuffer(), CALL_TIMEOUT_MS, (failure) => {
+        progress.openCalls--
+        if (failure !== null) hasFailed = true
+        else if (progress.confirmed === from) progress.confirmed = to
+      })
+    }
+  }
+}

@@ -1,0 +1,97 @@
+/** Tags with all protocols, the client and the command line. */
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { JackdawClient } from '../../src/client/index.ts'
+import { jackdaw } from '../cli/command-line.ts'
+import { httpServer } from '../gateway/http/http-server.ts'
+import { localCache } from '../support/local-cache.ts'
+import { respClient } from '../support/resp-server.ts'
+
+const test = suite('integration: tags')
+
+interface Scene {
+  readonly client: JackdawClient
+  /** Returns the exit code and the output. */
+  readonly cli: (...args: string[]) => Promise<string>
+  /** Returns the status and the body. */
+  readonly post: (path: string, body?: string, tags?: string) => Promise<string>
+  readonly keys: () => Promise<string[]>
+}
+
+async function scene(run: (scene: Scene) => Promise<void>): Promise<void> {
+  const { cache } = localCache()
+  const [http, resp] = [httpServer({ cache }), respClient({ cache })]
+  const url = `http://127.0.0.1:${await http.listen('127.0.0.1', 0)}`
+  const addresses = `127.0.0.1:${await resp.listen('127.0.0.1', 0)}`
+  const client = new JackdawClient({ addresses: [addresses], connectTimeoutMs: 60_000, requestTimeoutMs: 60_000 })
+  try {
+    await run({
+      client,
+      cli: (...args) => jackdaw(args, { addresses }).then(({ code, stdout }) => `${code} ${stdout}`.trim()),
+      post: async (path, body = '', tags = '') => {
+        const headers = { 'content-type': 'application/json', 'cache-tag': Buffer.from(tags).toString('latin1') }
+        const response = await fetch(url + path, { method: 'POST', headers, body })
+        return `${response.status} ${await response.text()}`.trim()
+      },
+      keys: () => Array.fromAsync(client.search()),
+    })
+  } finally {
+    client.destroy()
+    await http.close(0)
+    await resp.close(0)
+  }
+}
+
+test('HTTP takes tags from Cache-Tag, and invalidates them', () =>
+  scene(async ({ post, keys }) => {
+    await post('/set', '{"a":1,"b":2}', 'x,, voilà ')
+    await post('/v1/c', '3', 'y')
+    await post('/keys', '{"key":"d","value":4}', 'y, z')
+    await post('/v1/e', '5')
+    assert.is(await post('/invalidate?tags=voilà,y&dryrun=true'), '200 {"keys":4}')
+    assert.is(await post('/invalidate?tags=voilà,z'), '204')
+    assert.match(await post('/v1/f', '6', 'x'.repeat(256)), /^400 .*tag_invalid/)
+    assert.match(await post('/invalidate?tags='), /^400 .*tag_invalid/)
+    assert.match(await post('/invalidate?tags=y&prefix=e'), /^400 .*query_invalid/)
+    assert.equal(await keys(), ['c', 'e'])
+  }))
+
+test('each write of the client takes tags', () =>
+  scene(async ({ client, keys }) => {
+    const options = { tags: ['t'] }
+    await client.set('a', '1', options)
+    await client.setJson('b', 1, options)
+    await client.setMany([['c', '1']], options)
+    await client.updateJson('d', () => 1, options)
+    await client.set('other', '1', { tags: [] })
+    await client.invalidateTags(['t'])
+    assert.equal(await keys(), ['other'])
+    await client.invalidatePrefix('o')
+    assert.equal(await keys(), [])
+    assert.instance(await client.invalidateTags('t' as never).catch((error: unknown) => error), TypeError)
+  }))
+
+test('the command line sets and invalidates tags, and a backup keeps them', () =>
+  scene(async ({ client, cli, keys }) => {
+    const folder = await mkdtemp(join(tmpdir(), 'jackdaw-tags-'))
+    try {
+      await cli('set', 'a', '1', '--tags', 'x', 'y')
+      await client.setJson('b', 1, { tags: [Buffer.of(0xff)] })
+      await cli('export', join(folder, 'dump'))
+      await client.flush()
+      await cli('import', join(folder, 'dump'))
+      assert.is(await cli('invalidate', '--tags', 'y', '--dry-run'), '0 1')
+      assert.is(await cli('invalidate', 'b', '--tags', 'y'), '2')
+      assert.is(await cli('invalidate', '--tags', 'y'), '0')
+      assert.equal(await keys(), ['b'])
+      await client.invalidateTags([Buffer.of(0xff)])
+      assert.equal(await keys(), [])
+    } finally {
+      await rm(folder, { recursive: true })
+    }
+  }))
+
+test.run()
