@@ -130,10 +130,12 @@ export class PurgeWatermarks {
 
   /**
    * An invalidation rule ends like a tombstone in every slot. Not in a minority partition, because
-   * the other members may not have the rule.
+   * the other members may not have the rule. Not before all slots have had an owner either: after
+   * a start from disk, no copy is in sync, and all would discard their older entries.
    */
   #forgetRules(): void {
-    const { hybrid, store, view, watermarks } = this.#context
+    const { hybrid, store, table, view, watermarks } = this.#context
+    for (let slot = 0; slot < SLOT_COUNT; slot++) if (table.term(slot) === null) return
     const forgotten = view().quorum() === 'most' ? store.forgetRules(hybrid.physicalMs()) : null
     if (forgotten !== null) for (let slot = 0; slot < SLOT_COUNT; slot++) watermarks.raise(slot, forgotten)
   }

@@ -5,7 +5,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { HybridClock } from '../../../src/lib/hybrid-clock.ts'
-import { slotOf } from '../../../src/lib/slot.ts'
+import { slotOf, SLOT_COUNT } from '../../../src/lib/slot.ts'
 import { ClusterView } from '../../../src/placement/index.ts'
 import type { PeerIdentity } from '../../../src/replication/core/peers.ts'
 import { SlotTable } from '../../../src/replication/core/slot-table.ts'
@@ -176,6 +176,7 @@ test('an old invalidation rule becomes the purge watermark of all slots, where t
   const scene = new Scene()
   const ms = scene.hybrid.physicalMs()
   scene.store.invalidate({ scope: 'prefix', prefix: Buffer.from('user:'), ms, counter: 0 }, ms)
+  for (let slot = 0; slot < SLOT_COUNT; slot++) scene.table.adopt(slot, term('other', 1))
   scene.clock.advance(890_000)
   scene.review(1, true)
   assert.is([...scene.store.rules].length, 1, 'it is not old enough')
@@ -186,6 +187,16 @@ test('an old invalidation rule becomes the purge watermark of all slots, where t
   scene.present = ['me', 'other']
   scene.review(1, true)
   assert.equal([[...scene.store.rules], scene.known.of(SLOT), scene.known.of(0)], [[], { ms, counter: 0 }, { ms, counter: 0 }])
+})
+
+test('an old rule from the disk does not make a member discard the other entries from there', () => {
+  const scene = new Scene()
+  const ms = scene.hybrid.physicalMs()
+  scene.store.apply(entry(KEY, 'v', ms - 1, 0, 'other'), 0)
+  scene.store.invalidate({ scope: 'prefix', prefix: Buffer.from('user:'), ms, counter: 0 }, ms)
+  scene.clock.advance(1_000_000)
+  scene.review(1, true).watermarks.beforeTakeover(SLOT)
+  assert.is(scene.store.slotEntries(SLOT), 1)
 })
 
 test.run()
