@@ -1,10 +1,12 @@
 /** The databases of Redis: each has keys of its own. */
+
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Cache, SlotPage } from '../../src/cache/cache.ts'
 import { IF_ABSENT, OPERATION_COPY, OPERATION_RENAME } from '../../src/cache/operation.ts'
 import { slotOf, slotOfClientKey } from '../../src/lib/slot.ts'
 import { clientKey, databaseOf, storedKey } from '../../src/lib/stored-key.ts'
+import { tagList } from '../../src/lib/tags.ts'
 import { ask, askTransaction, deleteOf, getOf, operationOf, setOf } from '../support/operations.ts'
 import { CacheCluster, NAMES } from './cache-cluster.ts'
 
@@ -138,6 +140,25 @@ test('an invalidation concerns the keys with the prefix in one database', () => 
   assert.equal([...counts(), scene.get(0, 'cart:1')], [0, 0, 'v'])
   scene.set(1, 'user:2', 'later')
   assert.is(scene.get(1, 'user:2'), 'later')
+})
+
+test('tags belong to one database, and follow a key that is renamed to another member', () => {
+  const scene = new Scene()
+  const tags = [Buffer.from('t')]
+  const counts = (): unknown[] => [0, 1].map((index) => scene.cluster.wait((done) => scene.database(index).count({ tags }, done)))
+  for (let i = 0; i < 20; i++) {
+    for (const operation of [
+      setOf(`k${i}`, 'v').setTags(tagList(tags)),
+      operationOf(OPERATION_RENAME, `k${i}`).setValue(Buffer.from(`new${i}`)),
+    ]) {
+      const asked = ask(scene.database(i % 2), operation)
+      scene.cluster.clock.advance(100)
+      assert.is(asked.state, 'done')
+    }
+  }
+  assert.equal(counts(), [10, 10])
+  scene.cluster.wait((done) => scene.database(1).invalidate({ tags }, done))
+  assert.equal([...counts(), scene.get(0, 'new0'), scene.get(1, 'new1')], [10, 0, 'v', undefined])
 })
 
 test('a key is moved and copied to another database', () => {

@@ -4,16 +4,19 @@
  * harm.
  */
 // deadline: 240 s
+
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { FEATURE_LEVEL } from '../../src/lib/protocol.ts'
 import { SLOT_COUNT } from '../../src/lib/slot.ts'
+import { tagList } from '../../src/lib/tags.ts'
 import type { Cluster } from '../support/cluster.ts'
 import { previousRelease } from './chaos/rewrites.ts'
 
 const previous = await previousRelease(SLOT_COUNT)
 const { cluster, get, set } = await import('../support/cluster.ts')
 const { Workload } = await import('../support/workload.ts')
+const { ask, setOf } = await import('../support/operations.ts')
 
 const test = suite('simulation: feature level')
 
@@ -58,6 +61,8 @@ for (const seed of [1, 2]) {
     update(run, updated, 1)
     run.clock.advance(10_000)
     assert.equal(levels(run), [0, 0, 0])
+    const tagged = setOf('k', 'v').setTags(tagList([Buffer.from('t')]))
+    assert.is(ask(run.life('jackdaw-2').node.cache, tagged).state, 'TRY_AGAIN', 'the old member could not read tags')
     assert.ok(ranges(run) > 10_000, `${ranges(run)} ranges before`)
     update(run, updated, 0)
     run.clock.advance(15_000)

@@ -258,7 +258,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   'tags-not-replicated': {
     consequence: 'replicas get entries without their tags, and serve invalidated values after a failover',
     rewrites: [{ file: 'lib/entry-codec.ts', find: 'withTags && entry.tagsLength > 0', replace: 'false' }],
-    seed: 3,
+    seed: 83,
   },
   'silence-ignored': {
     consequence: 'clients keep old values for as long as a member that is cut off cannot report its changes',
