@@ -177,7 +177,7 @@ export class JackdawClient {
    */
   async invalidateTags(tags: readonly Key[], options: CallOptions = {}): Promise<void> {
     const command = ['INVALIDATE', 'TAG', ...checkTags(tags)]
-    await this.#loads.endedBy(null, () => this.#sender.one(command, { effect: 'repeatable' }, options))
+    await this.#loads.endedBy({ tags }, () => this.#sender.one(command, { effect: 'repeatable' }, options))
   }
 
   /** Same as `invalidateTags`, for the keys with a prefix of 1 to 254 bytes. */

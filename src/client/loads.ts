@@ -8,15 +8,15 @@
 import { type Clock, MAX_TIMER_MS } from './clock.ts'
 import { JackdawError } from './errors.ts'
 import type { NearCache } from './near-cache.ts'
-import { checkObject, checkWhole, expiryWords, refuseUnknown } from './options.ts'
+import { checkObject, checkWhole, expiryWords, refuseUnknown, tagWords } from './options.ts'
 import { arrayOf, bytesOrNull, entryOrNull, type StoredEntry } from './reply-shape.ts'
 import type { Reply } from './resp.ts'
-import type { Command, Sender, TtlOptions } from './sender.ts'
+import type { Command, Sender, WriteOptions } from './sender.ts'
 import { idOf, SingleFlight, untilAborted } from './single-flight.ts'
 
 type Key = string | Uint8Array
 
-export interface LoadOptions extends TtlOptions {
+export interface LoadOptions extends WriteOptions {
   /**
    * If the value expires within this time, `getOrSet` returns it and loads a new one in the
    * background. Must be less than `ttlMs`. Default 0: no early load.
@@ -85,18 +85,29 @@ export class Loads {
 
   /** `name`: the command that stores the value. */
   async getOrSet(key: Key, compute: () => Promise<Buffer>, options: JsonLoadOptions, name: 'SET' | 'SETJSON'): Promise<Buffer> {
-    const { ttlMs, missingTtlMs, refreshMs = 0, leaseMs = 0, waitMs = 2 * leaseMs, timeoutMs, signal, ...unknown } = checkObject(options)
+    const {
+      ttlMs,
+      tags,
+      missingTtlMs,
+      refreshMs = 0,
+      leaseMs = 0,
+      waitMs = 2 * leaseMs,
+      timeoutMs,
+      signal,
+      ...unknown
+    } = checkObject(options)
     refuseUnknown(unknown)
     checkWhole('refreshMs', refreshMs, 0, Math.max(0, (ttlMs ?? 0) - 1))
     checkWhole('leaseMs', leaseMs, 0, MAX_LEASE_MS)
     checkWhole('waitMs', waitMs, 0, leaseMs === 0 ? 0 : MAX_TIMER_MS)
     if (missingTtlMs !== undefined && name === 'SET') throw new TypeError('missingTtlMs needs JSON values')
     const [expiry, missingExpiry] = [expiryWords(ttlMs), expiryWords(missingTtlMs)]
+    const tagged = tagWords(tags)
     const isMissing = (value: Buffer): boolean => missingTtlMs !== undefined && value.equals(NULL)
-    const command = (value: Buffer): Command => [name, key, value, ...(isMissing(value) ? missingExpiry : expiry)]
+    const command = (value: Buffer): Command => [name, key, value, ...(isMissing(value) ? missingExpiry : expiry), ...tagged]
     const load: Load = { key, compute, command, leaseMs, waitMs, timeoutMs }
     const id = idOf(key)
-    const flight = this.#flights.fly(id, async (written) => {
+    const fetch = async (written: AbortSignal): Promise<Buffer> => {
       const found = await this.#lookUp(key, refreshMs > 0, timeoutMs).catch(noError)
       if (found === undefined) this.#failedLookUps++
       if (found === null && leaseMs > 0) return this.#fillOrWait(load, written)
@@ -104,10 +115,10 @@ export class Loads {
       if (!found) return this.#fill(load, ['NX'], written)
       // An error of the source has no effect before the value expires.
       if (found.ttlMs < refreshMs && !isMissing(found.value))
-        this.#refreshes.fly(id, (signal) => this.#refresh(load, refreshMs, found.version, signal)).catch(() => {})
+        this.#refreshes.fly(id, (signal) => this.#refresh(load, refreshMs, found.version, signal), tags).catch(() => {})
       return found.value
-    })
-    return untilAborted(flight, signal)
+    }
+    return untilAborted(this.#flights.fly(id, fetch, tags), signal)
   }
 
   /** Asks again after pauses, because `WAIT` would delay all other calls on the connection. */
@@ -173,18 +184,20 @@ export class Loads {
   }
 
   /**
-   * Runs a write of `keys`, or of all keys if `keys` is `null`. It ends current loads, because they
-   * may return the replaced value.
+   * Runs a write of `keys`, of those with some tags, or of all keys if `keys` is `null`. It ends
+   * current loads, because they may return the replaced value.
    */
-  async endedBy<T>(keys: readonly Key[] | null, write: () => Promise<T>): Promise<T> {
+  async endedBy<T>(keys: readonly Key[] | { readonly tags: readonly Key[] } | null, write: () => Promise<T>): Promise<T> {
     const end = (): void => {
       if (this.#near !== null) {
-        if (keys === null) this.#near.drop(null)
+        // The near cache does not know the tags of its values.
+        if (keys === null || 'tags' in keys) this.#near.drop(null)
         else for (const key of keys) this.#near.drop(key)
       }
       for (const flights of [this.#flights, this.#refreshes]) {
         if (flights.size === 0) continue
         if (keys === null) flights.endAll()
+        else if ('tags' in keys) flights.endTagged(keys.tags.map(idOf))
         else for (const key of keys) flights.end(idOf(key))
       }
     }

@@ -15,6 +15,7 @@ export function idOf(key: string | Uint8Array): string {
 interface Flight<T> {
   readonly promise: Promise<T>
   readonly written: AbortController
+  readonly tags: readonly (string | Uint8Array)[]
 }
 
 export class SingleFlight<T> {
@@ -22,16 +23,16 @@ export class SingleFlight<T> {
 
   /**
    * Calls `fetch` unless a load of `key` is already shared. The signal is triggered when the key is
-   * written.
+   * written, or one of the tags is invalidated.
    */
-  fly(key: string, fetch: (written: AbortSignal) => Promise<T>): Promise<T> {
+  fly(key: string, fetch: (written: AbortSignal) => Promise<T>, tags: Flight<T>['tags'] = []): Promise<T> {
     const underway = this.#flights.get(key)
     if (underway !== undefined) return underway.promise
     const written = new AbortController()
     const promise = fetch(written.signal).finally(() => {
       if (!written.signal.aborted) this.#flights.delete(key)
     })
-    this.#flights.set(key, { promise, written })
+    this.#flights.set(key, { promise, written, tags })
     return promise
   }
 
@@ -39,6 +40,11 @@ export class SingleFlight<T> {
   end(key: string): void {
     this.#flights.get(key)?.written.abort()
     this.#flights.delete(key)
+  }
+
+  /** Ends the loads with any of these tags, as `idOf` returns them. */
+  endTagged(ids: readonly string[]): void {
+    for (const [key, { tags }] of this.#flights) if (tags.some((tag) => ids.includes(idOf(tag)))) this.end(key)
   }
 
   endAll(): void {

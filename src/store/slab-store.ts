@@ -19,7 +19,6 @@
  * stamp.
  */
 
-import { type TagRule } from '../lib/tags.ts'
 import assert from 'node:assert/strict'
 import { NO_BYTES } from '../lib/bytes.ts'
 import type { Delta } from '../lib/delta.ts'
@@ -31,6 +30,7 @@ import type { RequestBatch } from '../lib/request-batch.ts'
 import { slotOf } from '../lib/slot.ts'
 import type { StoreLog } from '../lib/store-log.ts'
 import { DATABASES, LEASES } from '../lib/stored-key.ts'
+import type { TagRule } from '../lib/tags.ts'
 import type { Stamp, Version } from '../lib/version.ts'
 import { EvictionRanking } from './eviction/eviction-policy.ts'
 import { Evictor } from './eviction/evictor.ts'

@@ -3,10 +3,12 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Cache, SlotPage } from '../../src/cache/cache.ts'
-import { IF_ABSENT, OPERATION_COPY, OPERATION_RENAME } from '../../src/cache/operation.ts'
+import { EXPIRY_IN, IF_ABSENT, IF_LEASE, OPERATION_COPY, OPERATION_LEASE, OPERATION_RENAME } from '../../src/cache/operation.ts'
 import { slotOf, slotOfClientKey } from '../../src/lib/slot.ts'
 import { clientKey, databaseOf, storedKey } from '../../src/lib/stored-key.ts'
 import { tagList } from '../../src/lib/tags.ts'
+import { FakeClock } from '../support/fake-clock.ts'
+import { localCache } from '../support/local-cache.ts'
 import { ask, askTransaction, deleteOf, getOf, operationOf, setOf } from '../support/operations.ts'
 import { CacheCluster, NAMES } from './cache-cluster.ts'
 
@@ -159,6 +161,18 @@ test('tags belong to one database, and follow a key that is renamed to another m
   assert.equal(counts(), [10, 10])
   scene.cluster.wait((done) => scene.database(1).invalidate({ tags }, done))
   assert.equal([...counts(), scene.get(0, 'new0'), scene.get(1, 'new1')], [10, 0, 'v', undefined])
+})
+
+test('an invalidated tag does not cover a lease that follows in the same millisecond', () => {
+  const { cache } = localCache({ clock: new FakeClock() })
+  const tags = [Buffer.from('t')]
+  const fill = setOf('k', 'v', { condition: IF_LEASE }).setTags(tagList(tags))
+  cache.invalidate({ tags }, (error) => assert.is(error, null))
+  cache.execute(operationOf(OPERATION_LEASE, 'k').setExpiry(EXPIRY_IN, 1000), (_error, token) => {
+    if (token !== null) fill.setVersion(token.ms, token.counter, token.writer)
+  })
+  ask(cache, fill)
+  assert.is(ask(cache, getOf('k')).told?.entry?.value, 'v')
 })
 
 test('a key is moved and copied to another database', () => {

@@ -66,12 +66,26 @@ test('each write of the client takes tags', () =>
     await client.setJson('b', 1, options)
     await client.setMany([['c', '1']], options)
     await client.updateJson('d', () => 1, options)
+    await client.getOrSet('e', () => '1', options)
     await client.set('other', '1', { tags: [] })
     await client.invalidateTags(['t'])
     assert.equal(await keys(), ['other'])
     await client.invalidatePrefix('o')
     assert.equal(await keys(), [])
     assert.instance(await client.invalidateTags('t' as never).catch((error: unknown) => error), TypeError)
+  }))
+
+test('a load is not stored if the client invalidates one of its tags meanwhile', () =>
+  scene(async ({ client, keys }) => {
+    const load = (): Promise<string> => client.invalidateTags(['a']).then(() => 'v')
+    for (const key of ['a', 'b']) await client.getOrSet(key, load, { tags: [key] })
+    assert.equal(await keys(), ['b'])
+  }))
+
+test('under a lease, the same holds for an invalidation by any client', () =>
+  scene(async ({ client, post, keys }) => {
+    for (const key of ['a', 'b']) await client.getOrSet(key, () => post('/invalidate?tags=a'), { tags: [key], leaseMs: 300_000 })
+    assert.equal(await keys(), ['b'])
   }))
 
 test('the command line sets and invalidates tags, and a backup keeps them', () =>

@@ -45,8 +45,8 @@ import {
 } from '../../lib/key-event.ts'
 import { addFloat, addInteger } from '../../lib/numbers.ts'
 import { slotOf } from '../../lib/slot.ts'
-import { laterStamp, type Stamp, type Version } from '../../lib/version.ts'
 import { setTagStamp } from '../../lib/tags.ts'
+import { laterStamp, type Stamp, type Version } from '../../lib/version.ts'
 import type { Store } from '../../store/index.ts'
 import {
   ALWAYS,
@@ -688,8 +688,12 @@ export class Operations {
     return result.versionOf(entry)
   }
 
-  /** New tags are above their rules, unless the write has waited since before one of them. */
+  /** New tags are above their rules, unless the write or its lease is older than one of them. */
   #stampTags(entry: Entry): void {
+    if (this.#token !== null) {
+      setTagStamp(entry, this.#token)
+      return
+    }
     const stamp = { ms: this.#versionMs === 0 ? this.#nowMs : this.#versionMs, counter: 0 }
     const rule = this.#store.tagRules.latest(entry)
     const isLate = rule !== null && this.#versionMs !== 0 && rule.ms > this.#versionMs + this.#hybrid.skewMs + FLUSH_MARGIN_MS

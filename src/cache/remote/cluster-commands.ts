@@ -111,7 +111,7 @@ export class ClusterCommands {
       respond?.(Buffer.of(ANSWER_DONE))
     })
     calls.handle(KIND_INVALIDATE_TAGS, (_from, body, respond) => {
-      context.store.invalidateTags(decodeTagRules(new ByteReader(body)), context.hybrid.physicalMs())
+      this.#invalidateTagsHere(body)
       respond?.(Buffer.of(ANSWER_DONE))
     })
     calls.handle(KIND_WAIT, (_from, body, respond) => {
@@ -196,10 +196,19 @@ export class ClusterCommands {
         const aheadMs = hybrid.physicalMs() + FLUSH_MARGIN_MS
         const { ms, counter } = unreached.size > 0 && aheadMs > latest.ms ? { ms: aheadMs, counter: 0 } : latest
         const rules = hashes.map((hash) => ({ ms, counter, hash }))
-        store.invalidateTags(rules, hybrid.physicalMs())
-        this.#tellOthers(KIND_INVALIDATE_TAGS, encodeTagRules(new ByteWriter(64), rules).toBuffer(), unreached, done)
+        const body = encodeTagRules(encodeStamp(new ByteWriter(64), latest), rules).toBuffer()
+        this.#invalidateTagsHere(body)
+        this.#tellOthers(KIND_INVALIDATE_TAGS, body, unreached, done)
       },
     )
+  }
+
+  #invalidateTagsHere(body: Buffer): void {
+    const { hybrid, store } = this.#context
+    const reader = new ByteReader(body)
+    // The clocks of all members, without the margin. The rules must not cover later leases.
+    hybrid.observe(decodeStamp(reader))
+    store.invalidateTags(decodeTagRules(reader), hybrid.physicalMs())
   }
 
   /** Reads all keys with the prefix. */

@@ -16,8 +16,8 @@ import {
   Operation,
 } from '../../cache/operation.ts'
 import { CacheError } from '../../lib/errors.ts'
-import type { KeyWatches } from '../key-watches.ts'
 import { tagList } from '../../lib/tags.ts'
+import type { KeyWatches } from '../key-watches.ts'
 import { deleteInParallel, executeInParallel } from '../parallel-operations.ts'
 import { keyNotFound, type UserCache } from '../user-cache.ts'
 import {

@@ -5,7 +5,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { HybridClock } from '../../../src/lib/hybrid-clock.ts'
-import { slotOf, SLOT_COUNT } from '../../../src/lib/slot.ts'
+import { SLOT_COUNT, slotOf } from '../../../src/lib/slot.ts'
 import { ClusterView } from '../../../src/placement/index.ts'
 import type { PeerIdentity } from '../../../src/replication/core/peers.ts'
 import { SlotTable } from '../../../src/replication/core/slot-table.ts'

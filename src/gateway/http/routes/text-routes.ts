@@ -5,7 +5,6 @@
  * entity-tag.ts), so clients can make conditional reads and writes.
  */
 
-import { NO_BYTES } from '../../../lib/bytes.ts'
 import { isUtf8 } from 'node:buffer'
 import type { FlushResult } from '../../../cache/cache.ts'
 import {
@@ -18,6 +17,7 @@ import {
   OPERATION_SET,
   Operation,
 } from '../../../cache/operation.ts'
+import { NO_BYTES } from '../../../lib/bytes.ts'
 import { type Entry, NEVER, VALUE_JSON } from '../../../lib/entry.ts'
 import { CacheError } from '../../../lib/errors.ts'
 import { formatVersion } from '../../../lib/version.ts'
