@@ -16,15 +16,17 @@ import type { Clock, Timer } from './lib/clock.ts'
 import type { TimeStats } from './lib/cluster-time.ts'
 import { type Entry, NEVER } from './lib/entry.ts'
 import { HybridClock } from './lib/hybrid-clock.ts'
+import type { KeySampler } from './lib/key-sampler.ts'
 import type { Logger } from './lib/logger.ts'
 import { FEATURE_LEVEL, PROTOCOL_MAX, PROTOCOL_MIN } from './lib/protocol.ts'
 import { NO_PORTS, type ProtocolPorts } from './lib/protocol-ports.ts'
 import type { Random } from './lib/random.ts'
 import { databaseOf, LEASES } from './lib/stored-key.ts'
+import { slotOf } from './lib/slot.ts'
 import type { Member, MembershipEvents, MembershipStats, OwnIdentity, Swim } from './membership/index.ts'
 import { ClusterView, type Presence, RingMembers } from './placement/index.ts'
 import { type PeerIdentity, Replication, type ReplicationStats, TICK_MS } from './replication/index.ts'
-import { createStore, DepartedKeys, type EvictionPolicy, Maintenance, type Store, type StoreStats } from './store/index.ts'
+import { absenceOf, createStore, DepartedKeys, type EvictionPolicy, Maintenance, type Store, type StoreStats } from './store/index.ts'
 import { StreamReach } from './stream-reach.ts'
 import { Calls, type CallsStats } from './transport/calls.ts'
 import { Links } from './transport/links.ts'
@@ -183,7 +185,8 @@ export class Node {
       replication: () => this.#replication,
       leaving: () => this.#leaving,
       ready: () => this.#ready && !this.#leaving,
-      departureOf: (key) => this.#departed.find(key),
+      departureOf: (key) =>
+        absenceOf(this.#store, this.#departed, key, this.#replication.lostMs(slotOf(key, 0, key.length)), this.#hybrid.physicalMs()),
       retire: () => this.leave(true),
       registeredChanged: () => this.#seed(),
     })
@@ -212,6 +215,8 @@ export class Node {
         evictionPolicy: options.evictionPolicy,
         tombstoneMs: options.tombstoneMs ?? TOMBSTONE_MS,
         onTagInvalidated: (entry, slot) => this.#replication.onEntryInvalidated(entry, slot),
+        reservedBytes: this.#departed.bytes,
+        onInvalidated: (entry) => this.#noteInvalidation(entry),
         onDrop: (entry, slot, reason) => {
           this.#noteDeparture(entry)
           this.#replication.onEntryDropped(entry, slot, reason === 'evicted')
@@ -389,6 +394,15 @@ export class Node {
     return this.#cache.commands.keysHere().reduce((sum, keys) => sum + keys, 0)
   }
 
+  isPrimary(slot: number): boolean {
+    return this.#replication.isPrimary(slot)
+  }
+
+  /** The keys that this member reads and writes for the clients of all members. */
+  get samplers(): Readonly<Record<'hits' | 'misses' | 'writes', KeySampler>> {
+    return { hits: this.#store.hits, misses: this.#store.misses, writes: this.#replication.writes }
+  }
+
   get evictionPolicy(): EvictionPolicy {
     return this.#evictionPolicy
   }
@@ -433,6 +447,15 @@ export class Node {
     if (!tombstone) this.#departed.add(key, keyStart, keyEnd, isExpired ? 'expired' : 'evicted', isExpired ? expiresAtMs : nowMs)
     // Tombstones of expired entries have no writer.
     else if (writer !== '') this.#departed.add(key, keyStart, keyEnd, 'deleted', ms)
+  }
+
+  /** Flushed entries get no records, which would replace all others. Their rule stays. */
+  #noteInvalidation(entry: Entry): void {
+    const { key, keyStart, keyEnd, ms } = entry
+    const { rules } = this.#store
+    if (ms <= rules.databaseMs(databaseOf(key, keyStart))) return
+    if (entry.tombstone) this.#noteDeparture(entry)
+    else this.#departed.add(key, keyStart, keyEnd, 'invalidated', rules.highest.ms)
   }
 
   #identity(): PeerIdentity {

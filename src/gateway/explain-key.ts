@@ -68,8 +68,14 @@ function textOf({ reason, ms }: Departure, nowMs: number): string {
       return `It expired ${ago}: its time to live was over. Reads do not extend it; GETEX does.`
     case 'deleted':
       return `A client deleted it ${ago}.`
+    case 'invalidated':
+      return `A client invalidated it ${ago}, together with a group of keys (INVALIDATE).`
+    case 'flushed':
+      return `A client flushed all keys ${ago} (FLUSHALL or FLUSHDB). If the key existed then, it was removed with them.`
+    case 'lost':
+      return `Its slot was lost in a failover ${ago}: the primary failed, and no replica was in sync. If the key existed then, it was lost too. More replicas prevent this.`
     case null:
-      return `There is no trace of it: no member has removed it in the last ${durationOf(Math.max(1000, nowMs - ms))}. Either it was never written, or it was removed before, or all keys were deleted together.`
+      return `There is no trace of it: no member has removed it in the last ${durationOf(Math.max(1000, nowMs - ms))}. Either it was never written, or it was removed before.`
   }
 }
 

@@ -13,6 +13,7 @@ import { type Entry, INVALIDATED } from '../lib/entry.ts'
 import type { EntryHandle } from '../lib/entry-handle.ts'
 import type { InvalidationRule } from '../lib/invalidation-rule.ts'
 import { type ChangeListener, EVENT_EVICTED, EVENT_EXPIRED, EVENT_MERGED_DELETE } from '../lib/key-event.ts'
+import { KeySampler } from '../lib/key-sampler.ts'
 import { SLOT_COUNT } from '../lib/slot.ts'
 import { SlotSet } from '../lib/slot-set.ts'
 import { ClusterView, type Term } from '../placement/index.ts'
@@ -60,6 +61,8 @@ export type ReplicationStats = ReturnType<Replication['stats']>
 export type Route = 'here' | string | null
 
 export class Replication {
+  /** The keys that this member writes as their primary. */
+  readonly writes: KeySampler = new KeySampler()
   /** For reports about the cluster. */
   readonly replicationInfo: ReplicationInfo
   readonly #context: Context
@@ -268,6 +271,7 @@ export class Replication {
    * caller sets the version.
    */
   write(entry: Entry, slot: number, place?: EntryHandle, delta?: Delta): ApplyResult {
+    this.writes.note(entry.key, entry.keyStart, entry.keyEnd)
     const result = this.#replicas.write(entry, slot, place, delta)
     if (this.#changes.isObserved && result === 'applied') this.#changes.report(entry, entry.event)
     return result
@@ -328,6 +332,11 @@ export class Replication {
   /** Only the primary removes expired entries, and tombstones once all replicas have them. */
   maySweep(slot: number, tombstone: boolean): boolean {
     return tombstone ? this.#watermarks.mayPurge(slot) : this.#table.isPrimary(slot)
+  }
+
+  /** See `LostSlots.lostMs`. */
+  lostMs(slot: number): number {
+    return this.#lostSlots.lostMs(slot)
   }
 
   isComplete(slot: number): boolean {

@@ -7,24 +7,17 @@
  * rarely have the same fingerprint, and then only the explanation is wrong.
  */
 import type { Bytes } from '../lib/bytes.ts'
+import type { Departure } from '../lib/departure.ts'
 import { HalfSipHash } from './indexes/half-sip-hash.ts'
 
-const REASONS = ['evicted', 'expired', 'deleted'] as const
-export type DepartureReason = (typeof REASONS)[number]
-
-/** The last removal of a key. */
-export interface Departure {
-  /** `null`: the key was not removed after `ms`. */
-  readonly reason: DepartureReason | null
-  /** In ms since 1970, to the second. */
-  readonly ms: number
-}
+/** The reasons that concern a single key. They fit into two bits. */
+const REASONS = ['evicted', 'expired', 'deleted', 'invalidated'] as const
 
 const BUCKET = 8
 /** Two words: the fingerprint, and the time with the reason. A bucket is one cache line. */
 const RECORD_WORDS = 2
 const BUCKET_WORDS = BUCKET * RECORD_WORDS
-/** The part of the memory limit that is used in addition to it. */
+/** The part of the memory limit that the records take. */
 const MEMORY_SHARE = 1 / 1024
 const MAX_BUCKETS = 2 ** 17
 const HASH = new HalfSipHash(1, 2)
@@ -43,8 +36,12 @@ export class DepartedKeys {
     this.#words = new Uint32Array(this.#buckets * BUCKET_WORDS)
   }
 
+  get bytes(): number {
+    return this.#words.byteLength
+  }
+
   /** Allocates nothing. */
-  add(key: Bytes, start: number, end: number, reason: DepartureReason, ms: number): void {
+  add(key: Bytes, start: number, end: number, reason: (typeof REASONS)[number], ms: number): void {
     const words = this.#words
     const hash = HASH.of(key, start, end)
     const first = this.#bucketOf(hash)

@@ -3,7 +3,8 @@ import type { Random } from '../lib/random.ts'
 import { SlabStore } from './slab-store.ts'
 import type { Store, StoreOptions } from './store.ts'
 
-export { DepartedKeys, type Departure } from './departed-keys.ts'
+export { absenceOf } from './absence.ts'
+export { DepartedKeys } from './departed-keys.ts'
 export { EVICTION_SAMPLES } from './eviction/evictor.ts'
 export { Maintenance } from './maintenance.ts'
 export type {

@@ -25,6 +25,7 @@ import type { Delta } from '../lib/delta.ts'
 import { Entry, INVALIDATED, NEVER } from '../lib/entry.ts'
 import type { EntryHandle } from '../lib/entry-handle.ts'
 import type { InvalidationRule } from '../lib/invalidation-rule.ts'
+import { KeySampler } from '../lib/key-sampler.ts'
 import type { Random } from '../lib/random.ts'
 import type { RequestBatch } from '../lib/request-batch.ts'
 import { slotOf } from '../lib/slot.ts'
@@ -85,6 +86,8 @@ const TAG_STEPS = 256
 
 export class SlabStore implements Store {
   log: StoreLog | null = null
+  readonly hits: KeySampler = new KeySampler()
+  readonly misses: KeySampler = new KeySampler()
   readonly #random: Random
   readonly #indexes: Indexes
   readonly #eviction: EvictionRanking
@@ -108,6 +111,9 @@ export class SlabStore implements Store {
   #outsider: Buffer = NO_BYTES
   #earlierOutsider: Buffer = NO_BYTES
   readonly #tombstoneMs: number
+  readonly #reservedBytes: number
+  readonly #onInvalidated: StoreOptions['onInvalidated']
+  readonly #invalidated = new Entry()
   #maxMemoryBytes: number
   /** Invalidates `EntryHandle`s. */
   #revision = 0
@@ -123,9 +129,16 @@ export class SlabStore implements Store {
     const { maxMemoryBytes } = options
     this.#random = random
     this.#onTagInvalidated = options.onTagInvalidated
+    this.#reservedBytes = options.reservedBytes ?? 0
+    this.#onInvalidated = options.onInvalidated
     this.#tombstoneMs = options.tombstoneMs
     this.#maxMemoryBytes = maxMemoryBytes
-    this.#indexes = new Indexes(arenaBytesFor(maxMemoryBytes), segmentBytesFor(maxMemoryBytes), options.tombstoneMs, random)
+    this.#indexes = new Indexes(
+      arenaBytesFor(maxMemoryBytes - this.#reservedBytes),
+      segmentBytesFor(maxMemoryBytes),
+      options.tombstoneMs,
+      random,
+    )
     this.#eviction = new EvictionRanking(options.evictionPolicy, random)
     const onDrop = (entry: Entry, slot: number, reason: DropReason): void => {
       if (reason === 'evicted') this.log?.dropped(entry)
@@ -164,10 +177,14 @@ export class SlabStore implements Store {
     const { tables, records } = this.#indexes
     const known = place !== undefined && place.revision === this.#revision
     const address = known ? place.address : tables.find(slot, this.#indexes.hashOf(key, start, end), key, start, end)
-    if (address === 0 || !this.#indexes.isVisible(address, nowMs)) return false
+    if (address === 0 || !this.#indexes.isVisible(address, nowMs)) {
+      this.misses.note(key, start, end)
+      return false
+    }
     records.setLastAccess(address, this.#eviction.onRead(records.lastAccessOf(address), nowMs))
     records.readInto(address, into)
     if (--this.#usesToSample === 0) this.#sampled(into, slot)
+    this.hits.note(into.key, into.keyStart, into.keyEnd)
     return true
   }
 
@@ -210,10 +227,14 @@ export class SlabStore implements Store {
   getAt(run: RequestBatch, i: number, nowMs: number, into: Entry): boolean {
     const { records } = this.#indexes
     const address = this.#addressAt(run, i)
-    if (address === 0 || !this.#indexes.isVisible(address, nowMs)) return false
+    if (address === 0 || !this.#indexes.isVisible(address, nowMs)) {
+      this.misses.note(run.buffer, run.keyStart[i] as number, run.keyEnd[i] as number)
+      return false
+    }
     records.setLastAccess(address, this.#eviction.onRead(records.lastAccessOf(address), nowMs))
     records.readInto(address, into)
     if (--this.#usesToSample === 0) this.#sampled(into, run.slot[i] as number)
+    this.hits.note(into.key, into.keyStart, into.keyEnd)
     return true
   }
 
@@ -465,7 +486,7 @@ export class SlabStore implements Store {
 
   setMaxMemory(bytes: number): void {
     this.#maxMemoryBytes = bytes
-    this.#indexes.arena.setLimit(arenaBytesFor(bytes))
+    this.#indexes.arena.setLimit(arenaBytesFor(bytes - this.#reservedBytes))
   }
 
   stats(): StoreStats {
@@ -478,7 +499,7 @@ export class SlabStore implements Store {
         entries: this.#indexes.liveIn[database] as number,
         expiring: this.#indexes.expiringIn[database] as number,
       })),
-      bytes,
+      bytes: bytes + this.#reservedBytes,
       maxBytes: this.#maxMemoryBytes,
       evictedTotal: this.#evictor.evictedTotal,
       expiredTotal: this.#evictor.expiredTotal,
@@ -579,7 +600,7 @@ export class SlabStore implements Store {
     if (address !== 0 && this.#indexes.hasInvalidTag(address)) this.#end(address)
     if (this.#indexes.invisible.length === 0 || address === 0 || !this.#indexes.isInvisible(address)) return address
     this.#revision++
-    this.#remove(address)
+    this.#removeInvalidated(address)
     return 0
   }
 
@@ -617,7 +638,13 @@ export class SlabStore implements Store {
   #removeAll(addresses: readonly number[]): void {
     if (addresses.length === 0) return
     this.#revision++
-    for (const address of addresses) this.#remove(address)
+    for (const address of addresses) this.#removeInvalidated(address)
+  }
+
+  #removeInvalidated(address: number): void {
+    this.#indexes.records.readInto(address, this.#invalidated)
+    this.#onInvalidated?.(this.#invalidated)
+    this.#remove(address)
   }
 
   #remove(address: number): void {

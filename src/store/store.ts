@@ -15,6 +15,7 @@ import type { Delta } from '../lib/delta.ts'
 import type { Entry } from '../lib/entry.ts'
 import type { EntryHandle } from '../lib/entry-handle.ts'
 import type { InvalidationRule } from '../lib/invalidation-rule.ts'
+import type { KeySampler } from '../lib/key-sampler.ts'
 import type { RequestBatch } from '../lib/request-batch.ts'
 import type { StoreLog } from '../lib/store-log.ts'
 import type { TagRule } from '../lib/tags.ts'
@@ -69,6 +70,10 @@ export interface StoreOptions {
    * removed as an expired one.
    */
   readonly onTagInvalidated?: (entry: Entry, slot: number) => void
+  /** The same for an entry that is removed because an invalidation rule covers it. */
+  readonly onInvalidated?: (entry: Entry) => void
+  /** Memory outside the store that counts against its limit, in bytes. Default: 0. */
+  readonly reservedBytes?: number
 }
 
 /** Names that end in `Total` are counted since the start. */
@@ -124,6 +129,8 @@ export interface Rules extends Iterable<InvalidationRule> {
   readonly highest: Stamp
   /** Whether a version of the key `key[start, end)` is invisible. */
   covers(key: Bytes, start: number, end: number, ms: number, counter: number): boolean
+  /** The milliseconds of the last flush of a database. -1 without one. */
+  databaseMs(database: number): number
   /** The milliseconds of the latest rule for the key `key[start, end)`. 0 without one. */
   latestMs(key: Bytes, start: number, end: number): number
 }
@@ -135,6 +142,10 @@ export interface Store {
    * this key, can be passed. O(1).
    */
   get(key: Buffer, start: number, end: number, nowMs: number, into: Entry, slot?: number, place?: EntryHandle): boolean
+
+  /** The keys for which `get` and `getAt` have returned true, and false. */
+  readonly hits: KeySampler
+  readonly misses: KeySampler
 
   /** Counts `uses` accesses of an entry that happened at its primary. O(uses). */
   touch(key: Buffer, start: number, end: number, nowMs: number, uses: number): void

@@ -86,7 +86,10 @@ test('explain prints why a key is gone, and has exit code 1 then', async () => {
   const missing = await jackdaw(['explain', 'gone'], { addresses: server.address })
   assert.equal([missing.code, missing.stdout, missing.stderr], [1, 'It expired 5 s ago.\n', where])
   const found = await jackdaw(['explain', 'there'], { addresses: server.address })
-  assert.equal([found.code, found.stdout, found.stderr], [0, 'type json, 10 bytes, 90 bytes of memory\nexpires in 2 s\n', where])
+  assert.equal(
+    [found.code, found.stdout, found.stderr],
+    [0, 'type json, 10 bytes, 90 bytes of memory\nexpires in 2 s\nwritten 1970-01-01T00:00:00.001Z by a\nlast access 0 s ago\n', where],
+  )
   await server.close()
 })
 

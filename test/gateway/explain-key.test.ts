@@ -9,8 +9,8 @@ import { deleteOf, setOf } from '../support/operations.ts'
 
 const test = suite('explain key')
 
-test('every member knows why a key is gone, also after its primary has failed', () => {
-  const members = cluster({ nodes: 3, seed: 11 })
+function started(replicas = 1) {
+  const members = cluster({ nodes: 3, seed: 11, replicas })
   members.startAll()
   members.untilReady()
   const names = [...members.lives.keys()]
@@ -24,6 +24,11 @@ test('every member knows why a key is gone, also after its primary has failed', 
     return result as unknown as KeyExplanation
   }
   const { cache } = members.life(names[0] as string).node
+  return { members, names, explain, cache }
+}
+
+test('every member knows why a key is gone, also after its primary has failed', () => {
+  const { members, names, explain, cache } = started()
   for (const key of ['kept', 'deleted']) cache.execute(setOf(key, 'value'), () => {})
   cache.execute(setOf('short', 'value', { expiry: EXPIRY_IN, expiryMs: 2000 }), () => {})
   members.clock.advance(500)
@@ -42,6 +47,32 @@ test('every member knows why a key is gone, also after its primary has failed', 
   const [left = ''] = names.filter((name) => name !== primary)
   assert.is(explain(left, 'short').absence?.reason, 'expired')
   members.close()
+})
+
+test('an invalidation explains the keys that it removed, and a flush all keys until they are written again', () => {
+  const { members, names, explain, cache } = started()
+  const reasons = (...keys: string[]): unknown[] => keys.map((key) => explain(names[1] as string, key).absence?.reason)
+  for (const key of ['cart:1', 'user:1']) cache.execute(setOf(key, 'value'), () => {})
+  members.clock.advance(3000)
+  cache.invalidate(Buffer.from('cart:'), () => {})
+  members.clock.advance(3000)
+  assert.equal(reasons('cart:1', 'cart:2', 'user:1'), ['invalidated', null, undefined])
+
+  cache.flush(() => cache.execute(setOf('short', 'value', { expiry: EXPIRY_IN, expiryMs: 1 }), () => {}))
+  members.clock.advance(3000)
+  assert.equal(reasons('user:1', 'short'), ['flushed', 'expired'])
+  members.close()
+})
+
+test('a key is lost in a failover only if its slot had no replica', () => {
+  for (const replicas of [0, 1]) {
+    const { members, names, explain } = started(replicas)
+    const { primary } = explain(names[0] as string, 'key')
+    members.kill(primary as string)
+    members.clock.advance(10_000)
+    for (const name of names) if (name !== primary) assert.is(explain(name, 'key').absence?.reason, replicas === 0 ? 'lost' : null)
+    members.close()
+  }
 })
 
 test.run()

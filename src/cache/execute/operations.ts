@@ -481,7 +481,8 @@ export class Operations {
     if (error !== null) return this.#fail(error)
     const { collection, count, effect, results } = commands
     const answer = this.#answer.setKey(operation.key, operation.keyStart, operation.keyEnd).setValue(results.buffer, 0, results.length)
-    if (isRead && this.#live) this.#store.get(operation.key, operation.keyStart, operation.keyEnd, this.#nowMs, found, slot, this.handle)
+    // Counts the access, or the miss.
+    if (isRead) this.#store.get(operation.key, operation.keyStart, operation.keyEnd, this.#nowMs, found, slot, this.handle)
     if (!commands.changed) this.#unwritten(answer)
     else if (collection.length === 0) this.#bury(operation, slot, answer)
     else if (collection.end - collection.start > MAX_COLLECTION_BYTES) return this.#fail('VALUE_TOO_LARGE')

@@ -4,7 +4,7 @@
  */
 import { formatAddress } from '../../lib/address.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
-import { Entry } from '../../lib/entry.ts'
+import { laterDeparture } from '../../lib/departure.ts'
 import { CacheError } from '../../lib/errors.ts'
 import { SLOT_COUNT } from '../../lib/slot.ts'
 import type { Context } from '../context.ts'
@@ -48,7 +48,7 @@ export class ClusterTopology implements Topology {
     this.#context = context
     this.#clusterInfo = clusterInfo
     calls.handle(KIND_MEMBER_STATS, (_from, _body, respond) => respond?.(encodeMemberStats(this.#ownStats())))
-    calls.handle(KIND_DEPARTURE, (_from, body, respond) => respond?.(Buffer.from(JSON.stringify(this.#ownDepartureOf(body)))))
+    calls.handle(KIND_DEPARTURE, (_from, body, respond) => respond?.(Buffer.from(JSON.stringify(clusterInfo.departureOf(body)))))
     calls.handle(KIND_DECOMMISSION, (_from, _body, respond) => {
       clusterInfo.decommission()
       respond?.(NO_BYTES)
@@ -125,12 +125,8 @@ export class ClusterTopology implements Topology {
   }
 
   departureOf(key: Buffer, done: (departure: Departure) => void): void {
-    const all = [this.#ownDepartureOf(key)]
-    const finish = (): void => {
-      // Each removal after the latest of these times was noticed by a member that is alive.
-      const removals = all.filter(({ reason }) => reason !== null)
-      done((removals.length > 0 ? removals : all).reduce((latest, each) => (each.ms > latest.ms ? each : latest)))
-    }
+    const all = [this.#clusterInfo.departureOf(key)]
+    const finish = (): void => done(all.reduce(laterDeparture))
     this.#askOthers(KIND_DEPARTURE, key, (_name, body) => all.push(JSON.parse(body.toString()) as Departure), finish)
   }
 
@@ -173,14 +169,6 @@ export class ClusterTopology implements Topology {
         if (open === 0) done()
       })
     }
-  }
-
-  /** Deleted keys leave a tombstone first. */
-  #ownDepartureOf(key: Buffer): Departure {
-    const departure = this.#clusterInfo.departureOf(key)
-    const found = new Entry()
-    const isDeleted = this.#context.store.peek(key, 0, key.length, found) && found.tombstone && found.writer !== ''
-    return isDeleted && (departure.reason === null || found.ms > departure.ms) ? { reason: 'deleted', ms: found.ms } : departure
   }
 
   #ranges(): SlotRange[] {

@@ -6,11 +6,12 @@
  * be cached until the version changes. Statistics change constantly and are requested from all
  * members.
  */
+
+import type { Departure } from '../../lib/departure.ts'
 import type { CacheError } from '../../lib/errors.ts'
 import type { ProtocolPorts } from '../../lib/protocol-ports.ts'
-import type { Departure } from '../../store/index.ts'
 
-export type { Departure } from '../../store/index.ts'
+export type { Departure } from '../../lib/departure.ts'
 
 export type MemberState = 'alive' | 'suspect' | 'dead' | 'left'
 

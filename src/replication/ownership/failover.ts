@@ -377,7 +377,7 @@ export class Failover {
       if (known !== null && compareStamps(known, floor) > 0) floor = known
     }
     if (taken.size === 0) return
-    this.#parts.lostSlots.lost(lostOfThese)
+    this.#parts.lostSlots.lost(lostOfThese, hybrid.physicalMs())
     for (const slot of taken) this.#parts.watermarks.beforeTakeover(slot)
     for (const slot of taken) this.#context.checkpoints.beforeTakeover(slot)
     const term: Term = { ...hybrid.nextAbove(floor), ...self(), hasQuorum }

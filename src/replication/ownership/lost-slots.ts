@@ -15,28 +15,35 @@ export class LostSlots {
   lostTotal = 0
   foundTotal = 0
   readonly #context: Pick<Context, 'logger' | 'table'>
-  /** Number of lost slots by last owner, oldest owner first. */
-  readonly #byOwner = new Map<string, number>()
+  /** When each slot was lost, by last owner, oldest owner first. */
+  readonly #byOwner = new Map<string, Map<number, number>>()
 
   constructor(context: Pick<Context, 'logger' | 'table'>) {
     this.#context = context
   }
 
   /** Must be called while the slot table still has the terms of the last owners. */
-  lost(slots: SlotSet): void {
+  lost(slots: SlotSet, nowMs: number): void {
     for (const slot of slots) {
       const owner = this.#context.table.term(slot)
       if (owner === null) continue
       this.lostTotal++
       const id = idOf(owner)
-      this.#byOwner.set(id, (this.#byOwner.get(id) ?? 0) + 1)
+      this.#byOwner.set(id, (this.#byOwner.get(id) ?? new Map<number, number>()).set(slot, nowMs))
       if (this.#byOwner.size > MAX_OWNERS) this.#byOwner.delete(this.#byOwner.keys().next().value as string)
     }
   }
 
+  /** When the slot was last lost, in ms since 1970. 0 if it was not, or was found again. */
+  lostMs(slot: number): number {
+    let latest = 0
+    for (const slots of this.#byOwner.values()) latest = Math.max(latest, slots.get(slot) ?? 0)
+    return latest
+  }
+
   /** A member is alive. */
   peerPresent(peer: PeerIdentity): void {
-    const slots = this.#byOwner.get(idOf(peer))
+    const slots = this.#byOwner.get(idOf(peer))?.size
     if (slots === undefined) return
     this.#byOwner.delete(idOf(peer))
     this.foundTotal += slots

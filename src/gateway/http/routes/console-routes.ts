@@ -6,6 +6,7 @@ import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { assetPath } from '../../../lib/asset-path.ts'
 import { NO_BYTES } from '../../../lib/bytes.ts'
+import { DEPARTURE_REASONS } from '../../../lib/departure.ts'
 import { CacheError } from '../../../lib/errors.ts'
 import type { Exchange } from '../exchange.ts'
 import { HTML_TYPE, JSON_FORM, JSON_TYPE } from '../request/media-type.ts'
@@ -101,7 +102,7 @@ const EXPLANATION_SCHEMA = {
       type: ['object', 'null'],
       required: ['reason', 'ms', 'text'],
       properties: {
-        reason: { type: ['string', 'null'], enum: ['evicted', 'expired', 'deleted', null] },
+        reason: { type: ['string', 'null'], enum: [...DEPARTURE_REASONS, null] },
         ms: { type: 'integer' },
         text: { type: 'string' },
       },

@@ -1,0 +1,31 @@
+/** Departures: when and why a key was removed. `EXPLAIN` and the metric of misses report them. */
+
+export const DEPARTURE_REASONS = ['evicted', 'expired', 'deleted', 'invalidated', 'flushed', 'lost'] as const
+export type DepartureReason = (typeof DEPARTURE_REASONS)[number]
+
+/** `unknown`: the key was never written, or its removal is forgotten. */
+export const MISS_REASONS = [...DEPARTURE_REASONS, 'unknown'] as const
+export type MissReason = (typeof MISS_REASONS)[number]
+
+/** The last removal of a key. */
+export interface Departure {
+  /** `null`: the key was not removed after `ms`. */
+  readonly reason: DepartureReason | null
+  /** In ms since 1970. Up to `PRECISION_MS` too early. */
+  readonly ms: number
+}
+
+export const PRECISION_MS = 1000
+
+/**
+ * The better of two explanations: the later removal. A flush or a lost slot says nothing about one
+ * key, so it must be clearly later than a record of that key.
+ */
+export function laterDeparture(a: Departure, b: Departure): Departure {
+  if ((a.reason === null) !== (b.reason === null)) return a.reason === null ? b : a
+  return rankOf(b) > rankOf(a) ? b : a
+}
+
+function rankOf({ reason, ms }: Departure): number {
+  return reason === 'flushed' || reason === 'lost' ? ms - PRECISION_MS : ms
+}

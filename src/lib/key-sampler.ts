@@ -1,0 +1,49 @@
+/**
+ * Key sampler: picks some of the keys that pass a hot path. Any other key costs one decrement.
+ *
+ * After `restart`, the first 128 keys are all picked. The mean gap then doubles with every 128
+ * samples, so a million keys give about 1,700 samples. Gaps are random, because every n-th key of a
+ * repeated sequence would always be the same one.
+ */
+import type { Random } from './random.ts'
+
+/** `count` is the number of keys that the sample stands for. `key` is valid during the call. */
+type Listener = (key: Buffer, count: number) => void
+
+const SAMPLES_PER_DOUBLING = 128
+/** The gap without a listener. Small enough for an unboxed integer. */
+const IDLE_GAP = 1_000_000_000
+
+export class KeySampler {
+  #target: { readonly random: Random; readonly listener: Listener } | null = null
+  #gap = IDLE_GAP
+  #left = IDLE_GAP
+  #samples = 0
+
+  listen(random: Random, listener: Listener): void {
+    this.#target = { random, listener }
+    this.restart()
+  }
+
+  note(key: Buffer, start: number, end: number): void {
+    if (--this.#left === 0) this.#pick(key, start, end)
+  }
+
+  /** Picks every key again. Returns the number of keys since the last sample. */
+  restart(): number {
+    const unreported = this.#gap - this.#left
+    this.#samples = 0
+    this.#gap = 1
+    this.#left = 1
+    return unreported
+  }
+
+  #pick(key: Buffer, start: number, end: number): void {
+    const target = this.#target
+    const count = this.#gap
+    const meanGap = 2 ** Math.floor(++this.#samples / SAMPLES_PER_DOUBLING)
+    this.#gap = target === null ? IDLE_GAP : 1 + Math.floor(target.random.next() * (2 * meanGap - 1))
+    this.#left = this.#gap
+    target?.listener(key.subarray(start, end), count)
+  }
+}

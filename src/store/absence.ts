@@ -1,0 +1,35 @@
+/**
+ * Absence: why a key is not in the store of this member. The evidence is a tombstone or an expired
+ * entry, the departed keys, the invalidation rules, and the loss of the key's slot.
+ */
+import { type Departure, laterDeparture, PRECISION_MS } from '../lib/departure.ts'
+import { Entry } from '../lib/entry.ts'
+import { databaseOf } from '../lib/stored-key.ts'
+import type { DepartedKeys } from './departed-keys.ts'
+import type { Store } from './store.ts'
+
+/**
+ * A flush and a lost slot leave no record of single keys. They explain every absent key, also one
+ * that was never written, so they count as its reason only for this time.
+ */
+const BULK_REASON_MS = 60 * 60_000
+
+/** `lostMs` is when the slot of the key was lost in a failover, or 0. O(1). */
+export function absenceOf(store: Store, departed: DepartedKeys, key: Buffer, lostMs: number, nowMs: number): Departure {
+  const found = new Entry()
+  // An invalidated entry moves to the departed keys during this call.
+  if (store.peek(key, 0, key.length, found)) {
+    // Tombstones of expired entries have no writer.
+    if (found.tombstone && found.writer !== '') return { reason: 'deleted', ms: found.ms }
+    if (found.isExpired(nowMs)) return { reason: 'expired', ms: found.expiresAtMs }
+  }
+  const recorded = departed.find(key)
+  const flushedMs = Math.max(0, store.rules.databaseMs(databaseOf(key, 0)))
+  const ruleMs = store.rules.latestMs(key, 0, key.length)
+  // A prefix can have more keys than there are records.
+  const mayBeForgotten = recorded.reason === null && ruleMs > flushedMs && ruleMs < recorded.ms + PRECISION_MS
+  const single: Departure = mayBeForgotten ? { reason: 'invalidated', ms: ruleMs } : recorded
+  const bulk: Departure = lostMs > flushedMs ? { reason: 'lost', ms: lostMs } : { reason: 'flushed', ms: flushedMs }
+  if (bulk.ms < single.ms || laterDeparture(single, bulk) === single) return single
+  return nowMs - bulk.ms < BULK_REASON_MS ? bulk : { reason: null, ms: bulk.ms }
+}
