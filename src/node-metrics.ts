@@ -9,6 +9,15 @@ import type { Metrics, Sample } from './observability/index.ts'
 /** All metrics of a scrape read the same statistics. */
 const FRESH_MS = 20
 
+export function registerMissMetrics(metrics: Metrics, read: () => Readonly<Record<string, number>>): void {
+  metrics.counter(
+    'jackdaw_misses_total',
+    'Reads executed by this member that found no key: evicted, expired, deleted, invalidated, flushed, lost or unknown. Above 128 misses a second, the reasons are sampled.',
+    () => Object.entries(read()).map(([reason, value]) => ({ labels: { reason }, value })),
+    ['reason'],
+  )
+}
+
 export function registerNodeMetrics(metrics: Metrics, clock: Clock, read: () => NodeStats): void {
   let last: { readonly stats: NodeStats; readonly readMs: number } | null = null
   const node = (): NodeStats => {

@@ -14,7 +14,7 @@ import type { Candidate, Discovery, DiscoverySnapshot } from './discovery/index.
 import { FeatureLevel } from './feature-level.ts'
 import type { Clock, Timer } from './lib/clock.ts'
 import type { TimeStats } from './lib/cluster-time.ts'
-import { type Entry, NEVER } from './lib/entry.ts'
+import { type Entry, INVALIDATED, NEVER } from './lib/entry.ts'
 import { HybridClock } from './lib/hybrid-clock.ts'
 import type { KeySampler } from './lib/key-sampler.ts'
 import type { Logger } from './lib/logger.ts'
@@ -214,7 +214,10 @@ export class Node {
         maxMemoryBytes: options.maxMemoryBytes,
         evictionPolicy: options.evictionPolicy,
         tombstoneMs: options.tombstoneMs ?? TOMBSTONE_MS,
-        onTagInvalidated: (entry, slot) => this.#replication.onEntryInvalidated(entry, slot),
+        onTagInvalidated: (entry, slot) => {
+this.#noteDeparture(entry)
+this.#replication.onEntryInvalidated(entry, slot)
+},
         reservedBytes: this.#departed.bytes,
         onInvalidated: (entry) => this.#noteInvalidation(entry),
         onDrop: (entry, slot, reason) => {
@@ -444,7 +447,8 @@ export class Node {
     if (databaseOf(key, keyStart) === LEASES) return
     const nowMs = this.#hybrid.physicalMs()
     const isExpired = expiresAtMs !== NEVER && expiresAtMs <= nowMs
-    if (!tombstone) this.#departed.add(key, keyStart, keyEnd, isExpired ? 'expired' : 'evicted', isExpired ? expiresAtMs : nowMs)
+    if (expiresAtMs === INVALIDATED) this.#departed.add(key, keyStart, keyEnd, 'invalidated', nowMs)
+    else if (!tombstone) this.#departed.add(key, keyStart, keyEnd, isExpired ? 'expired' : 'evicted', isExpired ? expiresAtMs : nowMs)
     // Tombstones of expired entries have no writer.
     else if (writer !== '') this.#departed.add(key, keyStart, keyEnd, 'deleted', ms)
   }

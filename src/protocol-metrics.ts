@@ -34,6 +34,7 @@ const OPERATING_ROUTES: readonly HttpRoute[] = [
   '/console/overview',
   '/console/keys',
   '/explain/{key}',
+  '/top',
   '/docs',
   '/docs/{file}',
   '/openapi.json',

@@ -2,6 +2,7 @@
  * The protocol servers of one member: HTTP, RESP, text and gRPC. They are opened and closed
  * together. Each of them uses only the cache.
  */
+
 import type { Server as HttpServer } from 'node:http'
 import type { AccessControl } from './access/index.ts'
 import type { Cache } from './cache/index.ts'
@@ -16,6 +17,7 @@ import type { Logger } from './lib/logger.ts'
 import type { ProtocolPorts } from './lib/protocol-ports.ts'
 import type { Random } from './lib/random.ts'
 import type { RequestLog } from './lib/request-log.ts'
+import type { AskTop } from './lib/top-report.ts'
 import type { Metrics } from './observability/index.ts'
 import { type OutputBytes, type ProtocolStats, registerProtocolMetrics } from './protocol-metrics.ts'
 import type { ProtocolTls } from './protocol-tls.ts'
@@ -37,6 +39,7 @@ export interface ProtocolServersOptions {
   readonly snapshots: Snapshots | null
   /** See `RouteParts.overview`. */
   readonly overview: HttpGatewayOptions['overview']
+  readonly top: AskTop
 }
 
 /**
@@ -52,7 +55,7 @@ export class ProtocolServers {
   readonly #options: Options
   readonly #clock: Clock
   readonly #tls: ProtocolTls
-  readonly #clientMemory: ClientMemory
+  readonly clientMemory: ClientMemory
   readonly #http: HttpGateway
   readonly #resp: RespGateway
   readonly #text: TextGateway
@@ -73,13 +76,14 @@ export class ProtocolServers {
     this.#options = options
     this.#clock = clock
     this.#tls = tls
-    this.#clientMemory = clientMemory
+    this.clientMemory = clientMemory
     this.#http = new HttpGateway({
       ...common,
       idleTimeoutMs: idleTimeoutMs === 0 ? HTTP_IDLE_MS : idleTimeoutMs,
       version,
       ready,
       overview,
+      top: parts.top,
       maxBodyBytes,
       tls: tls.ports.http,
       observe: observe.http,
@@ -95,6 +99,7 @@ export class ProtocolServers {
       info,
       settings,
       snapshots,
+      top: parts.top,
       tls: tls.ports.resp,
       clusterTls: tls.ports.cluster,
       observe: observe.resp,
@@ -134,11 +139,11 @@ export class ProtocolServers {
    * memory limit.
    */
   limitClients(server: HttpServer): void {
-    interposeConnections(server, (socket) => new HttpConnection(socket, this.#clock, this.#clientMemory))
+    interposeConnections(server, (socket) => new HttpConnection(socket, this.#clock, this.clientMemory))
   }
 
   stats(): ProtocolStats {
-    const { inputBytes, evictedTotal } = this.#clientMemory
+    const { inputBytes, evictedTotal } = this.clientMemory
     return {
       clients: { inputBytes, evictedTotal },
       http: this.#http.stats(),

@@ -16,9 +16,9 @@ import type { ProtocolPorts } from './lib/protocol-ports.ts'
 import type { Random } from './lib/random.ts'
 import { RequestLog } from './lib/request-log.ts'
 import { MemberKeys } from './member-keys.ts'
-import { type Counters, Monitor } from './monitoring/index.ts'
+import { type Counters, Monitor, Top } from './monitoring/index.ts'
 import { Node } from './node.ts'
-import { describeProcess, registerNodeMetrics } from './node-metrics.ts'
+import { describeProcess, registerMissMetrics, registerNodeMetrics } from './node-metrics.ts'
 import { AdminServer, Metrics, type ProbeResult } from './observability/index.ts'
 import type { Tracing } from './observability/tracing.ts'
 import { Persistence } from './persistence/index.ts'
@@ -67,6 +67,7 @@ export class Server {
   readonly #clock: Clock
   readonly #node: Node
   readonly #monitor: Monitor
+  readonly #top: Top
   readonly #protocolServers: ProtocolServers
   readonly #admin: AdminServer
   readonly #sockets: Sockets
@@ -77,7 +78,7 @@ export class Server {
   private constructor(
     options: Options,
     parts: ServerParts,
-    { node, monitor, protocolServers, admin, sockets, persistence, tracing }: OpenParts,
+    { node, monitor, top, protocolServers, admin, sockets, persistence, tracing }: OpenParts,
     ports: ServerPorts,
   ) {
     this.#options = options
@@ -85,6 +86,7 @@ export class Server {
     this.#clock = parts.clock
     this.#node = node
     this.#monitor = monitor
+    this.#top = top
     this.#protocolServers = protocolServers
     this.#admin = admin
     this.#sockets = sockets
@@ -158,7 +160,22 @@ export class Server {
       settings: redisSettings(node, options),
       snapshots: persistence,
       overview: (afterStep, done) => monitor.overview(afterStep, done),
+      top: (done) => top.report(done),
     })
+    const top: Top = new Top({
+      clock,
+      random,
+      self: options.name,
+      nowMs: () => node.cache.nowMs,
+      calls: node.calls,
+      clusterInfo: node.clusterInfo,
+      store: node.store,
+      samplers: node.samplers,
+      isPrimary: (slot) => node.isPrimary(slot),
+      departureOf: (key) => node.clusterInfo.departureOf(key),
+      clients: protocolServers.clientMemory,
+    })
+    registerMissMetrics(metrics, () => top.misses)
     const monitor = new Monitor({
       clock,
       nowMs: () => node.cache.nowMs,
@@ -168,7 +185,7 @@ export class Server {
       version,
       replicas: options.replicas,
       bounds: LATENCY_BOUNDS,
-      counters: () => countersOf(node, protocolServers),
+      counters: () => countersOf(node, protocolServers, top),
       slots: () => {
         const { failedOverTotal, movedTotal } = node.stats().replication
         return { failedOver: failedOverTotal, transferred: movedTotal }
@@ -191,9 +208,10 @@ export class Server {
       ...protocolPorts,
       admin: await admin.listen(options.host, options.adminPort),
     }
-    const server = new Server(options, parts, { node, monitor, protocolServers, admin, sockets, persistence, tracing }, ports)
+    const server = new Server(options, parts, { node, monitor, top, protocolServers, admin, sockets, persistence, tracing }, ports)
     node.start()
     monitor.start()
+    top.start()
     logger.info({ ...ports, advertise: options.advertiseHost, version }, 'listening')
     return server
   }
@@ -233,6 +251,7 @@ export class Server {
 
   async #close(): Promise<void> {
     this.#monitor.close()
+    this.#top.close()
     await this.#admin.close()
     await this.#sockets.close()
     await Promise.all([this.#persistence?.close(), this.#tracing?.close()])
@@ -242,6 +261,7 @@ export class Server {
 interface OpenParts {
   readonly node: Node
   readonly monitor: Monitor
+  readonly top: Top
   readonly protocolServers: ProtocolServers
   readonly admin: AdminServer
   readonly sockets: Sockets
@@ -250,13 +270,14 @@ interface OpenParts {
 }
 
 /** What the history of the console is made of. */
-function countersOf(node: Node, servers: ProtocolServers): Counters {
+function countersOf(node: Node, servers: ProtocolServers, top: Top): Counters {
   const { store, cache, replication } = node.stats()
   const { user, system } = process.cpuUsage()
   return {
     requests: requestsOf(servers.stats()),
     gets: cache.getsTotal,
     hits: cache.hitsTotal,
+    misses: top.misses,
     expired: store.expiredTotal,
     evicted: store.evictedTotal,
     durations: servers.durations(),

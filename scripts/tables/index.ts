@@ -7,7 +7,7 @@ import { routeTable } from '../../src/gateway/http/index.ts'
 import { COMMANDS } from '../../src/gateway/resp/index.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { ERRORS, type ErrorCode, type ErrorRow, publicCode } from '../../src/lib/errors.ts'
-import { describeProcess, registerNodeMetrics } from '../../src/node-metrics.ts'
+import { describeProcess, registerMissMetrics, registerNodeMetrics } from '../../src/node-metrics.ts'
 import { Metrics } from '../../src/observability/index.ts'
 import { registerPersistenceMetrics } from '../../src/persistence-metrics.ts'
 import { registerProtocolMetrics } from '../../src/protocol-metrics.ts'
@@ -90,6 +90,7 @@ function metrics(): string {
   }
   describeProcess(described, nothing)
   registerNodeMetrics(described, new SystemClock(), nothing)
+  registerMissMetrics(described, nothing)
   registerPersistenceMetrics(described, null)
   registerProtocolMetrics(described, nothing, nothing)
   const rows = described

@@ -2,9 +2,11 @@
  * The command `cluster`: prints one line for each member as the connected member sees it, or the
  * whole report of CLUSTER REPORT with `--json`. `explain` does the same for one key.
  */
+
 import { ProtocolError } from '../client/index.ts'
 import { EXIT, type ExitCode } from './exit-code.ts'
 import { clientCommand, type Session, type Shell, withClient } from './session.ts'
+import { table } from './table.ts'
 
 /** The fields of the report that this command uses. */
 interface Report {
@@ -113,17 +115,4 @@ function row({ name, state, leaving, zone, slots, addresses, figures }: MemberOf
     String(sum(({ incompleteSlots }) => incompleteSlots)),
     ...place,
   ]
-}
-
-function table(rows: readonly (readonly string[])[]): string {
-  const widths = HEAD.map((_, i) => Math.max(...rows.map((cells) => (cells[i] ?? '').length)))
-  return rows
-    .map(
-      (cells) =>
-        `${cells
-          .map((cell, i) => cell.padEnd(widths[i] ?? 0))
-          .join('  ')
-          .trimEnd()}\n`,
-    )
-    .join('')
 }

@@ -2,6 +2,7 @@
  * The command line: `run` parses the arguments, runs one command and returns the exit code. The
  * server is loaded only by `start`.
  */
+
 import { Command, CommanderError } from 'commander'
 import packageJson from '../../package.json' with { type: 'json' }
 import { addBenchCommand } from './bench-command.ts'
@@ -11,6 +12,7 @@ import { addKeyCommands } from './key-commands.ts'
 import { addServerCommands } from './server-commands.ts'
 import type { Shell } from './session.ts'
 import type { Terminal } from './terminal.ts'
+import { addTopCommand } from './top-command.ts'
 import { addTransferCommands } from './transfer-commands.ts'
 
 const AFTERWORD = `
@@ -38,6 +40,7 @@ export async function run(argv: readonly string[], terminal: Terminal): Promise<
   const shell: Shell = { program, terminal, exitCode: EXIT.ok }
   addServerCommands(shell)
   addClusterCommand(shell)
+  addTopCommand(shell)
   addKeyCommands(shell)
   addTransferCommands(shell)
   addBenchCommand(shell)

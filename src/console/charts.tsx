@@ -1,16 +1,15 @@
 /** The charts of the last 15 minutes. All of them show the same time. */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
+import { bytes, clock, milliseconds, percent, short, whole } from '../lib/format.ts'
 import type { ShownEvent } from '../monitoring/events.ts'
 import type { ShownMember } from '../monitoring/overview-types.ts'
 import { Chart, type ChartLine, type Scale } from './chart.tsx'
-import { bytes, clock, milliseconds, percent, short, whole } from './format.ts'
 import { type History, type Line, share } from './history.ts'
-import { type MemberNumbers, MemberTag, Switch } from './parts.tsx'
+import { type MemberNumbers, MemberTag, PROTOCOL_NAMES, Switch } from './parts.tsx'
 import { binaryUnit, fromZero, logarithmic, ofShares } from './scale.ts'
 
 const PROTOCOLS = ['resp', 'http', 'grpc', 'text']
-const NAMES: Readonly<Record<string, string>> = { resp: 'RESP', http: 'HTTP', grpc: 'gRPC', text: 'text' }
 const DASHES: readonly (readonly number[] | undefined)[] = [undefined, [5, 2], [1.5, 2.5], [8, 2, 2, 2]]
 
 interface Measure {
@@ -35,7 +34,7 @@ const MEASURES: readonly Measure[] = [
     axis: short,
     lines: (history) => {
       const used = PROTOCOLS.filter((protocol, i) => i === 0 || history.sum(protocol).some((value) => (value ?? 0) > 0))
-      return used.map((protocol, i) => line(NAMES[protocol] ?? '', history.sum(protocol), DASHES[i]))
+      return used.map((protocol, i) => line(PROTOCOL_NAMES[protocol] ?? '', history.sum(protocol), DASHES[i]))
     },
     of: (history, name) => {
       const lines = PROTOCOLS.map((protocol) => history.of(name, protocol))

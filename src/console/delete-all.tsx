@@ -2,8 +2,8 @@
 import type { JSX } from 'preact'
 import { useRef, useState } from 'preact/hooks'
 import type { KeyList } from '../gateway/key-facts.ts'
+import { whole } from '../lib/format.ts'
 import { type ApiError, getJson, request } from './api.ts'
-import { whole } from './format.ts'
 
 const PART = '1000'
 /** From this number on, the prefix must be typed. */

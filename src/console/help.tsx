@@ -6,6 +6,7 @@ const STORED = 'jackdaw-shortcuts'
 
 const SHORTCUTS: readonly (readonly [keys: string, text: string])[] = [
   ['1 2', 'Overview, Keys'],
+  ['3 4', 'Top, Explain'],
   ['/', 'Search keys'],
   ['j k', 'Next and previous key'],
   ['m', 'Charts by member'],

@@ -57,6 +57,11 @@ export class History {
     return this.#merge(figures, (values) => values.reduce((sum, value) => sum + value, 0))
   }
 
+  /** The count behind the rate `figure`, of all members and steps. */
+  total(figure: string): number {
+    return (this.sum(figure).reduce<number>((sum, rate) => sum + (rate ?? 0), 0) * this.#stepMs) / 1000
+  }
+
   /** The highest value of `figure` among the members. */
   max(figure: string): Line {
     return this.#merge([figure], (values) => Math.max(...values))

@@ -1,10 +1,10 @@
 /** The selected key: where it is, what is stored under it, and changes of it. */
 import type { JSX } from 'preact'
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks'
-import type { KeyExplanation } from '../gateway/key-facts.ts'
+import type { Absence, KeyExplanation } from '../gateway/key-facts.ts'
+import { bytes, clock, span, whole } from '../lib/format.ts'
 import { type ApiError, getJson, request } from './api.ts'
-import { bytes, clock, span, whole } from './format.ts'
-import { Icon, MemberName, type MemberNumbers } from './parts.tsx'
+import { Icon, type IconName, MemberName, type MemberNumbers } from './parts.tsx'
 import { readStart, type ShownValue, TYPE_NAMES, ValueView } from './value.tsx'
 
 interface Loaded {
@@ -98,8 +98,7 @@ export function KeyPanel({ name, numbers, mayWrite, onBack, onDeleted }: KeyPane
       )}
       {shown?.facts.absence != null && (
         <p class="absent">
-          <Icon name={shown.facts.absence.reason === 'evicted' ? 'warn' : 'gone'} /> <b>This key does not exist.</b>{' '}
-          {shown.facts.absence.text}
+          <Icon name={absenceIcon(shown.facts.absence)} /> <b>This key does not exist.</b> {shown.facts.absence.text}
         </p>
       )}
       {shown !== null && <Facts facts={shown.facts} numbers={numbers} />}
@@ -218,7 +217,12 @@ function Actions({ mayWrite, shown, draft, setDraft, change, reload, onDeleted }
   )
 }
 
-function Facts({ facts, numbers }: { readonly facts: KeyExplanation; readonly numbers: MemberNumbers }): JSX.Element {
+/** A warning if no client has asked for the removal. */
+export function absenceIcon({ reason }: Absence): IconName {
+  return reason === 'evicted' || reason === 'lost' ? 'warn' : 'gone'
+}
+
+export function Facts({ facts, numbers }: { readonly facts: KeyExplanation; readonly numbers: MemberNumbers }): JSX.Element {
   const { slot, primary, replicas, value } = facts
   const nowMs = Date.now()
   return (
@@ -246,6 +250,13 @@ function Facts({ facts, numbers }: { readonly facts: KeyExplanation; readonly nu
               <small>
                 at {clock(value.writtenMs)} UTC by {value.writer}
               </small>
+            </dd>
+          </div>
+          <div>
+            <dt>Last access</dt>
+            <dd>
+              {value.idleMs === null ? 'not recorded' : `${span(value.idleMs)} ago`}
+              <small>{value.idleMs === null ? 'the eviction policy counts accesses' : 'read or write'}</small>
             </dd>
           </div>
         </>

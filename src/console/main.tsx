@@ -4,20 +4,23 @@
  */
 import { type JSX, render } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
+import { clock } from '../lib/format.ts'
 import { durationOf } from '../lib/words.ts'
 import type { Overview } from '../monitoring/overview-types.ts'
 import { type ApiError, getJson } from './api.ts'
-import { clock } from './format.ts'
+import { ExplainView } from './explain.tsx'
 import { Help, useShortcuts } from './help.tsx'
 import { History } from './history.ts'
 import { KeysView } from './keys.tsx'
 import { OverviewView } from './overview.tsx'
 import { Icon, MemberNumbers } from './parts.tsx'
+import { usePolling } from './polling.ts'
 import { nextTheme, useTheme } from './theme.ts'
+import { TopView } from './top.tsx'
 
 const INTERVAL_MS = 1000
 
-const VIEWS = { overview: 'Overview', keys: 'Keys' } as const
+const VIEWS = { overview: 'Overview', keys: 'Keys', top: 'Top', explain: 'Explain' } as const
 type View = keyof typeof VIEWS
 
 /** The view and its argument in the address: `#keys/user:`. */
@@ -26,44 +29,15 @@ function addressed(): { readonly view: View; readonly argument: string } {
   return { view: name in VIEWS ? (name as View) : 'overview', argument: decodeURIComponent(rest.join('/')) }
 }
 
-interface State {
-  readonly overview: Overview | null
-  readonly error: ApiError | null
-  /** When the last response arrived, in ms of the browser. */
-  readonly heardMs: number
-}
-
-/** Asks for the overview once a second. */
-function useOverview(history: History): State {
-  const [state, setState] = useState<State>({ overview: null, error: null, heardMs: Date.now() })
-  useEffect(() => {
-    let timer = 0
-    const ask = async (): Promise<void> => {
-      clearTimeout(timer)
-      if (document.hidden) return
-      try {
-        const overview = await getJson<Overview>(`/console/overview?after=${history.knownStep}`)
-        history.add(overview)
-        setState({ overview, error: null, heardMs: Date.now() })
-      } catch (error) {
-        setState((last) => ({ ...last, error: error as ApiError }))
-      }
-      timer = setTimeout(ask, INTERVAL_MS)
-    }
-    const changed = (): void => void ask()
-    document.addEventListener('visibilitychange', changed)
-    changed()
-    return () => {
-      clearTimeout(timer)
-      document.removeEventListener('visibilitychange', changed)
-    }
-  }, [history])
-  return state
-}
-
 function Console(): JSX.Element {
   const history = useRef(new History()).current
-  const { overview, error, heardMs } = useOverview(history)
+  const load = async (): Promise<Overview> => {
+    const loaded = await getJson<Overview>(`/console/overview?after=${history.knownStep}`)
+    history.add(loaded)
+    return loaded
+  }
+  const { value: overview, error, heardMs } = usePolling(load, INTERVAL_MS)
+  const numbers = new MemberNumbers(overview?.members.map(({ name }) => name) ?? [])
   const [{ view, argument }, setAddress] = useState(addressed)
   const [byMember, setByMember] = useState(false)
   const [theme, setTheme] = useTheme()
@@ -76,15 +50,17 @@ function Console(): JSX.Element {
   useShortcuts({
     1: () => location.assign('#overview'),
     2: () => location.assign('#keys'),
+    3: () => location.assign('#top'),
+    4: () => location.assign('#explain'),
     m: () => setByMember((value) => !value),
     t: () => setTheme(nextTheme(theme)),
     '?': () => help.current?.showModal(),
   })
   return (
     <>
-      <a class="skip" href="#main">
+      <button type="button" class="skip" onClick={() => document.querySelector('main')?.focus()}>
         Skip to content
-      </a>
+      </button>
       <header class="top">
         <div class="brand">jackdaw</div>
         <nav class="tabs" aria-label="Views">
@@ -116,7 +92,11 @@ function Console(): JSX.Element {
         {overview === null ? (
           error === null && <p class="dim">Loading.</p>
         ) : view === 'keys' ? (
-          <KeysView argument={argument} numbers={new MemberNumbers(overview.members.map(({ name }) => name))} />
+          <KeysView argument={argument} numbers={numbers} />
+        ) : view === 'top' ? (
+          <TopView numbers={numbers} />
+        ) : view === 'explain' ? (
+          <ExplainView name={argument} numbers={numbers} history={history} />
         ) : (
           <OverviewView overview={overview} history={history} isStale={error !== null} byMember={byMember} setByMember={setByMember} />
         )}

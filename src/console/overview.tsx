@@ -1,11 +1,11 @@
 /** Overview: is every key served, would it survive a failure, and what has happened? */
 import type { JSX } from 'preact'
 import { useRef } from 'preact/hooks'
+import { ago, bytes, clock, milliseconds, percent, whole } from '../lib/format.ts'
 import { countOf, durationOf } from '../lib/words.ts'
 import type { ShownEvent } from '../monitoring/events.ts'
 import type { Overview, ShownCopy, ShownMember, SlotGroup } from '../monitoring/overview-types.ts'
 import { Charts } from './charts.tsx'
-import { ago, bytes, clock, milliseconds, percent, whole } from './format.ts'
 import type { History } from './history.ts'
 import { Bar, Icon, type IconName, MEMBER_COLOURS, MemberName, MemberNumbers, Panel } from './parts.tsx'
 

@@ -1,6 +1,8 @@
 /** Small parts that several views use. */
 import type { ComponentChildren, JSX } from 'preact'
 
+export const PROTOCOL_NAMES: Readonly<Record<string, string>> = { resp: 'RESP', http: 'HTTP', grpc: 'gRPC', text: 'text' }
+
 export type IconName = 'ok' | 'warn' | 'bad' | 'gone'
 
 /** Each has its own shape, because colours alone are not enough. */
@@ -77,16 +79,18 @@ export function MemberName({ name, numbers }: { readonly name: string; readonly 
 interface PanelProps {
   readonly title: string
   readonly note?: ComponentChildren
+  readonly control?: JSX.Element
   readonly children: ComponentChildren
   readonly class?: string
 }
 
-export function Panel({ title, note, children, class: name = '' }: PanelProps): JSX.Element {
+export function Panel({ title, note, control, children, class: name = '' }: PanelProps): JSX.Element {
   return (
     <section class={`panel ${name}`} aria-label={title}>
       <header>
         <h2>{title}</h2>
         {note !== undefined && <span class="dim">{note}</span>}
+        {control}
       </header>
       {children}
     </section>

@@ -5,7 +5,7 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { ShownType } from '../gateway/key-facts.ts'
-import { bytes, whole } from './format.ts'
+import { bytes, whole } from '../lib/format.ts'
 
 const MAX_BYTES = 64 * 1024
 const HEX_BYTES = 512

@@ -25,6 +25,7 @@ export type Permission =
   | 'pexpire'
   | 'search'
   | 'explain'
+  | 'top'
   | 'flushall'
   | 'invalidate'
   | 'ping'

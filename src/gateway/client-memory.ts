@@ -10,6 +10,7 @@
  *    client. The oldest unfinished request always continues.
  *
  * Each protocol server opens one account for each connection, and reports every change of its size.
+ * The accounts are also the list of clients for Top.
  *
  * Many large requests that arrive at once are slowed down instead of rejected. While waiting input
  * exceeds a quarter of the limit for all, a connection whose input grows is paused, unless its
@@ -18,14 +19,20 @@
  * again before its input is used up. So a client that stalls within a request delays the others by
  * 100 ms, and no client waits for another one to read or write.
  */
+
 import assert from 'node:assert/strict'
 import type { Clock, Timer } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
+import type { ClientGroup } from '../lib/top-report.ts'
 
 /** A connection as the limits see it. */
 export interface MemoryClient {
   /** Protocol and address, for the log: `resp 10.0.0.7:51234`. */
   readonly description: string
+  /** What the client calls itself. */
+  readonly name?: string
+  /** Requests since the connection was opened. Top does not list connections without any. */
+  readonly requests?: number
   /**
    * Releases what the connection holds and closes it; `reason` is for the client, if the protocol
    * can still tell it. Called within any `ClientAccount.update`.
@@ -51,11 +58,13 @@ export interface ClientMemoryLimits {
  */
 const PAUSE_SHARE = 1 / 4
 const MAX_WAIT_MS = 100
+const MAX_NAME_LENGTH = 100
 
 export class ClientMemory {
   readonly limits: ClientMemoryLimits
   readonly #clock: Clock
   readonly #logger: Logger
+  readonly #open = new Set<ClientAccount>()
   /** Accounts with a size above 0, in the order in which they began to use memory. */
   readonly #holding = new Set<ClientAccount>()
   /** In the order in which they were paused. */
@@ -67,6 +76,8 @@ export class ClientMemory {
   outputBytes = 0
   /** Connections closed because of a limit. */
   evictedTotal = 0
+  /** Gets the requests of a closed connection that `collect` has not returned. */
+  onClose: (client: ClientGroup) => void = () => {}
 
   constructor(limits: ClientMemoryLimits, clock: Clock, logger: Logger) {
     this.limits = limits
@@ -75,7 +86,20 @@ export class ClientMemory {
   }
 
   open(client: MemoryClient): ClientAccount {
-    return new ClientAccount(this, client)
+    const account = new ClientAccount(this, client)
+    this.#open.add(account)
+    return account
+  }
+
+  /** Called by accounts when their connection has closed. */
+  closed(account: ClientAccount): void {
+    if (this.#open.delete(account) && account.newRequests > 0) this.onClose(account.collect())
+  }
+
+  /** The open connections, each with its requests since the last call. O(connections). */
+  collect(withIdle: boolean): ClientGroup[] {
+    const isListed = ({ newRequests, client }: ClientAccount): boolean => (withIdle ? (client.requests ?? 0) : newRequests) > 0
+    return [...this.#open].filter(isListed).map((account) => account.collect())
   }
 
   /**
@@ -164,6 +188,7 @@ export class ClientAccount {
   outputBytes = 0
   /** The connection was paused before, so it is not paused again until its input is used up. */
   admitted = false
+  #collectedRequests = 0
 
   /** Use `ClientMemory.open`. */
   constructor(memory: ClientMemory, client: MemoryClient) {
@@ -175,10 +200,26 @@ export class ClientAccount {
     return this.inputBytes + this.outputBytes
   }
 
-  /**
-   * Reports the memory that the connection uses. This call may close the connection. A closed
-   * connection reports 0 and 0.
-   */
+  get newRequests(): number {
+    return (this.client.requests ?? 0) - this.#collectedRequests
+  }
+
+  /** See `ClientMemory.collect`. */
+  collect(): ClientGroup {
+    const { description, name = '' } = this.client
+    const [protocol = '', host = ''] = description.slice(0, description.lastIndexOf(':')).split(' ')
+    const requests = this.newRequests
+    this.#collectedRequests += requests
+    return { protocol, host, name: name.slice(0, MAX_NAME_LENGTH), connections: 1, requests, bufferedBytes: this.bytes }
+  }
+
+  /** Must be called when the connection has closed. */
+  close(): void {
+    this.update(0, 0)
+    this.#memory.closed(this)
+  }
+
+  /** Reports the memory that the connection uses. This call may close the connection. */
   update(inputBytes: number, outputBytes: number): void {
     const inputDelta = inputBytes - this.inputBytes
     const outputDelta = outputBytes - this.outputBytes

@@ -69,7 +69,7 @@ function textOf({ reason, ms }: Departure, nowMs: number): string {
     case 'deleted':
       return `A client deleted it ${ago}.`
     case 'invalidated':
-      return `A client invalidated it ${ago}, together with a group of keys (INVALIDATE).`
+      return `A client invalidated it ${ago}, by a prefix or a tag (INVALIDATE).`
     case 'flushed':
       return `A client flushed all keys ${ago} (FLUSHALL or FLUSHDB). If the key existed then, it was removed with them.`
     case 'lost':

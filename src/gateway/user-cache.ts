@@ -104,6 +104,13 @@ export class UserCache {
     else done(this.#refuse(key, 0, key.length), null)
   }
 
+  /** Throws `PERMISSION_DENIED` unless the user may read all keys. */
+  requireAllKeys(): void {
+    if (this.user.readsAllKeys) return
+    this.#denied('key', '*')
+    throw new CacheError('PERMISSION_DENIED', `the user '${this.user.name}' may not read all keys`)
+  }
+
   flush(done: (error: CacheError | null, result: FlushResult | null) => void): void {
     this.#cache.flush(done)
   }

@@ -2,6 +2,7 @@
  * History: the figures of one member for the last 15 minutes, one sample every 5 s. Samples of
  * different members can be compared, because they are taken at the same steps of cluster time.
  */
+import { MISS_REASONS, type MissReason } from '../lib/departure.ts'
 import { quantileOf } from './quantile.ts'
 
 export const STEP_MS = 5000
@@ -16,6 +17,7 @@ export interface Counters {
   readonly requests: Readonly<Record<Protocol, number>>
   readonly gets: number
   readonly hits: number
+  readonly misses: Readonly<Record<MissReason, number>>
   readonly expired: number
   readonly evicted: number
   /** Number of requests by duration, for the buckets of `bounds`. */
@@ -48,6 +50,7 @@ export const FIGURES = [
   'evicted',
   'lagMs',
   'cpu',
+  ...MISS_REASONS.map((reason) => `misses.${reason}` as const),
 ] as const
 
 /** The number of the step since 1970, and the figures. */
@@ -104,6 +107,7 @@ export class History {
       rate(from.evicted, to.evicted),
       rounded(to.lagMs),
       rounded((to.cpuMs - from.cpuMs) / seconds / 1000),
+      ...MISS_REASONS.map((reason) => rate(from.misses[reason], to.misses[reason])),
     ]
   }
 }

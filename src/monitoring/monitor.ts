@@ -171,6 +171,6 @@ export class Monitor {
   }
 }
 
-function isLive(state: string): boolean {
+export function isLive(state: string): boolean {
   return state === 'alive' || state === 'suspect'
 }

@@ -3,7 +3,7 @@
  * entry, the departed keys, the invalidation rules, and the loss of the key's slot.
  */
 import { type Departure, laterDeparture, PRECISION_MS } from '../lib/departure.ts'
-import { Entry } from '../lib/entry.ts'
+import { Entry, INVALIDATED } from '../lib/entry.ts'
 import { databaseOf } from '../lib/stored-key.ts'
 import type { DepartedKeys } from './departed-keys.ts'
 import type { Store } from './store.ts'
@@ -21,6 +21,8 @@ export function absenceOf(store: Store, departed: DepartedKeys, key: Buffer, los
   if (store.peek(key, 0, key.length, found)) {
     // Tombstones of expired entries have no writer.
     if (found.tombstone && found.writer !== '') return { reason: 'deleted', ms: found.ms }
+    // The next sweep removes such an entry, so its tag was invalidated just now.
+    if (found.expiresAtMs === INVALIDATED) return { reason: 'invalidated', ms: nowMs }
     if (found.isExpired(nowMs)) return { reason: 'expired', ms: found.expiresAtMs }
   }
   const recorded = departed.find(key)

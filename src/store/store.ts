@@ -70,7 +70,7 @@ export interface StoreOptions {
    * removed as an expired one.
    */
   readonly onTagInvalidated?: (entry: Entry, slot: number) => void
-  /** The same for an entry that is removed because an invalidation rule covers it. */
+  /** The rule for a prefix or a database removes an entry. Called like `onDrop`. */
   readonly onInvalidated?: (entry: Entry) => void
   /** Memory outside the store that counts against its limit, in bytes. Default: 0. */
   readonly reservedBytes?: number

@@ -3,7 +3,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { describedAlerts } from '../../scripts/tables/alerts.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
-import { registerNodeMetrics } from '../../src/node-metrics.ts'
+import { registerMissMetrics, registerNodeMetrics } from '../../src/node-metrics.ts'
 import { Metrics } from '../../src/observability/index.ts'
 import { registerPersistenceMetrics } from '../../src/persistence-metrics.ts'
 import { registerProtocolMetrics } from '../../src/protocol-metrics.ts'
@@ -27,6 +27,7 @@ async function sampled(): Promise<ReadonlyMap<string, Sampled>> {
   }
   const described = new Metrics('0')
   registerNodeMetrics(described, new SystemClock(), nothing)
+  registerMissMetrics(described, nothing)
   registerPersistenceMetrics(described, null)
   registerProtocolMetrics(described, nothing, nothing)
   const found = new Map<string, Sampled>()

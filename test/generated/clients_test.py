@@ -63,6 +63,7 @@ class HttpTest(unittest.TestCase):
         self.assertEqual(created.value, 1)
         self.assertEqual(self.call("keys.get_key", "k").to_dict(), {"key": "k", "value": 1})
         self.assertTrue(self.call("keys.explain", "k").to_dict())
+        self.assertIn("hotKeys", self.call("cluster.top").to_dict())
         self.call("keys.delete_key", "k")
         self.call("base64.set_base_64", "k", body=SetBase64Body(value="/wA="))
         self.assertEqual(self.call("base64.get_base_64", "k").value, "/wA=")

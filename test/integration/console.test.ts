@@ -26,6 +26,21 @@ async function violations(browser: Browser): Promise<unknown> {
   )
 }
 
+async function checkLayouts(browser: Browser): Promise<void> {
+  for (const [width, height] of [
+    [1440, 900],
+    [390, 844],
+  ] as const) {
+    await browser.resize(width, height)
+    for (const theme of ['light', 'dark']) {
+      await browser.evaluate(`document.documentElement.dataset.theme = '${theme}'`)
+      assert.equal(await violations(browser), [], `${width} ${theme}`)
+    }
+    assert.ok(await browser.evaluate('document.documentElement.scrollWidth <= innerWidth'), `${width}: the page is too wide`)
+  }
+  await browser.resize(1280, 1600)
+}
+
 if (installed === null) {
   test('Chromium is not installed, so the console is not tested', () => {
     assert.is(browserPath(), null)
@@ -52,18 +67,7 @@ if (installed === null) {
   })
 
   test('axe finds no violations, in light and dark, wide and narrow', async ({ browser }) => {
-    for (const [width, height] of [
-      [1440, 900],
-      [390, 844],
-    ] as const) {
-      await browser.resize(width, height)
-      for (const theme of ['light', 'dark']) {
-        await browser.evaluate(`document.documentElement.dataset.theme = '${theme}'`)
-        assert.equal(await violations(browser), [], `${width} ${theme}`)
-      }
-      assert.ok(await browser.evaluate('document.documentElement.scrollWidth <= innerWidth'), `${width}: the page is too wide`)
-    }
-    await browser.resize(1280, 1600)
+    await checkLayouts(browser)
   })
 
   test('Keys finds keys while typing, and shows hostile ones as text', async ({ browser, url, member }) => {
@@ -122,6 +126,31 @@ if (installed === null) {
     await browser.click('button.more')
     await browser.until('document.querySelector(".absent") !== null')
     assert.match((await browser.texts('.absent')).join(), 'A client deleted it')
+  })
+
+  test('Top shows which prefix fills the memory, and leads from the largest key to its member', async ({ browser, member }) => {
+    const large = `export:<b>${'long'.repeat(40)}`
+    await call(member.ports.http, '/set', { body: JSON.stringify({ [large]: 'x'.repeat(100_000) }) })
+    await browser.click('a[href="#top"]')
+    await browser.until('document.querySelector("[aria-label=Memory] .note") !== null')
+    assert.match((await browser.texts('[aria-label=Memory] tbody tr')).join(), /^export:\s+1\s+100 %\s+97.9 KiB/)
+    assert.match((await browser.texts('[aria-label=Clients]')).join(), /Mozilla.*127.0.0.1\s+HTTP/s)
+    await checkLayouts(browser)
+    await browser.click('[aria-label=Memory] button:last-child')
+    await browser.evaluate('document.querySelector("[aria-label=Memory] a").click()')
+    await browser.until('document.querySelector(".why .facts") !== null')
+    assert.equal(await browser.texts('.why .verdict h2'), [`${large} exists.`])
+    assert.match((await browser.texts('.facts')).join(), /Last access.*ago.*Primary.*lone/s)
+  })
+
+  test('Explain says why a key is gone, and how many reads have missed for this reason', async ({ browser, member }) => {
+    await call(member.ports.http, '/invalidate?prefix=user:', { method: 'POST' })
+    await call(member.ports.http, '/get/user:1')
+    await browser.type('.why input', 'user:1')
+    await browser.click('.why .main')
+    await browser.until('document.querySelector(".why .verdict")?.innerText.includes("user:1 does not exist. Invalidated at")')
+    await browser.until('document.querySelector(".why table")?.innerText.includes("Invalidated")')
+    await checkLayouts(browser)
   })
 
   test('the page loads nothing from other hosts, and its policy allows no inline code', async ({ browser, url, member }) => {

@@ -44,6 +44,7 @@ const OWN_COMMANDS: ReadonlySet<string> = new Set([
   'DELIFVERSION',
   'DELLEASE',
   'EXPLAIN',
+  'TOP',
   'EXPORT',
   'FLUSH',
   'GETENTRY',

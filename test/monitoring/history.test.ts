@@ -1,6 +1,8 @@
 /** The history of one member: steps of cluster time, rates and durations. */
+
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { NO_MISSES } from '../../src/lib/departure.ts'
 import { type Counters, FIGURES, History, KEPT_SAMPLES, STEP_MS } from '../../src/monitoring/history.ts'
 import { quantileOf } from '../../src/monitoring/quantile.ts'
 
@@ -10,7 +12,7 @@ const START_MS = STEP_MS * 1000
 
 function counters(change: Partial<Counters>): Counters {
   const requests = { http: 0, resp: 0, text: 0, grpc: 0 }
-  const none = { gets: 0, hits: 0, expired: 0, evicted: 0, cpuMs: 0, keys: 0, bytes: 0, maxBytes: 0, lagMs: 0 }
+  const none = { gets: 0, hits: 0, misses: NO_MISSES, expired: 0, evicted: 0, cpuMs: 0, keys: 0, bytes: 0, maxBytes: 0, lagMs: 0 }
   return { requests, durations: [0, 0, 0], ...none, ...change }
 }
 

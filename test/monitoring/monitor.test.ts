@@ -1,6 +1,8 @@
 /** The monitor of a virtual cluster: what the console says about members, failures and copies. */
+
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { NO_MISSES } from '../../src/lib/departure.ts'
 import type { Counters } from '../../src/monitoring/history.ts'
 import { Monitor } from '../../src/monitoring/index.ts'
 import type { Overview } from '../../src/monitoring/overview-types.ts'
@@ -39,6 +41,7 @@ function countersOf(node: Node): Counters {
     requests: { http: 0, resp: cache.getsTotal, text: 0, grpc: 0 },
     gets: cache.getsTotal,
     hits: cache.hitsTotal,
+    misses: NO_MISSES,
     expired: store.expiredTotal,
     evicted: store.evictedTotal,
     durations: [cache.getsTotal, 0, 0],

@@ -28,6 +28,7 @@ class Connection implements MemoryClient {
   readonly #account: ClientAccount
   #inputBytes = 0
   outputBytes = 0
+  requests = 0
   /** The part of the output that belongs to calls with a single response. */
   #unaryBytes = 0
   readonly #waiting: (() => void)[] = []
@@ -40,7 +41,7 @@ class Connection implements MemoryClient {
     this.#account = clientMemory.open(this)
     socket.once('close', () => {
       this.#waiting.length = 0
-      this.#account.update(0, 0)
+      this.#account.close()
     })
   }
 
@@ -54,6 +55,7 @@ class Connection implements MemoryClient {
 
   /** Calls `run` once the client has read enough of its responses. */
   execute(run: () => void): void {
+    this.requests++
     if (this.#waiting.length === 0 && this.#unaryBytes < PAUSE_BYTES) {
       run()
     } else {

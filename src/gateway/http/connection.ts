@@ -87,6 +87,9 @@ export class HttpConnection extends Duplex implements MemoryClient, BodyHolder {
   refuseBody: ((reason: string) => void) | null = null
   /** `null` for connections of the admin port. */
   login: ClientLogin | null = null
+  /** The `User-Agent` of the first request. */
+  name = ''
+  requests = 0
 
   constructor(socket: Socket, clock: Clock, clientMemory: ClientMemory) {
     super({ allowHalfOpen: true, decodeStrings: false, readableHighWaterMark: 0 })
@@ -143,6 +146,7 @@ export class HttpConnection extends Duplex implements MemoryClient, BodyHolder {
   /** Called by the server for each request, while Node parses it. */
   begin(response: ServerResponse): void {
     this.#response = response
+    if (this.login !== null && this.requests++ === 0) this.name = response.req.headers['user-agent'] ?? ''
     this.#missingBytes = Number(response.req.headers['content-length'] ?? 0)
     response.on('close', this.#answered)
   }
@@ -225,7 +229,7 @@ export class HttpConnection extends Duplex implements MemoryClient, BodyHolder {
     // The client could mistake a truncated response for a complete one.
     if (this.outputBytes > 0) this.#socket.resetAndDestroy()
     else this.#socket.destroy()
-    this.#account.update(0, 0)
+    this.#account.close()
     done(error)
   }
 

@@ -49,6 +49,7 @@ export interface HttpGatewayOptions {
   readonly ready: () => ReadyState
   /** See `RouteParts.overview`. */
   readonly overview: RouteParts['overview']
+  readonly top: RouteParts['top']
   /** Version of Jackdaw, for `/openapi.json`. */
   readonly version: string
   /** Larger bodies are rejected with 413. In base64, a value takes 4/3 of its size. */

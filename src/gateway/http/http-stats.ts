@@ -29,6 +29,7 @@ const HTTP_ROUTES = [
   '/console/overview',
   '/console/keys',
   '/explain/{key}',
+  '/top',
   'other',
 ] as const
 /** The path template, never the path of a request. `other`: no route matched. */

@@ -258,6 +258,14 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     this.#heldMessageBytes = 0
   }
 
+  get name(): string {
+    return this.session.name || this.session.libName
+  }
+
+  get requests(): number {
+    return this.session.commands
+  }
+
   get description(): string {
     return `resp ${this.session.address}`
   }
@@ -428,7 +436,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   #reportMemory(): void {
-    if (this.#closed) this.#account.update(0, 0)
+    if (this.#closed) this.#account.close()
     else {
       const inputBytes = this.source.heldBytes + this.#waitingInput.heldBytes + this.#executor.heldBytes
       this.#account.update(inputBytes, this.#unsentBytes + this.#executor.heldReplyBytes)

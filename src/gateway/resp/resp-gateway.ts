@@ -88,6 +88,8 @@ export interface RespGatewayOptions {
   readonly settings: RedisSettings
   /** Default: none. */
   readonly snapshots?: Snapshots | null
+  /** Default: TOP returns an empty object. */
+  readonly top?: GatewayState['top']
 }
 
 const CHECK_MS = 1_000
@@ -373,6 +375,7 @@ export class RespGateway {
       sessions: this.#sessions,
       settings: this.#settings(cluster),
       snapshots: this.#options.snapshots ?? null,
+      top: this.#options.top ?? ((done) => done({})),
       get pause() {
         return gateway.#pause
       },

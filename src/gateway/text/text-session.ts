@@ -98,6 +98,7 @@ export class TextSession implements MemoryClient, Requester {
   #scan: Scan | null = null
   #listed = 0
   readonly #account: ClientAccount
+  requests = 0
   /** When the current command became the next one. */
   #sinceMs: number
   /** When a line last began, a command was last completed, or output was last sent. */
@@ -456,6 +457,7 @@ export class TextSession implements MemoryClient, Requester {
   #answered(): void {
     const { clock, counters, requests } = this.#context
     const now = clock.now()
+    this.requests++
     counters.count(this.#command.name, (now - this.#sinceMs) / 1000)
     if (now - this.#sinceMs >= requests.thresholdMs) this.#report(now)
     this.#operation.timing = null
@@ -516,7 +518,7 @@ export class TextSession implements MemoryClient, Requester {
     this.#state = 'ended'
     this.#reader.drop()
     this.#waitingInput.clear()
-    this.#account.update(0, 0)
+    this.#account.close()
     this.#scan?.close()
     this.#scan = null
   }

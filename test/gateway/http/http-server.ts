@@ -14,6 +14,7 @@ export function httpServer(options: Pick<HttpGatewayOptions, 'cache'> & Partial<
     observe: () => {},
     ready: () => ({ ok: true, reason: '' }),
     overview: (_afterStep, done) => done({}),
+    top: (done) => done({}),
     version: '1.2.3',
     maxBodyBytes: 16 * 1024,
     clientMemory: clientMemory(),

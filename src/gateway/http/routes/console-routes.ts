@@ -110,6 +110,8 @@ const EXPLANATION_SCHEMA = {
   },
 }
 
+const TOP_EXAMPLE = { examined: 1, memory: [{ name: 'cart:', database: 0, isNested: false, keys: 120, keysWithoutTtl: 0, bytes: 48_000 }] }
+
 /** Steps are counted since 1970. */
 const AFTER = integerParameter('after', 'Return only samples after this step. Default: those of the last 15 minutes.', 0, 999_999_999)
 
@@ -209,6 +211,28 @@ export function consoleRoutes(parts: RouteParts): Route[] {
           if (error !== null) exchange.fail(error)
           else exchange.send(200, JSON_TYPE, JSON.stringify(explanation))
         }),
+    },
+    {
+      method: 'GET',
+      path: '/top',
+      permission: 'top',
+      operationId: 'top',
+      tag: 'cluster',
+      summary: 'Returns hot and large keys, memory by prefix, clients and slow commands of the cluster',
+      description: 'Only for users who may read all keys. Rates are per second. The fields can change with each release.',
+      parameters: [],
+      answers: [
+        {
+          status: 200,
+          description: 'The report. While `examined` is below 1, memory and largest keys come from a part of the keys: ask again.',
+          contents: [{ type: JSON_FORM, schema: { type: 'object' }, example: TOP_EXAMPLE }],
+        },
+      ],
+      errors: [],
+      handle: (exchange) => {
+        exchange.cache.requireAllKeys()
+        parts.top((report) => exchange.send(200, JSON_TYPE, JSON.stringify(report)))
+      },
     },
     {
       method: 'GET',

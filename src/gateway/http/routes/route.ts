@@ -83,6 +83,8 @@ export interface RouteParts {
    * begins after a step, 0 for all of it.
    */
   readonly overview: (afterStep: number, done: (overview: object) => void) => void
+  /** See `AskTop`. */
+  readonly top: (done: (report: object) => void) => void
   /** Maximum size of unread responses for each connection. */
   readonly outputBufferLimitBytes: number
 }

@@ -147,6 +147,8 @@ export interface GatewayState {
   readonly settings: RedisSettings
   /** `null`: the member has no data directory. */
   readonly snapshots: Snapshots | null
+  /** See `AskTop`. */
+  readonly top: (done: (report: object) => void) => void
   readonly debugCommands: boolean
   /** Maximum age in ms of the data that READONLY clients read. */
   readonly maxStaleMs: number

@@ -11,7 +11,7 @@ import { httpServer } from '../http-server.ts'
 const test = suite<{ gateway: HttpGateway; port: number }>('console routes')
 
 test.before.each(async (context) => {
-  const access = accessWith('user default on nopass ~* +@all\nuser reader on >pass %R~a* +search +explain')
+  const access = accessWith('user default on nopass ~* +@all\nuser reader on >pass %R~a* +search +explain +top')
   context.gateway = httpServer({ cache: localCache().cache, access })
   context.port = await context.gateway.listen('127.0.0.1', 0)
   await call(context.port, '/set?ttl=1h', { body: '{"a1":{"x":1},"a2":"text","b1":3}' })
@@ -49,6 +49,7 @@ test('users see only the keys that they may read', async ({ port }) => {
   assert.equal([list.keys.map(({ key }) => key), list.count, list.mayWrite], [['a1', 'a2'], 2, false])
   assert.is((await call(port, '/explain/a1', LOGIN)).status, 200)
   assert.is((await call(port, '/explain/b1', LOGIN)).status, 403)
+  assert.equal([(await call(port, '/top')).status, (await call(port, '/top', LOGIN)).status], [200, 403])
   assert.is((await call(port, '/console/overview', LOGIN)).status, 403)
 })
 

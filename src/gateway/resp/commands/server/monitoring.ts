@@ -1,5 +1,6 @@
 /**
  * Commands for monitoring: ROLE, MONITOR, SLOWLOG and LATENCY. They cover this member only.
+ * TOP covers the cluster.
  */
 
 import type { SlowRequest } from '../../../../lib/slow-log.ts'
@@ -36,6 +37,10 @@ export const MONITORING_COMMANDS: readonly CommandRow[] = [
     session.hub.trace.addMonitor(session)
     reply.ok()
   }),
+  {
+    ...row('TOP', 1, ADMIN, 'Returns the same JSON as `GET /top`. Only for users who may read all keys.', '', '0.1.0', top),
+    complexity: 'O(N) with N connections. Starts a scan of all keys in the background.',
+  },
   containerRow('SLOWLOG', 'server', '2.2.12', 'Container for commands about slow commands.', [
     row('GET', -2, ADMIN, 'Returns the last slow commands of this member. -1: all.', '[count]', '2.2.12', slowCommands),
     row(
@@ -82,6 +87,16 @@ export const MONITORING_COMMANDS: readonly CommandRow[] = [
     ]),
   ]),
 ]
+
+function top(call: Call): void {
+  const { user, hub } = call.session
+  if (user?.readsAllKeys !== true) throw new ReplyError('NOPERM TOP needs the permission to read all keys')
+  const later = call.later()
+  hub.top((report) => {
+    later.reply.text(JSON.stringify(report))
+    later.finish()
+  })
+}
 
 function slowRequests({ args, session }: Call): readonly SlowRequest[] {
   const count = args.count > 2 ? integerArgument(args, 2) : DEFAULT_COUNT

@@ -1,4 +1,4 @@
-/** Numbers, sizes and times as the console shows them, always with their unit. */
+/** Numbers, sizes and times for the console and the command line, always with their unit. */
 
 const KIB = 1024
 const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'] as const
@@ -21,6 +21,11 @@ export function bytes(value: number): string {
 /** For example `0.21 ms`, `38 ms` or `1.9 s`. */
 export function milliseconds(value: number): string {
   return value >= 1000 ? `${threeDigits(value / 1000)} s` : `${threeDigits(value)} ms`
+}
+
+/** For example `2,210/s` or `0.07/s`. */
+export function rate(value: number): string {
+  return `${value >= 10 ? whole(value) : Number(value.toPrecision(2))}/s`
 }
 
 export function percent(share: number): string {

@@ -1,0 +1,141 @@
+/** Explain: why one key is missing, and why reads miss in general. It never reads a value. */
+import type { JSX } from 'preact'
+import { useState } from 'preact/hooks'
+import type { KeyExplanation } from '../gateway/key-facts.ts'
+import { MISS_REASONS, type MissReason } from '../lib/departure.ts'
+import { clock, whole } from '../lib/format.ts'
+import { getJson } from './api.ts'
+import type { History } from './history.ts'
+import { absenceIcon, Facts } from './key-panel.tsx'
+import { Icon, type MemberNumbers, Panel } from './parts.tsx'
+import { usePolling } from './polling.ts'
+import { shareColumn, Table } from './table.tsx'
+
+const INTERVAL_MS = 2000
+
+export const REASON_NAMES: Readonly<Record<MissReason, string>> = {
+  evicted: 'Evicted',
+  expired: 'Expired',
+  deleted: 'Deleted',
+  invalidated: 'Invalidated',
+  flushed: 'Flushed',
+  lost: 'Lost in a failover',
+  unknown: 'No trace',
+}
+
+/** What helps if most misses have this reason. */
+const ADVICE: Readonly<Record<MissReason, string>> = {
+  evicted: 'The cache is too small for the keys that are read. Top shows which prefix fills it.',
+  expired: 'Keys are still read after their time to live. A longer one gives more hits.',
+  deleted: 'Clients read keys that a client has deleted.',
+  invalidated: 'Clients read keys that were invalidated. Smaller groups remove fewer keys.',
+  flushed: 'The cache is filling again after a flush.',
+  lost: 'The cache is filling again after a member without replicas has failed.',
+  unknown: 'These keys were never written, or were removed long ago. Top lists the most frequent misses.',
+}
+
+interface Props {
+  /** The key. Empty if none was entered. */
+  readonly name: string
+  readonly numbers: MemberNumbers
+}
+
+export function ExplainView({ name, numbers, history }: Props & { readonly history: History }): JSX.Element {
+  const [typed, setTyped] = useState({ after: name, text: name })
+  const text = typed.after === name ? typed.text : name
+  const submit = (event: Event): void => {
+    event.preventDefault()
+    setTyped({ after: text, text })
+    location.assign(`#explain/${encodeURIComponent(text)}`)
+  }
+  return (
+    <div class="why">
+      <h1 class="sr">Explain</h1>
+      <div class="stack">
+        <form class="row" onSubmit={submit}>
+          <input
+            class="field mono"
+            aria-label="Key"
+            placeholder="Key"
+            value={text}
+            autocomplete="off"
+            spellcheck={false}
+            autocapitalize="off"
+            onInput={(event) => setTyped({ after: name, text: event.currentTarget.value })}
+          />
+          <button type="submit" class="btn main">
+            Explain
+          </button>
+        </form>
+        <section class="panel" aria-label="Explanation">
+          {name === '' ? (
+            <div class="empty">
+              <h2>Why is a key gone?</h2>
+              <p class="dim">Enter a key to see which members hold it, or when and why it was removed.</p>
+            </div>
+          ) : (
+            <Explanation key={name} name={name} numbers={numbers} />
+          )}
+        </section>
+      </div>
+      <Misses history={history} />
+    </div>
+  )
+}
+
+function Explanation({ name, numbers }: Props): JSX.Element {
+  const path = encodeURIComponent(name)
+  const { value: facts, error } = usePolling(() => getJson<KeyExplanation>(`/explain/${path}`), INTERVAL_MS)
+  if (error !== null)
+    return (
+      <p class="empty bad" role="alert">
+        No explanation: {error.message}
+      </p>
+    )
+  if (facts === null) return <p class="empty dim">Loading.</p>
+  const { absence } = facts
+  return (
+    <>
+      <div class="verdict">
+        <Icon name={absence === null ? 'ok' : absenceIcon(absence)} />
+        <h2>
+          <code>{name}</code> {absence === null ? 'exists.' : 'does not exist.'}{' '}
+          {absence?.reason != null && `${REASON_NAMES[absence.reason]} at ${clock(absence.ms)} UTC.`}
+        </h2>
+        <p>
+          {absence === null ? <a href={`#keys/${path}`}>Show it in Keys</a> : absence.text}{' '}
+          {absence?.reason === 'evicted' && <a href="#top">See memory by prefix</a>}
+        </p>
+      </div>
+      <Facts facts={facts} numbers={numbers} />
+      <p class="term">
+        In a terminal: <code>jackdaw explain {/^\w[\w:./-]*$/.test(name) ? name : 'KEY'}</code>
+      </p>
+    </>
+  )
+}
+
+function Misses({ history }: { readonly history: History }): JSX.Element {
+  const rows = MISS_REASONS.map((reason) => ({ reason, count: history.total(`misses.${reason}`) }))
+    .filter(({ count }) => count > 0)
+    .sort((a, b) => b.count - a.count)
+  const total = rows.reduce((sum, { count }) => sum + count, 0)
+  return (
+    <Panel title="Misses by reason" note="last 15 minutes, sampled">
+      <Table
+        rows={rows}
+        empty="No read has missed."
+        columns={[
+          { title: 'Reason', class: 'cut', cell: ({ reason }) => REASON_NAMES[reason] },
+          { title: 'Misses', class: 'num', cell: ({ count }) => whole(count) },
+          shareColumn('Share', rows, ({ count }) => count, total),
+        ]}
+      />
+      {rows[0] !== undefined && (
+        <p class="note">
+          <b>{REASON_NAMES[rows[0].reason]}:</b> {ADVICE[rows[0].reason]}
+        </p>
+      )}
+    </Panel>
+  )
+}

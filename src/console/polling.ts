@@ -1,0 +1,38 @@
+/** Repeats a request while its view is shown and the tab is visible. */
+import { useEffect, useRef, useState } from 'preact/hooks'
+import type { ApiError } from './api.ts'
+
+interface Polled<Value> {
+  /** The last response. It stays after an error. */
+  readonly value: Value | null
+  readonly error: ApiError | null
+  /** When the last response arrived, in ms of the browser. */
+  readonly heardMs: number
+}
+
+/** Uses the `load` of the first call. One request runs at a time. */
+export function usePolling<Value>(load: () => Promise<Value>, intervalMs: number): Polled<Value> {
+  const [state, setState] = useState<Polled<Value>>({ value: null, error: null, heardMs: Date.now() })
+  const first = useRef(load)
+  useEffect(() => {
+    let timer = 0
+    let isAsking = false
+    const shown = new AbortController()
+    const ask = async (): Promise<void> => {
+      clearTimeout(timer)
+      if (document.hidden || isAsking || shown.signal.aborted) return
+      isAsking = true
+      try {
+        setState({ value: await first.current(), error: null, heardMs: Date.now() })
+      } catch (error) {
+        setState((last) => ({ ...last, error: error as ApiError }))
+      }
+      isAsking = false
+      timer = setTimeout(ask, intervalMs)
+    }
+    document.addEventListener('visibilitychange', () => void ask(), { signal: shown.signal })
+    void ask()
+    return () => shown.abort()
+  }, [intervalMs])
+  return state
+}
