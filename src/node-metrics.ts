@@ -12,7 +12,7 @@ const FRESH_MS = 20
 export function registerMissMetrics(metrics: Metrics, read: () => Readonly<Record<string, number>>): void {
   metrics.counter(
     'jackdaw_misses_total',
-    'Reads executed by this member that found no key: evicted, expired, deleted, invalidated, flushed, lost or unknown. Above 128 misses a second, the reasons are sampled.',
+    'Reads executed by this member that found no key: evicted, expired, deleted, invalidated, flushed, lost or unknown. Above 32 misses a second, the reasons are sampled.',
     () => Object.entries(read()).map(([reason, value]) => ({ labels: { reason }, value })),
     ['reason'],
   )

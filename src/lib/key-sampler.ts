@@ -1,8 +1,8 @@
 /**
  * Key sampler: picks some of the keys that pass a hot path. Any other key costs one decrement.
  *
- * After `restart`, the first 128 keys are all picked. The mean gap then doubles with every 128
- * samples, so a million keys give about 1,700 samples. Gaps are random, because every n-th key of a
+ * After `restart`, the first 32 keys are all picked. The mean gap then doubles with every 32
+ * samples, so a million keys give about 480 samples. Gaps are random, because every n-th key of a
  * repeated sequence would always be the same one.
  */
 import type { Random } from './random.ts'
@@ -10,7 +10,7 @@ import type { Random } from './random.ts'
 /** `count` is the number of keys that the sample stands for. `key` is valid during the call. */
 type Listener = (key: Buffer, count: number) => void
 
-const SAMPLES_PER_DOUBLING = 128
+const SAMPLES_PER_DOUBLING = 32
 /** The gap without a listener. Small enough for an unboxed integer. */
 const IDLE_GAP = 1_000_000_000
 

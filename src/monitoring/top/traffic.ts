@@ -1,7 +1,7 @@
 /**
  * Traffic: the keys, prefixes and clients that keep this member busy, and the reasons of its
  * misses. Keys come from samplers that restart every second. So low rates are counted exactly, and
- * high rates cost at most some thousand samples a second.
+ * high rates cost at most some hundred samples a second.
  */
 import type { Clock, Timer } from '../../lib/clock.ts'
 import { type Departure, type MissReason, NO_MISSES } from '../../lib/departure.ts'
