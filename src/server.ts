@@ -170,6 +170,7 @@ export class Server {
       calls: node.calls,
       clusterInfo: node.clusterInfo,
       store: node.store,
+      slowLog: requests.slowLog,
       samplers: node.samplers,
       isPrimary: (slot) => node.isPrimary(slot),
       departureOf: (key) => node.clusterInfo.departureOf(key),

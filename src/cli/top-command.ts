@@ -1,7 +1,7 @@
 /** The command `top`: prints the report of TOP as tables, or as it is with `--json`. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ProtocolError } from '../client/index.ts'
-import { bytes, percent, rate, whole } from '../lib/format.ts'
+import { bytes, clock, milliseconds, percent, rate, whole } from '../lib/format.ts'
 import type { Named, Prefix, Rates, TopReport } from '../lib/top-report.ts'
 import { listOf } from '../lib/words.ts'
 import { EXIT, type ExitCode } from './exit-code.ts'
@@ -62,6 +62,13 @@ function tablesOf(report: TopReport): string[] {
       whole(row.connections),
       rate(row.requests),
       bytes(row.bufferedBytes),
+    ]),
+    section(['SLOW COMMAND', 'KEY', 'UTC', 'MEMBER', 'TOOK', 'QUEUE', 'FORWARD', 'EXECUTE', 'REPLICATE'], report.slowest, (row) => [
+      row.command,
+      row.key,
+      clock(row.atMs),
+      row.member,
+      ...[row.durationMs, row.queueMs, row.forwardMs, row.executeMs, row.replicateMs].map(milliseconds),
     ]),
   ].filter((text) => text !== '')
 }

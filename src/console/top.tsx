@@ -1,8 +1,8 @@
 /** Top: what keeps the cluster busy, and what fills it. */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import { bytes, percent, rate, whole } from '../lib/format.ts'
-import type { Named, Prefix, Rates, TopReport } from '../lib/top-report.ts'
+import { bytes, clock, milliseconds, percent, rate, whole } from '../lib/format.ts'
+import type { Named, Prefix, Rates, SlowCommand, TopReport } from '../lib/top-report.ts'
 import { listOf } from '../lib/words.ts'
 import { getJson } from './api.ts'
 import { REASON_NAMES } from './explain.tsx'
@@ -16,6 +16,12 @@ const LARGE_SHARE = 1 / 4
 const LARGE_BUFFER_BYTES = 2 ** 20
 const NO_TRAFFIC = 'No key stands out in the last 30 s.'
 const NO_KEYS = 'The cache has no keys.'
+const PHASES = [
+  { field: 'queueMs', name: 'queue', mark: 'q' },
+  { field: 'forwardMs', name: 'forward', mark: 'f' },
+  { field: 'executeMs', name: 'execute', mark: 'x' },
+  { field: 'replicateMs', name: 'wait for replica', mark: 'r' },
+] as const
 
 interface Props {
   readonly report: TopReport
@@ -43,6 +49,7 @@ export function TopView({ numbers }: Pick<Props, 'numbers'>): JSX.Element {
         <div class="two">
           <Hottest report={report} numbers={numbers} />
           <Memory report={report} numbers={numbers} />
+          <Slowest report={report} numbers={numbers} />
           <Clients report={report} />
         </div>
       )}
@@ -135,6 +142,54 @@ function Memory({ report, numbers }: Props): JSX.Element {
         </p>
       )}
     </Panel>
+  )
+}
+
+function Slowest({ report: { slowest }, numbers }: Props): JSX.Element {
+  return (
+    <Panel title="Slowest commands" note="recent entries of the slow log">
+      <Table
+        rows={slowest}
+        empty="No command was slow."
+        columns={[
+          { title: 'UTC', class: 'dim small', cell: ({ atMs }) => clock(atMs) },
+          {
+            title: 'Command',
+            class: 'cut',
+            cell: ({ command, key, client }) => (
+              <span title={`${command} ${key} from ${client}`}>
+                <b>{command}</b> <code>{key}</code>
+              </span>
+            ),
+          },
+          memberColumn(numbers),
+          { title: 'Took', class: 'num', cell: ({ durationMs }) => milliseconds(durationMs) },
+          { title: 'Spent in', cell: (command) => <PhaseBar command={command} /> },
+        ]}
+      />
+      {slowest.length > 0 && (
+        <p class="note legend">
+          {PHASES.map(({ name, mark }) => (
+            <span key={name}>
+              <i class={`sw ${mark}`} />
+              {name}
+            </span>
+          ))}
+        </p>
+      )}
+    </Panel>
+  )
+}
+
+function PhaseBar({ command }: { readonly command: SlowCommand }): JSX.Element {
+  const phases = PHASES.filter(({ field }) => command[field] > 0)
+  const text = phases.map(({ field, name }) => `${name} ${milliseconds(command[field])}`).join(', ')
+  return (
+    <span class="parts" role="img" aria-label={text} title={text}>
+      {phases.map(({ field, mark }) => (
+        <i key={field} class={mark} style={{ width: `${(100 * command[field]) / command.durationMs}%` }} />
+      ))}
+    </span>
   )
 }
 

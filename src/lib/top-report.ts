@@ -2,6 +2,7 @@
  * The report of `TOP`, `GET /top`, `jackdaw top` and the console. Lists begin with their largest
  * row. Rates are per second, over the last 15 to 30 s.
  */
+
 import type { MissReason } from './departure.ts'
 
 /** A key or a prefix. The empty prefix stands for the keys that have none. */
@@ -62,6 +63,24 @@ export interface ClientGroup {
   readonly bufferedBytes: number
 }
 
+/** An entry of the slow log, without the arguments, which can contain values. */
+export interface SlowCommand {
+  /** The member that received the request. */
+  readonly member: string
+  /** In ms since 1970. */
+  readonly atMs: number
+  readonly command: string
+  /** The first key. Empty if there is none. */
+  readonly key: string
+  readonly client: string
+  readonly durationMs: number
+  /** See `Phases`. */
+  readonly queueMs: number
+  readonly forwardMs: number
+  readonly executeMs: number
+  readonly replicateMs: number
+}
+
 export interface TopReport {
   /** Live members that did not respond. Their figures are not included. */
   readonly missing: readonly string[]
@@ -79,6 +98,8 @@ export interface TopReport {
   readonly memory: readonly PrefixMemory[]
   readonly largestKeys: readonly LargeKey[]
   readonly clients: readonly ClientGroup[]
+  /** Of the entries of the last 15 minutes that are still in the slow logs. */
+  readonly slowest: readonly SlowCommand[]
 }
 
 /** Asks all members. Takes up to 2 s. */

@@ -1,5 +1,6 @@
 /** The web console of a real member in a real browser. Without Chromium, the tests are skipped. */
 // deadline: 240 s
+
 import { readFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -7,6 +8,7 @@ import type { KeyExplanation } from '../../src/gateway/key-facts.ts'
 import { Browser, browserPath } from '../support/browser.ts'
 import { call } from '../support/http-client.ts'
 import { kill, type LoneMember, startLoneMember } from '../support/lone-member.ts'
+import { RawClient } from '../support/raw-resp.ts'
 
 interface Context {
   member: LoneMember
@@ -129,12 +131,16 @@ if (installed === null) {
   })
 
   test('Top shows which prefix fills the memory, and leads from the largest key to its member', async ({ browser, member }) => {
+    const redis = await RawClient.connect({ host: '127.0.0.1', port: member.ports.resp })
+    await redis.ask('CONFIG', 'SET', 'slowlog-log-slower-than', '0')
+    redis.close()
     const large = `export:<b>${'long'.repeat(40)}`
     await call(member.ports.http, '/set', { body: JSON.stringify({ [large]: 'x'.repeat(100_000) }) })
     await browser.click('a[href="#top"]')
     await browser.until('document.querySelector("[aria-label=Memory] .note") !== null')
     assert.match((await browser.texts('[aria-label=Memory] tbody tr')).join(), /^export:\s+1\s+100 %\s+97.9 KiB/)
     assert.match((await browser.texts('[aria-label=Clients]')).join(), /Mozilla.*127.0.0.1\s+HTTP/s)
+    assert.match(String(await browser.evaluate('document.querySelector(".parts").title')), /execute [\d.]+ m?s/)
     await checkLayouts(browser)
     await browser.click('[aria-label=Memory] button:last-child')
     await browser.evaluate('document.querySelector("[aria-label=Memory] a").click()')

@@ -1,10 +1,12 @@
 /** Top on a virtual cluster: hot keys, misses, memory by prefix and clients. */
+
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { EXPIRY_IN, type Operation } from '../../src/cache/operation.ts'
 import { ClientMemory } from '../../src/gateway/client-memory.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
+import { SlowLog } from '../../src/lib/slow-log.ts'
 import type { TopReport } from '../../src/lib/top-report.ts'
 import { Top } from '../../src/monitoring/index.ts'
 import { nameOf, prefixesOf, shownName } from '../../src/monitoring/top/key-names.ts'
@@ -22,15 +24,16 @@ function started(withTop = 3) {
   const all = [...members.lives].slice(0, withTop).map(([self, { node, clock }]) => {
     const clients = new ClientMemory({ connectionBytes: 2 ** 30, totalBytes: 2 ** 30 }, clock, SILENT)
     const { calls, clusterInfo, store, samplers } = node
+    const slowLog = new SlowLog()
     const top = new Top({
-      ...{ self, clock, calls, clusterInfo, store, samplers, clients },
+      ...{ self, clock, calls, clusterInfo, store, samplers, clients, slowLog },
       random: new SeededRandom(1),
       nowMs: () => node.cache.nowMs,
       isPrimary: (slot) => node.isPrimary(slot),
       departureOf: (key) => clusterInfo.departureOf(key),
     })
     top.start()
-    return { node, top, clients }
+    return { node, top, clients, slowLog, clock }
   })
   const run = (count: number, operation: (i: number) => Operation): void => {
     let open = count
@@ -120,6 +123,29 @@ test('clients are grouped over all members, with the requests of closed connecti
   const [stuck, web] = report().clients
   assert.equal([stuck?.name, stuck?.bufferedBytes, web?.name, web?.host, web?.connections], ['stuck', 2 ** 20, 'web', '::1', 2])
   isNear(web?.requests, 30)
+  members.close()
+})
+
+test('the slowest recent commands of all members are listed, one for each burst, without values', () => {
+  const { members, all, report } = started()
+  const phases = { queueMs: 1, forwardMs: 2, executeMs: 3, replicateMs: 4 }
+  const request = {
+    protocol: 'resp',
+    command: 'SET',
+    key: 'k',
+    args: ['secret'],
+    clientAddress: '',
+    clientName: '',
+    forwardedTo: '',
+    phases,
+  } as const
+  for (const [i, { slowLog, clock }] of all.entries())
+    for (const durationMs of [5, 10 + i, 6]) slowLog.add({ ...request, durationMs, atMs: clock.wallMs() - i * 600_000 })
+  assert.equal(
+    report().slowest.map(({ durationMs }) => durationMs),
+    [11, 10],
+  )
+  assert.not.match(JSON.stringify(report()), 'secret')
   members.close()
 })
 

@@ -166,8 +166,8 @@ export class Exchange implements Requester {
     const { counters, requests } = this.context
     const { durationMs } = this.#timing.update()
     counters.count(this.route, status, durationMs / 1000)
-    // Probes and pages do not use the cache.
-    if (this.#cache === null) return
+    // Probes and pages do not use the cache. Top must not fill the slow log that it shows.
+    if (this.#cache === null || this.route === '/top') return
     const { method, socket, headers } = this.reply.request.raw
     if (durationMs < requests.thresholdMs && !(requests.isTracing && 'traceparent' in headers)) return
     requests.add({

@@ -1,6 +1,6 @@
 /** Merges the figures of the members into the report of Top. */
 import { MISS_REASONS } from '../../lib/departure.ts'
-import type { Prefix, Rates, TopReport } from '../../lib/top-report.ts'
+import type { Prefix, Rates, SlowCommand, TopReport } from '../../lib/top-report.ts'
 import { prefixesOf, shownName } from './key-names.ts'
 import { SHOWN_ROWS } from './options.ts'
 import type { SurveyFigures } from './survey.ts'
@@ -11,6 +11,7 @@ export interface MemberTop {
   readonly member: string
   readonly traffic: TrafficFigures
   readonly survey: SurveyFigures
+  readonly slowest: readonly SlowCommand[]
 }
 
 /** A prefix of two segments is shown from this share of the whole on. Most others contain an ID. */
@@ -54,11 +55,19 @@ export function reportOf(members: readonly MemberTop[], missing: readonly string
       .flatMap(({ member, survey }) => survey.largest.map((key) => ({ ...key, ...shownName(key.name), member })))
       .sort((a, b) => b.bytes - a.bytes)
       .slice(0, SHOWN_ROWS),
+    slowest: slowestOf(members.flatMap(({ slowest }) => slowest)),
     clients: biggestClients(clients, SHOWN_ROWS).map(([group, { total, connections, bufferedBytes }]) => {
       const [protocol, host, name] = JSON.parse(group) as [string, string, string]
       return { protocol, host, name, connections, requests: rounded(total), bufferedBytes }
     }),
   }
+}
+
+export function slowestOf<Command extends { readonly durationMs: number }>(
+  commands: readonly Command[],
+  count: number = SHOWN_ROWS,
+): Command[] {
+  return commands.toSorted((a, b) => b.durationMs - a.durationMs).slice(0, count)
 }
 
 /** The largest prefixes, with those of two segments below their first segment. */

@@ -2,21 +2,25 @@
  * Top: what keeps the cluster busy and what fills it. Each member knows its own traffic and surveys
  * its own keys. The member that is asked for a report calls the others.
  */
+
 import type { CacheCalls, ClusterInfo } from '../../cache/index.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
 import type { MissReason } from '../../lib/departure.ts'
-import type { TopReport } from '../../lib/top-report.ts'
+import type { SlowLog } from '../../lib/slow-log.ts'
+import type { SlowCommand, TopReport } from '../../lib/top-report.ts'
 import { isLive } from '../monitor.ts'
-import { type MemberTop, reportOf } from './report.ts'
+import { type MemberTop, reportOf, slowestOf } from './report.ts'
 import { Survey, type SurveyParts } from './survey.ts'
 import { Traffic, type TrafficParts } from './traffic.ts'
 
 /** Call: the `MemberTop` of the receiver, as JSON. Members of the previous release refuse it. */
 const KIND_TOP = 46
 const ASK_MS = 2000
+const SLOW_AGE_MS = 15 * 60_000
 
 export interface TopParts extends TrafficParts, SurveyParts {
   readonly self: string
+  readonly slowLog: SlowLog
   readonly calls: Pick<CacheCalls, 'call' | 'handle'>
   readonly clusterInfo: Pick<ClusterInfo, 'members'>
 }
@@ -70,6 +74,28 @@ export class Top {
   }
 
   #ownFigures(): MemberTop {
-    return { member: this.#parts.self, traffic: this.#traffic.figures(), survey: this.#survey.figures() }
+    return {
+      member: this.#parts.self,
+      traffic: this.#traffic.figures(),
+      survey: this.#survey.figures(),
+      slowest: this.#slowCommands(),
+    }
+  }
+
+  #slowCommands(): SlowCommand[] {
+    const { self: member, slowLog, clock } = this.#parts
+    const recent = slowLog.newest(slowLog.length).filter(({ atMs }) => clock.wallMs() - atMs < SLOW_AGE_MS)
+    // The commands of a pipeline are slow together, and would fill the list.
+    const bursts = Map.groupBy(recent, ({ clientAddress, atMs }) => `${clientAddress} ${Math.floor(atMs / 1000)}`)
+    const slowest = slowestOf([...bursts.values()].flatMap((burst) => slowestOf(burst, 1)))
+    return slowest.map(({ atMs, protocol, command, key, clientAddress, durationMs, phases }) => ({
+      member,
+      atMs,
+      command: protocol === 'resp' ? command.toUpperCase() : command,
+      key: Buffer.from(key ?? '', 'latin1').toString(),
+      client: clientAddress,
+      durationMs,
+      ...phases,
+    }))
   }
 }

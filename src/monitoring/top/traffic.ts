@@ -134,7 +134,7 @@ export class Traffic {
   }
 }
 
-/** A client that reads no responses sends few requests, so a buffered KiB counts as one a second. */
+/** A stalled client sends few requests, so a buffered KiB counts as one request a second. */
 export function biggestClients(rows: readonly Row<ClientField>[], count: number): Row<ClientField>[] {
   const size = ([, { total, bufferedBytes }]: Row<ClientField>): number => total + bufferedBytes / 1024
   return rows.toSorted((a, b) => size(b) - size(a) || b[1].connections - a[1].connections).slice(0, count)

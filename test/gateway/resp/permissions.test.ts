@@ -48,6 +48,14 @@ test('a client that has to log in may only do that', async () => {
   await one.ask('GET a', NOAUTH)
 })
 
+test('TOP shows keys, so it is only for users who may read all of them', async () => {
+  const { client } = await start({ access: accessWith('user default on nopass ~a* +top\nuser ops on >secret %R~* +top') })
+  const one = await client()
+  await one.ask('TOP', '-NOPERM TOP needs the permission to read all keys\r\n')
+  await one.ask('AUTH ops secret', '+OK\r\n')
+  await one.ask('TOP', '$2\r\n{}\r\n')
+})
+
 test('clients cannot publish to the channel that carries scripts between members', async () => {
   const { client } = await start({ access: accessWith('user default on nopass &* +publish') })
   const one = await client()
