@@ -215,9 +215,9 @@ export class Node {
         evictionPolicy: options.evictionPolicy,
         tombstoneMs: options.tombstoneMs ?? TOMBSTONE_MS,
         onTagInvalidated: (entry, slot) => {
-this.#noteDeparture(entry)
-this.#replication.onEntryInvalidated(entry, slot)
-},
+          this.#noteDeparture(entry)
+          this.#replication.onEntryInvalidated(entry, slot)
+        },
         reservedBytes: this.#departed.bytes,
         onInvalidated: (entry) => this.#noteInvalidation(entry),
         onDrop: (entry, slot, reason) => {

@@ -4,6 +4,7 @@ import * as assert from 'uvu/assert'
 import { EXPIRY_IN } from '../../src/cache/operation.ts'
 import { explainKey } from '../../src/gateway/explain-key.ts'
 import type { KeyExplanation } from '../../src/gateway/key-facts.ts'
+import { tagList } from '../../src/lib/tags.ts'
 import { cluster } from '../support/cluster.ts'
 import { deleteOf, setOf } from '../support/operations.ts'
 
@@ -61,6 +62,25 @@ test('an invalidation explains the keys that it removed, and a flush all keys un
   cache.flush(() => cache.execute(setOf('short', 'value', { expiry: EXPIRY_IN, expiryMs: 1 }), () => {}))
   members.clock.advance(3000)
   assert.equal(reasons('user:1', 'short'), ['flushed', 'expired'])
+  members.close()
+})
+
+test('a key whose tag was invalidated does not count as expired', () => {
+  const { members, names, explain, cache } = started()
+  const tags = [Buffer.from('tag')]
+  cache.execute(setOf('key', 'value').setTags(tagList(tags)), () => {})
+  members.clock.advance(3000)
+  let isDone = false
+  cache.invalidate({ tags }, () => {
+    isDone = true
+  })
+  members.runUntil(() => isDone, 5000, 'the invalidation')
+  const { primary, absence } = explain(names[0] as string, 'key')
+  assert.is(absence?.reason, 'invalidated')
+  members.clock.advance(3000)
+  members.kill(primary as string)
+  members.clock.advance(10_000)
+  assert.is(explain(names.find((name) => name !== primary) as string, 'key').absence?.reason, 'invalidated')
   members.close()
 })
 
