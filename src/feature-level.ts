@@ -54,10 +54,13 @@ export class FeatureLevel {
     if (level === this.#level) return false
     this.#level = level
     if (this.isUnsupported) {
-      logger.error({ level, supported: FEATURE_LEVEL }, 'the cluster uses a feature level of a later release: this member gets no slots')
+      logger.error(
+        { featureLevel: level, supported: FEATURE_LEVEL },
+        'the cluster uses a feature level of a later release: this member gets no slots',
+      )
       return true
     }
-    logger.info({ level }, 'feature level raised')
+    logger.info({ featureLevel: level }, 'feature level raised')
     membership.updateMeta({ featureLevel: level })
     for (const member of live) this.warnIfUnsupported(member)
     return true
@@ -66,7 +69,7 @@ export class FeatureLevel {
   /** To be called for each live member that is new or was restarted. */
   warnIfUnsupported(member: Member): void {
     if (this.isSupportedBy(member)) return
-    const fields = { member: member.name, supported: member.meta.maxFeatureLevel, level: this.#level }
+    const fields = { member: member.name, supported: member.meta.maxFeatureLevel, featureLevel: this.#level }
     this.#parts.logger.warn(fields, 'member gets no slots: its release does not support the feature level of the cluster')
   }
 }
