@@ -56,6 +56,8 @@ export class UserCache {
       throw new CacheError('PERMISSION_DENIED', `the user '${this.user.name}' may not run 'getlease'`)
     }
     if (!this.user.mayRead(key) || !this.user.mayWrite(key)) throw this.#refuse(key, 0, key.length)
+    // The request waits while another client has the lease.
+    if (this.#timing !== null) this.#timing.isBlocking = true
   }
 
   /** See `Cache.keepsOrder`. */

@@ -83,9 +83,10 @@ export class RequestLog {
 
   add(request: FinishedRequest): void {
     const entry = entryOf(request, this.#clock.wallMs())
-    const isSlow = this.#slowerThanUs >= 0 && entry.durationMs >= this.#slowerThanUs / 1000
+    const { isBlocking } = request.timing
+    const isSlow = !isBlocking && this.#slowerThanUs >= 0 && entry.durationMs >= this.#slowerThanUs / 1000
     const id = isSlow ? this.slowLog.add(entry) : undefined
-    const hasLine = entry.durationMs >= this.#lineThresholdMs && this.#takeLine()
+    const hasLine = !isBlocking && entry.durationMs >= this.#lineThresholdMs && this.#takeLine()
     const hasSpans = this.#takeSample() || hasLine || request.headers?.['traceparent'] !== undefined
     const traceId = hasSpans ? this.#spans?.record(request) : undefined
     if (hasLine) this.#writeLine(entry, id, traceId)

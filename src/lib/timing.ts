@@ -26,6 +26,8 @@ export class Timing implements Phases {
   replicateMs = 0
   /** The member that the request was last forwarded to. Empty if there is none. */
   forwardedTo = ''
+  /** The request may wait on purpose, so it is never slow. */
+  isBlocking = false
   readonly #clock: Clock
   #phase: Phase = 'execute'
   #sinceMs = 0
@@ -44,6 +46,7 @@ export class Timing implements Phases {
   start(nowMs: number = this.#clock.now()): this {
     this.queueMs = this.forwardMs = this.executeMs = this.replicateMs = this.#remoteMs = 0
     this.forwardedTo = ''
+    this.isBlocking = false
     this.#phase = 'execute'
     this.#sinceMs = nowMs
     return this

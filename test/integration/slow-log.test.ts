@@ -10,7 +10,7 @@ import { getValue, setPairs } from '../support/processes.ts'
 
 const test = suite('integration: slow log')
 
-test('SLOWLOG EXPLAIN has the requests of all protocols with their first keys, and no probes', async () => {
+test('SLOWLOG EXPLAIN has the requests of all protocols with their first keys, and no probes or lease reads', async () => {
   const member = await startLoneMember()
   const url = `http://127.0.0.1:${member.ports.http}`
   const redis = new Redis(member.ports.resp, '127.0.0.1', { protocol: 2, db: 3 })
@@ -21,6 +21,7 @@ test('SLOWLOG EXPLAIN has the requests of all protocols with their first keys, a
     await setPairs(url, { a: 1, other: 2 })
     await getValue(url, 'b')
     await fetch(`${url}/ready`)
+    assert.ok((await fetch(`${url}/v1/leased`, { headers: { 'cache-lease': '10s' } })).headers.has('cache-lease-token'))
     await grpc.call('Get', { key: Buffer.from('c') })
     await text.send('SET d 1\nPING\n').lines(2)
     await redis.get('e')
