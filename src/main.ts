@@ -13,6 +13,7 @@ import { SystemClock } from './lib/clock.ts'
 import { SystemRandom } from './lib/random.ts'
 import { openLog } from './observability/index.ts'
 import { Server } from './server.ts'
+import { startLines } from './start-lines.ts'
 import { whenAskedToStop } from './stop-signals.ts'
 
 if (process.argv.includes('--help')) {
@@ -87,4 +88,6 @@ async function run({ options, advice, otlpProtocol }: ReturnType<typeof processO
     logger.error({ error: error.message }, 'cannot start')
     process.exit(1)
   })
+  if (process.stdout.isTTY && ['debug', 'info'].includes(options.logLevel))
+    console.log(startLines(options, server.ports, packageJson.version))
 }

@@ -15,6 +15,19 @@ import type { Terminal } from './terminal.ts'
 import { addTopCommand } from './top-command.ts'
 import { addTransferCommands } from './transfer-commands.ts'
 
+const FIRST_STEPS = `Jackdaw ${packageJson.version}, a replicated in-memory cache
+
+  jackdaw start                   start a server on this machine
+  jackdaw set greeting hello      write a key
+  jackdaw get greeting            read it
+  jackdaw search --prefix greet   list keys
+  jackdaw explain greeting        see where a key is, or why it is gone
+
+Any Redis client:  redis-cli -p 6379 GET greeting
+Web console:       http://localhost:8080/console
+All commands:      jackdaw --help
+`
+
 const AFTERWORD = `
 Exit codes:
   0  success
@@ -45,7 +58,8 @@ export async function run(argv: readonly string[], terminal: Terminal): Promise<
   addTransferCommands(shell)
   addBenchCommand(shell)
   try {
-    await program.parseAsync([...argv], { from: 'user' })
+    if (argv.length === 0) await terminal.write(FIRST_STEPS)
+    else await program.parseAsync([...argv], { from: 'user' })
     return shell.exitCode
   } catch (error) {
     const code = exitCodeOf(error)

@@ -1,6 +1,7 @@
 /**
  * The log: one JSON line per event on standard output, with ISO 8601 times and levels as words.
- * Callers pass single fields, so that no object with a cached value is logged.
+ * A terminal gets plain text. Callers pass single fields, so that no object with a cached value is
+ * logged.
  */
 import { type DestinationStream, pino, stdTimeFunctions } from 'pino'
 import type { Logger } from '../lib/logger.ts'
@@ -25,9 +26,16 @@ export function openLog(level: Level, name: string): Log {
   // is thrown. Accessing the streams also switches pipes to non-blocking mode.
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => {})
   const output = new LogOutput(STDOUT, (lostLines) => logger.warn({ lostLines }, 'log lines dropped: standard output was blocked'))
-  const logger = createLogger(level, name, output)
+  const logger = createLogger(level, name, process.stdout.isTTY ? { write: (line) => output.write(plainText(line)) } : output)
   process.on('exit', () => output.flush())
   return { logger, lostLines: () => output.lostLinesTotal }
+}
+
+/** Fields stay JSON, so that line ends and escape sequences of clients remain escaped. */
+function plainText(line: string): string {
+  const { time, level, msg, ...fields } = JSON.parse(line)
+  const pairs = Object.entries(fields).map(([name, value]) => `${name}=${JSON.stringify(value)}`)
+  return `${new Date(time).toTimeString().slice(0, 8)} ${String(level).padEnd(5)} ${msg}  ${pairs.join(' ')}\n`
 }
 
 /**
