@@ -1,16 +1,12 @@
 /** Libraries for Node.js, with REDIS_PORT on this machine. */
 import 'reflect-metadata'
 import { deepEqual, equal } from 'node:assert/strict'
-import { once } from 'node:events'
 import { test } from 'node:test'
 import { setTimeout } from 'node:timers/promises'
 import KeyvRedis from '@keyv/redis'
 import { CACHE_MANAGER, CacheModule } from '@nestjs/cache-manager'
 import { Module } from '@nestjs/common'
 import { NestFactory } from '@nestjs/core'
-import { RedisStore } from 'connect-redis'
-import express from 'express'
-import session from 'express-session'
 import { Redis } from 'ioredis'
 import Keyv from 'keyv'
 import { RateLimiterRedis } from 'rate-limiter-flexible'
@@ -87,13 +83,11 @@ test('node-redis: the client-side cache drops values that others change', async 
   near.destroy()
 })
 
-test('rate-limiter-flexible: concurrent requests do not exceed the limit', async () => {
-  for (const options of [{ storeClient: ioredis }, { storeClient: nodeRedis, useRedisPackage: true }]) {
-    const limiter = new RateLimiterRedis({ points: 10, duration: 600, keyPrefix: `limit:${options.useRedisPackage}`, ...options })
-    const results = await Promise.allSettled(NAMES.map(() => limiter.consume('client')))
-    equal(results.filter(({ status }) => status === 'fulfilled').length, 10)
-    equal((await limiter.get('client')).consumedPoints, NAMES.length)
-  }
+test('rate-limiter-flexible with node-redis: concurrent requests do not exceed the limit', async () => {
+  const limiter = new RateLimiterRedis({ points: 10, duration: 600, keyPrefix: 'limit', storeClient: nodeRedis, useRedisPackage: true })
+  const results = await Promise.allSettled(NAMES.map(() => limiter.consume('client')))
+  equal(results.filter(({ status }) => status === 'fulfilled').length, 10)
+  equal((await limiter.get('client')).consumedPoints, NAMES.length)
 })
 
 test('redlock: a lock on two resources excludes others and can be extended', async () => {
@@ -133,23 +127,4 @@ test('NestJS: the injected cache', async () => {
   deepEqual([await cache.wrap('report', () => 'first'), await cache.wrap('report', () => 'second')], ['first', 'first'])
   await cache.del('report')
   equal(await cache.get('report'), undefined)
-})
-
-test('express-session with connect-redis: a session lasts until it is destroyed', async () => {
-  const app = express()
-  app.use(session({ store: new RedisStore({ client: nodeRedis }), secret: 'secret', resave: false, saveUninitialized: false }))
-  app.get('/visit', ({ session }, response) => {
-    session.visits = (session.visits ?? 0) + 1
-    response.json(session.visits)
-  })
-  app.get('/logout', ({ session }, response) => session.destroy(() => response.json(null)))
-  const server = app.listen(0, '127.0.0.1')
-  await once(server, 'listening')
-  let cookie = ''
-  const get = async (path) => {
-    const response = await fetch(`http://127.0.0.1:${server.address().port}${path}`, { headers: { cookie } })
-    cookie = response.headers.get('set-cookie')?.split(';')[0] ?? cookie
-    return response.json()
-  }
-  deepEqual([await get('/visit'), await get('/visit'), await get('/logout'), await get('/visit')], [1, 2, null, 1])
 })

@@ -8,7 +8,7 @@
  * `~/.cache/jackdaw-libraries`. An ecosystem whose tool is missing is skipped.
  *
  * At the end, the client for Node.js is tested with the oldest version that it supports. The last
- * line is `N passed, N failed`.
+ * line is `N passed, N failed`. Arguments such as `Python Node.js` select ecosystems.
  */
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -20,8 +20,11 @@ import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import manifest from '../../src/client/package.json' with { type: 'json' }
 import { type Process, Processes } from '../support/processes.ts'
+import { djangoSite, expressSessions, monitoring, nextCacheHandler, Programs, rateLimiter } from './applications.ts'
 
 type Command = readonly [program: string, ...args: string[]]
+
+type Application = (programs: Programs) => Promise<void>
 
 interface Ecosystem {
   readonly name: string
@@ -31,6 +34,8 @@ interface Ecosystem {
   /** The last argument is a file in the folder `examples`. */
   readonly example?: Command
   readonly tests?: Tests
+  /** Checks of the applications in `examples`. They run against three members only. */
+  readonly applications?: readonly Application[]
 }
 
 interface Tests {
@@ -58,12 +63,14 @@ const ECOSYSTEMS: readonly Ecosystem[] = [
       ['venv/bin/python', '-m', 'pip', 'install', '--quiet', '--requirement', 'requirements.txt'],
     ],
     example: ['venv/bin/python', 'python.py'],
+    applications: [djangoSite],
     tests: { command: ['venv/bin/python', 'libraries_test.py'], passed: /\.\.\. ok$/gm, failed: /\.\.\. (?:FAIL|ERROR)$/gm },
   },
   {
     name: 'Node.js',
     lockFile: 'package-lock.json',
     install: [['npm', 'ci', '--no-audit', '--no-fund', '--loglevel=error']],
+    applications: [expressSessions, rateLimiter, nextCacheHandler],
     tests: {
       command: [process.execPath, '--test-reporter=tap', '--test-force-exit', 'libraries.test.mjs'],
       passed: /^ok /gm,
@@ -87,11 +94,23 @@ const ECOSYSTEMS: readonly Ecosystem[] = [
   { name: 'curl', lockFile: 'curl-packages.txt', install: [debianPackages('curl-packages.txt')], example: ['sh', 'curl.sh'] },
   { name: 'PHP', lockFile: 'php-packages.txt', install: [debianPackages('php-packages.txt')], example: ['php', 'php.php'] },
   { name: 'Ruby', lockFile: 'ruby-packages.txt', install: [debianPackages('ruby-packages.txt')], example: ['ruby', 'ruby.rb'] },
+  {
+    name: 'Prometheus',
+    lockFile: 'prometheus-packages.txt',
+    // An installation would also start a service on port 9090.
+    install: [
+      ['apt-get', 'download', 'prometheus'],
+      ['sh', '-c', 'dpkg --extract prometheus_*.deb prometheus && rm prometheus_*.deb'],
+    ],
+    applications: [monitoring],
+  },
 ]
 
 const total = { passed: 0, failed: 0 }
 const ready: Ecosystem[] = []
-for (const ecosystem of ECOSYSTEMS) if (await install(ecosystem)) ready.push(ecosystem)
+const only = process.argv.slice(2)
+const chosen = ECOSYSTEMS.filter(({ name }) => only.length === 0 || only.includes(name))
+for (const ecosystem of chosen) if (await install(ecosystem)) ready.push(ecosystem)
 for (const names of [['jackdaw-0'], ['jackdaw-0', 'jackdaw-1', 'jackdaw-2']]) {
   const processes = new Processes(names)
   try {
@@ -99,9 +118,10 @@ for (const names of [['jackdaw-0'], ['jackdaw-0', 'jackdaw-1', 'jackdaw-2']]) {
     const members = [...processes.members.values()]
     const service = await openService(members.map(({ respPort }) => respPort))
     const { port } = service.address() as AddressInfo
-    for (const { name, example, tests } of ready) {
+    for (const { name, example, tests, applications = [] } of ready) {
       if (example !== undefined) await testExample(name, example, members, port)
       if (tests !== undefined) await test(name, tests, names.length, port)
+      if (members.length === 3) for (const check of applications) await testApplication(check, new Programs(CACHE, members, port))
     }
     await testPatterns(members, port)
     service.close()
@@ -109,7 +129,7 @@ for (const names of [['jackdaw-0'], ['jackdaw-0', 'jackdaw-1', 'jackdaw-2']]) {
     await processes.close()
   }
 }
-await testOldestNode()
+if (only.length === 0) await testOldestNode()
 console.log(`${total.passed} passed, ${total.failed} failed`)
 process.exitCode = total.failed === 0 ? 0 : 1
 
@@ -165,6 +185,19 @@ async function testPatterns(members: readonly Process[], port: number): Promise<
   ])
   total[succeeded ? 'passed' : 'failed']++
   console.log(`${succeeded ? 'ok   ' : 'FAIL '} caching patterns, cluster of ${members.length}${succeeded ? '' : `\n${output}`}`)
+}
+
+async function testApplication(check: Application, programs: Programs): Promise<void> {
+  try {
+    await check(programs)
+    total.passed++
+    console.log(`ok    example ${check.name}`)
+  } catch (error) {
+    total.failed++
+    console.log(`FAIL  example ${check.name}\n${error}\n${programs.output}`)
+  } finally {
+    await programs.close()
+  }
 }
 
 async function testOldestNode(): Promise<void> {
