@@ -2,7 +2,8 @@
  * Loads of `getOrSet`: concurrent callers for one key share one read and one load. A write of the
  * key ends the sharing, and the loaded value is not stored. See `JackdawClient.getOrSet`.
  *
- * With `leaseMs`, processes share the load too: only the one with the lease of the key loads.
+ * With `leaseMs`, processes share the load too: only the one with the lease of the key loads. The
+ * requests then wait for a silent member. Otherwise all processes would load during a failover.
  */
 
 import { type Clock, MAX_TIMER_MS } from './clock.ts'
@@ -108,7 +109,7 @@ export class Loads {
     const load: Load = { key, compute, command, leaseMs, waitMs, timeoutMs }
     const id = idOf(key)
     const fetch = async (written: AbortSignal): Promise<Buffer> => {
-      const found = await this.#lookUp(key, refreshMs > 0, timeoutMs).catch(noError)
+      const found = await this.#lookUp(load, refreshMs > 0).catch(noError)
       if (found === undefined) this.#failedLookUps++
       if (found === null && leaseMs > 0) return this.#fillOrWait(load, written)
       // Other processes may have written the key during the load.
@@ -169,13 +170,13 @@ export class Loads {
     return { value: bytesOrNull(value), token: bytesOrNull(token) }
   }
 
-  #send({ key, timeoutMs }: Load, command: Command, signal?: AbortSignal): Promise<Reply> {
-    return this.#sender.one(command, { key, impatient: true, effect: 'repeatable' }, { timeoutMs, signal })
+  #send({ key, leaseMs, timeoutMs }: Load, command: Command, signal?: AbortSignal): Promise<Reply> {
+    return this.#sender.one(command, { key, impatient: leaseMs === 0, effect: 'repeatable' }, { timeoutMs, signal })
   }
 
   /** Only with `whole` are the time to live and the version certainly right. */
-  async #lookUp(key: Key, whole: boolean, timeoutMs: number | undefined): Promise<StoredEntry | null> {
-    const read = (name: string) => this.#sender.one([name, key], { key, impatient: true, effect: 'read' }, { timeoutMs })
+  async #lookUp({ key, leaseMs, timeoutMs }: Load, whole: boolean): Promise<StoredEntry | null> {
+    const read = (name: string) => this.#sender.one([name, key], { key, impatient: leaseMs === 0, effect: 'read' }, { timeoutMs })
     const readEntry = async (): Promise<StoredEntry | null> => entryOrNull(await read('GETENTRY'))
     if (this.#near?.covers(key)) return this.#near.read(key, readEntry)
     if (whole) return readEntry()

@@ -483,6 +483,33 @@ test('a load that returns nothing is an error', () =>
     assert.ok(server.heard.every((command) => command === '1 GET k'))
   }))
 
+test('getOrCompute waits for a silent member at each step, as in a failover', () => {
+  const clock = new FakeClock()
+  const replies = ['$-1\r\n', '*2\r\n$-1\r\n$5\r\n1-0-a\r\n', '+OK\r\n']
+  return scene(
+    async ({ server }) => {
+      await using client = new JackdawClient({ addresses: [server.address], clock })
+      assert.is(await client.getOrCompute('k', 1000, () => 1), 1)
+      const { failedLookUps, unstored } = client.counters()
+      assert.equal([failedLookUps, unstored, replies], [0, 0, []])
+    },
+    ([name], peer) => {
+      if (String(name) === 'CLUSTER') return peer.send('-ERR unknown command\r\n')
+      clock.advance(2000)
+      peer.send(replies.shift() ?? '-ERR too many\r\n')
+    },
+  )
+})
+
+test('getOrCompute computes without a lease if the server does not know leases', () =>
+  scene(
+    async ({ client }) => {
+      assert.is(await client.getOrCompute('k', 1000, () => 1), 1)
+      assert.equal([client.counters().failedLookUps, client.counters().unstored], [1, 0])
+    },
+    ([name], peer) => peer.send(String(name) === 'GETLEASE' ? '-ERR unknown command\r\n' : '$-1\r\n'),
+  ))
+
 test('timeoutMs of getOrSet limits the read and the write, but not the load', () => {
   const clock = new FakeClock()
   return scene(
