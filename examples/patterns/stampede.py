@@ -12,7 +12,7 @@ def query_database():
 
 
 def get_or_compute(key, ttl_ms, compute):
-    value, token = cache.execute_command("GETLEASE", key, 10_000, "WAIT", 20_000)
+    value, token = cache.execute_command("BGETLEASE", key, 10_000, 20_000)
     if token is None:
         return compute() if value is None else value
     try:

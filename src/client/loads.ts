@@ -122,7 +122,7 @@ export class Loads {
     return untilAborted(this.#flights.fly(id, fetch, tags), signal)
   }
 
-  /** Asks again after pauses, because `WAIT` would delay all other calls on the connection. */
+  /** Asks again after pauses, because BGETLEASE would delay all other calls on the connection. */
   async #fillOrWait(load: Load, written: AbortSignal): Promise<Buffer> {
     const clock = this.#clock
     const untilMs = clock.now() + load.waitMs

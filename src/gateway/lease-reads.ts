@@ -100,9 +100,7 @@ export class LeaseReads {
   }
 
   #ask(request: LeaseRequest, done: LeaseDone): void {
-    const operation = new Operation().reset(OPERATION_LEASE).setKey(request.key).setExpiry(EXPIRY_IN, request.leaseMs)
-    operation.offset = request.refreshMs
-    operation.ack = ACK_REPLICA
+    const operation = askForLease(new Operation().reset(OPERATION_LEASE).setKey(request.key), request)
     operation.requester = request.requester
     this.#cache.select(request.database).execute(operation, (error, outcome) => {
       const token = outcome?.written ? { ms: outcome.ms, counter: outcome.counter, writer: outcome.writer } : null
@@ -163,6 +161,13 @@ export class LeaseReads {
       if (this.#groups.size > 0) this.#scheduleRetry()
     })
   }
+}
+
+/** Completes an `OPERATION_LEASE` that asks for the lease. */
+export function askForLease(operation: Operation, { leaseMs, refreshMs }: Pick<LeaseRequest, 'leaseMs' | 'refreshMs'>): Operation {
+  operation.offset = refreshMs
+  operation.ack = ACK_REPLICA
+  return operation.setExpiry(EXPIRY_IN, leaseMs)
 }
 
 /** The operation that ends a lease without a new value. */

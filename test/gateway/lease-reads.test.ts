@@ -65,8 +65,8 @@ function scene(name: string, body: (scene: Scene) => Promise<void>): void {
 scene('one client gets the lease, and a waiting one gets its value', async ({ ask, lease, open, stats }) => {
   const token = await lease()
   assert.is(await ask('GETLEASE', 'k', 1000), ',')
-  const waiting = open().command(['GETLEASE', 'k', 1000, 'WAIT', 60_000])
-  await until(() => stats().getsTotal === 3, 'the waiter')
+  const waiting = open().command(['BGETLEASE', 'k', 1000, 60_000])
+  await until(() => stats().getsTotal === 1, 'the waiter')
   assert.is(await ask('SET', 'k', 'v', 'IFLEASE', token), 'OK')
   assert.is(String(await waiting), 'v,')
   assert.is(await ask('SET', 'k', 'again', 'IFLEASE', token), 'null')
@@ -108,7 +108,7 @@ scene('with REFRESH, all get the old value and one gets the lease', async ({ ask
   assert.is(await lease('REFRESH', 500), '')
   clock.advance(600)
   const [value, token = ''] = (await ask('GETLEASE', 'k', 1000, 'REFRESH', 500)).split(',')
-  assert.equal([value, await ask('GETLEASE', 'k', 1000, 'REFRESH', 500, 'WAIT', 60_000)], ['old', 'old,'])
+  assert.equal([value, await ask('BGETLEASE', 'k', 1000, 60_000, 'REFRESH', 500)], ['old', 'old,'])
   clock.advance(600)
   assert.is(await ask('SET', 'k', 'new', 'IFLEASE', token), 'OK', 'the expiry of the old value does not end the lease')
 })
@@ -127,12 +127,27 @@ scene('leases are invisible, belong to one database, and leave nothing behind', 
 
 scene('wrong arguments are refused', async ({ ask }) => {
   assert.match(await ask('GETLEASE', 'k', 0), 'the lease must be from 1 to 300000 ms')
-  assert.match(await ask('GETLEASE', 'k', 1, 'WAIT', 300_001), 'WAIT must be')
-  assert.match(await ask('GETLEASE', 'k', 1, 'WAIT'), 'syntax error')
+  assert.match(await ask('BGETLEASE', 'k', 1, 300_001), 'the wait must be')
+  assert.match(await ask('GETLEASE', 'k', 1, 'REFRESH'), 'syntax error')
   assert.match(await ask('SET', 'k', 'v', 'NX', 'IFLEASE', '1-1-a'), 'syntax error')
   assert.match(await ask('DELLEASE', 'k', `1-1-${'a'.repeat(256)}`), 'the token must come from GETLEASE')
   await ask('SADD', 'k', 'a')
   assert.match(await ask('GETLEASE', 'k', 1), 'WRONGTYPE')
+})
+
+test('the leases of one connection wait for their replicas at the same time', async () => {
+  const confirmations: ((confirmed: boolean) => void)[] = []
+  const server = respClient({ cache: localCache({ confirm: (_slot, _all, _ms, done) => confirmations.push(done) }).cache })
+  const client = new JackdawClient({ addresses: [`127.0.0.1:${await server.listen('127.0.0.1', 0)}`], connectTimeoutMs: 60_000 })
+  try {
+    const replies = client.pipeline(['a', 'b', 'c'].map((key) => ['GETLEASE', key, 1000]))
+    await until(() => confirmations.length === 3, 'three leases')
+    for (const confirm of confirmations) confirm(false)
+    for (const reply of await replies) assert.match(String(reply), /^,\d+-\d+-local$/)
+  } finally {
+    client.destroy()
+    await server.close(0)
+  }
 })
 
 test('waiters share their attempts, and end with their time, their client or the server', async () => {
@@ -189,7 +204,7 @@ scene('getOrCompute: one process computes, and the next one after its error', as
   let computations = 0
   const compute = async (): Promise<number> => {
     const number = ++computations
-    await until(() => stats().getsTotal >= 20, 'the others to wait')
+    await until(() => stats().otherOperationsTotal >= 16, 'the others to wait')
     if (number === 1) throw new Error('failed')
     return number
   }

@@ -39,6 +39,7 @@ const SHOWN = 12
 
 /** Commands that Redis 7.0 does not have. */
 const OWN_COMMANDS: ReadonlySet<string> = new Set([
+  'BGETLEASE',
   'DELETE',
   'DELIFEQ',
   'DELIFVERSION',

@@ -1,10 +1,11 @@
 /**
- * GETLEASE and DELLEASE, commands of Jackdaw against stampedes (see `gateway/lease-reads.ts`). The
- * client with the lease stores its value with `SET ... IFLEASE`.
+ * Commands of Jackdaw against stampedes (see `gateway/lease-reads.ts`). The client with the lease
+ * stores its value with `SET ... IFLEASE`. GETLEASE is one operation, so the next commands of its
+ * connection start without waiting for it. BGETLEASE blocks the connection.
  */
 import { MAX_REFRESH_MS, OPERATION_LEASE } from '../../../../cache/operation.ts'
 import { formatVersion } from '../../../../lib/version.ts'
-import { type LeaseResult, MAX_LEASE_MS } from '../../../lease-reads.ts'
+import { askForLease, type LeaseRequest, type LeaseResult, MAX_LEASE_MS } from '../../../lease-reads.ts'
 import type { Arguments } from '../../protocol/arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../protocol/reply-error.ts'
 import type { ReplyWriter } from '../../protocol/reply-writer.ts'
@@ -20,16 +21,18 @@ function milliseconds(args: Arguments, i: number, name: string, least: number, m
   return ms
 }
 
-function getLease(call: Call): void {
-  const { args, session } = call
+/** Argument 2, and the option from argument `optionAt` on. */
+function readTimes(args: Arguments, optionAt: number): Pick<LeaseRequest, 'leaseMs' | 'refreshMs'> {
   const leaseMs = milliseconds(args, 2, 'the lease', 1, MAX_LEASE_MS)
-  const request = { database: session.database, key: args.copy(1), leaseMs, waitMs: 0, refreshMs: 0, requester: session }
-  if (args.count % 2 === 0) throw new ReplyError(SYNTAX_ERROR)
-  for (let i = 3; i < args.count; i += 2) {
-    if (args.is(i, 'WAIT')) request.waitMs = milliseconds(args, i + 1, 'WAIT', 0, MAX_LEASE_MS)
-    else if (args.is(i, 'REFRESH')) request.refreshMs = milliseconds(args, i + 1, 'REFRESH', 0, MAX_REFRESH_MS)
-    else throw new ReplyError(SYNTAX_ERROR)
-  }
+  if (args.count === optionAt) return { leaseMs, refreshMs: 0 }
+  if (args.count !== optionAt + 2 || !args.is(optionAt, 'REFRESH')) throw new ReplyError(SYNTAX_ERROR)
+  return { leaseMs, refreshMs: milliseconds(args, optionAt + 1, 'REFRESH', 0, MAX_REFRESH_MS) }
+}
+
+function waitForLease(call: Call): void {
+  const { args, session } = call
+  const waitMs = milliseconds(args, 3, 'the wait', 1, MAX_LEASE_MS)
+  const request = { ...readTimes(args, 4), waitMs, database: session.database, key: args.copy(1), requester: session }
   let result: LeaseResult
   const read = (ready: () => void): void =>
     session.hub.leases.read(request, (found) => {
@@ -55,15 +58,31 @@ export const LEASE_COMMANDS: readonly CommandRow[] = [
   {
     name: 'GETLEASE',
     arity: -3,
-    flags: ['write', 'blocking', 'noscript', 'no_multi'],
+    flags: ['write', 'fast', 'noscript', 'no_multi'],
     keys: updates(ONE_KEY),
     group: 'string',
     summary:
-      'Returns the value of a key or null, and a token or null. If the value is missing, one client gets a token for `SET ... IFLEASE`, and the others can wait.',
+      'Returns the value of a key or null, and a token or null. If the value is missing, one client gets a token for `SET ... IFLEASE`.',
     since: '0.1.0',
     complexity: 'O(1)',
-    syntax: 'key lease-milliseconds [WAIT milliseconds] [REFRESH milliseconds]',
-    action: { kind: 'direct', run: getLease },
+    syntax: 'key lease-milliseconds [REFRESH milliseconds]',
+    action: {
+      kind: 'one',
+      prepare: (args, operation) => void askForLease(on(operation, OPERATION_LEASE, args, 1), readTimes(args, 3)),
+      answer: (reply, outcome) => answer(reply, { error: null, entry: outcome.entry, token: outcome.written ? outcome : null }),
+    },
+  },
+  {
+    name: 'BGETLEASE',
+    arity: -4,
+    flags: ['write', 'blocking', 'noscript', 'no_multi'],
+    keys: updates(ONE_KEY),
+    group: 'string',
+    summary: 'Same as GETLEASE, but waits while there is no value and another client has the lease.',
+    since: '0.1.0',
+    complexity: 'O(1)',
+    syntax: 'key lease-milliseconds wait-milliseconds [REFRESH milliseconds]',
+    action: { kind: 'direct', run: waitForLease },
   },
   {
     name: 'DELLEASE',
