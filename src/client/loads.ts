@@ -7,7 +7,7 @@
  */
 
 import { type Clock, MAX_TIMER_MS } from './clock.ts'
-import { JackdawError } from './errors.ts'
+import { JackdawError, TimeoutError } from './errors.ts'
 import type { NearCache } from './near-cache.ts'
 import { checkObject, checkWhole, expiryWords, refuseUnknown, tagWords } from './options.ts'
 import { arrayOf, bytesOrNull, entryOrNull, type StoredEntry } from './reply-shape.ts'
@@ -109,7 +109,7 @@ export class Loads {
     const load: Load = { key, compute, command, leaseMs, waitMs, timeoutMs }
     const id = idOf(key)
     const fetch = async (written: AbortSignal): Promise<Buffer> => {
-      const found = await this.#lookUp(load, refreshMs > 0).catch(noError)
+      const found = await this.#lookUp(load, refreshMs > 0).catch(leaseMs > 0 ? timeoutAsNull : noError)
       if (found === undefined) this.#failedLookUps++
       if (found === null && leaseMs > 0) return this.#fillOrWait(load, written)
       // Other processes may have written the key during the load.
@@ -127,13 +127,13 @@ export class Loads {
     const clock = this.#clock
     const untilMs = clock.now() + load.waitMs
     for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
-      const lease = await this.#getLease(load, 0).catch(noError)
+      const lease = await this.#getLease(load, 0).catch(timeoutAsNull)
       if (lease === undefined) {
         this.#failedLookUps++
         return this.#fill(load, ['NX'], written)
       }
-      if (lease.value !== null) return lease.value
-      if (lease.token !== null) return this.#fill(load, ['IFLEASE', lease.token], written)
+      if (lease?.value) return lease.value
+      if (lease?.token) return this.#fill(load, ['IFLEASE', lease.token], written)
       if (clock.now() >= untilMs) break
       await new Promise<void>((resolve) => clock.after(Math.min(pauseMs, untilMs - clock.now()), resolve, true))
     }
@@ -214,6 +214,11 @@ export class Loads {
 /** Returns `undefined` for errors of the cache. Throws errors of the caller. */
 function noError(error: unknown): undefined {
   if (!(error instanceof JackdawError)) throw error
+}
+
+/** A slow failover is a reason to ask again. Other errors as for `noError`. */
+function timeoutAsNull(error: unknown): null | undefined {
+  return error instanceof TimeoutError ? null : noError(error)
 }
 
 export function loadedBytes(value: string | Uint8Array): Buffer {

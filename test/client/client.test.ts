@@ -501,6 +501,28 @@ test('getOrCompute waits for a silent member at each step, as in a failover', ()
   )
 })
 
+test('getOrCompute asks again after timeouts', () => {
+  const clock = new FakeClock()
+  let requests = 0
+  return scene(
+    async ({ server }) => {
+      await using client = new JackdawClient({ addresses: [server.address], clock })
+      const result = client.getOrCompute('k', 1000, () => 'own', { timeoutMs: 100 })
+      for (const count of [1, 2]) {
+        await until(() => requests === count, 'the request')
+        clock.advance(100)
+      }
+      await new Promise(setImmediate)
+      clock.advance(10)
+      await until(() => requests === 3, 'the last request')
+      assert.is(await result, 7)
+    },
+    (_, peer) => {
+      if (++requests === 3) peer.send('$-1\r\n$-1\r\n*2\r\n$1\r\n7\r\n$-1\r\n')
+    },
+  )
+})
+
 test('getOrCompute computes without a lease if the server does not know leases', () =>
   scene(
     async ({ client }) => {
