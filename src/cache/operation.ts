@@ -20,6 +20,7 @@ export const OPERATION_GET = 1
  * Stores `value` as `kind`, with the given expiry and condition. `WANT_OLD` returns the replaced
  * entry. For a collection, `offset` can be a number of `lib/key-event.ts` instead of `EVENT_SET`.
  * `tags` replace those of the entry. All other operations keep them.
+ * OBJECT with the flag `HEAD` returns the list of tags as its value.
  */
 export const OPERATION_SET = 2
 /** `WANT_OLD` returns the deleted entry. Deleting a missing key changes nothing. */

@@ -7,6 +7,9 @@ import { type ApiError, getJson, request } from './api.ts'
 import { Icon, type IconName, MemberName, type MemberNumbers } from './parts.tsx'
 import { readStart, type ShownValue, TYPE_NAMES, ValueView } from './value.tsx'
 
+/** An edit must send the tags again, and `Cache-Tag` cannot carry every tag. */
+const PLAIN_TAG = /^[!-+\--~]+$/
+
 interface Loaded {
   readonly name: string
   readonly facts: KeyExplanation
@@ -135,13 +138,14 @@ function Actions({ mayWrite, shown, draft, setDraft, change, reload, onDeleted }
   const deletion = useRef<HTMLDialogElement>(null)
   const expiry = useRef<HTMLDialogElement>(null)
   const { name, facts, value } = shown
+  const tags = facts.value?.tags ?? []
   if (!mayWrite) return <span class="dim">Read-only: your login may not write.</span>
   if (draft !== null) {
     const isJson = value?.kind === 'json'
     const isValid = !isJson || isJsonText(draft)
     const left = facts.value?.expiresInMs
     const save = (): void => {
-      const headers = { 'content-type': isJson ? 'application/json' : 'text/plain' }
+      const headers = { 'content-type': isJson ? 'application/json' : 'text/plain', ...(tags.length > 0 && { 'cache-tag': tags.join() }) }
       void change({ method: 'PUT', body: draft, headers }, left == null ? '' : `?ttl=${Math.max(1, Math.round(left))}ms`, reload)
     }
     return (
@@ -159,7 +163,7 @@ function Actions({ mayWrite, shown, draft, setDraft, change, reload, onDeleted }
   const isEditable = value?.isComplete === true && value.text !== null && (facts.value?.type === 'json' || facts.value?.type === 'string')
   return (
     <div class="actions">
-      {isEditable && (
+      {isEditable && tags.every((tag) => PLAIN_TAG.test(tag)) && (
         <button
           type="button"
           class="btn"
@@ -259,6 +263,12 @@ export function Facts({ facts, numbers }: { readonly facts: KeyExplanation; read
               <small>{value.idleMs === null ? 'the eviction policy counts accesses' : 'read or write'}</small>
             </dd>
           </div>
+          {value.tags.length > 0 && (
+            <div>
+              <dt>Tags</dt>
+              <dd class="mono">{value.tags.join(', ')}</dd>
+            </div>
+          )}
         </>
       )}
       <div>

@@ -241,11 +241,13 @@ function memberColumn(numbers: MemberNumbers): Column<{ readonly member: string 
   return { title: 'Member', class: 'small', cell: ({ member }) => <MemberName name={member} numbers={numbers} /> }
 }
 
-/** The other views show only database 0. */
+/** The other views show only database 0, and need the whole name as text. */
 function NameLink({ view, name, database }: Named & { readonly view: string }): JSX.Element {
   return (
     <>
-      <code title={name}>{database === 0 && name !== '' ? <a href={`#${view}/${encodeURIComponent(name)}`}>{name}</a> : name}</code>
+      <code title={name}>
+        {database === 0 && name !== '' && !/\ufffd|…$/.test(name) ? <a href={`#${view}/${encodeURIComponent(name)}`}>{name}</a> : name}
+      </code>
       {database !== 0 && <span class="dim"> in database {database}</span>}
     </>
   )

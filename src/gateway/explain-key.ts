@@ -4,10 +4,11 @@
  */
 import type { Cache, Departure, Topology } from '../cache/cache.ts'
 import { ANY_TYPE, HEAD, NO_TOUCH, OPERATION_GET, OPERATION_OBJECT, Operation } from '../cache/operation.ts'
-import { NEVER, type ValueKind } from '../lib/entry.ts'
+import { Entry, NEVER, type ValueKind } from '../lib/entry.ts'
 import type { CacheError } from '../lib/errors.ts'
 import { slotOfClientKey } from '../lib/slot.ts'
 import { storedKey } from '../lib/stored-key.ts'
+import { tagNames } from '../lib/tags.ts'
 import { durationOf } from '../lib/words.ts'
 import type { KeyExplanation, ShownType } from './key-facts.ts'
 
@@ -47,16 +48,27 @@ export function explainKey(
       writtenMs: outcome.ms,
       writer: outcome.writer,
     }
-    cache.execute(new Operation().reset(OPERATION_OBJECT).setKey(key), (failure, object) => {
+    const describe = new Operation().reset(OPERATION_OBJECT).setKey(key)
+    describe.flags = HEAD
+    cache.execute(describe, (failure, object) => {
       if (failure !== null || object === null) done(failure, null)
       else
         done(null, {
           ...place,
           absence: null,
-          value: { ...value, memoryBytes: object.length, idleMs: object.idleMs < 0 ? null : Math.round(object.idleMs) },
+          value: {
+            ...value,
+            tags: tagsOf(object.entry),
+            memoryBytes: object.length,
+            idleMs: object.idleMs < 0 ? null : Math.round(object.idleMs),
+          },
         })
     })
   })
+}
+
+function tagsOf(list: Entry | null): string[] {
+  return list === null ? [] : tagNames(new Entry().setTags(list.valueBytes())).map(String)
 }
 
 function textOf({ reason, ms }: Departure, nowMs: number): string {

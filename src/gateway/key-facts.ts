@@ -51,6 +51,7 @@ export interface KeyExplanation {
     readonly writtenMs: number
     /** The member that wrote it. */
     readonly writer: string
+    readonly tags: readonly string[]
     /** Time since the last access. `null` if the eviction policy counts accesses instead. */
     readonly idleMs: number | null
   } | null

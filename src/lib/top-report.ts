@@ -7,7 +7,7 @@ import type { MissReason } from './departure.ts'
 
 /** A key or a prefix. The empty prefix stands for the keys that have none. */
 export interface Named {
-  /** The first 256 bytes, as UTF-8. */
+  /** As UTF-8. A name of 256 bytes or more is cut there and ends with `…`. */
   readonly name: string
   readonly database: number
 }

@@ -70,6 +70,7 @@ test('a key whose tag was invalidated does not count as expired', () => {
   const tags = [Buffer.from('tag')]
   cache.execute(setOf('key', 'value').setTags(tagList(tags)), () => {})
   members.clock.advance(3000)
+  for (const name of names) assert.equal(explain(name, 'key').value?.tags, ['tag'])
   let isDone = false
   cache.invalidate({ tags }, () => {
     isDone = true

@@ -76,7 +76,7 @@ if (installed === null) {
     const { http } = member.ports
     const hostile = '<img src=x onerror=alert(1)>'
     const pairs = { [hostile]: '<script>alert(2)</script>', 'cart:1': { items: [1, 2] }, 'cart:2': 'text', 'user:1': 1 }
-    await call(http, '/set?ttl=1h', { body: JSON.stringify(pairs) })
+    await call(http, '/set?ttl=1h', { body: JSON.stringify(pairs), headers: { 'cache-tag': 'a,b' } })
     await browser.open(`${url}/console#keys/cart:`)
     await browser.until('document.querySelectorAll(".list div").length === 2')
     assert.match((await browser.texts('.found')).join(), '2 keys starting with cart:')
@@ -89,7 +89,7 @@ if (installed === null) {
     assert.equal(await violations(browser), [])
   })
 
-  test('an edited value keeps its type and its TTL, and does not replace a newer one', async ({ browser, member }) => {
+  test('an edited value keeps its type, tags and TTL, and does not replace a newer one', async ({ browser, member }) => {
     const { http } = member.ports
     const edit = async (text: string): Promise<void> => {
       await browser.click('.head .actions .btn')
@@ -105,6 +105,7 @@ if (installed === null) {
     assert.is((await call(http, '/get/cart:1')).text, '{"items":[3]}')
     const { value } = JSON.parse((await call(http, '/explain/cart:1')).text) as KeyExplanation
     assert.is(value?.type, 'json')
+    assert.equal(value?.tags, ['a', 'b'])
     assert.ok((value?.expiresInMs ?? 0) > 3_000_000)
 
     await call(http, '/set', { body: '{"cart:1":"newer"}' })

@@ -569,13 +569,16 @@ export class Operations {
     return this.#result
   }
 
-  #describe({ key, keyStart, keyEnd }: Operation): Outcome {
+  #describe({ flags, key, keyStart, keyEnd }: Operation): Outcome {
     const facts = this.#store.describe(key, keyStart, keyEnd, this.#nowMs)
     const result = this.#result
     if (!this.#live || facts === null) return result
     result.length = facts.bytes
     result.idleMs = facts.idleMs ?? -1
     result.frequency = facts.frequency ?? -1
+    const { tags, tagsStart, tagsLength } = this.found
+    if ((flags & HEAD) !== 0)
+      result.entry = this.#answer.setKey(key, keyStart, keyEnd).setValue(Buffer.from(tags.subarray(tagsStart, tagsStart + tagsLength)))
     return result
   }
 

@@ -24,5 +24,5 @@ export function prefixesOf(name: string): readonly string[] {
 
 export function shownName(name: string): Named {
   const key = Buffer.from(name, 'latin1')
-  return { name: clientKey(key).toString(), database: databaseOf(key, 0) }
+  return { name: clientKey(key).toString() + (name.length === MAX_NAME_BYTES ? '…' : ''), database: databaseOf(key, 0) }
 }
