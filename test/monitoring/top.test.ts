@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { EXPIRY_IN, type Operation } from '../../src/cache/operation.ts'
+import { EXPIRY_IN, OPERATION_LEASE, Operation } from '../../src/cache/operation.ts'
 import { ClientMemory } from '../../src/gateway/client-memory.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
@@ -80,10 +80,11 @@ test('every miss is counted once, with its reason', () => {
   run(2, (i) => (i === 0 ? setOf('gone', 'value') : deleteOf('gone')))
   members.clock.advance(2000)
   run(3, (i) => getOf(i === 0 ? 'gone' : 'never'))
+  run(1, () => new Operation().reset(OPERATION_LEASE).setKey(Buffer.from('never')).setExpiry(EXPIRY_IN, 1000))
   run(5000, () => getOf('short'))
   members.clock.advance(1000)
   const sums = (['deleted', 'unknown', 'expired'] as const).map((reason) => all.reduce((sum, { top }) => sum + top.misses[reason], 0))
-  assert.equal(sums, [1, 2, 5000])
+  assert.equal(sums, [1, 3, 5000])
   assert.equal(
     report().missedKeys.map(({ name, reason }) => `${name} ${reason}`),
     ['short expired', 'never unknown', 'gone deleted'],

@@ -547,7 +547,7 @@ export class Operations {
     }
     if (this.#live && isCollection(found.kind)) return this.#fail('WRONG_TYPE')
     // Counts as an access for eviction.
-    if (this.#live) this.#store.get(key, 0, key.length, this.#nowMs, found, slot, this.handle)
+    this.#store.get(key, 0, key.length, this.#nowMs, found, slot, this.handle)
     const current = this.#known ? found : null
     const isFresh = this.#live && !needsRefresh(found, operation.offset, this.#nowMs)
     if (isFresh || this.#leases.tokenOf(key, current) !== null) return this.#unwritten(this.#live ? found : null)
