@@ -27,8 +27,8 @@ export interface SlowRequest {
 }
 
 export class SlowLog {
-  /** The newest first. */
-  #entries: SlowRequest[] = []
+  /** The oldest first. */
+  #entries: Omit<SlowRequest, 'id'>[] = []
   #nextId = 0
   #maxLength = 128
 
@@ -42,19 +42,22 @@ export class SlowLog {
 
   set maxLength(length: number) {
     this.#maxLength = length
-    this.#entries.length = Math.min(length, this.#entries.length)
+    this.#entries.splice(0, this.#entries.length - length)
   }
 
-  /** Returns the id of the entry. */
+  /** Returns the id of the entry. Under overload, this is called for each forwarded request. */
   add(request: Omit<SlowRequest, 'id'>): number {
-    this.#entries.unshift({ id: this.#nextId, ...request })
-    this.#entries.length = Math.min(this.#maxLength, this.#entries.length)
+    this.#entries.push(request)
+    if (this.#entries.length > this.#maxLength) this.#entries.shift()
     return this.#nextId++
   }
 
   /** Returns the newest `count` entries. */
   newest(count: number): readonly SlowRequest[] {
-    return this.#entries.slice(0, count)
+    return this.#entries
+      .toReversed()
+      .slice(0, count)
+      .map((entry, i) => ({ id: this.#nextId - 1 - i, ...entry }))
   }
 
   clear(): void {
