@@ -206,7 +206,8 @@ export class Trial {
     this.#doing = null
     assert.ok(this.#drops - before <= maxSteps, 'sweep removes no more than it may')
     const due = [...this.held.values()].some((held) => this.#isDue(held) && mayDrop(slotOfKey(held.key)))
-    if (maxSteps >= this.held.size + this.#drops - before) assert.not.ok(due, 'a sweep with enough steps removes all that is due')
+    // An entry that must stay takes two steps: it is set aside, and reviewed.
+    if (maxSteps >= 2 * this.held.size + this.#drops - before) assert.not.ok(due, 'a sweep with enough steps removes all that is due')
     this.check()
     return more
   }
