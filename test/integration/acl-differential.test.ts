@@ -38,6 +38,11 @@ const WORDS = ['GET', 'get', '1', '2', 'EX', 'NX', '0', '*']
  * ZRANK has an option.
  */
 const DIFFERENT: ReadonlySet<string> = new Set(['wait', 'command|getkeys', 'zrank', 'zrevrank'])
+/**
+ * Jackdaw checks the keys of these commands more strictly: BITFIELD always needs the right to
+ * write, and Redis refuses the patterns of SORT only when it executes the command.
+ */
+const STRICTER: ReadonlySet<string> = new Set(['bitfield', 'sort', 'sort_ro'])
 
 interface Context {
   redis: RedisServer
@@ -64,6 +69,21 @@ if (version === null || !version.includes('v=7.0')) {
     await gateway?.close(0)
   })
 
+  test('each command is in the same categories', async ({ redis }) => {
+    const theirs = await RawClient.connect({ path: redis.path })
+    const differences: string[] = []
+    for (const { name, categories } of commandPermissions(COMMANDS)) {
+      const info = (await theirs.ask('COMMAND', 'INFO', name)).toString()
+      // Further lists of categories belong to subcommands.
+      const [own = ''] = /(?:\+@\w+\r\n)+/.exec(info) ?? []
+      const wanted = (own.match(/\w+/g) ?? []).sort().join()
+      const got = [...categories].sort().join()
+      if (wanted !== '' && !DIFFERENT.has(name) && got !== wanted) differences.push(`${name}: ${got}, not ${wanted}`)
+    }
+    theirs.close()
+    assert.equal(differences, [])
+  })
+
   test('ACL DRYRUN has the same reply for random rules and commands', async ({ redis, port, access }) => {
     const given = process.env['JACKDAW_SEED']
     const seed = given === undefined ? randomBelow(new SystemRandom(), 2 ** 31) : Number(given)
@@ -74,7 +94,7 @@ if (version === null || !version.includes('v=7.0')) {
     const known: string[] = []
     for (const { name } of commandPermissions(COMMANDS)) {
       const info = await theirs.ask('COMMAND', 'INFO', name)
-      if (info.length > 20 && !DIFFERENT.has(name)) known.push(name)
+      if (info.length > 20 && !DIFFERENT.has(name) && !STRICTER.has(name)) known.push(name)
     }
     const rules: readonly (() => string)[] = [
       () => `~${pick(PATTERNS)}`,

@@ -70,7 +70,7 @@ export interface CommandRow {
   readonly keys: KeySpec
   /** The argument with the number of keys, which follow it. `keys` has no positions then. */
   readonly keyCountAt?: number
-  /** Argument 1 is a key that the command only writes, in addition to the keys of `keyCountAt`. */
+  /** The command only writes its first key. With `keyCountAt`, this is argument 1. */
   readonly writesFirst?: true
   /**
    * For SORT: the key after STORE is written, and patterns after BY and GET stand for further keys

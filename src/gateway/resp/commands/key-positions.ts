@@ -26,11 +26,11 @@ export function keyAfter({ keys: [first, lastKey, step], keyCountAt, writesFirst
 
 /** `READS` and `WRITES` for the key in argument `i`. */
 export function accessTo(
-  { keys: [, last, , access, lastAccess], keyCountAt, writesFirst, sorts }: Keys,
+  { keys: [first, last, , access, lastAccess], keyCountAt, writesFirst, sorts }: Keys,
   args: Arguments,
   i: number,
 ): number {
-  if ((writesFirst && i === 1) || (sorts && i > 1)) return WRITES
+  if ((writesFirst && i === Math.max(first, 1)) || (sorts && i > 1)) return WRITES
   const end = last < 0 ? args.count + last : last
   const use = keyCountAt === undefined && i === end ? lastAccess : access
   if ((use & READS_BY_OPTION) === 0) return use

@@ -25,7 +25,8 @@ const BY_GROUP: Partial<Readonly<Record<CommandGroup, Category>>> = {
 export function categoriesOf({ action, flags, group, categories = [] }: CommandRow): readonly Category[] {
   const found = new Set<Category>(categories)
   const own = BY_GROUP[group]
-  if (own !== undefined && action.kind !== 'container') found.add(own)
+  // SORT is a generic command, but belongs to the categories of the types that it sorts.
+  if (own !== undefined && action.kind !== 'container' && !found.has('list')) found.add(own)
   if (flags.includes('write')) found.add('write')
   // Scripts may call any command.
   if (flags.includes('readonly') && group !== 'scripting') found.add('read')

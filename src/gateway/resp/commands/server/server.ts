@@ -100,7 +100,10 @@ export const SERVER_COMMANDS: readonly CommandRow[] = [
   failing('SAVE', 1, '', '1.0.0', 'use BGSAVE, which does not block'),
   row('BGSAVE', -1, ADMIN, 'Writes a snapshot to the data directory, in the background.', '[SCHEDULE]', '1.0.0', save),
   row('BGREWRITEAOF', 1, ADMIN, 'Same as BGSAVE: the snapshot replaces the log.', '', '1.0.0', save),
-  row('LASTSAVE', 1, ['loading', 'stale', 'fast'], 'Returns the Unix time of the last snapshot, in seconds.', '', '1.0.0', lastSave),
+  {
+    ...row('LASTSAVE', 1, ['loading', 'stale', 'fast'], 'Returns the Unix time of the last snapshot, in seconds.', '', '1.0.0', lastSave),
+    categories: ['admin', 'dangerous'],
+  },
   failing('SHUTDOWN', -1, '[NOSAVE | SAVE] [NOW] [FORCE] [ABORT]', '1.0.0', 'stop the process or delete its pod'),
   failing('REPLICAOF', 3, 'host port', '5.0.0', 'members replicate by themselves'),
   row('DEBUG', -2, ADMIN, 'For tests of clients. Needs the option `debugCommands`.', 'subcommand [argument ...]', '1.0.0', debug),
