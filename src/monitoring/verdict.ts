@@ -42,7 +42,7 @@ interface Facts {
   readonly total: number
   readonly unserved: number
   readonly uncopied: number
-  /** The keys without a replica. */
+  /** The keys that the failure of one more member can lose. */
   readonly lost: number
   readonly down: readonly string[]
   readonly unready: readonly ShownMember[]
@@ -110,13 +110,13 @@ function summaryOf(facts: Facts): Summary {
   }
 }
 
-/** An estimate: slots have about the same number of keys. */
+/** The most keys that one member has in these slots. Assumes evenly filled slots. */
 function keysOf(groups: readonly SlotGroup[], members: readonly ShownMember[]): number {
-  const keys = groups.reduce((sum, { primary, slots }) => {
-    const member = members.find(({ name }) => name === primary)
-    return sum + ((member?.keys ?? 0) * slots) / (member?.slots || 1)
-  }, 0)
-  return Math.ceil(keys)
+  const keys = members.map((member) => {
+    const slots = groups.reduce((sum, group) => sum + (group.primary === member.name ? group.slots : 0), 0)
+    return ((member.keys ?? 0) * slots) / (member.slots || 1)
+  })
+  return Math.ceil(Math.max(0, ...keys))
 }
 
 function check(isOk: boolean, otherwise: Level, text: string, isWarning = false): Verdict['checks'][number] {

@@ -47,8 +47,8 @@ test('slots without a primary are worse than everything else', () => {
   assert.equal(summary({ slots: [group(null, 16_384)] }).slice(0, 2), ['warn', 'The cache is starting.'])
 })
 
-test('the number of keys without a replica is estimated from the keys of their primaries', () => {
-  const slots = [group('a', 4096), group('a', 4096, 'b'), group('b', 8192, 'a')]
+test('the number of keys at risk is that of the member with the most keys without a replica', () => {
+  const slots = [group('a', 4096), group('a', 4096, 'b'), group('b', 2048), group('b', 6144, 'a')]
   const { text } = verdictOf({ members: [member('a'), member('b')], slots, copies: [], replicas: 1 })
   assert.match(text, 'up to 500 keys are lost')
 })
