@@ -7,8 +7,8 @@
  * 8082. The other protocols use their default port plus i, shifted by the same amount as P. RESP
  * for cluster clients is 100 above plain RESP. Other options are passed to every member.
  *
- * Each member keeps its entries in a folder of its own in `data`, or in JACKDAW_DATA_DIR. If this
- * variable is empty, the entries are lost when the members end.
+ * Each member keeps its entries in a folder of its own in `data`, or in `--data-dir`. If this
+ * option is empty, the entries are lost when the members end.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { parseArgs } from 'node:util'
@@ -23,8 +23,22 @@ const MAX_PORT = 65_535
 const { values, tokens } = parseArgs({
   strict: false,
   tokens: true,
-  options: { nodes: { type: 'string', default: '3' }, 'base-port': { type: 'string', default: String(BASE_PORT) } },
+  options: {
+    nodes: { type: 'string', default: '3' },
+    'base-port': { type: 'string', default: String(BASE_PORT) },
+    'data-dir': { type: 'string', default: process.env['JACKDAW_DATA_DIR'] ?? 'data' },
+  },
 })
+if (values['help'] === true) {
+  console.log(`Usage: npm run cluster -- [options]
+
+  --nodes N        number of nodes (default: 3)
+  --base-port P    HTTP port of the first node; all other ports shift with it (default: ${BASE_PORT})
+  --data-dir DIR   each node keeps its entries in a folder of DIR; empty: memory only (default: data)
+
+Other options are passed to every node. "npm start -- --help" lists them.`)
+  process.exit()
+}
 const nodes = wholeNumber('nodes', values['nodes'], 1, 15)
 // All ports shift with HTTP. RESP has the lowest one, and gRPC of the last member the highest.
 const basePort = wholeNumber(
@@ -34,13 +48,15 @@ const basePort = wholeNumber(
   MAX_PORT + BASE_PORT - GRPC_PORT - (nodes - 1),
   `. The ports of the other protocols shift with it: RESP is ${BASE_PORT - RESP_PORT} below, gRPC ${GRPC_PORT - BASE_PORT} above`,
 )
-const OWN = new Set(['nodes', 'base-port'])
-const passedOn = tokens.flatMap((token) =>
-  token.kind !== 'option' || OWN.has(token.name) ? [] : [token.value === undefined ? token.rawName : `${token.rawName}=${token.value}`],
-)
+const OWN = new Set(['nodes', 'base-port', 'data-dir'])
+const passedOn = tokens.flatMap((token) => {
+  if (token.kind === 'positional') return [token.value]
+  if (token.kind !== 'option' || OWN.has(token.name)) return []
+  return [token.value === undefined ? token.rawName : `${token.rawName}=${token.value}`]
+})
 
 const HOST = '127.0.0.1'
-const DATA_DIR = process.env['JACKDAW_DATA_DIR'] ?? 'data'
+const DATA_DIR = values['data-dir']
 const names = Array.from({ length: nodes }, (_, i) => `jackdaw-${i}`)
 const seeds = names.map((name, i) => `${name}=${HOST}:${basePort + 100 + i}`).join(',')
 const children = names.map(startNode)
@@ -109,6 +125,7 @@ ${names.map((_, i) => `  curl http://${HOST}:${basePort + i}/get/xyz-1`).join('\
   redis-cli -c -p ${firstPort(RESP_PORT) + 100} GET xyz-1
   telnet ${HOST} ${firstPort(31_337)}
 
+Console: http://${HOST}:${basePort}/console. Each further node uses the next port of each protocol.
 Process IDs, to stop or kill a node: ${names.map((name, i) => `${name} ${children[i]?.pid}`).join(', ')}.
 Metrics: http://${HOST}:${basePort + 300}/metrics. Ctrl-C stops all nodes.`)
 }

@@ -13,9 +13,8 @@ const BASE_PORT = 9000 + (process.pid % 1000)
 const SCRIPT = new URL('../../scripts/cluster.ts', import.meta.url).pathname
 
 test('closing the terminal ends all members', async () => {
-  const child = spawn(process.execPath, [SCRIPT, '--nodes=1', `--base-port=${BASE_PORT}`], {
+  const child = spawn(process.execPath, [SCRIPT, '--nodes=1', `--base-port=${BASE_PORT}`, '--data-dir=', '--replicas', '0'], {
     stdio: ['ignore', 'pipe', 'inherit'],
-    env: { ...process.env, JACKDAW_DATA_DIR: '' },
   })
   let said = ''
   child.stdout.on('data', (chunk) => {
