@@ -20,7 +20,7 @@ import { ClusterView, type Term } from '../placement/index.ts'
 import { ChangeStream } from './core/change-stream.ts'
 import { Checkpoints } from './core/checkpoints.ts'
 import type { Context, ReplicationOptions } from './core/context.ts'
-import { decodeSlotSet, decodeTerms, encodeSlotSet, encodeTerms, KIND_MAY_DELETE_COPY, KIND_TERMS } from './core/messages.ts'
+import { decodeSlotSet, decodeTerms, encodeDeletable, encodeTerms, KIND_MAY_DELETE_COPY, KIND_TERMS } from './core/messages.ts'
 import type { PeerIdentity, PeerLink, PeerLinkEvents } from './core/peers.ts'
 import type { ApplyResult } from './core/slot-store.ts'
 import { addToGroup, MIGRATING, NONE, PRIMARY, SlotTable } from './core/slot-table.ts'
@@ -158,9 +158,11 @@ export class Replication {
       if (this.#table.isPrimary(slot)) this.#replicas.writeReadHint(entry, slot)
     })
     calls.handle(KIND_TERMS, (_from, body) => this.adoptTerms(decodeTerms(new ByteReader(body))))
-    calls.handle(KIND_MAY_DELETE_COPY, (_from, body, respond) =>
-      this.#chooseDroppable(decodeSlotSet(body), (slots) => respond?.(encodeSlotSet(slots))),
-    )
+    calls.handle(KIND_MAY_DELETE_COPY, (_from, body, respond) => {
+      const offered = decodeSlotSet(body)
+      const held = this.#context.checkpoints.heldOf(offered)
+      this.#chooseDroppable(offered, (slots) => respond?.(encodeDeletable(slots, held)))
+    })
   }
 
   // Called by the cache.

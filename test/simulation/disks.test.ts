@@ -151,6 +151,15 @@ scenario('members that start late merge their entries into those of the first', 
   scene.start(c)
 })
 
+scenario('the last member that ran starts last, and also merges the slots that are not assigned to it', {}, (scene, a, b, c) => {
+  scene.kill(a, b)
+  scene.settle()
+  scene.change()
+  scene.kill(c)
+  scene.start(a, b)
+  scene.start(c)
+})
+
 scenario('a member with an empty volume that starts first does not empty the cache', {}, (scene, a, b, c) => {
   scene.kill(a, b, c)
   scene.disks.volumes.delete(a)

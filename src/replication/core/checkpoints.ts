@@ -76,6 +76,11 @@ export class Checkpoints {
     if (this.#options.store.log !== null) for (const [slot, { ms }] of held) this.#held.set(slot, ms)
   }
 
+  /** Whether the copy is restored, and may have entries above the held checkpoint of its owner. */
+  mayNeedMerge(slot: number): boolean {
+    return this.#table.restored.has(slot) && (this.#held.get(slot) ?? Number.POSITIVE_INFINITY) < this.#newestRestoredMs
+  }
+
   /** This member is about to take over the slot. */
   beforeTakeover(slot: number): void {
     const { clock, store } = this.#options
@@ -84,10 +89,7 @@ export class Checkpoints {
     this.#holdUntilMs = clock.now() + HOLD_CHECKPOINT_MS
   }
 
-  /**
-   * The owner's snapshot replaces a restored copy: discards the entries for which the owner is
-   * right. O(entries of the slot).
-   */
+  /** Discards the restored entries for which the owner is right. O(entries of the slot). */
   discardRestored(slot: number): void {
     const { store } = this.#options
     const heldMs = this.#held.get(slot) ?? Number.POSITIVE_INFINITY

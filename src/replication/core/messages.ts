@@ -11,6 +11,7 @@ import { decodeStamp, encodeStamp } from '../../lib/stamp-codec.ts'
 import { DATABASES } from '../../lib/stored-key.ts'
 import { type Stamp, ZERO_STAMP } from '../../lib/version.ts'
 import { decodeTerm, encodeTerm, type Term } from '../../placement/index.ts'
+import { decodePurgeWatermarks, encodePurgeWatermarks } from './watermark-table.ts'
 
 /** Notification: the routing table of the sender. */
 export const KIND_ROUTING_TABLE = 1
@@ -30,7 +31,7 @@ export const KIND_TRANSFER_STATUS = 5
  * when they have arrived.
  */
 export const KIND_FETCH_SLOTS = 6
-/** Call: returns which copies of the caller may be deleted. */
+/** Call: returns which copies of the caller may be deleted. See `encodeDeletable`. */
 export const KIND_MAY_DELETE_COPY = 7
 /** Notification: terms that are higher than those the receiver acts on. */
 export const KIND_TERMS = 8
@@ -121,6 +122,19 @@ export function encodeSlotSet(slots: SlotSet): Buffer {
 
 export function decodeSlotSet(body: Buffer): SlotSet {
   return SlotSet.decode(new ByteReader(body))
+}
+
+/** The slots, and the held checkpoints of all that were offered. Earlier releases ignore these. */
+export function encodeDeletable(slots: SlotSet, held: ReadonlyMap<number, Stamp>): Buffer {
+  const writer = new ByteWriter(64)
+  slots.encode(writer)
+  if (held.size > 0) encodePurgeWatermarks(writer, held)
+  return writer.toBuffer()
+}
+
+export function decodeDeletable(body: Buffer): { slots: SlotSet; held: ReadonlyMap<number, Stamp> } {
+  const reader = new ByteReader(body)
+  return { slots: SlotSet.decode(reader), held: reader.remaining > 0 ? decodePurgeWatermarks(reader) : new Map() }
 }
 
 /** How complete a member's copy of a slot is, in ascending order. */

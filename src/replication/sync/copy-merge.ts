@@ -18,11 +18,11 @@
 import { SlotSet } from '../../lib/slot-set.ts'
 import { ZERO_STAMP } from '../../lib/version.ts'
 import type { Context } from '../core/context.ts'
-import { COPY_PRIMARY, decodeSlotSet, encodeSlotSet, KIND_MAY_DELETE_COPY } from '../core/messages.ts'
+import { COPY_PRIMARY, decodeDeletable, encodeSlotSet, KIND_MAY_DELETE_COPY } from '../core/messages.ts'
 import { type PeerIdentity, sameProcess } from '../core/peers.ts'
 import { querySlotStatus } from '../core/slot-query.ts'
 import { NONE } from '../core/slot-table.ts'
-import { CALL_TIMEOUT_MS, DELETED_PER_TURN, FULL_OWNER_MS } from '../options.ts'
+import { CALL_TIMEOUT_MS, DELETED_PER_TURN, FULL_OWNER_MS, RESTORED_PER_REVIEW } from '../options.ts'
 import type { Replicas } from '../replicas/replicas.ts'
 import type { SlotStreams } from '../stream/slot-streams.ts'
 import type { PurgeWatermarks } from '../tombstones/purge-watermark.ts'
@@ -136,12 +136,15 @@ export class CopyMerge {
   /** Asks the owner which of these copies may be deleted. */
   #offer(slots: SlotSet, owner: string): void {
     if (slots.size === 0) return
-    const { calls, logger, table } = this.#context
+    const { calls, checkpoints, logger, table } = this.#context
     calls.call(owner, KIND_MAY_DELETE_COPY, encodeSlotSet(slots), CALL_TIMEOUT_MS, (failure, body) => {
       if (failure !== null || body === null || this.#closed) return
+      const { slots: deletable, held } = decodeDeletable(body)
+      checkpoints.hold(held)
+      this.#reviewRestored(slots)
       let deleted = 0
-      for (const slot of decodeSlotSet(body)) {
-        if (!this.#isUnassigned(slot)) continue
+      for (const slot of deletable) {
+        if (!this.#isUnassigned(slot) || checkpoints.mayNeedMerge(slot)) continue
         table.copyDeleted(slot)
         this.#parts.streams.release(slot)
         this.#deleted.add(slot)
@@ -151,6 +154,18 @@ export class CopyMerge {
       logger.debug({ slots: deleted }, 'deleted unassigned copies')
       if (!this.#removing) this.#remove()
     })
+  }
+
+  /** Unassigned copies get no snapshot, which would decide about their restored entries. */
+  #reviewRestored(slots: SlotSet): void {
+    const { checkpoints, store } = this.#context
+    let most = RESTORED_PER_REVIEW
+    for (const slot of slots) {
+      if (most <= 0) break
+      if (!checkpoints.mayNeedMerge(slot) || !this.#isUnassigned(slot)) continue
+      most -= store.slotEntries(slot)
+      checkpoints.discardRestored(slot)
+    }
   }
 
   /** Removes entries of deleted copies, `DELETED_PER_TURN` in this turn. */
