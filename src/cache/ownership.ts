@@ -38,6 +38,7 @@ export interface SlotOwnership {
   readonly wasPaused: boolean
   /**
    * Whether writes may be waiting at another member, because one is or was recently unreachable.
+   * They may also be on its disk.
    */
   readonly writesMayWait: boolean
   /**

@@ -229,6 +229,8 @@ export const CHECKPOINT_MS = 5000
  * connects slowly discards entries that only its disk has.
  */
 export const HOLD_CHECKPOINT_MS = 10_000
+/** Time for the merge of restored copies after their members have returned. */
+export const RESTORED_MERGE_MS = 60_000
 /** Entries of unassigned restored copies that are examined in one turn. Lower: a later merge. */
 export const RESTORED_PER_REVIEW = 20_000
 

@@ -236,7 +236,7 @@ export class Replication {
 
   /** See `SlotOwnership.writesMayWait`. */
   get writesMayWait(): boolean {
-    return this.#context.clock.turn() < this.#writesMayWaitUntilMs
+    return this.#context.clock.turn() < this.#writesMayWaitUntilMs || this.#context.checkpoints.expectsMerge
   }
 
   otherMembers(): readonly string[] {

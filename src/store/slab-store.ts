@@ -462,12 +462,13 @@ export class SlabStore implements Store {
     if (isOverfull) this.#forgottenMs = Math.max(this.#forgottenMs, tagRules.forget(nowMs, this.#tombstoneMs, 0))
   }
 
-  forgetRules(nowMs: number): Stamp | null {
+  forgetRules(nowMs: number, keepsOld: boolean = false): Stamp | null {
+    const lifetimeMs = keepsOld ? Number.POSITIVE_INFINITY : this.#tombstoneMs
     const { invisible, rules, tagRules } = this.#indexes
-    const ms = Math.max(this.#forgottenMs, tagRules.forget(nowMs, this.#tombstoneMs))
+    const ms = Math.max(this.#forgottenMs, tagRules.forget(nowMs, lifetimeMs))
     this.#forgottenMs = 0
     // Entries that wait for their removal must stay invisible.
-    const latest = invisible.length > 0 ? null : rules.forget(nowMs, this.#tombstoneMs)
+    const latest = invisible.length > 0 ? null : rules.forget(nowMs, lifetimeMs)
     return ms > (latest?.ms ?? 0) ? { ms, counter: 0 } : latest
   }
 

@@ -283,9 +283,9 @@ export interface Store {
   /**
    * Removes the rules for prefixes and tags older than `tombstoneMs`, and the oldest of too many.
    * Returns the highest of their stamps, or `null`. Entries below it are accepted again, so the
-   * caller must make sure that none arrives.
+   * caller must make sure that none arrives. With `keepsOld`, only the number of rules counts.
    */
-  forgetRules(nowMs: number): Stamp | null
+  forgetRules(nowMs: number, keepsOld?: boolean): Stamp | null
 
   /**
    * Until `endLoad`, entries are applied faster, because they are added to the indexes for searches

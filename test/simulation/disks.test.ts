@@ -53,6 +53,17 @@ class Scene {
     this.run.clock.advance(SYNCED_MS)
   }
 
+  /** Invalidates a prefix that no key has. */
+  invalidateOthers(): void {
+    let isDone = false
+    this.#member().node.cache.invalidate(Buffer.from('other:'), (error) => {
+      assert.is(error, null)
+      isDone = true
+    })
+    this.run.runUntil(() => isDone, 10_000, 'the invalidation')
+    this.run.clock.advance(SYNCED_MS)
+  }
+
   /** Writes so much that a `FULL` member evicts most keys. */
   evict(): void {
     for (let i = 0; i < 1000; i++) this.#write(`filler:${i}`, 'x'.repeat(2000))
@@ -156,6 +167,21 @@ scenario('the last member that ran starts last, and also merges the slots that a
   scene.settle()
   scene.change()
   scene.kill(c)
+  scene.start(a, b)
+  scene.start(c)
+})
+
+scenario('a key that is deleted while its only copy is on a disk stays deleted', { replicas: 0 }, (scene, a, b, c) => {
+  scene.kill(a, b, c)
+  scene.start(a, b)
+  scene.change()
+  scene.start(c)
+})
+
+scenario('an old invalidation of other keys does not discard the entries of a late member', { replicas: 0 }, (scene, a, b, c) => {
+  scene.invalidateOthers()
+  scene.kill(a, b, c)
+  scene.run.clock.advance(LONG_MS)
   scene.start(a, b)
   scene.start(c)
 })

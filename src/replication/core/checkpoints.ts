@@ -21,7 +21,7 @@ import type { HybridClock } from '../../lib/hybrid-clock.ts'
 import { SLOT_COUNT } from '../../lib/slot.ts'
 import type { Stamp } from '../../lib/version.ts'
 import type { ClusterView } from '../../placement/index.ts'
-import { CHECKPOINT_MS, HOLD_CHECKPOINT_MS, LONGEST_WAIT_MS } from '../options.ts'
+import { CHECKPOINT_MS, HOLD_CHECKPOINT_MS, LONGEST_WAIT_MS, RESTORED_MERGE_MS } from '../options.ts'
 import type { SlotStore } from './slot-store.ts'
 import type { SlotTable } from './slot-table.ts'
 
@@ -42,11 +42,20 @@ export class Checkpoints {
   #newestRestoredMs = 0
   /** In ms of the clock. */
   #holdUntilMs = 0
+  #mergeUntilMs = 0
   #writtenMs = 0
 
   constructor(options: CheckpointOptions, table: SlotTable) {
     this.#options = options
     this.#table = table
+  }
+
+  /**
+   * Whether entries from a disk may still be merged. Until then, the deletion of a missing key
+   * needs a tombstone, and invalidation rules do not end because of their age.
+   */
+  get expectsMerge(): boolean {
+    return this.#table.restored.size > 0 || this.#options.clock.turn() < this.#mergeUntilMs
   }
 
   /** Marks the copies that the store has loaded from disk. An empty copy counts too. */
@@ -113,6 +122,7 @@ export class Checkpoints {
     const table = this.#table
     if (store.log === null) return
     if (isAnyAbsent()) this.#holdUntilMs = nowMs + HOLD_CHECKPOINT_MS
+    if (table.restored.size > 0 || (this.#held.size > 0 && isAnyAbsent())) this.#mergeUntilMs = nowMs + RESTORED_MERGE_MS
     if (view.quorum() !== 'most') {
       for (let slot = 0; slot < SLOT_COUNT; slot++)
         if (table.wasInSync(slot) && !this.#held.has(slot)) this.#held.set(slot, this.#msOf(slot))

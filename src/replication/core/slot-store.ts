@@ -34,5 +34,5 @@ export interface SlotStore {
     after(number: number, most: number): readonly (TagRule & { readonly number: number })[]
   }
   invalidateTags(rules: readonly TagRule[], nowMs: number): void
-  forgetRules(nowMs: number): Stamp | null
+  forgetRules(nowMs: number, keepsOld: boolean): Stamp | null
 }

@@ -134,9 +134,9 @@ export class PurgeWatermarks {
    * a start from disk, no copy is in sync, and all would discard their older entries.
    */
   #forgetRules(): void {
-    const { hybrid, store, table, view, watermarks } = this.#context
+    const { checkpoints, hybrid, store, table, view, watermarks } = this.#context
     for (let slot = 0; slot < SLOT_COUNT; slot++) if (table.term(slot) === null) return
-    const forgotten = view().quorum() === 'most' ? store.forgetRules(hybrid.physicalMs()) : null
+    const forgotten = view().quorum() === 'most' ? store.forgetRules(hybrid.physicalMs(), checkpoints.expectsMerge) : null
     if (forgotten !== null) for (let slot = 0; slot < SLOT_COUNT; slot++) watermarks.raise(slot, forgotten)
   }
 
