@@ -3,10 +3,11 @@
  * listed at `FEATURE_LEVEL`, the reasons in docs/decisions/0025-feature-level.md.
  *
  * Each member gossips the level that it uses and the highest one that it supports. It raises its
- * level in two cases, and never lowers it:
+ * level in three cases, and never lowers it:
  *
  * - Another live member uses a higher level.
  * - All live members support a higher level, and none is missing.
+ * - All live members support a higher level that this member used before its restart.
  *
  * A member that does not support the level in use is unsupported. It gets no slots.
  */
@@ -19,6 +20,8 @@ export interface FeatureLevelParts {
   readonly logger: Logger
   /** Whether a member that this one does not see may be running. */
   readonly isAnyMissing: () => boolean
+  /** The level in the data directory. 0 without one, and while the member waits for the others. */
+  readonly restoredLevel: () => number
 }
 
 export class FeatureLevel {
@@ -46,11 +49,11 @@ export class FeatureLevel {
 
   /** Checks the levels of the other members. Returns true if the level was raised. */
   update(): boolean {
-    const { membership, logger, isAnyMissing } = this.#parts
+    const { membership, logger, isAnyMissing, restoredLevel } = this.#parts
     const live = membership.members().filter(({ state }) => state === 'alive' || state === 'suspect')
     let level = Math.max(this.#level, ...live.map(({ meta }) => meta.featureLevel))
     const common = Math.min(FEATURE_LEVEL, ...live.map(({ meta }) => meta.maxFeatureLevel))
-    if (common > level && !isAnyMissing()) level = common
+    if (common > level) level = isAnyMissing() ? Math.max(level, Math.min(common, restoredLevel())) : common
     if (level === this.#level) return false
     this.#level = level
     if (this.isUnsupported) {

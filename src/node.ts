@@ -177,7 +177,12 @@ export class Node {
       alone: () => this.#mayStartAlone(),
       isOver: ({ meta }) => this.#deletedUids.has(meta.uid),
     })
-    this.#featureLevel = new FeatureLevel({ membership: this.#membership, logger, isAnyMissing: () => this.#isAnyMissing() })
+    this.#featureLevel = new FeatureLevel({
+      membership: this.#membership,
+      logger,
+      isAnyMissing: () => this.#isAnyMissing(),
+      restoredLevel: () => (this.#mayStartAlone() ? (this.#store.log?.featureLevel ?? 0) : 0),
+    })
     this.#clusterInfo = new NodeClusterInfo({
       advertiseDomain: options.advertiseDomain ?? null,
       featureLevel: this.#featureLevel,
@@ -507,6 +512,7 @@ export class Node {
     // Before slots are taken, so that a new cluster starts with the placement that it keeps.
     if (this.#featureLevel.update()) this.#refreshView()
     if (this.#featureLevel.isUnsupported) this.leave(true)
+    else this.#store.log?.raiseFeatureLevel(this.#featureLevel.level)
     this.#replication.tick()
     if (!this.#ready && !this.#leaving && this.#mayStartFailover() && this.#replication.assignedSlotsInSync()) {
       this.#ready = true

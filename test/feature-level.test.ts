@@ -15,6 +15,7 @@ class Scene {
   readonly log: string[] = []
   readonly published: Partial<MemberMeta>[] = []
   readonly level = new FeatureLevel({
+    restoredLevel: () => 0,
     membership: { members: () => this.members, updateMeta: (change) => this.published.push(change) },
     logger: {
       debug: () => {},

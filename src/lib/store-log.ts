@@ -10,6 +10,10 @@ export interface StoreLog {
   readonly checkpoints: Float64Array
   /** Appends `checkpoints` to the log. */
   writeCheckpoints(): void
+  /** The highest feature level that this process or an earlier one has used. */
+  readonly featureLevel: number
+  /** Ignores a level that is not higher. */
+  raiseFeatureLevel(level: number): void
   /** An entry was stored. `delta`: how a large value follows from the previous one. */
   applied(entry: Entry, delta: Delta | undefined): void
   /** This version of a key was removed without a tombstone, for example by eviction. */

@@ -62,8 +62,9 @@ export interface DiskLogParts {
   readonly owner: Owner
   readonly store: LoggedStore
   readonly sync: SyncMode
-  /** Those that recovery has found. */
+  /** What recovery has found. */
   readonly checkpoints: Float64Array
+  readonly featureLevel: number
 }
 
 export interface DiskLogStats {
@@ -82,6 +83,7 @@ export interface DiskLogStats {
 
 export class DiskLog implements StoreLog {
   readonly checkpoints: Float64Array
+  featureLevel: number
   readonly #parts: DiskLogParts
   /** The file of new changes. `null` after a failure. */
   #file: DiskFile | null = null
@@ -108,6 +110,7 @@ export class DiskLog implements StoreLog {
   constructor(parts: DiskLogParts) {
     this.#parts = parts
     this.checkpoints = parts.checkpoints
+    this.featureLevel = parts.featureLevel
     this.#number = Math.max(0, ...parts.disk.list().map((file) => Math.max(numberOf(file, 'log'), numberOf(file, 'snapshot'))))
     this.rewrite()
     this.#scheduleSync()
@@ -139,6 +142,13 @@ export class DiskLog implements StoreLog {
 
   writeCheckpoints(): void {
     this.#batch.checkpoints(this.checkpoints)
+    this.#collected()
+  }
+
+  raiseFeatureLevel(level: number): void {
+    if (level <= this.featureLevel) return
+    this.featureLevel = level
+    this.#batch.featureLevel(level)
     this.#collected()
   }
 
@@ -344,6 +354,7 @@ export class DiskLog implements StoreLog {
     }
     for (const rule of store.rules) batch.rule(rule)
     batch.checkpoints(this.checkpoints)
+    if (this.featureLevel > 0) batch.featureLevel(this.featureLevel)
     batch.tagRules(store.tagRules.after(0))
     let slot = 0
     let position: number | null = null

@@ -41,11 +41,11 @@ export class Persistence {
     const lock = await FolderLock.take(path, clock)
     const startedMs = clock.now()
     try {
-      const { records, refused, damaged, checkpoints } = await new Recovery(store, clock).run(disk, owner)
+      const { records, refused, damaged, checkpoints, featureLevel } = await new Recovery(store, clock).run(disk, owner)
       for (const [file, bytes] of damaged) logger.warn({ file, bytes }, 'a damaged part of the data was skipped')
       if (refused > 0) logger.warn({ refused }, 'some entries on disk do not fit into memory: raise maxMemoryBytes')
       logger.info({ records, ms: Math.round(clock.now() - startedMs), dataDir: path }, 'data loaded from disk')
-      const log = new DiskLog({ clock, disk, logger, owner, store, sync, checkpoints })
+      const log = new DiskLog({ clock, disk, logger, owner, store, sync, checkpoints, featureLevel })
       store.log = log
       return new Persistence(log, disk, lock)
     } catch (error) {

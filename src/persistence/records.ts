@@ -10,6 +10,7 @@
  *              u8 5 | entry without its value: this version was removed without a tombstone
  *              u8 6 | checkpoints of all slots, as runs: u16 number of slots | u48 ms
  *              u8 7 | rules for tags, as between members
+ *              u8 8 | u8 feature level
  *
  * Records can be applied twice and late, because the newest version of a key wins.
  */
@@ -31,6 +32,7 @@ export const RECORD_SLOT_DROPPED = 4
 export const RECORD_DROPPED = 5
 export const RECORD_CHECKPOINTS = 6
 export const RECORD_TAG_RULES = 7
+export const RECORD_FEATURE_LEVEL = 8
 
 const MAGIC = 'JDKDATA'
 const VERSION = 1
@@ -93,6 +95,10 @@ export class BatchWriter {
 
   slotDropped(slot: number): void {
     this.#writer.u8(RECORD_SLOT_DROPPED).u16(slot)
+  }
+
+  featureLevel(level: number): void {
+    this.#writer.u8(RECORD_FEATURE_LEVEL).u8(level)
   }
 
   dropped(entry: Entry): void {

@@ -30,6 +30,7 @@ import {
   RECORD_DELTA,
   RECORD_DROPPED,
   RECORD_ENTRY,
+  RECORD_FEATURE_LEVEL,
   RECORD_RULE,
   RECORD_SLOT_DROPPED,
   RECORD_TAG_RULES,
@@ -67,6 +68,8 @@ export interface Recovered {
   readonly damaged: ReadonlyMap<string, number>
   /** See `StoreLog.checkpoints`. Those behind a gap in the files do not count. */
   readonly checkpoints: Float64Array
+  /** See `StoreLog.featureLevel`. */
+  readonly featureLevel: number
 }
 
 /** `snapshot-12` and `log-12`. */
@@ -85,6 +88,7 @@ export class Recovery {
   readonly #commands = new CommandRunner()
   readonly #damaged = new Map<string, number>()
   readonly #checkpoints = new Float64Array(SLOT_COUNT)
+  #featureLevel = 0
   #mayHaveGap = false
   #nowMs = 0
   #records = 0
@@ -129,7 +133,13 @@ export class Recovery {
     }
     this.#store.endLoad()
     this.#store.setMaxMemory(maxBytes)
-    return { records: this.#records, refused: this.#refused, damaged: this.#damaged, checkpoints: this.#checkpoints }
+    return {
+      records: this.#records,
+      refused: this.#refused,
+      damaged: this.#damaged,
+      checkpoints: this.#checkpoints,
+      featureLevel: this.#featureLevel,
+    }
   }
 
   *#read(disk: Disk, file: string, owner: Owner): Generator<void> {
@@ -181,6 +191,7 @@ export class Recovery {
       else if (type === RECORD_DROPPED) this.#drop(decodeEntry(reader, this.#entry))
       else if (type === RECORD_CHECKPOINTS) this.#noteCheckpoints(readCheckpoints(reader))
       else if (type === RECORD_TAG_RULES) store.invalidateTags(decodeTagRules(reader), this.#nowMs)
+      else if (type === RECORD_FEATURE_LEVEL) this.#featureLevel = reader.u8()
       else throw new MalformedError(`there is no record of type ${type}`)
     }
   }

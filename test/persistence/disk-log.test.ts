@@ -28,7 +28,7 @@ class Process {
     this.disk = disk
     this.store = store
     this.recovered = recovered
-    this.log = new DiskLog({ clock, disk, logger: SILENT, owner: OWNER, store, sync, checkpoints: recovered.checkpoints })
+    this.log = new DiskLog({ clock, disk, logger: SILENT, owner: OWNER, store, sync, ...recovered })
     store.log = this.log
   }
 

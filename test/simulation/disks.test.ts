@@ -186,6 +186,12 @@ scenario('an old invalidation of other keys does not discard the entries of a la
   scene.start(c)
 })
 
+scenario('members that restart without the third use the features that they used before', {}, (scene, a, b, c) => {
+  scene.kill(a, b, c)
+  scene.start(a, b)
+  scene.invalidateOthers()
+})
+
 scenario('a member with an empty volume that starts first does not empty the cache', {}, (scene, a, b, c) => {
   scene.kill(a, b, c)
   scene.disks.volumes.delete(a)

@@ -27,7 +27,7 @@ export class Disks {
     const steps = new Recovery(store, clock).steps(disk, owner)
     let step = steps.next()
     while (!step.done) step = steps.next()
-    const log = new DiskLog({ clock, disk, logger: SILENT, owner, store, sync: this.#sync, checkpoints: step.value.checkpoints })
+    const log = new DiskLog({ clock, disk, logger: SILENT, owner, store, sync: this.#sync, ...step.value })
     store.log = log
     node.restored()
     this.volumes.set(name, disk)
