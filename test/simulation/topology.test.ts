@@ -5,6 +5,7 @@ import type { ClusterReport } from '../../src/cache/cache.ts'
 import type { CacheError } from '../../src/lib/errors.ts'
 import { SLOT_COUNT, slotOf } from '../../src/lib/slot.ts'
 import { type Cluster, cluster, get, type Life, set } from '../support/cluster.ts'
+import { setOf } from '../support/operations.ts'
 
 const test = suite('simulation: topology')
 
@@ -203,7 +204,8 @@ test('what is held here of a slot is counted and listed', () => {
   const life = flock.life('jackdaw-0')
   let written = 0
   for (const key of ['{tag}a', '{tag}b', '{tag}c']) set(life, key, 'value', () => written++)
-  flock.runUntil(() => written === 3, 5000, 'the writes')
+  life.node.cache.select(1).execute(setOf('{tag}d', 'value'), () => written++)
+  flock.runUntil(() => written === 4, 5000, 'the writes')
   flock.clock.advance(1000)
   const { topology } = life.node.cache
   const slot = slotOf(Buffer.from('tag'))

@@ -7,6 +7,7 @@ import { NO_BYTES } from '../../lib/bytes.ts'
 import { laterDeparture } from '../../lib/departure.ts'
 import { CacheError } from '../../lib/errors.ts'
 import { SLOT_COUNT } from '../../lib/slot.ts'
+import { clientKey, databaseOf } from '../../lib/stored-key.ts'
 import type { Context } from '../context.ts'
 import type { ClusterInfo } from './cluster-info.ts'
 import { clusterReport } from './cluster-report.ts'
@@ -114,7 +115,8 @@ export class ClusterTopology implements Topology {
     const keys: Buffer[] = []
     if (count === 0) return keys
     this.#context.store.scanSlot(slot, null, (entry) => {
-      if (keys.length < count && !entry.tombstone && !entry.isExpired(nowMs)) keys.push(Buffer.from(entry.keyBytes()))
+      const isListed = databaseOf(entry.key, entry.keyStart) === 0 && !entry.tombstone && !entry.isExpired(nowMs)
+      if (keys.length < count && isListed) keys.push(Buffer.from(clientKey(entry.keyBytes())))
       return keys.length < count
     })
     return keys
