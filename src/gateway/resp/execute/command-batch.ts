@@ -100,7 +100,11 @@ export class CommandBatch extends OperationBatch implements OperationParser {
     let at = from + 1
     let count = (buffer[at++] as number) - ZERO
     if (count < 1 || count > 9) return -1
-    if (buffer[at] !== CR) count = 10 * count + (buffer[at++] as number) - ZERO
+    if (buffer[at] !== CR) {
+      const digit = (buffer[at++] as number) - ZERO
+      if (digit < 0 || digit > 9) return -1
+      count = 10 * count + digit
+    }
     if (buffer[at] !== CR || buffer[at + 1] !== LF || count > MAX_ARGUMENTS) return -1
     at += 2
     const end = Math.min(to, from + MAX_COMMAND_BYTES)

@@ -67,4 +67,12 @@ test('a batch ends before a command that the user may not execute', async () => 
   )
 })
 
+test('a count whose second character is no digit is a protocol error', async () => {
+  const client = await (await start()).client()
+  const increment = bulks('INCR', 'a')
+  // "(" is 8 below "0", so the count would be 2.
+  client.send(`${increment}${increment.replace('*2', '*1(')}${increment}`)
+  await client.expect(':1\r\n-ERR')
+})
+
 test.run()
