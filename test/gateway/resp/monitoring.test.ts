@@ -91,6 +91,12 @@ test('SLOWLOG has the newest commands over the threshold, with at most 32 argume
   await client.ask('SLOWLOG LEN\nSLOWLOG GET -2', ':0\r\n-ERR count should be greater than or equal to -1\r\n')
 })
 
+test('SLOWLOG does not show a password of CONFIG SET', async () => {
+  const client = await (await start()).client()
+  client.send('CONFIG SET slowlog-log-slower-than 0\r\nCONFIG SET requirepass secret\r\nSLOWLOG GET\r\nPING\r\n')
+  assert.match(await client.readTo('+PONG\r\n'), /requirepass\r\n\$10\r\n\(redacted\)/)
+})
+
 test('SLOWLOG and LATENCY include the time in which another member executes a command, but not WAIT', async () => {
   const clock = new FakeClock()
   const local = localCache({ clock })

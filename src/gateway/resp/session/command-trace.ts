@@ -124,6 +124,7 @@ function visibleArguments(command: TracedCommand, args: Arguments, count: number
 function isCredential(command: TracedCommand, args: Arguments, i: number): boolean {
   if (command.name === 'auth') return i > 0
   if (command.name === 'acl|setuser') return i > 2
+  if (command.name === 'config|set') return i > 2 && (args.is(i - 1, 'REQUIREPASS') || args.is(i - 1, 'MASTERAUTH'))
   return command.name === 'hello' && i > 2 && (args.is(i - 1, 'AUTH') || args.is(i - 2, 'AUTH'))
 }
 
