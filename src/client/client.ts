@@ -10,7 +10,7 @@
  * execution (`set` without a condition, `setMany`, `delete`, `expire`, `persist`, `flush`). It does
  * not repeat `set` with a condition and `increment`, which then fail with `OutcomeUnknownError`.
  */
-import { ServerError } from './errors.ts'
+import { OutcomeUnknownError, ServerError } from './errors.ts'
 import { parseInfo, type ServerInfo } from './info.ts'
 import { parseJson, toJson } from './json.ts'
 import { type JsonLoadOptions, type LoadCounters, type LoadOptions, Loads, loadedBytes } from './loads.ts'
@@ -51,6 +51,11 @@ export interface RepeatOptions extends CallOptions {
   readonly idempotent?: boolean | undefined
 }
 
+export interface InvalidationResult {
+  /** Members that did not respond. They apply the invalidation when they are reached again. */
+  readonly unreached: readonly string[]
+}
+
 export interface ClientCounters extends ConnectionCounters, LoadCounters {
   /** Number of reads that the option `near` has answered from memory. */
   readonly nearHits: number
@@ -61,6 +66,8 @@ const CALLS_AT_A_TIME = 64
 /** Size of the values that are stored concurrently. A single value may be larger. */
 const BYTES_AT_A_TIME = 4 * 1024 * 1024
 const DEFAULT_LEASE_MS = 10_000
+/** The error reply of an INVALIDATE that took effect. */
+const UNREACHED = /^ERR invalidated, but (.+) did not respond/
 const NO_KEY = -2
 const NO_EXPIRY = -1
 
@@ -173,16 +180,16 @@ export class JackdawClient {
 
   /**
    * Deletes all keys that were written with any of 1 to 64 tags, in a time that does not depend on
-   * their number. Rejects with `ServerError` if a member did not respond, which follows later.
+   * their number. Also resolves if some members did not respond, and names them.
    */
-  async invalidateTags(tags: readonly Key[], options: CallOptions = {}): Promise<void> {
+  async invalidateTags(tags: readonly Key[], options: CallOptions = {}): Promise<InvalidationResult> {
     const command = ['INVALIDATE', 'TAG', ...checkTags(tags)]
-    await this.#loads.endedBy({ tags }, () => this.#sender.one(command, { effect: 'repeatable' }, options))
+    return this.#loads.endedBy({ tags }, () => this.#invalidate(command, options))
   }
 
   /** Same as `invalidateTags`, for the keys with a prefix of 1 to 254 bytes. */
-  async invalidatePrefix(prefix: Key, options: CallOptions = {}): Promise<void> {
-    await this.#loads.endedBy(null, () => this.#sender.one(['INVALIDATE', 'PREFIX', prefix], { effect: 'repeatable' }, options))
+  async invalidatePrefix(prefix: Key, options: CallOptions = {}): Promise<InvalidationResult> {
+    return this.#loads.endedBy(null, () => this.#invalidate(['INVALIDATE', 'PREFIX', prefix], options))
   }
 
   /**
@@ -398,6 +405,19 @@ export class JackdawClient {
 
   #write(key: Key, command: Command, effect: Effect, options: CallOptions): Promise<Exclude<Reply, ServerError>> {
     return this.#loads.endedBy([key], () => this.#sender.one(command, { effect, key }, options))
+  }
+
+  async #invalidate(command: Command, options: CallOptions): Promise<InvalidationResult> {
+    try {
+      await this.#sender.one(command, { effect: 'repeatable' }, options)
+      return { unreached: [] }
+    } catch (error) {
+      // After a retry, the last reply is the cause.
+      const reply = error instanceof OutcomeUnknownError ? error.cause : error
+      const names = reply instanceof ServerError ? UNREACHED.exec(reply.message)?.[1] : undefined
+      if (names === undefined) throw error
+      return { unreached: names.split(', ') }
+    }
   }
 
   async #raw(commands: readonly Command[], options: RepeatOptions): Promise<Reply[]> {

@@ -674,4 +674,22 @@ test('await using closes the client', async () => {
   await server.close()
 })
 
+test('an invalidation resolves with the members that did not respond, also after a retry', () => {
+  const partly = '-ERR invalidated, but a-0, a-1 did not respond and will follow later\r\n'
+  const replies = [partly, null, partly, '+OK\r\n', '-ERR syntax error\r\n']
+  return scene(
+    async ({ client }) => {
+      assert.equal(await client.invalidateTags(['t']), { unreached: ['a-0', 'a-1'] })
+      assert.equal(await client.invalidatePrefix('p'), { unreached: ['a-0', 'a-1'] })
+      assert.equal(await client.invalidateTags(['t']), { unreached: [] })
+      assert.instance(await errorOf(client.invalidateTags(['t'])), ServerError)
+    },
+    ([name], peer) => {
+      const reply = String(name) === 'INVALIDATE' ? replies.shift() : '-ERR unknown command\r\n'
+      if (reply) peer.send(reply)
+      else peer.socket.destroy()
+    },
+  )
+})
+
 test.run()

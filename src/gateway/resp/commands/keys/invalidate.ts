@@ -38,6 +38,7 @@ function runInvalidate(call: Call): void {
       return
     }
     const unreached = result?.unreached ?? []
+    // Clients recognize the error by its text.
     if (unreached.length === 0) later.reply.ok()
     else later.reply.error(`ERR invalidated, but ${unreached.join(', ')} did not respond and will follow later`)
     later.finish()
