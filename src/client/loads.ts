@@ -108,10 +108,17 @@ export class Loads {
     const command = (value: Buffer): Command => [name, key, value, ...(isMissing(value) ? missingExpiry : expiry), ...tagged]
     const load: Load = { key, compute, command, leaseMs, waitMs, timeoutMs }
     const id = idOf(key)
-    const fetch = async (written: AbortSignal): Promise<Buffer> => {
+    const fetch = async (written: AbortSignal, seal: () => void): Promise<Buffer> => {
       const found = await this.#lookUp(load, refreshMs > 0).catch(leaseMs > 0 ? timeoutAsNull : noError)
       if (found === undefined) this.#failedLookUps++
-      if (found === null && leaseMs > 0) return this.#fillOrWait(load, written)
+      if (found === null && leaseMs > 0) {
+        // Another process may invalidate the key from now on, so later callers must read it again.
+        const sealAndCompute = (): Promise<Buffer> => {
+          seal()
+          return compute()
+        }
+        return this.#fillOrWait({ ...load, compute: sealAndCompute }, written)
+      }
       // Other processes may have written the key during the load.
       if (!found) return this.#fill(load, ['NX'], written)
       // An error of the source has no effect before the value expires.

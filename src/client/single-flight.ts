@@ -12,6 +12,8 @@ export function idOf(key: string | Uint8Array): string {
   return Buffer.from(key).toString('latin1')
 }
 
+type Fetch<T> = (written: AbortSignal, seal: () => void) => Promise<T>
+
 interface Flight<T> {
   readonly promise: Promise<T>
   readonly written: AbortController
@@ -20,16 +22,24 @@ interface Flight<T> {
 
 export class SingleFlight<T> {
   readonly #flights = new Map<string, Flight<T>>()
+  readonly #sealed = new WeakSet<AbortController>()
 
   /**
    * Calls `fetch` unless a load of `key` is already shared. The signal is triggered when the key is
-   * written, or one of the tags is invalidated.
+   * written, or one of the tags is invalidated. After `fetch` has called `seal`, new callers share
+   * its error but not its value: they wait for it, and then share the next load.
    */
-  fly(key: string, fetch: (written: AbortSignal) => Promise<T>, tags: Flight<T>['tags'] = []): Promise<T> {
+  fly(key: string, fetch: Fetch<T>, tags: Flight<T>['tags'] = []): Promise<T> {
+    const underway = this.#flights.get(key)
+    if (underway !== undefined && this.#sealed.has(underway.written)) return underway.promise.then(() => this.#join(key, fetch, tags))
+    return this.#join(key, fetch, tags)
+  }
+
+  #join(key: string, fetch: Fetch<T>, tags: Flight<T>['tags']): Promise<T> {
     const underway = this.#flights.get(key)
     if (underway !== undefined) return underway.promise
     const written = new AbortController()
-    const promise = fetch(written.signal).finally(() => {
+    const promise = fetch(written.signal, () => this.#sealed.add(written)).finally(() => {
       if (!written.signal.aborted) this.#flights.delete(key)
     })
     this.#flights.set(key, { promise, written, tags })

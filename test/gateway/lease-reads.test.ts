@@ -242,4 +242,19 @@ scene('getOrCompute: null has its own TTL, and one process refreshes early', asy
   assert.is(computations, 1)
 })
 
+for (const [words, expected] of Object.entries({ 'INVALIDATE TAG y': 2, 'DEL k': 2, 'INVALIDATE TAG other': 1 })) {
+  scene(`getOrCompute: calls after ${words} by another client get computation ${expected}`, async ({ open, ask }) => {
+    const client = open()
+    const source = Promise.withResolvers<number>()
+    let computations = 0
+    const call = () => client.getOrCompute('k', 5000, () => (++computations === 1 ? source.promise : computations), { tags: ['y'] })
+    const first = call()
+    await until(() => computations === 1, 'the computation')
+    await ask(...words.split(' '))
+    const calls = [first, call(), call()]
+    source.resolve(1)
+    assert.equal(await Promise.all(calls), [1, expected, expected])
+  })
+}
+
 test.run()
