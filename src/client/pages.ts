@@ -16,6 +16,8 @@ export interface WalkOptions extends CallOptions {
 export interface SearchOptions extends WalkOptions {
   readonly prefix?: string | Uint8Array | undefined
   readonly suffix?: string | Uint8Array | undefined
+  /** Only keys that sort after this one. The last key of a result selects the next page. */
+  readonly after?: string | Uint8Array | undefined
   /** Maximum number of keys. */
   readonly limit?: number | undefined
 }
@@ -32,7 +34,7 @@ const MAX_SEARCH_PAGE = 10_000
 
 /** Yields the keys of each page. With `values`, each key is followed by its value. */
 export async function* search(sender: Sender, options: SearchOptions, values: boolean): AsyncGenerator<Buffer[], void, undefined> {
-  const { prefix, suffix, limit = Number.MAX_SAFE_INTEGER, pageSize = PAGE_SIZE, ...call } = checkObject(options)
+  const { prefix, suffix, after, limit = Number.MAX_SAFE_INTEGER, pageSize = PAGE_SIZE, ...call } = checkObject(options)
   let left = checkWhole('limit', limit, 0, Number.MAX_SAFE_INTEGER)
   const most = Math.min(checkWhole('pageSize', pageSize, 1, MAX_PAGE_SIZE), MAX_SEARCH_PAGE)
   const words: Argument[] = ['SEARCH']
@@ -40,7 +42,8 @@ export async function* search(sender: Sender, options: SearchOptions, values: bo
   if (suffix !== undefined) words.push('SUFFIX', suffix)
   if (values) words.push('VALUES')
   const itemsPerKey = values ? 2 : 1
-  let from: Argument[] = []
+  // A cursor is a key in base64url.
+  let from: Argument[] = after === undefined ? [] : ['CURSOR', Buffer.from(after).toString('base64url')]
   while (left > 0) {
     const page = pageOf(await sender.one([...words, 'LIMIT', Math.min(left, most), ...from], READ, call))
     yield page.items.slice(0, left * itemsPerKey)

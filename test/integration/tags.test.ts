@@ -108,4 +108,13 @@ test('the command line sets and invalidates tags, and a backup keeps them', () =
     }
   }))
 
+test('a search continues after a key, also if this key was invalidated', () =>
+  scene(async ({ client }) => {
+    for (const key of ['a', 'b?ü', 'c', 'd', 'e']) await client.set(key, '1', { tags: [key] })
+    const page = () => Array.fromAsync(client.search({ after: 'b?ü', limit: 2, pageSize: 1 }))
+    assert.equal(await page(), ['c', 'd'])
+    await client.invalidateTags(['b?ü'])
+    assert.equal(await page(), ['c', 'd'])
+  }))
+
 test.run()
