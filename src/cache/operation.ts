@@ -19,7 +19,7 @@ export const OPERATION_GET = 1
 /**
  * Stores `value` as `kind`, with the given expiry and condition. `WANT_OLD` returns the replaced
  * entry. For a collection, `offset` can be a number of `lib/key-event.ts` instead of `EVENT_SET`.
- * `tags` replace those of the entry. All other operations keep them.
+ * `tags` replace those of the entry, except with `KEEP_TAGS`. All other operations keep them.
  * OBJECT with the flag `HEAD` returns the list of tags as its value.
  */
 export const OPERATION_SET = 2
@@ -157,6 +157,8 @@ export const MAY_BE_MISSING = 32
 
 /** For INCREMENT. */
 export const KEEP_OLD_EXPIRY = 128
+/** For SET. Flags have 8 bits, so operations share this one. */
+export const KEEP_TAGS = 128
 
 /** The largest collection. It must fit into one message between members, with some room. */
 export const MAX_COLLECTION_BYTES: number = 48 * 1024 * 1024

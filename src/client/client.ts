@@ -140,17 +140,18 @@ export class JackdawClient {
    * the current value, or null if the key does not exist. If another client writes the key in the
    * meantime, `change` is called again with the new value.
    *
-   * Without `ttlMs`, the remaining TTL stays. `tags` must be given again. `timeoutMs` applies to
+   * Without `ttlMs`, the remaining TTL stays. Without `tags`, the tags stay. `timeoutMs` applies to
    * each read and write.
    */
   async updateJson<T>(key: Key, change: (value: T | null) => T | Promise<T>, options: WriteOptions = {}): Promise<T> {
     const { ttlMs, tags, ...call } = checkObject(options)
     const expiry = expiryWords(ttlMs)
+    const tagged = tags === undefined ? ['KEEPTAGS'] : tagWords(tags)
     for (;;) {
       const entry = await this.getEntry(key, call)
       const value = await change(entry === null ? null : parseJson<T>(key, entry.value))
       const condition = entry === null ? ['NX'] : ['IFVERSION', entry.version]
-      const command = ['SETJSON', key, toJson(value), ...(ttlMs === undefined ? ['KEEPTTL'] : expiry), ...condition, ...tagWords(tags)]
+      const command = ['SETJSON', key, toJson(value), ...(ttlMs === undefined ? ['KEEPTTL'] : expiry), ...condition, ...tagged]
       if ((await this.#write(key, command, 'once', call)) !== null) return value
     }
   }

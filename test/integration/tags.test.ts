@@ -117,4 +117,18 @@ test('a search continues after a key, also if this key was invalidated', () =>
     assert.equal(await page(), ['c', 'd'])
   }))
 
+test('updateJson and KEEPTAGS keep the tags, unless others are given', () =>
+  scene(async ({ client, keys }) => {
+    for (const key of ['kept', 'plain', 'removed', 'replaced']) await client.setJson(key, 1, { tags: ['t'] })
+    await client.updateJson('kept', () => 'a longer value')
+    await client.command(['SET', 'plain', '2', 'KEEPTAGS'])
+    await client.updateJson('new', () => 2)
+    await client.updateJson('removed', () => 2, { tags: [] })
+    await client.updateJson('replaced', () => 2, { tags: ['u'] })
+    await client.invalidateTags(['t'])
+    assert.equal(await keys(), ['new', 'removed', 'replaced'])
+    for (const words of ['SET k v KEEPTAGS TAGS 1 t', 'SET k v TAGS 1 t KEEPTAGS'])
+      assert.match(String(await client.pipeline([words.split(' ')])), 'syntax error')
+  }))
+
 test.run()

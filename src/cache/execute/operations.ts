@@ -70,6 +70,7 @@ import {
   IF_VOLATILE_AND_EARLIER,
   isIdempotent,
   KEEP_OLD_EXPIRY,
+  KEEP_TAGS,
   LATE_MS,
   MAX_COLLECTION_BYTES,
   MAY_BE_MISSING,
@@ -685,7 +686,7 @@ export class Operations {
     const isSet = operation.code === OPERATION_SET
     entry.tagsLength = 0
     if (isSet && operation.tagsLength > 0) this.#stampTags(entry.copyTags(operation))
-    else if (!isSet && this.#live && this.found.tagsLength > 0) entry.copyTags(this.found)
+    else if (this.#live && this.found.tagsLength > 0 && (!isSet || (operation.flags & KEEP_TAGS) !== 0)) entry.copyTags(this.found)
     if (!this.#put(entry, this.#known ? this.found : null, slot, this.handle, delta)) return this.#fail('OUT_OF_MEMORY')
     const result = this.#result
     result.written = true

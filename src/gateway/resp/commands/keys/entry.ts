@@ -73,7 +73,7 @@ export const ENTRY_COMMANDS: readonly CommandRow[] = [
     since: '0.1.0',
     complexity: 'O(N) with the length of the value.',
     syntax:
-      'key json [NX | XX | IFEQ comparison-value | IFVERSION version | IFLEASE token] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL] [TAGS numtags tag [tag ...]]',
+      'key json [NX | XX | IFEQ comparison-value | IFVERSION version | IFLEASE token] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL] [TAGS numtags tag [tag ...] | KEEPTAGS]',
     action: { kind: 'one', prepare: prepareSetJson, needsArguments: hasSetOptions, answer: answerSet },
   },
   {

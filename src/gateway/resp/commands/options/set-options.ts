@@ -14,6 +14,7 @@ import {
   IF_LEASE,
   IF_PRESENT,
   IF_VERSION,
+  KEEP_TAGS,
   type Operation,
   type Outcome,
   WANT_OLD,
@@ -55,10 +56,12 @@ export function applySetOptions(args: Arguments, operation: Operation, command: 
       requireVersion(operation, args, ++i)
     } else if (args.is(i, 'IFLEASE') && condition === ALWAYS && i + 1 < args.count) {
       requireLease(operation, args, ++i)
-    } else if (args.is(i, 'TAGS') && operation.tagsLength === 0 && i + 1 < args.count) {
+    } else if (args.is(i, 'TAGS') && operation.tagsLength === 0 && (operation.flags & KEEP_TAGS) === 0 && i + 1 < args.count) {
       const count = Number(integerArgument(args, ++i))
       if (count !== 0) operation.setTags(tagList(tagArguments(args, i + 1, count)))
       i += count
+    } else if (args.is(i, 'KEEPTAGS') && operation.tagsLength === 0) {
+      operation.flags |= KEEP_TAGS
     } else if (args.is(i, 'GET')) {
       operation.flags |= WANT_OLD
     } else if (args.is(i, 'KEEPTTL') && unit === null) {

@@ -67,7 +67,7 @@ const SINGLE: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(1)',
     syntax:
-      'key value [NX | XX | IFEQ comparison-value | IFVERSION version | IFLEASE token] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL] [TAGS numtags tag [tag ...]]',
+      'key value [NX | XX | IFEQ comparison-value | IFVERSION version | IFLEASE token] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL] [TAGS numtags tag [tag ...] | KEEPTAGS]',
     action: {
       kind: 'one',
       prepare: (args, operation) => {
