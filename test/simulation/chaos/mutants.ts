@@ -200,8 +200,8 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'replication/ownership/failover.ts',
-        find: 'this.#takeOver(round, minoritySlots, false)',
-        replace: 'this.#takeOver(round, minoritySlots, true)',
+        find: 'this.#takeOver(round, slots, false)',
+        replace: 'this.#takeOver(round, slots, true)',
       },
     ],
     seed: 10,
