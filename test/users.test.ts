@@ -9,6 +9,7 @@ import { SILENT } from '../src/lib/logger.ts'
 import { Password } from '../src/lib/secret-keys.ts'
 import { openAccess } from '../src/users.ts'
 import { FakeClock } from './support/fake-clock.ts'
+import { until } from './support/processes.ts'
 
 const test = suite('users')
 
@@ -21,10 +22,11 @@ test.after(() => rmSync(folder, { recursive: true }))
 
 /** Lets the watcher read the file again. */
 async function passTime(clock: FakeClock, done: () => boolean): Promise<void> {
-  for (let i = 0; i < 1000 && !done(); i++) {
+  const step = async (): Promise<boolean> => {
     clock.advance(2000)
-    await new Promise((resolve) => setImmediate(resolve))
+    return done()
   }
+  await until(step, 10_000, 'the file to be read')
 }
 
 test('an ACL file is followed, and a bad line keeps the users and is logged with its number', async () => {

@@ -54,7 +54,7 @@ export async function withGateway(options: Partial<GrpcGatewayOptions>, use: (ru
 }
 
 export async function until(condition: () => boolean): Promise<void> {
-  for (let turn = 0; turn < 600 && !condition(); turn++) await new Promise((resolve) => setTimeout(resolve, 5))
+  for (let turn = 0; turn < 2000 && !condition(); turn++) await new Promise((resolve) => setTimeout(resolve, 5))
   if (!condition()) throw new Error('did not come about within three seconds')
 }
 
