@@ -1,6 +1,7 @@
 suite: tracing
 templates:
   - templates/statefulset.yaml
+release: { name: jackdaw }
 tests:
   - it: is off by default
     asserts:
