@@ -1,7 +1,7 @@
 /**
  * `npm run test:redis -- FOLDER`: runs a part of Redis's own test suite against one node, and
  * compares the result with known-failures.md. FOLDER has the sources of Redis 7.2, for example from
- * `git clone --branch 7.2.6 https://github.com/redis/redis`. Needs `tclsh`. Takes about a minute.
+ * `git clone --branch 7.2.6 https://github.com/redis/redis`. Needs `tclsh`. Takes some minutes.
  *
  * `--units multi,scan` runs some of the units, and `--verbose` prints the output of the suite.
  */
