@@ -1,6 +1,6 @@
 /**
- * Watches, after every event of a run, who executes what: the rules of terms, hand-over and claims
- * as seen from outside, by one who sees all members at once.
+ * Checks after every event which member is primary of which slot: the rules for terms, transfers
+ * and failovers.
  */
 import { SLOT_COUNT } from '../../../src/lib/slot.ts'
 import { compareTerms, sameTerm, type Term } from '../../../src/placement/index.ts'
@@ -10,17 +10,14 @@ import type { Plan } from './plan.ts'
 import type { Verdict } from './verdict.ts'
 
 /**
- * A member younger than this claims nothing unheld without having heard of everybody: failover.ts,
- * `SILENT_MS`.
+ * A younger member takes no slot without a term before it has heard from all members
+ * (`startWaitMs`).
  */
-const CLAIMS_ALONE_MS = 30_000
-/** How often a member is looked at if its routes do not change. */
+const START_WAIT_MS = 30_000
+/** Period of the checks while the routes of a member do not change. */
 const LOOK_MS = 50
-/**
- * `MINORITY_WAIT_MS` of failover.ts, less the time between a member's own look and the one that is
- * taken here.
- */
-const FEW_WAIT_MS = 4800
+/** `MINORITY_WAIT_MS`, less the delay between the member's own check and this one. */
+const MINORITY_WAIT_MS = 4800
 
 type Identity = Pick<Term, 'name' | 'generation'>
 
@@ -33,14 +30,14 @@ interface Watched {
   sawHalfMs: number
   /** By slot: the term known last. */
   readonly known: (Term | null)[]
-  /** By slot: is it primary? */
+  /** By slot: 1 if the member is primary. */
   readonly primary: Uint8Array
-  /** By slot: since when the member has seen no living holder of it; infinite while it sees one. */
-  readonly orphanSinceMs: Float64Array
-  /** Lives that it has seen alive: one that was dead when it heard of it was never on its ring. */
+  /** By slot: since when the member has seen no live owner. Infinite while it sees one. */
+  readonly unownedSinceMs: Float64Array
+  /** The processes that the member has seen alive. Others were never on its ring. */
   readonly met: Set<Life>
-  /** By slot: the term under which this member granted the slot away last. */
-  readonly granted: (Term | null)[]
+  /** By slot: the term of the last transfer to another member. */
+  readonly transferred: (Term | null)[]
 }
 
 export class AuthorityWatch {
@@ -67,9 +64,9 @@ export class AuthorityWatch {
       sawHalfMs: this.#cluster.clock.now(),
       known: new Array(SLOT_COUNT).fill(null),
       primary: new Uint8Array(SLOT_COUNT),
-      orphanSinceMs: new Float64Array(SLOT_COUNT).fill(Number.POSITIVE_INFINITY),
+      unownedSinceMs: new Float64Array(SLOT_COUNT).fill(Number.POSITIVE_INFINITY),
       met: new Set(),
-      granted: new Array(SLOT_COUNT).fill(null),
+      transferred: new Array(SLOT_COUNT).fill(null),
     })
   }
 
@@ -85,7 +82,7 @@ export class AuthorityWatch {
       watched.lookedMs = nowMs
       for (const other of this.#cluster.lives.values())
         if (this.#knowsAlive(watched.life, other.node.internals.membership.self())) watched.met.add(other)
-      this.#lookForOrphans(watched)
+      this.#findUnowned(watched)
       if (seesHalf(watched.life)) watched.sawHalfMs = nowMs
       if (routeVersion === watched.routeVersion) continue
       watched.routeVersion = routeVersion
@@ -94,7 +91,7 @@ export class AuthorityWatch {
   }
 
   #lookAt(watched: Watched, slot: number): void {
-    const { life, known, primary, granted } = watched
+    const { life, known, primary, transferred } = watched
     const { replication } = life.node.internals
     const term = replication.term(slot)
     const isPrimary = replication.isPrimary(slot)
@@ -104,26 +101,24 @@ export class AuthorityWatch {
     known[slot] = term
     primary[slot] = isPrimary ? 1 : 0
     if (wasPrimary && !isPrimary && term !== null && !this.#isOwn(life, term)) {
-      granted[slot] = replication.isComplete(slot) ? term : null
+      transferred[slot] = replication.isComplete(slot) ? term : null
     }
     if (!isPrimary) return
     const at = `slot ${slot}: ${life.name}`
     if (term === null || !this.#isOwn(life, term)) {
-      this.#verdict.broken('beaten is silent', `${at} executes under the term of ${term?.name ?? 'nobody'}`)
+      this.#verdict.broken('deposed primaries stop', `${at} executes under the term of ${term?.name ?? 'nobody'}`)
       return
     }
     if (before !== null && !sameTerm(before, term) && compareTerms(before, term) > 0 && this.#knowsAlive(life, before)) {
-      this.#verdict.broken('beaten is silent', `${at} takes a term below that of ${before.name}, who is alive to it`)
+      this.#verdict.broken('deposed primaries stop', `${at} takes a term below that of ${before.name}, which it sees as live`)
     }
-    if (!wasPrimary && before !== null) this.#holdFewBack(watched, slot, before)
-    watched.orphanSinceMs[slot] = Number.POSITIVE_INFINITY
+    if (!wasPrimary && before !== null) this.#checkMinorityWait(watched, slot, before)
+    watched.unownedSinceMs[slot] = Number.POSITIVE_INFINITY
     if (!wasPrimary) for (const other of this.#watched.values()) if (other !== watched) this.#compare(watched, other, slot, before)
   }
 
-  /**
-   * Which slots have no holder that the member sees alive? A change of its view changes its routes.
-   */
-  #lookForOrphans({ life, known, orphanSinceMs }: Watched): void {
+  /** Finds the slots without a live owner in the member's view. */
+  #findUnowned({ life, known, unownedSinceMs }: Watched): void {
     const nowMs = this.#cluster.clock.now()
     let last: Term | null = null
     let lives = false
@@ -132,40 +127,39 @@ export class AuthorityWatch {
       if (term === null) continue
       if (term !== last) lives = this.#isOwn(life, term) || this.#knowsAlive(life, term)
       last = term
-      if (lives) orphanSinceMs[slot] = Number.POSITIVE_INFINITY
-      else orphanSinceMs[slot] = Math.min(nowMs, orphanSinceMs[slot] as number)
+      if (lives) unownedSinceMs[slot] = Number.POSITIVE_INFINITY
+      else unownedSinceMs[slot] = Math.min(nowMs, unownedSinceMs[slot] as number)
     }
   }
 
   /**
-   * A member has just become primary of a slot that another life held. If it sees less than half of
-   * the others, it must have waited.
+   * A member has become primary of a slot that another process owned. In a minority, it must have
+   * waited.
    */
-  #holdFewBack(watched: Watched, slot: number, before: Term): void {
-    const { life, orphanSinceMs, sawHalfMs } = watched
+  #checkMinorityWait(watched: Watched, slot: number, before: Term): void {
+    const { life, unownedSinceMs, sawHalfMs } = watched
     const nowMs = this.#cluster.clock.now()
-    const orphanMs = nowMs - (orphanSinceMs[slot] as number)
+    const unownedMs = nowMs - (unownedSinceMs[slot] as number)
     const fewMs = nowMs - sawHalfMs
-    if (orphanMs < 0 || Math.min(orphanMs, fewMs) >= FEW_WAIT_MS) return
-    // Granted: who runs and has given a slot away may have said already that it leaves.
-    const holder = [...this.#cluster.lives.values()].find((other) => this.#isOwn(other, before))
-    if (holder !== undefined && !holder.node.internals.replication.isPrimary(slot)) return
+    if (unownedMs < 0 || Math.min(unownedMs, fewMs) >= MINORITY_WAIT_MS) return
+    // A transfer. The former owner may already have announced that it leaves.
+    const owner = [...this.#cluster.lives.values()].find((other) => this.#isOwn(other, before))
+    if (owner !== undefined && !owner.node.internals.replication.isPrimary(slot)) return
     const { isHalf, seen, running } = this.#seen(watched)
     if (isHalf) return
-    const waited = `had no holder for ${Math.round(orphanMs)} ms, and it has seen so few for ${Math.round(fewMs)} ms`
-    this.#verdict.broken('the few wait', `slot ${slot}: ${life.name} sees ${seen} of ${running}, and takes it when it has ${waited}`)
+    const waited = `had no owner for ${Math.round(unownedMs)} ms, and it has seen so few for ${Math.round(fewMs)} ms`
+    this.#verdict.broken('minorities wait', `slot ${slot}: ${life.name} sees ${seen} of ${running}, and takes it when it has ${waited}`)
   }
 
   /** How many of the others that it has met the member sees. */
   #seen({ life, met }: Watched): { readonly isHalf: boolean; readonly seen: number; readonly running: number } {
-    // A life that it has not met yet counts for nothing: that of its name which it has met is gone,
-    // perhaps by the platform's word.
+    // A process that the member has not met does not count. Its predecessor may be confirmed gone.
     const running = [...this.#cluster.lives.values()].filter((other) => other === life || (met.has(other) && this.#counts(life, other)))
     const isSeen = ({ name }: Life): boolean => name === life.name || this.#seesAlive(life, name)
     const seen = running.filter(isSeen).length
-    // One that stops may be off the ring, or on it still.
+    // A stopping member may or may not be on the ring.
     const staying = running.filter((other) => other === life || !this.#cluster.isStopping(other))
-    // One that has just ended is there to whoever has not noticed.
+    // A member that has just ended counts until this one notices.
     const ghosts = life.node.internals.membership
       .members()
       .filter(({ name }) => !this.#cluster.lives.has(name) && this.#seesAlive(life, name)).length
@@ -183,7 +177,10 @@ export class AuthorityWatch {
     return state === 'alive' || state === 'suspect'
   }
 
-  /** One member has just become primary of a slot: is another, and may it be? */
+  /**
+   * A member has become primary of a slot. Checks whether `other` is primary too, and whether that
+   * is allowed.
+   */
   #compare(watched: Watched, other: Watched, slot: number, before: Term | null): void {
     const { life } = watched
     const { replication } = other.life.node.internals
@@ -191,19 +188,20 @@ export class AuthorityWatch {
     const both = `slot ${slot}: ${life.name} begins to execute while ${other.life.name} does`
     const { clock } = this.#cluster
     if (this.#plan.strict.oneExecutor) {
-      this.#verdict.broken(this.#plan.strict.flawless ? 'planned moves have one executor' : 'one member executes', both)
+      this.#verdict.broken(this.#plan.strict.flawless ? 'transfers keep one primary' : 'one primary per slot', both)
       return
     }
-    // A later term replaces a grant: the other member may be cut off from those who took it over.
-    const isGrant = before !== null && sameTerm(watched.granted[slot] ?? null, before)
-    if (isGrant && sameTerm(before, replication.term(slot)) && this.#knowsAlive(life, before)) {
-      this.#verdict.broken('planned moves have one executor', `${both}, to whom it had granted the slot and who is alive to it`)
+    // A later term replaces that of the transfer: the target may be partitioned from the members
+    // that took over.
+    const isTransfer = before !== null && sameTerm(watched.transferred[slot] ?? null, before)
+    if (isTransfer && sameTerm(before, replication.term(slot)) && this.#knowsAlive(life, before)) {
+      this.#verdict.broken('transfers keep one primary', `${both}, although it had transferred the slot to that member and sees it as live`)
     }
     const unmet = life.node.internals.membership.member(other.life.name) === undefined
-    const young = clock.now() - watched.startedMs < CLAIMS_ALONE_MS
+    const young = clock.now() - watched.startedMs < START_WAIT_MS
     if (before === null && unmet && young) {
       const cut = this.#faults.isCut(life.name, other.life.name) || this.#faults.isCut(other.life.name, life.name)
-      this.#verdict.broken('empty claims ask everybody', `${both}, whom it has not met${cut ? ' behind a cut' : ''}`)
+      this.#verdict.broken('new members ask first', `${both}, which it has not met${cut ? ' because of a partition' : ''}`)
     }
   }
 
@@ -211,7 +209,7 @@ export class AuthorityWatch {
     return term.name === life.name && term.generation === life.node.internals.membership.self().generation
   }
 
-  /** Does the member believe the holder of a term to be alive? */
+  /** Whether the member sees the owner of a term as live. */
   #knowsAlive(life: Life, { name, generation }: Identity): boolean {
     const member = life.node.internals.membership.member(name)
     return member?.generation === generation && (member.state === 'alive' || member.state === 'suspect')
@@ -219,8 +217,7 @@ export class AuthorityWatch {
 }
 
 /**
- * By what the member itself knows. One that it does not see counts until it has said that it
- * leaves.
+ * Whether the member sees at least half of the members. An absent member counts until it has left.
  */
 function seesHalf({ node }: Life): boolean {
   const states = node.internals.membership.members().map(({ state }) => state)

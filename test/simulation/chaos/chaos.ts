@@ -1,8 +1,7 @@
 /**
- * One run of chaos: a whole cluster on virtual time, clients, and all the faults that a seed has
- * planned; then everything heals, nothing new goes wrong, and convergence is demanded in bounded
- * virtual time. The outcome names the invariants that were broken, and has the hash of all that
- * happened.
+ * One run of the simulation: a cluster on virtual time, its clients, and the faults that the seed
+ * has planned. Then all faults end, and the members must converge in bounded time. The outcome has
+ * the violated invariants and the hash of the trace.
  */
 import { FEATURE_LEVEL } from '../../../src/lib/protocol.ts'
 import { SLOT_COUNT } from '../../../src/lib/slot.ts'
@@ -26,7 +25,6 @@ import { Verdict, type Violation } from './verdict.ts'
 export interface Outcome {
   readonly seed: number
   readonly violations: readonly Violation[]
-  /** Some violation is of an invariant that is not known to be open. */
   readonly failed: boolean
   /** The violations in words, a line each. */
   readonly story: readonly string[]
@@ -45,15 +43,14 @@ const QUIET_MS = 1500
 const AFTER_HEAL_MS = 2000
 const AGREED_MS = 3000
 /**
- * Members whose seats are not kept for others any more, refilled and moved back: 30 s of grace,
- * five to return, and time to spare.
+ * Time to replace the copies of absent members and to move slots back to their preferred owners.
  */
 const CONVERGE_MS = 90_000
 const MOVES_MS = 400_000
-/** Ten seconds without a rival, and time to spare. */
-const STRENGTHEN_MS = 15_000
+/** `QUORUM_TERM_AFTER_MS` and a margin. */
+const QUORUM_TERMS_MS = 15_000
 
-/** Runs one seed. Does not throw for what the product does wrong. */
+/** Runs one seed. Violations are part of the outcome and are not thrown. */
 export function chaos(seed: number, { print = false }: { readonly print?: boolean } = {}): Outcome {
   const plan = planOf(seed)
   const run = cluster({
@@ -99,7 +96,7 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
   }
   faults.startAll()
   if (plan.dividedMs === 0 && !within(60_000, () => run.disagreement() === null, 100)) {
-    verdict.broken('one view', `after the start: ${run.disagreement()}`)
+    verdict.broken('members converge', `after the start: ${run.disagreement()}`)
   }
   clients.start()
   fleeting.start()
@@ -112,7 +109,7 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
   faults.begin()
   run.clock.advance(plan.chaosMs)
   faults.heal()
-  if (!within(MOVES_MS, () => faults.settled, 100)) verdict.broken('one view', `a planned move does not end\n${run.describe()}`)
+  if (!within(MOVES_MS, () => faults.settled, 100)) verdict.broken('members converge', `a planned change does not end\n${run.describe()}`)
   run.clock.advance(AFTER_HEAL_MS)
   clients.stop()
   fleeting.stop()
@@ -122,8 +119,8 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
   collections.stop()
   nearCaches.stop()
   const evicting = plan.kind === 'pressure'
-  // A move may be under way at the very moment at which all agree: the heir has taken its slots,
-  // and who gave them has not heard of it (seed 79).
+  // All members may agree during a transfer: the target has taken the slots, and the former owner
+  // does not know yet (seed 79).
   const moving = (): boolean => [...run.lives.values()].some(({ node }) => node.stats().replication.migratingSlots > 0)
   const agreed = (): boolean =>
     clients.underWay === 0 &&
@@ -135,7 +132,7 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
     run.disagreement(evicting) === null &&
     membershipDisagreement(run.lives.values()) === null &&
     levelDisagreement(run, faults) === null
-  // For so long at a stretch: slots may still move back to whom they prefer.
+  // The agreement must last, because slots may still move back to their preferred owners.
   let agreedSinceMs = Number.POSITIVE_INFINITY
   const settled = (): boolean => {
     agreedSinceMs = agreed() ? Math.min(agreedSinceMs, run.clock.now()) : Number.POSITIVE_INFINITY
@@ -149,10 +146,10 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
     scripts.judge()
     collections.judge()
     nearCaches.judge()
-    if (!within(STRENGTHEN_MS, () => weakSlots(run.lives.values()) === 0, 250)) {
+    if (!within(QUORUM_TERMS_MS, () => minoritySlots(run.lives.values()) === 0, 250)) {
       verdict.broken(
-        'weak becomes strong',
-        `${weakSlots(run.lives.values())} slots are held under weak terms ${STRENGTHEN_MS} ms after all agreed`,
+        'minority terms end',
+        `${minoritySlots(run.lives.values())} slots have minority terms ${QUORUM_TERMS_MS} ms after all agreed`,
       )
     }
   } else {
@@ -162,7 +159,7 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
       levelDisagreement(run, faults) ??
       (moving() ? 'transferring slots are not taken' : `${clients.underWay} requests are not answered`)
     verdict.broken(
-      why.includes('differs') ? 'owners hold the same' : 'one view',
+      why.includes('differs') ? 'copies converge' : 'members converge',
       `${why} ${CONVERGE_MS} ms after the last fault\n${run.describe()}`,
     )
   }
@@ -183,13 +180,13 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
 
 type Lives = Iterable<{ readonly name: string; readonly node: import('../../../src/node.ts').Node }>
 
-function weakSlots(lives: Lives): number {
-  let weak = 0
+function minoritySlots(lives: Lives): number {
+  let count = 0
   for (const { node } of lives) {
     const { replication } = node.internals
-    for (let slot = 0; slot < SLOT_COUNT; slot++) if (replication.isPrimary(slot) && replication.term(slot)?.hasQuorum === false) weak++
+    for (let slot = 0; slot < SLOT_COUNT; slot++) if (replication.isPrimary(slot) && replication.term(slot)?.hasQuorum === false) count++
   }
-  return weak
+  return count
 }
 
 /** All use the highest feature level that all support. */
@@ -202,7 +199,7 @@ function levelDisagreement({ lives }: Cluster, faults: Faults): string | null {
   return null
 }
 
-/** All that run are alive to all others, under the generation they have. */
+/** Each running member must see all others as alive, with their present generation. */
 function membershipDisagreement(lives: Lives): string | null {
   const all = [...lives]
   for (const { name, node } of all) {

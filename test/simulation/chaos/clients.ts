@@ -1,12 +1,11 @@
 /**
- * Clients and their history. Each client asks one thing after the other, of whichever member takes
- * requests, over a network of its own that nobody cuts, and remembers what it asked and what it was
- * told. What the history may not say is judged while it grows (reads) and at rest (what is there at
- * last).
+ * Clients and their history. Each client sends one request at a time to any member, over a network
+ * without faults, and records the response. Reads are checked as they arrive, and all keys at the
+ * end.
  *
- * Four kinds of keys: such as are written once; registers of one client, numbered upwards and
- * sometimes deleted; keys that are written, then deleted, each with `ack=replica`, at once or,
- * where a member is in exile meanwhile, later; and counters that many clients increment.
+ * There are four kinds of keys. Some are written once. A register belongs to one client, which
+ * writes ascending numbers and sometimes deletes it. A doomed key is written and then deleted, both
+ * with `ack=replica`. Counters are incremented by all clients.
  */
 import { ACK_ALL, ACK_LOCAL, ACK_REPLICA, type AckMode, OPERATION_INCREMENT, type Operation } from '../../../src/cache/operation.ts'
 import { slotOf } from '../../../src/lib/slot.ts'
@@ -33,9 +32,11 @@ export interface KeyHistory {
   readonly key: string
   readonly kind: 'once' | 'register' | 'doomed' | 'filler'
   readonly steps: Step[]
-  /** Two failures took what was acknowledged, before it could be copied again. */
+  /**
+   * Two failures destroyed all copies of the acknowledged write before it could be copied again.
+   */
   excused: boolean
-  /** It was acknowledged when a member ended while others were cut off or disagreed. */
+  /** A member ended during a partition or a failover, after the write was acknowledged. */
   shaken: boolean
 }
 
@@ -51,15 +52,15 @@ interface Answer {
   readonly value: string | undefined
   /** There was an entry when it was executed. */
   readonly existed: boolean
-  /** Both sides of a cut served the slot just then. */
+  /** Both sides of a partition served the slot at that time. */
   readonly divided: boolean
 }
 
 export const CLIENTS = 6
 const COUNTERS = 4
 /**
- * In runs with an exile a key that is to be deleted lives for so long at most: it is to be known to
- * who goes, and gone when it returns.
+ * In runs with an exile, a doomed key is deleted within this time: while the isolated member still
+ * has it.
  */
 const DOOMED_MS = 10_000
 const INTERVAL_MS = 80
@@ -71,9 +72,9 @@ const FILLER = 'x'.repeat(4000)
 
 export class Clients {
   readonly histories: KeyHistory[] = []
-  /** How requests ended, by what was said. */
+  /** Number of responses by their code. */
   readonly answers = new Map<string, number>()
-  /** Two failures at once took something: what was written before may be older. */
+  /** Two failures may have destroyed all copies of a slot, so its keys may have older values. */
   memoryLost = false
   underWay = 0
   /** Flushes that are under way, or have not reached everybody. */
@@ -100,15 +101,12 @@ export class Clients {
     }
   }
 
-  /** Nothing more is asked; what is under way comes to its end. */
+  /** Sends no more requests. Those in progress continue. */
   stop(): void {
     this.#writing = false
   }
 
-  /**
-   * The cache is being flushed: what was written before, and is written until the end of it, need
-   * not be there at last.
-   */
+  /** A flush begins. Writes before it and during it may be missing at the end. */
   beginForgetting(): void {
     this.#forgetting++
     this.memoryLost = true
@@ -119,12 +117,12 @@ export class Clients {
     this.#forgetting--
   }
 
-  /** What is there at last: reads every key, each through another member. */
+  /** Reads and checks every key at the end, through all members in turn. */
   judge(): void {
     let turn = 0
     for (const history of this.histories) {
       this.#ask('last read', getOf(history.key), turn++, ({ fate, value }) => {
-        if (fate !== 'acknowledged') this.#verdict.broken('one view', `${history.key} cannot be read at rest`)
+        if (fate !== 'acknowledged') this.#verdict.broken('members converge', `${history.key} cannot be read at rest`)
         else this.#judgeKey(history, value)
       })
     }
@@ -182,8 +180,8 @@ export class Clients {
     const operation = value === undefined ? deleteOf(history.key, { ack }) : setOf(history.key, value, { ack })
     this.#ask(value === undefined ? 'delete' : 'set', operation, null, ({ fate, existed, divided }) => {
       step.idle = value === undefined && fate === 'acknowledged' && !existed
-      // What is not there on one side of a cut leaves no tombstone that could beat what the other
-      // side has: of that it promises nothing.
+      // The deletion of a missing key on one side of a partition leaves no tombstone, so the value
+      // of the other side may survive.
       step.fate = step.idle && divided ? 'unknown' : fate
       next(fate)
     })
@@ -206,11 +204,11 @@ export class Clients {
       next()
       if (fate !== 'acknowledged') return
       if (value !== undefined && !history.steps.some((step) => step.value === value)) {
-        this.#verdict.broken('only what was asked for', `${history.key} has ${value}, which was never written`)
+        this.#verdict.broken('no phantom writes', `${history.key} has ${value}, which was never written`)
       }
       if (!this.#plan.strict.flawless || promised === -1) return
       if (!history.steps.slice(promised).some((step) => step.value === value)) {
-        this.#verdict.broken('planned moves lose nothing', `a read of ${history.key} answers ${value}: ${storyOf(history)}`)
+        this.#verdict.broken('planned changes lose nothing', `a read of ${history.key} answers ${value}: ${storyOf(history)}`)
       }
     })
   }
@@ -218,34 +216,34 @@ export class Clients {
   #judgeKey(history: KeyHistory, value: string | undefined): void {
     const { key, kind, steps, excused } = history
     const { flawless, ordered } = this.#plan.strict
-    const story = (): string => `${value} at last: ${storyOf(history)}`
+    const story = (): string => `${value} at the end: ${storyOf(history)}`
     if (value !== undefined && !steps.some((step) => step.value === value && step.fate !== 'refused')) {
-      this.#verdict.broken('only what was asked for', `${key} has ${story()}`)
+      this.#verdict.broken('no phantom writes', `${key} has ${story()}`)
       return
     }
     if (this.#plan.kind === 'pressure' && value === undefined) return
     const durable = flawless ? ACK_LOCAL : ACK_REPLICA
     const last = steps.findLastIndex((step) => step.fate === 'acknowledged' && step.ack >= durable)
     if (last === -1) return
-    // A write whose answer was lost may still be on its way, and come when it likes.
+    // A write without a response may be executed at any later time.
     const fine = steps.some((step, i) => step.value === value && (i >= last ? step.fate !== 'refused' : step.fate === 'unknown'))
     if (fine) return
     if (flawless) {
-      this.#verdict.broken('planned moves lose nothing', `${key} has ${story()}`)
+      this.#verdict.broken('planned changes lose nothing', `${key} has ${story()}`)
       return
     }
     if (excused || (kind === 'register' && (!ordered || this.memoryLost))) return
-    if (value !== undefined && steps[last]?.idle) this.#verdict.broken('nothing to delete is true', `${key} has ${story()}`)
-    else if (history.shaken) this.#verdict.broken('ack=replica survives cut and crash', `${key} has ${story()}`)
+    if (value !== undefined && steps[last]?.idle) this.#verdict.broken('deletions of missing keys are confirmed', `${key} has ${story()}`)
+    else if (history.shaken) this.#verdict.broken('ack=replica survives partition and crash', `${key} has ${story()}`)
     else if (value !== undefined && kind === 'doomed') this.#verdict.broken('deleted stays deleted', `${key} has ${story()}`)
     else this.#verdict.broken('ack=replica survives', `${key} has ${story()}`)
   }
 
   #judgeCounter({ key, acknowledged, possible }: Counter, value: number): void {
     const count = `${key} stands at ${value}; ${acknowledged} increments were acknowledged, ${possible} may have been executed`
-    if (value > possible) this.#verdict.broken('only what was asked for', count)
+    if (value > possible) this.#verdict.broken('no phantom writes', count)
     if (value >= acknowledged || this.#plan.kind === 'pressure') return
-    if (this.#plan.strict.flawless) this.#verdict.broken('planned moves lose nothing', count)
+    if (this.#plan.strict.flawless) this.#verdict.broken('planned changes lose nothing', count)
     else if (this.#plan.strict.oneExecutor && !this.memoryLost) this.#verdict.broken('ack=replica survives', count)
   }
 
@@ -256,13 +254,12 @@ export class Clients {
   }
 
   /**
-   * Asks one member: the `turn`th, or any. The request and its answer take their time, and what a
-   * dead member would say is not heard.
+   * Sends a request to the member with the number `turn`, or to a random one. Request and response
+   * are delayed, and a member that has ended does not respond.
    */
   #ask(what: string, operation: Operation, turn: number | null, done: (answer: Answer) => void): void {
     const { clock, network, random } = this.#cluster
-    // A Service leads to members that are ready; a client that has an address of its own asks whom
-    // it likes.
+    // A Service leads to ready members only. Other clients may use any address.
     const lives = [...this.#cluster.lives.values()].filter(
       ({ accepting, node }) => accepting && (!this.#plan.strict.flawless || node.ready().ok),
     )
@@ -282,7 +279,7 @@ export class Clients {
       this.#trace.effect(`${life.name} answers ${what} of ${operation.keyBytes()} with ${said} ${answer.value?.slice(0, 20) ?? ''}`)
       if (answer.fate !== 'acknowledged' && this.#plan.strict.flawless && !(said === 'NO_REPLICAS' && this.#isAlone()))
         this.#verdict.broken(
-          said === 'NOT_CONFIRMED' ? 'planned moves confirm' : 'planned moves lose nothing',
+          said === 'NOT_CONFIRMED' ? 'planned changes keep replicas' : 'planned changes lose nothing',
           `${what} of ${operation.keyBytes()} at ${life.name}: ${said}`,
         )
       done(answer)
@@ -294,12 +291,12 @@ export class Clients {
   #execute(life: Life, operation: Operation, finish: (answer: Answer, said: string) => void): void {
     const slot = slotOf(operation.keyBytes())
     const contested = this.#executors(slot) > 1
-    const owed = this.#isOwed(slot)
+    const unmerged = this.#needsMerge(slot)
     life.node.cache.execute(operation, (error, outcome) => {
       const value = outcome?.entry?.valueBytes().toString()
       const existed = outcome?.existed === true
       if (life.clock.dead || this.#cluster.lives.get(life.name) !== life) return
-      const divided = owed || this.#isDivided(slot) || (contested && this.#haveMet(slot))
+      const divided = unmerged || this.#isDivided(slot) || (contested && this.#haveMet(slot))
       this.#cluster.clock.after(this.#cluster.network.delay(), () => {
         if (error === null) finish({ fate: 'acknowledged', value, existed, divided }, 'ok')
         else finish({ fate: NOT_EXECUTED.has(error.code) ? 'refused' : 'unknown', ...NOTHING }, error.code)
@@ -308,40 +305,38 @@ export class Clients {
   }
 
   /**
-   * Do two members execute the slot, each with another member that goes by its term? Both sides of
-   * a cut serve (rules, "Who may execute"); one that was replaced and does not know has nobody left
-   * that goes by its term. And when they have met, what the beaten side alone has is not with the
-   * other at once.
+   * Whether both sides of a partition serve the slot, or have not merged yet. Each side has a
+   * primary and another member that follows its term. A deposed primary without such a member is
+   * not a side.
    */
   #isDivided(slot: number): boolean {
     const lives = [...this.#cluster.lives.values()]
-    if (this.#isOwed(slot)) return true
+    if (this.#needsMerge(slot)) return true
     const sides = lives.filter((life) => {
       const { replication } = life.node.internals
       const term = replication.term(slot)
-      // One that asks the others first, as it has not heard of them for a moment, is on a side all
-      // the same.
+      // A fenced primary counts too.
       if (term === null || !replication.isPrimary(slot)) return false
-      // A weak one is on a side until it has heard itself that it was beaten: who followed it may
-      // have heard it before, and confirmed its writes before that.
+      // A primary with a minority term counts until it learns that it is deposed. Its replicas may
+      // have acknowledged writes and then learned it first.
       return !term.hasQuorum || lives.some((other) => other !== life && sameTerm(other.node.internals.replication.term(slot), term))
     })
     return sides.length > 1
   }
 
-  /** Has a beaten side yet to send what it alone has of the slot? */
-  #isOwed(slot: number): boolean {
+  /** Whether any copy of the slot still needs a merge. */
+  #needsMerge(slot: number): boolean {
     return [...this.#cluster.lives.values()].some(({ node }) => node.internals.replication.needsMerge(slot))
   }
 
   #executors(slot: number): number {
-    // A member that stands still must not be asked: it would notice that too early.
+    // A call to a paused member would make it notice the pause too early.
     return [...this.#cluster.lives.values()].filter(({ clock, node }) => !clock.paused && node.internals.replication.executes(slot)).length
   }
 
   /**
-   * Do all go by one term? Where two executed when a request arrived, it was executed on one side
-   * of a cut, and answered when that had prevailed.
+   * Whether all members know the same term. A request that arrived during a partition can be
+   * answered after it.
    */
   #haveMet(slot: number): boolean {
     const [first, ...others] = [...this.#cluster.lives.values()].map(({ node }) => node.internals.replication.term(slot))
@@ -349,8 +344,7 @@ export class Clients {
   }
 
   /**
-   * Is at most one member there that could hold a copy, or was a moment ago? Then nobody can
-   * confirm a write, and that is no fault.
+   * Whether fewer than two members are ready and staying. No replica can acknowledge a write then.
    */
   #isAlone(): boolean {
     const lives = [...this.#cluster.lives.values()]

@@ -104,7 +104,7 @@ export class Collections {
   #read(key: string, code: number, strings: readonly Buffer[], judge: (found: readonly (string | null)[]) => void): void {
     this.#ask(OPERATION_READ_COLLECTION, key, code, strings, (answer) => {
       if (answer === null || answer.error !== null)
-        this.#parts.verdict.broken('one view', `${key} cannot be read at rest: ${answer?.error?.message}`)
+        this.#parts.verdict.broken('members converge', `${key} cannot be read at rest: ${answer?.error?.message}`)
       else judge(answer.strings)
     })
   }
@@ -143,7 +143,7 @@ export class Collections {
       const fate = error === null ? 'acknowledged' : error?.row.touched === 'no' ? 'refused' : 'unknown'
       done(fate)
       if (this.#plan.strict.flawless && fate !== 'acknowledged' && error?.code !== 'NO_REPLICAS')
-        this.#parts.verdict.broken('planned moves lose nothing', `${strings[0]} in ${key}: ${error?.message ?? 'no response'}`)
+        this.#parts.verdict.broken('planned changes lose nothing', `${strings[0]} in ${key}: ${error?.message ?? 'no response'}`)
     })
   }
 

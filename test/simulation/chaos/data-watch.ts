@@ -1,7 +1,7 @@
 /**
- * Watches the data of all members at once: how many hold what was acknowledged, what a copy is
- * worth that calls itself complete, what is deleted where, and what waits. Looks when lives begin
- * and end, when a copy is deleted, and every so often.
+ * Checks the data of all members: copies of acknowledged writes, in-sync copies, deleted copies,
+ * and queues. The checks run when a process starts or ends, when a copy is deleted, and every
+ * `LOOK_MS`.
  */
 import { ACK_REPLICA } from '../../../src/cache/operation.ts'
 import { showAsJson } from '../../../src/collections/index.ts'
@@ -21,25 +21,24 @@ import type { Verdict } from './verdict.ts'
 
 const LOOK_MS = 250
 /**
- * A copy whose primary is silent may call itself complete for 5 s and until the next review
- * (local-replicas.ts); what it lacks then is younger than this.
+ * A copy stays in sync for `PRIMARY_SILENCE_MS` of silence and until the next review. The entries
+ * that it lacks are younger than this.
  */
 const SILENCE_MS = 7_000
-/** How soon a member that stood still looks at its copies again: a second, and a tick. */
+/** A member reviews its copies within this time after a pause. */
 const AWAKE_MS = 1_500
 /**
- * A copy passes for one in sync for so long after its last acknowledgement (sender.ts), and a call
- * takes its time.
+ * A replica counts as in sync for a second after its last acknowledgement, plus the time of a call.
  */
 const IN_SYNC_MS = 1_500
 /**
- * A request waits at most twice, where it was asked and where it was forwarded to, and some have
- * been given up by their clients.
+ * A request waits at most twice: at the member that received it and at the primary. Abandoned
+ * requests wait too.
  */
-const MAX_PARKED = 8 * (CLIENTS + FLEETING_CLIENTS) + GIVEN_UP
-/** All that the clients of a run write is less. */
+const MAX_QUEUED = 8 * (CLIENTS + FLEETING_CLIENTS) + GIVEN_UP
+/** More than all clients of a run write. */
 const MAX_BACKLOG_BYTES = 4 * 1024 * 1024
-/** What the repair round has under way at any moment. */
+/** The backlog of background comparisons. */
 const REST_BYTES = 16 * 1024
 /** Timers of one member at rest: ticks, probes, calls, streams. */
 const MAX_TIMERS = 120
@@ -59,11 +58,11 @@ export class DataWatch {
   readonly #trace: Trace
   readonly #verdict: Verdict
   readonly #ready = new Set<Life>()
-  /** Since a life ended, or the start: not every slot has had all its copies. */
+  /** Some slot has lacked a copy since the start, or since a process ended. */
   #degraded = true
-  /** At the last look every slot had one holder, known to all, and all its copies. */
+  /** At the last check, all members agreed on the primaries, and every slot had all its copies. */
   #agreed = false
-  /** When a life ended last. */
+  /** When the last process ended. */
   #endedMs = Number.NEGATIVE_INFINITY
   /**
    * By member, slot and version: since when a copy has lacked an entry that its primary has, in
@@ -102,8 +101,8 @@ export class DataWatch {
       dropped(entry, slot, evicted)
       if (wasComplete && !replication.isComplete(slot)) {
         this.#verdict.broken(
-          'eviction leaves copies complete',
-          `slot ${slot} of ${life.name} is not complete any more without ${entry.keyBytes()}`,
+          'eviction keeps copies in sync',
+          `slot ${slot} of ${life.name} is no longer in sync after the removal of ${entry.keyBytes()}`,
         )
       }
     }
@@ -115,8 +114,8 @@ export class DataWatch {
   }
 
   /**
-   * The memory of a life is gone: what nobody else holds is lost, and excused if another failure
-   * had not been mended.
+   * A process has ended. Its only copies are lost, which is allowed if the cluster had not
+   * recovered from an earlier failure.
    */
   ended(life: Life): void {
     this.#trace.effect(`${life.name} at ${life.host} has ended`)
@@ -129,13 +128,12 @@ export class DataWatch {
       const others = [...this.#cluster.lives.values()].filter((other) => other !== life)
       history.excused = !others.some((other) => this.#isHeld(other, history))
     }
-    // Who held the latest of a register or a counter is not looked up: two failures may have taken
-    // it.
+    // Copies of registers and counters are not tracked, so two failures excuse their loss.
     if (this.#degraded) this.#clients.memoryLost = true
     this.#degraded = true
   }
 
-  /** No more looks. At rest nothing may wait. */
+  /** Ends the regular checks. All queues must be empty now. */
   judge(): void {
     this.#looking = false
     const { clock, lives, network } = this.#cluster
@@ -156,30 +154,30 @@ export class DataWatch {
     const { lives } = this.#cluster
     for (const life of lives.values()) {
       const { cache, replication } = life.node.stats()
-      if (cache.queued > MAX_PARKED) this.#verdict.broken('queues are bounded', `${cache.queued} requests wait at ${life.name}`)
+      if (cache.queued > MAX_QUEUED) this.#verdict.broken('queues are bounded', `${cache.queued} requests wait at ${life.name}`)
       if (replication.backlogBytes > MAX_BACKLOG_BYTES) {
         this.#verdict.broken('queues are bounded', `${replication.backlogBytes} bytes wait at ${life.name}`)
       }
       const ready = life.node.ready().ok
-      if (!ready && this.#ready.has(life)) this.#verdict.broken('ready latches', `${life.name} was ready, and is not`)
+      if (!ready && this.#ready.has(life)) this.#verdict.broken('readiness is stable', `${life.name} was ready, and is not`)
       if (ready) this.#ready.add(life)
     }
     this.#agreed = this.#cluster.disagreement(this.#plan.kind === 'pressure') === null
-    // One that is alone agrees with itself: nobody has copied what it holds.
+    // A single member always agrees with itself, but its entries have no copies.
     if (this.#agreed && lives.size > 1) this.#degraded = false
     if (this.#plan.kind !== 'pressure') this.#lookForGaps()
   }
 
   /**
-   * What copies lack that call themselves complete under the term under which a primary serves. A
-   * stream may be silent for a while, and a member that stood still has a moment to notice; one
-   * that is believed dead, or believes its primary dead, is asked for nothing.
+   * Finds in-sync copies that lack entries of their primary. A stream may be silent for a while,
+   * and a member needs a moment after a pause. Members that have declared each other dead are not
+   * compared.
    */
   #lookForGaps(): void {
     const { clock, lives } = this.#cluster
     const lacking = new Map<string, number>()
     for (const life of lives.values()) {
-      if (this.#faults.stoodStill(life, AWAKE_MS)) continue
+      if (this.#faults.wasPaused(life, AWAKE_MS)) continue
       for (let slot = 0; slot < SLOT_COUNT; slot++) {
         const primary = this.#primaryOf(life, slot)
         if (primary === null) continue
@@ -190,13 +188,13 @@ export class DataWatch {
         lacking.set(id, sinceMs)
         if (clock.now() - sinceMs < SILENCE_MS || !isBelieved(life, primary) || !isBelieved(primary, life)) continue
         const lack = `lacks ${gap.keyBytes()}, which ${primary.name} has had for ${Math.round(clock.now() - sinceMs)} ms`
-        this.#verdict.broken('complete is complete', `slot ${slot} at ${life.name} calls itself complete and ${lack}`)
+        this.#verdict.broken('in-sync copies are current', `slot ${slot} at ${life.name} is in sync and ${lack}`)
       }
     }
     this.#lacking = lacking
   }
 
-  /** Whose copy a member's complete copy should equal. */
+  /** The primary that an in-sync copy should equal. */
   #primaryOf({ name, node }: Life, slot: number): Life | null {
     const { replication } = node.internals
     const term = replication.term(slot)
@@ -215,26 +213,26 @@ export class DataWatch {
   }
 
   #beforeDrop(life: Life, slot: number): void {
-    // Whoever was in sync a moment ago may have died since.
+    // A replica that was in sync a moment ago may have crashed since.
     if (this.#plan.kind === 'pressure' || this.#cluster.clock.now() - this.#endedMs < IN_SYNC_MS) return
     const others = [...this.#cluster.lives.values()].filter((other) => other !== life)
     const wanted = Math.min(this.#plan.replicas + 1, others.filter((other) => this.#isWanted(other)).length)
     for (const entry of entriesOf(life, slot)) {
-      // A clock that runs far ahead has tombstones collected at once.
+      // A member whose clock is far ahead purges tombstones at once.
       if (entry.tombstone && !this.#plan.strict.ordered) continue
-      const holders = others.filter((other) => holds(other, entry)).length
-      if (holders >= wanted || this.#mayBeForgotten(entry)) continue
+      const copies = others.filter((other) => holds(other, entry)).length
+      if (copies >= wanted || this.#mayBeForgotten(entry)) continue
       this.#verdict.broken(
-        'no copy goes before it is replaced',
-        `${life.name} deletes slot ${slot} with ${entry.keyBytes()}, of which ${holders} other copies exist`,
+        'copies are replaced first',
+        `${life.name} deletes slot ${slot} with ${entry.keyBytes()}, of which ${copies} other copies exist`,
       )
       return
     }
   }
 
   /**
-   * Is it past its time, or being flushed, or, where tombstones live briefly, was its key deleted,
-   * which perhaps nobody knows any more?
+   * Whether the entry may have expired, been flushed, or been deleted by a tombstone that is
+   * purged.
    */
   #mayBeForgotten(entry: Entry): boolean {
     const key = entry.keyBytes().toString()
@@ -246,13 +244,15 @@ export class DataWatch {
     return history?.steps.some(({ value, fate }) => value === undefined && fate !== 'refused') === true
   }
 
-  /** Is it to stay, or to come back? Whoever leaves for good has no seat any more. */
+  /**
+   * Whether Kubernetes expects the member. A member that was scaled down has no assigned copies.
+   */
   #isWanted(life: Life): boolean {
     const { platform } = this.#cluster
     return Array.from({ length: platform.replicas }, (_, ordinal) => platform.nameOf(ordinal)).includes(life.name)
   }
 
-  /** Digests apart: the contents of complete copies, entry by entry. */
+  /** Compares in-sync copies entry by entry, without digests. */
   #compareContents(): void {
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       const lives = [...this.#cluster.lives.values()].filter(({ node }) => node.internals.replication.isComplete(slot))
@@ -263,16 +263,16 @@ export class DataWatch {
         const found = contentsOf(life, slot)
         for (const key of new Set([...wanted.keys(), ...found.keys()])) {
           const [one, other] = [wanted.get(key), found.get(key)]
-          // Members that are full drop each what it likes.
+          // Full members evict different entries.
           if (one === other || (this.#plan.kind === 'pressure' && versionOf(one) !== versionOf(other))) continue
           const differ = `slot ${slot}: ${key} is ${one} at ${primary.name} and ${other} at ${life.name}`
-          this.#verdict.broken('owners hold the same', differ)
+          this.#verdict.broken('copies converge', differ)
         }
       }
     }
   }
 
-  /** Does a member hold what was acknowledged last: the value, or the deletion? */
+  /** Whether a member has the last acknowledged value or deletion. */
   #isHeld({ node }: Life, { key, steps }: KeyHistory): boolean {
     const bytes = Buffer.from(key)
     const found = new Entry()
@@ -285,14 +285,14 @@ function isAcknowledged({ kind, steps }: KeyHistory): boolean {
   return kind !== 'filler' && steps.some(({ fate, ack }) => fate === 'acknowledged' && ack >= ACK_REPLICA)
 }
 
-/** Does one believe this life of another to be alive? */
+/** Whether `by` sees this process of another member as live. */
 function isBelieved(by: Life, whom: Life): boolean {
   const member = by.node.internals.membership.member(whom.name)
   if (member?.generation !== whom.node.internals.membership.self().generation) return false
   return member.state === 'alive' || member.state === 'suspect'
 }
 
-/** Copies. */
+/** Returns copies of the entries. */
 function entriesOf({ node }: Life, slot: number): Entry[] {
   const entries: Entry[] = []
   node.internals.store.scanSlot(slot, null, (entry) => {
@@ -323,7 +323,7 @@ function textOf(entry: Entry): string {
   return isHash ? Object.entries(json).sort().join() : JSON.stringify(json)
 }
 
-/** By key: the version and what it says. */
+/** By key: value and version. */
 function contentsOf(life: Life, slot: number): Map<string, string> {
   return new Map(
     entriesOf(life, slot).map((entry) => {

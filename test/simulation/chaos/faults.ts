@@ -1,7 +1,7 @@
 /**
- * Faults: carries out a plan on a cluster. Cuts are between names, so that a member that comes back
- * during one finds itself behind it too. What a platform does (rolls, scaling) it does as
- * Kubernetes would: one pod at a time, and none while another that is needed is not ready.
+ * Faults: executes a plan on a cluster. Partitions apply to names, so they also affect a member
+ * that restarts. Rolling updates and scaling work as in Kubernetes: one pod at a time, and only
+ * while the others are ready.
  */
 import type { Cluster, Life } from '../../support/cluster.ts'
 import type { Fault, Plan } from './plan.ts'
@@ -11,8 +11,8 @@ type Cut = (from: string, to: string) => boolean
 
 const LOOK_MS = 100
 /**
- * A pod that is not ready for so long holds up no further stop: the run's end will show what is
- * wrong with it.
+ * After this time, a pod that is not ready no longer delays a stop. The checks at the end report
+ * it.
  */
 const PATIENCE_MS = 90_000
 const HOUR_MS = 3_600_000
@@ -27,7 +27,7 @@ export class Faults {
   readonly #resumedMs = new Map<Life, number>()
   /** Names that run the previous release. `null` until the update begins: all do. */
   #previous: Set<string> | null = null
-  /** Rolls, stops and scalings that are not through yet. */
+  /** Number of rolling updates, stops and changes of scale in progress. */
   #moves = 0
   #healed = false
 
@@ -37,9 +37,7 @@ export class Faults {
     this.#trace = trace
   }
 
-  /**
-   * Starts all members, as far apart as planned, some of them out of reach of others if planned.
-   */
+  /** Starts all members, with the delays and the partition of the plan. */
   startAll(): void {
     const { nodes, staggerMs, dividedMs, wallOffsetsMs } = this.#plan
     if (dividedMs > 0) {
@@ -61,10 +59,7 @@ export class Faults {
     }
   }
 
-  /**
-   * Takes all faults away and brings back all members that ought to be there. Moves under way go
-   * on.
-   */
+  /** Ends all faults and starts the expected members. Planned changes continue. */
   heal(): void {
     this.#healed = true
     this.#trace.effect('heal')
@@ -79,23 +74,23 @@ export class Faults {
     }
   }
 
-  /** Whether all that was planned to move has moved. */
+  /** Whether all planned changes have ended. */
   get settled(): boolean {
     return this.#moves === 0
   }
 
-  /** Does it stand still, or did it within the last `ms`? */
-  stoodStill(life: Life, ms: number): boolean {
+  /** Whether the process is paused, or was within the last `ms`. */
+  wasPaused(life: Life, ms: number): boolean {
     const resumedMs = this.#resumedMs.get(life) ?? Number.NEGATIVE_INFINITY
     return life.clock.paused || this.#cluster.clock.now() - resumedMs < ms
   }
 
-  /** Does a member that starts now run the previous release? */
+  /** Whether a member that starts now runs the previous release. */
   startsPrevious(name: string): boolean {
     return this.#plan.updated && (this.#previous?.has(name) ?? true)
   }
 
-  /** Is anybody cut off from anybody? */
+  /** Whether any link is broken. */
   get cutting(): boolean {
     return this.#cuts.size > 0
   }
@@ -208,7 +203,7 @@ export class Faults {
     return lives[Math.floor(draw * lives.length)]
   }
 
-  /** The network as planned, and worse by `storm`, 0 to 1. */
+  /** Sets the quality of the network: as planned, and worse by `storm`, 0 to 1. */
   #calm(storm: number): void {
     const { loss, duplication, maxDelayMs } = this.#plan
     this.#cluster.network.options = {
@@ -259,8 +254,7 @@ export class Faults {
   }
 
   /**
-   * Calls `then` when all wanted members are there and ready, and none stands still; or when
-   * patience ends.
+   * Calls `then` when all expected members are ready and none is paused, or after `PATIENCE_MS`.
    */
   #whenReady(then: () => void): void {
     const { clock, lives, platform } = this.#cluster
@@ -274,9 +268,7 @@ export class Faults {
     look()
   }
 
-  /**
-   * Stops a pod in order once the others are ready, and starts its successor if there is to be one.
-   */
+  /** Stops a pod when the others are ready. With `again`, starts its successor. */
   #stop(name: string, again: boolean, done: () => void): void {
     this.#whenReady(() => {
       const life = this.#cluster.lives.get(name)

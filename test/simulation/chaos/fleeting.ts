@@ -152,7 +152,7 @@ export class Fleeting {
     const { verdict } = this.#parts
     const written = this.#written.get(value)
     if (written === undefined) {
-      verdict.broken('only what was asked for', `${what}, which was never written`)
+      verdict.broken('no phantom writes', `${what}, which was never written`)
       return
     }
     const { ttlMs, acknowledgedMs } = written

@@ -109,7 +109,7 @@ export class Impatient {
     if (this.#cluster.clock.now() - (steps[index] as Step).sentMs < this.#shortestMs) return
     const what = entry.tombstone ? 'a deletion' : `write ${entry.valueBytes()}`
     this.#parts.verdict.broken(
-      'given up stays given up',
+      'abandoned writes lose',
       `${life.name} executes ${what} of ${key}, in the place of ${last}, which is acknowledged`,
     )
   }

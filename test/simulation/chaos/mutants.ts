@@ -1,14 +1,14 @@
 /**
- * Mutants: rules of the product, each replaced by one that is wrong. A simulation that is worth its
- * time finds every one of them: `npm run simulate -- --mutant NAME` hunts for a seed, and the test
- * replays the seed that is pinned here. They are put in by a rewrite of the source when it is
- * loaded (rewrites.ts), so the product knows nothing of them; one whose snippet is gone is refused,
- * and has to be written anew.
+ * Mutants: each one replaces a rule of the product by a wrong one, and the simulation must find it.
+ *
+ * `npm run simulate -- --mutant NAME` searches for a seed, and `mutants.test.ts` replays the pinned
+ * one. `rewrites.ts` changes the source when it is loaded, so the product contains no test code. A
+ * mutant whose snippet no longer exists is refused and must be updated.
  */
 import type { Rewrite } from './rewrites.ts'
 
 export interface Mutant {
-  /** What goes wrong in the world with such a product. */
+  /** What users would see with the wrong rule. */
   readonly consequence: string
   readonly rewrites: readonly Rewrite[]
   /** A seed that finds it. */
@@ -16,8 +16,8 @@ export interface Mutant {
 }
 
 export const MUTANTS: Readonly<Record<string, Mutant>> = {
-  'leaving-moves-authority': {
-    consequence: 'who hears that a primary leaves takes its slots over before the tail of its stream has arrived',
+  'failover-while-leaving': {
+    consequence: 'members take over the slots of a leaving primary before the end of its stream has arrived',
     rewrites: [
       {
         file: 'replication/ownership/failover.ts',
@@ -39,7 +39,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     seed: 28,
   },
   'session-without-generation': {
-    consequence: 'a container that restarts in place is taken for its earlier life: sessions, grants and terms of that life count on',
+    consequence: 'a restarted container is taken for its earlier process, and keeps its streams and terms',
     rewrites: [
       {
         file: 'replication/replicas/replicas.ts',
@@ -71,8 +71,8 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     ],
     seed: 5,
   },
-  'empty-claim-on-partial-view': {
-    consequence: 'a newcomer that has met one of two peers claims slots that the other holds, and is empty',
+  'start-with-partial-view': {
+    consequence: 'a new member that has met one of two peers takes slots of the other, without their entries',
     rewrites: [
       {
         file: 'replication/ownership/failover.ts',
@@ -83,17 +83,17 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     ],
     seed: 22,
   },
-  'complete-after-held-dead': {
-    consequence: 'a member that was held dead goes on to call its copies complete, though it was streamed nothing meanwhile',
+  'in-sync-after-declared-dead': {
+    consequence: 'a member that was declared dead reports its copies as in sync, although it has missed writes',
     rewrites: [
       { file: 'node.ts', find: 'declaredDead: () => this.#replication.onDeclaredDead()', replace: 'declaredDead: () => {}' },
-      // Else the silence of the primary, noticed as soon as it is back, would hide it.
+      // The check for silent primaries would hide the fault.
       { file: 'replication/replication.ts', find: '    this.#localReplicas.markSilentOutOfSync(this.#context.clock.now())\n', replace: '' },
     ],
     seed: 24,
   },
-  'eviction-clears-completeness': {
-    consequence: 'where memory is full no copy is ever complete, and a roll stops',
+  'eviction-ends-in-sync': {
+    consequence: 'the copies of a full member are never in sync, so a rolling update stops',
     rewrites: [
       {
         file: 'replication/replication.ts',
@@ -104,7 +104,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     seed: 5,
   },
   'readiness-not-latched': {
-    consequence: 'one death makes every survivor unready, and the Service is empty with all data present',
+    consequence: 'one crash makes all other members unready, so the Service has no endpoints',
     rewrites: [
       {
         file: 'node.ts',
@@ -114,8 +114,8 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     ],
     seed: 1,
   },
-  'claim-without-asking': {
-    consequence: 'members claim the slots of a dead one without asking who has the better copy, or another claim',
+  'failover-without-asking': {
+    consequence: 'members take over slots without asking for a better copy or another candidate',
     rewrites: [
       {
         file: 'replication/ownership/failover.ts',
@@ -125,7 +125,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     ],
     seed: 11,
   },
-  'tombstone-mark-ignored': {
+  'purge-watermark-ignored': {
     consequence: 'a copy that was away for longer than tombstones live brings deleted keys back',
     rewrites: [
       {
@@ -136,8 +136,8 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     ],
     seed: 10,
   },
-  'surplus-dropped-early': {
-    consequence: 'a copy without a seat is deleted while the seats are still being filled',
+  'unassigned-copy-deleted-early': {
+    consequence: 'an unassigned copy is deleted before the assigned replicas are in sync',
     rewrites: [
       {
         file: 'replication/replication.ts',
@@ -176,8 +176,8 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     ],
     seed: 24,
   },
-  'few-claim-at-once': {
-    consequence: 'who sees less than half of all claims at once what the others hold, before anybody can say that they are alive',
+  'minority-does-not-wait': {
+    consequence: 'a member in a minority takes over slots at once, before their primaries can answer',
     rewrites: [
       {
         file: 'replication/ownership/failover.ts',
@@ -187,16 +187,15 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     ],
     seed: 5,
   },
-  'weak-for-ever': {
-    consequence:
-      'a primary that claimed on one half keeps its weak term when it sees most again, and is beaten by any member that comes back with a strong one',
+  'minority-term-stays': {
+    consequence: 'a primary keeps its minority term after the partition, and any returning member with a quorum term deposes it',
     rewrites: [
       { file: 'replication/replication.ts', find: 'if (minority.size > 0) this.#transfer.takeNewTerm(minority, true)', replace: '' },
     ],
     seed: 19,
   },
-  'every-claim-strong': {
-    consequence: 'a member that is cut off claims everything for good, and its later terms beat those of the majority',
+  'every-term-has-quorum': {
+    consequence: 'an isolated member takes quorum terms, which later depose the primaries of the majority',
     rewrites: [
       {
         file: 'replication/ownership/failover.ts',
@@ -240,7 +239,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     seed: 178,
   },
   'invalidation-not-repeated': {
-    consequence: 'a client keeps an old value for ever if the report of its change overtakes the reply that has it',
+    consequence: 'a client keeps an old value permanently if the report of its change overtakes the reply that has it',
     rewrites: [{ file: 'gateway/resp/session/tracked-client.ts', find: 'if (read.changed.size > 0)', replace: 'if (false)' }],
     seed: 8,
   },
@@ -261,7 +260,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     seed: 83,
   },
   'silence-ignored': {
-    consequence: 'clients keep old values for as long as a member that is cut off cannot report its changes',
+    consequence: 'clients keep old values for as long as an unreachable member cannot report its changes',
     rewrites: [
       {
         file: 'replication/core/change-stream.ts',

@@ -1,11 +1,10 @@
 /**
- * The plan of one run, drawn from its seed: how many members, what kind of network, which clocks
- * are off, and what happens when. Plain data: the same seed has the same plan, and a plan can be
- * printed.
+ * The plan of one run, derived from its seed: the number of members, the quality of the network,
+ * wrong clocks, and the faults with their times. A plan is plain data.
  *
- * What a run may be held to follows from what happens in it (`strict`): where every move is planned
- * no request may fail, where members only crash no two may execute. Seeds take turns, so that any
- * hundred of them have enough of each kind.
+ * The faults decide which guarantees are checked (`strict`). If all changes are planned, no request
+ * may fail. If members only crash, no slot may have two primaries. Consecutive seeds have different
+ * kinds of plans, so that any hundred seeds cover all kinds.
  */
 import { SeededRandom } from '../../../src/lib/random.ts'
 
@@ -34,16 +33,16 @@ export interface Fault {
   /** From the start of the chaos. */
   readonly atMs: number
   readonly forMs: number
-  /** Chooses among the members that are there then: 0 to 1. */
+  /** Selects one of the running members: 0 to 1. */
   readonly draw: number
   readonly secondDraw: number
 }
 
-/** What follows from the faults of a run. */
+/** The guarantees that hold under the faults of a run. */
 export interface Strictness {
-  /** Nothing is refused or unanswered, nothing is lost, no read is stale: all moves are planned. */
+  /** All changes are planned: no request fails, no write is lost and no read is stale. */
   readonly flawless: boolean
-  /** No slot ever has two executors: nobody is cut off, nobody stands still. */
+  /** No member is partitioned or paused, so no slot has two primaries. */
   readonly oneExecutor: boolean
   /** All clocks agree: the later write has the larger version, wherever it was made. */
   readonly ordered: boolean
@@ -55,7 +54,7 @@ export interface Plan {
   readonly nodes: number
   readonly replicas: number
   readonly maxMemoryBytes: number
-  /** How long seats are kept and tombstones live, where that is not as in the world. */
+  /** Shorter times for absent members and tombstones than the defaults. */
   readonly lifetimes: { readonly rejoinGraceMs?: number; readonly tombstoneMs?: number }
   readonly loss: number
   readonly duplication: number
@@ -63,13 +62,13 @@ export interface Plan {
   readonly wallOffsetsMs: readonly number[]
   /** Between the starts of two members. */
   readonly staggerMs: number
-  /** From the start on some members cannot reach others for so long; 0 for not at all. */
+  /** Duration of a partition at the start. 0 for none. */
   readonly dividedMs: number
   /**
    * The members begin with the previous release, and an update to this one is among the faults.
    */
   readonly updated: boolean
-  /** Clients that give up what is not answered soon, and write again through another member. */
+  /** Clients that abandon slow writes, and write again through another member. */
   readonly impatient: boolean
   /** Clients with transactions over several slots. */
   readonly transfers: boolean
@@ -104,16 +103,16 @@ const ALL: readonly FaultKind[] = [
   'storm',
 ]
 const KINDS = ['mixed', 'planned', 'mixed', 'crashes', 'mixed', 'pressure', 'mixed', 'mixed'] as const
-/** What a store of the pressed members may hold: their own tables, and some hundred values. */
+/** The memory limit in plans of the kind `pressure`: the indexes and a few hundred values. */
 const PRESSED_BYTES = 640 * 1024
 const AMPLE_BYTES = 64 * 1024 * 1024
 /**
- * One of so many seeds is of an exile: a member is cut off from all others for longer than they
- * keep its seats and remember what was deleted.
+ * One of so many seeds has an exile: a member is isolated for longer than it stays on the ring and
+ * than tombstones live.
  */
 const RARE = 16
 const EXILE_SEED = 10
-/** As many are of clients whose keys expire, and who flush the cache. */
+/** As many seeds have clients whose keys expire, and that flush the cache. */
 const FLEETING_SEED = 3
 /** One of so many seeds, the last of them, has impatient clients. */
 const IMPATIENT = 8
@@ -129,7 +128,7 @@ const NEAR_CACHE_SEEDS: readonly number[] = [8, 20, 21, 25, 27]
 const DISK_SEEDS: readonly number[] = [33, 37, 38, 43, 46, 48, 49, 59]
 /** Two of sixteen seeds begin with the previous release: planned and mixed. */
 const UPDATE_SEEDS: readonly number[] = [9, 12]
-/** Both a tenth of what they are in the world, or less: an exile has to be longer than the two. */
+/** Short enough that an exile lasts longer than both. */
 const BRIEF: Plan['lifetimes'] = { rejoinGraceMs: 3000, tombstoneMs: 2000 }
 const BESIDE_EXILE: readonly FaultKind[] = ['storm', 'reset', 'jump', 'platform-away', 'pair']
 
@@ -149,7 +148,7 @@ export function planOf(seed: number): Plan {
     return Math.floor(often(0.3) ? between(-HOUR_MS, HOUR_MS) : between(-400, 400))
   })
   const known = exile ? BESIDE_EXILE : kind === 'planned' ? PLANNED : kind === 'crashes' ? CRASHES : ALL
-  // A few kinds in each run: what all of them do together hides what one of them does.
+  // Each run has only some kinds of faults, because one kind can hide the effect of another.
   const kinds = known.filter(() => often(0.45))
   if (kinds.length === 0) kinds.push(known[whole(0, known.length - 1)] as FaultKind)
   const faults: Fault[] = []
@@ -159,12 +158,11 @@ export function planOf(seed: number): Plan {
     atMs += kind === 'crashes' ? between(500, 9000) : between(0, 5000)
     const fault = kinds[whole(0, kinds.length - 1)] as FaultKind
     const lastsMs = often(0.3) ? between(50, 1000) : between(1000, 14_000)
-    // A member does not notice that it stood still for less than a second, nor that what it reads
-    // then was given up.
+    // A member does not notice a pause of less than a second, nor that its input was abandoned
+    // meanwhile.
     const forMs = impatient && fault === 'pause' ? Math.max(lastsMs, 1100) : lastsMs
     const drawn = { kind: fault, atMs, forMs, draw: random.next(), secondDraw: random.next() }
-    // Three that are all alone for longer than tombstones live: that is known to be open
-    // (docs/architecture.md).
+    // A long partition into three parts is a known limit (docs/architecture.md).
     if (!exile || nodes > 3 || fault !== 'pair') faults.push(drawn)
   }
   if (exile)

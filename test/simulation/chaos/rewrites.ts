@@ -1,12 +1,10 @@
 /**
- * Rewrites: what a simulation changes in the product before it is loaded. Each replaces one exact
- * snippet of one file under `src/`; one that is not found there exactly once is refused, so that
- * none goes on doing nothing after the file has changed. They reach the modules that are imported
- * after `rewrite` was called: whoever calls it imports the rest with `await import()`.
+ * Rewrites: changes to the source of the product, applied when it is loaded. Each one replaces a
+ * snippet of one file under `src/`, which must contain it exactly once. Rewrites apply to modules
+ * that are imported after `rewrite` was called, so the caller uses `await import()`.
  *
- * Modules whose address ends with `?version=other`, and all that they import from `src/`, are a
- * second program beside the first, with rewrites of its own: two versions of the product in one
- * process.
+ * A module whose URL ends with `?version=other` belongs to a second program with its own rewrites,
+ * and so do its imports from `src/`. Two versions of the product can therefore run in one process.
  */
 import { readFileSync } from 'node:fs'
 import { registerHooks } from 'node:module'
@@ -23,12 +21,12 @@ export interface Rewrite {
 const SOURCE = new URL('../../../src/', import.meta.url).href
 const OTHER = '?version=other'
 
-/** Enough that every member has its share, and few enough that a run takes tenths of a second. */
+/** Enough slots for all members, and few enough for a fast run. */
 export const FEW_SLOTS = 256
 
 /**
- * Fewer slots than the product has. Most of what a node does in a run of some seconds is to look
- * through its slots, and a smaller number of them makes the same decisions: all else is as it is.
+ * Reduces the number of slots. A simulated member spends most of its time in loops over all slots,
+ * and makes the same decisions with fewer.
  */
 export function fewerSlots(slots: number): Rewrite {
   return { file: 'lib/slot.ts', find: 'SLOT_COUNT = 16_384', replace: `SLOT_COUNT = ${slots}` }
@@ -46,7 +44,7 @@ const PREVIOUS: readonly Rewrite[] = [
   },
 ]
 
-/** Loads the previous release as the other program, with so many slots. */
+/** Loads the previous release as the second program. */
 export async function previousRelease(slots: number): Promise<NodeCode> {
   rewrite([...(slots === 16_384 ? [] : [fewerSlots(slots)]), ...PREVIOUS], 'other')
   return await otherProgram()
@@ -63,8 +61,8 @@ export async function otherProgram(): Promise<NodeCode> {
 }
 
 /**
- * From now on modules are loaded with these rewrites. Throws for one whose snippet does not stand
- * in its file exactly once.
+ * Applies these rewrites to modules that are loaded from now on. Throws if a file does not contain
+ * a snippet exactly once.
  */
 export function rewrite(rewrites: readonly Rewrite[], program: 'this' | 'other' = 'this'): void {
   const files = new Map<string, Rewrite[]>()
@@ -73,7 +71,7 @@ export function rewrite(rewrites: readonly Rewrite[], program: 'this' | 'other' 
   registerHooks({
     resolve(specifier, context, nextResolve) {
       const resolved = nextResolve(specifier, context)
-      // Another call of `rewrite` may have seen to it.
+      // Another call of `rewrite` may have added the suffix.
       if (!context.parentURL?.endsWith(OTHER) || !resolved.url.startsWith(SOURCE) || resolved.url.endsWith(OTHER)) return resolved
       return { ...resolved, url: `${resolved.url}${OTHER}` }
     },

@@ -112,7 +112,7 @@ export class Scripts {
     for (const group of GROUPS)
       this.#ask(group, null, (reply) => {
         const values = valuesOf(reply)
-        if (values === null) this.#parts.verdict.broken('one view', `${group} cannot be read at rest: ${reply}`)
+        if (values === null) this.#parts.verdict.broken('members converge', `${group} cannot be read at rest: ${reply}`)
         else for (const [number, run] of this.#runs.entries()) if (run.group === group) this.#judgeRun(number, run, values)
       })
     this.#cluster.runUntil(() => this.idle, 2 * TIMEOUT_MS, 'the keys of scripts to be read')
@@ -142,7 +142,7 @@ export class Scripts {
       // A replica can leave while a script over several slots holds its locks.
       const isUnconfirmed = reply.startsWith('-NOTCONFIRMED') && !isOneSlot(group)
       if (values === null && !isUnconfirmed && !reply.startsWith('-NOREPLICAS'))
-        this.#parts.verdict.broken('planned moves lose nothing', `run ${number} on ${group}: ${reply}`)
+        this.#parts.verdict.broken('planned changes lose nothing', `run ${number} on ${group}: ${reply}`)
       if (values?.some((value) => value.join() !== values[0]?.join()))
         this.#parts.verdict.broken('scripts are atomic', `run ${number} on ${group} sees a part of another one`)
     })

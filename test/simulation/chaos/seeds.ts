@@ -1,6 +1,6 @@
 /**
- * Runs a range of seeds in this process and prints one line of JSON for each that is through.
- * `simulate.ts` starts it: rewrites hold for a whole process, so each mutant needs one of its own.
+ * Runs a range of seeds in this process and prints one line of JSON for each seed.
+ * `simulate.ts` starts it: rewrites apply to a whole process, so each mutant needs one of its own.
  *
  *     node test/simulation/chaos/seeds.ts FROM TO STEP [--mutant NAME] [--slots N] [--trace] [--stop]
  */

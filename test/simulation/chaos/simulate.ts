@@ -1,9 +1,9 @@
 /**
- * `npm run simulate`: many seeds, on all processors, for a night or for a hunt.
+ * `npm run simulate`: runs many seeds, on all processors.
  *
- *     npm run simulate -- --seeds 10000 [--from 1]      runs them, prints those that fail, and how to replay them
- *     npm run simulate -- --seed 148 [--trace]          one seed, with the members' logs and all that was done on virtual time
- *     npm run simulate -- --mutant NAME [--seeds 1000]  hunts for the first seed that finds a mutant (mutants.ts)
+ *     npm run simulate -- --seeds 10000 [--from 1]      prints the seeds that fail, and how to replay them
+ *     npm run simulate -- --seed 148 [--trace]          runs one seed, with the logs of the members and all requests
+ *     npm run simulate -- --mutant NAME [--seeds 1000]  searches for a seed that finds a mutant (mutants.ts)
  *
  * `--slots N` runs with another number of slots than 256 (16384 is the product's own). Ends with 1
  * if a seed failed, or a mutant was not found.
@@ -15,7 +15,7 @@ import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import type { Outcome } from './chaos.ts'
 import { MUTANTS } from './mutants.ts'
-import { INVARIANTS, OPEN } from './verdict.ts'
+import { INVARIANTS } from './verdict.ts'
 
 const SEEDS = fileURLToPath(new URL('./seeds.ts', import.meta.url))
 const PROGRESS_EVERY = 500
@@ -32,24 +32,18 @@ const { values } = parseArgs({
   },
 })
 
-/** Which seeds failed, and which broke what is known to be open. */
+/** Counts the results of the seeds. */
 class Tally {
   through = 0
   readonly failed: number[] = []
-  readonly open = new Map<string, number[]>()
   virtualMs = 0
 
   take(outcome: Outcome): void {
     this.through++
     this.virtualMs += outcome.virtualMs
-    if (outcome.failed) {
-      this.failed.push(outcome.seed)
-      if (values.mutant === undefined) tell(outcome)
-      return
-    }
-    for (const name of new Set(outcome.violations.map(({ invariant }) => invariant))) {
-      this.open.set(name, [...(this.open.get(name) ?? []), outcome.seed])
-    }
+    if (!outcome.failed) return
+    this.failed.push(outcome.seed)
+    if (values.mutant === undefined) tell(outcome)
   }
 }
 
@@ -72,7 +66,7 @@ function runSome(from: number, to: number, step: number, tally: Tally, children:
   createInterface({ input: child.stdout }).on('line', (line) => {
     tally.take(JSON.parse(line) as Outcome)
     if (tally.through % PROGRESS_EVERY === 0) console.log(`${tally.through} seeds, ${tally.failed.length} failed`)
-    // One find is enough.
+    // One seed is enough.
     if (values.mutant !== undefined && tally.failed.length > 0) for (const other of children) other.kill()
   })
   return new Promise((resolve, reject) => {
@@ -91,7 +85,6 @@ async function runAll(from: number, count: number): Promise<void> {
   const processes = Math.min(count, availableParallelism())
   await Promise.all(Array.from({ length: processes }, (_, i) => runSome(from + i, from + count - 1, processes, tally, children)))
   const seconds = (performance.now() - startedAt) / 1000
-  for (const [name, seeds] of tally.open) console.log(`known: ${seeds.length} seeds broke "${name}", ${seeds.slice(0, 10).join(', ')}`)
   console.log(
     `${tally.through} seeds, ${(tally.virtualMs / 3_600_000).toFixed(1)} h of virtual time in ${seconds.toFixed(0)} s: ${tally.failed.length} failed`,
   )
@@ -103,9 +96,7 @@ async function runAll(from: number, count: number): Promise<void> {
 
 function help(): void {
   console.log('npm run simulate -- [--seeds N] [--from K] [--seed S] [--mutant NAME] [--slots N] [--trace]\n\nInvariants:')
-  for (const [name, meaning] of Object.entries(INVARIANTS)) {
-    console.log(`  ${name}: ${meaning}${OPEN[name as keyof typeof INVARIANTS] === undefined ? '' : ' (known to be open)'}`)
-  }
+  for (const [name, meaning] of Object.entries(INVARIANTS)) console.log(`  ${name}: ${meaning}`)
   console.log('\nMutants:')
   for (const [name, { consequence, seed }] of Object.entries(MUTANTS)) console.log(`  ${name}: ${consequence} (seed ${seed})`)
 }

@@ -1,15 +1,11 @@
 /**
- * The trace of a run as one hash, over everything that arrived anywhere and everything that was
- * done because of it: packets, halves of exchanges, messages of streams, writes that a primary
- * executed, answers to clients, lives that began and ended, each with its moment. Two runs of one
- * seed have the same hash, or something in the product draws on what was not handed to it.
+ * The trace of a run as one hash. It covers all packets, stream messages, writes, responses, starts
+ * and stops, each with its time. Two runs of one seed have the same hash, unless the product uses a
+ * clock or a random number that was not passed to it.
  */
 import type { Cluster } from '../../support/cluster.ts'
 
-/**
- * FNV-1a (Fowler, Noll, Vo), in two lanes of 32 bits with different beginnings: quick for short
- * inputs, and nobody tries to fool it.
- */
+/** FNV-1a (Fowler, Noll, Vo) in two lanes of 32 bits. It is fast for short inputs. */
 const PRIME = 0x01000193
 
 export class Trace {
@@ -30,7 +26,7 @@ export class Trace {
     }
   }
 
-  /** Something was done, in words. */
+  /** Adds an event that is described in words. */
   effect(what: string): void {
     this.#begin('effect')
     this.#text(what)
@@ -41,7 +37,7 @@ export class Trace {
     return [this.#one, this.#other].map((lane) => (lane >>> 0).toString(16).padStart(8, '0')).join('')
   }
 
-  /** Each event begins with its kind and its moment, in ms and in millionths of one. */
+  /** Each event begins with its kind and its time, in ms and ns. */
   #begin(kind: string): void {
     this.events++
     this.#text(kind)

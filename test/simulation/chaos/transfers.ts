@@ -66,7 +66,7 @@ export class Transfers {
       for (const [i, { key, acknowledged, doubtful }] of this.#accounts.entries()) {
         const value = values[i] as number
         if (Math.abs(value - acknowledged) > doubtful)
-          this.#parts.verdict.broken('transfers are atomic', `${key} has ${value}; acknowledged ${acknowledged}, in doubt ${doubtful}`)
+          this.#parts.verdict.broken('transactions are atomic', `${key} has ${value}; acknowledged ${acknowledged}, in doubt ${doubtful}`)
       }
     })
     this.#cluster.runUntil(() => this.idle, 2 * TIMEOUT_MS, 'the accounts to be read')
@@ -80,7 +80,7 @@ export class Transfers {
   #checkSum(values: readonly number[]): void {
     const sum = values.reduce((total, value) => total + value, 0)
     if (this.#plan.strict.flawless && sum !== 0)
-      this.#parts.verdict.broken('transfers are atomic', `a read of all accounts adds up to ${sum}`)
+      this.#parts.verdict.broken('transactions are atomic', `a read of all accounts adds up to ${sum}`)
   }
 
   #transfer(): void {
@@ -129,7 +129,7 @@ export class Transfers {
         const error = response === null ? 'silence' : response.error
         this.#parts.trace.effect(`${life.name} answers ${what} with ${error ?? 'ok'}`)
         if (error !== null && this.#plan.strict.flawless && error !== 'NO_REPLICAS')
-          this.#parts.verdict.broken('planned moves lose nothing', `${what} at ${life.name}: ${error}`)
+          this.#parts.verdict.broken('planned changes lose nothing', `${what} at ${life.name}: ${error}`)
         done(error)
       },
     )

@@ -1,48 +1,37 @@
-/**
- * The verdict on a run: the invariants by name, and which of them were broken, when and how.
- */
+/** The verdict of a run: the invariants, and their violations. */
 
-/** What a simulation holds the product to. */
+/** By name: what each run checks. */
 export const INVARIANTS = {
-  'one view': 'in bounded time after the last fault all members believe in the same members, holders of slots and feature level',
-  'beaten is silent': 'no member executes under a term after it saw a higher one',
-  'planned moves have one executor': 'no slot that was handed over has two executors',
-  'one member executes': 'once views agree, and wherever members are neither cut off nor paused, one member executes a slot',
-  'the few wait': 'no member that sees less than half of those that run takes a slot within 5 s of losing sight of its holder',
-  'weak becomes strong': 'at rest, where all members see each other, no slot is held under a weak term for long',
-  'empty claims ask everybody': 'no member takes a slot as unheld that a member it has not met holds',
-  'owners hold the same': 'in bounded time after the last fault all complete copies are equal, tombstones included',
-  'complete is complete':
-    'a copy that calls itself complete lacks nothing that its primary has held for longer than a stream may be silent',
-  'ack=replica survives': 'what was acknowledged with ack=replica is there after any one failure',
-  'ack=replica survives cut and crash': 'the same, where the failure comes while members are cut off or disagree',
-  'deleted stays deleted': 'no key returns whose deletion was acknowledged with ack=replica',
-  'given up stays given up': 'a write that its client gave up does not replace one that was acknowledged after that',
-  'expired stays expired': 'nothing is read that has outlived its time',
-  'flushed stays flushed': 'at rest nothing is there that was acknowledged before a flush began',
-  'nothing to delete is true':
-    'a deletion with ack=replica that finds nothing is answered by who executes the slot, or by one side of a cut, not by one that was replaced',
-  'planned moves confirm': 'while all moves are planned every acknowledgement that was asked for comes',
-  'planned moves lose nothing': 'while all moves are planned no request fails, no read is stale and no acknowledged write is lost',
-  'only what was asked for': 'no value is read that was never written, nothing refused is executed, and nothing is executed twice',
-  'transfers are atomic': 'no request sees a part of a transaction over several slots, and no update of one is lost',
+  'members converge': 'after the last fault, all members agree in bounded time on membership, slot owners and feature level',
+  'deposed primaries stop': 'no member executes requests under a term after it has seen a higher one',
+  'transfers keep one primary': 'a slot that is transferred never has two primaries',
+  'one primary per slot': 'a slot has one primary unless members are partitioned or paused',
+  'minorities wait': 'a member in a minority takes over a slot no sooner than 5 s after it has lost its primary',
+  'minority terms end': 'when all members see each other again, quorum terms replace the minority terms',
+  'new members ask first': 'a new member does not take a slot that belongs to a member it has not met yet',
+  'copies converge': 'after the last fault, all in-sync copies become equal in bounded time, including tombstones',
+  'in-sync copies are current': 'an in-sync copy has every entry that is older than the longest allowed silence of its stream',
+  'ack=replica survives': 'a write that was acknowledged with ack=replica survives any single failure',
+  'ack=replica survives partition and crash': 'the write also survives a failure during a partition or a failover',
+  'deleted stays deleted': 'a key does not return after its deletion was acknowledged with ack=replica',
+  'abandoned writes lose': 'a write that its client has abandoned does not replace a later, acknowledged one',
+  'expired stays expired': 'no read returns an expired value',
+  'flushed stays flushed': 'no read returns a value that was acknowledged before a flush or an invalidation began',
+  'deletions of missing keys are confirmed': 'a deposed primary does not answer a deletion with ack=replica with "no such key"',
+  'planned changes keep replicas': 'during planned changes, replicas acknowledge every write that asks for it',
+  'planned changes lose nothing': 'during planned changes, no request fails, no read is stale and no acknowledged write is lost',
+  'no phantom writes': 'every value was written by a client, a refused write has no effect, and no write is executed twice',
+  'transactions are atomic': 'no request sees a part of a transaction over several slots, and no update is lost',
   'scripts are atomic': 'no script is executed twice or in part, and no request sees a part of one',
-  'collections keep changes': 'no acknowledged change of a list or hash is lost, and none is made twice',
+  'collections keep changes': 'no acknowledged change of a list or hash is lost or applied twice',
   'near caches are current': 'no client that tracks its keys keeps an old value for much longer than a second',
-  'no copy goes before it is replaced': 'no copy is deleted whose entries are not with all owners',
-  'eviction leaves copies complete':
-    'an entry that is dropped takes nothing from the completeness of its copy, or a full cache could not roll',
-  'ready latches': 'a member that was ready stays ready until it is to stop',
-  'queues are bounded': 'what waits anywhere stays below its bound, and is gone at rest',
+  'copies are replaced first': 'a copy is deleted only after all assigned members have its entries',
+  'eviction keeps copies in sync': 'a copy stays in sync when it evicts an entry, so that a full cache can be updated',
+  'readiness is stable': 'a member that was ready stays ready until it stops',
+  'queues are bounded': 'every queue stays below its limit, and is empty at the end',
 } as const
 
 export type Invariant = keyof typeof INVARIANTS
-
-/**
- * What the product is known not to keep yet, and how that comes about: such violations are told,
- * and fail no test. When a night's run shows none any more, the line is to go.
- */
-export const OPEN: Partial<Record<Invariant, string>> = {}
 
 export interface Violation {
   readonly invariant: Invariant
@@ -51,7 +40,7 @@ export interface Violation {
   readonly what: string
 }
 
-/** Enough to see what went wrong; the rest is most often the same. */
+/** Later violations usually have the same cause. */
 const MAX_KEPT = 50
 
 export class Verdict {
@@ -62,9 +51,8 @@ export class Verdict {
     this.#now = now
   }
 
-  /** Was anything broken that the product is thought to keep? */
   get failed(): boolean {
-    return this.violations.some(({ invariant }) => OPEN[invariant] === undefined)
+    return this.violations.length > 0
   }
 
   broken(invariant: Invariant, what: string): void {
