@@ -2,21 +2,19 @@
  * Clock synchronisation of one node. `ClusterTime` decides which time the node uses. This class
  * passes the result to the hybrid clock, to membership, which tells other members, and to the log.
  */
+import type { ClusterMembers } from './cluster-members.ts'
 import type { Clock } from './lib/clock.ts'
 import { AGREEMENT_MS, type ClockChange, ClusterTime, type TimeStats } from './lib/cluster-time.ts'
 import type { HybridClock } from './lib/hybrid-clock.ts'
 import type { Logger } from './lib/logger.ts'
-import type { Member, Swim } from './membership/index.ts'
+import { isLive, type Swim } from './membership/index.ts'
 
 export interface ClockSyncOptions {
   readonly clock: Clock
   readonly hybrid: HybridClock
   readonly membership: Swim
+  readonly members: ClusterMembers
   readonly logger: Logger
-  /** No other member is expected. */
-  readonly alone: () => boolean
-  /** This process of a member has ended. */
-  readonly isOver: (member: Member) => boolean
 }
 
 /** Interval of the checks after the clock has settled. Before that, every call checks. */
@@ -49,19 +47,19 @@ export class ClockSync {
 
   /** Must be called often. Checks the clocks when it is time. */
   tick(): void {
-    const { alone, clock, hybrid, isOver, membership } = this.#parts
+    const { clock, hybrid, members, membership } = this.#parts
     const nowMs = clock.now()
     if (this.settled && nowMs - this.#checkedMs < CHECK_MS) return
     this.#checkedMs = nowMs
     let live = 0
     let known = 0
     for (const member of membership.members()) {
-      const isLive = member.state === 'alive' || member.state === 'suspect'
-      if (isLive) live++
-      if (isLive || (member.state === 'dead' && !isOver(member))) known++
+      if (isLive(member)) live++
+      if (isLive(member) || !members.isConfirmedGone(member)) known++
     }
     const peers = membership.peerClocks()
-    const change = this.#time.update({ nowMs, wallMs: clock.wallMs(), peers, live, known, met: membership.joined, alone: alone() })
+    const alone = members.mayStartAlone()
+    const change = this.#time.update({ nowMs, wallMs: clock.wallMs(), peers, live, known, met: membership.joined, alone })
     hybrid.settled = this.settled
     hybrid.skewMs = Math.max(this.#time.stats().spreadMs, hybrid.skewMs * SKEW_DECAY)
     const { own } = this.#time

@@ -5,7 +5,7 @@
 import type { ClusterInfo, ClusterMember, CopyInfo, Departure, JoinResult, ReplicaStats } from './cache/index.ts'
 import { type HostAndPort, isLoopback, parseAddress } from './lib/address.ts'
 import { NO_PORTS, type ProtocolPorts } from './lib/protocol-ports.ts'
-import type { Member, Swim } from './membership/index.ts'
+import { isLive, type Member, type Swim } from './membership/index.ts'
 import type { Replication } from './replication/index.ts'
 import type { Address } from './transport/transport.ts'
 
@@ -14,10 +14,10 @@ export interface NodeClusterInfoParts {
   readonly advertiseDomain: string | null
   readonly featureLevel: { readonly level: number }
   readonly membership: Swim
-  readonly replication: () => Replication
+  readonly replication: Replication
   readonly leaving: () => boolean
   readonly ready: () => boolean
-  readonly retire: () => void
+  readonly decommission: () => void
   readonly departureOf: ClusterInfo['departureOf']
   /** `manualSeeds` has changed. */
   readonly registeredChanged: () => void
@@ -58,7 +58,7 @@ export class NodeClusterInfo implements ClusterInfo {
   }
 
   get version(): string {
-    return `${this.#changes} ${this.#parts.replication().replicationInfo.version}`
+    return `${this.#changes} ${this.#parts.replication.replicationInfo.version}`
   }
 
   members(): readonly ClusterMember[] {
@@ -70,19 +70,19 @@ export class NodeClusterInfo implements ClusterInfo {
   }
 
   copies(): (slot: number) => readonly CopyInfo[] {
-    return this.#parts.replication().replicationInfo.copies()
+    return this.#parts.replication.replicationInfo.copies()
   }
 
   isComplete(slot: number): boolean {
-    return this.#parts.replication().isComplete(slot)
+    return this.#parts.replication.isComplete(slot)
   }
 
   isMigrating(slot: number): boolean {
-    return this.#parts.replication().replicationInfo.isMigrating(slot)
+    return this.#parts.replication.replicationInfo.isMigrating(slot)
   }
 
   replicas(): readonly ReplicaStats[] {
-    return this.#parts.replication().replicationInfo.replicas()
+    return this.#parts.replication.replicationInfo.replicas()
   }
 
   ready(): boolean {
@@ -97,7 +97,7 @@ export class NodeClusterInfo implements ClusterInfo {
     const target = parseAddress(address)
     if (target === null) return 'malformed'
     const { membership, registeredChanged } = this.#parts
-    const met = [membership.self(), ...membership.members()].some((member) => member.address === address && isThere(member))
+    const met = [membership.self(), ...membership.members()].some((member) => member.address === address && isLive(member))
     if (met) return 'met'
     if (!this.#mayContact(target)) return 'refused'
     this.#registered.delete(address)
@@ -124,12 +124,8 @@ export class NodeClusterInfo implements ClusterInfo {
   }
 
   decommission(): void {
-    this.#parts.retire()
+    this.#parts.decommission()
   }
-}
-
-function isThere({ state }: Member): boolean {
-  return state === 'alive' || state === 'suspect'
 }
 
 function clusterMember({ name, generation, incarnation, state, address, meta }: Member, domain: string | null): ClusterMember {

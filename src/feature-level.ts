@@ -13,13 +13,13 @@
  */
 import type { Logger } from './lib/logger.ts'
 import { FEATURE_LEVEL } from './lib/protocol.ts'
-import type { Member, Swim } from './membership/index.ts'
+import { isLive, type Member, type Swim } from './membership/index.ts'
 
 export interface FeatureLevelParts {
   readonly membership: Pick<Swim, 'members' | 'updateMeta'>
   readonly logger: Logger
-  /** Whether a member that this one does not see may be running. */
-  readonly isAnyMissing: () => boolean
+  /** See `ClusterMembers`. */
+  readonly members: { isAnyMissing(): boolean }
   /** The level in the data directory. 0 without one, and while the member waits for the others. */
   readonly restoredLevel: () => number
 }
@@ -49,11 +49,11 @@ export class FeatureLevel {
 
   /** Checks the levels of the other members. Returns true if the level was raised. */
   update(): boolean {
-    const { membership, logger, isAnyMissing, restoredLevel } = this.#parts
-    const live = membership.members().filter(({ state }) => state === 'alive' || state === 'suspect')
+    const { membership, members, logger, restoredLevel } = this.#parts
+    const live = membership.members().filter(isLive)
     let level = Math.max(this.#level, ...live.map(({ meta }) => meta.featureLevel))
     const common = Math.min(FEATURE_LEVEL, ...live.map(({ meta }) => meta.maxFeatureLevel))
-    if (common > level) level = isAnyMissing() ? Math.max(level, Math.min(common, restoredLevel())) : common
+    if (common > level) level = members.isAnyMissing() ? Math.max(level, Math.min(common, restoredLevel())) : common
     if (level === this.#level) return false
     this.#level = level
     if (this.isUnsupported) {

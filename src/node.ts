@@ -2,15 +2,15 @@
  * One node: creates membership, discovery, replication, store and cache, and connects them.
  * `main.ts` runs it over real sockets, the simulation over a network in memory.
  *
- * Membership knows the live members, and discovery the expected ones. Both together give the
- * cluster view for replication. When routes change, replication notifies the cache. The subsystems
- * do not know each other.
+ * `cluster-members.ts` combines membership and discovery into the cluster view for replication.
+ * When routes change, replication notifies the cache. The subsystems do not know each other.
  */
 
 import { type Cache, type CacheCalls, type CacheStats, ClusterCache, type ClusterInfo, Database, type Limits } from './cache/index.ts'
 import { ClockSync } from './clock-sync.ts'
 import { NodeClusterInfo } from './cluster-info.ts'
-import type { Candidate, Discovery, DiscoverySnapshot } from './discovery/index.ts'
+import { ClusterMembers, type ClusterMembersOptions } from './cluster-members.ts'
+import type { Discovery, DiscoverySnapshot } from './discovery/index.ts'
 import { FeatureLevel } from './feature-level.ts'
 import type { Clock, Timer } from './lib/clock.ts'
 import type { TimeStats } from './lib/cluster-time.ts'
@@ -23,8 +23,7 @@ import { NO_PORTS, type ProtocolPorts } from './lib/protocol-ports.ts'
 import type { Random } from './lib/random.ts'
 import { slotOf } from './lib/slot.ts'
 import { databaseOf, LEASES } from './lib/stored-key.ts'
-import type { Member, MembershipEvents, MembershipStats, OwnIdentity, Swim } from './membership/index.ts'
-import { ClusterView, type Presence, RingMembers } from './placement/index.ts'
+import { isLive, type Member, type MembershipEvents, type MembershipStats, type OwnIdentity, type Swim } from './membership/index.ts'
 import { type PeerIdentity, Replication, type ReplicationStats, TICK_MS } from './replication/index.ts'
 import { absenceOf, createStore, DepartedKeys, type EvictionPolicy, Maintenance, type Store, type StoreStats } from './store/index.ts'
 import { StreamReach } from './stream-reach.ts'
@@ -33,8 +32,7 @@ import { Links } from './transport/links.ts'
 import { Relay, type RelayStats } from './transport/relay.ts'
 import type { Address, StreamTransport } from './transport/transport.ts'
 
-export interface NodeOptions {
-  readonly name: string
+export interface NodeOptions extends ClusterMembersOptions {
   /** Streams of other clusters are rejected. */
   readonly clusterId: string
   /** The addresses for other members. */
@@ -44,26 +42,10 @@ export interface NodeOptions {
   readonly advertiseDomain?: string | null
   readonly podUid: string
   readonly zone: string
-  /** Number of copies in addition to the primary. */
-  readonly replicas: number
   readonly maxMemoryBytes: number
   readonly evictionPolicy: EvictionPolicy
   readonly limits: Limits
   readonly forwardTimeoutMs: number
-  /** What happens to writes in a minority partition. */
-  readonly partition: 'serve' | 'refuse'
-  /**
-   * How long a starting member waits for expected members that it cannot reach, before it serves
-   * without them.
-   */
-  readonly startWaitMs: number
-  /**
-   * Whether discovery knows all expected members, as with Kubernetes. Members with other names do
-   * not return.
-   */
-  readonly usesKubernetes: boolean
-  /** How long an absent member stays on the ring. Default: `REJOIN_GRACE_MS`. */
-  readonly rejoinGraceMs?: number
   /**
    * Minimum age of tombstones before they are purged. Default: 15 minutes. A member that was away
    * for less cannot bring back deleted entries.
@@ -100,15 +82,7 @@ export interface NodeStats {
   readonly featureLevel: number
 }
 
-/**
- * The Kubernetes API reports one or two seconds late that a container runs. Its reports that others
- * do not run count after this time.
- */
-const NOT_RUNNING_MS = 5_000
 const TOMBSTONE_MS = 15 * 60 * 1000
-/** A process that no member has heard of for so long counts as ended. */
-const UNKNOWN_MS = 10_000
-const MAX_UNKNOWN = 1000
 /** A stop gives up finding a new owner for its slots this long before its deadline. */
 const GIVE_UP_MS = 5_000
 const TRANSFER_CHECK_MS = 20
@@ -132,32 +106,16 @@ export class Node {
   readonly #replication: Replication
   readonly #cache: ClusterCache
   readonly #clusterInfo: NodeClusterInfo
-  readonly #ringNames: RingMembers
-  /** UIDs of deleted pods. */
-  readonly #deletedUids = new Set<string>()
-  /**
-   * By name and generation of unknown processes: since when they were asked for, in ms of the
-   * clock.
-   */
-  readonly #unknownSinceMs = new Map<string, number>()
-  #snapshot: DiscoverySnapshot = { candidates: [], wanted: [], isLoaded: false }
+  readonly #members: ClusterMembers
   #evictionPolicy: EvictionPolicy
   #leaving = false
   #decommissioned = false
-  /** The store had entries from disk at the start. */
-  #isRestored = false
   /** Kubernetes does not expect this node. */
   #scaledDown = false
   #ready = false
-  /** The node sees less than half of the members and therefore rejects writes. */
-  #minority = false
   #memberChangesTotal = 0
   #timers: Timer[] = []
   #viewTimer: Timer | null = null
-  #viewedNames = ''
-  #view: ClusterView = new ClusterView({ ringNames: [], present: [], confirmedGone: [], replicas: 0 })
-  /** When discovery was first loaded, in ms of the clock. */
-  #discoveredMs = Number.POSITIVE_INFINITY
   #closed = false
 
   constructor(options: NodeOptions, parts: NodeParts) {
@@ -167,33 +125,15 @@ export class Node {
     this.#clock = clock
     this.#hybrid = new HybridClock(clock)
     this.#evictionPolicy = options.evictionPolicy
-    this.#ringNames = new RingMembers(options.rejoinGraceMs)
     this.#membership = this.#makeMembership()
-    this.#clockSync = new ClockSync({
-      clock,
-      hybrid: this.#hybrid,
-      membership: this.#membership,
-      logger,
-      alone: () => this.#mayStartAlone(),
-      isOver: ({ meta }) => this.#deletedUids.has(meta.uid),
-    })
+    const members = new ClusterMembers(options, clock, this.#membership)
+    this.#members = members
+    this.#clockSync = new ClockSync({ clock, hybrid: this.#hybrid, membership: this.#membership, members, logger })
     this.#featureLevel = new FeatureLevel({
       membership: this.#membership,
+      members,
       logger,
-      isAnyMissing: () => this.#isAnyMissing(),
-      restoredLevel: () => (this.#mayStartAlone() ? (this.#store.log?.featureLevel ?? 0) : 0),
-    })
-    this.#clusterInfo = new NodeClusterInfo({
-      advertiseDomain: options.advertiseDomain ?? null,
-      featureLevel: this.#featureLevel,
-      membership: this.#membership,
-      replication: () => this.#replication,
-      leaving: () => this.#leaving,
-      ready: () => this.#ready && !this.#leaving,
-      departureOf: (key) =>
-        absenceOf(this.#store, this.#departed, key, this.#replication.lostMs(slotOf(key, 0, key.length)), this.#hybrid.physicalMs()),
-      retire: () => this.leave(true),
-      registeredChanged: () => this.#seed(),
+      restoredLevel: () => (members.mayStartAlone() ? (this.#store.log?.featureLevel ?? 0) : 0),
     })
     this.#calls = new Calls(clock, logger)
     this.#relay = new Relay({ calls: this.#calls, clock, random, others: () => this.#others() })
@@ -240,17 +180,25 @@ export class Node {
       store: this.#store,
       calls: this.#calls,
       relayedCalls: this.#relay,
-      isGone: (name, generation) => this.#isGone(name, generation),
+      members,
+      reach: this.#reach,
       mayStartFailover: () => this.#mayStartFailover(),
       startWaitMs: options.startWaitMs,
-      reachesMost: () => this.#reach.reachesMost,
-      unknownMembers: () => this.#unknownMembers(),
-      unreachableMembers: () => this.#unreachableMembers(),
-      isAnyAbsent: () => this.#isAnyMissing() || this.#snapshot.wanted.some((name) => this.#view.generationOf(name) === undefined),
-      refusesWrites: () => this.#minority,
       routesChanged: () => this.#cache.routesChanged(),
       replicaDropped: (entry) => this.#noteDeparture(entry),
       tablePublished: (tableVersion) => this.#membership.updateMeta({ tableVersion }),
+    })
+    this.#clusterInfo = new NodeClusterInfo({
+      advertiseDomain: options.advertiseDomain ?? null,
+      featureLevel: this.#featureLevel,
+      membership: this.#membership,
+      replication: this.#replication,
+      leaving: () => this.#leaving,
+      ready: () => this.#ready && !this.#leaving,
+      departureOf: (key) =>
+        absenceOf(this.#store, this.#departed, key, this.#replication.lostMs(slotOf(key, 0, key.length)), this.#hybrid.physicalMs()),
+      decommission: () => this.leave(true),
+      registeredChanged: () => this.#seed(),
     })
     this.#maintenance = new Maintenance({
       clock,
@@ -277,7 +225,6 @@ export class Node {
   }
 
   start(): void {
-    this.#ringNames.memberUp(this.#options.name, false)
     this.#refreshView()
     this.#clockSync.tick()
     this.#membership.start()
@@ -287,9 +234,8 @@ export class Node {
     })
     this.#every(TICK_MS, () => this.#tick())
     this.#maintenance.start()
-    // The period of absent members ends without an event.
     this.#every(1000, () => {
-      if (this.#ringNames.names(this.#clock.now()).join() !== this.#viewedNames) this.#refreshView()
+      if (this.#members.isViewOutdated()) this.#refreshView()
     })
   }
 
@@ -326,7 +272,7 @@ export class Node {
     this.#leaving = true
     this.#decommissioned ||= decommissioned
     this.#parts.logger.info({ decommissioned: this.#decommissioned }, 'draining: transferring slots')
-    this.#ringNames.memberUp(this.#options.name, this.#decommissioned)
+    this.#members.memberUp(this.#options.name, this.#decommissioned)
     this.#membership.updateMeta({ leaving: true, decommissioned: this.#decommissioned })
     this.#clusterInfo.changed()
     this.#replication.leave()
@@ -437,7 +383,7 @@ export class Node {
 
   /** The store has the entries of an earlier process. Must be called before `start`. */
   restored(): void {
-    this.#isRestored = this.#store.highestStamp.ms > 0
+    this.#members.isRestored = this.#store.highestStamp.ms > 0
     this.#hybrid.observe(this.#store.highestStamp)
     this.#replication.restored()
   }
@@ -529,15 +475,14 @@ export class Node {
       this.#parts.logger.info({ member: name, generation, state, was: previous?.state ?? 'unknown' }, 'member changed')
       if (state === 'alive') this.#featureLevel.warnIfUnsupported(member)
     }
-    if (state === 'alive' || state === 'suspect') {
-      this.#ringNames.memberUp(name, meta.decommissioned)
+    if (isLive(member)) {
+      this.#members.memberUp(name, meta.decommissioned)
       this.#replication.peerPresent({ name, generation })
       this.#links.keep({ name, generation }, meta.peerAddress)
       this.#viewSoon()
       this.#replication.peerTableVersion({ name, generation }, meta.tableVersion)
-    } else if (previous === undefined || previous.state === 'alive' || previous.state === 'suspect') {
-      const stopped = state === 'left' || this.#deletedUids.has(meta.uid)
-      this.#ringNames.memberDown(name, meta.decommissioned ? 'for-good' : stopped ? 'stopped' : 'crashed', this.#clock.now())
+    } else if (previous === undefined || isLive(previous)) {
+      this.#members.memberDown(member)
       this.#links.drop(name)
       this.#refreshView()
       this.#replication.peerGone(name)
@@ -546,16 +491,11 @@ export class Node {
 
   #discovered(snapshot: DiscoverySnapshot): void {
     if (this.#closed) return
-    this.#snapshot = snapshot
-    if (snapshot.isLoaded) this.#discoveredMs = Math.min(this.#discoveredMs, this.#clock.now())
-    const { name } = this.#options
+    this.#members.discovered(snapshot)
     this.#seed()
-    if (snapshot.isLoaded && this.#options.usesKubernetes) {
-      this.#ringNames.setExpectedMembers((other) => !snapshot.wanted.includes(other))
-      const own = snapshot.candidates.find((candidate) => this.#isOwn(candidate))
-      const wanted = snapshot.wanted.includes(name)
-      if (own !== undefined) this.#handleOwnPod(own.stopping, wanted)
-    }
+    const { name, podUid, usesKubernetes } = this.#options
+    const own = snapshot.candidates.find((candidate) => candidate.name === name && candidate.uid === podUid)
+    if (snapshot.isLoaded && usesKubernetes && own !== undefined) this.#handleOwnPod(own.stopping, snapshot.wanted.includes(name))
     this.#viewSoon()
   }
 
@@ -574,20 +514,14 @@ export class Node {
 
   /** Passes the addresses of expected and registered members to membership. */
   #seed(): void {
-    const others = this.#snapshot.candidates.filter((candidate) => candidate.name !== this.#options.name)
-    const addresses = others.map(({ address }) => address).filter((address) => address !== null)
-    this.#membership.setSeeds([...addresses, ...this.#clusterInfo.manualSeeds])
+    this.#membership.setSeeds([...this.#members.seeds(), ...this.#clusterInfo.manualSeeds])
   }
 
   #podDeleted(name: string, uid: string): void {
     if (this.#closed || uid === '' || uid === this.#options.podUid) return
-    this.#deletedUids.add(uid)
+    this.#members.podDeleted(uid)
     this.#membership.confirmGone(name, uid)
     this.#viewSoon()
-  }
-
-  #isOwn({ name, uid }: Candidate): boolean {
-    return name === this.#options.name && uid === this.#options.podUid
   }
 
   /** Creates one view for all changes of a turn. */
@@ -599,79 +533,17 @@ export class Node {
     if (this.#closed) return
     this.#viewTimer?.cancel()
     this.#viewTimer = null
-    const self = this.#membership.self()
-    const present: Presence[] = [{ name: self.name, generation: self.generation, leaving: this.#leaving }]
-    const confirmedGone: string[] = []
-    const unsupported = new Set<string>()
-    for (const member of this.#membership.members()) {
-      const { name, generation, state, meta } = member
-      if (state === 'alive' || state === 'suspect') {
-        const isSupported = this.#featureLevel.isSupportedBy(member)
-        if (!isSupported) unsupported.add(name)
-        present.push({ name, generation, leaving: meta.leaving || !isSupported })
-      } else if (state === 'left' || this.#deletedUids.has(meta.uid)) {
-        confirmedGone.push(name)
-        this.#ringNames.confirmGone(name)
-      }
-    }
-    const nowMs = this.#clock.now()
-    const names = this.#ringNames.names(nowMs)
-    // A member that serves alone and has met nobody counts the expected members as missing, and is
-    // therefore a minority.
-    const missing = [...this.#ringNames.missing(nowMs), ...(this.#membership.joined ? [] : this.#unknownMembers())]
-    this.#viewedNames = names.join()
-    this.#view = new ClusterView({
-      ringNames: names.filter((name) => !unsupported.has(name)),
-      present,
-      confirmedGone,
-      missing,
-      replicas: this.#options.replicas,
-      zoneOf: (name) => this.#zoneOf(name),
-      placement: this.#featureLevel.level === 0 ? 'scattered' : 'contiguous',
-    })
+    const members = this.#members
+    const refusedWrites = members.refusesWrites
     // Slots must not be taken by the placement of an earlier level.
-    if (this.#featureLevel.update()) {
-      this.#refreshView()
-      return
+    do members.refreshView(this.#leaving, this.#featureLevel)
+    while (this.#featureLevel.update())
+    if (members.refusesWrites !== refusedWrites) {
+      const seen = [...members.view.present()].length
+      if (refusedWrites) this.#parts.logger.info({ seen }, 'majority reachable: accepting writes')
+      else this.#parts.logger.warn({ seen }, 'minority partition: refusing writes')
     }
-    this.#noticeSide()
-    this.#replication.setView(this.#view)
-  }
-
-  /**
-   * The zone of a member. An absent member keeps its last one. Only gossip counts, because members
-   * hear from Kubernetes at different times.
-   */
-  #zoneOf(name: string): string {
-    const member = name === this.#options.name ? this.#membership.self() : this.#membership.member(name)
-    return member?.meta.zone ?? ''
-  }
-
-  #noticeSide(): void {
-    if (this.#options.partition === 'serve' || this.#minority === this.#view.isMinority) return
-    this.#minority = this.#view.isMinority
-    const seen = [...this.#view.present()].length
-    if (this.#minority) this.#parts.logger.warn({ seen }, 'minority partition: refusing writes')
-    else this.#parts.logger.info({ seen }, 'majority reachable: accepting writes')
-  }
-
-  #isGone(name: string, generation: number): boolean {
-    const self = this.#membership.self()
-    if (name === self.name) return generation !== self.generation
-    const member = this.#membership.member(name)
-    if (member === undefined || member.generation < generation) return this.#unknownTooLong(name, generation)
-    return member.generation > generation || member.state === 'dead' || member.state === 'left'
-  }
-
-  #unknownTooLong(name: string, generation: number): boolean {
-    const id = `${name} ${generation}`
-    const since = this.#unknownSinceMs.get(id)
-    if (since === undefined) {
-      if (this.#unknownSinceMs.size >= MAX_UNKNOWN) this.#unknownSinceMs.clear()
-      this.#unknownSinceMs.set(id, this.#clock.now())
-      return false
-    }
-    return this.#clock.now() - since > UNKNOWN_MS
+    this.#replication.setView(members.view)
   }
 
   /**
@@ -681,66 +553,7 @@ export class Node {
   #mayStartFailover(): boolean {
     // A rolling update must stop at this member. It would start a second cache.
     if (!this.#ready && this.#membership.keysDiffer) return false
-    return this.#clockSync.settled && this.#reach.reachesMost && (this.#membership.joined || this.#mayStartAlone())
-  }
-
-  /**
-   * No other member is expected, the expected ones do not run, or they could not be reached for
-   * `startWaitMs`.
-   */
-  #mayStartAlone(): boolean {
-    const { isLoaded, candidates, wanted } = this.#snapshot
-    const { name, startWaitMs } = this.#options
-    if (!isLoaded || this.#membership.keysDiffer) return false
-    if (candidates.every((other) => other.name === name) && wanted.every((other) => other === name)) return true
-    const waitedMs = this.#clock.now() - this.#discoveredMs
-    return waitedMs >= startWaitMs || (waitedMs >= NOT_RUNNING_MS && this.#unknownMembers().length === 0)
-  }
-
-  /** Expected members of which nothing is known. */
-  #unknownMembers(): string[] {
-    const { isLoaded, candidates } = this.#snapshot
-    if (!isLoaded) return ['discovery']
-    return this.#mayRun([...candidates.map((candidate) => this.#nameOf(candidate)), ...this.#ringNames.names(this.#clock.now())])
-  }
-
-  /** Members that may be running on the other side of a partition. */
-  #unreachableMembers(): string[] {
-    const nowMs = this.#clock.now()
-    return this.#mayRun([...this.#ringNames.names(nowMs), ...this.#ringNames.missing(nowMs)])
-  }
-
-  /**
-   * Whether a member may be running that this one has not met, or is expected to return soon. Its
-   * release is unknown then.
-   */
-  #isAnyMissing(): boolean {
-    if (!this.#membership.joined && !this.#mayStartAlone()) return true
-    const isLive = (name: string): boolean => this.#view.generationOf(name) !== undefined
-    return !this.#ringNames.names(this.#clock.now()).every(isLive) || this.#unreachableMembers().length > 0
-  }
-
-  /** Which of these names and the expected ones are not live and not known to be stopped. */
-  #mayRun(others: readonly string[]): string[] {
-    const { candidates, wanted } = this.#snapshot
-    const notRunning = new Set(candidates.filter((candidate) => candidate.isStopped).map(({ name }) => name))
-    // A pod that has not started yet may have entries on its volume that this member lacks.
-    if (this.#isRestored) notRunning.clear()
-    else if (this.#options.usesKubernetes)
-      for (const name of wanted) if (!candidates.some((candidate) => candidate.name === name)) notRunning.add(name)
-    return [...new Set([...wanted, ...others])].filter((name) => {
-      if (notRunning.has(name) || this.#view.generationOf(name) !== undefined) return false
-      const member = this.#membership.member(name)
-      return member === undefined || (member.state !== 'left' && !this.#deletedUids.has(member.meta.uid))
-    })
-  }
-
-  /**
-   * The name of a candidate. If discovery knows only addresses, the member with this address, or
-   * the address itself.
-   */
-  #nameOf({ name, address }: Candidate): string {
-    return name ?? this.#membership.members().find((member) => member.address === address)?.name ?? `${address}`
+    return this.#clockSync.settled && this.#reach.reachesMost && (this.#membership.joined || this.#members.mayStartAlone())
   }
 
   #every(ms: number, fn: () => void): void {

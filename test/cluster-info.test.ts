@@ -28,10 +28,10 @@ function setting(
     advertiseDomain,
     featureLevel: { level: 1 },
     membership,
-    replication: () => ({ replicationInfo: { version: 'v' } }) as unknown as Replication,
+    replication: { replicationInfo: { version: 'v' } } as unknown as Replication,
     leaving: () => false,
     ready: () => true,
-    retire: () => {},
+    decommission: () => {},
     departureOf: () => ({ reason: null, ms: 0 }),
     registeredChanged: () => changes++,
   })

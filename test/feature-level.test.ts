@@ -23,7 +23,7 @@ class Scene {
       warn: (fields, message) => this.log.push(`warn ${message} ${JSON.stringify(fields)}`),
       error: (_fields, message) => this.log.push(`error ${message}`),
     },
-    isAnyMissing: () => this.isAnyMissing,
+    members: { isAnyMissing: () => this.isAnyMissing },
   })
 
   knows(name: string, featureLevel: number, maxFeatureLevel: number, state: MemberState = 'alive'): Member {

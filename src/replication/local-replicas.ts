@@ -426,7 +426,7 @@ export class LocalReplicas implements ReceiverEvents {
    * once a second, and when a member returns that was declared dead.
    */
   markSilentOutOfSync(nowMs: number): void {
-    const { isGone, table } = this.#context
+    const { members, table } = this.#context
     // Some requests or their answers may have been lost.
     for (const [name, { session, slot, atMs }] of this.#requested) {
       if (nowMs - atMs < CALL_TIMEOUT_MS) continue
@@ -437,7 +437,7 @@ export class LocalReplicas implements ReceiverEvents {
     for (const slot of table.inSyncSet()) {
       if (table.isPrimary(slot) || table.role(slot) === MIGRATING) continue
       const term = table.term(slot) as Term
-      if (nowMs - this.#streams.lastHeardMs(slot) <= PRIMARY_SILENCE_MS || isGone(term.name, term.generation)) continue
+      if (nowMs - this.#streams.lastHeardMs(slot) <= PRIMARY_SILENCE_MS || members.isGone(term.name, term.generation)) continue
       table.markSilent(slot)
       changed = true
     }

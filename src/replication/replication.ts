@@ -100,7 +100,7 @@ export class Replication {
 
   constructor(options: ReplicationOptions) {
     this.#table = new SlotTable({
-      isGone: options.isGone,
+      isGone: (name, generation) => options.members.isGone(name, generation),
       routesChanged: () => {
         this.#ownersChanged = true
         this.#routesSoon()
@@ -124,7 +124,7 @@ export class Replication {
       checkpoints: new Checkpoints(options, this.#table),
       changes: this.#changes,
       view: () => this.#view,
-      leaving: () => this.#leaving || !options.reachesMost(),
+      leaving: () => this.#leaving || !options.reach.reachesMost,
       isFenced: () => this.#fence.isFenced,
       routesChangedSoon: () => this.#routesSoon(),
     }
@@ -231,7 +231,7 @@ export class Replication {
   }
 
   get refusesWrites(): boolean {
-    return this.#context.refusesWrites()
+    return this.#context.members.refusesWrites
   }
 
   /** See `SlotOwnership.writesMayWait`. */
@@ -246,14 +246,14 @@ export class Replication {
 
   /** Members that cannot be reached but may still serve their slots. */
   unreachableMembers(): readonly string[] {
-    return this.#context.unreachableMembers()
+    return this.#context.members.unreachable()
   }
 
   route(slot: number): Route {
     const term = this.#table.term(slot)
     if (term === null) return null
     const self = this.#context.self()
-    if (term.name !== self.name) return this.#context.isGone(term.name, term.generation) ? null : term.name
+    if (term.name !== self.name) return this.#context.members.isGone(term.name, term.generation) ? null : term.name
     return this.executes(slot) ? 'here' : null
   }
 

@@ -13,7 +13,7 @@ import { SlotSet } from '../../src/lib/slot-set.ts'
 import type { Term } from '../../src/placement/index.ts'
 import { ChangeStream } from '../../src/replication/core/change-stream.ts'
 import { Checkpoints } from '../../src/replication/core/checkpoints.ts'
-import type { Context } from '../../src/replication/core/context.ts'
+import type { Context, Members } from '../../src/replication/core/context.ts'
 import type { PeerCalls, PeerIdentity, PeerLink } from '../../src/replication/core/peers.ts'
 import { type PurgeWatermarksBySlot, WatermarkTable } from '../../src/replication/core/watermark-table.ts'
 import type { DigestCheck, ReplicaStatus } from '../../src/replication/stream/frames.ts'
@@ -41,10 +41,15 @@ export function newStore(maxMemoryBytes: number = 512 * 1024 * 1024): Store {
   return createStore({ maxMemoryBytes, evictionPolicy: 'allkeys-lru', tombstoneMs: 900_000 }, new SeededRandom(1))
 }
 
-/**
- * What a part of replication is told of its member: nobody is gone, no mark is known, and what is
- * beaten is counted nowhere. `given` says what is so, or otherwise.
- */
+export const ALL_LIVE: Members = {
+  isGone: () => false,
+  unknown: () => [],
+  unreachable: () => [],
+  isAnyAbsent: () => false,
+  refusesWrites: false,
+}
+
+/** The context of a member in a healthy cluster. `given` replaces parts of it. */
 export function contextOf(given: Pick<Context, 'self' | 'clock' | 'calls' | 'table' | 'view'> & Partial<Context>): Context {
   const context = {
     changes: new ChangeStream({ ...given, changesUntilMs: () => Number.NEGATIVE_INFINITY, acknowledge: () => {} }),
@@ -53,16 +58,12 @@ export function contextOf(given: Pick<Context, 'self' | 'clock' | 'calls' | 'tab
     store: newStore(),
     relayedCalls: given.calls,
     watermarks: new WatermarkTable(),
-    isGone: () => false,
+    members: ALL_LIVE,
     leaving: () => false,
     isFenced: () => false,
     mayStartFailover: () => true,
     startWaitMs: 30_000,
-    reachesMost: () => true,
-    unknownMembers: () => [],
-    unreachableMembers: () => [],
-    isAnyAbsent: () => false,
-    refusesWrites: () => false,
+    reach: { reachesMost: true },
     routesChanged: () => {},
     routesChangedSoon: () => {},
     tablePublished: () => {},

@@ -30,7 +30,7 @@ interface CheckpointOptions {
   readonly clock: Clock
   readonly hybrid: HybridClock
   readonly store: SlotStore
-  readonly isAnyAbsent: () => boolean
+  readonly members: { isAnyAbsent(): boolean }
 }
 
 export class Checkpoints {
@@ -118,11 +118,11 @@ export class Checkpoints {
 
   /** Runs once a second. O(slots). */
   review(nowMs: number, view: ClusterView, streams: { position(slot: number): Stamp }): void {
-    const { hybrid, isAnyAbsent, store } = this.#options
+    const { hybrid, members, store } = this.#options
     const table = this.#table
     if (store.log === null) return
-    if (isAnyAbsent()) this.#holdUntilMs = nowMs + HOLD_CHECKPOINT_MS
-    if (table.restored.size > 0 || (this.#held.size > 0 && isAnyAbsent())) this.#mergeUntilMs = nowMs + RESTORED_MERGE_MS
+    if (members.isAnyAbsent()) this.#holdUntilMs = nowMs + HOLD_CHECKPOINT_MS
+    if (table.restored.size > 0 || (this.#held.size > 0 && members.isAnyAbsent())) this.#mergeUntilMs = nowMs + RESTORED_MERGE_MS
     if (view.quorum() !== 'most') {
       for (let slot = 0; slot < SLOT_COUNT; slot++)
         if (table.wasInSync(slot) && !this.#held.has(slot)) this.#held.set(slot, this.#msOf(slot))

@@ -11,6 +11,20 @@ import type { SlotStore } from './slot-store.ts'
 import type { SlotTable } from './slot-table.ts'
 import type { WatermarkTable } from './watermark-table.ts'
 
+/** What replication needs to know about other members. `ClusterMembers` implements it. */
+export interface Members {
+  /** Whether this process of a member has ended. False for an unknown process. */
+  isGone(name: string, generation: number): boolean
+  /** Expected members whose state is unknown: not alive, not gone, and not known to be stopped. */
+  unknown(): readonly string[]
+  /** Members that may be running on the other side of a partition. */
+  unreachable(): readonly string[]
+  /** Whether an expected member is not live, even if it is known to be stopped. */
+  isAnyAbsent(): boolean
+  /** This member is in a minority partition and configured to reject writes there. */
+  readonly refusesWrites: boolean
+}
+
 export interface ReplicationOptions {
   readonly self: () => PeerIdentity
   readonly clock: Clock
@@ -20,8 +34,7 @@ export interface ReplicationOptions {
   readonly calls: PeerCalls
   /** Calls that use a third member if the direct connection is broken. */
   readonly relayedCalls: Pick<PeerCalls, 'call'>
-  /** Whether this process of a member has ended. False for an unknown process. */
-  readonly isGone: (name: string, generation: number) => boolean
+  readonly members: Members
   /**
    * Whether a failover may start. Not before the first exchange with another member, unless this
    * member is the only expected one.
@@ -29,16 +42,8 @@ export interface ReplicationOptions {
   readonly mayStartFailover: () => boolean
   /** How long a slot that never had an owner waits for expected members, in ms. */
   readonly startWaitMs: number
-  /** False if this member cannot stream to most live members. */
-  readonly reachesMost: () => boolean
-  /** Expected members whose state is unknown: not alive, not gone, and not known to be stopped. */
-  readonly unknownMembers: () => readonly string[]
-  /** Expected members that may be running but cannot be reached. */
-  readonly unreachableMembers: () => readonly string[]
-  /** Whether an expected member is not live, even if it is known to be stopped. */
-  readonly isAnyAbsent: () => boolean
-  /** This member is in a minority partition and configured to reject writes there. */
-  readonly refusesWrites: () => boolean
+  /** Whether this member can stream to most live members. */
+  readonly reach: { readonly reachesMost: boolean }
   /** Routes may have changed, so waiting requests are tried again. Called once for many changes. */
   readonly routesChanged: () => void
   /** The primary has removed an entry, and so has this replica. The entry may be a tombstone. */

@@ -171,10 +171,10 @@ export class Failover {
 
   #findUnowned(nowMs: number): void {
     this.#dirty = false
-    const { table, isGone, self } = this.#context
+    const { table, members, self } = this.#context
     const me = self()
     const unowned = table.unowned.copy()
-    for (const { name, generation, slots } of table.owners()) if (isGone(name, generation)) unowned.addAll(slots)
+    for (const { name, generation, slots } of table.owners()) if (members.isGone(name, generation)) unowned.addAll(slots)
     const without = new SlotSet()
     const unownedSlots = new SlotSet()
     for (const slot of unowned) {
@@ -255,7 +255,7 @@ export class Failover {
     }
     this.#findUnowned(nowMs)
     const quorum = present.quorum()
-    const unknownMembers = this.#context.unknownMembers()
+    const unknownMembers = this.#context.members.unknown()
     // Other members take this one for the owner of the slot and would never take it over, even with
     // a better copy. This member therefore takes it and fetches their entries.
     const quorumSlots = new SlotSet()
@@ -358,7 +358,7 @@ export class Failover {
   }
 
   #take(slots: SlotSet, lost: SlotSet, hasQuorum: boolean): void {
-    const { table, hybrid, isGone, self, logger } = this.#context
+    const { table, hybrid, members, self, logger } = this.#context
     let floor: Stamp = ZERO_STAMP
     const taken = new SlotSet()
     const lostOfThese = new SlotSet()
@@ -366,7 +366,7 @@ export class Failover {
       if (table.role(slot) !== CANDIDATE) continue
       const known = table.term(slot)
       // The old owner returned while the entries were fetched.
-      if (known !== null && !this.#isOurs(known) && !isGone(known.name, known.generation)) {
+      if (known !== null && !this.#isOurs(known) && !members.isGone(known.name, known.generation)) {
         table.cancelFailover(slot)
         // Nothing has kept the copy up to date meanwhile.
         table.markOutOfSync(slot)

@@ -64,11 +64,11 @@ export class CopyMerge {
 
   /** Runs once a second. O(slots). */
   review(): void {
-    const { isGone, self, table } = this.#context
+    const { members, self, table } = this.#context
     const { streams, watermarks } = this.#parts
     const due = new SlotSet()
     for (const owner of table.owners()) {
-      if (owner.name === self().name || isGone(owner.name, owner.generation)) continue
+      if (owner.name === self().name || members.isGone(owner.name, owner.generation)) continue
       const merged = new SlotSet()
       const unassigned = new SlotSet()
       for (const slot of owner.slots.copy().removeAll(table.activeSlots)) {

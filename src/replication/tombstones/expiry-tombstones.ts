@@ -40,7 +40,7 @@ export class ExpiryTombstones {
    * deleted either.
    */
   review(nowMs: number): void {
-    const whole = this.#context.view().allPresent && this.#replicas.allHeardFrom(nowMs) && this.#context.unknownMembers().length === 0
+    const whole = this.#context.view().allPresent && this.#replicas.allHeardFrom(nowMs) && this.#context.members.unknown().length === 0
     if (!whole) this.#wholeSinceMs = -1
     else if (this.#wholeSinceMs < 0) this.#wholeSinceMs = nowMs
   }

@@ -25,7 +25,7 @@ import { Replicas } from '../../../src/replication/replicas/replicas.ts'
 import { SlotStreams } from '../../../src/replication/stream/slot-streams.ts'
 import { FailoverFetch } from '../../../src/replication/sync/failover-fetch.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
-import { contextOf, entry, FakeNetwork, peer, term } from '../fakes.ts'
+import { ALL_LIVE, contextOf, entry, FakeNetwork, peer, term } from '../fakes.ts'
 
 const test = suite('claims')
 
@@ -80,7 +80,7 @@ class Scene {
       calls,
       table: this.table,
       view: () => this.view,
-      isGone: (name) => name === 'holder' && this.holderIsGone,
+      members: { ...ALL_LIVE, isGone: (name) => name === 'holder' && this.holderIsGone },
     })
     const replicas = new Replicas(context)
     third.handle(KIND_FETCH_KEY, (_from, _body, respond) => {

@@ -21,8 +21,8 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'replication/ownership/failover.ts',
-        find: 'if (isGone(name, generation)) unowned',
-        replace: 'if (isGone(name, generation) || this.#context.view().isLeaving(name)) unowned',
+        find: 'if (members.isGone(name, generation)) unowned',
+        replace: 'if (members.isGone(name, generation) || this.#context.view().isLeaving(name)) unowned',
       },
       {
         file: 'replication/ownership/failover.ts',
@@ -31,9 +31,9 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
       },
       {
         file: 'replication/ownership/failover.ts',
-        find: 'if (known !== null && !this.#isOurs(known) && !isGone(known.name, known.generation)) {',
+        find: 'if (known !== null && !this.#isOurs(known) && !members.isGone(known.name, known.generation)) {',
         replace:
-          'if (known !== null && !this.#isOurs(known) && !this.#context.view().isLeaving(known.name) && !isGone(known.name, known.generation)) {',
+          'if (known !== null && !this.#isOurs(known) && !this.#context.view().isLeaving(known.name) && !members.isGone(known.name, known.generation)) {',
       },
     ],
     seed: 28,
@@ -79,7 +79,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         find: 'unowned && unknownMembers.length > 0 && waitedMs < this.#context.startWaitMs',
         replace: 'false',
       },
-      { file: 'node.ts', find: '&& (this.#membership.joined || this.#mayStartAlone())', replace: '' },
+      { file: 'node.ts', find: '&& (this.#membership.joined || this.#members.mayStartAlone())', replace: '' },
     ],
     seed: 22,
   },
