@@ -46,7 +46,7 @@ export interface LocalReplicaParts {
 
 /** A request for a whole entry. */
 interface EntryRequest {
-  readonly session: ReplicationReceiver
+  readonly receiver: ReplicationReceiver
   readonly slot: number
   readonly atMs: number
 }
@@ -77,15 +77,15 @@ export class LocalReplicas implements ReceiverEvents {
 
   /** A connection over which another member streams its slots. */
   accepted(link: PeerLink): PeerLinkEvents {
-    let session = this.#receivers.get(link.peer.name)
-    if (session === undefined || session.peer.generation < link.peer.generation) {
-      session = new ReplicationReceiver(link.peer, this.#context.clock, this)
-      this.#receivers.set(link.peer.name, session)
-    } else if (session.peer.generation > link.peer.generation) {
+    let receiver = this.#receivers.get(link.peer.name)
+    if (receiver === undefined || receiver.peer.generation < link.peer.generation) {
+      receiver = new ReplicationReceiver(link.peer, this.#context.clock, this)
+      this.#receivers.set(link.peer.name, receiver)
+    } else if (receiver.peer.generation > link.peer.generation) {
       link.close()
       return { message: () => {}, closed: () => {} }
     }
-    const current = session
+    const current = receiver
     current.opened(link)
     return closeOnMalformed(link, this.#context.logger, {
       message: (message) => current.received(message),
@@ -99,12 +99,12 @@ export class LocalReplicas implements ReceiverEvents {
     this.#context.store.lookUpBatch(run)
   }
 
-  entry(session: ReplicationReceiver, entry: Entry, run: RequestBatch, i: number): number {
+  entry(receiver: ReplicationReceiver, entry: Entry, run: RequestBatch, i: number): number {
     const slot = run.slot[i] as number
     const { hybrid, store, table, watermarks } = this.#context
     // A late entry of a former primary. It may have been deleted since. If not, the former primary
     // sends it again after it has received the purge watermark.
-    if (this.#streams.last(slot) !== session && watermarks.mayBeDeleted(entry, slot)) return -1
+    if (this.#streams.last(slot) !== receiver && watermarks.mayBeDeleted(entry, slot)) return -1
     store.handleAt(run, i, hybrid.physicalMs(), this.#place)
     const outcome = this.apply(entry, slot, this.#place)
     this.#answered(entry)
@@ -112,18 +112,18 @@ export class LocalReplicas implements ReceiverEvents {
     return outcome === 'full' || (outcome === 'stale' && table.isPrimary(slot)) ? slot : -1
   }
 
-  delta(session: ReplicationReceiver, entry: Entry, delta: Delta): number {
+  delta(receiver: ReplicationReceiver, entry: Entry, delta: Delta): number {
     const { key, keyStart, keyEnd } = entry
     const slot = slotOf(key, keyStart, keyEnd)
     const { store, table, watermarks } = this.#context
-    if (this.#streams.last(slot) !== session && watermarks.mayBeDeleted(entry, slot)) return -1
+    if (this.#streams.last(slot) !== receiver && watermarks.mayBeDeleted(entry, slot)) return -1
     const found = this.#found
     const isKnown = store.peek(key, keyStart, keyEnd, found, slot, this.#place)
     if (isKnown && compareVersions(found, entry) >= 0) return table.isPrimary(slot) ? slot : -1
     const { collection } = this.#commands
     if (!isKnown || compareVersions(found, delta) !== 0 || !this.#commands.follow(delta, found)) {
       // The copy was evicted, or comes from another primary.
-      this.#requestEntry(session, key.subarray(keyStart, keyEnd), slot)
+      this.#requestEntry(receiver, key.subarray(keyStart, keyEnd), slot)
       return -1
     }
     entry.kind = collection.kind
@@ -133,11 +133,11 @@ export class LocalReplicas implements ReceiverEvents {
     return this.apply(entry, slot, this.#place, delta) === 'full' ? slot : -1
   }
 
-  #requestEntry(session: ReplicationReceiver, key: Buffer, slot: number): void {
+  #requestEntry(receiver: ReplicationReceiver, key: Buffer, slot: number): void {
     const name = key.toString('latin1')
     if (this.#requested.has(name)) return
-    this.#requested.set(name, { session, slot, atMs: this.#context.clock.now() })
-    this.#context.calls.tell(session.peer.name, KIND_RESEND_ENTRY, key)
+    this.#requested.set(name, { receiver, slot, atMs: this.#context.clock.now() })
+    this.#context.calls.tell(receiver.peer.name, KIND_RESEND_ENTRY, key)
   }
 
   #answered({ key, keyStart, keyEnd }: Entry): void {
@@ -175,14 +175,14 @@ export class LocalReplicas implements ReceiverEvents {
     this.#context.checkpoints.hold(held)
   }
 
-  unfollow(session: ReplicationReceiver, slots: SlotSet): void {
+  unfollow(receiver: ReplicationReceiver, slots: SlotSet): void {
     const { table } = this.#context
-    session.streamedSlots.removeAll(slots)
+    receiver.streamedSlots.removeAll(slots)
     table.batch(() => {
       for (const slot of slots) {
         // All replicas are in sync, so any later owner has these entries too.
         if (!table.needsMerge(slot)) table.markMerged(slot, 'any')
-        if (this.#streams.last(slot) === session) this.#uncover(slot)
+        if (this.#streams.last(slot) === receiver) this.#uncover(slot)
       }
     })
   }
@@ -197,15 +197,15 @@ export class LocalReplicas implements ReceiverEvents {
 
   /** See `ReplicationReceiver.changesUntilMs`. */
   changesUntilMs(owner: PeerIdentity): number {
-    const session = this.#receivers.get(owner.name)
-    return session?.peer.generation === owner.generation ? session.changesUntilMs : Number.NEGATIVE_INFINITY
+    const receiver = this.#receivers.get(owner.name)
+    return receiver?.peer.generation === owner.generation ? receiver.changesUntilMs : Number.NEGATIVE_INFINITY
   }
 
-  gap(session: ReplicationReceiver): void {
+  gap(receiver: ReplicationReceiver): void {
     this.#context.changes.reset()
-    session.streamedSlots.clear()
-    for (let slot = 0; slot < SLOT_COUNT; slot++) if (this.#streams.last(slot) === session) this.#uncover(slot)
-    session.statusChanged()
+    receiver.streamedSlots.clear()
+    for (let slot = 0; slot < SLOT_COUNT; slot++) if (this.#streams.last(slot) === receiver) this.#uncover(slot)
+    receiver.statusChanged()
   }
 
   /**
@@ -249,56 +249,56 @@ export class LocalReplicas implements ReceiverEvents {
     this.#evictedMs = this.#context.clock.turn()
   }
 
-  follow(session: ReplicationReceiver, term: Term, slots: SlotSet, fresh: boolean): void {
+  follow(receiver: ReplicationReceiver, term: Term, slots: SlotSet, fresh: boolean): void {
     const { calls, table } = this.#context
     const others = new SlotSet()
-    session.streamedSlots.addAll(slots)
+    receiver.streamedSlots.addAll(slots)
     table.batch(() => {
       for (const slot of slots) {
-        const wasCovered = this.#streams.covers(slot, session, term)
-        if (!this.#cover(session, term, slot)) {
-          if (table.term(slot)?.name !== session.peer.name) others.add(slot)
+        const wasCovered = this.#streams.covers(slot, receiver, term)
+        if (!this.#cover(receiver, term, slot)) {
+          if (table.term(slot)?.name !== receiver.peer.name) others.add(slot)
           // A copy that is in sync through a transfer has missed the writes before this stream
           // began.
         } else if (!fresh && !wasCovered && table.role(slot) === NONE) table.markOutOfSync(slot)
       }
     })
-    if (others.size > 0) calls.tell(session.peer.name, KIND_TERMS, encodeTerms(new ByteWriter(256), table.byTerm(others)).toBuffer())
-    session.statusChanged()
+    if (others.size > 0) calls.tell(receiver.peer.name, KIND_TERMS, encodeTerms(new ByteWriter(256), table.byTerm(others)).toBuffer())
+    receiver.statusChanged()
   }
 
   /**
    * The stream covers the slot under `term` from now on. Returns false if another term is higher.
    */
-  #cover(session: ReplicationReceiver, term: Term, slot: number): boolean {
+  #cover(receiver: ReplicationReceiver, term: Term, slot: number): boolean {
     const { store, table } = this.#context
     table.adopt(slot, term)
     if (!sameTerm(table.term(slot), term)) return false
-    if (!table.needsMerge(slot) || store.slotEntries(slot) === 0) table.markMerged(slot, session.peer)
+    if (!table.needsMerge(slot) || store.slotEntries(slot) === 0) table.markMerged(slot, receiver.peer)
     else {
-      this.#parts.watermarks.onDeposed(slot, session.peer)
+      this.#parts.watermarks.onDeposed(slot, receiver.peer)
       table.markMerged(slot, 'none')
     }
-    this.#streams.cover(slot, session, term)
+    this.#streams.cover(slot, receiver, term)
     table.copyReceived(slot)
     return true
   }
 
   /** Compares copies with their primary, at the same position of its stream. */
-  check(session: ReplicationReceiver, term: Term, checks: readonly DigestCheck[]): void {
+  check(receiver: ReplicationReceiver, term: Term, checks: readonly DigestCheck[]): void {
     const { table } = this.#context
     let isAwaited = false
     for (const check of checks) {
       const { slot } = check
       // The comparison replaces a follow frame that was ignored while the sender was thought to be
       // dead.
-      if (!this.#streams.covers(slot, session, term) && !this.#cover(session, term, slot)) continue
+      if (!this.#streams.covers(slot, receiver, term) && !this.#cover(receiver, term, slot)) continue
       const wasInSync = table.isInSync(slot)
       isAwaited ||= !wasInSync
       if (this.#isEqual(check)) {
         this.#streams.refused.delete(slot)
         table.markInSync(slot, term)
-        table.markMerged(slot, session.peer)
+        table.markMerged(slot, receiver.peer)
       } else if (!wasInSync || !this.#mayDiffer(slot)) {
         if (wasInSync) this.differedTotal++
         this.#streams.refused.delete(slot)
@@ -307,7 +307,7 @@ export class LocalReplicas implements ReceiverEvents {
         if (!table.restored.has(slot)) this.#parts.watermarks.discardBelowWatermark(slot)
       }
     }
-    if (isAwaited) session.statusChanged()
+    if (isAwaited) receiver.statusChanged()
   }
 
   /**
@@ -322,17 +322,17 @@ export class LocalReplicas implements ReceiverEvents {
   }
 
   /** Snapshots were applied. */
-  complete(session: ReplicationReceiver, term: Term, checks: readonly DigestCheck[]): void {
+  complete(receiver: ReplicationReceiver, term: Term, checks: readonly DigestCheck[]): void {
     const { table } = this.#context
     for (const check of checks) {
       const { slot } = check
       // If an entry did not fit, the copy is not in sync. The primary tries again later.
-      if (!this.#streams.covers(slot, session, term) || this.#streams.refused.has(slot)) continue
-      if (this.#isEqual(check)) table.markMerged(slot, session.peer)
+      if (!this.#streams.covers(slot, receiver, term) || this.#streams.refused.has(slot)) continue
+      if (this.#isEqual(check)) table.markMerged(slot, receiver.peer)
       else if (!this.#mayDiffer(slot)) this.#streams.withRemovedEntries.add(slot)
       table.markInSync(slot, term)
     }
-    session.statusChanged()
+    receiver.statusChanged()
   }
 
   #isEqual({ slot, high, low }: DigestCheck): boolean {
@@ -351,19 +351,19 @@ export class LocalReplicas implements ReceiverEvents {
    * the target still accepts it. The target first waits for the entries of these slots that it has
    * requested: as primary without them, it would take them for removed.
    */
-  transfer(session: ReplicationReceiver, number: number, term: Term, slots: SlotSet): void {
+  transfer(receiver: ReplicationReceiver, number: number, term: Term, slots: SlotSet): void {
     const { clock, self } = this.#context
     const nowMs = clock.now()
     const isTarget = sameProcess(term, self())
     if (isTarget && this.#parts.transfer.isAwaited(number, nowMs) && this.awaited?.retainAll(slots).size) {
-      clock.after(ENTRY_CHECK_MS, () => this.transfer(session, number, term, slots))
+      clock.after(ENTRY_CHECK_MS, () => this.transfer(receiver, number, term, slots))
       return
     }
-    const taken = isTarget ? this.#parts.transfer.acceptTransfer(session.peer, number, nowMs) : null
+    const taken = isTarget ? this.#parts.transfer.acceptTransfer(receiver.peer, number, nowMs) : null
     this.#context.hybrid.observe(term)
-    this.#context.table.batch(() => this.#followTransfer(session, term, slots, taken))
+    this.#context.table.batch(() => this.#followTransfer(receiver, term, slots, taken))
     if (taken !== null && taken.size > 0) {
-      this.#context.logger.info({ from: session.peer.name, slots: taken.size }, 'became primary of slots')
+      this.#context.logger.info({ from: receiver.peer.name, slots: taken.size }, 'became primary of slots')
       this.#parts.replicas.ownershipTaken(term, taken)
     }
     this.statusChanged()
@@ -372,17 +372,17 @@ export class LocalReplicas implements ReceiverEvents {
   /**
    * Follows a transfer to `term`. `taken` is the set of slots that this member takes over, or null.
    */
-  #followTransfer(session: ReplicationReceiver, term: Term, slots: SlotSet, taken: SlotSet | null): void {
+  #followTransfer(receiver: ReplicationReceiver, term: Term, slots: SlotSet, taken: SlotSet | null): void {
     const { clock, self, table } = this.#context
-    for (const slot of slots.copy().retainAll(session.streamedSlots)) {
-      table.copyTransferred(slot, session.peer, term)
-      if (this.#streams.last(slot) !== session) continue
+    for (const slot of slots.copy().retainAll(receiver.streamedSlots)) {
+      table.copyTransferred(slot, receiver.peer, term)
+      if (this.#streams.last(slot) !== receiver) continue
       const wasInSync = sameTerm(table.inSyncTerm(slot), this.#streams.lastTerm(slot))
       table.adopt(slot, term)
       if (!sameTerm(table.term(slot), term)) continue
       // The old stream still covers the slot until the new owner streams it, because the transfer
       // may be reverted in the same stream.
-      this.#streams.cover(slot, session, term)
+      this.#streams.cover(slot, receiver, term)
       if (!wasInSync) continue
       if (taken === null) {
         table.markInSync(slot, term)
@@ -395,15 +395,15 @@ export class LocalReplicas implements ReceiverEvents {
     }
   }
 
-  statusFor(session: ReplicationReceiver): ReplicaStatus {
+  statusFor(receiver: ReplicationReceiver): ReplicaStatus {
     const { table } = this.#context
-    const { name, generation } = session.peer
+    const { name, generation } = receiver.peer
     const theirs = table.ownedBy(name, generation)
     const otherPrimary = new SlotSet()
     // Entries for slots that this member owns belong to their owner.
-    for (const slot of session.streamedSlots.copy().removeAll(theirs).removeAll(table.activeSlots)) {
+    for (const slot of receiver.streamedSlots.copy().removeAll(theirs).removeAll(table.activeSlots)) {
       const term = table.term(slot)
-      if (term !== null && !this.#streams.covers(slot, session, term)) otherPrimary.add(slot)
+      if (term !== null && !this.#streams.covers(slot, receiver, term)) otherPrimary.add(slot)
     }
     return { complete: table.inSyncSet().retainAll(theirs), otherPrimary }
   }
@@ -418,7 +418,7 @@ export class LocalReplicas implements ReceiverEvents {
    * acknowledgement.
    */
   statusChanged(): void {
-    for (const session of this.#receivers.values()) session.statusChanged()
+    for (const receiver of this.#receivers.values()) receiver.statusChanged()
   }
 
   /**
@@ -428,10 +428,10 @@ export class LocalReplicas implements ReceiverEvents {
   markSilentOutOfSync(nowMs: number): void {
     const { members, table } = this.#context
     // Some requests or their answers may have been lost.
-    for (const [name, { session, slot, atMs }] of this.#requested) {
+    for (const [name, { receiver, slot, atMs }] of this.#requested) {
       if (nowMs - atMs < CALL_TIMEOUT_MS) continue
       this.#requested.delete(name)
-      session.refuse(slot)
+      receiver.refuse(slot)
     }
     let changed = false
     for (const slot of table.inSyncSet()) {

@@ -11,7 +11,7 @@ export interface ReplicaCopy {
 }
 
 /** A member's two possible entries in a list of copies. */
-interface Surveyed {
+interface MemberCopies {
   readonly isComplete: (slot: number, own: boolean) => boolean
   readonly complete: ReplicaCopy
   readonly partial: ReplicaCopy
@@ -53,7 +53,7 @@ export class ReplicationInfo {
     const { table } = this.#context
     const view = this.#context.view()
     const self = this.#context.self().name
-    const members = new Map([...view.present()].map(({ name, generation }) => [name, this.#surveyed(name, generation)]))
+    const members = new Map([...view.present()].map(({ name, generation }) => [name, this.#copiesOf(name, generation)]))
     return (slot) => {
       const own = table.isPrimary(slot)
       const owner = own ? self : table.term(slot)?.name
@@ -84,7 +84,7 @@ export class ReplicationInfo {
     }))
   }
 
-  #surveyed(name: string, generation: number): Surveyed {
+  #copiesOf(name: string, generation: number): MemberCopies {
     const { self, table } = this.#context
     const sender = this.#replicas.sender({ name, generation })
     const published = this.#routingTables.of(name, generation)?.complete

@@ -93,7 +93,7 @@ export class Replication {
   #lastBeatMs = 0
   #lastReviewMs = 0
   #lastOfferScanMs = 0
-  #mostSinceMs = -1
+  #majoritySinceMs = -1
   #writesMayWaitUntilMs = 0
   #deposed = new Map<Term, SlotSet>()
   #deposedTotal = 0
@@ -161,7 +161,7 @@ export class Replication {
     calls.handle(KIND_MAY_DELETE_COPY, (_from, body, respond) => {
       const offered = decodeSlotSet(body)
       const held = this.#context.checkpoints.heldOf(offered)
-      this.#chooseDroppable(offered, (slots) => respond?.(encodeDeletable(slots, held)))
+      this.#chooseDeletable(offered, (slots) => respond?.(encodeDeletable(slots, held)))
     })
   }
 
@@ -458,7 +458,7 @@ export class Replication {
       this.#copyMerge.review()
       this.#watermarks.review()
       if (!this.#fence.isFenced) this.#context.checkpoints.review(nowMs, this.#view, this.#streams)
-      this.#strengthen(nowMs)
+      this.#replaceMinorityTerms(nowMs)
     }
     this.#failover.tick(nowMs)
     this.#replicas.tick(nowMs)
@@ -501,7 +501,7 @@ export class Replication {
     return {
       primarySlots: this.#table.primaries,
       migratingSlots: this.#table.migrating,
-      inSyncSlots: this.#table.completeSlots,
+      inSyncSlots: this.#table.inSyncSlots,
       unownedSlots: this.#failover.unownedSlots,
       backlogBytes,
       /** Time since the slowest replica with a backlog acknowledged anything. */
@@ -558,15 +558,15 @@ export class Replication {
   // Changes of ownership.
 
   /** Selects the slots whose replicas are in sync and have acknowledged all writes. */
-  #chooseDroppable(slots: SlotSet, done: (droppable: SlotSet) => void): void {
+  #chooseDeletable(slots: SlotSet, done: (deletable: SlotSet) => void): void {
     const nowMs = this.#context.clock.now()
-    const droppable = new SlotSet()
+    const deletable = new SlotSet()
     for (const slot of slots) {
-      if (this.#context.table.isPrimary(slot) && this.#replicas.inSyncForMs(slot, nowMs) >= DELETE_COPY_AFTER_MS) droppable.add(slot)
+      if (this.#context.table.isPrimary(slot) && this.#replicas.inSyncForMs(slot, nowMs) >= DELETE_COPY_AFTER_MS) deletable.add(slot)
     }
     const wanted = this.#view.copyCount - 1
-    this.#ackWaiters.countInSync(droppable, wanted, IN_SYNC_BEFORE_DELETE_MS, (replicas) =>
-      done(replicas >= wanted ? droppable : new SlotSet()),
+    this.#ackWaiters.countInSync(deletable, wanted, IN_SYNC_BEFORE_DELETE_MS, (replicas) =>
+      done(replicas >= wanted ? deletable : new SlotSet()),
     )
   }
 
@@ -594,13 +594,13 @@ export class Replication {
     }
   }
 
-  #strengthen(nowMs: number): void {
+  #replaceMinorityTerms(nowMs: number): void {
     if (this.#view.quorum() !== 'most') {
-      this.#mostSinceMs = -1
+      this.#majoritySinceMs = -1
       return
     }
-    if (this.#mostSinceMs < 0) this.#mostSinceMs = nowMs
-    if (nowMs - this.#mostSinceMs < QUORUM_TERM_AFTER_MS) return
+    if (this.#majoritySinceMs < 0) this.#majoritySinceMs = nowMs
+    if (nowMs - this.#majoritySinceMs < QUORUM_TERM_AFTER_MS) return
     const minority = new SlotSet()
     for (const [term, slots] of this.#table.primariesByTerm()) if (!term.hasQuorum) minority.addAll(slots)
     if (minority.size > 0) this.#transfer.takeNewTerm(minority, true)

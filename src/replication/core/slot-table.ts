@@ -3,7 +3,7 @@
  *
  * For each slot, the table has the highest known term, the role of this member, and the term under
  * which its copy is in sync. The copy is in sync if both terms are equal. A higher term that did
- * not arrive through the replication stream therefore makes the copy incomplete.
+ * not arrive through the replication stream therefore ends that.
  *
  * Only a `PRIMARY` executes requests. A `MIGRATING` slot was transferred and waits for its new
  * owner. For a `CANDIDATE`, a failover is in progress.
@@ -49,7 +49,7 @@ export interface SlotOwner {
 }
 
 /** Collects the events of a change of many slots. */
-interface Together {
+interface PendingEvents {
   routes: boolean
   publication: boolean
   primaries: boolean
@@ -65,7 +65,7 @@ export class SlotTable {
   readonly #events: SlotTableEvents
   readonly #terms: (Term | null)[] = new Array(SLOT_COUNT).fill(null)
   readonly #inSyncTerm: (Term | null)[] = new Array(SLOT_COUNT).fill(null)
-  readonly #doubtedUnder: (Term | null)[] = new Array(SLOT_COUNT).fill(null)
+  readonly #silentTerm: (Term | null)[] = new Array(SLOT_COUNT).fill(null)
   readonly #mergedInto: MergedInto[] = new Array(SLOT_COUNT).fill('any')
   readonly #roles = new Uint8Array(SLOT_COUNT)
   readonly #hasCopy = new Uint8Array(SLOT_COUNT)
@@ -73,7 +73,7 @@ export class SlotTable {
   #owners: SlotOwner[] = []
   /** Slots without a known term. Must not be modified. */
   readonly unowned = SlotSet.all()
-  readonly #complete = new SlotSet()
+  readonly #inSync = new SlotSet()
   readonly #primaries = new SlotSet()
   /** Number of slots that were transferred and whose new owner has not confirmed yet. */
   migrating = 0
@@ -81,9 +81,9 @@ export class SlotTable {
   readonly activeSlots = new SlotSet()
   /** Increases with every change of the set of primary slots. */
   primaryVersion = 1
-  #together: Together | null = null
+  #pending: PendingEvents | null = null
   /** By slot: the value of `ownerVersion` at the last change of its owner. */
-  readonly #passedAt = new Float64Array(SLOT_COUNT)
+  readonly #ownerChangedAt = new Float64Array(SLOT_COUNT)
   /** Increases whenever a slot changes its owner, as far as known. */
   ownerVersion = 0
 
@@ -93,13 +93,13 @@ export class SlotTable {
 
   /** Runs `change` and reports its events once at the end. */
   batch(change: () => void): void {
-    const before = this.#together
-    this.#together ??= { routes: false, publication: false, primaries: false }
-    const due = this.#together
+    const before = this.#pending
+    this.#pending ??= { routes: false, publication: false, primaries: false }
+    const due = this.#pending
     try {
       change()
     } finally {
-      this.#together = before
+      this.#pending = before
       if (before === null && due.publication) this.#publicationChanged(due.primaries)
       if (before === null && due.routes) this.#routesChanged()
     }
@@ -139,15 +139,15 @@ export class SlotTable {
 
   /** The value of `ownerVersion` at the last change of the slot's owner. 0 if it never changed. */
   ownerChangedAt(slot: number): number {
-    return this.#passedAt[slot] as number
+    return this.#ownerChangedAt[slot] as number
   }
 
   isInSync(slot: number): boolean {
-    return this.#complete.has(slot)
+    return this.#inSync.has(slot)
   }
 
-  get completeSlots(): number {
-    return this.#complete.size
+  get inSyncSlots(): number {
+    return this.#inSync.size
   }
 
   inSyncTerm(slot: number): Term | null {
@@ -196,7 +196,7 @@ export class SlotTable {
     this.#hasCopy[slot] = 0
     this.restored.delete(slot)
     this.#mergedInto[slot] = 'any'
-    this.#doubtedUnder[slot] = null
+    this.#silentTerm[slot] = null
     this.markOutOfSync(slot)
   }
 
@@ -212,18 +212,18 @@ export class SlotTable {
     const known = this.#terms[slot] as Term | null
     const role = this.#roles[slot] as Role
     if (known === term || !this.#prevails(term, known, role)) return false
-    const completed = this.isInSync(slot)
+    const wasInSync = this.isInSync(slot)
     // The in-sync replicas may have crashed with the owner, and this may be the only copy.
     const isOnlyCopy = this.hasCopy(slot) && known !== null && this.#events.isGone(known.name, known.generation)
     if (isOnlyCopy && this.#mergedInto[slot] === 'any') this.#mergedInto[slot] = 'none'
     this.#setTerm(slot, term)
-    if (role === NONE) this.#weigh(slot)
+    if (role === NONE) this.#updateInSync(slot)
     else {
       this.#inSyncTerm[slot] = null
       this.#setRole(slot, NONE)
       if (role !== CANDIDATE) this.#events.onDeposed(slot, term)
     }
-    if (completed) this.#publicationChanged(false)
+    if (wasInSync) this.#publicationChanged(false)
     this.#routesChanged()
     return true
   }
@@ -234,14 +234,14 @@ export class SlotTable {
     this.restored.delete(slot)
     if (sameTerm(this.#inSyncTerm[slot] as Term | null, term)) return
     this.#inSyncTerm[slot] = term
-    this.#weigh(slot)
+    this.#updateInSync(slot)
     this.#publicationChanged(false)
   }
 
   markOutOfSync(slot: number): void {
     if (this.#inSyncTerm[slot] === null) return
     this.#inSyncTerm[slot] = null
-    this.#weigh(slot)
+    this.#updateInSync(slot)
     this.#publicationChanged(false)
   }
 
@@ -250,14 +250,14 @@ export class SlotTable {
    * as in sync. It does again if the owner turns out to be dead.
    */
   markSilent(slot: number): void {
-    this.#doubtedUnder[slot] = this.#inSyncTerm[slot] as Term | null
+    this.#silentTerm[slot] = this.#inSyncTerm[slot] as Term | null
     this.markOutOfSync(slot)
   }
 
   /** Whether the copy was in sync under the present term when its owner was last heard. */
   wasInSync(slot: number): boolean {
     const known = this.#terms[slot] as Term | null
-    return known !== null && (this.isInSync(slot) || sameTerm(this.#doubtedUnder[slot] as Term | null, known))
+    return known !== null && (this.isInSync(slot) || sameTerm(this.#silentTerm[slot] as Term | null, known))
   }
 
   beginFailover(slot: number): void {
@@ -276,7 +276,7 @@ export class SlotTable {
     this.#hasCopy[slot] = 1
     this.restored.delete(slot)
     this.#mergedInto[slot] = term
-    this.#weigh(slot)
+    this.#updateInSync(slot)
     if (this.#roles[slot] === PRIMARY) this.#primariesChanged()
     else this.#setRole(slot, PRIMARY)
   }
@@ -297,7 +297,7 @@ export class SlotTable {
 
   /** Returns a copy. */
   inSyncSet(): SlotSet {
-    return this.#complete.copy()
+    return this.#inSync.copy()
   }
 
   /** The slots that this member is primary of, by term. */
@@ -326,10 +326,10 @@ export class SlotTable {
     const before = this.#terms[slot] as Term | null
     this.#terms[slot] = term
     if (before === null) this.unowned.delete(slot)
-    else if (before.name === term.name && before.generation === term.generation) return
+    else if (sameProcess(before, term)) return
     else {
       this.#ownerOf(before).slots.delete(slot)
-      this.#passedAt[slot] = ++this.ownerVersion
+      this.#ownerChangedAt[slot] = ++this.ownerVersion
     }
     this.#ownerOf(term).slots.add(slot)
   }
@@ -349,7 +349,7 @@ export class SlotTable {
     this.#roles[slot] = role
     if (role === NONE) this.activeSlots.delete(slot)
     else this.activeSlots.add(slot)
-    this.#weigh(slot)
+    this.#updateInSync(slot)
     if (before === MIGRATING) this.migrating--
     if (role === MIGRATING) this.migrating++
     if (before === PRIMARY || role === PRIMARY) {
@@ -361,22 +361,22 @@ export class SlotTable {
   }
 
   /** Updates the derived sets after a change of one slot. */
-  #weigh(slot: number): void {
+  #updateInSync(slot: number): void {
     const term = this.#terms[slot] as Term | null
-    if (term !== null && (this.#roles[slot] === PRIMARY || sameTerm(this.#inSyncTerm[slot] as Term | null, term))) this.#complete.add(slot)
-    else this.#complete.delete(slot)
+    if (term !== null && (this.#roles[slot] === PRIMARY || sameTerm(this.#inSyncTerm[slot] as Term | null, term))) this.#inSync.add(slot)
+    else this.#inSync.delete(slot)
   }
 
   #routesChanged(): void {
-    if (this.#together === null) this.#events.routesChanged()
-    else this.#together.routes = true
+    if (this.#pending === null) this.#events.routesChanged()
+    else this.#pending.routes = true
   }
 
   #publicationChanged(primaries: boolean): void {
-    if (this.#together === null) this.#events.publicationChanged(primaries)
+    if (this.#pending === null) this.#events.publicationChanged(primaries)
     else {
-      this.#together.publication = true
-      this.#together.primaries ||= primaries
+      this.#pending.publication = true
+      this.#pending.primaries ||= primaries
     }
   }
 

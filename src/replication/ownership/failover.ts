@@ -36,6 +36,7 @@ import {
   KIND_TERMS,
   type SlotStatus,
 } from '../core/messages.ts'
+import { sameProcess } from '../core/peers.ts'
 import { querySlotStatus } from '../core/slot-query.ts'
 import { addToGroup, CANDIDATE, MIGRATING, NONE, PRIMARY } from '../core/slot-table.ts'
 import {
@@ -76,7 +77,8 @@ export class Failover {
   /** By slot: since when it has had no owner, in ms of the clock. -1 while it has one. */
   readonly #unownedSinceMs = new Float64Array(SLOT_COUNT).fill(-1)
   /** Slots without an owner. */
-  #without = new SlotSet()
+  #withoutOwner = new SlotSet()
+  /** Those of them that need a failover now. */
   #unownedSlots = new SlotSet()
   #round: Round | null = null
   /** When this member last saw at least half of the members, in ms of the clock. */
@@ -88,7 +90,7 @@ export class Failover {
    * Since when every round has left slots to better candidates, in ms of the clock. -1 if the last
    * round left none.
    */
-  #leftSinceMs = -1
+  #yieldingSinceMs = -1
   #dirty = true
   failedOverTotal = 0
 
@@ -175,24 +177,19 @@ export class Failover {
     const me = self()
     const unowned = table.unowned.copy()
     for (const { name, generation, slots } of table.owners()) if (members.isGone(name, generation)) unowned.addAll(slots)
-    const without = new SlotSet()
     const unownedSlots = new SlotSet()
-    for (const slot of unowned) {
-      const role = table.role(slot)
-      if (role !== NONE && role !== MIGRATING) continue
-      without.add(slot)
-      unownedSlots.add(slot)
-    }
-    for (const slot of table.ownedBy(me.name, me.generation).copy().removeAll(table.primarySet()).removeAll(unowned)) {
-      if (table.role(slot) !== NONE) continue
+    for (const slot of unowned) if (table.role(slot) === NONE || table.role(slot) === MIGRATING) unownedSlots.add(slot)
+    const without = unownedSlots.copy()
+    // Slots that were transferred to this member, and that it did not accept.
+    for (const slot of table.ownedBy(me.name, me.generation).copy().removeAll(table.activeSlots).removeAll(unowned)) {
       without.add(slot)
       this.#dirty = true
       const sinceMs = this.#unownedSinceMs[slot] as number
       if (sinceMs >= 0 && nowMs - sinceMs >= IDLE_TRANSFER_MS) unownedSlots.add(slot)
     }
-    for (const slot of this.#without.removeAll(without)) this.#unownedSinceMs[slot] = -1
+    for (const slot of this.#withoutOwner.removeAll(without)) this.#unownedSinceMs[slot] = -1
     for (const slot of without) if ((this.#unownedSinceMs[slot] as number) < 0) this.#unownedSinceMs[slot] = nowMs
-    this.#without = without
+    this.#withoutOwner = without
     this.#unownedSlots = unownedSlots
   }
 
@@ -256,24 +253,22 @@ export class Failover {
     this.#findUnowned(nowMs)
     const quorum = present.quorum()
     const unknownMembers = this.#context.members.unknown()
-    // Other members take this one for the owner of the slot and would never take it over, even with
-    // a better copy. This member therefore takes it and fetches their entries.
     const quorumSlots = new SlotSet()
     const minoritySlots = new SlotSet()
     const waits = { unknown: 0, few: 0, better: 0 }
-    const leftMs = this.#leftSinceMs < 0 ? 0 : nowMs - this.#leftSinceMs
+    const yieldedMs = this.#yieldingSinceMs < 0 ? 0 : nowMs - this.#yieldingSinceMs
     for (const slot of round.slots) {
       if (!this.#unownedSlots.has(slot)) continue
       const waitedMs = nowMs - (this.#unownedSinceMs[slot] as number)
       const unowned = table.term(slot) === null
       if (unowned && unknownMembers.length > 0 && waitedMs < this.#context.startWaitMs) waits.unknown++
       else if (!unowned && quorum === 'few' && Math.min(waitedMs, nowMs - this.#sawHalfMs) < MINORITY_WAIT_MS) waits.few++
-      else if (!this.#isOurs(table.term(slot)) && this.#isLeft(round, slot, Math.min(leftMs, waitedMs))) waits.better++
+      else if (this.#yieldsToBetterCopy(round, slot, Math.min(yieldedMs, waitedMs))) waits.better++
       else if ((unowned ? unknownMembers.length > 0 : quorum !== 'most') || round.silent) minoritySlots.add(slot)
       else quorumSlots.add(slot)
     }
-    if (waits.better === 0) this.#leftSinceMs = -1
-    else if (this.#leftSinceMs < 0) this.#leftSinceMs = nowMs
+    if (waits.better === 0) this.#yieldingSinceMs = -1
+    else if (this.#yieldingSinceMs < 0) this.#yieldingSinceMs = nowMs
     if (waits.unknown + waits.few > 0) logger.debug({ ...waits, unknownMembers }, 'failover postponed')
     for (const slots of this.#byCheckpoint(quorumSlots)) this.#takeOver(round, slots, true)
     for (const slots of this.#byCheckpoint(minoritySlots)) this.#takeOver(round, slots, false)
@@ -287,15 +282,15 @@ export class Failover {
   }
 
   #isOurs(term: Term | null): boolean {
-    const { name, generation } = this.#context.self()
-    return term?.name === name && term.generation === generation
+    return sameProcess(term, this.#context.self())
   }
 
   /**
-   * Whether another candidate should take the slot. A member that takes this one for the owner will
-   * not, even if its copy is better.
+   * Whether another candidate should take the slot. Members that take this one for the owner never
+   * do, even with a better copy. This member then takes the slot and fetches their entries.
    */
-  #isLeft(round: Round, slot: number, leftMs: number): boolean {
+  #yieldsToBetterCopy(round: Round, slot: number, yieldedMs: number): boolean {
+    if (this.#isOurs(this.#context.table.term(slot))) return false
     const self = this.#context.self().name
     const own = this.#status(slot)
     let best = { name: self, status: own }
@@ -306,7 +301,7 @@ export class Failover {
       if (this.#isBetter(slot, name, status, self, own)) better++
       if (this.#isBetter(slot, name, status, best.name, best.status)) best = { name, status }
     }
-    return better > 0 && !this.#isOurs(best.status.term) && leftMs < TURN_MS * better
+    return better > 0 && !this.#isOurs(best.status.term) && yieldedMs < TURN_MS * better
   }
 
   #isBetter(slot: number, name: string, status: SlotStatus, bestName: string, best: SlotStatus): boolean {
@@ -329,14 +324,14 @@ export class Failover {
     const lost = new SlotSet()
     for (const slot of slots) {
       const mine = this.#status(slot)
-      const complete = rankOf(mine, table.term(slot)) >= COPY_IN_SYNC
-      let anyInSync = complete || table.wasInSync(slot)
+      const isInSync = rankOf(mine, table.term(slot)) >= COPY_IN_SYNC
+      let anyInSync = isInSync || table.wasInSync(slot)
       for (const [name, answer] of round.answers) {
         const theirs = answer.get(slot)
         if (theirs === undefined || theirs.copy === COPY_NONE) continue
         anyInSync ||= rankOf(theirs, table.term(slot)) >= COPY_IN_SYNC
-        if (complete && compareStamps(theirs.position, mine.position) <= 0) continue
-        const since = complete || table.restored.has(slot) ? mine.position : ZERO_STAMP
+        if (isInSync && compareStamps(theirs.position, mine.position) <= 0) continue
+        const since = isInSync || table.restored.has(slot) ? mine.position : ZERO_STAMP
         const fetch = failoverFetch.get(name)
         if (fetch === undefined) failoverFetch.set(name, { slots: SlotSet.of([slot]), since })
         else {

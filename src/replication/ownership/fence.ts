@@ -7,7 +7,7 @@
  * answered, or after `FENCE_MS` (`LONG_FENCE_MS` after a long absence). After a silence it asks
  * twice: when the silence is noticed, and when it ends, because only then can the others answer.
  */
-import { SlotSet } from '../../lib/slot-set.ts'
+import type { SlotSet } from '../../lib/slot-set.ts'
 import type { Context } from '../core/context.ts'
 import { AFTER_STALL_MS, FENCE_MS, ISOLATED_MS, LONG_FENCE_MS, LONG_PAUSE_MS, RETRY_MS, STALL_MS } from '../options.ts'
 import type { Replicas } from '../replicas/replicas.ts'
@@ -79,8 +79,7 @@ export class Fence {
   #raise(nowMs: number, awayMs: number, fields: object, message: string): void {
     this.#failover.cancelAll()
     const { clock, logger, table } = this.#context
-    const slots = new SlotSet()
-    for (const group of table.primariesByTerm().values()) slots.addAll(group)
+    const slots = table.primarySet()
     if (slots.size === 0) return
     const fenceMs = awayMs >= LONG_PAUSE_MS ? LONG_FENCE_MS : FENCE_MS
     const untilMs = nowMs + fenceMs

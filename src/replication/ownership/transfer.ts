@@ -49,7 +49,7 @@ interface Request {
   readonly from: PeerIdentity
   readonly atMs: number
   /** The slots that were accepted when the record was read. `null` before that. */
-  onTaken: SlotSet | null
+  taken: SlotSet | null
 }
 
 export class OwnershipTransfer {
@@ -73,7 +73,7 @@ export class OwnershipTransfer {
     this.#context = context
     this.#replicas = replicas
     this.#streams = streams
-    context.calls.handle(KIND_TRANSFER_OFFER, (from, body, respond) => respond?.(this.#offersToThisMember(from, decodeSlotSet(body))))
+    context.calls.handle(KIND_TRANSFER_OFFER, (from, body, respond) => respond?.(this.#onOffer(from, decodeSlotSet(body))))
     context.calls.handle(KIND_TRANSFER_STATUS, (_from, body, respond) => respond?.(this.#confirm(new ByteReader(body).u32())))
   }
 
@@ -124,11 +124,11 @@ export class OwnershipTransfer {
    */
   acceptTransfer(from: PeerIdentity, number: number, nowMs: number): SlotSet | null {
     const request = this.#requests.get(number)
-    if (request === undefined || !sameProcess(request.from, from) || request.onTaken !== null) return null
+    if (request === undefined || !sameProcess(request.from, from) || request.taken !== null) return null
     if (nowMs - request.atMs > ACCEPT_WITHIN_MS) return null
-    request.onTaken = new SlotSet()
+    request.taken = new SlotSet()
     this.#awaited.delete(number)
-    return request.onTaken
+    return request.taken
   }
 
   /**
@@ -136,18 +136,18 @@ export class OwnershipTransfer {
    * record already.
    */
   isImporting(slot: number, nowMs: number): boolean {
-    this.#giveUpAwaiting(nowMs)
+    this.#expireOffers(nowMs)
     for (const slots of this.#awaited.values()) if (slots.has(slot)) return true
     return false
   }
 
   /** Whether this member would still accept the transfer with this number. */
   isAwaited(number: number, nowMs: number): boolean {
-    this.#giveUpAwaiting(nowMs)
+    this.#expireOffers(nowMs)
     return this.#awaited.has(number)
   }
 
-  #giveUpAwaiting(nowMs: number): void {
+  #expireOffers(nowMs: number): void {
     for (const number of this.#awaited.keys()) {
       const request = this.#requests.get(number)
       if (request === undefined || nowMs - request.atMs > ACCEPT_WITHIN_MS) this.#awaited.delete(number)
@@ -263,17 +263,17 @@ export class OwnershipTransfer {
     })
   }
 
-  #offersToThisMember(from: PeerIdentity, slots: SlotSet): Buffer {
+  #onOffer(from: PeerIdentity, slots: SlotSet): Buffer {
     const { table, clock } = this.#context
     const accepted = new SlotSet()
     if (!this.#context.leaving()) {
-      const held = table.ownedBy(from.name, from.generation)
-      accepted.addAll(table.inSyncSet().retainAll(slots).retainAll(held).removeAll(table.activeSlots))
+      const theirs = table.ownedBy(from.name, from.generation)
+      accepted.addAll(table.inSyncSet().retainAll(slots).retainAll(theirs).removeAll(table.activeSlots))
     }
-    this.#giveUpAwaiting(clock.now())
+    this.#expireOffers(clock.now())
     const number = this.#nextNumber++
     if (accepted.size > 0) this.#awaited.set(number, accepted)
-    this.#requests.set(number, { from, atMs: clock.now(), onTaken: null })
+    this.#requests.set(number, { from, atMs: clock.now(), taken: null })
     if (this.#requests.size > MAX_REMEMBERED_REQUESTS) this.#requests.delete(this.#requests.keys().next().value as number)
     const writer = new ByteWriter(64).u32(number)
     accepted.encode(writer)
@@ -285,7 +285,7 @@ export class OwnershipTransfer {
    * yet is no longer accepted.
    */
   #confirm(number: number): Buffer {
-    const taken = this.#requests.get(number)?.onTaken ?? null
+    const taken = this.#requests.get(number)?.taken ?? null
     if (taken === null) this.#requests.delete(number)
     return encodeSlotSet(taken ?? new SlotSet())
   }

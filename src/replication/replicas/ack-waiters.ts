@@ -41,7 +41,7 @@ export class AckWaiters {
     const timer = this.#clock.after(timeoutMs, () => finish(false))
     if (open === 0) finish(false)
     for (const sender of replicas) {
-      const heard = sender.onAcknowledged(slot, (arrival) => {
+      const cancel = sender.onAcknowledged(slot, (arrival) => {
         open--
         if (arrival === 'held') held++
         // A live replica that lost its place in the stream lacks the write, so not all replicas can
@@ -50,8 +50,8 @@ export class AckWaiters {
         else if (held > 0 && (!all || open === 0)) finish(true)
         else if (open === 0) finish(false)
       })
-      if (over) heard()
-      else cancels.push(heard)
+      if (over) cancel()
+      else cancels.push(cancel)
     }
   }
 
@@ -66,22 +66,22 @@ export class AckWaiters {
     const untilMs = this.#clock.now() + timeoutMs
     let timer: Timer | null = null
     let over = false
-    const ownersOf = (slot: number): number => {
-      let owners = 0
-      for (const sender of this.#replicas.of(slot)) if (sender.state(slot) === IN_SYNC && !behind.has(sender)) owners++
-      return owners
+    const inSyncReplicas = (slot: number): number => {
+      let count = 0
+      for (const sender of this.#replicas.of(slot)) if (sender.state(slot) === IN_SYNC && !behind.has(sender)) count++
+      return count
     }
     const finish = (): void => {
       over = true
       timer?.cancel()
       for (const cancel of cancels) cancel()
-      done(list.length === 0 ? 0 : list.reduce((least, slot) => Math.min(least, ownersOf(slot)), Number.POSITIVE_INFINITY))
+      done(list.length === 0 ? 0 : list.reduce((least, slot) => Math.min(least, inSyncReplicas(slot)), Number.POSITIVE_INFINITY))
     }
     const look = (): void => {
       if (over) return
       timer?.cancel()
       const leftMs = untilMs - this.#clock.now()
-      if (leftMs <= 0 || list.every((slot) => ownersOf(slot) >= wanted)) finish()
+      if (leftMs <= 0 || list.every((slot) => inSyncReplicas(slot) >= wanted)) finish()
       else timer = this.#clock.after(Math.min(TICK_MS, leftMs), look)
     }
     for (const sender of [...behind]) {

@@ -24,15 +24,15 @@ export interface Assignment {
 
 export class AssignmentCache {
   readonly #context: Pick<Context, 'self' | 'view'>
-  readonly #sessions: ReadonlyMap<string, ReplicationSender>
+  readonly #senders: ReadonlyMap<string, ReplicationSender>
   #view: ClusterView | null = null
   #unreachable: ReadonlySet<string> = new Set()
   /** By pattern. */
   #assignments: (Assignment | undefined)[] = []
 
-  constructor(context: Pick<Context, 'self' | 'view'>, sessions: ReadonlyMap<string, ReplicationSender>) {
+  constructor(context: Pick<Context, 'self' | 'view'>, senders: ReadonlyMap<string, ReplicationSender>) {
     this.#context = context
-    this.#sessions = sessions
+    this.#senders = senders
   }
 
   /** Assigns the slots of these members to others. */
@@ -42,7 +42,7 @@ export class AssignmentCache {
   }
 
   /** A connection was added or removed. */
-  sessionsChanged(): void {
+  sendersChanged(): void {
     this.#assignments = []
   }
 
@@ -61,20 +61,20 @@ export class AssignmentCache {
     const self = this.#context.self().name
     const assigned = view.assignedMembers(slot, this.#unreachable)
     const others = assigned.filter((name) => name !== self)
-    const assignedReplicas = this.#sessionsTo(others)
+    const assignedReplicas = this.#sendersTo(others)
     const ranked = view.ring.names.map((_, rank) => view.ring.at(slot, rank)).filter((name) => view.isAvailable(name))
     const assignment = {
-      replicas: this.#sessionsTo(view.replicaMembers(slot, self, this.#unreachable)),
+      replicas: this.#sendersTo(view.replicaMembers(slot, self, this.#unreachable)),
       assignedReplicas,
       isFullyAssigned: assigned.length >= view.copyCount && assignedReplicas.length === others.length,
       preferredOwner: ranked[0],
-      transferTargets: this.#sessionsTo(ranked.filter((name) => name !== self)),
+      transferTargets: this.#sendersTo(ranked.filter((name) => name !== self)),
     }
     this.#assignments[pattern] = assignment
     return assignment
   }
 
-  #sessionsTo(names: readonly string[]): ReplicationSender[] {
-    return names.map((name) => this.#sessions.get(name)).filter((sender) => sender !== undefined)
+  #sendersTo(names: readonly string[]): ReplicationSender[] {
+    return names.map((name) => this.#senders.get(name)).filter((sender) => sender !== undefined)
   }
 }

@@ -109,14 +109,14 @@ export class Replicas {
       }),
     )
     this.#snapshots.set(peer.name, new SnapshotSender(peer, clock, store, this.snapshotTotals))
-    this.#assignments.sessionsChanged()
+    this.#assignments.sendersChanged()
     this.markDirty()
   }
 
   peerGone(name: string): void {
     this.#senders.get(name)?.close()
     this.#senders.delete(name)
-    this.#assignments.sessionsChanged()
+    this.#assignments.sendersChanged()
     this.#snapshots.get(name)?.fail()
     this.#snapshots.delete(name)
     this.#observersChanged()
@@ -359,7 +359,7 @@ export class Replicas {
         if (nowMs >= sender.compareAtMs(slot) && this.#shouldHoldCopy(slot, sender, nowMs)) compared.add(slot)
         // The replica has read the digest or the whole snapshot, and does not report that it is in
         // sync.
-      } else if (state === COMPARING) this.#fill(sender, slot)
+      } else if (state === COMPARING) this.#sendSnapshot(sender, slot)
       else if (state === SNAPSHOT_SENT) sender.snapshotFailed(slot)
     }
     sender.setStates(compared, COMPARING)
@@ -407,7 +407,7 @@ export class Replicas {
     if (held.size > 0) sender.write((frames) => frames.heldCheckpoints(held))
   }
 
-  #fill(sender: ReplicationSender, slot: number): void {
+  #sendSnapshot(sender: ReplicationSender, slot: number): void {
     const snapshots = this.snapshotSender(sender.peer)
     if (snapshots === undefined || !snapshots.isOpen) return
     sender.setState(slot, SENDING_SNAPSHOT)
@@ -437,7 +437,7 @@ export class Replicas {
       for (const slot of slots) if (!table.isPrimary(slot) || sender.state(slot) !== SENDING_SNAPSHOT) slots.delete(slot)
       sender.setStates(slots, SNAPSHOT_SENT)
       sender.noteStateFrame(slots)
-      for (const [term, filled] of table.byTerm(slots)) sender.write((frames) => frames.complete(term, this.#digests(filled)))
+      for (const [term, some] of table.byTerm(slots)) sender.write((frames) => frames.complete(term, this.#digests(some)))
     }
   }
 

@@ -52,24 +52,24 @@ export interface ReceiverEvents {
   /** Entries with these keys follow, in this order. */
   lookUpBatch(run: RequestBatch): void
   /** Applies entry `i` of the batch. Returns its slot if there was no memory for it, else -1. */
-  entry(session: ReplicationReceiver, entry: Entry, run: RequestBatch, i: number): number
+  entry(receiver: ReplicationReceiver, entry: Entry, run: RequestBatch, i: number): number
   /** Applies a change to the value of an entry. Returns the same as `entry`. */
-  delta(session: ReplicationReceiver, entry: Entry, delta: Delta): number
+  delta(receiver: ReplicationReceiver, entry: Entry, delta: Delta): number
   dropped(entry: Entry): void
   /** A client has read the entry at the primary. Only its key is set. */
   touched(entry: Entry): void
-  follow(session: ReplicationReceiver, term: Term, slots: SlotSet, fresh: boolean): void
-  unfollow(session: ReplicationReceiver, slots: SlotSet): void
-  check(session: ReplicationReceiver, term: Term, checks: readonly DigestCheck[]): void
-  complete(session: ReplicationReceiver, term: Term, checks: readonly DigestCheck[]): void
-  transfer(session: ReplicationReceiver, number: number, term: Term, slots: SlotSet): void
+  follow(receiver: ReplicationReceiver, term: Term, slots: SlotSet, fresh: boolean): void
+  unfollow(receiver: ReplicationReceiver, slots: SlotSet): void
+  check(receiver: ReplicationReceiver, term: Term, checks: readonly DigestCheck[]): void
+  complete(receiver: ReplicationReceiver, term: Term, checks: readonly DigestCheck[]): void
+  transfer(receiver: ReplicationReceiver, number: number, term: Term, slots: SlotSet): void
   /** The primary has purged tombstones of these slots. */
   watermarks(watermarks: PurgeWatermarksBySlot): void
   /** The primary may lack entries above these stamps. See `core/checkpoints.ts`. */
   heldCheckpoints(held: ReadonlyMap<number, Stamp>): void
   /** The stream has lost frames, so the slots that it covered are incomplete. */
-  gap(session: ReplicationReceiver): void
-  statusFor(session: ReplicationReceiver): ReplicaStatus
+  gap(receiver: ReplicationReceiver): void
+  statusFor(receiver: ReplicationReceiver): ReplicaStatus
   /** See `StreamAck.awaited`. */
   readonly awaited: SlotSet | null
   /** See `StreamAck.observes`. */

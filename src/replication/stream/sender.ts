@@ -109,7 +109,7 @@ export class ReplicationSender {
   #sentSequence = 0
   #ackedSequence = 0
   #waitingBytes = 0
-  #underWayBytes = 0
+  #inFlightBytes = 0
   lastAckMs = Number.NEGATIVE_INFINITY
   /** When the replica sent its latest acknowledgement, by its own clock. Returned to it. */
   #echo = 0
@@ -120,7 +120,7 @@ export class ReplicationSender {
   /** The slots that it follows but does not have in sync. Must not be modified. */
   readonly incompleteSlots = new SlotSet()
   /** Slots that it has in sync. */
-  readonly #complete = new SlotSet()
+  readonly #inSyncSlots = new SlotSet()
   /** By slot: number of snapshots in a row that the replica had no memory for. */
   readonly #failedSnapshots = new Uint8Array(SLOT_COUNT)
   /** The next slot to compare in the background. */
@@ -165,9 +165,9 @@ export class ReplicationSender {
     if (state === NOT_REPLICATED || state === IN_SYNC) this.incompleteSlots.delete(slot)
     else this.incompleteSlots.add(slot)
     if (state === IN_SYNC) {
-      this.#complete.add(slot)
+      this.#inSyncSlots.add(slot)
       this.#failedSnapshots[slot] = 0
-    } else this.#complete.delete(slot)
+    } else this.#inSyncSlots.delete(slot)
     if (state <= STREAMING) this.#sentWhole.clear()
     this.states[slot] = state
     this.sinceMs[slot] = this.#clock.turn()
@@ -284,24 +284,21 @@ export class ReplicationSender {
   write(put: (frames: FrameWriter) => void): void {
     if (this.#closed) return
     put(this.#frames)
-    if (this.#frames.bytes >= FLUSH_BYTES) this.flush()
-    else this.#flushSoon()
+    this.#flushSoon()
   }
 
   /** Adds a write to the message of this turn. Like `write`, but without a closure. */
   writeEntry(entry: Entry): void {
     if (this.#closed) return
     this.#frames.entry(entry)
-    if (this.#frames.bytes >= FLUSH_BYTES) this.flush()
-    else this.#flushSoon()
+    this.#flushSoon()
   }
 
   /** See `FrameWriter.change`. */
   writeChange(entry: Entry | null, event: number): void {
     if (this.#closed) return
     this.#frames.change(entry, event)
-    if (this.#frames.bytes >= FLUSH_BYTES) this.flush()
-    else this.#flushSoon()
+    this.#flushSoon()
   }
 
   /** Adds a read hint to the next message or heartbeat. */
@@ -321,7 +318,7 @@ export class ReplicationSender {
     const message = this.#frames.finish(this.#epoch, sequence, stamp, this.#echo, this.#memory, this.isObserver)
     this.#waiting.push({ sequence, message, sinceMs: this.#clock.now() })
     this.#waitingBytes += message.length
-    if (this.#waitingBytes > MAX_BACKLOG_BYTES) this.#giveUp()
+    if (this.#waitingBytes > MAX_BACKLOG_BYTES) this.#dropBacklog()
     else this.#pump()
   }
 
@@ -363,11 +360,11 @@ export class ReplicationSender {
     if (!this.#resumed) {
       this.#resumed = true
       this.#sentSequence = Math.max(sequence, this.#ackedSequence)
-      this.#underWayBytes = 0
+      this.#inFlightBytes = 0
     }
     this.#rejectLost()
     // Before waiters end: a replica that follows another owner acknowledges nothing.
-    if (ack.status !== null && ack.epoch === this.#epoch) this.#believe(ack.sequence, ack.status)
+    if (ack.status !== null && ack.epoch === this.#epoch) this.#onStatus(ack.sequence, ack.status)
     this.#release(sequence, ack.refused ?? null, ack.awaited ?? null)
     this.#pump()
     if (ack.observes !== this.isObserver) {
@@ -393,7 +390,7 @@ export class ReplicationSender {
       if (own > this.#ackedSequence) break
       released++
       this.#waitingBytes -= message.length
-      if (own <= this.#sentSequence) this.#underWayBytes = Math.max(0, this.#underWayBytes - message.length)
+      if (own <= this.#sentSequence) this.#inFlightBytes = Math.max(0, this.#inFlightBytes - message.length)
       this.#memory.free(message)
     }
     if (released > 0) this.#waiting.splice(0, released)
@@ -419,21 +416,21 @@ export class ReplicationSender {
     for (const { done } of rejected) done(arrival)
   }
 
-  #believe(sequence: number, { complete, otherPrimary }: ReplicaStatus): void {
+  #onStatus(sequence: number, { complete, otherPrimary }: ReplicaStatus): void {
     // Most slots have not changed, so only the others are examined.
-    const disowned = this.#heard(otherPrimary.copy().retainAll(this.#complete.copy().addAll(this.incompleteSlots)), sequence)
-    const gained = this.#heard(complete.copy().retainAll(this.incompleteSlots).removeAll(disowned), sequence)
-    const lost = this.#heard(this.#complete.copy().removeAll(complete).removeAll(disowned), sequence)
-    if (gained.size > 0) this.setStates(gained, IN_SYNC)
-    if (lost.size > 0) this.setStates(lost, STREAMING)
-    if (disowned.size === 0) return
-    this.setStates(disowned, NOT_REPLICATED)
-    this.#reject('void', ({ slot }) => slot >= 0 && disowned.has(slot))
+    const followsOther = this.#reported(otherPrimary.copy().retainAll(this.#inSyncSlots.copy().addAll(this.incompleteSlots)), sequence)
+    const gained = this.#reported(complete.copy().retainAll(this.incompleteSlots).removeAll(followsOther), sequence)
+    const lost = this.#reported(this.#inSyncSlots.copy().removeAll(complete).removeAll(followsOther), sequence)
+    this.setStates(gained, IN_SYNC)
+    this.setStates(lost, STREAMING)
+    if (followsOther.size === 0) return
+    this.setStates(followsOther, NOT_REPLICATED)
+    this.#reject('void', ({ slot }) => slot >= 0 && followsOther.has(slot))
     this.#events.followsOtherPrimary(this)
   }
 
   /** Removes slots whose state frame the replica had not read when it sent this report. */
-  #heard(slots: SlotSet, sequence: number): SlotSet {
+  #reported(slots: SlotSet, sequence: number): SlotSet {
     for (const slot of slots) if ((this.#stateFrameSequence[slot] as number) > sequence) slots.delete(slot)
     return slots
   }
@@ -442,24 +439,29 @@ export class ReplicationSender {
     if (this.#link === null || !this.#resumed) return
     const first = this.#waiting[0]?.sequence ?? 0
     for (let i = Math.max(0, this.#sentSequence - first + 1); i < this.#waiting.length; i++) {
-      if (this.#underWayBytes >= STREAM_WINDOW_BYTES) return
+      if (this.#inFlightBytes >= STREAM_WINDOW_BYTES) return
       const { sequence, message } = this.#waiting[i] as Waiting
       this.#link.send(message, MESSAGE_HEADROOM)
       this.#sentSequence = sequence
-      this.#underWayBytes += message.length
+      this.#inFlightBytes += message.length
     }
   }
 
+  /** Sends the message at the end of the turn, or now if it is large. */
   #flushSoon(): void {
-    if (this.#flushScheduled) return
-    this.#flushScheduled = true
-    this.#clock.soon(() => {
-      this.#flushScheduled = false
-      this.flush()
-    })
+    if (this.#frames.bytes >= FLUSH_BYTES) this.flush()
+    else if (!this.#flushScheduled) {
+      this.#flushScheduled = true
+      this.#clock.soon(this.#flushAtEndOfTurn)
+    }
   }
 
-  #giveUp(): void {
+  readonly #flushAtEndOfTurn = (): void => {
+    this.#flushScheduled = false
+    this.flush()
+  }
+
+  #dropBacklog(): void {
     this.#epoch = this.#events.nextEpoch()
     this.#nextSequence = 1
     this.#sentSequence = 0
@@ -467,9 +469,9 @@ export class ReplicationSender {
     this.#memory.detach()
     this.#waiting.length = 0
     this.#waitingBytes = 0
-    this.#underWayBytes = 0
+    this.#inFlightBytes = 0
     this.#frames.reset()
-    this.setStates(this.#complete.copy().addAll(this.incompleteSlots), NOT_REPLICATED)
+    this.setStates(this.#inSyncSlots.copy().addAll(this.incompleteSlots), NOT_REPLICATED)
     this.#events.reset(this)
     this.#reject('void')
   }

@@ -39,7 +39,7 @@ export interface SnapshotTotals {
   entries: number
 }
 
-interface UnderWay {
+interface InFlight {
   readonly number: number
   readonly bytes: number
   /** Jobs with entries in the message, and those of them that end in it. */
@@ -57,10 +57,10 @@ export class SnapshotSender {
   /** Where to continue the first job. */
   #position: number | null = null
   /** Entries read for the present message. */
-  #lookedAt = 0
+  #entriesRead = 0
   #link: PeerLink | null = null
-  #underWay: UnderWay[] = []
-  #underWayBytes = 0
+  #inFlight: InFlight[] = []
+  #inFlightBytes = 0
   /** Jobs in progress of which the receiver has refused entries. */
   readonly #refused = new Set<SnapshotJob>()
   #nextNumber = 1
@@ -96,10 +96,10 @@ export class SnapshotSender {
   }
 
   fail(): void {
-    const failed = [...this.#underWay.flatMap((message) => message.finished), ...this.#jobs]
+    const failed = [...this.#inFlight.flatMap((message) => message.finished), ...this.#jobs]
     this.#jobs = []
-    this.#underWay = []
-    this.#underWayBytes = 0
+    this.#inFlight = []
+    this.#inFlightBytes = 0
     this.#position = null
     this.#refused.clear()
     for (const job of failed) job.done(false, false)
@@ -108,16 +108,16 @@ export class SnapshotSender {
   received(message: Buffer): void {
     const reader = new ByteReader(message)
     const number = reader.u32()
-    const jobs = this.#underWay.find((sent) => sent.number === number)?.jobs ?? []
+    const jobs = this.#inFlight.find((sent) => sent.number === number)?.jobs ?? []
     reader.skip(4)
     for (let count = reader.u16(); count > 0; count--) {
       const slot = reader.u16() % SLOT_COUNT
       reader.skip(8)
       for (const job of jobs) if (job.slot === slot) this.#refused.add(job)
     }
-    while (this.#underWay.length > 0 && (this.#underWay[0] as UnderWay).number <= number) {
-      const arrived = this.#underWay.shift() as UnderWay
-      this.#underWayBytes -= arrived.bytes
+    while (this.#inFlight.length > 0 && (this.#inFlight[0] as InFlight).number <= number) {
+      const arrived = this.#inFlight.shift() as InFlight
+      this.#inFlightBytes -= arrived.bytes
       for (const job of arrived.finished) job.done(true, this.#refused.delete(job))
     }
     this.#pumpSoon()
@@ -134,10 +134,10 @@ export class SnapshotSender {
 
   /** Creates one message in each turn, so that requests are not delayed. */
   #pump(): void {
-    if (this.#link === null || this.#jobs.length === 0 || this.#underWayBytes >= SNAPSHOT_WINDOW_BYTES) return
+    if (this.#link === null || this.#jobs.length === 0 || this.#inFlightBytes >= SNAPSHOT_WINDOW_BYTES) return
     const number = this.#nextNumber++
     const finished: SnapshotJob[] = []
-    this.#lookedAt = 0
+    this.#entriesRead = 0
     this.#writer.reset()
     this.#writer.u8(PROTOCOL_MIN).u8(PROTOCOL_MAX).u32(number)
     while (this.#jobs.length > finished.length && this.#hasRoom) {
@@ -147,15 +147,15 @@ export class SnapshotSender {
     const jobs = this.#jobs.slice(0, finished.length + (this.#position === null ? 0 : 1))
     this.#jobs.splice(0, finished.length)
     const message = this.#writer.toBuffer()
-    this.#underWay.push({ number, bytes: message.length, jobs, finished })
-    this.#underWayBytes += message.length
+    this.#inFlight.push({ number, bytes: message.length, jobs, finished })
+    this.#inFlightBytes += message.length
     this.#totals.bytes += message.length
     this.#link.send(message)
     this.#pumpSoon()
   }
 
   get #hasRoom(): boolean {
-    return this.#writer.length < SNAPSHOT_MESSAGE_BYTES && this.#lookedAt < MAX_SNAPSHOT_ENTRIES_READ
+    return this.#writer.length < SNAPSHOT_MESSAGE_BYTES && this.#entriesRead < MAX_SNAPSHOT_ENTRIES_READ
   }
 
   /** Adds entries of one slot. Returns true if the slot is complete. */
@@ -170,7 +170,7 @@ export class SnapshotSender {
         this.#put(entry)
         entries++
       }
-      this.#lookedAt++
+      this.#entriesRead++
       return this.#hasRoom
     })
     this.#writer.patchU32(start - U32_BYTES, entries)

@@ -26,8 +26,8 @@ export class ExpiryTombstones {
   /**
    * Since when all expected members have been reachable, in ms of the clock. -1 while one is not.
    */
-  #wholeSinceMs = -1
-  #ended: { readonly entry: Entry; readonly slot: number }[] = []
+  #allReachableSinceMs = -1
+  #expired: { readonly entry: Entry; readonly slot: number }[] = []
   #closed = false
 
   constructor(context: Context, replicas: Copies) {
@@ -40,9 +40,10 @@ export class ExpiryTombstones {
    * deleted either.
    */
   review(nowMs: number): void {
-    const whole = this.#context.view().allPresent && this.#replicas.allHeardFrom(nowMs) && this.#context.members.unknown().length === 0
-    if (!whole) this.#wholeSinceMs = -1
-    else if (this.#wholeSinceMs < 0) this.#wholeSinceMs = nowMs
+    const allReachable =
+      this.#context.view().allPresent && this.#replicas.allHeardFrom(nowMs) && this.#context.members.unknown().length === 0
+    if (!allReachable) this.#allReachableSinceMs = -1
+    else if (this.#allReachableSinceMs < 0) this.#allReachableSinceMs = nowMs
   }
 
   /**
@@ -52,8 +53,8 @@ export class ExpiryTombstones {
   onExpired(entry: Entry, slot: number): boolean {
     if (!entry.needsTombstone || this.#isEverywhere(entry, slot)) return false
     // The store must not be changed during this call.
-    if (this.#ended.length === 0) this.#context.clock.soon(() => this.#bury())
-    this.#ended.push({ entry: entry.copy(false), slot })
+    if (this.#expired.length === 0) this.#context.clock.soon(() => this.#writeTombstones())
+    this.#expired.push({ entry: entry.copy(false), slot })
     return true
   }
 
@@ -61,11 +62,11 @@ export class ExpiryTombstones {
     this.#closed = true
   }
 
-  #bury(): void {
-    const ended = this.#ended
-    this.#ended = []
+  #writeTombstones(): void {
+    const expired = this.#expired
+    this.#expired = []
     if (this.#closed) return
-    for (const { entry, slot } of ended) {
+    for (const { entry, slot } of expired) {
       // The new owner of the slot has the entry too.
       if (!this.#context.table.isPrimary(slot)) continue
       const tombstone = entry.copy(false)
@@ -86,7 +87,7 @@ export class ExpiryTombstones {
     const nowMs = clock.now()
     const ageMs = hybrid.physicalMs() - ms
     const neededMs = ageMs + UNASSIGNED_COPY_MS
-    if (this.#wholeSinceMs < 0 || nowMs - this.#wholeSinceMs < neededMs || !view().allPresent) return false
+    if (this.#allReachableSinceMs < 0 || nowMs - this.#allReachableSinceMs < neededMs || !view().allPresent) return false
     return this.#replicas.inSyncForMs(slot, nowMs) >= neededMs && this.#replicas.allAcknowledgedSince(slot, ageMs, nowMs)
   }
 }

@@ -34,7 +34,7 @@ class Scene {
       observerChanged: () => {},
     })
     this.sessions.set(name, session)
-    this.assignments.sessionsChanged()
+    this.assignments.sendersChanged()
     return session
   }
 
@@ -87,7 +87,7 @@ test('what is dealt follows the sessions that come and go, and who is cut off', 
   scene.meet('c')
   scene.check()
   scene.sessions.delete('a')
-  scene.assignments.sessionsChanged()
+  scene.assignments.sendersChanged()
   scene.check()
   const unreachable = new Set(['b'])
   scene.assignments.excludeUnreachable(unreachable)

@@ -38,7 +38,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     ],
     seed: 28,
   },
-  'session-without-generation': {
+  'stream-without-generation': {
     consequence: 'a restarted container is taken for its earlier process, and keeps its streams and terms',
     rewrites: [
       {
@@ -60,12 +60,12 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
       },
       {
         file: 'replication/local-replicas.ts',
-        find: 'session.peer.generation < link.peer.generation',
+        find: 'receiver.peer.generation < link.peer.generation',
         replace: 'false',
       },
       {
         file: 'replication/local-replicas.ts',
-        find: 'session.peer.generation > link.peer.generation',
+        find: 'receiver.peer.generation > link.peer.generation',
         replace: 'false',
       },
     ],
@@ -145,7 +145,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'nowMs >= 0',
       },
       // The replicas confirm that they are in sync, which alone would hide it.
-      { file: 'replication/replication.ts', find: 'done(replicas >= wanted ? droppable : new SlotSet())', replace: 'done(droppable)' },
+      { file: 'replication/replication.ts', find: 'done(replicas >= wanted ? deletable : new SlotSet())', replace: 'done(deletable)' },
     ],
     seed: 32,
   },
