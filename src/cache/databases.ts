@@ -10,7 +10,7 @@ import { type Bytes, NO_BYTES } from '../lib/bytes.ts'
 import type { Entry } from '../lib/entry.ts'
 import type { CacheError } from '../lib/errors.ts'
 import type { ChangeListener } from '../lib/key-event.ts'
-import { BELOW_DATABASE_0, clientKey, PREFIX_BYTES, storedKey } from '../lib/stored-key.ts'
+import { BELOW_DATABASE_0, clientKey, DATABASES, PREFIX_BYTES, storedKey } from '../lib/stored-key.ts'
 import { hashTag } from '../lib/tags.ts'
 import type { Timing } from '../lib/timing.ts'
 import type {
@@ -197,7 +197,7 @@ export class Database implements Cache {
   }
 
   flushAll(done: (error: CacheError | null, result: FlushResult | null) => void): void {
-    this.#cache.commands.flush(null, done)
+    this.#cache.commands.flush(DATABASES, done)
   }
 
   invalidate(group: KeyGroup, done: (error: CacheError | null, result: FlushResult | null) => void): void {

@@ -8,7 +8,7 @@
  */
 import { NO_BYTES } from '../lib/bytes.ts'
 import { type Entry, NEVER } from '../lib/entry.ts'
-import type { ErrorCode } from '../lib/errors.ts'
+import { CacheError, type ErrorCode } from '../lib/errors.ts'
 import { Item, VALUE_STRING } from '../lib/item.ts'
 import { BATCH_CAPACITY, RequestBatch } from '../lib/request-batch.ts'
 import { slotOf, slotOfClientKey } from '../lib/slot.ts'
@@ -415,7 +415,14 @@ function row(
   return { name, writes, repeatable, twoKeys, adds, needsString }
 }
 
-/** Checks the slot that another member has computed. A write to a wrong slot would be lost. */
-export function isInSlot({ key, keyStart, keyEnd, value, valueStart, valueEnd }: Operation, slot: number, twoKeys: boolean): boolean {
-  return slotOf(key, keyStart, keyEnd) === slot && (!twoKeys || slotOf(value, valueStart, valueEnd) === slot)
+/**
+ * Checks an operation of another member and the slot that the member has computed. A write to a
+ * wrong slot would be lost.
+ */
+export function errorOfForwarded(operation: Operation, slot: number): CacheError | null {
+  const { code, key, keyStart, keyEnd, value, valueStart, valueEnd } = operation
+  const known = ROWS[code]
+  if (known === undefined) return new CacheError('INTERNAL', `operation ${code} is not known here`)
+  const isInSlot = slotOf(key, keyStart, keyEnd) === slot && (!known.twoKeys || slotOf(value, valueStart, valueEnd) === slot)
+  return isInSlot ? null : new CacheError('CROSS_SLOT', `an operation on another slot than ${slot}`)
 }

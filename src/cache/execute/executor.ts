@@ -167,7 +167,7 @@ function noReplicas(): CacheError {
   return new CacheError('NO_REPLICAS', 'no replica of the key can be reached: nothing was written')
 }
 
-function notConfirmed(): CacheError {
+export function notConfirmed(): CacheError {
   return new CacheError('NOT_CONFIRMED', 'written, but the replicas did not acknowledge it in time')
 }
 

@@ -15,18 +15,17 @@
  * part may have been written, and the error says so.
  */
 
-import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
-import { Entry } from '../../lib/entry.ts'
-import { decodeEntry, encodeEntry } from '../../lib/entry-codec.ts'
 import { CacheError } from '../../lib/errors.ts'
+import type { ValueOf } from '../../lib/layout.ts'
 import { slotOf } from '../../lib/slot.ts'
 import type { Timing } from '../../lib/timing.ts'
 import type { Context } from '../context.ts'
 import { Operations } from '../execute/operations.ts'
 import { ACK_LOCAL, type AckMode, LATE_MS, type Requester } from '../operation.ts'
-import { ANSWER_DONE, ANSWER_ERROR, decodeError } from '../remote/operation-messages.ts'
+import { LOCK, type Reply, UNLOCK } from '../remote/call-table.ts'
+import { type CallDone, gather, MemberCalls } from '../remote/member-calls.ts'
 import { LockedEntries } from './locked-entries.ts'
-import { KIND_LOCK, KIND_UNLOCK, LOCK_MS, MAX_LOCKED_KEYS, MAX_WAIT_MS, type SlotLocks } from './slot-locks.ts'
+import { LOCK_MS, type LockReply, MAX_LOCKED_KEYS, MAX_WAIT_MS, type SlotLocks } from './slot-locks.ts'
 
 const RETRY_MS = 10
 
@@ -56,12 +55,14 @@ interface Attempt {
 export class CrossSlotTransactions {
   readonly #context: Context
   readonly #locks: SlotLocks
+  readonly #calls: MemberCalls
   /** Above the numbers of an earlier process of this member. */
   #lastNumber: number
 
   constructor(context: Context, locks: SlotLocks) {
     this.#context = context
     this.#locks = locks
+    this.#calls = new MemberCalls(context.calls)
     this.#lastNumber = context.hybrid.physicalMs()
   }
 
@@ -109,18 +110,10 @@ export class CrossSlotTransactions {
 
   /** `null` while a slot has no known primary. */
   #byPrimary(keys: readonly Buffer[]): (readonly [string, Buffer[]])[] | null {
-    const byName = new Map<string, Buffer[]>()
-    for (const key of keys) {
-      const slot = slotOf(key, 0, key.length)
-      const { authority, name } = this.#context
-      // A slot that is locked here has no route, but its primary is known.
-      const route = authority.isPrimary(slot) ? name() : authority.route(slot)
-      if (route === null) return null
-      const list = byName.get(route)
-      if (list === undefined) byName.set(route, [key])
-      else list.push(key)
-    }
-    return [...byName].sort(([a], [b]) => (a < b ? -1 : 1))
+    const { authority, name } = this.#context
+    // A slot that is locked here has no route, but its primary is known.
+    const byName = Map.groupBy(keys, (key) => (authority.isPrimary(slotOf(key)) ? name() : (authority.route(slotOf(key)) ?? '')))
+    return byName.has('') ? null : [...byName].sort(([a], [b]) => (a < b ? -1 : 1))
   }
 
   /** Locks the slots of the `i`th primary and the following ones. */
@@ -132,26 +125,23 @@ export class CrossSlotTransactions {
     }
     const [name, keys] = next
     const waitMs = i === 0 ? Math.min(MAX_WAIT_MS, attempt.deadlineMs - this.#context.clock.now()) : LOCK_MS / 2
-    const body = new ByteWriter(256).u48(attempt.number).u32(waitMs).u8(attempt.request.ack).u32(keys.length)
-    for (const key of keys) body.block(key)
-    this.#call(name, KIND_LOCK, body.toBuffer(), waitMs + LOCK_MS / 2, (failure, answer) => {
-      const reader = answer === null ? null : new ByteReader(answer)
-      const result = reader?.u8()
-      if (reader !== null && result === ANSWER_DONE) {
-        if (i === 0) attempt.lockedMs = this.#context.clock.now()
-        for (let k = 0; k < keys.length; k++) if (reader.u8() === 1) attempt.entries.add(decodeEntry(reader, new Entry()))
-        while (reader.remaining > 0) attempt.entries.addLease(decodeEntry(reader, new Entry()))
-        this.#lock(attempt, i + 1, done)
-      } else if (reader !== null && result === ANSWER_ERROR) {
-        const { code, message } = decodeError(reader)
-        this.#abort(attempt, i, new CacheError(code, message))
-      } else if (failure === 'refused') {
+    const locked: CallDone<LockReply> = (failure, reply) => {
+      if (failure === 'refused') {
         this.#abort(attempt, i, new CacheError('CROSS_SLOT', 'a member of an earlier version does not support keys of several slots'))
-      } else {
+      } else if (reply === null || reply === 'refused') {
         // The lock may have been granted although its answer was lost.
         this.#abort(attempt, i + 1, null)
+      } else if (reply instanceof CacheError) {
+        this.#abort(attempt, i, reply)
+      } else {
+        if (i === 0) attempt.lockedMs = this.#context.clock.now()
+        attempt.entries.addLocked(reply.entries, reply.leases)
+        this.#lock(attempt, i + 1, done)
       }
-    })
+    }
+    const request = { number: attempt.number, waitMs: Math.floor(waitMs), ack: attempt.request.ack, keys }
+    if (name === this.#context.name()) this.#locks.lock(name, request, (reply) => locked(null, reply))
+    else this.#calls.call(name, LOCK, request, waitMs + LOCK_MS / 2, locked, true)
   }
 
   /**
@@ -159,8 +149,8 @@ export class CrossSlotTransactions {
    * again.
    */
   #abort(attempt: Attempt, count: number, error: CacheError | null): void {
-    const body = new ByteWriter(16).u48(attempt.number).u8(0).u32(0).u32(0).toBuffer()
-    for (const [name] of attempt.keys.slice(0, count)) this.#call(name, KIND_UNLOCK, body, LOCK_MS, () => {})
+    const request = { number: attempt.number, ack: ACK_LOCAL, ackMs: 0, writes: [] }
+    for (const [name] of attempt.keys.slice(0, count)) this.#unlock(name, request, LOCK_MS, () => {})
     if (error === null) this.#retry(attempt.request, attempt.deadlineMs)
     else attempt.request.done(error)
   }
@@ -168,33 +158,31 @@ export class CrossSlotTransactions {
   /** Sends each primary its written entries. The others only release their locks. */
   #commit(attempt: Attempt): void {
     const { clock, forwardTimeoutMs } = this.#context
-    const { request, keys, entries } = attempt
-    const primaries = new Map<string, Entry[]>(keys.map(([name]) => [name, []]))
-    const owners = new Map<number, Entry[]>()
-    for (const [name, own] of keys) for (const key of own) owners.set(slotOf(key, 0, key.length), primaries.get(name) as Entry[])
-    for (const entry of entries.written) owners.get(slotOf(entry.key, entry.keyStart, entry.keyEnd))?.push(entry)
-    const ackMs = Math.max(0, attempt.deadlineMs - clock.now())
+    const { request, number, keys, entries } = attempt
+    const ackMs = Math.max(0, Math.floor(attempt.deadlineMs - clock.now()))
     request.timing?.enter(request.ack === ACK_LOCAL ? 'forward' : 'replicate')
-    const results: Result[] = []
-    let open = primaries.size
-    for (const [name, list] of primaries) {
-      const body = new ByteWriter(256).u48(attempt.number).u8(request.ack).u32(ackMs).u32(list.length)
-      for (const entry of list) encodeEntry(body, entry)
-      for (const { event, origin } of list) body.u8(event).text(origin)
-      this.#call(name, KIND_UNLOCK, body.toBuffer(), forwardTimeoutMs, (failure, answer) => {
-        if (list.length > 0) results.push(readResult(failure, answer))
-        if (--open > 0) return
-        const refused = results.filter((result) => result === 'refused').length
-        if (refused > 0 && refused === results.length) this.#retry(request, attempt.deadlineMs)
-        else request.done(errorOf(results))
-      })
+    const written = [...entries.written].map((entry) => ({ entry, event: entry.event, origin: entry.origin }))
+    const commit = ([name, own]: Attempt['keys'][number], done: (results: Reply<void>[]) => void): void => {
+      const slots = new Set(own.map((key) => slotOf(key)))
+      const writes = written.filter(({ entry }) => slots.has(slotOf(entry.key, entry.keyStart, entry.keyEnd)))
+      this.#unlock(name, { number, ack: request.ack, ackMs, writes }, forwardTimeoutMs, (result) => done(writes.length > 0 ? [result] : []))
     }
+    gather(keys, commit, (parts) => {
+      const results = parts.flat()
+      if (results.length > 0 && results.every((result) => result === 'refused')) this.#retry(request, attempt.deadlineMs)
+      else request.done(errorOf(results))
+    })
   }
 
-  #call(name: string, kind: number, body: Buffer, timeoutMs: number, done: (failure: string | null, answer: Buffer | null) => void): void {
-    const { calls } = this.#context
-    if (name === this.#context.name()) this.#locks.serve(name, kind, body, (answer) => done(null, answer))
-    else calls.call(name, kind, body, timeoutMs, done, true)
+  /** A call that has certainly not arrived counts as refused. */
+  #unlock(name: string, request: ValueOf<typeof UNLOCK.request>, timeoutMs: number, done: (result: Reply<void>) => void): void {
+    const answered: CallDone<Reply<void>> = (failure, reply) => {
+      if (reply !== null) done(reply)
+      else if (failure === 'unreachable' || failure === 'busy') done('refused')
+      else done(new CacheError('OUTCOME_UNKNOWN', 'a connection between members broke: the transaction may have been executed'))
+    }
+    if (name === this.#context.name()) this.#locks.unlock(name, request, done)
+    else this.#calls.call(name, UNLOCK, request, timeoutMs, answered, true)
   }
 }
 
@@ -202,24 +190,8 @@ function tooSlow(): CacheError {
   return new CacheError('TRY_AGAIN', `keys of several slots are locked for ${LOCK_MS} ms, which was too short: nothing was written`)
 }
 
-/** What became of one primary's part. */
-type Result = 'written' | 'refused' | CacheError
-
-function readResult(failure: string | null, answer: Buffer | null): Result {
-  if (answer === null) {
-    if (failure === 'unreachable' || failure === 'busy') return 'refused'
-    return new CacheError('OUTCOME_UNKNOWN', 'a connection between members broke: the transaction may have been executed')
-  }
-  const reader = new ByteReader(answer)
-  const result = reader.u8()
-  if (result === ANSWER_DONE) return 'written'
-  if (result !== ANSWER_ERROR) return 'refused'
-  const { code, message } = decodeError(reader)
-  return new CacheError(code, message)
-}
-
 /** `null` if all parts were written. An error that denies any change must be true for all parts. */
-function errorOf(results: readonly Result[]): CacheError | null {
+function errorOf(results: readonly Reply<void>[]): CacheError | null {
   const errors = results.filter((result) => result instanceof CacheError)
   const unwritten = results.filter((result) => result === 'refused' || (result instanceof CacheError && result.row.touched === 'no')).length
   if (unwritten > 0 && unwritten < results.length)

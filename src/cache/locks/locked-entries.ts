@@ -42,14 +42,10 @@ export class LockedEntries
     return this.#written.values()
   }
 
-  /** An entry of a primary. It owns its bytes. */
-  add(entry: Entry): void {
-    this.#entries.set(entry.key.toString('latin1', entry.keyStart, entry.keyEnd), entry)
-  }
-
-  addLease(lease: Entry): void {
-    this.#hasLeases = true
-    this.add(lease)
+  /** The entries and leases of a primary. They own their bytes. */
+  addLocked(entries: readonly Entry[], leases: readonly Entry[]): void {
+    this.#hasLeases ||= leases.length > 0
+    for (const entry of [...entries, ...leases]) this.#entries.set(entry.key.toString('latin1', entry.keyStart, entry.keyEnd), entry)
   }
 
   mayHaveLeases(): boolean {
@@ -85,7 +81,7 @@ export class LockedEntries
 
   write(entry: Entry): 'applied' {
     const copy = entry.copy()
-    this.add(copy)
+    this.#entries.set(copy.key.toString('latin1'), copy)
     this.#written.set(copy.key.toString('latin1'), copy)
     return 'applied'
   }

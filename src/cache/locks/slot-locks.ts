@@ -8,33 +8,17 @@
  * can no longer write.
  */
 
-import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import type { Timer } from '../../lib/clock.ts'
 import { Entry } from '../../lib/entry.ts'
-import { decodeEntry, encodeEntry } from '../../lib/entry-codec.ts'
-import { EVENT_SET } from '../../lib/key-event.ts'
+import { CacheError } from '../../lib/errors.ts'
+import type { ValueOf } from '../../lib/layout.ts'
 import { slotOf } from '../../lib/slot.ts'
 import { leaseKey } from '../../lib/stored-key.ts'
 import type { Context } from '../context.ts'
-import { ACK_ALL, ACK_LOCAL, type AckMode } from '../operation.ts'
-import { ANSWER_DONE, ANSWER_REFUSED, encodeError } from '../remote/operation-messages.ts'
-
-/**
- * Call: locks slots and returns the entries of keys.
- *
- *     call     u48 number | u32 ms to wait | u8 acknowledgement | u32 n | n x (u32 length | key)
- *     answer   u8 0 | n x (u8 exists | entry), or u8 2 if the caller must find the primaries again,
- *              or u8 3 and an error
- */
-export const KIND_LOCK = 32
-/**
- * Call: writes entries and releases the locks.
- *
- *     call     u48 number | u8 acknowledgement | u32 ms to wait for it | u32 n | n x entry
- *              | n x (u8 event | text origin)
- *     answer   u8 0, or u8 2 if the locks have ended and nothing was written, or u8 3 and an error
- */
-export const KIND_UNLOCK = 33
+import { notConfirmed, unchangedError } from '../execute/executor.ts'
+import { ACK_ALL, ACK_LOCAL } from '../operation.ts'
+import { LOCK, type Reply, UNLOCK } from '../remote/call-table.ts'
+import { gather, MemberCalls } from '../remote/member-calls.ts'
 
 /** Other requests for the slots wait at most this long if the member that locked them is gone. */
 export const LOCK_MS = 1000
@@ -56,15 +40,15 @@ const RETRY_MS = 20
 /** Fetches of single keys end within this time. */
 const FETCH_MS = 1000
 
-type Respond = (answer: Buffer) => void
+export type LockReply = ValueOf<typeof LOCK.response>
 
 interface LockRequest {
   readonly id: string
   readonly keys: readonly Buffer[]
   readonly slots: ReadonlySet<number>
-  readonly ack: AckMode
+  readonly ack: number
   readonly deadlineMs: number
-  readonly respond: Respond
+  readonly respond: (reply: LockReply) => void
 }
 
 interface Lock {
@@ -84,29 +68,17 @@ export class SlotLocks {
   constructor(context: Context, onUnlocked: () => void) {
     this.#context = context
     this.#onUnlocked = onUnlocked
-    for (const kind of [KIND_LOCK, KIND_UNLOCK]) {
-      context.calls.handle(kind, (from, body, respond) => {
-        if (respond !== null) this.serve(from.name, kind, Buffer.from(body), respond)
-      })
-    }
+    const calls = new MemberCalls(context.calls)
+    calls.handle(LOCK, (request, respond, from) => this.lock(from, request, respond))
+    calls.handle(UNLOCK, (request, respond, from) => this.unlock(from, request, respond))
   }
 
-  /** Serves a call of a member, which may be this one. The body must stay unchanged. */
-  serve(from: string, kind: number, body: Buffer, respond: Respond): void {
-    const reader = new ByteReader(body)
-    const id = `${from} ${reader.u48()}`
-    if (kind === KIND_LOCK) this.#lock(id, reader, respond)
-    else this.#unlock(id, reader, respond)
-  }
-
-  #lock(id: string, reader: ByteReader, respond: Respond): void {
-    const deadlineMs = this.#context.clock.now() + Math.min(reader.u32(), MAX_WAIT_MS)
-    const ack = readAck(reader)
-    const count = Math.min(reader.u32(), MAX_LOCKED_KEYS)
-    const keys = Array.from({ length: count }, () => reader.block())
-    const slots = new Set(keys.map((key) => slotOf(key, 0, key.length)))
-    const request: LockRequest = { id, keys, slots, ack, deadlineMs, respond }
-    if (this.#waiting.length >= MAX_WAITING) respond(Buffer.of(ANSWER_REFUSED))
+  /** See `LOCK`. `from` may be this member. */
+  lock(from: string, { number, waitMs, ack, keys }: ValueOf<typeof LOCK.request>, respond: (reply: LockReply) => void): void {
+    const deadlineMs = this.#context.clock.now() + Math.min(waitMs, MAX_WAIT_MS)
+    const slots = new Set(keys.map((key) => slotOf(key)))
+    const request: LockRequest = { id: `${from} ${number}`, keys, slots, ack, deadlineMs, respond }
+    if (this.#waiting.length >= MAX_WAITING || keys.length > MAX_LOCKED_KEYS) respond('refused')
     else if (!this.#try(request)) this.#wait(request)
   }
 
@@ -114,18 +86,14 @@ export class SlotLocks {
   #try(request: LockRequest): boolean {
     const { id, slots, respond } = request
     const ownership = this.#context.authority
-    let waits = false
-    for (const slot of slots) {
-      const admission = ownership.admission(slot)
-      if (admission === 'wait') waits = true
-      else if (admission === 'forward') {
-        respond(Buffer.of(ANSWER_REFUSED))
-        return true
-      }
+    const admissions = [...slots].map((slot) => ownership.admission(slot))
+    if (admissions.includes('forward')) {
+      respond('refused')
+      return true
     }
-    if (waits) return false
+    if (admissions.includes('wait')) return false
     if (request.ack !== ACK_LOCAL && [...slots].some((slot) => !ownership.hasReplica(slot))) {
-      respond(encodeError('NO_REPLICAS', 'no replica of a key can be reached: nothing was written'))
+      respond(new CacheError('NO_REPLICAS', 'no replica of a key can be reached: nothing was written'))
       return true
     }
     // After a failover, other copies may have newer entries.
@@ -134,9 +102,11 @@ export class SlotLocks {
     const { clock } = this.#context
     const lock: Lock = { slots, timer: clock.after(FETCH_MS + LOCK_MS, () => this.#release(id)) }
     this.#locks.set(id, lock)
-    this.#fetch(request, incomplete, () => {
+    const keysOf = (slot: number): Buffer[] => request.keys.filter((key) => slotOf(key) === slot)
+    const fetch = (slot: number, done: (nothing?: undefined) => void): void => ownership.fetchKeys(keysOf(slot), slot, done)
+    gather(incomplete, fetch, () => {
       if (this.#locks.get(id) !== lock) {
-        respond(Buffer.of(ANSWER_REFUSED))
+        respond('refused')
         return
       }
       lock.timer.cancel()
@@ -146,81 +116,53 @@ export class SlotLocks {
     return true
   }
 
-  #fetch({ keys }: LockRequest, incomplete: readonly number[], done: () => void): void {
-    let open = incomplete.length
-    if (open === 0) done()
-    for (const slot of incomplete) {
-      const own = keys.filter((key) => slotOf(key, 0, key.length) === slot)
-      this.#context.authority.fetchKeys(own, slot, () => {
-        if (--open === 0) done()
-      })
-    }
-  }
-
   #answer({ id, keys, respond }: LockRequest): void {
-    const writer = new ByteWriter(256).u8(ANSWER_DONE)
-    const found = new Entry()
-    for (const key of keys) {
-      const exists = this.#context.store.peek(key, 0, key.length, found)
-      writer.u8(exists ? 1 : 0)
-      if (exists) encodeEntry(writer, found)
-      if (writer.length <= MAX_LOCKED_BYTES) continue
-      this.#release(id)
-      respond(encodeError('MESSAGE_TOO_LARGE', `the entries of the transaction are over the limit of ${MAX_LOCKED_BYTES} bytes`))
-      return
-    }
-    // Writes of the transaction check and end the leases of their keys.
     const { store } = this.#context
-    for (const lease of keys.filter((key) => store.mayHaveLeases(slotOf(key))).map(leaseKey))
-      if (store.peek(lease, 0, lease.length, found)) encodeEntry(writer, found)
-    respond(writer.toBuffer())
+    const found = new Entry()
+    let bytes = 0
+    const copyOf = (key: Buffer): Entry[] => {
+      if (!store.peek(key, 0, key.length, found)) return []
+      bytes += found.bytes
+      return bytes > MAX_LOCKED_BYTES ? [] : [found.copy()]
+    }
+    const entries = keys.flatMap(copyOf)
+    // Writes of the transaction check and end the leases of their keys.
+    const leases = keys.flatMap((key) => (store.mayHaveLeases(slotOf(key)) ? copyOf(leaseKey(key)) : []))
+    if (bytes <= MAX_LOCKED_BYTES) respond({ entries, leases })
+    else {
+      this.#release(id)
+      respond(new CacheError('MESSAGE_TOO_LARGE', `the entries of the transaction are over the limit of ${MAX_LOCKED_BYTES} bytes`))
+    }
   }
 
-  #unlock(id: string, reader: ByteReader, respond: Respond): void {
-    const ack = readAck(reader)
-    const timeoutMs = reader.u32()
-    // Each key can have a lease.
-    const count = Math.min(reader.u32(), 2 * MAX_LOCKED_KEYS)
-    const entries = Array.from({ length: count }, () => decodeEntry(reader, new Entry()))
-    // The previous release sends no events.
-    for (const entry of entries) {
-      entry.event = reader.remaining > 0 ? reader.u8() : EVENT_SET
-      entry.origin = reader.remaining > 0 ? reader.text() : ''
-    }
+  /** See `UNLOCK`. `from` may be this member. */
+  unlock(from: string, { number, ack, ackMs, writes }: ValueOf<typeof UNLOCK.request>, respond: (reply: Reply<void>) => void): void {
+    const id = `${from} ${number}`
     const lock = this.#locks.get(id)
     const ownership = this.#context.authority
     const isValid = lock !== undefined && !ownership.fenced && [...lock.slots].every((slot) => ownership.isPrimary(slot))
     if (!isValid) {
       this.#release(id)
-      respond(Buffer.of(ANSWER_REFUSED))
+      respond('refused')
       return
     }
     const written = new Set<number>()
     let full = false
-    for (const entry of entries) {
+    for (const { entry, event, origin } of writes) {
       const slot = slotOf(entry.key, entry.keyStart, entry.keyEnd)
       if (!lock.slots.has(slot)) continue
+      entry.event = event
+      entry.origin = origin
       this.#context.hybrid.observe(entry)
       if (ownership.write(entry, slot) === 'full') full = true
       else written.add(slot)
     }
     this.#release(id)
-    if (full && written.size > 0) respond(encodeError('OUTCOME_UNKNOWN', 'the memory limit is reached: some keys were not written'))
-    else if (full) respond(encodeError('OUT_OF_MEMORY', 'the memory limit is reached and nothing may be evicted'))
-    else if (ack === ACK_LOCAL) respond(Buffer.of(ANSWER_DONE))
-    else this.#confirm(written, ack, timeoutMs, respond)
-  }
-
-  #confirm(slots: ReadonlySet<number>, ack: AckMode, timeoutMs: number, respond: Respond): void {
-    let open = slots.size
-    let all = true
-    if (open === 0) respond(Buffer.of(ANSWER_DONE))
-    for (const slot of slots) {
-      this.#context.authority.waitForAck(slot, ack === ACK_ALL, timeoutMs, (confirmed) => {
-        all &&= confirmed
-        if (--open > 0) return
-        respond(all ? Buffer.of(ANSWER_DONE) : encodeError('NOT_CONFIRMED', 'written, but the replicas did not acknowledge it in time'))
-      })
+    if (full && written.size > 0) respond(new CacheError('OUTCOME_UNKNOWN', 'the memory limit is reached: some keys were not written'))
+    else if (full) respond(unchangedError('OUT_OF_MEMORY'))
+    else {
+      const confirm = (slot: number, done: (confirmed: boolean) => void): void => ownership.waitForAck(slot, ack === ACK_ALL, ackMs, done)
+      gather(ack === ACK_LOCAL ? [] : [...written], confirm, (all) => respond(all.includes(false) ? notConfirmed() : undefined))
     }
   }
 
@@ -248,13 +190,8 @@ export class SlotLocks {
     const waiting = this.#waiting
     this.#waiting = []
     for (const request of waiting) {
-      if (this.#context.clock.now() >= request.deadlineMs) request.respond(Buffer.of(ANSWER_REFUSED))
+      if (this.#context.clock.now() >= request.deadlineMs) request.respond('refused')
       else if (!this.#try(request)) this.#wait(request)
     }
   }
-}
-
-function readAck(reader: ByteReader): AckMode {
-  const ack = reader.u8()
-  return ack > ACK_ALL ? ACK_ALL : (ack as AckMode)
 }

@@ -21,10 +21,9 @@ import { NameCache } from '../../lib/name-cache.ts'
 import { BATCH_CAPACITY, NO_VALUE, type RequestBatch } from '../../lib/request-batch.ts'
 import { slotOf } from '../../lib/slot.ts'
 import { encodeStamp } from '../../lib/stamp-codec.ts'
-import { encodeTerm, type Term } from '../../placement/index.ts'
 import type { BatchReplies } from '../execute/command-batch.ts'
 import { ANY_TYPE, OPERATION_GET, OPERATION_SET, type Operation, type Outcome } from '../operation.ts'
-import { ANSWER_DONE, ANSWER_ERROR, ANSWER_REFUSED, EXISTED, readOutcome, WRITTEN, writeOutcome } from './operation-messages.ts'
+import { ANSWER_DONE, EXISTED, readOutcome, WRITTEN, writeOutcome } from './operation-messages.ts'
 
 /** Call: executes these operations at the primary of their slots, independently and in order. */
 export const KIND_BATCH = 31
@@ -122,15 +121,6 @@ export function readCommandBatch(buffer: Buffer, at: number, count: number, run:
   run.buffer = buffer
   run.count = i
   return i
-}
-
-export function writeNotOwner(writer: ByteWriter, term: Term | null): void {
-  writer.u8(ANSWER_REFUSED).u8(term === null ? 0 : 1)
-  if (term !== null) encodeTerm(writer, term)
-}
-
-export function writeError(writer: ByteWriter, code: ErrorCode, message: string): void {
-  writer.u8(ANSWER_ERROR).text(code).block(Buffer.from(message))
 }
 
 /**

@@ -13,15 +13,13 @@
  */
 
 import { ByteReader, MalformedError } from '../../lib/bytes.ts'
-import { CacheError } from '../../lib/errors.ts'
-import { decodeTerm } from '../../placement/index.ts'
 import type { OutcomeDone } from '../cache.ts'
 import type { Context } from '../context.ts'
 import { reportOutcome } from '../execute/executor.ts'
 import { ACK_LOCAL, isIdempotent, OPERATION_GET, type Operation, operationRow } from '../operation.ts'
 import { Batch, type SlotRetry, type Unexecuted } from './batch.ts'
 import { ANSWER_RETRY_SINGLE, ANSWER_VALUE, DecodedOutcome, KIND_BATCH } from './batch-messages.ts'
-import { ANSWER_DONE, ANSWER_ERROR, ANSWER_REFUSED, decodeError } from './operation-messages.ts'
+import { ANSWER_DONE, ANSWER_ERROR, ANSWER_REFUSED, KNOWN_TERM, readError } from './operation-messages.ts'
 import { errorAfterFailure, type OperationRequest, possiblyApplied } from './remote-request.ts'
 import type { RequestRouter } from './request-router.ts'
 
@@ -199,11 +197,11 @@ export class BatchSender {
   #readOther(batch: Batch, how: number, reader: ByteReader): void {
     const i = batch.answered
     if (how === ANSWER_ERROR) {
-      const { code, message } = decodeError(reader)
+      const error = readError(reader)
       batch.answered++
-      batch.done(i)(new CacheError(code, message), null)
+      batch.done(i)(error, null)
     } else if (how === ANSWER_REFUSED) {
-      const term = reader.u8() === 1 ? decodeTerm(reader) : null
+      const term = KNOWN_TERM.read(reader)
       this.#retry(batch, batch.done(i), (request) => this.#forwarder.refused(request, batch.deadlineMs, term))
     } else if (how === ANSWER_RETRY_SINGLE) {
       this.#retry(batch, batch.done(i), (request) => this.#forwarder.resume(request, batch.deadlineMs))

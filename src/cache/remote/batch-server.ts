@@ -13,17 +13,9 @@ import type { OutcomeDone } from '../cache.ts'
 import type { Context } from '../context.ts'
 import type { CommandBatchExecutor } from '../execute/command-batch.ts'
 import type { Executor } from '../execute/executor.ts'
-import { ACK_LOCAL, isInSlot, LATE_MS, Operation, OperationBatch, operationRow } from '../operation.ts'
-import {
-  ANSWER_RETRY_SINGLE,
-  KIND_BATCH,
-  PeerBatchReplies,
-  readCommandBatch,
-  writeAnswer,
-  writeError,
-  writeNotOwner,
-} from './batch-messages.ts'
-import { readOperation } from './operation-messages.ts'
+import { ACK_LOCAL, errorOfForwarded, LATE_MS, Operation, OperationBatch } from '../operation.ts'
+import { ANSWER_RETRY_SINGLE, KIND_BATCH, PeerBatchReplies, readCommandBatch, writeAnswer } from './batch-messages.ts'
+import { ANSWER_REFUSED, KNOWN_TERM, readOperation, writeError } from './operation-messages.ts'
 
 /** No further operation is started above this answer size. The last value may exceed it. */
 const MAX_ANSWER_BYTES = 512 * 1024
@@ -44,7 +36,7 @@ export class BatchServer {
   #single = 0
   refusedTotal = 0
   readonly #done: OutcomeDone = (error, outcome) => {
-    if (error !== null) writeError(this.#answer, error.code, error.message)
+    if (error !== null) writeError(this.#answer, error)
     else if (outcome !== null) writeAnswer(this.#answer, this.#operation, outcome)
   }
 
@@ -113,19 +105,15 @@ export class BatchServer {
     const operation = this.#operation
     const answer = this.#answer
     const { authority } = this.#context
-    const row = operationRow(operation.code)
-    if (row === undefined) {
-      writeError(answer, 'INTERNAL', `operation ${operation.code} is not known here`)
-      return
-    }
-    if (!isInSlot(operation, slot, row.twoKeys)) {
-      writeError(answer, 'CROSS_SLOT', `an operation on another slot than ${slot}`)
+    const error = errorOfForwarded(operation, slot)
+    if (error !== null) {
+      writeError(answer, error)
       return
     }
     const admission = authority.admission(slot)
     if (admission === 'forward') {
       this.refusedTotal++
-      writeNotOwner(answer, authority.term(slot))
+      KNOWN_TERM.write(answer.u8(ANSWER_REFUSED), authority.term(slot))
     } else if (admission !== 'execute' || operation.ack !== ACK_LOCAL || answer.length > MAX_ANSWER_BYTES) {
       answer.u8(ANSWER_RETRY_SINGLE)
     } else {

@@ -5,15 +5,13 @@
  * contains the version of the receiver's table. If the table has changed, the receiver refuses, and
  * a new plan is made. So every key is covered exactly once. While a slot has no primary, there is
  * no plan.
- *
- *     call      u48 version of the receiver's table | query
- *     answer    u8 0 | answer, or u8 2 if the plan is no longer valid
  */
-import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
+
 import { CacheError } from '../../lib/errors.ts'
 import { SLOT_COUNT } from '../../lib/slot.ts'
 import type { Context } from '../context.ts'
-import { ANSWER_DONE, ANSWER_REFUSED } from './operation-messages.ts'
+import type { FanOutCall, Reply } from './call-table.ts'
+import { gather, MemberCalls } from './member-calls.ts'
 
 const RETRY_MS = 10
 /** Some routes change without an event. */
@@ -32,14 +30,9 @@ interface FanOutPlan {
 
 /** A question that every member answers for the slots that it is primary of. */
 export interface Question<Query, Answer> {
-  readonly kind: number
-  readonly writeQuery: (writer: ByteWriter, query: Query) => void
-  /** The readers throw `MalformedError`. */
-  readonly readQuery: (reader: ByteReader) => Query
-  /** The answer of this member, immediately or later. `undefined` if it must be asked again. */
-  readonly answer: (query: Query, done: (answer: Answer | undefined) => void) => void
-  readonly writeAnswer: (writer: ByteWriter, answer: Answer, query: Query) => void
-  readonly readAnswer: (reader: ByteReader) => Answer
+  readonly call: FanOutCall<Query, Answer>
+  /** The answer of this member, immediately or later. `refused` if it must be asked again. */
+  readonly answer: (query: Query, done: (answer: Answer | 'refused') => void) => void
 }
 
 export interface MemberAnswer<Answer> {
@@ -53,27 +46,21 @@ type Asked<Answer> = (error: CacheError | null, answers: readonly MemberAnswer<A
 
 export class FanOut {
   readonly #context: Context
+  readonly #calls: MemberCalls
   #plan: FanOutPlan | null = null
   #unplannedFor = -1
   #unplannedMs = 0
 
   constructor(context: Context) {
     this.#context = context
+    this.#calls = new MemberCalls(context.calls)
   }
 
-  /** Answers this question of other members. */
-  serve<Query, Answer>(question: Question<Query, Answer>): void {
-    this.#context.calls.handle(question.kind, (_from, body, respond) => {
-      // The answer may come after the body was overwritten.
-      const reader = new ByteReader(Buffer.from(body))
-      const primaryVersion = reader.u48()
-      const query = question.readQuery(reader)
-      this.#answerHere(question, query, primaryVersion, (answer) => {
-        const writer = new ByteWriter(256).u8(answer === undefined ? ANSWER_REFUSED : ANSWER_DONE)
-        if (answer !== undefined) question.writeAnswer(writer, answer, query)
-        respond?.(writer.view())
-      })
-    })
+  /** Answers this call of other members. Returns the question for `ask`. */
+  serve<Query, Answer>(call: FanOutCall<Query, Answer>, answer: Question<Query, Answer>['answer']): Question<Query, Answer> {
+    const question = { call, answer }
+    this.#calls.handle(call, ({ query, primaryVersion }, respond) => this.#answerHere(question, query, primaryVersion, respond))
+    return question
   }
 
   /**
@@ -115,74 +102,38 @@ export class FanOut {
     done: Asked<Answer>,
     isAsked: (name: string | null) => boolean = () => true,
   ): void {
-    this.#ask(question, query, isAsked, this.#context.clock.now() + this.#context.forwardTimeoutMs, done)
-  }
-
-  #ask<Query, Answer>(
-    question: Question<Query, Answer>,
-    query: Query,
-    isAsked: (name: string | null) => boolean,
-    deadlineMs: number,
-    done: Asked<Answer>,
-  ): void {
+    const { clock, forwardTimeoutMs } = this.#context
+    const deadlineMs = clock.now() + forwardTimeoutMs
+    const askMember = ({ name, primaryVersion }: FanOutMember, asked: (answer: MemberAnswer<Answer> | null) => void): void => {
+      const replied = (answer: Reply<Answer>): void => asked(answer === 'refused' || answer instanceof CacheError ? null : { name, answer })
+      if (name === null) this.#answerHere(question, query, primaryVersion, replied)
+      else {
+        this.#calls.call(name, question.call, { primaryVersion, query }, forwardTimeoutMs, (failure, reply) =>
+          replied(failure === null ? (reply as Reply<Answer>) : 'refused'),
+        )
+      }
+    }
     const retry = (): void => {
-      if (this.#context.clock.now() < deadlineMs)
-        this.#context.clock.after(RETRY_MS, () => this.#ask(question, query, isAsked, deadlineMs, done))
-      else done(new CacheError('TRY_AGAIN', `not every slot was served by a member within ${this.#context.forwardTimeoutMs} ms`), [])
+      if (clock.now() < deadlineMs) clock.after(RETRY_MS, attempt)
+      else done(new CacheError('TRY_AGAIN', `not every slot was served by a member within ${forwardTimeoutMs} ms`), [])
     }
-    const plan = this.#makePlan()
-    if (plan === null) {
-      retry()
-      return
+    const attempt = (): void => {
+      const members = this.#makePlan()?.members.filter(({ name }) => isAsked(name))
+      if (members === undefined) retry()
+      else gather(members, askMember, (answers) => (answers.every((answer) => answer !== null) ? done(null, answers) : retry()))
     }
-    const members = plan.members.filter(({ name }) => isAsked(name))
-    const answers: MemberAnswer<Answer>[] = []
-    let open = members.length
-    let stale = false
-    const finish = (): void => {
-      if (open > 0) return
-      if (stale) retry()
-      else done(null, answers)
-    }
-    finish()
-    for (const { name, primaryVersion } of members) {
-      this.#askMember(question, query, name, primaryVersion, (answer) => {
-        open--
-        if (answer === undefined) stale = true
-        else answers.push({ name, answer })
-        finish()
-      })
-    }
+    attempt()
   }
 
-  #askMember<Query, Answer>(
-    question: Question<Query, Answer>,
-    query: Query,
-    name: string | null,
-    primaryVersion: number,
-    done: (answer: Answer | undefined) => void,
-  ): void {
-    if (name === null) {
-      this.#answerHere(question, query, primaryVersion, done)
-      return
-    }
-    const writer = new ByteWriter(64).u48(primaryVersion)
-    question.writeQuery(writer, query)
-    this.#context.calls.call(name, question.kind, writer.view(), this.#context.forwardTimeoutMs, (_failure, body) => {
-      const reader = body === null ? null : new ByteReader(body)
-      done(reader?.u8() === ANSWER_DONE ? question.readAnswer(reader) : undefined)
-    })
-  }
-
-  /** The answer is `undefined` unless the plan with this version stays valid until it is known. */
+  /** Refuses unless the plan with this version stays valid until the answer is known. */
   #answerHere<Query, Answer>(
     question: Question<Query, Answer>,
     query: Query,
     primaryVersion: number,
-    done: (answer: Answer | undefined) => void,
+    done: (answer: Answer | 'refused') => void,
   ): void {
     const isCurrent = (): boolean => primaryVersion === this.#context.authority.primaryVersion && !this.#context.authority.fenced
-    if (isCurrent()) question.answer(query, (answer) => done(isCurrent() ? answer : undefined))
-    else done(undefined)
+    if (isCurrent()) question.answer(query, (answer) => done(isCurrent() ? answer : 'refused'))
+    else done('refused')
   }
 }

@@ -2,11 +2,12 @@
  * Function calls: atomic requests whose keys are in one slot travel to its primary as bytes, and
  * the `AtomicHandler` there executes them. So they cost one message and lock no slot.
  *
- *     call     u16 slot | u32 ms to wait | u8 acknowledgement | u32 n | n x (u32 length | key) |
- *              u32 length | request | text origin
- *     answer   u8 0 | u32 length | result | timing, or an error or refusal as for other requests
+ * The answer is `u8 0 | u32 length | result | timing`, or an error or refusal as for operations.
  */
-import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
+
+import { ByteWriter } from '../../lib/bytes.ts'
+import { CacheError } from '../../lib/errors.ts'
+import { block, decode, encode, list, struct, text, u8, u16, u32 } from '../../lib/layout.ts'
 import { databaseOf } from '../../lib/stored-key.ts'
 import { Timing } from '../../lib/timing.ts'
 import type { AtomicHandler, AtomicRequest } from '../cache.ts'
@@ -20,6 +21,7 @@ import type { RequestRouter } from './request-router.ts'
 
 /** Call: executes an atomic request at the primary of its slot. */
 const KIND_FUNCTION = 34
+const REQUEST = struct({ slot: u16, timeoutMs: u32, ack: u8, keys: list(u32, block), body: block, origin: text })
 
 export type ExecuteWith = (operations: Operations, origin: string) => (operation: Operation) => Outcome
 
@@ -35,7 +37,7 @@ export class FunctionCalls {
     this.#executor = executor
     this.#executeWith = executeWith
     calls.handle(KIND_FUNCTION, (_from, body, respond) => {
-      if (respond !== null) this.#serve(new ByteReader(Buffer.from(body)), new Timing(clock).start(), respond)
+      if (respond !== null) this.#serve(body, new Timing(clock).start(), respond)
     })
   }
 
@@ -45,7 +47,7 @@ export class FunctionCalls {
 
   /** Executes a request of this member's client at the primary of the slot. */
   run(request: AtomicRequest, slot: number): void {
-    const { keys, ack, requester, timing = null, origin, run, encode, onResult, done } = request
+    const { keys, ack, requester, timing = null, origin, run, onResult, done } = request
     this.#router.run({
       kind: KIND_FUNCTION,
       slot,
@@ -60,11 +62,7 @@ export class FunctionCalls {
       },
       execute: (confirmMs) =>
         this.#executor.runFunction((operations) => run(this.#executeWith(operations, origin)), slot, ack, confirmMs, timing, done),
-      encode: (patienceMs) => {
-        const writer = new ByteWriter(256).u16(slot).u32(Math.max(0, patienceMs)).u8(ack).u32(keys.length)
-        for (const key of keys) writer.block(key)
-        return writer.block(encode()).text(origin).toBuffer()
-      },
+      encode: (timeoutMs) => encode(REQUEST, { slot, timeoutMs, ack, keys, body: request.encode(), origin }),
       onAnswer: (reader) => {
         onResult(reader.block())
         readTiming(reader, timing)
@@ -75,19 +73,12 @@ export class FunctionCalls {
   }
 
   /** Executes a request of another member. */
-  #serve(reader: ByteReader, timing: Timing, respond: (answer: Buffer) => void): void {
-    const slot = reader.u16()
-    const timeoutMs = reader.u32()
-    const ack = reader.u8() as AckMode
-    const keys: Buffer[] = []
-    for (let left = reader.u32(); left > 0; left--) keys.push(reader.block())
-    const body = reader.block()
-    // The previous release sends none.
-    const origin = reader.remaining > 0 ? reader.text() : ''
+  #serve(request: Buffer, timing: Timing, respond: (answer: Buffer) => void): void {
+    const { slot, timeoutMs, ack, keys, body, origin } = decode(REQUEST, request)
     const handler = this.#handler
     const [first] = keys
     if (handler === null || first === undefined) {
-      respond(encodeError('INTERNAL', 'this member cannot execute the function'))
+      respond(encodeError(new CacheError('INTERNAL', 'this member cannot execute the function')))
       return
     }
     const execute = (confirmMs: number): void => {
@@ -95,9 +86,9 @@ export class FunctionCalls {
       const run = (operations: Operations): void => {
         result = handler(body, keys, this.#executeWith(operations, origin), databaseOf(first, 0))
       }
-      this.#executor.runFunction(run, slot, ack, confirmMs, timing, (error) => {
-        if (error !== null) respond(encodeError(error.code, error.message, timing))
-        else if (result.length > MAX_ANSWER_BYTES) respond(encodeError('OUTCOME_UNKNOWN', 'it was executed, but its result is too large'))
+      this.#executor.runFunction(run, slot, ack as AckMode, confirmMs, timing, (error) => {
+        if (error !== null) respond(encodeError(error, timing))
+        else if (result.length > MAX_ANSWER_BYTES) fail(new CacheError('OUTCOME_UNKNOWN', 'it was executed, but its result is too large'))
         else respond(writeTiming(new ByteWriter(result.length + 8 + TIMING_BYTES).u8(ANSWER_DONE).block(result), timing).toBuffer())
       })
     }

@@ -1,18 +1,18 @@
 /**
- * Messages between members for the cache: operations on keys, pages of scans, counts, flushes and
- * published messages. Read with `ByteReader`, which throws `MalformedError`. The primary converts a
- * time to live to an expiry time by its own clock.
+ * Messages between members for operations on keys. Read with `ByteReader`, which throws
+ * `MalformedError`. The primary converts a time to live to an expiry time by its own clock.
  */
 
 import { ByteReader, ByteWriter, copyBytes, MalformedError } from '../../lib/bytes.ts'
 import { Entry, type ValueKind } from '../../lib/entry.ts'
 import { decodeEntry, encodeEntry } from '../../lib/entry-codec.ts'
-import type { ErrorCode } from '../../lib/errors.ts'
-import { ERRORS } from '../../lib/errors.ts'
+import { CacheError, ERRORS, type ErrorCode } from '../../lib/errors.ts'
 import { VALUE_SORTED_SET } from '../../lib/item.ts'
+import { type Layout, nullable } from '../../lib/layout.ts'
 import { encodeStamp } from '../../lib/stamp-codec.ts'
 import { decodeTags, encodeTags } from '../../lib/tags.ts'
 import type { Timing } from '../../lib/timing.ts'
+import { decodeTerm, encodeTerm, type Term } from '../../placement/index.ts'
 import {
   ACK_ALL,
   ACK_LOCAL,
@@ -32,32 +32,8 @@ import {
 
 /** Call: executes an operation at the primary of its slot. */
 export const KIND_OPERATION = 20
-/** Call: a page of keys in byte order, of the slots that the receiver is primary of. */
-export const KIND_SCAN = 21
 /** Call: executes a transaction at the primary of its slot. */
 export const KIND_TRANSACTION = 22
-/** Call: keys of a range of the slots that the receiver is primary of. */
-export const KIND_CURSOR_SCAN = 23
-/** Call: number of keys in the slots that the receiver is primary of. */
-export const KIND_SIZE = 24
-/** Call: a random key of the slots that the receiver is primary of. */
-export const KIND_RANDOM_KEY = 25
-/** Call: the hybrid clock of the receiver. */
-export const KIND_CLOCK = 26
-/** Call: deletes everything up to a stamp. */
-export const KIND_FLUSH = 27
-/** Call: a message for the subscribers of a channel. */
-export const KIND_PUBLISH = 28
-/** Call: number of replicas that have everything written to these slots. */
-export const KIND_WAIT = 29
-/** Call: applies an invalidation rule. */
-export const KIND_INVALIDATE = 30
-/** Call: applies rules for tags. */
-export const KIND_INVALIDATE_TAGS = 39
-/** Call: number of keys with a prefix or tags in the slots that the receiver is primary of. */
-export const KIND_COUNT = 36
-/** Call: entries of all databases in slots that follow each other, for an export. */
-export const KIND_EXPORT = 35
 
 const HAS_EXPIRY = 1
 const HAS_VERSION = 2
@@ -251,8 +227,15 @@ export const ANSWER_REFUSED = 2
 /** Not executed: the code and message of an error follow. */
 export const ANSWER_ERROR = 3
 
-export function encodeError(code: ErrorCode, message: string, timing: Timing | null = null): Buffer {
-  return writeTiming(new ByteWriter(64).u8(ANSWER_ERROR).text(code).block(Buffer.from(message)), timing).toBuffer()
+/** After `ANSWER_REFUSED` for an operation: the term of the slot, as far as it is known. */
+export const KNOWN_TERM: Layout<Term | null> = nullable({ write: encodeTerm, read: decodeTerm })
+
+export function writeError(writer: ByteWriter, { code, message }: CacheError): ByteWriter {
+  return writer.u8(ANSWER_ERROR).text(code).block(Buffer.from(message))
+}
+
+export function encodeError(error: CacheError, timing: Timing | null = null): Buffer {
+  return writeTiming(writeError(new ByteWriter(64), error), timing).view()
 }
 
 export const TIMING_BYTES = 12
@@ -275,76 +258,11 @@ export function readTiming(reader: ByteReader, timing: Timing | null): void {
   if (reader.remaining >= TIMING_BYTES) timing?.addRemote(reader.u32() / 1000, reader.u32() / 1000, reader.u32() / 1000)
 }
 
-export function decodeError(reader: ByteReader): { code: ErrorCode; message: string } {
-  const text = reader.text()
-  const message = reader.block().toString()
-  return { code: errorCode(text), message }
+/** After `ANSWER_ERROR`. */
+export function readError(reader: ByteReader): CacheError {
+  return new CacheError(errorCode(reader.text()), reader.block().toString())
 }
 
 function errorCode(text: string): ErrorCode {
   return Object.hasOwn(ERRORS, text) ? (text as ErrorCode) : 'INTERNAL'
-}
-
-export interface ScanQuery {
-  readonly prefix: Buffer
-  readonly suffix: Buffer
-  readonly after: Buffer | null
-  readonly values: boolean
-}
-
-export function writeScan(writer: ByteWriter, { prefix, suffix, after, values }: ScanQuery): void {
-  writer
-    .block(prefix)
-    .block(suffix)
-    .u8((values ? 1 : 0) | (after === null ? 0 : 2))
-  if (after !== null) writer.block(after)
-}
-
-export function readScan(reader: ByteReader): ScanQuery {
-  const prefix = reader.block()
-  const suffix = reader.block()
-  const flags = reader.u8()
-  return { prefix, suffix, values: (flags & 1) !== 0, after: (flags & 2) !== 0 ? reader.block() : null }
-}
-
-export interface CursorQuery {
-  /** The first position. */
-  readonly cursor: number
-  readonly count: number
-  readonly database: number
-}
-
-export function writeCursorScan(writer: ByteWriter, { cursor, count, database }: CursorQuery): void {
-  writer.u32(cursor).u32(count).u8(database)
-}
-
-export function readCursorScan(reader: ByteReader): CursorQuery {
-  // The previous release has one database.
-  return { cursor: reader.u32(), count: reader.u32(), database: reader.remaining > 0 ? reader.u8() : 0 }
-}
-
-/**
- * One member's part of a page: entries above `after`, and the last key that was examined, or `null`
- * for all.
- */
-export interface PartialPage {
-  readonly entries: readonly Entry[]
-  readonly scannedTo: Buffer | null
-}
-
-export function writePage(writer: ByteWriter, { entries, scannedTo }: PartialPage, values: boolean): void {
-  writer.u8(scannedTo === null ? 0 : 1)
-  if (scannedTo !== null) writer.block(scannedTo)
-  writer.u32(entries.length)
-  for (const entry of entries) encodeEntry(writer, entry, values, false)
-}
-
-/** The entries own their bytes. */
-export function readPage(reader: ByteReader): PartialPage {
-  const scannedTo = reader.u8() === 1 ? Buffer.from(reader.block()) : null
-  const count = reader.u32()
-  const entries: Entry[] = []
-  const owned = new ByteReader(Buffer.from(reader.raw(reader.remaining)))
-  for (let i = 0; i < count; i++) entries.push(decodeEntry(owned, new Entry()))
-  return { entries, scannedTo }
 }

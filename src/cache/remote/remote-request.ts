@@ -218,12 +218,12 @@ export class PeerRequest extends OperationList implements Request {
     const bytes = this.executor.answerBytes(this.list)
     if (this.#isTransaction && bytes > MAX_ANSWER_BYTES) {
       const why = `the transaction may answer ${bytes} bytes, over the limit of ${MAX_ANSWER_BYTES} at another member: nothing was executed`
-      this.#respond(encodeError('MESSAGE_TOO_LARGE', why))
+      this.#respond(encodeError(new CacheError('MESSAGE_TOO_LARGE', why)))
       return
     }
     const answer = new ByteWriter(bytes + TIMING_BYTES).u8(ANSWER_DONE)
     const done = (error: CacheError | null): void =>
-      this.#respond(error === null ? writeTiming(answer, this.timing).view() : encodeError(error.code, error.message, this.timing))
+      this.#respond(error === null ? writeTiming(answer, this.timing).view() : encodeError(error, this.timing))
     if (!this.#isTransaction) {
       this.executor.run(this.list[0] as Operation, this.slot, confirmMs, (error, outcome) => {
         if (outcome !== null) writeOutcome(answer, outcome)

@@ -15,22 +15,24 @@ import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { CacheError } from '../../lib/errors.ts'
 import { SlotSet } from '../../lib/slot-set.ts'
 import { Timing } from '../../lib/timing.ts'
-import { decodeTerm, encodeTerm, type Term } from '../../placement/index.ts'
+import type { Term } from '../../placement/index.ts'
 import type { Context } from '../context.ts'
 import type { Executor } from '../execute/executor.ts'
 import type { LargeWrites } from '../execute/large-writes.ts'
-import { isInSlot, LATE_MS, operationRow } from '../operation.ts'
+import { errorOfForwarded, LATE_MS } from '../operation.ts'
 import {
   ANSWER_DONE,
   ANSWER_ERROR,
   ANSWER_REFUSED,
   type DecodedRequest,
-  decodeError,
   decodeRequest,
   encodeError,
   KIND_OPERATION,
   KIND_TRANSACTION,
+  KNOWN_TERM,
+  readError,
   readTiming,
+  writeError,
 } from './operation-messages.ts'
 import { errorAfterFailure, PeerRequest, type RemoteRequest, type Request } from './remote-request.ts'
 
@@ -286,11 +288,11 @@ export class RequestRouter {
     if (answer === ANSWER_DONE) {
       request.onAnswer(reader)
     } else if (answer === ANSWER_ERROR) {
-      const { code, message } = decodeError(reader)
+      const error = readError(reader)
       readTiming(reader, request.timing)
-      request.fail(new CacheError(code, message))
+      request.fail(error)
     } else {
-      this.#refused(pending, reader.u8() === 1 ? decodeTerm(reader) : null)
+      this.#refused(pending, KNOWN_TERM.read(reader))
     }
   }
 
@@ -340,13 +342,9 @@ export class RequestRouter {
    */
   #serve(request: DecodedRequest, respond: (answer: Buffer) => void): void {
     const { operations, slot, timeoutMs, waitedMs, sentMs } = request
-    const unknown = operations.find(({ code }) => operationRow(code) === undefined)
-    if (unknown !== undefined) {
-      respond(encodeError('INTERNAL', `operation ${unknown.code} is not known here`))
-      return
-    }
-    if (!operations.every((operation) => isInSlot(operation, slot, operationRow(operation.code)?.twoKeys === true))) {
-      respond(encodeError('CROSS_SLOT', `an operation on another slot than ${slot}`))
+    const [error] = operations.flatMap((operation) => errorOfForwarded(operation, slot) ?? [])
+    if (error !== undefined) {
+      respond(encodeError(error))
       return
     }
     const allWaitedMs = waitedMs + this.#context.hybrid.transitMs(sentMs)
@@ -375,16 +373,11 @@ export class RequestRouter {
   /** Responds to a request that was not executed here. */
   refusal(slot: number, respond: (answer: Buffer) => void): (error: CacheError) => void {
     return (error) => {
-      if (error.code === 'TRY_AGAIN' || error.code === 'BUSY') respond(this.#refusal(slot))
-      else respond(encodeError(error.code, error.message))
+      const writer = new ByteWriter(64)
+      if (error.code !== 'TRY_AGAIN' && error.code !== 'BUSY') writeError(writer, error)
+      else KNOWN_TERM.write(writer.u8(ANSWER_REFUSED), this.#context.authority.term(slot))
+      respond(writer.view())
     }
-  }
-
-  #refusal(slot: number): Buffer {
-    const term = this.#context.authority.term(slot)
-    const writer = new ByteWriter(64).u8(ANSWER_REFUSED).u8(term === null ? 0 : 1)
-    if (term !== null) encodeTerm(writer, term)
-    return writer.toBuffer()
   }
 }
 

@@ -12,15 +12,13 @@
  * exported completely or not at all.
  */
 
-import type { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { Entry } from '../../lib/entry.ts'
-import { decodeEntry, encodeEntry } from '../../lib/entry-codec.ts'
 import { CacheError } from '../../lib/errors.ts'
 import { DATABASES, databaseOf } from '../../lib/stored-key.ts'
 import type { SlotPage } from '../cache.ts'
 import type { Context } from '../context.ts'
+import { CURSOR_SCAN, EXPORT } from '../remote/call-table.ts'
 import type { FanOut, Question } from '../remote/fan-out.ts'
-import { type CursorQuery, KIND_CURSOR_SCAN, KIND_EXPORT, readCursorScan, writeCursorScan } from '../remote/operation-messages.ts'
 import { CURSORS_PER_SLOT, cursorOf, END, slotOfCursor } from './cursor.ts'
 import { ScanBuffer } from './scan-buffer.ts'
 
@@ -46,7 +44,7 @@ interface Selection {
 }
 
 /** The limits for a whole slot keep the pause of other requests at about 10 ms. */
-const EXPORT: Selection = { database: null, count: 1000, wholeSlotEntries: 10_000, wholeSlotBytes: 8 * 1024 * 1024 }
+const EXPORTED: Selection = { database: null, count: 1000, wholeSlotEntries: 10_000, wholeSlotBytes: 8 * 1024 * 1024 }
 
 interface Found {
   readonly position: number
@@ -61,41 +59,27 @@ interface MemberPage {
 
 export class CursorScan {
   readonly #context: Context
-  readonly #planner: FanOut
-  readonly #ahead: ScanBuffer
-  readonly #held = new Entry()
-  readonly #question: Question<CursorQuery, MemberPage> = {
-    kind: KIND_CURSOR_SCAN,
-    writeQuery: writeCursorScan,
-    readQuery: readCursorScan,
-    answer: ({ cursor, count, database }, done) => {
+  readonly #fanOut: FanOut
+  readonly #buffer: ScanBuffer
+  readonly #stored = new Entry()
+  readonly #question: Question<{ cursor: number; count: number; database: number }, MemberPage>
+  readonly #export: Question<number, MemberPage>
+
+  constructor(context: Context, fanOut: FanOut) {
+    this.#context = context
+    this.#fanOut = fanOut
+    this.#buffer = new ScanBuffer(context)
+    this.#question = fanOut.serve(CURSOR_SCAN, ({ cursor, count, database }, done) => {
       const wholeSlotEntries = Math.max(WHOLE_SLOT_ENTRIES, count)
       this.#page(cursor, { database, count, wholeSlotEntries, wholeSlotBytes: MAX_PAGE_BYTES }, done)
-    },
-    writeAnswer: (writer, page) => writePage(writer, page, false),
-    readAnswer: readPage,
-  }
-  readonly #export: Question<number, MemberPage> = {
-    kind: KIND_EXPORT,
-    writeQuery: (writer, cursor) => writer.u32(cursor),
-    readQuery: (reader) => reader.u32(),
-    answer: (cursor, done) => this.#page(cursor, EXPORT, done),
-    writeAnswer: (writer, page) => writePage(writer, page, true),
-    readAnswer: readPage,
-  }
-
-  constructor(context: Context, planner: FanOut) {
-    this.#context = context
-    this.#planner = planner
-    this.#ahead = new ScanBuffer(context)
-    planner.serve(this.#question)
-    planner.serve(this.#export)
+    })
+    this.#export = fanOut.serve(EXPORT, (cursor, done) => this.#page(cursor, EXPORTED, done))
   }
 
   /** See `Cache.scanSlots`. */
   page(cursor: number, count: number, database: number, done: (error: CacheError | null, page: SlotPage | null) => void): void {
     // Cursors that no member has returned are limited to 32 bits.
-    this.#planner.ask(this.#question, { cursor: Math.min(cursor, END), count, database }, (error, answers) => {
+    this.#fanOut.ask(this.#question, { cursor: Math.min(cursor, END), count, database }, (error, answers) => {
       if (error !== null) {
         done(error, null)
         return
@@ -112,7 +96,7 @@ export class CursorScan {
     const from = Math.min(cursor, END - 1)
     const { authority } = this.#context
     const isOwner = (name: string | null): boolean => authority.route(slotOfCursor(from)) === (name ?? 'here')
-    this.#planner.ask(
+    this.#fanOut.ask(
       this.#export,
       from,
       (error, [first]) => {
@@ -127,8 +111,8 @@ export class CursorScan {
     )
   }
 
-  /** Immediate, except for pages of a large slot. `undefined` if the member must be asked again. */
-  #page(cursor: number, selection: Selection, done: (page: MemberPage | undefined) => void): void {
+  /** Immediate, except for pages of a large slot. `refused` if the member must be asked again. */
+  #page(cursor: number, selection: Selection, done: (page: MemberPage | 'refused') => void): void {
     const { database, count } = selection
     const found: Found[] = []
     let position = cursor
@@ -151,7 +135,7 @@ export class CursorScan {
       }
       lookedAt += entries
       position = this.#collect(slot, position, database, room)
-      if (position < next) this.#ahead.invalidate(slot)
+      if (position < next) this.#buffer.invalidate(slot)
     }
     done({ found, end: Math.min(position, END) })
   }
@@ -172,23 +156,23 @@ export class CursorScan {
   }
 
   /** The current entries of keys in the scan buffer. */
-  #part(slot: number, from: number, parts: number, selection: Selection, done: (page: MemberPage | undefined) => void): void {
+  #part(slot: number, from: number, parts: number, selection: Selection, done: (page: MemberPage | 'refused') => void): void {
     const { database, wholeSlotBytes } = selection
-    this.#ahead.take(from, parts, (taken) => {
+    this.#buffer.take(from, parts, (taken) => {
       if (taken === null) {
-        done(undefined)
+        done('refused')
         return
       }
       const nowMs = this.#context.hybrid.physicalMs()
-      const held = this.#held
+      const stored = this.#stored
       const found: Found[] = []
       const room = new PageLimit(found, wholeSlotBytes)
       room.end = taken.end
       for (const key of taken.keys) {
         if (!isOf(key, 0, database)) continue
-        if (!this.#context.store.peek(key, 0, key.length, held, slot) || held.tombstone || held.isExpired(nowMs)) continue
+        if (!this.#context.store.peek(key, 0, key.length, stored, slot) || stored.tombstone || stored.isExpired(nowMs)) continue
         const position = cursorOf(slot, key, 0, key.length)
-        if (position < room.end) room.add({ position, entry: held.copy(database === null) })
+        if (position < room.end) room.add({ position, entry: stored.copy(database === null) })
       }
       room.close()
       done({ found, end: room.end })
@@ -252,18 +236,4 @@ class PageLimit {
     list.length = kept
     this.#bytes = bytes
   }
-}
-
-function writePage(writer: ByteWriter, { found, end }: MemberPage, values: boolean): void {
-  writer.u32(end).u32(found.length)
-  for (const { position, entry } of found) encodeEntry(writer.u32(position), entry, values)
-}
-
-/** The entries refer to the answer. */
-function readPage(reader: ByteReader): MemberPage {
-  const end = reader.u32()
-  const count = reader.u32()
-  const found: Found[] = []
-  for (let i = 0; i < count; i++) found.push({ position: reader.u32(), entry: decodeEntry(reader, new Entry()) })
-  return { found, end }
 }

@@ -11,16 +11,8 @@ import { compareBytes } from '../../lib/bytes.ts'
 import type { Entry } from '../../lib/entry.ts'
 import type { Scan, ScanQuery } from '../cache.ts'
 import type { Context } from '../context.ts'
+import { SCAN } from '../remote/call-table.ts'
 import type { FanOut, MemberAnswer, Question } from '../remote/fan-out.ts'
-import {
-  KIND_SCAN,
-  type ScanQuery as PageQuery,
-  type PartialPage,
-  readPage,
-  readScan,
-  writePage,
-  writeScan,
-} from '../remote/operation-messages.ts'
 
 /** Number of entries to examine in one call of the store, which takes about 1 ms. */
 const MAX_STEPS = 2000
@@ -28,24 +20,25 @@ const MAX_STEPS = 2000
 const MAX_PAGE_ENTRIES = 512
 const MAX_PAGE_BYTES = 256 * 1024
 
+/**
+ * One member's part of a page: entries above `after`, and the last key that was examined, or `null`
+ * for all.
+ */
+interface PartialPage {
+  readonly entries: readonly Entry[]
+  readonly scannedTo: Buffer | null
+}
+
 export class OrderedScan {
   readonly #context: Context
-  readonly #planner: FanOut
-  readonly #question: Question<PageQuery, PartialPage>
+  readonly #fanOut: FanOut
+  readonly #question: Question<ScanQuery, PartialPage>
 
-  constructor(context: Context, planner: FanOut) {
+  constructor(context: Context, fanOut: FanOut) {
     this.#context = context
-    this.#planner = planner
-    this.#question = {
-      kind: KIND_SCAN,
-      writeQuery: writeScan,
-      readQuery: readScan,
-      // In a turn of its own, because a scan that finds little takes time.
-      answer: (query, done) => context.clock.soon(() => done(this.#page(query))),
-      writeAnswer: (writer, page, { values }) => writePage(writer, page, values),
-      readAnswer: readPage,
-    }
-    planner.serve(this.#question)
+    this.#fanOut = fanOut
+    // In a turn of its own, because a scan that finds little takes time.
+    this.#question = fanOut.serve(SCAN, (query, done) => context.clock.soon(() => done(this.#page(query))))
   }
 
   scan({ prefix, suffix, after, values }: ScanQuery): Scan {
@@ -53,7 +46,7 @@ export class OrderedScan {
     let last: Buffer | null = after === null ? null : Buffer.from(after)
     let isClosed = false
     const next: Scan['next'] = (done) => {
-      this.#planner.ask(this.#question, { ...query, after: last }, (error, parts) => {
+      this.#fanOut.ask(this.#question, { ...query, after: last }, (error, parts) => {
         if (isClosed) return
         if (error !== null) {
           done(error, null)
@@ -72,7 +65,7 @@ export class OrderedScan {
   }
 
   /** This member's part of a page. */
-  #page({ prefix, suffix, after, values }: PageQuery): PartialPage {
+  #page({ prefix, suffix, after, values }: ScanQuery): PartialPage {
     const entries: Entry[] = []
     let bytes = 0
     const scannedTo = this.#context.store.search({ prefix, suffix, after }, this.#context.hybrid.physicalMs(), MAX_STEPS, (found, slot) => {

@@ -40,7 +40,7 @@ interface Share {
 
 function memberReport(member: ClusterMember, share: Share | undefined, withRanges: boolean, figures: MemberStats | null): MemberReport {
   const { name, state, leaving, zone, generation, incarnation, tableVersion, host, gossipAddress, peerAddress, ports } = member
-  const face = (port: number): string | null => (port === 0 ? null : formatAddress(host, port))
+  const address = (port: number): string | null => (port === 0 ? null : formatAddress(host, port))
   return {
     name,
     state,
@@ -52,11 +52,11 @@ function memberReport(member: ClusterMember, share: Share | undefined, withRange
     addresses: {
       gossip: gossipAddress,
       peer: peerAddress,
-      http: face(ports.http),
-      resp: face(ports.resp),
-      cluster: face(ports.cluster),
-      text: face(ports.text),
-      grpc: face(ports.grpc),
+      http: address(ports.http),
+      resp: address(ports.resp),
+      cluster: address(ports.cluster),
+      text: address(ports.text),
+      grpc: address(ports.grpc),
     },
     slots: share?.slots ?? 0,
     weakSlots: share?.weakSlots ?? 0,

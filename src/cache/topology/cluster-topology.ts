@@ -3,12 +3,13 @@
  * members for their statistics.
  */
 import { formatAddress } from '../../lib/address.ts'
-import { NO_BYTES } from '../../lib/bytes.ts'
 import { laterDeparture } from '../../lib/departure.ts'
 import { CacheError } from '../../lib/errors.ts'
 import { SLOT_COUNT } from '../../lib/slot.ts'
 import { clientKey, databaseOf } from '../../lib/stored-key.ts'
 import type { Context } from '../context.ts'
+import { DECOMMISSION, DEPARTURE, MEMBER_STATS } from '../remote/call-table.ts'
+import { type Call, MemberCalls } from '../remote/member-calls.ts'
 import type { ClusterInfo } from './cluster-info.ts'
 import { clusterReport } from './cluster-report.ts'
 import type {
@@ -22,20 +23,20 @@ import type {
   SlotRange,
   Topology,
 } from './topology.ts'
-import { decodeMemberStats, encodeMemberStats, KIND_DECOMMISSION, KIND_DEPARTURE, KIND_MEMBER_STATS } from './topology-messages.ts'
 
 /**
  * Maximum age of a snapshot while routes change constantly. Clients with an old one are redirected.
  */
 const MAX_SNAPSHOT_AGE_MS = 100
 const MEMBER_STATS_MS = 1000
-const RETIRE_MS = 2000
+const DECOMMISSION_MS = 2000
 const WORD = 2 ** 32
 
 export class ClusterTopology implements Topology {
   readonly self: string
   readonly #context: Context
   readonly #clusterInfo: ClusterInfo
+  readonly #calls: MemberCalls
   #routeVersion = -1
   #clusterInfoVersion = ''
   #version = 0
@@ -44,16 +45,14 @@ export class ClusterTopology implements Topology {
   #members: ReadonlyMap<string, ClusterMember> | null = null
 
   constructor(context: Context, clusterInfo: ClusterInfo) {
-    const { calls } = context
+    const calls = new MemberCalls(context.calls)
+    this.#calls = calls
     this.self = context.name()
     this.#context = context
     this.#clusterInfo = clusterInfo
-    calls.handle(KIND_MEMBER_STATS, (_from, _body, respond) => respond?.(encodeMemberStats(this.#ownStats())))
-    calls.handle(KIND_DEPARTURE, (_from, body, respond) => respond?.(Buffer.from(JSON.stringify(clusterInfo.departureOf(body)))))
-    calls.handle(KIND_DECOMMISSION, (_from, _body, respond) => {
-      clusterInfo.decommission()
-      respond?.(NO_BYTES)
-    })
+    calls.handle(MEMBER_STATS, (_request, respond) => respond(this.#ownStats()))
+    calls.handle(DEPARTURE, (key, respond) => respond(clusterInfo.departureOf(key)))
+    calls.handle(DECOMMISSION, (_request, respond) => respond(clusterInfo.decommission()))
   }
 
   get featureLevel(): number {
@@ -123,13 +122,13 @@ export class ClusterTopology implements Topology {
   }
 
   report(withRanges: boolean, done: (report: ClusterReport) => void): void {
-    this.#figures((figures) => done(clusterReport(this.snapshot(), figures, withRanges)))
+    const own = this.#ownStats()
+    this.#askOthers(MEMBER_STATS, undefined, (stats) => done(clusterReport(this.snapshot(), stats.set(this.self, own), withRanges)))
   }
 
   departureOf(key: Buffer, done: (departure: Departure) => void): void {
-    const all = [this.#clusterInfo.departureOf(key)]
-    const finish = (): void => done(all.reduce(laterDeparture))
-    this.#askOthers(KIND_DEPARTURE, key, (_name, body) => all.push(JSON.parse(body.toString()) as Departure), finish)
+    const own = this.#clusterInfo.departureOf(key)
+    this.#askOthers(DEPARTURE, key, (others) => done([...others.values()].reduce(laterDeparture, own)))
   }
 
   join(address: string): JoinResult {
@@ -138,7 +137,7 @@ export class ClusterTopology implements Topology {
 
   decommission(member: string, done: (error: CacheError | null, name: string | null) => void): void {
     const forgotten = this.#clusterInfo.removeSeed(member)
-    const found = this.#clusterInfo.members().find((candidate) => isThere(candidate.state) && isCalled(candidate, member))
+    const found = this.#clusterInfo.members().find((candidate) => isLive(candidate.state) && isCalled(candidate, member))
     if (found === undefined) {
       if (forgotten) done(null, null)
       else done(new CacheError('MEMBER_NOT_FOUND', 'no live member has this name or address'), null)
@@ -146,31 +145,17 @@ export class ClusterTopology implements Topology {
       this.#clusterInfo.decommission()
       done(null, found.name)
     } else {
-      this.#context.calls.call(found.name, KIND_DECOMMISSION, NO_BYTES, RETIRE_MS, (failure) => {
+      this.#calls.call(found.name, DECOMMISSION, undefined, DECOMMISSION_MS, (failure) => {
         if (failure === null) done(null, found.name)
         else done(new CacheError('TRY_AGAIN', `${found.name} could not be asked to leave`), null)
       })
     }
   }
 
-  #figures(done: (byName: ReadonlyMap<string, MemberStats>) => void): void {
-    const figures = new Map([[this.self, this.#ownStats()]])
-    const heard = (name: string, body: Buffer): void => void figures.set(name, decodeMemberStats(body))
-    this.#askOthers(KIND_MEMBER_STATS, NO_BYTES, heard, () => done(figures))
-  }
-
-  /** Asks the other live members. Calls `heard` for each response, then `done`. */
-  #askOthers(kind: number, request: Buffer, heard: (name: string, body: Buffer) => void, done: () => void): void {
-    const others = this.#clusterInfo.members().filter(({ name, state }) => name !== this.self && isThere(state))
-    let open = others.length
-    if (open === 0) done()
-    for (const { name } of others) {
-      this.#context.calls.call(name, kind, request, MEMBER_STATS_MS, (_failure, body) => {
-        if (body !== null) heard(name, body)
-        open--
-        if (open === 0) done()
-      })
-    }
+  /** Asks the other live members. */
+  #askOthers<Q, R>(call: Call<Q, R>, request: Q, done: (byName: Map<string, R>) => void): void {
+    const names = this.#clusterInfo.members().flatMap(({ name, state }) => (name !== this.self && isLive(state) ? [name] : []))
+    this.#calls.callAll(names, call, request, MEMBER_STATS_MS, done)
   }
 
   #ranges(): SlotRange[] {
@@ -179,7 +164,7 @@ export class ClusterTopology implements Topology {
     let from = 0
     let begun: Omit<SlotRange, 'from' | 'to'> | null = null
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const owner = this.#holder(slot)
+      const owner = this.#ownerOf(slot)
       const minorityTerm = this.#context.authority.term(slot)?.hasQuorum === false
       const copies = copiesOf(slot)
       if (begun !== null && begun.owner === owner && begun.minorityTerm === minorityTerm && areSame(begun.copies, copies)) continue
@@ -192,7 +177,7 @@ export class ClusterTopology implements Topology {
   }
 
   /** The owner of the slot, even if it does not execute requests at present. */
-  #holder(slot: number): string | null {
+  #ownerOf(slot: number): string | null {
     if (this.#context.authority.isPrimary(slot)) return this.self
     const route = this.#context.authority.route(slot)
     return route === 'here' ? this.self : route
@@ -225,7 +210,7 @@ export class ClusterTopology implements Topology {
   }
 }
 
-function isThere(state: ClusterMember['state']): boolean {
+function isLive(state: ClusterMember['state']): boolean {
   return state === 'alive' || state === 'suspect'
 }
 

@@ -22,7 +22,7 @@ import {
   type Operation,
   WANT_OLD,
 } from '../../../src/cache/operation.ts'
-import { ANSWER_DONE, ANSWER_ERROR, decodeError, encodeRequest, KIND_TRANSACTION } from '../../../src/cache/remote/operation-messages.ts'
+import { ANSWER_DONE, ANSWER_ERROR, encodeRequest, KIND_TRANSACTION, readError } from '../../../src/cache/remote/operation-messages.ts'
 import { MAX_ANSWER_BYTES } from '../../../src/cache/remote/remote-request.ts'
 import { ADD_TO_FIELD, encodeFieldAccesses, type FieldAccess, SATURATE } from '../../../src/lib/bit-field.ts'
 import { ByteReader } from '../../../src/lib/bytes.ts'
@@ -117,7 +117,7 @@ test('a transaction with a response that is too large for a message is rejected 
   const answer = answerOf(three, [operationOf(OPERATION_INCREMENT, '{k}n', '1'), ...reads])
   const reader = new ByteReader(answer)
   assert.is(reader.u8(), ANSWER_ERROR)
-  const { code, message } = decodeError(reader)
+  const { code, message } = readError(reader)
   assert.is(code, 'MESSAGE_TOO_LARGE')
   assert.match(message, `over the limit of ${MAX_ANSWER_BYTES}`)
   assert.match(message, 'nothing was executed')

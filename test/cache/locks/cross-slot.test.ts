@@ -1,7 +1,6 @@
 /** Transactions over several slots of several members. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { KIND_LOCK, KIND_UNLOCK } from '../../../src/cache/locks/slot-locks.ts'
 import {
   ACK_LOCAL,
   ACK_REPLICA,
@@ -11,6 +10,7 @@ import {
   OPERATION_RENAME,
   OPERATION_REQUIRE,
 } from '../../../src/cache/operation.ts'
+import { LOCK, UNLOCK } from '../../../src/cache/remote/call-table.ts'
 import { slotOf } from '../../../src/lib/slot.ts'
 import { ask, askTransaction, getOf, operationOf, setOf } from '../../support/operations.ts'
 import { CacheCluster } from '../cache-cluster.ts'
@@ -169,8 +169,8 @@ test('the time of a lock begins when its entries have been fetched after a failo
 test('a lock whose owner is gone ends after a second', () => {
   const cluster = new CacheCluster()
   const [one, two] = keysOfAll(cluster)
-  cluster.network.failing.set(`a ${KIND_UNLOCK}`, 'lost')
-  cluster.network.failing.set(`b ${KIND_LOCK}`, 'lost')
+  cluster.network.failing.set(`a ${UNLOCK.kind}`, 'lost')
+  cluster.network.failing.set(`b ${LOCK.kind}`, 'lost')
   askTransaction(cluster.cache('c'), [setOf(one, '1'), setOf(two, '1')])
   cluster.clock.advance(10)
   assert.is(cluster.member('a').locked.size, 1)
@@ -223,7 +223,7 @@ test('a member that cannot be reached: nothing is written, and the transaction w
 test('a response that is lost while the entries are written leaves the outcome unknown', () => {
   const cluster = new CacheCluster()
   const [one, two] = keysOfAll(cluster)
-  cluster.network.failing.set(`b ${KIND_UNLOCK}`, 'answer lost')
+  cluster.network.failing.set(`b ${UNLOCK.kind}`, 'answer lost')
   const asked = askTransaction(cluster.cache('a'), [setOf(one, '1'), setOf(two, '1')])
   cluster.clock.advance(50)
   assert.is(asked.state, 'OUTCOME_UNKNOWN')
@@ -233,7 +233,7 @@ test('a response that is lost while the entries are written leaves the outcome u
 test('a member of an earlier version does not know locks: the transaction is refused', () => {
   const cluster = new CacheCluster()
   const [one, two] = keysOfAll(cluster)
-  cluster.network.failing.set(`b ${KIND_LOCK}`, 'refused')
+  cluster.network.failing.set(`b ${LOCK.kind}`, 'refused')
   const asked = askTransaction(cluster.cache('a'), [setOf(one, '1'), setOf(two, '1')])
   cluster.clock.advance(50)
   assert.equal([asked.state, lockedSlots(cluster)], ['CROSS_SLOT', 0])

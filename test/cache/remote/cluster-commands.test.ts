@@ -5,7 +5,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { FlushResult } from '../../../src/cache/cache.ts'
-import { KIND_CLOCK } from '../../../src/cache/remote/operation-messages.ts'
+import { CLOCK } from '../../../src/cache/remote/call-table.ts'
 import { Entry } from '../../../src/lib/entry.ts'
 import { SLOT_COUNT, slotOf } from '../../../src/lib/slot.ts'
 import { compareVersions } from '../../../src/lib/version.ts'
@@ -332,7 +332,7 @@ test('a flush names a member with an unknown clock, because its entries may have
   cluster.settle()
   hybrid.observe({ ms: hybrid.physicalMs() + 450, counter: 3 })
   write(cluster, 'k', 'ahead')
-  cluster.network.failing.set(`b ${KIND_CLOCK}`, 'lost')
+  cluster.network.failing.set(`b ${CLOCK.kind}`, 'lost')
   assert.equal(flush(cluster), { unreached: ['b'] })
   assert.is(store.stats().entries, 1, 'it lies above the line')
   cluster.network.failing.clear()

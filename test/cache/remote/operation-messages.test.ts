@@ -1,7 +1,9 @@
 /** Encoding of the cache's messages between members: operations, errors, scans and pages. */
+
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import type { ScanQuery } from '../../../src/cache/cache.ts'
 import {
   ACK_ALL,
   ACK_LOCAL,
@@ -17,28 +19,22 @@ import {
   type Outcome,
   UNLESS_VERSION,
 } from '../../../src/cache/operation.ts'
+import { CURSOR_SCAN, SCAN } from '../../../src/cache/remote/call-table.ts'
 import {
   ANSWER_ERROR,
-  type CursorQuery,
-  decodeError,
   decodeRequest,
   encodeError,
   encodeRequest,
   KIND_OPERATION,
   KIND_TRANSACTION,
-  readCursorScan,
+  readError,
   readOutcome,
-  readPage,
-  readScan,
-  type ScanQuery,
-  writeCursorScan,
   writeOutcome,
-  writePage,
-  writeScan,
 } from '../../../src/cache/remote/operation-messages.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../../src/lib/bytes.ts'
 import { Entry, VALUE_JSON, VALUE_STRING } from '../../../src/lib/entry.ts'
-import { ERRORS, type ErrorCode } from '../../../src/lib/errors.ts'
+import { CacheError, ERRORS, type ErrorCode } from '../../../src/lib/errors.ts'
+import { decode, encode } from '../../../src/lib/layout.ts'
 import { fill, type Held, read } from '../../store/held.ts'
 
 const test = suite('cache messages')
@@ -135,10 +131,8 @@ const outcomes: fc.Arbitrary<{ outcome: Outcome; entry: Held | null }> = fc
     entry,
   }))
 
-function readerOf(write: (writer: ByteWriter) => void): ByteReader {
-  const writer = new ByteWriter()
-  write(writer)
-  return new ByteReader(writer.toBuffer())
+function codeAndMessage({ code, message }: CacheError): object {
+  return { code, message }
 }
 
 const scans: fc.Arbitrary<ScanQuery> = fc.record(
@@ -231,7 +225,7 @@ test('an outcome is decoded as it was encoded', () => {
 test('an unknown error code becomes INTERNAL', () => {
   for (const name of ['FROM_TOMORROW', 'toString', '__proto__', 'constructor', '']) {
     const answer = new ByteWriter().text(name).block(Buffer.from('x')).toBuffer()
-    assert.equal(decodeError(new ByteReader(answer)), { code: 'INTERNAL', message: 'x' }, name)
+    assert.equal(codeAndMessage(readError(new ByteReader(answer))), { code: 'INTERNAL', message: 'x' }, name)
   }
 })
 
@@ -259,33 +253,36 @@ test('an offset above 32 bits is decoded as one that is out of range', () => {
 
 test('a request for slots is decoded as it was encoded', () => {
   fc.assert(
-    fc.property(fc.record<CursorQuery>({ cursor: u32, count: u32, database: fc.integer({ min: 0, max: 15 }) }, plain), (request) =>
-      assert.equal(readCursorScan(readerOf((writer) => writeCursorScan(writer, request))), request),
+    fc.property(fc.record({ cursor: u32, count: u32, database: fc.integer({ min: 0, max: 15 }) }, plain), (request) =>
+      assert.equal(decode(CURSOR_SCAN.request, encode(CURSOR_SCAN.request, { primaryVersion: 1, query: request })).query, request),
     ),
   )
 })
 
 test('a scan is decoded as it was encoded', () => {
-  fc.assert(fc.property(scans, (scan) => assert.equal(readScan(readerOf((writer) => writeScan(writer, scan))), scan)))
+  fc.assert(
+    fc.property(scans, (scan) => assert.equal(decode(SCAN.request, encode(SCAN.request, { primaryVersion: 1, query: scan })).query, scan)),
+  )
 })
 
 test('an error keeps its message, and an unknown code becomes INTERNAL', () => {
   for (const code of Object.keys(ERRORS) as ErrorCode[]) {
-    const reader = new ByteReader(encodeError(code, `why: ${code} ☹`))
+    const reader = new ByteReader(encodeError(new CacheError(code, `why: ${code} ☹`)))
     assert.is(reader.u8(), ANSWER_ERROR)
-    assert.equal(decodeError(reader), { code, message: `why: ${code} ☹` })
+    assert.equal(codeAndMessage(readError(reader)), { code, message: `why: ${code} ☹` })
   }
   const unknown = new ByteWriter().text('FROM_TOMORROW').block(Buffer.from('x')).toBuffer()
-  assert.equal(decodeError(new ByteReader(unknown)), { code: 'INTERNAL', message: 'x' })
+  assert.equal(codeAndMessage(readError(new ByteReader(unknown))), { code: 'INTERNAL', message: 'x' })
 })
 
 test('a page is decoded as it was encoded, with or without values, and its entries own their bytes', () => {
   const entries = [held('a', 'one'), held('b', ''), held('\xff\x00', 'three')].map((each) => fill(new Entry(), each))
   for (const scannedTo of [null, Buffer.from('b'), Buffer.alloc(0)]) {
     for (const values of [true, false]) {
-      const reader = readerOf((writer) => writePage(writer, { entries, scannedTo }, values))
-      const page = readPage(reader)
-      reader.buffer.fill(0)
+      const body = encode(SCAN.response, { entries: entries.map((entry) => entry.copy(values)), scannedTo })
+      const page = decode(SCAN.response, body)
+      assert.ok(page !== 'refused' && !(page instanceof CacheError))
+      body.fill(0)
       assert.equal(page.scannedTo, scannedTo)
       const wanted = entries.map(read).map((each) => (values ? each : { ...each, value: '' }))
       assert.equal(page.entries.map(read), wanted)
@@ -315,26 +312,26 @@ test('a message that is truncated at any byte is malformed', () => {
   writeOutcome(told, outcome)
   const scan: ScanQuery = { prefix: Buffer.from('p'), suffix: Buffer.from('s'), after: Buffer.from('a'), values: true }
   const page = { entries: [fill(new Entry(), held('a', 'one'))], scannedTo: Buffer.from('b') }
-  const cursorScan = (body: Buffer): unknown => readCursorScan(new ByteReader(body))
+  const cursorScan = (body: Buffer): unknown => decode(CURSOR_SCAN.request, body)
   const cases: readonly (readonly [Buffer, (body: Buffer) => unknown])[] = [
     [encodeRequest(KIND_OPERATION, [operation], 9, 5000), (body) => decodeRequest(KIND_OPERATION, body)],
     [encodeRequest(KIND_TRANSACTION, [operation, operation], 9, 5000), (body) => decodeRequest(KIND_TRANSACTION, body)],
     [told.toBuffer(), (body) => readOutcome(new ByteReader(body))],
-    [readerOf((writer) => writeCursorScan(writer, { cursor: 2, count: 3, database: 0 })).buffer, cursorScan],
-    [readerOf((writer) => writeScan(writer, scan)).buffer, (body) => readScan(new ByteReader(body))],
-    [readerOf((writer) => writePage(writer, page, true)).buffer, (body) => readPage(new ByteReader(body))],
-    [encodeError('BUSY', 'why').subarray(1), (body) => decodeError(new ByteReader(body))],
+    [encode(CURSOR_SCAN.request, { primaryVersion: 1, query: { cursor: 2, count: 3, database: 0 } }), cursorScan],
+    [encode(SCAN.request, { primaryVersion: 1, query: scan }), (body) => decode(SCAN.request, body)],
+    [encode(SCAN.response, page), (body) => decode(SCAN.response, body)],
+    [encodeError(new CacheError('BUSY', 'why')).subarray(1), (body) => readError(new ByteReader(body))],
   ]
-  for (const [whole, decode] of cases) {
+  for (const [whole, parse] of cases) {
     // The previous release does not send the last field.
-    const optionalBytes = decode === cursorScan ? 1 : 0
+    const optionalBytes = parse === cursorScan ? 1 : 0
     for (let length = 0; length < whole.length; length++)
-      if (length !== whole.length - optionalBytes) assert.throws(() => decode(whole.subarray(0, length)), malformed, `${length} bytes`)
+      if (length !== whole.length - optionalBytes) assert.throws(() => parse(whole.subarray(0, length)), malformed, `${length} bytes`)
   }
 })
 
 test('a page with a count of four billion entries ends with its data', () => {
-  assert.throws(() => readPage(new ByteReader(new ByteWriter().u8(0).u32(0xffffffff).toBuffer())), malformed)
+  assert.throws(() => decode(SCAN.response, new ByteWriter().u8(0).u8(0).u32(0xffffffff).toBuffer()), malformed)
 })
 
 test('a length never exceeds the received data', () => {
@@ -348,13 +345,13 @@ test('a length never exceeds the received data', () => {
     [many, (body) => decodeRequest(KIND_TRANSACTION, body)],
     [outcome.toBuffer(), (body) => readOutcome(new ByteReader(body))],
   ]
-  for (const [whole, decode] of cases) {
+  for (const [whole, parse] of cases) {
     for (let at = 0; at + 4 <= whole.length; at++) {
       const body = Buffer.from(whole)
       body.writeUInt32BE(0xffffffff, at)
       const before = process.memoryUsage().arrayBuffers
       try {
-        decode(body)
+        parse(body)
       } catch (error) {
         assert.ok(malformed(error as Error), `four large bytes at ${at}: ${error}`)
       }

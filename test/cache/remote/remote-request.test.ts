@@ -28,10 +28,10 @@ import {
 import {
   ANSWER_DONE,
   ANSWER_ERROR,
-  decodeError,
   encodeRequest,
   KIND_OPERATION,
   KIND_TRANSACTION,
+  readError,
   writeOutcome,
 } from '../../../src/cache/remote/operation-messages.ts'
 import { TransactionRequest } from '../../../src/cache/remote/remote-request.ts'
@@ -213,7 +213,7 @@ test('a request with the wrong slot for its keys is rejected without being execu
     clock.advance(10)
     const reader = new ByteReader(answer as unknown as Buffer)
     assert.is(reader.u8(), ANSWER_ERROR, what)
-    assert.is(decodeError(reader).code, 'CROSS_SLOT', what)
+    assert.is(readError(reader).code, 'CROSS_SLOT', what)
     assert.equal(b.written, [], what)
   }
 })

@@ -5,8 +5,8 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Scan, ScanQuery } from '../../../src/cache/cache.ts'
+import { SCAN } from '../../../src/cache/remote/call-table.ts'
 import { FanOut } from '../../../src/cache/remote/fan-out.ts'
-import { KIND_SCAN } from '../../../src/cache/remote/operation-messages.ts'
 import { OrderedScan } from '../../../src/cache/scan/ordered-scan.ts'
 import { NO_BYTES } from '../../../src/lib/bytes.ts'
 import type { Entry } from '../../../src/lib/entry.ts'
@@ -327,7 +327,7 @@ test('the scan waits while a slot has no primary', () => {
   cluster.clock.advance(3000)
   assert.equal(got, [])
   assert.not(
-    cluster.network.log.some((line) => line.endsWith(` ${KIND_SCAN}`)),
+    cluster.network.log.some((line) => line.endsWith(` ${SCAN.kind}`)),
     'nobody is bothered meanwhile',
   )
   cluster.owners[123] = 'c'

@@ -1,17 +1,13 @@
 /** The topology as one member sees it, from routes and cluster info that the test defines. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { DECOMMISSION, MEMBER_STATS } from '../../../src/cache/remote/call-table.ts'
 import type { ClusterInfo } from '../../../src/cache/topology/cluster-info.ts'
 import { ClusterTopology } from '../../../src/cache/topology/cluster-topology.ts'
 import type { ClusterReport, CopyInfo } from '../../../src/cache/topology/topology.ts'
-import {
-  decodeMemberStats,
-  encodeMemberStats,
-  KIND_DECOMMISSION,
-  KIND_MEMBER_STATS,
-} from '../../../src/cache/topology/topology-messages.ts'
 import { MalformedError } from '../../../src/lib/bytes.ts'
 import type { CacheError } from '../../../src/lib/errors.ts'
+import { decode, encode } from '../../../src/lib/layout.ts'
 import { SLOT_COUNT } from '../../../src/lib/slot.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { clusterMember, memberFigures, singleMemberInfo } from '../../support/fake-topology.ts'
@@ -182,13 +178,13 @@ test('a member can be decommissioned by its name or by any of its addresses', ()
   for (const address of ['host-b:7946', 'host-b:7947', 'host-b:8080', 'host-b:6379', 'host-b:6380', 'host-b:31337', 'host-b:50051']) {
     assert.is(retire(address), 'b', address)
   }
-  assert.is(network.log.filter((line) => line === `a>b ${KIND_DECOMMISSION}`).length, 8)
+  assert.is(network.log.filter((line) => line === `a>b ${DECOMMISSION.kind}`).length, 8)
   assert.equal(retired, [])
   assert.is(retire('host-a:8080'), 'a')
   assert.equal(retired, ['a'])
   assert.is(retire('host-b:1'), 'MEMBER_NOT_FOUND')
   assert.is(retire('10.9.9.9:7946'), null)
-  network.failing.set(`b ${KIND_DECOMMISSION}`, 'lost')
+  network.failing.set(`b ${DECOMMISSION.kind}`, 'lost')
   assert.is(retire('b'), 'TRY_AGAIN')
   assert.is(outcomes.length, 12)
 })
@@ -197,16 +193,16 @@ test('statistics are decoded as they were encoded: truncated ones are malformed,
   const figures = memberFigures({
     followers: [{ name: 'b', lagMs: 12, backlogBytes: 2 ** 40, incompleteSlots: 7 }],
   })
-  const bytes = encodeMemberStats(figures)
-  assert.equal(decodeMemberStats(bytes), figures)
-  assert.equal(decodeMemberStats(Buffer.concat([bytes, Buffer.from('more')])), figures)
+  const bytes = encode(MEMBER_STATS.response, figures)
+  assert.equal(decode(MEMBER_STATS.response, bytes), figures)
+  assert.equal(decode(MEMBER_STATS.response, Buffer.concat([bytes, Buffer.from('more')])), figures)
   for (let length = 0; length < bytes.length; length++) {
     assert.throws(
-      () => decodeMemberStats(bytes.subarray(0, length)),
+      () => decode(MEMBER_STATS.response, bytes.subarray(0, length)),
       (error: unknown) => error instanceof MalformedError,
     )
   }
-  assert.is(KIND_MEMBER_STATS, 40)
+  assert.is(MEMBER_STATS.kind, 40)
 })
 
 test.run()

@@ -248,7 +248,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'cache/remote/cluster-commands.ts',
-        find: 'this.#tellOthers(KIND_INVALIDATE, encodeRule(new ByteWriter(64), rule).toBuffer(), unreached, done)',
+        find: 'this.#tellOthers(INVALIDATE, rule, unreached, done)',
         replace: 'done(null, { unreached: [...unreached] })',
       },
     ],

@@ -1,0 +1,161 @@
+/**
+ * Call table: the calls of the cache to other members, with the layouts of request and response.
+ * The calls that forward operations (20, 22, 31 and 34) are in `operation-messages.ts`,
+ * `batch-messages.ts` and `function-calls.ts`.
+ *
+ * Members of two releases run together during an update. So a number is never reused, and a layout
+ * only gets further fields at its end.
+ */
+import type { Departure } from '../../lib/departure.ts'
+import { Entry } from '../../lib/entry.ts'
+import { decodeEntry, encodeEntry } from '../../lib/entry-codec.ts'
+import { CacheError } from '../../lib/errors.ts'
+import { decodeRule, encodeRule } from '../../lib/invalidation-rule.ts'
+import {
+  appended,
+  block,
+  bool,
+  f64,
+  type Layout,
+  list,
+  nothing,
+  nullable,
+  rest,
+  struct,
+  text,
+  u8,
+  u16,
+  u32,
+  u48,
+} from '../../lib/layout.ts'
+import { decodeStamp, encodeStamp } from '../../lib/stamp-codec.ts'
+import { DATABASES } from '../../lib/stored-key.ts'
+import { decodeTagRules, encodeTagRules } from '../../lib/tags.ts'
+import type { ScanQuery } from '../cache.ts'
+import type { Call } from './member-calls.ts'
+import { ANSWER_DONE, ANSWER_ERROR, ANSWER_REFUSED, readError, writeError } from './operation-messages.ts'
+
+function call<Q, R>(kind: number, request: Layout<Q>, response: Layout<R>): Call<Q, R> {
+  return { kind, request, response }
+}
+
+/** The response to a call that the receiver may refuse or fail. */
+export type Reply<T> = T | 'refused' | CacheError
+
+function reply<T>(layout: Layout<T>): Layout<Reply<T>> {
+  return {
+    write: (writer, value) => {
+      if (value === 'refused') writer.u8(ANSWER_REFUSED)
+      else if (value instanceof CacheError) writeError(writer, value)
+      else layout.write(writer.u8(ANSWER_DONE), value)
+    },
+    read: (reader) => {
+      const answer = reader.u8()
+      return answer === ANSWER_DONE ? layout.read(reader) : answer === ANSWER_ERROR ? readError(reader) : 'refused'
+    },
+  }
+}
+
+/**
+ * A query about the slots that the receiver is primary of (see `fan-out.ts`). The receiver refuses
+ * it unless its routing table has this version.
+ */
+export type FanOutCall<Query, Answer> = Call<{ readonly primaryVersion: number; readonly query: Query }, Reply<Answer>>
+
+function fanOut<Query, Answer>(kind: number, query: Layout<Query>, answer: Layout<Answer>): FanOutCall<Query, Answer> {
+  return call(kind, struct({ primaryVersion: u48, query }), reply(answer))
+}
+
+const stamp = { write: encodeStamp, read: decodeStamp }
+const entry: Layout<Entry> = { write: encodeEntry, read: (reader) => decodeEntry(reader, new Entry()) }
+const entryWithoutTags: Layout<Entry> = { write: (writer, value) => encodeEntry(writer, value, true, false), read: entry.read }
+/** The previous release has one database. */
+const database = appended(u8, 0)
+
+const WITH_VALUES = 1
+const HAS_AFTER = 2
+const scanQuery: Layout<ScanQuery> = {
+  write: (writer, { prefix, suffix, after, values }) => {
+    const flags = (values ? WITH_VALUES : 0) | (after === null ? 0 : HAS_AFTER)
+    writer.block(prefix).block(suffix).u8(flags)
+    if (after !== null) writer.block(after)
+  },
+  read: (reader) => {
+    const [prefix, suffix, flags] = [reader.block(), reader.block(), reader.u8()]
+    return { prefix, suffix, values: (flags & WITH_VALUES) !== 0, after: (flags & HAS_AFTER) !== 0 ? reader.block() : null }
+  },
+}
+
+/** Entries above `after` in byte order, and the last key that was examined, or `null` for all. */
+export const SCAN = fanOut(21, scanQuery, struct({ scannedTo: nullable(block), entries: list(u32, entryWithoutTags) }))
+
+/** The entries below the cursor `end`. */
+const cursorPage = struct({ end: u32, found: list(u32, struct({ position: u32, entry })) })
+/** Keys from a cursor on. */
+export const CURSOR_SCAN = fanOut(23, struct({ cursor: u32, count: u32, database }), cursorPage)
+/** Entries of all databases from a cursor on, in slots that follow each other. */
+export const EXPORT = fanOut(35, u32, cursorPage)
+
+/** The number of keys by database. The previous release has one. */
+export const SIZE = fanOut<void, readonly number[]>(24, nothing, {
+  write: (writer, sizes) => {
+    for (const keys of sizes) writer.f64(keys)
+  },
+  read: (reader) => Array.from({ length: Math.min(DATABASES, reader.remaining / 8) }, () => reader.f64()),
+})
+export const RANDOM_KEY = fanOut(25, database, nullable(block))
+/** The number of keys with a stored prefix. If there are hashes of tags, with one of the tags. */
+export const COUNT = fanOut(36, struct({ prefix: block, hashes: list(u8, f64) }), f64)
+
+/** The highest stamp that the receiver knows. */
+export const CLOCK = call(26, nothing, stamp)
+/** Deletes everything up to a stamp. `DATABASES` means all, as the previous release does. */
+export const FLUSH = call(27, struct({ stamp, database: appended(u8, DATABASES) }), nothing)
+export const INVALIDATE = call(30, { write: encodeRule, read: decodeRule }, nothing)
+/** `latest` is the highest stamp of all members. The rules may be above it. */
+export const INVALIDATE_TAGS = call(39, struct({ latest: stamp, rules: { write: encodeTagRules, read: decodeTagRules } }), nothing)
+
+/** A message for the subscribers of a channel. Returns their number. */
+export const PUBLISH = call(28, struct({ channel: block, message: block }), u32)
+/** The number of replicas that have everything that this generation has written to the slots. */
+export const WAIT = call(29, struct({ wanted: u32, timeoutMs: u32, slots: list(u32, u16), generation: u48 }), u32)
+
+/**
+ * Locks the slots of keys for the transaction `number`, and returns the entries and leases that
+ * exist. Refused if the caller must find the primaries again.
+ */
+export const LOCK = call(
+  32,
+  struct({ number: u48, waitMs: u32, ack: u8, keys: list(u32, block) }),
+  reply(struct({ entries: list(u32, entry), leases: list(u32, entry) })),
+)
+/**
+ * Writes entries, releases the locks, and waits `ackMs` for the replicas. Refused, without any
+ * write, if the locks have ended.
+ */
+export const UNLOCK = call(
+  33,
+  struct({ number: u48, ack: u8, ackMs: u32, writes: list(u32, struct({ entry, event: u8, origin: text })) }),
+  reply(nothing),
+)
+
+const MAX_LAG_MS = 0xffffffff
+const lagMs: Layout<number> = { write: (writer, ms) => writer.u32(Math.min(Math.round(ms), MAX_LAG_MS)), read: u32.read }
+const digest: Layout<string> = {
+  write: (writer, digits) => writer.raw(Buffer.from(digits, 'hex')),
+  read: (reader) => reader.raw(8).toString('hex'),
+}
+const followers = list(u16, struct({ name: text, lagMs, backlogBytes: u48, incompleteSlots: u16 }))
+
+export const MEMBER_STATS = call(
+  40,
+  nothing,
+  struct({ ready: bool, primarySlots: u16, completeSlots: u16, entries: u48, bytes: u48, maxBytes: u48, digest, followers }),
+)
+/** The receiver leaves permanently. */
+export const DECOMMISSION = call(41, nothing, nothing)
+/** When and why the receiver has removed a stored key, as JSON. */
+export const DEPARTURE = call<Buffer, Departure>(42, rest, {
+  write: (writer, departure) => writer.raw(Buffer.from(JSON.stringify(departure))),
+  read: (reader) => JSON.parse(rest.read(reader).toString()),
+})

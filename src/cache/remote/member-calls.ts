@@ -1,0 +1,61 @@
+/**
+ * Member calls: calls to other members with typed requests and responses. `call-table.ts` lists
+ * them.
+ */
+import { decode, encode, type Layout } from '../../lib/layout.ts'
+import type { CacheCalls } from '../ownership.ts'
+
+export interface Call<Request, Response> {
+  readonly kind: number
+  readonly request: Layout<Request>
+  readonly response: Layout<Response>
+}
+
+/** After a failure, the response is `null`. */
+export type CallDone<Response> = (failure: string | null, response: Response | null) => void
+
+export class MemberCalls {
+  readonly #calls: CacheCalls
+
+  constructor(calls: CacheCalls) {
+    this.#calls = calls
+  }
+
+  /** The request owns its bytes. `from` is the name of the caller. */
+  handle<Q, R>(call: Call<Q, R>, handler: (request: Q, respond: (response: R) => void, from: string) => void): void {
+    this.#calls.handle(call.kind, (from, body, respond) => {
+      handler(decode(call.request, body), (response) => respond?.(encode(call.response, response)), from.name)
+    })
+  }
+
+  /** The response owns its bytes. See `CacheCalls.call`. */
+  call<Q, R>(name: string, call: Call<Q, R>, request: Q, timeoutMs: number, done: CallDone<R>, now?: boolean): void {
+    const answered: CallDone<Buffer> = (failure, body) => done(failure, body === null ? null : decode(call.response, body))
+    this.#calls.call(name, call.kind, encode(call.request, request), timeoutMs, answered, now)
+  }
+
+  /** Calls several members at once. `done` gets the responses of those that have answered. */
+  callAll<Q, R>(names: readonly string[], call: Call<Q, R>, request: Q, timeoutMs: number, done: (byName: Map<string, R>) => void): void {
+    const ask = (name: string, asked: (answers: [string, R][]) => void): void =>
+      this.call(name, call, request, timeoutMs, (_failure, response) => asked(response === null ? [] : [[name, response]]))
+    gather(names, ask, (answers) => done(new Map(answers.flat())))
+  }
+}
+
+/**
+ * Starts a task for each item. Calls `done` with the results in the order of their arrival, during
+ * this call if no task has to wait.
+ */
+export function gather<Item, Result>(
+  items: readonly Item[],
+  start: (item: Item, done: (result: Result) => void) => void,
+  done: (results: Result[]) => void,
+): void {
+  const results: Result[] = []
+  if (items.length === 0) done(results)
+  for (const item of items) {
+    start(item, (result) => {
+      if (results.push(result) === items.length) done(results)
+    })
+  }
+}

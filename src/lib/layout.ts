@@ -1,0 +1,91 @@
+/**
+ * Layouts: one description of a binary message, from which its encoder, its decoder and its type
+ * follow. For all messages between members except those of hot paths, because a layout allocates
+ * an object for each value.
+ *
+ * Decoders throw a `MalformedError`. They ignore bytes after the last known field, so that a later
+ * release can append fields.
+ */
+import { ByteReader, ByteWriter, MalformedError } from './bytes.ts'
+
+export interface Layout<T> {
+  readonly write: (writer: ByteWriter, value: T) => void
+  readonly read: (reader: ByteReader) => T
+}
+
+/** The type of the values of a layout. */
+export type ValueOf<L> = L extends Layout<infer T> ? T : never
+
+export function encode<T>(layout: Layout<T>, value: T): Buffer {
+  const writer = new ByteWriter(256)
+  layout.write(writer, value)
+  return writer.view()
+}
+
+/** The result does not refer to `bytes`. */
+export function decode<T>(layout: Layout<T>, bytes: Buffer): T {
+  return layout.read(new ByteReader(Buffer.from(bytes)))
+}
+
+export const nothing: Layout<void> = { write: () => {}, read: () => {} }
+export const u8: Layout<number> = { write: (writer, value) => writer.u8(value), read: (reader) => reader.u8() }
+export const u16: Layout<number> = { write: (writer, value) => writer.u16(value), read: (reader) => reader.u16() }
+export const u32: Layout<number> = { write: (writer, value) => writer.u32(value), read: (reader) => reader.u32() }
+export const u48: Layout<number> = { write: (writer, value) => writer.u48(value), read: (reader) => reader.u48() }
+export const f64: Layout<number> = { write: (writer, value) => writer.f64(value), read: (reader) => reader.f64() }
+export const bool: Layout<boolean> = { write: (writer, value) => writer.u8(value ? 1 : 0), read: (reader) => reader.u8() === 1 }
+/** See `ByteWriter.text`. */
+export const text: Layout<string> = { write: (writer, value) => writer.text(value), read: (reader) => reader.text() }
+/** Bytes after a 32-bit length. */
+export const block: Layout<Buffer> = { write: (writer, value) => writer.block(value), read: (reader) => reader.block() }
+/** All remaining bytes. */
+export const rest: Layout<Buffer> = { write: (writer, value) => writer.raw(value), read: (reader) => reader.raw(reader.remaining) }
+
+/** The fields, in the order in which they are listed. */
+export function struct<T extends object>(fields: { readonly [Name in keyof T]: Layout<T[Name]> }): Layout<Readonly<T>> {
+  const names = Object.keys(fields) as (keyof T)[]
+  return {
+    write: (writer, value) => {
+      for (const name of names) fields[name].write(writer, value[name])
+    },
+    read: (reader) => Object.fromEntries(names.map((name) => [name, fields[name].read(reader)])) as T,
+  }
+}
+
+/** The number of items, and the items. Memory is allocated only for items that have arrived. */
+export function list<T>(count: Layout<number>, item: Layout<T>): Layout<readonly T[]> {
+  return {
+    write: (writer, items) => {
+      count.write(writer, items.length)
+      for (const value of items) item.write(writer, value)
+    },
+    read: (reader) => {
+      const items: T[] = []
+      for (let left = count.read(reader); left > 0; left--) items.push(item.read(reader))
+      return items
+    },
+  }
+}
+
+/** A byte that says whether there is a value, and the value. */
+export function nullable<T>(layout: Layout<T>): Layout<T | null> {
+  return {
+    write: (writer, value) => (value === null ? writer.u8(0) : layout.write(writer.u8(1), value)),
+    read: (reader) => (bool.read(reader) ? layout.read(reader) : null),
+  }
+}
+
+/** A field at the end of a message. Earlier releases do not send it, which means `fallback`. */
+export function appended<T>(layout: Layout<T>, fallback: T): Layout<T> {
+  return { write: layout.write, read: (reader) => (reader.remaining === 0 ? fallback : layout.read(reader)) }
+}
+
+/** Rejects received values that are not valid. `what` names them in the error. */
+export function checked<T>(layout: Layout<T>, what: string, isValid: (value: T) => boolean): Layout<T> {
+  const read = (reader: ByteReader): T => {
+    const value = layout.read(reader)
+    if (!isValid(value)) throw new MalformedError(`${what} is out of range`)
+    return value
+  }
+  return { write: layout.write, read }
+}
