@@ -88,6 +88,8 @@ export interface SetManyResult {
   readonly error: CacheError | null
 }
 
+export type SetManyDone = (error: CacheError | null, result: SetManyResult | null) => void
+
 export interface ScanQuery {
   readonly prefix: Bytes
   readonly suffix: Bytes
@@ -182,11 +184,7 @@ export interface Cache {
    * Keys of one slot cost one message to its primary. Keys of several slots are locked first (see
    * `locks/cross-slot.ts`).
    */
-  transact(
-    operations: readonly Operation[],
-    each: (index: number, outcome: Outcome) => void,
-    done: (error: CacheError | null) => void,
-  ): void
+  transact(operations: readonly Operation[], each: OnOutcome, done: (error: CacheError | null) => void): void
 
   /** Executes a function of several operations without interruption, on keys of any slots. */
   atomically(request: AtomicRequest): void
@@ -195,11 +193,7 @@ export interface Cache {
   handleAtomic(handler: AtomicHandler): void
 
   /** Checks all requests before it writes any. Each key is then written independently. */
-  setMany(
-    requests: readonly SetRequest[],
-    done: (error: CacheError | null, result: SetManyResult | null) => void,
-    timing?: Timing | null,
-  ): void
+  setMany(requests: readonly SetRequest[], done: SetManyDone, timing?: Timing | null): void
 
   scan(query: ScanQuery): Scan
 

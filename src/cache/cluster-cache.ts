@@ -1,22 +1,12 @@
-/**
- * The cache of a cluster: checks limits, finds the slot, and executes the request here or passes it
- * to the request router, a scan or a cluster command.
- */
-import { NO_BYTES } from '../lib/bytes.ts'
-import type { Clock } from '../lib/clock.ts'
 import type { CacheError } from '../lib/errors.ts'
-import type { HybridClock } from '../lib/hybrid-clock.ts'
-import type { ChangeListener } from '../lib/key-event.ts'
 import { slotOf } from '../lib/slot.ts'
-import { forEachInSlices } from '../lib/time-slice.ts'
-import type { Timing } from '../lib/timing.ts'
-import type { AtomicHandler, AtomicRequest, Execute, KeyGroup, Limits, OutcomeDone, SetManyResult, SetRequest } from './cache.ts'
+import type { AtomicHandler, AtomicRequest, Execute, OutcomeDone } from './cache.ts'
 import type { Context } from './context.ts'
+import { type CacheStats, Counters } from './counters.ts'
 import { type BatchReplies, CommandBatchExecutor } from './execute/command-batch.ts'
 import { Executor, reportOutcome, strongestAck, unchangedError } from './execute/executor.ts'
 import { LargeWrites } from './execute/large-writes.ts'
 import { OperationCheck, unknownAge } from './execute/operation-check.ts'
-import { OperationCounters } from './execute/operation-counters.ts'
 import { Operations } from './execute/operations.ts'
 import { CrossSlotTransactions } from './locks/cross-slot.ts'
 import { SlotLocks } from './locks/slot-locks.ts'
@@ -24,26 +14,24 @@ import {
   ACK_LOCAL,
   copyOutcome,
   EXECUTED,
-  EXPIRY_IN,
   LATE_MS,
   type OnOutcome,
   OPERATION_GET,
   OPERATION_OBJECT,
   OPERATION_READ_COLLECTION,
-  OPERATION_SET,
-  Operation,
+  type Operation,
   type OperationBatch,
   type Outcome,
   operationRow,
 } from './operation.ts'
 import type { SlotOwnership } from './ownership.ts'
-import { BatchSender, type RequestFor } from './remote/batch-sender.ts'
+import { BatchSender } from './remote/batch-sender.ts'
 import { BatchServer } from './remote/batch-server.ts'
 import { ClusterCommands } from './remote/cluster-commands.ts'
 import { FanOut } from './remote/fan-out.ts'
 import { FunctionCalls } from './remote/function-calls.ts'
-import { keysOf, OperationRequest, TransactionRequest } from './remote/remote-request.ts'
-import { CONFIRM_SHARE, type ForwarderStats, RequestRouter } from './remote/request-router.ts'
+import { keysOf, transactionRequest } from './remote/remote-request.ts'
+import { CONFIRM_SHARE, RequestRouter } from './remote/request-router.ts'
 import { CursorScan } from './scan/cursor-scan.ts'
 import { OrderedScan } from './scan/ordered-scan.ts'
 import type { ClusterInfo } from './topology/cluster-info.ts'
@@ -57,93 +45,52 @@ export interface ClusterCacheOptions extends Context {
   readonly clusterInfo: ClusterInfo
 }
 
-export interface CacheStats extends ForwarderStats {
-  readonly getsTotal: number
-  readonly hitsTotal: number
-  readonly setsTotal: number
-  readonly deletesTotal: number
-  /** All other operations, including those in transactions. */
-  readonly otherOperationsTotal: number
-  readonly transactionsTotal: number
-  /**
-   * Reads with a maximum staleness at members that are not primary: answered by a replica here, or
-   * forwarded.
-   */
-  readonly replicaReadsServedTotal: number
-  readonly replicaReadsForwardedTotal: number
-}
-
 export class ClusterCache {
-  readonly limits: Limits
+  readonly context: Context
+  readonly check: OperationCheck
   readonly topology: Topology
   readonly orderedScan: OrderedScan
   readonly cursorScan: CursorScan
   readonly commands: ClusterCommands
-  readonly #clock: Clock
-  readonly #hybrid: HybridClock
   readonly #authority: SlotOwnership
   readonly #operations: Operations
-  readonly #check: OperationCheck
-  readonly #counters = new OperationCounters()
+  readonly #counters = new Counters()
   readonly #runs: CommandBatchExecutor
   readonly #executor: Executor
   readonly #largeWrites: LargeWrites
   readonly #confirmMs: number
-  readonly #forwarder: RequestRouter
+  readonly #router: RequestRouter
   readonly #functions: FunctionCalls
   readonly #crossSlot: CrossSlotTransactions
   readonly #batches: BatchSender
-  readonly #batchServer: BatchServer
-  #transactionsTotal = 0
-  #replicaReadsServedTotal = 0
-  #replicaReadsForwardedTotal = 0
 
   constructor({ clusterInfo, ...context }: ClusterCacheOptions) {
-    const { clock, hybrid, store, authority, name, forwardTimeoutMs, limits } = context
+    const { hybrid, store, authority, name, forwardTimeoutMs, limits } = context
     const fanOut = new FanOut(context)
-    this.#clock = clock
-    this.limits = limits
+    this.context = context
     this.topology = new ClusterTopology(context, clusterInfo)
-    this.#hybrid = hybrid
     this.#authority = authority
     this.#operations = new Operations(store, authority, hybrid, name, limits.maxValueBytes)
     this.#largeWrites = new LargeWrites(context)
-    this.#check = new OperationCheck(context, this.topology)
-    const runs = (counters: OperationCounters): CommandBatchExecutor =>
-      new CommandBatchExecutor(context, this.#largeWrites, this.#operations, this.#check, counters)
+    this.check = new OperationCheck(context, this.topology)
+    const runs = (counters: Counters): CommandBatchExecutor =>
+      new CommandBatchExecutor(context, this.#largeWrites, this.#operations, this.check, counters)
     this.#runs = runs(this.#counters)
     this.#executor = new Executor(this.#operations, authority)
     this.#confirmMs = forwardTimeoutMs * CONFIRM_SHARE
-    this.#forwarder = new RequestRouter(context, this.#executor, this.#largeWrites)
-    this.#functions = new FunctionCalls(context, this.#forwarder, this.#executor, (entries, origin) => this.#executeWith(entries, origin))
-    const locks = new SlotLocks(context, () => this.#forwarder.retryQueued())
+    this.#router = new RequestRouter(context, this.#executor, this.#largeWrites, this.#counters)
+    this.#functions = new FunctionCalls(context, this.#router, this.#executor, (entries, origin) => this.#executeWith(entries, origin))
+    const locks = new SlotLocks(context, () => this.#router.retryQueued())
     this.#crossSlot = new CrossSlotTransactions(context, locks)
-    const requestFor: RequestFor = (operation, slot, done) => this.#remoteRequestFor(operation, slot, done)
-    this.#batches = new BatchSender(context, this.#forwarder, requestFor, () => this.#counters.hits++)
-    this.#batchServer = new BatchServer(context, this.#executor, runs(new OperationCounters()))
+    this.#batches = new BatchSender(context, this.#router, this.#counters)
+    new BatchServer(context, this.#executor, runs(new Counters()), this.#counters)
     this.orderedScan = new OrderedScan(context, fanOut)
     this.cursorScan = new CursorScan(context, fanOut)
     this.commands = new ClusterCommands(context, fanOut)
   }
 
-  get alone(): boolean {
-    return this.#authority.otherMembers().length === 0
-  }
-
-  get hasRoom(): boolean {
-    return this.#operations.hasRoom
-  }
-
-  get ownerVersion(): number {
-    return this.#authority.ownerVersion
-  }
-
-  get nowMs(): number {
-    return this.#hybrid.physicalMs()
-  }
-
   execute(operation: Operation, done: OutcomeDone): void {
-    const refusal = this.#check.refusalOf(operation)
+    const refusal = this.check.refusalOf(operation)
     if (refusal !== null) {
       done(refusal, null)
       return
@@ -165,7 +112,7 @@ export class ClusterCache {
       return
     }
     const outcome = this.#operations.run(operation, slot)
-    if (operation.code === OPERATION_GET && outcome.existed) this.#counters.hits++
+    this.#counters.countHit(operation.code, outcome)
     reportOutcome(outcome, done)
   }
 
@@ -197,7 +144,7 @@ export class ClusterCache {
   transact(operations: readonly Operation[], each: OnOutcome, done: (error: CacheError | null) => void): void {
     const slots = new Set<number>()
     for (const operation of operations) {
-      const refusal = this.#check.refusalOf(operation)
+      const refusal = this.check.refusalOf(operation)
       if (refusal !== null) {
         done(refusal)
         return
@@ -210,10 +157,10 @@ export class ClusterCache {
       done(null)
       return
     }
-    this.#transactionsTotal++
+    this.#counters.transactionsTotal++
     for (const operation of operations) this.#counters.count(operation.code)
     const counted: OnOutcome = (index, outcome) => {
-      if (operations[index]?.code === OPERATION_GET && outcome.existed) this.#counters.hits++
+      this.#counters.countHit(operations[index]?.code ?? 0, outcome)
       each(index, outcome)
     }
     const mayRunHere =
@@ -225,7 +172,7 @@ export class ClusterCache {
       return
     }
     const list = operations.map((operation) => this.#received(operation))
-    if (slots.size === 1) this.#forwarder.run(new TransactionRequest(list, slot, this.#executor, counted, done))
+    if (slots.size === 1) this.#router.run(transactionRequest(list, slot, this.#executor, counted, done))
     else this.#transactAcross(list, counted, done)
   }
 
@@ -251,7 +198,7 @@ export class ClusterCache {
   }
 
   atomically(request: AtomicRequest): void {
-    this.#transactionsTotal++
+    this.#counters.transactionsTotal++
     const { keys, ack, requester, timing = null, origin, run, done } = request
     if (this.#authority.wasPaused) {
       done(unknownAge())
@@ -275,105 +222,32 @@ export class ClusterCache {
   #executeWith(entries: Operations, origin: string): Execute {
     return (operation) => {
       operation.origin = origin
-      const refusal = this.#check.refusalOf(operation)
+      const refusal = this.check.refusalOf(operation)
       if (refusal !== null) throw refusal
       this.#counters.count(operation.code)
       return entries.run(operation, slotOf(operation.key, operation.keyStart, operation.keyEnd))
     }
   }
 
-  setMany(
-    requests: readonly SetRequest[],
-    done: (error: CacheError | null, result: SetManyResult | null) => void,
-    timing: Timing | null = null,
-  ): void {
-    const scratch = new Operation()
-    let refusal: CacheError | null = null
-    const check = (request: SetRequest): boolean => {
-      refusal = this.#check.refusalOf(setOf(scratch, request))
-      return refusal === null
-    }
-    forEachInSlices(this.#clock, requests, check, () => {
-      if (refusal === null) this.#setChecked(requests, done, timing)
-      else done(refusal, null)
-    })
-  }
-
-  #setChecked(
-    requests: readonly SetRequest[],
-    done: (error: CacheError | null, result: SetManyResult | null) => void,
-    timing: Timing | null,
-  ): void {
-    let open = requests.length
-    let set = 0
-    let firstError: CacheError | null = null
-    const errors: (CacheError | null)[] = []
-    const keysOf = (of: (error: CacheError) => boolean): Buffer[] =>
-      requests.filter((_, i) => errors[i] != null && of(errors[i])).map(({ key }) => key)
-    const finish = (): void => {
-      if (open > 0) return
-      const unconfirmed = keysOf(({ code }) => code === 'NOT_CONFIRMED')
-      done(null, { set, failed: keysOf(() => true), unconfirmed, error: firstError })
-    }
-    finish()
-    const execute = ([i, request]: [number, SetRequest]): boolean => {
-      const operation = setOf(new Operation(), request)
-      operation.timing = timing
-      this.execute(operation, (error) => {
-        errors[i] = error
-        if (error === null) set++
-        else firstError ??= error
-        open--
-        finish()
-      })
-      return true
-    }
-    forEachInSlices(this.#clock, requests.entries(), execute, () => {})
-  }
-
-  /** Why the keys cannot be invalidated or counted, or `null`. */
-  refusalOfGroup(group: KeyGroup): CacheError | null {
-    return this.#check.refusalOfGroup(group)
-  }
-
-  /** See `Cache.observe`. */
-  observe(listener: ChangeListener, ready: () => void): () => void {
-    return this.#authority.observe(listener, ready)
-  }
-
   /** Routes may have changed, so waiting requests are tried again. */
   routesChanged(): void {
-    this.#forwarder.retryQueued()
+    this.#router.retryQueued()
   }
 
   close(): void {
-    this.#forwarder.close()
+    this.#router.close()
     this.#batches.close()
   }
 
   stats(): CacheStats {
-    const forwarder = this.#forwarder.stats()
-    const { gets, hits, sets, deletes, others } = this.#counters
-    return {
-      ...forwarder,
-      forwardedTotal: forwarder.forwardedTotal + this.#batches.sentTotal,
-      refusedTotal: forwarder.refusedTotal + this.#batchServer.refusedTotal,
-      getsTotal: gets,
-      hitsTotal: hits,
-      setsTotal: sets,
-      deletesTotal: deletes,
-      otherOperationsTotal: others,
-      transactionsTotal: this.#transactionsTotal,
-      replicaReadsServedTotal: this.#replicaReadsServedTotal,
-      replicaReadsForwardedTotal: this.#replicaReadsForwardedTotal,
-    }
+    return { ...this.#counters }
   }
 
   #forward(operation: Operation, slot: number, done: OutcomeDone): void {
     const route = this.#authority.route(slot)
     if (route !== null && route !== 'here' && !this.#isLate(operation) && this.#batches.send(operation, slot, route, done)) return
     operation.batch = 0
-    this.#forwarder.run(this.#remoteRequestFor(this.#received(operation), slot, done))
+    this.#router.run(this.#router.requestFor(this.#received(operation), slot, done))
   }
 
   /**
@@ -381,23 +255,14 @@ export class ClusterCache {
    * operation.
    */
   #isLate({ receivedMs }: Operation): boolean {
-    return receivedMs !== 0 && this.#clock.now() - receivedMs >= LATE_MS
+    return receivedMs !== 0 && this.context.clock.now() - receivedMs >= LATE_MS
   }
 
   /** A copy with the time of receipt. */
   #received(operation: Operation): Operation {
     const copy = operation.copy()
-    copy.receivedMs ||= this.#clock.now()
+    copy.receivedMs ||= this.context.clock.now()
     return copy
-  }
-
-  /** `operation` must own its bytes. */
-  #remoteRequestFor(operation: Operation, slot: number, done: OutcomeDone): OperationRequest {
-    const counted: OutcomeDone = (error, outcome) => {
-      if (operation.code === OPERATION_GET && outcome?.existed) this.#counters.hits++
-      done(error, outcome)
-    }
-    return new OperationRequest(operation, slot, this.#executor, counted)
   }
 
   /** Whether this member is primary and has all entries of the slot. */
@@ -413,25 +278,14 @@ export class ClusterCache {
     // A read after an operation that is on its way to the primary must follow it.
     if (maxStaleMs === 0 || batch > 0 || !REPLICA_READS.includes(code)) return false
     if (this.#authority.staleMs(slot) > maxStaleMs) {
-      this.#replicaReadsForwardedTotal++
+      this.#counters.replicaReadsForwardedTotal++
       return false
     }
-    this.#replicaReadsServedTotal++
+    this.#counters.replicaReadsServedTotal++
     return true
   }
 }
 
 function secondSlot({ value, valueStart, valueEnd }: Operation): number {
   return slotOf(value, valueStart, valueEnd)
-}
-
-function setOf(
-  operation: Operation,
-  { key, value, kind, ttlMs, tags = NO_BYTES, ack = ACK_LOCAL, requester = null }: SetRequest,
-): Operation {
-  operation.reset(OPERATION_SET).setKey(key).setValue(value).setTags(tags)
-  operation.kind = kind
-  operation.ack = ack
-  operation.requester = requester
-  return ttlMs === null ? operation : operation.setExpiry(EXPIRY_IN, ttlMs)
 }

@@ -12,6 +12,7 @@ import type { CacheError } from '../lib/errors.ts'
 import type { ChangeListener } from '../lib/key-event.ts'
 import { BELOW_DATABASE_0, clientKey, DATABASES, PREFIX_BYTES, storedKey } from '../lib/stored-key.ts'
 import { hashTag } from '../lib/tags.ts'
+import { forEachInSlices } from '../lib/time-slice.ts'
 import type { Timing } from '../lib/timing.ts'
 import type {
   AtomicHandler,
@@ -23,16 +24,24 @@ import type {
   Limits,
   OutcomeDone,
   Scan,
-  ScanPage,
   ScanQuery,
-  SetManyResult,
+  SetManyDone,
   SetRequest,
   SlotPage,
   Subscriber,
 } from './cache.ts'
 import type { ClusterCache } from './cluster-cache.ts'
 import type { BatchReplies } from './execute/command-batch.ts'
-import { type OnOutcome, OPERATION_COPY, OPERATION_RENAME, type Operation, type OperationBatch, type Outcome } from './operation.ts'
+import {
+  ACK_LOCAL,
+  EXPIRY_IN,
+  type OnOutcome,
+  OPERATION_COPY,
+  OPERATION_RENAME,
+  OPERATION_SET,
+  Operation,
+  type OperationBatch,
+} from './operation.ts'
 import type { Topology } from './topology/topology.ts'
 
 /** The client's key of an entry, in place. */
@@ -42,6 +51,8 @@ function restoreKey(entry: Entry): Entry {
 
 /** One database of the cache, as its clients see it. */
 export class Database implements Cache {
+  readonly limits: Limits
+  readonly topology: Topology
   readonly #cache: ClusterCache
   readonly #index: number
   /** Databases for Redis clients, which may use an empty key. */
@@ -49,34 +60,28 @@ export class Database implements Cache {
   readonly #isSelected: boolean
 
   constructor(cache: ClusterCache, index: number = 0, selected: Database[] | null = null) {
+    this.limits = cache.context.limits
+    this.topology = cache.topology
     this.#cache = cache
     this.#index = index
     this.#selected = selected ?? []
     this.#isSelected = selected !== null
   }
 
-  get limits(): Limits {
-    return this.#cache.limits
-  }
-
-  get topology(): Topology {
-    return this.#cache.topology
-  }
-
   get alone(): boolean {
-    return this.#cache.alone
+    return this.#cache.context.authority.otherMembers().length === 0
   }
 
   get hasRoom(): boolean {
-    return this.#cache.hasRoom
+    return this.#cache.context.store.hasRoom(this.nowMs)
   }
 
   get nowMs(): number {
-    return this.#cache.nowMs
+    return this.#cache.context.hybrid.physicalMs()
   }
 
   get ownerVersion(): number {
-    return this.#cache.ownerVersion
+    return this.#cache.context.authority.ownerVersion
   }
 
   select(database: number): Cache {
@@ -105,11 +110,7 @@ export class Database implements Cache {
     return executed
   }
 
-  transact(
-    operations: readonly Operation[],
-    each: (index: number, outcome: Outcome) => void,
-    done: (error: CacheError | null) => void,
-  ): void {
+  transact(operations: readonly Operation[], each: OnOutcome, done: (error: CacheError | null) => void): void {
     for (const operation of operations) this.#storeKeys(operation)
     this.#cache.transact(operations, each, done)
   }
@@ -136,23 +137,43 @@ export class Database implements Cache {
     }
   }
 
-  setMany(
-    requests: readonly SetRequest[],
-    done: (error: CacheError | null, result: SetManyResult | null) => void,
-    timing?: Timing | null,
-  ): void {
-    const stored = requests.map((request) => {
-      const key = this.#stored(this.#index, request.key)
-      return key === request.key ? request : { ...request, key }
+  setMany(requests: readonly SetRequest[], done: SetManyDone, timing: Timing | null = null): void {
+    const scratch = new Operation()
+    let refusal: CacheError | null = null
+    const check = (request: SetRequest): boolean => {
+      this.#storeKeys(setOf(scratch, request))
+      refusal = this.#cache.check.refusalOf(scratch)
+      return refusal === null
+    }
+    forEachInSlices(this.#cache.context.clock, requests, check, () => {
+      if (refusal === null) this.#setChecked(requests, done, timing)
+      else done(refusal, null)
     })
-    this.#cache.setMany(
-      stored,
-      (error, result) => {
-        if (result === null) done(error, null)
-        else done(null, { ...result, failed: result.failed.map(clientKey), unconfirmed: result.unconfirmed.map(clientKey) })
-      },
-      timing,
-    )
+  }
+
+  #setChecked(requests: readonly SetRequest[], done: SetManyDone, timing: Timing | null): void {
+    let open = requests.length
+    let firstError: CacheError | null = null
+    const errors: (CacheError | null)[] = []
+    const finish = (): void => {
+      if (open > 0) return
+      const failed = requests.filter((_, i) => errors[i] !== null).map(({ key }) => key)
+      const unconfirmed = requests.filter((_, i) => errors[i]?.code === 'NOT_CONFIRMED').map(({ key }) => key)
+      done(null, { set: requests.length - failed.length, failed, unconfirmed, error: firstError })
+    }
+    finish()
+    const execute = ([i, request]: [number, SetRequest]): boolean => {
+      const operation = setOf(new Operation(), request)
+      operation.timing = timing
+      this.execute(operation, (error) => {
+        errors[i] = error
+        firstError ??= error
+        open--
+        finish()
+      })
+      return true
+    }
+    forEachInSlices(this.#cache.context.clock, requests.entries(), execute, () => {})
   }
 
   scan({ prefix, suffix, after, values }: ScanQuery): Scan {
@@ -165,7 +186,7 @@ export class Database implements Cache {
     })
     return {
       next: (done) =>
-        scan.next((error, page: ScanPage | null) => {
+        scan.next((error, page) => {
           if (page !== null) for (const entry of page.entries) restoreKey(entry)
           done(error, page)
         }),
@@ -201,14 +222,14 @@ export class Database implements Cache {
   }
 
   invalidate(group: KeyGroup, done: (error: CacheError | null, result: FlushResult | null) => void): void {
-    const refusal = this.#cache.refusalOfGroup(group)
+    const refusal = this.#cache.check.refusalOfGroup(group)
     if (refusal !== null) done(refusal, null)
     else if ('tags' in group) this.#cache.commands.invalidateTags(this.#hashes(group.tags), done)
     else this.#cache.commands.invalidate(storedKey(this.#index, group), done)
   }
 
   count(group: KeyGroup, done: (error: CacheError | null, keys: number) => void): void {
-    const refusal = this.#cache.refusalOfGroup(group)
+    const refusal = this.#cache.check.refusalOfGroup(group)
     if (refusal !== null) done(refusal, 0)
     else if ('tags' in group) this.#cache.commands.count({ prefix: NO_BYTES, hashes: this.#hashes(group.tags) }, done)
     else this.#cache.commands.count({ prefix: storedKey(this.#index, group), hashes: [] }, done)
@@ -227,7 +248,7 @@ export class Database implements Cache {
   }
 
   observe(listener: ChangeListener, ready: () => void): () => void {
-    return this.#cache.observe(listener, ready)
+    return this.#cache.context.authority.observe(listener, ready)
   }
 
   subscribe(subscriber: Subscriber): () => void {
@@ -253,4 +274,15 @@ export class Database implements Cache {
   #bytes(key: Bytes): Buffer {
     return storedKey(this.#index, Buffer.from(key))
   }
+}
+
+function setOf(
+  operation: Operation,
+  { key, value, kind, ttlMs, tags = NO_BYTES, ack = ACK_LOCAL, requester = null }: SetRequest,
+): Operation {
+  operation.reset(OPERATION_SET).setKey(key).setValue(value).setTags(tags)
+  operation.kind = kind
+  operation.ack = ack
+  operation.requester = requester
+  return ttlMs === null ? operation : operation.setExpiry(EXPIRY_IN, ttlMs)
 }

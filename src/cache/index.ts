@@ -12,7 +12,8 @@ export type {
   SlotPage,
   Subscriber,
 } from './cache.ts'
-export { type CacheStats, ClusterCache } from './cluster-cache.ts'
+export { ClusterCache } from './cluster-cache.ts'
+export type { CacheStats } from './counters.ts'
 export { Database } from './databases.ts'
 export type { CacheCalls } from './ownership.ts'
 export type { ClusterInfo } from './topology/cluster-info.ts'

@@ -6,6 +6,7 @@
  * An operation is atomic and creates one version. Conditions are checked where and when it is
  * executed.
  */
+
 import { NO_BYTES } from '../lib/bytes.ts'
 import { type Entry, NEVER } from '../lib/entry.ts'
 import { CacheError, type ErrorCode } from '../lib/errors.ts'
@@ -13,6 +14,7 @@ import { Item, VALUE_STRING } from '../lib/item.ts'
 import { BATCH_CAPACITY, RequestBatch } from '../lib/request-batch.ts'
 import { slotOf, slotOfClientKey } from '../lib/slot.ts'
 import type { Timing } from '../lib/timing.ts'
+import type { Version } from '../lib/version.ts'
 
 /** Returns the entry and counts as an access for eviction. See `HEAD` and `NO_TOUCH`. */
 export const OPERATION_GET = 1
@@ -327,6 +329,41 @@ export interface Outcome {
   readonly writer: string
 }
 
+/** An outcome that can be filled again. */
+export class Result implements Outcome {
+  error: ErrorCode | null = null
+  existed = false
+  written = false
+  entry: Entry | null = null
+  length = 0
+  idleMs = -1
+  frequency = -1
+  ms = 0
+  counter = 0
+  writer = ''
+
+  clear(): this {
+    this.error = null
+    this.existed = false
+    this.written = false
+    this.entry = null
+    this.length = 0
+    this.idleMs = -1
+    this.frequency = -1
+    this.ms = 0
+    this.counter = 0
+    this.writer = ''
+    return this
+  }
+
+  versionOf({ ms, counter, writer }: Version): this {
+    this.ms = ms
+    this.counter = counter
+    this.writer = writer
+    return this
+  }
+}
+
 /** Receives the outcome of operation `index` of a list. */
 export type OnOutcome = (index: number, outcome: Outcome) => void
 
@@ -363,25 +400,29 @@ export interface OperationRow {
   readonly adds: boolean
   /** The value must not be a collection. */
   readonly needsString: boolean
+  /** May store a new value, which needs memory. */
+  readonly stores: boolean
+  /** The outcome may have an entry also without `WANT_OLD`. */
+  readonly returnsEntry: boolean
 }
 
 const ROWS: readonly (OperationRow | undefined)[] = [
   undefined,
-  row('get', { writes: false, repeatable: true }),
-  row('set', { repeatable: true }),
+  row('get', { writes: false, repeatable: true, returnsEntry: true }),
+  row('set', { repeatable: true, stores: true }),
   row('delete', { repeatable: true }),
   row('expire', {}),
-  row('increment', { adds: true, needsString: true }),
-  row('increment-float', { adds: true, needsString: true }),
-  row('append', { adds: true, needsString: true }),
-  row('set-range', { needsString: true }),
+  row('increment', { adds: true, needsString: true, stores: true, returnsEntry: true }),
+  row('increment-float', { adds: true, needsString: true, stores: true, returnsEntry: true }),
+  row('append', { adds: true, needsString: true, stores: true }),
+  row('set-range', { needsString: true, stores: true }),
   row('rename', { twoKeys: true }),
-  row('copy', { twoKeys: true }),
+  row('copy', { twoKeys: true, stores: true }),
   row('require', { writes: false, repeatable: true }),
   row('describe', { writes: false, repeatable: true }),
-  row('bit-field', { needsString: true }),
-  row('read-collection', { writes: false, repeatable: true }),
-  row('write-collection', { adds: true }),
+  row('bit-field', { needsString: true, stores: true, returnsEntry: true }),
+  row('read-collection', { writes: false, repeatable: true, returnsEntry: true }),
+  row('write-collection', { adds: true, stores: true, returnsEntry: true }),
   // If the first attempt was granted, nobody has its token, and the lease expires.
   row('lease', { repeatable: true }),
 ]
@@ -408,11 +449,9 @@ export function isIdempotent(operation: Operation): boolean {
   return known.repeatable && operation.condition === ALWAYS && (operation.flags & WANT_OLD) === 0
 }
 
-function row(
-  name: string,
-  { writes = true, repeatable = false, twoKeys = false, adds = false, needsString = false }: Partial<OperationRow>,
-): OperationRow {
-  return { name, writes, repeatable, twoKeys, adds, needsString }
+function row(name: string, properties: Partial<OperationRow>): OperationRow {
+  const defaults = { writes: true, repeatable: false, twoKeys: false, adds: false, needsString: false, stores: false, returnsEntry: false }
+  return { name, ...defaults, ...properties }
 }
 
 /**

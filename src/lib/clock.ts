@@ -33,6 +33,24 @@ export interface Clock {
 }
 
 /**
+ * Returns a function that calls `fn` after `delay` ms, or at the end of the turn for `soon`, unless
+ * such a call is pending already.
+ */
+export function coalesced(clock: Clock, delay: number | 'soon', fn: () => void): () => void {
+  let isPending = false
+  const run = (): void => {
+    isPending = false
+    fn()
+  }
+  return () => {
+    if (isPending) return
+    isPending = true
+    if (delay === 'soon') clock.soon(run)
+    else clock.after(delay, run)
+  }
+}
+
+/**
  * The longest delay of a timer in Node (2^31 - 1 ms, 24.8 days). A longer one would fire at once.
  */
 const MAX_TIMER_MS = 2 ** 31 - 1

@@ -4,6 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { SetRequest } from '../../src/cache/cache.ts'
 import { ClusterCache } from '../../src/cache/cluster-cache.ts'
+import { Database } from '../../src/cache/databases.ts'
 import { ACK_REPLICA, EXPIRY_AT, EXPIRY_IN, EXPIRY_KEEP, OPERATION_EXPIRE } from '../../src/cache/operation.ts'
 import { VALUE_STRING } from '../../src/lib/entry.ts'
 import type { CacheError } from '../../src/lib/errors.ts'
@@ -88,7 +89,7 @@ test('a TTL is accepted up to the latest expiry, and invalid ones are rejected w
     const { state, times, told } = ask(cache, setOf('k', 'v', { expiry: EXPIRY_IN, expiryMs: ttlMs }))
     assert.equal({ state, times, told }, { state: 'TTL_INVALID', times: 1, told: null }, `${ttlMs} ms`)
     const codes: (string | undefined)[] = []
-    cache.setMany([request('a'), request('k', 'v', ttlMs)], (error, result) =>
+    new Database(cache).setMany([request('a'), request('k', 'v', ttlMs)], (error, result) =>
       codes.push(error?.code, result === null ? 'no result' : 'result'),
     )
     assert.equal(codes, ['TTL_INVALID', 'no result'], `${ttlMs} ms`)
@@ -147,7 +148,7 @@ test('a key may be a range of a buffer', () => {
 test('many pairs are all validated before the first write', () => {
   const { cache, member } = setting()
   let error: CacheError | null = null
-  cache.setMany([request('a'), request('b', 'v'.repeat(17)), request('c')], (failure) => {
+  new Database(cache).setMany([request('a'), request('b', 'v'.repeat(17)), request('c')], (failure) => {
     error = failure
   })
   assert.is((error as CacheError | null)?.code, 'VALUE_TOO_LARGE')
@@ -159,7 +160,7 @@ test('each of many pairs is written separately, and failed keys are listed in re
   for (const key of ['b', 'd']) member.routes.set(slotOf(Buffer.from(key)), null)
   let answers = 0
   let result: { set: number; failed: string[]; code: string | undefined } | null = null
-  cache.setMany(
+  new Database(cache).setMany(
     ['a', 'b', 'c', 'd'].map((key) => request(key)),
     (error, many) => {
       answers++
@@ -171,7 +172,7 @@ test('each of many pairs is written separately, and failed keys are listed in re
   clock.advance(1100)
   assert.is(answers, 1)
   assert.equal(result, { set: 2, failed: ['b', 'd'], code: 'TRY_AGAIN' })
-  cache.setMany([], (error, many) => {
+  new Database(cache).setMany([], (error, many) => {
     assert.is(error, null)
     assert.equal(many, { set: 0, failed: [], unconfirmed: [], error: null })
     answers++
@@ -185,7 +186,7 @@ test('many pairs are written in time slices, so that other requests are served',
   clock.lookMs = 0.01
   const requests = Array.from({ length: 1000 }, (_, i) => request(`k${i}`))
   let set = 0
-  cache.setMany(requests, (_error, result) => {
+  new Database(cache).setMany(requests, (_error, result) => {
     set = result?.set ?? -1
   })
   const counts = new Set<number>()
@@ -202,7 +203,7 @@ test('pairs that are written but not acknowledged are listed separately', () => 
   const keys = ['a', 'b', 'c', 'd']
   for (const key of ['a', 'b', 'd']) member.replicas.set(slotOf(Buffer.from(key)), 1)
   let result: { set: number; failed: string[]; unconfirmed: string[]; code: string | undefined } | null = null
-  cache.setMany(
+  new Database(cache).setMany(
     keys.map((key) => ({ ...request(key), ack: ACK_REPLICA })),
     (_error, many) => {
       if (many === null) return

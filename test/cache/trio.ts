@@ -1,10 +1,11 @@
 /** Three members with a request router each. `b` is the primary of all slots. */
 
+import { Counters } from '../../src/cache/counters.ts'
 import { Executor } from '../../src/cache/execute/executor.ts'
 import { LargeWrites } from '../../src/cache/execute/large-writes.ts'
 import { Operations } from '../../src/cache/execute/operations.ts'
 import { OPERATION_GET, OPERATION_SET, type Operation } from '../../src/cache/operation.ts'
-import { OperationRequest, TransactionRequest } from '../../src/cache/remote/remote-request.ts'
+import { operationRequest, transactionRequest } from '../../src/cache/remote/remote-request.ts'
 import { RequestRouter } from '../../src/cache/remote/request-router.ts'
 import { slotOf } from '../../src/lib/slot.ts'
 import type { Term } from '../../src/placement/index.ts'
@@ -23,34 +24,35 @@ export interface Asked {
 }
 
 export class Member extends FakeMember {
-  readonly forwarder: RequestRouter
+  readonly router: RequestRouter
+  readonly counters = new Counters()
   readonly #executor: Executor
 
   constructor(name: string, network: FakeNetwork, options: Partial<StoreOptions> = {}) {
     super(name, network, options)
     this.#executor = new Executor(new Operations(this.store, this, this.hybrid, () => name, 16 * MIB), this)
     const largeWrites = new LargeWrites(this.context())
-    this.forwarder = new RequestRouter(this.context(TIMEOUT_MS), this.#executor, largeWrites)
+    this.router = new RequestRouter(this.context(TIMEOUT_MS), this.#executor, largeWrites, this.counters)
   }
 
   run(code: number, key: string, value: string = '', change: Change = {}): Asked {
     const asked = { outcome: 'pending', times: 0 }
     const operation = operationOf(code, key, value, change)
-    const request = new OperationRequest(operation, slotOf(operation.key), this.#executor, (error, outcome) => {
+    const request = operationRequest(operation, slotOf(operation.key), this.#executor, (error, outcome) => {
       asked.times++
       if (error !== null) asked.outcome = error.code
       else if (outcome?.entry) asked.outcome = `hit ${outcome.entry.valueBytes()}`
       else if (code === OPERATION_GET) asked.outcome = 'miss'
       else asked.outcome = outcome?.existed ? 'existed' : 'new'
     })
-    this.forwarder.run(request)
+    this.router.run(request)
     return asked
   }
 
   transact(list: readonly Operation[]): AskedTransaction {
     const slot = slotOf(list[0]?.key as Buffer)
     return askTransaction(
-      { transact: (_list, each, done) => this.forwarder.run(new TransactionRequest(list, slot, this.#executor, each, done)) },
+      { transact: (_list, each, done) => this.router.run(transactionRequest(list, slot, this.#executor, each, done)) },
       list,
     )
   }

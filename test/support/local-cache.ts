@@ -3,7 +3,8 @@
  * `scan` finishes synchronously.
  */
 
-import { type CacheStats, ClusterCache } from '../../src/cache/cluster-cache.ts'
+import { ClusterCache } from '../../src/cache/cluster-cache.ts'
+import type { CacheStats } from '../../src/cache/counters.ts'
 import { Database } from '../../src/cache/databases.ts'
 import type { SlotOwnership } from '../../src/cache/ownership.ts'
 import { type Clock, SystemClock } from '../../src/lib/clock.ts'

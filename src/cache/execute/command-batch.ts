@@ -12,10 +12,10 @@ import { EntryHandle } from '../../lib/entry-handle.ts'
 import { EVENT_NEW_KEY, EVENT_SET } from '../../lib/key-event.ts'
 import { slotOf } from '../../lib/slot.ts'
 import type { Context } from '../context.ts'
+import type { Counters } from '../counters.ts'
 import { IS_OPERATION, type OnOutcome, OPERATION_GET, type Operation, type OperationBatch } from '../operation.ts'
 import type { LargeWrites } from './large-writes.ts'
 import type { OperationCheck } from './operation-check.ts'
-import type { OperationCounters } from './operation-counters.ts'
 import type { Operations } from './operations.ts'
 
 /** Receives the results of a batch in order. */
@@ -41,13 +41,13 @@ export class CommandBatchExecutor {
   readonly #largeWrites: LargeWrites
   readonly #operations: Operations
   readonly #check: OperationCheck
-  readonly #counters: OperationCounters
+  readonly #counters: Counters
   /** Refers to memory of the store. */
   readonly #found = new Entry()
   readonly #written = new Entry()
   readonly #handle = new EntryHandle()
 
-  constructor(context: Context, largeWrites: LargeWrites, operations: Operations, check: OperationCheck, counters: OperationCounters) {
+  constructor(context: Context, largeWrites: LargeWrites, operations: Operations, check: OperationCheck, counters: Counters) {
     this.#context = context
     this.#largeWrites = largeWrites
     this.#operations = operations
@@ -95,9 +95,9 @@ export class CommandBatchExecutor {
       if (bytes >= LONG_BYTES) break
     }
     const counters = this.#counters
-    counters.gets += i - sets - operations
-    counters.hits += hits
-    counters.sets += sets
+    counters.getsTotal += i - sets - operations
+    counters.hitsTotal += hits
+    counters.setsTotal += sets
     return i
   }
 
@@ -128,7 +128,7 @@ export class CommandBatchExecutor {
         : operations.runFound(operation, slot, this.#context.store.peekAt(run, i, operations.found, operations.handle))
     if (outcome.error !== null) return -1
     this.#counters.count(code)
-    if (code === OPERATION_GET && outcome.existed) this.#counters.hits++
+    this.#counters.countHit(code, outcome)
     each(i, outcome)
     const { entry } = outcome
     return entry === null ? 0 : entry.valueEnd - entry.valueStart

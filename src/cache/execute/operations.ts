@@ -96,6 +96,7 @@ import {
   type Operation,
   type Outcome,
   operationRow,
+  Result,
   UNLESS_VERSION,
   WANT_OLD,
   WAS_LIVE,
@@ -103,40 +104,6 @@ import {
 import type { SlotOwnership } from '../ownership.ts'
 import { LeaseEntries } from './lease-entries.ts'
 import { maxReplyBytes, type ValueLength } from './transaction-size.ts'
-
-class Result implements Outcome {
-  error: ErrorCode | null = null
-  existed = false
-  written = false
-  entry: Entry | null = null
-  length = 0
-  idleMs = -1
-  frequency = -1
-  ms = 0
-  counter = 0
-  writer = ''
-
-  clear(): this {
-    this.error = null
-    this.existed = false
-    this.written = false
-    this.entry = null
-    this.length = 0
-    this.idleMs = -1
-    this.frequency = -1
-    this.ms = 0
-    this.counter = 0
-    this.writer = ''
-    return this
-  }
-
-  versionOf({ ms, counter, writer }: Version): this {
-    this.ms = ms
-    this.counter = counter
-    this.writer = writer
-    return this
-  }
-}
 
 /** The store, or the entries of a transaction over several slots. */
 type Entries = Pick<Store, 'get' | 'peek' | 'describe' | 'hasRoom' | 'rules' | 'tagRules' | 'mayHaveLeases'>
@@ -146,18 +113,6 @@ export interface Effect {
   readonly asked: boolean
   readonly wrote: boolean
 }
-
-/** Operations that store a new value. */
-const STORES: readonly number[] = [
-  OPERATION_SET,
-  OPERATION_INCREMENT,
-  OPERATION_INCREMENT_FLOAT,
-  OPERATION_APPEND,
-  OPERATION_SET_RANGE,
-  OPERATION_COPY,
-  OPERATION_BIT_FIELD,
-  OPERATION_WRITE_COLLECTION,
-]
 
 /** Receives the writes. */
 type Writes = Pick<SlotOwnership, 'write' | 'writesMayWait'>
@@ -278,7 +233,7 @@ export class Operations {
    */
   refusalOf(list: readonly Operation[]): 'TRY_AGAIN' | 'OUT_OF_MEMORY' | null {
     if (list.some((operation) => this.isSuperseded(operation))) return 'TRY_AGAIN'
-    const stores = list.some(({ code }) => STORES.includes(code))
+    const stores = list.some(({ code }) => operationRow(code)?.stores)
     return stores && !this.hasRoom ? 'OUT_OF_MEMORY' : null
   }
 

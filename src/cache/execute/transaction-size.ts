@@ -18,13 +18,13 @@ import {
   OPERATION_GET,
   OPERATION_INCREMENT,
   OPERATION_INCREMENT_FLOAT,
-  OPERATION_READ_COLLECTION,
   OPERATION_RENAME,
   OPERATION_REQUIRE,
   OPERATION_SET,
   OPERATION_SET_RANGE,
   OPERATION_WRITE_COLLECTION,
   type Operation,
+  operationRow,
   WANT_OLD,
 } from '../operation.ts'
 
@@ -39,7 +39,7 @@ export type ValueLength = (key: Buffer, start: number, end: number) => number
 
 export function maxReplyBytes(list: readonly Operation[], lengthOf: ValueLength, maxValueBytes: number): number {
   let bytes = list.length * OUTCOME_BYTES
-  if (!list.some(tellsEntry)) return bytes
+  if (!list.some(returnsEntry)) return bytes
   const sizes = new Sizes(lengthOf)
   let certain = true
   for (const operation of list) {
@@ -61,7 +61,7 @@ export function maxReplyBytes(list: readonly Operation[], lengthOf: ValueLength,
       if (end <= maxValueBytes) sizes.grow(key, keyStart, keyEnd, end)
       continue
     }
-    if (tellsEntry(operation)) {
+    if (returnsEntry(operation)) {
       bytes += keyEnd - keyStart
       if (code !== OPERATION_GET || (flags & HEAD) === 0) bytes += sizes.of(key, keyStart, keyEnd)
     }
@@ -91,18 +91,9 @@ export function maxReplyBytes(list: readonly Operation[], lengthOf: ValueLength,
   return bytes
 }
 
-const ALWAYS_TELL: readonly number[] = [
-  OPERATION_GET,
-  OPERATION_INCREMENT,
-  OPERATION_INCREMENT_FLOAT,
-  OPERATION_BIT_FIELD,
-  OPERATION_READ_COLLECTION,
-  OPERATION_WRITE_COLLECTION,
-]
-
 /** Whether the outcome may have an entry. */
-function tellsEntry({ code, flags }: Operation): boolean {
-  if (ALWAYS_TELL.includes(code)) return true
+function returnsEntry({ code, flags }: Operation): boolean {
+  if (operationRow(code)?.returnsEntry) return true
   return (flags & WANT_OLD) !== 0 && (code === OPERATION_SET || code === OPERATION_DELETE || code === OPERATION_EXPIRE)
 }
 

@@ -8,7 +8,7 @@
  * can no longer write.
  */
 
-import type { Timer } from '../../lib/clock.ts'
+import { coalesced, type Timer } from '../../lib/clock.ts'
 import { Entry } from '../../lib/entry.ts'
 import { CacheError } from '../../lib/errors.ts'
 import type { ValueOf } from '../../lib/layout.ts'
@@ -62,12 +62,13 @@ export class SlotLocks {
   readonly #locks = new Map<string, Lock>()
   readonly #onUnlocked: () => void
   #waiting: LockRequest[] = []
-  #retrying = false
+  readonly #retryLater: () => void
 
   /** `onUnlocked`: requests for the slots may be executed again. */
   constructor(context: Context, onUnlocked: () => void) {
     this.#context = context
     this.#onUnlocked = onUnlocked
+    this.#retryLater = coalesced(context.clock, RETRY_MS, () => this.#retry())
     const calls = new MemberCalls(context.calls)
     calls.handle(LOCK, (request, respond, from) => this.lock(from, request, respond))
     calls.handle(UNLOCK, (request, respond, from) => this.unlock(from, request, respond))
@@ -178,12 +179,7 @@ export class SlotLocks {
 
   #wait(request: LockRequest): void {
     this.#waiting.push(request)
-    if (this.#retrying) return
-    this.#retrying = true
-    this.#context.clock.after(RETRY_MS, () => {
-      this.#retrying = false
-      this.#retry()
-    })
+    this.#retryLater()
   }
 
   #retry(): void {

@@ -15,15 +15,13 @@
  * nothing.
  */
 import type { ByteReader, ByteWriter } from '../../lib/bytes.ts'
-import { Entry, isCollection, NEVER, VALUE_JSON, VALUE_STRING } from '../../lib/entry.ts'
-import type { ErrorCode } from '../../lib/errors.ts'
-import { NameCache } from '../../lib/name-cache.ts'
+import { type Entry, isCollection, NEVER, VALUE_JSON, VALUE_STRING } from '../../lib/entry.ts'
 import { BATCH_CAPACITY, NO_VALUE, type RequestBatch } from '../../lib/request-batch.ts'
 import { slotOf } from '../../lib/slot.ts'
 import { encodeStamp } from '../../lib/stamp-codec.ts'
 import type { BatchReplies } from '../execute/command-batch.ts'
-import { ANY_TYPE, OPERATION_GET, OPERATION_SET, type Operation, type Outcome } from '../operation.ts'
-import { ANSWER_DONE, EXISTED, readOutcome, WRITTEN, writeOutcome } from './operation-messages.ts'
+import { ANY_TYPE, OPERATION_GET, OPERATION_SET, type Operation, type Outcome, type Result } from '../operation.ts'
+import { ANSWER_DONE, EXISTED, readVersion, WRITTEN, writeOutcome } from './operation-messages.ts'
 
 /** Call: executes these operations at the primary of their slots, independently and in order. */
 export const KIND_BATCH = 31
@@ -53,6 +51,19 @@ function writeValue(writer: ByteWriter, entry: Entry): void {
   encodeStamp(writer, entry).text(entry.writer)
   if (expires) writer.u48(entry.expiresAtMs)
   writer.block(entry.value, entry.valueStart, entry.valueEnd)
+}
+
+/** After `ANSWER_VALUE`. `entry` has the requested key, and refers to the reader afterwards. */
+export function readValue(reader: ByteReader, entry: Entry, into: Result): Outcome {
+  const flags = reader.u8()
+  readVersion(reader, into.clear())
+  entry.kind = (flags & JSON_VALUE) !== 0 ? VALUE_JSON : VALUE_STRING
+  entry.expiresAtMs = (flags & EXPIRES) !== 0 ? reader.u48() : NEVER
+  into.existed = true
+  into.length = reader.u32()
+  const start = reader.skip(into.length)
+  into.entry = entry.setValue(reader.buffer, start, start + into.length).setVersion(into.ms, into.counter, into.writer)
+  return into
 }
 
 /** Writes the results of a command batch in the same form as those of single operations. */
@@ -121,65 +132,4 @@ export function readCommandBatch(buffer: Buffer, at: number, count: number, run:
   run.buffer = buffer
   run.count = i
   return i
-}
-
-/**
- * The decoded outcome of one operation in a batch. Reused for the next one, and valid as long as
- * the bytes it was read from.
- */
-export class DecodedOutcome implements Outcome {
-  error: ErrorCode | null = null
-  existed = false
-  written = false
-  entry: Entry | null = null
-  idleMs = -1
-  frequency = -1
-  length = 0
-  ms = 0
-  counter = 0
-  writer = ''
-  readonly #value = new Entry()
-  readonly #writers = new NameCache()
-
-  /** After `ANSWER_VALUE`. `key[keyStart, keyEnd)` is the requested key. */
-  readValue(reader: ByteReader, key: Buffer, keyStart: number, keyEnd: number): this {
-    const entry = this.#value
-    this.#clear()
-    const flags = reader.u8()
-    this.existed = true
-    this.#readVersion(reader)
-    entry.setVersion(this.ms, this.counter, this.writer)
-    entry.kind = (flags & JSON_VALUE) !== 0 ? VALUE_JSON : VALUE_STRING
-    entry.expiresAtMs = (flags & EXPIRES) !== 0 ? reader.u48() : NEVER
-    const length = reader.u32()
-    const start = reader.skip(length)
-    this.entry = entry.setKey(key, keyStart, keyEnd).setValue(reader.buffer, start, start + length)
-    this.length = length
-    return this
-  }
-
-  /** After `ANSWER_DONE`. */
-  readDone(reader: ByteReader): Outcome {
-    const bits = reader.peek()
-    if (bits !== (bits & (EXISTED | WRITTEN))) return readOutcome(reader)
-    reader.skip(1)
-    this.#clear()
-    this.existed = (bits & EXISTED) !== 0
-    this.written = (bits & WRITTEN) !== 0
-    this.length = reader.u32()
-    this.#readVersion(reader)
-    return this
-  }
-
-  #readVersion(reader: ByteReader): void {
-    this.ms = reader.u48()
-    this.counter = reader.u16()
-    const length = reader.u8()
-    this.writer = this.#writers.nameAt(reader.buffer, reader.skip(length), length)
-  }
-
-  #clear(): void {
-    this.written = false
-    this.entry = null
-  }
 }

@@ -13,20 +13,21 @@
  */
 
 import { ByteReader, MalformedError } from '../../lib/bytes.ts'
+import { coalesced } from '../../lib/clock.ts'
+import { Entry } from '../../lib/entry.ts'
 import type { OutcomeDone } from '../cache.ts'
 import type { Context } from '../context.ts'
+import type { Counters } from '../counters.ts'
 import { reportOutcome } from '../execute/executor.ts'
-import { ACK_LOCAL, isIdempotent, OPERATION_GET, type Operation, operationRow } from '../operation.ts'
+import { ACK_LOCAL, isIdempotent, type Operation, operationRow, Result } from '../operation.ts'
 import { Batch, type SlotRetry, type Unexecuted } from './batch.ts'
-import { ANSWER_RETRY_SINGLE, ANSWER_VALUE, DecodedOutcome, KIND_BATCH } from './batch-messages.ts'
-import { ANSWER_DONE, ANSWER_ERROR, ANSWER_REFUSED, KNOWN_TERM, readError } from './operation-messages.ts'
-import { errorAfterFailure, type OperationRequest, possiblyApplied } from './remote-request.ts'
+import { ANSWER_RETRY_SINGLE, ANSWER_VALUE, KIND_BATCH, readValue } from './batch-messages.ts'
+import { ANSWER_DONE, ANSWER_ERROR, ANSWER_REFUSED, KNOWN_TERM, readError, readOutcome } from './operation-messages.ts'
+import { errorAfterFailure, possiblyApplied, type RemoteRequest } from './remote-request.ts'
 import type { RequestRouter } from './request-router.ts'
 
 /** Longer operations are sent alone, so that they do not delay others. */
 const MAX_OPERATION_BYTES = 16 * 1024
-/** A batch of this size is sent before the end of the turn. */
-const FULL_BYTES = 256 * 1024
 /**
  * Limit for unanswered batches to one member. Then the next one collects operations, so that
  * batches grow with the load. One message costs as much as dozens of operations.
@@ -37,36 +38,28 @@ const MAX_HELD_MS = 20
 const MAX_IDLE = 16
 const MAX_IDLE_BYTES = 64 * 1024
 
-/** Creates a single request for an operation. */
-export type RequestFor = (operation: Operation, slot: number, done: OutcomeDone) => OperationRequest
-
 export class BatchSender {
   readonly #context: Context
-  readonly #forwarder: RequestRouter
-  readonly #remoteRequestFor: RequestFor
-  readonly #hit: () => void
+  readonly #router: RequestRouter
+  readonly #counters: Counters
   /** The batches of this turn, one per member. */
   #collecting: Batch[] = []
   readonly #idle: Batch[] = []
-  readonly #outcome = new DecodedOutcome()
+  /** Reused for each operation of an answer. */
+  readonly #outcome = new Result()
+  readonly #value = new Entry()
   /** By member: number of unanswered batches. */
   readonly #underWay = new Map<string, number>()
-  readonly #endTurn = (): void => {
-    this.#scheduled = false
-    this.#depart()
-  }
-  #scheduled = false
-  #timed = false
+  readonly #departSoon: () => void
+  readonly #departLater: () => void
   #lastNumber = 0
-  /** Number of operations sent in batches. */
-  sentTotal = 0
 
-  /** `hit`: a GET has found an entry. */
-  constructor(context: Context, forwarder: RequestRouter, remoteRequestFor: RequestFor, hit: () => void) {
+  constructor(context: Context, router: RequestRouter, counters: Counters) {
     this.#context = context
-    this.#forwarder = forwarder
-    this.#remoteRequestFor = remoteRequestFor
-    this.#hit = hit
+    this.#router = router
+    this.#counters = counters
+    this.#departSoon = coalesced(context.clock, 'soon', () => this.#depart())
+    this.#departLater = coalesced(context.clock, MAX_HELD_MS, () => this.#depart())
   }
 
   /**
@@ -76,7 +69,7 @@ export class BatchSender {
   send(operation: Operation, slot: number, name: string, done: OutcomeDone): boolean {
     if (!mayTravel(operation)) return false
     let batch = this.#collectingFor(name)
-    if (batch !== undefined && isFull(batch)) {
+    if (batch?.isFull) {
       this.#collecting.splice(this.#collecting.indexOf(batch), 1)
       this.#dispatch(batch)
       batch = undefined
@@ -94,7 +87,7 @@ export class BatchSender {
   /** Whether `send` would add the operation to the batch in `Operation.batch`. */
   takes(operation: Operation, name: string): boolean {
     const batch = this.#collectingFor(name)
-    return batch !== undefined && batch.number === operation.batch && !isFull(batch) && mayTravel(operation)
+    return batch !== undefined && batch.number === operation.batch && !batch.isFull && mayTravel(operation)
   }
 
   /** Drops unsent operations. */
@@ -118,12 +111,6 @@ export class BatchSender {
     return (this.#idle.pop() ?? new Batch()).open(name, ++this.#lastNumber, deadlineMs, deadlineMs - this.#context.forwardTimeoutMs)
   }
 
-  #departSoon(): void {
-    if (this.#scheduled) return
-    this.#scheduled = true
-    this.#context.clock.soon(this.#endTurn)
-  }
-
   /**
    * Sends all batches except those for members with too many unanswered ones. These follow after an
    * answer or `MAX_HELD_MS`.
@@ -137,18 +124,12 @@ export class BatchSender {
       if (underWay >= MAX_UNDER_WAY && batch.receivedMs > heldBeforeMs) this.#collecting.push(batch)
       else this.#dispatch(batch)
     }
-    if (this.#collecting.length > 0 && !this.#timed) {
-      this.#timed = true
-      this.#context.clock.after(MAX_HELD_MS, () => {
-        this.#timed = false
-        this.#depart()
-      })
-    }
+    if (this.#collecting.length > 0) this.#departLater()
   }
 
   #dispatch(batch: Batch): void {
     const { name } = batch
-    this.sentTotal += batch.count
+    this.#counters.forwardedTotal += batch.count
     this.#underWay.set(name, (this.#underWay.get(name) ?? 0) + 1)
     this.#context.calls.call(
       name,
@@ -180,15 +161,13 @@ export class BatchSender {
     while (batch.answered < count) {
       const i = batch.answered
       const how = reader.u8()
-      if (how === ANSWER_VALUE) {
-        const outcome = this.#outcome.readValue(reader, batch.sent, batch.keyStart(i), batch.keyEnd(i))
+      if (how === ANSWER_VALUE || how === ANSWER_DONE) {
+        const outcome =
+          how === ANSWER_DONE
+            ? readOutcome(reader, this.#outcome)
+            : readValue(reader, this.#value.setKey(batch.sent, batch.keyStart(i), batch.keyEnd(i)), this.#outcome)
         batch.answered++
-        this.#hit()
-        batch.done(i)(null, outcome)
-      } else if (how === ANSWER_DONE) {
-        const outcome = this.#outcome.readDone(reader)
-        batch.answered++
-        if (outcome.existed && batch.code(i) === OPERATION_GET) this.#hit()
+        this.#counters.countHit(batch.code(i), outcome)
         reportOutcome(outcome, batch.done(i))
       } else this.#readOther(batch, how, reader)
     }
@@ -202,9 +181,9 @@ export class BatchSender {
       batch.done(i)(error, null)
     } else if (how === ANSWER_REFUSED) {
       const term = KNOWN_TERM.read(reader)
-      this.#retry(batch, batch.done(i), (request) => this.#forwarder.refused(request, batch.deadlineMs, term))
+      this.#retry(batch, batch.done(i), (request) => this.#router.refused(request, batch.deadlineMs, term))
     } else if (how === ANSWER_RETRY_SINGLE) {
-      this.#retry(batch, batch.done(i), (request) => this.#forwarder.resume(request, batch.deadlineMs))
+      this.#retry(batch, batch.done(i), (request) => this.#router.run(request, batch.deadlineMs))
     } else {
       throw new MalformedError(`there is no answer ${how}`)
     }
@@ -221,7 +200,7 @@ export class BatchSender {
       const writes = operationRow(operation.code)?.writes === true
       const error = errorAfterFailure(failure, name, writes, isIdempotent(operation) && overwritten?.has(i) !== true)
       if (error === null) {
-        const begin = (request: OperationRequest): void => this.#forwarder.failed(request, deadlineMs, failure, name)
+        const begin = (request: RemoteRequest): void => this.#router.failed(request, deadlineMs, failure, name)
         this.#retry(batch, lost && writes ? possiblyApplied(operation.code, done) : done, begin)
       } else {
         batch.answered++
@@ -234,7 +213,7 @@ export class BatchSender {
    * Retries the next operation that was not executed: alone with `begin`, or after its predecessors
    * of the same caller and slot.
    */
-  #retry(batch: Batch, done: OutcomeDone, begin: (request: OperationRequest) => void): void {
+  #retry(batch: Batch, done: OutcomeDone, begin: (request: RemoteRequest) => void): void {
     const i = batch.answered++
     const slot = batch.slot(i)
     const operation = batch.operation(i)
@@ -248,9 +227,9 @@ export class BatchSender {
     this.#retryAlone(retry, { operation, done }, begin)
   }
 
-  #retryAlone(retry: SlotRetry, { operation, done }: Unexecuted, begin: (request: OperationRequest) => void): void {
+  #retryAlone(retry: SlotRetry, { operation, done }: Unexecuted, begin: (request: RemoteRequest) => void): void {
     retry.inFlight++
-    const request = this.#remoteRequestFor(operation, retry.slot, (error, outcome) => {
+    const request = this.#router.requestFor(operation, retry.slot, (error, outcome) => {
       retry.inFlight--
       done(error, outcome)
       // In a later turn, because the rest of the answer may add to the queue.
@@ -265,7 +244,7 @@ export class BatchSender {
     if (retry.inFlight > 0 || queue.length === 0) return
     const name = this.#context.authority.route(slot)
     if (name === null || name === 'here' || this.#context.clock.turn() >= deadlineMs) {
-      this.#retryAlone(retry, queue.shift() as Unexecuted, (request) => this.#forwarder.resume(request, deadlineMs))
+      this.#retryAlone(retry, queue.shift() as Unexecuted, (request) => this.#router.run(request, deadlineMs))
       return
     }
     const batch = this.#open(name, deadlineMs)
@@ -280,8 +259,4 @@ export class BatchSender {
 
 function mayTravel({ ack, bytes }: Operation): boolean {
   return ack === ACK_LOCAL && bytes <= MAX_OPERATION_BYTES
-}
-
-function isFull(batch: Batch): boolean {
-  return batch.full || batch.bytes >= FULL_BYTES
 }

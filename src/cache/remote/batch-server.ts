@@ -11,6 +11,7 @@
 import { ByteReader, ByteWriter, MalformedError } from '../../lib/bytes.ts'
 import type { OutcomeDone } from '../cache.ts'
 import type { Context } from '../context.ts'
+import type { Counters } from '../counters.ts'
 import type { CommandBatchExecutor } from '../execute/command-batch.ts'
 import type { Executor } from '../execute/executor.ts'
 import { ACK_LOCAL, errorOfForwarded, LATE_MS, Operation, OperationBatch } from '../operation.ts'
@@ -34,7 +35,7 @@ export class BatchServer {
   readonly #run = new OperationBatch()
   /** Number of the next operations to execute one by one. */
   #single = 0
-  refusedTotal = 0
+  readonly #counters: Counters
   readonly #done: OutcomeDone = (error, outcome) => {
     if (error !== null) writeError(this.#answer, error)
     else if (outcome !== null) writeAnswer(this.#answer, this.#operation, outcome)
@@ -44,7 +45,8 @@ export class BatchServer {
    * `runs` is separate from the one for clients, because statistics count where a request was
    * received.
    */
-  constructor(context: Context, executor: Executor, runs: CommandBatchExecutor) {
+  constructor(context: Context, executor: Executor, runs: CommandBatchExecutor, counters: Counters) {
+    this.#counters = counters
     this.#runs = runs
     this.#context = context
     this.#executor = executor
@@ -112,7 +114,7 @@ export class BatchServer {
     }
     const admission = authority.admission(slot)
     if (admission === 'forward') {
-      this.refusedTotal++
+      this.#counters.refusedTotal++
       KNOWN_TERM.write(answer.u8(ANSWER_REFUSED), authority.term(slot))
     } else if (admission !== 'execute' || operation.ack !== ACK_LOCAL || answer.length > MAX_ANSWER_BYTES) {
       answer.u8(ANSWER_RETRY_SINGLE)

@@ -13,6 +13,8 @@ const SLOT_BYTES = 2
 const LENGTH_BYTES = 4
 /** If a member does not answer, there may be as many batches as waiting clients. */
 const CAPACITY = 512
+/** A batch of this size is sent before the end of the turn. */
+const FULL_BYTES = 256 * 1024
 const NOBODY: OutcomeDone = () => {}
 
 /** An operation that was not executed. It owns its bytes. */
@@ -78,17 +80,13 @@ export class Batch {
     this.retries.clear()
   }
 
-  get bytes(): number {
-    return this.#writer.length
-  }
-
   /** Size of the buffer. */
   get capacity(): number {
     return this.#writer.capacity
   }
 
-  get full(): boolean {
-    return this.count === MAX_BATCH_OPERATIONS
+  get isFull(): boolean {
+    return this.count === MAX_BATCH_OPERATIONS || this.#writer.length >= FULL_BYTES
   }
 
   add(operation: Operation, slot: number, done: OutcomeDone): void {

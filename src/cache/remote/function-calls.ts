@@ -29,7 +29,7 @@ export class FunctionCalls {
   readonly #router: RequestRouter
   readonly #executor: Executor
   readonly #executeWith: ExecuteWith
-  #handler: AtomicHandler | null = null
+  handler: AtomicHandler | null = null
 
   /** `executeWith` checks the operations of a function before it executes them. */
   constructor({ calls, clock }: Context, router: RequestRouter, executor: Executor, executeWith: ExecuteWith) {
@@ -41,25 +41,19 @@ export class FunctionCalls {
     })
   }
 
-  set handler(handler: AtomicHandler) {
-    this.#handler = handler
-  }
-
   /** Executes a request of this member's client at the primary of the slot. */
   run(request: AtomicRequest, slot: number): void {
     const { keys, ack, requester, timing = null, origin, run, onResult, done } = request
     this.#router.run({
       kind: KIND_FUNCTION,
       slot,
-      keys,
+      keys: () => keys,
       bytes: bytesOf(keys),
       timing,
       writes: true,
       isIdempotent: false,
       possiblyApplied: false,
-      get abandoned() {
-        return requester?.gone === true
-      },
+      requester,
       execute: (confirmMs) =>
         this.#executor.runFunction((operations) => run(this.#executeWith(operations, origin)), slot, ack, confirmMs, timing, done),
       encode: (timeoutMs) => encode(REQUEST, { slot, timeoutMs, ack, keys, body: request.encode(), origin }),
@@ -75,7 +69,7 @@ export class FunctionCalls {
   /** Executes a request of another member. */
   #serve(request: Buffer, timing: Timing, respond: (answer: Buffer) => void): void {
     const { slot, timeoutMs, ack, keys, body, origin } = decode(REQUEST, request)
-    const handler = this.#handler
+    const { handler } = this
     const [first] = keys
     if (handler === null || first === undefined) {
       respond(encodeError(new CacheError('INTERNAL', 'this member cannot execute the function')))
@@ -93,7 +87,7 @@ export class FunctionCalls {
       })
     }
     const fail = this.#router.refusal(slot, respond)
-    this.#router.serve({ slot, keys, bytes: bytesOf(keys) + body.length, timing, execute, fail }, timeoutMs)
+    this.#router.serve({ slot, keys: () => keys, bytes: bytesOf(keys) + body.length, timing, execute, fail }, timeoutMs)
   }
 }
 

@@ -9,6 +9,7 @@ import { decodeEntry, encodeEntry } from '../../lib/entry-codec.ts'
 import { CacheError, ERRORS, type ErrorCode } from '../../lib/errors.ts'
 import { VALUE_SORTED_SET } from '../../lib/item.ts'
 import { type Layout, nullable } from '../../lib/layout.ts'
+import { NameCache } from '../../lib/name-cache.ts'
 import { encodeStamp } from '../../lib/stamp-codec.ts'
 import { decodeTags, encodeTags } from '../../lib/tags.ts'
 import type { Timing } from '../../lib/timing.ts'
@@ -27,6 +28,7 @@ import {
   MAX_EXPIRY_MS,
   Operation,
   type Outcome,
+  Result,
   UNLESS_VERSION,
 } from '../operation.ts'
 
@@ -202,19 +204,26 @@ export function writeOutcome(writer: ByteWriter, outcome: Outcome): void {
 }
 
 /** The entry refers to the bytes of the reader. */
-export function readOutcome(reader: ByteReader): Outcome {
+export function readOutcome(reader: ByteReader, into: Result = new Result()): Outcome {
   const bits = reader.u8()
-  const error = (bits & FAILED) !== 0 ? errorCode(reader.text()) : null
-  const length = reader.u32()
-  const ms = reader.u48()
-  const counter = reader.u16()
-  const writer = reader.text()
-  const described = (bits & DESCRIBED) !== 0
-  const idleMs = described ? reader.f64() : -1
-  const frequency = described ? reader.f64() : -1
-  const entry = (bits & HAS_ENTRY) !== 0 ? decodeEntry(reader, new Entry()) : null
-  const existed = (bits & EXISTED) !== 0
-  return { error, existed, written: (bits & WRITTEN) !== 0, entry, length, idleMs, frequency, ms, counter, writer }
+  into.existed = (bits & EXISTED) !== 0
+  into.written = (bits & WRITTEN) !== 0
+  into.error = (bits & FAILED) !== 0 ? errorCode(reader.text()) : null
+  into.length = reader.u32()
+  readVersion(reader, into)
+  into.idleMs = (bits & DESCRIBED) !== 0 ? reader.f64() : -1
+  into.frequency = (bits & DESCRIBED) !== 0 ? reader.f64() : -1
+  into.entry = (bits & HAS_ENTRY) !== 0 ? decodeEntry(reader, new Entry()) : null
+  return into
+}
+
+const WRITERS = new NameCache()
+
+export function readVersion(reader: ByteReader, into: Result): void {
+  into.ms = reader.u48()
+  into.counter = reader.u16()
+  const length = reader.u8()
+  into.writer = WRITERS.nameAt(reader.buffer, reader.skip(length), length)
 }
 
 /** First byte of the answer to an operation or a scan. */

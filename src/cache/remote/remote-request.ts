@@ -18,6 +18,7 @@ import {
   type Operation,
   type Outcome,
   operationRow,
+  type Requester,
   usesLease,
 } from '../operation.ts'
 import {
@@ -40,11 +41,13 @@ import {
  */
 export const MAX_ANSWER_BYTES = 33 * 1024 * 1024
 
+export type Respond = (answer: Buffer) => void
+
 /** A request that can be executed here. */
 export interface Request {
   readonly slot: number
-  /** The keys of the request. */
-  readonly keys: readonly Buffer[]
+  /** The keys that the request reads or writes. */
+  keys(): readonly Buffer[]
   /** Memory of the request while it waits. */
   readonly bytes: number
   readonly timing: Timing | null
@@ -64,8 +67,7 @@ export interface RemoteRequest extends Request {
   readonly writes: boolean
   /** May be sent again if its response was lost. */
   readonly isIdempotent: boolean
-  /** The client no longer waits. */
-  readonly abandoned: boolean
+  readonly requester: Requester | null
   /**
    * A write was sent and its response lost. Later errors must not claim that it was not executed.
    */
@@ -77,155 +79,85 @@ export interface RemoteRequest extends Request {
   onAnswer(reader: ByteReader): void
 }
 
-/** Operations on one slot. They own their bytes. */
-abstract class OperationList {
-  readonly slot: number
-  protected readonly list: readonly Operation[]
-  protected readonly executor: Executor
-
-  constructor(list: readonly Operation[], slot: number, executor: Executor) {
-    this.slot = slot
-    this.list = list
-    this.executor = executor
-  }
-
-  get keys(): Buffer[] {
-    return [...this.list.flatMap(keysOf), ...this.list.filter(usesLease).map((operation) => leaseKey(operation.keyBytes()))]
-  }
-
-  get timing(): Timing | null {
-    return this.list[0]?.timing ?? null
-  }
-
-  get bytes(): number {
-    return this.list.reduce((sum, operation) => sum + operation.bytes, 0)
-  }
-}
-
-abstract class ClientRequest extends OperationList {
-  abstract readonly kind: typeof KIND_OPERATION | typeof KIND_TRANSACTION
-  possiblyApplied = false
-
-  get writes(): boolean {
-    return this.list.some(({ code }) => operationRow(code)?.writes)
-  }
-
-  get abandoned(): boolean {
-    return this.list[0]?.requester?.gone === true
-  }
-
-  encode(patienceMs: number, nowMs: number, sentMs: number): Buffer {
-    return encodeRequest(this.kind, this.list, this.slot, patienceMs, { waitedMs: this.list[0]?.waitedMs(nowMs) ?? 0, sentMs })
+/** What all requests with operations on one slot have. The operations own their bytes. */
+function partsOf(kind: number, list: readonly Operation[], slot: number) {
+  const [first] = list
+  return {
+    kind,
+    slot,
+    keys: () => [...list.flatMap(keysOf), ...list.filter(usesLease).map((operation) => leaseKey(operation.keyBytes()))],
+    bytes: list.reduce((sum, operation) => sum + operation.bytes, 0),
+    timing: first?.timing ?? null,
+    requester: first?.requester ?? null,
+    writes: list.some(({ code }) => operationRow(code)?.writes),
+    possiblyApplied: false,
+    encode: (patienceMs: number, nowMs: number, sentMs: number) =>
+      encodeRequest(kind, list, slot, patienceMs, { waitedMs: first?.waitedMs(nowMs) ?? 0, sentMs }),
   }
 }
 
 /** One operation of a client of this member. */
-export class OperationRequest extends ClientRequest implements RemoteRequest {
-  readonly kind = KIND_OPERATION
-  readonly #operation: Operation
-  readonly #done: OutcomeDone
-
-  constructor(operation: Operation, slot: number, executor: Executor, done: OutcomeDone) {
-    super([operation], slot, executor)
-    this.#operation = operation
-    this.#done = done
-  }
-
-  get isIdempotent(): boolean {
-    return isIdempotent(this.#operation)
-  }
-
-  execute(confirmMs: number): void {
-    this.executor.run(this.#operation, this.slot, confirmMs, this.#told)
-  }
-
-  onAnswer(reader: ByteReader): void {
-    const outcome = readOutcome(reader)
-    readTiming(reader, this.timing)
-    reportOutcome(outcome, this.#told)
-  }
-
-  readonly #told: OutcomeDone = (error, outcome) => {
-    const done = this.possiblyApplied ? possiblyApplied(this.#operation.code, this.#done) : this.#done
-    done(error, outcome)
-  }
-
-  fail(error: CacheError): void {
-    this.#told(error, null)
-  }
+export function operationRequest(operation: Operation, slot: number, executor: Executor, done: OutcomeDone): RemoteRequest {
+  const finish: OutcomeDone = (error, outcome) => (request.possiblyApplied ? possiblyApplied(operation.code, done) : done)(error, outcome)
+  const request: RemoteRequest = Object.assign(partsOf(KIND_OPERATION, [operation], slot), {
+    isIdempotent: isIdempotent(operation),
+    execute: (confirmMs: number) => executor.run(operation, slot, confirmMs, finish),
+    onAnswer: (reader: ByteReader) => {
+      const outcome = readOutcome(reader)
+      readTiming(reader, operation.timing)
+      reportOutcome(outcome, finish)
+    },
+    fail: (error: CacheError) => finish(error, null),
+  })
+  return request
 }
 
 /** A transaction of a client of this member. */
-export class TransactionRequest extends ClientRequest implements RemoteRequest {
-  readonly kind = KIND_TRANSACTION
-  readonly #each: OnOutcome
-  readonly #done: Done
-
-  constructor(list: readonly Operation[], slot: number, executor: Executor, each: OnOutcome, done: Done) {
-    super(list, slot, executor)
-    this.#each = each
-    this.#done = done
-  }
-
-  get isIdempotent(): boolean {
+export function transactionRequest(
+  list: readonly Operation[],
+  slot: number,
+  executor: Executor,
+  each: OnOutcome,
+  done: Done,
+): RemoteRequest {
+  const parts = partsOf(KIND_TRANSACTION, list, slot)
+  const finish: Done = (error) => done(error !== null && request.possiblyApplied ? doubted(error) : error)
+  const request: RemoteRequest = Object.assign(parts, {
     // Idempotent operations in a row are not always idempotent together: a repeated read or
     // requirement would see later writes, and a repeated DELETE finds nothing.
-    return !this.writes || this.list.every((operation) => operation.code === OPERATION_SET && isIdempotent(operation))
-  }
-
-  execute(confirmMs: number): void {
-    this.executor.runAll(this.list, this.slot, confirmMs, this.#each, (error) => {
-      if (error === null) this.#done(null)
-      else this.fail(error)
-    })
-  }
-
-  onAnswer(reader: ByteReader): void {
-    const count = reader.u32()
-    const outcomes: [number, Outcome][] = []
-    for (let i = 0; i < count; i++) outcomes.push([reader.u32(), readOutcome(reader)])
-    readTiming(reader, this.timing)
-    for (const [index, outcome] of outcomes) this.#each(index, outcome)
-    this.#done(null)
-  }
-
-  fail(error: CacheError): void {
-    this.#done(this.possiblyApplied ? doubted(error) : error)
-  }
+    isIdempotent: !parts.writes || list.every((operation) => operation.code === OPERATION_SET && isIdempotent(operation)),
+    execute: (confirmMs: number) => executor.runAll(list, slot, confirmMs, each, finish),
+    onAnswer: (reader: ByteReader) => {
+      const outcomes: [number, Outcome][] = []
+      for (let left = reader.u32(); left > 0; left--) outcomes.push([reader.u32(), readOutcome(reader)])
+      readTiming(reader, parts.timing)
+      for (const [index, outcome] of outcomes) each(index, outcome)
+      done(null)
+    },
+    fail: finish,
+  })
+  return request
 }
 
-/**
- * A request of another member. `respond` gets the answer. `fail` reports that it was not executed.
- */
-export class PeerRequest extends OperationList implements Request {
-  readonly fail: (error: CacheError) => void
-  readonly #isTransaction: boolean
-  readonly #respond: (answer: Buffer) => void
-
-  constructor(
-    { kind, operations, slot }: DecodedRequest,
-    executor: Executor,
-    respond: (answer: Buffer) => void,
-    fail: (error: CacheError) => void,
-  ) {
-    super(operations, slot, executor)
-    this.fail = fail
-    this.#isTransaction = kind === KIND_TRANSACTION
-    this.#respond = respond
-  }
-
-  execute(confirmMs: number): void {
-    const bytes = this.executor.answerBytes(this.list)
-    if (this.#isTransaction && bytes > MAX_ANSWER_BYTES) {
+/** A request of another member. `respond` gets the answer. */
+export function peerRequest(
+  { kind, operations, slot }: DecodedRequest,
+  executor: Executor,
+  respond: Respond,
+  fail: Request['fail'],
+): Request {
+  const parts = partsOf(kind, operations, slot)
+  const execute = (confirmMs: number): void => {
+    const bytes = executor.answerBytes(operations)
+    if (kind === KIND_TRANSACTION && bytes > MAX_ANSWER_BYTES) {
       const why = `the transaction may answer ${bytes} bytes, over the limit of ${MAX_ANSWER_BYTES} at another member: nothing was executed`
-      this.#respond(encodeError(new CacheError('MESSAGE_TOO_LARGE', why)))
+      fail(new CacheError('MESSAGE_TOO_LARGE', why))
       return
     }
     const answer = new ByteWriter(bytes + TIMING_BYTES).u8(ANSWER_DONE)
-    const done = (error: CacheError | null): void =>
-      this.#respond(error === null ? writeTiming(answer, this.timing).view() : encodeError(error, this.timing))
-    if (!this.#isTransaction) {
-      this.executor.run(this.list[0] as Operation, this.slot, confirmMs, (error, outcome) => {
+    const done: Done = (error) => respond(error === null ? writeTiming(answer, parts.timing).view() : encodeError(error, parts.timing))
+    if (kind === KIND_OPERATION) {
+      executor.run(operations[0] as Operation, slot, confirmMs, (error, outcome) => {
         if (outcome !== null) writeOutcome(answer, outcome)
         done(error)
       })
@@ -238,8 +170,9 @@ export class PeerRequest extends OperationList implements Request {
       writeOutcome(answer.u32(index), outcome)
       answer.patchU32(countAt, ++count)
     }
-    this.executor.runAll(this.list, this.slot, confirmMs, each, done)
+    executor.runAll(operations, slot, confirmMs, each, done)
   }
+  return Object.assign(parts, { execute, fail })
 }
 
 /**

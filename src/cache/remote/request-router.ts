@@ -12,14 +12,17 @@
  */
 
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
+import { coalesced } from '../../lib/clock.ts'
 import { CacheError } from '../../lib/errors.ts'
 import { SlotSet } from '../../lib/slot-set.ts'
 import { Timing } from '../../lib/timing.ts'
 import type { Term } from '../../placement/index.ts'
+import type { OutcomeDone } from '../cache.ts'
 import type { Context } from '../context.ts'
+import type { Counters } from '../counters.ts'
 import type { Executor } from '../execute/executor.ts'
 import type { LargeWrites } from '../execute/large-writes.ts'
-import { errorOfForwarded, LATE_MS } from '../operation.ts'
+import { errorOfForwarded, LATE_MS, type Operation } from '../operation.ts'
 import {
   ANSWER_DONE,
   ANSWER_ERROR,
@@ -34,7 +37,7 @@ import {
   readTiming,
   writeError,
 } from './operation-messages.ts'
-import { errorAfterFailure, PeerRequest, type RemoteRequest, type Request } from './remote-request.ts'
+import { errorAfterFailure, operationRequest, peerRequest, type RemoteRequest, type Request } from './remote-request.ts'
 
 const MAX_QUEUED = 20_000
 /** Limit for requests whose keys are being fetched from other copies. Further ones wait. */
@@ -71,38 +74,26 @@ interface Waiting {
   local: boolean
 }
 
-export interface ForwarderStats {
-  readonly queued: number
-  readonly queuedTotal: number
-  readonly forwardedTotal: number
-  readonly refusedTotal: number
-  readonly retriedTotal: number
-  readonly timedOutTotal: number
-}
-
 export class RequestRouter {
   readonly #context: Context
   readonly #executor: Executor
   readonly #largeWrites: LargeWrites
   readonly #queued = new Map<number, Waiting>()
-  #queuedCount = 0
+  readonly #counters: Counters
+  readonly #wakeLater: () => void
   #queuedBytes = 0
   /** Requests whose keys are being fetched from other copies. */
   #asking = 0
   /** While the queue is processed: which members can be reached. */
   #reached: Map<string, boolean> | null = null
-  #wakeScheduled = false
   #closed = false
-  #queuedTotal = 0
-  #forwardedTotal = 0
-  #refusedTotal = 0
-  #retriedTotal = 0
-  #timedOutTotal = 0
 
-  constructor(context: Context, executor: Executor, largeWrites: LargeWrites) {
+  constructor(context: Context, executor: Executor, largeWrites: LargeWrites, counters: Counters) {
     this.#context = context
     this.#executor = executor
     this.#largeWrites = largeWrites
+    this.#counters = counters
+    this.#wakeLater = coalesced(context.clock, RETRY_MS, () => this.retryQueued())
     for (const kind of [KIND_OPERATION, KIND_TRANSACTION]) {
       context.calls.handle(kind, (_from, body, respond) => {
         if (respond !== null) this.#serve(decodeRequest(kind, Buffer.from(body)), respond)
@@ -110,13 +101,19 @@ export class RequestRouter {
     }
   }
 
-  /** Executes a request at the primary of its slot, during this call if that is here. */
-  run(request: RemoteRequest): void {
-    this.resume(request, this.#context.clock.now() + this.#context.forwardTimeoutMs)
+  /** The request for one operation, which must own its bytes. */
+  requestFor(operation: Operation, slot: number, done: OutcomeDone): RemoteRequest {
+    return operationRequest(operation, slot, this.#executor, (error, outcome) => {
+      this.#counters.countHit(operation.code, outcome)
+      done(error, outcome)
+    })
   }
 
-  /** The same for a request that was in progress and was not executed, with its remaining time. */
-  resume(request: RemoteRequest, deadlineMs: number): void {
+  /**
+   * Executes a request at the primary of its slot, during this call if that is here. A request
+   * that was part of a batch keeps its deadline.
+   */
+  run(request: RemoteRequest, deadlineMs: number = this.#context.clock.now() + this.#context.forwardTimeoutMs): void {
     this.#attempt(pendingOf(request, request, deadlineMs))
   }
 
@@ -132,55 +129,45 @@ export class RequestRouter {
 
   /** Routes may have changed. */
   retryQueued(): void {
-    if (this.#queuedCount === 0 || this.#reached !== null) return
+    if (this.#counters.queued === 0 || this.#reached !== null) return
     this.#reached = new Map()
     try {
       for (const [slot, waiting] of [...this.#queued]) this.#wakeSlot(slot, waiting)
     } finally {
       this.#reached = null
     }
-    if (this.#queuedCount > 0) this.#wakeLater()
+    if (this.#counters.queued > 0) this.#wakeLater()
   }
 
   #wakeSlot(slot: number, waiting: Waiting): void {
     const route = this.#context.authority.route(slot)
     const stays = route === null || (route !== 'here' && !waiting.local && !this.#reaches(route))
     if (stays && this.#context.clock.now() < waiting.endMs) return
-    this.#queued.delete(slot)
-    this.#queuedCount -= waiting.list.length
-    for (const { request } of waiting.list) this.#queuedBytes -= request.bytes
-    for (const pending of waiting.list) {
+    for (const pending of this.#dequeue(slot, waiting)) {
       // Also ends requests after their deadline.
       if (stays) this.#enqueue(pending)
       else this.#attempt(pending)
     }
   }
 
-  close(): void {
-    this.#closed = true
-    const queued = [...this.#queued.values()]
-    this.#queued.clear()
-    this.#queuedCount = 0
-    this.#queuedBytes = 0
-    for (const { list } of queued) for (const { request } of list) request.fail(new CacheError('TRY_AGAIN', 'this member is stopping'))
+  #dequeue(slot: number, { list }: Waiting): Pending[] {
+    this.#queued.delete(slot)
+    this.#counters.queued -= list.length
+    for (const { request } of list) this.#queuedBytes -= request.bytes
+    return list
   }
 
-  stats(): ForwarderStats {
-    return {
-      queued: this.#queuedCount,
-      queuedTotal: this.#queuedTotal,
-      forwardedTotal: this.#forwardedTotal,
-      refusedTotal: this.#refusedTotal,
-      retriedTotal: this.#retriedTotal,
-      timedOutTotal: this.#timedOutTotal,
-    }
+  close(): void {
+    this.#closed = true
+    // A closed router fails them.
+    for (const pending of [...this.#queued].flatMap(([slot, waiting]) => this.#dequeue(slot, waiting))) this.#enqueue(pending)
   }
 
   #attempt(pending: Pending): void {
     const { request, remote } = pending
     // A client can close its side and still read the response, so the request may wait for a
     // moment.
-    if (remote?.abandoned && this.#context.clock.now() >= pending.deadlineMs - this.#context.forwardTimeoutMs + LATE_MS) {
+    if (remote?.requester?.gone && this.#context.clock.now() >= pending.deadlineMs - this.#context.forwardTimeoutMs + LATE_MS) {
       request.fail(new CacheError('TRY_AGAIN', 'the client has gone, or its deadline has passed'))
       return
     }
@@ -192,7 +179,7 @@ export class RequestRouter {
     } else if (remote !== null && route !== null) {
       this.#send(pending, remote, route)
     } else if (admission === 'forward') {
-      this.#refusedTotal++
+      this.#counters.refusedTotal++
       request.fail(new CacheError('TRY_AGAIN', 'another member is primary of the slot'))
     } else {
       this.#enqueue(pending)
@@ -214,7 +201,7 @@ export class RequestRouter {
     } else {
       this.#asking++
       request.timing?.enter('queue')
-      this.#context.authority.fetchKeys(request.keys, request.slot, () => {
+      this.#context.authority.fetchKeys(request.keys(), request.slot, () => {
         this.#asking--
         if (!this.#closed && this.#context.authority.executes(request.slot)) this.#executeNow(pending)
         else this.#enqueue(pending)
@@ -253,8 +240,8 @@ export class RequestRouter {
       },
     )
     if (!left) return
-    this.#forwardedTotal++
-    if (pending.sent) this.#retriedTotal++
+    this.#counters.forwardedTotal++
+    if (pending.sent) this.#counters.retriedTotal++
   }
 
   #reaches(name: string): boolean {
@@ -302,37 +289,25 @@ export class RequestRouter {
       request.fail(new CacheError('TRY_AGAIN', 'this member is stopping'))
     } else if (this.#context.clock.now() >= deadlineMs) {
       this.#timedOut(request)
-    } else if (this.#queuedCount >= MAX_QUEUED || this.#queuedBytes > MAX_QUEUED_BYTES) {
+    } else if (this.#counters.queued >= MAX_QUEUED || this.#queuedBytes > MAX_QUEUED_BYTES) {
       request.fail(new CacheError('BUSY', `more than ${MAX_QUEUED} requests or ${MAX_QUEUED_BYTES} bytes are waiting`))
     } else {
-      if (!pending.waited) this.#queuedTotal++
+      if (!pending.waited) this.#counters.queuedTotal++
       pending.waited = true
       request.timing?.enter('queue')
-      const waiting = this.#queued.get(request.slot)
-      if (waiting === undefined) {
-        this.#queued.set(request.slot, { list: [pending], endMs: deadlineMs, local: pending.remote === null })
-      } else {
-        waiting.list.push(pending)
-        waiting.endMs = Math.min(waiting.endMs, deadlineMs)
-        waiting.local ||= pending.remote === null
-      }
-      this.#queuedCount++
+      const waiting = this.#queued.get(request.slot) ?? { list: [], endMs: deadlineMs, local: false }
+      this.#queued.set(request.slot, waiting)
+      waiting.list.push(pending)
+      waiting.endMs = Math.min(waiting.endMs, deadlineMs)
+      waiting.local ||= pending.remote === null
+      this.#counters.queued++
       this.#queuedBytes += request.bytes
       this.#wakeLater()
     }
   }
 
-  #wakeLater(): void {
-    if (this.#wakeScheduled) return
-    this.#wakeScheduled = true
-    this.#context.clock.after(RETRY_MS, () => {
-      this.#wakeScheduled = false
-      if (!this.#closed) this.retryQueued()
-    })
-  }
-
   #timedOut(request: Request): void {
-    this.#timedOutTotal++
+    this.#counters.timedOutTotal++
     request.fail(new CacheError('TRY_AGAIN', `no member could answer for the key within ${this.#context.forwardTimeoutMs} ms`))
   }
 
@@ -353,7 +328,7 @@ export class RequestRouter {
       operation.receivedMs = allWaitedMs === 0 ? 0 : this.#context.clock.now() - allWaitedMs
       operation.timing = timing
     }
-    this.serve(new PeerRequest(request, this.#executor, respond, this.refusal(slot, respond)), timeoutMs)
+    this.serve(peerRequest(request, this.#executor, respond, this.refusal(slot, respond)), timeoutMs)
   }
 
   /**

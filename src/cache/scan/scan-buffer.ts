@@ -12,6 +12,7 @@
  * the beginning gets a new buffer. The buffers are dropped when the set of slots of this member
  * changes, because the last page may have come from another member.
  */
+import { coalesced } from '../../lib/clock.ts'
 import type { Context } from '../context.ts'
 import { CURSORS_PER_SLOT, cursorOf, slotOfCursor } from './cursor.ts'
 
@@ -56,10 +57,14 @@ export class ScanBuffer {
   /** The slot that is being examined, or -1, and whether the result is only for one page. */
   #looking = -1
   #spoilt = false
-  #sweeping = false
+  readonly #sweepLater: () => void
 
   constructor(context: Context) {
     this.#context = context
+    this.#sweepLater = coalesced(context.clock, IDLE_MS, () => {
+      for (const [slot, { usedMs }] of this.#kept) if (usedMs <= context.clock.now() - IDLE_MS) this.#kept.delete(slot)
+      if (this.#kept.size > 0) this.#sweepLater()
+    })
   }
 
   /**
@@ -144,16 +149,6 @@ export class ScanBuffer {
     this.#kept.set(slot, kept)
     if (this.#kept.size > MAX_KEPT) this.#kept.delete(this.#kept.keys().next().value as number)
     this.#sweepLater()
-  }
-
-  #sweepLater(): void {
-    if (this.#sweeping) return
-    this.#sweeping = true
-    this.#context.clock.after(IDLE_MS, () => {
-      this.#sweeping = false
-      for (const [slot, { usedMs }] of this.#kept) if (usedMs <= this.#context.clock.now() - IDLE_MS) this.#kept.delete(slot)
-      if (this.#kept.size > 0) this.#sweepLater()
-    })
   }
 }
 

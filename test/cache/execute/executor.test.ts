@@ -204,7 +204,7 @@ test('the time that an operation waited for its primary reduces the time for rep
   const set = b.run(OPERATION_SET, 'k', 'v', REPLICA)
   clock.advance(TIMEOUT_MS - 1000)
   b.routes.set(SLOT, 'here')
-  b.forwarder.retryQueued()
+  b.router.retryQueued()
   assert.ok((b.awaited[0]?.timeoutMs ?? 0) < 1000)
   confirm(b, true)
   assert.is(set.outcome, 'new')
@@ -224,7 +224,7 @@ test('missing replicas and missing acknowledgements at the primary are returned,
   assert.equal([...unconfirmed.map(({ outcome }) => outcome), transaction.state], ['NOT_CONFIRMED', 'NOT_AN_INTEGER', 'NOT_CONFIRMED'])
   assert.equal(refused, { outcome: 'NO_REPLICAS', times: 1 })
   assert.is(network.log.length, 4)
-  assert.equal([a.forwarder.stats().retriedTotal, a.forwarder.stats().timedOutTotal], [0, 0])
+  assert.equal([a.counters.retriedTotal, a.counters.timedOutTotal], [0, 0])
   assert.is(b.get('k').outcome, 'hit 2')
 })
 

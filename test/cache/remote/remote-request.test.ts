@@ -34,7 +34,7 @@ import {
   readError,
   writeOutcome,
 } from '../../../src/cache/remote/operation-messages.ts'
-import { TransactionRequest } from '../../../src/cache/remote/remote-request.ts'
+import { transactionRequest } from '../../../src/cache/remote/remote-request.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../../src/lib/bytes.ts'
 import { slotOf } from '../../../src/lib/slot.ts'
 import { type Change, getOf, operationOf, setOf } from '../../support/operations.ts'
@@ -294,9 +294,9 @@ test('a transaction follows a new primary, waits while there is none, and fails 
   const queued = a.transact([operationOf(OPERATION_INCREMENT, '{k}n', '1')])
   clock.advance(1000)
   assert.is(queued.state, 'pending')
-  assert.is(a.forwarder.stats().queued, 1)
+  assert.is(a.counters.queued, 1)
   a.routes.set(SLOT, 'c')
-  a.forwarder.retryQueued()
+  a.router.retryQueued()
   clock.advance(10)
   assert.is(queued.told.get(0)?.entry?.value, '1')
 
@@ -365,7 +365,7 @@ test('a malformed response reports no results before it throws', () => {
   const [first, second] = [encodedOutcome(0), encodedOutcome(1)]
   const body = Buffer.concat([Buffer.from([ANSWER_DONE, 0, 0, 0, 3]), first, second])
   const operations = new Executor(new Operations(a.store, a, a.hybrid, () => 'a', MIB), a)
-  const request = new TransactionRequest(
+  const request = transactionRequest(
     [getOf('k'), getOf('k'), getOf('k')],
     SLOT,
     operations,

@@ -1,0 +1,39 @@
+/** The counters of the cache. An operation counts at the member that has received it. */
+import { OPERATION_DELETE, OPERATION_GET, OPERATION_SET, type Outcome } from './operation.ts'
+
+export type CacheStats = Readonly<Omit<Counters, 'count' | 'countHit'>>
+
+export class Counters {
+  getsTotal = 0
+  hitsTotal = 0
+  setsTotal = 0
+  deletesTotal = 0
+  /** All other operations, including those in transactions. */
+  otherOperationsTotal = 0
+  transactionsTotal = 0
+  /**
+   * Reads with a maximum staleness at members that are not primary: answered by a replica here, or
+   * forwarded.
+   */
+  replicaReadsServedTotal = 0
+  replicaReadsForwardedTotal = 0
+  /** Requests that wait for a primary now. */
+  queued = 0
+  queuedTotal = 0
+  forwardedTotal = 0
+  /** Requests of other members for slots of another primary. */
+  refusedTotal = 0
+  retriedTotal = 0
+  timedOutTotal = 0
+
+  count(code: number): void {
+    if (code === OPERATION_GET) this.getsTotal++
+    else if (code === OPERATION_SET) this.setsTotal++
+    else if (code === OPERATION_DELETE) this.deletesTotal++
+    else this.otherOperationsTotal++
+  }
+
+  countHit(code: number, outcome: Outcome | null): void {
+    if (code === OPERATION_GET && outcome?.existed) this.hitsTotal++
+  }
+}
