@@ -73,9 +73,7 @@ const MAX_ANNOUNCEMENTS = 16
 
 export class Swim {
   readonly #context: Context
-  readonly #random: Random
-  readonly #unsignedTotal: () => number
-  readonly #keysDiffer: () => boolean
+  readonly #parts: SwimParts
   readonly #peerClocks: PeerClocks
   readonly #exchanger: Exchanger
   readonly #gossiper: Gossiper
@@ -115,9 +113,7 @@ export class Swim {
       later: (ms, fn) => this.#later(ms, fn),
     }
     this.#context = context
-    this.#random = random
-    this.#unsignedTotal = parts.unsignedTotal ?? (() => 0)
-    this.#keysDiffer = parts.keysDiffer ?? (() => false)
+    this.#parts = parts
     const clocks = new PeerClocks(clock)
     const merge = (state: PushPull): void => this.#merge(state)
     const exchanger = new Exchanger(context, clocks, merge, (reason, from) => this.#refuse(reason, from))
@@ -134,7 +130,7 @@ export class Swim {
 
   /** Another member has answered in the last 15 s, but with none of this member's keys. */
   get keysDiffer(): boolean {
-    return this.#keysDiffer()
+    return this.#parts.keysDiffer?.() ?? false
   }
 
   /** Starts probes and gossip, and joins through the seeds. */
@@ -142,6 +138,7 @@ export class Swim {
     if (this.#phase !== 'new') return
     this.#phase = 'running'
     const { awareness, clock, list, own, packets } = this.#context
+    const { random } = this.#parts
     this.#lastTurnMs = clock.now()
     packets.onPacket((packet, from) => this.#turn(() => this.#receivePacket(packet, from)))
     this.#exchanger.listen()
@@ -153,18 +150,18 @@ export class Swim {
       () => this.#gossipTurn(),
     )
     this.#every(
-      this.#random.next() * PROBE_INTERVAL_MS,
+      random.next() * PROBE_INTERVAL_MS,
       () => awareness.scale(PROBE_INTERVAL_MS),
       () => this.#probeNext(),
     )
     // Starts at a random time, so that members that started together do not act together.
     this.#every(
-      PUSH_PULL_INTERVAL_MS * this.#random.next(),
-      () => PUSH_PULL_INTERVAL_MS * (0.75 + this.#random.next() / 2),
+      PUSH_PULL_INTERVAL_MS * random.next(),
+      () => PUSH_PULL_INTERVAL_MS * (0.75 + random.next() / 2),
       () => this.#pushPullWith(list.sampleLive(1)[0]),
     )
-    const leisureMs = (): number => ANNOUNCE_INTERVAL_MS * (1 + this.#random.next())
-    this.#every(leisureMs(), leisureMs, () => this.#announceToTheDead())
+    const announceMs = (): number => ANNOUNCE_INTERVAL_MS * (1 + random.next())
+    this.#every(announceMs(), announceMs, () => this.#announceToTheDead())
   }
 
   /** Stops without telling the others. See `leave`. */
@@ -231,23 +228,23 @@ export class Swim {
       if (uid === self.meta.uid) this.#later(0, () => this.#refutation.onReplaced())
       return
     }
-    const held = list.get(name)
+    const known = list.get(name)
     // A member that was declared dead is marked as confirmed gone, without an event.
-    if (held === undefined || held.meta.uid !== uid || held.confirmedGone) return
-    logger.info({ member: name, generation: held.generation }, 'Kubernetes deleted the pod of a member')
-    this.#states.applyUpdate({ ...held, state: 'dead', confirmedGone: true, suspectedBy: '' })
+    if (known === undefined || known.meta.uid !== uid || known.confirmedGone) return
+    logger.info({ member: name, generation: known.generation }, 'Kubernetes deleted the pod of a member')
+    this.#states.applyUpdate({ ...known, state: 'dead', confirmedGone: true, suspectedBy: '' })
     this.#gossiper.promptly()
   }
 
   /** A connection to this member failed. It is probed now instead of in turn. */
   hintUnreachable(name: string): void {
     const { clock, list } = this.#context
-    const held = list.get(name)
+    const known = list.get(name)
     const nowMs = clock.now()
-    if (this.#phase !== 'running' || held === undefined || !isLive(held)) return
+    if (this.#phase !== 'running' || known === undefined || !isLive(known)) return
     if (nowMs - (this.#hintedMs.get(name) ?? Number.NEGATIVE_INFINITY) < HINT_INTERVAL_MS) return
     this.#hintedMs.set(name, nowMs)
-    this.#prober.probe(held, true)
+    this.#prober.probe(known, true)
   }
 
   /**
@@ -285,7 +282,7 @@ export class Swim {
       packetsReceivedTotal: this.#packetsReceivedTotal,
       packetsRefusedTotal: this.#packetsRefusedTotal,
       /** Packets and exchanges that no known key has signed. 0 without keys. */
-      packetsUnsignedTotal: this.#unsignedTotal(),
+      packetsUnsignedTotal: this.#parts.unsignedTotal?.() ?? 0,
       /** The awareness score, from 0 (healthy) to 3. */
       localHealth: this.#context.awareness.score,
     }
@@ -428,9 +425,9 @@ export class Swim {
     const ack: GossipMessage = { type: 'ack', sequence, from: own.record, ...this.#peerClocks.own() }
     // A prober that is not alive in this member's list must know, so that it can refute this or
     // exit.
-    const held = list.get(source.name)
-    const tells = held !== undefined && (held.state !== 'alive' || held.generation > source.generation)
-    if (tells) this.#gossiper.send(from, { type: 'member', record: held }, ack)
+    const known = list.get(source.name)
+    const tells = known !== undefined && (known.state !== 'alive' || known.generation > source.generation)
+    if (tells) this.#gossiper.send(from, { type: 'member', record: known }, ack)
     else this.#gossiper.send(from, ack)
   }
 
@@ -481,7 +478,7 @@ export class Swim {
    */
   #announceToTheDead(): void {
     const dead = this.#context.list.all().filter((member) => member.state === 'dead' && !member.confirmedGone)
-    this.#pushPullWith(sample(this.#random, dead, 1)[0])
+    this.#pushPullWith(sample(this.#parts.random, dead, 1)[0])
   }
 
   #pushPullWith(peer: MemberRecord | undefined): void {

@@ -16,21 +16,22 @@ const NEXT: readonly Rewrite[] = [
   // A field more in what a member tells of itself, and one in its record.
   {
     file: 'membership/wire/record-codec.ts',
-    find: '    .u8(meta.maxFeatureLevel)\n',
-    replace: "    .u8(meta.maxFeatureLevel)\n    .text('spare')\n",
+    find: 'maxFeatureLevel: appended(u8, 0),',
+    replace: "maxFeatureLevel: { write: (writer, level) => writer.u8(level).text('spare'), read: appended(u8, 0).read },",
   },
   {
     file: 'membership/wire/record-codec.ts',
-    find: '.raw(record.extra)',
-    replace: ".raw(record.extra.length > 0 ? record.extra : Buffer.from('from the next'))",
+    find: 'encode(RECORD, record)',
+    replace: "encode(RECORD, { ...record, extra: record.extra.length > 0 ? record.extra : Buffer.from('from the next') })",
   },
   // A state more: until it has said something of itself a second time a member is `fresh`, which to
   // this version is alive.
   {
     file: 'membership/wire/record-codec.ts',
-    find: '.u8(STATES.indexOf(record.state))',
-    replace: ".u8(record.state === 'alive' && record.incarnation < 2 ? 4 : STATES.indexOf(record.state))",
+    find: 'return encode(RECORD,',
+    replace: "if (record.state === 'alive' && record.incarnation < 2) record = { ...record, state: 'fresh' }\n  return encode(RECORD,",
   },
+  { file: 'membership/wire/record-codec.ts', find: 'STATES.indexOf(state)', replace: "[...STATES, 'fresh'].indexOf(state)" },
   { file: 'membership/wire/record-codec.ts', find: 'STATES[reader.u8()]', replace: "[...STATES, 'alive' as const][reader.u8()]" },
   // A frame more, behind every entry; a field more at the end of three frames.
   {

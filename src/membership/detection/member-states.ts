@@ -34,38 +34,38 @@ export class MemberStates {
   /** An update about another member, from any source. */
   applyUpdate(record: MemberRecord): void {
     const { list, logger } = this.#context
-    const held = list.get(record.name)
-    if (held === undefined) {
+    const known = list.get(record.name)
+    if (known === undefined) {
       if (list.makeRoom()) this.#adopt(record, undefined)
       else logger.warn({ member: record.name }, 'member ignored: the member list is full')
       return
     }
-    const later = compareGenerations(record, held)
+    const later = compareGenerations(record, known)
     if (later > 0) {
-      this.#adopt(record, isLive(held) ? this.#end(held) : held)
+      this.#adopt(record, isLive(known) ? this.#end(known) : known)
     } else if (later === 0) {
       // The member stopped in order, and Kubernetes deleted its pod afterwards. It stays `left`.
-      const update: MemberRecord = record.confirmedGone && held.state === 'left' ? { ...held, confirmedGone: true } : record
-      if (update.state === 'dead' && !update.confirmedGone && this.#wasNotHeard(held)) this.applyUpdate({ ...update, state: 'suspect' })
-      else if (compareRecords(update, held) > 0) this.#adopt(update, held)
-      else this.#confirm(update, held)
+      const update: MemberRecord = record.confirmedGone && known.state === 'left' ? { ...known, confirmedGone: true } : record
+      if (update.state === 'dead' && !update.confirmedGone && this.#wasNotHeard(known)) this.applyUpdate({ ...update, state: 'suspect' })
+      else if (compareRecords(update, known) > 0) this.#adopt(update, known)
+      else this.#confirm(update, known)
     }
   }
 
   /** An update from a push/pull with `source`. */
   applyPushPull(record: MemberRecord, source: string): void {
-    const held = this.#context.list.get(record.name)
+    const known = this.#context.list.get(record.name)
     const concluded = record.state === 'dead' && !record.confirmedGone
-    const isSuspicion = concluded && held !== undefined && isLive(held) && compareGenerations(record, held) === 0
+    const isSuspicion = concluded && known !== undefined && isLive(known) && compareGenerations(record, known) === 0
     this.applyUpdate(isSuspicion ? { ...record, state: 'suspect', suspectedBy: source } : record)
   }
 
   /** A probe of the member has failed. */
   suspect(target: MemberRecord): void {
     const { list, own } = this.#context
-    const held = list.get(target.name)
-    if (held === undefined || compareGenerations(held, target) !== 0 || !isLive(held)) return
-    this.applyUpdate({ ...held, state: 'suspect', suspectedBy: own.record.name })
+    const known = list.get(target.name)
+    if (known === undefined || compareGenerations(known, target) !== 0 || !isLive(known)) return
+    this.applyUpdate({ ...known, state: 'suspect', suspectedBy: own.record.name })
     this.#gossiper.promptly()
   }
 
@@ -73,17 +73,17 @@ export class MemberStates {
   declareDead(): MemberRecord[] {
     const { clock, list, logger, own } = this.#context
     const nowMs = clock.now()
-    const convicted: MemberRecord[] = []
+    const declared: MemberRecord[] = []
     for (const [name, suspicion] of [...this.#suspicions]) {
       if (suspicion.deadlineMs > nowMs) continue
-      const held = list.get(name)
-      if (held === undefined || held.state !== 'suspect') continue
-      const dead: MemberRecord = { ...held, state: 'dead', suspectedBy: own.record.name }
-      logger.info({ member: name, generation: held.generation }, 'suspect declared dead')
+      const known = list.get(name)
+      if (known === undefined || known.state !== 'suspect') continue
+      const dead: MemberRecord = { ...known, state: 'dead', suspectedBy: own.record.name }
+      logger.info({ member: name, generation: known.generation }, 'suspect declared dead')
       this.applyUpdate(dead)
-      convicted.push(dead)
+      declared.push(dead)
     }
-    return convicted
+    return declared
   }
 
   /** This process was paused. The messages that it missed are no evidence against others. */
@@ -92,14 +92,14 @@ export class MemberStates {
   }
 
   /**
-   * Ends the process `held`, because a newer one with the same name is known. The end itself need
+   * Ends the process `known`, because a newer one with the same name is known. The end itself need
    * not be passed on.
    */
-  #end(held: MemberRecord): MemberRecord {
-    const ended: MemberRecord = { ...held, state: 'dead' }
-    this.#suspicions.delete(held.name)
+  #end(known: MemberRecord): MemberRecord {
+    const ended: MemberRecord = { ...known, state: 'dead' }
+    this.#suspicions.delete(known.name)
     this.#context.list.put(ended)
-    this.#context.events.memberChanged(ended, held)
+    this.#context.events.memberChanged(ended, known)
     return ended
   }
 
@@ -113,24 +113,24 @@ export class MemberStates {
     }
     list.put(record)
     this.#gossiper.spread(record)
-    if (previous === undefined || tellsApart(record, previous)) events.memberChanged(record, previous)
+    if (previous === undefined || isReported(record, previous)) events.memberChanged(record, previous)
   }
 
   /** Whether the member has had no chance to refute the suspicion, as far as is known here. */
-  #wasNotHeard(held: MemberRecord): boolean {
+  #wasNotHeard(known: MemberRecord): boolean {
     return (
-      held.state === 'alive' ||
-      (held.state === 'suspect' && this.#suspicions.get(held.name)?.isTooYoung(this.#context.clock.now()) === true)
+      known.state === 'alive' ||
+      (known.state === 'suspect' && this.#suspicions.get(known.name)?.isTooYoung(this.#context.clock.now()) === true)
     )
   }
 
-  #confirm(update: MemberRecord, held: MemberRecord): void {
-    if (update.state !== 'suspect' || held.state !== 'suspect' || update.incarnation !== held.incarnation) return
-    if (this.#suspicions.get(held.name)?.confirm(update.suspectedBy)) this.#gossiper.spread(update)
+  #confirm(update: MemberRecord, known: MemberRecord): void {
+    if (update.state !== 'suspect' || known.state !== 'suspect' || update.incarnation !== known.incarnation) return
+    if (this.#suspicions.get(known.name)?.confirm(update.suspectedBy)) this.#gossiper.spread(update)
   }
 }
 
 /** Whether the difference is reported to the product. A mere refutation is not. */
-function tellsApart(a: MemberRecord, b: MemberRecord): boolean {
+function isReported(a: MemberRecord, b: MemberRecord): boolean {
   return a.state !== b.state || a.address !== b.address || compareGenerations(a, b) !== 0 || !a.metaBytes.equals(b.metaBytes)
 }

@@ -130,9 +130,9 @@ export class Prober {
   #ping(to: Address, sequence: number, target: MemberIdentity): void {
     const { list, own } = this.#context
     const ping: GossipMessage = { type: 'ping', sequence, target, source: own.record }
-    const held = list.get(target.name)
+    const known = list.get(target.name)
     // The suspicion comes first, so that the ack can already refute it (buddy system of Lifeguard).
-    if (held?.state === 'suspect') this.#parts.gossiper.send(to, { type: 'member', record: held }, ping)
+    if (known?.state === 'suspect') this.#parts.gossiper.send(to, { type: 'member', record: known }, ping)
     else this.#parts.gossiper.send(to, ping)
   }
 
@@ -155,8 +155,8 @@ export class Prober {
   }
 
   #noteClock({ from, clock }: Ack, sentMs: number): void {
-    const held = this.#context.list.get(from.name)
-    if (clock === undefined || held === undefined || !isSameMember(held, from)) return
+    const known = this.#context.list.get(from.name)
+    if (clock === undefined || known === undefined || !isSameMember(known, from)) return
     this.#parts.clocks.onAck(from, clock, sentMs, this.#context.clock.now())
   }
 

@@ -30,7 +30,7 @@ export class Refutation {
     const own = this.#context.own.record
     const later = compareGenerations(update, own)
     if (later === 0) this.#refute(update)
-    else if (!joined && update.generation >= own.generation) this.#outlive(update.generation)
+    else if (!joined && update.generation >= own.generation) this.#raiseGeneration(update.generation)
     else if (later > 0) this.onReplaced()
     else if (isLive(update)) this.#spreadAgain()
   }
@@ -76,7 +76,7 @@ export class Refutation {
     if (!this.#gossiper.spreads(record.name)) this.#gossiper.spread(record)
   }
 
-  #outlive(generation: number): void {
+  #raiseGeneration(generation: number): void {
     const { logger, own } = this.#context
     own.raiseGeneration(generation)
     logger.info({ generation: own.record.generation }, 'generation raised: an earlier process had a higher one')

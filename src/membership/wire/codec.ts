@@ -12,13 +12,14 @@
  * Later versions may add types of messages, and fields at the end of any body. Both are skipped by
  * their length. Lengths are checked before memory is allocated.
  */
+
 import { createHash } from 'node:crypto'
 import { ByteReader, ByteWriter, MalformedError } from '../../lib/bytes.ts'
+import { checked, encode, type Layout, list, rest, struct, text, u16, u32, type ValueOf } from '../../lib/layout.ts'
 import { PROTOCOL_MAX, PROTOCOL_MIN } from '../../lib/protocol.ts'
-import type { Address } from '../../transport/transport.ts'
 import type { AckClock } from '../peer-clocks.ts'
 import type { MemberIdentity, MemberRecord } from '../record.ts'
-import { decodeRecord, encodeRecord, readName, readOrdinal } from './record-codec.ts'
+import { decodeRecord, encodeRecord, name, ordinal, shortBlock } from './record-codec.ts'
 
 export interface ProtocolRange {
   readonly min: number
@@ -29,23 +30,6 @@ export interface ProtocolRange {
 
 const PROTOCOL: ProtocolRange = { min: PROTOCOL_MIN, max: PROTOCOL_MAX, current: PROTOCOL_MAX }
 
-export interface Ping {
-  readonly type: 'ping'
-  readonly sequence: number
-  /** The process that is meant. Another one does not answer with an ack. */
-  readonly target: MemberIdentity
-  readonly source: MemberIdentity
-}
-
-export interface PingRequest {
-  readonly type: 'ping-request'
-  readonly sequence: number
-  readonly target: MemberIdentity
-  readonly address: Address
-  /** A relay sends a nack if it has no answer after this time in ms. */
-  readonly nackAfterMs: number
-}
-
 export interface Ack {
   readonly type: 'ack'
   readonly sequence: number
@@ -54,23 +38,11 @@ export interface Ack {
   readonly clock?: AckClock
 }
 
-export interface Nack {
-  readonly type: 'nack'
-  readonly sequence: number
-}
-
-export interface MemberUpdate {
-  readonly type: 'member'
-  readonly record: MemberRecord
-}
-
-export interface PushPull {
-  readonly type: 'push-pull'
-  readonly source: MemberIdentity
-  readonly records: readonly MemberRecord[]
-}
-
-export type GossipMessage = Ping | PingRequest | Ack | Nack | MemberUpdate
+type Message<Type extends keyof typeof BODIES> = { readonly type: Type } & ValueOf<(typeof BODIES)[Type]>
+export type Ping = Message<'ping'>
+export type PingRequest = Message<'ping-request'>
+export type PushPull = Message<'push-pull'>
+export type GossipMessage = Ping | PingRequest | Ack | Message<'nack'> | Message<'member'>
 export type ExchangeMessage = PushPull | Ping | Ack
 
 export type DecodeFailure = 'malformed' | 'foreign' | 'protocol'
@@ -79,25 +51,55 @@ export type Decoded<T> = { readonly ok: true; readonly value: T } | { readonly o
 export const MAX_MESSAGES = 255
 export const MAX_PUSH_PULL_MEMBERS = 4096
 const MAX_EXCHANGE_BYTES = 4 * 1024 * 1024
-/** Room for the signature of an exchange (signed-exchanges.ts). */
-const MAX_SIGNATURE_BYTES = 32
+/** Room for the head and the source of a push/pull, and its signature (signed-exchanges.ts). */
+const EXCHANGE_OVERHEAD_BYTES = 256
 
 const MAGIC = 0x4a44
 const CLUSTER_BYTES = 8
 /** Head and count of a packet. The rest of `maxPacketBytes` is for messages. */
 export const PACKET_HEAD_BYTES = 2 + CLUSTER_BYTES + 3 + 1
 
-const TYPE_PING = 1
-const TYPE_PING_REQUEST = 2
-const TYPE_ACK = 3
-const TYPE_NACK = 4
-const TYPE_MEMBER = 5
-const TYPE_PUSH_PULL = 6
-
 /** The clocks follow: clock u48, wall clock u48. Bit 0 was used by the previous release. */
 const FLAG_CLOCK = 2
 const FLAG_SETTLED = 4
 const MAX_TIME_MS = 2 ** 48 - 1
+
+const identity = struct<MemberIdentity>({ name, generation: ordinal })
+
+const ack: Layout<Omit<Ack, 'type'>> = {
+  write: (writer, { sequence, from, clock }) => {
+    identity.write(writer.u32(sequence), from)
+    writer.u8((clock === undefined ? 0 : FLAG_CLOCK) | (clock?.settled ? FLAG_SETTLED : 0))
+    if (clock !== undefined) writer.u48(bounded(clock.clockMs)).u48(bounded(clock.wallMs))
+  },
+  read: (reader) => {
+    const head = { sequence: reader.u32(), from: identity.read(reader) }
+    // The first version ends before the flags.
+    const flags = reader.remaining > 0 ? reader.u8() : 0
+    if ((flags & FLAG_CLOCK) === 0) return head
+    return { ...head, clock: { clockMs: reader.u48(), wallMs: reader.u48(), settled: (flags & FLAG_SETTLED) !== 0 } }
+  },
+}
+
+/** A record in the bytes of a field. */
+function recordIn(field: Layout<Buffer>): Layout<MemberRecord> {
+  return { write: (writer, record) => field.write(writer, encodeRecord(record)), read: (reader) => decodeRecord(field.read(reader)) }
+}
+
+const recordCount = checked(u32, 'the number of members', (count) => count <= MAX_PUSH_PULL_MEMBERS)
+
+/** By type. Types are numbered from 1 in this order, so new ones must be added at the end. */
+const BODIES = {
+  /** Only the process `target` answers with an ack. */
+  ping: struct({ sequence: u32, target: identity, source: identity }),
+  /** A relay sends a nack if it has no answer after `nackAfterMs`. */
+  'ping-request': struct({ sequence: u32, target: identity, address: text, nackAfterMs: u16 }),
+  ack,
+  nack: struct({ sequence: u32 }),
+  member: struct({ record: recordIn(rest) }),
+  'push-pull': struct({ source: identity, records: list(recordCount, recordIn(shortBlock)) }),
+}
+const TYPES = Object.keys(BODIES) as (keyof typeof BODIES)[]
 
 export class Codec {
   readonly #cluster: Buffer
@@ -119,9 +121,8 @@ export class Codec {
     return this.#decode(packet, (reader) => {
       const messages: GossipMessage[] = []
       for (let count = reader.u8(); count > 0; count--) {
-        const type = reader.u8()
-        const message = decodeBody(type, reader.raw(reader.u16()))
-        if (message !== null) messages.push(message)
+        const message = decodeBody(reader.u8(), shortBlock.read(reader))
+        if (message !== null && message.type !== 'push-pull') messages.push(message)
       }
       return messages
     })
@@ -129,42 +130,16 @@ export class Codec {
 
   /** A push/pull leaves out its last records above 4096 records or 4 MiB. */
   encodeExchange(message: ExchangeMessage): Buffer {
-    const writer = this.#head()
-    if (message.type !== 'push-pull') {
-      const encoded = encodeMessage(message)
-      const bodyStart = 3
-      return writer
-        .u8(encoded[0] as number)
-        .block(encoded, bodyStart)
-        .toBuffer()
-    }
-    writer.u8(TYPE_PUSH_PULL)
-    const lengthAt = writer.length
-    writer.u32(0)
-    identity(writer, message.source)
-    const countAt = writer.length
-    writer.u32(0)
-    let count = 0
-    for (const record of message.records) {
-      const encoded = encodeRecord(record)
-      if (count === MAX_PUSH_PULL_MEMBERS || writer.length + 2 + encoded.length > MAX_EXCHANGE_BYTES - MAX_SIGNATURE_BYTES) break
-      writer.u16(encoded.length).raw(encoded)
-      count++
-    }
-    writer.patchU32(countAt, count)
-    writer.patchU32(lengthAt, writer.length - lengthAt - 4)
-    return writer.toBuffer()
+    const body = encodeBody(message.type === 'push-pull' ? withinLimits(message) : message)
+    return this.#head().u8(numberOf(message)).block(body).toBuffer()
   }
 
   /** The value is null for an exchange of an unknown type. */
   decodeExchange(message: Buffer): Decoded<ExchangeMessage | null> {
     return this.#decode(message, (reader) => {
       if (message.length > MAX_EXCHANGE_BYTES) throw new MalformedError('the message is over the limit')
-      const type = reader.u8()
-      const body = reader.block()
-      if (type === TYPE_PUSH_PULL) return decodePushPull(new ByteReader(body))
-      if (type === TYPE_PING || type === TYPE_ACK) return decodeBody(type, body) as Ping | Ack
-      return null
+      const decoded = decodeBody(reader.u8(), reader.block())
+      return decoded?.type === 'push-pull' || decoded?.type === 'ping' || decoded?.type === 'ack' ? decoded : null
     })
   }
 
@@ -192,92 +167,33 @@ export class Codec {
 
 /** One message with its type and length, for a packet. */
 export function encodeMessage(message: GossipMessage): Buffer {
-  const writer = new ByteWriter(64)
-  let type: number
-  switch (message.type) {
-    case 'ping':
-      type = TYPE_PING
-      writer.u32(message.sequence)
-      identity(writer, message.target)
-      identity(writer, message.source)
-      break
-    case 'ping-request':
-      type = TYPE_PING_REQUEST
-      writer.u32(message.sequence)
-      identity(writer, message.target)
-      writer.text(message.address).u16(message.nackAfterMs)
-      break
-    case 'ack':
-      type = TYPE_ACK
-      writer.u32(message.sequence)
-      identity(writer, message.from)
-      writeClock(writer, message)
-      break
-    case 'nack':
-      type = TYPE_NACK
-      writer.u32(message.sequence)
-      break
-    case 'member':
-      type = TYPE_MEMBER
-      writer.raw(encodeRecord(message.record))
-      break
-  }
-  const body = writer.toBuffer()
-  return new ByteWriter(body.length + 3).u8(type).u16(body.length).raw(body).toBuffer()
+  const body = encodeBody(message)
+  return new ByteWriter(body.length + 3).u8(numberOf(message)).u16(body.length).raw(body).view()
+}
+
+type AnyMessage = GossipMessage | ExchangeMessage
+
+function numberOf({ type }: AnyMessage): number {
+  return TYPES.indexOf(type) + 1
+}
+
+function encodeBody(message: AnyMessage): Buffer {
+  return encode(BODIES[message.type] as Layout<unknown>, message)
 }
 
 /** Null for unknown types. */
-function decodeBody(type: number, body: Buffer): GossipMessage | null {
-  const reader = new ByteReader(body)
-  switch (type) {
-    case TYPE_PING:
-      return { type: 'ping', sequence: reader.u32(), target: readIdentity(reader), source: readIdentity(reader) }
-    case TYPE_PING_REQUEST:
-      return {
-        type: 'ping-request',
-        sequence: reader.u32(),
-        target: readIdentity(reader),
-        address: reader.text(),
-        nackAfterMs: reader.u16(),
-      }
-    case TYPE_ACK:
-      return { type: 'ack', sequence: reader.u32(), from: readIdentity(reader), ...readClock(reader) }
-    case TYPE_NACK:
-      return { type: 'nack', sequence: reader.u32() }
-    case TYPE_MEMBER:
-      return { type: 'member', record: decodeRecord(body) }
-    default:
-      return null
+function decodeBody(number: number, body: Buffer): AnyMessage | null {
+  const type = TYPES[number - 1]
+  return type === undefined ? null : ({ type, ...BODIES[type].read(new ByteReader(body)) } as AnyMessage)
+}
+
+function withinLimits(message: PushPull): PushPull {
+  let left = MAX_EXCHANGE_BYTES - EXCHANGE_OVERHEAD_BYTES
+  const fits = (record: MemberRecord): boolean => {
+    left -= 2 + encodeRecord(record).length
+    return left >= 0
   }
-}
-
-function decodePushPull(reader: ByteReader): PushPull {
-  const source = readIdentity(reader)
-  const count = reader.u32()
-  if (count > MAX_PUSH_PULL_MEMBERS) throw new MalformedError(`${count} members in a push/pull`)
-  const records: MemberRecord[] = []
-  for (let i = 0; i < count; i++) records.push(decodeRecord(reader.raw(reader.u16())))
-  return { type: 'push-pull', source, records }
-}
-
-function identity(writer: ByteWriter, { name, generation }: MemberIdentity): void {
-  writer.text(name).u48(generation)
-}
-
-function readIdentity(reader: ByteReader): MemberIdentity {
-  return { name: readName(reader), generation: readOrdinal(reader) }
-}
-
-function writeClock(writer: ByteWriter, { clock }: Ack): void {
-  writer.u8((clock === undefined ? 0 : FLAG_CLOCK) | (clock?.settled ? FLAG_SETTLED : 0))
-  if (clock !== undefined) writer.u48(bounded(clock.clockMs)).u48(bounded(clock.wallMs))
-}
-
-function readClock(reader: ByteReader): Pick<Ack, 'clock'> {
-  // The first version ends before the flags.
-  const flags = reader.remaining > 0 ? reader.u8() : 0
-  if ((flags & FLAG_CLOCK) === 0) return {}
-  return { clock: { clockMs: reader.u48(), wallMs: reader.u48(), settled: (flags & FLAG_SETTLED) !== 0 } }
+  return { ...message, records: message.records.slice(0, MAX_PUSH_PULL_MEMBERS).filter(fits) }
 }
 
 /** The clock of a machine may have any value. */

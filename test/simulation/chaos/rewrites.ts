@@ -35,12 +35,10 @@ export function fewerSlots(slots: number): Rewrite {
 /** The previous release: it gossips no feature level, and scatters the slots. */
 const PREVIOUS: readonly Rewrite[] = [
   { file: 'lib/protocol.ts', find: 'FEATURE_LEVEL = 3', replace: 'FEATURE_LEVEL = 0' },
-  { file: 'membership/wire/record-codec.ts', find: '    .u8(meta.featureLevel)\n    .u8(meta.maxFeatureLevel)\n', replace: '' },
-  { file: 'membership/wire/record-codec.ts', find: 'featureLevel: reader.remaining === 0 ? 0 : reader.u8()', replace: 'featureLevel: 0' },
   {
     file: 'membership/wire/record-codec.ts',
-    find: 'maxFeatureLevel: reader.remaining === 0 ? 0 : reader.u8()',
-    replace: 'maxFeatureLevel: 0',
+    find: 'featureLevel: appended(u8, 0),\n  maxFeatureLevel: appended(u8, 0),',
+    replace: 'featureLevel: { write() {}, read: () => 0 },\n  maxFeatureLevel: { write() {}, read: () => 0 },',
   },
 ]
 
