@@ -16,12 +16,13 @@ const KEPT_RULES = 1000
 /** With so many, no further prefix is accepted from clients. */
 const MAX_RULES = 3000
 
+/** Below every stamp. */
+const NO_FLUSH: Stamp = { ms: -1, counter: 0 }
+
 export class InvalidationRules implements Rules {
   readonly prefixes: PrefixRules = new PrefixRules()
   highest: Stamp = ZERO_STAMP
-  /** By database, and below every stamp until the first flush. */
-  readonly #ms = new Float64Array(DATABASE_NUMBERS).fill(-1)
-  readonly #counters = new Uint16Array(DATABASE_NUMBERS)
+  readonly #flushes = new Array<Stamp>(DATABASE_NUMBERS).fill(NO_FLUSH)
   /** The milliseconds of `highest`, or -1 without rules. */
   #highestMs = -1
 
@@ -31,8 +32,8 @@ export class InvalidationRules implements Rules {
 
   *[Symbol.iterator](): IterableIterator<InvalidationRule> {
     for (let database = 0; database < DATABASES; database++) {
-      const ms = this.databaseMs(database)
-      if (ms >= 0) yield { scope: 'database', database, ms, counter: this.#counters[database] as number }
+      const stamp = this.#flushes[database] as Stamp
+      if (stamp !== NO_FLUSH) yield { scope: 'database', database, ...stamp }
     }
     yield* this.prefixes
   }
@@ -40,11 +41,9 @@ export class InvalidationRules implements Rules {
   /** Whether a version of the key `key[start, end)` is invisible. */
   covers(key: Bytes, start: number, end: number, ms: number, counter: number): boolean {
     if (ms > this.#highestMs) return false
-    const database = databaseOf(key, start)
-    const flushedMs = this.databaseMs(database)
-    if (ms < flushedMs || (ms === flushedMs && counter <= (this.#counters[database] as number))) return true
+    if (isAtOrBelow(ms, counter, this.#flushes[databaseOf(key, start)] as Stamp)) return true
     const rule = this.prefixes.size === 0 ? null : this.prefixes.latest(key, start, end)
-    return rule !== null && (ms < rule.ms || (ms === rule.ms && counter <= rule.counter))
+    return rule !== null && isAtOrBelow(ms, counter, rule)
   }
 
   latestMs(key: Bytes, start: number, end: number): number {
@@ -53,7 +52,7 @@ export class InvalidationRules implements Rules {
 
   /** The milliseconds of the rule for a whole database. -1 without one. */
   databaseMs(database: number): number {
-    return this.#ms[database] as number
+    return (this.#flushes[database] as Stamp).ms
   }
 
   /** Returns false, without any change, if there is a rule for the same keys that is as late. */
@@ -62,11 +61,8 @@ export class InvalidationRules implements Rules {
     if (rule.scope === 'prefix') {
       if (!this.prefixes.raise(rule)) return false
     } else {
-      const { database } = rule
-      if (ms < this.databaseMs(database) || (ms === this.databaseMs(database) && counter <= (this.#counters[database] as number)))
-        return false
-      this.#ms[database] = ms
-      this.#counters[database] = counter
+      if (isAtOrBelow(ms, counter, this.#flushes[rule.database] as Stamp)) return false
+      this.#flushes[rule.database] = { ms, counter }
     }
     if (compareStamps(rule, this.highest) > 0) this.highest = { ms, counter }
     this.#highestMs = this.highest.ms
@@ -86,4 +82,8 @@ export class InvalidationRules implements Rules {
     }
     return latest
   }
+}
+
+function isAtOrBelow(ms: number, counter: number, stamp: Stamp): boolean {
+  return ms < stamp.ms || (ms === stamp.ms && counter <= stamp.counter)
 }

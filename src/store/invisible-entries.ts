@@ -48,9 +48,8 @@ export class InvisibleEntries {
       invisible.shift()
       this.#from = null
     } else {
-      const start = records.keyStart(stoppedAt)
       // The smallest key above the last one.
-      this.#from = Buffer.concat([records.bytesOf(stoppedAt).subarray(start, start + records.keyLength(stoppedAt)), Buffer.alloc(1)])
+      this.#from = Buffer.concat([records.keyOf(stoppedAt), Buffer.alloc(1)])
     }
     return found
   }

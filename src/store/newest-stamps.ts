@@ -75,20 +75,19 @@ export class NewestStamps {
   copyVisible(mostEntries: number, mostBytes: number): KeptEntry[] | null {
     const { tables, records, rules } = this.#indexes
     const kept: KeptEntry[] = []
+    const entry = new Entry()
     let bytes = 0
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if ((this.#msOf[slot] as number) < rules.databaseMs(0) && this.#isMixed[slot] === 0) continue
       tables.visit(slot, 0, (_hash, address) => {
         if (this.#indexes.isInvalidated(address)) return true
-        const entry = new Entry()
         records.readInto(address, entry)
         bytes += entry.bytes
         if (kept.length >= mostEntries || bytes > mostBytes) {
           bytes = Number.POSITIVE_INFINITY
           return false
         }
-        entry.setKey(Buffer.from(entry.keyBytes())).setValue(Buffer.from(entry.valueBytes())).copyTags(entry)
-        kept.push({ entry, mark: records.lastAccessOf(address) })
+        kept.push({ entry: entry.copy(), mark: records.lastAccessOf(address) })
         return true
       })
       if (bytes > mostBytes) return null

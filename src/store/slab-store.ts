@@ -99,8 +99,6 @@ export class SlabStore implements Store {
   readonly #newest: NewestStamps
   readonly #invisible: InvisibleEntries
   readonly #scanned = new Entry()
-  /** A copy of an entry whose bytes are in the arena. */
-  readonly #copied = new Entry()
   readonly #invalid = new Entry()
   readonly #onTagInvalidated: StoreOptions['onTagInvalidated']
   /** The number of the rule whose entries are being read from the tag index. */
@@ -174,13 +172,18 @@ export class SlabStore implements Store {
     slot: number = slotOf(key, start, end),
     place?: EntryHandle,
   ): boolean {
-    const { tables, records } = this.#indexes
+    const { tables } = this.#indexes
     const known = place !== undefined && place.revision === this.#revision
     const address = known ? place.address : tables.find(slot, this.#indexes.hashOf(key, start, end), key, start, end)
-    if (address === 0 || !this.#indexes.isVisible(address, nowMs)) {
-      this.misses.note(key, start, end)
-      return false
-    }
+    if (this.#read(address, slot, nowMs, into)) return true
+    this.misses.note(key, start, end)
+    return false
+  }
+
+  /** Returns a visible entry in `into`, and counts the access. */
+  #read(address: number, slot: number, nowMs: number, into: Entry): boolean {
+    if (address === 0 || !this.#indexes.isVisible(address, nowMs)) return false
+    const { records } = this.#indexes
     records.setLastAccess(address, this.#eviction.onRead(records.lastAccessOf(address), nowMs))
     records.readInto(address, into)
     if (--this.#usesToSample === 0) this.#sampled(into, slot)
@@ -208,12 +211,7 @@ export class SlabStore implements Store {
 
   peek(key: Buffer, start: number, end: number, into: Entry, slot: number = slotOf(key, start, end), place?: EntryHandle): boolean {
     const hash = this.#indexes.hashOf(key, start, end)
-    const address = this.#withoutInvisible(this.#indexes.tables.find(slot, hash, key, start, end))
-    if (place !== undefined) {
-      place.hash = hash
-      place.address = address
-      place.revision = this.#revision
-    }
+    const address = this.#forChange(this.#indexes.tables.find(slot, hash, key, start, end), hash, place)
     if (address === 0) return false
     this.#indexes.records.readInto(address, into)
     return true
@@ -225,24 +223,13 @@ export class SlabStore implements Store {
   }
 
   getAt(run: RequestBatch, i: number, nowMs: number, into: Entry): boolean {
-    const { records } = this.#indexes
-    const address = this.#addressAt(run, i)
-    if (address === 0 || !this.#indexes.isVisible(address, nowMs)) {
-      this.misses.note(run.buffer, run.keyStart[i] as number, run.keyEnd[i] as number)
-      return false
-    }
-    records.setLastAccess(address, this.#eviction.onRead(records.lastAccessOf(address), nowMs))
-    records.readInto(address, into)
-    if (--this.#usesToSample === 0) this.#sampled(into, run.slot[i] as number)
-    this.hits.note(into.key, into.keyStart, into.keyEnd)
-    return true
+    if (this.#read(this.#addressAt(run, i), run.slot[i] as number, nowMs, into)) return true
+    this.misses.note(run.buffer, run.keyStart[i] as number, run.keyEnd[i] as number)
+    return false
   }
 
   peekAt(run: RequestBatch, i: number, into: Entry, place: EntryHandle): boolean {
-    const address = this.#withoutInvisible(this.#addressAt(run, i))
-    place.hash = run.hash[i] as number
-    place.address = address
-    place.revision = this.#revision
+    const address = this.#forChange(this.#addressAt(run, i), run.hash[i] as number, place)
     if (address === 0) return false
     this.#indexes.records.readInto(address, into)
     return true
@@ -250,10 +237,7 @@ export class SlabStore implements Store {
 
   handleAt(run: RequestBatch, i: number, nowMs: number, place: EntryHandle): boolean {
     const { records } = this.#indexes
-    const address = this.#withoutInvisible(this.#addressAt(run, i))
-    place.hash = run.hash[i] as number
-    place.address = address
-    place.revision = this.#revision
+    const address = this.#forChange(this.#addressAt(run, i), run.hash[i] as number, place)
     place.live = address !== 0 && records.isLive(address, nowMs)
     if (address === 0) return false
     place.ms = records.msOf(address)
@@ -538,7 +522,7 @@ export class SlabStore implements Store {
   #overwrite(old: number, entry: Entry, slot: number, hash: number, writer: number, mark: number, nowMs: number): boolean {
     const { arena, records } = this.#indexes
     const units = records.unitsFor(entry)
-    if (!this.#evictor.fitsBesideOld(units, old)) {
+    if (!this.#evictor.fitsWithOld(units, old)) {
       if (!this.#evictor.fits(units)) return false
       this.#remove(old)
       this.#evictor.begin(nowMs, 0)
@@ -603,6 +587,16 @@ export class SlabStore implements Store {
     this.#revision++
     this.#removeInvalidated(address)
     return 0
+  }
+
+  /** `#withoutInvisible`, whose result `place` keeps for `apply`. */
+  #forChange(found: number, hash: number, place: EntryHandle | undefined): number {
+    const address = this.#withoutInvisible(found)
+    if (place === undefined) return address
+    place.hash = hash
+    place.address = address
+    place.revision = this.#revision
+    return address
   }
 
   /** Examines up to `steps` entries for new rules for tags. Returns whether there are more. */
@@ -674,14 +668,7 @@ export class SlabStore implements Store {
   #outside(entry: Entry): Entry {
     const hasTagsOutside = entry.tagsLength === 0 || this.#isOutside(entry.tags)
     if (hasTagsOutside && this.#isOutside(entry.key) && (entry.value === entry.key || this.#isOutside(entry.value))) return entry
-    const copied = this.#copied
-    copied.setKey(Buffer.from(entry.keyBytes())).setValue(Buffer.from(entry.valueBytes())).copyTags(entry)
-    copied.setVersion(entry.ms, entry.counter, entry.writer)
-    copied.kind = entry.kind
-    copied.tombstone = entry.tombstone
-    copied.expiresAtMs = entry.expiresAtMs
-    copied.needsTombstone = entry.needsTombstone
-    return copied
+    return entry.copy()
   }
 
   /**

@@ -54,14 +54,8 @@ export class LockedEntries
 
   peek(key: Buffer, start: number, end: number, into: Entry): boolean {
     const entry = this.#entries.get(key.toString('latin1', start, end))
-    if (entry === undefined) return false
-    into.setKey(key, start, end).setValue(entry.value, entry.valueStart, entry.valueEnd).setVersion(entry.ms, entry.counter, entry.writer)
-    into.setTags(entry.tags, entry.tagsStart, entry.tagsLength)
-    into.kind = entry.kind
-    into.tombstone = entry.tombstone
-    into.expiresAtMs = entry.expiresAtMs
-    into.needsTombstone = entry.needsTombstone
-    return true
+    if (entry !== undefined) Object.assign(into, entry)
+    return entry !== undefined
   }
 
   get(key: Buffer, start: number, end: number, nowMs: number, into: Entry): boolean {

@@ -76,8 +76,8 @@ export class EvictionRanking {
    * Whether an entry is as evictable as the last victims, so that it can be evicted with a
    * neighbour.
    */
-  isCold(reason: number, ofVictims: number): boolean {
-    return this.#order === 'lru' ? reason >= ofVictims / 2 : reason >= ofVictims
+  isCold(rank: number, ofVictims: number): boolean {
+    return this.#order === 'lru' ? rank >= ofVictims / 2 : rank >= ofVictims
   }
 
   /** Time since the last access in ms. `null` if the policy counts accesses instead. */

@@ -117,16 +117,16 @@ export class Evictor {
   /** Whether a block of this size is possible in addition to the segment for the indexes. */
   fits(units: number): boolean {
     const { arena } = this.#indexes
-    const beside = units > arena.sharedUnits ? arena.segmentUnits : 0
-    return arena.chargeOf(units) + beside + this.#reserveUnits <= arena.limitUnits
+    const forIndexes = units > arena.sharedUnits ? arena.segmentUnits : 0
+    return arena.chargeOf(units) + forIndexes + this.#reserveUnits <= arena.limitUnits
   }
 
   /** The same while the replaced entry still exists. */
-  fitsBesideOld(units: number, old: number): boolean {
+  fitsWithOld(units: number, old: number): boolean {
     const { arena } = this.#indexes
     if (this.#eviction.scope !== 'all' || units <= arena.sizeOf(old)) return true
-    const beside = 2 * arena.segmentUnits
-    return arena.chargeOf(units) + arena.chargeOf(arena.sizeOf(old)) + beside + this.#reserveUnits <= arena.limitUnits
+    const forIndexes = 2 * arena.segmentUnits
+    return arena.chargeOf(units) + arena.chargeOf(arena.sizeOf(old)) + forIndexes + this.#reserveUnits <= arena.limitUnits
   }
 
   /**
@@ -142,9 +142,7 @@ export class Evictor {
       if (arena.spareUnits < wanted) this.#release()
       for (let expired = this.#chooseExpired(); expired !== 0 && arena.spareUnits < wanted; expired = this.#chooseExpired())
         this.#evict(expired)
-      const { volatileUnits, tombstoneUnits } = this.#indexes
-      const mayGo = tombstoneUnits + (this.#eviction.scope === 'volatile' ? volatileUnits : 0)
-      if (arena.spareUnits + mayGo < wanted) return false
+      if (arena.spareUnits + this.#evictableUnits < wanted) return false
     }
     while (arena.spareUnits < wanted) {
       const victim = this.#choose()
@@ -197,6 +195,11 @@ export class Evictor {
     return Math.floor(this.#indexes.arena.limitUnits * RESERVE_SHARE)
   }
 
+  /** Unless all entries may be evicted. */
+  get #evictableUnits(): number {
+    return this.#indexes.tombstones.units + (this.#eviction.scope === 'volatile' ? this.#indexes.volatile.units : 0)
+  }
+
   #isPrepared(units: number): boolean {
     const { arena } = this.#indexes
     const block = this.#prepared
@@ -213,10 +216,9 @@ export class Evictor {
   /** Whether a large value fits if everything evictable is removed. */
   #mayEvictFor(units: number): boolean {
     if (this.#eviction.scope === 'all') return true
-    const { arena, tombstoneUnits, volatileUnits } = this.#indexes
-    const mayGo = tombstoneUnits + (this.#eviction.scope === 'volatile' ? volatileUnits : 0)
+    const { arena } = this.#indexes
     const prepared = this.#prepared === 0 ? 0 : arena.sizeOf(this.#prepared)
-    return arena.spareUnits + mayGo + prepared >= arena.chargeOf(units) + this.#reserveUnits
+    return arena.spareUnits + this.#evictableUnits + prepared >= arena.chargeOf(units) + this.#reserveUnits
   }
 
   /**
@@ -329,7 +331,7 @@ export class Evictor {
       return true
     }
     const mayGo = entry && this.#mayEvict(address)
-    if (mayGo && this.#takesCold && this.#eviction.isCold(this.#reasonFor(address), this.#averageRank ?? 0)) {
+    if (mayGo && this.#takesCold && this.#eviction.isCold(this.#rankOf(address), this.#averageRank ?? 0)) {
       this.#evict(address)
       return true
     }
@@ -346,17 +348,17 @@ export class Evictor {
     return this.#eviction.scope === 'all' || records.isTemporary(address)
   }
 
-  #reasonFor(address: number): number {
+  #rankOf(address: number): number {
     const { records } = this.#indexes
     return this.#eviction.evictionRank(records.lastAccessOf(address), records.expiryOf(address), this.#nowMs)
   }
 
   /** The next victim, or 0. */
   #choose(): number {
-    const { tombstones, tombstoneUnits, arena } = this.#indexes
+    const { tombstones, arena } = this.#indexes
     const expired = this.#chooseExpired()
     if (expired !== 0) return expired
-    const tombstonesFirst = tombstoneUnits > arena.limitUnits * TOMBSTONE_SHARE
+    const tombstonesFirst = tombstones.units > arena.limitUnits * TOMBSTONE_SHARE
     const oldest = tombstonesFirst ? tombstones.earliest(this.#pinned) : 0
     if (oldest !== 0) return oldest
     const live = this.#eviction.scope === 'none' ? 0 : this.#chooseLive()
@@ -398,10 +400,10 @@ export class Evictor {
       for (let i = 0; i < EVICTION_SAMPLES; i++) {
         const address = sampled[i] as number
         if (address === this.#pinned || !this.#mayEvict(address)) continue
-        const reason = this.#reasonFor(address)
-        if (reason <= most) continue
+        const rank = this.#rankOf(address)
+        if (rank <= most) continue
         best = address
-        most = reason
+        most = rank
       }
       if (best !== 0) this.#learn(most)
     }
@@ -415,8 +417,8 @@ export class Evictor {
     return best
   }
 
-  #learn(reason: number): void {
-    this.#averageRank = this.#averageRank === null ? reason : this.#averageRank + (reason - this.#averageRank) / 16
+  #learn(rank: number): void {
+    this.#averageRank = this.#averageRank === null ? rank : this.#averageRank + (rank - this.#averageRank) / 16
   }
 
   #pick(): number {

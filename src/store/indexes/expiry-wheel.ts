@@ -32,6 +32,8 @@ export class ExpiryWheel {
   /** All buckets up to this time are empty. */
   #time = 0
   size = 0
+  /** The memory of its entries, which `Indexes` counts. */
+  units = 0
 
   /**
    * For entries that expire, or for tombstones, which are due `tombstoneMs` after they were
@@ -120,6 +122,7 @@ export class ExpiryWheel {
   clear(): void {
     this.#heads.fill(0)
     this.size = 0
+    this.units = 0
   }
 
   #dueMs(address: number): number {

@@ -63,8 +63,6 @@ export class Indexes {
   #backwardLeaf = 0
   /** Including tombstones. */
   entries = 0
-  volatileUnits = 0
-  tombstoneUnits = 0
 
   constructor(arenaBytes: number, segmentBytes: number, tombstoneMs: number, random: Random) {
     this.arena = new Arena(arenaBytes, segmentBytes)
@@ -133,11 +131,7 @@ export class Indexes {
 
   /** Memory of an entry including its part of the indexes. O(1). */
   bytesOf(address: number): number {
-    const { records } = this
-    const bytes = records.bytesOf(address)
-    const start = records.keyStart(address)
-    const end = start + records.keyLength(address)
-    const inTable = this.tables.bytesOfPair(slotOf(bytes, start, end), this.#hash.of(bytes, start, end))
+    const inTable = this.tables.bytesOfPair(this.slotOfEntry(address), this.#hashOfEntry(address))
     const inOrders = (this.forward.bytes + this.backward.bytes) / this.entries
     return Math.ceil(this.arena.chargeOf(this.arena.sizeOf(address)) * UNIT_BYTES + inTable + inOrders)
   }
@@ -149,6 +143,11 @@ export class Indexes {
   slotOfEntry(address: number): number {
     const start = this.records.keyStart(address)
     return slotOf(this.records.bytesOf(address), start, start + this.records.keyLength(address))
+  }
+
+  #hashOfEntry(address: number): number {
+    const start = this.records.keyStart(address)
+    return this.#hash.of(this.records.bytesOf(address), start, start + this.records.keyLength(address))
   }
 
   /** Reserves memory for a new entry in all indexes. Returns false if there is not enough. */
@@ -205,39 +204,19 @@ export class Indexes {
 
   /** Adds an entry to digest, counters, expiry wheels and tag index. */
   account(address: number, slot: number): void {
-    const { records } = this
-    const units = this.arena.sizeOf(address)
-    const tombstone = records.isTombstone(address)
-    this.entries++
-    if (records.isTemporary(address)) {
-      if (tombstone) this.tombstoneUnits += units
-      else this.volatileUnits += units
-      ;(tombstone ? this.tombstones : this.volatile).add(address)
-    }
-    const shown = this.#shown
-    records.readInto(address, shown)
-    if (!tombstone) this.#count(slot, shown, 1)
-    if (shown.tagsLength > 0) this.tags.add(address, shown)
-    this.digests.add(slot, shown.key, shown.keyStart, shown.keyEnd, shown, shown.tombstone)
+    const entry = this.#count(address, slot, 1)
+    this.#wheelOf(address)?.add(address)
+    if (entry.tagsLength > 0) this.tags.add(address, entry)
+    this.digests.add(slot, entry.key, entry.keyStart, entry.keyEnd, entry, entry.tombstone)
   }
 
   /** Reverts `account`. Must be called before the record or its block changes. */
   unaccount(address: number, slot: number): void {
-    const { records } = this
-    const units = this.arena.sizeOf(address)
-    const tombstone = records.isTombstone(address)
-    this.entries--
-    if (records.isTemporary(address)) {
-      if (tombstone) this.tombstoneUnits -= units
-      else this.volatileUnits -= units
-      ;(tombstone ? this.tombstones : this.volatile).remove(address)
-    }
-    const shown = this.#shown
-    records.readInto(address, shown)
-    if (!tombstone) this.#count(slot, shown, -1)
-    if (shown.tagsLength > 0) this.tags.remove(address)
-    this.digests.subtract(slot, shown.key, shown.keyStart, shown.keyEnd, shown, shown.tombstone)
-    this.writers.release(records.writerOf(address))
+    const entry = this.#count(address, slot, -1)
+    this.#wheelOf(address)?.remove(address)
+    if (entry.tagsLength > 0) this.tags.remove(address)
+    this.digests.subtract(slot, entry.key, entry.keyStart, entry.keyEnd, entry, entry.tombstone)
+    this.writers.release(this.records.writerOf(address))
   }
 
   /**
@@ -256,31 +235,23 @@ export class Indexes {
 
   /** Removes an entry from all indexes. The caller frees its block afterwards. */
   remove(address: number): void {
-    const { records } = this
-    const bytes = records.bytesOf(address)
-    const start = records.keyStart(address)
-    const end = start + records.keyLength(address)
-    const slot = slotOf(bytes, start, end)
+    const slot = this.slotOfEntry(address)
     if (this.#loading === null) {
       this.#forward.remove(address)
       this.#backward.remove(address)
     }
-    this.tables.remove(slot, this.#hash.of(bytes, start, end), address)
+    this.tables.remove(slot, this.#hashOfEntry(address), address)
     this.unaccount(address, slot)
   }
 
   /** Replaces an entry by another one with the same key. Both records must be complete. */
   redirect(from: number, to: number): void {
-    const { records } = this
-    const bytes = records.bytesOf(from)
-    const start = records.keyStart(from)
-    const end = start + records.keyLength(from)
     this.arena.setType(to, BLOCK_ENTRY)
     if (this.#loading === null) {
       this.#forward.replace(from, to)
       this.#backward.replace(from, to)
     }
-    this.tables.replace(slotOf(bytes, start, end), this.#hash.of(bytes, start, end), from, to)
+    this.tables.replace(this.slotOfEntry(from), this.#hashOfEntry(from), from, to)
   }
 
   /**
@@ -289,10 +260,9 @@ export class Indexes {
    */
   move(from: number, to: number, type: BlockType): void {
     const { arena } = this
-    const words = arena.words[from >>> arena.shift] as Uint32Array
-    const first = (from & arena.mask) << 1
-    const target = arena.words[to >>> arena.shift] as Uint32Array
-    target.set(words.subarray(first + 1, first + 2 * arena.sizeOf(from)), ((to & arena.mask) << 1) + 1)
+    const words = arena.wordsOf(from)
+    const first = arena.wordAt(from)
+    arena.wordsOf(to).set(words.subarray(first + 1, first + 2 * arena.sizeOf(from)), arena.wordAt(to) + 1)
     const owner = words[first + 1] as number
     if (type === BLOCK_ENTRY) this.#moveEntry(from, to)
     else if (type === BLOCK_BUCKET) this.tables.moveBucket(from, to)
@@ -318,12 +288,26 @@ export class Indexes {
     this.#forwardLeaf = 0
     this.#backwardLeaf = 0
     this.entries = 0
-    this.volatileUnits = 0
-    this.tombstoneUnits = 0
   }
 
-  /** Counts a live entry. */
-  #count(slot: number, { key, keyStart, expiresAtMs }: Entry, by: 1 | -1): void {
+  /** `null` unless the entry is temporary. */
+  #wheelOf(address: number): ExpiryWheel | null {
+    if (!this.records.isTemporary(address)) return null
+    return this.records.isTombstone(address) ? this.tombstones : this.volatile
+  }
+
+  /** Adds an entry to the counters, or subtracts it. Returns its content. */
+  #count(address: number, slot: number, by: 1 | -1): Entry {
+    const entry = this.#shown
+    const wheel = this.#wheelOf(address)
+    this.entries += by
+    if (wheel !== null) wheel.units += by * this.arena.sizeOf(address)
+    this.records.readInto(address, entry)
+    if (!entry.tombstone) this.#countLive(slot, entry, by)
+    return entry
+  }
+
+  #countLive(slot: number, { key, keyStart, expiresAtMs }: Entry, by: 1 | -1): void {
     const database = databaseOf(key, keyStart)
     this.#live[slot] = (this.#live[slot] as number) + by
     this.liveIn[database] = (this.liveIn[database] as number) + by
@@ -341,11 +325,9 @@ export class Indexes {
     const { records } = this
     this.redirect(from, to)
     if (records.hasTags(from)) this.tags.remove(from, to)
-    if (!records.isTemporary(from)) return
-    const tombstone = records.isTombstone(from)
-    ;(tombstone ? this.tombstones : this.volatile).move(from, to)
-    const more = this.arena.sizeOf(to) - this.arena.sizeOf(from)
-    if (tombstone) this.tombstoneUnits += more
-    else this.volatileUnits += more
+    const wheel = this.#wheelOf(from)
+    if (wheel === null) return
+    wheel.move(from, to)
+    wheel.units += this.arena.sizeOf(to) - this.arena.sizeOf(from)
   }
 }

@@ -51,7 +51,7 @@ export class KeySearch {
     const passes = (address: number): boolean =>
       this.#indexes.isVisible(address, nowMs) && records.keyEndsWith(address, suffix) && records.keyBeginsWith(address, prefix)
     const stoppedAt = forward.scan(prefix, from, maxSteps, suffix.length > 0, passes, (address) => this.#show(address, visit))
-    return stoppedAt === 0 ? null : this.#keyOf(stoppedAt)
+    return stoppedAt === 0 ? null : records.keyOf(stoppedAt)
   }
 
   #select({ prefix, suffix, after }: SearchQuery, nowMs: number, maxSteps: number, visit: Visit): Buffer | null {
@@ -74,7 +74,7 @@ export class KeySearch {
     sort()
     for (const [i, address] of kept.entries()) {
       const goOn = this.#show(address, visit) && i + 1 < maxSteps
-      if (!goOn || address === last) return this.#keyOf(address)
+      if (!goOn || address === last) return records.keyOf(address)
     }
     return null
   }
@@ -88,12 +88,5 @@ export class KeySearch {
   #show(address: number, visit: Visit): boolean {
     this.#indexes.records.readInto(address, this.#shown)
     return visit(this.#shown, this.#indexes.slotOfEntry(address))
-  }
-
-  /** Returns a copy. */
-  #keyOf(address: number): Buffer {
-    const { records } = this.#indexes
-    const start = records.keyStart(address)
-    return Buffer.from(records.bytesOf(address).subarray(start, start + records.keyLength(address)))
   }
 }

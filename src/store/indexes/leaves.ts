@@ -36,14 +36,12 @@ export class Leaves {
 
   /** Initializes a block of `LEAF_UNITS` as a leaf. */
   begin(block: number): void {
-    const { words, shift, mask } = this.#arena
-    ;(words[block >>> shift] as Uint32Array)[((block & mask) << 1) + OWNER] = this.#reading.reversed ? REVERSED : 0
+    this.#arena.wordsOf(block)[this.#arena.wordAt(block) + OWNER] = this.#reading.reversed ? REVERSED : 0
   }
 
   /** Some entry of the leaf in a block. */
   firstEntryOf(block: number): number {
-    const { words, shift, mask } = this.#arena
-    return (words[block >>> shift] as Uint32Array)[((block & mask) << 1) + FIRST] as number
+    return this.#arena.wordsOf(block)[this.#arena.wordAt(block) + FIRST] as number
   }
 
   reference(at: number, place: number): number {

@@ -123,8 +123,8 @@ export class SlotTables {
   /** The key must be new, and `makeRoom` must have succeeded. */
   insert(slot: number, hash: number, address: number): void {
     const bucket = this.#bucketOf(slot, hash)
-    const words = this.#wordsOf(bucket)
-    const first = this.#firstWord(bucket)
+    const words = this.#arena.wordsOf(bucket)
+    const first = this.#arena.wordAt(bucket)
     const last = first + PAIRS + 2 * (words[first + COUNT] as number)
     const at = lowerBound(words, first, hash)
     words.copyWithin(at + 2, at, last)
@@ -137,8 +137,8 @@ export class SlotTables {
   /** The address must exist. */
   remove(slot: number, hash: number, address: number): void {
     const bucket = this.#bucketOf(slot, hash)
-    const words = this.#wordsOf(bucket)
-    const first = this.#firstWord(bucket)
+    const words = this.#arena.wordsOf(bucket)
+    const first = this.#arena.wordAt(bucket)
     const count = words[first + COUNT] as number
     const at = this.#placeOf(words, first, hash, address)
     words.copyWithin(at, at + 2, first + PAIRS + 2 * count)
@@ -152,8 +152,8 @@ export class SlotTables {
   /** The entry with this hash has moved. */
   replace(slot: number, hash: number, from: number, to: number): void {
     const bucket = this.#bucketOf(slot, hash)
-    const words = this.#wordsOf(bucket)
-    words[this.#placeOf(words, this.#firstWord(bucket), hash, from) + 1] = to
+    const words = this.#arena.wordsOf(bucket)
+    words[this.#placeOf(words, this.#arena.wordAt(bucket), hash, from) + 1] = to
   }
 
   /**
@@ -165,8 +165,8 @@ export class SlotTables {
     while (from < 2 ** 32) {
       const bucket = this.#bucketOf(slot, from)
       if (bucket === 0) return
-      const words = this.#wordsOf(bucket)
-      const first = this.#firstWord(bucket)
+      const words = this.#arena.wordsOf(bucket)
+      const first = this.#arena.wordAt(bucket)
       const last = first + PAIRS + 2 * (words[first + COUNT] as number)
       for (let at = lowerBound(words, first, from); at < last; at += 2) {
         if (!visitor(words[at] as number, words[at + 1] as number)) return
@@ -196,8 +196,8 @@ export class SlotTables {
   }
 
   #begin(block: number, slot: number, depth: number, base: number): void {
-    const words = this.#wordsOf(block)
-    const first = this.#firstWord(block)
+    const words = this.#arena.wordsOf(block)
+    const first = this.#arena.wordAt(block)
     words[first + OWNER] = (slot << SLOT_SHIFT) | depth
     words[first + COUNT] = 0
     words[first + BASE] = base
@@ -206,8 +206,8 @@ export class SlotTables {
 
   /** Moves the upper half of a bucket's range to a new bucket. */
   #split(bucket: number, block: number): void {
-    const words = this.#wordsOf(bucket)
-    const first = this.#firstWord(bucket)
+    const words = this.#arena.wordsOf(bucket)
+    const first = this.#arena.wordAt(bucket)
     const owner = words[first + OWNER] as number
     const slot = owner >>> SLOT_SHIFT
     const depth = (owner & DEPTH_BITS) + 1
@@ -216,8 +216,8 @@ export class SlotTables {
     const at = lowerBound(words, first, middle)
     const kept = (at - first - PAIRS) / 2
     this.#begin(block, slot, depth, middle)
-    const target = this.#firstWord(block)
-    const targetWords = this.#wordsOf(block)
+    const target = this.#arena.wordAt(block)
+    const targetWords = this.#arena.wordsOf(block)
     targetWords.set(words.subarray(at, first + PAIRS + 2 * count), target + PAIRS)
     targetWords[target + COUNT] = count - kept
     words[first + OWNER] = (slot << SLOT_SHIFT) | depth
@@ -244,8 +244,8 @@ export class SlotTables {
 
   /** Replaces all references to a bucket by `to`, which has the same range. */
   #redirect(bucket: number, to: number): void {
-    const words = this.#wordsOf(bucket)
-    const first = this.#firstWord(bucket)
+    const words = this.#arena.wordsOf(bucket)
+    const first = this.#arena.wordAt(bucket)
     const owner = words[first + OWNER] as number
     const slot = owner >>> SLOT_SHIFT
     const directory = this.#directories.get(slot)
@@ -259,10 +259,10 @@ export class SlotTables {
   }
 
   #copy(bucket: number, block: number): void {
-    const first = this.#firstWord(bucket)
-    const words = this.#wordsOf(bucket)
+    const first = this.#arena.wordAt(bucket)
+    const words = this.#arena.wordsOf(bucket)
     const used = words.subarray(first + 1, first + PAIRS + 2 * (words[first + COUNT] as number))
-    this.#wordsOf(block).set(used, this.#firstWord(block) + 1)
+    this.#arena.wordsOf(block).set(used, this.#arena.wordAt(block) + 1)
     this.#arena.setType(block, BLOCK_BUCKET)
   }
 
@@ -289,16 +289,8 @@ export class SlotTables {
     return at
   }
 
-  #wordsOf(bucket: number): Uint32Array {
-    return this.#arena.words[bucket >>> this.#arena.shift] as Uint32Array
-  }
-
-  #firstWord(bucket: number): number {
-    return (bucket & this.#arena.mask) << 1
-  }
-
   #countOf(bucket: number): number {
-    return this.#wordsOf(bucket)[this.#firstWord(bucket) + COUNT] as number
+    return this.#arena.wordsOf(bucket)[this.#arena.wordAt(bucket) + COUNT] as number
   }
 
   #capacityOf(bucket: number): number {

@@ -41,61 +41,36 @@ const MIN_UNITS = 2
  */
 const OWN_SLACK_UNITS = 2
 
-export class Arena {
-  /** By segment. See `Segments`. */
-  readonly words: Uint32Array[]
-  readonly bytes: Buffer[]
-  readonly shift: number
-  readonly mask: number
-  readonly #segments: Segments
-  readonly #free: FreeLists
+export class Arena extends Segments {
+  readonly #free = new FreeLists(this)
   #emptySegments = 0
   /** The block that `clear` expects to be freed. */
   #condemned = 0
   #condemnedFreed = false
 
-  /** `segmentBytes` is a power of two from 1 KiB to 16 MiB. */
-  constructor(limitBytes: number, segmentBytes: number) {
-    this.#segments = new Segments(limitBytes, segmentBytes)
-    this.#free = new FreeLists(this.#segments)
-    this.words = this.#segments.words
-    this.bytes = this.#segments.bytes
-    this.shift = this.#segments.shift
-    this.mask = this.#segments.mask
-  }
-
   /** Size of all segments. Above the limit only after `setLimit`. */
   get takenBytes(): number {
-    return this.#segments.takenUnits * UNIT_BYTES
+    return this.takenUnits * UNIT_BYTES
   }
 
   /** After a lower limit, the owners of blocks free memory until `isOverLimit` is false. */
   setLimit(limitBytes: number): void {
-    this.#segments.setLimit(limitBytes)
+    this.limitUnits = Math.floor(limitBytes / UNIT_BYTES)
     if (this.isOverLimit && this.#emptySegments > 0) this.#releaseEmpty(this.#anyEmpty())
   }
 
   get isOverLimit(): boolean {
-    return this.#segments.takenUnits > this.#segments.limitUnits
+    return this.takenUnits > this.limitUnits
   }
 
   /** Memory that could still be allocated, if it were in one piece. Negative above the limit. */
   get spareUnits(): number {
-    return this.#free.units + this.#segments.limitUnits - this.#segments.takenUnits
-  }
-
-  get limitUnits(): number {
-    return this.#segments.limitUnits
-  }
-
-  /** Units of a whole segment. */
-  get segmentUnits(): number {
-    return this.#segments.units
+    return this.#free.units + this.limitUnits - this.takenUnits
   }
 
   /** The largest block that shares a segment with others. */
   get sharedUnits(): number {
-    return this.#segments.units >>> 1
+    return this.segmentUnits >>> 1
   }
 
   /** How much of the limit a block of this length uses. */
@@ -105,22 +80,13 @@ export class Arena {
 
   /** The length of a used block in units, which is at least the requested one. */
   sizeOf(address: number): number {
-    return ((this.words[address >>> this.shift] as Uint32Array)[(address & this.mask) << 1] as number) >>> SIZE_SHIFT
-  }
-
-  isOwn(address: number): boolean {
-    return this.#segments.isOwn(address >>> this.shift)
+    return (this.wordsOf(address)[this.wordAt(address)] as number) >>> SIZE_SHIFT
   }
 
   setType(address: number, type: BlockType): void {
-    const words = this.words[address >>> this.shift] as Uint32Array
-    const at = (address & this.mask) << 1
+    const words = this.wordsOf(address)
+    const at = this.wordAt(address)
     words[at] = ((words[at] as number) & ~TYPE_BITS) | (type << TYPE_SHIFT)
-  }
-
-  /** Whether bytes are in one of the segments. Fast for small buffers. */
-  owns(bytes: Buffer): boolean {
-    return this.#segments.have(bytes)
   }
 
   /**
@@ -137,7 +103,7 @@ export class Arena {
       if (block === 0) return 0
     }
     this.#unlink(block)
-    this.#use(block, wanted, this.#sizeAt(block))
+    this.#use(block, wanted, this.sizeOf(block))
     return block
   }
 
@@ -148,23 +114,23 @@ export class Arena {
       return
     }
     const segment = address >>> this.shift
-    if (this.#segments.isOwn(segment)) {
-      this.#segments.release(segment)
+    if (this.isOwn(address)) {
+      this.releaseSegment(segment)
       return
     }
     const words = this.words[segment] as Uint32Array
-    const header = words[(address & this.mask) << 1] as number
+    const header = words[this.wordAt(address)] as number
     let start = address
     let units = header >>> SIZE_SHIFT
     const next = address + units
     if (this.#isFree(next)) {
       this.#unlink(next)
-      units += this.#sizeAt(next)
+      units += this.sizeOf(next)
     }
     if ((header & PREVIOUS_FREE) !== 0) {
-      start = address - (words[((address & this.mask) << 1) - 1] as number)
+      start = address - (words[this.wordAt(address) - 1] as number)
       this.#unlink(start)
-      units += this.#sizeAt(start)
+      units += this.sizeOf(start)
     }
     this.#link(start, units)
     if (this.#isWhole(start, units)) {
@@ -178,22 +144,22 @@ export class Arena {
    * block.
    */
   shrink(address: number, units: number): void {
-    const size = this.#sizeAt(address)
+    const size = this.sizeOf(address)
     const kept = Math.max(units, MIN_UNITS)
     if (size - kept < MIN_UNITS || this.isOwn(address)) return
     this.#setSize(address, kept)
     const rest = address + kept
-    this.#wordsOf(rest)[(rest & this.mask) << 1] = (size - kept) << SIZE_SHIFT
+    this.wordsOf(rest)[this.wordAt(rest)] = (size - kept) << SIZE_SHIFT
     this.free(rest)
   }
 
   /** Extends a block in place if the next one is free. */
   grow(address: number, units: number): boolean {
     if (this.isOwn(address)) return false
-    const size = this.#sizeAt(address)
+    const size = this.sizeOf(address)
     const next = address + size
     if (!this.#isFree(next)) return false
-    const together = size + this.#sizeAt(next)
+    const together = size + this.sizeOf(next)
     if (together < units) return false
     this.#unlink(next)
     this.#setPreviousFree(address + together, false)
@@ -204,7 +170,7 @@ export class Arena {
 
   /** The total length of all blocks in the segment of a block. */
   blockUnitsAt(address: number): number {
-    return (this.#wordsOf(address).length >>> 1) - 2
+    return (this.wordsOf(address).length >>> 1) - 2
   }
 
   /**
@@ -213,9 +179,9 @@ export class Arena {
    */
   runStart(address: number, fromStart: boolean): number {
     const segment = address >>> this.shift
-    if (fromStart) return segment * this.#segments.units + 1
+    if (fromStart) return segment * this.segmentUnits + 1
     const words = this.words[segment] as Uint32Array
-    const at = (address & this.mask) << 1
+    const at = this.wordAt(address)
     return ((words[at] as number) & PREVIOUS_FREE) !== 0 ? address - (words[at - 1] as number) : address
   }
 
@@ -247,47 +213,47 @@ export class Arena {
    */
   lengthen(start: number, cleared: number, units: number, evacuate: (address: number, type: BlockType) => boolean): number {
     const segment = start >>> this.shift
-    const end = segment * this.#segments.units + ((this.words[segment] as Uint32Array).length >>> 1) - 1
+    const end = segment * this.segmentUnits + ((this.words[segment] as Uint32Array).length >>> 1) - 1
     let length = cleared
     while (length < units) {
       const at = start + length
       if (at >= end) break
       if (this.#isFree(at)) {
-        if (this.#isWhole(at, this.#sizeAt(at))) this.#emptySegments--
+        if (this.#isWhole(at, this.sizeOf(at))) this.#emptySegments--
         this.#unlink(at)
-        this.#setPreviousFree(at + this.#sizeAt(at), false)
+        this.#setPreviousFree(at + this.sizeOf(at), false)
       } else {
         this.#condemned = at
         this.#condemnedFreed = false
-        const type = (((this.#wordsOf(at)[(at & this.mask) << 1] as number) & TYPE_BITS) >>> TYPE_SHIFT) as BlockType
+        const type = (((this.wordsOf(at)[this.wordAt(at)] as number) & TYPE_BITS) >>> TYPE_SHIFT) as BlockType
         const gone = evacuate(at, type) && this.#condemnedFreed
         this.#condemned = 0
         if (!gone) break
       }
-      length += this.#sizeAt(at)
+      length += this.sizeOf(at)
       // Marked as used, so that no freed block is merged with it and nothing is moved into it.
-      const words = this.#wordsOf(start)
-      const first = (start & this.mask) << 1
+      const words = this.wordsOf(start)
+      const first = this.wordAt(start)
       words[first] = (length << SIZE_SHIFT) | (BLOCK_HELD << TYPE_SHIFT) | ((words[first] as number) & PREVIOUS_FREE)
     }
     return length
   }
 
   /** Frees everything and releases all segments. */
-  reset(): void {
-    this.#segments.reset()
+  override reset(): void {
+    super.reset()
     this.#free.reset()
     this.#emptySegments = 0
   }
 
   #allocateOwn(units: number): number {
     const taken = ownUnits(units)
-    if (this.#segments.takenUnits + taken > this.#segments.limitUnits && this.#emptySegments > 0) this.#releaseEmpty(this.#anyEmpty())
-    const segment = this.#segments.add(taken, true)
+    if (this.takenUnits + taken > this.limitUnits && this.#emptySegments > 0) this.#releaseEmpty(this.#anyEmpty())
+    const segment = this.addSegment(taken, true)
     if (segment < 0) return 0
     const words = this.words[segment] as Uint32Array
     words[2] = ((taken - 1) << SIZE_SHIFT) | (BLOCK_HELD << TYPE_SHIFT)
-    return segment * this.#segments.units + 1
+    return segment * this.segmentUnits + 1
   }
 
   /**
@@ -295,40 +261,40 @@ export class Arena {
    * merging and clearing. The last segment within the limit may be shorter.
    */
   #addShared(): boolean {
-    const units = Math.min(this.#segments.units, this.#segments.limitUnits - this.#segments.takenUnits)
-    const segment = units < PAGE_UNITS ? -1 : this.#segments.add(units, false)
+    const units = Math.min(this.segmentUnits, this.limitUnits - this.takenUnits)
+    const segment = units < PAGE_UNITS ? -1 : this.addSegment(units, false)
     if (segment < 0) return false
     const words = this.words[segment] as Uint32Array
     words[2 * units - 2] = (1 << SIZE_SHIFT) | (BLOCK_HELD << TYPE_SHIFT)
     this.#emptySegments++
-    this.#link(segment * this.#segments.units + 1, units - 2)
+    this.#link(segment * this.segmentUnits + 1, units - 2)
     return true
   }
 
   /** Whether a free block covers its whole segment. */
   #isWhole(block: number, units: number): boolean {
-    return units === (this.#wordsOf(block).length >>> 1) - 2
+    return units === (this.wordsOf(block).length >>> 1) - 2
   }
 
   #releaseEmpty(block: number): void {
     this.#unlink(block)
     this.#emptySegments--
-    this.#segments.release(block >>> this.shift)
+    this.releaseSegment(block >>> this.shift)
   }
 
   /** There must be one. */
   #anyEmpty(): number {
     for (let segment = 0; ; segment++) {
-      const block = segment * this.#segments.units + 1
-      if (this.#segments.isShared(segment) && this.#isFree(block) && this.#isWhole(block, this.#sizeAt(block))) return block
+      const block = segment * this.segmentUnits + 1
+      if (this.isShared(segment) && this.#isFree(block) && this.#isWhole(block, this.sizeOf(block))) return block
     }
   }
 
   /** Marks a free block as used and frees the part that is not needed. */
   #use(block: number, units: number, size: number): void {
     if (this.#isWhole(block, size)) this.#emptySegments--
-    const at = (block & this.mask) << 1
-    const words = this.#wordsOf(block)
+    const at = this.wordAt(block)
+    const words = this.wordsOf(block)
     const rest = size - units
     if (rest < MIN_UNITS) {
       words[at] = (size << SIZE_SHIFT) | (BLOCK_HELD << TYPE_SHIFT)
@@ -340,8 +306,8 @@ export class Arena {
   }
 
   #link(block: number, units: number): void {
-    const words = this.#wordsOf(block)
-    const at = (block & this.mask) << 1
+    const words = this.wordsOf(block)
+    const at = this.wordAt(block)
     words[at] = (units << SIZE_SHIFT) | FREE
     words[at + 2 * units - 1] = units
     this.#free.add(block, units)
@@ -350,30 +316,22 @@ export class Arena {
 
   /** Removes a free block from its list. */
   #unlink(block: number): void {
-    this.#free.remove(block, this.#sizeAt(block))
-  }
-
-  #wordsOf(address: number): Uint32Array {
-    return this.words[address >>> this.shift] as Uint32Array
-  }
-
-  #sizeAt(address: number): number {
-    return (this.#wordsOf(address)[(address & this.mask) << 1] as number) >>> SIZE_SHIFT
+    this.#free.remove(block, this.sizeOf(block))
   }
 
   #isFree(address: number): boolean {
-    return ((this.#wordsOf(address)[(address & this.mask) << 1] as number) & FREE) !== 0
+    return ((this.wordsOf(address)[this.wordAt(address)] as number) & FREE) !== 0
   }
 
   #setSize(address: number, units: number): void {
-    const words = this.#wordsOf(address)
-    const at = (address & this.mask) << 1
+    const words = this.wordsOf(address)
+    const at = this.wordAt(address)
     words[at] = (units << SIZE_SHIFT) | ((words[at] as number) & FLAG_BITS)
   }
 
   #setPreviousFree(address: number, free: boolean): void {
-    const words = this.#wordsOf(address)
-    const at = (address & this.mask) << 1
+    const words = this.wordsOf(address)
+    const at = this.wordAt(address)
     words[at] = free ? (words[at] as number) | PREVIOUS_FREE : (words[at] as number) & ~PREVIOUS_FREE
   }
 }

@@ -31,26 +31,26 @@ export class FreeLists {
   }
 
   add(block: number, units: number): void {
-    const words = this.#wordsOf(block)
-    const at = this.#wordAt(block)
+    const words = this.#segments.wordsOf(block)
+    const at = this.#segments.wordAt(block)
     const list = listOf(units)
     const head = this.#heads[list] as number
     words[at + NEXT] = head
     words[at + PREVIOUS] = 0
-    if (head !== 0) this.#wordsOf(head)[this.#wordAt(head) + PREVIOUS] = block
+    if (head !== 0) this.#segments.wordsOf(head)[this.#segments.wordAt(head) + PREVIOUS] = block
     this.#heads[list] = block
     this.#bitmap[list >>> 5] = (this.#bitmap[list >>> 5] as number) | (1 << (list & 31))
     this.units += units
   }
 
   remove(block: number, units: number): void {
-    const words = this.#wordsOf(block)
-    const at = this.#wordAt(block)
+    const words = this.#segments.wordsOf(block)
+    const at = this.#segments.wordAt(block)
     const next = words[at + NEXT] as number
     const previous = words[at + PREVIOUS] as number
-    if (next !== 0) this.#wordsOf(next)[this.#wordAt(next) + PREVIOUS] = previous
+    if (next !== 0) this.#segments.wordsOf(next)[this.#segments.wordAt(next) + PREVIOUS] = previous
     if (previous !== 0) {
-      this.#wordsOf(previous)[this.#wordAt(previous) + NEXT] = next
+      this.#segments.wordsOf(previous)[this.#segments.wordAt(previous) + NEXT] = next
     } else {
       const list = listOf(units)
       this.#heads[list] = next
@@ -64,8 +64,8 @@ export class FreeLists {
     const list = listOf(units)
     let block = this.#heads[list] as number
     for (let tries = 0; block !== 0 && tries < TRIES; tries++) {
-      if ((this.#wordsOf(block)[this.#wordAt(block)] as number) >>> SIZE_SHIFT >= units) return block
-      block = this.#wordsOf(block)[this.#wordAt(block) + NEXT] as number
+      if ((this.#segments.wordsOf(block)[this.#segments.wordAt(block)] as number) >>> SIZE_SHIFT >= units) return block
+      block = this.#segments.wordsOf(block)[this.#segments.wordAt(block) + NEXT] as number
     }
     // All blocks of the following lists are large enough.
     let word = (list + 1) >>> 5
@@ -81,14 +81,6 @@ export class FreeLists {
     this.#heads.fill(0)
     this.#bitmap.fill(0)
     this.units = 0
-  }
-
-  #wordsOf(block: number): Uint32Array {
-    return this.#segments.words[block >>> this.#segments.shift] as Uint32Array
-  }
-
-  #wordAt(block: number): number {
-    return (block & this.#segments.mask) << 1
   }
 }
 

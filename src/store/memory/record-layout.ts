@@ -49,7 +49,7 @@ const KIND_BITS = 7
 const TAGGED = 6
 const TOMBSTONE_BIT = 8
 const TEMPORARY_BIT = 16
-const OUTLIVED_BIT = 32
+const NEEDS_TOMBSTONE_BIT = 32
 const LENGTH_SHIFT = 6
 
 export const TAG_LINK_WORDS = 3
@@ -105,7 +105,7 @@ export class RecordLayout {
       (entry.tagsLength === 0 ? entry.kind : TAGGED + entry.kind) |
       (entry.tombstone ? TOMBSTONE_BIT : 0) |
       (temporary ? TEMPORARY_BIT : 0) |
-      (temporary && entry.needsTombstone ? OUTLIVED_BIT : 0)
+      (temporary && entry.needsTombstone ? NEEDS_TOMBSTONE_BIT : 0)
     words[at + KEY] = keyLength | (writer << 16)
     let to = unit * UNIT_BYTES + HEADER_BYTES
     if (temporary) {
@@ -159,7 +159,7 @@ export class RecordLayout {
     const { kind } = entry
     words[at + VALUE] = (valueLength << LENGTH_SHIFT) | kind
     if (expires) {
-      words[at + VALUE] = (valueLength << LENGTH_SHIFT) | kind | TEMPORARY_BIT | (entry.needsTombstone ? OUTLIVED_BIT : 0)
+      words[at + VALUE] = (valueLength << LENGTH_SHIFT) | kind | TEMPORARY_BIT | (entry.needsTombstone ? NEEDS_TOMBSTONE_BIT : 0)
       words[at + EXPIRY_LOW] = entry.expiresAtMs
       words[at + EXPIRY_HIGH] = Math.floor(entry.expiresAtMs / 2 ** 32)
     }
@@ -197,7 +197,7 @@ export class RecordLayout {
     into.valueEnd = keyEnd + (value >>> LENGTH_SHIFT)
     into.kind = (value & KIND_BITS) as ValueKind
     into.tombstone = (value & TOMBSTONE_BIT) !== 0
-    into.needsTombstone = (value & OUTLIVED_BIT) !== 0
+    into.needsTombstone = (value & NEEDS_TOMBSTONE_BIT) !== 0
     into.ms = (high & 0xffff) * 2 ** 32 + (words[at + MS_LOW] as number)
     into.counter = high >>> 16
     into.writer = this.#writers.nameOf(key >>> 16)
@@ -296,7 +296,7 @@ export class RecordLayout {
    */
   lastsLongerThan(address: number, expiresAtMs: number): boolean {
     const flags = this.#word(address, VALUE)
-    if ((flags & TEMPORARY_BIT) === 0 || (flags & (TOMBSTONE_BIT | OUTLIVED_BIT)) !== 0) return true
+    if ((flags & TEMPORARY_BIT) === 0 || (flags & (TOMBSTONE_BIT | NEEDS_TOMBSTONE_BIT)) !== 0) return true
     return this.expiryOf(address) > expiresAtMs
   }
 
@@ -350,6 +350,12 @@ export class RecordLayout {
     return this.#word(address, KEY) & 0xffff
   }
 
+  /** A copy of the key. */
+  keyOf(address: number): Buffer {
+    const start = this.keyStart(address)
+    return Buffer.from(this.bytesOf(address).subarray(start, start + this.keyLength(address)))
+  }
+
   hasKey(address: number, key: Bytes, start: number, end: number): boolean {
     const arena = this.#arena
     const words = arena.words[address >>> arena.shift] as Uint32Array
@@ -397,8 +403,8 @@ export class RecordLayout {
   }
 
   #holdsAt(address: number, from: number, bytes: Bytes): boolean {
-    const held = this.bytesOf(address)
-    for (let i = 0; i < bytes.length; i++) if (held[from + i] !== bytes[i]) return false
+    const stored = this.bytesOf(address)
+    for (let i = 0; i < bytes.length; i++) if (stored[from + i] !== bytes[i]) return false
     return true
   }
 

@@ -20,9 +20,9 @@ export class Segments {
   readonly shift: number
   readonly mask: number
   /** Of a whole shared segment. */
-  readonly units: number
+  readonly segmentUnits: number
   /** May be lowered below `takenUnits`. Then no segment is added until enough are released. */
-  limitUnits = 0
+  limitUnits: number
   /** By number: whether the segment has a single block. */
   readonly #own: boolean[] = []
   readonly #buffers = new Set<ArrayBufferLike>()
@@ -32,22 +32,27 @@ export class Segments {
 
   /** `segmentBytes` is a power of two from 1 KiB to 16 MiB. */
   constructor(limitBytes: number, segmentBytes: number) {
-    this.units = segmentBytes / UNIT_BYTES
-    this.shift = Math.log2(this.units)
+    this.segmentUnits = segmentBytes / UNIT_BYTES
+    this.shift = Math.log2(this.segmentUnits)
     assert(Number.isInteger(this.shift), 'segments are a power of two')
-    this.mask = this.units - 1
-    this.setLimit(limitBytes)
-  }
-
-  setLimit(limitBytes: number): void {
+    this.mask = this.segmentUnits - 1
     this.limitUnits = Math.floor(limitBytes / UNIT_BYTES)
   }
 
+  wordsOf(address: number): Uint32Array {
+    return this.words[address >>> this.shift] as Uint32Array
+  }
+
+  /** The position of an address in `wordsOf`. */
+  wordAt(address: number): number {
+    return (address & this.mask) << 1
+  }
+
   /** The number of a new segment, or -1 if the limit or the range of addresses is exceeded. */
-  add(units: number, own: boolean): number {
+  protected addSegment(units: number, own: boolean): number {
     if (this.takenUnits + units > this.limitUnits) return -1
     const segment = this.#unused.pop() ?? this.words.length
-    if ((segment + 1) * this.units > 2 ** 32) {
+    if ((segment + 1) * this.segmentUnits > 2 ** 32) {
       this.#unused.push(segment)
       return -1
     }
@@ -60,7 +65,7 @@ export class Segments {
     return segment
   }
 
-  release(segment: number): void {
+  protected releaseSegment(segment: number): void {
     const words = this.words[segment] as Uint32Array
     this.takenUnits -= words.length >>> 1
     this.#buffers.delete(words.buffer)
@@ -70,18 +75,19 @@ export class Segments {
     this.#unused.push(segment)
   }
 
-  isOwn(segment: number): boolean {
-    return this.#own[segment] === true
+  /** Whether the block has a segment of its own. */
+  isOwn(address: number): boolean {
+    return this.#own[address >>> this.shift] === true
   }
 
-  isShared(segment: number): boolean {
+  protected isShared(segment: number): boolean {
     return this.words[segment] !== NO_WORDS && this.#own[segment] !== true
   }
 
   /** Whether bytes are in one of the segments. Fast for small buffers. */
-  have(bytes: Buffer): boolean {
+  owns(bytes: Buffer): boolean {
     const { buffer } = bytes
-    if (buffer.byteLength <= (this.units >>> 1) * UNIT_BYTES) return false
+    if (buffer.byteLength <= (this.segmentUnits >>> 1) * UNIT_BYTES) return false
     return this.#buffers.has(buffer)
   }
 
