@@ -24,6 +24,7 @@ import {
   type Outcome,
   operationRow,
 } from './operation.ts'
+import { CONFIRM_SHARE } from './options.ts'
 import type { SlotOwnership } from './ownership.ts'
 import { BatchSender } from './remote/batch-sender.ts'
 import { BatchServer } from './remote/batch-server.ts'
@@ -31,7 +32,7 @@ import { ClusterCommands } from './remote/cluster-commands.ts'
 import { FanOut } from './remote/fan-out.ts'
 import { FunctionCalls } from './remote/function-calls.ts'
 import { keysOf, transactionRequest } from './remote/remote-request.ts'
-import { CONFIRM_SHARE, RequestRouter } from './remote/request-router.ts'
+import { RequestRouter } from './remote/request-router.ts'
 import { CursorScan } from './scan/cursor-scan.ts'
 import { OrderedScan } from './scan/ordered-scan.ts'
 import type { ClusterInfo } from './topology/cluster-info.ts'

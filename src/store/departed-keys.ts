@@ -6,9 +6,11 @@
  * record is replaced. So a bucket has all keys that were removed after its oldest record. Two keys
  * rarely have the same fingerprint, and then only the explanation is wrong.
  */
+
 import type { Bytes } from '../lib/bytes.ts'
 import type { Departure } from '../lib/departure.ts'
 import { HalfSipHash } from './indexes/half-sip-hash.ts'
+import { DEPARTED_SHARE } from './options.ts'
 
 /** The reasons that concern a single key. They fit into two bits. */
 const REASONS = ['evicted', 'expired', 'deleted', 'invalidated'] as const
@@ -17,8 +19,6 @@ const BUCKET = 8
 /** Two words: the fingerprint, and the time with the reason. A bucket is one cache line. */
 const RECORD_WORDS = 2
 const BUCKET_WORDS = BUCKET * RECORD_WORDS
-/** The part of the memory limit that the records take. */
-const MEMORY_SHARE = 1 / 1024
 const MAX_BUCKETS = 2 ** 17
 const HASH = new HalfSipHash(1, 2)
 
@@ -30,7 +30,7 @@ export class DepartedKeys {
 
   /** `nowMs` is the time from which on all removals are reported. */
   constructor(maxMemoryBytes: number, nowMs: number) {
-    const buckets = Math.floor((maxMemoryBytes * MEMORY_SHARE) / BUCKET_WORDS / Uint32Array.BYTES_PER_ELEMENT)
+    const buckets = Math.floor((maxMemoryBytes * DEPARTED_SHARE) / BUCKET_WORDS / Uint32Array.BYTES_PER_ELEMENT)
     this.#sinceMs = nowMs
     this.#buckets = Math.min(MAX_BUCKETS, Math.max(1, buckets))
     this.#words = new Uint32Array(this.#buckets * BUCKET_WORDS)

@@ -5,8 +5,8 @@ import type { Store, StoreOptions } from './store.ts'
 
 export { absenceOf } from './absence.ts'
 export { DepartedKeys } from './departed-keys.ts'
-export { EVICTION_SAMPLES } from './eviction/evictor.ts'
 export { Maintenance } from './maintenance.ts'
+export { EVICTION_SAMPLES } from './options.ts'
 export type {
   ApplyOutcome,
   DropReason,

@@ -4,17 +4,14 @@
  * An entry at or below the stamp of a rule for its key is invisible, and is not accepted any more.
  * New versions are above all rules (`highest`), so one comparison is enough for a recent entry.
  */
+
 import type { Bytes } from '../lib/bytes.ts'
 import { type InvalidationRule, MIN_RULE_MS } from '../lib/invalidation-rule.ts'
 import { DATABASE_NUMBERS, DATABASES, databaseOf } from '../lib/stored-key.ts'
 import { compareStamps, type Stamp, ZERO_STAMP } from '../lib/version.ts'
+import { KEPT_PREFIX_RULES, MAX_PREFIX_RULES } from './options.ts'
 import { PrefixRules } from './prefix-rules.ts'
 import type { Rules } from './store.ts'
-
-/** With more rules for prefixes, the oldest are forgotten before their time. */
-const KEPT_RULES = 1000
-/** With so many, no further prefix is accepted from clients. */
-const MAX_RULES = 3000
 
 /** Below every stamp. */
 const NO_FLUSH: Stamp = { ms: -1, counter: 0 }
@@ -27,7 +24,7 @@ export class InvalidationRules implements Rules {
   #highestMs = -1
 
   get isFull(): boolean {
-    return this.prefixes.size >= MAX_RULES
+    return this.prefixes.size >= MAX_PREFIX_RULES
   }
 
   *[Symbol.iterator](): IterableIterator<InvalidationRule> {
@@ -75,7 +72,7 @@ export class InvalidationRules implements Rules {
     let left = this.prefixes.size
     for (const rule of [...this.prefixes].sort(compareStamps)) {
       const ageMs = nowMs - rule.ms
-      if (ageMs < lifetimeMs && (left <= KEPT_RULES || ageMs < MIN_RULE_MS)) break
+      if (ageMs < lifetimeMs && (left <= KEPT_PREFIX_RULES || ageMs < MIN_RULE_MS)) break
       this.prefixes.delete(rule)
       latest = { ms: rule.ms, counter: rule.counter }
       left--

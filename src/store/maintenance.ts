@@ -6,16 +6,11 @@
  * the processor time is left for requests until the backlog is gone. Removing an entry costs no
  * more than writing one, so expiry keeps up with any constant rate of writes.
  */
+
 import type { Clock, Timer } from '../lib/clock.ts'
+import { SWEEP_INTERVAL_MS, SWEEP_SLICE_MS } from './options.ts'
 import type { DropReason, Store } from './store.ts'
 
-/**
- * Interval when nothing is due, in ms. Higher: expired entries are counted and use memory for
- * longer.
- */
-const LOOK_MS = 100
-/** The longest time that requests wait, in ms. Higher: less overhead, longer waits. */
-const SLICE_MS = 2
 /** Number of entries between two checks of the clock. */
 const STEPS = 50
 
@@ -36,7 +31,7 @@ export class Maintenance {
   }
 
   start(): void {
-    this.#timer = this.#parts.clock.after(LOOK_MS, this.#run)
+    this.#timer = this.#parts.clock.after(SWEEP_INTERVAL_MS, this.#run)
   }
 
   close(): void {
@@ -48,10 +43,10 @@ export class Maintenance {
     const startedMs = clock.now()
     let more = true
     let spentMs = 0
-    while (more && spentMs < SLICE_MS) {
+    while (more && spentMs < SWEEP_SLICE_MS) {
       more = store.sweep(nowMs(), STEPS, mayDrop)
       spentMs = clock.now() - startedMs
     }
-    this.#timer = clock.after(more ? spentMs : LOOK_MS, this.#run)
+    this.#timer = clock.after(more ? spentMs : SWEEP_INTERVAL_MS, this.#run)
   }
 }

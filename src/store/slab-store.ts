@@ -43,6 +43,7 @@ import { NO_KEY, RandomKeySampler, UNFINISHED } from './indexes/random-key.ts'
 import { InvisibleEntries, prefixOfDatabase } from './invisible-entries.ts'
 import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from './memory/record-layout.ts'
 import { NewestStamps } from './newest-stamps.ts'
+import { KEPT_SHARE, MAX_KEPT_ENTRIES, MAX_SEGMENT_BYTES, MIN_SEGMENT_BYTES, SEGMENTS } from './options.ts'
 import {
   type ApplyOutcome,
   type DropReason,
@@ -58,10 +59,6 @@ import {
   type StoreStats,
 } from './store.ts'
 
-/** The memory has at least this many segments, so that a small store grows in small steps. */
-const SEGMENTS = 64
-const MIN_SEGMENT_BYTES = 64 * 1024
-const MAX_SEGMENT_BYTES = 4 * 1024 * 1024
 /**
  * Memory for the inner nodes of the indexes: a fixed part for the first nodes, and a part of the
  * total. An entry and its indexes take at least 73 bytes, of which these are at most one.
@@ -72,13 +69,6 @@ const DIRECTORY_SHARE = 1 / 73
 /** Longer buffers are not remembered, because that would keep them from being collected. */
 const MAX_OUTSIDER_BYTES = 64 * 1024
 
-/**
- * If a flush leaves at most this many entries, and at most this part of all entries and of the
- * memory, these are copied, and the store is cleared. Otherwise the flushed entries are removed one
- * by one.
- */
-const MAX_KEPT = 100_000
-const KEPT_SHARE = 1 / 8
 /** Number of entries of a flushed database that are removed together. */
 const FLUSH_STEPS = 10_000
 /** Number of entries that are examined at once when tags are invalidated. Often, this is all. */
@@ -564,7 +554,7 @@ export class SlabStore implements Store {
       this.clear()
       return
     }
-    const mostEntries = Math.min(MAX_KEPT, this.#indexes.entries * KEPT_SHARE)
+    const mostEntries = Math.min(MAX_KEPT_ENTRIES, this.#indexes.entries * KEPT_SHARE)
     const kept = database === 0 ? this.#newest.copyVisible(mostEntries, this.#maxMemoryBytes * KEPT_SHARE) : null
     if (kept === null) {
       this.#invisible.add(prefixOfDatabase(database))

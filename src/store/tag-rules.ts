@@ -4,16 +4,13 @@
  * Rules are numbered in the order in which this member learns them. So one number says which rules
  * another member has got, and another one which rules have been applied to the stored entries.
  */
+
 import { MAX_SKEW_MS } from '../lib/hybrid-clock.ts'
 import { MIN_RULE_MS } from '../lib/invalidation-rule.ts'
 import type { Item } from '../lib/item.ts'
 import { hashTags, MAX_TAGS, type TagRule, tagStamp } from '../lib/tags.ts'
 import { compareStamps, type Stamp } from '../lib/version.ts'
-
-/** With more rules, the oldest are forgotten before their time. */
-const KEPT_RULES = 50_000
-/** With so many, clients cannot invalidate tags. */
-const MAX_RULES = 100_000
+import { KEPT_TAG_RULES, MAX_TAG_RULES } from './options.ts'
 
 interface KnownRule extends TagRule {
   readonly number: number
@@ -32,12 +29,12 @@ export class TagRules {
   readonly #hashes = new Float64Array(MAX_TAGS)
 
   get isFull(): boolean {
-    return this.#byHash.size >= MAX_RULES
+    return this.#byHash.size >= MAX_TAG_RULES
   }
 
   /** There are more rules than the clients on two sides of a partition can create. */
   get isOverfull(): boolean {
-    return this.#byHash.size > 2 * MAX_RULES
+    return this.#byHash.size > 2 * MAX_TAG_RULES
   }
 
   /** Returns false, without any change, if the tag has a rule that is as late. */
@@ -91,7 +88,7 @@ export class TagRules {
       if (!isReplaced) {
         // The stamp can come from a wrong clock.
         const createdMs = Math.min(ms, learnedMs + MAX_SKEW_MS)
-        const isKept = nowMs - createdMs < lifetimeMs && this.#byHash.size <= KEPT_RULES
+        const isKept = nowMs - createdMs < lifetimeMs && this.#byHash.size <= KEPT_TAG_RULES
         if (isKept || number > this.applied || nowMs - learnedMs < knownMs) break
         this.#byHash.delete(hash)
         aboveMs = Math.max(aboveMs, createdMs + 1)

@@ -22,12 +22,11 @@ import type { Timing } from '../../lib/timing.ts'
 import type { Context } from '../context.ts'
 import { Operations } from '../execute/operations.ts'
 import { ACK_LOCAL, type AckMode, LATE_MS, type Requester } from '../operation.ts'
+import { LOCK_MS, MAX_LOCK_WAIT_MS, MAX_LOCKED_KEYS, TRANSACTION_RETRY_MS } from '../options.ts'
 import { LOCK, type Reply, UNLOCK } from '../remote/call-table.ts'
 import { type CallDone, gather, MemberCalls } from '../remote/member-calls.ts'
 import { LockedEntries } from './locked-entries.ts'
-import { LOCK_MS, type LockReply, MAX_LOCKED_KEYS, MAX_WAIT_MS, type SlotLocks } from './slot-locks.ts'
-
-const RETRY_MS = 10
+import type { LockReply, SlotLocks } from './slot-locks.ts'
 
 export interface CrossSlotRequest {
   /** The keys that `run` may use. */
@@ -105,7 +104,7 @@ export class CrossSlotTransactions {
   }
 
   #retry(request: CrossSlotRequest, deadlineMs: number): void {
-    this.#context.clock.after(RETRY_MS, () => this.#attempt(request, deadlineMs))
+    this.#context.clock.after(TRANSACTION_RETRY_MS, () => this.#attempt(request, deadlineMs))
   }
 
   /** `null` while a slot has no known primary. */
@@ -124,7 +123,7 @@ export class CrossSlotTransactions {
       return
     }
     const [name, keys] = next
-    const waitMs = i === 0 ? Math.min(MAX_WAIT_MS, attempt.deadlineMs - this.#context.clock.now()) : LOCK_MS / 2
+    const waitMs = i === 0 ? Math.min(MAX_LOCK_WAIT_MS, attempt.deadlineMs - this.#context.clock.now()) : LOCK_MS / 2
     const locked: CallDone<LockReply> = (failure, reply) => {
       if (failure === 'refused') {
         this.#abort(attempt, i, new CacheError('CROSS_SLOT', 'a member of an earlier version does not support keys of several slots'))

@@ -17,26 +17,10 @@ import { leaseKey } from '../../lib/stored-key.ts'
 import type { Context } from '../context.ts'
 import { notConfirmed, unchangedError } from '../execute/executor.ts'
 import { ACK_ALL, ACK_LOCAL } from '../operation.ts'
+import { LOCK_MS, LOCK_RETRY_MS, MAX_LOCK_WAIT_MS, MAX_LOCKED_BYTES, MAX_LOCKED_KEYS, MAX_WAITING_LOCKS } from '../options.ts'
 import { LOCK, type Reply, UNLOCK } from '../remote/call-table.ts'
 import { gather, MemberCalls } from '../remote/member-calls.ts'
 
-/** Other requests for the slots wait at most this long if the member that locked them is gone. */
-export const LOCK_MS = 1000
-/** Limit for the keys of one transaction. */
-export const MAX_LOCKED_KEYS = 10_000
-/**
- * Limit for the entries of one transaction, which wait in the memory of the member that runs it.
- */
-const MAX_LOCKED_BYTES = 8 * 1024 * 1024
-/**
- * Lock requests wait at most this long. Higher: after a crash of the member that sent them, their
- * slots are locked for longer.
- */
-export const MAX_WAIT_MS = 2000
-/** Limit for lock requests that wait. */
-const MAX_WAITING = 1000
-/** Interval of attempts if no lock ends. */
-const RETRY_MS = 20
 /** Fetches of single keys end within this time. */
 const FETCH_MS = 1000
 
@@ -68,7 +52,7 @@ export class SlotLocks {
   constructor(context: Context, onUnlocked: () => void) {
     this.#context = context
     this.#onUnlocked = onUnlocked
-    this.#retryLater = coalesced(context.clock, RETRY_MS, () => this.#retry())
+    this.#retryLater = coalesced(context.clock, LOCK_RETRY_MS, () => this.#retry())
     const calls = new MemberCalls(context.calls)
     calls.handle(LOCK, (request, respond, from) => this.lock(from, request, respond))
     calls.handle(UNLOCK, (request, respond, from) => this.unlock(from, request, respond))
@@ -76,10 +60,10 @@ export class SlotLocks {
 
   /** See `LOCK`. `from` may be this member. */
   lock(from: string, { number, waitMs, ack, keys }: ValueOf<typeof LOCK.request>, respond: (reply: LockReply) => void): void {
-    const deadlineMs = this.#context.clock.now() + Math.min(waitMs, MAX_WAIT_MS)
+    const deadlineMs = this.#context.clock.now() + Math.min(waitMs, MAX_LOCK_WAIT_MS)
     const slots = new Set(keys.map((key) => slotOf(key)))
     const request: LockRequest = { id: `${from} ${number}`, keys, slots, ack, deadlineMs, respond }
-    if (this.#waiting.length >= MAX_WAITING || keys.length > MAX_LOCKED_KEYS) respond('refused')
+    if (this.#waiting.length >= MAX_WAITING_LOCKS || keys.length > MAX_LOCKED_KEYS) respond('refused')
     else if (!this.#try(request)) this.#wait(request)
   }
 

@@ -20,20 +20,13 @@ import type { Context } from '../context.ts'
 import type { Counters } from '../counters.ts'
 import { reportOutcome } from '../execute/executor.ts'
 import { ACK_LOCAL, isIdempotent, type Operation, operationRow, Result } from '../operation.ts'
+import { MAX_BATCHED_BYTES, MAX_HELD_MS, MAX_UNDER_WAY } from '../options.ts'
 import { Batch, type SlotRetry, type Unexecuted } from './batch.ts'
 import { ANSWER_RETRY_SINGLE, ANSWER_VALUE, KIND_BATCH, readValue } from './batch-messages.ts'
 import { ANSWER_DONE, ANSWER_ERROR, ANSWER_REFUSED, KNOWN_TERM, readError, readOutcome } from './operation-messages.ts'
 import { errorAfterFailure, possiblyApplied, type RemoteRequest } from './remote-request.ts'
 import type { RequestRouter } from './request-router.ts'
 
-/** Longer operations are sent alone, so that they do not delay others. */
-const MAX_OPERATION_BYTES = 16 * 1024
-/**
- * Limit for unanswered batches to one member. Then the next one collects operations, so that
- * batches grow with the load. One message costs as much as dozens of operations.
- */
-const MAX_UNDER_WAY = 2
-const MAX_HELD_MS = 20
 /** Number of batch objects to keep, and the most memory that one of them may have. */
 const MAX_IDLE = 16
 const MAX_IDLE_BYTES = 64 * 1024
@@ -258,5 +251,5 @@ export class BatchSender {
 }
 
 function mayTravel({ ack, bytes }: Operation): boolean {
-  return ack === ACK_LOCAL && bytes <= MAX_OPERATION_BYTES
+  return ack === ACK_LOCAL && bytes <= MAX_BATCHED_BYTES
 }

@@ -15,11 +15,10 @@ import type { Counters } from '../counters.ts'
 import type { CommandBatchExecutor } from '../execute/command-batch.ts'
 import type { Executor } from '../execute/executor.ts'
 import { ACK_LOCAL, errorOfForwarded, LATE_MS, Operation, OperationBatch } from '../operation.ts'
+import { MAX_BATCH_ANSWER_BYTES } from '../options.ts'
 import { ANSWER_RETRY_SINGLE, KIND_BATCH, PeerBatchReplies, readCommandBatch, writeAnswer } from './batch-messages.ts'
 import { ANSWER_REFUSED, KNOWN_TERM, readOperation, writeError } from './operation-messages.ts'
 
-/** No further operation is started above this answer size. The last value may exceed it. */
-const MAX_ANSWER_BYTES = 512 * 1024
 const KEPT_BYTES = 1024 * 1024
 
 /** `readCommandBatch` reads plain requests only. */
@@ -29,7 +28,7 @@ export class BatchServer {
   readonly #context: Context
   readonly #executor: Executor
   readonly #operation = new Operation()
-  #answer = new ByteWriter(MAX_ANSWER_BYTES / 8)
+  #answer = new ByteWriter(MAX_BATCH_ANSWER_BYTES / 8)
   readonly #answers = new PeerBatchReplies(this.#answer)
   readonly #runs: CommandBatchExecutor
   readonly #run = new OperationBatch()
@@ -84,7 +83,7 @@ export class BatchServer {
     }
     respond(answer.view())
     if (answer.capacity > KEPT_BYTES) {
-      this.#answer = new ByteWriter(MAX_ANSWER_BYTES / 8)
+      this.#answer = new ByteWriter(MAX_BATCH_ANSWER_BYTES / 8)
       this.#answers.writer = this.#answer
     }
   }
@@ -95,7 +94,7 @@ export class BatchServer {
    */
   #runOf(reader: ByteReader, left: number): number {
     const run = this.#run
-    const count = this.#answer.length > MAX_ANSWER_BYTES ? 0 : readCommandBatch(reader.buffer, reader.at, left, run)
+    const count = this.#answer.length > MAX_BATCH_ANSWER_BYTES ? 0 : readCommandBatch(reader.buffer, reader.at, left, run)
     const executed = count === 0 ? 0 : this.#runs.execute(run, this.#answers, NO_OPERATIONS)
     if (executed > 0) reader.skip((run.end[executed - 1] as number) - reader.at)
     if (executed < count) this.#single = executed === 0 ? count : 1
@@ -116,7 +115,7 @@ export class BatchServer {
     if (admission === 'forward') {
       this.#counters.refusedTotal++
       KNOWN_TERM.write(answer.u8(ANSWER_REFUSED), authority.term(slot))
-    } else if (admission !== 'execute' || operation.ack !== ACK_LOCAL || answer.length > MAX_ANSWER_BYTES) {
+    } else if (admission !== 'execute' || operation.ack !== ACK_LOCAL || answer.length > MAX_BATCH_ANSWER_BYTES) {
       answer.u8(ANSWER_RETRY_SINGLE)
     } else {
       this.#executor.run(operation, slot, 0, this.#done)

@@ -2,10 +2,12 @@
  * Batch: encoded operations for one member, with their callbacks. It keeps the bytes until all
  * operations are answered, so that unanswered ones can be retried. Batches are reused.
  */
+
 import { ByteReader, ByteWriter, NO_BYTES } from '../../lib/bytes.ts'
 import type { Timing } from '../../lib/timing.ts'
 import type { OutcomeDone } from '../cache.ts'
 import { Operation, operationRow, type Requester } from '../operation.ts'
+import { FULL_BATCH_BYTES } from '../options.ts'
 import { MAX_BATCH_OPERATIONS } from './batch-messages.ts'
 import { readOperation, writeOperation } from './operation-messages.ts'
 
@@ -13,8 +15,6 @@ const SLOT_BYTES = 2
 const LENGTH_BYTES = 4
 /** If a member does not answer, there may be as many batches as waiting clients. */
 const CAPACITY = 512
-/** A batch of this size is sent before the end of the turn. */
-const FULL_BYTES = 256 * 1024
 const NOBODY: OutcomeDone = () => {}
 
 /** An operation that was not executed. It owns its bytes. */
@@ -86,7 +86,7 @@ export class Batch {
   }
 
   get isFull(): boolean {
-    return this.count === MAX_BATCH_OPERATIONS || this.#writer.length >= FULL_BYTES
+    return this.count === MAX_BATCH_OPERATIONS || this.#writer.length >= FULL_BATCH_BYTES
   }
 
   add(operation: Operation, slot: number, done: OutcomeDone): void {

@@ -14,19 +14,13 @@ import type { FlushResult, Subscriber } from '../cache.ts'
 import type { Context } from '../context.ts'
 import { writesRefused } from '../execute/operation-check.ts'
 import { FLUSH_MARGIN_MS } from '../operation.ts'
+import { ASK_MS, COUNT_STEPS, PUBLISH_RETRY_MS } from '../options.ts'
 import { CLOCK, COUNT, FLUSH, INVALIDATE, INVALIDATE_TAGS, PUBLISH, RANDOM_KEY, SIZE, WAIT } from './call-table.ts'
 import type { FanOut, MemberAnswer, Question } from './fan-out.ts'
 import { type Call, gather, MemberCalls } from './member-calls.ts'
 
-/** Timeout for one member's part of a flush or a message. */
-const ASK_MS = 1000
-/** Interval of attempts while a message cannot be sent. */
-const TELL_AGAIN_MS = 50
 /** Limit for the time that another member may let this one wait for replicas. */
 const MAX_CONFIRM_MS = 3_600_000
-
-/** Number of keys that are counted between two turns of the event loop. */
-const COUNT_STEPS = 5000
 
 type InvalidationDone = (error: CacheError | null, result: FlushResult | null) => void
 
@@ -182,8 +176,8 @@ export class ClusterCommands {
       const leftMs = untilMs - clock.now()
       this.#calls.call(name, PUBLISH, request, Math.max(1, leftMs), (failure, count) => {
         receivers += count ?? 0
-        const again = (failure === 'unreachable' || failure === 'busy') && leftMs > TELL_AGAIN_MS
-        if (again && authority.otherMembers().includes(name)) clock.after(TELL_AGAIN_MS, () => tell(name, told))
+        const again = (failure === 'unreachable' || failure === 'busy') && leftMs > PUBLISH_RETRY_MS
+        if (again && authority.otherMembers().includes(name)) clock.after(PUBLISH_RETRY_MS, () => tell(name, told))
         else told(failure === null ? null : name)
       })
     }

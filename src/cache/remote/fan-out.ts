@@ -10,12 +10,9 @@
 import { CacheError } from '../../lib/errors.ts'
 import { SLOT_COUNT } from '../../lib/slot.ts'
 import type { Context } from '../context.ts'
+import { FAN_OUT_RETRY_MS, REPLAN_MS } from '../options.ts'
 import type { FanOutCall, Reply } from './call-table.ts'
 import { gather, MemberCalls } from './member-calls.ts'
-
-const RETRY_MS = 10
-/** Some routes change without an event. */
-const REPLAN_MS = 50
 
 interface FanOutMember {
   /** `null` for this member. */
@@ -114,7 +111,7 @@ export class FanOut {
       }
     }
     const retry = (): void => {
-      if (clock.now() < deadlineMs) clock.after(RETRY_MS, attempt)
+      if (clock.now() < deadlineMs) clock.after(FAN_OUT_RETRY_MS, attempt)
       else done(new CacheError('TRY_AGAIN', `not every slot was served by a member within ${forwardTimeoutMs} ms`), [])
     }
     const attempt = (): void => {

@@ -23,6 +23,7 @@ import type { Counters } from '../counters.ts'
 import type { Executor } from '../execute/executor.ts'
 import type { LargeWrites } from '../execute/large-writes.ts'
 import { errorOfForwarded, LATE_MS, type Operation } from '../operation.ts'
+import { CONFIRM_SHARE, MAX_FETCHING, MAX_QUEUED, MAX_QUEUED_BYTES, QUEUE_RETRY_MS } from '../options.ts'
 import {
   ANSWER_DONE,
   ANSWER_ERROR,
@@ -38,19 +39,6 @@ import {
   writeError,
 } from './operation-messages.ts'
 import { errorAfterFailure, operationRequest, peerRequest, type RemoteRequest, type Request } from './remote-request.ts'
-
-const MAX_QUEUED = 20_000
-/** Limit for requests whose keys are being fetched from other copies. Further ones wait. */
-const MAX_ASKING = 1000
-const MAX_QUEUED_BYTES = 64 * 1024 * 1024
-/** Interval of attempts if routes do not change. */
-const RETRY_MS = 20
-
-/**
- * The part of the remaining time that an acknowledgement may take, so that the client still
- * receives the error.
- */
-export const CONFIRM_SHARE = 0.8
 
 interface Pending {
   readonly request: Request
@@ -93,7 +81,7 @@ export class RequestRouter {
     this.#executor = executor
     this.#largeWrites = largeWrites
     this.#counters = counters
-    this.#wakeLater = coalesced(context.clock, RETRY_MS, () => this.retryQueued())
+    this.#wakeLater = coalesced(context.clock, QUEUE_RETRY_MS, () => this.retryQueued())
     for (const kind of [KIND_OPERATION, KIND_TRANSACTION]) {
       context.calls.handle(kind, (_from, body, respond) => {
         if (respond !== null) this.#serve(decodeRequest(kind, Buffer.from(body)), respond)
@@ -196,7 +184,7 @@ export class RequestRouter {
       })
     } else if (admission === 'execute') {
       this.#executeNow(pending)
-    } else if (this.#asking >= MAX_ASKING || this.#closed) {
+    } else if (this.#asking >= MAX_FETCHING || this.#closed) {
       this.#enqueue(pending)
     } else {
       this.#asking++

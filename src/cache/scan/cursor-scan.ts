@@ -17,20 +17,11 @@ import { CacheError } from '../../lib/errors.ts'
 import { DATABASES, databaseOf } from '../../lib/stored-key.ts'
 import type { SlotPage } from '../cache.ts'
 import type { Context } from '../context.ts'
+import { MAX_LOOKED_AT, MAX_PAGE_BYTES, WHOLE_SLOT_ENTRIES } from '../options.ts'
 import { CURSOR_SCAN, EXPORT } from '../remote/call-table.ts'
 import type { FanOut, Question } from '../remote/fan-out.ts'
 import { CURSORS_PER_SLOT, cursorOf, END, slotOfCursor } from './cursor.ts'
 import { ScanBuffer } from './scan-buffer.ts'
-
-/** Larger slots are divided if fewer keys are requested. */
-const WHOLE_SLOT_ENTRIES = 1000
-/**
- * A page ends after so many examined entries, even with few keys. Tombstones and expired entries
- * cost as much as others.
- */
-const MAX_LOOKED_AT = 10_000
-/** Limit for the keys of a page, which must fit into one message. */
-const MAX_PAGE_BYTES = 1024 * 1024
 
 /** Which entries are on a page, and how many. */
 interface Selection {

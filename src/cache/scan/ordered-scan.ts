@@ -11,14 +11,9 @@ import { compareBytes } from '../../lib/bytes.ts'
 import type { Entry } from '../../lib/entry.ts'
 import type { Scan, ScanQuery } from '../cache.ts'
 import type { Context } from '../context.ts'
+import { MAX_PART_BYTES, MAX_PART_ENTRIES, SEARCH_STEPS } from '../options.ts'
 import { SCAN } from '../remote/call-table.ts'
 import type { FanOut, MemberAnswer, Question } from '../remote/fan-out.ts'
-
-/** Number of entries to examine in one call of the store, which takes about 1 ms. */
-const MAX_STEPS = 2000
-/** Limits for the part of one member. */
-const MAX_PAGE_ENTRIES = 512
-const MAX_PAGE_BYTES = 256 * 1024
 
 /**
  * One member's part of a page: entries above `after`, and the last key that was examined, or `null`
@@ -68,12 +63,17 @@ export class OrderedScan {
   #page({ prefix, suffix, after, values }: ScanQuery): PartialPage {
     const entries: Entry[] = []
     let bytes = 0
-    const scannedTo = this.#context.store.search({ prefix, suffix, after }, this.#context.hybrid.physicalMs(), MAX_STEPS, (found, slot) => {
-      if (!this.#context.authority.isPrimary(slot)) return true
-      entries.push(found.copy(values))
-      bytes += found.bytes
-      return entries.length < MAX_PAGE_ENTRIES && bytes < MAX_PAGE_BYTES
-    })
+    const scannedTo = this.#context.store.search(
+      { prefix, suffix, after },
+      this.#context.hybrid.physicalMs(),
+      SEARCH_STEPS,
+      (found, slot) => {
+        if (!this.#context.authority.isPrimary(slot)) return true
+        entries.push(found.copy(values))
+        bytes += found.bytes
+        return entries.length < MAX_PART_ENTRIES && bytes < MAX_PART_BYTES
+      },
+    )
     return { entries, scannedTo }
   }
 }

@@ -4,7 +4,7 @@
  *
  * The store scans a slot in an order that differs on every member. To find the keys of some
  * positions, all entries must be examined. The buffer does that for many pages at once, a limited
- * number of entries in each turn. A scan of n keys examines n * (1 + n / `KEPT_KEYS`) entries
+ * number of entries in each turn. A scan of n keys examines n * (1 + n / `BUFFERED_KEYS`) entries
  * instead of n for each page. Two scans at distant positions of one slot slow each other down.
  *
  * The buffer of a slot must not be older than the scan that uses it, or keys could be missing. A
@@ -12,16 +12,12 @@
  * the beginning gets a new buffer. The buffers are dropped when the set of slots of this member
  * changes, because the last page may have come from another member.
  */
+
 import { coalesced } from '../../lib/clock.ts'
 import type { Context } from '../context.ts'
+import { BUFFERED_BYTES, BUFFERED_KEYS, BUFFERED_SLOTS } from '../options.ts'
 import { CURSORS_PER_SLOT, cursorOf, slotOfCursor } from './cursor.ts'
 
-/** Approximate number of keys in the buffer of a slot. */
-const KEPT_KEYS = 65_536
-/** Limit for their bytes, unless one position has more. */
-const KEPT_BYTES = 4 * 1024 * 1024
-/** Number of slots with a buffer. */
-const MAX_KEPT = 4
 /** An unused buffer is dropped after this time. */
 const IDLE_MS = 30_000
 /** Limit for pages that wait for a buffer. One buffer is built at a time. */
@@ -112,7 +108,7 @@ export class ScanBuffer {
     const entries = this.#context.store.slotEntries(slot)
     const piece = Math.max(SCANNED_PER_TURN, Math.ceil(entries / MAX_TURNS))
     const slotEnd = (slot + 1) * CURSORS_PER_SLOT
-    const wanted = Math.max(parts, Math.floor((CURSORS_PER_SLOT * KEPT_KEYS) / Math.max(entries, 1)))
+    const wanted = Math.max(parts, Math.floor((CURSORS_PER_SLOT * BUFFERED_KEYS) / Math.max(entries, 1)))
     const range = new BufferedRange(from, Math.min(slotEnd, from + wanted))
     let position: number | null = null
     const step = (): void => {
@@ -147,7 +143,7 @@ export class ScanBuffer {
   #keep(slot: number, kept: BufferedRange): void {
     this.#kept.delete(slot)
     this.#kept.set(slot, kept)
-    if (this.#kept.size > MAX_KEPT) this.#kept.delete(this.#kept.keys().next().value as number)
+    if (this.#kept.size > BUFFERED_SLOTS) this.#kept.delete(this.#kept.keys().next().value as number)
     this.#sweepLater()
   }
 }
@@ -173,7 +169,7 @@ class BufferedRange {
     this.#keys[position - this.from]?.push(key.toString('latin1', start, end))
     this.#count++
     this.#bytes += end - start
-    while ((this.#bytes > KEPT_BYTES || this.#count > 2 * KEPT_KEYS) && this.to > this.from + 1) this.#halve()
+    while ((this.#bytes > BUFFERED_BYTES || this.#count > 2 * BUFFERED_KEYS) && this.to > this.from + 1) this.#halve()
   }
 
   /** The keys from one position up to another one, in order. */

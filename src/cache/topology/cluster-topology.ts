@@ -2,12 +2,14 @@
  * The topology of a cluster. Builds snapshots from routes and members on request, and asks other
  * members for their statistics.
  */
+
 import { formatAddress } from '../../lib/address.ts'
 import { laterDeparture } from '../../lib/departure.ts'
 import { CacheError } from '../../lib/errors.ts'
 import { SLOT_COUNT } from '../../lib/slot.ts'
 import { clientKey, databaseOf } from '../../lib/stored-key.ts'
 import type { Context } from '../context.ts'
+import { DECOMMISSION_MS, MAX_SNAPSHOT_AGE_MS, MEMBER_STATS_MS } from '../options.ts'
 import { DECOMMISSION, DEPARTURE, MEMBER_STATS } from '../remote/call-table.ts'
 import { type Call, MemberCalls } from '../remote/member-calls.ts'
 import type { ClusterInfo } from './cluster-info.ts'
@@ -24,12 +26,6 @@ import type {
   Topology,
 } from './topology.ts'
 
-/**
- * Maximum age of a snapshot while routes change constantly. Clients with an old one are redirected.
- */
-const MAX_SNAPSHOT_AGE_MS = 100
-const MEMBER_STATS_MS = 1000
-const DECOMMISSION_MS = 2000
 const WORD = 2 ** 32
 
 export class ClusterTopology implements Topology {

@@ -25,15 +25,10 @@ import { databaseOf, LEASES } from '../../lib/stored-key.ts'
 import type { Indexes } from '../indexes/indexes.ts'
 import { BLOCK_ENTRY, BLOCK_HELD, type BlockType } from '../memory/arena.ts'
 import { UNIT_BYTES } from '../memory/segments.ts'
+import { EVICTION_SAMPLES, RESERVE_SHARE, TOMBSTONE_SHARE } from '../options.ts'
 import { type DropReason, LARGE_BYTES, type StoreOptions } from '../store.ts'
 import type { EvictionRanking } from './eviction-policy.ts'
 
-/** Above this part of the memory, tombstones are evicted before live entries. */
-const TOMBSTONE_SHARE = 0.05
-/** The part of the memory that stays free. */
-const RESERVE_SHARE = 1 / 64
-/** Number of random entries of which the most evictable one is removed. */
-export const EVICTION_SAMPLES = 6
 /** After this many samples without an evictable entry, the evictor searches in order. */
 const MAX_BLANKS = 64
 /** Number of due entries to examine for an expired one. The sweeper handles the rest. */

@@ -241,7 +241,9 @@ test('the operation table knows which operations write, have two keys, and may b
   for (const [code, name, writes, repeatable, twoKeys] of wanted) {
     const adds = [OPERATION_INCREMENT, OPERATION_INCREMENT_FLOAT, OPERATION_APPEND, OPERATION_WRITE_COLLECTION].includes(code)
     const needsString = (adds && code !== OPERATION_WRITE_COLLECTION) || [OPERATION_SET_RANGE, OPERATION_BIT_FIELD].includes(code)
-    assert.equal(operationRow(code), { name, writes, repeatable, twoKeys, adds, needsString })
+    const stores = adds || [OPERATION_SET, OPERATION_SET_RANGE, OPERATION_COPY, OPERATION_BIT_FIELD].includes(code)
+    const returnsEntry = /^(get|increment.*|bit-field|.*-collection)$/.test(name)
+    assert.equal(operationRow(code), { name, writes, repeatable, twoKeys, adds, needsString, stores, returnsEntry })
     assert.is(isIdempotent(operationOf(code, 'k')), repeatable)
   }
   for (const code of [0, 17, 99, 255, -1]) assert.is(operationRow(code), undefined)

@@ -1,0 +1,63 @@
+/**
+ * The tunable numbers of the store. Times are in ms. The sizes of nodes, buckets and steps of a
+ * single data structure are in its file.
+ */
+
+// Memory and eviction.
+
+/**
+ * The part of the memory that stays free. Higher: fewer entries fit. Lower: entries are evicted
+ * because there is no room to move them.
+ */
+export const RESERVE_SHARE = 1 / 64
+/**
+ * Above this part of the memory, tombstones are evicted before live entries. Lower: members that
+ * were away discard more of their entries.
+ */
+export const TOMBSTONE_SHARE = 0.05
+/**
+ * Number of random entries of which the most evictable one is removed, at most 8. Higher: closer to
+ * the exact order, and slower.
+ */
+export const EVICTION_SAMPLES = 6
+/**
+ * The memory has at least this many segments, within these sizes. Higher number: a small store
+ * grows in smaller steps, and more values need a segment of their own.
+ */
+export const SEGMENTS = 64
+export const MIN_SEGMENT_BYTES = 64 * 1024
+export const MAX_SEGMENT_BYTES = 4 * 1024 * 1024
+/**
+ * The part of the memory limit for the records of departed keys. Higher: `EXPLAIN` knows older
+ * removals.
+ */
+export const DEPARTED_SHARE = 1 / 1024
+
+// Background work.
+
+/**
+ * Interval of sweeps when nothing is due. Higher: expired entries are counted and use memory for
+ * longer.
+ */
+export const SWEEP_INTERVAL_MS = 100
+/** The longest time that requests wait for a sweep. Higher: less overhead, longer waits. */
+export const SWEEP_SLICE_MS = 2
+
+// Flushes and invalidations.
+
+/**
+ * If a flush leaves at most this many entries, and at most this part of all entries and of the
+ * memory, these are copied, and the store is cleared. Otherwise the flushed entries are removed one
+ * by one. Higher: more memory outside the limit during a flush.
+ */
+export const MAX_KEPT_ENTRIES = 100_000
+export const KEPT_SHARE = 1 / 8
+/**
+ * With more rules for prefixes than the first number, the oldest are forgotten before their time.
+ * With the second, no further prefix is accepted from clients. Higher: larger routing tables.
+ */
+export const KEPT_PREFIX_RULES = 1000
+export const MAX_PREFIX_RULES = 3000
+/** The same for tags. Higher: more memory on the heap. */
+export const KEPT_TAG_RULES = 50_000
+export const MAX_TAG_RULES = 100_000
