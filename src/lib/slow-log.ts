@@ -1,11 +1,17 @@
 /**
  * Slow log: the last requests of all protocols that took longer than a threshold, in the memory of
  * the member that received them. `RequestLog` fills it.
+ *
+ * One slow pipeline replaces all entries. So the slowest request of each second is also kept, for
+ * Top.
  */
 import type { Phases } from './timing.ts'
 
 /** Keys and arguments are cut at this length, as in Redis. */
 export const MAX_LOGGED_BYTES = 128
+
+/** Seconds whose slowest request is kept. */
+const MAX_PEAKS = 900
 
 export interface SlowRequest {
   readonly id: number
@@ -29,11 +35,17 @@ export interface SlowRequest {
 export class SlowLog {
   /** The oldest first. */
   #entries: Omit<SlowRequest, 'id'>[] = []
+  #peaks: Omit<SlowRequest, 'id'>[] = []
   #nextId = 0
   #maxLength = 128
 
   get length(): number {
     return this.#entries.length
+  }
+
+  /** The slowest request of each second that had one, the oldest first. */
+  get peaks(): readonly Omit<SlowRequest, 'id'>[] {
+    return this.#peaks
   }
 
   get maxLength(): number {
@@ -49,6 +61,10 @@ export class SlowLog {
   add(request: Omit<SlowRequest, 'id'>): number {
     this.#entries.push(request)
     if (this.#entries.length > this.#maxLength) this.#entries.shift()
+    const peak = this.#peaks.at(-1)
+    if (peak === undefined || Math.floor(peak.atMs / 1000) !== Math.floor(request.atMs / 1000)) this.#peaks.push(request)
+    else if (request.durationMs > peak.durationMs) this.#peaks[this.#peaks.length - 1] = request
+    if (this.#peaks.length > MAX_PEAKS) this.#peaks.shift()
     return this.#nextId++
   }
 
@@ -62,5 +78,6 @@ export class SlowLog {
 
   clear(): void {
     this.#entries = []
+    this.#peaks = []
   }
 }

@@ -146,6 +146,13 @@ test('the slowest recent commands of all members are listed, one for each burst,
     report().slowest.map(({ durationMs }) => durationMs),
     [11, 10],
   )
+  // Later requests push these out of the slow log.
+  for (const { slowLog, clock } of all.slice(0, 1))
+    for (let i = 0; i < 200; i++) slowLog.add({ ...request, durationMs: 1, atMs: clock.wallMs() + 1000 })
+  assert.equal(
+    report().slowest.map(({ durationMs }) => durationMs),
+    [11, 10, 1],
+  )
   assert.not.match(JSON.stringify(report()), 'secret')
   members.close()
 })

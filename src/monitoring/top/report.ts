@@ -63,11 +63,8 @@ export function reportOf(members: readonly MemberTop[], missing: readonly string
   }
 }
 
-export function slowestOf<Command extends { readonly durationMs: number }>(
-  commands: readonly Command[],
-  count: number = SHOWN_ROWS,
-): Command[] {
-  return commands.toSorted((a, b) => b.durationMs - a.durationMs).slice(0, count)
+export function slowestOf<Command extends { readonly durationMs: number }>(commands: readonly Command[]): Command[] {
+  return commands.toSorted((a, b) => b.durationMs - a.durationMs).slice(0, SHOWN_ROWS)
 }
 
 /** The largest prefixes, with those of two segments below their first segment. */

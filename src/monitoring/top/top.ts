@@ -84,10 +84,7 @@ export class Top {
 
   #slowCommands(): SlowCommand[] {
     const { self: member, slowLog, clock } = this.#parts
-    const recent = slowLog.newest(slowLog.length).filter(({ atMs }) => clock.wallMs() - atMs < SLOW_AGE_MS)
-    // The commands of a pipeline are slow together, and would fill the list.
-    const bursts = Map.groupBy(recent, ({ clientAddress, atMs }) => `${clientAddress} ${Math.floor(atMs / 1000)}`)
-    const slowest = slowestOf([...bursts.values()].flatMap((burst) => slowestOf(burst, 1)))
+    const slowest = slowestOf(slowLog.peaks.filter(({ atMs }) => clock.wallMs() - atMs < SLOW_AGE_MS))
     return slowest.map(({ atMs, protocol, command, key, clientAddress, durationMs, phases }) => ({
       member,
       atMs,
