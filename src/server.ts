@@ -188,8 +188,8 @@ export class Server {
       bounds: LATENCY_BOUNDS,
       counters: () => countersOf(node, protocolServers, top),
       slots: () => {
-        const { failedOverTotal, movedTotal } = node.stats().replication
-        return { failedOver: failedOverTotal, transferred: movedTotal }
+        const { failedOverTotal, slotsLostTotal, movedTotal } = node.stats().replication
+        return { failedOver: failedOverTotal, lost: slotsLostTotal, transferred: movedTotal }
       },
     })
     const admin = new AdminServer({

@@ -20,7 +20,9 @@ export class CopyProgress {
       const known = this.#begun.get(name)
       // Slots that were added since do not change the number of those that are done.
       const added = Math.max(0, incompleteSlots - (this.#open.get(name) ?? 0))
-      begun.set(name, { slots: (known?.slots ?? 0) + added, beganMs: known?.beganMs ?? nowMs })
+      const slots = (known?.slots ?? 0) + added
+      // After a failure, a copy waits for the member's return. That says nothing about its speed.
+      begun.set(name, { slots, beganMs: known === undefined || slots === incompleteSlots ? nowMs : known.beganMs })
       open.set(name, incompleteSlots)
     }
     this.#begun = begun

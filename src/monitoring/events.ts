@@ -16,6 +16,8 @@ export type EventKind =
   | 'ready'
   /** The member became primary of slots that had none. */
   | 'took-over'
+  /** No replica was in sync for some of the slots that the member took over. */
+  | 'lost'
   /** The member transferred slots to others. */
   | 'transferred'
   /** The member began to evict entries. */
@@ -119,6 +121,8 @@ function sentenceOf({ kind, member, ms }: EventRecord, parts: readonly EventReco
       const untilMs = Math.max(...parts.map((part) => part.untilMs))
       return `${names} took over ${slots} of ${failure.member} within ${durationOf(Math.max(NOTICE_MS, untilMs - failure.ms))}. Writes of the last milliseconds before the failure may be lost.`
     }
+    case 'lost':
+      return `${names} found no replica in sync for ${slots}. Keys of these slots are missing.`
     case 'transferred':
       return `${names} transferred ${slots} to other members.`
     case 'full':

@@ -21,6 +21,7 @@ const EVICTION_PAUSE_MS = 10 * 60_000
 /** Counters of the ownership of slots, since the start. */
 export interface SlotCounters {
   readonly failedOver: number
+  readonly lost: number
   readonly transferred: number
 }
 
@@ -49,7 +50,7 @@ export class Monitor {
   #members = new Map<string, string>()
   #clusterInfoVersion = ''
   #ready = false
-  #slots: SlotCounters = { failedOver: 0, transferred: 0 }
+  #slots: SlotCounters = { failedOver: 0, lost: 0, transferred: 0 }
   #evicted = 0
   #evictedMs = Number.NEGATIVE_INFINITY
   #timer: Timer | null = null
@@ -156,6 +157,7 @@ export class Monitor {
     const took = now.failedOver - last.failedOver
     const gave = now.transferred - last.transferred
     if (took > 0) this.#events.add('took-over', topology.self, nowMs(), took)
+    if (now.lost > last.lost) this.#events.add('lost', topology.self, nowMs(), now.lost - last.lost)
     if (gave > 0) this.#events.add('transferred', topology.self, nowMs(), gave)
     const wasReady = this.#ready
     this.#ready = clusterInfo.ready()

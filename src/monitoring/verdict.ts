@@ -14,6 +14,8 @@ export interface VerdictInput {
   readonly replicas: number
 }
 
+const NO_REPLICAS = 'Keys have no replicas (replicas=0). If a member fails, its keys are lost.'
+
 type Summary = Pick<Verdict, 'level' | 'title' | 'text' | 'update'>
 
 export function verdictOf({ members, slots, copies, replicas }: VerdictInput): Verdict {
@@ -69,10 +71,17 @@ function summaryOf(facts: Facts): Summary {
     title: left === 0 ? 'Wait' : `Wait about ${durationOf(left)}`,
     reason,
   })
+  const copied = hasReplicas ? 'Every key has a replica on another member.' : NO_REPLICAS
+  const silent = unready.filter(({ state }) => state === 'unknown').map(({ name }) => name)
   const risk = `If another member fails before the copies are complete, up to ${countOf(lost, 'key')} are lost.`
+  if (silent.length > 0) {
+    const title = `${listOf(silent)} ${silent.length === 1 ? 'does' : 'do'} not respond.`
+    const text = 'Requests for the keys of a silent member wait. If it has failed, the others take over its slots within a few seconds.'
+    return { level: down.length > 0 ? 'bad' : 'warn', title, text, update: no('not every member responds') }
+  }
   if (down.length > 0) {
     const title = `Every key is served, but ${listOf(down)} ${down.length === 1 ? 'is' : 'are'} down.`
-    const text = uncopied === 0 ? 'Every key has a replica on another member.' : risk
+    const text = uncopied === 0 ? copied : risk
     return { level: uncopied === 0 ? 'warn' : 'bad', title, text, update: no(down.length === 1 ? 'a member is down' : 'members are down') }
   }
   if (uncopied > 0) {
@@ -81,19 +90,16 @@ function summaryOf(facts: Facts): Summary {
   }
   if (unready.length > 0) {
     const names = listOf(unready.map(({ name }) => name))
-    const text = 'Every key is served and has a replica.'
+    const state = unready.every((member) => member.state === 'leaving') ? 'stopping' : 'not ready yet'
     return {
       level: 'warn',
-      title: `${names} ${unready.length === 1 ? 'is' : 'are'} not ready yet.`,
-      text,
+      title: `${names} ${unready.length === 1 ? 'is' : 'are'} ${state}.`,
+      text: hasReplicas ? 'Every key is served and has a replica.' : 'Every key is served.',
       update: wait('until every member is ready'),
     }
   }
-  if (!hasReplicas) {
-    const text =
-      live.length === 1
-        ? 'This cache has one member, so its keys have no replica. Start a second member to survive a failure.'
-        : 'Keys have no replicas (replicas=0). If a member fails, its keys are lost.'
+  if (live.length === 1) {
+    const text = 'This cache has one member, so its keys have no replica. Start a second member to survive a failure.'
     return {
       level: 'ok',
       title: 'Every key is served.',
@@ -101,7 +107,9 @@ function summaryOf(facts: Facts): Summary {
       update: { mayStart: false, title: 'Not without a gap', reason: 'keys have no replica' },
     }
   }
-  const update = { mayStart: true, title: 'May start now', reason: 'every slot has a replica' }
+  const reason = hasReplicas ? 'every slot has a replica' : 'a stopping member transfers its keys'
+  const update = { mayStart: true, title: 'May start now', reason }
+  if (!hasReplicas) return { level: 'ok', title: 'Every key is served.', text: NO_REPLICAS, update }
   return {
     level: 'ok',
     title: 'Every key is served and has a replica.',

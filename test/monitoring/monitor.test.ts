@@ -3,6 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { NO_MISSES } from '../../src/lib/departure.ts'
+import { CopyProgress } from '../../src/monitoring/copy-progress.ts'
 import type { Counters } from '../../src/monitoring/history.ts'
 import { Monitor } from '../../src/monitoring/index.ts'
 import type { Overview } from '../../src/monitoring/overview-types.ts'
@@ -27,8 +28,8 @@ function monitorOf(members: Cluster, name: string): Monitor {
     bounds: BOUNDS,
     counters: () => countersOf(node),
     slots: () => {
-      const { failedOverTotal, movedTotal } = node.stats().replication
-      return { failedOver: failedOverTotal, transferred: movedTotal }
+      const { failedOverTotal, movedTotal, slotsLostTotal } = node.stats().replication
+      return { failedOver: failedOverTotal, transferred: movedTotal, lost: slotsLostTotal }
     },
   })
   monitor.start()
@@ -111,8 +112,37 @@ test('the verdict and the events follow a failure and the return of the member',
   assert.is(back.verdict.level, 'ok')
   assert.match(textsOf(back), new RegExp(`${last} is back after [\\d.]+ s`))
   assert.match(textsOf(back), `${last} failed`)
+  assert.not.match(textsOf(back), 'no replica')
   for (const monitor of monitors.values()) monitor.close()
   members.close()
+})
+
+test('an event says so if a failover has lost keys', () => {
+  const members = cluster({ nodes: 3, seed: 5, replicas: 0 })
+  members.startAll()
+  members.untilReady()
+  const [first = '', , last = ''] = [...members.lives.keys()]
+  const monitor = monitorOf(members, first)
+  members.kill(last, true)
+  members.clock.advance(15_000)
+  let texts = ''
+  monitor.overview(0, (overview) => {
+    texts = textsOf(overview)
+  })
+  members.clock.advance(3000)
+  assert.match(texts, /found no replica in sync for [\d,]+ slots/)
+  monitor.close()
+  members.close()
+})
+
+test('the wait before a copy begins does not count for its speed', () => {
+  const progress = new CopyProgress()
+  const update = (incompleteSlots: number, nowMs: number): void =>
+    progress.update([{ name: 'b', lagMs: 0, backlogBytes: 0, incompleteSlots }], nowMs)
+  update(100, 0)
+  update(100, 20_000)
+  update(50, 21_000)
+  assert.equal(progress.running(21_000), [{ to: 'b', slots: 100, done: 50, forMs: 1000 }])
 })
 
 function textsOf({ events }: Overview): string {

@@ -53,10 +53,24 @@ test('the number of keys at risk is that of the member with the most keys withou
   assert.match(text, 'up to 500 keys are lost')
 })
 
-test('a cache without replicas is healthy, but a rolling update interrupts it', () => {
+test('a member that is silent or stopping is not described as one that starts', () => {
+  const silent = verdictOf({ members: [member('a'), member('b', 'unknown')], slots: BOTH, copies: [], replicas: 1 })
+  assert.equal([silent.title, silent.update.title], ['b does not respond.', 'Do not start'])
+  assert.not.match(silent.text, 'Every key is served')
+  assert.equal(summary({ members: [member('a'), member('b', 'leaving')] }), ['warn', 'b is stopping.', false, 'Wait'])
+})
+
+test('with replicas=0, no verdict claims a replica', () => {
+  for (const state of ['ready', 'copying', 'leaving', 'unknown', 'down'] as const) {
+    const { title, text } = verdictOf({ members: [member('a'), member('b', state)], slots: [group('a', 16_384)], copies: [], replicas: 0 })
+    assert.not.match(title + text, 'has a replica', state)
+  }
+})
+
+test('without replicas, a rolling update needs a second member that takes the keys', () => {
   const alone = summary({ members: [member('a')], slots: [group('a', 16_384)] })
   assert.equal(alone, ['ok', 'Every key is served.', false, 'Not without a gap'])
-  assert.equal(summary({ slots: [group('a', 8192), group('b', 8192)], replicas: 0 }), alone)
+  assert.equal(summary({ slots: [group('a', 8192), group('b', 8192)], replicas: 0 }), ['ok', 'Every key is served.', true, 'May start now'])
 })
 
 test.run()
