@@ -84,6 +84,7 @@ export class ProtocolServers {
       ready,
       overview,
       top: parts.top,
+      adminPort: options.adminPort,
       maxBodyBytes,
       tls: tls.ports.http,
       observe: observe.http,

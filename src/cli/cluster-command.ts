@@ -45,6 +45,7 @@ interface Explanation {
     readonly expiresInMs: number | null
     readonly writtenMs: number
     readonly writer: string
+    readonly version: string
     readonly idleMs: number | null
   } | null
   readonly absence: { readonly text: string } | null
@@ -73,7 +74,7 @@ async function explain({ client, terminal, json, operands }: Session<unknown>): 
   else {
     const expiry = value.expiresInMs === null ? 'never' : `in ${Math.ceil(value.expiresInMs / 1000)} s`
     await terminal.write(`type ${value.type}, ${value.bytes} bytes, ${value.memoryBytes} bytes of memory\nexpires ${expiry}\n`)
-    await terminal.write(`written ${new Date(value.writtenMs).toISOString()} by ${value.writer}\n`)
+    await terminal.write(`written ${new Date(value.writtenMs).toISOString()} by ${value.writer}\nversion ${value.version}\n`)
     if (value.idleMs !== null) await terminal.write(`last access ${Math.floor(value.idleMs / 1000)} s ago\n`)
   }
   const copies = replicas.map(({ name, inSync }) => (inSync ? name : `${name} (copying)`)).join(', ') || 'none'

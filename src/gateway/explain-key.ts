@@ -9,6 +9,7 @@ import type { CacheError } from '../lib/errors.ts'
 import { slotOfClientKey } from '../lib/slot.ts'
 import { storedKey } from '../lib/stored-key.ts'
 import { tagNames } from '../lib/tags.ts'
+import { formatVersion } from '../lib/version.ts'
 import { durationOf } from '../lib/words.ts'
 import type { KeyExplanation, ShownType } from './key-facts.ts'
 
@@ -47,6 +48,7 @@ export function explainKey(
       expiresInMs: expiresAtMs === NEVER ? null : Math.max(0, expiresAtMs - cache.nowMs),
       writtenMs: outcome.ms,
       writer: outcome.writer,
+      version: formatVersion(outcome),
     }
     const describe = new Operation().reset(OPERATION_OBJECT).setKey(key)
     describe.flags = HEAD

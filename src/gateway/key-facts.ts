@@ -20,7 +20,7 @@ export interface KeyList {
   readonly isComplete: boolean
   /** Start of the next list. `null` if all keys are shown. */
   readonly cursor: string | null
-  /** Whether the user may change keys. */
+  /** Whether the user may change any of these keys. */
   readonly mayWrite: boolean
 }
 
@@ -51,6 +51,8 @@ export interface KeyExplanation {
     readonly writtenMs: number
     /** The member that wrote it. */
     readonly writer: string
+    /** As in the `ETag` of HTTP. */
+    readonly version: string
     readonly tags: readonly string[]
     /** Time since the last access. `null` if the eviction policy counts accesses instead. */
     readonly idleMs: number | null

@@ -78,7 +78,7 @@ test('the exit code is 1 if a slot has no primary', async () => {
 test('explain prints why a key is gone, and has exit code 1 then', async () => {
   const place = { slot: 7, primary: 'a', replicas: [{ name: 'b', inSync: false }] }
   const gone = { ...place, value: null, absence: { reason: 'expired', ms: 1, text: 'It expired 5 s ago.' } }
-  const value = { type: 'json', bytes: 10, memoryBytes: 90, expiresInMs: 1500, writtenMs: 1, writer: 'a', idleMs: 0 }
+  const value = { type: 'json', bytes: 10, memoryBytes: 90, expiresInMs: 1500, writtenMs: 1, writer: 'a', version: '1-0-a', idleMs: 0 }
   const server = await ScriptedServer.start(([, key], peer) =>
     peer.send(bulk(JSON.stringify(String(key) === 'gone' ? gone : { ...place, value, absence: null }))),
   )
@@ -88,7 +88,11 @@ test('explain prints why a key is gone, and has exit code 1 then', async () => {
   const found = await jackdaw(['explain', 'there'], { addresses: server.address })
   assert.equal(
     [found.code, found.stdout, found.stderr],
-    [0, 'type json, 10 bytes, 90 bytes of memory\nexpires in 2 s\nwritten 1970-01-01T00:00:00.001Z by a\nlast access 0 s ago\n', where],
+    [
+      0,
+      'type json, 10 bytes, 90 bytes of memory\nexpires in 2 s\nwritten 1970-01-01T00:00:00.001Z by a\nversion 1-0-a\nlast access 0 s ago\n',
+      where,
+    ],
   )
   await server.close()
 })

@@ -52,6 +52,8 @@ export interface HttpGatewayOptions {
   readonly top: RouteParts['top']
   /** Version of Jackdaw, for `/openapi.json`. */
   readonly version: string
+  /** Requests for the paths of the admin port are told its number. */
+  readonly adminPort: number
   /** Larger bodies are rejected with 413. In base64, a value takes 4/3 of its size. */
   readonly maxBodyBytes: number
   readonly clientMemory: ClientMemory
@@ -102,7 +104,6 @@ const PUBLIC_NAME =
   'set a password (--password-file or --acl-file), or let everybody in with --protected-mode=off'
 /** Paths that people and tools try on this port. */
 const ADMIN_PATH = /^\/(metrics|healthz?|livez|readyz|startupz)$/
-const ON_ADMIN_PORT = 'metrics and health checks are on the admin port (adminPort, by default 9090): /metrics, /livez, /readyz'
 const BYTE_ORDER_MARK = Buffer.from('\ufeff')
 
 export class HttpGateway {
@@ -281,8 +282,8 @@ export class HttpGateway {
   #refuseRoute(request: FastifyRequest, reply: FastifyReply): void {
     const exchange = new Exchange(this.#context, null, reply)
     const allow = this.#routes.allowAt(pathOf(exchange.target))
-    if (allow === null)
-      exchange.fail(new CacheError('ROUTE_NOT_FOUND', ADMIN_PATH.test(exchange.target) ? ON_ADMIN_PORT : 'there is no such path'))
+    const hint = `metrics and health checks are on the admin port (${this.#options.adminPort || 'see the log'}): /metrics, /livez, /readyz`
+    if (allow === null) exchange.fail(new CacheError('ROUTE_NOT_FOUND', ADMIN_PATH.test(exchange.target) ? hint : 'there is no such path'))
     else if (request.method === 'OPTIONS') exchange.header('allow', allow).sendNothing(204)
     else exchange.header('allow', allow).fail(new CacheError('METHOD_NOT_ALLOWED', `this path supports ${allow}`))
   }

@@ -276,7 +276,7 @@ test('invalid HTTP is answered with JSON, and the connection is closed', async (
 })
 
 test('the paths of the admin port say where they are', async ({ port }) => {
-  for (const path of ['/metrics', '/healthz']) assert.match((await call(port, path)).text, 'admin port')
+  for (const path of ['/metrics', '/healthz']) assert.match((await call(port, path)).text, 'admin port (9123)')
   assert.not.match((await call(port, '/metric')).text, 'admin port')
 })
 

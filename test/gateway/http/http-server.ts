@@ -16,6 +16,7 @@ export function httpServer(options: Pick<HttpGatewayOptions, 'cache'> & Partial<
     overview: (_afterStep, done) => done({}),
     top: (done) => done({}),
     version: '1.2.3',
+    adminPort: 9123,
     maxBodyBytes: 16 * 1024,
     clientMemory: clientMemory(),
     maxClients: 1000,

@@ -71,6 +71,7 @@ const EXPLANATION_EXAMPLE = {
     expiresInMs: 3_540_000,
     writtenMs: 1_767_225_600_000,
     writer: 'jackdaw-1',
+    version: '1767225600000-0-jackdaw-1',
     tags: ['user:42'],
     idleMs: 1200,
   },
@@ -88,7 +89,7 @@ const EXPLANATION_SCHEMA = {
     },
     value: {
       type: ['object', 'null'],
-      required: ['type', 'bytes', 'memoryBytes', 'expiresInMs', 'writtenMs', 'writer', 'tags', 'idleMs'],
+      required: ['type', 'bytes', 'memoryBytes', 'expiresInMs', 'writtenMs', 'writer', 'version', 'tags', 'idleMs'],
       properties: {
         type: { type: 'string', enum: ['string', 'json', 'list', 'set', 'hash', 'zset'] },
         bytes: { type: 'integer' },
@@ -96,6 +97,7 @@ const EXPLANATION_SCHEMA = {
         expiresInMs: { type: ['integer', 'null'] },
         writtenMs: { type: 'integer' },
         writer: { type: 'string' },
+        version: { type: 'string' },
         tags: { type: 'array', items: { type: 'string' } },
         idleMs: { type: ['integer', 'null'] },
       },

@@ -41,12 +41,13 @@ export function sendKeyList(exchange: Exchange, query: Omit<ScanQuery, 'values'>
     }
     scan.close()
     const hasMore = count > shown.length || !page.done
+    const { user } = exchange.cache
     const list: KeyList = {
       keys: shown,
       count,
       isComplete: page.done,
       cursor: hasMore && last !== null ? last.toString('base64url') : null,
-      mayWrite: exchange.cache.user.mayRun('set'),
+      mayWrite: user.mayRun('set') && (user.writesAllKeys || shown.some(({ key }) => user.mayWrite(Buffer.from(key)))),
     }
     exchange.send(200, JSON_TYPE, JSON.stringify(list))
   }

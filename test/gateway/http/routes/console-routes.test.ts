@@ -11,7 +11,7 @@ import { httpServer } from '../http-server.ts'
 const test = suite<{ gateway: HttpGateway; port: number }>('console routes')
 
 test.before.each(async (context) => {
-  const access = accessWith('user default on nopass ~* +@all\nuser reader on >pass %R~a* +search +explain +top')
+  const access = accessWith('user default on nopass ~* +@all\nuser reader on >pass %R~a* +search +explain +top +set')
   context.gateway = httpServer({ cache: localCache().cache, access })
   context.port = await context.gateway.listen('127.0.0.1', 0)
   await call(context.port, '/set?ttl=1h', { body: '{"a1":{"x":1},"a2":"text","b1":3}' })
@@ -41,6 +41,7 @@ test('explain says where a key is and what is stored under it, without counting 
   const { slot, primary, replicas, value } = JSON.parse((await call(port, '/explain/a1')).text) as KeyExplanation
   assert.equal([slot, primary, replicas], [7785, 'local', []])
   assert.equal([value?.type, value?.bytes, value?.writer], ['json', 7, 'local'])
+  assert.is(`"${value?.version}"`, (await call(port, '/v1/a1')).headers['etag'])
   assert.is((JSON.parse((await call(port, '/explain/none')).text) as KeyExplanation).value, null)
 })
 
