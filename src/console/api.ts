@@ -8,6 +8,11 @@ export class ApiError extends Error {
     super(message)
     this.status = status
   }
+
+  /** The login is missing, or lacks a permission. */
+  get isRefused(): boolean {
+    return this.status === 401 || this.status === 403
+  }
 }
 
 const TIMEOUT_MS = 10_000
@@ -25,8 +30,21 @@ export async function request(path: string, options: RequestInit = {}): Promise<
   throw new ApiError(response.status, messageOf(body) ?? `${location.host} responded with status ${response.status}.`)
 }
 
-export async function getJson<T>(path: string): Promise<T> {
-  return (await request(path, { headers: { accept: 'application/json' } })).json() as Promise<T>
+export async function getJson<T>(path: string, timeoutMs: number = TIMEOUT_MS): Promise<T> {
+  const response = await request(path, { headers: { accept: 'application/json' }, signal: AbortSignal.timeout(timeoutMs) })
+  return response.json() as Promise<T>
+}
+
+/**
+ * The path of a key below `route`. Throws `ApiError` if the request would reach another route: a
+ * browser sends `/explain/..` as `/`, which returns all entries.
+ */
+export function keyPath(route: '/explain' | '/v1', key: string): string {
+  const path = `${route}/${encodeURIComponent(key)}`
+  if (key === '.' || key === '..' || path === '/v1/ping' || path === '/v1/readiness') {
+    throw new ApiError(400, `The console cannot read this key, because ${path} is another route. Use redis-cli or the command jackdaw.`)
+  }
+  return path
 }
 
 function messageOf(body: unknown): string | null {

@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks'
 import type { KeyExplanation } from '../gateway/key-facts.ts'
 import { MISS_REASONS, type MissReason } from '../lib/departure.ts'
 import { clock, whole } from '../lib/format.ts'
-import { getJson } from './api.ts'
+import { getJson, keyPath } from './api.ts'
 import type { History } from './history.ts'
 import { absenceIcon, Facts } from './key-panel.tsx'
 import { Icon, type MemberNumbers, Panel } from './parts.tsx'
@@ -78,14 +78,13 @@ export function ExplainView({ name, numbers, history }: Props & { readonly histo
           )}
         </section>
       </div>
-      <Misses history={history} />
+      {history.knownStep > 0 && <Misses history={history} />}
     </div>
   )
 }
 
 function Explanation({ name, numbers }: Props): JSX.Element {
-  const path = encodeURIComponent(name)
-  const { value: facts, error } = usePolling(() => getJson<KeyExplanation>(`/explain/${path}`), INTERVAL_MS)
+  const { value: facts, error, heardMs } = usePolling(() => getJson<KeyExplanation>(keyPath('/explain', name)), INTERVAL_MS)
   if (error !== null)
     return (
       <p class="empty bad" role="alert">
@@ -103,11 +102,11 @@ function Explanation({ name, numbers }: Props): JSX.Element {
           {absence?.reason != null && `${REASON_NAMES[absence.reason]} at ${clock(absence.ms)} UTC.`}
         </h2>
         <p>
-          {absence === null ? <a href={`#keys/${path}`}>Show it in Keys</a> : absence.text}{' '}
+          {absence === null ? <a href={`#keys/${encodeURIComponent(name)}`}>Show it in Keys</a> : absence.text}{' '}
           {absence?.reason === 'evicted' && <a href="#top">See memory by prefix</a>}
         </p>
       </div>
-      <Facts facts={facts} numbers={numbers} />
+      <Facts facts={facts} heardMs={heardMs} numbers={numbers} />
       <p class="term">
         In a terminal: <code>jackdaw explain {/^\w[\w:./-]*$/.test(name) ? name : 'KEY'}</code>
       </p>

@@ -9,6 +9,7 @@ const SHORTCUTS: readonly (readonly [keys: string, text: string])[] = [
   ['3 4', 'Top, Explain'],
   ['/', 'Search keys'],
   ['j k', 'Next and previous key'],
+  ['Enter', 'Open the key that was typed'],
   ['m', 'Charts by member'],
   ['← →', 'Move the time in the charts'],
   ['t', 'Theme: auto, light, dark'],

@@ -3,7 +3,8 @@ import type { JSX } from 'preact'
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks'
 import type { Absence, KeyExplanation } from '../gateway/key-facts.ts'
 import { bytes, clock, span, whole } from '../lib/format.ts'
-import { type ApiError, getJson, request } from './api.ts'
+import { type ApiError, getJson, keyPath, request } from './api.ts'
+import { indented } from './json-text.ts'
 import { Icon, type IconName, MemberName, type MemberNumbers } from './parts.tsx'
 import { readStart, type ShownValue, TYPE_NAMES, ValueView } from './value.tsx'
 
@@ -13,6 +14,8 @@ const PLAIN_TAG = /^[!-+\--~]+$/
 interface Loaded {
   readonly name: string
   readonly facts: KeyExplanation
+  /** When the facts arrived, in ms of the browser. */
+  readonly heardMs: number
   readonly value: ShownValue | null
 }
 
@@ -32,14 +35,19 @@ export function KeyPanel({ name, numbers, mayWrite, onBack, onDeleted }: KeyPane
   latest.current = name
 
   const load = useCallback(async (wanted: string): Promise<void> => {
-    const path = encodeURIComponent(wanted)
+    let result: Loaded | null = null
+    let failure = ''
     try {
-      const facts = await getJson<KeyExplanation>(`/explain/${path}`)
-      const value = facts.value === null ? null : await readStart(await request(`/v1/${path}`), facts.value.type)
-      if (latest.current === wanted) setLoaded({ name: wanted, facts, value })
+      const facts = await getJson<KeyExplanation>(keyPath('/explain', wanted))
+      // The facts are shown even if the value cannot be read.
+      result = { name: wanted, facts, heardMs: Date.now(), value: null }
+      if (facts.value !== null) result = { ...result, value: await readStart(await request(keyPath('/v1', wanted)), facts.value.type) }
     } catch (error) {
-      if (latest.current === wanted) setMessage((error as ApiError).message)
+      failure = (error as ApiError).message
     }
+    if (latest.current !== wanted) return
+    setLoaded(result)
+    setMessage(failure)
   }, [])
 
   useEffect(() => {
@@ -59,7 +67,7 @@ export function KeyPanel({ name, numbers, mayWrite, onBack, onDeleted }: KeyPane
   /** Sends a change. Shows the error if it is refused. */
   const change = async (options: RequestInit, query: string, done: () => void): Promise<void> => {
     try {
-      await request(`/v1/${encodeURIComponent(name)}${query}`, {
+      await request(keyPath('/v1', name) + query, {
         ...options,
         headers: { 'if-match': shown?.value?.tag ?? '*', ...options.headers },
       })
@@ -67,10 +75,12 @@ export function KeyPanel({ name, numbers, mayWrite, onBack, onDeleted }: KeyPane
       done()
     } catch (error) {
       const { status, message: reason } = error as ApiError
-      setMessage(
-        status === 412 ? 'Not changed: somebody else has changed this key since you opened it. Select it again.' : `Not changed: ${reason}`,
-      )
+      setMessage(status === 412 ? 'Not changed: somebody else has changed this key since you opened it.' : `Not changed: ${reason}`)
     }
+  }
+  const reload = (): void => {
+    setDraft(null)
+    void load(name)
   }
   return (
     <section class="panel" aria-label="Key">
@@ -86,17 +96,17 @@ export function KeyPanel({ name, numbers, mayWrite, onBack, onDeleted }: KeyPane
             draft={draft}
             setDraft={setDraft}
             change={change}
-            reload={() => {
-              setDraft(null)
-              void load(name)
-            }}
+            reload={reload}
             onDeleted={onDeleted}
           />
         )}
       </div>
       {message !== '' && (
         <p class="pad bad" role="alert">
-          {message}
+          {message}{' '}
+          <button type="button" class="link" onClick={reload}>
+            Load the key again
+          </button>
         </p>
       )}
       {shown?.facts.absence != null && (
@@ -104,7 +114,7 @@ export function KeyPanel({ name, numbers, mayWrite, onBack, onDeleted }: KeyPane
           <Icon name={absenceIcon(shown.facts.absence)} /> <b>This key does not exist.</b> {shown.facts.absence.text}
         </p>
       )}
-      {shown !== null && <Facts facts={shown.facts} numbers={numbers} />}
+      {shown !== null && <Facts facts={shown.facts} heardMs={shown.heardMs} numbers={numbers} />}
       {shown?.value != null && (
         <div class="value">
           {draft === null ? (
@@ -137,7 +147,7 @@ interface ActionsProps {
 function Actions({ mayWrite, shown, draft, setDraft, change, reload, onDeleted }: ActionsProps): JSX.Element {
   const deletion = useRef<HTMLDialogElement>(null)
   const expiry = useRef<HTMLDialogElement>(null)
-  const { name, facts, value } = shown
+  const { name, facts, heardMs, value } = shown
   const tags = facts.value?.tags ?? []
   if (!mayWrite) return <span class="dim">Read-only: your login may not write.</span>
   if (draft !== null) {
@@ -146,7 +156,11 @@ function Actions({ mayWrite, shown, draft, setDraft, change, reload, onDeleted }
     const left = facts.value?.expiresInMs
     const save = (): void => {
       const headers = { 'content-type': isJson ? 'application/json' : 'text/plain', ...(tags.length > 0 && { 'cache-tag': tags.join() }) }
-      void change({ method: 'PUT', body: draft, headers }, left == null ? '' : `?ttl=${Math.max(1, Math.round(left))}ms`, reload)
+      void change(
+        { method: 'PUT', body: draft, headers },
+        left == null ? '' : `?ttl=${Math.max(1, Math.round(heardMs + left - Date.now()))}ms`,
+        reload,
+      )
     }
     return (
       <div class="actions">
@@ -160,14 +174,18 @@ function Actions({ mayWrite, shown, draft, setDraft, change, reload, onDeleted }
       </div>
     )
   }
-  const isEditable = value?.isComplete === true && value.text !== null && (facts.value?.type === 'json' || facts.value?.type === 'string')
+  // A text area would replace each carriage return.
+  const isEditable =
+    value?.isComplete === true &&
+    value.text !== null &&
+    (facts.value?.type === 'json' || (facts.value?.type === 'string' && !value.text.includes('\r')))
   return (
     <div class="actions">
       {isEditable && tags.every((tag) => PLAIN_TAG.test(tag)) && (
         <button
           type="button"
           class="btn"
-          onClick={() => setDraft(value?.kind === 'json' ? JSON.stringify(JSON.parse(value.text ?? ''), null, 2) : (value?.text ?? ''))}
+          onClick={() => setDraft(value?.kind === 'json' ? indented(value.text ?? '') : (value?.text ?? ''))}
         >
           Edit
         </button>
@@ -226,7 +244,13 @@ export function absenceIcon({ reason }: Absence): IconName {
   return reason === 'evicted' || reason === 'lost' ? 'warn' : 'gone'
 }
 
-export function Facts({ facts, numbers }: { readonly facts: KeyExplanation; readonly numbers: MemberNumbers }): JSX.Element {
+interface FactsProps {
+  readonly facts: KeyExplanation
+  readonly heardMs: number
+  readonly numbers: MemberNumbers
+}
+
+export function Facts({ facts, heardMs, numbers }: FactsProps): JSX.Element {
   const { slot, primary, replicas, value } = facts
   const nowMs = Date.now()
   return (
@@ -236,8 +260,8 @@ export function Facts({ facts, numbers }: { readonly facts: KeyExplanation; read
           <div>
             <dt>Expires</dt>
             <dd>
-              {value.expiresInMs === null ? 'never' : `in ${span(value.expiresInMs)}`}
-              <small>{value.expiresInMs === null ? 'can still be evicted' : `at ${clock(nowMs + value.expiresInMs)} UTC`}</small>
+              {value.expiresInMs === null ? 'never' : `in ${span(heardMs + value.expiresInMs - nowMs)}`}
+              <small>{value.expiresInMs === null ? 'can still be evicted' : `at ${clock(heardMs + value.expiresInMs)} UTC`}</small>
             </dd>
           </div>
           <div>
@@ -259,9 +283,13 @@ export function Facts({ facts, numbers }: { readonly facts: KeyExplanation; read
           <div>
             <dt>Last access</dt>
             <dd>
-              {value.idleMs === null ? 'not recorded' : `${span(value.idleMs)} ago`}
+              {value.idleMs === null ? 'not recorded' : `${span(value.idleMs + nowMs - heardMs)} ago`}
               <small>{value.idleMs === null ? 'the eviction policy counts accesses' : 'read or write'}</small>
             </dd>
+          </div>
+          <div>
+            <dt>Version</dt>
+            <dd class="mono">{value.version}</dd>
           </div>
           {value.tags.length > 0 && (
             <div>

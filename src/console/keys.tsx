@@ -15,17 +15,22 @@ const PAUSE_MS = 150
 
 type Match = 'prefix' | 'suffix'
 
-const NOTHING: KeyList = { keys: [], count: 0, isComplete: false, cursor: null, mayWrite: false }
+/** The list with the search that it answers. The field can have a newer one. */
+interface Found extends KeyList {
+  readonly text: string
+  readonly match: Match
+}
+
+const NOTHING: Found = { text: '', match: 'prefix', keys: [], count: 0, isComplete: false, cursor: null, mayWrite: false }
 
 /** `argument` is the text to search for at first. */
 export function KeysView({ argument, numbers }: { readonly argument: string; readonly numbers: MemberNumbers }): JSX.Element {
   const [text, setText] = useState(argument)
   const [match, setMatch] = useState<Match>('prefix')
-  const [found, setFound] = useState<KeyList>(NOTHING)
+  const [found, setFound] = useState<Found>(NOTHING)
   const [error, setError] = useState<string | null>(null)
   const [selected, setSelected] = useState<string | null>(null)
   const [isOpen, setIsOpen] = useState(false)
-  const field = useRef<HTMLInputElement>(null)
   const list = useRef<HTMLDivElement>(null)
   const search = useRef(0)
 
@@ -38,7 +43,8 @@ export function KeysView({ argument, numbers }: { readonly argument: string; rea
       const part = await getJson<KeyList>(`/console/keys?${parameters}`)
       // Responses can overtake each other.
       if (number !== search.current) return
-      setFound(earlier === null ? part : { ...part, keys: [...earlier.keys, ...part.keys], count: earlier.keys.length + part.count })
+      const before = earlier?.keys ?? []
+      setFound({ ...part, text: wanted, match: by, keys: [...before, ...part.keys], count: before.length + part.count })
       setError(null)
     } catch (failure) {
       if (number === search.current) setError((failure as ApiError).message)
@@ -58,14 +64,18 @@ export function KeysView({ argument, numbers }: { readonly argument: string; rea
     list.current?.children[found.keys.indexOf(next)]?.scrollIntoView({ block: 'nearest' })
   }
   useShortcuts({
-    '/': (event) => {
-      event.preventDefault()
-      field.current?.focus()
-    },
     j: () => step(1),
     k: () => step(-1),
   })
+  const open = (key: string): void => {
+    setSelected(key)
+    setIsOpen(true)
+  }
   const moved = (event: KeyboardEvent): void => {
+    if (event.key === 'Enter') {
+      const key = event.currentTarget === list.current ? selected : text
+      if (key) open(key)
+    }
     if (event.key !== 'ArrowDown' && event.key !== 'ArrowUp') return
     event.preventDefault()
     step(event.key === 'ArrowDown' ? 1 : -1)
@@ -76,6 +86,7 @@ export function KeysView({ argument, numbers }: { readonly argument: string; rea
     setSelected(null)
     void load(text, match, null)
   }
+  const isCurrent = error === null && found.text === text && found.match === match
   const total = `${found.isComplete ? '' : 'more than '}${whole(found.count)}`
   return (
     <>
@@ -84,7 +95,6 @@ export function KeysView({ argument, numbers }: { readonly argument: string; rea
         <section class="panel" aria-label="Search">
           <div class="find">
             <input
-              ref={field}
               class="field mono"
               type="search"
               placeholder="Search keys"
@@ -107,28 +117,21 @@ export function KeysView({ argument, numbers }: { readonly argument: string; rea
                   <b>
                     {total} {found.count === 1 ? 'key' : 'keys'}
                   </b>
-                  {text !== '' && (
+                  {found.text !== '' && (
                     <>
                       {' '}
-                      {match === 'prefix' ? 'starting' : 'ending'} with <code>{text}</code>
+                      {found.match === 'prefix' ? 'starting' : 'ending'} with <code>{found.text}</code>
                     </>
                   )}
                 </>
               )}
             </p>
-            {found.mayWrite && text !== '' && match === 'prefix' && found.count > 0 && (
+            {isCurrent && found.mayWrite && text !== '' && match === 'prefix' && found.count > 0 && (
               <DeleteAll prefix={text} found={found} onDeleted={deleted} />
             )}
           </div>
-          {text !== '' && found.isComplete && !found.keys.some(({ key }) => key === text) && (
-            <button
-              type="button"
-              class="btn more"
-              onClick={() => {
-                setSelected(text)
-                setIsOpen(true)
-              }}
-            >
+          {isCurrent && text !== '' && found.isComplete && !found.keys.some(({ key }) => key === text) && (
+            <button type="button" class="btn more" onClick={() => open(text)}>
               Why is there no key “{text}”?
             </button>
           )}
@@ -140,23 +143,14 @@ export function KeysView({ argument, numbers }: { readonly argument: string; rea
           <div class="list" ref={list} role="listbox" aria-label="Keys" tabIndex={0} onKeyDown={moved}>
             {found.keys.map(({ key, type, expiresInMs }) => (
               // biome-ignore lint/a11y/useKeyWithClickEvents: the list handles the keyboard
-              <div
-                key={key}
-                role="option"
-                tabIndex={-1}
-                aria-selected={key === selected}
-                onClick={() => {
-                  setSelected(key)
-                  setIsOpen(true)
-                }}
-              >
-                <Matched name={key} text={text} match={match} />
+              <div key={key} role="option" tabIndex={-1} aria-selected={key === selected} onClick={() => open(key)}>
+                <Matched name={key} text={found.text} match={found.match} />
                 <span class="dim">{TYPE_NAMES[type]}</span>
                 <span class={`num ${expiresInMs === null ? 'dim' : ''}`}>{expiresInMs === null ? 'never' : span(expiresInMs)}</span>
               </div>
             ))}
           </div>
-          {found.cursor !== null && (
+          {isCurrent && found.cursor !== null && (
             <button type="button" class="btn more" onClick={() => void load(text, match, found)}>
               Show more keys
             </button>

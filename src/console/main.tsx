@@ -19,6 +19,8 @@ import { nextTheme, useTheme } from './theme.ts'
 import { TopView } from './top.tsx'
 
 const INTERVAL_MS = 1000
+/** The verdict is withdrawn after this time. A member waits for the others for up to 2 s. */
+const TIMEOUT_MS = 4000
 
 const VIEWS = { overview: 'Overview', keys: 'Keys', top: 'Top', explain: 'Explain' } as const
 type View = keyof typeof VIEWS
@@ -26,13 +28,22 @@ type View = keyof typeof VIEWS
 /** The view and its argument in the address: `#keys/user:`. */
 function addressed(): { readonly view: View; readonly argument: string } {
   const [name = '', ...rest] = location.hash.slice(1).split('/')
-  return { view: name in VIEWS ? (name as View) : 'overview', argument: decodeURIComponent(rest.join('/')) }
+  return { view: Object.hasOwn(VIEWS, name) ? (name as View) : 'overview', argument: decoded(rest.join('/')) }
+}
+
+/** An address that was typed by hand can contain a `%` that encodes nothing. */
+function decoded(text: string): string {
+  try {
+    return decodeURIComponent(text)
+  } catch {
+    return text
+  }
 }
 
 function Console(): JSX.Element {
   const history = useRef(new History()).current
   const load = async (): Promise<Overview> => {
-    const loaded = await getJson<Overview>(`/console/overview?after=${history.knownStep}`)
+    const loaded = await getJson<Overview>(`/console/overview?after=${history.knownStep}`, history.knownStep === 0 ? undefined : TIMEOUT_MS)
     history.add(loaded)
     return loaded
   }
@@ -48,6 +59,13 @@ function Console(): JSX.Element {
     return () => removeEventListener('hashchange', changed)
   }, [])
   useShortcuts({
+    '/': (event) => {
+      event.preventDefault()
+      const focus = (): void => document.querySelector<HTMLElement>('main input')?.focus()
+      if (view === 'keys' || view === 'explain') return focus()
+      addEventListener('hashchange', () => requestAnimationFrame(focus), { once: true })
+      location.assign('#keys')
+    },
     1: () => location.assign('#overview'),
     2: () => location.assign('#keys'),
     3: () => location.assign('#top'),
@@ -88,9 +106,10 @@ function Console(): JSX.Element {
         </div>
       </header>
       <main id="main" tabIndex={-1}>
-        {error !== null && <Problem error={error} overview={overview} heardMs={heardMs} />}
-        {overview === null ? (
-          error === null && <p class="dim">Loading.</p>
+        {/* The other views have permissions of their own. */}
+        {error !== null && (view === 'overview' || error.status !== 403) && <Problem error={error} overview={overview} heardMs={heardMs} />}
+        {overview === null && error === null ? (
+          <p class="dim">Loading.</p>
         ) : view === 'keys' ? (
           <KeysView argument={argument} numbers={numbers} />
         ) : view === 'top' ? (
@@ -98,7 +117,9 @@ function Console(): JSX.Element {
         ) : view === 'explain' ? (
           <ExplainView name={argument} numbers={numbers} history={history} />
         ) : (
-          <OverviewView overview={overview} history={history} isStale={error !== null} byMember={byMember} setByMember={setByMember} />
+          overview !== null && (
+            <OverviewView overview={overview} history={history} isStale={error !== null} byMember={byMember} setByMember={setByMember} />
+          )
         )}
       </main>
       <Help dialog={help} />
@@ -114,14 +135,14 @@ interface ProblemProps {
 
 /** Why there are no new figures, and what can be done. */
 function Problem({ error, overview, heardMs }: ProblemProps): JSX.Element {
-  const isRefused = error.status === 401 || error.status === 403
+  const { isRefused } = error
   return (
     <section class="verdict failed" aria-label="Problem">
       <Icon name="bad" />
-      <h1>{isRefused ? 'This page needs a login.' : error.message}</h1>
+      <h1>{error.status === 403 ? 'Your login may not see the overview.' : isRefused ? 'This page needs a login.' : error.message}</h1>
       <p>
         {isRefused
-          ? `${error.message}. Reload the page to log in with a user who may run 'cluster|report'.`
+          ? `${error.message}. ${error.status === 403 ? 'Keys, Top and Explain have permissions of their own.' : 'Reload the page to log in.'}`
           : overview === null
             ? 'The page tries again every second.'
             : `The figures below are ${durationOf(Date.now() - heardMs)} old, from ${clock(overview.nowMs)} UTC. The page tries again every second.`}

@@ -5,6 +5,7 @@ import { ago, bytes, clock, milliseconds, percent, whole } from '../lib/format.t
 import { countOf, durationOf } from '../lib/words.ts'
 import type { ShownEvent } from '../monitoring/events.ts'
 import type { Overview, ShownCopy, ShownMember, SlotGroup } from '../monitoring/overview-types.ts'
+import { REJOIN_GRACE_MS } from '../placement/options.ts'
 import { Charts } from './charts.tsx'
 import type { History } from './history.ts'
 import { Bar, Icon, type IconName, MEMBER_COLOURS, MemberName, MemberNumbers, Panel } from './parts.tsx'
@@ -37,7 +38,7 @@ export function OverviewView({ overview, history, isStale, byMember, setByMember
         </div>
         <div class="stack">
           {isEmpty && <FirstKey respPort={overview.respPort} />}
-          {members.length > 1 && <Copies copies={copies} numbers={numbers} />}
+          {members.length > 1 && <Copies copies={copies} members={members} numbers={numbers} />}
           <Events events={events} nowMs={overview.nowMs} />
         </div>
       </div>
@@ -252,10 +253,22 @@ function Marks({ group: { primary, replicas, slots }, numbers, hasReplicas }: Ma
   )
 }
 
-function Copies({ copies, numbers }: { readonly copies: readonly ShownCopy[]; readonly numbers: MemberNumbers }): JSX.Element {
+interface CopiesProps {
+  readonly copies: readonly ShownCopy[]
+  readonly members: readonly ShownMember[]
+  readonly numbers: MemberNumbers
+}
+
+function Copies({ copies, members, numbers }: CopiesProps): JSX.Element {
+  const isWaiting = copies.length > 0 && members.some(({ downMs }) => downMs !== null && downMs < REJOIN_GRACE_MS)
   return (
-    <Panel title="Copies" note={copies.length === 0 ? undefined : `${copies.length} in progress`} class="early">
-      {copies.length === 0 && <p class="pad dim">None. Every replica is in sync.</p>}
+    <Panel
+      title="Copying"
+      note={copies.length === 0 ? undefined : `${copies.length} ${isWaiting ? 'waiting' : 'in progress'}`}
+      class="early"
+    >
+      {copies.length === 0 && <p class="pad dim">Nothing is being copied.</p>}
+      {isWaiting && <p class="pad dim">The copies begin {durationOf(REJOIN_GRACE_MS)} after the failure, unless the member returns.</p>}
       {copies.map(({ from, to, slots, done, leftMs }) => (
         <div class="move" key={`${from} ${to}`}>
           <div class="row">
@@ -280,7 +293,7 @@ function Copies({ copies, numbers }: { readonly copies: readonly ShownCopy[]; re
   )
 }
 
-const EVENT_ICONS: Partial<Record<ShownEvent['kind'], IconName>> = { failed: 'bad', ready: 'ok' }
+const EVENT_ICONS: Partial<Record<ShownEvent['kind'], IconName>> = { failed: 'bad', lost: 'bad', ready: 'ok' }
 
 function Events({ events, nowMs }: { readonly events: readonly ShownEvent[]; readonly nowMs: number }): JSX.Element {
   return (

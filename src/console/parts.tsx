@@ -51,6 +51,10 @@ export class MemberNumbers {
     for (const [i, name] of names.entries()) this.#numbers.set(name, areDistinct ? (ordinals[i] as number) : i)
   }
 
+  has(name: string): boolean {
+    return this.#numbers.has(name)
+  }
+
   of(name: string): number {
     return this.#numbers.get(name) ?? 0
   }
@@ -70,7 +74,7 @@ export function MemberTag({ number }: { readonly number: number }): JSX.Element 
 export function MemberName({ name, numbers }: { readonly name: string; readonly numbers: MemberNumbers }): JSX.Element {
   return (
     <span class="nowrap">
-      <MemberTag number={numbers.of(name)} />
+      {numbers.has(name) && <MemberTag number={numbers.of(name)} />}
       {name}
     </span>
   )

@@ -10,7 +10,10 @@ interface Polled<Value> {
   readonly heardMs: number
 }
 
-/** Uses the `load` of the first call. One request runs at a time. */
+/**
+ * Uses the `load` of the first call. One request runs at a time. A refused request is not repeated,
+ * because each attempt would ask for the password again and add a line to the audit log.
+ */
 export function usePolling<Value>(load: () => Promise<Value>, intervalMs: number): Polled<Value> {
   const [state, setState] = useState<Polled<Value>>({ value: null, error: null, heardMs: Date.now() })
   const first = useRef(load)
@@ -26,6 +29,7 @@ export function usePolling<Value>(load: () => Promise<Value>, intervalMs: number
         setState({ value: await first.current(), error: null, heardMs: Date.now() })
       } catch (error) {
         setState((last) => ({ ...last, error: error as ApiError }))
+        if ((error as ApiError).isRefused) return
       }
       isAsking = false
       timer = setTimeout(ask, intervalMs)

@@ -147,7 +147,7 @@ function Memory({ report, numbers }: Props): JSX.Element {
 
 function Slowest({ report: { slowest }, numbers }: Props): JSX.Element {
   return (
-    <Panel title="Slowest commands" note="recent entries of the slow log">
+    <Panel title="Slowest commands" note="last 15 minutes">
       <Table
         rows={slowest}
         empty="No command was slow."

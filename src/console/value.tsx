@@ -3,9 +3,11 @@
  * value, only the first part is read.
  */
 import type { JSX } from 'preact'
-import { useState } from 'preact/hooks'
+import { useMemo, useState } from 'preact/hooks'
 import type { ShownType } from '../gateway/key-facts.ts'
 import { bytes, whole } from '../lib/format.ts'
+import { keyPath } from './api.ts'
+import { type SourceTree, sourceTree } from './json-text.ts'
 
 const MAX_BYTES = 64 * 1024
 const HEX_BYTES = 512
@@ -57,7 +59,7 @@ export async function readStart(response: Response, type: ShownType): Promise<Sh
 /** `null` if the bytes are not UTF-8. The last character may be incomplete in a part. */
 function decode(part: Uint8Array, isComplete: boolean): string | null {
   try {
-    return new TextDecoder('utf-8', { fatal: true }).decode(part, { stream: !isComplete })
+    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(part, { stream: !isComplete })
   } catch {
     return null
   }
@@ -65,13 +67,11 @@ function decode(part: Uint8Array, isComplete: boolean): string | null {
 
 export function ValueView({ value, name }: { readonly value: ShownValue; readonly name: string }): JSX.Element {
   const { kind, isComplete, text, start } = value
+  // The page is rendered every second. The same element is not compared again.
+  const tree = useMemo(() => kind === 'json' && <Tree value={sourceTree(text ?? 'null')} />, [kind, text])
   return (
     <>
-      {kind === 'json' && (
-        <div class="tree">
-          <Tree value={JSON.parse(text ?? 'null')} />
-        </div>
-      )}
+      {kind === 'json' && <div class="tree">{tree}</div>}
       {kind === 'text' && <pre>{text}</pre>}
       {kind === 'bytes' && (
         <>
@@ -81,7 +81,7 @@ export function ValueView({ value, name }: { readonly value: ShownValue; readonl
       )}
       {!isComplete && <p class="dim">This is the first part, {bytes(start.length)}.</p>}
       {(!isComplete || kind === 'bytes') && (
-        <a class="btn" href={`/v1/${encodeURIComponent(name)}`} download={name}>
+        <a class="btn" href={keyPath('/v1', name)} download={name}>
           Download the value
         </a>
       )}
@@ -89,14 +89,14 @@ export function ValueView({ value, name }: { readonly value: ShownValue; readonl
   )
 }
 
-function Tree({ value, name }: { readonly value: unknown; readonly name?: string }): JSX.Element {
+function Tree({ value, name }: { readonly value: SourceTree; readonly name?: string }): JSX.Element {
   const [shown, setShown] = useState(PART)
   const label = name === undefined ? null : <span class="k">{name}: </span>
-  if (value === null || typeof value !== 'object') {
+  if (typeof value === 'string') {
     return (
       <>
         {label}
-        {JSON.stringify(value)}
+        {value}
       </>
     )
   }
@@ -111,7 +111,7 @@ function Tree({ value, name }: { readonly value: unknown; readonly name?: string
       <ul>
         {members.slice(0, shown).map(([key, member]) => (
           <li key={key}>
-            <Tree name={key} value={member} />
+            <Tree name={String(JSON.parse(key))} value={member} />
           </li>
         ))}
         {members.length > shown && (

@@ -1,7 +1,8 @@
 /** The web console of a real member in a real browser. Without Chromium, the tests are skipped. */
 // deadline: 240 s
 
-import { readFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { KeyExplanation } from '../../src/gateway/key-facts.ts'
@@ -41,6 +42,14 @@ async function checkLayouts(browser: Browser): Promise<void> {
     assert.ok(await browser.evaluate('document.documentElement.scrollWidth <= innerWidth'), `${width}: the page is too wide`)
   }
   await browser.resize(1280, 1600)
+}
+
+/** Opens the first key with this prefix in a new page. */
+async function openKey(browser: Browser, url: string, prefix: string): Promise<void> {
+  await browser.open('about:blank')
+  await browser.open(`${url}/console#keys/${prefix}`)
+  await browser.click('.list div')
+  await browser.until('document.querySelector(".value, [role=alert]") !== null')
 }
 
 if (installed === null) {
@@ -116,6 +125,72 @@ if (installed === null) {
     browser.complaints.length = 0
   })
 
+  test('a key that was changed by somebody else can be loaded again', async ({ browser }) => {
+    await browser.evaluate('document.querySelector("[role=alert] button").click()')
+    await browser.until('document.querySelector(".value pre")?.innerText === "newer"')
+  })
+
+  test('an edit changes neither other numbers, nor line ends, nor the time of the expiry', async ({ browser, url, member }) => {
+    const { http } = member.ports
+    const json = '{"id":12345678901234567890,"price":1.10,"2":"a, \\"{b}","1":[]}'
+    await call(http, '/set?ttl=1h', { body: `{"exact":${json},"lines":"a\\r\\nb"}` })
+    await openKey(browser, url, 'exact')
+    assert.match((await browser.texts('.tree')).join(), /id: 12345678901234567890\s+price: 1.10\s+2: /)
+    await browser.evaluate('{ const { now } = Date; Date.now = () => now() + 1_800_000 }')
+    await browser.click('.head .actions .btn')
+    await browser.click('.head .main')
+    await browser.until('document.querySelector(".tree") !== null')
+    assert.is((await call(http, '/get/exact')).text.replace(/\n *|(?<=":) /g, ''), json)
+    const { value } = JSON.parse((await call(http, '/explain/exact')).text) as KeyExplanation
+    assert.ok((value?.expiresInMs ?? 0) <= 1_800_000)
+
+    await openKey(browser, url, 'lines')
+    assert.equal(await browser.texts('.head > .actions > .btn'), ['Set TTL', 'Delete'])
+    await call(http, '/delete', { body: '["exact","lines"]' })
+  })
+
+  test('keys that are the paths of other routes are not requested, and a broken address opens the page', async ({
+    browser,
+    url,
+    member,
+  }) => {
+    await call(member.ports.http, '/set', { body: '{"..":1,"ping":2}' })
+    for (const key of ['..', 'ping']) {
+      await openKey(browser, url, key)
+      assert.match((await browser.texts('[role=alert]')).join(), 'redis-cli', key)
+    }
+    assert.match((await browser.texts('.facts')).join(), /Primary.*lone/s)
+    await call(member.ports.http, '/delete', { body: '["..","ping"]' })
+    await browser.open('about:blank')
+    await browser.open(`${url}/console#keys/100%`)
+    await browser.until('document.querySelector("input")?.value === "100%"')
+  })
+
+  test('the preview of a deletion is never that of an earlier search', async ({ browser, url }) => {
+    await openKey(browser, url, 'cart:1')
+    await browser.evaluate(
+      '{ window.realFetch = fetch; window.fetch = (path, init) => /keys/.test(path) ? new Promise(() => {}) : realFetch(path, init) }',
+    )
+    await browser.type('input[type=search]', 'c')
+    await browser.until(
+      'document.querySelector(".found").innerText.includes("starting with c\\n") || !document.querySelector(".found .danger")',
+    )
+    const buttons = await browser.texts('.found > .danger')
+    await browser.evaluate('void (window.fetch = realFetch)')
+    assert.equal(buttons, [])
+  })
+
+  test('the keyboard alone leads from the overview to a value', async ({ browser, url }) => {
+    await browser.open('about:blank')
+    await browser.open(`${url}/console`)
+    await browser.until('document.querySelector(".chart canvas") !== null')
+    await browser.press('/')
+    await browser.until('document.activeElement.type === "search"')
+    await browser.type('input', 'cart:2')
+    await browser.press('Enter')
+    await browser.until('document.querySelector(".value pre")?.innerText === "text"')
+  })
+
   test('all keys with a prefix are deleted after a preview of their number', async ({ browser, member }) => {
     await browser.type('input[type=search]', 'cart:')
     await browser.until('document.querySelectorAll(".list div").length === 2')
@@ -170,6 +245,26 @@ if (installed === null) {
     assert.match(policy, "default-src 'none'; script-src 'self'; style-src 'self';")
     assert.not.match(policy, /unsafe|\*/)
     assert.is((await call(member.ports.http, '/console/..%2Fmain.tsx')).status, 404)
+  })
+
+  test('a user who may only read keys gets Keys, without buttons that change them', async () => {
+    const folder = mkdtempSync(`${tmpdir()}/jackdaw-console-`)
+    writeFileSync(`${folder}/users`, 'user default on >first ~* +@all\nuser reader on >second ~* +@read')
+    const member = await startLoneMember({ options: { 'acl-file': `${folder}/users` } })
+    const browser = await Browser.start(installed)
+    try {
+      await call(member.ports.http, '/set', { body: '{"a":"text"}', headers: { authorization: `Basic ${btoa('default:first')}` } })
+      await browser.logIn('reader', 'second')
+      await openKey(browser, `http://127.0.0.1:${member.ports.http}`, 'a')
+      assert.equal(await browser.texts('.value pre'), ['text'])
+      assert.equal(await browser.texts('.danger, .verdict'), [])
+      await browser.click('a[href="#overview"]')
+      await browser.until('document.querySelector(".verdict")?.innerText.includes("cluster|report")')
+    } finally {
+      await browser.close()
+      await kill(member)
+      rmSync(folder, { recursive: true })
+    }
   })
 
   test('without a response, the page says how old its figures are', async ({ browser, member }) => {

@@ -4,7 +4,7 @@
  * none.
  */
 import { execFileSync } from 'node:child_process'
-import { type Browser as Chromium, launch, type Page } from 'puppeteer-core'
+import { type Browser as Chromium, type KeyInput, launch, type Page } from 'puppeteer-core'
 
 const NAMES = ['chromium', 'chromium-browser', 'google-chrome']
 const FLAGS = ['--no-sandbox', '--disable-dev-shm-usage', '--no-proxy-server', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1']
@@ -82,6 +82,10 @@ export class Browser {
     const element = JSON.stringify(selector)
     await this.evaluate(`document.querySelector(${element}).focus(), document.querySelector(${element}).select()`)
     await this.#page.keyboard.sendCharacter(text)
+  }
+
+  async press(key: KeyInput): Promise<void> {
+    await this.#page.keyboard.press(key)
   }
 
   /** Returns the displayed text of all matching elements. */

@@ -1,0 +1,29 @@
+/**
+ * JSON for display and editing. Numbers stay as they were written, and members in their order.
+ * `JSON.parse` would round an ID such as 12345678901234567890. Both functions need valid JSON.
+ */
+
+const SCALAR = /"(?:[^"\\]|\\.)*"|[^\s,:[\]{}]+/g
+const TOKEN = /"(?:[^"\\]|\\.)*"|\[\s*\]|\{\s*\}|[,:[\]{}]|\s+/g
+
+/** Each scalar and each name in it is its source text, so names and strings have quotes. */
+export type SourceTree = string | readonly SourceTree[] | { readonly [name: string]: SourceTree }
+
+export function sourceTree(json: string): SourceTree {
+  return JSON.parse(json.replace(SCALAR, (scalar) => JSON.stringify(scalar)))
+}
+
+/** Changes only white space. */
+export function indented(json: string): string {
+  let depth = 0
+  const lineBreak = (by: number): string => {
+    depth += by
+    return `\n${'  '.repeat(depth)}`
+  }
+  return json.replace(TOKEN, (token) => {
+    if (token === '[' || token === '{') return token + lineBreak(1)
+    if (token === ']' || token === '}') return lineBreak(-1) + token
+    if (token === ',') return token + lineBreak(0)
+    return token === ':' ? ': ' : token.trim()
+  })
+}
