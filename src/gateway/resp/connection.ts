@@ -85,6 +85,8 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   /** A parsed command waits for replies to earlier commands. */
   #commandWaiting = false
   #waitingSinceMs = 0
+  /** It waits for a command that blocks on purpose, such as BLPOP. */
+  #isBehindBlocked = false
   /** The client has not read enough of its replies. */
   #throttled = false
   /** The time slice ended before the input did. Execution continues in the next event-loop turn. */
@@ -475,12 +477,19 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
           break
         }
         this.#waitingSinceMs = commandStats.startedMs
+      } else if (this.#isBehindBlocked) {
+        // The client has asked for this wait, so the commands behind it are not late.
+        this.#waitingSinceMs = commandStats.startedMs
+        this.session.receivedMs = 0
       } else if (commandStats.startedMs - this.#waitingSinceMs >= LATE_MS) {
         // The client may have given up the commands that arrived since then.
         this.session.receivedMs ||= this.#waitingSinceMs
       }
       this.#commandWaiting = !(source.refusal === null ? executor.execute(source.args) : executor.refuse(source.refusal))
-      if (this.#commandWaiting) break
+      if (this.#commandWaiting) {
+        this.#isBehindBlocked = executor.blocked
+        break
+      }
       if (source.pendingBytes > 0 && (executor.plain ? turn.over() : turn.overNow())) this.#yield()
     }
     if (source.pendingBytes === 0 && executor.idle) executor.release()

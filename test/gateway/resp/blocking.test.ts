@@ -1,6 +1,8 @@
 /** Commands that wait for lists. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { SystemClock } from '../../../src/lib/clock.ts'
+import { localCache } from '../../support/local-cache.ts'
 import { type Client, gatewaysOf, type Running } from './harness.ts'
 
 const test = suite('gateway/resp/blocking')
@@ -30,6 +32,19 @@ test('BLPOP takes what is there, waits for what is not, and gives up after its t
   const worker = await waiting(server, 'BLPOP a b 0\r\nPING')
   await client.ask('RPUSH b 3 4', ':2\r\n')
   await worker.expect('*2\r\n$1\r\nb\r\n$1\r\n3\r\n+PONG\r\n')
+})
+
+test('commands behind a blocked one are no late writes, however long it has waited', async () => {
+  const clock = new SystemClock()
+  let skippedMs = 0
+  clock.now = () => performance.now() + skippedMs
+  clock.turn = clock.now
+  const server = await start({ clock, cache: localCache({ clock }).cache })
+  const client = await server.client()
+  const worker = await waiting(server, 'BLMOVE jobs running LEFT LEFT 0\r\nLPOP running\r\nDEL jobs')
+  skippedMs = 5000
+  await client.ask('RPUSH jobs a b', ':2\r\n')
+  await worker.expect('$1\r\na\r\n$1\r\na\r\n:1\r\n')
 })
 
 test('a client sees a transaction as a whole', async () => {
