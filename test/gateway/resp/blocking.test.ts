@@ -47,6 +47,26 @@ test('commands behind a blocked one are no late writes, however long it has wait
   await worker.expect('$1\r\na\r\n$1\r\na\r\n:1\r\n')
 })
 
+test('in a cluster, BLPOP tries keys of several slots one by one, and those of one slot together', async () => {
+  const { cache } = localCache()
+  const asked: string[] = []
+  const atomically = cache.atomically.bind(cache)
+  cache.select = () => cache
+  cache.atomically = (request) => {
+    asked.push(request.keys.join('+'))
+    atomically(request)
+  }
+  Object.defineProperty(cache, 'alone', { value: false })
+  const server = await start({ cache })
+  const client = await server.client()
+  await client.ask('RPUSH b 1\nRPUSH c 2\nBLPOP a b c 0', ':1\r\n:1\r\n*2\r\n$1\r\nb\r\n$1\r\n1\r\n')
+  await client.ask('BLPOP {c}a c 0', '*2\r\n$1\r\nc\r\n$1\r\n2\r\n')
+  assert.equal(asked, ['a', 'b', '{c}a+c'])
+  const worker = await waiting(server, 'BLPOP a b 0')
+  await client.ask('SET a text\nRPUSH b 3', '+OK\r\n:1\r\n')
+  await worker.expect('*2\r\n$1\r\nb\r\n$1\r\n3\r\n')
+})
+
 test('a client sees a transaction as a whole', async () => {
   const server = await start()
   const client = await server.client()

@@ -3,14 +3,18 @@
  * reply is not null, its time is over, or it is ended.
  */
 import type { Timer } from '../../../lib/clock.ts'
+import { slotOfClientKey } from '../../../lib/slot.ts'
 import type { Attempt, KeyWaiters } from '../../key-waiters.ts'
 import { keyAfter } from '../commands/key-positions.ts'
-import { MOVED_KEYS } from '../commands/row.ts'
+import { KEYS_BEFORE_LAST, MOVED_KEYS } from '../commands/row.ts'
+import { Arguments } from '../protocol/arguments.ts'
 import type { AtomicCall, AtomicCommands, AtomicDone } from './atomic-commands.ts'
 
 const NULL_REPLIES = ['*-1\r\n', '$-1\r\n', '_\r\n'].map((reply) => Buffer.from(reply))
 /** Between two attempts while a slot cannot be locked. */
 const RETRY_MS = 100
+/** With more keys, one transaction needs fewer round trips than a request for each key. */
+const MAX_PARTS = 64
 const WRONG_TYPE = Buffer.from('-WRONGTYPE')
 
 export interface BlockedCommandContext {
@@ -38,17 +42,26 @@ export class BlockedCommand {
       new Promise((resolve) => {
         const wasBlocked = !isFirst
         isFirst = false
-        atomic.run(call, (error, replies) => {
-          if (replies !== null && NULL_REPLIES.some((reply) => reply.equals(replies))) resolve('nothing')
-          else if (wasBlocked && waitsForType && isWrongType(replies)) resolve('unfit')
-          else if (wasBlocked && error?.code === 'TRY_AGAIN')
-            session.hub.clock.after(RETRY_MS, () => resolve(this.#ended ? 'unfit' : attempt()))
-          else {
-            this.#timer?.cancel()
-            resolve('done')
-            done(error, replies)
+        const parts = partsOf(call, keys)
+        const tryNext = (found: Attempt): void => {
+          const part = parts.shift()
+          if (part === undefined || session.gone) {
+            resolve(part === undefined ? found : 'unfit')
+            return
           }
-        })
+          atomic.run(part, (error, replies) => {
+            if (replies !== null && NULL_REPLIES.some((reply) => reply.equals(replies))) tryNext(found)
+            else if (wasBlocked && waitsForType && isWrongType(replies)) tryNext('unfit')
+            else if (wasBlocked && error?.code === 'TRY_AGAIN')
+              session.hub.clock.after(RETRY_MS, () => resolve(this.#ended ? 'unfit' : attempt()))
+            else {
+              this.#timer?.cancel()
+              resolve('done')
+              done(error, replies)
+            }
+          })
+        }
+        tryNext('nothing')
       })
     this.#protocol = protocol
     this.#done = done
@@ -66,6 +79,24 @@ export class BlockedCommand {
       if (!isDone) this.#done(null, Buffer.from(reply))
     })
   }
+}
+
+/**
+ * A command such as `BLPOP a b 0` becomes `BLPOP a 0` and `BLPOP b 0` if its keys are in several
+ * slots. Each part runs at its primary. As one command, it would fetch the whole lists.
+ */
+function partsOf(call: AtomicCall, keys: readonly Buffer[]): AtomicCall[] {
+  const [{ command, args }] = call.commands as [AtomicCall['commands'][0]]
+  const [first, last] = command.row.keys
+  const takesFirstFound = first === KEYS_BEFORE_LAST[0] && last === KEYS_BEFORE_LAST[1]
+  if (!takesFirstFound || call.session.cache.alone || keys.length > MAX_PARTS) return [call]
+  if (new Set(keys.map((key) => slotOfClientKey(key))).size === 1) return [call]
+  return keys.map((_, i) => {
+    const part = new Arguments()
+    part.reset(args.buffer)
+    for (const at of [0, first + i, args.count - 1]) part.add(args.start(at), args.end(at))
+    return { ...call, commands: [{ command, args: part }] }
+  })
 }
 
 function isWrongType(replies: Buffer | null): boolean {
