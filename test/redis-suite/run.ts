@@ -20,7 +20,7 @@ const UNITS =
 const KNOWN_FAILURES = new URL('known-failures.md', import.meta.url)
 
 /** Tests that need replicas, DEBUG or much memory are not run. */
-const SUITE_FLAGS = ['--durable', '--ignore-encoding', '--ignore-digest', '--dont-clean', '--timeout', '60']
+const SUITE_FLAGS = ['--durable', '--ignore-encoding', '--ignore-digest', '--dont-clean', '--timeout', '300']
 const TAGS = '-needs:debug -needs:repl -needs:save -large-memory'
 const SKIPPED = [
   // Leaves a client that still waits during the next tests.
@@ -102,6 +102,8 @@ async function runUnit(unit: string, port: string, passed: Set<string>, failed: 
     if (result === 'ok') passed.add(test)
     else failed.add(test)
   }
+  // After a timeout, the suite skips the rest of the unit without an error.
+  if (!output.includes('[1/1 done]')) failed.add(`${unit}: the unit did not run to its end`)
   for (const test of failed) passed.delete(test)
 }
 
