@@ -1,0 +1,58 @@
+/** Collections in a cluster: replicas get the changes, and not the whole values. */
+// deadline: 120 s
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { OPERATION_READ_COLLECTION, OPERATION_WRITE_COLLECTION } from '../../src/cache/operation.ts'
+import { SET_ADD, SET_LENGTH, writeString } from '../../src/collections/index.ts'
+import { ByteWriter } from '../../src/lib/bytes.ts'
+import { slotOf } from '../../src/lib/slot.ts'
+import { type Cluster, cluster, type Life } from '../support/cluster.ts'
+import { operationOf } from '../support/operations.ts'
+
+const test = suite('simulation: collections')
+
+const KEY = 'visitors'
+const MEMBERS = 100_000
+
+/** Executes a command on the set, and returns its number. */
+function execute(run: Cluster, life: Life, code: number, members: readonly string[] = []): number {
+  const command = new ByteWriter().u8(code)
+  for (const member of members) writeString(command, Buffer.from(member))
+  const operation = operationOf(code === SET_ADD ? OPERATION_WRITE_COLLECTION : OPERATION_READ_COLLECTION, KEY, command.view())
+  let count: number | null = null
+  life.clock.run(() =>
+    life.node.cache.execute(operation, (_error, outcome) => {
+      count = outcome?.length ?? -1
+    }),
+  )
+  run.runUntil(() => count !== null, 10_000, 'the response')
+  return count ?? -1
+}
+
+test('one SADD to a set of 100,000 members sends less than 200 bytes, and the replica has it after a crash', () => {
+  const run = cluster({ nodes: 2, seed: 1, node: { maxMemoryBytes: 64 * 1024 * 1024 } })
+  run.startAll()
+  run.untilReady()
+  run.clock.advance(10_000)
+  const isPrimary = ({ node }: Life): boolean => node.internals.replication.isPrimary(slotOf(Buffer.from(KEY)))
+  const primary = [...run.lives.values()].find(isPrimary) as Life
+  const replica = [...run.lives.values()].find((life) => life !== primary) as Life
+  const members = Array.from({ length: MEMBERS }, (_, i) => `member:${i}`)
+  for (let i = 0; i < MEMBERS; i += 10_000) execute(run, primary, SET_ADD, members.slice(i, i + 10_000))
+  run.clock.advance(1000)
+
+  const sent: Buffer[] = []
+  run.network.tap = (kind, from, _to, bytes) => {
+    if (kind === 'message' && from === primary.host && bytes.includes(KEY)) sent.push(bytes)
+  }
+  assert.is(execute(run, primary, SET_ADD, ['member:new']), 1)
+  run.clock.advance(1000)
+  const { length } = Buffer.concat(sent)
+  assert.ok(length > 0 && length < 200, `${length} bytes`)
+
+  run.kill(primary.name)
+  assert.is(execute(run, replica, SET_LENGTH), MEMBERS + 1)
+  run.close()
+})
+
+test.run()
