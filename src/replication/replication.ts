@@ -457,7 +457,7 @@ export class Replication {
       this.#localReplicas.markSilentOutOfSync(nowMs)
       this.#copyMerge.review()
       this.#watermarks.review()
-      if (!this.#fence.isFenced) this.#context.checkpoints.review(nowMs, this.#view, this.#streams)
+      if (!this.#fence.isFenced) this.#context.checkpoints.review(nowMs, this.#view, this.#streams, this.#context.watermarks)
       this.#replaceMinorityTerms(nowMs)
     }
     this.#failover.tick(nowMs)

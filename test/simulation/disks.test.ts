@@ -211,6 +211,15 @@ for (const isLate of [false, true]) {
   })
 }
 
+scenario('a member that has missed two restarts of the others brings no deleted key back', {}, (scene, a, b, c) => {
+  scene.kill(a, b, c)
+  scene.start(a, b)
+  scene.change()
+  scene.age()
+  scene.kill(a, b)
+  scene.start(a, b, c)
+})
+
 scenario('a volume that is reset to an earlier state brings nothing back, also after the next power cut', {}, (scene, a, b, c) => {
   scene.kill(a)
   const earlier = scene.disks.volumes.get(a) as FakeDisk

@@ -9,7 +9,8 @@
  * An owner may lack entries itself, if it took over without an in-sync copy or is in a minority.
  * Its checkpoint is then *held*: it does not advance, and the replicas are told. A restored copy
  * keeps its entries above a held checkpoint and merges them (`sync/copy-merge.ts`). Checkpoints
- * advance again when all expected members have returned.
+ * advance again when all expected members have returned. On disk, a held checkpoint follows the
+ * purge watermark, because older entries may have been deleted (`tombstones/purge-watermark.ts`).
  *
  * If all copies of a slot are restored, the one with the latest checkpoint takes over
  * (`ownership/failover.ts`).
@@ -24,6 +25,7 @@ import type { ClusterView } from '../../placement/index.ts'
 import { CHECKPOINT_MS, HOLD_CHECKPOINT_MS, LONGEST_WAIT_MS, RESTORED_MERGE_MS } from '../options.ts'
 import type { SlotStore } from './slot-store.ts'
 import type { SlotTable } from './slot-table.ts'
+import type { WatermarkTable } from './watermark-table.ts'
 
 /** See `ReplicationOptions`. */
 interface CheckpointOptions {
@@ -117,7 +119,7 @@ export class Checkpoints {
   }
 
   /** Runs once a second. O(slots). */
-  review(nowMs: number, view: ClusterView, streams: { position(slot: number): Stamp }): void {
+  review(nowMs: number, view: ClusterView, streams: { position(slot: number): Stamp }, watermarks: WatermarkTable): void {
     const { hybrid, members, store } = this.#options
     const table = this.#table
     if (store.log === null) return
@@ -134,8 +136,11 @@ export class Checkpoints {
     const ownMs = hybrid.physicalMs()
     for (const slot of table.inSyncSet()) {
       // A write that had to wait arrives later than its version says.
-      const completeMs = (table.isPrimary(slot) ? ownMs : streams.position(slot).ms) - LONGEST_WAIT_MS
-      store.log.checkpoints[slot] = this.#held.get(slot) ?? Math.max(this.#msOf(slot), Math.floor(completeMs))
+      const completeMs = Math.floor((table.isPrimary(slot) ? ownMs : streams.position(slot).ms) - LONGEST_WAIT_MS)
+      const heldMs = this.#held.get(slot)
+      // All held slots use the highest watermark, because each checkpoint needs its own failover.
+      const purgedMs = watermarks.of(slot).ms > (heldMs ?? 0) ? Math.min(watermarks.highestMs, completeMs) : 0
+      store.log.checkpoints[slot] = heldMs === undefined ? Math.max(this.#msOf(slot), completeMs) : Math.max(heldMs, purgedMs)
     }
     store.log.writeCheckpoints()
   }

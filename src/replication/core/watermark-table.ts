@@ -12,6 +12,8 @@ import { compareStamps, type Stamp, ZERO_STAMP } from '../../lib/version.ts'
 export type PurgeWatermarksBySlot = ReadonlyMap<number, Stamp>
 
 export class WatermarkTable {
+  /** Of all slots. */
+  highestMs = 0
   readonly #ms = new Float64Array(SLOT_COUNT)
   readonly #counters = new Uint16Array(SLOT_COUNT)
 
@@ -32,6 +34,7 @@ export class WatermarkTable {
     if (compareStamps({ ms, counter }, this.of(slot)) <= 0) return false
     this.#ms[slot] = ms
     this.#counters[slot] = counter
+    this.highestMs = Math.max(this.highestMs, ms)
     return true
   }
 
