@@ -2,9 +2,14 @@
 import { SILENT } from '../../src/lib/logger.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { DiskLog, type SyncMode } from '../../src/persistence/disk-log.ts'
-import { Recovery } from '../../src/persistence/recovery.ts'
+import type { Owner } from '../../src/persistence/records.ts'
+import { type Recovered, Recovery } from '../../src/persistence/recovery.ts'
 import { FakeDisk } from '../persistence/fake-disk.ts'
 import type { Life } from './cluster.ts'
+
+function ownerOf({ name }: Life): Owner {
+  return { clusterId: 'simulated', name }
+}
 
 export class Disks {
   /** By member. A test may replace or delete the volume of a member that does not run. */
@@ -20,18 +25,22 @@ export class Disks {
   }
 
   /** Loads the member's volume, as `Persistence.open` does. */
-  started({ name, clock, node }: Life): void {
+  started(life: Life): void {
+    const { name, clock, node } = life
     const disk = new FakeDisk(clock, this.volumes.get(name)?.files)
-    const owner = { clusterId: 'simulated', name }
     const { store } = node
-    const steps = new Recovery(store, clock).steps(disk, owner)
-    let step = steps.next()
-    while (!step.done) step = steps.next()
-    const log = new DiskLog({ clock, disk, logger: SILENT, owner, store, sync: this.#sync, ...step.value })
+    const log = new DiskLog({ clock, disk, logger: SILENT, owner: ownerOf(life), store, sync: this.#sync, ...this.recover(life, disk) })
     store.log = log
     node.restored()
     this.volumes.set(name, disk)
     this.logs.set(name, log)
+  }
+
+  recover(life: Life, disk: FakeDisk): Recovered {
+    const steps = new Recovery(life.node.store, life.clock).steps(disk, ownerOf(life))
+    let step = steps.next()
+    while (!step.done) step = steps.next()
+    return step.value
   }
 
   ended({ name, clock }: Life): void {

@@ -6,7 +6,6 @@
 import { FEATURE_LEVEL } from '../../../src/lib/protocol.ts'
 import { SLOT_COUNT } from '../../../src/lib/slot.ts'
 import { type Cluster, cluster } from '../../support/cluster.ts'
-import { Disks } from '../../support/disks.ts'
 import { AuthorityWatch } from './authority-watch.ts'
 import { Clients } from './clients.ts'
 import { Collections } from './collections.ts'
@@ -21,6 +20,7 @@ import { Scripts } from './scripts.ts'
 import { Trace } from './trace.ts'
 import { Transfers } from './transfers.ts'
 import { Verdict, type Violation } from './verdict.ts'
+import { Volumes } from './volumes.ts'
 
 export interface Outcome {
   readonly seed: number
@@ -74,17 +74,17 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
   const nearCaches = new NearCaches(run, plan, { faults, trace, verdict })
   const authority = new AuthorityWatch(run, plan, faults, verdict)
   const data = new DataWatch(run, plan, { clients, faults, trace, verdict })
-  const disks = plan.disks ? new Disks(seed) : null
+  const volumes = plan.disks ? new Volumes(run, plan, { trace, verdict }) : null
   run.watcher = {
     started(life) {
-      disks?.started(life)
+      volumes?.started(life)
       authority.started(life)
       data.started(life)
       if (plan.impatient) impatient.started(life)
       if (plan.scripts) scripts.started(life)
     },
     ended(life) {
-      disks?.ended(life)
+      volumes?.ended(life)
       authority.ended(life)
       data.ended(life)
     },

@@ -24,6 +24,8 @@ interface Step {
   readonly value: string | undefined
   readonly ack: AckMode
   fate: Fate
+  /** When its fate was known, in virtual time. */
+  endedMs: number
   /** A deletion that was acknowledged and found nothing to delete. */
   idle: boolean
 }
@@ -159,7 +161,7 @@ export class Clients {
   /** Writes a key, and once that is acknowledged deletes it through another member. */
   #doom(next: () => void): void {
     const history = this.#history(`doomed-${this.histories.length}`, 'doomed')
-    const late = this.#plan.kind === 'exile'
+    const late = this.#plan.kind === 'exile' || this.#plan.kind === 'blackout'
     this.#write(history, 'doomed', ACK_REPLICA, (fate) => {
       const remove = (then: () => void): void => {
         if (fate === 'acknowledged' && this.#writing) this.#write(history, undefined, ACK_REPLICA, then)
@@ -174,7 +176,7 @@ export class Clients {
   }
 
   #write(history: KeyHistory, value: string | undefined, ack: AckMode, next: (fate: Fate) => void): void {
-    const step: Step = { value, ack, fate: 'under way', idle: false }
+    const step: Step = { value, ack, fate: 'under way', endedMs: Number.POSITIVE_INFINITY, idle: false }
     history.steps.push(step)
     history.excused ||= this.#forgetting > 0
     const operation = value === undefined ? deleteOf(history.key, { ack }) : setOf(history.key, value, { ack })
@@ -183,6 +185,7 @@ export class Clients {
       // The deletion of a missing key on one side of a partition leaves no tombstone, so the value
       // of the other side may survive.
       step.fate = step.idle && divided ? 'unknown' : fate
+      step.endedMs = this.#cluster.clock.now()
       next(fate)
     })
   }
@@ -233,7 +236,9 @@ export class Clients {
       return
     }
     if (excused || (kind === 'register' && (!ordered || this.memoryLost))) return
-    if (value !== undefined && steps[last]?.idle) this.#verdict.broken('deletions of missing keys are confirmed', `${key} has ${story()}`)
+    if (this.#plan.kind === 'blackout') this.#verdict.broken('synced writes survive', `${key} has ${story()}`)
+    else if (value !== undefined && steps[last]?.idle)
+      this.#verdict.broken('deletions of missing keys are confirmed', `${key} has ${story()}`)
     else if (history.shaken) this.#verdict.broken('ack=replica survives partition and crash', `${key} has ${story()}`)
     else if (value !== undefined && kind === 'doomed') this.#verdict.broken('deleted stays deleted', `${key} has ${story()}`)
     else this.#verdict.broken('ack=replica survives', `${key} has ${story()}`)

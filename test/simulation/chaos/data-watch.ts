@@ -36,6 +36,8 @@ const IN_SYNC_MS = 1_500
  * requests wait too.
  */
 const MAX_QUEUED = 8 * (CLIENTS + FLEETING_CLIENTS) + GIVEN_UP
+/** A change is on disk after a second, and the time that a write and a sync take. */
+const SYNCED_MS = 2000
 /** More than all clients of a run write. */
 const MAX_BACKLOG_BYTES = 4 * 1024 * 1024
 /** The backlog of background comparisons. */
@@ -122,6 +124,10 @@ export class DataWatch {
     this.#ready.delete(life)
     this.#endedMs = this.#cluster.clock.now()
     for (const history of this.#clients.histories) {
+      if (this.#plan.kind === 'blackout') {
+        history.excused ||= history.steps.some(({ endedMs }) => endedMs > this.#endedMs - SYNCED_MS)
+        continue
+      }
       if (!isAcknowledged(history)) continue
       history.shaken ||= !this.#agreed || this.#faults.cutting
       if (!this.#degraded || history.excused || !this.#isHeld(life, history)) continue

@@ -139,6 +139,11 @@ export class Faults {
           if (!this.#healed) this.#startIfWanted(victim.name, victim)
         })
         break
+      case 'blackout':
+        for (const name of [...this.#cluster.lives.keys()]) this.#cluster.kill(name, true)
+        for (let ordinal = 0; ordinal < platform.replicas; ordinal++)
+          clock.after(this.#cluster.random.next() * fault.forMs, () => this.#startIfWanted(platform.nameOf(ordinal)))
+        break
       case 'pause':
         if (victim !== undefined) this.#pauseFor(victim, fault.forMs)
         break

@@ -259,6 +259,13 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [{ file: 'lib/entry-codec.ts', find: 'withTags && entry.tagsLength > 0', replace: 'false' }],
     seed: 83,
   },
+  'checkpoint-ignored': {
+    consequence: 'after all members have restarted, the new owner fetches the entries of an old volume, and deleted keys return',
+    rewrites: [
+      { file: 'replication/ownership/failover.ts', find: 'complete || table.restored.has(slot) ? mine', replace: 'complete ? mine' },
+    ],
+    seed: 176,
+  },
   'silence-ignored': {
     consequence: 'clients keep old values for as long as an unreachable member cannot report its changes',
     rewrites: [

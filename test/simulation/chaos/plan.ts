@@ -17,6 +17,7 @@ export type FaultKind =
   | 'crash'
   | 'silent-crash'
   | 'crash-in-place'
+  | 'blackout'
   | 'pause'
   | 'split'
   | 'deaf'
@@ -50,7 +51,7 @@ export interface Strictness {
 
 export interface Plan {
   readonly seed: number
-  readonly kind: 'planned' | 'crashes' | 'pressure' | 'exile' | 'fleeting' | 'mixed'
+  readonly kind: 'planned' | 'crashes' | 'pressure' | 'exile' | 'fleeting' | 'blackout' | 'mixed'
   readonly nodes: number
   readonly replicas: number
   readonly maxMemoryBytes: number
@@ -78,7 +79,7 @@ export interface Plan {
   readonly collections: boolean
   /** Clients that keep values in their own memory. */
   readonly nearCaches: boolean
-  /** Members have volumes, and restart with what a power cut has left of them. */
+  /** Members have volumes (`volumes.ts`). */
   readonly disks: boolean
   readonly faults: readonly Fault[]
   readonly chaosMs: number
@@ -124,30 +125,42 @@ const SCRIPT_SEEDS: readonly number[] = [4, 9, 17, 27]
 const COLLECTION_SEEDS: readonly number[] = [6, 13, 17, 18, 27]
 /** Five of 32 seeds have clients with near caches: planned, crashes, pressure and two mixed. */
 const NEAR_CACHE_SEEDS: readonly number[] = [8, 20, 21, 25, 27]
-/** Eight of 64 seeds have volumes: two planned, two of crashes, pressure and three mixed. */
-const DISK_SEEDS: readonly number[] = [33, 37, 38, 43, 46, 48, 49, 59]
+/** Eight of 64 seeds have volumes: two planned, two of crashes, pressure, mixed, and these two. */
+const BLACKOUT_SEEDS: readonly number[] = [38, 48]
+const DISK_SEEDS: readonly number[] = [33, 37, 43, 46, 49, 59, ...BLACKOUT_SEEDS]
+/** Tombstones must outlive the age of a checkpoint, and an absent member must outlive both. */
+const BLACKOUT_LIFETIMES: Plan['lifetimes'] = { rejoinGraceMs: 3000, tombstoneMs: 20_000 }
 /** Two of sixteen seeds begin with the previous release: planned and mixed. */
 const UPDATE_SEEDS: readonly number[] = [9, 12]
 /** Short enough that an exile lasts longer than both. */
 const BRIEF: Plan['lifetimes'] = { rejoinGraceMs: 3000, tombstoneMs: 2000 }
 const BESIDE_EXILE: readonly FaultKind[] = ['storm', 'reset', 'jump', 'platform-away', 'pair']
+const BESIDE_BLACKOUT: readonly FaultKind[] = ['reset', 'platform-away', 'blackout']
+
+function kindOf(seed: number): Plan['kind'] {
+  if (seed % RARE === EXILE_SEED) return 'exile'
+  if (seed % RARE === FLEETING_SEED) return 'fleeting'
+  if (BLACKOUT_SEEDS.includes(seed % (4 * RARE))) return 'blackout'
+  return KINDS[seed % KINDS.length] as Plan['kind']
+}
 
 export function planOf(seed: number): Plan {
   const random = new SeededRandom(Math.imul(seed, 0x9e3779b1) ^ 0xc4a05)
   const between = (low: number, high: number): number => low + random.next() * (high - low)
   const whole = (low: number, high: number): number => Math.floor(between(low, high + 1))
   const often = (probability: number): boolean => random.next() < probability
-  const exile = seed % RARE === EXILE_SEED
-  const kind = exile ? 'exile' : seed % RARE === FLEETING_SEED ? 'fleeting' : (KINDS[seed % KINDS.length] as Plan['kind'])
+  const kind = kindOf(seed)
+  const exile = kind === 'exile'
+  const blackout = kind === 'blackout'
   const impatient = seed % IMPATIENT === IMPATIENT - 1
   const updated = UPDATE_SEEDS.includes(seed % RARE)
-  const nodes = often(0.6) ? 3 : whole(exile ? 3 : 2, 5)
+  const nodes = often(0.6) ? 3 : whole(exile || blackout ? 3 : 2, 5)
   const skewed = often(kind === 'planned' ? 0.5 : 0.25)
   const wallOffsetsMs = Array.from({ length: nodes + 2 }, () => {
     if (!skewed) return 0
     return Math.floor(often(0.3) ? between(-HOUR_MS, HOUR_MS) : between(-400, 400))
   })
-  const known = exile ? BESIDE_EXILE : kind === 'planned' ? PLANNED : kind === 'crashes' ? CRASHES : ALL
+  const known = exile ? BESIDE_EXILE : blackout ? BESIDE_BLACKOUT : kind === 'planned' ? PLANNED : kind === 'crashes' ? CRASHES : ALL
   // Each run has only some kinds of faults, because one kind can hide the effect of another.
   const kinds = known.filter(() => often(0.45))
   if (kinds.length === 0) kinds.push(known[whole(0, known.length - 1)] as FaultKind)
@@ -173,6 +186,16 @@ export function planOf(seed: number): Plan {
       draw: random.next(),
       secondDraw: random.next(),
     })
+  if (blackout) {
+    // One member is away, mostly for long. It returns when all others restart.
+    const crashMs = Math.max(...faults.map((fault) => fault.atMs + fault.forMs)) + between(5000, 15_000)
+    const awayMs = often(0.7) ? between(40_000, 50_000) : between(0, 20_000)
+    const forMs = between(100, 10_000)
+    faults.push(
+      { kind: 'crash', atMs: crashMs, forMs: awayMs + forMs, draw: random.next(), secondDraw: 0 },
+      { kind: 'blackout', atMs: crashMs + awayMs, forMs, draw: 0, secondDraw: 0 },
+    )
+  }
   if (updated) faults.push({ kind: 'update', atMs: between(0, 3000), forMs: 0, draw: 0, secondDraw: 0 })
   const dividedMs = kind === 'mixed' && often(0.15) ? between(500, 12_000) : 0
   return {
@@ -181,7 +204,7 @@ export function planOf(seed: number): Plan {
     nodes,
     replicas: often(0.75) ? 1 : 2,
     maxMemoryBytes: kind === 'pressure' ? PRESSED_BYTES : AMPLE_BYTES,
-    lifetimes: exile ? BRIEF : {},
+    lifetimes: exile ? BRIEF : blackout ? BLACKOUT_LIFETIMES : {},
     loss: often(0.5) ? 0 : between(0, 0.05),
     duplication: often(0.5) ? 0 : between(0, 0.05),
     maxDelayMs: between(1, often(0.8) ? 6 : 25),

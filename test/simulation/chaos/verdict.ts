@@ -14,6 +14,8 @@ export const INVARIANTS = {
   'ack=replica survives': 'a write that was acknowledged with ack=replica survives any single failure',
   'ack=replica survives partition and crash': 'the write also survives a failure during a partition or a failover',
   'deleted stays deleted': 'a key does not return after its deletion was acknowledged with ack=replica',
+  'synced writes survive': 'with volumes, a write or deletion that is two seconds old survives power cuts, also of all members',
+  'foreign volumes are refused': 'no member reads the volume of another one',
   'abandoned writes lose': 'a write that its client has abandoned does not replace a later, acknowledged one',
   'expired stays expired': 'no read returns an expired value',
   'flushed stays flushed': 'no read returns a value that was acknowledged before a flush or an invalidation began',

@@ -1,0 +1,74 @@
+/**
+ * Volumes: each member restarts with what a power cut has left of its files. One member of a run
+ * may also get an earlier state of its volume, an empty volume, or the volume of another member.
+ * The other volumes stay as they are, so every slot keeps a copy of what was synced.
+ */
+import { type Random, randomBelow, SeededRandom } from '../../../src/lib/random.ts'
+import { FakeDisk } from '../../persistence/fake-disk.ts'
+import type { Cluster, Life } from '../../support/cluster.ts'
+import { Disks } from '../../support/disks.ts'
+import type { Plan } from './plan.ts'
+import type { Trace } from './trace.ts'
+import type { Verdict } from './verdict.ts'
+
+/** Period of copies of the volume, and of snapshots, after which a disk has no old tombstones. */
+const IMAGE_MS = 4000
+const VOLUMES = ['own', 'own', 'earlier', 'earlier', 'empty', 'foreign'] as const
+
+export class Volumes {
+  readonly #disks: Disks
+  readonly #random: Random
+  readonly #trace: Trace
+  readonly #verdict: Verdict
+  /** The member whose volume is replaced, and earlier states of this volume. */
+  readonly #name: string
+  readonly #images: FakeDisk[] = []
+
+  constructor({ clock, platform }: Cluster, { seed }: Plan, { trace, verdict }: { readonly trace: Trace; readonly verdict: Verdict }) {
+    this.#disks = new Disks(seed)
+    this.#random = new SeededRandom(seed)
+    this.#trace = trace
+    this.#verdict = verdict
+    this.#name = platform.nameOf(randomBelow(this.#random, 2))
+    const takeImage = (): void => {
+      const volume = this.#disks.volumes.get(this.#name)
+      if (volume !== undefined) this.#images.push(new FakeDisk(clock, volume.files))
+      for (const log of this.#disks.logs.values()) if (this.#random.next() < 0.3) log.rewrite()
+      clock.after(IMAGE_MS, takeImage)
+    }
+    clock.after(IMAGE_MS, takeImage)
+  }
+
+  started(life: Life): void {
+    if (life.name === this.#name && this.#images.length > 0) this.#replace(life)
+    this.#disks.started(life)
+  }
+
+  ended(life: Life): void {
+    this.#disks.ended(life)
+  }
+
+  #replace(life: Life): void {
+    const { volumes } = this.#disks
+    const which = this.#pick(VOLUMES)
+    this.#trace.effect(`${life.name} gets its ${which} volume`)
+    if (which === 'earlier') volumes.set(life.name, this.#pick(this.#images))
+    else if (which === 'empty') volumes.delete(life.name)
+    else if (which === 'foreign') this.#offerForeign(life)
+  }
+
+  /** The member must refuse the volume, and read nothing of it. Then it gets its own. */
+  #offerForeign(life: Life): void {
+    const [name, volume] = this.#pick([...this.#disks.volumes].filter(([other]) => other !== life.name))
+    try {
+      this.#disks.recover(life, volume)
+    } catch (error) {
+      if (!(error as Error).message.includes(`belongs to the member '${name}'`)) throw error
+    }
+    if (life.node.store.highestStamp.ms > 0) this.#verdict.broken('foreign volumes are refused', `${life.name} has read that of ${name}`)
+  }
+
+  #pick<T>(items: readonly T[]): T {
+    return items[randomBelow(this.#random, items.length)] as T
+  }
+}
