@@ -1,6 +1,7 @@
 /**
- * A member with data on disk is killed at random times, and the end of its log is cut off anywhere
- * behind what it had 1.5 s before, as a power cut does. `ROUNDS=200` runs more rounds than usual.
+ * A member with data on disk is killed at random times while it writes changes and snapshots. Then
+ * its log is cut off anywhere behind the synced part, as a power cut does. Every other round has
+ * `--persist-sync always`. `npm run test:power-cuts` runs 200 rounds.
  */
 // deadline: 900 s
 import { mkdtempSync, readdirSync, rmSync, statSync, truncateSync } from 'node:fs'
@@ -9,23 +10,29 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
+import { numberOf } from '../../src/persistence/recovery.ts'
 import { kill, startLoneMember } from '../support/lone-member.ts'
 import { elementsOf, encodeCommand, RawClient } from '../support/raw-resp.ts'
 
 const test = suite('integration: power cuts')
 
-const ROUNDS = Number(process.env['ROUNDS'] ?? 5)
+const ROUNDS = Number(process.argv[2] ?? 5)
 const NAMES = 400
-/** A log is synced once a second. */
-const SYNC_MS = 1000
-/** Changes are on disk after this time, as they are in the log before it is synced. */
-const SYNCED_MS = 1500
+/**
+ * `fileMs`: the log counts as synced as far as it was written so long ago. `changeMs`: a change
+ * must be on disk so long after its response. `mostMs`: the longest round.
+ */
+const MODES = [
+  { sync: 'everysec', fileMs: 1000, changeMs: 1500, mostMs: 4000 },
+  { sync: 'always', fileMs: 0, changeMs: 0, mostMs: 1000 },
+] as const
 const BATCH = 100
 
 /** A change of a key, or of a field of the hash `h`. `value`: empty after a deletion. */
 interface Change {
   readonly value: string
-  readonly atMs: number
+  /** Time of the response. 0: the change must be on disk. */
+  atMs: number
 }
 
 function isField(name: number): boolean {
@@ -60,59 +67,70 @@ class Log {
   }
 
   measure(): void {
-    const [file] = readdirSync(this.#folder)
-      .filter((name) => name.startsWith('log-'))
-      .sort((a, b) => Number(b.slice(4)) - Number(a.slice(4)))
-    if (file !== undefined) this.#sizes.push({ atMs: performance.now(), file, bytes: statSync(join(this.#folder, file)).size })
+    const file = this.#newest()
+    this.#sizes.push({ atMs: performance.now(), file, bytes: statSync(file, { throwIfNoEntry: false })?.size ?? 0 })
   }
 
-  cut(random: SeededRandom): void {
-    const last = this.#sizes.at(-1)
-    const synced = this.#sizes.findLast(({ atMs }) => atMs < performance.now() - SYNC_MS)
+  cut(syncedMs: number, random: SeededRandom): void {
+    const file = this.#newest()
+    const kept = this.#sizes.findLast((size) => size.file === file && size.atMs <= syncedMs)?.bytes ?? 0
     this.#sizes = []
-    if (last === undefined) return
-    const path = join(this.#folder, last.file)
-    const kept = synced?.file === last.file ? synced.bytes : 0
-    truncateSync(path, kept + randomBelow(random, statSync(path).size - kept + 1))
+    truncateSync(file, kept + randomBelow(random, statSync(file).size - kept + 1))
+  }
+
+  #newest(): string {
+    return join(this.#folder, `log-${Math.max(...readdirSync(this.#folder).map((file) => numberOf(file, 'log')))}`)
   }
 }
 
-test('what was written more than 1.5 s before a power cut is there afterwards, and nothing older returns', async () => {
+test(`what was synced is there after each of ${ROUNDS} power cuts, and nothing older returns`, async () => {
   const folder = mkdtempSync(join(tmpdir(), 'jackdaw-power-'))
   const random = new SeededRandom(1)
   const log = new Log(folder)
   const changes = Array.from({ length: NAMES }, (): Change[] => [{ value: '', atMs: 0 }])
   let written = 0
+  const check = (values: readonly string[], round: number): void => {
+    for (const [name, value] of values.entries()) {
+      const known = changes[name] as Change[]
+      const synced = known.findLastIndex(({ atMs }) => atMs === 0)
+      const found = known.findLastIndex((change) => change.value === value)
+      assert.ok(found >= synced, `after round ${round}: ${name} is '${value.slice(0, 20)}', ${found} of ${synced}`)
+      changes[name] = [{ value, atMs: 0 }]
+    }
+  }
+  const writeBatch = async (client: RawClient): Promise<void> => {
+    const batch = Array.from({ length: BATCH }, () => {
+      const value = random.next() < 0.2 ? '' : `${++written} ${'x'.repeat(randomBelow(random, 200))}`
+      return { name: randomBelow(random, NAMES), value, atMs: Number.POSITIVE_INFINITY }
+    })
+    for (const change of batch) changes[change.name]?.push(change)
+    await client.exchange([Buffer.concat(batch.map(({ name, value }) => encodeCommand(commandOf(name, value))))], BATCH)
+    log.measure()
+    for (const change of batch) change.atMs = performance.now()
+    if (random.next() < 0.01) await client.ask('BGSAVE')
+  }
   try {
-    for (let round = 0; round < ROUNDS; round++) {
-      const member = await startLoneMember({ options: { 'data-dir': folder } })
+    for (let round = 0; ; round++) {
+      const { sync, fileMs, changeMs, mostMs } = MODES[round % MODES.length] as (typeof MODES)[number]
+      let killedMs = 0
+      const member = await startLoneMember({ options: { 'data-dir': folder, 'persist-sync': sync } })
       try {
         const client = await RawClient.connect({ host: '127.0.0.1', port: member.ports.resp })
-        for (const [name, value] of (await read(client)).entries()) {
-          const known = changes[name] as Change[]
-          const synced = known.findLastIndex(({ atMs }) => atMs === 0)
-          const found = known.findLastIndex((change) => change.value === value)
-          assert.ok(found >= synced, `round ${round}: ${name} is '${value.slice(0, 20)}', ${found} of ${synced}`)
-          changes[name] = [{ value, atMs: 0 }]
+        check(await read(client), round)
+        if (round === ROUNDS) break
+        const killNow = (): void => {
+          killedMs = performance.now()
+          member.child.kill('SIGKILL')
         }
-        const endMs = performance.now() + randomBelow(random, 4000)
-        while (performance.now() < endMs) {
-          const batch = Array.from({ length: BATCH }, () => {
-            const value = random.next() < 0.2 ? '' : `${++written} ${'x'.repeat(randomBelow(random, 200))}`
-            return { name: randomBelow(random, NAMES), value }
-          })
-          log.measure()
-          await client.exchange([Buffer.concat(batch.map(({ name, value }) => encodeCommand(commandOf(name, value))))], BATCH)
-          for (const { name, value } of batch) changes[name]?.push({ value, atMs: performance.now() })
-        }
-        client.close()
+        setTimeout(killNow, randomBelow(random, mostMs))
+        for (;;) await writeBatch(client)
+      } catch (error) {
+        if (killedMs === 0) throw error
       } finally {
         await kill(member)
       }
-      const syncedMs = performance.now() - SYNCED_MS
-      for (const [name, known] of changes.entries())
-        changes[name] = known.map((change) => (change.atMs < syncedMs ? { ...change, atMs: 0 } : change))
-      log.cut(random)
+      for (const change of changes.flat()) if (change.atMs <= killedMs - changeMs) change.atMs = 0
+      log.cut(killedMs - fileMs, random)
     }
   } finally {
     rmSync(folder, { recursive: true })
