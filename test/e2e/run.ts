@@ -12,7 +12,7 @@ import { Kube, NAMESPACE } from './kube.ts'
 import { Report } from './report.ts'
 import type { Context, Scenario } from './scenario.ts'
 import { apiAway } from './scenarios/api-away.ts'
-import { allDeleted, allDeletedWithVolumes } from './scenarios/delete-all.ts'
+import { allDeleted } from './scenarios/delete-all.ts'
 import { podDeleted } from './scenarios/delete-pod.ts'
 import { foundByDns } from './scenarios/dns.ts'
 import { memoryFilled } from './scenarios/full-memory.ts'
@@ -29,6 +29,7 @@ import { scaled } from './scenarios/scale.ts'
 import { secured } from './scenarios/security.ts'
 import { twoReleases } from './scenarios/two-releases.ts'
 import { badImage, upgradedValues, upgradedVersion } from './scenarios/upgrade.ts'
+import { allKilledWithVolumes, backupRestored, volumesAdded } from './scenarios/volumes.ts'
 import { readSettings, type Settings } from './settings.ts'
 
 const SCENARIOS: readonly Scenario[] = [
@@ -59,7 +60,9 @@ const SCENARIOS: readonly Scenario[] = [
   nodeCut,
   apiAway,
   allDeleted,
-  allDeletedWithVolumes,
+  allKilledWithVolumes,
+  volumesAdded,
+  backupRestored,
 ]
 const CONNECTIONS = 12
 const READ_TIMEOUT_MS = 10_000
