@@ -46,6 +46,7 @@ export function nodeInfoSections(node: Node, options: Options, disk: Persistence
         ['rdb_last_save_time', Math.floor((disk?.snapshotMs ?? 0) / 1000)],
         ['aof_enabled', disk === null ? 0 : 1],
         ['aof_rewrite_in_progress', disk?.isWritingSnapshot ? 1 : 0],
+        ['aof_last_write_status', disk?.hasFailed ? 'err' : 'ok'],
         ['aof_current_size', disk?.logBytes ?? 0],
         ['aof_base_size', disk?.snapshotBytes ?? 0],
       ],

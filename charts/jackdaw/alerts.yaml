@@ -168,6 +168,13 @@
   annotations:
     summary: Changes do not reach the disk.
     description: "The volume of {{ $labels.pod }} is full, fails, or is slower than the writes. The cache serves from memory. If all copies of an entry stop now, its latest changes are lost."
+- alert: JackdawDiskFillingUp
+  expr: max by (pod) (jackdaw_disk_free_bytes{<selector>}) < max by (pod) (jackdaw_disk_snapshot_bytes{<selector>})
+  for: 15m
+  labels: { severity: warning }
+  annotations:
+    summary: A volume has no room for the next snapshot.
+    description: "The volume of {{ $labels.pod }} has {{ $value | humanize1024 }}B free, which is less than its last snapshot."
 # From kube-state-metrics. Only with `backup.enabled`.
 - alert: JackdawBackupFailing
   expr: kube_cronjob_status_last_schedule_time{<backup>} unless on (namespace, cronjob) (kube_cronjob_status_last_successful_time{<backup>} >= on (namespace, cronjob) kube_cronjob_status_last_schedule_time{<backup>})

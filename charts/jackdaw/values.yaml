@@ -43,7 +43,7 @@ discovery: kubernetes
 # installed release.
 persistence:
   # -- Gives each pod a volume, so that its entries survive a restart, also if all pods stop at the
-  # same time. Without it, they are in memory only.
+  # same time. Without it, they are in memory only. A pod uses an existing claim named `data-POD`.
   enabled: false
   # -- Size of each volume. Allow three times `maxMemoryBytes`.
   size: 8Gi

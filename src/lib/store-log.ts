@@ -20,6 +20,12 @@ export interface StoreLog {
   dropped(entry: Entry): void
   /** A client waits for the change. Returns when it is on disk, if that is required. */
   commit(): void
+  /**
+   * Until `commitDeferred`, `commit` returns at once, so that several changes share one sync. No
+   * response may be sent in between.
+   */
+  deferCommits(): void
+  commitDeferred(): void
   /** The copy of a slot was moved to another member. */
   slotDropped(slot: number): void
   /** The entries that the rule covers were removed. */

@@ -13,23 +13,22 @@
  * written and begins again with a new snapshot. The cache serves from memory meanwhile.
  */
 
-import type { Clock, Timer } from '../lib/clock.ts'
+import type { Timer } from '../lib/clock.ts'
 import type { Delta } from '../lib/delta.ts'
 import { MIN_DELTA_BYTES } from '../lib/delta.ts'
 import type { Entry } from '../lib/entry.ts'
 import type { InvalidationRule } from '../lib/invalidation-rule.ts'
 import type { Logger } from '../lib/logger.ts'
-import { SLOT_COUNT } from '../lib/slot.ts'
 import type { StoreLog } from '../lib/store-log.ts'
 import type { TagRule } from '../lib/tags.ts'
-import type { Disk, DiskFile } from './disk.ts'
-import { BatchWriter, fileHeader, type Owner } from './records.ts'
+import type { DiskFile } from './disk.ts'
+import { BATCH_BYTES, BatchWriter, fileHeader } from './records.ts'
 import { numberOf } from './recovery.ts'
+import { Snapshot, type SnapshotParts } from './snapshot.ts'
 
 export type SyncMode = 'always' | 'everysec' | 'no'
 
-/** A batch of this size is written at once, and a smaller one after `WRITE_MS`. */
-const BATCH_BYTES = 256 * 1024
+/** A batch below `BATCH_BYTES` is written after this time. */
 const WRITE_MS = 20
 const SYNC_MS = 1000
 /** Changes that wait for the disk. Above this, the log begins again with a snapshot. */
@@ -38,29 +37,9 @@ const MAX_WAITING_BYTES = 64 * 1024 * 1024
 const MIN_REWRITE_BYTES = 64 * 1024 * 1024
 const LOG_SHARE = 3 / 4
 const RETRY_MS = 10_000
-/** A snapshot that is not complete. */
-const PART = 'snapshot.part'
-/** Entries of a snapshot in one turn of the event loop. */
-const SNAPSHOT_ENTRIES = 1000
-/**
- * A snapshot is written this many times as fast as the new log grows, with up to `MAX_STEPS` times
- * as many entries in a turn. Lower: more disk space is needed. Higher: requests wait for longer.
- */
-const PACE = 4
-const MAX_STEPS = 8
 
-export interface LoggedStore {
-  scanSlot(slot: number, from: number | null, visit: (entry: Entry) => boolean): number | null
-  readonly rules: Iterable<InvalidationRule>
-  readonly tagRules: { after(number: number): readonly TagRule[] }
-}
-
-export interface DiskLogParts {
-  readonly clock: Clock
-  readonly disk: Disk
+export interface DiskLogParts extends SnapshotParts {
   readonly logger: Logger
-  readonly owner: Owner
-  readonly store: LoggedStore
   readonly sync: SyncMode
   /** What recovery has found. */
   readonly checkpoints: Float64Array
@@ -79,6 +58,8 @@ export interface DiskLogStats {
   /** When the last snapshot was complete, in ms since 1970. 0: none yet. */
   readonly snapshotMs: number
   readonly isWritingSnapshot: boolean
+  /** Changes are in memory only, until the log begins again. */
+  readonly hasFailed: boolean
 }
 
 export class DiskLog implements StoreLog {
@@ -94,16 +75,19 @@ export class DiskLog implements StoreLog {
   #writing = false
   /** `rewrite` was called meanwhile. */
   #rewriteDue = false
+  /** `due`: `commit` was called while commits are deferred. */
+  #commits: 'at once' | 'deferred' | 'due' = 'at once'
   #timer: Timer | null = null
   #logBytes = 0
   #snapshotBytes = 0
-  /** The present snapshot. A later one replaces it. */
-  #snapshot = 0
+  /** The snapshot that is being written. */
+  #snapshot: Snapshot | null = null
   #snapshotMs = 0
   #unsyncedSinceMs = -1
   #syncing = false
   #snapshotsTotal = 0
   #failuresTotal = 0
+  #retryMs = 0
   #closed: (() => void) | null = null
 
   /** Begins a new log after those of earlier processes, and a snapshot. */
@@ -111,9 +95,14 @@ export class DiskLog implements StoreLog {
     this.#parts = parts
     this.checkpoints = parts.checkpoints
     this.featureLevel = parts.featureLevel
-    this.#number = Math.max(0, ...parts.disk.list().map((file) => Math.max(numberOf(file, 'log'), numberOf(file, 'snapshot'))))
+    this.#number = Math.max(0, ...parts.disk.list().map(generationOf))
     this.rewrite()
-    this.#scheduleSync()
+    this.#scheduleTick()
+  }
+
+  /** Size of the changes since the last snapshot began, written or not. */
+  get bytes(): number {
+    return this.#logBytes + this.#batch.bytes + this.#spare.bytes
   }
 
   stats(): DiskLogStats {
@@ -125,7 +114,8 @@ export class DiskLog implements StoreLog {
       snapshotsTotal: this.#snapshotsTotal,
       failuresTotal: this.#failuresTotal,
       snapshotMs: this.#snapshotMs,
-      isWritingSnapshot: this.#snapshot > 0,
+      isWritingSnapshot: this.#snapshot !== null,
+      hasFailed: this.#file === null,
     }
   }
 
@@ -153,7 +143,19 @@ export class DiskLog implements StoreLog {
   }
 
   commit(): void {
-    if (this.#parts.sync === 'always' && this.#batch.bytes > 0) this.#writeNow()
+    if (this.#parts.sync !== 'always') return
+    if (this.#commits === 'at once') this.#writeNow()
+    else this.#commits = 'due'
+  }
+
+  deferCommits(): void {
+    if (this.#commits === 'at once') this.#commits = 'deferred'
+  }
+
+  commitDeferred(): void {
+    const isDue = this.#commits === 'due'
+    this.#commits = 'at once'
+    if (isDue) this.#writeNow()
   }
 
   slotDropped(slot: number): void {
@@ -180,42 +182,30 @@ export class DiskLog implements StoreLog {
    * the disk fails.
    */
   rewrite(): boolean {
-    if (this.#snapshot > 0) return false
+    if (this.#snapshot !== null || this.#closed !== null) return false
     if (this.#writing) {
       this.#rewriteDue = true
       return true
     }
     this.#rewriteDue = false
-    const { disk, owner } = this.#parts
-    const number = ++this.#number
-    const name = `log-${number}`
-    let file: DiskFile | null = null
-    const header = fileHeader(owner)
-    try {
-      // A part of a snapshot may have filled the disk.
-      disk.remove(PART)
-      file = disk.create(name)
-      file.writeNow(header)
-      // It is needed until the snapshot is complete.
+    return this.#tryTo(() => {
+      const { disk, owner } = this.#parts
+      const number = ++this.#number
       const old = this.#file
+      this.#file = disk.create(`log-${number}`, fileHeader(owner))
+      this.#logBytes = 0
+      // It is needed until the snapshot is complete.
       old?.sync(() => old.close())
-      this.#file = file
-      this.#logBytes = header.length
-    } catch (error) {
-      file?.close()
-      disk.removeSoon(name)
-      this.#failed(error as Error)
-      return false
-    }
-    this.#snapshot = number
-    this.#writeSnapshot(number)
-    return true
+      const snapshot: Snapshot = new Snapshot(this.#parts, this, `snapshot-${number}`, (error) => this.#snapshotEnded(snapshot, error))
+      this.#snapshot = snapshot
+    })
   }
 
   /** Writes and syncs everything, then ends. */
   close(done: () => void): void {
     this.#closed = done
     this.#timer?.cancel()
+    this.#snapshot?.cancel()
     this.#write()
   }
 
@@ -239,23 +229,23 @@ export class DiskLog implements StoreLog {
   }
 
   #writeNow(): void {
-    try {
-      const bytes = this.#batch.finish()
+    if (this.#batch.bytes === 0) return
+    const bytes = this.#batch.finish()
+    const isWritten = this.#tryTo(() => {
       this.#file?.writeNow(bytes)
       this.#file?.syncNow()
-      this.#written(bytes.length)
-      this.#unsyncedSinceMs = -1
-    } catch (error) {
-      this.#failed(error as Error)
-    }
+    })
     this.#batch.reset()
+    if (!isWritten) return
+    this.#unsyncedSinceMs = -1
+    this.#written(bytes.length)
   }
 
   #write(): void {
     const file = this.#file
     const batch = this.#batch
     // In this mode, all writes are in order without waiting for each other.
-    if (this.#parts.sync === 'always') this.commit()
+    if (this.#parts.sync === 'always') this.#writeNow()
     if (this.#writing) {
       if (batch.bytes > MAX_WAITING_BYTES) this.#failed(new Error('the disk is slower than the changes'))
       return
@@ -287,7 +277,7 @@ export class DiskLog implements StoreLog {
     if (this.#logBytes > Math.max(MIN_REWRITE_BYTES, this.#snapshotBytes * LOG_SHARE)) this.rewrite()
   }
 
-  /** The log has a gap. It begins again with a snapshot. */
+  /** The log has a gap. A snapshot continues, because it still replaces the older files. */
   #failed(error: Error): void {
     const { clock, logger } = this.#parts
     this.#failuresTotal++
@@ -295,18 +285,27 @@ export class DiskLog implements StoreLog {
     this.#file?.close()
     this.#file = null
     this.#batch.reset()
-    this.#snapshot = 0
-    clock.after(RETRY_MS, () => {
-      if (this.#file === null && this.#closed === null) this.rewrite()
-    })
+    this.#retryMs = clock.now() + RETRY_MS
     this.#finishClosing()
   }
 
-  #scheduleSync(): void {
-    this.#parts.clock.after(SYNC_MS, () => {
+  /** Begins again. If the outdated files leave no room for a snapshot, they are deleted first. */
+  #retry(): void {
+    const { disk, logger, store } = this.#parts
+    const missingBytes = store.stats().bytes - disk.freeBytes
+    if (missingBytes > 0 && missingBytes <= disk.usedBytes) {
+      logger.warn({ missingBytes }, 'the volume is full: deleting the outdated files to make room for a snapshot')
+      this.#removeFilesBelow(Number.POSITIVE_INFINITY)
+    } else this.rewrite()
+  }
+
+  #scheduleTick(): void {
+    const { clock, sync } = this.#parts
+    clock.after(SYNC_MS, () => {
       if (this.#closed !== null) return
-      if (this.#parts.sync === 'everysec' && this.#unsyncedSinceMs >= 0 && !this.#syncing) this.#syncFile()
-      this.#scheduleSync()
+      if (this.#file === null && this.#snapshot === null && clock.now() >= this.#retryMs) this.#tryTo(() => this.#retry())
+      if (sync === 'everysec' && this.#unsyncedSinceMs >= 0 && !this.#syncing) this.#syncFile()
+      this.#scheduleTick()
     })
   }
 
@@ -340,80 +339,38 @@ export class DiskLog implements StoreLog {
       })
   }
 
-  /** Writes all entries in small steps, one batch at a time, so that requests are served. */
-  #writeSnapshot(number: number): void {
-    const { clock, disk, logger, owner, store } = this.#parts
-    const batch = new BatchWriter()
-    let file: DiskFile
-    try {
-      file = disk.create(PART)
-      file.writeNow(fileHeader(owner))
-    } catch (error) {
-      this.#failed(error as Error)
+  #snapshotEnded(snapshot: Snapshot, error: Error | null): void {
+    const { clock, logger } = this.#parts
+    this.#snapshot = null
+    if (error !== null) {
+      this.#failed(error)
       return
     }
-    for (const rule of store.rules) batch.rule(rule)
-    batch.checkpoints(this.checkpoints)
-    if (this.featureLevel > 0) batch.featureLevel(this.featureLevel)
-    batch.tagRules(store.tagRules.after(0))
-    let slot = 0
-    let position: number | null = null
-    let bytes = 0
-    const next = (error: Error | null): void => {
-      if (error !== null || this.#snapshot !== number || this.#closed !== null) {
-        file.close()
-        if (error !== null) this.#failed(error)
-        return
-      }
-      const steps = bytes + BATCH_BYTES < PACE * this.#logBytes ? MAX_STEPS : 1
-      let entries = 0
-      const isFull = (): boolean => entries >= steps * SNAPSHOT_ENTRIES || batch.bytes >= steps * BATCH_BYTES
-      while (slot < SLOT_COUNT && !isFull()) {
-        position = store.scanSlot(slot, position, (entry) => {
-          batch.entry(entry)
-          entries++
-          return !isFull()
-        })
-        if (position === null) slot++
-      }
-      const written = batch.finish()
-      bytes += written.length
-      file.write(written, (failure) => {
-        batch.reset()
-        if (slot === SLOT_COUNT) finish(failure)
-        else clock.soon(() => next(failure))
-      })
-    }
-    const finish = (failure: Error | null): void => {
-      if (failure !== null) next(failure)
-      else
-        file.sync((error) => {
-          if (error !== null || this.#snapshot !== number) {
-            next(error)
-            return
-          }
-          file.close()
-          disk.rename(PART, `snapshot-${number}`, finished)
-        })
-    }
-    const finished = (error: Error | null): void => {
-      if (error !== null || this.#snapshot !== number || this.#closed !== null) {
-        next(error)
-        return
-      }
-      const isOld = (of: number): boolean => of >= 0 && of < number
-      try {
-        for (const old of disk.list()) if (isOld(numberOf(old, 'log')) || isOld(numberOf(old, 'snapshot'))) disk.removeSoon(old)
-      } catch (unexpected) {
-        next(unexpected as Error)
-        return
-      }
-      this.#snapshot = 0
-      this.#snapshotBytes = bytes
-      this.#snapshotMs = clock.wallMs()
-      this.#snapshotsTotal++
-      logger.info({ bytes, number }, 'snapshot written')
-    }
-    clock.soon(() => next(null))
+    this.#snapshotBytes = snapshot.bytes
+    this.#snapshotMs = clock.wallMs()
+    this.#snapshotsTotal++
+    logger.info({ bytes: snapshot.bytes, number: this.#number }, 'snapshot written')
+    this.#tryTo(() => this.#removeFilesBelow(this.#number))
   }
+
+  #removeFilesBelow(number: number): void {
+    const { disk } = this.#parts
+    for (const file of disk.list()) if (generationOf(file) >= 0 && generationOf(file) < number) disk.removeSoon(file)
+  }
+
+  /** Returns false if the disk has failed. */
+  #tryTo(use: () => void): boolean {
+    try {
+      use()
+      return true
+    } catch (error) {
+      this.#failed(error as Error)
+      return false
+    }
+  }
+}
+
+/** The number of a log or a snapshot, or -1. */
+function generationOf(file: string): number {
+  return Math.max(numberOf(file, 'log'), numberOf(file, 'snapshot'))
 }

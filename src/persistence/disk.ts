@@ -9,6 +9,7 @@ import {
   readSync,
   rmSync,
   statfsSync,
+  statSync,
   unlink,
   write,
   writeSync,
@@ -32,8 +33,9 @@ export interface DiskFile {
 
 export interface Disk {
   list(): readonly string[]
-  create(name: string): DiskFile
-  /** Passes the content of a file to `read`, in parts of up to 4 MiB. */
+  /** Throws, and leaves no file, if the header cannot be written. */
+  create(name: string, header: Buffer): DiskFile
+  /** The content of a file, in parts of up to 4 MiB. */
   readParts(name: string): Iterable<Buffer>
   /** The new name survives a power cut. */
   rename(from: string, to: string, done: Done): void
@@ -42,6 +44,8 @@ export interface Disk {
   removeSoon(name: string): void
   /** Free space in bytes. */
   readonly freeBytes: number
+  /** Size of all logs and snapshots. */
+  readonly usedBytes: number
 }
 
 const PART_BYTES = 4 * 1024 * 1024
@@ -58,8 +62,16 @@ export class FolderDisk implements Disk {
     return readdirSync(this.#path)
   }
 
-  create(name: string): DiskFile {
-    return new OpenFile(openSync(join(this.#path, name), 'wx', 0o600))
+  create(name: string, header: Buffer): DiskFile {
+    const file = new OpenFile(openSync(join(this.#path, name), 'wx', 0o600))
+    try {
+      file.writeNow(header)
+      return file
+    } catch (error) {
+      file.close()
+      this.remove(name)
+      throw error
+    }
   }
 
   *readParts(name: string): Iterable<Buffer> {
@@ -96,6 +108,11 @@ export class FolderDisk implements Disk {
   get freeBytes(): number {
     const { bavail, bsize } = statfsSync(this.#path)
     return bavail * bsize
+  }
+
+  get usedBytes(): number {
+    const files = this.list().filter((name) => /^(log|snapshot)\b/.test(name))
+    return files.reduce((sum, name) => sum + (statSync(join(this.#path, name), { throwIfNoEntry: false })?.size ?? 0), 0)
   }
 }
 

@@ -5,7 +5,7 @@
  * Another machine or container can share the volume. Its lock counts while it is renewed, which
  * takes some seconds to find out.
  */
-import { readFileSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
 import type { Clock, Timer } from '../lib/clock.ts'
@@ -33,11 +33,20 @@ export class FolderLock {
   /** Rejects if another process holds the lock. */
   static async take(folder: string, clock: Clock): Promise<FolderLock> {
     const file = join(folder, 'lock')
-    const holder = readHolder(file)
-    if (holder !== null && (isRunning(holder) ?? (await isRenewed(file, clock)))) {
-      throw new Error(`the data directory ${folder} is used by process ${holder.pid} on ${holder.host}`)
+    if (existsSync(file)) {
+      const holder = readHolder(file)
+      if ((holder === null ? null : isRunning(holder)) ?? (await isRenewed(file, clock))) throw used(folder, holder)
+      rmSync(file, { force: true })
     }
-    writeFileSync(file, JSON.stringify({ host: hostname(), pid: process.pid, started: startOf(process.pid) } satisfies Holder))
+    const self: Holder = { host: hostname(), pid: process.pid, started: startOf(process.pid) }
+    try {
+      writeFileSync(file, JSON.stringify(self), { flag: 'wx' })
+    } catch (error) {
+      const { code } = error as NodeJS.ErrnoException
+      if (code === 'EEXIST') throw used(folder, readHolder(file))
+      // On a full volume, the member serves from memory. The file is empty, and still renewed.
+      if (code !== 'ENOSPC' && code !== 'EDQUOT') throw error
+    }
     return new FolderLock(file, clock)
   }
 
@@ -59,11 +68,16 @@ export class FolderLock {
   }
 }
 
+function used(folder: string, holder: Holder | null): Error {
+  const user = holder === null ? 'another process' : `process ${holder.pid} on ${holder.host}`
+  return new Error(`the data directory ${folder} is used by ${user}`)
+}
+
 function readHolder(file: string): Holder | null {
   try {
     return JSON.parse(readFileSync(file, 'utf8')) as Holder
   } catch {
-    // There is no lock, or its process ended while it wrote it.
+    // Its process has not written it yet, or could not.
     return null
   }
 }
@@ -84,7 +98,7 @@ function isRunning({ host, pid, started }: Holder): boolean | null {
 async function isRenewed(file: string, clock: Clock): Promise<boolean> {
   const { mtimeMs } = statSync(file)
   await new Promise<void>((resolve) => clock.after(2 * RENEW_MS, resolve))
-  return statSync(file, { throwIfNoEntry: false })?.mtimeMs !== mtimeMs
+  return (statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? mtimeMs) !== mtimeMs
 }
 
 /** The start time of a process on Linux, in ticks since the machine started. */

@@ -8,10 +8,11 @@ import type { Clock } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
 import type { StoreLog } from '../lib/store-log.ts'
 import { FolderDisk } from './disk.ts'
-import { DiskLog, type DiskLogStats, type LoggedStore, type SyncMode } from './disk-log.ts'
+import { DiskLog, type DiskLogStats, type SyncMode } from './disk-log.ts'
 import { FolderLock } from './folder-lock.ts'
 import type { Owner } from './records.ts'
 import { type RecoveredStore, Recovery } from './recovery.ts'
+import type { LoggedStore } from './snapshot.ts'
 
 export type { DiskLogStats as PersistenceStats } from './disk-log.ts'
 
@@ -66,6 +67,15 @@ export class Persistence {
   /** Begins a snapshot. Returns false if one is being written, or the disk fails. */
   beginSnapshot(): boolean {
     return this.#log.rewrite()
+  }
+
+  /** See `StoreLog`. */
+  deferCommits(): void {
+    this.#log.deferCommits()
+  }
+
+  commitDeferred(): void {
+    this.#log.commitDeferred()
   }
 
   /** Writes everything that waits, and releases the folder. */

@@ -39,6 +39,8 @@ const VERSION = 1
 const BATCH_MARK = 0x4a_44_4b_42
 const MARK_BYTES = Buffer.from('JDKB')
 export const BATCH_HEADER_BYTES = 12
+/** A batch of this size is written at once. */
+export const BATCH_BYTES = 256 * 1024
 
 /** Which member wrote a file. A member without a cluster has an empty name. */
 export interface Owner {

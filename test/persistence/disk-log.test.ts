@@ -40,8 +40,7 @@ class Process {
     const recovery = new Recovery(store, clock)
     // Recovery gives other events their turn.
     const turns = setInterval(() => clock.advance(0), 0)
-    const recovered = await recovery.run(disk, OWNER)
-    clearInterval(turns)
+    const recovered = await recovery.run(disk, OWNER).finally(() => clearInterval(turns))
     return new Process(clock, disk, store, recovered, sync)
   }
 
@@ -157,6 +156,18 @@ test('with always, a write is on disk when it returns', async () => {
   for (let i = 1; i <= 50; i++) assert.is(after.versionOf(`k${i}`), i)
 })
 
+test('with always, deferred writes share one sync, and later writes have their own', async () => {
+  const clock = new FakeClock()
+  const process = await Process.start(clock, new FakeDisk(clock), 'always')
+  process.log.deferCommits()
+  for (let i = 1; i <= 50; i++) process.write(`k${i}`, 'v', i)
+  process.log.commitDeferred()
+  assert.is(process.disk.syncsTotal, 1)
+  process.write('k51', 'v', 51)
+  const after = await Process.start(clock, process.disk.afterPowerCut(clock, new SeededRandom(1)))
+  for (let i = 1; i <= 51; i++) assert.is(after.versionOf(`k${i}`), i)
+})
+
 test('with always, an invalidation is on disk when it returns', async () => {
   const clock = new FakeClock()
   const process = await Process.start(clock, new FakeDisk(clock), 'always')
@@ -261,16 +272,59 @@ test('after a full disk, a snapshot has what was not written', async () => {
   const clock = new FakeClock()
   const process = await Process.start(clock, new FakeDisk(clock))
   clock.advance(100)
-  process.disk.isFull = true
+  process.disk.capacityBytes = process.disk.usedBytes
   process.write('a', 'v', 1)
   clock.advance(1000)
   assert.is(process.log.stats().failuresTotal, 1)
   process.write('b', 'v', 2)
-  process.disk.isFull = false
+  process.disk.capacityBytes = 2 ** 40
   clock.advance(12_000)
   const after = await Process.start(clock, process.disk.afterPowerCut(clock, new SeededRandom(1)))
   assert.is(after.versionOf('a'), 1)
   assert.is(after.versionOf('b'), 2)
+})
+
+test('a volume that is full of outdated changes gets room for a snapshot', async () => {
+  const clock = new FakeClock()
+  const process = await Process.start(clock, new FakeDisk(clock))
+  process.disk.capacityBytes = 10_000_000
+  for (let ms = 1; ms <= 101; ms++) {
+    process.write(`k${ms % 10}`, 'x'.repeat(100_000), ms)
+    clock.advance(100)
+  }
+  assert.ok(process.log.stats().hasFailed)
+  clock.advance(15_000)
+  assert.not(process.log.stats().hasFailed)
+  const after = await Process.start(clock, process.disk.afterPowerCut(clock, new SeededRandom(1)))
+  assert.is(after.versionOf('k1'), 101)
+})
+
+test('the files stay if a snapshot would not fit without them either', async () => {
+  const clock = new FakeClock()
+  const process = await Process.start(clock, new FakeDisk(clock))
+  process.write('a', 'v', 1)
+  clock.advance(2000)
+  process.disk.capacityBytes = process.disk.usedBytes
+  process.write('b', 'x'.repeat(100_000), 2)
+  clock.advance(60_000)
+  const after = await Process.start(clock, process.disk.afterPowerCut(clock, new SeededRandom(1)))
+  assert.is(after.versionOf('a'), 1)
+})
+
+test('a disk that stays slower than the changes still completes snapshots', async () => {
+  const clock = new FakeClock()
+  const process = await Process.start(clock, new FakeDisk(clock))
+  const value = 'x'.repeat(1_000_000)
+  for (let ms = 1; ms <= 10; ms++) process.write(`k${ms}`, value, ms)
+  clock.advance(2000)
+  process.disk.bytesPerMs = 1000
+  process.log.rewrite()
+  for (let ms = 11; ms <= 210; ms++) {
+    process.write('hot', value, ms)
+    clock.advance(75)
+  }
+  const { failuresTotal, snapshotsTotal } = process.log.stats()
+  assert.equal({ failuresTotal, snapshotsTotal }, { failuresTotal: 1, snapshotsTotal: 2 })
 })
 
 test('while the same keys are overwritten, the files have at most three times the size of the data', async () => {
@@ -286,6 +340,17 @@ test('while the same keys are overwritten, the files have at most three times th
   }
   assert.ok(process.log.stats().snapshotsTotal >= 4)
   assert.ok(most < 3 * keys * value.length * 1.01, `${most} bytes`)
+})
+
+test('files of a later format are refused, and stay as they are', async () => {
+  const clock = new FakeClock()
+  const { disk } = await Process.start(clock, new FakeDisk(clock))
+  clock.advance(1000)
+  disk.files.get('snapshot-1')?.bytes.writeUInt8(2, 'JDKDATA'.length)
+  const later = new FakeDisk(clock, disk.files)
+  const refusal = await Process.start(clock, later).catch((error: Error) => error.message)
+  assert.is(refusal, 'snapshot-1 was written by a later release of Jackdaw (format 2, not 1)')
+  assert.equal([later.list(), later.usedBytes], [disk.list(), disk.usedBytes])
 })
 
 test('data of another member is refused', async () => {

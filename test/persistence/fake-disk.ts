@@ -12,9 +12,11 @@ interface Content {
 const DELAY_MS = 30
 
 export class FakeDisk implements Disk {
-  readonly freeBytes = 2 ** 40
-  /** The next writes fail. */
-  isFull = false
+  /** Writes beyond this size fail. */
+  capacityBytes = 2 ** 40
+  /** A write takes longer by its size divided by this. */
+  bytesPerMs = Number.POSITIVE_INFINITY
+  syncsTotal = 0
   readonly files = new Map<string, Content>()
   readonly #clock: Clock
   #isOff = false
@@ -39,16 +41,17 @@ export class FakeDisk implements Disk {
     return [...this.files.keys()]
   }
 
-  create(name: string): DiskFile {
+  create(name: string, header: Buffer): DiskFile {
     if (this.files.has(name)) throw new Error(`EEXIST: ${name}`)
     const content: Content = { bytes: Buffer.alloc(0), syncedBytes: 0 }
-    this.files.set(name, content)
     const append = (bytes: Buffer): void => {
-      if (this.isFull) throw new Error('ENOSPC: no space left on device')
+      if (bytes.length > this.freeBytes) throw new Error('ENOSPC: no space left on device')
       if (!this.#isOff) content.bytes = appended(content.bytes, bytes)
     }
-    const later = (act: () => void, done: Done): void => {
-      this.#clock.after(DELAY_MS, () => {
+    append(header)
+    this.files.set(name, content)
+    const later = (act: () => void, done: Done, bytes = 0): void => {
+      this.#clock.after(DELAY_MS + bytes / this.bytesPerMs, () => {
         if (this.#isOff) return
         try {
           act()
@@ -59,7 +62,7 @@ export class FakeDisk implements Disk {
       })
     }
     return {
-      write: (bytes, done) => later(() => append(bytes), done),
+      write: (bytes, done) => later(() => append(bytes), done, bytes.length),
       sync: (done) => {
         const { length } = content.bytes
         later(() => {
@@ -68,6 +71,7 @@ export class FakeDisk implements Disk {
       },
       writeNow: append,
       syncNow: () => {
+        this.syncsTotal++
         content.syncedBytes = content.bytes.length
       },
       close: () => {},
@@ -78,6 +82,10 @@ export class FakeDisk implements Disk {
     const { bytes } = this.files.get(name) as Content
     // Batches are divided anywhere.
     for (let at = 0; at < bytes.length; at += 1000) yield bytes.subarray(at, at + 1000)
+  }
+
+  get freeBytes(): number {
+    return this.capacityBytes - this.usedBytes
   }
 
   get usedBytes(): number {

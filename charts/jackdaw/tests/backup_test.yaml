@@ -97,5 +97,5 @@ tests:
       metrics.prometheusRule.enabled: true
       backup.enabled: true
     asserts:
-      - lengthEqual: { path: "spec.groups[0].rules", count: 22 }
+      - lengthEqual: { path: "spec.groups[0].rules", count: 23 }
       - matchRegex: { path: "spec.groups[0].rules[21].expr", pattern: 'last_schedule_time\{namespace="caches",cronjob="jackdaw-backup"\}' }

@@ -44,7 +44,7 @@ tests:
               runbook_url: https://example.com/runbooks/member-missing.md
               dashboard_url: https://example.com/d/jackdaw
       - matchRegex: { path: "spec.groups[0].rules[12].expr", pattern: "0.92 \\* 805306368$" }
-      - lengthEqual: { path: "spec.groups[0].rules", count: 21 }
+      - lengthEqual: { path: "spec.groups[0].rules", count: 22 }
   - it: has alerts for a partition into equal halves, an emptied cache and restarting pods
     template: templates/prometheusrule.yaml
     set:
@@ -76,7 +76,7 @@ tests:
       metrics.prometheusRule: { enabled: true, disabled: [JackdawHitRatioLow] }
       resources.limits.memory: null
     asserts:
-      - lengthEqual: { path: "spec.groups[0].rules", count: 19 }
+      - lengthEqual: { path: "spec.groups[0].rules", count: 20 }
   - it: creates a ConfigMap for the sidecar of Grafana
     template: templates/dashboard.yaml
     set:

@@ -55,11 +55,25 @@ export class BatchServer {
   }
 
   #serve(body: Buffer, respond: (answer: Buffer) => void): void {
-    const reader = new ByteReader(body)
-    const count = reader.u16()
-    const waitedMs = reader.u32() + this.#context.hybrid.transitMs(reader.u48())
     const answer = this.#answer
     answer.reset()
+    const { log } = this.#context.store
+    log?.deferCommits()
+    try {
+      this.#execute(new ByteReader(body))
+    } finally {
+      log?.commitDeferred()
+    }
+    respond(answer.view())
+    if (answer.capacity > KEPT_BYTES) {
+      this.#answer = new ByteWriter(MAX_BATCH_ANSWER_BYTES / 8)
+      this.#answers.writer = this.#answer
+    }
+  }
+
+  #execute(reader: ByteReader): void {
+    const count = reader.u16()
+    const waitedMs = reader.u32() + this.#context.hybrid.transitMs(reader.u48())
     // Writes of a late batch must be compared with newer versions.
     this.#single = waitedMs >= LATE_MS ? count : 0
     let left = count
@@ -80,11 +94,6 @@ export class BatchServer {
         if (!(error instanceof MalformedError) || left === count) throw error
         break
       }
-    }
-    respond(answer.view())
-    if (answer.capacity > KEPT_BYTES) {
-      this.#answer = new ByteWriter(MAX_BATCH_ANSWER_BYTES / 8)
-      this.#answers.writer = this.#answer
     }
   }
 

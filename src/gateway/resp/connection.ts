@@ -335,6 +335,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   take(buffer: Buffer, end: number): boolean {
     const socket = this.#socket
     if (this.#closed || socket.destroyed) return true
+    this.#context.hub.snapshots?.commitDeferred()
     this.#context.counters.bytesOut += end
     // A write that has to wait is copied, so that a client that does not read occupies at most one
     // reply buffer. Over TLS, every write ends later, and would occupy one for some replies.
@@ -414,12 +415,17 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   #work(byClient: boolean = false, continues: boolean = false): void {
     if (this.#working || this.#closed) return
     this.#working = true
-    const { commandStats, writers } = this.#context
+    const { commandStats, hub, writers } = this.#context
     if (this.#writer !== null) writers.keep(this)
     const measured = commandStats.begin()
     if (byClient) this.session.lastActiveMs = commandStats.startedMs
     if (!continues) this.#timeSlice.begin()
-    this.#execute()
+    hub.snapshots?.deferCommits()
+    try {
+      this.#execute()
+    } finally {
+      hub.snapshots?.commitDeferred()
+    }
     if (measured) commandStats.end()
     this.#closeIfDone()
     this.#working = false

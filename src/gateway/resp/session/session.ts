@@ -9,6 +9,7 @@ import type { AccessControl, LoggedClient, User } from '../../../access/index.ts
 import type { Cache } from '../../../cache/cache.ts'
 import { ACK_LOCAL, type AckMode, type Requester } from '../../../cache/operation.ts'
 import type { Clock } from '../../../lib/clock.ts'
+import type { StoreLog } from '../../../lib/store-log.ts'
 import { Timing } from '../../../lib/timing.ts'
 import type { LeaseReads } from '../../lease-reads.ts'
 import type { ReplyWriter } from '../protocol/reply-writer.ts'
@@ -124,12 +125,12 @@ export interface Scripts {
   flush(done: () => void): void
 }
 
-/** The data on disk, for BGSAVE and LASTSAVE. */
-export interface Snapshots {
+/** The data on disk: BGSAVE, LASTSAVE, and one sync for all writes of a pipeline. */
+export interface Snapshots extends Pick<StoreLog, 'deferCommits' | 'commitDeferred'> {
   /** Returns false if a snapshot is being written, or the disk fails. */
   beginSnapshot(): boolean
   /** `snapshotMs`: when the last snapshot was complete, in ms since 1970. */
-  stats(): { readonly snapshotMs: number }
+  stats(): { readonly snapshotMs: number; readonly hasFailed: boolean }
 }
 
 /** State that all sessions of the server share. */

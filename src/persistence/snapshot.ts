@@ -1,0 +1,148 @@
+/**
+ * Snapshot: writes all entries of the store to one file, while requests are served.
+ *
+ * Each turn of the event loop adds a small part, and more if the turn has changed many entries. So
+ * the pause is in proportion to the other work of the turn, and the snapshot is complete before the
+ * log that began with it is large. The file gets its name when it is complete and synced.
+ */
+
+import type { Clock } from '../lib/clock.ts'
+import type { Entry } from '../lib/entry.ts'
+import type { InvalidationRule } from '../lib/invalidation-rule.ts'
+import { SLOT_COUNT } from '../lib/slot.ts'
+import type { TagRule } from '../lib/tags.ts'
+import type { Disk, DiskFile, Done } from './disk.ts'
+import { BATCH_BYTES, BatchWriter, fileHeader, type Owner } from './records.ts'
+
+/** A snapshot that is not complete. */
+const PART = 'snapshot.part'
+/** Added in every turn. Higher: requests wait for longer. */
+const STEP_BYTES = 16 * 1024
+/** A snapshot grows this many times as fast as the log. Lower: more disk space is needed. */
+const PACE = 4
+/** The snapshot pauses while this much waits for the disk. */
+const MAX_WAITING_BYTES = 2 * 1024 * 1024
+
+export interface LoggedStore {
+  scanSlot(slot: number, from: number | null, visit: (entry: Entry) => boolean): number | null
+  stats(): { readonly bytes: number }
+  readonly rules: Iterable<InvalidationRule>
+  readonly tagRules: { after(number: number): readonly TagRule[] }
+}
+
+export interface SnapshotParts {
+  readonly clock: Clock
+  readonly disk: Disk
+  readonly owner: Owner
+  readonly store: LoggedStore
+}
+
+/** The log that began with the snapshot. */
+interface Log {
+  readonly checkpoints: Float64Array
+  readonly featureLevel: number
+  /** Size of its changes, written or not. */
+  readonly bytes: number
+}
+
+export class Snapshot {
+  /** Size of the written records. */
+  bytes = 0
+  readonly #parts: SnapshotParts
+  readonly #log: Log
+  readonly #name: string
+  readonly #done: Done
+  readonly #file: DiskFile
+  #batch = new BatchWriter()
+  #spare = new BatchWriter()
+  #slot = 0
+  #position: number | null = null
+  /** The size of the log at the last step. */
+  #logBytes = 0
+  #isWriting = false
+  #isPaused = false
+  #hasEnded = false
+
+  /** Throws if the file cannot be created. Otherwise calls `done` later, unless it is cancelled. */
+  constructor(parts: SnapshotParts, log: Log, name: string, done: Done) {
+    const { clock, disk, owner, store } = parts
+    this.#parts = parts
+    this.#log = log
+    this.#name = name
+    this.#done = done
+    // An earlier process may have left it.
+    disk.remove(PART)
+    this.#file = disk.create(PART, fileHeader(owner))
+    for (const rule of store.rules) this.#batch.rule(rule)
+    this.#batch.checkpoints(log.checkpoints)
+    if (log.featureLevel > 0) this.#batch.featureLevel(log.featureLevel)
+    this.#batch.tagRules(store.tagRules.after(0))
+    clock.soon(this.#step)
+  }
+
+  cancel(): void {
+    this.#hasEnded = true
+    this.#file.close()
+  }
+
+  readonly #step = (): void => {
+    if (this.#hasEnded) return
+    const grownBytes = Math.max(0, this.#log.bytes - this.#logBytes)
+    this.#logBytes = this.#log.bytes
+    this.#collect(Math.min(this.#batch.bytes + STEP_BYTES + PACE * grownBytes, MAX_WAITING_BYTES))
+    const isCollected = this.#slot === SLOT_COUNT
+    if (!this.#isWriting && (isCollected || this.#batch.bytes >= BATCH_BYTES)) this.#write(isCollected)
+    this.#isPaused = isCollected || this.#batch.bytes >= MAX_WAITING_BYTES
+    if (!this.#isPaused) this.#parts.clock.soon(this.#step)
+  }
+
+  /** Adds entries until the batch has this size. */
+  #collect(bytes: number): void {
+    const batch = this.#batch
+    const add = (entry: Entry): boolean => {
+      batch.entry(entry)
+      return batch.bytes < bytes
+    }
+    while (this.#slot < SLOT_COUNT && batch.bytes < bytes) {
+      this.#position = this.#parts.store.scanSlot(this.#slot, this.#position, add)
+      if (this.#position === null) this.#slot++
+    }
+  }
+
+  #write(isLast: boolean): void {
+    const batch = this.#batch
+    this.#batch = this.#spare
+    this.#spare = batch
+    this.#isWriting = true
+    const bytes = batch.finish()
+    this.bytes += bytes.length
+    const written = (): void => {
+      this.#isWriting = false
+      batch.reset()
+      this.#logBytes = this.#log.bytes
+      if (isLast) this.#finish()
+      else if (this.#isPaused) this.#step()
+    }
+    this.#file.write(bytes, this.#then(written))
+  }
+
+  #finish(): void {
+    const renamed = this.#then(() => this.#end(null))
+    this.#file.sync(this.#then(() => this.#parts.disk.rename(PART, this.#name, renamed)))
+  }
+
+  /** Continues after an operation of the disk, unless it has failed. */
+  #then(next: () => void): Done {
+    return (error) => {
+      if (this.#hasEnded) return
+      if (error === null) next()
+      else this.#end(error)
+    }
+  }
+
+  #end(error: Error | null): void {
+    this.cancel()
+    if (error !== null) this.#parts.disk.removeSoon(PART)
+    this.#done(error)
+  }
+}
