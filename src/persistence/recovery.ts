@@ -15,6 +15,7 @@ import { Entry } from '../lib/entry.ts'
 import { decodeEntry } from '../lib/entry-codec.ts'
 import { EntryHandle } from '../lib/entry-handle.ts'
 import { decodeRule, type InvalidationRule } from '../lib/invalidation-rule.ts'
+import { BATCH_CAPACITY, RequestBatch } from '../lib/request-batch.ts'
 import { SLOT_COUNT } from '../lib/slot.ts'
 import { decodeTagRules, type TagRule } from '../lib/tags.ts'
 import { TimeSlice } from '../lib/time-slice.ts'
@@ -49,6 +50,8 @@ const SPARE = 1.25
 export interface RecoveredStore {
   apply(entry: Entry, nowMs: number, slot?: number, place?: EntryHandle): string
   peek(key: Buffer, start: number, end: number, into: Entry, slot?: number, place?: EntryHandle): boolean
+  lookUpBatch(run: RequestBatch): void
+  handleAt(run: RequestBatch, i: number, nowMs: number, place: EntryHandle): boolean
   drop(key: Buffer, start: number, end: number, version: Entry): boolean
   dropSlot(slot: number, most: number): number
   stats(): { readonly maxBytes: number }
@@ -82,6 +85,9 @@ export class Recovery {
   readonly #store: RecoveredStore
   readonly #clock: Clock
   readonly #entry = new Entry()
+  /** Consecutive entries, whose keys are looked up together. That saves waits for memory. */
+  readonly #entries = Array.from({ length: BATCH_CAPACITY }, () => new Entry())
+  readonly #keys = new RequestBatch()
   readonly #found = new Entry()
   readonly #place = new EntryHandle()
   readonly #delta = new Delta()
@@ -184,7 +190,8 @@ export class Recovery {
     while (reader.remaining > 0) {
       const type = reader.u8()
       this.#records++
-      if (type === RECORD_ENTRY) this.#apply(decodeEntry(reader, this.#entry))
+      if (type !== RECORD_ENTRY || this.#keys.count === BATCH_CAPACITY) this.#applyEntries()
+      if (type === RECORD_ENTRY) this.#readEntry(reader)
       else if (type === RECORD_DELTA) this.#applyDelta(reader)
       else if (type === RECORD_RULE) store.invalidate(decodeRule(reader), this.#nowMs)
       else if (type === RECORD_SLOT_DROPPED) this.#dropSlot(reader.u16() % SLOT_COUNT)
@@ -194,6 +201,25 @@ export class Recovery {
       else if (type === RECORD_FEATURE_LEVEL) this.#featureLevel = reader.u8()
       else throw new MalformedError(`there is no record of type ${type}`)
     }
+    this.#applyEntries()
+  }
+
+  #readEntry(reader: ByteReader): void {
+    const keys = this.#keys
+    const entry = decodeEntry(reader, this.#entries[keys.count] as Entry)
+    keys.buffer = reader.buffer
+    keys.keyStart[keys.count] = entry.keyStart
+    keys.keyEnd[keys.count++] = entry.keyEnd
+  }
+
+  #applyEntries(): void {
+    const keys = this.#keys
+    this.#store.lookUpBatch(keys)
+    for (let i = 0; i < keys.count; i++) {
+      this.#store.handleAt(keys, i, this.#nowMs, this.#place)
+      this.#apply(this.#entries[i] as Entry, keys.slot[i])
+    }
+    keys.count = 0
   }
 
   #dropSlot(slot: number): void {
@@ -209,9 +235,9 @@ export class Recovery {
     if (!this.#mayHaveGap && this.#damaged.size === 0) this.#checkpoints.set(checkpoints)
   }
 
-  /** An older version must not stay if there is no room for this one. */
-  #apply(entry: Entry, place?: EntryHandle): void {
-    if (this.#store.apply(entry, this.#nowMs, undefined, place) !== 'full') return
+  /** An older version must not stay if there is no room for this one. `#place` has its key. */
+  #apply(entry: Entry, slot?: number): void {
+    if (this.#store.apply(entry, this.#nowMs, slot, this.#place) !== 'full') return
     this.#refused++
     const { key, keyStart, keyEnd } = entry
     const found = this.#found
@@ -229,7 +255,7 @@ export class Recovery {
     const { collection } = this.#commands
     entry.kind = collection.kind
     entry.setValue(collection.buffer, collection.start, collection.end)
-    this.#apply(entry, this.#place)
+    this.#apply(entry)
   }
 }
 

@@ -39,8 +39,11 @@ export class BulkOrder {
   /** The first entry of a group in the order of keys. */
   leastOf(from: number, to: number): number {
     const words = this.#words
+    let tiedTo = from + 1
+    while (tiedTo < to && words[2 * tiedTo + 1] === words[2 * from + 1]) tiedTo++
+    this.#records.prefetch(words, 2 * from, 2 * tiedTo, 2)
     let least = this.addressAt(from)
-    for (let place = from + 1; place < to && words[2 * place + 1] === words[2 * from + 1]; place++)
+    for (let place = from + 1; place < tiedTo; place++)
       if (this.#reading.compareHeld(this.addressAt(place), least) < 0) least = this.addressAt(place)
     return least
   }
