@@ -97,7 +97,7 @@ export class ClusterCache {
       return
     }
     const slot = slotOf(operation.key, operation.keyStart, operation.keyEnd)
-    if (operationRow(operation.code)?.twoKeys && secondSlot(operation) !== slot) {
+    if (operationRow(operation.code)?.twoKeys && slotOf(operation.value, operation.valueStart, operation.valueEnd) !== slot) {
       this.#executeAcross(operation, done)
       return
     }
@@ -151,7 +151,7 @@ export class ClusterCache {
         return
       }
       slots.add(slotOf(operation.key, operation.keyStart, operation.keyEnd))
-      if (operationRow(operation.code)?.twoKeys) slots.add(secondSlot(operation))
+      if (operationRow(operation.code)?.twoKeys) slots.add(slotOf(operation.value, operation.valueStart, operation.valueEnd))
     }
     const [slot] = slots
     if (slot === undefined) {
@@ -285,8 +285,4 @@ export class ClusterCache {
     this.#counters.replicaReadsServedTotal++
     return true
   }
-}
-
-function secondSlot({ value, valueStart, valueEnd }: Operation): number {
-  return slotOf(value, valueStart, valueEnd)
 }

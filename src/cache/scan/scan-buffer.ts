@@ -52,7 +52,7 @@ export class ScanBuffer {
   readonly #waiting: Waiting[] = []
   /** The slot that is being examined, or -1, and whether the result is only for one page. */
   #looking = -1
-  #spoilt = false
+  #isOutdated = false
   readonly #sweepLater: () => void
 
   constructor(context: Context) {
@@ -84,7 +84,7 @@ export class ScanBuffer {
   /** A page has ended in this slot without the buffer, so the scan may be newer than the buffer. */
   invalidate(slot: number): void {
     this.#kept.delete(slot)
-    if (this.#looking === slot) this.#spoilt = true
+    if (this.#looking === slot) this.#isOutdated = true
   }
 
   #forgetOld(): void {
@@ -97,7 +97,7 @@ export class ScanBuffer {
   #lookNext(): void {
     const next = this.#waiting.shift()
     this.#looking = next === undefined ? -1 : slotOfCursor(next.from)
-    this.#spoilt = false
+    this.#isOutdated = false
     if (next !== undefined) this.#look(next)
   }
 
@@ -127,7 +127,7 @@ export class ScanBuffer {
         return
       }
       this.#forgetOld()
-      if (!this.#spoilt) this.#keep(slot, range)
+      if (!this.#isOutdated) this.#keep(slot, range)
       this.#give(range, from, parts, done)
       this.#lookNext()
     }

@@ -21,15 +21,6 @@ import type { AckClock } from '../peer-clocks.ts'
 import type { MemberIdentity, MemberRecord } from '../record.ts'
 import { decodeRecord, encodeRecord, name, ordinal, shortBlock } from './record-codec.ts'
 
-export interface ProtocolRange {
-  readonly min: number
-  readonly max: number
-  /** The version in which this sender encodes. */
-  readonly current: number
-}
-
-const PROTOCOL: ProtocolRange = { min: PROTOCOL_MIN, max: PROTOCOL_MAX, current: PROTOCOL_MAX }
-
 export interface Ack {
   readonly type: 'ack'
   readonly sequence: number
@@ -103,11 +94,9 @@ const TYPES = Object.keys(BODIES) as (keyof typeof BODIES)[]
 
 export class Codec {
   readonly #cluster: Buffer
-  readonly #protocol: ProtocolRange
 
-  constructor(clusterId: string, protocol: ProtocolRange = PROTOCOL) {
+  constructor(clusterId: string) {
     this.#cluster = createHash('sha256').update(clusterId).digest().subarray(0, CLUSTER_BYTES)
-    this.#protocol = protocol
   }
 
   /** `messages` come from `encodeMessage`. At most 255. */
@@ -144,8 +133,7 @@ export class Codec {
   }
 
   #head(): ByteWriter {
-    const { min, max, current } = this.#protocol
-    return new ByteWriter().u16(MAGIC).raw(this.#cluster).u8(min).u8(max).u8(current)
+    return new ByteWriter().u16(MAGIC).raw(this.#cluster).u8(PROTOCOL_MIN).u8(PROTOCOL_MAX).u8(PROTOCOL_MAX)
   }
 
   #decode<T>(bytes: Buffer, decodeRest: (reader: ByteReader) => T): Decoded<T> {
@@ -156,7 +144,7 @@ export class Codec {
       const min = reader.u8()
       const max = reader.u8()
       reader.u8()
-      if (min > this.#protocol.max || max < this.#protocol.min) return { ok: false, reason: 'protocol' }
+      if (min > PROTOCOL_MAX || max < PROTOCOL_MIN) return { ok: false, reason: 'protocol' }
       return { ok: true, value: decodeRest(reader) }
     } catch (error) {
       if (!(error instanceof MalformedError)) throw error

@@ -276,7 +276,8 @@ for (const [min, max, meets] of [
   [0, 0, false],
 ] as const) {
   test(`packets of protocol versions ${min} to ${max} are ${meets ? 'accepted' : 'rejected'} by version 1`, () => {
-    const packet = new Codec('cluster', { min, max, current: max }).encodePacket([])
+    const packet = codec.encodePacket([])
+    packet.set([min, max, max], PACKET_HEAD_BYTES - 4)
     assert.equal(codec.decodePacket(packet), meets ? { ok: true, value: [] } : { ok: false, reason: 'protocol' })
   })
 }
