@@ -20,7 +20,7 @@ import { type MemberCertificate, StreamSecurity } from './transport/stream-secur
 const INTRODUCTION_MS = 5 * 60 * 1000
 
 const NO_KEYS =
-  'there is no member key, so whoever reaches the ports for members can read and change all keys. On Kubernetes, create one: ' +
+  'there is no member key, so anybody who reaches the ports for members can read and change all keys. On Kubernetes, create one: ' +
   'kubectl create secret generic jackdaw-members --from-literal=keys="$(openssl rand -base64 32)"'
 
 /** What is rejected without a key: nothing, gossip, or gossip and streams. */

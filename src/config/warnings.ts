@@ -52,12 +52,12 @@ export function configWarnings(options: Options, machine: Machine, env: Environm
   }
   if (!isLoopback(options.host) && options.memberKeys === null && options.memberKeysFile === null) {
     advice.push(
-      `ports ${options.gossipPort} and ${options.peerPort} accept every member: whoever reaches them can read and change all keys. Start all members with the same ${envOf('memberKeys')}, which "openssl rand -base64 32" creates`,
+      `ports ${options.gossipPort} and ${options.peerPort} accept every member: anybody who reaches them can read and change all keys. Start all members with the same ${envOf('memberKeys')}, which "openssl rand -base64 32" creates`,
     )
   }
   if (!isLoopback(options.host) && isOpen(options)) {
     advice.push(
-      'no password is set and protected mode is off: whoever reaches the ports for clients can read and change all keys. docs/security.md says how to create users',
+      'no password is set and protected mode is off: anybody who reaches the ports for clients can read and change all keys. docs/security.md says how to create users',
     )
   }
   if (isLoopback(options.advertiseHost) && expectsOtherMachines(options)) {

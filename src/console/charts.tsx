@@ -22,7 +22,7 @@ interface Measure {
   /** The line of a member. */
   readonly of: (history: History, name: string) => Line
   readonly scale: (lines: readonly Line[]) => Scale
-  /** The value beside the title, if it is not that of each line. */
+  /** The value next to the title, if it is not that of each line. */
   readonly total?: (history: History) => Line
 }
 

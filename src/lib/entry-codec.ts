@@ -18,7 +18,7 @@ const FLAG_JSON = 1
 const FLAG_TOMBSTONE = 2
 const FLAG_EXPIRES = 4
 /** Earlier versions ignore this flag. */
-const FLAG_OUTLIVED = 8
+const FLAG_NEEDS_TOMBSTONE = 8
 /**
  * Three bits for collections, since feature level 2: 1 list, 2 set, 3 hash, 4 sorted set.
  */
@@ -59,7 +59,7 @@ export function encodeEntry(writer: ByteWriter, entry: Entry, withValue: boolean
   const hasTags = withTags && entry.tagsLength > 0
   buffer[at] =
     (entry.kind <= VALUE_JSON ? entry.kind : (entry.kind - VALUE_JSON) << COLLECTION_SHIFT) | (entry.tombstone ? FLAG_TOMBSTONE : 0)
-  if (expires) buffer[at] = (buffer[at] as number) | FLAG_EXPIRES | (entry.needsTombstone ? FLAG_OUTLIVED : 0)
+  if (expires) buffer[at] = (buffer[at] as number) | FLAG_EXPIRES | (entry.needsTombstone ? FLAG_NEEDS_TOMBSTONE : 0)
   if (hasTags) buffer[at] = (buffer[at] as number) | FLAG_TAGS
   putMs(buffer, at + 1, entry.ms)
   buffer[at + 7] = entry.counter >>> 8
@@ -96,7 +96,7 @@ export function decodeEntry(reader: ByteReader, into: Entry): Entry {
   into.kind =
     (flags & COLLECTION_BITS) === 0 ? ((flags & FLAG_JSON) as ValueKind) : collectionKind((flags & COLLECTION_BITS) >>> COLLECTION_SHIFT)
   into.tombstone = (flags & FLAG_TOMBSTONE) !== 0
-  into.needsTombstone = (flags & FLAG_OUTLIVED) !== 0
+  into.needsTombstone = (flags & FLAG_NEEDS_TOMBSTONE) !== 0
   into.ms = checkedMs(msAt(buffer, at + 1))
   into.counter = ((buffer[at + 7] as number) << 8) | (buffer[at + 8] as number)
   const nameLength = buffer[at + 9] as number

@@ -12,7 +12,7 @@ import type { Clock, Timer } from '../lib/clock.ts'
 
 const RENEW_MS = 3000
 
-interface Holder {
+interface Owner {
   readonly host: string
   readonly pid: number
   /** In the format of the operating system. Empty if it does not tell. */
@@ -34,16 +34,16 @@ export class FolderLock {
   static async take(folder: string, clock: Clock): Promise<FolderLock> {
     const file = join(folder, 'lock')
     if (existsSync(file)) {
-      const holder = readHolder(file)
-      if ((holder === null ? null : isRunning(holder)) ?? (await isRenewed(file, clock))) throw used(folder, holder)
+      const owner = readOwner(file)
+      if ((owner === null ? null : isRunning(owner)) ?? (await isRenewed(file, clock))) throw used(folder, owner)
       rmSync(file, { force: true })
     }
-    const self: Holder = { host: hostname(), pid: process.pid, started: startOf(process.pid) }
+    const self: Owner = { host: hostname(), pid: process.pid, started: startOf(process.pid) }
     try {
       writeFileSync(file, JSON.stringify(self), { flag: 'wx' })
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException
-      if (code === 'EEXIST') throw used(folder, readHolder(file))
+      if (code === 'EEXIST') throw used(folder, readOwner(file))
       // On a full volume, the member serves from memory. The file is empty, and still renewed.
       if (code !== 'ENOSPC' && code !== 'EDQUOT') throw error
     }
@@ -68,14 +68,14 @@ export class FolderLock {
   }
 }
 
-function used(folder: string, holder: Holder | null): Error {
-  const user = holder === null ? 'another process' : `process ${holder.pid} on ${holder.host}`
+function used(folder: string, owner: Owner | null): Error {
+  const user = owner === null ? 'another process' : `process ${owner.pid} on ${owner.host}`
   return new Error(`the data directory ${folder} is used by ${user}`)
 }
 
-function readHolder(file: string): Holder | null {
+function readOwner(file: string): Owner | null {
   try {
-    return JSON.parse(readFileSync(file, 'utf8')) as Holder
+    return JSON.parse(readFileSync(file, 'utf8')) as Owner
   } catch {
     // Its process has not written it yet, or could not.
     return null
@@ -83,7 +83,7 @@ function readHolder(file: string): Holder | null {
 }
 
 /** `null` if it cannot be told, because the process is on another machine, for example. */
-function isRunning({ host, pid, started }: Holder): boolean | null {
+function isRunning({ host, pid, started }: Owner): boolean | null {
   if (host !== hostname()) return null
   // In a container, the new process often has the number of the old one.
   if (pid === process.pid) return false

@@ -2,7 +2,7 @@
  * Recovery: reads the files of an earlier process into the store.
  *
  * The last complete snapshot comes first, then the logs that were begun with it or later. A batch
- * that is damaged is skipped, and the next one is found by its mark. So a file that was cut off at
+ * that is damaged is skipped, and the next one is found by its mark. So a file that was cut at
  * any byte loses only what was not written completely.
  */
 

@@ -56,7 +56,7 @@ const PAGE_BYTES = 65_536
 const INITIAL_BYTES = 2 * 1024 * 1024
 /** The source of scripts that an instance keeps compiled. */
 const MAX_COMPILED_BYTES = 1024 * 1024
-/** What a compiled script takes beside a multiple of its source. */
+/** The memory of a compiled script in addition to a multiple of its source. */
 const SCRIPT_OVERHEAD_BYTES = 1024
 const LENGTH_BYTES = 4
 const SHA_LENGTH = 40

@@ -45,7 +45,7 @@ const HEADER_BYTES = 6
  * Longer messages are copied to reused memory. For shorter ones, that would keep more memory than
  * it saves.
  */
-const LEAST_LENT_BYTES = 2048
+const MIN_POOLED_BYTES = 2048
 
 const CONNECTION_OPTIONS: grpc.ChannelOptions = {
   'grpc.keepalive_time_ms': 2000,
@@ -263,12 +263,12 @@ function openStream(call: Duplex, handlers: MessageStreamHandlers, release: () =
       const { length } = message
       queuedBytes += length
       // The memory is not returned if the stream breaks.
-      const lent = headroom >= HEADER_BYTES || length < LEAST_LENT_BYTES ? null : memory.allocate(length)
-      lent?.set(message)
-      call.write(lent === null ? encodePayload(message, headroom) : encodePayload(lent, MESSAGE_HEADROOM), () => {
+      const pooled = headroom >= HEADER_BYTES || length < MIN_POOLED_BYTES ? null : memory.allocate(length)
+      pooled?.set(message)
+      call.write(pooled === null ? encodePayload(message, headroom) : encodePayload(pooled, MESSAGE_HEADROOM), () => {
         queuedBytes -= length
         // gRPC has copied the message by now.
-        if (lent !== null) memory.free(lent)
+        if (pooled !== null) memory.free(pooled)
       })
     },
     get queuedBytes() {

@@ -28,7 +28,7 @@ import type { ClientLogin } from '../client-login.ts'
 import type { ClientAccount, ClientMemory, MemoryClient } from '../client-memory.ts'
 import { type ClientTls, protectedBy } from '../client-tls.ts'
 import { WaitingInput } from '../waiting-input.ts'
-import type { BodyHolder } from './request/body-reader.ts'
+import type { BodyConnection } from './request/body-reader.ts'
 
 interface Piece {
   readonly chunk: Buffer | string
@@ -52,7 +52,7 @@ const MAX_HEAD_BYTES = 32 * 1024
 
 const EMPTY_LINE = '\r\n\r\n'
 
-export class HttpConnection extends Duplex implements MemoryClient, BodyHolder {
+export class HttpConnection extends Duplex implements MemoryClient, BodyConnection {
   readonly #socket: Socket
   readonly #clock: Clock
   readonly #account: ClientAccount

@@ -16,16 +16,16 @@ const PREFETCHED = 256
 
 export class BulkOrder {
   readonly #records: RecordLayout
-  readonly #reading: KeyComparator
+  readonly #comparator: KeyComparator
   readonly #mostInGroup: number
   /** The addresses, each followed by four bytes of its key. */
   readonly #words: Uint32Array<ArrayBuffer>
   /** The same memory. Its native sort compares the bytes of the keys first. */
   readonly #pairs: BigUint64Array
 
-  constructor(records: RecordLayout, reading: KeyComparator, addresses: Uint32Array, mostInGroup: number) {
+  constructor(records: RecordLayout, comparator: KeyComparator, addresses: Uint32Array, mostInGroup: number) {
     this.#records = records
-    this.#reading = reading
+    this.#comparator = comparator
     this.#mostInGroup = mostInGroup
     this.#words = new Uint32Array(2 * addresses.length)
     this.#pairs = new BigUint64Array(this.#words.buffer)
@@ -44,7 +44,7 @@ export class BulkOrder {
     this.#records.prefetch(words, 2 * from, 2 * tiedTo, 2)
     let least = this.addressAt(from)
     for (let place = from + 1; place < tiedTo; place++)
-      if (this.#reading.compareHeld(this.addressAt(place), least) < 0) least = this.addressAt(place)
+      if (this.#comparator.compareStored(this.addressAt(place), least) < 0) least = this.addressAt(place)
     return least
   }
 
@@ -81,24 +81,24 @@ export class BulkOrder {
 
   /** Reads four bytes of each key after their common prefix. */
   #readHeads(from: number, to: number): void {
-    const reading = this.#reading
+    const comparator = this.#comparator
     const first = this.addressAt(from)
-    let shared = reading.commonPrefixLength(first, this.addressAt(to - 1))
+    let shared = comparator.commonPrefixLength(first, this.addressAt(to - 1))
     for (let place = from; place < to; place++) {
       if ((place - from) % PREFETCHED === 0) this.#records.prefetch(this.#words, 2 * place, 2 * Math.min(place + PREFETCHED, to), 2)
       const address = this.addressAt(place)
-      const common = reading.commonPrefixLength(first, address, shared)
+      const common = comparator.commonPrefixLength(first, address, shared)
       if (common < shared) {
         // Starts again, which is rare after the first entries.
         shared = common
         place = from - 1
-      } else this.#words[2 * place + 1] = reading.storedHead(address, shared)
+      } else this.#words[2 * place + 1] = comparator.storedHead(address, shared)
     }
   }
 
   #compareAll(from: number, to: number): void {
     const addresses = Array.from({ length: to - from }, (_, i) => this.addressAt(from + i))
-    addresses.sort((a, b) => this.#reading.compareHeld(a, b))
+    addresses.sort((a, b) => this.#comparator.compareStored(a, b))
     for (const [i, address] of addresses.entries()) this.#words[2 * (from + i)] = address
   }
 }

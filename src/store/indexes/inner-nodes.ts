@@ -23,7 +23,7 @@ const SMALL_NODE = NODE_LEAVES / 4
 const JOINED_NODES = (NODE_LEAVES * 3) / 4
 
 export class InnerNodes {
-  readonly #reading: KeyComparator
+  readonly #comparator: KeyComparator
   /**
    * By index: address of the leaf, its first entry, its number of entries, and how many of them are
    * sorted.
@@ -43,8 +43,8 @@ export class InnerNodes {
   #nodes = 0
   leaves = 0
 
-  constructor(reading: KeyComparator) {
-    this.#reading = reading
+  constructor(comparator: KeyComparator) {
+    this.#comparator = comparator
   }
 
   get bytes(): number {
@@ -100,13 +100,13 @@ export class InnerNodes {
 
   /** The last leaf whose first key is not above this one, else the first leaf. */
   find(key: Bytes, start: number, end: number): number {
-    const reading = this.#reading
+    const comparator = this.#comparator
     let low = 0
     let high = this.#nodes - 1
     while (low < high) {
       const middle = (low + high + 1) >> 1
       const least = this.firstKeys[(this.#order[middle] as number) << NODE_SHIFT] as number
-      if (reading.compare(least, key, start, end) <= 0) low = middle
+      if (comparator.compare(least, key, start, end) <= 0) low = middle
       else high = middle - 1
     }
     const node = this.#order[low] as number
@@ -115,14 +115,14 @@ export class InnerNodes {
     high = base + (this.#sizes[node] as number) - 1
     if (low === high) return low
     const shared = this.#shared[node] as number
-    const order = reading.compareFirst(this.firstKeys[base] as number, shared, key, start, end)
+    const order = comparator.compareFirst(this.firstKeys[base] as number, shared, key, start, end)
     if (order !== 0) return order < 0 ? high : low
-    const head = reading.head(key, start, end, shared)
+    const head = comparator.head(key, start, end, shared)
     const heads = this.#heads
     while (low < high) {
       const middle = (low + high + 1) >> 1
       const other = heads[middle] as number
-      if (other < head || (other === head && reading.compare(this.firstKeys[middle] as number, key, start, end) <= 0)) low = middle
+      if (other < head || (other === head && comparator.compare(this.firstKeys[middle] as number, key, start, end) <= 0)) low = middle
       else high = middle - 1
     }
     return low
@@ -133,12 +133,12 @@ export class InnerNodes {
    * leaf.
    */
   findLast(key: Bytes): number {
-    const reading = this.#reading
+    const comparator = this.#comparator
     let low = 0
     let high = this.#nodes - 1
     while (low < high) {
       const middle = (low + high + 1) >> 1
-      if (reading.compareBeginning(this.firstKeys[(this.#order[middle] as number) << NODE_SHIFT] as number, key) <= 0) low = middle
+      if (comparator.compareBeginning(this.firstKeys[(this.#order[middle] as number) << NODE_SHIFT] as number, key) <= 0) low = middle
       else high = middle - 1
     }
     const node = this.#order[low] as number
@@ -146,7 +146,7 @@ export class InnerNodes {
     high = low + (this.#sizes[node] as number) - 1
     while (low < high) {
       const middle = (low + high + 1) >> 1
-      if (reading.compareBeginning(this.firstKeys[middle] as number, key) <= 0) low = middle
+      if (comparator.compareBeginning(this.firstKeys[middle] as number, key) <= 0) low = middle
       else high = middle - 1
     }
     return low
@@ -196,27 +196,27 @@ export class InnerNodes {
    * shorter now.
    */
   #setHead(index: number): void {
-    const reading = this.#reading
+    const comparator = this.#comparator
     const node = index >>> NODE_SHIFT
     const base = node << NODE_SHIFT
     const last = base + (this.#sizes[node] as number) - 1
     if (index === base || index === last) {
       // All keys between the first and the last one share their common prefix.
-      const shared = reading.commonPrefixLength(this.firstKeys[base] as number, this.firstKeys[last] as number)
+      const shared = comparator.commonPrefixLength(this.firstKeys[base] as number, this.firstKeys[last] as number)
       if (shared < (this.#shared[node] as number) || base === last) {
         this.#setHeads(node)
         return
       }
     }
-    this.#heads[index] = reading.storedHead(this.firstKeys[index] as number, this.#shared[node] as number)
+    this.#heads[index] = comparator.storedHead(this.firstKeys[index] as number, this.#shared[node] as number)
   }
 
   #setHeads(node: number): void {
     const base = node << NODE_SHIFT
     const end = base + (this.#sizes[node] as number)
-    const shared = this.#reading.commonPrefixLength(this.firstKeys[base] as number, this.firstKeys[end - 1] as number)
+    const shared = this.#comparator.commonPrefixLength(this.firstKeys[base] as number, this.firstKeys[end - 1] as number)
     this.#shared[node] = shared
-    for (let index = base; index < end; index++) this.#heads[index] = this.#reading.storedHead(this.firstKeys[index] as number, shared)
+    for (let index = base; index < end; index++) this.#heads[index] = this.#comparator.storedHead(this.firstKeys[index] as number, shared)
   }
 
   /** An index after this leaf with room for a new one. */

@@ -17,7 +17,7 @@ export class KeyComparator {
   }
 
   /** Compares two stored keys. */
-  compareHeld(a: number, b: number): number {
+  compareStored(a: number, b: number): number {
     const start = this.#records.keyStart(b)
     return this.compare(a, this.#records.bytesOf(b), start, start + this.#records.keyLength(b))
   }
@@ -56,13 +56,13 @@ export class KeyComparator {
    */
   compareFirst(address: number, count: number, key: Bytes, start: number, end: number): number {
     const records = this.#records
-    const held = records.bytesOf(address)
+    const stored = records.bytesOf(address)
     const most = Math.min(count, end - start)
     let at = this.reversed ? records.keyStart(address) + records.keyLength(address) - 1 : records.keyStart(address)
     let other = this.reversed ? end - 1 : start
     const step = this.reversed ? -1 : 1
     for (let i = 0; i < most; i++, at += step, other += step) {
-      const difference = (held[at] as number) - (key[other] as number)
+      const difference = (stored[at] as number) - (key[other] as number)
       if (difference !== 0) return difference
     }
     return count - most

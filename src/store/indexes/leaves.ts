@@ -22,21 +22,21 @@ const FEW = 4
 export class Leaves {
   readonly #arena: Arena
   readonly #records: RecordLayout
-  readonly #reading: KeyComparator
+  readonly #comparator: KeyComparator
   readonly #directory: InnerNodes
   /** Stores the words that were read ahead, so that the compiler keeps the reads. */
   readonly #fetched = new Int32Array(1)
 
-  constructor(arena: Arena, records: RecordLayout, reading: KeyComparator, directory: InnerNodes) {
+  constructor(arena: Arena, records: RecordLayout, comparator: KeyComparator, directory: InnerNodes) {
     this.#arena = arena
     this.#records = records
-    this.#reading = reading
+    this.#comparator = comparator
     this.#directory = directory
   }
 
   /** Initializes a block of `LEAF_UNITS` as a leaf. */
   begin(block: number): void {
-    this.#arena.wordsOf(block)[this.#arena.wordAt(block) + OWNER] = this.#reading.reversed ? REVERSED : 0
+    this.#arena.wordsOf(block)[this.#arena.wordAt(block) + OWNER] = this.#comparator.reversed ? REVERSED : 0
   }
 
   /** Some entry of the leaf in a block. */
@@ -116,7 +116,7 @@ export class Leaves {
     let high = limit
     while (low < high) {
       const middle = (low + high) >> 1
-      if (this.#reading.compare(words[first + middle] as number, key, start, end) < 0) low = middle + 1
+      if (this.#comparator.compare(words[first + middle] as number, key, start, end) < 0) low = middle + 1
       else high = middle
     }
     return low
@@ -133,7 +133,7 @@ export class Leaves {
       const address = words[place] as number
       if (!passes(address)) continue
       let to = few.length
-      for (; to > 0 && this.#reading.compareHeld(few[to - 1] as number, address) > 0; to--) few[to] = few[to - 1] as number
+      for (; to > 0 && this.#comparator.compareStored(few[to - 1] as number, address) > 0; to--) few[to] = few[to - 1] as number
       few[to] = address
     }
     return few

@@ -41,7 +41,7 @@ export function leavesFor(entries: number): number {
 export class SortedIndex {
   readonly #arena: Arena
   readonly #records: RecordLayout
-  readonly #reading: KeyComparator
+  readonly #comparator: KeyComparator
   readonly #directory: InnerNodes
   readonly #leaves: Leaves
   readonly #sampledLeaves = new Uint32Array(MAX_SAMPLED)
@@ -52,9 +52,9 @@ export class SortedIndex {
   constructor(arena: Arena, records: RecordLayout, reversed: boolean) {
     this.#arena = arena
     this.#records = records
-    this.#reading = new KeyComparator(records, reversed)
-    this.#directory = new InnerNodes(this.#reading)
-    this.#leaves = new Leaves(arena, records, this.#reading, this.#directory)
+    this.#comparator = new KeyComparator(records, reversed)
+    this.#directory = new InnerNodes(this.#comparator)
+    this.#leaves = new Leaves(arena, records, this.#comparator, this.#directory)
   }
 
   /** Memory outside the arena. */
@@ -74,7 +74,7 @@ export class SortedIndex {
   insert(address: number, leaf: number): boolean {
     const directory = this.#directory
     const leaves = this.#leaves
-    const reading = this.#reading
+    const comparator = this.#comparator
     this.#entries++
     if (directory.leaves === 0) {
       this.#begin(leaf, -1, address)
@@ -86,17 +86,17 @@ export class SortedIndex {
     const at = directory.find(key, start, end)
     const count = directory.counts[at] as number
     const last = at === directory.last
-    if (at === directory.first && reading.compare(directory.firstKeys[at] as number, key, start, end) > 0)
+    if (at === directory.first && comparator.compare(directory.firstKeys[at] as number, key, start, end) > 0)
       directory.setFirstKey(at, address)
     if (count < LEAF_REFERENCES) {
       // An entry that follows the last sorted one is sorted.
-      const follows = last && directory.sorted[at] === count && reading.compare(leaves.reference(at, count - 1), key, start, end) < 0
+      const follows = last && directory.sorted[at] === count && comparator.compare(leaves.reference(at, count - 1), key, start, end) < 0
       leaves.append(at, address)
       if (follows) directory.sorted[at] = count + 1
       return false
     }
     leaves.sort(at)
-    if (last && reading.compare(leaves.reference(at, count - 1), key, start, end) < 0) {
+    if (last && comparator.compare(leaves.reference(at, count - 1), key, start, end) < 0) {
       this.#begin(leaf, at, address)
       return true
     }
@@ -105,7 +105,7 @@ export class SortedIndex {
     // The inner nodes may have moved the leaf.
     const lower = directory.previous(next)
     leaves.moveFrom(lower, middle, next)
-    leaves.append(reading.compare(directory.firstKeys[next] as number, key, start, end) < 0 ? next : lower, address)
+    leaves.append(comparator.compare(directory.firstKeys[next] as number, key, start, end) < 0 ? next : lower, address)
     return true
   }
 
@@ -115,7 +115,7 @@ export class SortedIndex {
    */
   build(addresses: Uint32Array, leaves: number[]): void {
     const directory = this.#directory
-    const order = new BulkOrder(this.#records, this.#reading, addresses, BUILT_LEAF)
+    const order = new BulkOrder(this.#records, this.#comparator, addresses, BUILT_LEAF)
     let at = -1
     order.visitGroups((from, to) => {
       if (at < 0 || (directory.counts[at] as number) + to - from > BUILT_LEAF)
@@ -211,7 +211,7 @@ export class SortedIndex {
       this.#leaves.prefetch(at)
       for (let place = 0; place < count; place++) {
         const address = this.#leaves.reference(at, place)
-        if ((all || this.#reading.begins(address, key)) && !visitor(address)) return
+        if ((all || this.#comparator.begins(address, key)) && !visitor(address)) return
       }
       if (at === end) return
     }

@@ -13,7 +13,7 @@ import { WaitingInput } from '../../waiting-input.ts'
 export type BodyDone = (error: Error | null, body?: Buffer) => void
 
 /** The connection, which counts the memory of the body. */
-export interface BodyHolder {
+export interface BodyConnection {
   /** Called to reject the request before its body is complete. */
   refuseBody: ((reason: string) => void) | null
   holdBody(bytes: number): void
@@ -21,12 +21,12 @@ export interface BodyHolder {
 
 export class BodyReader {
   readonly #request: IncomingMessage
-  readonly #connection: BodyHolder
+  readonly #connection: BodyConnection
   readonly #maxBodyBytes: number
   #done: BodyDone | null
   readonly #body = new WaitingInput()
 
-  constructor(request: IncomingMessage, connection: BodyHolder, maxBodyBytes: number, done: BodyDone) {
+  constructor(request: IncomingMessage, connection: BodyConnection, maxBodyBytes: number, done: BodyDone) {
     this.#request = request
     this.#connection = connection
     this.#maxBodyBytes = maxBodyBytes

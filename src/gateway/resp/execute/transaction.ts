@@ -84,7 +84,7 @@ export class TransactionRun {
   readonly #queue: readonly Queued[]
   readonly #reply: ReplyWriter
   readonly #turn: TimeSlice
-  /** For values, beside what every command may answer. */
+  /** For values, in addition to what every command may answer. */
   readonly #maxHeldBytes: number
   #at = 0
   #begun = false

@@ -14,7 +14,7 @@ import { MEMBER_CHANNEL } from '../session/pubsub.ts'
 /** Total length of the loaded scripts, and of all. */
 const MAX_LOADED_BYTES = 8 * 1024 * 1024
 const MAX_BYTES = 16 * 1024 * 1024
-/** What a script takes beside its source. */
+/** The memory of a script in addition to its source. */
 const OVERHEAD_BYTES = 512
 
 const LOAD = 0x4c

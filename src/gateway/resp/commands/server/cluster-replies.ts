@@ -28,7 +28,7 @@ export function runId({ name, generation }: Pick<ClusterMember, 'name' | 'genera
 /** The bytes of a whole reply. */
 type Render = (reply: ReplyWriter, snapshot: ClusterSnapshot) => void
 
-/** One rendering of one picture, for each protocol. */
+/** One rendering of one snapshot, for each protocol. */
 export class RenderedReply {
   readonly #render: Render
   readonly #bytes = new WeakMap<ClusterSnapshot, Map<Protocol, Buffer>>()
@@ -114,7 +114,7 @@ export const SHARDS = new RenderedReply((reply, snapshot) => {
   }
 })
 
-/** Members that one byte can tell apart, beside 0 for none of them. */
+/** Members that one byte can tell apart. 0 means none of them. */
 const MAX_OWNERS = 255
 
 /**
@@ -167,7 +167,7 @@ export const INFO = new RenderedReply((reply, { version, members, ranges }) => {
     ['cluster_slots_pfail', doubted],
     ['cluster_slots_fail', 0],
     ['cluster_known_nodes', members.filter(isShown).length],
-    ['cluster_size', new Set(ranges.map(({ owner }) => owner).filter((holder) => holder !== null)).size],
+    ['cluster_size', new Set(ranges.map(({ owner }) => owner).filter((owner) => owner !== null)).size],
     ['cluster_current_epoch', version],
     ['cluster_my_epoch', version],
   ]

@@ -1,6 +1,6 @@
 /**
  * CLUSTER and its kin: the map of the cluster for clients that go to the right member by
- * themselves, on every port of the RESP face.
+ * themselves, on every port of the RESP server.
  */
 import { SLOT_COUNT, slotOfClientKey } from '../../../../lib/slot.ts'
 import { NOT_AN_INTEGER, ReplyError } from '../../protocol/reply-error.ts'
