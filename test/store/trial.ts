@@ -376,10 +376,11 @@ export class Trial {
 
   /** The same content in the opposite order, written over older versions, has the same digests. */
   #checkRebuilt(make: MakeStore): void {
-    const other = make({ maxMemoryBytes: this.#options.maxMemoryBytes, evictionPolicy: 'noeviction', tombstoneMs: TOMBSTONE_MS })
+    // A new key needs more free memory than an overwrite, so the same limit may not be enough.
+    const other = make({ maxMemoryBytes: 4 * this.#options.maxMemoryBytes, evictionPolicy: 'noeviction', tombstoneMs: TOMBSTONE_MS })
     const entry = new Entry()
     for (const held of [...this.held.values()].reverse()) {
-      if (!this.#options.tight) other.apply(fill(entry, { ...held, ms: held.ms - 1, tombstone: !held.tombstone }), this.now)
+      other.apply(fill(entry, { ...held, ms: held.ms - 1, tombstone: !held.tombstone }), this.now)
       assert.is(other.apply(fill(entry, held), this.now), 'applied')
     }
     for (const slot of this.#slots) assert.equal(other.slotDigest(slot), this.store.slotDigest(slot))
