@@ -1,4 +1,7 @@
-/** Addresses: `host:port`, or a host with the default port. An IPv6 host has brackets. */
+/**
+ * Addresses: `host:port`, or a host with the default port. An IPv6 host has brackets. An address
+ * may begin with `redis://` or `rediss://`.
+ */
 import { isIPv6 } from 'node:net'
 
 export interface Address {
@@ -11,10 +14,11 @@ export interface Address {
 
 const DEFAULT_PORT = 6379
 const MAX_PORT = 65_535
-const ADDRESS = /^(?:\[([0-9a-f:.]+)\]|([^\s:[\]]+))(?::(\d{1,5}))?$/i
+const ADDRESS = /^(?:rediss?:\/\/)?(?:\[([0-9a-fA-F:.]+)\]|([^\s:/[\]]+))(?::(\d{1,5}))?\/?$/
 
 /** Throws `RangeError` for an invalid address. */
 export function parseAddress(text: string): Address {
+  if (text.includes('@')) throw new RangeError('an address has no user or password; use the option `auth`')
   const match = ADDRESS.exec(text)
   const host = match?.[1] ?? match?.[2]
   const port = Number(match?.[3] ?? DEFAULT_PORT)

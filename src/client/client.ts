@@ -15,7 +15,18 @@ import { parseInfo, type ServerInfo } from './info.ts'
 import { parseJson, toJson } from './json.ts'
 import { type JsonLoadOptions, type LoadCounters, type LoadOptions, Loads, loadedBytes } from './loads.ts'
 import { NearCache } from './near-cache.ts'
-import { type ClientOptions, checkObject, checkTags, checkTtl, checkWhole, expiryWords, readOptions, tagWords } from './options.ts'
+import {
+  type ClientOptions,
+  checkKey,
+  checkObject,
+  checkSignal,
+  checkTags,
+  checkTtl,
+  checkWhole,
+  expiryWords,
+  readOptions,
+  tagWords,
+} from './options.ts'
 import { type KeysOptions, type SearchOptions, scan, search } from './pages.ts'
 import { keysOf, natureOf, refuseUnshareable } from './raw-commands.ts'
 import { arrayOf, bytesOf, bytesOrNull, entryOrNull, numberOf, type StoredEntry } from './reply-shape.ts'
@@ -88,6 +99,7 @@ export class JackdawClient {
   async get(key: Key, options: CallOptions = {}): Promise<Buffer | null> {
     if (this.#near?.covers(key) !== true) return bytesOrNull(await this.#read(key, ['GET', key], options))
     const { signal, ...shared } = checkObject(options)
+    checkSignal(signal)
     const entry = await untilAborted(
       this.#near.read(key, () => this.getEntry(key, shared)),
       signal,
@@ -171,7 +183,7 @@ export class JackdawClient {
    * in the meantime may remain.
    */
   async deleteByPrefix(prefix: Key, options: CallOptions = {}): Promise<number> {
-    if (prefix.length === 0) throw new RangeError('the prefix is empty; use flush() to delete all keys')
+    if (checkKey(prefix).length === 0) throw new RangeError('the prefix is empty; use flush() to delete all keys')
     return this.#loads.endedBy(null, async () => {
       let deleted = 0
       for await (const keys of search(this.#sender, { ...checkObject(options), prefix }, false)) deleted += await this.delete(keys, options)
@@ -180,11 +192,12 @@ export class JackdawClient {
   }
 
   /**
-   * Deletes all keys that were written with any of 1 to 64 tags, in a time that does not depend on
+   * Deletes all keys that were written with any of up to 64 tags, in a time that does not depend on
    * their number. Also resolves if some members did not respond, and names them.
    */
   async invalidateTags(tags: readonly Key[], options: CallOptions = {}): Promise<InvalidationResult> {
     const command = ['INVALIDATE', 'TAG', ...checkTags(tags)]
+    if (tags.length === 0) return { unreached: [] }
     return this.#loads.endedBy({ tags }, () => this.#invalidate(command, options))
   }
 
@@ -206,8 +219,10 @@ export class JackdawClient {
    * been stored.
    */
   async setMany(entries: Iterable<readonly [Key, Value]>, options: WriteOptions = {}): Promise<void> {
-    const set = ([key, value]: readonly [Key, Value]) => this.set(key, value, options)
-    await each(entries, set, ([, value]) => value.length)
+    const set = async (pair: readonly [Key, Value]): Promise<void> => {
+      await this.set(...checkPair(pair), options)
+    }
+    await each(entries, set, (pair) => pair?.[1]?.length ?? 0)
   }
 
   /** Same as `getMany` for JSON. */
@@ -217,7 +232,7 @@ export class JackdawClient {
 
   /** Same as `setMany` for JSON. */
   async setManyJson(entries: Iterable<readonly [Key, unknown]>, options: WriteOptions = {}): Promise<void> {
-    const texts = Array.from(entries, ([key, value]) => [key, toJson(value)] as const)
+    const texts = Array.from(checkList(entries), checkPair).map(([key, value]) => [key, toJson(value)] as const)
     await each(
       texts,
       ([key, text]) => this.set(key, text, { ...checkObject(options), json: true }),
@@ -239,11 +254,13 @@ export class JackdawClient {
    * this client, later callers start a new load.
    */
   async getOrSet(key: Key, load: () => Value | Promise<Value>, options: LoadOptions = {}): Promise<Buffer> {
+    checkLoad(load)
     return this.#loads.getOrSet(key, async () => loadedBytes(await load()), options, 'SET')
   }
 
   /** Same as `getOrSet` for JSON. Every caller receives its own object. */
   async getOrSetJson<T>(key: Key, load: () => T | Promise<T>, options: JsonLoadOptions = {}): Promise<T> {
+    checkLoad(load)
     return parseJson<T>(key, await this.#loads.getOrSet(key, async () => Buffer.from(toJson(await load())), options, 'SETJSON'))
   }
 
@@ -430,13 +447,28 @@ export class JackdawClient {
   }
 }
 
+/** A hit would hide the mistake. */
+function checkLoad(load: unknown): void {
+  if (typeof load !== 'function') throw new TypeError('load must be a function that returns the value')
+}
+
+/** A string is iterable too, and each of its characters would be a key. */
+function checkList<T>(items: Iterable<T>): Iterable<T> {
+  if (typeof items === 'object' && typeof items?.[Symbol.iterator] === 'function') return items
+  throw new TypeError('the keys or pairs must be an array, a Map or another iterable')
+}
+
+function checkPair<T>(pair: readonly [Key, T]): readonly [Key, T] {
+  if (Array.isArray(pair) && pair.length === 2) return pair
+  throw new TypeError('each pair must be an array: [key, value]')
+}
+
 /** Returns the results of `call` for each item, in order. Rejects with the first error. */
 async function each<T, R>(items: Iterable<T>, call: (item: T) => Promise<R>, bytesOf: (item: T) => number = () => 0): Promise<R[]> {
-  if (typeof items?.[Symbol.iterator] !== 'function') throw new TypeError('the keys or pairs must be an array, a Map or another iterable')
   const results: R[] = []
   let running: Promise<R>[] = []
   let bytes = 0
-  for (const item of items) {
+  for (const item of checkList(items)) {
     running.push(call(item))
     bytes += bytesOf(item)
     if (running.length < CALLS_AT_A_TIME && bytes < BYTES_AT_A_TIME) continue

@@ -5,7 +5,8 @@
  *
  * Requests wait while the lane connects. If no address is reachable for `PATIENCE_MS`, the lane is
  * down: its requests fail immediately, and every `PAUSE_MS` the next request starts another
- * attempt.
+ * attempt. An attempt can take seconds if addresses do not respond. Only the request that started
+ * it waits for longer than `PATIENCE_MS`.
  */
 import type { Backoff } from './backoff.ts'
 import type { Connection } from './connection.ts'
@@ -72,6 +73,8 @@ export class Lane {
     this.#connecting = true
     const { clock } = this.#settings
     const beganMs = clock.now()
+    const outage = this.#outage
+    const patience = outage && clock.after(PATIENCE_MS, () => this.#stayDown(outage.error))
     for (let round = 1; this.connection === null; round++) {
       try {
         this.connection = await this.#connect()
@@ -87,7 +90,14 @@ export class Lane {
         await new Promise<void>((resolve) => clock.after(this.#backoff.delayMs(round), resolve))
       }
     }
+    patience?.cancel()
     this.#connecting = false
     for (const request of this.#waiting.splice(0)) if (!request.settled) this.send(request)
+  }
+
+  /** Until the current attempt ends. */
+  #stayDown(error: Error): void {
+    this.#outage = { error, untilMs: Number.POSITIVE_INFINITY }
+    for (const request of this.#waiting.splice(1)) request.fail(error)
   }
 }

@@ -9,7 +9,7 @@
 import { type Clock, MAX_TIMER_MS } from './clock.ts'
 import { JackdawError, TimeoutError } from './errors.ts'
 import type { NearCache } from './near-cache.ts'
-import { checkObject, checkWhole, expiryWords, refuseUnknown, tagWords } from './options.ts'
+import { checkObject, checkSignal, checkWhole, expiryWords, refuseUnknown, tagWords } from './options.ts'
 import { arrayOf, bytesOrNull, entryOrNull, type StoredEntry } from './reply-shape.ts'
 import type { Reply } from './resp.ts'
 import type { Command, Sender, WriteOptions } from './sender.ts'
@@ -98,6 +98,7 @@ export class Loads {
       ...unknown
     } = checkObject(options)
     refuseUnknown(unknown)
+    checkSignal(signal)
     checkWhole('refreshMs', refreshMs, 0, Math.max(0, (ttlMs ?? 0) - 1))
     checkWhole('leaseMs', leaseMs, 0, MAX_LEASE_MS)
     checkWhole('waitMs', waitMs, 0, leaseMs === 0 ? 0 : MAX_TIMER_MS)

@@ -45,8 +45,8 @@ export interface FinishedCall {
 
 export interface ClientOptions {
   /**
-   * `host:port` of any members, or of their Service. `rediss://host:port` turns TLS on, for all
-   * members. Default `127.0.0.1:6379`.
+   * `host:port` or `redis://host:port` of any members, or of their Service. `rediss://host:port`
+   * turns TLS on, for all members. Default `127.0.0.1:6379`.
    */
   readonly addresses?: readonly string[]
   /** Time limit to connect to one address and to receive its first response. Default 1,000. */
@@ -129,10 +129,15 @@ export function readOptions(options: ClientOptions): Settings {
     ...unknown
   } = checkObject(options)
   refuseUnknown(unknown)
-  if (!Array.isArray(addresses) || addresses.length === 0 || addresses.length > MAX_ADDRESSES) {
-    throw new RangeError(`addresses must be a list of 1 to ${MAX_ADDRESSES}`)
+  if (
+    !Array.isArray(addresses) ||
+    addresses.length === 0 ||
+    addresses.length > MAX_ADDRESSES ||
+    addresses.some((one) => typeof one !== 'string')
+  ) {
+    throw new RangeError(`addresses must be a list of 1 to ${MAX_ADDRESSES} strings`)
   }
-  const withScheme = addresses.filter((address) => String(address).startsWith(TLS_SCHEME)).length
+  const withScheme = addresses.filter((address) => address.startsWith(TLS_SCHEME)).length
   if (withScheme > 0 && withScheme < addresses.length) throw new RangeError(`either all addresses begin with ${TLS_SCHEME}, or none`)
   if (!ACKNOWLEDGEMENTS.includes(ack)) throw new RangeError(`ack is ${String(ack)}, but must be one of ${ACKNOWLEDGEMENTS.join(', ')}`)
   if (onCall !== null && typeof onCall !== 'function') throw new TypeError('onCall must be a function')
@@ -145,7 +150,7 @@ export function readOptions(options: ClientOptions): Settings {
   // A replica could return a value that was replaced before its change was reported.
   if (near.length > 0 && maxStaleMs > 0) throw new RangeError('near and maxStaleMs exclude each other')
   return {
-    addresses: addresses.map((address) => parseAddress(withScheme > 0 ? address.slice(TLS_SCHEME.length) : address)),
+    addresses: addresses.map(parseAddress),
     connectTimeoutMs: checkWhole('connectTimeoutMs', connectTimeoutMs, 1, MAX_TIMER_MS),
     requestTimeoutMs: checkWhole('requestTimeoutMs', requestTimeoutMs, 1, MAX_TIMER_MS),
     maxPending: checkWhole('maxPending', maxPending, 1, 10_000_000),
@@ -153,7 +158,7 @@ export function readOptions(options: ClientOptions): Settings {
     database: checkWhole('database', database, 0, 65_535),
     near,
     nearMaxBytes: checkWhole('nearMaxBytes', nearMaxBytes, 0, Number.MAX_SAFE_INTEGER),
-    auth,
+    auth: auth === null ? null : checkAuth(auth),
     tls: tls ?? (withScheme > 0 ? {} : null),
     ack,
     onCall,
@@ -162,12 +167,36 @@ export function readOptions(options: ClientOptions): Settings {
   }
 }
 
+function checkAuth(auth: Credentials): Credentials {
+  const { username: _, password, ...unknown } = checkObject(auth)
+  refuseUnknown(unknown)
+  if (typeof password !== 'string') throw new TypeError('auth.password must be a string')
+  return auth
+}
+
+/** Describes a wrong argument. A string is not shown, because it can be a value or a password. */
+function describe(value: unknown): string {
+  if (typeof value === 'number' || value === null || value === undefined) return String(value)
+  return typeof value === 'object' ? 'an object' : `a ${typeof value}`
+}
+
 /**
  * Throws `TypeError` if `options` is not an object, such as the number in `set(key, value, 60)`.
  */
 export function checkObject<T extends object>(options: T): T {
-  if (typeof options !== 'object' || options === null) throw new TypeError(`options are an object, not ${String(options)}`)
+  if (typeof options !== 'object' || options === null) throw new TypeError(`options are an object, not ${describe(options)}`)
   return options
+}
+
+/** Throws `TypeError` for anything but a key, such as a numeric ID. */
+export function checkKey(key: string | Uint8Array): string | Uint8Array {
+  if (typeof key === 'string' || key instanceof Uint8Array) return key
+  throw new TypeError(`a key is a string or a Uint8Array, not ${describe(key)}`)
+}
+
+/** Throws `TypeError` for anything but a signal, such as its `AbortController`. */
+export function checkSignal(signal: AbortSignal | undefined): void {
+  if (signal !== undefined && typeof signal?.addEventListener !== 'function') throw new TypeError('signal must be an AbortSignal')
 }
 
 /**
@@ -184,7 +213,7 @@ export function refuseUnknown(options: object): void {
 /** Returns `value` if it is an integer in the range. Otherwise it throws `RangeError`. */
 export function checkWhole(name: string, value: number, least: number, most: number): number {
   if (!Number.isInteger(value) || value < least || value > most) {
-    throw new RangeError(`${name} is ${String(value)}, but must be a whole number from ${least} to ${most}`)
+    throw new RangeError(`${name} is ${describe(value)}, but must be a whole number from ${least} to ${most}`)
   }
   return value
 }
@@ -195,7 +224,8 @@ export function checkTtl(ttlMs: number): number {
 
 /** Throws `TypeError` or `RangeError` for tags that the server would refuse. */
 export function checkTags<T>(tags: readonly T[]): readonly T[] {
-  if (!Array.isArray(tags)) throw new TypeError('tags must be an array')
+  if (!Array.isArray(tags) || tags.some((tag) => typeof tag !== 'string' && !(tag instanceof Uint8Array)))
+    throw new TypeError('tags must be an array of strings or Uint8Arrays')
   if (tags.length > MAX_TAGS || tags.some((tag) => tag.length === 0 || Buffer.byteLength(tag) > MAX_TAG_BYTES))
     throw new RangeError(`there can be ${MAX_TAGS} tags of 1 to ${MAX_TAG_BYTES} bytes each`)
   return tags

@@ -31,10 +31,11 @@ const NOT_SHARED = new Set(
     'RESET SELECT SSUBSCRIBE SUBSCRIBE SUNSUBSCRIBE SYNC UNSUBSCRIBE UNWATCH WATCH'
   ).split(' '),
 )
-const NOT_SHARED_OF_CLIENT = new Set(['ACK', 'CACHING', 'REPLY', 'TRACKING'])
+const NOT_SHARED_OF_CLIENT = new Set(['ACK', 'CACHING', 'MAXSTALE', 'NO-TOUCH', 'REPLY', 'TRACKING'])
 
 /** Throws `TypeError` for a command that does not work on a shared connection. */
 export function refuseUnshareable(command: readonly Argument[]): void {
+  if (!Array.isArray(command)) throw new TypeError("a command is an array, such as ['GET', 'key']")
   const name = upper(command[0])
   const refused = name === 'CLIENT' ? NOT_SHARED_OF_CLIENT.has(upper(command[1])) : NOT_SHARED.has(name)
   if (refused) throw new TypeError(`${name} is not supported: it changes the connection, which all calls share`)

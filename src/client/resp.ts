@@ -81,7 +81,8 @@ export function encodeCommands(commands: readonly (readonly Argument[])[]): Payl
 function wordOf(argument: Argument): string | Uint8Array {
   if (typeof argument === 'string' || argument instanceof Uint8Array) return argument
   if (typeof argument === 'bigint' || Number.isFinite(argument)) return String(argument)
-  throw new TypeError('keys, values and arguments are strings, Uint8Arrays or finite numbers')
+  const found = typeof argument === 'object' && argument !== null ? 'object; use setJson for JSON' : String(argument)
+  throw new TypeError(`values and arguments are strings, Uint8Arrays or finite numbers, not ${found}`)
 }
 
 /** Length of a header such as `*123\r\n`. */

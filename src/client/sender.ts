@@ -4,7 +4,7 @@
  */
 import { MAX_TIMER_MS } from './clock.ts'
 import type { ServerError } from './errors.ts'
-import { checkObject, checkWhole, refuseUnknown, type Settings } from './options.ts'
+import { checkKey, checkObject, checkSignal, checkWhole, refuseUnknown, type Settings } from './options.ts'
 import { type Effect, Request } from './request.ts'
 import { type Argument, encodeCommands, type Reply } from './resp.ts'
 import { Router } from './router.ts'
@@ -71,6 +71,8 @@ export class Sender {
   async several(commands: readonly Command[], nature: Nature, options: CallOptions): Promise<Reply[]> {
     const { signal, timeoutMs = this.#settings.requestTimeoutMs, ...unknown } = checkObject(options)
     refuseUnknown(unknown)
+    checkSignal(signal)
+    if (nature.key !== undefined) checkKey(nature.key)
     checkWhole('timeoutMs', timeoutMs, 1, MAX_TIMER_MS)
     if (commands.length === 0) return []
     checkWhole('the number of commands', commands.length, 1, MAX_COMMANDS)

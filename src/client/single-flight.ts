@@ -6,10 +6,11 @@
  * joined before the write still receive this value. Later callers start a new load.
  */
 import { AbortError } from './errors.ts'
+import { checkKey } from './options.ts'
 
 /** Returns the same string for keys with the same bytes. */
 export function idOf(key: string | Uint8Array): string {
-  return Buffer.from(key).toString('latin1')
+  return Buffer.from(checkKey(key)).toString('latin1')
 }
 
 type Fetch<T> = (written: AbortSignal, seal: () => void) => Promise<T>

@@ -608,6 +608,38 @@ test('an invalid argument is rejected before it is sent', () =>
     assert.is(server.heard.length, 0)
   }))
 
+test('an argument of the wrong shape is named, and fails nothing but its own call', () => {
+  const clock = new FakeClock()
+  return scene(async ({ server }) => {
+    await using client = new JackdawClient({ addresses: [server.address], clock })
+    const signal = new AbortController() as never
+    const wrong: readonly (readonly [() => Promise<unknown>, string])[] = [
+      [() => client.get('k', { signal }), 'signal must be an AbortSignal'],
+      [() => client.getOrSet('k', () => Promise.reject(new Error('loaded')), { signal }), 'signal must be an AbortSignal'],
+      [() => client.getOrSet('k', 'v' as never), 'load must be a function'],
+      [() => client.getOrCompute('k', 1000, Promise.resolve(1) as never), 'load must be a function'],
+      [() => client.setMany([['k', undefined as never]]), 'not undefined'],
+      [() => client.setMany(['kv'] as never), '[key, value]'],
+      [() => client.setManyJson({ k: 1 } as never), 'must be an array'],
+      [() => client.setManyJson(['kv'] as never), '[key, value]'],
+      [() => client.get(7 as never), 'a key is a string or a Uint8Array, not 7'],
+      [() => client.getOrSet(7 as never, () => 'v'), 'a key is a string'],
+      [() => client.deleteByPrefix(undefined as never), 'a key is a string'],
+      [() => client.getMany('key' as never), 'must be an array'],
+      [() => client.set('k', {} as never), 'not object; use setJson'],
+      [() => client.set('k', 'v', { ttlMs: '60' as never }), 'ttlMs is a string'],
+      [() => client.set('k', 'v', { tags: [7 as never] }), 'tags must be an array of strings'],
+      [() => client.command('PING' as never), 'a command is an array'],
+      [() => client.pipeline(['GET', 'k'] as never), 'a command is an array'],
+    ]
+    for (const [call, message] of wrong) assert.match((await errorOf(call())).message, message)
+    // A request that nobody awaits would end the process with an unhandled rejection.
+    clock.advance(10_000)
+    assert.equal(await client.invalidateTags([]), { unreached: [] })
+    assert.equal(server.heard, [])
+  })
+})
+
 test('command returns replies unchanged, and rejects commands that change the connection', () =>
   scene(async ({ client, server }) => {
     assert.is(await client.command(['DBSIZE']), 0)
@@ -617,6 +649,7 @@ test('command returns replies unchanged, and rejects commands that change the co
       ['Auth', 'x'],
       ['CLIENT', 'reply', 'off'],
       ['client', 'ack', 'all'],
+      ['CLIENT', 'MAXSTALE', '1000'],
       [Buffer.from('hello'), '3'],
     ]) {
       assert.match((await errorOf(client.command(words))).message, 'changes the connection')

@@ -17,7 +17,7 @@ test('an address is a host with an optional port', () => {
 })
 
 test('an invalid address is rejected', () => {
-  for (const text of ['', ':6379', 'a:0', 'a:65536', 'a:x', '::1', 'a b', 'redis://a:1', 'a:1:2', '[a]:1']) {
+  for (const text of ['', ':6379', 'a:0', 'a:65536', 'a:x', '::1', 'a b', 'http://a:1', 'a:1:2', '[a]:1']) {
     assert.throws(() => parseAddress(text), /must be host:port/, text)
   }
 })
@@ -37,6 +37,19 @@ test('TLS is on with the scheme or the option', () => {
   assert.equal(readOptions({ addresses: ['rediss://a'], tls: { servername: 's' } }).tls, { servername: 's' })
 })
 
+test('an address can be a URL, and an error does not repeat its password', () => {
+  const { addresses, tls } = readOptions({ addresses: ['redis://a:1', 'redis://b/', 'c'] })
+  assert.equal([addresses.map(({ text }) => text), tls], [['a:1', 'b:6379', 'c:6379'], null])
+  for (const url of ['redis://u:secret@a:1', 'rediss://:secret@a', 'secret@a']) {
+    for (const options of [{ addresses: [url] }, url as ClientOptions]) {
+      assert.throws(
+        () => readOptions(options),
+        (error: Error) => /option `auth`|options are an object/.test(error.message) && !error.message.includes('secret'),
+      )
+    }
+  }
+})
+
 test('invalid numbers and contradictions are rejected with a message', () => {
   const wrong: readonly (readonly [ClientOptions, RegExp])[] = [
     [{ maxPending: 0 }, /maxPending is 0, but must be a whole number from 1 to/],
@@ -46,7 +59,12 @@ test('invalid numbers and contradictions are rejected with a message', () => {
     [{ addresses: [] }, /addresses must be a list of 1 to/],
     [{ addresses: 'here:6379' as unknown as string[] }, /addresses must be a list of 1 to/],
     [{ address: 'here:6379' } as ClientOptions, /unknown option `address`/],
-    ['here:6379' as ClientOptions, /options are an object, not here:6379/],
+    ['here:6379' as ClientOptions, /options are an object, not a string/],
+    [{ addresses: [undefined as never] }, /addresses must be a list of 1 to/],
+    [{ addresses: ['redis://a/1'] }, /is not a valid address/],
+    [{ addresses: ['a/1'] }, /is not a valid address/],
+    [{ auth: { user: 'web', password: 'p' } as never }, /unknown option `user`/],
+    [{ auth: { password: undefined as never } }, /auth.password must be a string/],
     [{ addresses: ['nowhere:'] }, /`nowhere:` is not a valid address/],
     [{ addresses: ['rediss://a', 'b'] }, /either all addresses begin with rediss:\/\/, or none/],
     [{ near: ['a', 'ab'] }, /none of which begins with another/],

@@ -133,6 +133,34 @@ test('during an outage, calls fail immediately, and one call per second tries to
   await back.close()
 })
 
+test('while no address responds, only the call that checks for the end of the outage waits', async () => {
+  const clock = new FakeClock()
+  const server = await ScriptedServer.start(echo)
+  const { info } = server
+  server.info = null
+  const client = new JackdawClient({ addresses: [server.address], clock })
+  const connected = (count: number) => until(() => server.peers.length === count, 'the connection')
+  const first = errorOf(client.get('k'))
+  await connected(1)
+  clock.advance(1000)
+  await first
+  clock.advance(1000)
+  const [checking, early] = [errorOf(client.get('k')), errorOf(client.get('k'))]
+  await connected(2)
+  clock.advance(250)
+  let failed = 0
+  for (const call of [checking, early, errorOf(client.get('k'))]) void call.then(() => failed++)
+  await until(() => failed === 2, 'two calls to fail')
+  assert.instance(await early, UnreachableError)
+  clock.advance(750)
+  assert.instance(await checking, UnreachableError)
+  server.info = info
+  clock.advance(1000)
+  assert.equal(await Promise.all([client.getText('a'), client.getText('b')]), ['a', 'b'])
+  client.destroy()
+  await server.close()
+})
+
 test('a read is retried if the connection closes within the response', () =>
   scene(
     ([, key], peer) => {
