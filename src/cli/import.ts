@@ -2,7 +2,8 @@
  * Import: stores the entries of an export and overwrites existing keys. If the input is malformed,
  * the entries before the error are stored, and those after it are not.
  */
-import type { JackdawClient } from '../client/index.ts'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { type JackdawClient, JackdawError, NoReplicasError } from '../client/index.ts'
 import type { DumpEntry } from './dump-line.ts'
 import { UsageError } from './exit-code.ts'
 import { isTooLarge, isUnknownCommand, isUnreadableDump } from './foreign-server.ts'
@@ -21,6 +22,8 @@ export interface ImportCounts {
 
 const ENTRIES_AT_A_TIME = 256
 const BYTES_AT_A_TIME = 4 * 1024 * 1024
+/** Before each retry of an entry. Their sum is longer than a failover. */
+const RETRY_PAUSES_MS = [0, 0, 500, 1000, 2000, 4000]
 
 /** Entries that are stored concurrently. A batch contains each key only once. */
 class Batch {
@@ -40,7 +43,7 @@ class Batch {
 
   /** Waits for all entries, and then throws the first error. */
   async store(clientOf: (database: number) => JackdawClient, counts: ImportCounts): Promise<void> {
-    const sets = [...this.#entries.values()].map((entry) => storeOne(clientOf(entry.database), entry, counts))
+    const sets = [...this.#entries.values()].map((entry) => storeWithRetries(clientOf(entry.database), entry, counts))
     const results = await Promise.allSettled(sets)
     const failures = results.filter((result) => result.status === 'rejected')
     if (failures[0] !== undefined) throw failures[0].reason
@@ -75,6 +78,20 @@ export async function importEntries(
     throw error
   }
   await store()
+}
+
+/** After a crash, replicas are missing for a moment. A second write of an entry does no harm. */
+async function storeWithRetries(client: JackdawClient, entry: DumpEntry, counts: ImportCounts): Promise<void> {
+  for (const pauseMs of RETRY_PAUSES_MS) {
+    try {
+      return await storeOne(client, entry, counts)
+    } catch (error) {
+      const isUnconfirmed = error instanceof JackdawError && error.touched !== 'no'
+      if (!isUnconfirmed && !(error instanceof NoReplicasError)) throw error
+      await sleep(pauseMs)
+    }
+  }
+  await storeOne(client, entry, counts)
 }
 
 async function storeOne(client: JackdawClient, entry: DumpEntry, counts: ImportCounts): Promise<void> {

@@ -315,6 +315,17 @@ test('a malformed line ends the import with its number and the number of stored 
     assert.is(entries.size, 299)
   }))
 
+test('an import repeats entries that no replica has confirmed', () => {
+  const replies = ['-NOTCONFIRMED late', '-OUTCOMEUNKNOWN lost', '-NOREPLICAS none', '-NOREPLICAS none', '+OK']
+  return scene(
+    async ({ cli }) => {
+      assert.equal(outcome(await cli('import --ack replica', { input: '{"key":"k","value":"v"}\n' })), [0, '', '1 imported\n'])
+      assert.equal(replies, [])
+    },
+    ([name], peer) => peer.send(`${String(name) === 'SET' ? replies.shift() : '+OK'}\r\n`),
+  )
+})
+
 test('an import that the server rejects prints the number of stored entries', () =>
   scene(
     async ({ cli }) => {
