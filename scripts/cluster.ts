@@ -1,6 +1,7 @@
 /**
  * `npm run cluster`: starts a cluster of three members on this machine, each in its own process,
- * for development. Ctrl-C ends all of them, and so does closing the terminal.
+ * for development. Ctrl-C ends all of them, and so does closing the terminal. SIGUSR2 starts the
+ * members that have ended.
  *
  * `--nodes N` and `--base-port P` change the defaults. Member i uses the HTTP port P+i, gossip
  * P+100+i, peers P+200+i and admin P+300+i. P is 8080 by default, so HTTP is on 8080, 8081 and
@@ -68,6 +69,13 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGQUIT', 'SIGHUP'] as const) {
     for (const child of children) child.kill('SIGTERM')
   })
 }
+process.on('SIGUSR2', () => {
+  for (const [i, name] of names.entries()) {
+    if (ending || !hasEnded(children[i] as ChildProcess)) continue
+    children[i] = startNode(name, i)
+    console.log(`${name} starts again with the process ID ${children[i].pid}`)
+  }
+})
 await ready()
 
 function startNode(name: string, i: number): ChildProcess {
@@ -97,9 +105,15 @@ function startNode(name: string, i: number): ChildProcess {
   })
   child.on('exit', (code, signal) => {
     console.error(`${name} ended (${signal ?? code})`)
-    if (!ending && children.every((other) => other.exitCode !== null || other.signalCode !== null)) process.exit(1)
+    if (ending) return
+    if (children.every(hasEnded)) process.exit(1)
+    console.error(`To start it again: kill -USR2 ${process.pid}`)
   })
   return child
+}
+
+function hasEnded({ exitCode, signalCode }: ChildProcess): boolean {
+  return exitCode !== null || signalCode !== null
 }
 
 /** Returns the port of a protocol for the first member. */

@@ -12,30 +12,33 @@ const test = suite('npm run cluster')
 const BASE_PORT = 9000 + (process.pid % 1000)
 const SCRIPT = new URL('../../scripts/cluster.ts', import.meta.url).pathname
 
-test('closing the terminal ends all members', async () => {
-  const child = spawn(process.execPath, [SCRIPT, '--nodes=1', `--base-port=${BASE_PORT}`, '--data-dir=', '--replicas', '0'], {
-    stdio: ['ignore', 'pipe', 'inherit'],
+test('a killed member can be started again, and closing the terminal ends all members', async () => {
+  const child = spawn(process.execPath, [SCRIPT, '--nodes=2', `--base-port=${BASE_PORT}`, '--data-dir=', '--replicas', '0'], {
+    stdio: ['ignore', 'pipe', 'pipe'],
   })
   let said = ''
-  child.stdout.on('data', (chunk) => {
-    said += chunk
-  })
+  for (const output of [child.stdout, child.stderr]) {
+    output.on('data', (chunk) => {
+      said += chunk
+    })
+  }
   const exit = once(child, 'exit')
   try {
     await until(async () => said.includes('are ready'), 40_000, 'the node to be ready')
     const url = /Metrics: (http:\S+)\./.exec(said)?.[1] as string
+    const responds = (): Promise<boolean> =>
+      fetch(url).then(
+        () => true,
+        () => false,
+      )
     assert.ok((await fetch(url)).ok)
+    process.kill(Number(/jackdaw-0 (\d+),/.exec(said)?.[1]), 'SIGKILL')
+    await until(async () => said.includes(`kill -USR2 ${child.pid}`), 10_000, 'the advice')
+    child.kill('SIGUSR2')
+    await until(responds, 40_000, 'the node to be back')
     child.kill('SIGHUP')
     await exit
-    await until(
-      async () =>
-        fetch(url).then(
-          () => false,
-          () => true,
-        ),
-      1_000,
-      'the node to be gone',
-    )
+    assert.not.ok(await responds())
   } finally {
     child.kill('SIGTERM')
     await exit
