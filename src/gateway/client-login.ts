@@ -23,6 +23,8 @@ export type Permission =
   | 'del'
   | 'incrby'
   | 'pexpire'
+  | 'getlease'
+  | 'dellease'
   | 'search'
   | 'explain'
   | 'top'

@@ -43,7 +43,7 @@ export function formatVersion(version: Version): string {
 }
 
 /** The limit for the name of a member in messages. */
-const MAX_WRITER_BYTES = 255
+export const MAX_WRITER_BYTES = 255
 const VERSION = /^(\d{1,15})-(\d{1,5})-(.+)$/s
 
 /** Returns `null` if `text` is not the result of `formatVersion`. */

@@ -194,6 +194,10 @@ test('gRPC accepts both forms in the metadata, and has its own status codes', ()
       const { code, name } = await get('other')
       assert.equal([code, name], [status.PERMISSION_DENIED, 'permission_denied'])
       assert.is((await client.call<Failure>('Flush')).code, status.PERMISSION_DENIED)
+      for (const method of ['GetLease', 'DeleteLease']) {
+        const lease = { key: Buffer.from('shared:1'), lease_ms: 1000, token: {} }
+        assert.is((await client.call<Failure>(method, lease)).code, status.PERMISSION_DENIED, method)
+      }
       assert.match((await client.call<Failure>('Invalidate', { tags: [Buffer.from('session:1')] })).details, 'may not write all keys')
     }
     const { messages } = await client.collect<{ entries: { key: Buffer }[] }>('Search', {})

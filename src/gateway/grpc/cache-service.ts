@@ -7,7 +7,10 @@ import type { Limits } from '../../cache/cache.ts'
 import {
   ALWAYS,
   EXPIRY_IN,
+  EXPIRY_KEEP,
   KEEP_OLD_EXPIRY,
+  KEEP_TAGS,
+  MAX_REFRESH_MS,
   OPERATION_DELETE,
   OPERATION_EXPIRE,
   OPERATION_GET,
@@ -18,9 +21,12 @@ import {
 import { CacheError } from '../../lib/errors.ts'
 import { tagList } from '../../lib/tags.ts'
 import type { KeyWatches } from '../key-watches.ts'
+import { type LeaseReads, MAX_LEASE_MS, releaseOf } from '../lease-reads.ts'
 import { deleteInParallel, executeInParallel } from '../parallel-operations.ts'
 import { keyNotFound, type UserCache } from '../user-cache.ts'
 import {
+  type DeleteLeaseRequest,
+  type DeleteLeaseResponse,
   type DeleteManyRequest,
   type DeleteManyResponse,
   type DeleteRequest,
@@ -29,6 +35,8 @@ import {
   type ExpireRequest,
   entryMessage,
   type FlushResponse,
+  type GetLeaseRequest,
+  type GetLeaseResponse,
   type GetManyRequest,
   type GetManyResponse,
   type GetRequest,
@@ -41,8 +49,10 @@ import {
   readCondition,
   readKind,
   readMaxStaleMs,
+  readMs,
   readTtlMs,
   readVersion,
+  requireVersion,
   type SetManyRequest,
   type SetRequest,
   type SetResponse,
@@ -62,13 +72,15 @@ const MAX_ITEMS = 10_000
 export class CacheService {
   readonly #limits: Limits
   readonly #watches: KeyWatches
+  readonly #leases: LeaseReads
   readonly #maxMessageBytes: number
   readonly #searchOptions: SearchStreamOptions
 
   /** `maxMessageBytes` limits the response to `GetMany`. */
-  constructor(limits: Limits, watches: KeyWatches, maxMessageBytes: number, search: SearchStreamOptions) {
+  constructor(limits: Limits, watches: KeyWatches, leases: LeaseReads, maxMessageBytes: number, search: SearchStreamOptions) {
     this.#limits = limits
     this.#watches = watches
+    this.#leases = leases
     this.#maxMessageBytes = maxMessageBytes
     this.#searchOptions = search
   }
@@ -80,6 +92,10 @@ export class CacheService {
       Delete: unary<DeleteRequest, DeleteResponse>('del', (request, done, caller) => this.#delete(request, done, caller)),
       Increment: unary<IncrementRequest, IncrementResponse>('incrby', (request, done, caller) => this.#increment(request, done, caller)),
       Expire: unary<ExpireRequest, object>('pexpire', (request, done, caller) => this.#expire(request, done, caller)),
+      GetLease: unary<GetLeaseRequest, GetLeaseResponse>('getlease', (request, done, caller) => this.#getLease(request, done, caller)),
+      DeleteLease: unary<DeleteLeaseRequest, DeleteLeaseResponse>('dellease', (request, done, caller) =>
+        this.#deleteLease(request, done, caller),
+      ),
       GetMany: unary<GetManyRequest, GetManyResponse>('get', (request, done, caller) => this.#getMany(request, done, caller)),
       SetMany: unary<SetManyRequest, object>('set', (request, done, caller) => this.#setMany(request, done, caller)),
       DeleteMany: unary<DeleteManyRequest, DeleteManyResponse>('del', (request, done, caller) => this.#deleteMany(request, done, caller)),
@@ -114,6 +130,9 @@ export class CacheService {
     operation.requester = caller
     readCondition(operation, request)
     if (request.ttl_ms !== undefined) operation.setExpiry(EXPIRY_IN, readTtlMs(request.ttl_ms))
+    else if (request.keep_ttl === true) operation.setExpiry(EXPIRY_KEEP)
+    if (request.keep_tags && request.tags.length > 0) throw new CacheError('BODY_INVALID', 'send either tags or keep_tags')
+    if (request.keep_tags) operation.flags |= KEEP_TAGS
     // The cache rejects a value over the limit, so the value need not be parsed before.
     if (value.length <= this.#limits.maxValueBytes) operation.kind = readKind(request.kind, value)
     caller.cache.execute(operation, (error, outcome) => {
@@ -127,7 +146,7 @@ export class CacheService {
     const operation = new Operation().reset(OPERATION_DELETE).setKey(key)
     operation.ack = readAck(ack)
     operation.requester = caller
-    if (if_version !== null) readVersion(operation, if_version)
+    if (if_version !== null) requireVersion(operation, 'if_version', if_version)
     caller.cache.execute(operation, (error, outcome) => {
       if (outcome === null) done(error, null)
       else if (!outcome.written && operation.condition !== ALWAYS) done(notMet(), null)
@@ -156,6 +175,21 @@ export class CacheService {
       else if (outcome.existed) done(null, {})
       else done(keyNotFound(), null)
     })
+  }
+
+  #getLease({ key, lease_ms, wait_ms, refresh_ms }: GetLeaseRequest, done: Done<GetLeaseResponse>, caller: Caller): void {
+    const leaseMs = readMs('lease_ms', lease_ms, 1, MAX_LEASE_MS)
+    const waitMs = readMs('wait_ms', wait_ms, 0, MAX_LEASE_MS)
+    const refreshMs = readMs('refresh_ms', refresh_ms, 0, MAX_REFRESH_MS)
+    caller.cache.checkLease(key)
+    this.#leases.read({ database: 0, key, leaseMs, waitMs, refreshMs, requester: caller }, ({ error, entry, token }) => {
+      if (error !== null) done(error, null)
+      else done(null, { entry: entry && { ...entryMessage(entry), key }, token })
+    })
+  }
+
+  #deleteLease({ key, token }: DeleteLeaseRequest, done: Done<DeleteLeaseResponse>, { cache }: Caller): void {
+    cache.execute(releaseOf(key, readVersion('token', token)), (error, outcome) => done(error, outcome && { ended: outcome.written }))
   }
 
   #getMany({ keys, max_stale_ms }: GetManyRequest, done: Done<GetManyResponse>, { cache }: Caller): void {

@@ -24,6 +24,7 @@ import { RequestLog } from '../../lib/request-log.ts'
 import type { ClientMemory } from '../client-memory.ts'
 import type { ClientTls } from '../client-tls.ts'
 import { KeyWatches } from '../key-watches.ts'
+import { LeaseReads } from '../lease-reads.ts'
 import { requestDeadlineMs } from '../request-timeout.ts'
 import { CacheService } from './cache-service.ts'
 import { CallLogins } from './call-logins.ts'
@@ -79,6 +80,7 @@ export class GrpcGateway {
   readonly #server: Server
   readonly #listener: Listener
   readonly #watches: KeyWatches
+  readonly #leases: LeaseReads
   readonly #health: Health
   readonly #connections: Connections
   #injector: ConnectionInjector | null = null
@@ -112,7 +114,8 @@ export class GrpcGateway {
     }
     this.#listener = new Listener({ clock, logger, maxClients, prefaceTimeoutMs: idleTimeoutMs || requestDeadlineMs(0), tls, connected })
     this.#watches = new KeyWatches(options)
-    const cacheService = new CacheService(cache.limits, this.#watches, maxMessageBytes, {
+    this.#leases = new LeaseReads(cache, clock)
+    const cacheService = new CacheService(cache.limits, this.#watches, this.#leases, maxMessageBytes, {
       clock,
       counters: this.#counters,
       stallTimeoutMs: idleTimeoutMs,
@@ -141,6 +144,7 @@ export class GrpcGateway {
     this.drain()
     this.#health.close()
     this.#watches.close()
+    this.#leases.close()
     const deadline = this.#clock.after(graceMs, () => this.#listener.destroy())
     const closed = this.#listener.close()
     await new Promise<void>((resolve) => this.#server.tryShutdown(() => resolve()))

@@ -8,6 +8,7 @@ import {
   ACK_REPLICA,
   type AckMode,
   IF_ABSENT,
+  IF_LEASE,
   IF_PRESENT,
   IF_VERSION,
   MAX_STALE_MS,
@@ -17,6 +18,7 @@ import {
 import { type Entry, VALUE_JSON, VALUE_STRING, type ValueKind } from '../../lib/entry.ts'
 import { CacheError } from '../../lib/errors.ts'
 import { isJson } from '../../lib/json-scanner.ts'
+import { MAX_WRITER_BYTES, type Version } from '../../lib/version.ts'
 
 /** The name of the enum value, or a number if this version does not know the value. */
 export type KindMessage = 'KIND_UNSPECIFIED' | 'KIND_STRING' | 'KIND_JSON' | number
@@ -58,12 +60,15 @@ export interface SetRequest {
   readonly value: Buffer
   readonly kind: KindMessage
   readonly ttl_ms?: Long
+  readonly keep_ttl?: boolean
   /** The name of the field that was sent. */
-  readonly condition?: 'if_absent' | 'if_present' | 'if_version'
+  readonly condition?: 'if_absent' | 'if_present' | 'if_version' | 'if_lease'
   readonly if_absent?: boolean
   readonly if_present?: boolean
   readonly if_version?: SentVersion
+  readonly if_lease?: SentVersion
   readonly tags: readonly Buffer[]
+  readonly keep_tags: boolean
   readonly ack: AckMessage
 }
 
@@ -105,6 +110,27 @@ export interface ExpireRequest {
   readonly key: Buffer
   readonly ttl_ms?: Long
   readonly ack: AckMessage
+}
+
+export interface GetLeaseRequest {
+  readonly key: Buffer
+  readonly lease_ms: number
+  readonly wait_ms: number
+  readonly refresh_ms: number
+}
+
+export interface GetLeaseResponse {
+  readonly entry: EntryMessage | null
+  readonly token: VersionMessage | null
+}
+
+export interface DeleteLeaseRequest {
+  readonly key: Buffer
+  readonly token: SentVersion | null
+}
+
+export interface DeleteLeaseResponse {
+  readonly ended: boolean
 }
 
 export interface GetManyRequest {
@@ -190,24 +216,33 @@ export function readTtlMs(sent: Long): number {
   return ttlMs
 }
 
-export function readMaxStaleMs(maxStaleMs: number): number {
-  if (maxStaleMs > MAX_STALE_MS) throw new CacheError('BODY_INVALID', `max_stale_ms must be at most ${MAX_STALE_MS}`)
-  return maxStaleMs
+export function readMs(field: string, ms: number, least: number, most: number): number {
+  if (ms < least || ms > most) throw new CacheError('BODY_INVALID', `${field} must be from ${least} to ${most}`)
+  return ms
 }
 
-export function readVersion(operation: Operation, { ms: sentMs, counter, writer }: SentVersion): void {
-  const ms = Number(sentMs)
-  if (ms >= VERSION_MS_END || counter >= VERSION_COUNTER_END) {
-    throw new CacheError('BODY_INVALID', 'if_version must come from an earlier response')
+export function readMaxStaleMs(maxStaleMs: number): number {
+  return readMs('max_stale_ms', maxStaleMs, 0, MAX_STALE_MS)
+}
+
+export function readVersion(field: string, sent: SentVersion | null | undefined): Version {
+  const ms = Number(sent?.ms)
+  if (!sent || ms >= VERSION_MS_END || sent.counter >= VERSION_COUNTER_END || Buffer.byteLength(sent.writer) > MAX_WRITER_BYTES) {
+    throw new CacheError('BODY_INVALID', `${field} must come from an earlier response`)
   }
-  operation.condition = IF_VERSION
-  operation.setVersion(ms, counter, writer)
+  return { ms, counter: sent.counter, writer: sent.writer }
+}
+
+export function requireVersion(operation: Operation, field: 'if_version' | 'if_lease', sent: SentVersion | undefined): void {
+  const { ms, counter, writer } = readVersion(field, sent)
+  operation.setVersion(ms, counter, writer).condition = field === 'if_lease' ? IF_LEASE : IF_VERSION
 }
 
 export function readCondition(operation: Operation, request: SetRequest): void {
   if (request.if_absent === true) operation.condition = IF_ABSENT
   else if (request.if_present === true) operation.condition = IF_PRESENT
-  else if (request.if_version !== undefined && request.condition === 'if_version') readVersion(operation, request.if_version)
+  else if (request.condition === 'if_version' || request.condition === 'if_lease')
+    requireVersion(operation, request.condition, request[request.condition])
 }
 
 export function versionMessage({ ms, counter, writer }: Entry | Outcome): VersionMessage {

@@ -31,7 +31,9 @@ import { Exchange, type ExchangeContext } from './exchange.ts'
 import { HttpCounters, type HttpStats, type ObserveRequest } from './http-stats.ts'
 import { Listener } from './listener.ts'
 import { BodyReader } from './request/body-reader.ts'
+import { LEASE, LEASE_TOKEN } from './request/lease.ts'
 import { DEFAULT_BODY_TYPES, JSON_FORM, mediaTypeOf } from './request/media-type.ts'
+import { CACHE_TAG, IF_MATCH, IF_NONE_MATCH } from './request/parameter.ts'
 import { isPublicName, refusalOf } from './request/request-guard.ts'
 import { pathOf } from './request/request-target.ts'
 import { patternOf, type ReadyState, type Route, type RouteBody, type RouteParts } from './routes/route.ts'
@@ -105,6 +107,8 @@ const PUBLIC_NAME =
 /** Paths that people and tools try on this port. */
 const ADMIN_PATH = /^\/(metrics|healthz?|livez|readyz|startupz)$/
 const BYTE_ORDER_MARK = Buffer.from('\ufeff')
+/** Some libraries send this with every POST. */
+const EMPTY_JSON = /^(?:\{\}|null)?$/
 
 export class HttpGateway {
   readonly #options: HttpGatewayOptions
@@ -240,6 +244,7 @@ export class HttpGateway {
   }
 
   #register(app: FastifyInstance, route: Route): void {
+    const unsupported = unsupportedHeadersOf(route)
     app.route({
       method: route.method === 'GET' ? ['GET', 'HEAD'] : [route.method],
       url: patternOf(route.path),
@@ -260,6 +265,10 @@ export class HttpGateway {
         const exchange = new Exchange(this.#context, route, reply)
         try {
           if (route.permission !== null) exchange.refuseUnknownParameters()
+          for (const name of unsupported) {
+            if (name in request.headers)
+              throw new CacheError('REQUEST_INVALID', `this route does not support the header ${name}: see /docs`)
+          }
           route.handle(exchange, bodyOf(route, request))
         } catch (error) {
           exchange.fail(error)
@@ -340,11 +349,25 @@ function refusalOfType({ types }: RouteBody, { raw, headers }: FastifyRequest): 
 }
 
 /**
+ * Returns the headers that a route must refuse. If it ignored them, a write would lose its
+ * condition or its tags. A read may ignore conditions, which browsers and proxies send.
+ */
+function unsupportedHeadersOf({ method, parameters }: Route): string[] {
+  const headers = method === 'GET' ? [LEASE] : [IF_MATCH, IF_NONE_MATCH, LEASE, LEASE_TOKEN, CACHE_TAG]
+  return headers.filter((header) => !parameters.includes(header)).map(({ name }) => name.toLowerCase())
+}
+
+/**
  * Returns the body without a byte order mark, which some Windows tools write before JSON (RFC 8259,
- * section 8.1).
+ * section 8.1). Throws `BODY_INVALID` if the route has no body: `POST /flush` with a prefix in the
+ * body would delete all keys.
  */
 function bodyOf({ body: expected }: Route, { body, headers }: FastifyRequest): Buffer {
-  if (expected === undefined || !Buffer.isBuffer(body)) return NO_BYTES
+  if (!Buffer.isBuffer(body)) return NO_BYTES
+  if (expected === undefined) {
+    if (EMPTY_JSON.test(body.toString('latin1', 0, 5))) return NO_BYTES
+    throw new CacheError('BODY_INVALID', 'this route has no body: see /docs for its parameters')
+  }
   const isJson = expected.types[0] === JSON_FORM || mediaTypeOf(headers['content-type']) === JSON_FORM
   return isJson && BYTE_ORDER_MARK.equals(body.subarray(0, 3)) ? body.subarray(3) : body
 }

@@ -5,7 +5,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ACK_ALL, ACK_LOCAL, ACK_REPLICA } from '../../../src/cache/operation.ts'
 import { GrpcGateway } from '../../../src/gateway/grpc/index.ts'
-import type { GetResponse, SearchResponse, SetResponse } from '../../../src/gateway/grpc/messages.ts'
+import type { GetLeaseResponse, GetResponse, SearchResponse, SetResponse } from '../../../src/gateway/grpc/messages.ts'
 import { VALUE_JSON } from '../../../src/lib/entry.ts'
 import { CacheError, ERRORS, type ErrorCode, publicCode } from '../../../src/lib/errors.ts'
 import { SILENT } from '../../../src/lib/logger.ts'
@@ -107,6 +107,48 @@ test('Expire sets and removes the time to live', () =>
     assert.is(await expiresAtMs(), 0)
     assert.is((await client.call<Failure>('Expire', { key: k, ttl_ms: 0 })).name, 'ttl_invalid')
   }))
+
+test('Set can keep the TTL and the tags of the old value', () =>
+  withLocalGateway(async ({ client }) => {
+    const tags = [Buffer.from('t')]
+    for (const keep_ttl of [true, false]) {
+      for (const keep_tags of [true, false]) {
+        await client.call('Set', { key, value, ttl_ms: 5000, tags })
+        await client.call('Set', { key, value, keep_ttl, keep_tags })
+        assert.is((await client.call<GetResponse>('Get', { key })).expires_at_ms > 0, keep_ttl)
+        assert.is((await client.call<{ keys: number }>('Invalidate', { tags, dry_run: true })).keys, Number(keep_tags))
+      }
+    }
+    assert.is((await client.call<Failure>('Set', { key, value, tags, keep_tags: true })).name, 'body_invalid')
+  }))
+
+test('one client gets the lease, and waiting ones get its value or the end of the server', () => {
+  const { cache, stats } = localCache({ clock: new FakeClock() })
+  return withGateway({ cache }, async ({ client, gateway }) => {
+    const lease = (request = {}) => client.call<GetLeaseResponse & Failure>('GetLease', { key, lease_ms: 1000, ...request })
+    const { token: released } = await lease()
+    assert.equal(await lease(), { entry: null, token: null })
+    for (const ended of [true, false]) assert.equal(await client.call('DeleteLease', { key, token: released }), { ended })
+    assert.is((await client.call<Failure>('Set', { key, value, if_lease: released })).name, 'precondition_failed')
+    const { token } = await lease()
+    const waiting = lease({ wait_ms: 60_000 })
+    await until(() => stats().getsTotal === 4)
+    await client.call('Set', { key, value, ttl_ms: 5000, if_lease: token })
+    assert.equal([(await waiting).entry?.value, (await waiting).token], [value, null])
+    const early = await lease({ refresh_ms: 6000 })
+    assert.ok(early.entry !== null && early.token !== null)
+    for (const wrong of [{ lease_ms: 0 }, { lease_ms: 300_001 }, { wait_ms: 300_001 }]) assert.is((await lease(wrong)).name, 'body_invalid')
+    assert.is((await client.call<Failure>('DeleteLease', { key })).name, 'body_invalid')
+    assert.is((await client.call<Failure>('Set', { key, if_lease: { writer: 'a'.repeat(256) } })).name, 'body_invalid')
+    const other = { key: value, wait_ms: 60_000 }
+    await lease(other)
+    const gets = stats().getsTotal
+    const last = lease(other)
+    await until(() => stats().getsTotal > gets)
+    await gateway.close(5000)
+    assert.is((await last).name, 'try_again')
+  })
+})
 
 test('several keys are set, read and deleted in one call', () =>
   withLocalGateway(async ({ client }) => {

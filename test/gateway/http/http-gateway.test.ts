@@ -84,6 +84,23 @@ test('the key is the rest of the path, decoded once, with slashes', async ({ por
   assert.match(await raw(port, `GET http://any.host/get/a HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n`), /"value of a"$/)
 })
 
+test('a condition, a lease, tags or a body that a route would ignore are rejected', async ({ port, cache }) => {
+  cache.put('k', '1')
+  const body = '{"k":2}'
+  for (const [path, options, error] of [
+    ['/set', { body, headers: { 'if-none-match': '*' } }, 'request_invalid'],
+    ['/set', { body, headers: { 'cache-lease-token': '1-0-a' } }, 'request_invalid'],
+    ['/keys/k', { method: 'DELETE', headers: { 'if-match': '"1-0-a"' } }, 'request_invalid'],
+    ['/incr/k', { method: 'POST', headers: { 'cache-tag': 't' } }, 'request_invalid'],
+    ['/get/k', { headers: { 'cache-lease': '10s' } }, 'request_invalid'],
+    ['/incr/k', { body: '5' }, 'body_invalid'],
+    ['/flush', { body: '{"prefix":"other"}' }, 'body_invalid'],
+  ] as const) {
+    assert.is(errorOf(await call(port, path, options)), `400 ${error}`, path)
+  }
+  assert.is((await call(port, '/get/k', { headers: { 'if-none-match': '"1-0-a"' } })).text, '"1"')
+})
+
 test('invalid keys are rejected', async ({ port }) => {
   for (const path of ['/get/', '/get/%', '/get/%zz', '/get/%ff', '/get/%c0%80', '/get/%ed%a0%80', `/get/${'x'.repeat(65)}`]) {
     assert.is(errorOf(await call(port, path)), '400 key_invalid', path)

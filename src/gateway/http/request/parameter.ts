@@ -124,6 +124,20 @@ export const CACHE_TAG: Parameter<Buffer> = {
   parse: (text) => tagList(splitTags(text, 'latin1')),
 }
 
+const KEPT = ['ttl', 'tags', 'ttl,tags']
+
+export const KEEP: Parameter<string[]> = {
+  name: 'keep',
+  in: 'query',
+  description: 'The new value keeps the remaining time to live of the old one, its tags, or both. Default: it has those of the request.',
+  schema: { type: 'string', enum: KEPT },
+  error: 'QUERY_INVALID',
+  parse: (text) => {
+    if (!KEPT.includes(text)) throw new CacheError('QUERY_INVALID', 'keep must be "ttl", "tags" or "ttl,tags"')
+    return text.split(',')
+  },
+}
+
 export const TAGS: Parameter<Buffer[]> = {
   name: 'tags',
   in: 'query',

@@ -24,7 +24,7 @@ Errors have the form \`{"error":{"code","message"}}\`. A rejected request change
 
 /** Errors of every route, because the request guard runs before routing. */
 const EVERY_ROUTE: readonly ErrorCode[] = ['REQUEST_INVALID']
-const EVERY_CHANGE: readonly ErrorCode[] = [...EVERY_ROUTE, 'FORBIDDEN']
+const EVERY_CHANGE: readonly ErrorCode[] = [...EVERY_ROUTE, 'FORBIDDEN', 'BODY_INVALID']
 
 /** Errors of every route that needs a permission. */
 const CACHE_ROUTE_ERRORS: readonly ErrorCode[] = ['UNAUTHENTICATED', 'PERMISSION_DENIED', 'QUERY_INVALID']

@@ -10,7 +10,9 @@ import type { FlushResult } from '../../../cache/cache.ts'
 import {
   ACK_LOCAL,
   EXPIRY_IN,
+  EXPIRY_KEEP,
   IF_LEASE,
+  KEEP_TAGS,
   OPERATION_DELETE,
   OPERATION_EXPIRE,
   OPERATION_GET,
@@ -29,7 +31,18 @@ import { writeIf } from '../request/conditional-write.ts'
 import { formatEntityTag, meetsIfMatch, meetsIfNoneMatch, type Preconditions } from '../request/entity-tag.ts'
 import { LEASE, LEASE_TOKEN } from '../request/lease.ts'
 import { JSON_FORM, JSON_TYPE, mediaTypeOf, OCTETS_TYPE, TEXT_TYPE } from '../request/media-type.ts'
-import { ACK, CACHE_CONTROL, CACHE_TAG, IF_MATCH, IF_NONE_MATCH, keyParameter, MAX_STALE, NEW_TTL, TTL } from '../request/parameter.ts'
+import {
+  ACK,
+  CACHE_CONTROL,
+  CACHE_TAG,
+  IF_MATCH,
+  IF_NONE_MATCH,
+  KEEP,
+  keyParameter,
+  MAX_STALE,
+  NEW_TTL,
+  TTL,
+} from '../request/parameter.ts'
 import {
   ANY_JSON,
   BINARY,
@@ -62,8 +75,8 @@ export function textRoutes(parts: RouteParts): Route[] {
     operationId,
     summary,
     description:
-      'The body replaces the old value and its TTL. With `Content-Type: application/json`, it is stored as JSON, as by `POST /set`. Otherwise it is a string of any bytes. `PUT` and `POST` do the same. For generated clients, this document has one format for each: JSON for `PUT`, bytes for `POST`.',
-    parameters: [key, TTL, CACHE_CONTROL, CACHE_TAG, ACK, IF_MATCH, IF_NONE_MATCH, LEASE_TOKEN],
+      'The body replaces the old value, its TTL and its tags. With `Content-Type: application/json`, it is stored as JSON, as by `POST /set`. Otherwise it is a string of any bytes. `PUT` and `POST` do the same. For generated clients, this document has one format for each: JSON for `PUT`, bytes for `POST`.',
+    parameters: [key, TTL, CACHE_CONTROL, CACHE_TAG, KEEP, ACK, IF_MATCH, IF_NONE_MATCH, LEASE_TOKEN],
     body: {
       description: `The value, at most ${limits.maxValueBytes} bytes.`,
       required: false,
@@ -205,6 +218,11 @@ function put({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
   operation.setTags(exchange.parameter(CACHE_TAG) ?? NO_BYTES)
   const ttlMs = exchange.parameter(TTL) ?? exchange.parameter(CACHE_CONTROL)
   if (ttlMs !== null) operation.setExpiry(EXPIRY_IN, ttlMs)
+  for (const kept of exchange.parameter(KEEP) ?? []) {
+    if (kept === 'ttl' && ttlMs === null) operation.setExpiry(EXPIRY_KEEP)
+    else if (kept === 'tags' && operation.tagsLength === 0) operation.flags |= KEEP_TAGS
+    else throw new CacheError('QUERY_INVALID', `a request cannot both keep and set the ${kept}`)
+  }
   operation.ack = exchange.parameter(ACK) ?? ACK_LOCAL
   operation.requester = exchange
   operation.receivedMs = exchange.context.clock.now()

@@ -155,6 +155,28 @@ test('the TTL of a value is returned, changed and removed', async () => {
   await gateway.close(0)
 })
 
+test('a write can keep the TTL and the tags of the old value', async () => {
+  const clock = new FakeClock()
+  const gateway = httpServer({ cache: localCache({ clock }).cache })
+  const port = await gateway.listen('127.0.0.1', 0)
+  const put = (query: string, headers = {}): Promise<Answer> => call(port, `/v1/k?${query}`, { method: 'PUT', body: 'v', headers })
+  for (const [query, ttlMs, keys] of [
+    ['keep=ttl,tags', '4000', 1],
+    ['keep=ttl', '4000', 0],
+    ['keep=tags&ttl=9', '9000', 1],
+    ['', undefined, 0],
+  ] as const) {
+    const { etag } = (await put('ttl=5', { 'cache-tag': 't' })).headers
+    clock.advance(1000)
+    assert.is((await put(query, { 'if-match': etag })).status, 200)
+    assert.is((await call(port, '/v1/k')).headers['x-jackdaw-ttl-ms'], ttlMs, query)
+    assert.is((await call(port, '/invalidate?tags=t&dryrun=true', { method: 'POST' })).text, JSON.stringify({ keys }), query)
+  }
+  for (const query of ['keep=', 'keep=all', 'keep=ttl&ttl=5', 'keep=tags'])
+    assert.is(code(await put(query, { 'cache-tag': 't' })), '400 query_invalid', query)
+  await gateway.close(0)
+})
+
 test('conditional reads return 304 or 412', async ({ port, cache }) => {
   cache.put('k', 'v')
   const [mine, other] = [tagOf(1), '"1-1-other"']
