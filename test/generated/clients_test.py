@@ -12,6 +12,7 @@ from http_client import Client, api
 from http_client.models import (
     CreateKeyBody,
     Pairs,
+    PutValueKeep,
     RegisterBody,
     SetBase64Body,
 )
@@ -21,6 +22,8 @@ from jackdaw.cache.v1 import cache_pb2_grpc
 from jackdaw.cluster.v1 import cluster_pb2, cluster_pb2_grpc
 
 BYTES = b"\xff\x00"
+# An address without a member. Removing a real one would end it.
+ABSENT = "127.0.0.1:1"
 
 
 class HttpTest(unittest.TestCase):
@@ -56,7 +59,8 @@ class HttpTest(unittest.TestCase):
         self.assertIn("etag", self.call("texts.patch_ttl", "k/1", ttl="5m"))
         self.assertIn("x-jackdaw-ttl-ms", self.call("texts.get_bytes_head", "k/1"))
         token = self.call("texts.get_bytes_head", "k/1", cache_lease="1m; refresh=1h")["cache-lease-token"]
-        self.call("texts.put_value", "k/1", body={"price": 7}, cache_lease_token=token)
+        self.call("texts.put_value", "k/1", body={"price": 7}, cache_lease_token=token, keep=PutValueKeep.TTLTAGS)
+        self.assertEqual(self.call("texts.invalidate", tags="b", dryrun=True).keys, 1)
         self.call("texts.delete_value", "k/1")
 
         created = self.call("keys.create_key", body=CreateKeyBody(key="k", value=1))
@@ -81,19 +85,38 @@ class HttpTest(unittest.TestCase):
 
         self.assertEqual(self.call("keys.watch_head", prefix="a")["content-type"], "text/event-stream")
 
-        # The others have no data, end the member, or never end.
-        skipped = ("_head", "cluster.unregister", "keys.watch")
-        packages = [name for _, name, _ in pkgutil.iter_modules(api.__path__) if name not in ("console", "documents")]
-        for package in packages:
+        self.call("console.console_keys", prefix="a")
+        self.call("console.console_overview")
+        self.assertIn("<html", self.call("console.console"))
+        self.assertIn("<html", self.call("documents.docs"))
+        self.assertIn("paths", self.call("documents.open_api").to_dict())
+        self.assertEqual(self.call("cluster.register", body=RegisterBody(address=ABSENT)).address, ABSENT)
+        self.assertIsNone(self.call("cluster.unregister", ABSENT).member)
+
+        # HEAD is GET without a body, files are for browsers, and this client cannot read a stream.
+        skipped = ("_head", "_file", "keys.watch")
+        for _, package, _ in pkgutil.iter_modules(api.__path__):
             path = [f"{api.__path__[0]}/{package}"]
             for _, name, _ in pkgutil.iter_modules(path):
                 if not f"{package}.{name}".endswith(skipped):
                     self.assertIn(f"{package}.{name}", self.called)
 
 
+class Calls(grpc.UnaryUnaryClientInterceptor, grpc.UnaryStreamClientInterceptor):
+    def __init__(self):
+        self.methods = set()
+
+    def intercept_unary_unary(self, continuation, details, request):
+        self.methods.add(details.method)
+        return continuation(details, request)
+
+    intercept_unary_stream = intercept_unary_unary
+
+
 class GrpcTest(unittest.TestCase):
     def test_every_method(self):
-        channel = grpc.insecure_channel(os.environ["GRPC"])
+        calls = Calls()
+        channel = grpc.intercept_channel(grpc.insecure_channel(os.environ["GRPC"]), calls)
         stub = cache_pb2_grpc.CacheStub(channel)
         version = stub.Set(cache.SetRequest(key=BYTES, value=b"1", ttl_ms=60_000)).version
         self.assertEqual(stub.Get(cache.GetRequest(key=BYTES)).version, version)
@@ -113,13 +136,20 @@ class GrpcTest(unittest.TestCase):
         self.assertTrue(stub.Delete(cache.DeleteRequest(key=BYTES)).existed)
         self.assertEqual(next(changes), cache.Change(cause=cache.CAUSE_DELETE, key=BYTES))
         watch.cancel()
-        stub.Set(cache.SetRequest(key=b"tagged", value=b"v", tags=[b"t"]))
+        lease = cache.GetLeaseRequest(key=b"tagged", lease_ms=60_000)
+        self.assertTrue(stub.DeleteLease(cache.DeleteLeaseRequest(key=b"tagged", token=stub.GetLease(lease).token)).ended)
+        stub.Set(cache.SetRequest(key=b"tagged", value=b"v", tags=[b"t"], if_lease=stub.GetLease(lease).token))
         self.assertEqual(stub.Invalidate(cache.InvalidateRequest(tags=[b"t"], dry_run=True)).keys, 1)
         self.assertEqual(list(stub.Flush(cache.FlushRequest()).unreached), [])
 
         cluster = cluster_pb2_grpc.ClusterStub(channel)
         member = cluster.Describe(cluster_pb2.DescribeRequest()).members[0]
         self.assertTrue(cluster.Register(cluster_pb2.RegisterRequest(address=member.addresses.gossip)).met)
+        cluster.Register(cluster_pb2.RegisterRequest(address=ABSENT))
+        cluster.Unregister(cluster_pb2.UnregisterRequest(member=ABSENT))
+        for service in [*cache.DESCRIPTOR.services_by_name.values(), *cluster_pb2.DESCRIPTOR.services_by_name.values()]:
+            for method in service.methods:
+                self.assertIn(f"/{service.full_name}/{method.name}", calls.methods)
 
         health = health_pb2_grpc.HealthStub(channel)
         status = health.Check(health_pb2.HealthCheckRequest(service="jackdaw.cache.v1.Cache")).status
