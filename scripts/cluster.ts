@@ -124,7 +124,7 @@ function firstPort(defaultPort: number): number {
 async function ready(): Promise<void> {
   for (const i of names.keys()) {
     while (!(await answers(basePort + 300 + i))) {
-      if (children[i]?.exitCode !== null) return
+      if (hasEnded(children[i] as ChildProcess)) return
       await new Promise((resolve) => setTimeout(resolve, 100))
     }
   }
