@@ -7,7 +7,7 @@
  * leaf.
  *
  * In a hashed sequence, the directory also has the lowest hash of each leaf. A key is found by a
- * binary search for its leaf, whose items have no order.
+ * search for its leaf, whose items have no order.
  *
  * The cursor is at an item (`keyStart` to `valueEnd` are its parts) or at the end. Positions refer
  * to `Collection.buffer`.
@@ -19,6 +19,8 @@ import { contentStart, doubleAt, putUint32, type StringReader, stringBytes, stri
 export const LEAF_BYTES = 1024
 /** Leaves that are together shorter than this are merged when a collection is rewritten. */
 const MERGED_BYTES = 768
+/** See `#leafFor`. */
+const ESTIMATED_STEPS = 8
 
 /** The size of a leaf in the directory, and its fields: 32 bits each. */
 const DIRECTORY_ENTRY_BYTES = 20
@@ -596,16 +598,24 @@ export class Sequence {
     putUint32(collection.buffer, entry + CAPACITY, capacity)
   }
 
-  /** The last leaf whose lowest hash is `hash` or less. */
+  /**
+   * The last leaf whose lowest hash is `hash` or less. Hashes are spread evenly, so the first steps
+   * estimate the distance to this leaf. If that is not enough, a binary search follows.
+   */
   #leafFor(hash: number): number {
     if (!this.isHashed) return 0
     const { buffer } = this.#collection
     const firstAt = this.#entryAt(0) + HASH
+    const leaves = this.#field(LEAVES)
+    const leavesPerHash = leaves / 2 ** 32
     let low = 0
-    for (let high = this.#leaves - 1; low < high; ) {
-      const middle = (low + high + 1) >>> 1
-      if (uint32At(buffer, firstAt + middle * DIRECTORY_ENTRY_BYTES) <= hash) low = middle
-      else high = middle - 1
+    let estimate = (hash * leavesPerHash) | 0
+    for (let high = leaves - 1, step = 0; low < high; step++) {
+      const leaf = step < ESTIMATED_STEPS ? Math.min(high, Math.max(low + 1, estimate)) : (low + high + 1) >>> 1
+      const distance = hash - uint32At(buffer, firstAt + leaf * DIRECTORY_ENTRY_BYTES)
+      if (distance >= 0) low = leaf
+      else high = leaf - 1
+      estimate = leaf + ((distance * leavesPerHash) | 0)
     }
     return low
   }
