@@ -125,9 +125,10 @@ export class Collection {
   }
 
   /**
-   * Must be called before the first change of a command, with the number and size of all items that
-   * the command may add. `longest` is the capacity of the longest leaf that it may divide. Cursors
-   * stay valid if `bytes` is 0. Further calls have no effect.
+   * Must be called before the first change of a command, with the size of all items that the
+   * command may add, and the number of those that may not fit into their leaves. `longest` is the
+   * capacity of the longest leaf that it may divide. Cursors stay valid if `bytes` is 0. Further
+   * calls have no effect.
    *
    * A collection that has changed in place must not move before the next command: if the store then
    * refused the copy, it would keep half of the changes.

@@ -32,7 +32,7 @@ function setFields(call: Call): null {
   const { args, collection } = call
   const { items } = collection
   const { buffer } = args
-  collection.edit(args.count() / 2, args.remainingBytes, items.longestFor(args))
+  collection.edit(items.overflowsFor(args), args.remainingBytes, items.longestFor(args))
   while (args.hasMore) {
     const { at, start, end } = args.next()
     args.next()

@@ -19,6 +19,8 @@ import { contentStart, doubleAt, putUint32, type StringReader, stringBytes, stri
 export const LEAF_BYTES = 1024
 /** Leaves that are together shorter than this are merged when a collection is rewritten. */
 const MERGED_BYTES = 768
+/** So many items of a command are assumed to overflow, which is faster than a check. */
+const FEW_ITEMS = 4
 /** See `#leafFor`. */
 const ESTIMATED_STEPS = 8
 
@@ -115,6 +117,28 @@ export class Sequence {
     }
     args.end = first
     return longest
+  }
+
+  /**
+   * How many of the remaining items of `args` may not fit into their leaves of a hashed sequence.
+   * Only these items need new blocks.
+   */
+  overflowsFor(args: StringReader): number {
+    const items = args.count() >>> (this.hasValues ? 1 : 0)
+    if (items <= FEW_ITEMS || !this.#collection.isLarge) return items
+    const { buffer, end: first } = args
+    const lengths = new Map<number, number>()
+    let overflows = 0
+    while (args.hasMore) {
+      const { at, start, end } = args.next()
+      if (this.hasValues) args.next()
+      const leaf = this.#leafFor(hashOf(buffer, start, end))
+      const length = (lengths.get(leaf) ?? this.#ofLeaf(leaf, LENGTH)) + args.end - at
+      lengths.set(leaf, length)
+      if (length > this.#ofLeaf(leaf, CAPACITY)) overflows++
+    }
+    args.end = first
+    return overflows
   }
 
   first(): boolean {
@@ -321,9 +345,14 @@ export class Sequence {
     }
     // The bytes may be those of the present item.
     const item = source === buffer ? Buffer.from(source.subarray(start, end)) : source.subarray(start, end)
-    this.remove()
-    if (this.isHashed) this.add(item, 0, length)
-    else this.insert(item, 0, length)
+    if (this.isHashed) {
+      // An empty leaf stays, so that no other leaf gets more than `overflowsFor` has counted.
+      this.#cut(1)
+      this.add(item, 0, length)
+    } else {
+      this.remove()
+      this.insert(item, 0, length)
+    }
   }
 
   /**
@@ -334,9 +363,7 @@ export class Sequence {
     let more = true
     for (let left = count; left > 0; ) {
       const items = Math.min(left, this.#itemsOf(this.#leaf) - this.#rank)
-      const end = this.#endOf(items)
-      this.#collection.buffer.copyWithin(this.at, end, this.#leafEnd)
-      this.#changeLength(this.at - end, -items)
+      this.#cut(items)
       more = this.#leaveEmptyLeaf()
       left -= items
     }
@@ -465,6 +492,13 @@ export class Sequence {
     let end = this.at
     for (let left = this.hasValues ? 2 * items : items; left > 0; left--) end = stringEnd(buffer, end)
     return end
+  }
+
+  /** Removes the next `items` items of the leaf. */
+  #cut(items: number): void {
+    const end = this.#endOf(items)
+    this.#collection.buffer.copyWithin(this.at, end, this.#leafEnd)
+    this.#changeLength(this.at - end, -items)
   }
 
   /** Removes the leaf if it is empty and not the only one. Reads the present or the next item. */

@@ -31,8 +31,9 @@ function addMembers(call: Call): null {
     const { at, start, end } = args.next()
     if (items.find(buffer, start, end)) continue
     if (call.count === 0) {
-      const longest = Math.max(items.leafBytes, items.longestFor(args))
-      collection.edit(1 + args.count(), end - at + args.remainingBytes, longest)
+      args.end = at
+      collection.edit(items.overflowsFor(args), args.remainingBytes, items.longestFor(args))
+      args.next()
     }
     items.add(buffer, at, end)
     call.count++

@@ -117,6 +117,19 @@ for (const { name, kind, add, remove } of KINDS) {
   })
 }
 
+for (const { name, kind, add } of KINDS.filter(({ kind }) => kind === VALUE_SET || kind === VALUE_HASH)) {
+  test(`most commands that add 100 items to a ${name} of 10,000 do not copy it`, () => {
+    const stored = new Stored(kind)
+    const item = (i: number): string[] => (kind === VALUE_HASH ? [`field:${i}`, 'v'] : [`member:${i}`])
+    const addItems = (from: number, length: number): boolean =>
+      stored.run(command(add, Array.from({ length }, (_, i) => item(from + i)).flat()), false)
+    addItems(0, 10_000)
+    for (let from = 10_000; from < 15_000; from += 100) addItems(from, 100)
+    assert.is(stored.items.length, 15_000)
+    assert.ok(stored.changedInPlace >= 40, `${stored.changedInPlace} of 50 changed in place`)
+  })
+}
+
 /** FNV-1a, as in `sequence.ts`. */
 function hashOf(text: string, from: number): number {
   let hash = from
