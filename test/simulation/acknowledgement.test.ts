@@ -1,7 +1,7 @@
 /**
- * What a write with `ack=replica` or `ack=all` was promised: one member at a time is killed, at any
- * moment and under a lossy network, often with the last that it said unheard, and what was
- * acknowledged is there afterwards, or something later is. What was refused was never written.
+ * The guarantee of `ack=replica` and `ack=all`. One member at a time is killed at a random moment
+ * on a lossy network, often after its last messages were dropped. Afterwards, each key has its
+ * acknowledged value or a later one. A refused write is never stored.
  */
 // deadline: 240 s
 import { suite } from 'uvu'
@@ -16,34 +16,34 @@ const test = suite('simulation: acknowledgement')
 
 const WRITERS = 30
 const INTERVAL_MS = 40
-/** Longer than any answer may take. */
+/** Longer than any response may take. */
 const CLIENT_TIMEOUT_MS = 8000
 const ROUNDS = 3
-/** Keys of one writer that it may write again. */
+/** How many of its most recent keys a writer may write again. */
 const LATEST = 5
 /** Errors that say that nothing was executed. */
 const NOT_EXECUTED: ReadonlySet<string> = new Set(['NO_REPLICAS', 'TRY_AGAIN', 'BUSY'])
 
-/** One write of a key; `value` is `undefined` for one that deletes it. */
+/** One write of a key. `value` is `undefined` for a delete. */
 interface Step {
   readonly value: string | undefined
-  fate: 'under way' | 'acknowledged' | 'refused' | 'unknown'
-  /** It found something to do. */
+  status: 'pending' | 'acknowledged' | 'refused' | 'unknown'
+  /** False if the operation had no effect, such as the delete of a missing key. */
   wrote: boolean
 }
 
 class Writers {
   readonly violations: string[] = []
-  /** Answers, by what they were. */
+  /** Number of responses by result code. */
   readonly answers = new Map<string, number>()
   readonly #cluster: Cluster
   /**
-   * By key, what was asked in order: most keys are written once, so that nothing covers up what was
-   * lost.
+   * The writes of each key, in order. Most keys are written once, so that no later write hides a
+   * lost one.
    */
   readonly #steps = new Map<string, Step[]>()
   #writing = false
-  #underWay = 0
+  #inFlight = 0
 
   constructor(run: Cluster) {
     this.#cluster = run
@@ -60,12 +60,12 @@ class Writers {
 
   stop(): void {
     this.#writing = false
-    this.#cluster.runUntil(() => this.#underWay === 0, 2 * CLIENT_TIMEOUT_MS, 'the writers to end')
-    // Whoever was waiting for the next write finds that it is over.
+    this.#cluster.runUntil(() => this.#inFlight === 0, 2 * CLIENT_TIMEOUT_MS, 'the writers to end')
+    // Let the timers of the idle writers fire, so that the writers end.
     this.#cluster.clock.advance(2 * INTERVAL_MS)
   }
 
-  /** Reads every key, each through another member. */
+  /** Reads every key. The members take turns. */
   check(): void {
     const lives = [...this.#cluster.lives.values()]
     let open = 0
@@ -73,16 +73,16 @@ class Writers {
       const life = lives[open++ % lives.length] as Life
       get(life, key, (error, value) => {
         open--
-        if (error !== null) this.violations.push(`${key} through ${life.name} at rest: ${error.message}`)
-        else if (!isPromised(steps, value)) this.violations.push(`${key}: ${value} at ${life.name} after ${storyOf(steps)}`)
+        if (error !== null) this.violations.push(`${key} through ${life.name} after the run: ${error.message}`)
+        else if (!isAllowed(steps, value)) this.violations.push(`${key}: ${value} at ${life.name} after ${describeSteps(steps)}`)
       })
     }
     this.#cluster.runUntil(() => open === 0, 10_000, 'all keys to be read')
   }
 
   /**
-   * Writes a key that is new, or now and then one of its `latest` once more, and waits for the
-   * answer before the next.
+   * Writes a new key, or sometimes one of the `latest` keys. The next write starts after the
+   * response.
    */
   #write(writer: number, latest: readonly string[]): void {
     if (!this.#writing) return
@@ -93,26 +93,26 @@ class Writers {
     const key = again ?? `key-${this.#steps.size}`
     const step: Step = {
       value: again !== undefined && random.next() < 0.5 ? undefined : String(random.next()),
-      fate: 'under way',
+      status: 'pending',
       wrote: true,
     }
     const steps = this.#steps.get(key) ?? []
     this.#steps.set(key, steps)
     steps.push(step)
-    this.#underWay++
-    const finish = (fate: Step['fate'], answer: string): void => {
-      if (step.fate !== 'under way') return
-      step.fate = fate
+    this.#inFlight++
+    const finish = (status: Step['status'], answer: string): void => {
+      if (step.status !== 'pending') return
+      step.status = status
       this.answers.set(answer, this.count(answer) + 1)
       timer.cancel()
-      this.#underWay--
+      this.#inFlight--
       this.#later(() => this.#write(writer, [...latest.slice(-LATEST), key]))
     }
     const timer = clock.after(CLIENT_TIMEOUT_MS, () => finish('unknown', 'none'))
     const ack = writer % 4 === 0 ? ACK_ALL : ACK_REPLICA
     const operation = step.value === undefined ? deleteOf(key, { ack }) : setOf(key, step.value, { ack })
     life.node.cache.execute(operation, (error, outcome) => {
-      // The dead answer nobody.
+      // A killed member sends no response.
       if (lives.get(life.name) !== life) return
       if (outcome !== null) step.wrote = outcome.written
       if (error === null) finish('acknowledged', 'ok')
@@ -126,19 +126,19 @@ class Writers {
 }
 
 /**
- * What was acknowledged last, or anything later that was not refused; and where the last found
- * nothing to do, so that it left no version behind, also what was answered with doubt before: it
- * may be carried out at any later time.
+ * Whether a key may have `value`. Allowed are the last acknowledged write and any later write that
+ * was not refused. If the last acknowledged write had no effect, it left no version. Earlier writes
+ * with an unknown outcome are then allowed too, because they may be executed at any later time.
  */
-function isPromised(steps: readonly Step[], value: string | undefined): boolean {
-  const last = steps.findLastIndex(({ fate }) => fate === 'acknowledged')
+function isAllowed(steps: readonly Step[], value: string | undefined): boolean {
+  const last = steps.findLastIndex(({ status }) => status === 'acknowledged')
   if (last === -1 && value === undefined) return true
-  const idle = steps[last]?.wrote === false
-  return steps.some((step, i) => step.value === value && (i >= last ? step.fate !== 'refused' : idle && step.fate === 'unknown'))
+  const wasNoOp = steps[last]?.wrote === false
+  return steps.some((step, i) => step.value === value && (i >= last ? step.status !== 'refused' : wasNoOp && step.status === 'unknown'))
 }
 
-function storyOf(steps: readonly Step[]): string {
-  return steps.map(({ value, fate }) => `${value === undefined ? 'delete' : `set ${value}`} ${fate}`).join(', ')
+function describeSteps(steps: readonly Step[]): string {
+  return steps.map(({ value, status }) => `${value === undefined ? 'delete' : `set ${value}`} ${status}`).join(', ')
 }
 
 function started(seed: number, nodes: number, replicas: number): { run: Cluster; writers: Writers } {
@@ -150,8 +150,8 @@ function started(seed: number, nodes: number, replicas: number): { run: Cluster;
   return { run, writers: new Writers(run) }
 }
 
-/** What was promised holds when quiet has returned. */
-function requireKept(run: Cluster, writers: Writers, round: number): void {
+/** Waits until the cluster has converged, and checks all keys. */
+function assertNothingLost(run: Cluster, writers: Writers, round: number): void {
   writers.stop()
   run.untilReady()
   run.untilAgreed(90_000)
@@ -160,14 +160,14 @@ function requireKept(run: Cluster, writers: Writers, round: number): void {
 }
 
 /**
- * The last that a dying member says reaches nobody, or all but one: whom it serves itself it still
- * answers.
+ * Drops the messages from `victim` to one other member or to all. The victim still responds to its
+ * own clients.
  */
 function isolate(run: Cluster, victim: string): void {
   const { host } = run.life(victim)
   const others = [...run.lives.values()].filter(({ name }) => name !== victim)
-  const deaf = run.random.next() < 0.5 ? others : others.slice(0, 1)
-  for (const other of deaf) run.network.cut(host, other.host)
+  const isolated = run.random.next() < 0.5 ? others : others.slice(0, 1)
+  for (const other of isolated) run.network.cut(host, other.host)
 }
 
 for (const { nodes, replicas, seeds } of [
@@ -175,7 +175,7 @@ for (const { nodes, replicas, seeds } of [
   { nodes: 5, replicas: 2, seeds: [11, 12, 13] },
 ]) {
   for (const seed of seeds) {
-    test(`of ${nodes} members with ${replicas} replicas one after the other is killed: nothing acknowledged is lost (seed ${seed})`, () => {
+    test(`${nodes} members with ${replicas} replicas are killed in turn: no acknowledged write is lost (seed ${seed})`, () => {
       const { run, writers } = started(seed, nodes, replicas)
       for (let round = 0; round < ROUNDS; round++) {
         writers.start()
@@ -188,7 +188,7 @@ for (const { nodes, replicas, seeds } of [
         run.clock.advance(run.random.next() * 12_000)
         run.start(victim)
         run.clock.advance(run.random.next() * 15_000)
-        requireKept(run, writers, round)
+        assertNothingLost(run, writers, round)
       }
       assert.ok(writers.count('ok') > 1000, `${writers.count('ok')} writes acknowledged`)
       run.close()
@@ -197,23 +197,22 @@ for (const { nodes, replicas, seeds } of [
 }
 
 for (const seed of [300, 319]) {
-  test(`one-way cuts: a member that was replaced and has not heard of it confirms nothing, not even what it found done (seed ${seed})`, () => {
+  test(`one-way cuts: a replaced primary that has not learned of it acknowledges nothing, not even a write without effect (seed ${seed})`, () => {
     const { run, writers } = started(seed, 3, 1)
     for (let round = 0; round < ROUNDS; round++) {
       writers.start()
       run.clock.advance(1000 + run.random.next() * 3000)
-      const [deaf, ...others] = shuffle(run.random, [...run.lives.values()]) as [Life, ...Life[]]
-      // What the others say does not reach it, or what it says does not reach them, or some of
-      // them.
-      const mute = run.random.next() < 0.5
+      const [isolated, ...others] = shuffle(run.random, [...run.lives.values()]) as [Life, ...Life[]]
+      // Cut one direction between this member and one or all of the others.
+      const cutOutgoing = run.random.next() < 0.5
       for (const other of run.random.next() < 0.5 ? others : others.slice(0, 1)) {
-        if (mute) run.network.cut(deaf.host, other.host)
-        else run.network.cut(other.host, deaf.host)
+        if (cutOutgoing) run.network.cut(isolated.host, other.host)
+        else run.network.cut(other.host, isolated.host)
       }
       run.clock.advance(2000 + run.random.next() * 12_000)
       run.network.joinAll()
       run.clock.advance(run.random.next() * 10_000)
-      requireKept(run, writers, round)
+      assertNothingLost(run, writers, round)
     }
     assert.ok(writers.count('ok') > 1000, `${writers.count('ok')} writes acknowledged`)
     run.close()
@@ -231,9 +230,9 @@ function written(run: Cluster, life: Life, operation: Operation): () => string {
   }
 }
 
-/** A key that `holder` serves, as `asker` knows. */
-function keyServedBy(asker: Life, holder: Life): string {
-  for (let i = 0; ; i++) if (asker.node.internals.replication.route(slotOf(Buffer.from(`k${i}`))) === holder.name) return `k${i}`
+/** A key that `caller` routes to `primary`. */
+function keyServedBy(caller: Life, primary: Life): string {
+  for (let i = 0; ; i++) if (caller.node.internals.replication.route(slotOf(Buffer.from(`k${i}`))) === primary.name) return `k${i}`
 }
 
 function readBack(run: Cluster, life: Life, key: string): string | undefined {
@@ -245,7 +244,7 @@ function readBack(run: Cluster, life: Life, key: string): string | undefined {
   return found ?? undefined
 }
 
-test('while the only replica is away writes that ask for one are refused, and nothing is written', () => {
+test('while the only replica is down, writes with ack=replica or ack=all are refused and not stored', () => {
   const run = cluster({ nodes: 2, seed: 31 })
   run.startAll()
   run.untilReady()
@@ -271,7 +270,7 @@ test('while the only replica is away writes that ask for one are refused, and no
   run.close()
 })
 
-test('with the replica unheard a write is not confirmed, though it is there; then its member may die', () => {
+test('a write that does not reach the replica is readable but not acknowledged, and is lost if the primary crashes', () => {
   const run = cluster({ nodes: 2, seed: 32 })
   run.startAll()
   run.untilReady()
@@ -294,7 +293,7 @@ test('with the replica unheard a write is not confirmed, though it is there; the
   run.close()
 })
 
-test('WAIT counts the replicas of all slots, wherever they are served, and says what it has when time is up', () => {
+test('WAIT counts the replicas of slots on all members, and returns the current count at the timeout', () => {
   const run = cluster({ nodes: 4, seed: 33, replicas: 2 })
   run.startAll()
   run.untilReady()
@@ -315,53 +314,53 @@ test('WAIT counts the replicas of all slots, wherever they are served, and says 
     assert.is(replicas, 2)
     assert.ok(tookMs < 50, `${tookMs} ms`)
   }
-  const asker = run.life('jackdaw-0')
-  const more = count(asker, all, 3, 300)
+  const caller = run.life('jackdaw-0')
+  const more = count(caller, all, 3, 300)
   assert.is(more.replicas, 2)
   assert.ok(more.tookMs >= 300 && more.tookMs < 350, `${more.tookMs} ms`)
   run.kill('jackdaw-3')
   run.clock.advance(6000)
-  // Stand-ins get what is written from now on, and lack what was before.
-  assert.is(count(asker, all, 2, 300).replicas, 1)
-  assert.is(count(asker, all, 1, 300).replicas, 1)
+  // Hinted-handoff replicas receive new writes but lack the earlier ones.
+  assert.is(count(caller, all, 2, 300).replicas, 1)
+  assert.is(count(caller, all, 1, 300).replicas, 1)
   run.start('jackdaw-3')
-  const back = count(asker, all, 2, 60_000)
+  const back = count(caller, all, 2, 60_000)
   assert.is(back.replicas, 2)
   assert.ok(back.tookMs > 300 && back.tookMs < 30_000, `${back.tookMs} ms`)
   run.close()
 })
 
-test('WAIT does not confirm a write that died with its primary, and does confirm one that comes after', () => {
+test('WAIT does not confirm a write that was lost with its primary, but confirms a later write', () => {
   const run = cluster({ nodes: 4, seed: 7, replicas: 2 })
   run.startAll()
   run.untilReady()
   run.clock.advance(8000)
-  const [asker, holder] = [run.life('jackdaw-0'), run.life('jackdaw-1')]
-  const key = keyServedBy(asker, holder)
+  const [caller, primary] = [run.life('jackdaw-0'), run.life('jackdaw-1')]
+  const key = keyServedBy(caller, primary)
   const slots = [slotOf(Buffer.from(key))]
   const count = (since: number): number => {
     let counted: number | null = null
-    asker.node.cache.confirm(slots, since, 1, 1000, (replicas) => {
+    caller.node.cache.confirm(slots, since, 1, 1000, (replicas) => {
       counted = replicas
     })
     run.runUntil(() => counted !== null, 3000, 'the count', 1)
     return counted ?? -1
   }
-  const before = asker.node.cache.ownerVersion
-  assert.is(written(run, asker, setOf(key, 'confirmed'))(), 'ok')
+  const before = caller.node.cache.ownerVersion
+  assert.is(written(run, caller, setOf(key, 'confirmed'))(), 'ok')
   assert.ok(count(before) >= 1)
-  for (const other of ['jackdaw-0', 'jackdaw-2', 'jackdaw-3']) run.network.cut(holder.host, run.life(other).host)
-  // Nobody but its own client hears of it.
-  assert.is(written(run, holder, setOf(key, 'promised'))(), 'ok')
-  run.kill(holder.name)
+  for (const other of ['jackdaw-0', 'jackdaw-2', 'jackdaw-3']) run.network.cut(primary.host, run.life(other).host)
+  // The write reaches no other member.
+  assert.is(written(run, primary, setOf(key, 'promised'))(), 'ok')
+  run.kill(primary.name)
   run.network.joinAll()
   run.clock.advance(15_000)
-  assert.is(readBack(run, asker, key), 'confirmed', 'the later write is lost')
+  assert.is(readBack(run, caller, key), 'confirmed', 'the later write is lost')
   assert.is(count(before), 0)
-  const since = asker.node.cache.ownerVersion
-  assert.is(written(run, asker, setOf(key, 'again'))(), 'ok')
+  const since = caller.node.cache.ownerVersion
+  assert.is(written(run, caller, setOf(key, 'again'))(), 'ok')
   assert.ok(count(since) >= 1)
-  assert.is(count(before), 0, 'to the same question the same answer')
+  assert.is(count(before), 0, 'the earlier write is still not confirmed')
   run.close()
 })
 

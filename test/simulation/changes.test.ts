@@ -1,6 +1,6 @@
 /**
- * Changes of keys: each member hears of each change once, whoever is the primary and whichever
- * member the client uses.
+ * Key changes: each member is notified of each change once, regardless of which member is the
+ * primary and which one the client uses.
  */
 // deadline: 120 s
 import { suite } from 'uvu'
@@ -13,18 +13,18 @@ const test = suite('simulation: changes')
 
 /** Collects `key event`, and `reset`. */
 function observe(life: Life): string[] {
-  const told: string[] = []
+  const events: string[] = []
   life.clock.run(() =>
     life.node.cache.observe(
       {
-        changed: (key, _database, { notifications }) => told.push(`${key} ${notifications.map(({ name }) => name)}`),
-        invalidated: (prefix) => told.push(`${prefix}* invalidated`),
-        reset: () => told.push('reset'),
+        changed: (key, _database, { notifications }) => events.push(`${key} ${notifications.map(({ name }) => name)}`),
+        invalidated: (prefix) => events.push(`${prefix}* invalidated`),
+        reset: () => events.push('reset'),
       },
-      () => told.push('ready'),
+      () => events.push('ready'),
     ),
   )
-  return told
+  return events
 }
 
 function started(nodes: number): { run: Cluster; lives: Life[] } {
@@ -35,11 +35,11 @@ function started(nodes: number): { run: Cluster; lives: Life[] } {
   return { run, lives: [...run.lives.values()] }
 }
 
-test('each member hears of each change once', () => {
+test('each member is notified of each change once', () => {
   const { run, lives } = started(3)
-  const told = lives.map(observe)
+  const events = lives.map(observe)
   run.clock.advance(300)
-  assert.equal(told, [['ready'], ['ready'], ['ready']])
+  assert.equal(events, [['ready'], ['ready'], ['ready']])
   const expected: string[] = ['ready']
   for (let i = 0; i < 60; i++) {
     const { cache } = (lives[i % 3] as Life).node
@@ -53,34 +53,34 @@ test('each member hears of each change once', () => {
     expected.push(`key-${i} del`)
   }
   run.clock.advance(5000)
-  for (const list of told) assert.equal(list.toSorted(), expected.toSorted())
+  for (const list of events) assert.equal(list.toSorted(), expected.toSorted())
   run.close()
 })
 
-test('a stopped and a crashed member cause resets, and changes are heard afterwards', () => {
+test('a stopped and a crashed member cause resets, and later changes are reported', () => {
   const { run, lives } = started(3)
   const [first] = lives as [Life]
-  const told = observe(first)
+  const events = observe(first)
   run.clock.advance(300)
   let stopped = false
   run.stop('jackdaw-2', () => {
     stopped = true
   })
   run.runUntil(() => stopped, 60_000, 'the stop')
-  assert.ok(told.includes('reset'))
-  told.length = 0
+  assert.ok(events.includes('reset'))
+  events.length = 0
   run.clock.advance(10_000)
-  assert.equal(told, [])
+  assert.equal(events, [])
   run.kill('jackdaw-1')
   run.clock.advance(20_000)
-  assert.ok(told.includes('reset'))
+  assert.ok(events.includes('reset'))
   run.start('jackdaw-1')
   run.untilReady()
   run.clock.advance(20_000)
-  told.length = 0
+  events.length = 0
   for (const life of run.lives.values()) set(life, `after-${life.name}`, 'v', () => {})
   run.clock.advance(1000)
-  assert.equal(told.toSorted(), ['after-jackdaw-0 set', 'after-jackdaw-1 set'])
+  assert.equal(events.toSorted(), ['after-jackdaw-0 set', 'after-jackdaw-1 set'])
   run.close()
 })
 

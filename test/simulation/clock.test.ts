@@ -1,7 +1,7 @@
 /**
- * Clocks that are wrong: wall clocks jump on one machine, on most, and on all; others are wrong
- * from the start. Nothing expires before its time anywhere, no slot changes hands for it, and where
- * all machines make a step the cluster makes it too.
+ * Wrong clocks: wall clocks jump on one machine or on all, or are wrong from the start. No entry
+ * expires early, and no slot changes its primary. If the clocks of all machines jump, cluster time
+ * follows.
  */
 // deadline: 240 s
 import { suite } from 'uvu'
@@ -15,8 +15,8 @@ const test = suite('simulation: clocks')
 
 const HOUR_MS = 3_600_000
 const KEYS = 200
-/** For a look at the clocks at every member, with all their probes. */
-const LOOKS_MS = 10_000
+/** Long enough for every member to probe the others and compare the clocks. */
+const CLOCK_CHECK_MS = 10_000
 
 function started(seed: number, nodes: number, wallOffsetsMs: readonly number[] = []): Cluster {
   const run = cluster({ nodes, seed, network: { loss: seed % 3 === 0 ? 0.05 : 0, maxDelayMs: 1 + (seed % 5) * 4 } })
@@ -26,7 +26,7 @@ function started(seed: number, nodes: number, wallOffsetsMs: readonly number[] =
   return run
 }
 
-/** How far a member's time is ahead of what is right. */
+/** How far a member's time is ahead of the true time. */
 function aheadMs({ node, clock }: Life): number {
   return node.cache.nowMs - (EPOCH_MS + clock.now())
 }
@@ -44,7 +44,7 @@ function write(run: Cluster, prefix: string, ttlMs: number): void {
   run.runUntil(() => open === 0, 10_000, 'the keys to be written')
 }
 
-/** How many of the keys are there, each read through every member. */
+/** Reads each key through every member, and returns the average number of keys found. */
 function present(run: Cluster, prefix: string): number {
   const lives = [...run.lives.values()]
   let found = 0
@@ -66,7 +66,7 @@ function present(run: Cluster, prefix: string): number {
 function total(run: Cluster, what: (life: Life) => number): number {
   return [...run.lives.values()].reduce((sum, life) => sum + what(life), 0)
 }
-const changesOfHands = (run: Cluster): number =>
+const ownerChanges = (run: Cluster): number =>
   total(run, ({ node }) => node.stats().replication.deposedTotal + node.stats().replication.failedOverTotal)
 
 for (const { seed, nodes, jumpMs } of [
@@ -75,13 +75,13 @@ for (const { seed, nodes, jumpMs } of [
   { seed: 3, nodes: 5, jumpMs: HOUR_MS },
   { seed: 4, nodes: 2, jumpMs: HOUR_MS },
 ]) {
-  test(`a wall clock that jumps by ${jumpMs} ms on one of ${nodes} machines expires nothing and deposes nobody (seed ${seed})`, () => {
+  test(`a wall clock that jumps by ${jumpMs} ms on one of ${nodes} machines expires no entry and deposes no primary (seed ${seed})`, () => {
     const run = started(seed, nodes)
     write(run, 'before', 120_000)
-    const hands = changesOfHands(run)
+    const changesBefore = ownerChanges(run)
     const victim = run.life(`jackdaw-${seed % nodes}`)
     victim.clock.wallOffsetMs = jumpMs
-    run.clock.advance(LOOKS_MS)
+    run.clock.advance(CLOCK_CHECK_MS)
     for (const life of run.lives.values()) assert.ok(Math.abs(aheadMs(life)) <= 500, life.name)
     write(run, 'after', 60_000)
     assert.is(present(run, 'before'), KEYS)
@@ -90,19 +90,19 @@ for (const { seed, nodes, jumpMs } of [
       total(run, ({ node }) => node.stats().store.expiredTotal),
       0,
     )
-    assert.is(changesOfHands(run), hands)
+    assert.is(ownerChanges(run), changesBefore)
     const { aheadOfWallMs, refusedTotal } = victim.node.stats().time
     assert.ok(Math.abs(aheadOfWallMs + jumpMs) <= 500)
     assert.is(refusedTotal, 1)
-    // Its slots move by its crash and by its return.
+    // The crash and the restart move the slots of the member.
     run.kill(victim.name)
     run.clock.advance(8_000)
     run.start(victim.name)
     run.untilReady()
     run.untilAgreed()
-    assert.ok(Math.abs(aheadMs(run.life(victim.name))) <= 500, 'reborn on the same machine it takes the time of the others')
+    assert.ok(Math.abs(aheadMs(run.life(victim.name))) <= 500, 'after a restart on the same machine, the member adopts the cluster time')
     assert.is(present(run, 'before'), KEYS)
-    // And they expire when it is time.
+    // The keys still expire on time.
     run.clock.advance(120_000)
     assert.is(present(run, 'before') + present(run, 'after'), 0)
     run.close()
@@ -113,12 +113,12 @@ for (const { seed, offsetMs } of [
   { seed: 11, offsetMs: HOUR_MS },
   { seed: 12, offsetMs: -HOUR_MS },
 ]) {
-  test(`a newcomer whose machine is ${offsetMs} ms off goes by the time of the others (seed ${seed})`, () => {
+  test(`a new member whose clock is ${offsetMs} ms off adopts the cluster time (seed ${seed})`, () => {
     const run = started(seed, 3)
     write(run, 'before', 60_000)
     run.platform.scale(4)
     const newcomer = run.start('jackdaw-3', { wallOffsetMs: offsetMs })
-    const strongest = (): number => {
+    const newestTermMs = (): number => {
       const { replication } = newcomer.node.internals
       return Math.max(...Array.from({ length: 64 }, (_, i) => replication.term(i * 256)?.ms ?? 0))
     }
@@ -127,19 +127,19 @@ for (const { seed, offsetMs } of [
     run.runUntil(() => newcomer.node.stats().replication.primarySlots > 3000, 20_000, 'the newcomer to get its share', 100)
     run.untilAgreed()
     assert.ok(Math.abs(aheadMs(newcomer)) <= 500)
-    assert.ok(strongest() < EPOCH_MS + run.clock.now() + 1000, 'no term is of the future')
+    assert.ok(newestTermMs() < EPOCH_MS + run.clock.now() + 1000, 'no term is in the future')
     write(run, 'after', 60_000)
     assert.is(present(run, 'before'), KEYS)
     assert.is(present(run, 'after'), KEYS)
     run.close()
   })
 
-  test(`of three that start together the one that is ${offsetMs} ms off takes the time of the two (seed ${seed})`, () => {
+  test(`if three members start together and one clock is ${offsetMs} ms off, that member adopts the time of the majority (seed ${seed})`, () => {
     const run = started(seed, 3, [offsetMs])
     for (const life of run.lives.values()) assert.ok(Math.abs(aheadMs(life)) <= 500, life.name)
     for (const { node } of run.lives.values()) {
       for (let slot = 0; slot < 64; slot++) {
-        assert.ok((node.internals.replication.term(slot)?.ms ?? 0) < EPOCH_MS + run.clock.now() + 1000, 'no term is of the future')
+        assert.ok((node.internals.replication.term(slot)?.ms ?? 0) < EPOCH_MS + run.clock.now() + 1000, 'no term is in the future')
       }
     }
     write(run, 'key', 60_000)
@@ -149,7 +149,7 @@ for (const { seed, offsetMs } of [
 }
 
 for (const stepMs of [HOUR_MS, -HOUR_MS]) {
-  test(`a step of ${stepMs} ms that all machines make, one after the other, is followed by all`, () => {
+  test(`if the clocks of all machines jump by ${stepMs} ms in turn, all members follow`, () => {
     const run = started(21, 3)
     write(run, 'relative', 2 * HOUR_MS)
     const deadlineMs = EPOCH_MS + run.clock.now() + HOUR_MS / 2
@@ -158,38 +158,37 @@ for (const stepMs of [HOUR_MS, -HOUR_MS]) {
       written = true
     })
     run.runUntil(() => written, 5_000, 'the key to be written')
-    const hands = changesOfHands(run)
+    const changesBefore = ownerChanges(run)
     for (const life of run.lives.values()) {
       life.clock.wallOffsetMs = stepMs
       run.clock.advance(5_000)
     }
-    run.clock.advance(LOOKS_MS)
+    run.clock.advance(CLOCK_CHECK_MS)
     for (const life of run.lives.values()) {
       assert.ok(Math.abs(aheadMs(life) - stepMs) <= 500, life.name)
       assert.ok(Math.abs(life.node.stats().time.aheadOfWallMs) <= 500)
       assert.ok(life.node.stats().time.spreadMs <= 500)
     }
-    // The last one went over to the time of the two before its own wall clock was set.
+    // The last member adopted the time of the majority before its own wall clock was set.
     assert.is(
       total(run, ({ node }) => node.stats().time.followedTotal),
       2,
     )
-    assert.is(changesOfHands(run), hands)
+    assert.is(ownerChanges(run), changesBefore)
     assert.is(present(run, 'relative'), KEYS)
     let value: string | undefined = 'unread'
     get(run.life('jackdaw-1'), 'absolute', (_error, found) => {
       value = found
     })
     run.clock.advance(1_000)
-    assert.is(value, stepMs > 0 ? undefined : 'v', 'what expires at a time of day goes by the time of day')
-    // New writes go above what was written before, and new terms above those there are, an hour
-    // behind or not.
+    assert.is(value, stepMs > 0 ? undefined : 'v', 'an absolute expiry follows the wall clock')
+    // New versions and terms are higher than the existing ones, even if the time went back an hour.
     write(run, 'relative', HOUR_MS)
     run.kill('jackdaw-2')
     run.clock.advance(8_000)
     run.start('jackdaw-2', { wallOffsetMs: stepMs })
     run.untilReady()
-    run.clock.advance(LOOKS_MS)
+    run.clock.advance(CLOCK_CHECK_MS)
     run.untilAgreed()
     write(run, 'later', HOUR_MS)
     assert.is(present(run, 'relative'), KEYS)
@@ -199,7 +198,7 @@ for (const stepMs of [HOUR_MS, -HOUR_MS]) {
   })
 }
 
-test('a member that is cut off while its wall clock jumps keeps its time, and returns with it', () => {
+test('an unreachable member whose wall clock jumps keeps the cluster time, also after it returns', () => {
   const run = started(31, 3)
   write(run, 'key', 300_000)
   const alone = run.life('jackdaw-1')

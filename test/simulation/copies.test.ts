@@ -1,6 +1,6 @@
 /**
- * Copies while members come and go: a planned stop hands over whatever `replicas` is, and the place
- * of an absent member does not leave slots without a copy.
+ * Copies while members join and leave. A planned stop transfers all slots for any value of
+ * `replicas`. The place that is kept for an absent member does not leave slots without a copy.
  */
 // deadline: 240 s
 import { suite } from 'uvu'
@@ -22,7 +22,7 @@ function stopped(run: Cluster, name: string): void {
   run.runUntil(() => gone, 60_000, `${name} to stop`, 100)
 }
 
-test('without replicas a stop, a roll and scaling down lose nothing and fail no request', () => {
+test('without replicas, a stop, a rolling update and a scale-down lose nothing and fail no request', () => {
   const run = cluster({ nodes: 3, seed: 1, replicas: 0 })
   run.startAll()
   run.untilReady()
@@ -72,7 +72,7 @@ function keysLeft(run: Cluster): number {
   return found
 }
 
-test('half a minute after a member has stopped, a crash loses nothing, though the member is still away', () => {
+test('a crash 30 s after another member stopped loses nothing, although that member is still absent', () => {
   const run = cluster({ nodes: 3, seed: 11 })
   run.startAll()
   run.untilReady()

@@ -1,6 +1,6 @@
 /**
- * What goes to the whole cluster, asked of a member whose link to another is cut: it follows from
- * tables, which come around the cut as calls do.
+ * Cluster-wide commands on a member whose link to another member is cut. They depend on routing
+ * tables, which a third member relays like calls.
  */
 // deadline: 120 s
 import { suite } from 'uvu'
@@ -8,11 +8,11 @@ import * as assert from 'uvu/assert'
 import type { CacheError } from '../../src/lib/errors.ts'
 import { type Cluster, cluster, type Life, set } from '../support/cluster.ts'
 
-const test = suite('simulation: reads of the whole cluster around a cut link')
+const test = suite('simulation: cluster-wide reads with a cut link')
 
 const KEYS = 200
 
-/** DBSIZE and the first page of a walk over all keys. */
+/** DBSIZE, and the size of the first page of a scan of all keys. */
 function counts(run: Cluster, life: Life): unknown[] {
   const answers: unknown[] = []
   const note = (error: CacheError | null, value: unknown): void => {
@@ -25,7 +25,7 @@ function counts(run: Cluster, life: Life): unknown[] {
 }
 
 for (const seed of [9, 10]) {
-  test(`they go on while tables change, and after a third member has joined (seed ${seed})`, () => {
+  test(`DBSIZE and SCAN work with a cut link, also after a new member has changed the routing tables (seed ${seed})`, () => {
     const run = cluster({ nodes: 3, seed, replicas: 1 })
     run.startAll()
     run.untilReady()

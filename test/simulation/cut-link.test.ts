@@ -1,7 +1,7 @@
 /**
- * A cut link between two members that both reach the others: gossip keeps both alive, and the
- * clients of one go on being answered for what the other serves, by way of a third. Nothing is
- * executed twice, however often links break meanwhile.
+ * The link between two members is cut, and both still reach the others. Gossip keeps both alive,
+ * and a third member relays their requests. No request is executed twice, however often links
+ * break.
  */
 // deadline: 240 s
 import { suite } from 'uvu'
@@ -19,15 +19,15 @@ const DETECTED_MS = 3500
 const COUNTERS = 40
 const INTERVAL_MS = 50
 
-/** Counters that clients of one member keep increasing; and what they were answered. */
-class Counting {
+/** Clients of one member that keep incrementing counters and record the responses. */
+class CounterClients {
   readonly answers = new Map<string, number>()
   readonly lateErrors: string[] = []
   readonly #run: Cluster
   readonly #at: Life
   readonly #keys: readonly string[]
   readonly #counts = new Map<string, { done: number; unknown: number }>()
-  #calmFromMs = Number.POSITIVE_INFINITY
+  #noErrorsFromMs = Number.POSITIVE_INFINITY
   #open = 0
   #stopped = false
 
@@ -41,9 +41,9 @@ class Counting {
     }
   }
 
-  /** Errors of requests that begin from now on count. */
-  demandCalm(): void {
-    this.#calmFromMs = this.#run.clock.now()
+  /** From now on, a request that starts and fails is recorded in `lateErrors`. */
+  expectNoErrors(): void {
+    this.#noErrorsFromMs = this.#run.clock.now()
   }
 
   stop(): void {
@@ -51,7 +51,7 @@ class Counting {
     this.#run.runUntil(() => this.#open === 0, 10_000, 'the clients to end')
   }
 
-  /** Counters that are not what was answered. */
+  /** Describes the counters whose values contradict the responses. */
   wrong(): string[] {
     const wrong: string[] = []
     for (const key of this.#keys) {
@@ -61,7 +61,7 @@ class Counting {
         value = Number(text ?? 0)
       })
       this.#run.runUntil(() => value >= 0, 10_000, 'a counter to be read')
-      if (value < done || value > done + unknown) wrong.push(`${key} is ${value} after ${done} increments and ${unknown} in doubt`)
+      if (value < done || value > done + unknown) wrong.push(`${key} is ${value} after ${done} increments and ${unknown} possibly applied`)
     }
     return wrong
   }
@@ -77,7 +77,7 @@ class Counting {
       this.answers.set(answer, (this.answers.get(answer) ?? 0) + 1)
       if (error === null) counts.done++
       else if (error.row.touched === 'maybe') counts.unknown++
-      if (error !== null && begunMs >= this.#calmFromMs) this.lateErrors.push(`${begunMs} ${key}: ${error.message}`)
+      if (error !== null && begunMs >= this.#noErrorsFromMs) this.lateErrors.push(`${begunMs} ${key}: ${error.message}`)
       this.#later(() => this.#increment(key))
     })
   }
@@ -87,19 +87,19 @@ class Counting {
   }
 }
 
-function keysOf(at: Life, holder: string): string[] {
+function keysOf(at: Life, primary: string): string[] {
   const keys: string[] = []
   for (let i = 0; keys.length < COUNTERS; i++) {
     const key = `counter-${i}`
     const route = at.node.internals.replication.route(slotOf(Buffer.from(key)))
-    if (route === holder) keys.push(key)
+    if (route === primary) keys.push(key)
   }
   return keys
 }
 
-function cutBetween(run: Cluster, a: Life, b: Life, ways: 'both' | 'out' | 'back'): void {
-  if (ways !== 'back') run.network.cut(a.host, b.host)
-  if (ways !== 'out') run.network.cut(b.host, a.host)
+function cutBetween(run: Cluster, a: Life, b: Life, direction: 'both' | 'out' | 'back'): void {
+  if (direction !== 'back') run.network.cut(a.host, b.host)
+  if (direction !== 'out') run.network.cut(b.host, a.host)
 }
 
 const CUTS = [
@@ -109,82 +109,81 @@ const CUTS = [
   [4, 'both'],
 ] as const
 
-for (const [seed, ways] of CUTS) {
-  test(`clients of one side are served by the other side's member, and no increment is made twice (${ways}, seed ${seed})`, () => {
+for (const [seed, direction] of CUTS) {
+  test(`requests for the member behind the cut are relayed, and no increment is applied twice (${direction}, seed ${seed})`, () => {
     const run = cluster({ nodes: 3 + (seed % 2), seed, network: { loss: seed % 2 === 0 ? 0.02 : 0 } })
     run.startAll()
     run.untilReady()
     run.clock.advance(6000)
     const [a, b] = [run.life('jackdaw-0'), run.life('jackdaw-1')]
-    const counting = new Counting(run, a, keysOf(a, b.name))
+    const counters = new CounterClients(run, a, keysOf(a, b.name))
     run.clock.advance(2000)
-    cutBetween(run, a, b, ways)
+    cutBetween(run, a, b, direction)
     run.clock.advance(DETECTED_MS)
-    counting.demandCalm()
+    counters.demandCalm()
     run.clock.advance(CUT_MS - DETECTED_MS)
-    assert.equal(counting.lateErrors.slice(0, 3), [])
-    assert.ok(a.node.stats().relay.relayedTotal > 1000, `${a.node.stats().relay.relayedTotal} calls went around`)
+    assert.equal(counters.lateErrors.slice(0, 3), [])
+    assert.ok(a.node.stats().relay.relayedTotal > 1000, `${a.node.stats().relay.relayedTotal} calls were relayed`)
     assert.is(run.lives.size, 3 + (seed % 2))
     run.network.joinAll()
     run.clock.advance(5000)
-    counting.stop()
-    assert.equal(counting.lateErrors.slice(0, 3), [])
-    assert.equal(counting.wrong(), [])
-    const detoured = a.node.stats().relay.relayedTotal
+    counters.stop()
+    assert.equal(counters.lateErrors.slice(0, 3), [])
+    assert.equal(counters.wrong(), [])
+    const relayed = a.node.stats().relay.relayedTotal
     set(a, 'counter-0', '0', () => {})
     run.clock.advance(100)
-    assert.is(a.node.stats().relay.relayedTotal, detoured, 'the straight way is taken again')
+    assert.is(a.node.stats().relay.relayedTotal, relayed, 'the direct link is used again')
     run.untilAgreed()
     run.close()
   })
 }
 
 for (const seed of [11, 12]) {
-  test(`when the way round breaks too, what is in doubt is told and not repeated (seed ${seed})`, () => {
+  test(`if the link of the relay breaks too, a possibly applied write is reported and not repeated (seed ${seed})`, () => {
     const run = cluster({ nodes: 4, seed, network: { maxDelayMs: 20 } })
     run.startAll()
     run.untilReady()
     run.clock.advance(6000)
     const lives = ['jackdaw-0', 'jackdaw-1', 'jackdaw-2', 'jackdaw-3'].map((name) => run.life(name)) as [Life, Life, Life, Life]
     const [a, b, c, d] = lives
-    const counting = new Counting(run, a, keysOf(a, b.name))
+    const counters = new CounterClients(run, a, keysOf(a, b.name))
     cutBetween(run, a, b, 'both')
     run.clock.advance(8000)
     for (let round = 0; round < 6; round++) {
       const relay = round % 2 === 0 ? c : d
-      // Answers do not come back, from the other side or from the relay: what they tell of has been
-      // executed.
+      // Drop the responses of the primary or of the relay. Their requests have been executed.
       const [from, to] = run.random.next() < 0.5 ? [b, relay] : [relay, a]
       run.network.cut(from.host, to.host)
       run.clock.advance(5000)
       run.network.join(from.host, to.host)
       run.clock.advance(3000)
     }
-    counting.demandCalm()
+    counters.demandCalm()
     run.clock.advance(5000)
     run.network.joinAll()
     run.clock.advance(3000)
-    counting.stop()
-    assert.ok((counting.answers.get('OUTCOME_UNKNOWN') ?? 0) > 0, 'links broke with increments under way')
-    assert.equal(counting.lateErrors.slice(0, 3), [])
-    assert.equal(counting.wrong(), [])
+    counters.stop()
+    assert.ok((counters.answers.get('OUTCOME_UNKNOWN') ?? 0) > 0, 'links broke with increments in flight')
+    assert.equal(counters.lateErrors.slice(0, 3), [])
+    assert.equal(counters.wrong(), [])
     run.untilAgreed()
     run.close()
   })
 }
 
-/** Slots of `holder` without a second complete copy anywhere. */
-function uncopied(run: Cluster, holder: Life): number {
-  const others = [...run.lives.values()].filter((life) => life !== holder)
+/** Number of slots of `primary` that have no replica in sync. */
+function slotsWithoutReplica(run: Cluster, primary: Life): number {
+  const others = [...run.lives.values()].filter((life) => life !== primary)
   let count = 0
   for (let slot = 0; slot < SLOT_COUNT; slot++) {
-    if (!holder.node.internals.replication.isPrimary(slot)) continue
+    if (!primary.node.internals.replication.isPrimary(slot)) continue
     if (!others.some(({ node }) => node.internals.replication.isComplete(slot))) count++
   }
   return count
 }
 
-test('a member that cannot be streamed to loses its seats after 30 s, others are filled, and it has them again when the link is whole', () => {
+test('an unreachable replica is replaced after 30 s, and is assigned again when the link heals', () => {
   const run = cluster({ nodes: 4, seed: 31 })
   run.startAll()
   run.untilReady()
@@ -195,15 +194,18 @@ test('a member that cannot be streamed to loses its seats after 30 s, others are
   run.clock.advance(1000)
   cutBetween(run, a, b, 'both')
   run.clock.advance(20_000)
-  assert.ok(uncopied(run, a) > 500 && uncopied(run, b) > 500, 'what was shared with the other side has no second copy')
+  assert.ok(
+    slotsWithoutReplica(run, a) > 500 && slotsWithoutReplica(run, b) > 500,
+    'slots that were replicated across the cut have no second copy',
+  )
   assert.is(a.node.stats().replication.unreachableReplicas, 0)
   run.clock.advance(25_000)
-  assert.equal([uncopied(run, a), uncopied(run, b)], [0, 0])
+  assert.equal([slotsWithoutReplica(run, a), slotsWithoutReplica(run, b)], [0, 0])
   assert.equal([a.node.stats().replication.unreachableReplicas, b.node.stats().replication.unreachableReplicas], [1, 1])
   for (let i = 0; i < 300; i++) set(a, `key-${i}`, 'during', (error) => assert.is(error, null, `${written++}`))
   run.clock.advance(1000)
   assert.is(written, 600)
-  // The second copies are good: the one that has the cut-off slots crashes.
+  // Crash one of the two primaries, to check that the new replicas have all entries.
   run.kill('jackdaw-0')
   run.network.joinAll()
   run.start('jackdaw-0')
@@ -216,7 +218,7 @@ test('a member that cannot be streamed to loses its seats after 30 s, others are
   run.close()
 })
 
-test('a cut of half a minute and more that heals leaves the seats where they belong', () => {
+test('after a cut of more than 30 s heals, the temporary replicas are removed', () => {
   const run = cluster({ nodes: 3, seed: 32 })
   run.startAll()
   run.untilReady()
@@ -224,17 +226,17 @@ test('a cut of half a minute and more that heals leaves the seats where they bel
   const [a, b] = [run.life('jackdaw-0'), run.life('jackdaw-1')]
   cutBetween(run, a, b, 'both')
   run.clock.advance(60_000)
-  assert.equal([uncopied(run, a), uncopied(run, b)], [0, 0])
+  assert.equal([slotsWithoutReplica(run, a), slotsWithoutReplica(run, b)], [0, 0])
   run.network.joinAll()
   run.untilAgreed(60_000)
   run.clock.advance(15_000)
-  let held = 0
-  for (const { node } of run.lives.values()) held += node.stats().replication.inSyncSlots
-  assert.is(held, 2 * SLOT_COUNT, 'a primary and one copy of each')
+  let copies = 0
+  for (const { node } of run.lives.values()) copies += node.stats().replication.inSyncSlots
+  assert.is(copies, 2 * SLOT_COUNT, 'each slot has a primary and one replica')
   run.close()
 })
 
-test('a member that dies while the link between two others is cut is replaced as soon as without the cut, and for good', () => {
+test('a cut link between two members does not delay the failover of a third, and the new terms are quorum terms', () => {
   const run = cluster({ nodes: 4, seed: 33 })
   run.startAll()
   run.untilReady()
@@ -254,12 +256,12 @@ test('a member that dies while the link between two others is cut is replaced as
   run.clock.advance(3000)
   const left = slots.filter((slot) => !others.some(({ node }) => node.internals.replication.executes(slot)))
   assert.is(left.length, 0)
-  const weak = slots.filter((slot) => !others.some(({ node }) => node.internals.replication.term(slot)?.hasQuorum))
-  assert.is(weak.length, 0)
+  const minorityTerms = slots.filter((slot) => !others.some(({ node }) => node.internals.replication.term(slot)?.hasQuorum))
+  assert.is(minorityTerms.length, 0)
   run.close()
 })
 
-test('calls on all keys go around the cut too', () => {
+test('commands on all keys are relayed around the cut too', () => {
   const run = cluster({ nodes: 3, seed: 34 })
   run.startAll()
   run.untilReady()
@@ -277,16 +279,16 @@ test('calls on all keys go around the cut too', () => {
   })
   const scan = a.node.cache.scan({ prefix: Buffer.from('key-'), suffix: Buffer.alloc(0), after: null, values: false })
   const found = new Set<string>()
-  let through = false
+  let finished = false
   const next = (): void =>
     scan.next((error, page) => {
       assert.is(error, null)
       for (const entry of page?.entries ?? []) found.add(entry.keyBytes().toString())
-      if (page?.done) through = true
+      if (page?.done) finished = true
       else next()
     })
   next()
-  run.runUntil(() => through && size >= 0, 3000, 'all keys to be counted and listed')
+  run.runUntil(() => finished && size >= 0, 3000, 'all keys to be counted and listed')
   assert.equal([size, found.size], [keys.length, keys.length])
   run.close()
 })

@@ -1,7 +1,6 @@
 /**
- * An update from the previous release: members keep the old placement until the last one is
- * replaced, and then move the slots, under clients. An old member that joins afterwards does no
- * harm.
+ * An update from the previous release under load. Members keep the old placement until the last one
+ * is replaced, and then move the slots. An old member that joins afterwards does no harm.
  */
 // deadline: 240 s
 
@@ -22,7 +21,7 @@ const test = suite('simulation: feature level')
 
 const levels = (run: Cluster): number[] => [...run.lives.values()].map(({ node }) => node.stats().featureLevel)
 
-/** How many ranges of slots the members have together. */
+/** Number of contiguous slot ranges of all members. */
 function ranges(run: Cluster): number {
   const { replication } = run.life('jackdaw-0').node.internals
   let count = 1
@@ -108,7 +107,7 @@ test('an old member that joins afterwards gets no slots, is not ready, and forwa
   run.clock.advance(1000)
   assert.is(value, 'the old member')
 
-  // Updated again, it takes its part.
+  // After its update, the member receives its share of the slots.
   old.clear()
   run.start('jackdaw-1')
   run.stop('jackdaw-3', () => run.start('jackdaw-3'))

@@ -1,6 +1,6 @@
 /**
- * FLUSHALL: what was written before is gone on every member and stays gone, whoever was away, and
- * whatever is on its way; what is written after stays.
+ * FLUSHALL: earlier writes are removed on every member and never return, despite absent members and
+ * messages in flight. Later writes are kept.
  */
 // deadline: 120 s
 import { suite } from 'uvu'
@@ -24,7 +24,7 @@ function write(run: Cluster, prefix: string): void {
   run.runUntil(() => open === 0, 5000, `the keys ${prefix} to be written`)
 }
 
-/** How many of the keys are read, and through whom. */
+/** Number of keys that are found, by the member that read them. */
 function read(run: Cluster, prefix: string): Record<string, number> {
   const found: Record<string, number> = {}
   let open = 0
@@ -58,7 +58,7 @@ function everywhere(run: Cluster, count: number): Record<string, number> {
 }
 
 for (let seed = 1; seed <= 5; seed++) {
-  test(`a flush empties every member, and what is written after it stays (seed ${seed})`, () => {
+  test(`a flush empties every member, and later writes are kept (seed ${seed})`, () => {
     const run = cluster({ nodes: 3, seed, replicas: 1, network: { loss: 0.02, maxDelayMs: 1 + seed } })
     run.startAll()
     run.untilReady()
@@ -72,7 +72,7 @@ for (let seed = 1; seed <= 5; seed++) {
     assert.equal(read(run, 'after'), everywhere(run, KEYS))
   })
 
-  test(`a member that the flush did not reach gives nothing back when the network is whole again (seed ${seed})`, () => {
+  test(`a member that missed a flush brings no entry back when the partition heals (seed ${seed})`, () => {
     const run = cluster({ nodes: 3, seed, replicas: 1, network: { loss: 0, maxDelayMs: 1 + seed } })
     run.startAll()
     run.untilReady()
@@ -83,7 +83,7 @@ for (let seed = 1; seed <= 5; seed++) {
       run.network.cut(alone.host, other.host)
       run.network.cut(other.host, alone.host)
     }
-    // Shorter than it takes to be declared dead for some seeds, longer for others.
+    // The member is declared dead with odd seeds only.
     run.clock.advance(seed % 2 === 0 ? 500 : 15_000)
     const { unreached } = flush(run, others[0] as Life)
     assert.equal(unreached, [alone.name])
@@ -96,26 +96,26 @@ for (let seed = 1; seed <= 5; seed++) {
   })
 }
 
-test('a member that is only cut off is named however long that lasts, and one that left or is not wanted is not', () => {
+test('a flush lists an unreachable member for as long as it is cut off, but not one that was scaled down', () => {
   const run = cluster({ nodes: 4, seed: 7, replicas: 1 })
   run.startAll()
   run.untilReady()
   write(run, 'before')
-  const [first, , far, last] = [...run.lives.values()] as [Life, Life, Life, Life]
+  const [first, , isolated, last] = [...run.lives.values()] as [Life, Life, Life, Life]
   run.platform.replicas = 3
   let gone = false
   run.stop(last.name, () => {
     gone = true
   })
-  run.runUntil(() => gone, 60_000, 'the end of the last')
+  run.runUntil(() => gone, 60_000, 'the last member to stop')
   for (const other of run.lives.values()) {
-    if (other === far) continue
-    run.network.cut(far.host, other.host)
-    run.network.cut(other.host, far.host)
+    if (other === isolated) continue
+    run.network.cut(isolated.host, other.host)
+    run.network.cut(other.host, isolated.host)
   }
   for (const ms of [10_000, 30_000, 600_000]) {
     run.clock.advance(ms)
-    assert.equal(flush(run, first).unreached, [far.name])
+    assert.equal(flush(run, first).unreached, [isolated.name])
   }
   run.network.joinAll()
   run.untilAgreed(90_000)

@@ -1,9 +1,10 @@
 /**
- * Messages between members that are not what they ought to be. Those of a running cluster have
- * bytes changed under way, on every channel and both ways; and a stranger with the right hello
- * sends every kind of call, frames and snapshots, made of pieces of real ones and of chance. What
- * cannot be read ends its link or fails its call: nothing is thrown out of a handler or a later
- * turn, and no message makes a member ask for memory out of proportion.
+ * Fuzzing of the messages between members. First, bytes of a running cluster are corrupted in
+ * flight, on every channel and in both directions. Second, an intruder with a valid hello sends
+ * calls of every kind, frames and snapshots, built from real messages and random bytes.
+ *
+ * An unreadable message closes its link or fails its call. No handler or later turn throws, and no
+ * message causes a disproportionate allocation.
  */
 // deadline: 180 s
 import { suite } from 'uvu'
@@ -30,27 +31,24 @@ const { deleteOf, getOf, operationOf, setOf } = await import('../support/operati
 const test = suite('simulation: malformed messages')
 
 const PEER_PORT = 7947
-/** Kinds of calls and tells: all below this, known or not. */
+/** Upper bound of the message kinds that are sent, known or not. */
 const KINDS = 64
 const CALL = 1
 const CALL_HEADER_BYTES = 10
-/**
- * A member asks for so much at once without having been told to, at the most: buffers for messages
- * and answers.
- */
-const MOST_AT_ONCE = 4 * 1024 * 1024
+/** The largest legitimate allocation of a member: a buffer for messages or responses. */
+const MAX_ALLOCATION_BYTES = 4 * 1024 * 1024
 
-/** Those of members, and of the stranger. */
+/** The names of the members and of the intruder. */
 const NAMES = ['jackdaw-0', 'jackdaw-1', 'jackdaw-2', 'stranger']
 
 const ignore = (): void => {}
 
-/** Everything that a member asks others for, one at a time. */
-function use(whole: Cluster, random: Random): void {
-  const lives = [...whole.lives.values()]
+/** Sends a random request. Together, the requests cause every common call between members. */
+function sendRandomRequest(run: Cluster, random: Random): void {
+  const lives = [...run.lives.values()]
   const { cache } = (lives[randomBelow(random, lives.length)] as Life).node
   const key = `key-${randomBelow(random, 200)}`
-  const uses: readonly (() => void)[] = [
+  const requests: readonly (() => void)[] = [
     () => cache.execute(setOf(key, 'v'.repeat(randomBelow(random, 300))), ignore),
     () => cache.execute(setOf(key, 'v', { ack: 1 }), ignore),
     () => cache.execute(getOf(key), ignore),
@@ -67,28 +65,28 @@ function use(whole: Cluster, random: Random): void {
     () => cache.confirm([1, 2, 3], 0, 1, 100, ignore),
     () => random.next() < 0.1 && cache.flush(ignore),
   ]
-  uses[randomBelow(random, uses.length)]?.()
+  requests[randomBelow(random, requests.length)]?.()
 }
 
-/** Bytes that tell something: ends of ranges, lengths, what is no UTF-8. */
-const TELLING = [0, 1, 2, 0x7f, 0x80, 0xc3, 0xfe, 0xff]
+/** Bytes that often reveal bugs: range limits, lengths, invalid UTF-8. */
+const EDGE_BYTES = [0, 1, 2, 0x7f, 0x80, 0xc3, 0xfe, 0xff]
 
-/** In place. */
+/** Corrupts `bytes` in place. */
 function damage(bytes: Buffer, random: Random): void {
   if (bytes.length === 0) return
   for (let times = 1 + randomBelow(random, 3); times > 0; times--) {
     const at = randomBelow(random, bytes.length)
     const how = randomBelow(random, 4)
     if (how === 0) bytes[at] = randomBelow(random, 256)
-    else if (how === 1) bytes[at] = TELLING[randomBelow(random, TELLING.length)] as number
+    else if (how === 1) bytes[at] = EDGE_BYTES[randomBelow(random, EDGE_BYTES.length)] as number
     else if (how === 2)
-      bytes.fill(TELLING[randomBelow(random, TELLING.length)] as number, at, Math.min(bytes.length, at + 1 + randomBelow(random, 8)))
+      bytes.fill(EDGE_BYTES[randomBelow(random, EDGE_BYTES.length)] as number, at, Math.min(bytes.length, at + 1 + randomBelow(random, 8)))
     else bytes.copy(bytes, at, randomBelow(random, bytes.length), bytes.length)
   }
 }
 
-/** Made of a real one, or of nothing: damaged, cut, lengthened, spliced. */
-function made(from: readonly Buffer[], random: Random): Buffer {
+/** Returns random bytes, or a real message that is corrupted, truncated, extended or spliced. */
+function mutated(from: readonly Buffer[], random: Random): Buffer {
   const pick = (): Buffer => Buffer.from(from[randomBelow(random, from.length)] ?? NO_BYTES)
   const noise = Buffer.from(Array.from({ length: randomBelow(random, 64) }, () => randomBelow(random, 256)))
   const how = randomBelow(random, 7)
@@ -100,16 +98,16 @@ function made(from: readonly Buffer[], random: Random): Buffer {
     const other = pick()
     return Buffer.concat([one.subarray(0, randomBelow(random, one.length + 1)), other.subarray(randomBelow(random, other.length + 1))])
   }
-  if (how === 4) return misnamed(one, random)
+  if (how === 4) return withInvalidName(one, random)
   damage(one, random)
   return one
 }
 
 /**
- * A name in it, if there is one, is the longest that a text may be, of bytes that are no UTF-8:
- * with those replaced it would be three times as long.
+ * Replaces a member name, if there is one, by invalid UTF-8 of the maximum length. With replacement
+ * characters, the text would be three times as long.
  */
-function misnamed(bytes: Buffer, random: Random): Buffer {
+function withInvalidName(bytes: Buffer, random: Random): Buffer {
   for (const name of shuffle(random, [...NAMES])) {
     const at = bytes.indexOf(Buffer.of(name.length, ...Buffer.from(name)))
     if (at >= 0) return Buffer.concat([bytes.subarray(0, at), Buffer.alloc(256, 0xff), bytes.subarray(at + 1 + name.length)])
@@ -117,130 +115,131 @@ function misnamed(bytes: Buffer, random: Random): Buffer {
   return bytes
 }
 
-/** Watches what is asked for at once while `run` runs. Answers the most, in bytes. */
-function mostAllocated(run: () => void): number {
+/** Returns the size in bytes of the largest buffer that `action` allocates. */
+function largestAllocation(action: () => void): number {
   const { alloc, allocUnsafe, allocUnsafeSlow } = Buffer
-  let most = 0
+  let largest = 0
   const watched =
     <T extends unknown[]>(make: (size: number, ...rest: T) => Buffer<ArrayBuffer>) =>
     (size: number, ...rest: T): Buffer<ArrayBuffer> => {
-      most = Math.max(most, size)
+      largest = Math.max(largest, size)
       return make(size, ...rest)
     }
   Object.assign(Buffer, { alloc: watched(alloc), allocUnsafe: watched(allocUnsafe), allocUnsafeSlow: watched(allocUnsafeSlow) })
   try {
-    run()
+    action()
   } finally {
     Object.assign(Buffer, { alloc, allocUnsafe, allocUnsafeSlow })
   }
-  return most
+  return largest
 }
 
 function started(seed: number): Cluster {
-  const whole = cluster({ nodes: 3, seed })
-  whole.startAll()
-  whole.untilReady()
-  return whole
+  const run = cluster({ nodes: 3, seed })
+  run.startAll()
+  run.untilReady()
+  return run
 }
 
 for (let seed = 1; seed <= 3; seed++) {
-  test(`bytes that are changed under way end links and fail calls, and no member (seed ${seed})`, () => {
-    const whole = started(seed)
+  test(`bytes corrupted in flight close links and fail calls, but crash no member (seed ${seed})`, () => {
+    const run = started(seed)
     const random = new SeededRandom(seed)
     let damaged = 0
-    whole.network.tap = (kind, _from, _to, bytes) => {
+    run.network.tap = (kind, _from, _to, bytes) => {
       if (kind !== 'message' || random.next() >= 0.05) return
       damaged++
       damage(bytes, random)
     }
-    const most = mostAllocated(() => {
+    const largest = largestAllocation(() => {
       for (let step = 0; step < 1500; step++) {
-        use(whole, random)
-        whole.clock.advance(5)
-        if (step === 500) whole.kill('jackdaw-1')
-        if (step === 700) whole.start('jackdaw-1')
-        if (step === 1000) whole.network.reset('10.0.0.1', '10.0.0.3')
+        sendRandomRequest(run, random)
+        run.clock.advance(5)
+        if (step === 500) run.kill('jackdaw-1')
+        if (step === 700) run.start('jackdaw-1')
+        if (step === 1000) run.network.reset('10.0.0.1', '10.0.0.3')
       }
     })
     assert.ok(damaged > 100, `${damaged} messages were changed`)
-    assert.ok(most <= MOST_AT_ONCE, `${most} bytes at once`)
-    whole.close()
+    assert.ok(largest <= MAX_ALLOCATION_BYTES, `${largest} bytes at once`)
+    run.close()
   })
 }
 
-/** Bodies of what is not asked, or not often, while all is well. */
-function rare(life: Life): [number, Buffer][] {
+/** Bodies of messages that a healthy cluster sends rarely or never. */
+function rareMessages(life: Life): [number, Buffer][] {
   const slots = SlotSet.of(Array.from({ length: 20 }, (_, i) => i))
   const { ms } = life.node.internals.replication.term(1) ?? ZERO_STAMP
   const term = { ms: ms + 1000, counter: 7, name: 'stranger', generation: 1, hasQuorum: true }
   const stamp = { ms, counter: 3 }
-  const pull = new ByteWriter().u48(0).u16(0)
-  slots.encode(pull)
-  encodePurgeWatermarks(pull, new Map([[1, stamp]]))
+  const fetchRequest = new ByteWriter().u48(0).u16(0)
+  slots.encode(fetchRequest)
+  encodePurgeWatermarks(fetchRequest, new Map([[1, stamp]]))
   return [
     [messages.KIND_TRANSFER_OFFER, messages.encodeSlotSet(slots)],
     [messages.KIND_TRANSFER_STATUS, Buffer.from([0, 0, 0, 1])],
-    [messages.KIND_FETCH_SLOTS, pull.toBuffer()],
+    [messages.KIND_FETCH_SLOTS, fetchRequest.toBuffer()],
     [messages.KIND_MAY_DELETE_COPY, messages.encodeSlotSet(slots)],
     [messages.KIND_TERMS, messages.encodeTerms(new ByteWriter(), new Map([[term, slots]])).toBuffer()],
   ]
 }
 
 interface Corpus {
-  /** By kind: the bodies of calls and tells. */
+  /** The bodies of calls and one-way messages, by kind. */
   readonly bodies: Map<number, Buffer[]>
-  /** Whole, of all channels, both ways. */
+  /** Complete messages of all channels and both directions. */
   readonly messages: Buffer[]
 }
 
-/** What a cluster says while it is used, a member dies and comes back, and copies differ. */
-function listen(whole: Cluster, random: Random): Corpus {
+/** Records the messages of a cluster under load, while a member crashes and restarts. */
+function recordTraffic(run: Cluster, random: Random): Corpus {
   const corpus: Corpus = { bodies: new Map(), messages: [] }
-  whole.network.tap = (kind, _from, _to, bytes) => {
+  run.network.tap = (kind, _from, _to, bytes) => {
     if (kind !== 'message') return
     if (corpus.messages.length < 5000) corpus.messages.push(Buffer.from(bytes))
     try {
       const reader = new ByteReader(bytes)
       const found: [number, Buffer][] = []
       while (reader.remaining > 0) {
-        const [called, shape] = [reader.u8(), reader.u8()]
+        const [callKind, shape] = [reader.u8(), reader.u8()]
         reader.u32()
         const body = Buffer.from(reader.block())
-        if (shape > 1 || called >= KINDS) continue
-        found.push([called, body])
+        if (shape > 1 || callKind >= KINDS) continue
+        found.push([callKind, body])
       }
-      for (const [called, body] of found) {
-        const known = corpus.bodies.get(called) ?? []
+      for (const [callKind, body] of found) {
+        const known = corpus.bodies.get(callKind) ?? []
         if (known.length < 50) known.push(body)
-        corpus.bodies.set(called, known)
+        corpus.bodies.set(callKind, known)
       }
     } catch {
-      // Of another channel.
+      // The message belongs to another channel.
     }
   }
   for (let step = 0; step < 600; step++) {
-    use(whole, random)
-    whole.clock.advance(5)
-    if (step === 200) whole.kill('jackdaw-1')
-    if (step === 300) whole.start('jackdaw-1')
+    sendRandomRequest(run, random)
+    run.clock.advance(5)
+    if (step === 200) run.kill('jackdaw-1')
+    if (step === 300) run.start('jackdaw-1')
   }
-  whole.network.tap = null
-  for (const [called, body] of rare(whole.life('jackdaw-0'))) corpus.bodies.set(called, [...(corpus.bodies.get(called) ?? []), body])
+  run.network.tap = null
+  for (const [callKind, body] of rareMessages(run.life('jackdaw-0')))
+    corpus.bodies.set(callKind, [...(corpus.bodies.get(callKind) ?? []), body])
   return corpus
 }
 
-class Stranger {
+class Intruder {
   readonly #whole: Cluster
   readonly #streams
   #calls = 0
   readonly #open = new Map<string, { stream: MessageStream; live: boolean }>()
 
-  constructor(whole: Cluster) {
-    this.#whole = whole
-    this.#streams = whole.network.host('10.9.9.9', new HostClock(whole.clock)).streams(PEER_PORT)
+  constructor(run: Cluster) {
+    this.#whole = run
+    this.#streams = run.network.host('10.9.9.9', new HostClock(run.clock)).streams(PEER_PORT)
   }
 
-  /** Over a stream of its own if the last was ended. */
+  /** Opens a new stream if the last one was closed. */
   send(to: Life, channel: Channel, message: Buffer): void {
     const id = `${to.host} ${channel}`
     let at = this.#open.get(id)
@@ -266,7 +265,7 @@ class Stranger {
     this.send(to, 'request', call.toBuffer())
   }
 
-  /** A stream of which nothing but this is heard. */
+  /** Sends `message` on a new stream, in place of the hello. */
   sendFirst(to: Life, channel: Channel, message: Buffer): void {
     const stream = this.#dial(to, channel, ignore)
     stream.send(message)
@@ -293,33 +292,33 @@ class Stranger {
 }
 
 for (let seed = 1; seed <= 3; seed++) {
-  test(`whatever a stranger sends, the members go on (seed ${seed})`, () => {
-    const whole = started(100 + seed)
+  test(`the members survive any message from an intruder (seed ${seed})`, () => {
+    const run = started(100 + seed)
     const random = new SeededRandom(seed)
-    const { bodies, messages: all } = listen(whole, random)
-    const stranger = new Stranger(whole)
-    const most = mostAllocated(() => {
+    const { bodies, messages: all } = recordTraffic(run, random)
+    const intruder = new Intruder(run)
+    const largest = largestAllocation(() => {
       for (const [kind, known] of bodies) {
-        for (const body of known.slice(-5)) stranger.call(whole.life('jackdaw-0'), kind, misnamed(body, random))
-        whole.clock.advance(10)
+        for (const body of known.slice(-5)) intruder.call(run.life('jackdaw-0'), kind, withInvalidName(body, random))
+        run.clock.advance(10)
       }
       for (let step = 0; step < 4000; step++) {
-        const life = whole.lives.get(`jackdaw-${randomBelow(random, 3)}`) as Life
+        const life = run.lives.get(`jackdaw-${randomBelow(random, 3)}`) as Life
         const what = random.next()
-        if (what < 0.05) stranger.sendFirst(life, CHANNELS[randomBelow(random, 3)] as Channel, made([stranger.hello(life)], random))
-        else if (what < 0.4) stranger.send(life, CHANNELS[randomBelow(random, 3)] as Channel, made(all, random))
+        if (what < 0.05) intruder.sendFirst(life, CHANNELS[randomBelow(random, 3)] as Channel, mutated([intruder.hello(life)], random))
+        else if (what < 0.4) intruder.send(life, CHANNELS[randomBelow(random, 3)] as Channel, mutated(all, random))
         else {
           const kind = step % KINDS
-          stranger.call(life, kind, made(bodies.get(kind) ?? all, random), randomBelow(random, 2))
+          intruder.call(life, kind, mutated(bodies.get(kind) ?? all, random), randomBelow(random, 2))
         }
-        if (random.next() < 0.3) use(whole, random)
-        whole.clock.advance(2)
+        if (random.next() < 0.3) sendRandomRequest(run, random)
+        run.clock.advance(2)
       }
-      whole.clock.advance(20_000)
+      run.clock.advance(20_000)
     })
-    assert.ok(most <= MOST_AT_ONCE, `${most} bytes at once`)
-    assert.is(whole.lives.size, 3)
-    whole.close()
+    assert.ok(largest <= MAX_ALLOCATION_BYTES, `${largest} bytes at once`)
+    assert.is(run.lives.size, 3)
+    run.close()
   })
 }
 

@@ -1,6 +1,6 @@
 /**
- * Member keys: the first key for a running cluster, a change of the key, members that miss a step,
- * and a stranger that repeats everything it has recorded.
+ * Member keys: the first key for a running cluster, a key rotation, members that miss a step, and
+ * an intruder that replays recorded traffic.
  */
 // deadline: 240 s
 import { suite } from 'uvu'
@@ -47,7 +47,7 @@ class Keyed {
   }
 }
 
-function requireUnharmed(run: Cluster, workload: Workload): void {
+function assertUnharmed(run: Cluster, workload: Workload): void {
   workload.stop()
   run.untilAgreed()
   assert.is(workload.missing(), 0)
@@ -68,7 +68,7 @@ test('a running cluster gets its first key in two updates, and another one witho
     }
   }
   keyed.run.clock.advance(20_000)
-  requireUnharmed(keyed.run, workload)
+  assertUnharmed(keyed.run, workload)
 })
 
 const MISTAKES: readonly (readonly [string, readonly string[], readonly string[]])[] = [
@@ -99,11 +99,11 @@ for (const [index, [what, before, after]] of MISTAKES.entries()) {
     keyed.next = { keys: before, verifies: before.length > 0 }
     run.stop(last, () => run.start(last))
     run.clock.advance(30_000)
-    requireUnharmed(run, workload)
+    assertUnharmed(run, workload)
   })
 }
 
-test('a stranger that repeats all recorded packets and exchanges changes nothing', () => {
+test('an intruder that replays all recorded packets and exchanges changes nothing', () => {
   const keyed = new Keyed(20, [OLD], true)
   const { run } = keyed
   const recorded: (readonly [string, string, Buffer])[] = []
@@ -122,8 +122,8 @@ test('a stranger that repeats all recorded packets and exchanges changes nothing
   const workload = new Workload(run, WORKLOAD)
   const owners = (): number[] => [...run.lives.values()].map(({ node }) => node.internals.replication.stats().primarySlots)
   const before = owners()
-  const stranger = run.network.host('stranger', new HostClock(run.clock))
-  const [packets, exchanges] = [stranger.packets(7946), stranger.exchanges(7946)]
+  const intruder = run.network.host('stranger', new HostClock(run.clock))
+  const [packets, exchanges] = [intruder.packets(7946), intruder.exchanges(7946)]
   const hosts = [...run.lives.values()].map(({ host }) => `${host}:7946`)
   for (const [index, [kind, , bytes]] of recorded.entries()) {
     const to = hosts[index % hosts.length] as string
@@ -134,7 +134,7 @@ test('a stranger that repeats all recorded packets and exchanges changes nothing
   run.clock.advance(20_000)
   assert.ok(recorded.length > 500, `only ${recorded.length} were recorded`)
   assert.equal(owners(), before)
-  requireUnharmed(run, workload)
+  assertUnharmed(run, workload)
 })
 
 test.run()

@@ -1,6 +1,6 @@
 /**
- * What members say to each other when nothing happens: gossip costs each member the same however
- * many there are, and a stream costs the same for each pair.
+ * Message rates of an idle cluster. The gossip rate of a member does not depend on the cluster
+ * size, and the stream rate is the same for each pair of members.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -14,8 +14,8 @@ const test = suite('simulation: message rates')
 const SECONDS = 8
 
 /**
- * By member and second, after a start that is over: packets and halves of exchanges; and messages
- * of streams by member, peer and second.
+ * Messages per second after the start. Gossip counts packets and each direction of an exchange, per
+ * member. Streams count messages per member and peer.
  */
 function idleRates(nodes: number): { gossip: number; busiest: number; stream: number } {
   const run = cluster({ nodes, seed: nodes })
@@ -35,7 +35,7 @@ function idleRates(nodes: number): { gossip: number; busiest: number; stream: nu
   return { gossip: sum / nodes / SECONDS, busiest: Math.max(...gossiped) / SECONDS, stream: streamed / nodes / (nodes - 1) / SECONDS }
 }
 
-test('the gossip of a member does not grow with their number, and a stream costs each pair a heartbeat and its answer ten times a second', () => {
+test('the gossip rate of a member does not grow with the cluster, and each stream carries ten heartbeats and responses a second', () => {
   for (const nodes of [3, 6, 14]) {
     const { gossip, busiest, stream } = idleRates(nodes)
     assert.ok(gossip >= 3.5 && gossip <= 4.6, `${nodes} members: ${gossip} messages a second each`)

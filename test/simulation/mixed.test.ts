@@ -1,9 +1,9 @@
 /**
- * A cluster of this version and the next. The next one is this one with a rewrite
- * (chaos/rewrites.ts) that says more: a protocol more, a field at the end of a member's meta and of
- * its record, a state that a member is in before it is alive, a frame and fields in the streams, a
- * kind of call. Members are replaced one by one, forwards and backwards, under clients: nothing
- * fails and nothing is lost, and what the next version adds reaches its own kind through ours.
+ * A cluster of this version and the next. The next version is this code with rewrites
+ * (chaos/rewrites.ts) that add a protocol version, fields in the member record and its metadata, a
+ * member state, a stream frame, fields in frames, and a kind of call. Members are upgraded and
+ * downgraded one by one under load. No request fails, nothing is lost, and this version passes the
+ * additions on to members of the next.
  */
 // deadline: 120 s
 import { suite } from 'uvu'
@@ -13,7 +13,7 @@ import { FEW_SLOTS, fewerSlots, otherProgram, type Rewrite, rewrite } from './ch
 
 const NEXT: readonly Rewrite[] = [
   { file: 'lib/protocol.ts', find: 'PROTOCOL_MAX = 1', replace: 'PROTOCOL_MAX = 2' },
-  // A field more in what a member tells of itself, and one in its record.
+  // A new field in the metadata of a member, and one in its record.
   {
     file: 'membership/wire/record-codec.ts',
     find: 'maxFeatureLevel: appended(u8, 0),',
@@ -24,8 +24,7 @@ const NEXT: readonly Rewrite[] = [
     find: 'encode(RECORD, record)',
     replace: "encode(RECORD, { ...record, extra: record.extra.length > 0 ? record.extra : Buffer.from('from the next') })",
   },
-  // A state more: until it has said something of itself a second time a member is `fresh`, which to
-  // this version is alive.
+  // A new state: a member is `fresh` until its second incarnation. This version reads it as alive.
   {
     file: 'membership/wire/record-codec.ts',
     find: 'return encode(RECORD,',
@@ -33,7 +32,7 @@ const NEXT: readonly Rewrite[] = [
   },
   { file: 'membership/wire/record-codec.ts', find: 'STATES.indexOf(state)', replace: "[...STATES, 'fresh'].indexOf(state)" },
   { file: 'membership/wire/record-codec.ts', find: 'STATES[reader.u8()]', replace: "[...STATES, 'alive' as const][reader.u8()]" },
-  // A frame more, behind every entry; a field more at the end of three frames.
+  // A new frame after every entry, and a new field at the end of two frames.
   {
     file: 'replication/stream/frames.ts',
     find: '    encodeEntry(this.#writer, entry)\n    this.#end(at)\n',
@@ -50,7 +49,7 @@ const NEXT: readonly Rewrite[] = [
     find: '    this.#writer.u32(number)\n    encodeTerm(this.#writer, term)\n    slots.encode(this.#writer)\n',
     replace: '    this.#writer.u32(number)\n    encodeTerm(this.#writer, term)\n    slots.encode(this.#writer)\n    this.#writer.u32(7)\n',
   },
-  // A call more, with every publication.
+  // A new call with every routing table broadcast.
   {
     file: 'replication/ownership/routing-table.ts',
     find: 'this.#context.calls.tell(member.name, KIND_ROUTING_TABLE, body)',
@@ -80,24 +79,24 @@ function codes(run: Cluster): string[] {
 
 for (const seed of [1, 2]) {
   test(`members are replaced by the next version and back, one by one, and no request fails (seed ${seed})`, () => {
-    let ofNext = (_name: string): boolean => false
+    let runsNext = (_name: string): boolean => false
     const run = cluster({
       nodes: 3,
       seed,
       network: { loss: seed === 2 ? 0.02 : 0, maxDelayMs: 1 + seed },
-      codeOf: (name) => (ofNext(name) ? next : undefined),
+      codeOf: (name) => (runsNext(name) ? next : undefined),
     })
     run.startAll()
     run.untilReady()
     const workload = new Workload(run, { keys: 6, intervalMs: 100, oneExecutor: true })
-    ofNext = (name) => name !== 'jackdaw-0'
+    runsNext = (name) => name !== 'jackdaw-0'
     rolled(run)
     assert.equal(codes(run), ['next', 'next', 'this'])
     run.untilAgreed()
-    ofNext = () => true
+    runsNext = () => true
     rolled(run)
     assert.equal(codes(run), ['next', 'next', 'next'])
-    ofNext = (name) => name === 'jackdaw-1'
+    runsNext = (name) => name === 'jackdaw-1'
     rolled(run)
     assert.equal(codes(run), ['next', 'this', 'this'])
     workload.stop()
@@ -109,7 +108,7 @@ for (const seed of [1, 2]) {
   })
 }
 
-test('in a mixed cluster the slots of a killed member are taken over, whichever version it was of', () => {
+test('in a mixed cluster, the slots of a killed member of either version fail over', () => {
   for (const victim of ['jackdaw-0', 'jackdaw-1']) {
     const run = cluster({ nodes: 4, seed: 7, codeOf: (name) => (Number(name.at(-1)) % 2 === 1 ? next : undefined) })
     run.startAll()

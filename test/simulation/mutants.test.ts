@@ -1,7 +1,7 @@
 /**
- * Each mutant (chaos/mutants.ts) is found by the seed that is pinned for it: the simulator would
- * notice if the product lost that rule. Each runs in a process of its own, because a rewrite holds
- * for all that a process loads.
+ * Each mutant (chaos/mutants.ts) is found by its pinned seed, so the simulator would notice if the
+ * product lost that rule. Each mutant runs in its own process, because a rewrite applies to
+ * everything that a process loads.
  */
 // deadline: 240 s
 import { spawnSync } from 'node:child_process'
@@ -27,7 +27,7 @@ for (const [name, { consequence, seed }] of Object.entries(MUTANTS)) {
   })
 }
 
-test('a rewrite whose snippet is not there, or there twice, is refused', () => {
+test('a rewrite whose snippet is missing or occurs twice is refused', () => {
   for (const find of ['no such thing', 'const'])
     assert.throws(() => rewrite([{ file: 'node.ts', find, replace: '' }]), 'a rewrite looks for one')
 })

@@ -1,7 +1,7 @@
 /**
- * A follower that is full and may evict nothing: it confirms no write that it had no room for,
- * passes for no complete copy, is not filled over and over, and is filled when room has come. A
- * primary that is full has not got what it had no room for, and whoever has that keeps it.
+ * Full members that may not evict. A full replica does not acknowledge a write that it could not
+ * store, and is not in sync. It receives snapshots with a back-off, and catches up when it has
+ * memory again. If a full primary cannot store an entry of a merge, the sender keeps it.
  */
 // deadline: 240 s
 import { suite } from 'uvu'
@@ -18,7 +18,7 @@ const MIB = 1024 * 1024
 const VALUE = 'x'.repeat(20_000)
 const WRITES = 500
 
-interface Scene {
+interface Scenario {
   readonly run: Cluster
   readonly large: Life
   readonly small: Life
@@ -28,10 +28,10 @@ interface Scene {
 }
 
 /**
- * Of two members one is too small for its copies; keys of the other are written with `ack=replica`
- * beyond what it can take.
+ * Two members, one of them too small for its replicas. The other receives more writes with
+ * `ack=replica` than the small one can store.
  */
-function overfilled(): Scene {
+function overfilled(): Scenario {
   const run = cluster({ nodes: 2, seed: 1, replicas: 1, node: { evictionPolicy: 'noeviction' } })
   const large = run.start('jackdaw-0')
   const small = run.start('jackdaw-1', { maxMemoryBytes: 8 * MIB })
@@ -54,12 +54,12 @@ function has(life: Life, key: string): boolean {
   return life.node.internals.store.peek(bytes, 0, bytes.length, new Entry())
 }
 
-test('a full follower confirms what it has and nothing else, is no complete copy, is sent its slots ever more rarely, and is complete when there is room', () => {
+test('a full replica acknowledges only what it stored, is out of sync, gets snapshots with a back-off, and catches up when memory is free', () => {
   const { run, large, small, keys, answers } = overfilled()
   assert.is(answers.size, WRITES)
   const confirmed = keys.filter((key) => answers.get(key) === 'done')
   assert.ok(confirmed.length > 100 && confirmed.length < WRITES - 50, `${confirmed.length} confirmed`)
-  for (const key of confirmed) assert.ok(has(small, key), `${key} was confirmed and is not there`)
+  for (const key of confirmed) assert.ok(has(small, key), `${key} was acknowledged but is missing`)
   for (const key of keys) if (answers.get(key) === 'NOT_CONFIRMED') assert.ok(has(large, key), `${key} was written`)
   for (const code of answers.values()) assert.ok(['done', 'NOT_CONFIRMED', 'NO_REPLICAS'].includes(code), code)
 
@@ -69,8 +69,7 @@ test('a full follower confirms what it has and nothing else, is no complete copy
   run.clock.advance(30_000)
   const before = sent()
   run.clock.advance(60_000)
-  // One or two tries in a minute, once the waits are that long; without them there are two a
-  // second.
+  // With the full back-off, there are one or two attempts a minute. Without it, two a second.
   assert.ok(sent() - before <= 4 * missing.length, `${sent() - before} entries of ${missing.length} slots`)
 
   let deleted = 0
@@ -83,11 +82,11 @@ test('a full follower confirms what it has and nothing else, is no complete copy
   run.close()
 })
 
-/** Both sides of a cut take writes; the larger side is full when the network is whole again. */
+/** Both sides of a partition accept writes. The larger side is full when the partition heals. */
 function healedIntoFull(
   seed: number,
   evictionPolicy: 'noeviction' | 'volatile-lru',
-): { run: Cluster; promised: ReadonlyMap<string, string> } {
+): { run: Cluster; acknowledged: ReadonlyMap<string, string> } {
   const run = cluster({ nodes: 5, seed, replicas: 1, node: { evictionPolicy, maxMemoryBytes: 2 * MIB } })
   run.startAll()
   run.untilReady()
@@ -101,10 +100,10 @@ function healedIntoFull(
     }
   }
   run.clock.advance(15_000)
-  const promised = new Map<string, string>()
+  const acknowledged = new Map<string, string>()
   for (let i = 0; i < 60; i++) {
     smaller[i % 2]?.node.cache.execute(setOf(`small-${i}`, `v${i}`, { ack: ACK_REPLICA }), (error) => {
-      if (error === null) promised.set(`small-${i}`, `v${i}`)
+      if (error === null) acknowledged.set(`small-${i}`, `v${i}`)
     })
     run.clock.advance(20)
   }
@@ -117,23 +116,23 @@ function healedIntoFull(
     if (i % 50 === 0) run.clock.advance(5)
   }
   run.clock.advance(2000)
-  assert.is(promised.size, 60)
-  assert.ok(refused > 100, `${refused} writes found no room`)
+  assert.is(acknowledged.size, 60)
+  assert.ok(refused > 100, `${refused} writes were refused`)
   run.network.joinAll()
-  return { run, promised }
+  return { run, acknowledged }
 }
 
 for (const policy of ['noeviction', 'volatile-lru'] as const) {
-  test(`what a replica confirmed on the smaller side of a cut outlives primaries that have no room for it (${policy})`, () => {
-    const { run, promised } = healedIntoFull(1, policy)
+  test(`writes that a replica acknowledged on the minority side survive a merge into full primaries (${policy})`, () => {
+    const { run, acknowledged } = healedIntoFull(1, policy)
     run.clock.advance(90_000)
     assert.ok(
       [...run.lives.values()].some(({ node }) => node.stats().replication.refusedTotal > 0),
-      'somebody had no room',
+      'a member was out of memory',
     )
-    let open = promised.size
+    let open = acknowledged.size
     const wrong: string[] = []
-    for (const [key, value] of promised) {
+    for (const [key, value] of acknowledged) {
       get(run.life('jackdaw-2'), key, (error, found) => {
         open--
         if (error !== null || found !== value) wrong.push(`${key}: ${error?.code ?? found}`)
@@ -145,10 +144,10 @@ for (const policy of ['noeviction', 'volatile-lru'] as const) {
   })
 }
 
-test('what is newer in a copy stays there while its primary has no room for it, and goes to the primary when room has come', () => {
+test('a replica keeps a newer entry while its primary is full, and merges it when memory is free', () => {
   const run = cluster({ nodes: 2, seed: 3, replicas: 1, node: { evictionPolicy: 'noeviction' } })
   const full = run.start('jackdaw-0', { maxMemoryBytes: 8 * MIB })
-  const roomy = run.start('jackdaw-1')
+  const spacious = run.start('jackdaw-1')
   run.untilReady()
   run.clock.advance(8000)
   const keys: string[] = []
@@ -167,10 +166,10 @@ test('what is newer in a copy stays there while its primary has no room for it, 
   const entry = new Entry()
     .setKey(Buffer.from(only))
     .setValue(Buffer.from(VALUE))
-    .setVersion(roomy.clock.wallMs() + 15_000, 0, 'jackdaw-1')
-  assert.is(roomy.node.internals.store.apply(entry, roomy.clock.wallMs(), slot), 'applied')
+    .setVersion(spacious.clock.wallMs() + 15_000, 0, 'jackdaw-1')
+  assert.is(spacious.node.internals.store.apply(entry, spacious.clock.wallMs(), slot), 'applied')
   run.clock.advance(120_000)
-  assert.ok(has(roomy, only), 'the primary never had it')
+  assert.ok(has(spacious, only), 'the primary never had it')
   assert.not(has(full, only))
   for (const key of keys.slice(1)) full.node.cache.execute(deleteOf(key), () => {})
   run.clock.advance(150_000)

@@ -1,8 +1,8 @@
 /**
- * Operations that must not happen twice, forwarded by whoever is asked while members come and go:
- * increments, appends, conditional sets, transactions, and walks over the slots beside them.
- * Planned moves leave every count exact. A crash may take what was acknowledged shortly before it,
- * and never adds anything.
+ * Operations that must not be executed twice, sent through any member while members join and leave:
+ * increments, appends, conditional sets and transactions. Cursor scans run at the same time. After
+ * planned transfers, every count is exact. A crash may lose recently acknowledged operations, but
+ * never adds one.
  */
 // deadline: 120 s
 import { suite } from 'uvu'
@@ -26,35 +26,35 @@ const test = suite('simulation: operations')
 const COUNTERS = 8
 const CLIENTS = 24
 const INTERVAL_MS = 60
-/** Longer than any answer may take. */
+/** Longer than any response may take. */
 const CLIENT_TIMEOUT_MS = 8000
 const STABLE_KEYS = 400
 /** Errors that say that nothing was executed. */
 const NOT_EXECUTED: readonly string[] = ['TRY_AGAIN', 'BUSY', 'CROSS_SLOT']
 
-/** What clients know of a counter, whatever they count with: sums, lengths of a list, versions. */
+/** The clients' view of a counter: a sum, the length of a list, or a compare-and-set value. */
 interface Counter {
   readonly key: string
   acknowledged: number
   unknown: number
-  /** Sums that were answered. */
+  /** The values that the responses returned. */
   readonly answers: number[]
 }
 
 type Kind = 'increment' | 'append' | 'transaction' | 'compare'
 const KINDS: readonly Kind[] = ['increment', 'append', 'transaction', 'compare']
 
-class Counting {
+class CounterClients {
   readonly counters = new Map<Kind, Counter[]>()
   readonly errors = new Map<string, number>()
   readonly violations: string[] = []
-  /** By lock: how many were told that they have it, and how many do not know. */
+  /** By lock: how many clients acquired it, and how many do not know the outcome. */
   readonly locks = new Map<string, { won: number; unknown: number }>()
-  /** Walks from 0 to 0 that came to their end. */
-  walks = 0
+  /** Number of completed cursor scans. */
+  scans = 0
   requests = 0
   readonly #cluster: Cluster
-  #under = 0
+  #inFlight = 0
   #stopped = false
   #lock = 0
   readonly #stable: ReadonlySet<string>
@@ -67,20 +67,20 @@ class Counting {
       this.counters.set(kind, list)
     }
     for (let i = 0; i < CLIENTS; i++) this.#later(() => this.#act(KINDS[i % KINDS.length] as Kind))
-    this.#later(() => this.#walk(0, []))
+    this.#later(() => this.#scan(0, []))
   }
 
-  /** All that clients know, for the time before or after something. */
+  /** The current number of acknowledged operations for each counter. */
   acknowledged(): Map<string, number> {
     return new Map([...this.counters.values()].flat().map(({ key, acknowledged }) => [key, acknowledged]))
   }
 
   stop(): void {
     this.#stopped = true
-    this.#cluster.runUntil(() => this.#under === 0, 2 * CLIENT_TIMEOUT_MS, 'the clients to end')
+    this.#cluster.runUntil(() => this.#inFlight === 0, 2 * CLIENT_TIMEOUT_MS, 'the clients to end')
   }
 
-  /** The counters’ values at rest, through every member, which must agree. */
+  /** Reads the final values of the counters through every member. The members must agree. */
   values(): Map<string, number> {
     const values = new Map<string, number>()
     let open = 0
@@ -91,8 +91,9 @@ class Counting {
           get(life, key, (error, text = '') => {
             open--
             const value = kind === 'append' ? tokensOf(text).length : Number(text)
-            if (error !== null) this.violations.push(`${key} through ${life.name} at rest: ${error.message}`)
-            else if (values.has(key) && values.get(key) !== value) this.violations.push(`${key}: ${values.get(key)} and ${value} at rest`)
+            if (error !== null) this.violations.push(`${key} through ${life.name} after the run: ${error.message}`)
+            else if (values.has(key) && values.get(key) !== value)
+              this.violations.push(`${key}: ${values.get(key)} and ${value} after the run`)
             values.set(key, value)
             if (kind === 'append' && new Set(tokensOf(text)).size !== value)
               this.violations.push(`${key}: a piece appended twice in ${text}`)
@@ -119,13 +120,13 @@ class Counting {
     if (kind === 'increment') this.#race()
   }
 
-  /** Two members are asked for one lock in the same moment: one gets it. */
+  /** Two clients try to acquire a lock at the same time. One of them must get it. */
   #race(): void {
     const key = `lock-${this.#lock++}`
     const lock = { won: 0, unknown: 0 }
     this.locks.set(key, lock)
     for (let i = 0; i < 2; i++) {
-      this.#ask(
+      this.#request(
         [setOf(key, `${i}`, { condition: IF_ABSENT, flags: WANT_OLD })],
         ([outcome]) => {
           if (outcome?.written) lock.won++
@@ -138,7 +139,7 @@ class Counting {
   }
 
   #count(counter: Counter, operations: readonly Operation[], then: () => void): void {
-    this.#ask(
+    this.#request(
       operations,
       (outcomes) => {
         counter.acknowledged++
@@ -156,10 +157,10 @@ class Counting {
     )
   }
 
-  /** Reads the version, and sets the next number if it is still that one. */
+  /** Reads the counter, and sets the next number if the version has not changed. */
   #compareAndSet(counter: Counter, then: () => void): void {
     let read: { number: number; ms: number; counter: number; writer: string } | null = null
-    this.#ask(
+    this.#request(
       [getOf(counter.key)],
       ([outcome]) => {
         const number = Number(outcome?.entry?.valueBytes() ?? 0)
@@ -172,7 +173,7 @@ class Counting {
         }
         const { number, ...version } = read
         const operation = setOf(counter.key, String(number + 1), { condition: number === 0 ? IF_ABSENT : IF_VERSION, ...version })
-        this.#ask(
+        this.#request(
           [operation],
           ([outcome]) => {
             if (!outcome?.written) return
@@ -188,61 +189,63 @@ class Counting {
     )
   }
 
-  /** A page at a time, each through another member; what stays is met once. */
-  #walk(cursor: number, met: string[]): void {
+  /** Reads each page through a random member. Every stable key must appear once. */
+  #scan(cursor: number, seenKeys: string[]): void {
     if (this.#stopped) return
-    const life = this.#anyone()
+    const life = this.#randomMember()
     if (life === undefined) {
-      this.#later(() => this.#walk(cursor, met))
+      this.#later(() => this.#scan(cursor, seenKeys))
       return
     }
-    let over = false
+    let finished = false
     const finish = (fn: () => void): void => {
-      if (over) return
-      over = true
+      if (finished) return
+      finished = true
       timer.cancel()
       this.#later(fn)
     }
-    const timer = this.#cluster.clock.after(CLIENT_TIMEOUT_MS, () => finish(() => this.#walk(cursor, met)))
+    const timer = this.#cluster.clock.after(CLIENT_TIMEOUT_MS, () => finish(() => this.#scan(cursor, seenKeys)))
     life.node.cache.scanSlots(cursor, 40, (error, page) => {
       if (page === null) {
         this.#noteError(`scan ${error?.code}`)
-        finish(() => this.#walk(cursor, met))
+        finish(() => this.#scan(cursor, seenKeys))
         return
       }
-      if (over) return
+      if (finished) return
       for (const entry of page.entries) {
         const key = entry.keyBytes().toString()
-        if (this.#stable.has(key)) met.push(key)
+        if (this.#stable.has(key)) seenKeys.push(key)
       }
-      if (page.cursor === 0) this.#walked(met)
-      finish(() => this.#walk(page.cursor, page.cursor === 0 ? [] : met))
+      if (page.cursor === 0) this.#checkScan(seenKeys)
+      finish(() => this.#scan(page.cursor, page.cursor === 0 ? [] : seenKeys))
     })
   }
 
-  #walked(met: readonly string[]): void {
-    this.walks++
-    const distinct = new Set(met)
-    if (met.length !== distinct.size) this.violations.push(`a walk met ${met.length - distinct.size} keys again`)
-    if (distinct.size !== this.#stable.size) this.violations.push(`a walk missed ${this.#stable.size - distinct.size} keys`)
+  #checkScan(seenKeys: readonly string[]): void {
+    this.scans++
+    const distinct = new Set(seenKeys)
+    if (seenKeys.length !== distinct.size) this.violations.push(`a scan returned ${seenKeys.length - distinct.size} keys twice`)
+    if (distinct.size !== this.#stable.size) this.violations.push(`a scan missed ${this.#stable.size - distinct.size} keys`)
   }
 
-  /** `told` is called with the outcomes when all went well, then `then` with what became of it. */
-  #ask(
+  /**
+   * Calls `onSuccess` with the outcomes if the request succeeds. Always calls `then` afterwards.
+   */
+  #request(
     operations: readonly Operation[],
-    told: (outcomes: readonly Outcome[]) => void,
+    onSuccess: (outcomes: readonly Outcome[]) => void,
     then: (executed: 'yes' | 'no' | 'unknown') => void,
   ): void {
-    const life = this.#anyone()
+    const life = this.#randomMember()
     if (life === undefined) {
       then('no')
       return
     }
-    this.#under++
-    let over = false
+    this.#inFlight++
+    let finished = false
     const finish = (executed: 'yes' | 'no' | 'unknown'): void => {
-      over = true
-      this.#under--
+      finished = true
+      this.#inFlight--
       timer.cancel()
       then(executed)
     }
@@ -251,11 +254,11 @@ class Counting {
       finish('unknown')
     })
     const answered = (error: CacheError | null, outcomes: readonly Outcome[]): void => {
-      if (over) {
+      if (finished) {
         this.violations.push(`${operations[0]?.key} through ${life.name}: answered twice or late`)
         return
       }
-      if (error === null) told(outcomes)
+      if (error === null) onSuccess(outcomes)
       else this.#noteError(error.code)
       finish(error === null ? 'yes' : NOT_EXECUTED.includes(error.code) ? 'no' : 'unknown')
     }
@@ -272,7 +275,7 @@ class Counting {
     )
   }
 
-  #anyone(): Life | undefined {
+  #randomMember(): Life | undefined {
     const lives = [...this.#cluster.lives.values()].filter(({ accepting }) => accepting)
     return lives[randomBelow(this.#cluster.random, lives.length)]
   }
@@ -290,7 +293,7 @@ function tokensOf(text: string): string[] {
   return text.split(',').slice(0, -1)
 }
 
-function started(seed: number): { run: Cluster; counting: Counting } {
+function started(seed: number): { run: Cluster; clients: CounterClients } {
   const run = cluster({ nodes: 3, seed, network: { loss: seed % 2 === 0 ? 0.02 : 0, maxDelayMs: 1 + (seed % 5) } })
   run.startAll()
   run.untilReady()
@@ -304,105 +307,105 @@ function started(seed: number): { run: Cluster; counting: Counting } {
   }
   run.runUntil(() => written === STABLE_KEYS, 5000, 'the stable keys to be written')
   run.clock.advance(2000)
-  return { run, counting: new Counting(run, stable) }
+  return { run, clients: new CounterClients(run, stable) }
 }
 
-function allCounters(counting: Counting): Counter[] {
-  return [...counting.counters.values()].flat()
+function allCounters(clients: CounterClients): Counter[] {
+  return [...clients.counters.values()].flat()
 }
 
 for (let seed = 1; seed <= 2; seed++) {
-  test(`during a rolling update everything is counted once, and every walk meets every key once (seed ${seed})`, () => {
-    const { run, counting } = started(seed)
+  test(`during a rolling update, each operation is applied once and each scan returns every key once (seed ${seed})`, () => {
+    const { run, clients } = started(seed)
     let rolled = false
     run.roll(() => {
       rolled = true
     })
     run.runUntil(() => rolled, 300_000, 'the roll to end', 100)
-    counting.stop()
+    clients.stop()
     run.untilAgreed()
-    const values = counting.values()
-    assert.equal(counting.violations.slice(0, 10), [])
-    assert.equal([...counting.errors], [])
-    for (const { key, acknowledged, unknown, answers } of allCounters(counting)) {
+    const values = clients.values()
+    assert.equal(clients.violations.slice(0, 10), [])
+    assert.equal([...clients.errors], [])
+    for (const { key, acknowledged, unknown, answers } of allCounters(clients)) {
       assert.is(values.get(key), acknowledged, `${key} (${unknown} unknown)`)
-      assert.is(new Set(answers).size, answers.length, `${key}: no sum is answered twice`)
+      assert.is(new Set(answers).size, answers.length, `${key}: no sum is returned twice`)
       assert.ok(acknowledged > 20, `${key}: ${acknowledged}`)
     }
-    for (const [key, { won }] of counting.locks) assert.is(won, 1, key)
-    assert.ok(counting.walks > 10, `${counting.walks} walks`)
+    for (const [key, { won }] of clients.locks) assert.is(won, 1, key)
+    assert.ok(clients.scans > 10, `${clients.scans} scans`)
     run.close()
   })
 }
 
 for (let seed = 11; seed <= 13; seed++) {
-  test(`when a member is killed nothing is counted twice, and what was counted long before is there (seed ${seed})`, () => {
-    const { run, counting } = started(seed)
+  test(`if a member is killed, no operation is applied twice and older operations survive (seed ${seed})`, () => {
+    const { run, clients } = started(seed)
     run.clock.advance(3000)
-    const longBefore = counting.acknowledged()
+    const longBefore = clients.acknowledged()
     run.clock.advance(2000)
     const victim = `jackdaw-${seed % 3}`
     run.kill(victim, seed % 2 === 0)
     run.clock.advance(run.random.next() * 6000)
     run.start(victim)
     run.clock.advance(20_000)
-    const afterwards = counting.acknowledged()
+    const afterwards = clients.acknowledged()
     run.clock.advance(3000)
-    counting.stop()
+    clients.stop()
     run.untilAgreed(90_000)
-    const values = counting.values()
-    const violations = counting.violations.filter((text) => !text.includes('answered twice or late'))
+    const values = clients.values()
+    const violations = clients.violations.filter((text) => !text.includes('answered twice or late'))
     assert.equal(violations.slice(0, 10), [])
-    for (const { key, acknowledged, unknown } of allCounters(counting)) {
+    for (const { key, acknowledged, unknown } of allCounters(clients)) {
       const value = values.get(key) ?? 0
-      const sure = (longBefore.get(key) ?? 0) + (acknowledged - (afterwards.get(key) ?? 0))
+      const certain = (longBefore.get(key) ?? 0) + (acknowledged - (afterwards.get(key) ?? 0))
       assert.ok(value <= acknowledged + unknown, `${key}: ${value} of ${acknowledged} acknowledged and ${unknown} unknown`)
-      assert.ok(value >= sure, `${key}: ${value}, although ${sure} were acknowledged long before or after`)
+      assert.ok(value >= certain, `${key}: ${value}, although ${certain} were acknowledged long before or after`)
     }
-    // What the dead member alone knew of may be won again.
-    const wonTwice = [...counting.locks.values()].filter(({ won }) => won > 1).length
+    // A lock that only the killed member knew of may be acquired again.
+    const wonTwice = [...clients.locks.values()].filter(({ won }) => won > 1).length
     assert.ok(wonTwice <= 2, `${wonTwice} locks`)
-    assert.ok(counting.walks > 10, `${counting.walks} walks`)
+    assert.ok(clients.scans > 10, `${clients.scans} scans`)
     run.close()
   })
 }
 
 for (let seed = 21; seed <= 23; seed++) {
-  test(`when answers are lost on a link nothing is counted twice, and all that was acknowledged is there (seed ${seed})`, () => {
-    const { run, counting } = started(seed)
+  test(`if a link loses responses, no operation is applied twice and no acknowledged one is lost (seed ${seed})`, () => {
+    const { run, clients } = started(seed)
     run.clock.advance(2000)
-    // What one asks the other arrives and is executed; no answer comes back.
-    const [asked, asker] = [run.life(`jackdaw-${seed % 3}`), run.life(`jackdaw-${(seed + 1) % 3}`)]
+    // Requests arrive and are executed, but their responses are lost.
+    const [callee, caller] = [run.life(`jackdaw-${seed % 3}`), run.life(`jackdaw-${(seed + 1) % 3}`)]
     for (let i = 0; i < 2; i++) {
-      run.network.cut(asked.host, asker.host)
+      run.network.cut(callee.host, caller.host)
       run.clock.advance(4500)
       run.network.joinAll()
       run.clock.advance(6000)
     }
-    counting.stop()
+    clients.stop()
     run.untilAgreed(90_000)
-    const values = counting.values()
-    assert.equal(counting.violations.slice(0, 10), [])
+    const values = clients.values()
+    assert.equal(clients.violations.slice(0, 10), [])
     let unknownOutcomes = 0
-    for (const { key, acknowledged, unknown, answers } of allCounters(counting)) {
+    for (const { key, acknowledged, unknown, answers } of allCounters(clients)) {
       const value = values.get(key) ?? 0
       assert.ok(value >= acknowledged, `${key}: ${value} of ${acknowledged} acknowledged`)
       assert.ok(value <= acknowledged + unknown, `${key}: ${value} of ${acknowledged} acknowledged and ${unknown} unknown`)
-      assert.is(new Set(answers).size, answers.length, `${key}: no sum is answered twice`)
+      assert.is(new Set(answers).size, answers.length, `${key}: no sum is returned twice`)
       unknownOutcomes += unknown
     }
-    assert.ok(unknownOutcomes > 0, 'answers were lost')
-    for (const [key, { won, unknown }] of counting.locks) assert.ok(won === 1 || (won === 0 && unknown > 0), `${key}: ${won} won`)
+    assert.ok(unknownOutcomes > 0, 'responses were lost')
+    for (const [key, { won, unknown }] of clients.locks) assert.ok(won === 1 || (won === 0 && unknown > 0), `${key}: ${won} won`)
     run.close()
   })
 }
 
 test('the same seed gives the same run', () => {
   const once = (): string => {
-    const { run, counting } = started(31)
+    const { run, clients } = started(31)
     run.clock.advance(3000)
-    counting.stop()
-    const trace = `${run.clock.now()} ${counting.requests} ${JSON.stringify([...counting.acknowledged()])}`
+    clients.stop()
+    const trace = `${run.clock.now()} ${clients.requests} ${JSON.stringify([...clients.acknowledged()])}`
     run.close()
     return trace
   }

@@ -1,7 +1,6 @@
 /**
- * `partition=refuse`: of two sides of a partition the smaller one writes nothing, whoever asks, for
- * as long as it lasts, while it still answers reads; the larger one serves, and what it accepted is
- * there afterwards.
+ * `partition=refuse`: the minority side of a partition refuses all writes for as long as the
+ * partition lasts, but still serves reads. The majority side accepts writes, and they survive.
  */
 // deadline: 120 s
 import { suite } from 'uvu'
@@ -12,10 +11,10 @@ import { type Cluster, cluster, get, type Life, set } from '../support/cluster.t
 const test = suite('simulation: the smaller side of a partition')
 
 const KEYS = 200
-/** Who is cut off is suspected, then dead; a slot of the smaller side's is claimed. */
+/** Long enough to declare the unreachable members dead and to fail over their slots. */
 const SETTLED_MS = 15_000
 
-function cutApart(run: Cluster, side: readonly Life[]): void {
+function partitionOff(run: Cluster, side: readonly Life[]): void {
   for (const near of side) {
     for (const far of run.lives.values()) {
       if (side.includes(far)) continue
@@ -25,7 +24,7 @@ function cutApart(run: Cluster, side: readonly Life[]): void {
   }
 }
 
-/** Every key through every member given: the answers, by what they were. */
+/** Writes every key through each given member, and counts the responses by result. */
 function writeAll(run: Cluster, lives: readonly Life[], value: string): Map<string, number> {
   return askAll(run, lives, (life, key, done) => set(life, key, value, (error) => done(error, '')))
 }
@@ -46,55 +45,55 @@ function askAll(
       open++
       ask(life, `key-${i}`, (error, answer) => {
         open--
-        const said = error?.code ?? answer
-        answers.set(said, (answers.get(said) ?? 0) + 1)
+        const result = error?.code ?? answer
+        answers.set(result, (answers.get(result) ?? 0) + 1)
       })
     }
   }
-  run.runUntil(() => open === 0, 10_000, 'all keys to be answered for')
+  run.runUntil(() => open === 0, 10_000, 'all responses')
   return answers
 }
 
 for (const seed of [1, 2]) {
-  test(`two of five refuse every write and answer reads, three serve, and nothing that was refused is there (seed ${seed})`, () => {
+  test(`two of five members refuse writes and serve reads, three accept writes, and no refused write is stored (seed ${seed})`, () => {
     const run = cluster({ nodes: 5, seed, node: { partition: 'refuse' } })
     run.startAll()
     run.untilReady()
     const all = [...run.lives.values()]
     assert.equal(writeAll(run, all.slice(0, 1), 'before'), new Map([['', KEYS]]))
     run.clock.advance(2000)
-    const few = [run.life(`jackdaw-${seed % 5}`), run.life(`jackdaw-${(seed + 2) % 5}`)]
-    const most = all.filter((life) => !few.includes(life))
-    cutApart(run, few)
+    const minority = [run.life(`jackdaw-${seed % 5}`), run.life(`jackdaw-${(seed + 2) % 5}`)]
+    const majority = all.filter((life) => !minority.includes(life))
+    partitionOff(run, minority)
     run.clock.advance(SETTLED_MS)
-    // Beyond the grace the others' names are off the ring, and still count.
+    // After the grace period, the other members are off the ring but still count for the majority.
     for (const round of ['early', 'late']) {
       const begunMs = run.clock.now()
-      assert.equal(writeAll(run, few, `refused ${round}`), new Map([['PARTITIONED', 2 * KEYS]]))
-      assert.ok(run.clock.now() - begunMs < 50, 'at once')
-      const read = readAll(run, few)
+      assert.equal(writeAll(run, minority, `refused ${round}`), new Map([['PARTITIONED', 2 * KEYS]]))
+      assert.ok(run.clock.now() - begunMs < 50, 'the writes are refused immediately')
+      const read = readAll(run, minority)
       assert.equal(
         [...read.keys()].filter((answer) => answer !== 'before' && answer !== 'miss'),
         [],
       )
-      assert.ok((read.get('before') ?? 0) > KEYS, 'reads go on')
+      assert.ok((read.get('before') ?? 0) > KEYS, 'reads are still served')
       if (round === 'early') run.clock.advance(40_000)
     }
-    assert.equal(writeAll(run, most, 'during'), new Map([['', 3 * KEYS]]))
+    assert.equal(writeAll(run, majority, 'during'), new Map([['', 3 * KEYS]]))
     run.network.joinAll()
     run.untilAgreed(60_000)
     assert.equal(readAll(run, all), new Map([['during', 5 * KEYS]]))
-    assert.equal(writeAll(run, few, 'after'), new Map([['', 2 * KEYS]]))
+    assert.equal(writeAll(run, minority, 'after'), new Map([['', 2 * KEYS]]))
     run.close()
   })
 }
 
-test('a flush is a write', () => {
+test('the minority side refuses a flush', () => {
   const run = cluster({ nodes: 3, seed: 11, node: { partition: 'refuse' } })
   run.startAll()
   run.untilReady()
   const alone = run.life('jackdaw-1')
-  cutApart(run, [alone])
+  partitionOff(run, [alone])
   run.clock.advance(SETTLED_MS)
   const answers: (string | undefined)[] = []
   alone.node.cache.flush((error) => answers.push(error?.code))
@@ -103,12 +102,12 @@ test('a flush is a write', () => {
   run.close()
 })
 
-test('half of the members is not less than half, and members that stopped in order or are wanted no more do not count', () => {
+test('exactly half of the members accept writes, and members that stopped or were scaled down do not count', () => {
   const run = cluster({ nodes: 4, seed: 12, node: { partition: 'refuse' } })
   run.startAll()
   run.untilReady()
   const all = [...run.lives.values()]
-  cutApart(run, all.slice(0, 2))
+  partitionOff(run, all.slice(0, 2))
   run.clock.advance(SETTLED_MS)
   assert.equal(writeAll(run, all, 'x'), new Map([['', 4 * KEYS]]))
   run.network.joinAll()
@@ -126,19 +125,19 @@ test('by default the smaller side serves', () => {
   run.startAll()
   run.untilReady()
   const alone = run.life('jackdaw-1')
-  cutApart(run, [alone])
+  partitionOff(run, [alone])
   run.clock.advance(SETTLED_MS)
   assert.equal(writeAll(run, [alone], 'x'), new Map([['', KEYS]]))
   run.close()
 })
 
-test('a member that stops after a partition first brings its writes to the owners, also if a link is still broken', () => {
+test('a member that stops after a partition first merges its writes into the owners, even if a link is still broken', () => {
   const run = cluster({ nodes: 3, seed: 14 })
   run.startAll()
   run.untilReady()
   const alone = run.life('jackdaw-2')
   const late = run.life('jackdaw-0')
-  cutApart(run, [alone])
+  partitionOff(run, [alone])
   run.clock.advance(SETTLED_MS)
   assert.equal(writeAll(run, [alone], 'x'), new Map([['', KEYS]]))
   run.network.joinAll()

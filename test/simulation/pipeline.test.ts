@@ -1,6 +1,6 @@
 /**
- * A client that increments one counter without waiting for answers, through one member after
- * another, while all members are replaced.
+ * A client pipelines increments of one counter during a rolling update. It moves to another member
+ * when its member stops.
  */
 // deadline: 120 s
 import { suite } from 'uvu'

@@ -1,6 +1,6 @@
 /**
- * Planned moves: rolling update, scaling, an API server that is away. Nothing may fail, nothing may
- * be lost, no slot may have two executors.
+ * Planned changes: rolling updates, scaling, an unavailable API server. No request may fail,
+ * nothing may be lost, and no slot may have two primaries.
  */
 // deadline: 240 s
 import { suite } from 'uvu'
@@ -17,7 +17,7 @@ function verdict(workload: Workload): string {
   return [...workload.violations.slice(0, 10), ...[...workload.errors].map(([reason, count]) => `${count} x ${reason}`)].join('\n')
 }
 
-/** Rolls a cluster that has just been started, under clients. */
+/** Runs a rolling update under load on a cluster that has just been started. */
 function rollsWithoutLoss(run: Cluster): void {
   run.untilReady()
   const workload = new Workload(run, WORKLOAD)
@@ -70,7 +70,7 @@ test('a member that started with a clock that was set back can transfer its slot
 })
 
 for (let seed = 21; seed <= 24; seed++) {
-  test(`3 to 5 and back to 3 loses nothing and fails no request (seed ${seed})`, () => {
+  test(`scaling from 3 to 5 and back loses nothing and fails no request (seed ${seed})`, () => {
     const run = cluster({ nodes: 3, seed, replicas: seed % 2 === 0 ? 2 : 1 })
     run.startAll()
     run.untilReady()
@@ -98,7 +98,7 @@ for (let seed = 21; seed <= 24; seed++) {
   })
 }
 
-test('a minute without the API server changes nobody', () => {
+test('a minute without the API server does not change the membership', () => {
   const run = cluster({ nodes: 3, seed: 31 })
   run.startAll()
   run.untilReady()
@@ -115,7 +115,7 @@ test('a minute without the API server changes nobody', () => {
   run.close()
 })
 
-test('a quiet start has no two holders of a slot, in any order of arrival', () => {
+test('a start without failures gives no slot two primaries, in any order of arrival', () => {
   for (let seed = 41; seed <= 50; seed++) {
     const run = cluster({ nodes: 3 + (seed % 3), seed, network: { maxDelayMs: 1 + (seed % 7) * 5 } })
     for (let ordinal = 0; ordinal < run.platform.replicas; ordinal++) {

@@ -1,7 +1,7 @@
 /**
- * Reads from copies: no answer is ever older than its bound, by the clock on the wall above all
- * members, while links stall and break, members stand still, leave and come back. Most of those
- * that allow a second are answered where they are asked.
+ * Reads from replicas. No response is older than its `max-stale` bound in true time, while links
+ * stall and break and members pause, stop and restart. Most reads that allow one second are served
+ * by the member that receives them.
  */
 // deadline: 240 s
 import { suite } from 'uvu'
@@ -9,7 +9,7 @@ import * as assert from 'uvu/assert'
 import { type Cluster, cluster, type Life, set } from '../support/cluster.ts'
 import { getOf } from '../support/operations.ts'
 
-const test = suite('simulation: reads from copies')
+const test = suite('simulation: reads from replicas')
 
 const KEYS = 60
 const WRITE_EVERY_MS = 40
@@ -22,14 +22,14 @@ interface Confirmed {
 }
 
 /**
- * Writers that count upwards, each in a key of its own, and readers that know when each number was
- * confirmed.
+ * Writers that each write increasing numbers to their own key, and readers that know when each
+ * number was acknowledged.
  */
 class Checker {
   readonly violations: string[] = []
   reads = 0
-  /** Answers that came inside the call, from a copy or a primary. */
-  atOnce = 0
+  /** Number of reads that a local replica or primary answered synchronously. */
+  synchronous = 0
   readonly #run: Cluster
   readonly #confirmed = new Map<string, Confirmed[]>()
   #stopped = false
@@ -50,7 +50,7 @@ class Checker {
 
   #write(key: string, number: number): void {
     if (this.#stopped) return
-    const life = this.#anybody()
+    const life = this.#randomMember()
     set(life, key, String(number), (error) => {
       if (error === null) this.#confirmed.get(key)?.push({ number, atMs: this.#run.clock.now() })
       this.#later(WRITE_EVERY_MS, () => this.#write(key, number + 1))
@@ -63,25 +63,25 @@ class Checker {
     const { clock, random } = this.#run
     const key = `key-${Math.floor(random.next() * KEYS)}`
     const maxStaleMs = BOUNDS_MS[Math.floor(random.next() * BOUNDS_MS.length)] as number
-    const life = this.#anybody()
+    const life = this.#randomMember()
     const askedMs = clock.now()
     const due = this.#confirmed.get(key)?.findLast(({ atMs }) => atMs <= askedMs - maxStaleMs)?.number ?? 0
     this.reads++
-    let inside = true
+    let isSynchronous = true
     life.clock.run(() =>
       life.node.cache.execute(getOf(key, { maxStaleMs }), (error, outcome) => {
         if (error !== null) return
-        if (inside) this.atOnce++
+        if (isSynchronous) this.synchronous++
         const number = Number(outcome?.entry?.valueBytes() ?? 0)
         if (number >= due) return
         const line = `${(askedMs / 1000).toFixed(3)} s: ${key} at ${life.name} is ${number}, but ${due} was confirmed more than ${maxStaleMs} ms before`
         this.violations.push(line)
       }),
     )
-    inside = false
+    isSynchronous = false
   }
 
-  #anybody(): Life {
+  #randomMember(): Life {
     const lives = [...this.#run.lives.values()].filter(({ accepting }) => accepting)
     return lives[Math.floor(this.#run.random.next() * lives.length)] as Life
   }
@@ -91,7 +91,7 @@ class Checker {
   }
 }
 
-function begun(seed: number, nodes: number, maxDelayMs: number, replicas: number = 1): { run: Cluster; checker: Checker } {
+function started(seed: number, nodes: number, maxDelayMs: number, replicas: number = 1): { run: Cluster; checker: Checker } {
   const run = cluster({ nodes, seed, replicas, network: { maxDelayMs, loss: seed % 2 === 0 ? 0.02 : 0 } })
   run.startAll()
   run.untilReady()
@@ -108,23 +108,23 @@ function served(run: Cluster): { readonly served: number; readonly forwarded: nu
   return total
 }
 
-test('in quiet, what allows 300 ms is answered from the copies, and what allows 50 ms by the primaries', () => {
-  const { run, checker } = begun(1, 3, 2)
+test('without failures, replicas serve reads that allow 300 ms, and primaries serve those that allow 50 ms', () => {
+  const { run, checker } = started(1, 3, 2)
   run.clock.advance(20_000)
-  const { served: fromCopies, forwarded } = served(run)
+  const { served: fromReplicas, forwarded } = served(run)
   checker.stop()
   assert.equal(checker.violations.slice(0, 5), [])
-  // Of three members with one copy beside the primary, each is primary of a third and copies a
-  // third: so 2/3 are at once, less those with small bounds.
-  assert.ok(fromCopies > checker.reads * 0.15, `${fromCopies} of ${checker.reads} from copies`)
+  // Each of three members is primary of a third of the slots and replica of another third. So two
+  // thirds of the reads are local, except those with small bounds.
+  assert.ok(fromReplicas > checker.reads * 0.15, `${fromReplicas} of ${checker.reads} from replicas`)
   assert.ok(forwarded > 0)
-  assert.ok(checker.atOnce > checker.reads * 0.5, `${checker.atOnce} of ${checker.reads} at once`)
+  assert.ok(checker.synchronous > checker.reads * 0.5, `${checker.synchronous} of ${checker.reads} were local`)
   run.close()
 })
 
 for (const seed of [11, 12]) {
-  test(`while links stall, break and heal, and members stand still (seed ${seed})`, () => {
-    const { run, checker } = begun(seed, 4, 1 + (seed % 3) * 20)
+  test(`the bound holds while links stall, break and heal, and members pause (seed ${seed})`, () => {
+    const { run, checker } = started(seed, 4, 1 + (seed % 3) * 20)
     const names = [...run.lives.keys()]
     const any = (): Life => run.life(names[Math.floor(run.random.next() * names.length)] as string)
     for (let round = 0; round < 8; round++) {
@@ -136,23 +136,23 @@ for (const seed of [11, 12]) {
       } else if (a !== b) {
         run.network.cut(a.host, b.host)
         if (run.random.next() < 0.5) run.network.cut(b.host, a.host)
-        // Some only stall the stream: what was under way arrives seconds late.
+        // A short cut only stalls the stream: messages in flight arrive seconds late.
         run.clock.advance(500 + run.random.next() * 4500)
         run.network.joinAll()
       }
       run.clock.advance(1500)
     }
-    const { served: fromCopies } = served(run)
+    const { served: fromReplicas } = served(run)
     checker.stop()
     assert.equal(checker.violations.slice(0, 5), [])
-    assert.ok(fromCopies > checker.reads * 0.05, `${fromCopies} of ${checker.reads} from copies`)
+    assert.ok(fromReplicas > checker.reads * 0.05, `${fromReplicas} of ${checker.reads} from replicas`)
     run.close()
   })
 }
 
 for (const seed of [21]) {
-  test(`while every member is replaced in turn (seed ${seed})`, () => {
-    const { run, checker } = begun(seed, 3, 5)
+  test(`the bound holds during a rolling update (seed ${seed})`, () => {
+    const { run, checker } = started(seed, 3, 5)
     let rolled = false
     run.roll(() => {
       rolled = true
@@ -164,8 +164,8 @@ for (const seed of [21]) {
   })
 }
 
-test('a copy that reads of a grant and cannot hear the heir answers for it no longer', () => {
-  const { run, checker } = begun(31, 3, 2, 2)
+test('a replica that has read a transfer record and cannot reach the new owner stops serving the slot', () => {
+  const { run, checker } = started(31, 3, 2, 2)
   let stopped = false
   run.stop('jackdaw-0', () => {
     stopped = true
@@ -173,13 +173,13 @@ test('a copy that reads of a grant and cannot hear the heir answers for it no lo
   run.runUntil(() => stopped, 60_000, 'a member to stop', 100)
   run.start('jackdaw-0')
   run.untilReady()
-  // Five seconds later its slots come back to it, from a member that goes on streaming to the
-  // other.
-  const [heir, other] = [run.life('jackdaw-0'), run.life('jackdaw-2')]
-  run.network.cut(heir.host, other.host)
-  run.network.cut(other.host, heir.host)
+  // Five seconds later, its slots are transferred back. The old primary keeps its stream to the
+  // third member.
+  const [target, other] = [run.life('jackdaw-0'), run.life('jackdaw-2')]
+  run.network.cut(target.host, other.host)
+  run.network.cut(other.host, target.host)
   run.clock.advance(12_000)
-  assert.ok(heir.node.stats().replication.primarySlots > 1000, 'slots moved')
+  assert.ok(target.node.stats().replication.primarySlots > 1000, 'slots moved')
   checker.stop()
   assert.equal(checker.violations.slice(0, 5), [])
   run.close()

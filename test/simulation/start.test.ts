@@ -1,6 +1,6 @@
 /**
- * Starts: who may serve slots that nobody has held yet. Members that hear each other by gossip
- * never serve a cache each, whatever the streams between them do; and a member whose peers do not
+ * Cluster start: which members may take slots that never had a primary. Members that see each other
+ * by gossip never serve separate caches, even if their streams fail. A member whose peers do not
  * run serves alone.
  */
 // deadline: 120 s
@@ -21,7 +21,7 @@ function primarySlots(run: Cluster): number[] {
 }
 
 /** Stores a key through one member and reads it through another. */
-function passes(run: Cluster, from: Life, to: Life): void {
+function assertRoundTrip(run: Cluster, from: Life, to: Life): void {
   let read: string | undefined
   set(from, 'key', from.name, (error) => {
     assert.is(error, null)
@@ -33,7 +33,7 @@ function passes(run: Cluster, from: Life, to: Life): void {
   assert.is(read, from.name)
 }
 
-test('where gossip passes and no stream does, nobody is ready or takes a slot, until the port is open', () => {
+test('if gossip works and all streams are blocked, no member is ready or takes a slot until the port is open', () => {
   const run = cluster({ nodes: 3, seed: 1 })
   for (const from of HOSTS) for (const to of HOSTS) if (from !== to) run.network.blockStreams(from, to)
   run.startAll()
@@ -57,8 +57,8 @@ test('where gossip passes and no stream does, nobody is ready or takes a slot, u
 
 const BROKEN = { 'to it': [false, true], 'from it': [true, false], 'in both directions': [true, true] } as const
 
-for (const [ways, [out, back]] of Object.entries(BROKEN)) {
-  test(`a member whose streams fail ${ways} holds nothing and is not ready, and the others start without it`, () => {
+for (const [direction, [out, back]] of Object.entries(BROKEN)) {
+  test(`a member whose streams fail ${direction} owns no slot and is not ready, and the others start without it`, () => {
     const run = cluster({ nodes: 3, seed: 2 })
     const [broken = '', ...others] = HOSTS.slice(0, 3)
     for (const other of others) {
@@ -66,17 +66,17 @@ for (const [ways, [out, back]] of Object.entries(BROKEN)) {
       if (back) run.network.blockStreams(other, broken)
     }
     run.startAll()
-    const well = [run.life('jackdaw-1'), run.life('jackdaw-2')] as const
-    run.runUntil(() => well.every(({ node }) => node.ready().ok), 45_000, 'the two others to be ready')
+    const healthy = [run.life('jackdaw-1'), run.life('jackdaw-2')] as const
+    run.runUntil(() => healthy.every(({ node }) => node.ready().ok), 45_000, 'the two others to be ready')
     run.clock.advance(60_000)
-    const [alone = -1, ...held] = primarySlots(run)
+    const [alone = -1, ...otherCounts] = primarySlots(run)
     assert.is(alone, 0)
     assert.is(
-      held.reduce((sum, slots) => sum + slots, 0),
+      otherCounts.reduce((sum, slots) => sum + slots, 0),
       FEW_SLOTS,
     )
     assert.not.ok(run.life('jackdaw-0').node.ready().ok)
-    passes(run, well[0], well[1])
+    assertRoundTrip(run, healthy[0], healthy[1])
     run.network.joinAll()
     run.untilReady(30_000)
     run.untilAgreed()
@@ -84,11 +84,11 @@ for (const [ways, [out, back]] of Object.entries(BROKEN)) {
   })
 }
 
-test('a newcomer whose streams fail takes nothing from a cluster that runs', () => {
+test('a new member whose streams fail takes no slots from a running cluster', () => {
   const run = cluster({ nodes: 2, seed: 3 })
   run.startAll()
   run.untilReady()
-  passes(run, run.life('jackdaw-0'), run.life('jackdaw-1'))
+  assertRoundTrip(run, run.life('jackdaw-0'), run.life('jackdaw-1'))
   run.platform.scale(3)
   for (const other of HOSTS.slice(0, 2)) run.network.blockStreams(other, '10.0.0.3')
   for (const other of HOSTS.slice(0, 2)) run.network.blockStreams('10.0.0.3', other)
@@ -99,7 +99,7 @@ test('a newcomer whose streams fail takes nothing from a cluster that runs', () 
   run.close()
 })
 
-test('a member that runs, and whose port is blocked later, hands its slots over and takes them back when it is open', () => {
+test('a running member whose port is blocked transfers its slots, and gets them back when the port is open', () => {
   const run = cluster({ nodes: 3, seed: 8 })
   run.startAll()
   run.untilReady()
@@ -107,25 +107,25 @@ test('a member that runs, and whose port is blocked later, hands its slots over 
   const [blocked, one, other] = [run.life('jackdaw-0'), run.life('jackdaw-1'), run.life('jackdaw-2')]
   assert.ok(primarySlots(run).every((slots) => slots > 0))
   for (const life of [one, other]) run.network.blockStreams(life.host, blocked.host)
-  run.runUntil(() => primarySlots(run)[0] === 0, 20_000, 'the slots to be handed over')
+  run.runUntil(() => primarySlots(run)[0] === 0, 20_000, 'the slots to be transferred')
   assert.is(blocked.node.stats().unreachedMembers, 2)
   assert.match(blocked.node.ready().reason, `${blocked.host}:7947`)
-  passes(run, one, other)
-  passes(run, blocked, other)
+  assertRoundTrip(run, one, other)
+  assertRoundTrip(run, blocked, other)
   run.network.joinAll()
   run.runUntil(() => (primarySlots(run)[0] as number) > 0, 60_000, 'the slots to be back')
   run.untilAgreed()
   run.close()
 })
 
-test('one of three that are expected serves alone after 30 s, in weak terms, and the others join it later', () => {
+test('one of three expected members serves alone after 30 s, with minority terms, and the others join it later', () => {
   const run = cluster({ nodes: 3, seed: 4, node: { usesKubernetes: false } })
   run.start('jackdaw-1')
   run.clock.advance(28_000)
   assert.equal(primarySlots(run), [0])
   run.untilReady(6_000)
   const alone = run.life('jackdaw-1')
-  passes(run, alone, alone)
+  assertRoundTrip(run, alone, alone)
   run.clock.advance(60_000)
   const { replication } = alone.node.internals
   for (let slot = 0; slot < FEW_SLOTS; slot++) assert.is(replication.term(slot)?.hasQuorum, false)
@@ -138,7 +138,7 @@ test('one of three that are expected serves alone after 30 s, in weak terms, and
   run.close()
 })
 
-test('one that starts alone refuses writes if a minority is to refuse them', () => {
+test('with partition=refuse, a member that starts alone refuses writes', () => {
   const run = cluster({ nodes: 3, seed: 5, node: { usesKubernetes: false, partition: 'refuse' } })
   run.start('jackdaw-1')
   run.untilReady(40_000)
@@ -151,7 +151,7 @@ test('one that starts alone refuses writes if a minority is to refuse them', () 
 })
 
 for (const started of [1, 2]) {
-  test(`${started} of three start within seconds where the platform knows that no more run`, () => {
+  test(`${started} of three members start within seconds if Kubernetes reports that no others run`, () => {
     const run = cluster({ nodes: 3, seed: 6 })
     for (let ordinal = 0; ordinal < started; ordinal++) run.start(run.platform.nameOf(ordinal))
     run.untilReady(8_000)
@@ -159,7 +159,7 @@ for (const started of [1, 2]) {
   })
 }
 
-test('two that start at the same time, and are told late that the other runs, do not both serve alone', () => {
+test('two members that start together and learn of each other late do not both serve alone', () => {
   const run = cluster({ nodes: 2, seed: 7 })
   run.platform.lags = true
   run.startAll()

@@ -1,7 +1,7 @@
 /**
- * Deleted keys stay deleted, when a copy comes back that was away for longer than tombstones live:
- * as the follower that it was, or as a primary that had gone on alone. Without the marks the same
- * runs bring keys back, which is what shows that they would.
+ * Deleted keys stay deleted when a member returns after its tombstones were purged, whether it was
+ * a replica or a primary of the minority side. A control test shows that the keys return without
+ * purge watermarks.
  */
 // deadline: 400 s
 import { suite } from 'uvu'
@@ -15,7 +15,7 @@ const test = suite('simulation: tombstones')
 
 const KEYS = 120
 const AWAY_MS = 20 * 60 * 1000
-/** Long enough for the tombstones to go, which is all that shows what happens without marks. */
+/** Just long enough for the tombstones to be purged, which is all that the control test needs. */
 const SHORTLY_MS = 16 * 60 * 1000
 
 function all(run: Cluster, what: string, send: (i: number, done: (error: Error | null) => void) => void): void {
@@ -29,7 +29,7 @@ function all(run: Cluster, what: string, send: (i: number, done: (error: Error |
   run.runUntil(() => open === 0, 10_000, what)
 }
 
-/** Which of the keys are found, through any member. */
+/** The indexes of the keys that at least one member finds. */
 function found(run: Cluster): Set<number> {
   const indexes = new Set<number>()
   let open = 0
@@ -50,8 +50,8 @@ function found(run: Cluster): Set<number> {
 type Send = (life: Life, i: number, done: (error: Error | null) => void) => void
 
 /**
- * What the rest does to every other key while one member is cut off, and what they have none of
- * before it is back.
+ * The requests that the majority sends for every second key while one member is cut off. `gone` is
+ * the store counter that must be 0 before the member returns.
  */
 interface Absence {
   readonly sends: readonly (readonly [what: string, send: Send])[]
@@ -59,9 +59,7 @@ interface Absence {
   readonly gone: 'tombstones' | 'expiring'
 }
 
-/**
- * Answers which of the keys that were changed are there as they were, and how many of the others.
- */
+/** Returns the changed keys that came back, and the number of unchanged keys that were kept. */
 function awayAndBack(seed: number, { sends, awayMs, gone }: Absence): { run: Cluster; wrong: number[]; kept: number } {
   const run = cluster({ nodes: 3, seed, replicas: 1 })
   run.startAll()
@@ -94,14 +92,12 @@ const DELETED = [
   (life: Life, i: number, done: (error: Error | null) => void) => life.node.cache.execute(deleteOf(`key-${i}`), (error) => done(error)),
 ] as const
 
-/** It is back when no tombstone is left. */
+/** The member returns after all tombstones were purged. */
 function awayWhileKeysAreDeleted(seed: number, awayMs: number): ReturnType<typeof awayAndBack> {
   return awayAndBack(seed, { sends: [DELETED], awayMs, gone: 'tombstones' })
 }
 
-/**
- * They are written once more, to live for a second; it is back when all of those have been swept.
- */
+/** The keys are overwritten with a TTL of one second. The member returns after all have expired. */
 function awayWhileKeysExpire(seed: number, awayMs: number, deletedFirst: boolean): ReturnType<typeof awayAndBack> {
   const again: Send = (life, i, done) =>
     life.node.cache.execute(setOf(`key-${i}`, 'brief', { expiry: EXPIRY_IN, expiryMs: 1000 }), (error) => done(error))
@@ -109,7 +105,7 @@ function awayWhileKeysExpire(seed: number, awayMs: number, deletedFirst: boolean
   return awayAndBack(seed, { sends, awayMs, gone: 'expiring' })
 }
 
-test('a member cut off for longer than tombstones live brings no deleted key back, and costs none that lives', () => {
+test('a member that was cut off for longer than tombstones live restores no deleted key and removes no live one', () => {
   const { run, wrong, kept } = awayWhileKeysAreDeleted(1, AWAY_MS)
   assert.equal(wrong, [])
   assert.is(kept, KEYS / 2)
@@ -119,15 +115,15 @@ test('a member cut off for longer than tombstones live brings no deleted key bac
   run.close()
 })
 
-test('where marks are ignored, the same member brings deleted keys back', () => {
-  const settle = PurgeWatermarks.prototype.discardBelowWatermark
+test('without purge watermarks, the same member restores deleted keys', () => {
+  const original = PurgeWatermarks.prototype.discardBelowWatermark
   try {
     PurgeWatermarks.prototype.discardBelowWatermark = () => 0
     const { run, wrong } = awayWhileKeysAreDeleted(1, SHORTLY_MS)
     assert.ok(wrong.length > 0)
     run.close()
   } finally {
-    PurgeWatermarks.prototype.discardBelowWatermark = settle
+    PurgeWatermarks.prototype.discardBelowWatermark = original
   }
 })
 
@@ -136,7 +132,7 @@ for (const [seed, awayMs, deletedFirst] of [
   [3, 60_000, true],
   [4, AWAY_MS, false],
 ] as const) {
-  test(`what a key had before it was written to expire ${deletedFirst ? 'and was deleted ' : ''}does not return with a member that was away for ${awayMs / 1000} s`, () => {
+  test(`the old value of a key that was ${deletedFirst ? 'deleted and ' : ''}overwritten with a TTL does not return with a member that was away for ${awayMs / 1000} s`, () => {
     const { run, wrong, kept } = awayWhileKeysExpire(seed, awayMs, deletedFirst)
     assert.equal(wrong, [])
     assert.is(kept, KEYS / 2)
@@ -145,7 +141,7 @@ for (const [seed, awayMs, deletedFirst] of [
   })
 }
 
-test('where all members are there, keys that are written first and told to expire after leave no tombstones', () => {
+test('if all members are present, keys that are overwritten with a TTL leave no tombstones', () => {
   const run = cluster({ nodes: 3, seed: 5, replicas: 1 })
   run.startAll()
   run.untilReady()
@@ -154,7 +150,7 @@ test('where all members are there, keys that are written first and told to expir
   const tombstones = (): number => lives.reduce((sum, { node }) => sum + node.stats().store.tombstones, 0)
   for (let round = 0; round < 3; round++) {
     all(run, 'the keys to be written', (i, done) => set(lives[i % 3] as Life, `key-${i}`, 'first', done))
-    all(run, 'the keys to be told to expire', (i, done) =>
+    all(run, 'the keys to be overwritten with a TTL', (i, done) =>
       (lives[i % 3] as Life).node.cache.execute(setOf(`key-${i}`, 'brief', { expiry: EXPIRY_IN, expiryMs: 300 }), (error) => done(error)),
     )
     run.runUntil(() => lives.every(({ node }) => node.stats().store.expiring === 0), 5000, 'the keys to be swept')
@@ -163,7 +159,7 @@ test('where all members are there, keys that are written first and told to expir
   run.close()
 })
 
-test('while a member is away, what is written to expire at the same distance as before leaves no tombstones, what is shortened does', () => {
+test('while a member is absent, overwriting a key with the same TTL leaves no tombstone, but a shorter TTL does', () => {
   const run = cluster({ nodes: 3, seed: 6, replicas: 1 })
   run.startAll()
   run.untilReady()
@@ -178,12 +174,12 @@ test('while a member is away, what is written to expire at the same distance as 
   for (let round = 0; round < 3; round++) all(run, 'the keys to be written', (i, done) => brief(i, 2000, done))
   all(run, 'some keys to be written to expire sooner', (i, done) => (i < 10 ? brief(i, 1000, done) : done(null)))
   run.clock.advance(5000)
-  const holders = others.reduce((sum, { node }) => sum + node.stats().store.tombstones, 0)
+  const tombstones = others.reduce((sum, { node }) => sum + node.stats().store.tombstones, 0)
   assert.is(
     others.reduce((sum, { node }) => sum + node.stats().store.expiring, 0),
     0,
   )
-  assert.is(holders, 2 * 10, 'each at its primary and its follower')
+  assert.is(tombstones, 2 * 10, 'one at the primary and one at the replica for each key')
   run.close()
 })
 

@@ -1,7 +1,7 @@
 /**
- * Failures: crashes, pauses, partitions, one-way cuts. What was at rest is never lost to one
- * failure, nothing that was not written is ever read, and when quiet returns all members agree and
- * all owners hold the same.
+ * Failures: crashes, pauses, partitions, one-way cuts. A single failure never loses a replicated
+ * entry, and no read returns a value that was not written. Afterwards, all members agree on the
+ * primaries and all copies are equal.
  */
 // deadline: 240 s
 import { suite } from 'uvu'
@@ -15,13 +15,13 @@ const test = suite('simulation: failures')
 const WORKLOAD = { keys: 30, intervalMs: 50 }
 const QUIET_KEYS = 300
 
-/** Keys written once, a while before anything happens. */
+/** Writes keys once, and waits until they are replicated. */
 function writeQuietKeys(run: Cluster): void {
   let confirmed = 0
   const lives = [...run.lives.values()]
   for (let i = 0; i < QUIET_KEYS; i++) {
     const life = lives[i % lives.length]
-    if (life === undefined) throw new Error('nobody is running')
+    if (life === undefined) throw new Error('no member is running')
     set(life, `quiet-${i}`, `value-${i}`, (error) => {
       assert.is(error, null)
       confirmed++
@@ -47,7 +47,7 @@ function quietKeysMissing(run: Cluster): string[] {
   return missing
 }
 
-function settled(run: Cluster, workload: Workload): void {
+function assertConverged(run: Cluster, workload: Workload): void {
   workload.stop()
   run.untilAgreed(90_000)
   assert.equal(quietKeysMissing(run).slice(0, 5), [])
@@ -67,33 +67,33 @@ function started(seed: number, nodes: number, replicas: number, oneExecutor: boo
 }
 
 for (let seed = 1; seed <= 6; seed++) {
-  test(`a killed member's slots are served by the copy, and its empty successor is filled (seed ${seed})`, () => {
+  test(`the slots of a killed member fail over to a replica, and the restarted member is synchronised (seed ${seed})`, () => {
     const { run, workload } = started(seed, 3 + (seed % 2), 1 + (seed % 2), true)
     const victim = `jackdaw-${seed % 3}`
     run.kill(victim, seed % 2 === 0)
     run.clock.advance(run.random.next() * 8000)
     run.start(victim)
     run.clock.advance(20_000)
-    settled(run, workload)
+    assertConverged(run, workload)
     run.close()
   })
 }
 
 for (let seed = 11; seed <= 14; seed++) {
-  test(`a member that stood still neither answers for others nor stays out (seed ${seed})`, () => {
+  test(`a member that was suspended does not serve slots that have failed over, and rejoins (seed ${seed})`, () => {
     const { run, workload } = started(seed, 3, 1, false)
     const victim = run.life(`jackdaw-${seed % 3}`)
     victim.clock.pause()
     run.clock.advance(500 + run.random.next() * 9000)
     victim.clock.resume()
     run.clock.advance(20_000)
-    settled(run, workload)
+    assertConverged(run, workload)
     run.close()
   })
 }
 
 for (let seed = 21; seed <= 26; seed++) {
-  test(`a partition heals: one view, equal owners (seed ${seed})`, () => {
+  test(`after a partition heals, all members agree and all copies are equal (seed ${seed})`, () => {
     const { run, workload } = started(seed, 5, seed % 2 === 0 ? 2 : 1, false)
     const alone = run.life(`jackdaw-${seed % 5}`)
     for (const other of run.lives.values()) {
@@ -104,12 +104,12 @@ for (let seed = 21; seed <= 26; seed++) {
     run.clock.advance(1000 + run.random.next() * 25_000)
     run.network.joinAll()
     run.clock.advance(20_000)
-    settled(run, workload)
+    assertConverged(run, workload)
     run.close()
   })
 }
 
-test('of two members the survivor serves, weakly, and then yields nothing to an empty successor', () => {
+test('the survivor of two members serves with minority terms, and loses nothing when the other restarts empty', () => {
   const run = cluster({ nodes: 2, seed: 31 })
   run.startAll()
   run.untilReady()
@@ -124,7 +124,7 @@ test('of two members the survivor serves, weakly, and then yields nothing to an 
   run.close()
 })
 
-test('of a flock that starts divided, no side claims what nobody held while the others may still speak', () => {
+test('if a cluster starts partitioned, neither side takes unowned slots before the start wait ends', () => {
   const run = cluster({ nodes: 4, seed: 35 })
   const hosts = ['10.0.0.1', '10.0.0.2', '10.0.0.3', '10.0.0.4']
   const apart = (from: string, to: string): boolean => hosts.indexOf(from) < 2 !== hosts.indexOf(to) < 2
@@ -139,7 +139,7 @@ test('of a flock that starts divided, no side claims what nobody held while the 
   run.close()
 })
 
-test('a member told to stop while its only peer is restarting waits for it, and loses nothing', () => {
+test('a member that is stopped while its only peer restarts waits for the peer, and loses nothing', () => {
   const run = cluster({ nodes: 2, seed: 51 })
   run.startAll()
   run.untilReady()
@@ -163,25 +163,25 @@ test('a member told to stop while its only peer is restarting waits for it, and 
 })
 
 for (const seed of [1, 3, 5]) {
-  test(`slots granted to an heir that never read the grant, by a primary that died, find an executor (seed ${seed})`, () => {
+  test(`slots get a primary if the old one crashes and the target never reads the transfer record (seed ${seed})`, () => {
     const run = cluster({ nodes: 3, seed, replicas: 2 })
-    const grant = Replicas.prototype.writeTransfer
+    const original = Replicas.prototype.writeTransfer
     let armed = false
-    let granted = false
+    let transferred = false
     try {
       Replicas.prototype.writeTransfer = function (number, term, slots) {
-        if (armed && !granted && number > 0) {
-          granted = true
+        if (armed && !transferred && number > 0) {
+          transferred = true
           const primary = [...run.lives.values()].find(({ node }) => node.stats().replication.migratingSlots > 0)
           assert.ok(primary)
-          // The heir does not get the grant, the other follower does; then the primary is gone.
+          // Only the other replica receives the transfer record. Then the primary crashes.
           run.network.cut(primary.host, run.life(term.name).host)
           run.clock.after(30, () => {
             run.kill(primary.name)
             run.network.joinAll()
           })
         }
-        grant.call(this, number, term, slots)
+        original.call(this, number, term, slots)
       }
       run.startAll()
       run.untilReady()
@@ -192,17 +192,17 @@ for (const seed of [1, 3, 5]) {
       run.start('jackdaw-0')
       armed = true
       run.clock.advance(32_000)
-      assert.ok(granted)
+      assert.ok(transferred)
       run.untilAgreed(30_000)
       assert.equal(quietKeysMissing(run).slice(0, 5), [])
     } finally {
-      Replicas.prototype.writeTransfer = grant
+      Replicas.prototype.writeTransfer = original
       run.close()
     }
   })
 }
 
-test('a flock that lost every member at once starts empty and serves', () => {
+test('a cluster that lost all members at once starts empty and serves', () => {
   const run = cluster({ nodes: 3, seed: 41 })
   run.startAll()
   run.untilReady()

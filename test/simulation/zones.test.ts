@@ -1,7 +1,7 @@
 /**
- * Zones: two of three members each. All members of one die at the same moment, while clients write,
- * and everything that was acknowledged with `ack=replica` is there afterwards, because no slot had
- * its copies in one zone. Which zone a member is in may change while it is away.
+ * Two zones of three members each. All members of one zone crash at once under load. Every write
+ * that was acknowledged with `ack=replica` survives, because no slot has both copies in one zone. A
+ * member may return in another zone.
  */
 // deadline: 240 s
 import { suite } from 'uvu'
@@ -15,17 +15,17 @@ const test = suite('simulation: zones')
 
 const ZONES = ['a', 'b', 'a', 'b', 'a', 'b']
 const WRITERS = 20
-/** The longest that an answer may take. */
-const ANSWER_MS = 8000
+/** The longest time that a response may take. */
+const RESPONSE_TIMEOUT_MS = 8000
 
 /**
- * Each writes a new key when the last one was answered, through whichever member it pleases, and
- * remembers what was acknowledged.
+ * Each writer writes a new key through a random member when it has the previous response.
+ * Acknowledged keys are recorded.
  */
 class Writers {
   readonly acknowledged = new Set<string>()
   readonly #run: Cluster
-  #asked = 0
+  #sent = 0
   #writing = true
 
   constructor(run: Cluster) {
@@ -35,7 +35,7 @@ class Writers {
 
   stop(): void {
     this.#writing = false
-    this.#run.clock.advance(ANSWER_MS)
+    this.#run.clock.advance(RESPONSE_TIMEOUT_MS)
   }
 
   #write(): void {
@@ -43,25 +43,25 @@ class Writers {
     const { clock, random, lives } = this.#run
     const all = [...lives.values()]
     const life = all[Math.floor(random.next() * all.length)] as Life
-    const key = `key-${this.#asked++}`
-    let over = false
-    const go = (): void => {
-      if (over) return
-      over = true
+    const key = `key-${this.#sent++}`
+    let finished = false
+    const next = (): void => {
+      if (finished) return
+      finished = true
       timer.cancel()
       clock.after(20 * (0.5 + random.next()), () => this.#write())
     }
-    const timer = clock.after(ANSWER_MS, go)
+    const timer = clock.after(RESPONSE_TIMEOUT_MS, next)
     life.node.cache.execute(setOf(key, key, { ack: ACK_REPLICA }), (error) => {
-      // The dead answer nobody.
+      // A killed member sends no response.
       if (lives.get(life.name) !== life) return
       if (error === null) this.acknowledged.add(key)
-      go()
+      next()
     })
   }
 }
 
-/** Of these keys, those that are not there, each read through another member. */
+/** Returns the keys that are missing. The members take turns to read them. */
 function missing(run: Cluster, keys: Iterable<string>): string[] {
   const lives = [...run.lives.values()]
   const lost: string[] = []
@@ -81,8 +81,8 @@ function killZone(run: Cluster, zone: string, silent: boolean): void {
 }
 
 /**
- * Starts six members, has clients write, and kills a zone. Answers which of the acknowledged writes
- * are lost.
+ * Starts six members and the writers, and kills a zone. Returns the acknowledged writes that are
+ * lost.
  */
 function zoneLost(
   seed: number,
@@ -102,7 +102,7 @@ function zoneLost(
 }
 
 for (let seed = 1; seed <= 5; seed++) {
-  test(`a whole zone dies: nothing acknowledged with ack=replica is lost, and its return mends all (seed ${seed})`, () => {
+  test(`if a whole zone crashes, no write with ack=replica is lost, and the cluster recovers when the zone returns (seed ${seed})`, () => {
     const { lost, acknowledged, run } = zoneLost(seed, ZONES)
     assert.ok(acknowledged > 1000, `${acknowledged} acknowledged`)
     assert.equal(lost.slice(0, 5), [])
@@ -117,13 +117,13 @@ for (let seed = 1; seed <= 5; seed++) {
   })
 }
 
-test('the same death where nobody told a zone loses slots: it is the zones that keep them (seed 1)', () => {
+test('without zones, the same crash loses writes (seed 1)', () => {
   const { lost, run } = zoneLost(1, [])
   assert.ok(lost.length > 0)
   run.close()
 })
 
-test('members that come up one by one, and one that returns in another zone, end with one order and a copy in each zone', () => {
+test('members that start one by one or return in another zone agree on a placement with a copy in each zone', () => {
   const zones = [...ZONES]
   const run = cluster({ nodes: 4, seed: 21, zones })
   for (const ordinal of [2, 0, 3, 1]) {
@@ -138,13 +138,13 @@ test('members that come up one by one, and one that returns in another zone, end
   run.start('jackdaw-2')
   run.untilReady()
   run.untilAgreed(90_000)
-  // jackdaw-0 is now alone in its zone: it has a copy of all that it does not lead.
+  // jackdaw-0 is now alone in its zone, so it has a copy of every slot.
   const lives = [...run.lives.values()]
   for (let slot = 0; slot < SLOT_COUNT; slot++) {
-    const holders = lives
+    const copyZones = lives
       .filter(({ node }) => node.internals.replication.isComplete(slot))
       .map(({ name }) => zones[run.platform.ordinalOf(name)])
-    assert.ok(holders.includes('a') && holders.includes('b'), `slot ${slot} is in ${holders.join()}`)
+    assert.ok(copyZones.includes('a') && copyZones.includes('b'), `slot ${slot} is in ${copyZones.join()}`)
   }
   run.close()
 })

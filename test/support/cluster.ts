@@ -43,7 +43,7 @@ const PEER_PORT = 7947
  * After a transfer of all slots, the listeners stay open until the endpoints are updated, and close
  * after the last responses.
  */
-const LISTEN_ON_MS = 3000
+const DRAIN_MS = 3000
 const LAST_REQUESTS_MS = 500
 
 export interface StartOptions {
@@ -212,7 +212,7 @@ export class Cluster {
     this.platform.stopping(name)
     life.node.transfer(graceMs, () => {
       // The listeners stay open until the endpoints are updated.
-      life.clock.after(LISTEN_ON_MS, () => {
+      life.clock.after(DRAIN_MS, () => {
         life.accepting = false
         life.clock.after(LAST_REQUESTS_MS, () => {
           life.node.stop(500, () => {
@@ -252,11 +252,11 @@ export class Cluster {
       const name = this.platform.nameOf(ordinal)
       this.stop(name, () => {
         this.start(name)
-        const look = (): void => {
+        const poll = (): void => {
           if (this.lives.get(name)?.node.ready().ok === true) this.clock.after(5000, () => next(ordinal - 1))
-          else this.clock.after(100, look)
+          else this.clock.after(100, poll)
         }
-        look()
+        poll()
       })
     }
     next(this.platform.replicas - 1)
@@ -281,30 +281,31 @@ export class Cluster {
   disagreement(evicting: boolean = false): string | null {
     const lives = [...this.lives.values()]
     // Calling a suspended member would let it notice the pause too early.
-    const still = lives.find(({ clock }) => clock.paused)
-    if (still !== undefined) return `${still.name} stands still`
+    const paused = lives.find(({ clock }) => clock.paused)
+    if (paused !== undefined) return `${paused.name} is paused`
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const holders = lives.filter(({ node }) => node.internals.replication.executes(slot))
-      if (holders.length !== 1) return `slot ${slot} is executed by ${holders.map(({ name }) => name).join(' and ') || 'nobody'}`
-      const holder = holders[0] as Life
-      const digest = holder.node.internals.store.slotDigest(slot)
+      const primaries = lives.filter(({ node }) => node.internals.replication.executes(slot))
+      if (primaries.length !== 1) return `slot ${slot} is executed by ${primaries.map(({ name }) => name).join(' and ') || 'no member'}`
+      const primary = primaries[0] as Life
+      const digest = primary.node.internals.store.slotDigest(slot)
       for (const { name, node } of lives) {
         const { replication, store } = node.internals
         const route = replication.route(slot)
-        if (name !== holder.name && route !== holder.name) return `${name} believes slot ${slot} at ${route}, it is at ${holder.name}`
-        if (name === holder.name || evicting || !replication.isComplete(slot)) continue
+        if (name !== primary.name && route !== primary.name)
+          return `${name} routes slot ${slot} to ${route}, but the primary is ${primary.name}`
+        if (name === primary.name || evicting || !replication.isComplete(slot)) continue
         const own = store.slotDigest(slot)
-        if (own.high !== digest.high || own.low !== digest.low) return `slot ${slot} differs between ${holder.name} and ${name}`
+        if (own.high !== digest.high || own.low !== digest.low) return `slot ${slot} differs between ${primary.name} and ${name}`
       }
-      const complete = lives.filter(({ node }) => node.internals.replication.isComplete(slot)).length
+      const inSync = lives.filter(({ node }) => node.internals.replication.isComplete(slot)).length
       const wanted = Math.min((this.#options.replicas ?? 1) + 1, lives.length)
-      if (complete < wanted) return `slot ${slot} has ${complete} complete copies, not ${wanted}`
+      if (inSync < wanted) return `slot ${slot} has ${inSync} copies in sync, not ${wanted}`
     }
     return null
   }
 
   untilAgreed(limitMs: number = 60_000): void {
-    this.runUntil(() => this.disagreement() === null, limitMs, 'one view, equal owners', 250)
+    this.runUntil(() => this.disagreement() === null, limitMs, 'all members to agree', 250)
   }
 
   describe(): string {
@@ -312,7 +313,7 @@ export class Cluster {
       const { replication } = node.internals
       const { primarySlots, inSyncSlots, migratingSlots, unownedSlots, replicaSlotsOutOfSync } = replication.stats()
       const members = node.internals.membership.members().map((member) => `${member.name}:${member.state}`)
-      return `${name} ready=${node.ready().ok} primary=${primarySlots} complete=${inSyncSlots} parked=${migratingSlots} orphan=${unownedSlots} incomplete=${replicaSlotsOutOfSync} sees ${members.join(' ')}`
+      return `${name} ready=${node.ready().ok} primary=${primarySlots} inSync=${inSyncSlots} migrating=${migratingSlots} unowned=${unownedSlots} outOfSync=${replicaSlotsOutOfSync} sees ${members.join(' ')}`
     })
     return `${this.disagreement() ?? 'agreed'}\n${lines.join('\n')}`
   }

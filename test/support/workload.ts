@@ -41,7 +41,7 @@ export class Workload {
   readonly #options: WorkloadOptions
   readonly #clients: Client[]
   #stopped = false
-  #under = 0
+  #inFlight = 0
   /**
    * If false, a read may return an earlier value than the last acknowledged one, because of a
    * crash.
@@ -70,7 +70,7 @@ export class Workload {
   /** Ends after the current requests. */
   stop(): void {
     this.#stopped = true
-    this.#cluster.runUntil(() => this.#under === 0, 2 * CLIENT_TIMEOUT_MS, 'the clients to end')
+    this.#cluster.runUntil(() => this.#inFlight === 0, 2 * CLIENT_TIMEOUT_MS, 'the clients to end')
   }
 
   /**
@@ -84,7 +84,7 @@ export class Workload {
         open++
         get(life, key, (error, value) => {
           open--
-          if (error !== null) this.violations.push(`${key} at ${life.name} at rest: ${error.message}`)
+          if (error !== null) this.violations.push(`${key} at ${life.name} after the run: ${error.message}`)
           else if (Number(value ?? 0) < confirmed) missing++
         })
       }
@@ -106,7 +106,7 @@ export class Workload {
     const number = ++client.sent
     this.writes++
     this.#writeOnce(`once-${client.key}-${number}`, client)
-    this.#ask('write', client, (life, done) => {
+    this.#request('write', client, (life, done) => {
       set(life, client.key, String(number), (error) => {
         if (error === null) client.confirmed = number
         done(error === null ? null : error.code)
@@ -116,7 +116,7 @@ export class Workload {
   }
 
   #writeOnce(key: string, client: Client): void {
-    this.#ask('write', client, (life, done) => {
+    this.#request('write', client, (life, done) => {
       set(life, key, key, (error) => {
         if (error === null) this.#once.push(key)
         done(error === null ? null : error.code)
@@ -128,7 +128,7 @@ export class Workload {
     if (this.#stopped) return
     const promised = client.confirmed
     this.reads++
-    this.#ask('read', client, (life, done) => {
+    this.#request('read', client, (life, done) => {
       get(life, client.key, (error, value) => {
         const number = Number(value ?? 0)
         const at = `${(this.#cluster.clock.now() / 1000).toFixed(3)} s: ${client.key} (slot ${client.slot}) through ${life.name}`
@@ -141,7 +141,7 @@ export class Workload {
     })
   }
 
-  #ask(what: string, client: Client, send: (life: Life, done: (reason: string | null) => void) => void): void {
+  #request(what: string, client: Client, send: (life: Life, done: (reason: string | null) => void) => void): void {
     const lives = [...this.#cluster.lives.values()].filter(({ accepting }) => accepting)
     const life = lives[Math.floor(this.#cluster.random.next() * lives.length)]
     if (life === undefined) {
@@ -150,12 +150,12 @@ export class Workload {
     }
     const { clock } = this.#cluster
     const startedMs = clock.now()
-    let over = false
-    this.#under++
+    let finished = false
+    this.#inFlight++
     const finish = (reason: string | null): void => {
-      if (over) return
-      over = true
-      this.#under--
+      if (finished) return
+      finished = true
+      this.#inFlight--
       timer.cancel()
       this.slowestMs = Math.max(this.slowestMs, clock.now() - startedMs)
       if (reason !== null) this.errors.set(`${what} ${reason}`, (this.errors.get(`${what} ${reason}`) ?? 0) + 1)
@@ -165,7 +165,7 @@ export class Workload {
       this.#later(() => this.#write(client))
     })
     send(life, (reason) => {
-      if (over && this.exact) this.violations.push(`${client.key} through ${life.name}: answered twice or late`)
+      if (finished && this.exact) this.violations.push(`${client.key} through ${life.name}: answered twice or late`)
       finish(reason)
     })
   }

@@ -53,18 +53,18 @@ export class ClientLoop {
     done: (life: Life | null, response: Response | null) => void,
   ): void {
     const { clock, lives, network } = this.#cluster
-    const able = [...lives.values()].filter(({ accepting, node }) => accepting && node.ready().ok)
-    const life = able[Math.floor(this.#random.next() * able.length)]
+    const candidates = [...lives.values()].filter(({ accepting, node }) => accepting && node.ready().ok)
+    const life = candidates[Math.floor(this.#random.next() * candidates.length)]
     if (life === undefined) {
       this.later()
       done(null, null)
       return
     }
     this.#open++
-    let over = false
+    let finished = false
     const finish = (response: Response | null): void => {
-      if (over) return
-      over = true
+      if (finished) return
+      finished = true
       timeout.cancel()
       this.#open--
       this.later()

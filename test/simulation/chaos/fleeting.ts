@@ -1,10 +1,11 @@
 /**
- * Fleeting clients: they write keys that expire soon, read them again, and now and then flush the
- * cache or invalidate a prefix or a tag. What is past its time, or was written before that, is
- * never to be read again: not while members come and go, and not at rest.
+ * Clients with short-lived keys. They write keys with a short TTL, read them, and sometimes flush
+ * the cache or invalidate a prefix or a tag. An expired, flushed or invalidated value must never be
+ * read again, neither during the failures nor afterwards.
  *
- * Only what was acknowledged counts, and only where all clocks agree. If a flush or an invalidation
- * did not reach all members, it is judged at rest: the other side of a cut has not heard of it.
+ * Only acknowledged writes are checked, and only if all clocks agree. If a flush or an invalidation
+ * did not reach all members, it is checked after the failures have ended, because the other side of
+ * a partition does not know of it.
  */
 
 import type { FlushResult } from '../../../src/cache/cache.ts'
@@ -21,34 +22,34 @@ const INTERVAL_MS = 60
 const KEYS = 40
 const SHORTEST_MS = 500
 const LONGEST_MS = 6000
-/** Members' clocks agree to within less, where the machines' do. */
-const CLOCK_DOUBT_MS = 500
+/** If the clocks of the machines agree, the times of the members differ by less than this. */
+const CLOCK_SKEW_MS = 500
 const FLUSH_SHARE = 0.01
 const INVALIDATION_SHARE = 0.03
 const INVALIDATED_READS = 5
 const TAG_SHARE = 0.05
 /** Each write has one of these, whatever the previous value had. Empty: no tag. */
 const TAGS = ['', 'a', 'b']
-/** Requests under way at a time, at most; what is not answered within so long is given up. */
+/** The maximum number of requests in flight. */
 export const FLEETING_CLIENTS = 4
-/** How their keys begin. */
+/** The prefix of their keys. */
 export const FLEETING = 'fleeting-'
 const TIMEOUT_MS = 8000
-/** What is written within a quarter of a second after a flush is flushed with it. */
+/** A flush may also remove writes of the following 250 ms. */
 const FLUSH_MARGIN_MS = 500
 
 interface Written {
   readonly key: number
   readonly tag: string
   readonly sentMs: number
-  /** For how long it is to live; 0 for ever. */
+  /** 0: no TTL. */
   readonly ttlMs: number
-  /** Infinite while it has not been. */
+  /** Infinite until the write is acknowledged. */
   acknowledgedMs: number
 }
 
 interface Removal {
-  /** Of the keys. Empty for a flush and for a tag. */
+  /** The key prefix. Empty for a flush and for a tag. */
   readonly prefix: string
   /** Empty for all values. */
   readonly tag: string
@@ -56,7 +57,7 @@ interface Removal {
   readonly answeredMs: number
   readonly life: Life
   /** Every member has confirmed it. */
-  readonly whole: boolean
+  readonly reachedAll: boolean
 }
 
 interface FleetingParts {
@@ -69,12 +70,12 @@ export class Fleeting {
   readonly #cluster: Cluster
   readonly #plan: Plan
   readonly #parts: FleetingParts
-  /** By value: no two writes have the same. */
+  /** By value. Each write has a unique value. */
   readonly #written = new Map<string, Written>()
   /** Flushes and invalidations that were answered. */
   readonly #removals: Removal[] = []
   #writing = false
-  #underWay = 0
+  #inFlight = 0
 
   constructor(cluster: Cluster, plan: Plan, parts: FleetingParts) {
     this.#cluster = cluster
@@ -92,18 +93,18 @@ export class Fleeting {
     this.#writing = false
   }
 
-  /** Reads every key at rest, when all that was to expire has expired. */
+  /** Reads every key after the run, when all TTLs have passed. */
   judge(): void {
     if (this.#plan.kind !== 'fleeting') return
-    this.#cluster.clock.advance(LONGEST_MS + CLOCK_DOUBT_MS)
+    this.#cluster.clock.advance(LONGEST_MS + CLOCK_SKEW_MS)
     for (let key = 0; key < KEYS; key++) this.#read(key, true)
-    this.#cluster.runUntil(() => this.#underWay === 0, 2 * TIMEOUT_MS, 'fleeting keys to be read')
+    this.#cluster.runUntil(() => this.#inFlight === 0, 2 * TIMEOUT_MS, 'fleeting keys to be read')
   }
 
   #act(): void {
     if (!this.#writing) return
     this.#later()
-    if (this.#underWay >= FLEETING_CLIENTS) return
+    if (this.#inFlight >= FLEETING_CLIENTS) return
     const { random } = this.#cluster
     const draw = random.next()
     const key = Math.floor(random.next() * KEYS)
@@ -127,27 +128,27 @@ export class Fleeting {
     this.#written.set(value, written)
     const operation = setOf(nameOf(key), value, { ack: ACK_REPLICA, ...(ttlMs === 0 ? {} : { expiry: EXPIRY_IN, expiryMs: ttlMs }) })
     if (tag !== '') operation.setTags(tagList([Buffer.from(tag)]))
-    this.#at((life, over) =>
+    this.#send((life, done) =>
       life.node.cache.execute(operation, (error) => {
-        over()
+        done()
         if (error === null) written.acknowledgedMs = clock.now()
         this.#parts.trace.effect(`${life.name} answers set of ${nameOf(key)} for ${ttlMs} ms with ${error?.code ?? 'ok'} ${value}`)
       }),
     )
   }
 
-  #read(key: number, atRest: boolean): void {
+  #read(key: number, isFinal: boolean): void {
     const sentMs = this.#cluster.clock.now()
-    this.#at((life, over) =>
+    this.#send((life, done) =>
       life.node.cache.execute(getOf(nameOf(key)), (_error, outcome) => {
-        over()
+        done()
         const value = outcome?.entry?.valueBytes().toString()
-        if (value !== undefined) this.#judge(nameOf(key), `read through ${life.name}, has "${value}"`, value, sentMs, atRest)
+        if (value !== undefined) this.#check(nameOf(key), `read through ${life.name}, has "${value}"`, value, sentMs, isFinal)
       }),
     )
   }
 
-  #judge(name: string, found: string, value: string, sentMs: number, atRest: boolean): void {
+  #check(name: string, found: string, value: string, sentMs: number, isFinal: boolean): void {
     const what = `${name}, ${found}`
     const { verdict } = this.#parts
     const written = this.#written.get(value)
@@ -157,34 +158,36 @@ export class Fleeting {
     }
     const { ttlMs, acknowledgedMs } = written
     if (!this.#plan.strict.ordered || !Number.isFinite(acknowledgedMs)) return
-    const overMs = sentMs - acknowledgedMs - ttlMs
-    if (ttlMs > 0 && overMs > CLOCK_DOUBT_MS) {
-      verdict.broken('expired stays expired', `${what}, which was to live for ${ttlMs} ms, ${Math.round(overMs)} ms after its end`)
+    const expiredForMs = sentMs - acknowledgedMs - ttlMs
+    if (ttlMs > 0 && expiredForMs > CLOCK_SKEW_MS) {
+      verdict.broken('expired stays expired', `${what}, with a TTL of ${ttlMs} ms, ${Math.round(expiredForMs)} ms after it expired`)
     }
     const removals = this.#removals.filter(
       ({ prefix, tag, beganMs }) => name.startsWith(prefix) && (tag === '' || tag === written.tag) && beganMs > acknowledgedMs,
     )
     // If it did not reach all members, it can be lost with the member that executed it.
-    const before = removals.find(({ answeredMs, life, whole }) => (atRest ? whole || !life.clock.dead : whole && answeredMs <= sentMs))
+    const before = removals.find(({ answeredMs, life, reachedAll }) =>
+      isFinal ? reachedAll || !life.clock.dead : reachedAll && answeredMs <= sentMs,
+    )
     if (before !== undefined) {
       const kind = before.prefix + before.tag === '' ? 'a flush' : `the invalidation of ${before.tag || `${before.prefix}*`}`
       verdict.broken('flushed stays flushed', `${what}, acknowledged ${Math.round(before.beganMs - acknowledgedMs)} ms before ${kind}`)
     }
   }
 
-  /** What was written before, and what is written until it is over, need not be there any more. */
+  /** Other clients may lose their earlier writes, and those that they send during the flush. */
   #flush(): void {
     const { clients, trace } = this.#parts
     const { clock } = this.#cluster
     const beganMs = clock.now()
     clients.beginForgetting()
-    this.#at((life, over) =>
+    this.#send((life, done) =>
       life.node.cache.flush((error, result) => {
-        over()
+        done()
         trace.effect(`${life.name} answers flush with ${error?.code ?? 'ok'}`)
         if (error !== null) return
-        const whole = this.#removed('', beganMs, life, result)
-        if (whole) clock.after(FLUSH_MARGIN_MS, () => clients.endForgetting())
+        const reachedAll = this.#removed('', beganMs, life, result)
+        if (reachedAll) clock.after(FLUSH_MARGIN_MS, () => clients.endForgetting())
       }),
     )
   }
@@ -193,9 +196,9 @@ export class Fleeting {
   #invalidate(digit: number): void {
     const prefix = nameOf(digit)
     const beganMs = this.#cluster.clock.now()
-    this.#at((life, over) =>
+    this.#send((life, done) =>
       life.node.cache.invalidate(Buffer.from(prefix), (error, result) => {
-        over()
+        done()
         this.#parts.trace.effect(`${life.name} answers invalidation of ${prefix} with ${error?.code ?? 'ok'}`)
         if (error !== null) return
         this.#removed(prefix, beganMs, life, result)
@@ -207,9 +210,9 @@ export class Fleeting {
   /** Invalidates a tag, and reads the last keys with it as soon as that is answered. */
   #invalidateTag(tag: string): void {
     const beganMs = this.#cluster.clock.now()
-    this.#at((life, over) =>
+    this.#send((life, done) =>
       life.node.cache.invalidate({ tags: [Buffer.from(tag)] }, (error, result) => {
-        over()
+        done()
         this.#parts.trace.effect(`${life.name} answers invalidation of the tag ${tag} with ${error?.code ?? 'ok'}`)
         if (error !== null) return
         this.#removed('', beganMs, life, result, tag)
@@ -220,34 +223,34 @@ export class Fleeting {
   }
 
   /**
-   * Returns whether every member has confirmed it. Whoever was not reached, or is not known there,
-   * goes on below the line until it hears of it.
+   * Records a flush or an invalidation, and returns whether every member has confirmed it. A member
+   * that was unreachable or unknown keeps serving old values until it learns of the removal.
    */
   #removed(prefix: string, beganMs: number, life: Life, result: FlushResult | null, tag: string = ''): boolean {
-    const everybody = life.node.internals.replication.otherMembers().length + 1 === this.#cluster.lives.size
-    const whole = result?.unreached.length === 0 && everybody
-    this.#removals.push({ prefix, tag, beganMs, answeredMs: this.#cluster.clock.now(), life, whole })
-    return whole
+    const knowsAll = life.node.internals.replication.otherMembers().length + 1 === this.#cluster.lives.size
+    const reachedAll = result?.unreached.length === 0 && knowsAll
+    this.#removals.push({ prefix, tag, beganMs, answeredMs: this.#cluster.clock.now(), life, reachedAll })
+    return reachedAll
   }
 
   /**
-   * Asks any member that takes requests, if there is one: `over` is to be called when it answers,
-   * or it has no more to say.
+   * Calls `send` at a random member that accepts requests, if there is one. `send` calls `done`
+   * when it has the response. Otherwise the request times out.
    */
-  #at(send: (life: Life, over: () => void) => void): void {
+  #send(send: (life: Life, done: () => void) => void): void {
     const lives = [...this.#cluster.lives.values()].filter(({ accepting }) => accepting)
     const life = lives[Math.floor(this.#cluster.random.next() * lives.length)]
     if (life === undefined) return
-    this.#underWay++
-    const over = (): void => {
+    this.#inFlight++
+    const done = (): void => {
       if (!waiting) return
       waiting = false
-      this.#underWay--
+      this.#inFlight--
       timer.cancel()
     }
     let waiting = true
-    const timer = this.#cluster.clock.after(TIMEOUT_MS, over)
-    life.clock.run(() => send(life, over))
+    const timer = this.#cluster.clock.after(TIMEOUT_MS, done)
+    life.clock.run(() => send(life, done))
   }
 }
 

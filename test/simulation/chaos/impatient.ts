@@ -24,22 +24,22 @@ const CLIENTS = 8
  */
 export const GIVEN_UP: number = CLIENTS * 17
 const INTERVAL_MS = 100
-const SHORTEST_PATIENCE_MS = 300
-const LONGEST_PATIENCE_MS = 1500
+const MIN_TIMEOUT_MS = 300
+const MAX_TIMEOUT_MS = 1500
 const DELETE_SHARE = 0.3
 /** Faults that delay messages between members, instead of losing them. */
 const CUTS: readonly FaultKind[] = ['split', 'deaf', 'one-way', 'pair']
-/** A shorter delay cannot be told from a difference between two clocks. */
+/** A shorter delay cannot be distinguished from clock skew. */
 const DELAY_MS = MAX_SKEW_MS + LATE_MS
-/** How their keys begin. */
-const HASTY = 'hasty-'
+/** The prefix of their keys. */
+const KEY_PREFIX = 'hasty-'
 
 interface Step {
   readonly sentMs: number
   readonly deletes: boolean
-  /** That it gave the key, as far as the client was told. */
+  /** The version of the write, if the response contained one. */
   version: string
-  fate: 'under way' | 'acknowledged' | 'over'
+  status: 'under way' | 'acknowledged' | 'over'
 }
 
 interface ImpatientParts {
@@ -55,7 +55,7 @@ export class Impatient {
   /** By key. A value is the index of its step. */
   readonly #steps = new Map<string, Step[]>()
   readonly #found = new Entry()
-  /** An older write is not judged if it is executed sooner than this after it was sent. */
+  /** An older write is not checked if it is executed sooner than this after it was sent. */
   readonly #shortestMs: number
   #writing = false
 
@@ -71,7 +71,7 @@ export class Impatient {
     if (!this.#plan.impatient) return
     this.#writing = true
     for (let client = 0; client < CLIENTS; client++) {
-      const key = `${HASTY}${client}`
+      const key = `${KEY_PREFIX}${client}`
       this.#steps.set(key, [])
       this.#later(key, null)
     }
@@ -81,7 +81,7 @@ export class Impatient {
     this.#writing = false
   }
 
-  /** From here on every write that this life executes is judged. */
+  /** Checks every write that this process executes from now on. */
   started(life: Life): void {
     const { replication, store } = life.node.internals
     const write = replication.write.bind(replication)
@@ -90,16 +90,16 @@ export class Impatient {
       const before = known ? this.#found.copy() : null
       const outcome = write(entry, slot, place, delta)
       const key = entry.keyBytes().toString()
-      // Where clocks disagree nobody can tell which write is older.
-      if (outcome === 'applied' && before !== null && key.startsWith(HASTY) && this.#plan.strict.ordered)
-        this.#judge(life, key, entry, before)
+      // If the clocks disagree, the order of two writes is unknown.
+      if (outcome === 'applied' && before !== null && key.startsWith(KEY_PREFIX) && this.#plan.strict.ordered)
+        this.#check(life, key, entry, before)
       return outcome
     }
   }
 
-  #judge(life: Life, key: string, entry: Entry, before: Entry): void {
+  #check(life: Life, key: string, entry: Entry, before: Entry): void {
     const steps = this.#steps.get(key) ?? []
-    const last = steps.findLastIndex(({ fate }) => fate === 'acknowledged')
+    const last = steps.findLastIndex(({ status }) => status === 'acknowledged')
     const step = steps[last]
     if (step === undefined) return
     const index = entry.tombstone ? steps.findLastIndex(({ deletes }) => deletes) : Number(entry.valueBytes())
@@ -108,45 +108,42 @@ export class Impatient {
     if (index >= last || versionOf(before) !== step.version) return
     if (this.#cluster.clock.now() - (steps[index] as Step).sentMs < this.#shortestMs) return
     const what = entry.tombstone ? 'a deletion' : `write ${entry.valueBytes()}`
-    this.#parts.verdict.broken(
-      'abandoned writes lose',
-      `${life.name} executes ${what} of ${key}, in the place of ${last}, which is acknowledged`,
-    )
+    this.#parts.verdict.broken('abandoned writes lose', `${life.name} executes ${what} of ${key}, replacing the acknowledged write ${last}`)
   }
 
-  #later(key: string, not: Life | null): void {
+  #later(key: string, excluded: Life | null): void {
     this.#cluster.clock.after(INTERVAL_MS * (0.5 + this.#random.next()), () => {
-      if (this.#writing) this.#write(key, not)
+      if (this.#writing) this.#write(key, excluded)
     })
   }
 
-  /** Writes the next value, not through the member that did not answer the one before. */
-  #write(key: string, not: Life | null): void {
+  /** Writes the next value. `excluded` is the member that did not answer the previous write. */
+  #write(key: string, excluded: Life | null): void {
     const { clock, lives, network } = this.#cluster
-    const able = [...lives.values()].filter((life) => life.accepting && life !== not)
-    const life = able[Math.floor(this.#random.next() * able.length)]
+    const candidates = [...lives.values()].filter((life) => life.accepting && life !== excluded)
+    const life = candidates[Math.floor(this.#random.next() * candidates.length)]
     if (life === undefined) {
       this.#later(key, null)
       return
     }
     const steps = this.#steps.get(key) as Step[]
-    const step: Step = { sentMs: clock.now(), deletes: this.#random.next() < DELETE_SHARE, version: '', fate: 'under way' }
+    const step: Step = { sentMs: clock.now(), deletes: this.#random.next() < DELETE_SHARE, version: '', status: 'under way' }
     const value = String(steps.length)
     steps.push(step)
     const operation = operationOf(step.deletes ? OPERATION_DELETE : OPERATION_SET, key, step.deletes ? '' : value)
     const requester: { -readonly [K in keyof Requester]: Requester[K] } = { gone: false }
     operation.requester = requester
-    const finish = (fate: Step['fate'], except: Life | null): void => {
-      if (step.fate !== 'under way') return
-      step.fate = fate
-      patience.cancel()
-      this.#parts.trace.effect(`${key} ${value}${step.deletes ? ', a deletion,' : ''} at ${life.name}: ${fate}`)
+    const finish = (status: Step['status'], except: Life | null): void => {
+      if (step.status !== 'under way') return
+      step.status = status
+      timeout.cancel()
+      this.#parts.trace.effect(`${key} ${value}${step.deletes ? ', a deletion,' : ''} at ${life.name}: ${status}`)
       if (except === null) this.#later(key, null)
       else if (this.#writing) this.#write(key, except)
     }
     const closes = this.#random.next() < 0.5
-    const patienceMs = SHORTEST_PATIENCE_MS + this.#random.next() * (LONGEST_PATIENCE_MS - SHORTEST_PATIENCE_MS)
-    const patience = clock.after(patienceMs, () => {
+    const timeoutMs = MIN_TIMEOUT_MS + this.#random.next() * (MAX_TIMEOUT_MS - MIN_TIMEOUT_MS)
+    const timeout = clock.after(timeoutMs, () => {
       if (closes) {
         clock.after(network.delay(), () =>
           life.clock.run(() => {

@@ -43,7 +43,7 @@ const UNWRITTEN = /^-(TRYAGAIN|NOREPLICAS) /
 
 interface Run {
   readonly group: readonly string[]
-  fate: 'acknowledged' | 'refused' | 'unknown'
+  status: 'acknowledged' | 'refused' | 'unknown'
 }
 
 interface ScriptsParts {
@@ -77,7 +77,7 @@ export class Scripts {
   /** Lets a member run scripts. */
   started(life: Life): void {
     const { cache } = life.node
-    // What scripts use of the state of a server.
+    // The part of the server state that scripts use.
     const hub = { access: this.#access, clock: life.clock, cluster: false, trace: new CommandTrace(life.clock) } as unknown as GatewayState
     const session = (): Session => scriptSession(hub, cache, 'default')
     const scripts = new ScriptCache(cache)
@@ -106,38 +106,38 @@ export class Scripts {
     return this.#loop.idle
   }
 
-  /** At rest. */
+  /** Checks all groups after the run. */
   judge(): void {
     if (!this.#plan.scripts) return
     for (const group of GROUPS)
       this.#ask(group, null, (reply) => {
         const values = valuesOf(reply)
-        if (values === null) this.#parts.verdict.broken('members converge', `${group} cannot be read at rest: ${reply}`)
+        if (values === null) this.#parts.verdict.broken('members converge', `${group} cannot be read after the run: ${reply}`)
         else for (const [number, run] of this.#runs.entries()) if (run.group === group) this.#judgeRun(number, run, values)
       })
     this.#cluster.runUntil(() => this.idle, 2 * TIMEOUT_MS, 'the keys of scripts to be read')
   }
 
-  #judgeRun(number: number, { group, fate }: Run, values: readonly string[][]): void {
+  #judgeRun(number: number, { group, status }: Run, values: readonly string[][]): void {
     const counts = values.map((numbers) => numbers.filter((one) => one === String(number)).length)
     const most = Math.max(...counts)
     const least = Math.min(...counts)
     // After a partition, the newest version of each key wins.
     const mayBeLost = !this.#plan.strict.oneExecutor || this.#parts.clients.memoryLost
-    const mayBePartial = !isOneSlot(group) && (fate === 'unknown' || mayBeLost)
-    const isLost = least === 0 && fate === 'acknowledged' && !mayBeLost
-    if (most > 1 || (most > 0 && fate === 'refused') || (most > least && !mayBePartial) || isLost)
-      this.#parts.verdict.broken('scripts are atomic', `${fate} run ${number} is in ${group}: ${counts} times`)
+    const mayBePartial = !isOneSlot(group) && (status === 'unknown' || mayBeLost)
+    const isLost = least === 0 && status === 'acknowledged' && !mayBeLost
+    if (most > 1 || (most > 0 && status === 'refused') || (most > least && !mayBePartial) || isLost)
+      this.#parts.verdict.broken('scripts are atomic', `${status} run ${number} is in ${group}: ${counts} times`)
   }
 
   #next(): void {
     const group = GROUPS[Math.floor(this.#random.next() * GROUPS.length)] as readonly string[]
-    const run: Run = { group, fate: 'unknown' }
+    const run: Run = { group, status: 'unknown' }
     const number = this.#runs.push(run) - 1
     this.#ask(group, number, (reply) => {
       const values = valuesOf(reply)
-      if (values !== null) run.fate = 'acknowledged'
-      else if (UNWRITTEN.test(reply)) run.fate = 'refused'
+      if (values !== null) run.status = 'acknowledged'
+      else if (UNWRITTEN.test(reply)) run.status = 'refused'
       if (!this.#plan.strict.flawless) return
       // A replica can leave while a script over several slots holds its locks.
       const isUnconfirmed = reply.startsWith('-NOTCONFIRMED') && !isOneSlot(group)

@@ -21,7 +21,7 @@ interface Account {
   readonly key: string
   acknowledged: number
   /** The sum of amounts that may have been written. */
-  doubtful: number
+  possiblyApplied: number
 }
 
 interface TransfersParts {
@@ -35,7 +35,7 @@ export class Transfers {
   readonly #plan: Plan
   readonly #parts: TransfersParts
   readonly #random: SeededRandom
-  readonly #accounts: Account[] = Array.from({ length: ACCOUNTS }, (_, i) => ({ key: `account-${i}`, acknowledged: 0, doubtful: 0 }))
+  readonly #accounts: Account[] = Array.from({ length: ACCOUNTS }, (_, i) => ({ key: `account-${i}`, acknowledged: 0, possiblyApplied: 0 }))
   readonly #loop: ClientLoop
 
   constructor(cluster: Cluster, plan: Plan, parts: TransfersParts) {
@@ -58,15 +58,18 @@ export class Transfers {
     return this.#loop.idle
   }
 
-  /** At rest. */
+  /** Checks the accounts after the run. */
   judge(): void {
     if (!this.#plan.transfers) return
     if (!this.#plan.strict.oneExecutor || this.#parts.clients.memoryLost) return
     this.#read((values) => {
-      for (const [i, { key, acknowledged, doubtful }] of this.#accounts.entries()) {
+      for (const [i, { key, acknowledged, possiblyApplied }] of this.#accounts.entries()) {
         const value = values[i] as number
-        if (Math.abs(value - acknowledged) > doubtful)
-          this.#parts.verdict.broken('transactions are atomic', `${key} has ${value}; acknowledged ${acknowledged}, in doubt ${doubtful}`)
+        if (Math.abs(value - acknowledged) > possiblyApplied)
+          this.#parts.verdict.broken(
+            'transactions are atomic',
+            `${key} has ${value}; acknowledged ${acknowledged}, possibly applied ${possiblyApplied}`,
+          )
       }
     })
     this.#cluster.runUntil(() => this.idle, 2 * TIMEOUT_MS, 'the accounts to be read')
@@ -91,14 +94,14 @@ export class Transfers {
       return
     }
     const amount = 1 + Math.floor(this.#random.next() * 9)
-    for (const account of [from, to]) account.doubtful += amount
+    for (const account of [from, to]) account.possiblyApplied += amount
     const list = [
       operationOf(OPERATION_INCREMENT, from.key, `${-amount}`, { ack: ACK_REPLICA }),
       operationOf(OPERATION_INCREMENT, to.key, `${amount}`, { ack: ACK_REPLICA }),
     ]
     this.#ask(`transfer of ${amount} from ${from.key} to ${to.key}`, list, (error) => {
       if (error !== null && !UNWRITTEN.has(error)) return
-      for (const account of [from, to]) account.doubtful -= amount
+      for (const account of [from, to]) account.possiblyApplied -= amount
       if (error !== null) return
       from.acknowledged -= amount
       to.acknowledged += amount

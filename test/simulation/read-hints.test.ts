@@ -1,6 +1,6 @@
 /**
- * What clients read at primaries is not the first to go at their followers: two members at their
- * memory limit, much that is read never, little that is read often, and then one of them is gone.
+ * Read hints: replicas do not evict keys that clients read at the primary. Two members at their
+ * memory limit have many cold keys and a few hot ones. Then one member crashes.
  */
 // deadline: 120 s
 import { suite } from 'uvu'
@@ -8,12 +8,12 @@ import * as assert from 'uvu/assert'
 import { type Cluster, cluster, type Life } from '../support/cluster.ts'
 import { getOf, setOf } from '../support/operations.ts'
 
-const test = suite('simulation: touches')
+const test = suite('simulation: read hints')
 
 const NAMES = ['jackdaw-0', 'jackdaw-1'] as const
 const VALUE = 'x'.repeat(20_000)
 const HOT = Array.from({ length: 40 }, (_, i) => `hot-${i}`)
-/** Three times what a member has room for. */
+/** Three times what fits into a member. */
 const COLD = 1200
 const BETWEEN = 20
 
@@ -41,7 +41,7 @@ function found({ node }: Life, run: Cluster, keys: readonly string[]): number {
 }
 
 for (const evictionPolicy of ['allkeys-lru', 'allkeys-lfu'] as const) {
-  test(`with ${evictionPolicy} what is read often outlives its primary`, () => {
+  test(`with ${evictionPolicy}, hot keys survive the crash of their primary`, () => {
     const run = cluster({ nodes: 2, seed: 1, replicas: 1, node: { evictionPolicy, maxMemoryBytes: 8 * 1024 * 1024 } })
     for (const name of NAMES) run.start(name)
     run.untilReady()

@@ -1,6 +1,6 @@
 /**
- * Members that are cut off one after the other: each is missed as soon as the first, though those
- * who are to miss it were cut off themselves a moment ago.
+ * Members become unreachable one after the other. Each failure is detected as fast as the first,
+ * although the detecting members were unreachable themselves a moment ago.
  */
 // deadline: 120 s
 import { suite } from 'uvu'
@@ -8,21 +8,21 @@ import * as assert from 'uvu/assert'
 import { SLOT_COUNT } from '../../src/lib/slot.ts'
 import { cluster } from '../support/cluster.ts'
 
-const test = suite('simulation: cut off in turn')
+const test = suite('simulation: members isolated in turn')
 
 const NODES = 5
 const ROUNDS = 10
 /**
- * Two to three seconds are usual, and longer where nobody else asks after the member soon: an
- * accusation that stands alone stands for longer.
+ * Two to three seconds are typical. It takes longer if no second member probes the suspect soon,
+ * because an unconfirmed suspicion has a longer timeout.
  */
-const TAKEN_WITHIN_MS = 5_500
+const FAILOVER_WITHIN_MS = 5_500
 
-for (const [seed, restMs] of [
+for (const [seed, pauseMs] of [
   [1, 500],
   [2, 4_000],
 ] as const) {
-  test(`with ${restMs} ms of peace between two cuts all slots are served again within ${TAKEN_WITHIN_MS} ms`, () => {
+  test(`with ${pauseMs} ms between two cuts, all slots are served again within ${FAILOVER_WITHIN_MS} ms`, () => {
     const run = cluster({ nodes: NODES, seed, replicas: 1, network: { maxDelayMs: 2 } })
     run.startAll()
     run.untilReady()
@@ -40,15 +40,15 @@ for (const [seed, restMs] of [
         run.network.cut(victim.host, other.host)
         run.network.cut(other.host, victim.host)
       }
-      const taken = (): boolean => slots.every((slot) => others.some(({ node }) => node.internals.replication.isPrimary(slot)))
-      run.runUntil(taken, TAKEN_WITHIN_MS, `the slots of ${name} to be taken, round ${round}`, 50)
+      const failedOver = (): boolean => slots.every((slot) => others.some(({ node }) => node.internals.replication.isPrimary(slot)))
+      run.runUntil(failedOver, FAILOVER_WITHIN_MS, `the slots of ${name} to fail over, round ${round}`, 50)
       for (const other of others) {
         run.network.join(victim.host, other.host)
         run.network.join(other.host, victim.host)
       }
       const back = (): boolean => [...run.lives.values()].every(({ node }) => node.stats().replication.primarySlots > 0)
       run.runUntil(back, 90_000, `${name} to serve again`)
-      run.clock.advance(restMs)
+      run.clock.advance(pauseMs)
     }
     run.close()
   })

@@ -1,7 +1,7 @@
 /**
- * The repair round: copies that differ from their primary, for whatever reason, are healed without
- * any client's help; what cannot be healed is not tried for ever. A follower's store is spoilt on
- * purpose, behind the back of replication.
+ * Anti-entropy: replicas that differ from their primary are repaired without client requests. A
+ * repair that cannot succeed is not repeated constantly. The tests corrupt the store of a replica
+ * directly, bypassing replication.
  */
 // deadline: 180 s
 import { suite } from 'uvu'
@@ -12,7 +12,7 @@ import { Replicas } from '../../src/replication/replicas/replicas.ts'
 import { SnapshotSender } from '../../src/replication/stream/snapshot.ts'
 import { type Cluster, cluster, get, type Life, set } from '../support/cluster.ts'
 
-const test = suite('simulation: repair')
+const test = suite('simulation: anti-entropy')
 
 const KEYS = 300
 
@@ -36,7 +36,7 @@ function filled(seed: number): Cluster {
   return run
 }
 
-function followerOf(run: Cluster, slot: number): Life {
+function replicaOf(run: Cluster, slot: number): Life {
   const found = [...run.lives.values()].find(({ node }) => {
     const { replication } = node.internals
     return replication.isComplete(slot) && !replication.isPrimary(slot)
@@ -46,17 +46,17 @@ function followerOf(run: Cluster, slot: number): Life {
 }
 
 /**
- * Of the followers' copies: a third of the keys is gone, a third older, and each fourth copy has
- * one more key that its primary lacks.
+ * At the replicas, removes a third of the keys and replaces a third by older versions. For every
+ * fourth key, adds a key that the primary lacks.
  */
-function spoil(run: Cluster): void {
+function corruptReplicas(run: Cluster): void {
   for (let i = 0; i < KEYS; i++) {
     const key = keyOf(i)
     const slot = slotOf(key)
-    const { store } = followerOf(run, slot).node.internals
-    const held = new Entry()
-    assert.ok(store.peek(key, 0, key.length, held, slot))
-    const copy = held.copy()
+    const { store } = replicaOf(run, slot).node.internals
+    const stored = new Entry()
+    assert.ok(store.peek(key, 0, key.length, stored, slot))
+    const copy = stored.copy()
     if (i % 3 < 2) assert.ok(store.drop(key, 0, key.length, copy))
     if (i % 3 === 1) {
       copy.setVersion(copy.ms - 5000, 0, copy.writer).setValue(Buffer.from('older'))
@@ -70,7 +70,7 @@ function spoil(run: Cluster): void {
   }
 }
 
-/** Slots whose complete copies are not all the same. */
+/** Number of slots whose copies in sync have different digests. */
 function differing(run: Cluster): number {
   let count = 0
   for (let slot = 0; slot < SLOT_COUNT; slot++) {
@@ -89,7 +89,7 @@ function sum(run: Cluster, of: (life: Life) => number): number {
   return [...run.lives.values()].reduce((total, life) => total + of(life), 0)
 }
 
-test('large entries that a copy has lost come as the stream has room for them: no other copy of the follower is given up', () => {
+test('lost large entries are resent at the pace of the stream, and the other slots of the replica stay in sync', () => {
   const run = cluster({ nodes: 3, seed: 1, replicas: 1, node: { maxMemoryBytes: 256 * 1024 * 1024 } })
   run.startAll()
   run.untilReady()
@@ -101,10 +101,10 @@ test('large entries that a copy has lost come as the stream has room for them: n
   }
   run.clock.advance(2000)
   const slot = slotOf(keys[0] as Buffer)
-  const follower = followerOf(run, slot)
-  const { store } = follower.node.internals
-  const held = new Entry()
-  for (const key of keys) assert.ok(store.peek(key, 0, key.length, held, slot) && store.drop(key, 0, key.length, held.copy(false)))
+  const replica = replicaOf(run, slot)
+  const { store } = replica.node.internals
+  const stored = new Entry()
+  for (const key of keys) assert.ok(store.peek(key, 0, key.length, stored, slot) && store.drop(key, 0, key.length, stored.copy(false)))
   const primary = [...run.lives.values()].find(({ node }) => node.internals.replication.isPrimary(slot)) as Life
   let most = 0
   const healed = (): boolean => {
@@ -113,18 +113,18 @@ test('large entries that a copy has lost come as the stream has room for them: n
     most = Math.max(most, backlogBytes)
     return store.slotEntries(slot) === keys.length
   }
-  run.runUntil(healed, 120_000, 'the copy to be whole')
+  run.runUntil(healed, 120_000, 'the copy to be repaired')
   assert.ok(most < 8_000_000, `${most} bytes`)
   run.close()
 })
 
 for (const seed of [1, 2]) {
-  test(`copies that lost, kept or made up entries are healed while no client does anything (seed ${seed})`, () => {
+  test(`replicas with missing, outdated or extra entries are repaired without client requests (seed ${seed})`, () => {
     const run = filled(seed)
-    spoil(run)
+    corruptReplicas(run)
     assert.ok(differing(run) > 200)
     run.runUntil(() => differing(run) === 0, 120_000, 'all copies to be equal', 500)
-    // A round later the primaries know that all is well.
+    // After one more round, the primaries know that all copies are equal.
     run.clock.advance(30_000)
     const differed = (): number => sum(run, ({ node }) => node.stats().replication.differedTotal)
     assert.ok(differed() >= 200, `${differed()} slots`)
@@ -142,7 +142,7 @@ for (const seed of [1, 2]) {
       })
     }
     run.runUntil(() => open === 0, 5000, 'the keys to be read')
-    // And it is quiet from then on.
+    // No further differences are found.
     const before = differed()
     run.clock.advance(30_000)
     assert.is(differed(), before)
@@ -150,12 +150,12 @@ for (const seed of [1, 2]) {
   })
 }
 
-test('without the round the copies stay as they are', () => {
+test('without anti-entropy, the copies stay different', () => {
   const { compareInSync } = Replicas.prototype
   try {
     Replicas.prototype.compareInSync = () => {}
     const run = filled(1)
-    spoil(run)
+    corruptReplicas(run)
     const before = differing(run)
     run.clock.advance(120_000)
     assert.is(differing(run), before)
@@ -165,15 +165,15 @@ test('without the round the copies stay as they are', () => {
   }
 })
 
-test('what a copy has newer goes back to the primary, and from there to all', () => {
+test('a newer entry of a replica is merged into the primary and replicated from there', () => {
   const run = filled(3)
   const key = keyOf(7)
   const slot = slotOf(key)
-  const { store } = followerOf(run, slot).node.internals
-  const held = new Entry()
-  store.peek(key, 0, key.length, held, slot)
-  const newer = held.copy().setValue(Buffer.from('newer'))
-  newer.setVersion(held.ms + 1, 0, 'jackdaw-0')
+  const { store } = replicaOf(run, slot).node.internals
+  const stored = new Entry()
+  store.peek(key, 0, key.length, stored, slot)
+  const newer = stored.copy().setValue(Buffer.from('newer'))
+  newer.setVersion(stored.ms + 1, 0, 'jackdaw-0')
   store.apply(newer, newer.ms, slot)
   // A round of comparisons, a snapshot and a merge.
   run.clock.advance(20_000)
@@ -187,7 +187,7 @@ test('what a copy has newer goes back to the primary, and from there to all', ()
   run.close()
 })
 
-test('what only one copy has is not corrected away before it is sent back, however long that takes', () => {
+test('an entry that only one copy has is kept until it is merged, however long that takes', () => {
   const isOpen = Object.getOwnPropertyDescriptor(SnapshotSender.prototype, 'isOpen') as PropertyDescriptor
   try {
     const run = filled(5)
@@ -199,15 +199,15 @@ test('what only one copy has is not corrected away before it is sent back, howev
         run.network.cut(far.host, alone.host)
       }
     }
-    // Of two copies one dies, and the other is cut off: a third member serves the slot without what
-    // it never had.
+    // One copy crashes and the other is cut off. A third member serves the slot without its
+    // entries.
     run.kill('jackdaw-2')
     run.clock.advance(5000)
     cutOff()
     run.start('jackdaw-2')
     cutOff()
     run.clock.advance(20_000)
-    // Copies go to the one that was alone, and none from it.
+    // Allow snapshots to the isolated member, but none from it.
     Object.defineProperty(SnapshotSender.prototype, 'isOpen', {
       configurable: true,
       get(this: SnapshotSender) {
@@ -233,8 +233,8 @@ test('what only one copy has is not corrected away before it is sent back, howev
   }
 })
 
-test('a follower that evicts by itself is not made to take back what it had no room for', () => {
-  // Of two members one is too small for its copies: each holds everything.
+test('a replica that evicts entries is not sent them again and again', () => {
+  // Both members have all slots, and one of them is too small for that.
   const run = cluster({ nodes: 2, seed: 4, replicas: 1 })
   run.start('jackdaw-0')
   run.start('jackdaw-1', { maxMemoryBytes: 8 * 1024 * 1024 })
@@ -254,7 +254,7 @@ test('a follower that evicts by itself is not made to take back what it had no r
   assert.ok(small.node.stats().store.evictedTotal > 50, `${small.node.stats().store.evictedTotal} evictions`)
   const before = small.node.stats().store.evictedTotal
   run.clock.advance(600_000)
-  // Once in five minutes it tries whether it has room again.
+  // The replica tests every five minutes whether it has enough memory again.
   const more = small.node.stats().store.evictedTotal - before
   assert.ok(more <= before / 10, `${more} more entries were evicted`)
   run.close()

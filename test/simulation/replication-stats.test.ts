@@ -1,35 +1,32 @@
-/**
- * What replication tells of itself where members come and go, or cannot be reached: its figures
- * hold for those too.
- */
+/** Replication statistics stay correct while members join, leave or are unreachable. */
 // deadline: 120 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { cluster, get, set } from '../support/cluster.ts'
 
-const test = suite('simulation: figures')
+const test = suite('simulation: replication statistics')
 
-test('a follower that is there and has never confirmed anything lags since it is there', () => {
+test('the lag of a replica that has never acknowledged anything counts from its join', () => {
   const run = cluster({ nodes: 3, seed: 4, replicas: 1 })
   const a = run.start('jackdaw-0')
   run.start('jackdaw-2')
   run.clock.advance(3000)
-  const unborn = '10.0.0.3'
-  run.network.cut(a.host, unborn)
-  run.network.cut(unborn, a.host)
-  assert.is(run.start('jackdaw-1').host, unborn)
+  const nextHost = '10.0.0.3'
+  run.network.cut(a.host, nextHost)
+  run.network.cut(nextHost, a.host)
+  assert.is(run.start('jackdaw-1').host, nextHost)
   run.clock.advance(6000)
   for (let i = 0; i < 500; i++) set(a, `key-${i}`, 'v'.repeat(500), () => {})
   run.clock.advance(10_000)
   const { backlogBytes, lagSeconds } = a.node.stats().replication
   assert.ok(backlogBytes > 50_000, `${backlogBytes} bytes wait`)
   assert.ok(lagSeconds > 10 && lagSeconds < 17, `${lagSeconds} s`)
-  const follower = a.node.internals.replication.replicationInfo.replicas().find(({ name }) => name === 'jackdaw-1')
-  assert.ok((follower?.lagMs ?? 0) > 10_000, `${follower?.lagMs} ms`)
+  const replica = a.node.internals.replication.replicationInfo.replicas().find(({ name }) => name === 'jackdaw-1')
+  assert.ok((replica?.lagMs ?? 0) > 10_000, `${replica?.lagMs} ms`)
   run.close()
 })
 
-test('what was sent in snapshots stays counted when its receiver goes', () => {
+test('snapshot counters do not decrease when the receiver crashes', () => {
   const run = cluster({ nodes: 3, seed: 5, replicas: 1 })
   run.startAll()
   run.untilReady()
@@ -54,7 +51,7 @@ test('what was sent in snapshots stays counted when its receiver goes', () => {
   run.close()
 })
 
-test('slots whose holder was only cut off are counted as found when it is back, and stay lost where it died', () => {
+test('lost slots count as found when their unreachable primary returns, and stay lost if it crashed', () => {
   const run = cluster({ nodes: 5, seed: 6, replicas: 1 })
   run.startAll()
   run.untilReady()
@@ -66,19 +63,19 @@ test('slots whose holder was only cut off are counted as found when it is back, 
       run.network.cut(run.life(far).host, run.life(near).host)
     }
   }
-  const total = (figure: 'slotsLostTotal' | 'slotsFoundTotal'): number =>
-    [...run.lives.values()].reduce((sum, { node }) => sum + node.stats().replication[figure], 0)
+  const total = (counter: 'slotsLostTotal' | 'slotsFoundTotal'): number =>
+    [...run.lives.values()].reduce((sum, { node }) => sum + node.stats().replication[counter], 0)
   run.clock.advance(20_000)
-  const cutOff = total('slotsLostTotal')
-  assert.ok(cutOff > 1000, `${cutOff} slots had all copies on the other side`)
+  const lostInPartition = total('slotsLostTotal')
+  assert.ok(lostInPartition > 1000, `${lostInPartition} slots had all copies on the other side`)
   assert.is(total('slotsFoundTotal'), 0)
   run.network.joinAll()
   run.clock.advance(60_000)
-  assert.equal([total('slotsLostTotal'), total('slotsFoundTotal')], [cutOff, cutOff])
-  // These are gone, though their names come back.
+  assert.equal([total('slotsLostTotal'), total('slotsFoundTotal')], [lostInPartition, lostInPartition])
+  // These members crash and restart empty.
   for (const name of names.slice(0, 2)) run.kill(name)
   run.clock.advance(20_000)
-  assert.ok(total('slotsLostTotal') > 500, `${total('slotsLostTotal')} lost by those who are left`)
+  assert.ok(total('slotsLostTotal') > 500, `${total('slotsLostTotal')} lost according to the survivors`)
   const found = total('slotsFoundTotal')
   for (const name of names.slice(0, 2)) run.start(name)
   run.clock.advance(20_000)
@@ -86,7 +83,7 @@ test('slots whose holder was only cut off are counted as found when it is back, 
   run.close()
 })
 
-test('slots that were taken with a partial copy count as lost, and others do not', () => {
+test('slots that fail over to an incomplete copy count as lost, and others do not', () => {
   const run = cluster({ nodes: 3, seed: 11, replicas: 1 })
   run.startAll()
   run.untilReady()
@@ -104,7 +101,7 @@ test('slots that were taken with a partial copy count as lost, and others do not
   for (const key of keys) get(run.life('jackdaw-0'), key, (_error, value) => value === undefined && missing++)
   run.clock.advance(1000)
   const lost = run.life('jackdaw-0').node.stats().replication.slotsLostTotal
-  assert.ok(missing > 0, 'some keys had their only complete copy at jackdaw-2')
+  assert.ok(missing > 0, 'some keys had their only copy in sync at jackdaw-2')
   assert.ok(lost >= missing && lost < 8000, `${lost} slots lost, with ${missing} keys`)
   run.close()
 })

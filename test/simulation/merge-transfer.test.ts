@@ -1,7 +1,7 @@
 /**
- * What the beaten side of a partition sends back arrives at a member that has handed the slot on
- * meanwhile. The member that holds it now gets it all the same, because whoever sends it goes on
- * owing it until a holder has it.
+ * After a partition, a deposed primary merges its copy into a member that has transferred the slot
+ * meanwhile. The new owner still receives the entries, because the copy needs a merge until an
+ * owner has them.
  */
 // deadline: 120 s
 import { suite } from 'uvu'
@@ -11,19 +11,19 @@ import { Ring } from '../../src/placement/ring.ts'
 import { SnapshotSender } from '../../src/replication/stream/snapshot.ts'
 import { type Cluster, cluster, get, set } from '../support/cluster.ts'
 
-const test = suite('simulation: sent back late')
+const test = suite('simulation: merge during a transfer')
 
 const NAMES = Array.from({ length: 5 }, (_, i) => `jackdaw-${i}`)
 const ALONE = 'jackdaw-0'
 const OTHERS = ['jackdaw-1', 'jackdaw-2', 'jackdaw-3']
-/** It is among the others, and restarts while the one is cut off. */
-const WISHED = 'jackdaw-4'
+/** A member of the majority side, which restarts during the partition. */
+const PREFERRED = 'jackdaw-4'
 const RING = Ring.of(NAMES)
 
-/** Of slots that are to be at `WISHED`, and have no seat at `ALONE`. */
+/** Keys whose preferred primary is `PREFERRED` and whose replica is not `ALONE`. */
 const KEYS = Array.from({ length: 2000 }, (_, i) => `k${i}`).filter((key) => {
   const slot = slotOf(Buffer.from(key))
-  return RING.at(slot, 0) === WISHED && OTHERS.includes(RING.at(slot, 1))
+  return RING.at(slot, 0) === PREFERRED && OTHERS.includes(RING.at(slot, 1))
 })
 
 function isolate(run: Cluster): void {
@@ -35,29 +35,29 @@ function isolate(run: Cluster): void {
   }
 }
 
-test('what arrives at a member that has handed the slot on since is sent to its new holder', () => {
+test('entries that are merged into a member that has transferred the slot also reach the new owner', () => {
   const run = cluster({ nodes: 5, seed: 1, replicas: 1 })
   run.startAll()
   run.untilReady()
   isolate(run)
   run.clock.advance(40_000)
-  run.kill(WISHED)
+  run.kill(PREFERRED)
   run.clock.advance(3000)
-  run.start(WISHED)
+  run.start(PREFERRED)
   isolate(run)
-  let promised = 0
-  for (const key of KEYS) set(run.life(ALONE), key, 'promised', (error) => error === null && promised++)
+  let acknowledged = 0
+  for (const key of KEYS) set(run.life(ALONE), key, 'promised', (error) => error === null && acknowledged++)
   run.clock.advance(2000)
-  assert.is(promised, KEYS.length)
+  assert.is(acknowledged, KEYS.length)
   const slots = new Set(KEYS.map((key) => slotOf(Buffer.from(key))))
-  const heldBy = (name: string): boolean => [...slots].every((slot) => run.life(name).node.internals.replication.isPrimary(slot))
-  assert.ok(heldBy(ALONE))
+  const ownedBy = (name: string): boolean => [...slots].every((slot) => run.life(name).node.internals.replication.isPrimary(slot))
+  assert.ok(ownedBy(ALONE))
   run.runUntil(
-    () => [...slots].every((slot) => run.life(WISHED).node.internals.replication.isComplete(slot)),
+    () => [...slots].every((slot) => run.life(PREFERRED).node.internals.replication.isComplete(slot)),
     30_000,
-    'copies at the wished',
+    'the preferred primary to be in sync',
   )
-  // The slots go back to it five seconds after that.
+  // The slots are transferred back to it five seconds later.
   run.clock.advance(1500)
   const { send } = SnapshotSender.prototype
   let stalled = false
@@ -70,17 +70,17 @@ test('what arrives at a member that has handed the slot on since is sent to its 
   }
   try {
     run.network.joinAll()
-    run.runUntil(() => stalled, 10_000, 'something to be sent back', 1)
+    run.runUntil(() => stalled, 10_000, 'a merge to begin', 1)
   } finally {
     SnapshotSender.prototype.send = send
   }
   run.clock.advance(2500)
-  assert.ok(heldBy(WISHED))
+  assert.ok(ownedBy(PREFERRED))
   run.network.joinAll()
   run.clock.advance(60_000)
   run.untilAgreed(60_000)
   let found = 0
-  for (const key of KEYS) get(run.life(WISHED), key, (_error, value) => value === 'promised' && found++)
+  for (const key of KEYS) get(run.life(PREFERRED), key, (_error, value) => value === 'promised' && found++)
   run.clock.advance(1000)
   assert.is(found, KEYS.length)
   run.close()

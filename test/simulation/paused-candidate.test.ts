@@ -1,7 +1,7 @@
 /**
- * A member that stands still while it is about to take slots: the others take them meanwhile, and
- * when it wakes it must not go on where it was. What it would take then, under a term made by its
- * clock of now, the others would have to give up, and what they had accepted with it.
+ * A candidate is suspended during a failover, and other members take over its slots. When it
+ * resumes, it must abandon the failover. Otherwise it would take a newer term and depose the new
+ * primaries, and the writes that they accepted would be lost.
  */
 // deadline: 120 s
 import { suite } from 'uvu'
@@ -12,19 +12,19 @@ import { CANDIDATE, SlotTable } from '../../src/replication/core/slot-table.ts'
 import { type Cluster, cluster, get, type Life, set } from '../support/cluster.ts'
 import { operationOf } from '../support/operations.ts'
 
-const test = suite('simulation: paused claimant')
+const test = suite('simulation: paused candidate')
 
 const KEYS = Array.from({ length: 300 }, (_, i) => `k${i}`)
 
-/** Advances until some member is claiming slots, and pauses it there: who, and which slots. */
-function pauseClaimant(run: Cluster): { life: Life; slots: number[] } {
-  const claiming = new Map<SlotTable, number[]>()
+/** Runs until a member is a candidate, and pauses it. Returns the member and its slots. */
+function pauseCandidate(run: Cluster): { life: Life; slots: number[] } {
+  const failingOver = new Map<SlotTable, number[]>()
   const tables = [...run.lives.values()].map((life) => ({ life, table: tableOf(life) }))
   const { beginFailover } = SlotTable.prototype
   SlotTable.prototype.beginFailover = function (slot) {
     beginFailover.call(this, slot)
-    const slots = claiming.get(this)
-    if (slots === undefined) claiming.set(this, [slot])
+    const slots = failingOver.get(this)
+    if (slots === undefined) failingOver.set(this, [slot])
     else slots.push(slot)
   }
   try {
@@ -32,15 +32,15 @@ function pauseClaimant(run: Cluster): { life: Life; slots: number[] } {
     run.clock.observer = () => {
       if (paused !== null) return
       for (const { life, table } of tables) {
-        // Those that it has not taken in the same turn: it pulls them.
-        const slots = (claiming.get(table) ?? []).filter((slot) => table.role(slot) === CANDIDATE)
+        // The slots that did not fail over in the same turn, because they need a fetch.
+        const slots = (failingOver.get(table) ?? []).filter((slot) => table.role(slot) === CANDIDATE)
         if (slots.length === 0) continue
         life.clock.pause()
         paused = { life, slots }
         return
       }
     }
-    run.runUntil(() => paused !== null, 20_000, 'a claim that takes time')
+    run.runUntil(() => paused !== null, 20_000, 'a failover that needs a fetch')
     return paused as unknown as { life: Life; slots: number[] }
   } finally {
     SlotTable.prototype.beginFailover = beginFailover
@@ -60,7 +60,7 @@ function tableOf({ node }: Life): SlotTable {
   return found as unknown as SlotTable
 }
 
-test('a member that stood still while it claimed takes nothing from those that claimed meanwhile', () => {
+test('a candidate that was suspended does not take slots that have failed over to others meanwhile', () => {
   const run = cluster({ nodes: 5, seed: 5, replicas: 1, network: { maxDelayMs: 5 } })
   run.startAll()
   run.untilReady()
@@ -71,7 +71,7 @@ test('a member that stood still while it claimed takes nothing from those that c
     gone = true
   })
   run.runUntil(() => gone, 60_000, 'the end of jackdaw-1')
-  // What stand-ins have, a claimant has to pull.
+  // These writes go to hinted-handoff replicas, so a candidate has to fetch them.
   for (const [i, key] of KEYS.entries()) set([...run.lives.values()][i % 4] as Life, key, '1', (error) => assert.is(error, null))
   run.clock.advance(1000)
   run.start('jackdaw-1')
@@ -79,16 +79,16 @@ test('a member that stood still while it claimed takes nothing from those that c
   run.runUntil(() => membership.joined, 5000, 'jackdaw-1 to join', 1)
   run.clock.advance(150)
   run.kill('jackdaw-2')
-  const { life: paused, slots } = pauseClaimant(run)
+  const { life: paused, slots } = pauseCandidate(run)
   run.clock.advance(15_000)
 
   const others = [...run.lives.values()].filter((life) => life !== paused)
   assert.ok(
     slots.every((slot) => others.some(({ node }) => node.internals.replication.executes(slot))),
-    'others have claimed what it was about to claim',
+    'other members have taken over the slots of the candidate',
   )
-  const claimed = new Set(slots)
-  const keys = KEYS.filter((key) => claimed.has(slotOf(Buffer.from(key))))
+  const failedOver = new Set(slots)
+  const keys = KEYS.filter((key) => failedOver.has(slotOf(Buffer.from(key))))
   const confirmed = new Map<string, number>()
   for (const key of keys) {
     ;(others[0] as Life).node.cache.execute(operationOf(OPERATION_INCREMENT, key, '1', { ack: ACK_REPLICA }), (error, outcome) => {
@@ -100,7 +100,7 @@ test('a member that stood still while it claimed takes nothing from those that c
 
   const wrong: string[] = []
   run.clock.observer = () => {
-    const slot = slots.find((held) => paused.node.internals.replication.executes(held))
+    const slot = slots.find((candidateSlot) => paused.node.internals.replication.executes(candidateSlot))
     if (slot !== undefined) wrong.push(`${paused.name} executes slot ${slot}`)
   }
   paused.clock.resume()
