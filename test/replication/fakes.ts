@@ -1,6 +1,6 @@
 /**
- * Neighbours of the replication's parts, as small as they can be: a link between two handlers,
- * calls that take a millisecond, a recorder of what a stream says, a store.
+ * Minimal fakes for the parts of replication: a link between two handlers, calls that take a
+ * millisecond, a recorder of stream events, and a store.
  */
 import * as assert from 'uvu/assert'
 import type { Delta } from '../../src/lib/delta.ts'
@@ -74,8 +74,8 @@ export function contextOf(given: Pick<Context, 'self' | 'clock' | 'calls' | 'tab
 }
 
 /**
- * One end of a link. What is sent is delivered a millisecond later, in order, unless the link has
- * been broken by then.
+ * One end of a link. Messages are delivered in order after a millisecond, unless the link is closed
+ * by then.
  */
 export class FakeLink implements PeerLink {
   readonly peer: PeerIdentity
@@ -121,77 +121,77 @@ export class FakeLink implements PeerLink {
   }
 }
 
-/** Writes down, in words, what a stream told. */
+/** Records the events of a stream as text. */
 export class Recorder implements ReceiverEvents {
-  readonly told: string[] = []
+  readonly events: string[] = []
   confirmed: SlotSet = new SlotSet()
   elsewhere: SlotSet = new SlotSet()
 
   observes = false
   awaited: SlotSet | null = null
 
-  /** Answers this for every entry. */
+  /** The return value for every entry. */
   refusedSlot = -1
 
-  #ahead: string[] = []
+  #lookedUp: string[] = []
 
   lookUpBatch({ buffer, count, keyStart, keyEnd }: RequestBatch): void {
-    assert.equal(this.#ahead, [], 'entries that were ahead did not come')
-    this.#ahead = Array.from({ length: count }, (_, i) => buffer.toString('latin1', keyStart[i], keyEnd[i]))
+    assert.equal(this.#lookedUp, [], 'entries of the last batch lookup were not applied')
+    this.#lookedUp = Array.from({ length: count }, (_, i) => buffer.toString('latin1', keyStart[i], keyEnd[i]))
   }
 
   entry(_session: ReplicationReceiver, read: Entry): number {
-    assert.is(this.#ahead.shift(), read.keyBytes().toString('latin1'), 'another entry was ahead')
+    assert.is(this.#lookedUp.shift(), read.keyBytes().toString('latin1'), 'the entry differs from that of the batch lookup')
     const what = read.tombstone ? 'tombstone' : read.valueBytes().toString('latin1')
-    this.told.push(`entry ${read.keyBytes().toString('latin1')}=${what} @${read.ms}-${read.counter}-${read.writer}`)
+    this.events.push(`entry ${read.keyBytes().toString('latin1')}=${what} @${read.ms}-${read.counter}-${read.writer}`)
     return this.refusedSlot
   }
 
   delta(_session: ReplicationReceiver, read: Entry, { ms, counter, writer, start, end }: Delta): number {
-    this.told.push(`delta ${read.keyBytes().toString('latin1')} from ${ms}-${counter}-${writer}, ${end - start} bytes`)
+    this.events.push(`delta ${read.keyBytes().toString('latin1')} from ${ms}-${counter}-${writer}, ${end - start} bytes`)
     return this.refusedSlot
   }
 
   dropped(read: Entry): void {
-    this.told.push(`drop ${read.keyBytes().toString('latin1')} @${read.ms}-${read.counter}-${read.writer}`)
+    this.events.push(`drop ${read.keyBytes().toString('latin1')} @${read.ms}-${read.counter}-${read.writer}`)
   }
 
   touched(read: Entry): void {
-    this.told.push(`touched ${read.keyBytes().toString('latin1')}`)
+    this.events.push(`touched ${read.keyBytes().toString('latin1')}`)
   }
 
   follow(_session: ReplicationReceiver, under: Term, slots: SlotSet, fresh: boolean): void {
-    this.told.push(`follow ${words(under)}: ${[...slots]}${fresh ? ' fresh' : ''}`)
+    this.events.push(`follow ${describeTerm(under)}: ${[...slots]}${fresh ? ' fresh' : ''}`)
   }
 
   unfollow(_session: ReplicationReceiver, slots: SlotSet): void {
-    this.told.push(`unfollow ${[...slots]}`)
+    this.events.push(`unfollow ${[...slots]}`)
   }
 
   check(_session: ReplicationReceiver, under: Term, checks: readonly DigestCheck[]): void {
-    this.told.push(`check ${words(under)}: ${checks.map(({ slot, high, low }) => `${slot}:${high}:${low}`)}`)
+    this.events.push(`check ${describeTerm(under)}: ${checks.map(({ slot, high, low }) => `${slot}:${high}:${low}`)}`)
   }
 
   complete(_session: ReplicationReceiver, under: Term, checks: readonly DigestCheck[]): void {
-    this.told.push(`complete ${words(under)}: ${checks.map(({ slot, high, low }) => `${slot}:${high}:${low}`)}`)
+    this.events.push(`complete ${describeTerm(under)}: ${checks.map(({ slot, high, low }) => `${slot}:${high}:${low}`)}`)
   }
 
   transfer(_session: ReplicationReceiver, number: number, under: Term, slots: SlotSet): void {
-    this.told.push(`grant ${number} ${words(under)}: ${[...slots]}`)
+    this.events.push(`transfer ${number} ${describeTerm(under)}: ${[...slots]}`)
   }
 
   heldCheckpoints(): void {}
 
   watermarks(watermarks: PurgeWatermarksBySlot): void {
-    this.told.push(`marks ${[...watermarks].map(([slot, { ms, counter }]) => `${slot}@${ms}-${counter}`)}`)
+    this.events.push(`watermarks ${[...watermarks].map(([slot, { ms, counter }]) => `${slot}@${ms}-${counter}`)}`)
   }
 
   gap(): void {
-    this.told.push('gap')
+    this.events.push('gap')
   }
 
   changed(buffer: Buffer, start: number, end: number, event: number, origin: string): void {
-    this.told.push(`change ${event} ${buffer.toString('latin1', start, end)} ${origin}`.trim())
+    this.events.push(`change ${event} ${buffer.toString('latin1', start, end)} ${origin}`.trim())
   }
 
   statusFor(): ReplicaStatus {
@@ -199,18 +199,18 @@ export class Recorder implements ReceiverEvents {
   }
 }
 
-function words(of: Term): string {
+function describeTerm(of: Term): string {
   return `${of.name}/${of.generation}@${of.ms}-${of.counter}${of.hasQuorum ? '!' : '?'}`
 }
 
 /**
- * The request channel between fake members: everybody registers by name, a call takes a millisecond
- * each way.
+ * The request channel between fake members, which register by name. A call takes a millisecond in
+ * each direction.
  */
 export class FakeNetwork {
   readonly #clock: FakeClock
   readonly members = new Map<string, FakeCalls>()
-  /** `from>to` pairs between which nothing passes: such calls time out. */
+  /** `from>to` pairs whose messages are dropped. Their calls time out. */
   readonly cut = new Set<string>()
   readonly log: string[] = []
 
@@ -250,24 +250,24 @@ export class FakeCalls implements PeerCalls {
       return
     }
     this.#network.log.push(`${this.identity.name}>${name} ${kind}`)
-    let over = false
+    let finished = false
     const finish = (failure: string | null, answer: Buffer | null): void => {
-      if (over) return
-      over = true
+      if (finished) return
+      finished = true
       timer.cancel()
       done(failure, answer)
     }
     const timer = this.#clock.after(timeoutMs, () => finish('lost', null))
-    this.#carry(name, () => {
+    this.#deliver(name, () => {
       const handler = to.handlers.get(kind)
-      if (handler === undefined) to.#carry(this.identity.name, () => finish('refused', null))
-      else handler(this.identity, body, (answer) => to.#carry(this.identity.name, () => finish(null, answer)))
+      if (handler === undefined) to.#deliver(this.identity.name, () => finish('refused', null))
+      else handler(this.identity, body, (answer) => to.#deliver(this.identity.name, () => finish(null, answer)))
     })
   }
 
   tell(name: string, kind: number, body: Buffer): void {
     this.#network.log.push(`${this.identity.name}>${name} tell ${kind}`)
-    this.#carry(name, () => this.#network.members.get(name)?.handlers.get(kind)?.(this.identity, body, null))
+    this.#deliver(name, () => this.#network.members.get(name)?.handlers.get(kind)?.(this.identity, body, null))
   }
 
   handle(kind: number, handler: Handler): void {
@@ -276,7 +276,7 @@ export class FakeCalls implements PeerCalls {
 
   onOpen(): void {}
 
-  #carry(name: string, fn: () => void): void {
+  #deliver(name: string, fn: () => void): void {
     this.#clock.after(DELAY_MS, () => {
       if (!this.#network.cut.has(`${this.identity.name}>${name}`)) fn()
     })

@@ -130,7 +130,7 @@ export class Scene {
     return this
   }
 
-  /** Reviews the copies so many times, a second apart. */
+  /** Reviews the copies `times` times, a second apart. */
   review(times: number): this {
     for (let i = 0; i < times; i++) {
       this.copyMerge.review()

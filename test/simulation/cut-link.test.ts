@@ -120,7 +120,7 @@ for (const [seed, direction] of CUTS) {
     run.clock.advance(2000)
     cutBetween(run, a, b, direction)
     run.clock.advance(DETECTED_MS)
-    counters.demandCalm()
+    counters.expectNoErrors()
     run.clock.advance(CUT_MS - DETECTED_MS)
     assert.equal(counters.lateErrors.slice(0, 3), [])
     assert.ok(a.node.stats().relay.relayedTotal > 1000, `${a.node.stats().relay.relayedTotal} calls were relayed`)
@@ -159,7 +159,7 @@ for (const seed of [11, 12]) {
       run.network.join(from.host, to.host)
       run.clock.advance(3000)
     }
-    counters.demandCalm()
+    counters.expectNoErrors()
     run.clock.advance(5000)
     run.network.joinAll()
     run.clock.advance(3000)

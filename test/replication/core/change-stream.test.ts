@@ -33,17 +33,17 @@ class Scene {
     changesUntilMs: () => this.#confirmedMs,
     acknowledge: () => {},
   })
-  readonly told: string[] = []
+  readonly events: string[] = []
 
   /** Returns the function that ends the reports. */
   listen(): () => void {
     return this.changes.observe(
       {
-        changed: (key, database, event) => this.told.push(`${database} ${key} ${describe(event)}`),
-        invalidated: (prefix, database) => this.told.push(`${database} ${prefix}* invalidated`),
-        reset: () => this.told.push('reset'),
+        changed: (key, database, event) => this.events.push(`${database} ${key} ${describe(event)}`),
+        invalidated: (prefix, database) => this.events.push(`${database} ${prefix}* invalidated`),
+        reset: () => this.events.push('reset'),
       },
-      () => this.told.push('ready'),
+      () => this.events.push('ready'),
     )
   }
 
@@ -51,7 +51,7 @@ class Scene {
     this.changes.received(Buffer.from(key), 0, key.length, event, '')
   }
 
-  /** Returns what was told meanwhile. */
+  /** Advances the time, and returns the events since the last call. */
   pass(ms: number): string[] {
     for (let i = 0; i < ms; i += 50) {
       this.clock.advance(50)
@@ -59,7 +59,7 @@ class Scene {
       this.changes.tick(this.clock.now())
     }
     this.clock.advance(1)
-    return this.told.splice(0)
+    return this.events.splice(0)
   }
 }
 
@@ -72,12 +72,12 @@ test('a listener begins when all owners report their changes', () => {
   scene.listen()
   assert.ok(scene.changes.observes)
   scene.receive('early', EVENT_SET)
-  assert.equal(scene.told, [])
+  assert.equal(scene.events, [])
   assert.equal(scene.pass(50), ['ready'])
   scene.receive('k', EVENT_SET)
   assert.equal(scene.pass(1000), ['0 k set $:set'])
   scene.listen()
-  assert.equal(scene.told, ['ready'], 'the second one begins at once')
+  assert.equal(scene.events, ['ready'], 'the second one begins at once')
 })
 
 test('a change is reported here and to each observer, with its database and event', () => {
@@ -95,10 +95,10 @@ test('a change is reported here and to each observer, with its database and even
   scene.changes.report(internal, EVENT_SET)
   assert.equal(sent.slice(0, 1), [`a ${EVENT_APPEND}`])
   assert.is(sent.length, 3)
-  assert.equal(scene.told, ['ready', '3 b set $:set g:expire new'])
+  assert.equal(scene.events, ['ready', '3 b set $:set g:expire new'])
 })
 
-test('while an owner is silent, anything may have changed, once a second and when it is heard again', () => {
+test('a silent owner causes a reset once a second, and another one when it responds again', () => {
   const scene = new Scene()
   scene.listen()
   assert.equal(scene.pass(5000), ['ready'])
@@ -133,7 +133,7 @@ test('an invalidated prefix is reported with its database, here and to each obse
   assert.equal(scene.pass(50), ['2 user:* invalidated', '2 user:* invalidated'])
 })
 
-test('after a change of an owner, a flush or a gap, anything may have changed', () => {
+test('an owner change, a flush or a gap causes a reset', () => {
   const scene = new Scene()
   scene.listen()
   scene.pass(50)
@@ -156,7 +156,7 @@ test('the observation ends some time after the last listener', () => {
   scene.pass(200)
   assert.not(scene.changes.observes)
   scene.listen()
-  assert.equal(scene.told, [], 'it begins again')
+  assert.equal(scene.events, [], 'the listener waits for the owners again')
   assert.equal(scene.pass(50), ['ready'])
 })
 

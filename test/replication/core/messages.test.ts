@@ -1,4 +1,4 @@
-/** What members ask each other about slots: tables, terms, sets and holdings, whole and cut. */
+/** Encoding and decoding of routing tables, terms, slot sets and slot statuses. */
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -66,7 +66,7 @@ function ruleFor(scope: number | Uint8Array, index: number): InvalidationRule {
     : { scope: 'prefix', ...stamp, prefix: Buffer.from(scope) }
 }
 
-test('a table comes back as it was published', () => {
+test('a routing table survives a round trip', () => {
   const tables = fc.record({
     version: fc.integer({ min: 0, max: 2 ** 48 - 1 }),
     primaryVersion: fc.integer({ min: 0, max: 2 ** 48 - 1 }),
@@ -91,7 +91,7 @@ test('a table comes back as it was published', () => {
   )
 })
 
-test('a table of all slots under one term each fits, and comes back', () => {
+test('a routing table with a separate term for every slot survives a round trip', () => {
   const primaries = new Map(Array.from({ length: SLOT_COUNT }, (_, slot) => [term('me', slot), SlotSet.of([slot])]))
   const back = decodeTable(encodeTable({ version: 1, primaryVersion: 2, rules: [], complete: SlotSet.all(), primaries }))
   assert.is(back.primaries.size, SLOT_COUNT)
@@ -99,7 +99,7 @@ test('a table of all slots under one term each fits, and comes back', () => {
   assert.equal(plain(back.primaries), plain(primaries))
 })
 
-test('terms and sets of slots come back', () => {
+test('terms and slot sets survive a round trip', () => {
   fc.assert(
     fc.property(fc.array(fc.tuple(terms, slotSets), { maxLength: 5 }), slotSets, (groups, slots) => {
       const known = new Map(groups)
@@ -110,10 +110,10 @@ test('terms and sets of slots come back', () => {
   )
 })
 
-test('slots of two terms that are equal, and not known for one, all arrive', () => {
+test('two equal terms that are different objects keep all their slots', () => {
   const groups = new Map([
-    [term('heir', 7), SlotSet.of([1, 2])],
-    [term('heir', 7), SlotSet.of([2, 3])],
+    [term('target', 7), SlotSet.of([1, 2])],
+    [term('target', 7), SlotSet.of([2, 3])],
   ])
   const read = decodeTerms(new ByteReader(encodeTerms(new ByteWriter(64), groups).toBuffer()))
   assert.equal(
@@ -122,8 +122,8 @@ test('slots of two terms that are equal, and not known for one, all arrive', () 
   )
 })
 
-test('holdings come back slot by slot, however they were grouped', () => {
-  // Few kinds of holdings over many slots, as it is in life.
+test('slot statuses survive a round trip, however they are grouped', () => {
+  // Few distinct statuses over many slots, as in a real cluster.
   const kinds = fc.array(statuses, { minLength: 1, maxLength: 4 })
   fc.assert(
     fc.property(slotSets, kinds, (slots, few) => {
@@ -135,7 +135,7 @@ test('holdings come back slot by slot, however they were grouped', () => {
   )
 })
 
-test('holdings that differ in one field only are kept apart', () => {
+test('statuses that differ in only one field are not grouped', () => {
   const base: SlotStatus = { term: term('a', 5), copy: COPY_IN_SYNC, position: { ms: 9, counter: 1 }, watermark: ZERO_STAMP }
   const few: readonly SlotStatus[] = [
     base,
@@ -156,14 +156,14 @@ test('holdings that differ in one field only are kept apart', () => {
   for (const [slot, status] of few.entries()) assert.equal(back.get(slot), status)
 })
 
-test('all slots of one kind are one group', () => {
+test('slots with equal statuses form one group', () => {
   const status: SlotStatus = { term: term('a', 5), copy: COPY_IN_SYNC, position: { ms: 9, counter: 1 }, watermark: ZERO_STAMP }
   const body = encodeSlotStatus(SlotSet.all(), () => ({ ...status }))
   assert.ok(body.length < 2200, `${body.length} bytes`)
   assert.is(decodeSlotStatus(body).size, SLOT_COUNT)
 })
 
-test('what is appended by a later version is ignored', () => {
+test('bytes that a later version appends are ignored', () => {
   const more = Buffer.from('from tomorrow')
   const table = {
     version: 1,
@@ -178,7 +178,7 @@ test('what is appended by a later version is ignored', () => {
   assert.is(decodeSlotStatus(Buffer.concat([encodeSlotStatus(SlotSet.of([4]), () => status), more])).size, 1)
 })
 
-test('what is truncated at any byte is malformed', () => {
+test('a message that is truncated at any byte is malformed', () => {
   const status: SlotStatus = { term: term('a', 5), copy: COPY_IN_SYNC, position: { ms: 9, counter: 1 }, watermark: ZERO_STAMP }
   const slots = SlotSet.of([1, 2, 3])
   const table = encodeTable({
@@ -188,16 +188,16 @@ test('what is truncated at any byte is malformed', () => {
     complete: slots,
     primaries: new Map([[term('a', 1), slots]]),
   })
-  /** Last, the lengths with which earlier versions end the message. */
+  /** The numbers are the lengths of the message in earlier versions. */
   const cases: readonly (readonly [Buffer, (body: Buffer) => unknown, ...number[]])[] = [
     [table, decodeTable, table.length - 4, table.length - 133, table.length - 134],
     [encodeSlotSet(slots), decodeSlotSet],
     [encodeSlotStatus(slots, () => status), decodeSlotStatus, encodeSlotStatus(slots, () => status).length - 8],
   ]
-  for (const [whole, decode, ...earlier] of cases) {
-    for (let length = 0; length < whole.length; length++)
-      if (!earlier.includes(length)) assert.throws(() => decode(whole.subarray(0, length)), malformed, `${length} bytes`)
-    for (const length of earlier) assert.not.throws(() => decode(whole.subarray(0, length)))
+  for (const [encoded, decode, ...earlier] of cases) {
+    for (let length = 0; length < encoded.length; length++)
+      if (!earlier.includes(length)) assert.throws(() => decode(encoded.subarray(0, length)), malformed, `${length} bytes`)
+    for (const length of earlier) assert.not.throws(() => decode(encoded.subarray(0, length)))
   }
 })
 

@@ -1,4 +1,4 @@
-/** The slot table: whose term prevails, what a role becomes when it does, and what is published. */
+/** The slot table: which term wins, how roles change, and what is published. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SLOT_COUNT } from '../../../src/lib/slot.ts'
@@ -10,9 +10,9 @@ const test = suite('slot table')
 
 const SLOT = 4711
 
-class Told {
+class Observer {
   readonly gone = new Set<string>()
-  readonly beatenBy: string[] = []
+  readonly deposedBy: string[] = []
   routes = 0
   published = 0
   primariesPublished = 0
@@ -25,23 +25,23 @@ class Told {
       this.published++
       if (primaries) this.primariesPublished++
     },
-    onDeposed: (slot, by) => this.beatenBy.push(`${slot} by ${by.name}`),
+    onDeposed: (slot, by) => this.deposedBy.push(`${slot} by ${by.name}`),
   })
 
-  /** What was told since the last call. */
+  /** Returns the events since the last call. */
   take(): { routes: boolean; published: boolean; primaries: boolean } {
-    const told = { routes: this.routes > 0, published: this.published > 0, primaries: this.primariesPublished > 0 }
+    const observer = { routes: this.routes > 0, published: this.published > 0, primaries: this.primariesPublished > 0 }
     this.routes = 0
     this.published = 0
     this.primariesPublished = 0
-    return told
+    return observer
   }
 }
 
 const NOTHING = { routes: false, published: false, primaries: false }
 
-test('at first nobody is known to hold a slot, and there is no copy', () => {
-  const { table } = new Told()
+test('initially, no slot has an owner or a copy', () => {
+  const { table } = new Observer()
   for (const slot of [0, SLOT_COUNT - 1]) {
     assert.is(table.term(slot), null)
     assert.is(table.role(slot), NONE)
@@ -53,117 +53,123 @@ test('at first nobody is known to hold a slot, and there is no copy', () => {
   assert.is(table.inSyncSet().size, 0)
 })
 
-test('of many slots that are changed together the others are told once, when all are changed', () => {
-  const told = new Told()
-  const { table } = told
+test('a batch of changes is reported once, at its end', () => {
+  const observer = new Observer()
+  const { table } = observer
   table.batch(() => {
     for (let slot = 0; slot < 100; slot++) table.take(slot, term('me', 10))
     table.batch(() => table.adopt(200, term('b', 10)))
-    assert.equal(told.take(), NOTHING)
+    assert.equal(observer.take(), NOTHING)
     assert.is(table.term(99)?.name, 'me')
   })
-  assert.equal([told.routes, told.published, told.primariesPublished], [1, 1, 1])
-  told.take()
+  assert.equal([observer.routes, observer.published, observer.primariesPublished], [1, 1, 1])
+  observer.take()
   table.batch(() => {})
-  assert.equal(told.take(), NOTHING)
+  assert.equal(observer.take(), NOTHING)
   table.batch(() => table.markInSync(200, term('b', 10)))
-  assert.equal(told.take(), { routes: false, published: true, primaries: false })
+  assert.equal(observer.take(), { routes: false, published: true, primaries: false })
   assert.throws(() =>
     table.batch(() => {
       table.adopt(201, term('b', 10))
       throw new Error('not all of them')
     }),
   )
-  assert.ok(told.take().routes, 'what was changed is told whatever happens')
+  assert.ok(observer.take().routes, 'changes are reported even if the batch throws')
 })
 
-test('who holds which slots is known without a look at each, life by life', () => {
-  const { table } = new Told()
-  const held = (name: string, generation = 1): number[] => [...table.ownedBy(name, generation)]
+test('the slots of each process are indexed by owner', () => {
+  const { table } = new Observer()
+  const ownedBy = (name: string, generation = 1): number[] => [...table.ownedBy(name, generation)]
   assert.is(table.unowned.size, SLOT_COUNT)
   for (const slot of [1, 2, 3]) table.adopt(slot, term('a', 10))
   table.take(4, term('me', 10))
-  assert.equal([held('a'), held('me'), held('b')], [[1, 2, 3], [4], []])
+  assert.equal([ownedBy('a'), ownedBy('me'), ownedBy('b')], [[1, 2, 3], [4], []])
   assert.is(table.unowned.size, SLOT_COUNT - 4)
   assert.equal([...table.primarySet()], [4])
   table.adopt(1, term('a', 20))
   table.adopt(2, term('a', 20, true, 2))
   table.adopt(3, term('b', 20))
   table.beginMigration(4, term('b', 20))
-  assert.equal([held('a'), held('a', 2), held('b'), held('me')], [[1], [2], [3, 4], []])
+  assert.equal([ownedBy('a'), ownedBy('a', 2), ownedBy('b'), ownedBy('me')], [[1], [2], [3, 4], []])
   assert.equal([[...table.primarySet()], [...table.activeSlots]], [[], [4]])
   table.endMigration(4)
   assert.is(table.activeSlots.size, 0)
-  for (let life = 3; life < 10; life++) table.adopt(2, term('a', 10 * life, true, life))
-  assert.ok(table.owners().length <= 4, 'lives that have lost all are forgotten')
+  for (let id = 3; id < 10; id++) table.adopt(2, term('a', 10 * id, true, id))
+  assert.ok(table.owners().length <= 4, 'processes without slots are forgotten')
 })
 
-test('the higher term is followed, and only that', () => {
-  const told = new Told()
-  const { table } = told
+test('only a higher term is adopted', () => {
+  const observer = new Observer()
+  const { table } = observer
   assert.ok(table.adopt(SLOT, term('a', 10)))
-  assert.ok(told.take().routes)
+  assert.ok(observer.take().routes)
   assert.not(table.adopt(SLOT, term('a', 10)), 'the same')
   assert.not(table.adopt(SLOT, term('b', 9)), 'an earlier one')
-  assert.not(table.adopt(SLOT, term('b', 99, false)), 'a later, weak one')
-  assert.equal(told.take(), NOTHING)
+  assert.not(table.adopt(SLOT, term('b', 99, false)), 'a later minority term')
+  assert.equal(observer.take(), NOTHING)
   assert.is(table.term(SLOT)?.name, 'a')
   assert.ok(table.adopt(SLOT, term('b', 10)), 'the larger name')
   assert.ok(table.adopt(SLOT, term('a', 11)))
   assert.is(table.term(SLOT)?.name, 'a')
-  assert.is(table.term(SLOT + 1), null, 'of other slots nothing was said')
+  assert.is(table.term(SLOT + 1), null, 'other slots are not affected')
 })
 
-/** Known, candidate, lives that are gone, whether the candidate is followed. */
+/** Name, known term, new term, processes that have ended, whether the new term is adopted. */
 const GONE: readonly (readonly [string, Term, Term, readonly string[], boolean])[] = [
-  ['a living weak term takes over from a strong holder who is gone', term('a', 10), term('b', 15, false), ['a/1'], true],
+  ['the minority term of a live member replaces the quorum term of a dead one', term('a', 10), term('b', 15, false), ['a/1'], true],
   [
-    'a living earlier term does not take over from a later one whose holder is gone: it lacks what that one wrote',
+    'an earlier term of a live member does not replace a later term of a dead one, whose writes it lacks',
     term('a', 10),
     term('b', 5),
     ['a/1'],
     false,
   ],
-  ['a living strong term does, from a later weak one whose holder is gone', term('a', 10, false), term('b', 5), ['a/1'], true],
-  ['a higher term of one who is gone does not depose one who lives', term('a', 10), term('b', 20), ['b/1'], false],
-  ['a strong term of one who is gone does not depose a weak one who lives', term('a', 10, false), term('b', 20), ['b/1'], false],
-  ['of two who are gone the higher term prevails', term('a', 10), term('b', 20), ['a/1', 'b/1'], true],
-  ['of two who are gone the lower term does not', term('a', 10), term('b', 5), ['a/1', 'b/1'], false],
-  ['only the life counts: an earlier life of the name is gone, this one is not', term('a', 10, true, 2), term('b', 5), ['a/1'], false],
-  ['a reborn holder takes over from its own earlier life', term('a', 10, true, 1), term('a', 15, false, 2), ['a/1'], true],
-  ['the very term of one who is gone changes nothing', term('a', 10), term('a', 10), ['a/1'], false],
+  ['the quorum term of a live member replaces a later minority term of a dead one', term('a', 10, false), term('b', 5), ['a/1'], true],
+  ['a higher term of a dead member does not depose a live one', term('a', 10), term('b', 20), ['b/1'], false],
+  [
+    'the quorum term of a dead member does not replace the minority term of a live one',
+    term('a', 10, false),
+    term('b', 20),
+    ['b/1'],
+    false,
+  ],
+  ['between two dead members, a higher term is adopted', term('a', 10), term('b', 20), ['a/1', 'b/1'], true],
+  ['between two dead members, a lower term is not adopted', term('a', 10), term('b', 5), ['a/1', 'b/1'], false],
+  ['an owner is not dead because an earlier process with its name has ended', term('a', 10, true, 2), term('b', 5), ['a/1'], false],
+  ['a restarted member replaces the term of its earlier process', term('a', 10, true, 1), term('a', 15, false, 2), ['a/1'], true],
+  ['the same term of a dead member changes nothing', term('a', 10), term('a', 10), ['a/1'], false],
 ]
 
-for (const [what, known, candidate, gone, followed] of GONE) {
+for (const [what, known, candidate, gone, adopted] of GONE) {
   test(what, () => {
-    const told = new Told()
-    told.table.adopt(SLOT, known)
-    for (const life of gone) told.gone.add(life)
-    assert.is(told.table.adopt(SLOT, candidate), followed)
-    assert.is(told.table.term(SLOT)?.ms, followed ? candidate.ms : known.ms)
+    const observer = new Observer()
+    observer.table.adopt(SLOT, known)
+    for (const id of gone) observer.gone.add(id)
+    assert.is(observer.table.adopt(SLOT, candidate), adopted)
+    assert.is(observer.table.term(SLOT)?.ms, adopted ? candidate.ms : known.ms)
   })
 }
 
-test('a primary that was replaced by one who is gone by now steps down, and one that took over from such a one does not', () => {
-  const told = new Told()
-  const { table } = told
-  told.gone.add('b/1')
+test('a primary is deposed by a higher term of a dead member, but not by a lower one', () => {
+  const observer = new Observer()
+  const { table } = observer
+  observer.gone.add('b/1')
   table.take(SLOT, term('me', 10))
-  assert.not(table.adopt(SLOT, term('b', 5)), 'it came before')
-  assert.not(table.adopt(SLOT, term('b', 15, false)), 'it never prevailed')
+  assert.not(table.adopt(SLOT, term('b', 5)), 'an earlier term')
+  assert.not(table.adopt(SLOT, term('b', 15, false)), 'a minority term')
   assert.ok(table.isPrimary(SLOT))
   assert.ok(table.adopt(SLOT, term('b', 15)))
   assert.is(table.role(SLOT), NONE)
   assert.not(table.isInSync(SLOT))
-  assert.equal(told.beatenBy, [`${SLOT} by b`])
+  assert.equal(observer.deposedBy, [`${SLOT} by b`])
 })
 
-test('a slot that is taken is executed here, complete and published', () => {
-  const told = new Told()
-  const { table } = told
+test('a slot that is taken is primary, in sync and published', () => {
+  const observer = new Observer()
+  const { table } = observer
   const before = table.primaryVersion
   table.take(SLOT, term('me', 10))
-  assert.equal(told.take(), { routes: true, published: true, primaries: true })
+  assert.equal(observer.take(), { routes: true, published: true, primaries: true })
   assert.is(table.role(SLOT), PRIMARY)
   assert.ok(table.isPrimary(SLOT) && table.isInSync(SLOT) && table.hasCopy(SLOT))
   assert.is(table.primaries, 1)
@@ -171,87 +177,87 @@ test('a slot that is taken is executed here, complete and published', () => {
   assert.equal([...table.inSyncSet()], [SLOT])
 })
 
-test('a slot that is held and taken again is published under its new term, and counted once', () => {
-  const told = new Told()
-  const { table } = told
+test('a primary slot that is taken again is published under its new term, and counted once', () => {
+  const observer = new Observer()
+  const { table } = observer
   table.take(SLOT, term('me', 10, false))
   const version = table.primaryVersion
-  told.take()
+  observer.take()
   table.take(SLOT, term('me', 20))
-  assert.equal(told.take(), { routes: false, published: true, primaries: true })
+  assert.equal(observer.take(), { routes: false, published: true, primaries: true })
   assert.ok(table.primaryVersion > version)
   assert.is(table.primaries, 1)
   assert.ok(table.isPrimary(SLOT) && table.isInSync(SLOT))
   assert.is(table.term(SLOT)?.ms, 20)
 })
 
-test('a primary that is beaten stops, keeps a partial copy, and says so once', () => {
-  const told = new Told()
-  const { table } = told
+test('a deposed primary stops executing, keeps an incomplete copy, and reports it once', () => {
+  const observer = new Observer()
+  const { table } = observer
   table.take(SLOT, term('me', 10))
   const version = table.primaryVersion
-  told.take()
+  observer.take()
   assert.not(table.adopt(SLOT, term('rival', 9)))
   assert.is(table.role(SLOT), PRIMARY)
   assert.ok(table.adopt(SLOT, term('rival', 11)))
-  assert.equal(told.beatenBy, [`${SLOT} by rival`])
+  assert.equal(observer.deposedBy, [`${SLOT} by rival`])
   assert.is(table.role(SLOT), NONE)
   assert.is(table.primaries, 0)
   assert.not(table.isInSync(SLOT))
   assert.ok(table.hasCopy(SLOT))
   assert.ok(table.primaryVersion > version)
-  assert.equal(told.take(), { routes: true, published: true, primaries: true })
+  assert.equal(observer.take(), { routes: true, published: true, primaries: true })
   table.adopt(SLOT, term('rival', 12))
-  assert.equal(told.beatenBy.length, 1)
+  assert.equal(observer.deposedBy.length, 1)
 })
 
-test('a parked slot waits: nobody executes it here, its copy stays complete', () => {
-  const told = new Told()
-  const { table } = told
+test('a migrating slot is not executed here, and its copy stays in sync', () => {
+  const observer = new Observer()
+  const { table } = observer
   table.take(SLOT, term('me', 10))
-  told.take()
-  table.beginMigration(SLOT, term('heir', 11))
+  observer.take()
+  table.beginMigration(SLOT, term('target', 11))
   assert.is(table.role(SLOT), MIGRATING)
-  assert.is(table.term(SLOT)?.name, 'heir')
+  assert.is(table.term(SLOT)?.name, 'target')
   assert.not(table.isPrimary(SLOT))
   assert.ok(table.isInSync(SLOT))
   assert.is(table.primaries, 0)
   assert.is(table.migrating, 1)
-  assert.equal(told.take(), { routes: true, published: true, primaries: true })
-  assert.not(table.adopt(SLOT, term('heir', 11)), 'the heir’s own term is the one that was granted')
+  assert.equal(observer.take(), { routes: true, published: true, primaries: true })
+  assert.not(table.adopt(SLOT, term('target', 11)), 'the term of the target is already known')
   assert.is(table.role(SLOT), MIGRATING)
 })
 
-test('once the heir has taken it the slot is followed, and its copy is complete still', () => {
-  const told = new Told()
-  const { table } = told
+test('after the target has taken the slot, the old primary is a replica in sync', () => {
+  const observer = new Observer()
+  const { table } = observer
   table.take(SLOT, term('me', 10))
-  table.beginMigration(SLOT, term('heir', 11))
+  table.beginMigration(SLOT, term('target', 11))
   table.endMigration(SLOT)
   assert.is(table.role(SLOT), NONE)
   assert.is(table.migrating, 0)
   assert.ok(table.isInSync(SLOT))
-  assert.equal(told.beatenBy, [])
+  assert.equal(observer.deposedBy, [])
   table.take(SLOT + 1, term('me', 10))
   table.endMigration(SLOT + 1)
-  assert.is(table.role(SLOT + 1), PRIMARY, 'only what is parked is handed over')
+  assert.is(table.role(SLOT + 1), PRIMARY, 'only a migrating slot changes its role')
 })
 
-test('a parked slot that somebody else holds under a higher term is beaten', () => {
-  const told = new Told()
-  const { table } = told
+test('a higher term of a third member deposes the owner of a migrating slot', () => {
+  const observer = new Observer()
+  const { table } = observer
   table.take(SLOT, term('me', 10))
-  table.beginMigration(SLOT, term('heir', 11))
+  table.beginMigration(SLOT, term('target', 11))
   assert.ok(table.adopt(SLOT, term('rival', 12)))
-  assert.equal(told.beatenBy, [`${SLOT} by rival`])
+  assert.equal(observer.deposedBy, [`${SLOT} by rival`])
   assert.is(table.migrating, 0)
   assert.not(table.isInSync(SLOT))
 })
 
-test('a parked slot can be taken back', () => {
-  const { table } = new Told()
+test('a migrating slot can be taken back', () => {
+  const { table } = new Observer()
   table.take(SLOT, term('me', 10))
-  table.beginMigration(SLOT, term('heir', 11))
+  table.beginMigration(SLOT, term('target', 11))
   const version = table.primaryVersion
   table.take(SLOT, term('me', 12))
   assert.is(table.role(SLOT), PRIMARY)
@@ -260,19 +266,19 @@ test('a parked slot can be taken back', () => {
   assert.ok(table.primaryVersion > version)
 })
 
-test('a claim is given up without a word when somebody else turns out to hold the slot', () => {
-  const told = new Told()
-  const { table } = told
+test('a failover ends silently if another member turns out to own the slot', () => {
+  const observer = new Observer()
+  const { table } = observer
   table.beginFailover(SLOT)
   assert.is(table.role(SLOT), CANDIDATE)
   assert.not(table.isPrimary(SLOT))
   assert.ok(table.adopt(SLOT, term('other', 5)))
   assert.is(table.role(SLOT), NONE)
-  assert.equal(told.beatenBy, [], 'it did not hold the slot')
+  assert.equal(observer.deposedBy, [], 'the candidate was not the primary')
 })
 
-test('a claim that is given up leaves the copy and the term as they were', () => {
-  const { table } = new Told()
+test('a cancelled failover leaves the copy and the term unchanged', () => {
+  const { table } = new Observer()
   table.adopt(SLOT, term('other', 5))
   table.markInSync(SLOT, term('other', 5))
   table.beginFailover(SLOT)
@@ -283,47 +289,47 @@ test('a claim that is given up leaves the copy and the term as they were', () =>
   assert.ok(table.hasCopy(SLOT))
 })
 
-test('a copy is complete under one term: any higher term makes it partial by itself', () => {
-  const told = new Told()
-  const { table } = told
+test('a copy is in sync under one term, and any higher term makes it incomplete', () => {
+  const observer = new Observer()
+  const { table } = observer
   table.adopt(SLOT, term('a', 10))
   table.markInSync(SLOT, term('a', 10))
   assert.ok(table.isInSync(SLOT) && table.hasCopy(SLOT))
-  told.take()
+  observer.take()
   table.adopt(SLOT, term('b', 11))
   assert.not(table.isInSync(SLOT))
   assert.ok(table.hasCopy(SLOT))
-  assert.ok(told.take().published, 'what is complete here is published')
+  assert.ok(observer.take().published, 'the set of slots in sync is published')
   table.markInSync(SLOT, term('b', 11))
   assert.ok(table.isInSync(SLOT))
 })
 
-test('a copy that is complete under a term not known is not complete', () => {
-  const { table } = new Told()
+test('a copy that is in sync under an unknown term does not count as in sync', () => {
+  const { table } = new Observer()
   table.markInSync(SLOT, term('a', 10))
   assert.not(table.isInSync(SLOT))
   table.adopt(SLOT, term('a', 10))
   assert.ok(table.isInSync(SLOT))
 })
 
-test('completeness comes and goes with a word each, and no word when nothing changes', () => {
-  const told = new Told()
-  const { table } = told
+test('each change of the sync state is published, and nothing else', () => {
+  const observer = new Observer()
+  const { table } = observer
   table.adopt(SLOT, term('a', 10))
-  told.take()
+  observer.take()
   table.markOutOfSync(SLOT)
-  assert.equal(told.take(), NOTHING)
+  assert.equal(observer.take(), NOTHING)
   table.markInSync(SLOT, term('a', 10))
-  assert.equal(told.take(), { routes: false, published: true, primaries: false })
+  assert.equal(observer.take(), { routes: false, published: true, primaries: false })
   table.markInSync(SLOT, term('a', 10))
-  assert.equal(told.take(), NOTHING)
+  assert.equal(observer.take(), NOTHING)
   table.markOutOfSync(SLOT)
-  assert.ok(told.take().published)
+  assert.ok(observer.take().published)
   assert.not(table.isInSync(SLOT))
 })
 
-test('a copy is there from the first entry until it is dropped', () => {
-  const { table } = new Told()
+test('a copy exists from its first entry until it is deleted', () => {
+  const { table } = new Observer()
   table.copyReceived(SLOT)
   assert.ok(table.hasCopy(SLOT))
   table.adopt(SLOT, term('a', 10))
@@ -333,12 +339,12 @@ test('a copy is there from the first entry until it is dropped', () => {
   assert.not(table.isInSync(SLOT))
 })
 
-test('the slots held are told by the term they are held under', () => {
-  const { table } = new Told()
+test('the primary slots are grouped by term', () => {
+  const { table } = new Observer()
   const [first, second] = [term('me', 10), term('me', 20)]
   for (const slot of [1, 2, 3]) table.take(slot, first)
   for (const slot of [7, 8]) table.take(slot, second)
-  table.beginMigration(3, term('heir', 30))
+  table.beginMigration(3, term('target', 30))
   const groups = [...table.primariesByTerm()].map(([{ ms }, slots]) => [ms, [...slots]])
   assert.equal(groups, [
     [10, [1, 2]],
@@ -347,7 +353,7 @@ test('the slots held are told by the term they are held under', () => {
   assert.equal([...table.inSyncSet()], [1, 2, 3, 7, 8])
 })
 
-test('slots are gathered by key', () => {
+test('addToGroup groups slots by key', () => {
   const groups = new Map<string, ReturnType<SlotTable['inSyncSet']>>()
   addToGroup(groups, 'x', 1)
   addToGroup(groups, 'y', 2)
@@ -363,7 +369,7 @@ test('slots are gathered by key', () => {
 
 test('a copy that every owner had needs no merge after a transfer, but after a crash: the replicas may have crashed too', () => {
   for (const isCrash of [false, true]) {
-    const { gone, table } = new Told()
+    const { gone, table } = new Observer()
     table.adopt(SLOT, term('a', 1))
     table.copyReceived(SLOT)
     table.markMerged(SLOT, 'any')

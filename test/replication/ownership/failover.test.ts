@@ -1,6 +1,6 @@
 /**
- * Claims: what becomes of one when the holder that was held to be gone is back before the claimant
- * has pulled what others have.
+ * Failover: when a candidate takes a slot, and what it does if the owner returns or the majority is
+ * lost during the fetch.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -27,23 +27,23 @@ import { FailoverFetch } from '../../../src/replication/sync/failover-fetch.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { ALL_LIVE, contextOf, entry, FakeNetwork, peer, term } from '../fakes.ts'
 
-const test = suite('claims')
+const test = suite('failover')
 
 const SLOT = 7
 const TICK_MS = 50
-const NAMES = ['me', 'holder', 'third']
+const NAMES = ['me', 'owner', 'third']
 
 /**
- * One that claims, a holder that is gone, and a third with a part of a copy, which sends it when it
- * is told to.
+ * A candidate, a dead owner, and a third member with an incomplete copy. The third member completes
+ * the fetch when the test calls `onFetched`.
  */
 class Scene {
   readonly clock = new FakeClock()
-  holderIsGone = true
+  ownerIsGone = true
   onFetched: (() => void) | null = null
   readonly taken: number[] = []
   readonly table = new SlotTable({
-    isGone: (name) => name === 'holder' && this.holderIsGone,
+    isGone: (name) => name === 'owner' && this.ownerIsGone,
     routesChanged: () => {},
     publicationChanged: () => {},
     onDeposed: () => {},
@@ -51,19 +51,19 @@ class Scene {
   readonly failover: Failover
   readonly failoverFetch: FailoverFetch
   readonly found: string[] = []
-  view = new ClusterView({ ringNames: NAMES, present: present('me', 'third'), confirmedGone: ['holder'], replicas: 1 })
+  view = new ClusterView({ ringNames: NAMES, present: present('me', 'third'), confirmedGone: ['owner'], replicas: 1 })
 
   /**
-   * `believed`: whose term the third goes by. Where that is none that `me` knows, its copy is
-   * better than that of `me`.
+   * `thirdTerm` is the term that the third member reports. If it is given, the copy of the
+   * candidate is not in sync, and that of the third member is better.
    */
-  constructor(believed: Term | null = null) {
+  constructor(thirdTerm: Term | null = null) {
     const network = new FakeNetwork(this.clock)
     const third = network.join(peer('third'))
     third.handle(KIND_SLOT_STATUS, (_from, body, respond) => {
       respond?.(
         encodeSlotStatus(decodeSlotSet(body), (slot) => ({
-          term: believed ?? this.table.term(SLOT),
+          term: thirdTerm ?? this.table.term(SLOT),
           copy: slot === SLOT ? COPY_PARTIAL : COPY_NONE,
           position: later(),
           watermark: ZERO_STAMP,
@@ -80,7 +80,7 @@ class Scene {
       calls,
       table: this.table,
       view: () => this.view,
-      members: { ...ALL_LIVE, isGone: (name) => name === 'holder' && this.holderIsGone },
+      members: { ...ALL_LIVE, isGone: (name) => name === 'owner' && this.ownerIsGone },
     })
     const replicas = new Replicas(context)
     third.handle(KIND_FETCH_KEY, (_from, _body, respond) => {
@@ -101,9 +101,9 @@ class Scene {
       failoverFetch: this.failoverFetch,
       lostSlots: { lost: () => {} },
     })
-    for (let slot = 0; slot < 100; slot++) this.table.adopt(slot, term('holder', 5))
+    for (let slot = 0; slot < 100; slot++) this.table.adopt(slot, term('owner', 5))
     for (let slot = 0; slot < SLOT_COUNT; slot++) this.table.copyReceived(slot)
-    if (believed === null) this.table.markInSync(SLOT, term('holder', 5))
+    if (thirdTerm === null) this.table.markInSync(SLOT, term('owner', 5))
     for (let i = 0; i < 10 && this.onFetched === null; i++) {
       this.failover.tick(this.clock.now())
       this.clock.advance(TICK_MS)
@@ -119,7 +119,7 @@ function present(...names: string[]): { readonly name: string; readonly generati
   return names.map((name) => ({ ...peer(name), leaving: false }))
 }
 
-test('a slot whose holder stays away is taken when all has been pulled', () => {
+test('if the owner stays away, the slot is taken when the fetch is complete', () => {
   const scene = new Scene()
   assert.is(scene.table.role(SLOT), CANDIDATE)
   scene.onFetched?.()
@@ -128,7 +128,7 @@ test('a slot whose holder stays away is taken when all has been pulled', () => {
   assert.ok(scene.taken.includes(SLOT))
 })
 
-test('a copy that is slow to send holds up only the slots that it is needed for', () => {
+test('a slow copy delays only the slots that it is needed for', () => {
   const scene = new Scene()
   assert.is(scene.table.role(SLOT), CANDIDATE)
   assert.is(scene.table.role(SLOT + 1), PRIMARY)
@@ -136,7 +136,7 @@ test('a copy that is slow to send holds up only the slots that it is needed for'
   assert.not(scene.failoverFetch.isIncomplete(SLOT + 1))
 })
 
-test('what has not come after two seconds is taken without, and the copy is asked for each key until it has', () => {
+test('after two seconds the slot is taken anyway, and keys are read through until the fetch is complete', () => {
   const scene = new Scene()
   scene.clock.advance(2100)
   assert.is(scene.table.role(SLOT), PRIMARY)
@@ -154,7 +154,7 @@ test('what has not come after two seconds is taken without, and the copy is aske
   assert.is(answered, 2)
 })
 
-test('a slot that was taken without and is given away lacks nothing here', () => {
+test('the fetch ends if an incomplete slot gets another owner', () => {
   const scene = new Scene()
   scene.clock.advance(2100)
   scene.table.adopt(SLOT, term('third', Number.MAX_SAFE_INTEGER))
@@ -163,20 +163,20 @@ test('a slot that was taken without and is given away lacks nothing here', () =>
   assert.not(scene.failoverFetch.isFetching)
 })
 
-test('a slot whose holder is back by then is left to it, with a copy that is to be compared anew', () => {
+test('if the owner returns during the fetch, it keeps the slot, and the local copy is out of sync', () => {
   const scene = new Scene()
-  scene.holderIsGone = false
+  scene.ownerIsGone = false
   scene.onFetched?.()
   scene.clock.advance(10)
   assert.is(scene.table.role(SLOT), NONE)
-  assert.ok(sameTerm(scene.table.term(SLOT), term('holder', 5)))
+  assert.ok(sameTerm(scene.table.term(SLOT), term('owner', 5)))
   assert.not(scene.table.isInSync(SLOT))
   assert.not(scene.taken.includes(SLOT))
 })
 
-test('a candidate that loses sight of the majority while it fetches entries begins again', () => {
+test('a candidate that loses the majority during the fetch starts again', () => {
   const scene = new Scene()
-  scene.view = new ClusterView({ ringNames: NAMES, present: present('me'), confirmedGone: ['holder'], replicas: 1 })
+  scene.view = new ClusterView({ ringNames: NAMES, present: present('me'), confirmedGone: ['owner'], replicas: 1 })
   scene.onFetched?.()
   scene.clock.advance(10)
   assert.is(scene.table.role(SLOT), NONE)
@@ -188,7 +188,7 @@ test('a candidate that loses sight of the majority while it fetches entries begi
   assert.is(scene.table.term(SLOT)?.hasQuorum, false)
 })
 
-test('a better copy whose member takes this one for the holder is not waited for: it would wait for ever', () => {
+test('the candidate does not yield to a better copy whose member believes that the candidate is the owner', () => {
   const scene = new Scene(term('me', 3))
   assert.is(scene.table.role(SLOT), CANDIDATE)
   scene.onFetched?.()
@@ -196,8 +196,8 @@ test('a better copy whose member takes this one for the holder is not waited for
   assert.is(scene.table.role(SLOT), PRIMARY)
 })
 
-test('a better copy whose member knows that the slot has no holder is left the slot', () => {
-  const scene = new Scene(term('holder', 5))
+test('the candidate yields to a better copy whose member knows that the owner is dead', () => {
+  const scene = new Scene(term('owner', 5))
   assert.is(scene.onFetched, null)
   assert.is(scene.table.role(SLOT), NONE)
 })

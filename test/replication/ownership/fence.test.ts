@@ -1,6 +1,6 @@
 /**
- * The fence: what raises it, by the own clock and by the word of another thread, and that one pause
- * raises it once.
+ * The fence: a pause of the process or the silence of all peers fences a member, once for each
+ * event.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -19,7 +19,7 @@ const FENCE_MS = 500
 interface Scene {
   readonly clock: FakeClock
   readonly fence: Fence
-  /** The other thread found this one standing still so often. */
+  /** Whether peers acknowledge continuously. Otherwise they last did so at `lastAckMs`. */
   /** Peers acknowledge all the time; or did so last at `lastAckMs`. */
   acknowledging: boolean
   lastAckMs: number
@@ -31,9 +31,9 @@ interface Scene {
 /** A member that is primary of one slot. */
 function scene(): Scene {
   const clock = new FakeClock()
-  const held = new SlotSet()
-  held.add(7)
-  const table = { primariesByTerm: () => new Map([[term('a', 1), held]]), adopt: () => {} }
+  const slots = new SlotSet()
+  slots.add(7)
+  const table = { primariesByTerm: () => new Map([[term('a', 1), slots]]), adopt: () => {} }
   const view = { ring: { names: ['a', 'b'] } }
   const context = { clock, logger: SILENT, table, view: () => view, routesChangedSoon: () => {} } as unknown as Context
   const made: Scene = {
@@ -63,14 +63,14 @@ function scene(): Scene {
   return made
 }
 
-test('it is down while the event loop turns', () => {
+test('a member whose event loop runs is not fenced', () => {
   const s = scene()
   s.tickFor(5_000)
   assert.is(s.fence.isFenced, false)
   assert.is(s.queries, 0)
 })
 
-test('a pause of a second raises it before the first tick, until the others have answered and the old input was read', () => {
+test('a pause of a second fences the member before its next tick, until the others have answered and the old input was read', () => {
   const s = scene()
   s.tickFor(200)
   s.clock.advance(1_000)
@@ -83,7 +83,7 @@ test('a pause of a second raises it before the first tick, until the others have
   assert.equal([s.fence.isFenced, s.fence.wasPaused], [false, false])
 })
 
-test('it stays up where somebody could not be asked, who is asked again', () => {
+test('the member stays fenced if a peer did not answer, and asks again', () => {
   const s = scene()
   s.tickFor(200)
   s.clock.advance(1_000)
@@ -97,7 +97,7 @@ test('it stays up where somebody could not be asked, who is asked again', () => 
   assert.is(s.fence.isFenced, false)
 })
 
-test('who was away for long enough to be replaced waits longer for an answer that is missing', () => {
+test('after a pause that is long enough for a failover, the member waits longer for a missing answer', () => {
   for (const [awayMs, fenceMs] of [
     [2_000, FENCE_MS],
     [4_000, 2_000],
@@ -114,7 +114,7 @@ test('who was away for long enough to be replaced waits longer for an answer tha
   }
 })
 
-test('so does one to which no peer had acknowledged anything for as long', () => {
+test('the member also waits longer if no peer has acknowledged anything for that long', () => {
   const s = scene()
   s.tickFor(500)
   s.acknowledging = false
@@ -129,7 +129,7 @@ test('so does one to which no peer had acknowledged anything for as long', () =>
   assert.is(s.fence.isFenced, false)
 })
 
-test('a silence of all peers raises it once when it is noticed and once when it ends', () => {
+test('the silence of all peers fences the member once when it is noticed and once when it ends', () => {
   const s = scene()
   s.tickFor(200)
   s.acknowledging = false
@@ -151,7 +151,7 @@ test('a silence of all peers raises it once when it is noticed and once when it 
   assert.is(s.queries, 2)
 })
 
-test('where no peer ever acknowledged anything, or the silent ones are gone, there is nobody to ask', () => {
+test('there is no query if no peer has ever acknowledged anything, or if the silent peers are gone', () => {
   const s = scene()
   s.acknowledging = false
   s.tickFor(5_000)

@@ -1,4 +1,4 @@
-/** Lost slots: which of them are found when a member is back. */
+/** Lost slots: which of them count as found when a member returns. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SILENT } from '../../../src/lib/logger.ts'

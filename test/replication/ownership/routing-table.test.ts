@@ -1,6 +1,6 @@
 /**
- * Publication: a table that gossip tells of is fetched until it is here, around a cut link too, and
- * no longer than its owner's life.
+ * Routing table broadcast: a table that gossip announces is fetched, through a relay if necessary,
+ * until it arrives or the process of its owner ends.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -13,17 +13,17 @@ import { RoutingTableBroadcast } from '../../../src/replication/ownership/routin
 import { FakeClock } from '../../support/fake-clock.ts'
 import { FakeNetwork, newStore, peer, term } from '../fakes.ts'
 
-const test = suite('publication')
+const test = suite('routing table broadcast')
 
 const SECOND_MS = 1000
 const OTHER = peer('other')
 
 class Scene {
   readonly clock = new FakeClock()
-  readonly publication: RoutingTableBroadcast
-  /** When the table was asked for. */
-  readonly askedMs: number[] = []
-  /** What is answered; `null` for no answer. */
+  readonly broadcast: RoutingTableBroadcast
+  /** The times of the requests for the table. */
+  readonly requestedMs: number[] = []
+  /** The version in the response. `null`: no response. */
   version: number | null = null
   present = true
 
@@ -31,7 +31,7 @@ class Scene {
     const context = {
       clock: this.clock,
       store: newStore(),
-      // No link to the other.
+      // There is no direct link to the other member.
       calls: new FakeNetwork(this.clock).join(peer('me')),
       relayedCalls: {
         call: (
@@ -41,7 +41,7 @@ class Scene {
           _timeoutMs: number,
           done: (failure: string | null, body: Buffer | null) => void,
         ) => {
-          this.askedMs.push(this.clock.now())
+          this.requestedMs.push(this.clock.now())
           const { version } = this
           this.clock.after(1, () => (version === null ? done('unreachable', null) : done(null, tableOf(version))))
         },
@@ -52,11 +52,11 @@ class Scene {
       view: () =>
         new ClusterView({ ringNames: [], present: this.present ? [{ ...OTHER, leaving: false }] : [], confirmedGone: [], replicas: 1 }),
     }
-    this.publication = new RoutingTableBroadcast(context as unknown as Context, { onOwnerHeard: () => {} })
+    this.broadcast = new RoutingTableBroadcast(context as unknown as Context, { onOwnerHeard: () => {} })
   }
 
-  get held(): number | undefined {
-    return this.publication.of(OTHER.name, OTHER.generation)?.version
+  get knownVersion(): number | undefined {
+    return this.broadcast.of(OTHER.name, OTHER.generation)?.version
   }
 }
 
@@ -70,60 +70,60 @@ function tableOf(version: number): Buffer {
   })
 }
 
-test('a table is asked for, around a cut link, until it has come', () => {
+test('a table is requested through a relay until it arrives', () => {
   const scene = new Scene()
-  scene.publication.onVersionAnnounced(OTHER, 3)
+  scene.broadcast.onVersionAnnounced(OTHER, 3)
   scene.clock.advance(3 * SECOND_MS)
-  assert.is(scene.askedMs.length, 3)
-  assert.is(scene.held, undefined)
+  assert.is(scene.requestedMs.length, 3)
+  assert.is(scene.knownVersion, undefined)
   scene.version = 3
   scene.clock.advance(10 * SECOND_MS)
-  assert.is(scene.held, 3)
-  assert.is(scene.askedMs.length, 4)
+  assert.is(scene.knownVersion, 3)
+  assert.is(scene.requestedMs.length, 4)
 })
 
-test('however often news of it comes, it is asked for once a second', () => {
+test('a table is requested once a second, however often it is announced', () => {
   const scene = new Scene()
   for (let version = 3; version < 53; version++) {
-    scene.publication.onVersionAnnounced(OTHER, version)
+    scene.broadcast.onVersionAnnounced(OTHER, version)
     scene.clock.advance(SECOND_MS / 10)
   }
-  assert.ok(scene.askedMs.length <= 6, `${scene.askedMs}`)
+  assert.ok(scene.requestedMs.length <= 6, `${scene.requestedMs}`)
   scene.version = 52
   scene.clock.advance(2 * SECOND_MS)
-  assert.is(scene.held, 52)
+  assert.is(scene.knownVersion, 52)
 })
 
-test('the next version is asked for at once when the one before has come', () => {
+test('the next version is requested immediately if the previous one has arrived', () => {
   const scene = new Scene()
   for (let version = 3; version < 8; version++) {
     scene.version = version
-    scene.publication.onVersionAnnounced(OTHER, version)
+    scene.broadcast.onVersionAnnounced(OTHER, version)
     scene.clock.advance(SECOND_MS / 5)
-    assert.is(scene.held, version)
+    assert.is(scene.knownVersion, version)
   }
 })
 
-test('what is announced while an older table is on its way is asked for after that', () => {
+test('a version that is announced while an older table is in flight is requested afterwards', () => {
   const scene = new Scene()
   scene.version = 3
-  scene.publication.onVersionAnnounced(OTHER, 3)
+  scene.broadcast.onVersionAnnounced(OTHER, 3)
   scene.clock.advance(100)
   scene.version = 4
-  scene.publication.onVersionAnnounced(OTHER, 4)
+  scene.broadcast.onVersionAnnounced(OTHER, 4)
   scene.clock.advance(200)
-  assert.is(scene.held, 4)
-  assert.is(scene.askedMs.length, 2)
+  assert.is(scene.knownVersion, 4)
+  assert.is(scene.requestedMs.length, 2)
 })
 
-test('nobody is asked for the table of a life that is gone', () => {
+test('the table of a process that has ended is not requested', () => {
   const scene = new Scene()
-  scene.publication.onVersionAnnounced(OTHER, 3)
+  scene.broadcast.onVersionAnnounced(OTHER, 3)
   scene.clock.advance(SECOND_MS)
-  const asked = scene.askedMs.length
+  const requests = scene.requestedMs.length
   scene.present = false
   scene.clock.advance(10 * SECOND_MS)
-  assert.is(scene.askedMs.length, asked)
+  assert.is(scene.requestedMs.length, requests)
 })
 
 test.run()

@@ -1,7 +1,7 @@
 /**
- * Hand-over between two members, with real followers, streams and tables on a link and calls that
- * the test holds back or cuts. What the rest of replication would do with a frame is done here in
- * its simplest form.
+ * Ownership transfer between two members, with real replicas, streams and slot tables. The test
+ * delays or cuts their links and calls. The rest of replication is reduced to a minimal frame
+ * handler.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -26,13 +26,13 @@ import { SlotStreams } from '../../../src/replication/stream/slot-streams.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { contextOf, entry, type FakeCalls, FakeLink, FakeNetwork, newStore, peer, term } from '../fakes.ts'
 
-const test = suite('hand-over')
+const test = suite('ownership transfer')
 
 const TICK_MS = 50
 const BEAT_MS = 100
 const HOUR_MS = 3_600_000
 
-/** Slots of the ring of `a` and `b` whose first place is `a`'s, and `b`'s. */
+/** `OF_A` and `OF_B` are slots whose preferred primary is `a` and `b`. */
 const RING = new ClusterView({ ringNames: ['a', 'b'], present: [], confirmedGone: [], replicas: 1 }).ring
 const OF_A = firstSlots('a', 5)
 const OF_B = firstSlots('b', 5)
@@ -53,7 +53,7 @@ class Member {
   readonly table = new SlotTable({ isGone: () => false, routesChanged: () => {}, publicationChanged: () => {}, onDeposed: () => {} })
   view = new ClusterView({ ringNames: ['a', 'b'], present: [], confirmedGone: [], replicas: 1 })
   leaving = false
-  /** What it took by a grant, as it would publish it. */
+  /** The slots that the member took in a transfer, as it would publish them. */
   readonly announced: { readonly slot: number; readonly under: Term }[] = []
   readonly #clock: FakeClock
   readonly #covered = new Set<number>()
@@ -93,7 +93,7 @@ class Member {
     this.replicas.append(written, slotOf(Buffer.from(key)))
   }
 
-  /** What a follower does with a stream. */
+  /** A minimal replica. */
   localReplicas(): ReceiverEvents {
     const { table, store } = this
     return {
@@ -161,7 +161,7 @@ class Scene {
   /** From a to b, and back. */
   readonly out: FakeLink
   readonly back: FakeLink
-  /** Whether a hears what b announces. */
+  /** Whether a receives the announcements of b. */
   announces = true
   #announced = 0
 
@@ -183,7 +183,7 @@ class Scene {
     tick()
     this.clock.observer = () => {
       for (const slot of [...OF_A, ...OF_B]) {
-        assert.not(this.a.table.isPrimary(slot) && this.b.table.isPrimary(slot), `slot ${slot} has two executors`)
+        assert.not(this.a.table.isPrimary(slot) && this.b.table.isPrimary(slot), `slot ${slot} has two primaries`)
       }
     }
   }
@@ -208,11 +208,11 @@ class Scene {
     this.#announced = this.b.announced.length
   }
 
-  /** `a` holds these slots and `b` follows, complete. */
-  held(slots: readonly number[], under: Term = term('a', this.a.hybrid.next().ms)): this {
+  /** Makes `a` the primary of the slots, and `b` their replica in sync. */
+  owning(slots: readonly number[], under: Term = term('a', this.a.hybrid.next().ms)): this {
     for (const slot of slots) this.a.table.take(slot, under)
     this.a.replicas.markDirty()
-    this.clock.runUntilTrue(() => slots.every((slot) => this.sender.inSync(slot, this.clock.now())), 3000, 'b complete', 1)
+    this.clock.runUntilTrue(() => slots.every((slot) => this.sender.inSync(slot, this.clock.now())), 3000, 'b to be in sync', 1)
     return this
   }
 
@@ -221,9 +221,9 @@ class Scene {
     this.a.leaving = true
   }
 
-  /** `a` leaves, and the grant is on its way but not read. */
-  onTransfer(slots: readonly number[]): this {
-    this.held(slots)
+  /** `a` leaves. Its transfer record is in flight, and `b` has not read it. */
+  transferring(slots: readonly number[]): this {
+    this.owning(slots)
     this.leave()
     this.clock.runUntilTrue(
       () => {
@@ -231,7 +231,7 @@ class Scene {
         return slots.every((slot) => this.a.table.role(slot) === MIGRATING)
       },
       500,
-      'a grant',
+      'a transfer record',
       0.25,
     )
     return this
@@ -246,13 +246,11 @@ class Scene {
   }
 }
 
-/**
- * Asks b, as a would, whether it takes the slots over: the number it answers, and what it accepts.
- */
+/** Sends a transfer offer. Returns the transfer number and the accepted slots. */
 function offer(scene: Scene, slots: SlotSet, from: 'a' | 'b' = 'a'): { number: number; accepted: number[] } {
   let answer: { number: number; accepted: number[] } | null = null
-  const [asker, asked] = from === 'a' ? [scene.a, 'b'] : [scene.b, 'a']
-  asker.calls.call(asked, KIND_TRANSFER_OFFER, encodeSlotSet(slots), 1000, (failure, body) => {
+  const [caller, callee] = from === 'a' ? [scene.a, 'b'] : [scene.b, 'a']
+  caller.calls.call(callee, KIND_TRANSFER_OFFER, encodeSlotSet(slots), 1000, (failure, body) => {
     assert.is(failure, null)
     const reader = new ByteReader(body as Buffer)
     answer = { number: reader.u32(), accepted: [...SlotSet.decode(reader)] }
@@ -270,8 +268,8 @@ function confirm(scene: Scene, number: number): number[] {
   return taken as unknown as number[]
 }
 
-test('a member that leaves hands everything to its follower, with a short pause and under a higher, strong term', () => {
-  const scene = new Scene().held([...OF_A, ...OF_B])
+test('a leaving member transfers all slots to its replica, with a short pause and under a higher quorum term', () => {
+  const scene = new Scene().owning([...OF_A, ...OF_B])
   const before = scene.a.table.term(OF_A[0] as number)
   scene.leave()
   scene.clock.advance(200)
@@ -283,52 +281,52 @@ test('a member that leaves hands everything to its follower, with a short pause 
     assert.ok(now?.hasQuorum)
     assert.ok(compareTerms(now, before) > 0)
     assert.is(compareTerms(scene.a.table.term(slot), now), 0)
-    assert.ok(scene.a.table.isInSync(slot), 'it goes on as a complete follower')
+    assert.ok(scene.a.table.isInSync(slot), 'the old primary is a replica in sync')
   }
   assert.is(scene.a.transfer.transferredTotal, 10)
   assert.is(scene.a.transfer.revertedTotal, 0)
   assert.ok(scene.a.transfer.longestPauseMs <= 2 * TICK_MS + 5, `${scene.a.transfer.longestPauseMs} ms`)
 })
 
-test('a heir awaits what it asked for until it has read the grant, or for as long as it would honour one', () => {
-  const scene = new Scene().held(OF_A)
+test('the target is importing until it reads the transfer record or the offer expires', () => {
+  const scene = new Scene().owning(OF_A)
   const [slot, last] = [OF_A[0] as number, OF_A[4] as number]
-  const awaits = (of: number): boolean => scene.b.transfer.isImporting(of, scene.clock.now())
-  assert.not(awaits(slot))
+  const isImporting = (of: number): boolean => scene.b.transfer.isImporting(of, scene.clock.now())
+  assert.not(isImporting(slot))
   const { number } = offer(scene, SlotSet.of(OF_A.slice(0, 4)))
-  assert.ok(awaits(slot))
-  assert.not(awaits(last), 'it was not offered')
+  assert.ok(isImporting(slot))
+  assert.not(isImporting(last), 'it was not offered')
   scene.clock.advance(990)
-  assert.ok(awaits(slot))
+  assert.ok(isImporting(slot))
   scene.clock.advance(20)
-  assert.not(awaits(slot), 'too late to be honoured')
+  assert.not(isImporting(slot), 'the offer has expired')
   assert.is(scene.b.transfer.acceptTransfer(peer('a'), number, scene.clock.now()), null)
   const again = offer(scene, SlotSet.of(OF_A))
-  assert.ok(awaits(slot))
+  assert.ok(isImporting(slot))
   assert.equal(confirm(scene, again.number), [])
-  assert.not(awaits(slot), 'it has said that it will not take it')
+  assert.not(isImporting(slot), 'the target has reported that it will not take the slot')
   const third = offer(scene, SlotSet.of(OF_A))
-  assert.ok(awaits(slot))
+  assert.ok(isImporting(slot))
   assert.ok(scene.b.transfer.acceptTransfer(peer('a'), third.number, scene.clock.now()) !== null)
-  assert.not(awaits(slot), 'the grant has been read')
+  assert.not(isImporting(slot), 'the transfer record has been read')
 })
 
-test('a grant is above the term it replaces, even where that came from a clock an hour ahead', () => {
+test('the new term is higher than the old one, even if that came from a clock an hour ahead', () => {
   const scene = new Scene()
   const ahead = term('a', scene.a.hybrid.physicalMs() + HOUR_MS)
-  scene.held(OF_A, ahead)
+  scene.owning(OF_A, ahead)
   scene.leave()
   scene.clock.advance(1500)
   assert.equal(scene.roles(scene.b, OF_A), [PRIMARY])
   assert.equal(scene.roles(scene.a, OF_A), [NONE])
   for (const slot of OF_A) assert.ok(compareTerms(scene.b.table.term(slot), ahead) > 0)
-  assert.ok(scene.a.hybrid.current().ms < ahead.ms - HOUR_MS / 2, 'no clock was dragged along')
+  assert.ok(scene.a.hybrid.current().ms < ahead.ms - HOUR_MS / 2, 'the clock has not jumped ahead')
 })
 
-test('a weak term from a clock an hour ahead is made strong under a higher one, and the followers come along', () => {
+test('a minority term from a clock an hour ahead is replaced by a higher quorum term, and the replicas adopt it', () => {
   const scene = new Scene()
   const ahead = term('a', scene.a.hybrid.physicalMs() + HOUR_MS, false)
-  scene.held(OF_A, ahead)
+  scene.owning(OF_A, ahead)
   scene.a.transfer.takeNewTerm(SlotSet.of(OF_A), true)
   scene.clock.advance(20)
   for (const slot of OF_A) {
@@ -339,19 +337,19 @@ test('a weak term from a clock an hour ahead is made strong under a higher one, 
   }
 })
 
-test('the slots for one heir move as one batch', () => {
-  const scene = new Scene().held([...OF_A, ...OF_B])
+test('the slots for one target move as one batch', () => {
+  const scene = new Scene().owning([...OF_A, ...OF_B])
   scene.leave()
   scene.clock.advance(500)
   assert.is(scene.count(KIND_TRANSFER_OFFER), 1)
   assert.is(new Set(scene.b.announced.map(({ under }) => under.ms * 65_536 + under.counter)).size, 1)
 })
 
-test('all that was written before the grant is there when the heir takes over', () => {
+test('the target has every write from before the transfer record when it takes over', () => {
   const scene = new Scene()
   const key = 'some key'
   const slot = slotOf(Buffer.from(key))
-  scene.held([slot])
+  scene.owning([slot])
   scene.leave()
   let written = 0
   const writeOn = (): void => {
@@ -360,16 +358,16 @@ test('all that was written before the grant is there when the heir takes over', 
     scene.clock.after(0.4, writeOn)
   }
   writeOn()
-  let looked = 0
+  let checks = 0
   scene.clock.observer = () => {
     if (!scene.b.table.isPrimary(slot)) return
-    looked++
+    checks++
     const found = entry('', '', 0)
     assert.ok(scene.b.store.peek(Buffer.from(key), 0, key.length, found))
     assert.is(found.valueBytes().toString(), String(written))
   }
   scene.clock.advance(200)
-  assert.ok(written > 10 && looked > 0)
+  assert.ok(written > 10 && checks > 0)
   assert.ok(scene.b.table.isPrimary(slot))
 })
 
@@ -377,7 +375,7 @@ test('the former owner of a slot still sends an entry that the new one has reque
   const scene = new Scene()
   const key = Buffer.from('some key')
   const slot = slotOf(key)
-  scene.held([slot])
+  scene.owning([slot])
   scene.a.write('some key', 'v')
   scene.clock.advance(10)
   const found = entry('', '', 0)
@@ -396,8 +394,8 @@ test('the former owner of a slot still sends an entry that the new one has reque
   }
 })
 
-test('the preferred member gets its slots back once it has been complete for 5 s, and no others', () => {
-  const scene = new Scene().held([...OF_A, ...OF_B])
+test('the preferred primary gets only its own slots back, after 5 s in sync', () => {
+  const scene = new Scene().owning([...OF_A, ...OF_B])
   const completeAt = scene.clock.now()
   scene.clock.advance(4900)
   assert.is(scene.count(KIND_TRANSFER_OFFER), 0)
@@ -406,11 +404,11 @@ test('the preferred member gets its slots back once it has been complete for 5 s
   scene.clock.advance(3000)
   assert.equal(scene.roles(scene.b, OF_B), [PRIMARY])
   assert.equal(scene.roles(scene.a, OF_B), [NONE])
-  assert.equal(scene.roles(scene.a, OF_A), [PRIMARY], 'what it is first in itself it keeps')
+  assert.equal(scene.roles(scene.a, OF_A), [PRIMARY], 'a keeps its own preferred slots')
 })
 
 test('nothing is offered to a member that leaves, or that is not in sync', () => {
-  const scene = new Scene().held(OF_B)
+  const scene = new Scene().owning(OF_B)
   scene.see(['b'])
   scene.clock.advance(8000)
   assert.is(scene.count(KIND_TRANSFER_OFFER), 0)
@@ -426,8 +424,8 @@ test('nothing is offered to a member that leaves, or that is not in sync', () =>
   assert.is(scene.count(KIND_TRANSFER_OFFER), before, 'its acknowledgements do not arrive')
 })
 
-test('nothing is offered while much waits to be acknowledged', () => {
-  const scene = new Scene().held(OF_A)
+test('nothing is offered while the stream has a large backlog', () => {
+  const scene = new Scene().owning(OF_A)
   scene.out.hold()
   scene.sender.write((frames) => frames.entry(entry('k', 'v'.repeat(17 * 1024 * 1024), 1)))
   scene.leave()
@@ -438,8 +436,8 @@ test('nothing is offered while much waits to be acknowledged', () => {
   assert.equal(scene.roles(scene.b, OF_A), [PRIMARY])
 })
 
-test('an heir accepts only what it holds completely under the offerer’s term, and nothing while it leaves', () => {
-  const scene = new Scene().held(OF_A)
+test('a target accepts only slots that are in sync under the term of the offering member, and none while it leaves', () => {
+  const scene = new Scene().owning(OF_A)
   const [complete, partial, foreign, own] = OF_A as [number, number, number, number, number]
   scene.b.table.markOutOfSync(partial)
   scene.b.table.adopt(foreign, { ...term('c', scene.a.hybrid.current().ms + 10) })
@@ -451,62 +449,62 @@ test('an heir accepts only what it holds completely under the offerer’s term, 
 })
 
 test('every offer is answered with a fresh number', () => {
-  const scene = new Scene().held(OF_A)
+  const scene = new Scene().owning(OF_A)
   const numbers = Array.from({ length: 5 }, () => offer(scene, SlotSet.of(OF_A)).number)
   assert.is(new Set(numbers).size, 5)
 })
 
-test('a grant is honoured once, from him who offered, under the number that was answered', () => {
-  const scene = new Scene().held(OF_A)
+test('a transfer record is accepted once, from the process that offered, and only with the right number', () => {
+  const scene = new Scene().owning(OF_A)
   const { number } = offer(scene, SlotSet.of(OF_A))
   const now = scene.clock.now()
   assert.is(scene.b.transfer.acceptTransfer(peer('c'), number, now), null, 'from another name')
-  assert.is(scene.b.transfer.acceptTransfer(peer('a', 2), number, now), null, 'from another life')
+  assert.is(scene.b.transfer.acceptTransfer(peer('a', 2), number, now), null, 'from another process')
   assert.is(scene.b.transfer.acceptTransfer(peer('a'), number + 1, now), null, 'under another number')
   assert.is(scene.b.transfer.acceptTransfer(peer('a'), 0, now), null, 'under no number')
   assert.is.not(scene.b.transfer.acceptTransfer(peer('a'), number, now), null)
   assert.is(scene.b.transfer.acceptTransfer(peer('a'), number, now), null, 'twice')
 })
 
-test('a grant is honoured within a second of the request, and not later', () => {
-  for (const [afterMs, honoured] of [
+test('a transfer record is accepted only within a second of the offer', () => {
+  for (const [afterMs, accepted] of [
     [900, true],
     [1001, false],
     [60_000, false],
   ] as const) {
-    const scene = new Scene().held(OF_A)
+    const scene = new Scene().owning(OF_A)
     const askedMs = scene.clock.now()
     const { number } = offer(scene, SlotSet.of(OF_A))
-    assert.is(scene.b.transfer.acceptTransfer(peer('a'), number, askedMs + afterMs + 2) !== null, honoured, `after ${afterMs} ms`)
+    assert.is(scene.b.transfer.acceptTransfer(peer('a'), number, askedMs + afterMs + 2) !== null, accepted, `after ${afterMs} ms`)
   }
 })
 
-test('who is asked what it took before it has read the grant will not take it any more', () => {
-  const scene = new Scene().held(OF_A)
+test('a target that is asked for the status before it has read the transfer record rejects the record later', () => {
+  const scene = new Scene().owning(OF_A)
   const { number } = offer(scene, SlotSet.of(OF_A))
   assert.equal(confirm(scene, number), [])
   assert.is(scene.b.transfer.acceptTransfer(peer('a'), number, scene.clock.now()), null)
 })
 
-test('who is asked what it took names it, as often as it is asked', () => {
-  const scene = new Scene().held(OF_A)
+test('every status request returns the slots that the target took', () => {
+  const scene = new Scene().owning(OF_A)
   const { number } = offer(scene, SlotSet.of(OF_A))
   const taken = scene.b.transfer.acceptTransfer(peer('a'), number, scene.clock.now())
   taken?.add(OF_A[0] as number)
   taken?.add(OF_A[3] as number)
   for (let i = 0; i < 3; i++) assert.equal(confirm(scene, number), [OF_A[0], OF_A[3]])
-  assert.equal(confirm(scene, number + 1), [], 'a number that was never given')
+  assert.equal(confirm(scene, number + 1), [], 'an unknown number')
 })
 
-test('a grant that is read too late is not taken; the old primary asks, hears no, and takes back under a higher term', () => {
-  const scene = new Scene().onTransfer(OF_A)
-  const onTransfer = scene.a.table.term(OF_A[0] as number)
+test('a late transfer record is rejected, and the old primary takes the slots back under a higher term after a status request', () => {
+  const scene = new Scene().transferring(OF_A)
+  const transferTerm = scene.a.table.term(OF_A[0] as number)
   scene.clock.advance(1050)
   scene.out.release()
   scene.clock.advance(20)
   assert.equal(scene.roles(scene.b, OF_A), [NONE], 'too late')
   assert.equal(scene.roles(scene.a, OF_A), [MIGRATING])
-  // Whoever leaves would offer them again at once; here it stays, to be looked at.
+  // A leaving member would offer the slots again at once, so a stops leaving.
   scene.a.leaving = false
   scene.see(['b'])
   scene.clock.advance(800)
@@ -518,17 +516,17 @@ test('a grant that is read too late is not taken; the old primary asks, hears no
   const now = scene.a.table.term(OF_A[0] as number)
   assert.is(now?.name, 'a')
   assert.ok(now?.hasQuorum)
-  assert.ok(compareTerms(now, onTransfer) > 0)
+  assert.ok(compareTerms(now, transferTerm) > 0)
   assert.is(scene.a.transfer.revertedTotal, OF_A.length)
   assert.is(scene.a.transfer.transferredTotal, 0)
   for (const slot of OF_A) {
     assert.is(compareTerms(scene.b.table.term(slot), now), 0)
-    assert.ok(scene.b.table.isInSync(slot), 'the follower was led along and is complete still')
+    assert.ok(scene.b.table.isInSync(slot), 'the replica adopts the new term and stays in sync')
   }
 })
 
-test('a grant that arrives after the no is void', () => {
-  const scene = new Scene().onTransfer(OF_A)
+test('a transfer record that arrives after a negative status is ignored', () => {
+  const scene = new Scene().transferring(OF_A)
   scene.a.leaving = false
   scene.see(['b'])
   scene.clock.advance(2200)
@@ -539,13 +537,13 @@ test('a grant that arrives after the no is void', () => {
   assert.equal(scene.roles(scene.a, OF_A), [PRIMARY])
 })
 
-test('while the heir cannot be asked nothing is taken back, however long it lasts', () => {
-  const scene = new Scene().onTransfer(OF_A)
+test('no slot is taken back for as long as the target is unreachable', () => {
+  const scene = new Scene().transferring(OF_A)
   scene.network.cut.add('a>b')
   scene.clock.advance(20_000)
   assert.equal(scene.roles(scene.a, OF_A), [MIGRATING])
   assert.is(scene.a.transfer.revertedTotal, 0)
-  assert.ok(scene.count(KIND_TRANSFER_STATUS) >= 10, 'it goes on asking')
+  assert.ok(scene.count(KIND_TRANSFER_STATUS) >= 10, 'the old primary keeps asking')
   scene.network.cut.delete('a>b')
   scene.a.leaving = false
   scene.see(['b'])
@@ -553,16 +551,16 @@ test('while the heir cannot be asked nothing is taken back, however long it last
   assert.equal(scene.roles(scene.a, OF_A), [PRIMARY])
 })
 
-test('nor while its answers do not arrive', () => {
-  const scene = new Scene().onTransfer(OF_A)
+test('no slot is taken back while the responses of the target are lost', () => {
+  const scene = new Scene().transferring(OF_A)
   scene.network.cut.add('b>a')
   scene.clock.advance(10_000)
   assert.equal(scene.roles(scene.a, OF_A), [MIGRATING])
   assert.is(scene.a.transfer.revertedTotal, 0)
 })
 
-test('an heir that took the slots and was not heard says so when it is asked', () => {
-  const scene = new Scene().held(OF_A)
+test('if the announcement of the target is lost, the status request completes the transfer', () => {
+  const scene = new Scene().owning(OF_A)
   scene.announces = false
   scene.leave()
   scene.clock.advance(1900)
@@ -575,10 +573,11 @@ test('an heir that took the slots and was not heard says so when it is asked', (
   assert.ok(scene.a.transfer.longestPauseMs >= 2000)
 })
 
-test('of a batch that was taken in part only the rest is taken back', () => {
-  const scene = new Scene().onTransfer(OF_A)
+test('if the target took a part of a batch, only the rest is taken back', () => {
+  const scene = new Scene().transferring(OF_A)
   const [first, ...rest] = OF_A as [number, ...number[]]
-  // One of the slots the heir may take no longer: it is partial by the time it reads the grant.
+  // The target can take only the first slot. The others have a higher term when it reads the
+  // record.
   scene.announces = false
   for (const slot of rest) scene.b.table.adopt(slot, term('c', scene.a.hybrid.current().ms + 1_000_000))
   scene.out.release()
@@ -592,8 +591,8 @@ test('of a batch that was taken in part only the rest is taken back', () => {
   assert.is(scene.a.transfer.revertedTotal, rest.length)
 })
 
-test('what is not held any more when the heir answers is not granted', () => {
-  const scene = new Scene().held(OF_A)
+test('a slot that is lost before the target answers is not transferred', () => {
+  const scene = new Scene().owning(OF_A)
   scene.leave()
   scene.clock.runUntilTrue(() => scene.count(KIND_TRANSFER_OFFER) === 1, 500, 'an offer', 0.25)
   const [deposed, ...rest] = OF_A as [number, ...number[]]
@@ -606,8 +605,8 @@ test('what is not held any more when the heir answers is not granted', () => {
   assert.equal(scene.roles(scene.b, rest), [PRIMARY])
 })
 
-test('an heir that is another life by the time of its answer is granted nothing', () => {
-  const scene = new Scene().held(OF_A)
+test('nothing is transferred to a target that has restarted since the offer', () => {
+  const scene = new Scene().owning(OF_A)
   scene.leave()
   scene.clock.runUntilTrue(() => scene.count(KIND_TRANSFER_OFFER) === 1, 500, 'an offer', 0.25)
   const present = [
@@ -619,8 +618,8 @@ test('an heir that is another life by the time of its answer is granted nothing'
   assert.equal(scene.roles(scene.a, OF_A), [PRIMARY])
 })
 
-test('an heir that turned out to be leaving while it was asked is granted nothing', () => {
-  const scene = new Scene().held(OF_A)
+test('nothing is transferred to a target that has begun to leave since the offer', () => {
+  const scene = new Scene().owning(OF_A)
   scene.leave()
   scene.clock.runUntilTrue(() => scene.count(KIND_TRANSFER_OFFER) === 1, 500, 'an offer', 0.25)
   scene.see(['a', 'b'])
@@ -629,21 +628,21 @@ test('an heir that turned out to be leaving while it was asked is granted nothin
   assert.equal(scene.roles(scene.b, OF_A), [NONE])
 })
 
-test('only the heir’s word under the very term ends the waiting', () => {
-  const scene = new Scene().onTransfer(OF_A)
+test('only an announcement with exactly the transferred term ends the migration', () => {
+  const scene = new Scene().transferring(OF_A)
   const slot = OF_A[0] as number
-  const onTransfer = scene.a.table.term(slot) as Term
-  scene.a.transfer.onTaken(SlotSet.of([slot]), { ...onTransfer, ms: onTransfer.ms + 1 })
-  scene.a.transfer.onTaken(SlotSet.of([slot]), { ...onTransfer, generation: 2 })
+  const transferTerm = scene.a.table.term(slot) as Term
+  scene.a.transfer.onTaken(SlotSet.of([slot]), { ...transferTerm, ms: transferTerm.ms + 1 })
+  scene.a.transfer.onTaken(SlotSet.of([slot]), { ...transferTerm, generation: 2 })
   assert.is(scene.a.table.role(slot), MIGRATING)
-  scene.a.transfer.onTaken(SlotSet.of([slot]), { ...onTransfer })
+  scene.a.transfer.onTaken(SlotSet.of([slot]), { ...transferTerm })
   assert.is(scene.a.table.role(slot), NONE)
-  scene.a.transfer.onTaken(SlotSet.of([slot]), { ...onTransfer })
+  scene.a.transfer.onTaken(SlotSet.of([slot]), { ...transferTerm })
   assert.is(scene.a.transfer.transferredTotal, 1)
 })
 
-test('a weak term made strong leads the followers along, complete', () => {
-  const scene = new Scene().held(OF_A, term('a', new FakeClock().wallMs(), false))
+test('replicas stay in sync when a minority term becomes a quorum term', () => {
+  const scene = new Scene().owning(OF_A, term('a', new FakeClock().wallMs(), false))
   scene.a.transfer.takeNewTerm(SlotSet.of(OF_A), true)
   scene.clock.advance(20)
   for (const slot of OF_A) {
@@ -657,7 +656,7 @@ test('a weak term made strong leads the followers along, complete', () => {
 })
 
 test('locked slots are transferred after their locks have ended', () => {
-  const scene = new Scene().held(OF_A)
+  const scene = new Scene().owning(OF_A)
   const [locked] = OF_A as [number]
   scene.a.table.lockedSlots.add(locked)
   scene.leave()

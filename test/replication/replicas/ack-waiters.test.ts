@@ -1,6 +1,6 @@
 /**
- * What waits for followers: one of them, all, or a number; such as fall behind, go, come, or begin
- * anew.
+ * Ack waiters: waiting for one replica, for all, or for a number of them, while replicas fall
+ * behind, leave, join or restart.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -12,15 +12,15 @@ import { IN_SYNC, NOT_REPLICATED, type ReplicaState, ReplicationSender, STREAMIN
 import { FakeClock } from '../../support/fake-clock.ts'
 import { entry, FakeLink, peer, Recorder } from '../fakes.ts'
 
-const test = suite('confirmations')
+const test = suite('ack waiters')
 
 const SLOT = 7
 const OTHER_SLOT = 8
 const TIMEOUT_MS = 1000
 const MIB = 1024 * 1024
 
-/** One follower, the stream to it, and the link that the test holds. */
-class Follower {
+/** A replica, its stream, and a link that the test controls. */
+class Replica {
   readonly sender: ReplicationSender
   readonly #clock: FakeClock
   readonly #receivers: ReplicationReceiver
@@ -41,7 +41,7 @@ class Follower {
   }
 
   connect(): void {
-    const out = new FakeLink(this.#clock, peer('follower'), (message) => this.#receivers.received(message))
+    const out = new FakeLink(this.#clock, peer('replica'), (message) => this.#receivers.received(message))
     const back = new FakeLink(this.#clock, peer('primary'), (message) => this.sender.received(message))
     this.#links = [out, back]
     this.sender.opened(out)
@@ -53,7 +53,7 @@ class Follower {
     this.sender.linkClosed(this.#links[0] as FakeLink)
   }
 
-  /** What is streamed to it does not arrive until `release`. */
+  /** Delays the stream until `release`. */
   hold(): void {
     this.#links[0]?.hold()
   }
@@ -67,7 +67,7 @@ class Follower {
     return this
   }
 
-  /** Its stream is given up: more waits than may. */
+  /** Overflows the backlog, so that the stream is reset. */
   fallBehind(): void {
     for (let i = 0; i < 70; i++) {
       this.sender.writeEntry(entry(`big-${i}`, 'v'.repeat(MIB), 1))
@@ -75,8 +75,8 @@ class Follower {
     }
   }
 
-  /** By its own word. */
-  saysComplete(...slots: number[]): void {
+  /** The replica reports that these slots are in sync. */
+  reportInSync(...slots: number[]): void {
     this.#recorder.confirmed = SlotSet.of(slots)
     this.#receivers.statusChanged()
   }
@@ -85,22 +85,22 @@ class Follower {
 class Primary {
   readonly clock = new FakeClock()
   readonly #hybrid = new HybridClock(this.clock)
-  replicas: Follower[] = []
-  /** Of other slots than `SLOT`. */
-  readonly others = new Map<number, Follower[]>()
-  readonly confirmations = new AckWaiters(this.clock, { of: (slot) => this.of(slot).map(({ sender }) => sender) })
+  replicas: Replica[] = []
+  /** The replicas of slots other than `SLOT`. */
+  readonly others = new Map<number, Replica[]>()
+  readonly ackWaiters = new AckWaiters(this.clock, { of: (slot) => this.of(slot).map(({ sender }) => sender) })
 
-  /** With complete copies, and their links open. */
+  /** The replicas start in sync, with open links. */
   constructor(replicas: number) {
     for (let i = 0; i < replicas; i++) this.replicas.push(this.replica(`f${i}`))
     this.clock.advance(10)
   }
 
-  replica(name: string): Follower {
-    return new Follower(name, this.clock, this.#hybrid).is(IN_SYNC)
+  replica(name: string): Replica {
+    return new Replica(name, this.clock, this.#hybrid).is(IN_SYNC)
   }
 
-  of(slot: number): Follower[] {
+  of(slot: number): Replica[] {
     return slot === SLOT ? this.replicas : (this.others.get(slot) ?? [])
   }
 
@@ -109,145 +109,145 @@ class Primary {
     for (const { sender } of this.of(slot)) sender.writeEntry(entry('k', 'v', ms, counter))
   }
 
-  await(all: boolean): { readonly told: boolean[] } {
-    const told: boolean[] = []
-    this.confirmations.waitForAck(SLOT, all, TIMEOUT_MS, (confirmed) => told.push(confirmed))
-    return { told }
+  await(all: boolean): { readonly results: boolean[] } {
+    const results: boolean[] = []
+    this.ackWaiters.waitForAck(SLOT, all, TIMEOUT_MS, (confirmed) => results.push(confirmed))
+    return { results }
   }
 
-  count(wanted: number, slots: readonly number[] = [SLOT]): { readonly told: number[] } {
-    const told: number[] = []
-    this.confirmations.countInSync(slots, wanted, TIMEOUT_MS, (replicas) => told.push(replicas))
-    return { told }
+  count(wanted: number, slots: readonly number[] = [SLOT]): { readonly results: number[] } {
+    const results: number[] = []
+    this.ackWaiters.countInSync(slots, wanted, TIMEOUT_MS, (replicas) => results.push(replicas))
+    return { results }
   }
 }
 
-test('a write is confirmed when one follower has applied it, and not before', () => {
+test('a write is confirmed when one replica has applied it, and not before', () => {
   const primary = new Primary(2)
-  const [near, far] = primary.replicas as [Follower, Follower]
+  const [near, far] = primary.replicas as [Replica, Replica]
   far.hold()
   near.hold()
   primary.write()
   const one = primary.await(false)
   const all = primary.await(true)
   primary.clock.advance(100)
-  assert.equal([one.told, all.told], [[], []])
+  assert.equal([one.results, all.results], [[], []])
   near.release()
   primary.clock.advance(10)
-  assert.equal([one.told, all.told], [[true], []])
+  assert.equal([one.results, all.results], [[true], []])
   far.release()
   primary.clock.advance(10)
-  assert.equal([one.told, all.told], [[true], [true]])
+  assert.equal([one.results, all.results], [[true], [true]])
 })
 
-test('what has been applied already is confirmed at once', () => {
+test('a write that is already applied is confirmed immediately', () => {
   const primary = new Primary(2)
   primary.write()
   primary.clock.advance(10)
-  assert.equal(primary.await(false).told, [true])
-  assert.equal(primary.await(true).told, [true])
+  assert.equal(primary.await(false).results, [true])
+  assert.equal(primary.await(true).results, [true])
 })
 
-test('what was written in this turn, and has not left yet, is waited for', () => {
+test('a write of this turn that has not been sent yet is waited for', () => {
   const primary = new Primary(1)
   primary.write()
-  const { told } = primary.await(false)
-  assert.equal(told, [])
+  const { results } = primary.await(false)
+  assert.equal(results, [])
   primary.clock.advance(10)
-  assert.equal(told, [true])
+  assert.equal(results, [true])
 })
 
-test('a stand-in, which holds no copy but gets every write, confirms as well', () => {
+test('a hinted-handoff replica, which receives every write but is not in sync, confirms too', () => {
   const primary = new Primary(1)
   primary.replicas[0]?.is(STREAMING)
-  assert.ok(primary.confirmations.hasReplica(SLOT))
+  assert.ok(primary.ackWaiters.hasReplica(SLOT))
   primary.write()
   const one = primary.await(false)
   const all = primary.await(true)
   primary.clock.advance(10)
-  assert.equal([one.told, all.told], [[true], [true]])
+  assert.equal([one.results, all.results], [[true], [true]])
 })
 
-test('it is possible while a follower can be reached', () => {
+test('hasReplica is true while a replica of the slot is reachable', () => {
   const primary = new Primary(2)
-  const [first, second] = primary.replicas as [Follower, Follower]
-  assert.ok(primary.confirmations.hasReplica(SLOT))
-  assert.not(primary.confirmations.hasReplica(OTHER_SLOT))
+  const [first, second] = primary.replicas as [Replica, Replica]
+  assert.ok(primary.ackWaiters.hasReplica(SLOT))
+  assert.not(primary.ackWaiters.hasReplica(OTHER_SLOT))
   first.disconnect()
-  assert.ok(primary.confirmations.hasReplica(SLOT))
+  assert.ok(primary.ackWaiters.hasReplica(SLOT))
   second.disconnect()
-  assert.not(primary.confirmations.hasReplica(SLOT))
+  assert.not(primary.ackWaiters.hasReplica(SLOT))
   first.connect()
-  assert.not(primary.confirmations.hasReplica(SLOT), 'it has not said yet where to go on')
+  assert.not(primary.ackWaiters.hasReplica(SLOT), 'the replica has not reported its position yet')
   primary.clock.advance(10)
-  assert.ok(primary.confirmations.hasReplica(SLOT))
+  assert.ok(primary.ackWaiters.hasReplica(SLOT))
   first.is(NOT_REPLICATED)
-  assert.not(primary.confirmations.hasReplica(SLOT))
+  assert.not(primary.ackWaiters.hasReplica(SLOT))
 })
 
-test('without any follower nothing is confirmed', () => {
+test('without a replica, nothing is confirmed', () => {
   const primary = new Primary(0)
-  assert.equal(primary.await(false).told, [false])
-  assert.equal(primary.await(true).told, [false])
+  assert.equal(primary.await(false).results, [false])
+  assert.equal(primary.await(true).results, [false])
 })
 
-test('when time is up it is not confirmed, and what comes later changes nothing', () => {
+test('a write is not confirmed after the timeout, and a late acknowledgement changes nothing', () => {
   const primary = new Primary(1)
   primary.replicas[0]?.hold()
   primary.write()
-  const { told } = primary.await(false)
+  const { results } = primary.await(false)
   primary.clock.advance(TIMEOUT_MS - 1)
-  assert.equal(told, [])
+  assert.equal(results, [])
   primary.clock.advance(2)
-  assert.equal(told, [false])
+  assert.equal(results, [false])
   primary.replicas[0]?.release()
   primary.clock.advance(100)
-  assert.equal(told, [false])
+  assert.equal(results, [false])
 })
 
-test('a link that breaks and comes back in time confirms what it resumed', () => {
+test('a write is confirmed if a broken link resumes in time', () => {
   const primary = new Primary(1)
-  const [replica] = primary.replicas as [Follower]
+  const [replica] = primary.replicas as [Replica]
   replica.hold()
   primary.write()
-  const { told } = primary.await(false)
+  const { results } = primary.await(false)
   replica.disconnect()
   primary.clock.advance(300)
-  assert.equal(told, [])
+  assert.equal(results, [])
   replica.connect()
   primary.clock.advance(10)
-  assert.equal(told, [true])
+  assert.equal(results, [true])
 })
 
-test('a follower that goes is waited for no longer: the others decide', () => {
+test('a replica that leaves is no longer waited for', () => {
   const primary = new Primary(2)
-  const [near, far] = primary.replicas as [Follower, Follower]
+  const [near, far] = primary.replicas as [Replica, Replica]
   near.hold()
   far.hold()
   primary.write()
   const one = primary.await(false)
   const all = primary.await(true)
   far.sender.close()
-  assert.equal([one.told, all.told], [[], []])
+  assert.equal([one.results, all.results], [[], []])
   near.release()
   primary.clock.advance(10)
-  assert.equal([one.told, all.told], [[true], [true]])
+  assert.equal([one.results, all.results], [[true], [true]])
 })
 
-test('when the last follower goes it is not confirmed, at once', () => {
+test('when the last replica leaves, the waiters fail immediately', () => {
   const primary = new Primary(2)
   for (const replica of primary.replicas) replica.hold()
   primary.write()
   const one = primary.await(false)
   const all = primary.await(true)
   for (const { sender } of primary.replicas) sender.close()
-  assert.equal([one.told, all.told], [[false], [false]])
-  assert.equal([primary.await(false).told, primary.await(true).told], [[false], [false]], 'nor what is asked for afterwards')
+  assert.equal([one.results, all.results], [[false], [false]])
+  assert.equal([primary.await(false).results, primary.await(true).results], [[false], [false]], 'later waiters fail too')
 })
 
-test('a follower whose stream is given up has not got the write: `all` is not confirmed, one is by another', () => {
+test('if the stream of a replica is reset, `all` fails, and another replica can still confirm', () => {
   const primary = new Primary(2)
-  const [near, far] = primary.replicas as [Follower, Follower]
+  const [near, far] = primary.replicas as [Replica, Replica]
   near.hold()
   far.hold()
   primary.write()
@@ -255,30 +255,30 @@ test('a follower whose stream is given up has not got the write: `all` is not co
   const all = primary.await(true)
   far.fallBehind()
   assert.is(far.sender.state(SLOT), NOT_REPLICATED)
-  assert.equal([one.told, all.told], [[], [false]])
+  assert.equal([one.results, all.results], [[], [false]])
   near.release()
   primary.clock.advance(10)
-  assert.equal([one.told, all.told], [[true], [false]])
+  assert.equal([one.results, all.results], [[true], [false]])
 })
 
-test('who lost the slot to another has nothing of it confirmed, though the follower reads it; what was granted away before is', () => {
-  for (const onTransfer of [false, true]) {
+test('the write of a deposed primary is not confirmed although the replica reads it, but a write before a transfer is', () => {
+  for (const isTransferred of [false, true]) {
     const primary = new Primary(1)
-    const [replica] = primary.replicas as [Follower]
+    const [replica] = primary.replicas as [Replica]
     replica.hold()
     primary.write()
-    const { told } = primary.await(false)
-    if (onTransfer) replica.sender.keepWaiters(SlotSet.of([SLOT]))
+    const { results } = primary.await(false)
+    if (isTransferred) replica.sender.keepWaiters(SlotSet.of([SLOT]))
     replica.sender.stopReplicating(SLOT)
     replica.release()
     primary.clock.advance(10)
-    assert.equal(told, [onTransfer])
+    assert.equal(results, [isTransferred])
   }
 })
 
-test('a slot that was lost and is held again is confirmed anew, by what is written from then on', () => {
+test('if a slot is lost and taken again, only later writes are confirmed', () => {
   const primary = new Primary(1)
-  const [replica] = primary.replicas as [Follower]
+  const [replica] = primary.replicas as [Replica]
   replica.hold()
   primary.write()
   const before = primary.await(false)
@@ -288,26 +288,26 @@ test('a slot that was lost and is held again is confirmed anew, by what is writt
   const after = primary.await(false)
   replica.release()
   primary.clock.advance(10)
-  assert.equal([before.told, after.told], [[false], [true]])
+  assert.equal([before.results, after.results], [[false], [true]])
 })
 
-test('the write by which a stream is given up is not taken for confirmed', () => {
+test('the write that overflows the backlog is not confirmed', () => {
   const primary = new Primary(1)
-  const [replica] = primary.replicas as [Follower]
+  const [replica] = primary.replicas as [Replica]
   replica.hold()
   replica.fallBehind()
   replica.is(IN_SYNC)
-  // As much as is sent at once, so that the stream is given up within the write itself.
+  // Each entry is large enough to be sent immediately, so the reset happens inside the write.
   while (replica.sender.state(SLOT) === IN_SYNC) replica.sender.writeEntry(entry('big', 'v'.repeat(MIB), 1))
   assert.is(replica.sender.backlogBytes, 0)
-  assert.equal(primary.await(false).told, [false])
-  assert.equal(primary.await(true).told, [false])
-  assert.not(primary.confirmations.hasReplica(SLOT))
+  assert.equal(primary.await(false).results, [false])
+  assert.equal(primary.await(true).results, [false])
+  assert.not(primary.ackWaiters.hasReplica(SLOT))
 })
 
-test('what waits for a follower that does not answer is forgotten when its time is up', () => {
+test('waiters for a silent replica are removed at their timeout', () => {
   const primary = new Primary(1)
-  const [replica] = primary.replicas as [Follower]
+  const [replica] = primary.replicas as [Replica]
   replica.hold()
   primary.write()
   const { sender } = replica
@@ -325,19 +325,19 @@ test('what waits for a follower that does not answer is forgotten when its time 
       cancel()
     }
   }
-  const told = Array.from({ length: 100 }, () => [primary.await(false).told, primary.count(1).told])
+  const results = Array.from({ length: 100 }, () => [primary.await(false).results, primary.count(1).results])
   assert.is(waiting, 200)
   primary.clock.advance(TIMEOUT_MS + 100)
-  assert.ok(told.every(([awaited, counted]) => awaited?.[0] === false && counted?.[0] === 0))
+  assert.ok(results.every(([awaited, counted]) => awaited?.[0] === false && counted?.[0] === 0))
   assert.is(waiting, 0)
   replica.release()
   primary.clock.advance(100)
   assert.is(late, 0)
 })
 
-test('the count is that of the slot which has the fewest, when as many as wanted have all that was written', () => {
+test('the count is the minimum over the slots, returned when enough replicas have all writes', () => {
   const primary = new Primary(3)
-  const [, second, third] = primary.replicas as [Follower, Follower, Follower]
+  const [, second, third] = primary.replicas as [Replica, Replica, Replica]
   primary.others.set(OTHER_SLOT, [second.is(IN_SYNC, OTHER_SLOT), third.is(IN_SYNC, OTHER_SLOT)])
   second.hold()
   third.hold()
@@ -346,90 +346,90 @@ test('the count is that of the slot which has the fewest, when as many as wanted
   const both = primary.count(1, [SLOT, OTHER_SLOT])
   const three = primary.count(3)
   primary.clock.advance(10)
-  assert.equal([one.told, both.told, three.told], [[1], [], []])
+  assert.equal([one.results, both.results, three.results], [[1], [], []])
   second.release()
   primary.clock.advance(10)
-  assert.equal([both.told, three.told], [[1], []])
+  assert.equal([both.results, three.results], [[1], []])
   third.release()
   primary.clock.advance(10)
-  assert.equal(three.told, [3])
-  assert.equal(primary.count(2, [SLOT, OTHER_SLOT]).told, [2])
+  assert.equal(three.results, [3])
+  assert.equal(primary.count(2, [SLOT, OTHER_SLOT]).results, [2])
 })
 
-test('one slot that is confirmed does not answer for another that is not', () => {
+test('a confirmed slot does not count for an unconfirmed one', () => {
   const primary = new Primary(1)
   const slow = primary.replica('slow').is(NOT_REPLICATED).is(IN_SYNC, OTHER_SLOT)
   primary.others.set(OTHER_SLOT, [slow])
   primary.clock.advance(10)
   slow.hold()
   primary.write(OTHER_SLOT)
-  const { told } = primary.count(1, [SLOT, OTHER_SLOT])
+  const { results } = primary.count(1, [SLOT, OTHER_SLOT])
   primary.clock.advance(100)
-  assert.equal(told, [])
+  assert.equal(results, [])
   slow.release()
   primary.clock.advance(10)
-  assert.equal(told, [1])
+  assert.equal(results, [1])
 })
 
-test('who is asked for no more than there are answers at once, and for none as well', () => {
+test('a count that is already reached, or zero, is returned immediately', () => {
   const primary = new Primary(2)
-  assert.equal(primary.count(0).told, [2])
-  assert.equal(primary.count(2).told, [2])
-  assert.equal(primary.count(1, []).told, [0])
+  assert.equal(primary.count(0).results, [2])
+  assert.equal(primary.count(2).results, [2])
+  assert.equal(primary.count(1, []).results, [0])
   primary.replicas[0]?.hold()
   primary.write()
-  assert.equal(primary.count(0).told, [0])
+  assert.equal(primary.count(0).results, [0])
 })
 
-test('who is asked for more than there are says how many when time is up', () => {
+test('if there are too few replicas, their number is returned at the timeout', () => {
   const primary = new Primary(2)
   primary.write()
-  const { told } = primary.count(5)
+  const { results } = primary.count(5)
   primary.clock.advance(TIMEOUT_MS - 1)
-  assert.equal(told, [])
+  assert.equal(results, [])
   primary.clock.advance(2)
-  assert.equal(told, [2])
-  assert.equal(new Primary(0).count(1).told, [])
+  assert.equal(results, [2])
+  assert.equal(new Primary(0).count(1).results, [])
 })
 
-test('a follower that lacks what was written before it came counts from when its copy is complete', () => {
+test('a replica that lacks earlier writes counts only when it is in sync', () => {
   const primary = new Primary(1)
-  const [replica] = primary.replicas as [Follower]
+  const [replica] = primary.replicas as [Replica]
   replica.is(STREAMING)
   primary.write()
   primary.clock.advance(10)
-  assert.equal(primary.await(false).told, [true], 'it has what was written since')
-  const { told } = primary.count(1)
+  assert.equal(primary.await(false).results, [true], 'it has the recent write')
+  const { results } = primary.count(1)
   primary.clock.advance(500)
-  assert.equal(told, [])
-  replica.saysComplete(SLOT)
+  assert.equal(results, [])
+  replica.reportInSync(SLOT)
   primary.clock.advance(100)
-  assert.equal(told, [1])
+  assert.equal(results, [1])
 })
 
-test('one whose stream was given up counts when its copy is complete again, one that went does not', () => {
+test('a replica whose stream was reset counts when it is in sync again, and one that left does not', () => {
   const primary = new Primary(2)
-  const [behind, gone] = primary.replicas as [Follower, Follower]
+  const [behind, gone] = primary.replicas as [Replica, Replica]
   behind.hold()
   gone.hold()
   primary.write()
-  const { told } = primary.count(1)
+  const { results } = primary.count(1)
   behind.fallBehind()
   gone.sender.close()
   primary.clock.advance(100)
-  assert.equal(told, [])
+  assert.equal(results, [])
   behind.is(IN_SYNC)
   primary.clock.advance(100)
-  assert.equal(told, [1])
+  assert.equal(results, [1])
 })
 
-test('a follower that comes while it is waited for counts too', () => {
+test('a replica that joins during the wait counts too', () => {
   const primary = new Primary(0)
-  const { told } = primary.count(1)
+  const { results } = primary.count(1)
   primary.clock.advance(200)
   primary.replicas = [primary.replica('late')]
   primary.clock.advance(100)
-  assert.equal(told, [1])
+  assert.equal(results, [1])
 })
 
 test.run()

@@ -1,6 +1,6 @@
 /**
- * Dealing: for every slot what the view says of it, by the sessions that there are, and anew when
- * either has changed.
+ * Replica assignment: the cached assignment of each slot follows the cluster view and the open
+ * sessions.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -12,7 +12,7 @@ import { ReplicationSender } from '../../../src/replication/stream/sender.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { peer } from '../fakes.ts'
 
-const test = suite('dealing')
+const test = suite('replica assignment')
 
 const NAMES = ['a', 'b', 'c', 'd', 'me']
 
@@ -38,7 +38,7 @@ class Scene {
     return session
   }
 
-  /** Every slot is dealt as the view says slot by slot. */
+  /** Checks the cached assignment of every seventh slot against the view. */
   check(unreachable: ReadonlySet<string> = new Set()): void {
     const { view } = this
     const met = (names: readonly string[]): string[] => names.filter((name) => this.sessions.has(name))
@@ -72,7 +72,7 @@ function viewOf(leaving: readonly string[], replicas: number = 1): ClusterView {
 }
 
 for (const replicas of [0, 1, 2]) {
-  test(`with ${replicas} replicas every slot is dealt as the view says, and anew with another view`, () => {
+  test(`with ${replicas} replicas, the assignment of every slot follows the view`, () => {
     const scene = new Scene('a', 'b', 'c', 'd')
     for (const leaving of [[], ['a'], ['me'], ['b', 'c'], NAMES]) {
       scene.view = viewOf(leaving, replicas)
@@ -81,7 +81,7 @@ for (const replicas of [0, 1, 2]) {
   })
 }
 
-test('what is dealt follows the sessions that come and go, and who is cut off', () => {
+test('the assignment follows sessions that open and close, and unreachable members', () => {
   const scene = new Scene('a', 'b')
   scene.check()
   scene.meet('c')

@@ -1,6 +1,6 @@
 /**
- * The frames of a stream: each is read as it was written, none is read beyond its end, and one from
- * tomorrow is passed over.
+ * The frames of a stream: each one is read as it was written, none is read beyond its end, and
+ * frames of later versions are skipped.
  */
 import fc from 'fast-check'
 import { suite } from 'uvu'
@@ -22,7 +22,7 @@ import { ReplicationReceiver } from '../../../src/replication/stream/receiver.ts
 import { FakeClock } from '../../support/fake-clock.ts'
 import { entry, peer, Recorder, term } from '../fakes.ts'
 
-/** The frame of it, behind all others. */
+/** The size of the progress frame, which ends every message. */
 const PROGRESS_BYTES = 5 + 6 + 6
 const test = suite('frames')
 
@@ -31,11 +31,11 @@ const SLOTS = SlotSet.of([0, 7, 16_383])
 
 const malformed = (error: Error): boolean => error instanceof MalformedError
 
-/** What a new session makes of its first message. */
-function heard(message: Buffer): string[] {
+/** The events that a new receiver reports for its first message. */
+function eventsOf(message: Buffer): string[] {
   const recorder = new Recorder()
   new ReplicationReceiver(peer('p'), new FakeClock(), recorder).received(message)
-  return recorder.told
+  return recorder.events
 }
 
 function tombstone(): Entry {
@@ -62,34 +62,34 @@ const FRAMES: readonly (readonly [string, (frames: FrameWriter) => void])[] = [
   ],
   ['check p/1@9-0!: ', (frames) => frames.check(term('p', 9), [])],
   ['complete p/1@9-0!: 7:3:4', (frames) => frames.complete(term('p', 9), [{ slot: 7, high: 3, low: 4 }])],
-  ['grant 4294967295 q/2@9-0!: 0,7,16383', (frames) => frames.transfer(0xffffffff, term('q', 9, true, 2), SLOTS)],
+  ['transfer 4294967295 q/2@9-0!: 0,7,16383', (frames) => frames.transfer(0xffffffff, term('q', 9, true, 2), SLOTS)],
 ]
 
-for (const [told, write] of FRAMES) {
-  test(`a frame is read as it was written: ${told}`, () => {
+for (const [expected, write] of FRAMES) {
+  test(`a frame is read as it was written: ${expected}`, () => {
     const frames = new FrameWriter()
     write(frames)
-    assert.equal(heard(frames.finish(1, 1, STAMP, 0)), [told])
+    assert.equal(eventsOf(frames.finish(1, 1, STAMP, 0)), [expected])
   })
 
-  test(`a message cut within the frame is malformed and tells nothing of it: ${told}`, () => {
+  test(`a message that is truncated inside the frame is malformed, and the frame is not reported: ${expected}`, () => {
     const frames = new FrameWriter()
     write(frames)
-    const whole = frames.finish(1, 1, STAMP, 0)
-    for (let length = 0; length < whole.length; length++) {
-      // Just the header is a message without frames, and one may end before the last frame, which
-      // is that of an earlier version.
-      if (length === MESSAGE_HEADER_BYTES || length === whole.length - PROGRESS_BYTES) continue
+    const encoded = frames.finish(1, 1, STAMP, 0)
+    for (let length = 0; length < encoded.length; length++) {
+      // The header alone is a valid message without frames. So is a message without the progress
+      // frame, which earlier versions do not send.
+      if (length === MESSAGE_HEADER_BYTES || length === encoded.length - PROGRESS_BYTES) continue
       const recorder = new Recorder()
       const session = new ReplicationReceiver(peer('p'), new FakeClock(), recorder)
-      assert.throws(() => session.received(whole.subarray(0, length)), malformed, `${length} of ${whole.length} bytes`)
-      if (length < whole.length - PROGRESS_BYTES) assert.equal(recorder.told, length < MESSAGE_HEADER_BYTES ? [] : ['gap'])
-      else assert.is(recorder.told.at(-1), 'gap')
+      assert.throws(() => session.received(encoded.subarray(0, length)), malformed, `${length} of ${encoded.length} bytes`)
+      if (length < encoded.length - PROGRESS_BYTES) assert.equal(recorder.events, length < MESSAGE_HEADER_BYTES ? [] : ['gap'])
+      else assert.is(recorder.events.at(-1), 'gap')
     }
   })
 }
 
-test('entries of all shapes are read as they were written, however many follow one another and whatever lies between them', () => {
+test('entries of all shapes are read as they were written, in runs of any length and with other frames between them', () => {
   const frames = new FrameWriter()
   const expected: string[] = []
   for (let i = 0; i < 200; i++) {
@@ -102,10 +102,10 @@ test('entries of all shapes are read as they were written, however many follow o
       expected.push(`drop ${written.keyBytes()} @${written.ms}-${i}-${written.writer}`)
     }
   }
-  assert.equal(heard(frames.finish(1, 1, STAMP, 0)), expected)
+  assert.equal(eventsOf(frames.finish(1, 1, STAMP, 0)), expected)
 })
 
-test('an entry whose value would be longer than its frame is malformed, whatever comes behind it', () => {
+test('an entry whose value is longer than its frame is malformed, even if more bytes follow', () => {
   const frames = new FrameWriter()
   frames.entry(entry('first', 'value', 1))
   frames.entry(entry('second', 'value', 2))
@@ -116,29 +116,29 @@ test('an entry whose value would be longer than its frame is malformed, whatever
   const recorder = new Recorder()
   const session = new ReplicationReceiver(peer('p'), new FakeClock(), recorder)
   assert.throws(() => session.received(message), malformed)
-  assert.equal(recorder.told, ['entry first=value @1-0-a', 'gap'])
+  assert.equal(recorder.events, ['entry first=value @1-0-a', 'gap'])
 })
 
-test('frames are told in the order in which they were written', () => {
+test('frames are reported in the order in which they were written', () => {
   const frames = new FrameWriter()
   for (const [, write] of FRAMES) write(frames)
   assert.equal(
-    heard(frames.finish(1, 1, STAMP, 0)),
-    FRAMES.map(([told]) => told),
+    eventsOf(frames.finish(1, 1, STAMP, 0)),
+    FRAMES.map(([expected]) => expected),
   )
 })
 
-test('a frame of an unknown type is passed over, and those around it are read', () => {
+test('a frame of an unknown type is skipped, and its neighbours are read', () => {
   const frames = new FrameWriter()
   frames.unfollow(SLOTS)
   const message = frames.finish(1, 1, STAMP, 0)
   const unknown = new ByteWriter().u8(200).block(Buffer.from('from tomorrow')).toBuffer()
   const empty = new ByteWriter().u8(0).block(Buffer.alloc(0)).toBuffer()
   const body = message.subarray(MESSAGE_HEADER_BYTES)
-  assert.equal(heard(Buffer.concat([message, unknown, body, empty, body])), new Array(3).fill('unfollow 0,7,16383'))
+  assert.equal(eventsOf(Buffer.concat([message, unknown, body, empty, body])), new Array(3).fill('unfollow 0,7,16383'))
 })
 
-test('a frame with more than is known is read for what is known', () => {
+test('unknown bytes at the end of a frame are ignored', () => {
   const frames = new FrameWriter()
   frames.entry(entry('k', 'v', 1))
   const message = frames.finish(1, 1, STAMP, 0)
@@ -147,25 +147,25 @@ test('a frame with more than is known is read for what is known', () => {
     .u8(FRAME_ENTRY)
     .block(Buffer.concat([body, Buffer.from('appended')]))
     .toBuffer()
-  assert.equal(heard(Buffer.concat([message.subarray(0, MESSAGE_HEADER_BYTES), longer])), ['entry k=v @1-0-a'])
+  assert.equal(eventsOf(Buffer.concat([message.subarray(0, MESSAGE_HEADER_BYTES), longer])), ['entry k=v @1-0-a'])
 })
 
-test('a frame does not read into the one behind it', () => {
+test('a frame does not read into the next one', () => {
   const frames = new FrameWriter()
   frames.entry(entry('k', 'v', 1))
   const message = frames.finish(1, 1, STAMP, 0)
   // The first frame says that it is a byte shorter than it is.
   message.writeUInt32BE(message.readUInt32BE(MESSAGE_HEADER_BYTES + 1) - 1, MESSAGE_HEADER_BYTES + 1)
-  assert.throws(() => heard(Buffer.concat([message, Buffer.alloc(50)])), malformed)
+  assert.throws(() => eventsOf(Buffer.concat([message, Buffer.alloc(50)])), malformed)
 })
 
-test('a check of more slots than there are is malformed', () => {
+test('a digest check with more slots than exist is malformed', () => {
   const frames = new FrameWriter()
   frames.check(
     term('p', 9),
     Array.from({ length: 16_385 }, (_, i) => ({ slot: i % 16_384, high: 0, low: 0 })),
   )
-  assert.throws(() => heard(frames.finish(1, 1, STAMP, 0)), malformed)
+  assert.throws(() => eventsOf(frames.finish(1, 1, STAMP, 0)), malformed)
 })
 
 test('a heartbeat of an earlier version returns nothing', () => {
@@ -180,7 +180,7 @@ test('a heartbeat has no frames', () => {
     [reader.u32(), reader.u48(), reader.u48(), reader.u48(), reader.u16(), reader.u48(), reader.u48()],
     [3, 0, 77, STAMP.ms, STAMP.counter, 0, 88],
   )
-  assert.equal(heard(beat), [])
+  assert.equal(eventsOf(beat), [])
 })
 
 test('finish gives the message and leaves an empty writer', () => {
@@ -198,7 +198,7 @@ test('finish gives the message and leaves an empty writer', () => {
   assert.is(frames.bytes, 0)
 })
 
-test('an acknowledgement comes back as it went in, with or without a status', () => {
+test('an acknowledgement survives a round trip, with or without a status', () => {
   const slotSets = fc.uniqueArray(fc.integer({ min: 0, max: 16_383 }), { maxLength: 50 }).map((slots) => SlotSet.of(slots))
   const acks: fc.Arbitrary<StreamAck> = fc.record(
     {
@@ -228,17 +228,17 @@ test('an acknowledgement comes back as it went in, with or without a status', ()
   )
 })
 
-test('an acknowledgement that is truncated is malformed, but for one that ends as an earlier version ends it', () => {
+test('a truncated acknowledgement is malformed, unless it has the length of an earlier version', () => {
   for (const status of [null, { complete: SLOTS, otherPrimary: SLOTS }]) {
     const writer = new ByteWriter(64)
     status?.complete.encode(writer)
     const earlier = 4 + 6 + 1 + writer.length
-    const whole = encodeAck({ epoch: 1, sequence: 2, sentMs: 3, status, refused: SLOTS, awaited: SLOTS })
-    for (let length = 0; length < whole.length; length++) {
+    const encoded = encodeAck({ epoch: 1, sequence: 2, sentMs: 3, status, refused: SLOTS, awaited: SLOTS })
+    for (let length = 0; length < encoded.length; length++) {
       if (length === earlier) {
-        const { sequence, sentMs, refused } = decodeAck(new ByteReader(whole.subarray(0, length)))
+        const { sequence, sentMs, refused } = decodeAck(new ByteReader(encoded.subarray(0, length)))
         assert.equal([sequence, sentMs, refused], [2, 0, null])
-      } else assert.throws(() => decodeAck(new ByteReader(whole.subarray(0, length))), malformed, `${length} bytes`)
+      } else assert.throws(() => decodeAck(new ByteReader(encoded.subarray(0, length))), malformed, `${length} bytes`)
     }
   }
 })

@@ -1,6 +1,6 @@
 /**
- * Both halves of a session over a link that the test holds, breaks and mends: order, resumption,
- * epochs, windows, words about completeness.
+ * Sender and receiver of a session, over a link that the test delays, breaks and restores: order,
+ * resumption, epochs, flow control and sync status.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -19,23 +19,23 @@ const test = suite('replication session')
 
 const MIB = 1024 * 1024
 
-/** A primary's half, a follower's half, and the link between them. */
+/** A sender, a receiver, and the link between them. */
 class Session {
   readonly clock = new FakeClock()
   readonly hybrid = new HybridClock(this.clock)
   readonly recorder = new Recorder()
   readonly receivers = new ReplicationReceiver(peer('primary'), this.clock, this.recorder)
   resets = 0
-  disownings = 0
-  /** The epoch last begun. */
+  otherPrimaryReports = 0
+  /** The current epoch. */
   epoch = 0
-  readonly sender = new ReplicationSender(peer('follower'), this.clock, this.hybrid, {
+  readonly sender = new ReplicationSender(peer('replica'), this.clock, this.hybrid, {
     nextEpoch: () => ++this.epoch,
     reset: () => {
       this.resets++
     },
     followsOtherPrimary: () => {
-      this.disownings++
+      this.otherPrimaryReports++
     },
     observerChanged: () => {},
   })
@@ -43,14 +43,14 @@ class Session {
   back: FakeLink | null = null
 
   connect(): this {
-    this.out = new FakeLink(this.clock, peer('follower'), (message) => this.receivers.received(message))
+    this.out = new FakeLink(this.clock, peer('replica'), (message) => this.receivers.received(message))
     this.back = new FakeLink(this.clock, peer('primary'), (message) => this.sender.received(message))
     this.sender.opened(this.out)
     this.receivers.opened(this.back)
     return this
   }
 
-  /** What is under way is lost. */
+  /** Messages in flight are lost. */
   disconnect(): void {
     const { out, back } = this
     if (out === null || back === null) return
@@ -69,7 +69,7 @@ class Session {
 
   /** The keys of the entries that arrived. */
   get keys(): string[] {
-    return this.recorder.told.filter((line) => line.startsWith('entry')).map((line) => /^entry (.*?)=/.exec(line)?.[1] as string)
+    return this.recorder.events.filter((line) => line.startsWith('entry')).map((line) => /^entry (.*?)=/.exec(line)?.[1] as string)
   }
 }
 
@@ -79,7 +79,7 @@ function connected(): Session {
   return session
 }
 
-test('what is written arrives once, in order', () => {
+test('entries arrive once and in order', () => {
   const session = connected()
   const keys = Array.from({ length: 100 }, (_, i) => `k${i}`)
   for (const [i, key] of keys.entries()) {
@@ -91,7 +91,7 @@ test('what is written arrives once, in order', () => {
   assert.is(session.sender.backlogBytes, 0, 'all of it is acknowledged')
 })
 
-test('one turn’s frames are one message', () => {
+test('the frames of one turn form one message', () => {
   const session = connected()
   const before = (session.out as FakeLink).sent.length
   for (let i = 0; i < 50; i++) session.write(`k${i}`)
@@ -100,7 +100,7 @@ test('one turn’s frames are one message', () => {
   assert.is((session.out as FakeLink).sent.length, before + 1)
 })
 
-test('flush sends what the turn has gathered at once, and an empty turn sends nothing', () => {
+test('flush sends the frames of the turn immediately, and an empty turn sends nothing', () => {
   const session = connected()
   const link = session.out as FakeLink
   const before = link.sent.length
@@ -114,39 +114,39 @@ test('flush sends what the turn has gathered at once, and an empty turn sends no
   assert.equal(session.keys, ['k'])
 })
 
-test('a write that the follower had no room for is not confirmed, on whatever link it says so; one beside it is', () => {
+test('a write that the replica had no memory for is not confirmed, even across links, but a write to another slot is', () => {
   const session = connected()
   for (const slot of [3, 4]) session.sender.setState(slot, STREAMING)
-  const told: string[] = []
+  const events: string[] = []
   const write = (slot: number): void => {
     session.recorder.refusedSlot = slot === 3 ? 3 : -1
     session.write(`k${slot}`)
-    session.sender.onAcknowledged(slot, (arrival) => told.push(`${slot} ${arrival}`))
-    session.sender.onAllAcknowledged((arrival) => told.push(`all ${arrival}`))
+    session.sender.onAcknowledged(slot, (arrival) => events.push(`${slot} ${arrival}`))
+    session.sender.onAllAcknowledged((arrival) => events.push(`all ${arrival}`))
     session.clock.advance(5)
   }
   write(3)
-  assert.equal(told.splice(0), ['3 void', 'all held'])
+  assert.equal(events.splice(0), ['3 void', 'all held'])
   write(4)
-  assert.equal(told.splice(0), ['4 held', 'all held'])
-  // The word of it is lost with the link: it comes again on the next.
+  assert.equal(events.splice(0), ['4 held', 'all held'])
+  // The refusal is lost with the link, and is repeated on the next one.
   session.recorder.refusedSlot = 3
   session.back?.hold()
   session.write('k3')
-  session.sender.onAcknowledged(3, (arrival) => told.push(`3 ${arrival}`))
+  session.sender.onAcknowledged(3, (arrival) => events.push(`3 ${arrival}`))
   session.clock.advance(5)
-  assert.equal(told, [])
+  assert.equal(events, [])
   session.disconnect()
   session.connect()
   session.clock.advance(5)
-  assert.equal(told, ['3 void'])
+  assert.equal(events, ['3 void'])
 })
 
-test('nothing is sent on a link until the follower has said where to go on', () => {
+test('nothing is sent on a link until the replica has reported its position', () => {
   const session = new Session()
   session.write('k')
   session.clock.advance(5)
-  session.out = new FakeLink(session.clock, peer('follower'))
+  session.out = new FakeLink(session.clock, peer('replica'))
   session.sender.opened(session.out)
   session.write('l')
   session.sender.sendHeartbeat()
@@ -158,7 +158,7 @@ test('nothing is sent on a link until the follower has said where to go on', () 
   assert.is(session.out.sent.length, 2)
 })
 
-test('what was written while the link was down arrives when it is up again', () => {
+test('entries written while the link is down arrive when it is up again', () => {
   const session = connected()
   session.write('a')
   session.clock.advance(10)
@@ -170,11 +170,11 @@ test('what was written while the link was down arrives when it is up again', () 
   assert.ok(session.sender.backlogBytes > 0)
   session.connect()
   session.clock.advance(10)
-  assert.equal(session.recorder.told.length, 3)
+  assert.equal(session.recorder.events.length, 3)
   assert.equal(session.keys, ['a', 'b', 'c'])
 })
 
-test('messages that arrived while their acknowledgements were lost are not told twice', () => {
+test('messages whose acknowledgements were lost are not applied twice', () => {
   const session = connected()
   ;(session.back as FakeLink).hold()
   session.write('a')
@@ -200,11 +200,11 @@ test('messages that were lost with the link are sent again', () => {
   session.connect()
   session.clock.advance(10)
   assert.equal(session.keys, ['a', 'b'])
-  assert.not(session.recorder.told.includes('gap'))
+  assert.not(session.recorder.events.includes('gap'))
 })
 
 for (let seed = 1; seed <= 30; seed++) {
-  test(`whenever the link breaks, the stream goes on without a gap and tells nothing twice (seed ${seed})`, () => {
+  test(`the stream has no gap and no duplicate, whenever the link breaks (seed ${seed})`, () => {
     const random = new SeededRandom(seed)
     const session = new Session()
     const keys: string[] = []
@@ -225,13 +225,13 @@ for (let seed = 1; seed <= 30; seed++) {
     session.connect()
     session.clock.advance(20)
     assert.equal(session.keys, keys)
-    assert.not(session.recorder.told.includes('gap'))
+    assert.not(session.recorder.events.includes('gap'))
     assert.is(session.sender.backlogBytes, 0)
     assert.is(session.resets, 0)
   })
 }
 
-test('a message that skips one is malformed', () => {
+test('a message that skips a sequence number is malformed', () => {
   const recorder = new Recorder()
   const receivers = new ReplicationReceiver(peer('p'), new FakeClock(), recorder)
   const message = (sequence: number): Buffer => {
@@ -247,10 +247,10 @@ test('a message that skips one is malformed', () => {
   receivers.received(message(2))
   receivers.received(message(2))
   receivers.received(message(1))
-  assert.is(recorder.told.length, 2, 'those seen before are passed over')
+  assert.is(recorder.events.length, 2, 'duplicates are skipped')
 })
 
-test('a message that cannot be read to its end is a gap, and is not asked for again', () => {
+test('a truncated message is a gap, and is not requested again', () => {
   const clock = new FakeClock()
   const recorder = new Recorder()
   const receivers = new ReplicationReceiver(peer('p'), clock, recorder)
@@ -265,15 +265,15 @@ test('a message that cannot be read to its end is a gap, and is not asked for ag
     () => receivers.received(message),
     (error: Error) => error instanceof MalformedError,
   )
-  assert.equal(recorder.told, ['entry read= @40-0-a', 'gap'])
+  assert.equal(recorder.events, ['entry read= @40-0-a', 'gap'])
   assert.is(receivers.position.ms, 0, 'its stamp does not count')
   receivers.received(message)
-  assert.is(recorder.told.length, 2)
+  assert.is(recorder.events.length, 2)
   clock.advance(10)
   assert.is(decodeAck(new ByteReader(back.sent.at(-1) as Buffer)).sequence, 1)
 })
 
-test('a new epoch tells a gap, except to a session that has heard nothing yet; an old epoch is not heard', () => {
+test('a new epoch is a gap, except for a new receiver, and an old epoch is ignored', () => {
   const recorder = new Recorder()
   const receivers = new ReplicationReceiver(peer('p'), new FakeClock(), recorder)
   const message = (epoch: number, sequence: number, key: string): Buffer => {
@@ -282,16 +282,16 @@ test('a new epoch tells a gap, except to a session that has heard nothing yet; a
     return frames.finish(epoch, sequence, { ms: 1, counter: 0 }, 0)
   }
   receivers.received(message(4, 1, 'a'))
-  assert.equal(recorder.told.splice(0), ['entry a= @1-0-a'])
+  assert.equal(recorder.events.splice(0), ['entry a= @1-0-a'])
   receivers.received(message(5, 1, 'b'))
-  assert.equal(recorder.told.splice(0), ['gap', 'entry b= @1-0-a'])
+  assert.equal(recorder.events.splice(0), ['gap', 'entry b= @1-0-a'])
   receivers.received(message(4, 2, 'c'))
-  assert.equal(recorder.told.splice(0), [])
+  assert.equal(recorder.events.splice(0), [])
   receivers.received(heartbeat(6, 0, { ms: 9, counter: 0 }, 0))
-  assert.equal(recorder.told.splice(0), ['gap'])
+  assert.equal(recorder.events.splice(0), ['gap'])
 })
 
-test('over the bound the backlog is given up, and the follower hears of a gap and of what comes after', () => {
+test('a backlog over the limit is dropped, and the replica sees a gap before the later entries', () => {
   const session = connected()
   session.sender.setState(5, IN_SYNC)
   session.sender.setState(6, STREAMING)
@@ -312,15 +312,15 @@ test('over the bound the backlog is given up, and the follower hears of a gap an
   session.connect()
   session.write('after')
   session.clock.advance(100)
-  assert.is(session.recorder.told.filter((line) => line === 'gap').length, 1)
+  assert.is(session.recorder.events.filter((line) => line === 'gap').length, 1)
   assert.equal(session.keys[0], 'before')
   assert.equal(session.keys.at(-1), 'after')
-  const gapAt = session.recorder.told.indexOf('gap')
+  const gapAt = session.recorder.events.indexOf('gap')
   assert.is(gapAt, 1, 'before anything of the new epoch')
   assert.is(session.sender.backlogBytes, 0)
 })
 
-test('what the follower said of an earlier epoch does not count', () => {
+test('the status of an earlier epoch is ignored', () => {
   const session = connected()
   session.disconnect()
   for (let i = 0; i < 66; i++) {
@@ -329,7 +329,7 @@ test('what the follower said of an earlier epoch does not count', () => {
   }
   session.sender.setState(5, STREAMING)
   session.sender.noteStateFrame(SlotSet.of([5]))
-  session.sender.opened(new FakeLink(session.clock, peer('follower')))
+  session.sender.opened(new FakeLink(session.clock, peer('replica')))
   session.sender.received(
     encodeAck({ epoch: 1, sequence: 1000, sentMs: 0, status: { complete: SlotSet.of([5]), otherPrimary: new SlotSet() } }),
   )
@@ -337,7 +337,7 @@ test('what the follower said of an earlier epoch does not count', () => {
   assert.not(session.sender.hasReadStateFrame(5))
 })
 
-test('no more than the window is under way, and all arrives as acknowledgements come', () => {
+test('at most one window is in flight, and acknowledgements release the rest', () => {
   const session = connected()
   ;(session.back as FakeLink).hold()
   const link = session.out as FakeLink
@@ -348,8 +348,8 @@ test('no more than the window is under way, and all arrives as acknowledgements 
     session.clock.advance(0)
   }
   session.clock.advance(10)
-  const underWay = link.sent.slice(before).reduce((sum, message) => sum + message.length, 0)
-  assert.ok(underWay >= 7 * MIB && underWay <= 10 * MIB, `${underWay} bytes under way`)
+  const inFlight = link.sent.slice(before).reduce((sum, message) => sum + message.length, 0)
+  assert.ok(inFlight >= 7 * MIB && inFlight <= 10 * MIB, `${inFlight} bytes in flight`)
   session.sender.sendHeartbeat()
   session.clock.advance(10)
   assert.is.not(session.keys.length, keys.length)
@@ -359,7 +359,7 @@ test('no more than the window is under way, and all arrives as acknowledgements 
   assert.is(session.sender.backlogBytes, 0)
 })
 
-test('a window that was under way when the link broke does not narrow the next one', () => {
+test('bytes in flight on a broken link do not reduce the window of the next link', () => {
   const session = connected()
   ;(session.back as FakeLink).hold()
   for (let i = 0; i < 20; i++) {
@@ -390,12 +390,12 @@ test('the position follows messages and, once all has arrived, heartbeats', () =
   session.clock.advance(10)
   const afterBeat = session.receivers.position
   assert.ok(afterBeat.ms >= afterA.ms + 100)
-  // A heartbeat that says there is more to come than has arrived vouches for nothing.
+  // A heartbeat does not advance the position while messages are missing.
   session.receivers.received(heartbeat(1, 5, { ms: afterBeat.ms + 1000, counter: 0 }, 0))
   assert.equal(session.receivers.position, afterBeat)
 })
 
-test('a heartbeat sends what the turn has gathered before it: its stamp vouches for that too', () => {
+test('a heartbeat first sends the frames of the turn, because its stamp covers them', () => {
   const session = connected()
   session.write('a')
   session.clock.advance(10)
@@ -405,19 +405,19 @@ test('a heartbeat sends what the turn has gathered before it: its stamp vouches 
   const { ms, counter } = session.hybrid.current()
   const sentBefore = link.sent.length
   session.sender.sendHeartbeat()
-  assert.is(link.sent.length, sentBefore + 1, 'a message says all that a heartbeat does')
+  assert.is(link.sent.length, sentBefore + 1, 'the message replaces the heartbeat')
   session.sender.sendHeartbeat()
   assert.is(link.sent.length, sentBefore + 2)
   session.receivers.received(link.sent.at(-1) as Buffer)
-  assert.ok(compareStamps(session.receivers.position, { ms, counter }) < 0, 'the heartbeat alone vouches for nothing that has not arrived')
+  assert.ok(compareStamps(session.receivers.position, { ms, counter }) < 0, 'the heartbeat alone does not advance the position')
   link.release()
   session.clock.advance(10)
   assert.equal(session.keys, ['a', 'b'])
   assert.ok(compareStamps(session.receivers.position, { ms, counter }) >= 0)
-  assert.is(link.sent.length, sentBefore + 2, 'and is not sent twice')
+  assert.is(link.sent.length, sentBefore + 2, 'the message is not sent twice')
 })
 
-test('a heartbeat counts as hearing, and is answered', () => {
+test('a heartbeat counts as contact, and is acknowledged', () => {
   const session = connected()
   session.clock.advance(500)
   const heardBefore = session.receivers.lastHeardMs
@@ -427,7 +427,7 @@ test('a heartbeat counts as hearing, and is answered', () => {
   assert.ok(session.clock.now() - session.sender.lastAckMs < 10)
 })
 
-test('a slot is complete once the follower says so after the last word about it', () => {
+test('a slot is in sync when the replica reports it after the last state frame', () => {
   const session = connected()
   const { sender, recorder } = session
   sender.setState(5, STREAMING)
@@ -449,7 +449,7 @@ test('a slot is complete once the follower says so after the last word about it'
   assert.not(sender.inSync(5, session.clock.now()))
 })
 
-test('a word that was said before the last frame about the slot does not count', () => {
+test('a status from before the last state frame of the slot is ignored', () => {
   const session = connected()
   const { sender } = session
   session.recorder.confirmed.add(5)
@@ -464,13 +464,13 @@ test('a word that was said before the last frame about the slot does not count',
   ;(session.out as FakeLink).release()
   session.clock.advance(10)
   assert.ok(sender.hasReadStateFrame(5))
-  assert.is(sender.state(5), COMPARING, 'the acknowledgement had no status: nothing new was said')
+  assert.is(sender.state(5), COMPARING, 'the acknowledgement had no status')
   session.receivers.statusChanged()
   session.clock.advance(10)
   assert.is(sender.state(5), IN_SYNC)
 })
 
-test('a follower’s word makes nothing complete that is not followed', () => {
+test('a status does not put a slot in sync that is not replicated', () => {
   const session = connected()
   session.recorder.confirmed.add(5)
   session.receivers.statusChanged()
@@ -478,7 +478,7 @@ test('a follower’s word makes nothing complete that is not followed', () => {
   assert.is(session.sender.state(5), NOT_REPLICATED)
 })
 
-test('the first acknowledgement of a link brings a status, whatever was said on the last one', () => {
+test('the first acknowledgement on each link has a status', () => {
   const session = connected()
   session.disconnect()
   session.connect()
@@ -491,7 +491,7 @@ test('the first acknowledgement of a link brings a status, whatever was said on 
   assert.is(decodeAck(new ByteReader(link.sent[1] as Buffer)).status, null)
 })
 
-test('a follower that has not acknowledged for a second is not in sync', () => {
+test('a replica that has not acknowledged for a second is not in sync', () => {
   const session = connected()
   session.sender.setState(5, IN_SYNC)
   session.sender.received(
@@ -502,7 +502,7 @@ test('a follower that has not acknowledged for a second is not in sync', () => {
   assert.not(session.sender.inSync(5, now + 1000))
 })
 
-test('incomplete counts the slots that are followed and not complete', () => {
+test('incompleteSlots has the slots that are replicated and not in sync', () => {
   const { sender, clock } = connected()
   clock.advance(100)
   sender.setState(1, STREAMING)
@@ -516,11 +516,11 @@ test('incomplete counts the slots that are followed and not complete', () => {
   assert.is(sender.incompleteSlots.size, 0)
 })
 
-test('a newer link of the same peer takes over from one that has not been seen to break', () => {
+test('a newer link of the same peer replaces one that still appears to be open', () => {
   const session = connected()
   const [oldOut, oldBack] = [session.out as FakeLink, session.back as FakeLink]
   session.connect()
-  assert.not(oldBack.open, 'the follower ends the older one')
+  assert.not(oldBack.open, 'the replica closes the older link')
   session.sender.linkClosed(oldOut)
   session.receivers.linkClosed(oldBack)
   session.write('k')
@@ -542,7 +542,7 @@ test('a closed session sends nothing and keeps nothing', () => {
   assert.is(session.sender.backlogBytes, 0)
 })
 
-test('a follower that goes by another holder of the slot confirms nothing of it, from the very acknowledgement on that says so', () => {
+test('a replica that follows another primary confirms no write of the slot, starting with the acknowledgement that reports it', () => {
   const session = connected()
   session.write('before')
   session.clock.advance(5)
@@ -556,41 +556,41 @@ test('a follower that goes by another holder of the slot confirms nothing of it,
   session.clock.advance(5)
   assert.equal(arrivals, ['6 void', '5 void'])
   assert.is(session.sender.state(5), NOT_REPLICATED)
-  assert.is(session.disownings, 1)
+  assert.is(session.otherPrimaryReports, 1)
 })
 
-test('reads are told with the next message, or with a beat, and make no message of their own', () => {
+test('read hints travel with the next message or heartbeat, and cause no message of their own', () => {
   const session = new Session().connect()
   session.clock.advance(10)
   session.sender.touch(entry('hot', '', 1))
   session.clock.advance(50)
-  assert.equal(session.recorder.told, [])
+  assert.equal(session.recorder.events, [])
   session.sender.writeEntry(entry('k', 'v', 5))
   session.sender.touch(entry('warm', '', 1))
   session.clock.advance(10)
-  assert.equal(session.recorder.told.splice(0), ['entry k=v @5-0-a', 'touched hot', 'touched warm'])
+  assert.equal(session.recorder.events.splice(0), ['entry k=v @5-0-a', 'touched hot', 'touched warm'])
   session.sender.touch(entry('hot', '', 1))
   session.sender.sendHeartbeat()
   session.clock.advance(10)
-  assert.equal(session.recorder.told.splice(0), ['touched hot'])
+  assert.equal(session.recorder.events.splice(0), ['touched hot'])
   assert.is(session.sender.backlogBytes, 0)
 })
 
-test('of reads no more is kept than a message may hold, and nothing for a follower that is not there', () => {
+test('read hints are limited to one message, and are dropped while the replica is disconnected', () => {
   const session = new Session().connect()
   session.clock.advance(10)
   const long = entry('k'.repeat(1000), '', 1)
   for (let i = 0; i < 1000; i++) session.sender.touch(long)
   session.sender.sendHeartbeat()
   session.clock.advance(10)
-  assert.ok(session.recorder.told.length < 20, `${session.recorder.told.length} told`)
+  assert.ok(session.recorder.events.length < 20, `${session.recorder.events.length} hints`)
   session.disconnect()
-  session.recorder.told.length = 0
+  session.recorder.events.length = 0
   session.sender.touch(long)
   session.sender.sendHeartbeat()
   session.connect()
   session.clock.advance(10)
-  assert.equal(session.recorder.told, [])
+  assert.equal(session.recorder.events, [])
 })
 
 test.run()

@@ -1,4 +1,7 @@
-/** Bulk: whole slots to one peer, in messages that fit, within a window, done when acknowledged. */
+/**
+ * Snapshots: slots are sent to one peer in bounded messages with flow control. A job is done when
+ * it is acknowledged.
+ */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ByteWriter, MalformedError } from '../../../src/lib/bytes.ts'
@@ -12,10 +15,10 @@ import type { Store } from '../../../src/store/index.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { entry, FakeLink, newStore, peer } from '../fakes.ts'
 
-const test = suite('bulk')
+const test = suite('snapshots')
 
 const KIB = 1024
-/** Protocol range and number. */
+/** The protocol range and the message number. */
 const HEAD_BYTES = 6
 
 const malformed = (error: Error): boolean => error instanceof MalformedError
@@ -54,7 +57,7 @@ class Copying {
     if (this.out !== null) this.sender.linkClosed(this.out)
   }
 
-  /** Puts `count` entries of one slot into the store, with stamps 1, 2, 3, ... Answers the slot. */
+  /** Stores `count` entries of one slot, with stamps 1, 2, 3, ... Returns the slot. */
   fill(tag: string, count: number, valueBytes: number = 10): number {
     for (let i = 0; i < count; i++) this.from.apply(entry(`{${tag}}${i}`, 'v'.repeat(valueBytes), i + 1), 0)
     return slotOf(Buffer.from(`{${tag}}`))
@@ -70,7 +73,7 @@ class Copying {
   }
 }
 
-test('a slot arrives whole, and is done when that was acknowledged', () => {
+test('a slot arrives completely, and its job is done after the acknowledgement', () => {
   const copying = new Copying().connect()
   const slot = copying.fill('x', 20)
   copying.send(slot)
@@ -148,7 +151,7 @@ test('an entry larger than a message travels alone', () => {
   assert.ok(copying.same(slot))
 })
 
-test('entries that change while their slot is under way are met at least once', () => {
+test('entries that change during the snapshot of their slot are sent at least once', () => {
   const copying = new Copying().connect()
   const slot = copying.fill('x', 2000, KIB)
   copying.send(slot)
@@ -162,13 +165,13 @@ test('entries that change while their slot is under way are met at least once', 
   for (let i = 201; i < 2000; i += 2) assert.ok(keys.has(`{x}${i}`))
 })
 
-test('no more than the window is under way', () => {
+test('at most one window is in flight', () => {
   const copying = new Copying().connect()
   copying.back?.hold()
   copying.send(copying.fill('large', 4000, KIB))
   copying.clock.advance(100)
-  const underWay = (copying.out as FakeLink).sent.reduce((sum, message) => sum + message.length, 0)
-  assert.ok(underWay >= 1024 * KIB && underWay <= 1300 * KIB, `${underWay} bytes`)
+  const inFlight = (copying.out as FakeLink).sent.reduce((sum, message) => sum + message.length, 0)
+  assert.ok(inFlight >= 1024 * KIB && inFlight <= 1300 * KIB, `${inFlight} bytes`)
   assert.equal(copying.done, [])
   copying.back?.release()
   copying.clock.advance(100)
@@ -176,7 +179,7 @@ test('no more than the window is under way', () => {
   assert.is(copying.arrived.length, 4000)
 })
 
-test('one message is written a turn', () => {
+test('one message is written per turn', () => {
   const copying = new Copying().connect()
   const link = copying.out as FakeLink
   copying.send(copying.fill('large', 900, KIB))
@@ -204,7 +207,7 @@ test('only entries at or above the stamp are sent', () => {
   assert.is(copying.totals.entries, 5)
 })
 
-test('however little of what is looked at is to be sent, a turn looks at a bounded number of entries', () => {
+test('a turn scans a bounded number of entries, even if few of them are sent', () => {
   const copying = new Copying().connect()
   const slots = Array.from({ length: 60 }, (_, i) => copying.fill(`tag${i}`, 500))
   const scan = copying.from.scanSlot.bind(copying.from)
@@ -226,7 +229,7 @@ test('however little of what is looked at is to be sent, a turn looks at a bound
   assert.ok(most < 10_000, `${most} entries in one turn`)
 })
 
-test('when the link breaks all jobs fail: those under way, the one begun, those waiting', () => {
+test('when the link breaks, all jobs fail: sent, started and queued ones', () => {
   const copying = new Copying().connect()
   copying.back?.hold()
   const slots = [copying.fill('first', 10), copying.fill('large', 4000, KIB), copying.fill('waiting', 10)]
@@ -243,7 +246,7 @@ test('when the link breaks all jobs fail: those under way, the one begun, those 
   assert.is(copying.done.length, 3, 'each once')
 })
 
-test('after a break an order begins anew and from the start of its slot', () => {
+test('after a broken link, a new job starts at the beginning of its slot', () => {
   const copying = new Copying().connect()
   copying.back?.hold()
   const slot = copying.fill('large', 3000, KIB)
@@ -258,7 +261,7 @@ test('after a break an order begins anew and from the start of its slot', () => 
   assert.is(new Set(copying.arrived).size, 3000)
 })
 
-test('jobs ordered without a link wait for one', () => {
+test('jobs without a link wait for one', () => {
   const copying = new Copying()
   const slot = copying.fill('x', 5)
   copying.send(slot)
@@ -269,7 +272,7 @@ test('jobs ordered without a link wait for one', () => {
   assert.equal(copying.done, [`${slot} true`])
 })
 
-test('the end of a link that was replaced is no concern of the new one', () => {
+test('closing a replaced link does not affect the new one', () => {
   const copying = new Copying().connect()
   const old = copying.out as FakeLink
   copying.connect()
@@ -277,7 +280,7 @@ test('the end of a link that was replaced is no concern of the new one', () => {
   assert.ok(copying.sender.isOpen)
 })
 
-test('an acknowledgement stands for all messages before it', () => {
+test('an acknowledgement covers all earlier messages', () => {
   const copying = new Copying()
   const link = new FakeLink(copying.clock, peer('to'))
   copying.sender.opened(link)
@@ -292,27 +295,27 @@ test('an acknowledgement stands for all messages before it', () => {
   )
 })
 
-test('that there was no room for something is told to whoever ordered the slot, after all of its messages, and to nobody else', () => {
+test('a refusal for lack of memory is reported only to the job of that slot, after all of its messages', () => {
   const copying = new Copying()
   const link = new FakeLink(copying.clock, peer('to'))
   copying.sender.opened(link)
-  const told: string[] = []
-  const order = (slot: number): void =>
-    copying.sender.send({ slot, since: ZERO_STAMP, done: (delivered, refused) => told.push(`${slot} ${delivered} ${refused}`) })
+  const results: string[] = []
+  const request = (slot: number): void =>
+    copying.sender.send({ slot, since: ZERO_STAMP, done: (delivered, refused) => results.push(`${slot} ${delivered} ${refused}`) })
   const [long, short] = [copying.fill('long', 600, KIB), copying.fill('short', 1)]
-  order(long)
-  order(short)
+  request(long)
+  request(short)
   copying.clock.advance(10)
   assert.ok(link.sent.length >= 3)
   copying.sender.received(encodeSnapshotAck(1, new Set([long])))
-  assert.equal(told, [])
+  assert.equal(results, [])
   copying.sender.received(encodeSnapshotAck(2, new Set()))
   copying.sender.received(encodeSnapshotAck(link.sent.length, new Set()))
-  assert.equal(told, [`${long} true true`, `${short} true false`])
-  order(long)
+  assert.equal(results, [`${long} true true`, `${short} true false`])
+  request(long)
   copying.clock.advance(10)
   copying.sender.received(encodeSnapshotAck(link.sent.length, new Set()))
-  assert.is(told[2], `${long} true false`)
+  assert.is(results[2], `${long} true false`)
 })
 
 test('a message that is truncated within its entries is malformed', () => {
@@ -322,18 +325,18 @@ test('a message that is truncated within its entries is malformed', () => {
   const slot = copying.fill('x', 3)
   copying.send(slot)
   copying.clock.advance(10)
-  const whole = link.sent[0] as Buffer
+  const complete = link.sent[0] as Buffer
   let entries = 0
   assert.is(
-    readSnapshotMessage(whole, () => entries++),
+    readSnapshotMessage(complete, () => entries++),
     1,
   )
   assert.is(entries, 3)
-  for (let length = 0; length < whole.length; length++) {
+  for (let length = 0; length < complete.length; length++) {
     // The head alone is a message without runs.
     if (length === HEAD_BYTES) continue
     assert.throws(
-      () => readSnapshotMessage(whole.subarray(0, length), () => {}),
+      () => readSnapshotMessage(complete.subarray(0, length), () => {}),
       (error: Error) => error instanceof MalformedError,
       `${length} bytes`,
     )
@@ -352,7 +355,7 @@ function encoded(of: Entry): Buffer {
   return writer.toBuffer()
 }
 
-test('an entry with more than is known is read for what is known, and the next one too', () => {
+test('unknown bytes at the end of an entry are ignored, and the next entry is read', () => {
   const keys: string[] = []
   const longer = Buffer.concat([encoded(entry('one', 'v', 1)), Buffer.from('from tomorrow')])
   assert.is(
@@ -362,18 +365,18 @@ test('an entry with more than is known is read for what is known, and the next o
   assert.equal(keys, ['5 one', '5 two'])
 })
 
-test('an entry does not read into the one behind it', () => {
-  const whole = encoded(entry('one', 'v', 1))
-  assert.throws(() => readSnapshotMessage(message(whole.subarray(0, -1), whole), () => {}), malformed)
+test('an entry does not read into the next one', () => {
+  const complete = encoded(entry('one', 'v', 1))
+  assert.throws(() => readSnapshotMessage(message(complete.subarray(0, -1), complete), () => {}), malformed)
 })
 
-test('a run that claims four billion entries ends where its bytes do', () => {
-  const takeOver = message()
-  takeOver.writeUInt32BE(0xffffffff, takeOver.length - 4)
-  assert.throws(() => readSnapshotMessage(takeOver, () => {}), malformed)
+test('a run that declares four billion entries fails at the end of its bytes', () => {
+  const oversized = message()
+  oversized.writeUInt32BE(0xffffffff, oversized.length - 4)
+  assert.throws(() => readSnapshotMessage(oversized, () => {}), malformed)
 })
 
-test('a snapshot of protocols that are not spoken here is refused, one whose range reaches ours is read', () => {
+test('a snapshot is read only if its protocol range overlaps ours', () => {
   for (const [min, max, read] of [
     [PROTOCOL_MAX + 1, PROTOCOL_MAX + 2, false],
     [0, PROTOCOL_MIN - 1, false],

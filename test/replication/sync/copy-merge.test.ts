@@ -100,7 +100,7 @@ test('an owner without memory for the entries receives them again every 30 secon
   assert.not(scene.table.needsMerge(SLOT))
 })
 
-/** An unassigned copy with so many keys, which its owner allows to delete. */
+/** An unassigned copy with `keys` keys, which its owner allows to delete. */
 function large(keys: number): Scene {
   const scene = new Scene().streamed(EARLIER, 'v')
   for (let i = 1; i < keys; i++) scene.store.apply(entry(`{${KEY}}${i}`, 'v', 1, 0, 'one'), 1)

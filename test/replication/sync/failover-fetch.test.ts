@@ -1,4 +1,4 @@
-/** Pulls: all that other copies have comes, however long it takes to send. */
+/** Failover fetch: all entries of the other copies arrive, however long they take to send. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SlotSet } from '../../../src/lib/slot-set.ts'
@@ -10,17 +10,17 @@ import { FailoverFetch } from '../../../src/replication/sync/failover-fetch.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { contextOf, FakeNetwork, peer, term } from '../fakes.ts'
 
-const test = suite('pulls')
+const test = suite('failover fetch')
 
 const NAMES = ['me', 'other']
 
-/** A claimant, and a copy that takes its time to send a slot. */
+/** A candidate, and a copy that is slow to send a slot. */
 class Scene {
   readonly clock = new FakeClock()
   readonly network = new FakeNetwork(this.clock)
   readonly table = new SlotTable({ isGone: () => false, routesChanged: () => {}, publicationChanged: () => {}, onDeposed: () => {} })
   readonly failoverFetch: FailoverFetch
-  /** Slots, as they were sent. */
+  /** The slots in the order in which they were sent. */
   readonly sent: number[] = []
   #freeMs = 0
 
@@ -35,11 +35,11 @@ class Scene {
         })
       },
     } as unknown as SnapshotSender
-    this.failoverFetch = this.#pullsOf('me', undefined)
-    this.#pullsOf('other', snapshots)
+    this.failoverFetch = this.#fetchOf('me', undefined)
+    this.#fetchOf('other', snapshots)
   }
 
-  /** Claims slots that the other has a copy of. */
+  /** Starts the failover of slots that the other member has a copy of. */
   takeOver(slots: SlotSet): void {
     for (const slot of slots) this.table.beginFailover(slot)
     const take = (ready: SlotSet): void => {
@@ -48,7 +48,7 @@ class Scene {
     this.failoverFetch.get(slots, new Map([['other', { slots, since: ZERO_STAMP }]]), take)
   }
 
-  #pullsOf(name: string, snapshots: SnapshotSender | undefined): FailoverFetch {
+  #fetchOf(name: string, snapshots: SnapshotSender | undefined): FailoverFetch {
     const calls = this.network.join(peer(name))
     const view = new ClusterView({
       ringNames: NAMES,
@@ -75,23 +75,23 @@ function slotsTo(end: number): SlotSet {
   return SlotSet.of(Array.from({ length: end }, (_, slot) => slot))
 }
 
-test('slots that take longer to send than one call may last are all there at last, and few are sent twice', () => {
+test('a fetch that takes longer than the call timeout completes, and few slots are sent twice', () => {
   const scene = new Scene(() => 10)
   scene.takeOver(slotsTo(4000))
   scene.clock.advance(5000)
   assert.ok(scene.failoverFetch.isIncomplete(3999) && scene.table.isPrimary(3999))
-  scene.clock.runUntilTrue(() => !scene.failoverFetch.isFetching, 300_000, 'all to be pulled', 1000)
+  scene.clock.runUntilTrue(() => !scene.failoverFetch.isFetching, 300_000, 'the fetch to complete', 1000)
   assert.is(new Set(scene.sent).size, 4000)
   assert.ok(scene.sent.length < 12_000, `${scene.sent.length} slots sent`)
   const before = scene.sent.length
   scene.clock.advance(60_000)
-  assert.is(scene.sent.length, before, 'and then nothing more')
+  assert.is(scene.sent.length, before, 'nothing is sent afterwards')
 })
 
-test('so is one slot that takes longer by itself', () => {
+test('a fetch completes even if a single slot takes longer than the call timeout', () => {
   const scene = new Scene((slot) => (slot === 3 ? 35_000 : 1))
   scene.takeOver(slotsTo(10))
-  scene.clock.runUntilTrue(() => !scene.failoverFetch.isFetching && scene.table.isPrimary(3), 600_000, 'all to be pulled', 1000)
+  scene.clock.runUntilTrue(() => !scene.failoverFetch.isFetching && scene.table.isPrimary(3), 600_000, 'the fetch to complete', 1000)
   assert.ok(scene.sent.length < 100, `${scene.sent.length} slots sent`)
 })
 

@@ -1,4 +1,4 @@
-/** Endings: when what has expired is remembered, because a copy may have what was there before. */
+/** Expiry tombstones: an expired entry leaves a tombstone if a copy may have an older value. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Entry } from '../../../src/lib/entry.ts'
@@ -10,16 +10,16 @@ import { ExpiryTombstones } from '../../../src/replication/tombstones/expiry-tom
 import { FakeClock } from '../../support/fake-clock.ts'
 import { contextOf, entry, FakeNetwork, peer, term } from '../fakes.ts'
 
-const test = suite('endings')
+const test = suite('expiry tombstones')
 
 const SLOT = slotOf(Buffer.from('k'))
 
-/** A member that holds the slot of `k`, and a follower with which all is well. */
+/** The primary of the slot of `k`, with a healthy replica. */
 class Scene {
   readonly clock = new FakeClock()
   readonly hybrid = new HybridClock(this.clock)
   allHeardFrom = true
-  readonly buried: string[] = []
+  readonly tombstones: string[] = []
   readonly expiryTombstones: ExpiryTombstones
 
   constructor() {
@@ -39,7 +39,7 @@ class Scene {
       allAcknowledgedSince: () => true,
       allHeardFrom: () => this.allHeardFrom,
       write: (tombstone: Entry) => {
-        this.buried.push(tombstone.keyBytes().toString())
+        this.tombstones.push(tombstone.keyBytes().toString())
         return 'applied' as const
       },
       writeDrop: () => {},
@@ -48,41 +48,41 @@ class Scene {
     this.pass(60_000)
   }
 
-  /** As many reviews as there are seconds. */
+  /** Advances the time, with one review a second. */
   pass(ms: number): void {
     for (let end = this.clock.now() + ms; this.clock.now() < end; this.clock.advance(1000)) this.expiryTombstones.review(this.clock.now())
   }
 
   /**
-   * Something that took the place of what lasted longer, written five seconds ago, has expired.
-   * Answers whether it is remembered.
+   * Expires an entry that replaced a longer-lived one five seconds ago. Returns whether it leaves a
+   * tombstone.
    */
-  ends(): boolean {
-    const ended = entry('k', 'v', this.hybrid.physicalMs() - 5000)
-    ended.expiresAtMs = this.hybrid.physicalMs()
-    ended.needsTombstone = true
-    const before = this.buried.length
-    const remembered = this.expiryTombstones.onExpired(ended, SLOT)
+  expireEntry(): boolean {
+    const expired = entry('k', 'v', this.hybrid.physicalMs() - 5000)
+    expired.expiresAtMs = this.hybrid.physicalMs()
+    expired.needsTombstone = true
+    const before = this.tombstones.length
+    const leftTombstone = this.expiryTombstones.onExpired(expired, SLOT)
     this.clock.advance(1)
-    assert.is(this.buried.length > before, remembered)
-    return remembered
+    assert.is(this.tombstones.length > before, leftTombstone)
+    return leftTombstone
   }
 }
 
-test('where all is well nothing has to be remembered', () => {
-  assert.not(new Scene().ends())
+test('in a healthy cluster, an expired entry leaves no tombstone', () => {
+  assert.not(new Scene().expireEntry())
 })
 
-test('while a member is silent, and for a while after, it is', () => {
+test('an expired entry leaves a tombstone while a member is silent, and for a while afterwards', () => {
   const scene = new Scene()
   scene.allHeardFrom = false
   scene.pass(1000)
-  assert.ok(scene.ends())
+  assert.ok(scene.expireEntry())
   scene.allHeardFrom = true
   scene.pass(10_000)
-  assert.ok(scene.ends())
+  assert.ok(scene.expireEntry())
   scene.pass(20_000)
-  assert.not(scene.ends())
+  assert.not(scene.expireEntry())
 })
 
 test.run()

@@ -1,6 +1,6 @@
 /**
- * Tombstone marks: what a copy may not speak of, by how far it was in sync, and who may collect
- * tombstones.
+ * Purge watermarks: which entries a copy must discard, depending on how long it was in sync, and
+ * which member may purge tombstones.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -15,7 +15,7 @@ import { PurgeWatermarks } from '../../../src/replication/tombstones/purge-water
 import { FakeClock } from '../../support/fake-clock.ts'
 import { contextOf, entry, FakeNetwork, newStore, peer, term } from '../fakes.ts'
 
-const test = suite('marks')
+const test = suite('purge watermarks')
 
 const KEY = 'k'
 const SLOT = slotOf(Buffer.from(KEY))
@@ -28,12 +28,12 @@ class Scene {
   readonly table = new SlotTable({ isGone: () => false, routesChanged: () => {}, publicationChanged: () => {}, onDeposed: () => {} })
   readonly known = new WatermarkTable()
   readonly watermarks: PurgeWatermarks
-  /** Who acknowledges, and when last. */
+  /** The replica, and the time of its last acknowledgement. */
   readonly other = {
     peer: peer('other'),
     lastAckMs: Number.NEGATIVE_INFINITY,
   }
-  /** Whoever was asked what it holds, and has not answered. */
+  /** Requests for routing tables that have no response yet. */
   readonly asked: { readonly peer: PeerIdentity; readonly answer: (isRead: boolean) => void }[] = []
   present = ['me', 'other']
 
@@ -64,14 +64,14 @@ class Scene {
     )
   }
 
-  /** The slot is this member's, and has an entry. */
-  held(): this {
+  /** Makes this member the primary of the slot, and stores an entry. */
+  owned(): this {
     this.table.take(SLOT, term('me', 1))
     this.store.apply(entry(KEY, 'v', this.hybrid.physicalMs(), 0, 'other'), 0)
     return this
   }
 
-  /** So many reviews, a second apart, in which the other is heard, or not. */
+  /** Runs `times` reviews, a second apart. `heard`: whether the replica acknowledges meanwhile. */
   review(times: number, heard: boolean): this {
     for (let i = 0; i < times; i++) {
       this.clock.advance(1000)
@@ -81,43 +81,43 @@ class Scene {
     return this
   }
 
-  /** Whoever was asked what it holds has said so. */
+  /** Answers all open requests for routing tables. */
   answered(): this {
     for (const { answer } of this.asked.splice(0)) answer(true)
     return this
   }
 
   /**
-   * The other holds the slot, and has collected a tombstone of this moment; answers how many
-   * entries are given up here.
+   * The other member takes the slot, with a purge watermark at `watermarkMs`. Returns the number of
+   * entries that are discarded here.
    */
-  deposed(markMs: number): number {
+  deposed(watermarkMs: number): number {
     this.watermarks.onDeposed(SLOT, peer('other'))
     this.table.adopt(SLOT, term('other', 2))
-    this.known.raise(SLOT, { ms: markMs, counter: 0 })
+    this.known.raise(SLOT, { ms: watermarkMs, counter: 0 })
     return this.watermarks.discardBelowWatermark(SLOT)
   }
 }
 
-test('a beaten primary was in sync until the other was heard of last: what was collected since takes its entries', () => {
-  const scene = new Scene().held().review(3, true).answered().review(10, true)
+test('a deposed primary discards its entries if tombstones were purged after its last contact with the new owner', () => {
+  const scene = new Scene().owned().review(3, true).answered().review(10, true)
   const lastHeardMs = scene.hybrid.physicalMs()
   scene.review(20, false)
   assert.is(scene.deposed(lastHeardMs + 5000), 1)
-  const inSync = new Scene().held().review(3, true).answered().review(20, true)
-  assert.is(inSync.deposed(inSync.hybrid.physicalMs() - 15_000), 0, 'it would have seen that')
+  const inSync = new Scene().owned().review(3, true).answered().review(20, true)
+  assert.is(inSync.deposed(inSync.hybrid.physicalMs() - 15_000), 0, 'the member had seen the deletion')
 })
 
 test('a deletion that waited for a new owner has a version from before the last contact, and the copy has not seen it', () => {
-  const scene = new Scene().held().review(3, true).answered().review(20, true)
+  const scene = new Scene().owned().review(3, true).answered().review(20, true)
   const lastHeardMs = scene.hybrid.physicalMs()
   scene.review(20, false)
   assert.is(scene.deposed(lastHeardMs - 5000), 1)
 })
 
-test('an acknowledgement after a silence does not count before the other has said what it holds', () => {
+test('an acknowledgement after a silence counts only when the routing table of that member has been read', () => {
   for (const answered of [false, true]) {
-    const scene = new Scene().held().review(3, true).answered().review(10, true).review(20, false)
+    const scene = new Scene().owned().review(3, true).answered().review(10, true).review(20, false)
     const deletedMs = scene.hybrid.physicalMs() - 15_000
     scene.review(1, true)
     assert.equal(
@@ -129,7 +129,7 @@ test('an acknowledgement after a silence does not count before the other has sai
   }
 })
 
-test('who claimed with a copy that was not complete is in sync no further than that copy, until all seats have it', () => {
+test('a candidate with an incomplete copy is no more in sync than that copy, until all assigned replicas have it', () => {
   for (const [present, discarded] of [
     [['me'], 1],
     [['me', 'other'], 0],
@@ -137,17 +137,17 @@ test('who claimed with a copy that was not complete is in sync no further than t
     const scene = new Scene()
     scene.present = [...present]
     scene.watermarks.beforeTakeover(SLOT)
-    scene.held().review(3, true).answered()
+    scene.owned().review(3, true).answered()
     const deletedMs = scene.hybrid.physicalMs()
     scene.review(20, true)
     assert.is(scene.deposed(deletedMs), discarded)
   }
 })
 
-test('tombstones are collected by who sees more than half of all, and holds the slot', () => {
+test('only the primary purges tombstones, and only if it sees a majority', () => {
   const scene = new Scene()
   assert.not(scene.watermarks.mayPurge(SLOT))
-  scene.held()
+  scene.owned()
   assert.ok(scene.watermarks.mayPurge(SLOT))
   scene.present = ['me']
   assert.not(scene.watermarks.mayPurge(SLOT))
@@ -161,7 +161,7 @@ test('under a minority term no tombstone is purged: an earlier owner with a quor
   assert.ok(scene.watermarks.mayPurge(SLOT))
 })
 
-test('what is at or below the mark is doubtful, but for tombstones; without a mark nothing is', () => {
+test('a value at or below the watermark may have been deleted, unlike a tombstone or any entry without a watermark', () => {
   const scene = new Scene()
   const of = (ms: number, counter: number): boolean => scene.known.mayBeDeleted(entry(KEY, 'v', ms, counter), SLOT)
   assert.not(of(5, 0))
