@@ -1,5 +1,5 @@
 /**
- * What clients of three members on this machine see of an invalidation, in real time.
+ * The effect of an invalidation on the clients of three members on this machine, in real time.
  *
  * `node bench/invalidation-cluster.ts [--entries 10000000] [--seconds 5]`: one of ten keys has the
  * tag that is invalidated, and another one the prefix. The pause is the longest PING at any member

@@ -1,5 +1,5 @@
 /**
- * What invalidation by prefix or by tag costs a member, in CPU time and without network.
+ * The cost of an invalidation by prefix or by tag for a member, in CPU time and without network.
  * `invalidation-cluster.ts` measures what clients of three members see.
  *
  * `node bench/invalidation.ts [--entries 10000000] [--tags]`: keys of about 20 bytes, values of 20.

@@ -1,5 +1,5 @@
 /**
- * What the samples for Top and `jackdaw_misses_total` cost: CPU time of a real member for each
+ * The cost of the samples for Top and `jackdaw_misses_total`: CPU time of a real member for each
  * pipelined GET hit, GET miss and SET.
  *
  * `node bench/misses.ts [--requests 2000000] [--rounds 5]` measures two members in turns. One of

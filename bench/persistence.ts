@@ -1,6 +1,6 @@
 /**
- * The cost of a data directory: SET with and without it, beside redis-server with `appendonly` and
- * `appendfsync everysec`. Then the figures of `bench/disk.ts`, which needs no network.
+ * The cost of a data directory: SET with and without it, compared to redis-server with `appendonly`
+ * and `appendfsync everysec`. Then the figures of `bench/disk.ts`, which needs no network.
  */
 import { runProgram } from './children.ts'
 import { redisBenchmark, type Sample } from './load.ts'

@@ -6,7 +6,7 @@ export interface Section {
   readonly text: string
   readonly head: readonly string[]
   readonly rows: readonly (readonly string[])[]
-  /** What was not measured, with reasons. */
+  /** The skipped measurements, with reasons. */
   readonly notes: readonly string[]
 }
 

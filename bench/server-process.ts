@@ -51,10 +51,10 @@ export class ServerProcess {
     const deadline = performance.now() + START_MS
     while (!((await listens(plan.port)) && (plan.ready === undefined || (await plan.ready())))) {
       if (performance.now() > deadline || !server.#child.running) {
-        const fate = server.#child.running ? `does not respond on port ${plan.port}` : 'ended'
+        const problem = server.#child.running ? `does not respond on port ${plan.port}` : 'ended'
         const { lastWords } = server.#child
         await server.end()
-        throw new Error(`${plan.name} ${fate}${lastWords === '' ? '' : `: ${lastWords}`}`)
+        throw new Error(`${plan.name} ${problem}${lastWords === '' ? '' : `: ${lastWords}`}`)
       }
       await pause(ASK_AGAIN_MS)
     }

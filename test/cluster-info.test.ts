@@ -85,7 +85,7 @@ test('the ports are gossiped, shown immediately, and change the version', () => 
   assert.is(clusterInfo.members()[0]?.host, '10.0.0.1')
 })
 
-test('with a domain, clients are told names, and members keep their addresses', () => {
+test('with a domain, clients receive names, and members keep their addresses', () => {
   const { clusterInfo } = setting([member('b', '10.0.0.2:7946', 'alive')], undefined, 'peers.caches.svc')
   const shown = clusterInfo.members().map(({ host, gossipAddress }) => [host, gossipAddress])
   assert.equal(shown, [

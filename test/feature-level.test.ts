@@ -33,7 +33,7 @@ class Scene {
   }
 }
 
-test('the level rises when the last member supports it, and others are told', () => {
+test('the level rises when the last member supports it, and the others learn of it', () => {
   const scene = new Scene()
   scene.knows('a', 0, FEATURE_LEVEL)
   scene.knows('b', 0, 0)

@@ -49,7 +49,7 @@ async function observe(name: string, seeds: readonly string[], options: Partial<
     { name, generation: 1, address, meta },
     {
       memberChanged: (member) => void told.push(`${member.name} ${member.state}`),
-      declaredDead: () => void told.push('held dead'),
+      declaredDead: () => void told.push('declared dead'),
       replaced: () => void told.push('superseded'),
     },
   )

@@ -18,7 +18,7 @@ const PLAIN = { memberCertificates: null, clusterId: 'flock' }
 
 const strictness = ({ gossip, streams }: MemberKeys): readonly boolean[] => [gossip.verifies, streams.required]
 
-test('memberVerify says who is rejected without a key: nobody, gossip, or gossip and streams', async () => {
+test('memberVerify selects what requires a key: nothing, gossip, or gossip and streams', async () => {
   const open = async (memberVerify: MemberVerify, keys: readonly string[] = [KEY]): Promise<readonly boolean[]> => {
     const memberKeys = keys.length === 0 ? null : SecretKeys.parse(keys)
     return strictness(await MemberKeys.open({ memberKeys, memberKeysFile: null, memberVerify, ...PLAIN }, new FakeClock(), SILENT))

@@ -40,7 +40,7 @@ class Scene {
 
 test('a member whose streams are blocked from the start never takes slots', () => {
   const scene = new Scene()
-  assert.ok(scene.after(100), 'it knows of nobody')
+  assert.ok(scene.after(100), 'no other member is known')
   scene.live = ['b']
   scene.after(100)
   scene.live = ['b', 'c']

@@ -109,7 +109,7 @@ async function suspend(members: NetworkedMembers, host: number): Promise<() => P
 async function disconnect(network: Network, members: NetworkedMembers, host: number): Promise<() => Promise<void>> {
   network.cut(host)
   return async () => {
-    network.mend(host)
+    network.reconnect(host)
     await members.ready(host)
   }
 }

@@ -47,7 +47,7 @@ export async function measureScaling(quick: boolean): Promise<Figure[]> {
       await until(async () => (await entries(members)) <= 2 * (keys + OWN_KEYS * READERS), MOVE_MS, 'unassigned copies to be deleted')
       moves.push(
         await timed(members, async () => {
-          for (let host = FEW; host < MANY; host++) await members.retire(host, 0)
+          for (let host = FEW; host < MANY; host++) await members.decommission(host, 0)
           for (let host = FEW; host < MANY; host++) {
             await until(async () => (await slotsOf(members, host, 0)) === 0, MOVE_MS, `${members.name(host)} to transfer all slots`)
           }

@@ -1,4 +1,4 @@
-/** Who a client is, with and without configured users. */
+/** The identity of a client, with and without configured users. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AccessControl, isSameMachine, parseUsers } from '../../src/access/index.ts'
@@ -10,7 +10,7 @@ const test = suite('access/access-control')
 
 const SECRET = Buffer.from('secret')
 
-test('without configuration: everybody may use all keys, and only clients on this machine may administrate', () => {
+test('without configuration: any client may use all keys, and only clients on this machine may administrate', () => {
   const access = accessWith()
   assert.ok(access.anonymous(true)?.mayRun('config|set'))
   const stranger = access.anonymous(false)

@@ -88,17 +88,17 @@ export class CacheCluster {
    * Scans all keys, each page through another member. `between` is called before every page except
    * the first.
    */
-  walk(count: number, between: () => void = () => {}): { keys: string[]; pages: number; largest: number } {
+  scanAll(count: number, between: () => void = () => {}): { keys: string[]; pages: number; largest: number } {
     const keys: string[] = []
     let cursor = 0
     let largest = 0
     for (let pages = 1; ; pages++) {
-      assert.ok(pages < 20_000, 'it ends')
+      assert.ok(pages < 20_000, 'the scan ends')
       const page = this.page(cursor, count, NAMES[pages % this.caches.size] as string)
       if (typeof page === 'string') throw new Error(page)
       largest = Math.max(largest, page.entries.length)
       keys.push(...page.entries.map((entry) => entry.keyBytes().toString()))
-      assert.ok(page.cursor === 0 || page.cursor > cursor, 'it goes forward')
+      assert.ok(page.cursor === 0 || page.cursor > cursor, 'the cursor advances')
       assert.ok(Number.isInteger(page.cursor) && page.cursor < 2 ** 48)
       cursor = page.cursor
       if (cursor === 0) return { keys, pages, largest }

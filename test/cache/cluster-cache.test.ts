@@ -213,7 +213,7 @@ test('pairs that are written but not acknowledged are listed separately', () => 
   assert.is(member.awaited.length, 3)
   assert.ok(
     member.awaited.every(({ timeoutMs }) => timeoutMs < 1000),
-    'there is time left to tell the asker',
+    'there is time left to respond to the caller',
   )
   for (const [i, { done }] of member.awaited.entries()) done(i === 0)
   clock.advance(10)

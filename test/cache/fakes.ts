@@ -46,7 +46,7 @@ export class FakeMember implements SlotOwnership, CacheCalls {
     network.members.set(name, this)
   }
 
-  /** What the parts of this member's cache share. */
+  /** The context that the parts of this member's cache share. */
   context(forwardTimeoutMs: number = 5000): Context {
     const { hybrid, store } = this
     const limits = { maxKeyBytes: 1024, maxValueBytes: 16 * 1024 * 1024 }
@@ -84,7 +84,7 @@ export class FakeMember implements SlotOwnership, CacheCalls {
   admission(slot: number): Admission {
     const route = this.route(slot)
     if (route === 'here') return this.elsewhere.has(slot) ? 'fetch' : 'execute'
-    return route === null || this.granted.has(slot) ? 'wait' : 'forward'
+    return route === null || this.importing.has(slot) ? 'wait' : 'forward'
   }
 
   fetchKeys(keys: readonly Buffer[], slot: number, done: () => void): void {
@@ -141,7 +141,7 @@ export class FakeMember implements SlotOwnership, CacheCalls {
   }
 
   /** Slots that are being transferred to this member. */
-  readonly granted = new Set<number>()
+  readonly importing = new Set<number>()
 
   isPrimary(slot: number): boolean {
     return this.#ownerOf(slot) === 'here'

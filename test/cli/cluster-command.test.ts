@@ -10,21 +10,22 @@ import { type Ended, jackdaw } from './command-line.ts'
 
 const test = suite('cli: cluster')
 
-const FOLLOWERS = [
+const REPLICAS = [
   { name: 'b', lagMs: 3.4, backlogBytes: 10, incompleteSlots: 1 },
   { name: 'c', lagMs: 1, backlogBytes: 5, incompleteSlots: 2 },
 ]
-const PICTURE: ClusterSnapshot = {
+const SNAPSHOT: ClusterSnapshot = {
   version: 4,
   members: [clusterMember('a', { zone: 'east' }), clusterMember('b', { state: 'suspect', leaving: true })],
   ranges: [{ from: 0, to: SLOT_COUNT - 1, owner: 'a', minorityTerm: false, copies: [{ name: 'b', complete: true }] }],
 }
-const FIGURES = new Map([['a', memberFigures({ followers: FOLLOWERS })]])
+const FIGURES = new Map([['a', memberFigures({ followers: REPLICAS })]])
 
-async function ask(picture: ClusterSnapshot, args: readonly string[]): Promise<Ended & { heard: readonly string[] }> {
+async function ask(snapshot: ClusterSnapshot, args: readonly string[]): Promise<Ended & { heard: readonly string[] }> {
   const server = await ScriptedServer.start((words, peer) => {
     const [name, subcommand, option] = words.map(String)
-    if (name === 'CLUSTER' && subcommand === 'REPORT') peer.send(bulk(JSON.stringify(clusterReport(picture, FIGURES, option === 'RANGES'))))
+    if (name === 'CLUSTER' && subcommand === 'REPORT')
+      peer.send(bulk(JSON.stringify(clusterReport(snapshot, FIGURES, option === 'RANGES'))))
     else peer.send('-ERR unknown command\r\n')
   })
   try {
@@ -35,7 +36,7 @@ async function ask(picture: ClusterSnapshot, args: readonly string[]): Promise<E
 }
 
 test('each member is one line, and problems are shown', async () => {
-  const { code, stdout, stderr } = await ask(PICTURE, [])
+  const { code, stdout, stderr } = await ask(SNAPSHOT, [])
   assert.is(code, 0)
   assert.equal(
     stdout.split('\n').map((line) => line.split(/ {2,}/)),
@@ -52,7 +53,7 @@ test('each member is one line, and problems are shown', async () => {
 test('a single member is not reported as lacking replicas', async () => {
   const gone = clusterMember('b', { state: 'dead' })
   const alone: ClusterSnapshot = {
-    ...PICTURE,
+    ...SNAPSHOT,
     members: [clusterMember('a'), gone],
     ranges: [{ from: 0, to: SLOT_COUNT - 1, owner: 'a', minorityTerm: false, copies: [] }],
   }
@@ -62,14 +63,14 @@ test('a single member is not reported as lacking replicas', async () => {
 })
 
 test('--json prints the whole report, with ranges if requested', async () => {
-  const plain = await ask(PICTURE, ['--json'])
-  assert.equal(JSON.parse(plain.stdout), JSON.parse(JSON.stringify(clusterReport(PICTURE, FIGURES, false))))
-  const detailed = await ask(PICTURE, ['--json', '--ranges'])
+  const plain = await ask(SNAPSHOT, ['--json'])
+  assert.equal(JSON.parse(plain.stdout), JSON.parse(JSON.stringify(clusterReport(SNAPSHOT, FIGURES, false))))
+  const detailed = await ask(SNAPSHOT, ['--json', '--ranges'])
   assert.equal(JSON.parse(detailed.stdout).members[0].ranges, [[0, SLOT_COUNT - 1]])
 })
 
 test('the exit code is 1 if a slot has no primary', async () => {
-  const broken: ClusterSnapshot = { ...PICTURE, ranges: [{ from: 0, to: SLOT_COUNT - 1, owner: null, minorityTerm: false, copies: [] }] }
+  const broken: ClusterSnapshot = { ...SNAPSHOT, ranges: [{ from: 0, to: SLOT_COUNT - 1, owner: null, minorityTerm: false, copies: [] }] }
   const { code, stderr } = await ask(broken, [])
   assert.is(code, 1)
   assert.match(stderr, '16384 without a primary')

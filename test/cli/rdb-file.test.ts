@@ -116,11 +116,11 @@ function fileOf(magic: string, value: string): Buffer {
   return Buffer.concat([bytes, crc64(bytes)])
 }
 
-test('a compressed string that claims a terabyte is damaged, and no memory is allocated for it', async () => {
+test('a compressed string that declares a terabyte is damaged, and no memory is allocated for it', async () => {
   assert.is(await read(fileOf('REDIS0011', '00c302810000010000000000' + '0041')), 'the RDB file is damaged: LZF data are too short')
 })
 
-test('a string that claims an exabyte is damaged, and the file is not read any further', async () => {
+test('a string that declares an exabyte is damaged, and the file is not read any further', async () => {
   assert.is(await read(fileOf('REDIS0011', '00811000000000000000')), 'the RDB file is damaged: it has a value of more than 512 MiB')
 })
 

@@ -105,7 +105,7 @@ test('the same applies if members are reachable only through the configured addr
 
 test('a moved key is found, a request is executed once, and the next one goes directly to the new primary', () =>
   scene(async ({ client, cluster, clock, member }) => {
-    cluster.heirs.set('c', 'b')
+    cluster.newOwners.set('c', 'b')
     cluster.publish()
     assert.is(await client.increment('c:1'), 1)
     clock.advance(500)

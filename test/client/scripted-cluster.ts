@@ -19,7 +19,7 @@ export class ScriptedCluster {
   /** Commands that wait for replicas without success. */
   readonly unconfirmed = new Set<string>()
   /** The new primary for the keys of a member. */
-  readonly heirs = new Map<string, string>()
+  readonly newOwners = new Map<string, string>()
   readonly #keys: readonly string[]
   readonly #held = new Map<Peer, (readonly Buffer[])[]>()
   readonly #answer = memory(this.entries)
@@ -47,7 +47,7 @@ export class ScriptedCluster {
 
   ownerOf(key: string): string {
     const name = key.split(':')[0] as string
-    return this.heirs.get(name) ?? name
+    return this.newOwners.get(name) ?? name
   }
 
   /** Informs all members about primaries and dead members. */
@@ -73,9 +73,9 @@ export class ScriptedCluster {
     await Promise.all([plain.close(), cluster.close()])
   }
 
-  /** `heir` becomes the primary for the keys of a dead member. */
-  takeOver(name: string, heir: string): void {
-    this.heirs.set(name, heir)
+  /** `newOwner` becomes the primary for the keys of a dead member. */
+  takeOver(name: string, newOwner: string): void {
+    this.newOwners.set(name, newOwner)
     this.publish()
     this.release()
   }

@@ -40,7 +40,7 @@ test('a limit of open files that reduces maxClients is a warning', () => {
   assert.equal(advice({ openFilesLimit: 1_048_576 }), [])
 })
 
-test('a member that serves everybody without a password is a warning', () => {
+test('a member that serves any client without a password is a warning', () => {
   const opened = ['--host=*', '--member-keys=MDEyMzQ1Njc4OWFiY2RlZg==', '--protected-mode=off']
   assert.match(advice({}, opened)[0] as string, 'no password is set and protected mode is off')
   assert.equal(advice({}, [...opened, '--password-file=/x']), [])

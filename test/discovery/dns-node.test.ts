@@ -115,7 +115,7 @@ test('a member that is missing in DNS owns no slots, and one whose peers are unr
   scene.clock.advance(28_000)
   assert.is(node.stats().replication.primarySlots, 0)
   assert.is(node.ready().ok, false)
-  scene.clock.runUntilTrue(() => node.ready().ok, 15_000, 'it is ready')
+  scene.clock.runUntilTrue(() => node.ready().ok, 15_000, 'the member to be ready')
   node.close()
 })
 

@@ -22,8 +22,8 @@ class FakeResolver implements DnsResolver {
   readonly hosts = new Map<string, readonly string[] | null>()
   readonly records = new Map<string, readonly Service[] | null>()
   answers = true
-  underWay = 0
-  mostUnderWay = 0
+  inFlight = 0
+  maxInFlight = 0
   readonly #clock: FakeClock
 
   constructor(clock: FakeClock) {
@@ -40,10 +40,10 @@ class FakeResolver implements DnsResolver {
 
   #answer<T>(name: string, answer: readonly T[] | null, done: (error: Error | null, found: readonly T[]) => void): void {
     this.asked.push(name)
-    this.mostUnderWay = Math.max(this.mostUnderWay, ++this.underWay)
+    this.maxInFlight = Math.max(this.maxInFlight, ++this.inFlight)
     if (!this.answers) return
     this.#clock.after(5, () => {
-      this.underWay--
+      this.inFlight--
       if (answer === null) done(new Error('ENOTFOUND'), [])
       else done(null, answer)
     })
@@ -150,7 +150,7 @@ for (const [what, silence] of [
     clock.advance(600_000)
     assert.is(heard.length, 1)
     assert.equal(addresses(), ['10.0.0.1:7946', '10.0.0.2:7946'])
-    assert.is(resolver.mostUnderWay, 1)
+    assert.is(resolver.maxInFlight, 1)
   })
 
   test(`${what} at the start reports nothing`, () => {
@@ -212,10 +212,10 @@ test('the three seconds start again after another member was present', () => {
   resolver.hosts.set(NAME, ['10.0.0.1', '10.0.0.2'])
   clock.advance(2_000)
   resolver.hosts.set(NAME, ['10.0.0.1'])
-  clock.runUntilTrue(() => resolver.asked.at(-1) === NAME && heard.length === 1, 1_000, 'the other is told')
+  clock.runUntilTrue(() => resolver.asked.at(-1) === NAME && heard.length === 1, 1_000, 'the other listener to be notified')
   // The next query starts after at least 7.5 s. Then three seconds must pass.
   const asked = resolver.asked.length
-  clock.runUntilTrue(() => resolver.asked.length > asked, 15_000, 'it is asked again')
+  clock.runUntilTrue(() => resolver.asked.length > asked, 15_000, 'another query')
   clock.advance(2_000)
   assert.is(heard.length, 1)
   clock.advance(4_000)
@@ -246,7 +246,7 @@ test('SRV records have ports, and a target without an address is ignored', () =>
   start()
   clock.advance(100)
   assert.equal(addresses(), ['10.0.0.1:7946', '10.0.0.2:17946', '[fd00::2]:17946'])
-  assert.is(resolver.mostUnderWay, 1)
+  assert.is(resolver.maxInFlight, 1)
 })
 
 test('at most 256 addresses are used', () => {

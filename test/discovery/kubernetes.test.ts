@@ -175,7 +175,7 @@ scenario('discovery lists all objects, reports them, and watches from their vers
   await world.until('the new size', () => world.snapshots.at(-1)?.wanted.length === 1)
 })
 
-watched('it asks for its own namespace, selector and StatefulSet, and for nothing but lists and watches', async (_world, server) => {
+watched('discovery only lists and watches its own namespace, selector and StatefulSet', async (_world, server) => {
   for (const { kind, path, query, watch } of server.requests) {
     assert.is(path, kind === 'pods' ? '/api/v1/namespaces/birds/pods' : '/apis/apps/v1/namespaces/birds/statefulsets')
     assert.is(query.get('labelSelector'), kind === 'pods' ? 'app=jackdaw' : null)
@@ -188,7 +188,7 @@ watched('it asks for its own namespace, selector and StatefulSet, and for nothin
   assert.is(server.requests.length, 4)
 })
 
-watched('a deletionTimestamp is told as stopping, DELETED as a fact before the picture', async (world, server) => {
+watched('a deletionTimestamp is reported as stopping, and DELETED as confirmed gone before the new pod list', async (world, server) => {
   server.put('pods', podObject('jackdaw-1', 'uid-1', { metadata: { deletionTimestamp: '2026-01-01T00:00:30Z' } }))
   await world.until('stopping', () => world.snapshots.at(-1)?.candidates[1]?.stopping === true)
   assert.equal(world.told, ['changed', 'changed'])
@@ -241,7 +241,7 @@ for (const [what, break410] of [
   ],
   ['as the answer to the next watch', (server: FakeApiServer) => server.endWatches('pods')],
 ] as const) {
-  watched(`410 ${what} leads to a list, which finds what was missed`, async (world, server) => {
+  watched(`410 ${what} leads to a list, which finds the missed changes`, async (world, server) => {
     break410(server)
     await world.until('the end of the watch', () => server.openWatches('pods') === 0)
     // No watch is open now.
@@ -264,7 +264,7 @@ for (const [what, line] of [
     JSON.stringify({ type: 'BOOKMARK', object: { metadata: { resourceVersion: '900' }, note: 'x'.repeat(5_000_000) } }),
   ],
 ] as const) {
-  watched(`${what} ends the watch, and the next list mends the picture`, async (world, server) => {
+  watched(`${what} ends the watch, and the next list repairs the pod list`, async (world, server) => {
     server.send('pods', line)
     await world.until('a second list', () => server.listsOf('pods').length === 2, 10)
     await world.watching()
@@ -272,7 +272,7 @@ for (const [what, line] of [
   })
 }
 
-watched('an event of a type that later servers may send is passed over', async (world, server) => {
+watched('an event of a type that later servers may send is skipped', async (world, server) => {
   server.send('pods', JSON.stringify({ type: 'RENAMED', object: { metadata: { resourceVersion: String(server.version) } } }))
   server.put('pods', podObject('jackdaw-2', 'uid-2'))
   await world.until('the event after it', () => world.names?.length === 3)
@@ -298,7 +298,7 @@ watched('a watch that the server ends is resumed after its last event, bookmarks
   assert.is(server.listsOf('pods').length, 1)
 })
 
-watched('events are read whole, however the network cuts them', async (world, server) => {
+watched('events are read completely, however the network splits them', async (world, server) => {
   const event = JSON.stringify({
     type: 'ADDED',
     object: podObject('jackdaw-2', 'uid-2', { metadata: { resourceVersion: '500', note: 'Füße 🐦' } }),
@@ -323,7 +323,7 @@ watched('events are read whole, however the network cuts them', async (world, se
   assert.is(server.listsOf('pods').length, 1)
 })
 
-watched('a watch that is still silent 15 s past its own end is given up, and resumed', async (world, server) => {
+watched('a watch that is still silent 15 s past its own end is aborted and resumed', async (world, server) => {
   assert.is(server.watchesOf('pods')[0]?.query.get('timeoutSeconds'), '255')
   world.clock.advance(269_000)
   await world.settle()
@@ -364,7 +364,7 @@ for (const [what, isAsked] of [
   })
 }
 
-watched('while the server is away nothing changes; afterwards what was missed is told', async (world, server) => {
+watched('nothing changes while the server is unavailable, and missed changes are reported afterwards', async (world, server) => {
   await server.down()
   for (let i = 0; i < 40; i++) {
     world.clock.advance(LONGEST_WAIT_MS)
@@ -401,7 +401,7 @@ scenario('retries after errors are less frequent, up to every ten seconds', asyn
   assert.equal(world.told, [])
 })
 
-watched('after a watch that lasted, the next one comes soon, however much failed before', async (world, server) => {
+watched('a long-lived watch resets the back-off', async (world, server) => {
   for (let i = 0; i < 6; i++) {
     server.endWatches('pods')
     await world.until('the next watch', () => server.watchesOf('pods').length === 2 + i, 100)
@@ -431,7 +431,7 @@ for (const status of [429, 500]) {
   })
 }
 
-watched('the list is taken again every five minutes, the old watch given up first', async (world, server) => {
+watched('the list is repeated every five minutes, after the old watch is closed', async (world, server) => {
   for (let round = 1; round <= 3; round++) {
     await world.toRelist()
     await world.watching()
@@ -442,7 +442,7 @@ watched('the list is taken again every five minutes, the old watch given up firs
   assert.equal(world.told, ['changed'])
 })
 
-watched('a list without our own pod removes nobody', async (world, server) => {
+watched('a list without our own pod removes no member', async (world, server) => {
   server.intercept = ({ watch }, response) => {
     if (watch) return false
     response.end(JSON.stringify({ items: [], metadata: { resourceVersion: String(server.version) } }))

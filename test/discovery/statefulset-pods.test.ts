@@ -8,13 +8,13 @@ const test = suite('StatefulSet state')
 const SELF = podObject('jackdaw-0', 'uid-0')
 const OTHER = podObject('jackdaw-1', 'uid-1', { status: { podIP: '10.0.0.2' } })
 
-function picture(): StatefulSetPods {
+function newPods(): StatefulSetPods {
   return new StatefulSetPods({ statefulSet: 'jackdaw', selfUid: 'uid-0', gossipPort: 7946 })
 }
 
 /** A loaded state with two running pods and a StatefulSet of three. */
 function heardPicture(): StatefulSetPods {
-  const isLoaded = picture()
+  const isLoaded = newPods()
   isLoaded.podsListed([SELF, OTHER])
   isLoaded.statefulSetSeen(statefulSetObject(3))
   return isLoaded
@@ -25,12 +25,12 @@ function names(subject: StatefulSetPods): string[] {
 }
 
 test('the state is loaded when both the pods and the StatefulSet are known', () => {
-  const podsFirst = picture()
+  const podsFirst = newPods()
   assert.equal(podsFirst.snapshot(), { candidates: [], wanted: [], isLoaded: false })
   podsFirst.podsListed([SELF])
   assert.equal(podsFirst.snapshot(), { candidates: [], wanted: [], isLoaded: false })
   podsFirst.statefulSetSeen(statefulSetObject(1))
-  const setFirst = picture()
+  const setFirst = newPods()
   setFirst.statefulSetSeen(statefulSetObject(1))
   assert.is(setFirst.snapshot().isLoaded, false)
   assert.is(setFirst.podsListed([SELF]).changed, true)
@@ -145,7 +145,7 @@ test('a list without our own pod adds and updates pods, but removes none', () =>
 })
 
 test('a first list without our own pod does not load the state', () => {
-  const subject = picture()
+  const subject = newPods()
   subject.statefulSetSeen(statefulSetObject(3))
   subject.podsListed([OTHER])
   assert.is(subject.snapshot().isLoaded, false)
@@ -197,7 +197,7 @@ for (const [what, spec, wanted] of [
   ['none', { replicas: 0 }, []],
 ] as const) {
   test(`a StatefulSet of ${what} expects ${wanted.join(', ') || 'no pods'}`, () => {
-    const subject = picture()
+    const subject = newPods()
     subject.podsListed([SELF])
     subject.statefulSetSeen({ metadata: { name: 'jackdaw' }, spec })
     assert.equal(subject.snapshot().wanted, wanted)

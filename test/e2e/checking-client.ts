@@ -85,9 +85,9 @@ function httpClient(client: IngressClient): CheckedClient {
 }
 
 /** Returns a description of all failures, or an empty string. */
-export function complaints(who: string, { failures, reads, writes }: CheckingResult): readonly string[] {
+export function complaints(client: string, { failures, reads, writes }: CheckingResult): readonly string[] {
   if (failures.length === 0) return []
-  return [`${who} saw ${failures.length} failures in ${reads} reads and ${writes} writes:`, ...failures.slice(0, SHOWN)]
+  return [`${client} saw ${failures.length} failures in ${reads} reads and ${writes} writes:`, ...failures.slice(0, SHOWN)]
 }
 
 /**

@@ -8,14 +8,14 @@ import { type Kube, metricOf } from './kube.ts'
 const SLOTS = 16_384
 const POLL_MS = 500
 
-interface Standing {
+interface PodState {
   readonly pod: string
   readonly alive: number | null
   readonly primaries: number | null
   readonly incomplete: number | null
 }
 
-async function standings(kube: Kube): Promise<readonly Standing[]> {
+async function podStates(kube: Kube): Promise<readonly PodState[]> {
   return Promise.all(
     (await kube.pods()).map(async (pod) => {
       const metrics = await kube.metrics(pod).catch(() => '')
@@ -44,10 +44,10 @@ export function converged(kube: Kube, members: number, withinMs: number): Promis
   })
 }
 
-async function until(kube: Kube, withinMs: number, holds: (all: readonly Standing[]) => boolean): Promise<number> {
+async function until(kube: Kube, withinMs: number, holds: (all: readonly PodState[]) => boolean): Promise<number> {
   const startedAt = performance.now()
   for (;;) {
-    const all = await standings(kube)
+    const all = await podStates(kube)
     const elapsedMs = performance.now() - startedAt
     // A result after the time limit does not count.
     if (elapsedMs <= withinMs && holds(all)) return elapsedMs

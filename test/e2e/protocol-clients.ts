@@ -35,7 +35,7 @@ export async function whileClientsAreChecked({ kube, settings, note }: Context, 
     const results = await end(kube)
     for (const [client, result] of Object.entries(results)) {
       const { writes, reads, connections, repeats, workers } = result
-      const crossed = `${connections - workers} connections made anew, ${repeats} requests sent again`
+      const crossed = `${connections - workers} reconnections, ${repeats} requests sent again`
       note(`checked meanwhile over ${client}`, `${writes} writes and ${reads} reads, ${crossed}`)
       trouble.push(...complaints(`the ${client} clients`, result))
       if (connections < 2 * workers)

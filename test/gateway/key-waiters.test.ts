@@ -48,7 +48,7 @@ async function settled(): Promise<void> {
   for (let i = 0; i < 5; i++) await new Promise((resolve) => setImmediate(resolve))
 }
 
-test('who comes first is served first, one for each element', async () => {
+test('waiters are served in order of arrival, one for each element', async () => {
   const workers = new Workers()
   for (const name of ['a', 'b', 'c']) workers.wait(name)
   await settled()

@@ -29,7 +29,7 @@ test('CONFIG SET, a subscription and a change at three members lead to one notif
   for (const client of [settings, subscriber, writer]) client.destroy()
 })
 
-test('with NOLOOP, a client hears of the changes of others and not of its own, whoever is the primary', async () => {
+test('with NOLOOP, a client hears of the changes of others and not of its own, whichever member is the primary', async () => {
   const [tracker, writer] = [await connect('jackdaw-0'), await connect('jackdaw-1')]
   let seen = ''
   const ask = async (command: string, reply: string): Promise<void> => {

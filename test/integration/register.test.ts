@@ -20,10 +20,10 @@ async function register({ url }: Process, address: string): Promise<[number, str
 }
 
 test('two separate members become one cluster, and then one leaves', async () => {
-  const flocks = ['east', 'west'].map((name) => new Processes([name]))
+  const clusters = ['east', 'west'].map((name) => new Processes([name]))
   try {
-    for (const flock of flocks) await flock.startAll()
-    const [east, west] = flocks.map(({ members }) => [...members.values()][0]) as [Process, Process]
+    for (const group of clusters) await group.startAll()
+    const [east, west] = clusters.map(({ members }) => [...members.values()][0]) as [Process, Process]
     await setPairs(east.url, { east: 1 })
     await setPairs(west.url, { west: 2 })
     const gossip = (await report(west)).members[0]?.addresses.gossip as string
@@ -49,12 +49,12 @@ test('two separate members become one cluster, and then one leaves', async () =>
     await until(
       async () => (await report(east)).members.find(({ name }) => name === 'east')?.slots === 16_384,
       30_000,
-      'every slot to be handed over',
+      'every slot to be transferred',
     )
     for (const member of [east, west]) assert.equal([await getValue(member.url, 'east'), await getValue(member.url, 'west')], [1, 2])
     assert.is((await fetch(`${east.url}/register/127.0.0.1:1`, { method: 'DELETE' })).status, 404)
   } finally {
-    for (const flock of flocks) await flock.close()
+    for (const group of clusters) await group.close()
   }
 })
 

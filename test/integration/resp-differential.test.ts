@@ -157,15 +157,15 @@ async function randomRun(context: Context, seed: number, protocol: number): Prom
   try {
     await bothSay((clients[0] as { pair: Pair }).pair, [['FLUSHALL']])
     for (let count = 0; count < RANDOM_COMMANDS; ) {
-      const who = randomBelow(random, clients.length)
-      const { pair, stream } = clients[who] as (typeof clients)[number]
+      const clientIndex = randomBelow(random, clients.length)
+      const { pair, stream } = clients[clientIndex] as (typeof clients)[number]
       const commands = Array.from({ length: 1 + randomBelow(random, MOST_AT_ONCE) }, () => stream.next())
       const input = Buffer.concat(commands.map(({ args }) => encodeCommand(args)))
       const pieces = cut(random, input)
       const wanted = await pair.theirs.exchange([input], commands.length)
       const answered = await pair.ours.exchange(pieces, commands.length)
       for (const [i, command] of commands.entries()) {
-        said.push(`${who}: ${describe(command.args)}`)
+        said.push(`${clientIndex}: ${describe(command.args)}`)
         compare(command, wanted[i] as Buffer, answered[i] as Buffer, () => `JACKDAW_SEED=${seed}\n${said.slice(-SHOWN).join('\n')}`)
       }
       count += commands.length

@@ -214,7 +214,7 @@ test('an ignored wall clock must come within 250 ms of most others before it is 
   assert.is(aheadMs(time), 0)
   lookAt(time, { wall: 250, peers })
   assert.is(aheadMs(time), 250)
-  assert.is(lookAt(time, { wall: HOUR_MS, peers })?.kind, 'refused', 'and the next jump is told again')
+  assert.is(lookAt(time, { wall: HOUR_MS, peers })?.kind, 'refused', 'the next jump is reported again')
 })
 
 test('a member whose time differs from most others uses their time', () => {

@@ -137,7 +137,7 @@ test('physical time can be changed, and stamps still increase', () => {
   hybrid.follow(EPOCH_MS)
   assert.is(hybrid.physicalMs(), EPOCH_MS + 1, 'an hour back at once')
   clock.advance(10)
-  assert.equal(hybrid.next(), { ms: ahead.ms, counter: 1 }, 'and no stamp went back')
+  assert.equal(hybrid.next(), { ms: ahead.ms, counter: 1 }, 'no stamp went backwards')
   assert.equal(hybrid.current(), { ms: ahead.ms, counter: 1 })
 })
 

@@ -87,13 +87,13 @@ test('operations on whole sets match those on their elements, and update the siz
 
 test('an iteration returns the slots that existed at its start', () => {
   const set = SlotSet.of([1, 5, 9000])
-  const walked: number[] = []
+  const visited: number[] = []
   for (const slot of set) {
-    walked.push(slot)
+    visited.push(slot)
     set.delete(slot)
     set.add(slot + 1)
   }
-  assert.equal(walked, [1, 5, 9000])
+  assert.equal(visited, [1, 5, 9000])
   assert.equal([...set], [2, 6, 9001])
 })
 

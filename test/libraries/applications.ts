@@ -14,7 +14,7 @@ const WAIT_MS = 120_000
 const NEXT = 'node_modules/next/dist/bin/next'
 const DASHBOARD = new URL('../../charts/jackdaw/dashboards/jackdaw.json', import.meta.url)
 
-/** Runs programs in a fresh copy of `examples/`, beside the installed libraries. */
+/** Runs programs in a fresh copy of `examples/`, next to the installed libraries. */
 export class Programs {
   readonly folder: string
   readonly members: readonly Process[]

@@ -20,7 +20,7 @@ class Chaos {
   /** Processes that have ended: killed, deleted or replaced. */
   readonly #over = new Set<SwimNode>()
   /** All processes of the run, for their events. */
-  readonly everybody: SwimNode[] = []
+  readonly processes: SwimNode[] = []
 
   constructor(seed: number) {
     this.#random = new SeededRandom(seed + 7_000)
@@ -86,7 +86,7 @@ class Chaos {
 
   #start(name: string): void {
     const generation = 100_000 + Math.floor(this.cluster.clock.now()) - randomBelow(this.#random, 2) * randomBelow(this.#random, 30_000)
-    this.everybody.push(this.cluster.start(name, { generation, uid: `${name}-${this.everybody.length}`, seeds: NAMES }))
+    this.processes.push(this.cluster.start(name, { generation, uid: `${name}-${this.processes.length}`, seeds: NAMES }))
   }
 }
 
@@ -126,12 +126,12 @@ test(`after random faults for ${CHAOS_MS / 1_000} s, all members agree within ${
       500,
     )
     // The agreement must last.
-    const settled = chaos.everybody.length
+    const settled = chaos.processes.length
     clock.advance(15_000)
     chaos.tend()
-    assert.is(chaos.everybody.length, settled, `seed ${seed}: nobody had to end`)
+    assert.is(chaos.processes.length, settled, `seed ${seed}: no process had to end`)
     assert.ok(chaos.cluster.agree(chaos.living()), `seed ${seed}: it lasts`)
-    for (const node of chaos.everybody) assertForward(node, seed)
+    for (const node of chaos.processes) assertForward(node, seed)
   }
 })
 

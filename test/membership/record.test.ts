@@ -36,7 +36,7 @@ for (const [name, a, b] of OVERRULES) {
   })
 }
 
-test('a record does not replace itself, whoever suspects the member', () => {
+test('a record does not replace itself, whichever member raised the suspicion', () => {
   assert.is(compareRecords(record({ state: 'suspect', suspectedBy: 'x' }), record({ state: 'suspect', suspectedBy: 'y' })), 0)
 })
 

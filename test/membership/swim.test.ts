@@ -28,8 +28,8 @@ test('all members soon know a new member that knows one seed', () => {
   const cluster = new SwimCluster(1)
   const nodes = cluster.startAll(5)
   const startMs = cluster.clock.now()
-  const newcomer = cluster.start('b-0', { seeds: ['a-3'] })
-  cluster.clock.runUntilTrue(() => cluster.agree([...nodes, newcomer]), 1_000, 'the newcomer is known')
+  const newMember = cluster.start('b-0', { seeds: ['a-3'] })
+  cluster.clock.runUntilTrue(() => cluster.agree([...nodes, newMember]), 1_000, 'the new member to be known')
   assert.ok(cluster.clock.now() - startMs < 600)
 })
 
@@ -118,12 +118,12 @@ test('a member that was suspended for 20 s learns that it was declared dead, ret
   cluster.clock.advance(20_000)
   assert.ok(cluster.allSee(others, sleeper.name, 'dead'))
   sleeper.clock.resume()
-  cluster.clock.runUntilTrue(() => cluster.agree(nodes), 3_000, 'it is back')
-  assert.equal(deaths(sleeper), [], 'it accused nobody of what it had not heard')
+  cluster.clock.runUntilTrue(() => cluster.agree(nodes), 3_000, 'the member to rejoin')
+  assert.equal(deaths(sleeper), [], 'it declares no member dead because of its own pause')
   assert.ok(sleeper.events.some((line) => line.endsWith('declared dead')))
   assert.is(sleeper.events.filter((line) => line.endsWith('declared dead')).length, 1, 'reported once')
   cluster.clock.advance(20_000)
-  assert.ok(cluster.agree(nodes), 'and stays')
+  assert.ok(cluster.agree(nodes), 'the agreement lasts')
 })
 
 test('with 20 % packet loss for a minute, none of 5 members is declared dead', () => {
@@ -244,7 +244,7 @@ test('after a restart within 100 ms, the old process is reported as dead and the
 
 for (const [how, step] of [
   ['set back', -700],
-  ['that stands still', 0],
+  ['that is frozen', 0],
 ] as const) {
   test(`a restart with a wall clock ${how} still gets a higher generation`, () => {
     const cluster = new SwimCluster(10)
@@ -295,7 +295,7 @@ test('a member that leaves is reported as left on all members, and stays so', ()
   cluster.clock.runUntilTrue(() => cluster.allSee(others, leaver.name, 'left'), 1_000, 'known as left')
   const sent = leaver.swim.stats().packetsSentTotal
   cluster.clock.advance(40_000)
-  assert.is(leaver.swim.stats().packetsSentTotal, sent, 'it is closed')
+  assert.is(leaver.swim.stats().packetsSentTotal, sent, 'the member is closed')
   assert.is(done, 1)
   for (const node of others) {
     assert.is(node.swim.member(leaver.name)?.state, 'left')
@@ -332,9 +332,9 @@ test('a deleted pod ends only the process with its UID', () => {
   assert.is(a.swim.member('a-2')?.state, 'dead', 'at once')
   assert.match(a.events.at(-1) as string, /alive -> dead$/)
   cluster.clock.runUntilTrue(() => b.swim.member('a-2')?.state === 'dead', 500, 'forwarded')
-  cluster.clock.runUntilTrue(() => c.events.some((line) => line.endsWith('replaced')), 3_000, 'its subject gives up')
+  cluster.clock.runUntilTrue(() => c.events.some((line) => line.endsWith('replaced')), 3_000, 'the deleted member to stop')
   cluster.clock.advance(60_000)
-  assert.ok(cluster.allSee([a, b], 'a-2', 'dead'), 'nobody revives it')
+  assert.ok(cluster.allSee([a, b], 'a-2', 'dead'), 'no member revives it')
   assert.is(deaths(a).length, 1)
   assert.is(deaths(b).length, 1)
 })
@@ -352,7 +352,7 @@ test('deletion of a pod does not change a member that has left, and silently con
   a.swim.confirmGone('a-2', c.swim.self().meta.uid)
   assert.is(a.events.length, events)
   c.clock.resume()
-  cluster.clock.runUntilTrue(() => c.events.some((line) => line.endsWith('replaced')), 5_000, 'its subject gives up')
+  cluster.clock.runUntilTrue(() => c.events.some((line) => line.endsWith('replaced')), 5_000, 'the deleted member to stop')
   assert.is(a.swim.member('a-2')?.state, 'dead')
 })
 
@@ -378,7 +378,7 @@ test('changed metadata is known to all members within 150 ms', () => {
   assert.throws(() => a.swim.updateMeta({ zone: 'z'.repeat(255), uid: 'u'.repeat(255) }), RangeError)
   const { incarnation } = a.swim.self()
   a.swim.updateMeta({ leaving: true })
-  assert.is(a.swim.self().incarnation, incarnation, 'what changes nothing is no news')
+  assert.is(a.swim.self().incarnation, incarnation, 'unchanged metadata is not gossiped')
 })
 
 test('a table version that changes continuously is sent 20 times per second, without overload or suspicion', () => {
@@ -421,11 +421,11 @@ test('a new member learns which members are dead or have left, and does not revi
   e.swim.leave(500, () => {})
   cluster.kill(d)
   cluster.clock.advance(15_000)
-  const newcomer = cluster.start('b-0', { seeds: ['a-0'] })
-  cluster.clock.runUntilTrue(() => cluster.agree([a, b, c, newcomer]), 1_000, 'known')
+  const newMember = cluster.start('b-0', { seeds: ['a-0'] })
+  cluster.clock.runUntilTrue(() => cluster.agree([a, b, c, newMember]), 1_000, 'known')
   cluster.clock.advance(30_000)
-  assert.is(newcomer.swim.member(d.name)?.state, 'dead')
-  assert.is(newcomer.swim.member(e.name)?.state, 'left')
+  assert.is(newMember.swim.member(d.name)?.state, 'dead')
+  assert.is(newMember.swim.member(e.name)?.state, 'left')
 })
 
 test('there are no events or packets after close', () => {

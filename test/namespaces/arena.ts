@@ -40,7 +40,7 @@ export class Arena {
 
   static async open(seed: number): Promise<Arena> {
     const network = new Network(HOSTS)
-    const distant = network.standIn(DISTANT)
+    const distant = network.proxyAddress(DISTANT)
     const advertised = (host: number): string => (host === DISTANT ? distant : network.address(host))
     const members = new NetworkedMembers(network, { seeds: HOSTS, advertised })
     const proxy = await DelayingProxy.start({
@@ -72,7 +72,7 @@ export class Arena {
   }
 
   /** Suspends the member until it has been replaced, and resumes it. Clients use it immediately. */
-  async stand(host: number): Promise<void> {
+  async suspend(host: number): Promise<void> {
     this.#apart.add(host)
     this.members.signal(host, 'SIGSTOP')
     await pause(SILENCE_MS)
@@ -93,7 +93,7 @@ export class Arena {
     await this.#whileApart(host, async () => {
       this.#network.cut(host)
       await pause(SILENCE_MS)
-      this.#network.mend(host)
+      this.#network.reconnect(host)
     })
   }
 

@@ -64,7 +64,7 @@ export class CheckingClients {
     for (let at = 0; at < keys.length; at += READS_PER_TURN) {
       const some = keys.slice(at, at + READS_PER_TURN)
       const replies = await line.exchange([Buffer.concat(some.map((key) => encodeCommand(['GET', key])))], some.length)
-      for (const [i, key] of some.entries()) this.#judge(history, key, replies[i] as Buffer, `at rest, through ${member}`)
+      for (const [i, key] of some.entries()) this.#judge(history, key, replies[i] as Buffer, `after the run, through ${member}`)
     }
   }
 

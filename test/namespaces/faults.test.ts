@@ -38,7 +38,7 @@ if (reason !== null) {
 
   test('killing a member loses no acknowledged write', () => clean(() => arena.kill(1)))
 
-  test('a member that was suspended until its replacement returns no old values', () => clean(() => arena.stand(2)))
+  test('a member that was suspended until its replacement returns no old values', () => clean(() => arena.suspend(2)))
 
   test('a disconnected member returns and receives the writes of the others', () => clean(() => arena.cut(3)))
 

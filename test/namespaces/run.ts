@@ -14,8 +14,8 @@ const FAULTS: Readonly<Record<string, (arena: Arena, host: number, other: number
     await arena.kill(host)
     await arena.kill(other)
   },
-  'standing still': (arena, host) => arena.stand(host),
-  'standing still for a moment': (arena, host) => arena.hiccup(host),
+  suspension: (arena, host) => arena.suspend(host),
+  'brief suspension': (arena, host) => arena.hiccup(host),
   'cut off': (arena, host) => arena.cut(host),
   deaf: (arena, host) => arena.deafen(host),
   'deaf to one other': (arena, host, other) => arena.deafenTo(host, other),

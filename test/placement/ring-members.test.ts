@@ -36,7 +36,7 @@ test('a new name replaces absent ones, and a returning name does not', () => {
   ring.memberUp('c', false)
   assert.equal(ring.names(1), ['a', 'b', 'c'])
   ring.memberUp('e', true)
-  assert.equal(ring.names(1), ['a', 'b', 'c'], 'it leaves for good')
+  assert.equal(ring.names(1), ['a', 'b', 'c'], 'it is removed permanently')
   ring.memberUp('d', false)
   assert.equal(ring.names(1), ['b', 'c', 'd'])
   assert.equal(ring.missing(1), [])
@@ -90,7 +90,7 @@ test('a decommissioned member is not on the ring, even while it still responds',
   ring.memberUp('b', true)
   assert.equal(ring.names(0), ['a'])
   ring.memberDown('b', 'stopped', 10)
-  assert.equal(ring.names(10), ['a'], 'and gets no grace when it goes')
+  assert.equal(ring.names(10), ['a'], 'it gets no grace period when it leaves')
 })
 
 test('a returning member stays after its grace period', () => {
@@ -151,7 +151,7 @@ test('the platform can end a grace period, but does not affect present members',
   ring.setExpectedMembers((name) => name !== 'a')
   assert.equal(ring.names(1), ['a', 'c'])
   ring.setExpectedMembers(() => false)
-  assert.equal(ring.names(2), ['a', 'c'], 'what has ended does not come back')
+  assert.equal(ring.names(2), ['a', 'c'], 'an ended grace period does not restart')
 })
 
 test('the grace period is configurable', () => {

@@ -16,16 +16,16 @@ function order(ring: Ring, slot: number): string[] {
 }
 
 /** Counts the slots with another first name: those that moved to the new name, and the others. */
-function moves(smaller: Ring, larger: Ring, newcomer: string): { readonly toNewcomer: number; readonly others: number } {
-  let toNewcomer = 0
+function moves(smaller: Ring, larger: Ring, newName: string): { readonly toNewName: number; readonly others: number } {
+  let toNewName = 0
   let others = 0
   for (let slot = 0; slot < SLOT_COUNT; slot++) {
     const after = larger.at(slot, 0)
     if (smaller.at(slot, 0) === after) continue
-    if (after === newcomer) toNewcomer++
+    if (after === newName) toNewName++
     else others++
   }
-  return { toNewcomer, others }
+  return { toNewName, others }
 }
 
 function count(slots: Iterable<string>): Map<string, number> {
@@ -51,7 +51,7 @@ test('a ring that is built again is the same', () => {
   const first = Ring.of(['a', 'b', 'c'])
   for (let i = 0; i < 70; i++) Ring.of([`other-${i}`])
   const again = Ring.of(['c', 'b', 'a'])
-  assert.is.not(again, first, 'it was forgotten')
+  assert.is.not(again, first, 'the ring was evicted from the cache')
   assert.equal(
     before,
     Array.from({ length: SLOT_COUNT }, (_, slot) => again.at(slot, 0)),
@@ -68,9 +68,9 @@ for (let count = 1; count <= 12; count++) {
 
 for (let old = 1; old < 12; old++) {
   test(`from ${old} to ${old + 1} names a fair share moves to the new name, and almost nothing between the others`, () => {
-    const { toNewcomer, others } = moves(Ring.of(names(old)), Ring.of(names(old + 1)), name(old))
+    const { toNewName, others } = moves(Ring.of(names(old)), Ring.of(names(old + 1)), name(old))
     const share = SLOT_COUNT / (old + 1)
-    assert.ok(toNewcomer > share * 0.8 && toNewcomer < share * 1.2, `${toNewcomer} slots moved, a fair share is ${Math.round(share)}`)
+    assert.ok(toNewName > share * 0.8 && toNewName < share * 1.2, `${toNewName} slots moved, a fair share is ${Math.round(share)}`)
     assert.ok(others < SLOT_COUNT * 0.02, `${others} slots moved between old names`)
   })
 }

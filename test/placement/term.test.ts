@@ -7,7 +7,7 @@ import { compareTerms, decodeTerm, encodeTerm, sameTerm, type Term } from '../..
 
 const test = suite('term')
 
-const weak = (ms: number, counter: number, name: string, generation: number = 1): Term => ({
+const minority = (ms: number, counter: number, name: string, generation: number = 1): Term => ({
   ms,
   counter,
   name,
@@ -15,18 +15,18 @@ const weak = (ms: number, counter: number, name: string, generation: number = 1)
   hasQuorum: false,
 })
 const hasQuorum = (ms: number, counter: number, name: string, generation: number = 1): Term => ({
-  ...weak(ms, counter, name, generation),
+  ...minority(ms, counter, name, generation),
   hasQuorum: true,
 })
 
 /** Ascending. */
 const LADDER: readonly (Term | null)[] = [
   null,
-  weak(0, 0, 'a'),
-  weak(5, 0, 'a'),
-  weak(5, 0, 'b'),
-  weak(5, 1, 'a'),
-  weak(9, 0, 'a'),
+  minority(0, 0, 'a'),
+  minority(5, 0, 'a'),
+  minority(5, 0, 'b'),
+  minority(5, 1, 'a'),
+  minority(9, 0, 'a'),
   hasQuorum(0, 0, 'a'),
   hasQuorum(5, 0, 'a', 1),
   hasQuorum(5, 0, 'a', 2),
@@ -65,7 +65,7 @@ test('the order of terms is total', () => {
 
 test('two missing terms are equal', () => {
   assert.ok(sameTerm(null, null))
-  assert.not(sameTerm(null, weak(0, 0, '')))
+  assert.not(sameTerm(null, minority(0, 0, '')))
 })
 
 test('a term is decoded as it was encoded', () => {

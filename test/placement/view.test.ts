@@ -52,10 +52,10 @@ test('the first R + 1 names are assigned to a slot, whether present or not', () 
     const all = view({ replicas })
     const few = view({ replicas, away: ['a', 'b'], leaving: ['c'], gone: ['a'] })
     for (const slot of SLOTS) {
-      const seats = order(all, slot).slice(0, replicas + 1)
-      assert.equal(all.assignedMembers(slot), seats)
-      assert.equal(few.assignedMembers(slot), seats)
-      for (const name of NAMES) assert.is(few.isAssigned(slot, name), seats.includes(name))
+      const assigned = order(all, slot).slice(0, replicas + 1)
+      assert.equal(all.assignedMembers(slot), assigned)
+      assert.equal(few.assignedMembers(slot), assigned)
+      for (const name of NAMES) assert.is(few.isAssigned(slot, name), assigned.includes(name))
     }
     assert.is(all.copyCount, replicas + 1)
   }
@@ -100,7 +100,7 @@ test('if another name is the primary, all other assigned members are replicas', 
   for (const slot of SLOTS) {
     const [first, second, third, , last] = order(all, slot)
     assert.equal(all.replicaMembers(slot, second as string), [first, third])
-    assert.equal(all.replicaMembers(slot, last as string), [first, second, third], 'one more than R: nobody who has a seat is left out')
+    assert.equal(all.replicaMembers(slot, last as string), [first, second, third], 'one more than R: no assigned member is left out')
   }
 })
 

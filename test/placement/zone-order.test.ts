@@ -71,13 +71,13 @@ test('for any number of copies, as many zones as possible are used', () => {
     fc.property(someOrder, ({ plain, zones, order }) => {
       assert.equal([...order].sort(), [...plain].sort())
       const all = new Set(plain.map((name) => zoneOf(zones, name)))
-      for (let seats = 1; seats <= order.length; seats++) {
-        const used = new Set(order.slice(0, seats).map((name) => zoneOf(zones, name)))
-        assert.is(used.size, Math.min(seats, all.size))
+      for (let copyCount = 1; copyCount <= order.length; copyCount++) {
+        const used = new Set(order.slice(0, copyCount).map((name) => zoneOf(zones, name)))
+        assert.is(used.size, Math.min(copyCount, all.size))
         // If copies must share zones, they are distributed evenly.
-        const copies = (zone: string): number => order.slice(0, seats).filter((name) => zoneOf(zones, name) === zone).length
-        const fewest = Math.min(...order.slice(seats).map((name) => copies(zoneOf(zones, name))))
-        for (const zone of used) assert.ok(copies(zone) <= fewest + 1, `${zone} has ${copies(zone)} of ${seats}`)
+        const copies = (zone: string): number => order.slice(0, copyCount).filter((name) => zoneOf(zones, name) === zone).length
+        const fewest = Math.min(...order.slice(copyCount).map((name) => copies(zoneOf(zones, name))))
+        for (const zone of used) assert.ok(copies(zone) <= fewest + 1, `${zone} has ${copies(zone)} of ${copyCount}`)
       }
     }),
     THOROUGH,
@@ -108,9 +108,9 @@ test('removing a member replaces it by one other in each slot, and adding one mo
         plain.filter((name) => name !== gone),
         zones,
       ).order
-      for (let seats = 1; seats < order.length; seats++) {
-        const had = order.slice(0, seats)
-        const has = rest.slice(0, seats)
+      for (let copyCount = 1; copyCount < order.length; copyCount++) {
+        const had = order.slice(0, copyCount)
+        const has = rest.slice(0, copyCount)
         const lost = had.filter((name) => !has.includes(name))
         assert.equal(lost, had.includes(gone) ? [gone] : [], `${order.join()} became ${rest.join()}`)
       }
@@ -123,8 +123,8 @@ test('a changed zone of a member moves at most one copy of each slot', () => {
   fc.assert(
     fc.property(someOrder, fc.nat(), fc.constantFrom('', 'a', 'b'), ({ plain, zones, order }, pick, zone) => {
       const after = spread(plain, { ...zones, [plain[pick % plain.length] as string]: zone }).order
-      for (let seats = 1; seats < order.length; seats++) {
-        const lost = order.slice(0, seats).filter((name) => !after.slice(0, seats).includes(name))
+      for (let copyCount = 1; copyCount < order.length; copyCount++) {
+        const lost = order.slice(0, copyCount).filter((name) => !after.slice(0, copyCount).includes(name))
         assert.ok(lost.length <= 1, `${order.join()} became ${after.join()}`)
       }
     }),
@@ -143,13 +143,13 @@ for (const zones of [
 ]) {
   test(`in the zones ${zones.join()}, no member has more than 1.15 times its share of first places or copies`, () => {
     const ring = ringOf(zonesOf(...zones))
-    for (const seats of [1, 2]) {
+    for (const copyCount of [1, 2]) {
       const counts = new Map<string, number>()
       for (let slot = 0; slot < SLOT_COUNT; slot++) {
-        for (let rank = 0; rank < seats; rank++) counts.set(ring.at(slot, rank), (counts.get(ring.at(slot, rank)) ?? 0) + 1)
+        for (let rank = 0; rank < copyCount; rank++) counts.set(ring.at(slot, rank), (counts.get(ring.at(slot, rank)) ?? 0) + 1)
       }
-      const ratio = Math.max(...counts.values()) / ((SLOT_COUNT * seats) / zones.length)
-      assert.ok(ratio <= 1.15, `${ratio} with ${seats} seats`)
+      const ratio = Math.max(...counts.values()) / ((SLOT_COUNT * copyCount) / zones.length)
+      assert.ok(ratio <= 1.15, `${ratio} with ${copyCount} copies`)
     }
   })
 }

@@ -117,7 +117,7 @@ test('a command that is answered later suspends the script, within pcall and cor
   }
   const replies = [start('first'), start('other')]
   assert.is(open.length, 2)
-  // The second script goes on before the first, and a third one runs in between.
+  // The second script resumes before the first, and a third one runs in between.
   open[1]?.('$5\r\n')
   await new Promise((resolve) => setImmediate(resolve))
   assert.is(run(engine, 'return 3'), ':3\r\n')
@@ -169,7 +169,7 @@ test('the first line of a script has its flags', () => {
   assert.is(parseScript(Buffer.from('return 1')).flags, null)
 })
 
-/** What Redis says in a script about a command that it refuses. */
+/** The error of Redis for a command that is refused in a script. */
 function inScript(reply: Buffer): Buffer {
   const text = reply.toString('latin1')
   if (text.startsWith('-ERR unknown command')) return Buffer.from('-ERR Unknown Redis command called from script\r\n')

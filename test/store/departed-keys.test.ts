@@ -1,4 +1,4 @@
-/** What is remembered of removed keys, and since when. */
+/** The record of removed keys, and the time since which it is complete. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { DepartedKeys } from '../../src/store/index.ts'

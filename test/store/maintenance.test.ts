@@ -47,7 +47,7 @@ class WorkingClock implements Clock {
   /** Runs the timer and returns how long it took. */
   runNext(): number {
     const due = this.#due
-    assert.ok(due !== null, 'maintenance goes on')
+    assert.ok(due !== null, 'maintenance continues')
     this.#due = null
     this.#nowMs = Math.max(this.#nowMs, this.#dueMs)
     const startedMs = this.#nowMs

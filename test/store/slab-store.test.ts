@@ -112,7 +112,7 @@ test('a constant share of all successful reads is sampled, for any pattern of re
   const total = [...told.values()].reduce((sum, count) => sum + count, 0)
   assert.ok(total > 1_800 && total < 2_200, `${total} told of 64,000`)
   assert.is(told.size, 64)
-  assert.ok(Math.max(...told.values()) < 80, 'one key was told of too often')
+  assert.ok(Math.max(...told.values()) < 80, 'one key was reported too often')
   told.clear()
   for (let i = 0; i < 1_000; i++) use(store, 'nobody')
   assert.is(told.size, 0)
@@ -187,7 +187,7 @@ test('an entry that replaces a longer-lived one or a tombstone is marked, and so
   copy.expiresAtMs = NOW_MS + 1000
   copy.needsTombstone = true
   store.apply(copy, NOW_MS)
-  assert.ok(outlived('elsewhere'), 'what another member found out is kept')
+  assert.ok(outlived('elsewhere'), 'the flag from another member is kept')
 })
 
 test('a few tombstones stay longer than live entries, and many are evicted first', () => {

@@ -263,7 +263,7 @@ export class Trial {
       return false
     }
     assert.ok(descend.after === null || reached > descend.after, 'every page gets on')
-    assert.ok(last === null || reached >= last, 'what was shown is not shown again')
+    assert.ok(last === null || reached >= last, 'no entry is returned twice')
     if (page.length === take) assert.is(reached, last, 'a visitor that has enough stops the search where it is')
     descend.after = reached
     return true
@@ -394,12 +394,12 @@ export class Trial {
     this.#doing = { what: 'apply', key }
     const outcome = this.store.apply(entry, this.now)
     this.#doing = null
-    if (this.#isInvalidated(next)) assert.is(outcome, 'stale', 'what a rule covers does not come back')
+    if (this.#isInvalidated(next)) assert.is(outcome, 'stale', 'an entry that a rule covers does not return')
     else if (order <= 0) assert.is(outcome, order === 0 ? 'same' : 'stale')
     else if (outcome === 'full') this.#checkFull(next, old)
     else assert.is(outcome, 'applied')
     if (outcome === 'applied') this.held.set(key, next)
-    else assert.is(this.#displaced, before, 'what is not applied costs no live entry its place')
+    else assert.is(this.#displaced, before, 'a rejected entry evicts no live entry')
     this.check()
   }
 

@@ -210,7 +210,7 @@ export class FakeCache implements Cache {
   handleAtomic(): void {}
 
   scanSlots(): void {
-    assert.fail('walks in the order of slots are not faked')
+    assert.fail('cursor scans are not faked')
   }
 
   exportSlots(): void {

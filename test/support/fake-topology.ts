@@ -58,8 +58,8 @@ export class FakeTopology implements Topology {
   members: readonly ClusterMember[] = [clusterMember('fake')]
   ranges: readonly SlotRange[] = ALL_HERE
   /** The primary by slot. Default: `here`. */
-  readonly seats = new Map<number, 'here' | string | null>()
-  readonly heirs = new Map<number, string>()
+  readonly owners = new Map<number, 'here' | string | null>()
+  readonly migrationTargets = new Map<number, string>()
   readonly copiesHere = new Set<number>()
   readonly keys = new Map<number, readonly Buffer[]>()
   /** Members that respond to requests for statistics. */
@@ -67,10 +67,10 @@ export class FakeTopology implements Topology {
   /** The calls of `join`, and their result. */
   readonly joined: string[] = []
   joining: JoinResult = 'asked'
-  readonly retired: string[] = []
+  readonly decommissioned: string[] = []
   refusal: CacheError | null = null
-  retiredName: string | null = 'fake'
-  #picture: ClusterSnapshot | null = null
+  decommissionedName: string | null = 'fake'
+  #snapshot: ClusterSnapshot | null = null
 
   departureOf(_key: Buffer, done: (departure: Departure) => void): void {
     done({ reason: null, ms: 0 })
@@ -78,9 +78,9 @@ export class FakeTopology implements Topology {
 
   snapshot(): ClusterSnapshot {
     const { version, members, ranges } = this
-    const last = this.#picture
-    if (last?.version !== version || last.members !== members || last.ranges !== ranges) this.#picture = { version, members, ranges }
-    return this.#picture as ClusterSnapshot
+    const last = this.#snapshot
+    if (last?.version !== version || last.members !== members || last.ranges !== ranges) this.#snapshot = { version, members, ranges }
+    return this.#snapshot as ClusterSnapshot
   }
 
   member(name: string): ClusterMember | undefined {
@@ -88,12 +88,12 @@ export class FakeTopology implements Topology {
   }
 
   ownerFor(slot: number): 'here' | string | null {
-    const seat = this.seats.get(slot)
-    return seat === undefined ? 'here' : seat
+    const owner = this.owners.get(slot)
+    return owner === undefined ? 'here' : owner
   }
 
   migrationTarget(slot: number): string | null {
-    return this.heirs.get(slot) ?? null
+    return this.migrationTargets.get(slot) ?? null
   }
 
   hasCopy(slot: number): boolean {
@@ -118,8 +118,8 @@ export class FakeTopology implements Topology {
   }
 
   decommission(member: string, done: (error: CacheError | null, name: string | null) => void): void {
-    this.retired.push(member)
-    done(this.refusal, this.refusal === null ? this.retiredName : null)
+    this.decommissioned.push(member)
+    done(this.refusal, this.refusal === null ? this.decommissionedName : null)
   }
 }
 

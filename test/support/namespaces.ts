@@ -17,7 +17,7 @@ const OWN_NAME = /^jd(\d+)(?:-|$)/
 const FIRST_HOST = 2
 const MOST_HOSTS = 50
 /** Additional addresses of this process, for proxies. */
-const FIRST_STAND_IN = 100
+const FIRST_PROXY = 100
 
 /** Returns why no network can be created, or `null`. */
 export function whyNoNetwork(): string | null {
@@ -58,8 +58,8 @@ export class Network {
   }
 
   /** Returns another address of this process, on which a proxy for a host can listen. */
-  standIn(host: number): string {
-    const address = `${this.#subnet}.${FIRST_STAND_IN + host}`
+  proxyAddress(host: number): string {
+    const address = `${this.#subnet}.${FIRST_PROXY + host}`
     // The address stays until the link is removed. A second call has no effect.
     spawnSync('ip', ['addr', 'add', `${address}/32`, 'dev', this.#prefix])
     return address
@@ -78,7 +78,7 @@ export class Network {
     ip(['-n', this.#hub, 'link', 'set', `p${host}`, 'down'])
   }
 
-  mend(host: number): void {
+  reconnect(host: number): void {
     ip(['-n', this.#hub, 'link', 'set', `p${host}`, 'up'])
   }
 

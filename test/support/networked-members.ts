@@ -141,7 +141,7 @@ export class NetworkedMembers {
   }
 
   /** Decommissions the member of a host through another member. */
-  async retire(host: number, through: number): Promise<void> {
+  async decommission(host: number, through: number): Promise<void> {
     const url = `http://${this.network.address(through)}:${HTTP_PORT}/register/${this.name(host)}`
     const answer = await fetch(url, { method: 'DELETE', signal: AbortSignal.timeout(ASK_MS) })
     if (answer.status !== 202) throw new Error(`DELETE /register: ${answer.status} ${await answer.text()}`)

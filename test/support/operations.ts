@@ -109,7 +109,7 @@ export function askTransaction(cache: Pick<Cache, 'transact'>, operations: reado
     operations,
     (index, outcome) => {
       if (asked.times > 0) throw new Error('an outcome after the end of its transaction')
-      if (asked.told.has(index)) throw new Error(`operation ${index} was told of twice`)
+      if (asked.told.has(index)) throw new Error(`operation ${index} was reported twice`)
       asked.told.set(index, tell(outcome))
     },
     (error) => {

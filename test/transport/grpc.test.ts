@@ -222,14 +222,14 @@ test('there are no events after close, for streams or connection attempts', () =
     near.stream?.send(Buffer.from('x'))
     await until(() => arrived[0]?.[1].messages.length === 1, 'the stream to arrive')
     const far = (arrived[0] as (typeof arrived)[0])[1]
-    const underWay = dial(a, address, 'bulk')
+    const inFlight = dial(a, address, 'bulk')
     const nowhere = dial(a, '127.0.0.1:1', 'request')
     far.stream?.send(Buffer.from('late'))
     a.close()
     await settle()
     b.close()
     await settle()
-    for (const end of [near, underWay, nowhere]) {
+    for (const end of [near, inFlight, nowhere]) {
       assert.equal(end.messages, [])
       assert.equal(end.closings, [])
     }

@@ -346,7 +346,7 @@ test('an accepted link that its user closes is reported once, asynchronously, an
   assert.equal(b.heard.slice(2), ['accepted replication a/11'])
   clock.advance(5000)
   assert.is(b.heard.length, 3)
-  assert.equal(b.troubles, [], 'whoever dialled has to look')
+  assert.equal(b.troubles, [], 'only the dialling member reports the problem')
 })
 
 test('a link that is closed while its peer is dropped is reported once, and not opened again', () => {
@@ -392,7 +392,7 @@ test('the links of a dropped peer are closed on both sides and not opened again'
   clock.advance(10_000)
   assert.equal(b.heard.slice(1), ['accepted replication a/11 closed'])
   assert.is(a.dialTimes.length, 1)
-  assert.equal(a.troubles, [], 'it is no trouble: this member wanted it')
+  assert.equal(a.troubles, [], 'this member closed the link on purpose')
   a.links.drop('b')
   a.links.drop('never known')
 })
@@ -411,11 +411,11 @@ test('dropping a peer also ends connection attempts', () => {
 test('a later process replaces an earlier one with the same name', () => {
   const { clock, network, a, b } = connected()
   network.kill('b')
-  const reborn = new Party(clock, network, 'b', 33).use('replication')
-  a.links.keep(reborn.identity, address(reborn))
+  const restarted = new Party(clock, network, 'b', 33).use('replication')
+  a.links.keep(restarted.identity, address(restarted))
   clock.advance(2000)
   assert.equal(a.heard, ['dialled replication b/22', 'dialled replication b/22 closed', 'dialled replication b/33'])
-  assert.equal(reborn.heard, ['accepted replication a/11'])
+  assert.equal(restarted.heard, ['accepted replication a/11'])
   assert.equal(b.heard, ['accepted replication a/11'])
 })
 

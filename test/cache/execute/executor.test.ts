@@ -63,7 +63,7 @@ for (const [name, ack] of [
     const { b } = followed()
     const set = b.run(OPERATION_SET, 'k', 'v', { ack })
     assert.equal(set, { outcome: 'pending', times: 0 })
-    assert.is(b.get('k').outcome, 'hit v', 'it is written and readable all the same')
+    assert.is(b.get('k').outcome, 'hit v', 'the value is stored and readable anyway')
     assert.is(b.awaited.length, 1)
     assert.is(b.awaited[0]?.slot, SLOT)
     assert.is(b.awaited[0]?.all, ack === ACK_ALL)

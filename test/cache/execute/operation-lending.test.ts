@@ -251,7 +251,7 @@ for (const evictionPolicy of ['noeviction', 'volatile-lru'] as const) {
       for (const [i, key] of keys.entries()) assert.equal(held(cache, key), before[i], `${key} after ${what}`)
       for (const key of ['new', 'another', 'copied', 'renamed']) assert.is(held(cache, key), null, `${key} after ${what}`)
     }
-    assert.is(ask(cache, setOf(second, 'shorter')).state, 'done', 'what takes less still fits')
+    assert.is(ask(cache, setOf(second, 'shorter')).state, 'done', 'a smaller value still fits')
   })
 
   test(`with ${evictionPolicy}, all entries of a full store can be deleted`, () => {

@@ -334,7 +334,7 @@ test('a flush names a member with an unknown clock, because its entries may have
   write(cluster, 'k', 'ahead')
   cluster.network.failing.set(`b ${CLOCK.kind}`, 'lost')
   assert.equal(flush(cluster), { unreached: ['b'] })
-  assert.is(store.stats().entries, 1, 'it lies above the line')
+  assert.is(store.stats().entries, 1, 'its stamp is above the flush watermark')
   cluster.network.failing.clear()
   assert.equal(flush(cluster), { unreached: [] })
   assert.is(store.stats().entries, 0)
@@ -375,7 +375,7 @@ test('a message reaches all subscribers once, and their number is returned', () 
   }
   cluster.network.failing.set('c', 'answer lost')
   heard.length = 0
-  assert.equal(publish('a'), [partly], 'it may have been told')
+  assert.equal(publish('a'), [partly], 'the member may have received the message')
   assert.is(heard.length, 4)
 })
 
@@ -461,12 +461,12 @@ test('the number of replicas is 0 for a slot without a primary, or if the member
 test('the number of replicas is 0 if the slot was transferred after the write', () => {
   const cluster = new CacheCluster()
   for (const name of NAMES) for (let slot = 0; slot < 6; slot++) cluster.member(name).replicas.set(slot, 1)
-  const asker = cluster.member('a')
-  asker.ownerVersion = 7
-  for (const slot of [0, 1]) asker.passed.set(slot, 5)
-  assert.is(confirmed(cluster, [0, 1, 2], 1, 'a', 5), 1, 'what was written after it passed')
-  assert.is(confirmed(cluster, [1, 2], 1, 'a', 4), 0, 'what was written before, there')
-  assert.is(confirmed(cluster, [0], 1, 'a', 4), 0, 'what was written before, and is served here now')
+  const caller = cluster.member('a')
+  caller.ownerVersion = 7
+  for (const slot of [0, 1]) caller.passed.set(slot, 5)
+  assert.is(confirmed(cluster, [0, 1, 2], 1, 'a', 5), 1, 'writes after the transfer')
+  assert.is(confirmed(cluster, [1, 2], 1, 'a', 4), 0, 'a write before the transfer, at another primary')
+  assert.is(confirmed(cluster, [0], 1, 'a', 4), 0, 'a write before the transfer, with the primary here')
   assert.is(confirmed(cluster, [2, 3], 1, 'a', 4), 1)
   assert.is(cluster.cache('a').ownerVersion, 7)
 })
@@ -486,7 +486,7 @@ test('only the process that is known as the primary can count replicas', () => {
   a.terms.set(1, held(9))
   assert.is(confirmed(cluster, [1]), 1)
   b.terms.set(4, held(9))
-  assert.is(confirmed(cluster, [1, 4]), 0, 'of one slot the later life is known already, of the other not')
+  assert.is(confirmed(cluster, [1, 4]), 0, 'the new process is known for one slot only')
 })
 
 test('without subscribers, a message reaches nobody, immediately on a single member', () => {

@@ -139,7 +139,7 @@ test('DELETE is repeated after a lost response, and returns what is certain', ()
     network.failing.clear()
     clock.advance(100)
     assert.is(asked.times, 1)
-    assert.is(b.get('k').outcome, 'miss', 'it is gone either way')
+    assert.is(b.get('k').outcome, 'miss', 'the key is deleted either way')
     return asked.outcome
   }
   assert.is(removed('lost'), 'existed', 'the first did not arrive')

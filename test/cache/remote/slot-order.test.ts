@@ -107,9 +107,9 @@ function disturb(all: CacheCluster, random: SeededRandom): () => void {
     const [old, next] = [all.member(from), all.member(to)]
     old.routes.set(SLOT, random.next() < 0.5 ? to : null)
     if (random.next() < 0.5) old.terms.set(SLOT, term(to, ++number))
-    if (random.next() < 0.7) next.granted.add(SLOT)
+    if (random.next() < 0.7) next.importing.add(SLOT)
     later(() => {
-      next.granted.delete(SLOT)
+      next.importing.delete(SLOT)
       if (random.next() < 0.3) next.elsewhere.set(SLOT, [])
       next.routes.set(SLOT, 'here')
       old.routes.set(SLOT, to)

@@ -14,7 +14,7 @@ const SLOT = slotOf(Buffer.from(KEY))
 
 /**
  * The primary of the key, and a member with a copy that is `staleMs` old. Their values differ,
- * which shows who served the read.
+ * which shows which of them served the read.
  */
 function setting(staleMs: number | undefined) {
   const cluster = new CacheCluster()

@@ -26,14 +26,14 @@ test('each key is returned once, for any count', () => {
   const cluster = new CacheCluster()
   const keys = numbered(3000)
   cluster.put(keys)
-  for (const count of [1, 10, 1000, 100_000]) same(cluster.walk(count).keys, keys)
+  for (const count of [1, 10, 1000, 100_000]) same(cluster.scanAll(count).keys, keys)
 })
 
 test('a page has about as many keys as requested', () => {
   const cluster = new CacheCluster()
   cluster.put(numbered(6000))
   for (const count of [10, 100, 1000]) {
-    const { pages, largest } = cluster.walk(count)
+    const { pages, largest } = cluster.scanAll(count)
     // A page has whole slots of three members, each up to the count. It ends at the lowest slot
     // where one of them stopped.
     assert.ok(largest <= 3 * count + 10, `${largest} keys for ${count}`)
@@ -69,15 +69,15 @@ test('tombstones, expired entries and replicas are not returned', () => {
     })
   }
   cluster.clock.advance(100)
-  same(cluster.walk(10).keys, keys.slice(30, 60))
+  same(cluster.scanAll(10).keys, keys.slice(30, 60))
 })
 
 test('a page fits into a message, for any count and key length', () => {
   const cluster = new CacheCluster()
   const keys = numbered(3000).map((key) => `{one}${key}${'x'.repeat(1000)}`)
   cluster.put(keys)
-  const { largest, keys: met } = cluster.walk(100_000)
-  same(met, keys)
+  const { largest, keys: seenKeys } = cluster.scanAll(100_000)
+  same(seenKeys, keys)
   assert.ok(largest > 500 && largest < 1100, `${largest} keys of a kilobyte in a page`)
 })
 
@@ -92,8 +92,8 @@ test('a page without matches ends after many entries, and the scan continues beh
   const page = cluster.page(0, 10)
   if (typeof page === 'string') throw new Error(page)
   assert.is(page.entries.length, 0)
-  assert.ok(page.cursor > 0, 'it is not the end')
-  same(cluster.walk(10).keys, [])
+  assert.ok(page.cursor > 0, 'the scan is not finished')
+  same(cluster.scanAll(10).keys, [])
 })
 
 for (let seed = 1; seed <= 4; seed++) {
@@ -109,12 +109,12 @@ for (let seed = 1; seed <= 4; seed++) {
       for (let i = 0; i < 3000; i++) cluster.owners[Math.floor(random.next() * SLOT_COUNT)] = to
       cluster.settle()
     }
-    const { keys: met } = cluster.walk(60, () => {
+    const { keys: seenKeys } = cluster.scanAll(60, () => {
       if (random.next() < 0.4) move()
       if (random.next() < 0.4) cluster.clock.after(random.next() * 3, move)
     })
     assert.ok(moves > 10)
-    same(met, keys)
+    same(seenKeys, keys)
   })
 }
 
@@ -123,12 +123,12 @@ test('a slot with 5,000 keys is returned in parts, each key once, also during a 
   const tagged = numbered(5000, '{tag}')
   const others = numbered(300)
   cluster.put([...tagged, ...others])
-  const { keys, pages, largest } = cluster.walk(100)
+  const { keys, pages, largest } = cluster.scanAll(100)
   same(keys, [...tagged, ...others])
   assert.ok(pages > 30 && pages < 90, `${pages} pages`)
   assert.ok(largest < 400, `${largest} keys on a page`)
   let turn = 0
-  const moved = cluster.walk(100, () => {
+  const moved = cluster.scanAll(100, () => {
     cluster.owners[slotOf(Buffer.from('{tag}'))] = NAMES[turn++ % 3] as string
     cluster.settle()
   })
@@ -141,15 +141,15 @@ test('a scan of a large slot that grows and shrinks returns each key that stays'
   const go = numbered(2000, '{tag}go')
   cluster.put([...stay, ...go])
   let step = 0
-  const { keys } = cluster.walk(100, () => {
+  const { keys } = cluster.scanAll(100, () => {
     for (const key of go.slice(step * 100, step * 100 + 100)) {
       for (const name of NAMES) cluster.member(name).bury(key)
     }
     cluster.put(numbered(50, `{tag}new${step}-`))
     step++
   })
-  const met = keys.filter((key) => key.startsWith('{tag}stay'))
-  same(met, stay)
+  const seenKeys = keys.filter((key) => key.startsWith('{tag}stay'))
+  same(seenKeys, stay)
   assert.is(new Set(keys).size, keys.length)
 })
 
@@ -175,8 +175,8 @@ test('a large slot is read once for several pages, with a limited number of entr
   const keys = numbered(30_000, '{tag}')
   cluster.put(keys)
   const seen = watched(cluster.member('a').store)
-  const { keys: met, pages } = cluster.walk(10)
-  same(met, keys)
+  const { keys: seenKeys, pages } = cluster.scanAll(10)
+  same(seenKeys, keys)
   assert.ok(pages > 2000, `${pages} pages`)
   assert.ok(seen.most <= SCANNED_PER_TURN, `${seen.most} entries at once`)
   assert.is(seen.total, keys.length)
@@ -187,7 +187,7 @@ test('fewer long keys are buffered, and each is returned once', () => {
   const keys = numbered(6000, `{tag}${'long'.repeat(250)}`)
   cluster.put(keys)
   const seen = watched(cluster.member('a').store)
-  same(cluster.walk(50).keys, keys)
+  same(cluster.scanAll(50).keys, keys)
   assert.ok(seen.total > keys.length && seen.total <= 4 * keys.length, `${seen.total} entries were looked at`)
 })
 
@@ -197,7 +197,7 @@ test('a slot of tombstones is read in parts', () => {
   cluster.put(keys)
   for (const key of keys.slice(10)) cluster.member('a').bury(key)
   const seen = watched(cluster.member('a').store)
-  same(cluster.walk(10).keys, keys.slice(0, 10))
+  same(cluster.scanAll(10).keys, keys.slice(0, 10))
   assert.ok(seen.most <= SCANNED_PER_TURN, `${seen.most} entries at once`)
 })
 
@@ -205,33 +205,33 @@ test('a scan returns all keys that existed at its start, whatever other scans ha
   const cluster = new CacheCluster(['a'])
   const early = numbered(6000, '{tag}early')
   cluster.put(early)
-  const walk = (cursor: number, met: Set<string>): number => {
+  const readPage = (cursor: number, seenKeys: Set<string>): number => {
     const page = cluster.page(cursor, 100)
     if (typeof page === 'string') throw new Error(page)
-    for (const entry of page.entries) met.add(entry.keyBytes().toString())
+    for (const entry of page.entries) seenKeys.add(entry.keyBytes().toString())
     return page.cursor
   }
   // Added somewhere in the slot together with other keys.
   let before = 0
-  const metBefore = new Set<string>()
-  for (let i = 0; i < 10; i++) before = walk(before, metBefore)
+  const seenBefore = new Set<string>()
+  for (let i = 0; i < 10; i++) before = readPage(before, seenBefore)
   const late = numbered(3000, '{tag}late')
   cluster.put(late)
   const random = new SeededRandom(3)
-  const others = [0, 0, 0].map((cursor) => ({ cursor, met: new Set<string>(), begun: false }))
+  const others = [0, 0, 0].map((cursor) => ({ cursor, seenKeys: new Set<string>(), begun: false }))
   while (before !== 0 || others.some(({ cursor, begun }) => !begun || cursor !== 0)) {
-    if (before !== 0 && random.next() < 0.5) before = walk(before, metBefore)
+    if (before !== 0 && random.next() < 0.5) before = readPage(before, seenBefore)
     for (const other of others) {
       if ((other.begun && other.cursor === 0) || random.next() < 0.4) continue
       other.begun = true
-      other.cursor = walk(other.cursor, other.met)
+      other.cursor = readPage(other.cursor, other.seenKeys)
     }
   }
   same(
-    [...metBefore].filter((key) => key.includes('early')),
+    [...seenBefore].filter((key) => key.includes('early')),
     early,
   )
-  for (const { met } of others) same([...met], [...early, ...late])
+  for (const { seenKeys } of others) same([...seenKeys], [...early, ...late])
 })
 
 test('a scan that reduces its count within a slot returns all keys that existed at its start', () => {
@@ -245,12 +245,12 @@ test('a scan that reduces its count within a slot returns all keys that existed 
   // The whole slot does not fit into a page.
   let page = cluster.page(0, 2000) as SlotPage
   assert.is(Math.floor(page.cursor / 4096), slotOf(Buffer.from('{tag}')))
-  const met = page.entries.map((entry) => entry.keyBytes().toString())
+  const seenKeys = page.entries.map((entry) => entry.keyBytes().toString())
   while (page.cursor !== 0) {
     page = cluster.page(page.cursor, 10) as SlotPage
-    met.push(...page.entries.map((entry) => entry.keyBytes().toString()))
+    seenKeys.push(...page.entries.map((entry) => entry.keyBytes().toString()))
   }
-  same(met, [...early, ...late])
+  same(seenKeys, [...early, ...late])
 })
 
 test('a large slot that was transferred away and back is read again', () => {
@@ -270,20 +270,20 @@ test('a large slot that was transferred away and back is read again', () => {
   cluster.put(late)
   // Another scan starts at `a` and continues at `b`.
   serve('a')
-  const met = new Set<string>()
+  const seenKeys = new Set<string>()
   cursor = 0
   for (let i = 0; i < 5; i++) {
     const page = cluster.page(cursor, 100) as SlotPage
-    for (const entry of page.entries) met.add(entry.keyBytes().toString())
+    for (const entry of page.entries) seenKeys.add(entry.keyBytes().toString())
     cursor = page.cursor
   }
   serve('b')
   while (cursor !== 0) {
     const page = cluster.page(cursor, 100) as SlotPage
-    for (const entry of page.entries) met.add(entry.keyBytes().toString())
+    for (const entry of page.entries) seenKeys.add(entry.keyBytes().toString())
     cursor = page.cursor
   }
-  same([...met], [...keys, ...late])
+  same([...seenKeys], [...keys, ...late])
 })
 
 test('a slot that is transferred during its scan is read at the new primary', () => {
@@ -306,9 +306,9 @@ test('a slot that is transferred during its scan is read at the new primary', ()
     return scanSlot(of, token, visit)
   }
   const page = cluster.page(before, 100) as SlotPage
-  assert.is(scans, 3, 'it stops')
+  assert.is(scans, 3, 'the old primary stops reading')
   assert.ok(page.entries.length > 0)
-  same(cluster.walk(1000).keys, keys)
+  same(cluster.scanAll(1000).keys, keys)
 })
 
 test('a cursor beyond the end finishes the scan', () => {
@@ -349,7 +349,7 @@ test('an unreachable member fails the page in time, and the scan can continue la
       'TRY_AGAIN',
     )
     cluster.network.failing.clear()
-    same(cluster.walk(1000).keys, numbered(50))
+    same(cluster.scanAll(1000).keys, numbered(50))
   }
 })
 

@@ -34,7 +34,7 @@ function exported(cluster: CacheCluster, between: () => void = () => {}): string
     if (typeof page === 'string' || page === null) throw new Error(`${page}`)
     for (const entry of page.entries) assert.is(entry.valueBytes().toString(), `value of ${entry.keyBytes()}`)
     pages.push(page.entries.map((entry) => entry.keyBytes().toString()))
-    assert.ok(page.cursor === 0 || page.cursor > cursor, 'it goes forward')
+    assert.ok(page.cursor === 0 || page.cursor > cursor, 'the cursor advances')
     cursor = page.cursor
   } while (cursor !== 0)
   return pages

@@ -22,11 +22,11 @@ const TIMEOUT_MS = 5000
 const NAMES = ['a', 'b', 'c']
 const ALL: ScanQuery = { prefix: NO_BYTES, suffix: NO_BYTES, after: null, values: true }
 
-class Flock {
+class ScanCluster {
   readonly clock = new FakeClock()
   readonly network = new FakeNetwork(this.clock)
   readonly members: FakeMember[]
-  readonly scatters = new Map<string, OrderedScan>()
+  readonly scans = new Map<string, OrderedScan>()
   /** By slot. */
   readonly owners: (string | null)[] = Array.from({ length: SLOT_COUNT }, (_, slot) => NAMES[slot % NAMES.length] as string)
 
@@ -34,7 +34,7 @@ class Flock {
     this.members = NAMES.map((name) => new FakeMember(name, this.network))
     for (const member of this.members) {
       const context = member.context(TIMEOUT_MS)
-      this.scatters.set(member.name, new OrderedScan(context, new FanOut(context)))
+      this.scans.set(member.name, new OrderedScan(context, new FanOut(context)))
     }
     this.settle()
   }
@@ -55,7 +55,7 @@ class Flock {
   }
 
   scan(query: Partial<ScanQuery> = {}, by: string = 'a'): Scan {
-    return (this.scatters.get(by) as OrderedScan).scan({ ...ALL, ...query })
+    return (this.scans.get(by) as OrderedScan).scan({ ...ALL, ...query })
   }
 
   next(scan: Scan, limitMs: number = TIMEOUT_MS + 1000): { entries: readonly Entry[]; done: boolean } | string {
@@ -69,11 +69,11 @@ class Flock {
   }
 
   /** Returns the keys of a whole scan. `between` is called before every page except the first. */
-  walk(query: Partial<ScanQuery> = {}, between: () => void = () => {}, by: string = 'a'): string[] {
+  scanAll(query: Partial<ScanQuery> = {}, between: () => void = () => {}, by: string = 'a'): string[] {
     const scan = this.scan(query, by)
     const keys: string[] = []
     for (let pages = 0; ; pages++) {
-      assert.ok(pages < 10_000, 'it ends')
+      assert.ok(pages < 10_000, 'the scan ends')
       if (pages > 0) between()
       const page = this.next(scan)
       if (typeof page === 'string') throw new Error(page)
@@ -87,7 +87,7 @@ function names(count: number): string[] {
   return Array.from({ length: count }, (_, i) => `key:${String(i).padStart(6, '0')}`)
 }
 
-function holds(slots: Iterable<number>, cluster: Flock, name: string | null): void {
+function assignSlots(slots: Iterable<number>, cluster: ScanCluster, name: string | null): void {
   for (const slot of slots) cluster.owners[slot] = name
 }
 
@@ -96,17 +96,17 @@ function someSlots(random: Random, count: number): number[] {
 }
 
 test('an empty cluster has one page, which is the last', () => {
-  const cluster = new Flock()
-  assert.equal(cluster.walk(), [])
+  const cluster = new ScanCluster()
+  assert.equal(cluster.scanAll(), [])
 })
 
 test('the pages of all members are merged in byte order, each key once, with values', () => {
-  const cluster = new Flock()
+  const cluster = new ScanCluster()
   const keys = names(3000)
   for (const key of keys) cluster.put(key)
-  assert.equal(cluster.walk(), keys)
+  assert.equal(cluster.scanAll(), keys)
   assert.equal(
-    cluster.walk({}, () => {}, 'c'),
+    cluster.scanAll({}, () => {}, 'c'),
     keys,
   )
   const first = cluster.next(cluster.scan())
@@ -116,18 +116,18 @@ test('the pages of all members are merged in byte order, each key once, with val
 })
 
 test('keys are ordered by bytes, not by characters', () => {
-  const cluster = new Flock()
+  const cluster = new ScanCluster()
   const keys = ['Z', 'a', 'ab', 'a\u0000', 'é', '\u{10000}', '\uffff', '{x}2', '{x}10']
   for (const key of keys) cluster.put(key)
   const sorted = keys.map((key) => Buffer.from(key)).sort(Buffer.compare)
   assert.equal(
-    cluster.walk(),
+    cluster.scanAll(),
     sorted.map((key) => key.toString('latin1')),
   )
 })
 
 test('without values, the values of the entries are empty', () => {
-  const cluster = new Flock()
+  const cluster = new ScanCluster()
   for (const key of names(10)) cluster.put(key)
   for (const by of NAMES) {
     const page = cluster.next(cluster.scan({ values: false }, by))
@@ -136,21 +136,21 @@ test('without values, the values of the entries are empty', () => {
 })
 
 test('prefix, suffix and start limit the scan', () => {
-  const cluster = new Flock()
+  const cluster = new ScanCluster()
   const keys = names(1000)
   for (const key of keys) cluster.put(key)
   for (const key of ['kex', 'kez:0', 'other']) cluster.put(key)
-  assert.equal(cluster.walk({ prefix: Buffer.from('key:00001') }), keys.slice(10, 20))
+  assert.equal(cluster.scanAll({ prefix: Buffer.from('key:00001') }), keys.slice(10, 20))
   assert.equal(
-    cluster.walk({ prefix: Buffer.from('key:'), suffix: Buffer.from('77') }),
+    cluster.scanAll({ prefix: Buffer.from('key:'), suffix: Buffer.from('77') }),
     keys.filter((key) => key.endsWith('77')),
   )
-  assert.equal(cluster.walk({ prefix: Buffer.from('key:'), after: Buffer.from('key:000997') }), keys.slice(998))
-  assert.equal(cluster.walk({ after: Buffer.from('key:000999') }), ['kez:0', 'other'])
+  assert.equal(cluster.scanAll({ prefix: Buffer.from('key:'), after: Buffer.from('key:000997') }), keys.slice(998))
+  assert.equal(cluster.scanAll({ after: Buffer.from('key:000999') }), ['kez:0', 'other'])
 })
 
 test('only the primary of a slot returns its keys, because replicas may be behind', () => {
-  const cluster = new Flock()
+  const cluster = new ScanCluster()
   for (const key of names(60)) {
     const owner = cluster.owners[slotOf(Buffer.from(key))]
     for (const member of cluster.members) member.put(key, member.name === owner ? 'present' : 'behind')
@@ -173,7 +173,7 @@ test('only the primary of a slot returns its keys, because replicas may be behin
 })
 
 test('tombstones and expired entries are not returned', () => {
-  const cluster = new Flock()
+  const cluster = new ScanCluster()
   for (const key of names(5)) cluster.put(key)
   for (const member of cluster.members) {
     member.put('key:000001', '', (entry) => {
@@ -186,11 +186,11 @@ test('tombstones and expired entries are not returned', () => {
     })
   }
   cluster.clock.advance(100)
-  assert.equal(cluster.walk(), ['key:000000', 'key:000002', 'key:000004'])
+  assert.equal(cluster.scanAll(), ['key:000000', 'key:000002', 'key:000004'])
 })
 
 test('the entries of a page stay valid', () => {
-  const cluster = new Flock()
+  const cluster = new ScanCluster()
   for (const key of names(50)) cluster.put(key)
   const page = cluster.next(cluster.scan())
   for (const member of cluster.members) member.store.clear()
@@ -200,39 +200,39 @@ test('the entries of a page stay valid', () => {
 })
 
 test('large values lead to small pages', () => {
-  const cluster = new Flock()
+  const cluster = new ScanCluster()
   for (const key of names(30)) cluster.put(key, 'v'.repeat(100_000))
   const scan = cluster.scan()
   const page = cluster.next(scan)
   assert.ok(typeof page !== 'string' && page.entries.length <= 3 * 3 && !page.done)
-  assert.equal(cluster.walk(), names(30))
+  assert.equal(cluster.scanAll(), names(30))
 })
 
 for (let seed = 1; seed <= 8; seed++) {
   test(`transfers during the scan neither lose nor repeat keys (seed ${seed})`, () => {
     const random = new SeededRandom(seed)
-    const cluster = new Flock()
+    const cluster = new ScanCluster()
     const keys = names(12_000)
     for (const key of keys) cluster.put(key)
     let moves = 0
     const move = (): void => {
       moves++
       const to = NAMES[Math.floor(random.next() * NAMES.length)] as string
-      holds(someSlots(random, 2000), cluster, to)
+      assignSlots(someSlots(random, 2000), cluster, to)
       cluster.settle()
     }
-    const walked = cluster.walk({}, () => {
+    const scanned = cluster.scanAll({}, () => {
       if (random.next() < 0.5) move()
       // Also while the next page is in flight.
       if (random.next() < 0.5) cluster.clock.after(random.next() * 3, move)
     })
     assert.ok(moves > 2)
-    assert.equal(walked, keys)
+    assert.equal(scanned, keys)
   })
 }
 
 test('a scan with few matches searches in time slices', () => {
-  const cluster = new Flock()
+  const cluster = new ScanCluster()
   cluster.owners.fill('a')
   cluster.settle()
   const a = cluster.member('a')
@@ -254,11 +254,11 @@ test('a scan with few matches searches in time slices', () => {
 })
 
 test('a slot that moves from a member ahead to one that has finished is read there', () => {
-  const cluster = new Flock()
+  const cluster = new ScanCluster()
   const late = 'zzz'
   const slot = slotOf(Buffer.from(late))
   // `a` owns all keys but the last one, so its scan is ahead of `b`.
-  holds(
+  assignSlots(
     Array.from({ length: SLOT_COUNT }, (_, i) => i),
     cluster,
     'a',
@@ -285,21 +285,21 @@ test('a slot that moves from a member ahead to one that has finished is read the
 })
 
 test('keys that are added and removed during the scan do not affect others', () => {
-  const cluster = new Flock()
+  const cluster = new ScanCluster()
   const keys = names(3000)
   for (const key of keys) cluster.put(key)
   let extra = 0
-  const walked = cluster.walk({}, () => {
+  const scanned = cluster.scanAll({}, () => {
     cluster.put(`key:${String(extra * 500).padStart(6, '0')}+`)
     extra++
   })
-  const stayed = walked.filter((key) => !key.endsWith('+'))
+  const stayed = scanned.filter((key) => !key.endsWith('+'))
   assert.equal(stayed, keys)
-  assert.is(new Set(walked).size, walked.length)
+  assert.is(new Set(scanned).size, scanned.length)
 })
 
 test('a member with another slot table than the scan assumes rejects the page', () => {
-  const cluster = new Flock()
+  const cluster = new ScanCluster()
   for (const key of names(100)) cluster.put(key)
   cluster.next(cluster.scan())
   // `b` has changed its slots, and `a` does not know it yet.
@@ -316,7 +316,7 @@ test('a member with another slot table than the scan assumes rejects the page', 
 })
 
 test('the scan waits while a slot has no primary', () => {
-  const cluster = new Flock()
+  const cluster = new ScanCluster()
   const keys = names(100)
   for (const key of keys) cluster.put(key)
   cluster.owners[123] = null
@@ -328,7 +328,7 @@ test('the scan waits while a slot has no primary', () => {
   assert.equal(got, [])
   assert.not(
     cluster.network.log.some((line) => line.endsWith(` ${SCAN.kind}`)),
-    'nobody is bothered meanwhile',
+    'no member is asked meanwhile',
   )
   cluster.owners[123] = 'c'
   cluster.settle()
@@ -337,7 +337,7 @@ test('the scan waits while a slot has no primary', () => {
 })
 
 test('the scan waits while the slot table of a member is missing', () => {
-  const cluster = new Flock()
+  const cluster = new ScanCluster()
   for (const key of names(10)) cluster.put(key)
   const table = cluster.network.tables.get('b')
   cluster.network.tables.delete('b')
@@ -353,7 +353,7 @@ test('the scan waits while the slot table of a member is missing', () => {
 })
 
 test('a scan that reaches its time limit fails with TRY_AGAIN', () => {
-  const cluster = new Flock()
+  const cluster = new ScanCluster()
   cluster.owners[5] = null
   cluster.settle()
   const before = cluster.clock.now()
@@ -364,7 +364,7 @@ test('a scan that reaches its time limit fails with TRY_AGAIN', () => {
 
 test('a scan that a member rejects until the time limit fails with TRY_AGAIN, and can continue later', () => {
   for (const failure of ['unreachable', 'lost', 'refused'] as const) {
-    const cluster = new Flock()
+    const cluster = new ScanCluster()
     const keys = names(100)
     for (const key of keys) cluster.put(key)
     const scan = cluster.scan()
@@ -377,7 +377,7 @@ test('a scan that a member rejects until the time limit fails with TRY_AGAIN, an
 })
 
 test('after close, a page in flight is dropped, and no more members are asked', () => {
-  const cluster = new Flock()
+  const cluster = new ScanCluster()
   for (const key of names(100)) cluster.put(key)
   let answered = false
   const scan = cluster.scan()
@@ -402,7 +402,7 @@ test('after close, a page in flight is dropped, and no more members are asked', 
 })
 
 test('two scans at the same time do not affect each other', () => {
-  const cluster = new Flock()
+  const cluster = new ScanCluster()
   const keys = names(1500)
   for (const key of keys) cluster.put(key)
   const [one, two] = [cluster.scan(), cluster.scan({ prefix: Buffer.from('key:0010') })]

@@ -163,29 +163,29 @@ test('the digest does not depend on the order of the entries', () => {
 })
 
 test('a member can be decommissioned by its name or by any of its addresses', () => {
-  const retired: string[] = []
+  const decommissioned: string[] = []
   const { clock, network, topology } = setting({
-    decommission: () => retired.push('a'),
+    decommission: () => decommissioned.push('a'),
     removeSeed: (address) => address === '10.9.9.9:7946',
   })
   const outcomes: (string | null)[] = []
-  const retire = (member: string): string | null | undefined => {
+  const decommission = (member: string): string | null | undefined => {
     topology.decommission(member, (error: CacheError | null, name) => void outcomes.push(error?.code ?? name))
     clock.advance(2500)
     return outcomes.at(-1)
   }
-  assert.is(retire('b'), 'b')
+  assert.is(decommission('b'), 'b')
   for (const address of ['host-b:7946', 'host-b:7947', 'host-b:8080', 'host-b:6379', 'host-b:6380', 'host-b:31337', 'host-b:50051']) {
-    assert.is(retire(address), 'b', address)
+    assert.is(decommission(address), 'b', address)
   }
   assert.is(network.log.filter((line) => line === `a>b ${DECOMMISSION.kind}`).length, 8)
-  assert.equal(retired, [])
-  assert.is(retire('host-a:8080'), 'a')
-  assert.equal(retired, ['a'])
-  assert.is(retire('host-b:1'), 'MEMBER_NOT_FOUND')
-  assert.is(retire('10.9.9.9:7946'), null)
+  assert.equal(decommissioned, [])
+  assert.is(decommission('host-a:8080'), 'a')
+  assert.equal(decommissioned, ['a'])
+  assert.is(decommission('host-b:1'), 'MEMBER_NOT_FOUND')
+  assert.is(decommission('10.9.9.9:7946'), null)
   network.failing.set(`b ${DECOMMISSION.kind}`, 'lost')
-  assert.is(retire('b'), 'TRY_AGAIN')
+  assert.is(decommission('b'), 'TRY_AGAIN')
   assert.is(outcomes.length, 12)
 })
 

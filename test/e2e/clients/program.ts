@@ -12,7 +12,7 @@ export interface ClientResult extends CheckingResult {
   readonly repeats: number
 }
 
-const FACES: Readonly<Record<string, (target: Target) => CountingClient>> = { resp: respClient, text: textClient, grpc: grpcClient }
+const PROTOCOLS: Readonly<Record<string, (target: Target) => CountingClient>> = { resp: respClient, text: textClient, grpc: grpcClient }
 const WORKERS = 2
 const PAUSE_MS = 50
 const MAX_KEYS = 1_000
@@ -25,7 +25,7 @@ process.once('SIGTERM', () => {
 })
 
 const results = await Promise.all(
-  Object.entries(FACES).map(async ([name, open]) => {
+  Object.entries(PROTOCOLS).map(async ([name, open]) => {
     const clients = Array.from({ length: WORKERS }, () => open(targetOf(name)))
     for (const client of clients) await answers(client)
     return { name, clients, tally: new Tally() }

@@ -19,7 +19,7 @@ const LEAST_BEFORE_SIGTERM_MS = 2_500
 
 /** Log messages of the server. */
 const LEAVING = 'draining: transferring slots'
-const GRANTED = 'transferring slots'
+const TRANSFERRING = 'transferring slots'
 const SIGTERM = 'stopping: draining connections and transferring slots'
 const STOPPED = 'stopped: all slots transferred'
 
@@ -67,10 +67,10 @@ function requireEarlyTransfer(pod: string, log: string): number {
   }
   const leftAt = moment(LEAVING)
   const asked = moment(SIGTERM)
-  const grants = lines.filter(({ msg, time }) => msg === GRANTED && Date.parse(time) >= leftAt && Date.parse(time) <= asked)
+  const transfers = lines.filter(({ msg, time }) => msg === TRANSFERRING && Date.parse(time) >= leftAt && Date.parse(time) <= asked)
   moment(STOPPED)
   if (asked - leftAt < LEAST_BEFORE_SIGTERM_MS) throw new Error(`${pod} began its transfer only ${asked - leftAt} ms before SIGTERM`)
-  if (grants.length === 0) throw new Error(`${pod} transferred no slots before SIGTERM:\n${log.slice(-4_000)}`)
+  if (transfers.length === 0) throw new Error(`${pod} transferred no slots before SIGTERM:\n${log.slice(-4_000)}`)
   return asked - leftAt
 }
 

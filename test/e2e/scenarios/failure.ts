@@ -30,14 +30,14 @@ export interface Failure {
   readonly victim: string
   fail(): Promise<void>
   /** Resolves when all pods have returned. */
-  mend(): Promise<void>
+  recover(): Promise<void>
 }
 
 /**
  * Causes the failure during writes, some of them to slots of the failing pod, repairs it, and
  * checks outages and losses.
  */
-export async function whileHammering(context: Context, { name, victim, fail, mend }: Failure): Promise<void> {
+export async function whileHammering(context: Context, { name, victim, fail, recover }: Failure): Promise<void> {
   const { client, kube, settings, note } = context
   // Two failures in quick succession would be another test.
   await converged(kube, 3, CONVERGED_WITHIN_MS)
@@ -61,7 +61,7 @@ export async function whileHammering(context: Context, { name, victim, fail, men
     gapMs = hammer.longestGapMs()
     note(`longest time without an accepted write to a slot during ${name}, in ms`, Math.round(gapMs))
     note(`failed writes during ${name}`, hammer.failures())
-    await mend()
+    await recover()
   } finally {
     await hammer.stop()
   }

@@ -29,7 +29,7 @@ export const podKilled: Scenario = {
       name: 'the kill of a process',
       victim,
       fail: () => kill(context, victim),
-      mend: () => kube.settled(90),
+      recover: () => kube.settled(90),
     })
   },
 }
@@ -46,7 +46,7 @@ export const podDeletedByForce: Scenario = {
       name: 'a deletion by force',
       victim,
       fail: () => deleteByForce(kube, victim),
-      mend: () => kube.settled(90),
+      recover: () => kube.settled(90),
     })
     const after = await kube.uids()
     if (after.includes(uid)) throw new Error(`${victim} was not replaced`)

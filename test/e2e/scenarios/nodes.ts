@@ -69,7 +69,7 @@ export const nodeCrashed: Scenario = {
       name: 'the crash of a worker',
       victim: VICTIM,
       fail: () => nodeCommand(context, node, 'crash'),
-      mend: async () => {
+      recover: async () => {
         await nodeCommand(context, node, 'start')
         await kube.settled(BACK_WITHIN_SECONDS)
         context.note('milliseconds from ready pods until all members agreed after the crash', Math.round(await converged(kube, 3, 60_000)))

@@ -58,13 +58,13 @@ test('Register and Unregister return the result or the reason of a failure', () 
       assert.is((await client.call<Failure>('Register', { address: 'x' })).code, status.INVALID_ARGUMENT)
     }
     assert.equal(await client.call('Unregister', { member: 'fake' }), { name: 'fake' })
-    topology.retiredName = null
+    topology.decommissionedName = null
     assert.equal(await client.call('Unregister', { member: '10.0.0.9:7946' }), { name: '' })
     topology.refusal = new CacheError('MEMBER_NOT_FOUND', 'nobody')
     const { code, name } = await client.call<Failure>('Unregister', { member: 'nobody' })
     assert.equal([code, name], [status.NOT_FOUND, 'member_not_found'])
     assert.equal(topology.joined, ['10.0.0.8:7946', '10.0.0.8:7946', 'x', 'x'])
-    assert.equal(topology.retired, ['fake', '10.0.0.9:7946', 'nobody'])
+    assert.equal(topology.decommissioned, ['fake', '10.0.0.9:7946', 'nobody'])
   }))
 
 test.run()

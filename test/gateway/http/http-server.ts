@@ -29,5 +29,5 @@ export function httpServer(options: Pick<HttpGatewayOptions, 'cache'> & Partial<
 /** Waits for up to one second. */
 export async function until(condition: () => boolean): Promise<void> {
   for (let turn = 0; turn < 5000 && !condition(); turn++) await new Promise((resolve) => setTimeout(resolve, 2))
-  if (!condition()) throw new Error('what was waited for did not come')
+  if (!condition()) throw new Error('the condition was not met in time')
 }

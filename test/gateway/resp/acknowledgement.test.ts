@@ -1,6 +1,5 @@
 /**
- * CLIENT ACK: which writes ask for replicas, and what a client is told when they do not answer, or
- * when there are none.
+ * CLIENT ACK: which writes wait for replicas, and the replies if replicas are silent or missing.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -20,7 +19,7 @@ function start(confirm?: SlotOwnership['waitForAck']): Promise<Running> {
   return open({ cache: localCache(confirm === undefined ? {} : { confirm }).cache })
 }
 
-test('CLIENT ACK tells and sets it for one connection, and RESET sets it back', async () => {
+test('CLIENT ACK returns and sets the level of one connection, and RESET restores the default', async () => {
   const server = await start((_slot, _all, _timeoutMs, done) => done(true))
   const client = await server.client()
   await client.ask(
@@ -33,7 +32,7 @@ test('CLIENT ACK tells and sets it for one connection, and RESET sets it back', 
   await client.ask('CLIENT ACK some\nCLIENT ACK all all\nCLIENT ACK', '-ERR syntax error\r\n-ERR syntax error\r\n$5\r\nlocal\r\n')
 })
 
-test('without replicas what writes is refused, whatever it comes in, and what reads is not', async () => {
+test('without replicas, all kinds of writes are refused, and reads are not', async () => {
   const client = await (await start()).client()
   await client.ask('SET k old\nCLIENT ACK replica', '+OK\r\n+OK\r\n')
   for (const command of [
@@ -55,14 +54,14 @@ test('without replicas what writes is refused, whatever it comes in, and what re
   await client.ask('CLIENT ACK local\nSET k v', '+OK\r\n+OK\r\n')
 })
 
-test('what is not confirmed is written, and the reply says so', async () => {
+test('an unconfirmed write is stored, and the reply says so', async () => {
   const client = await (await start((_slot, _all, _timeoutMs, done) => done(false))).client()
   await client.ask('CLIENT ACK all\nSET k v\nGET k', `+OK\r\n${NOT_CONFIRMED}$1\r\nv\r\n`)
   await client.ask('MSET a 1 b 2\nMGET a b', `${NOT_CONFIRMED}*2\r\n$1\r\n1\r\n$1\r\n2\r\n`)
   await client.ask('MULTI\nSET k w\nGET k\nEXEC\nGET k', `+OK\r\n+QUEUED\r\n+QUEUED\r\n${NOT_CONFIRMED}$1\r\nw\r\n`)
 })
 
-test('each command asks for what its connection has said, a transaction once', async () => {
+test('each command uses the level of its connection, and a transaction waits once', async () => {
   const asked: string[] = []
   const server = await start((slot, all, _timeoutMs, done) => {
     asked.push(`${slot} ${all ? 'all' : 'replica'}`)
@@ -93,7 +92,7 @@ test('replies keep their order while writes wait for their replicas', async () =
   await client.expect(`+OK\r\n${NOT_CONFIRMED}+OK\r\n$-1\r\n$1\r\n1\r\n`)
 })
 
-test('of a command on several keys the reply tells the most that has happened', async () => {
+test('the reply to a command on several keys reports the greatest effect that it may have had', async () => {
   const slots = new Map(['none', 'late', 'fine'].map((key) => [slotOf(Buffer.from(key)), key]))
   const { cache } = localCache({
     confirm: (slot, _all, _timeoutMs, done) => done(slots.get(slot) !== 'late'),

@@ -1,7 +1,4 @@
-/**
- * The port for clients that know of clusters: what is sent elsewhere, what is not, and the map they
- * are given, byte for byte.
- */
+/** The port for cluster clients: which requests are redirected, and the slot map, byte for byte. */
 import { createHash } from 'node:crypto'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -22,17 +19,14 @@ test.after.each(async () => {
   await running.close()
 })
 
-/**
- * A gateway that listens on both ports, before a real cache that is told of a cluster that is not
- * there.
- */
+/** A gateway that listens on both ports, with a real cache and a fake topology. */
 async function start(topology: FakeTopology): Promise<{ plain: Client; cluster: Client; cache: Cache }> {
   const { cache } = localCache()
   const faked: Cache = new Proxy(cache, {
     get: (target, name) => {
       if (name === 'topology') return topology
       if (name === 'select') return () => faked
-      // Whatever this cache could answer at once: who serves a key is for the topology to say.
+      // Disables the fast path, so that the topology decides which member serves a key.
       if (name === 'executeRun') return () => 0
       const value = Reflect.get(target, name, target) as unknown
       return typeof value === 'function' ? value.bind(target) : value
@@ -46,10 +40,10 @@ async function start(topology: FakeTopology): Promise<{ plain: Client; cluster: 
 }
 
 /** `other` serves the slots of `keys`; the others are served here. */
-function divided(keys: readonly string[], seat: string | null = 'other'): FakeTopology {
+function divided(keys: readonly string[], owner: string | null = 'other'): FakeTopology {
   const topology = new FakeTopology()
   topology.members = [clusterMember('fake'), clusterMember('other')]
-  for (const key of keys) topology.seats.set(slotOf(Buffer.from(key)), seat)
+  for (const key of keys) topology.owners.set(slotOf(Buffer.from(key)), owner)
   return topology
 }
 
@@ -61,11 +55,11 @@ function idOf(name: string): string {
   return createHash('sha1').update(name).digest('hex')
 }
 
-test('a key that another member serves is sent there, on the port for such clients and on no other', async () => {
+test('a key of another member is redirected on the cluster port only', async () => {
   const { plain, cluster } = await start(divided(['far']))
   await cluster.ask('SET near 1\nSET far 2\nGET far\nGET near', `+OK\r\n${moved('far')}${moved('far')}$1\r\n1\r\n`)
   await plain.ask('SET far 3\nGET far', '+OK\r\n$1\r\n3\r\n')
-  // As client libraries write them, which are read in runs.
+  // The format of client libraries, which is parsed in batches.
   cluster.send('*2\r\n$3\r\nGET\r\n$4\r\nnear\r\n*2\r\n$3\r\nGET\r\n$3\r\nfar\r\n*2\r\n$3\r\nGET\r\n$4\r\nnear\r\n')
   await cluster.expect(`$1\r\n1\r\n${moved('far')}$1\r\n1\r\n`)
   assert.is(running.gateway.stats().redirectsTotal, 3)
@@ -77,7 +71,7 @@ test('replies keep their order around a redirect', async () => {
   await cluster.expect(Array.from({ length: 50 }, (_, i) => (i % 2 === 0 ? '+OK\r\n' : moved('far'))).join(''))
 })
 
-test('every kind of command is sent elsewhere by its keys, and without keys none is', async () => {
+test('every kind of command is redirected by its keys, and commands without keys are not', async () => {
   const { cluster } = await start(divided(['far', 'a{far}']))
   for (const command of [
     'MGET far a{far}',
@@ -107,16 +101,16 @@ test('a redirect between MULTI and EXEC ends the transaction', async () => {
   await cluster.ask('MULTI\nSET near 1\nSET far 1\nEXEC\nGET near', `+OK\r\n+QUEUED\r\n${moved('far')}${aborted}$-1\r\n`)
 })
 
-test('a slot that nobody is known to serve is asked for here: the cache waits', async () => {
+test('a request for a slot without a known primary is not redirected, and waits in the cache', async () => {
   const { cluster } = await start(divided(['far'], null))
   await cluster.ask('SET far 1\nGET far', '+OK\r\n$1\r\n1\r\n')
 })
 
-test('a slot that was granted and not heard of since is asked for at its heir', async () => {
+test('a request for a migrating slot is redirected to the target with ASK', async () => {
   const topology = divided(['moving', 'far'])
   const slot = slotOf(Buffer.from('moving'))
-  topology.seats.set(slot, null)
-  topology.heirs.set(slot, 'other')
+  topology.owners.set(slot, null)
+  topology.migrationTargets.set(slot, 'other')
   const { plain, cluster } = await start(topology)
   const asked = moved('moving').replace('MOVED', 'ASK')
   assert.match(asked, /^-ASK \d+ host-other:6380\r\n$/)
@@ -124,7 +118,7 @@ test('a slot that was granted and not heard of since is asked for at its heir', 
   await plain.ask('SET moving 1', '+OK\r\n')
 })
 
-test('ASKING has one command executed here, whoever serves its slot', async () => {
+test('ASKING executes one command here, whichever member serves its slot', async () => {
   const { cluster, plain } = await start(divided(['far']))
   await cluster.ask('ASKING\nSET far 1\nGET far', `+OK\r\n+OK\r\n${moved('far')}`)
   await cluster.ask('ASKING\nPING\nGET far', `+OK\r\n+PONG\r\n${moved('far')}`)
@@ -133,7 +127,7 @@ test('ASKING has one command executed here, whoever serves its slot', async () =
   await plain.ask('ASKING\nGET far', '+OK\r\n$1\r\n1\r\n')
 })
 
-test('a holder without such a port is not sent to: its keys are asked for here', async () => {
+test('there is no redirect to a primary without a cluster port', async () => {
   const topology = divided(['far'])
   topology.members = [
     clusterMember('fake'),
@@ -143,7 +137,7 @@ test('a holder without such a port is not sent to: its keys are asked for here',
   await cluster.ask('SET far 1', '+OK\r\n')
 })
 
-test('READONLY keeps reads of slots that are copied here, READWRITE and RESET end it', async () => {
+test('READONLY serves reads of slots with a local copy, until READWRITE or RESET', async () => {
   const topology = divided(['copied', 'far'])
   topology.copiesHere.add(slotOf(Buffer.from('copied')))
   const { cluster } = await start(topology)
@@ -202,7 +196,7 @@ test('CLUSTER SLOTS lists primaries without replicas, in both protocols, on both
   await cluster.ask('CLUSTER SLOTS', expected('%0'))
 })
 
-test('CLUSTER NODES, SHARDS and INFO tell of members that are there or are missed, and not of those that left', async () => {
+test('CLUSTER NODES, SHARDS and INFO list live and missing members, but not those that left', async () => {
   const { cluster } = await start(threeRanges())
   cluster.send('CLUSTER NODES\r\nPING\r\n')
   const nodes = await cluster.readTo('+PONG\r\n')
@@ -223,7 +217,7 @@ test('CLUSTER NODES, SHARDS and INFO tell of members that are there or are misse
   assert.not.match(shards, 'availability-zone')
 })
 
-test('CLUSTER SHARDS tells the zone of a member that has one', async () => {
+test('CLUSTER SHARDS reports the zone of a member that has one', async () => {
   const topology = new FakeTopology()
   topology.members = [clusterMember('fake', { zone: 'east' })]
   const { cluster } = await start(topology)
@@ -233,7 +227,7 @@ test('CLUSTER SHARDS tells the zone of a member that has one', async () => {
   assert.match(shards, '$6\r\nonline\r\n$17\r\navailability-zone\r\n$4\r\neast\r\n')
 })
 
-test('CLUSTER OWNERS tells the owner of each slot in one byte, and the members with the run ids that INFO tells', async () => {
+test('CLUSTER OWNERS returns one byte for the owner of each slot, and the members with the run ids of INFO', async () => {
   const topology = threeRanges()
   const { cluster } = await start(topology)
   const owners = async (): Promise<{ slots: string; members: string; runId: string | undefined }> => {
@@ -254,7 +248,7 @@ test('CLUSTER OWNERS tells the owner of each slot in one byte, and the members w
   assert.match(restarted.members, `${restarted.runId}`)
 })
 
-test('a new picture is rendered anew', async () => {
+test('the slot map is rendered again for a new cluster snapshot', async () => {
   const topology = new FakeTopology()
   const { cluster } = await start(topology)
   cluster.send('CLUSTER NODES\r\nPING\r\n')
@@ -266,7 +260,7 @@ test('a new picture is rendered anew', async () => {
   assert.match(await cluster.readTo('+PONG\r\n'), 'connected\n')
 })
 
-test('what concerns one slot or one member: KEYSLOT, COUNTKEYSINSLOT, GETKEYSINSLOT, MYID', async () => {
+test('commands about one slot or one member: KEYSLOT, COUNTKEYSINSLOT, GETKEYSINSLOT, MYID', async () => {
   const topology = new FakeTopology()
   topology.keys.set(7, [Buffer.from('a'), Buffer.from('b')])
   const { cluster } = await start(topology)
@@ -286,7 +280,7 @@ test('what concerns one slot or one member: KEYSLOT, COUNTKEYSINSLOT, GETKEYSINS
   await cluster.ask('CLUSTER MYID', `$40\r\n${idOf('fake')}\r\n`)
 })
 
-test('CLUSTER REPORT tells in JSON what is known, with ranges if asked', async () => {
+test('CLUSTER REPORT returns JSON, with ranges on request', async () => {
   const topology = threeRanges()
   topology.answers = new Map([['fake', memberFigures({ entries: 5 })]])
   const { plain } = await start(topology)

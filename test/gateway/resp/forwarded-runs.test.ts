@@ -1,6 +1,6 @@
 /**
- * Plain requests whose keys other members serve: read in runs like those that are answered here,
- * begun one by one, and answered in their order.
+ * Plain requests for keys of other members. They are parsed in batches like local ones, started one
+ * by one, and answered in order.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -11,7 +11,7 @@ import { type Client, gatewaysOf, HeldCache, type Running, until } from './harne
 const test = suite('gateway/resp/forwarded-runs')
 const start = gatewaysOf(test)
 
-/** What is asked for `far…` waits for the test; all else is answered at once. */
+/** Requests for `far…` keys wait for the test. All others are answered immediately. */
 async function startHeld(): Promise<{ held: HeldCache; server: Running; client: Client }> {
   const held = new HeldCache(localCache().cache, (key) => key.startsWith('far'))
   const server = await start({ cache: held.cache })
@@ -22,7 +22,7 @@ function sent(...commands: readonly string[]): string {
   return commands.map((command) => encodeCommand(command.split(' ')).toString('latin1')).join('')
 }
 
-test('answers of others come in any order, and leave in that of the requests', async () => {
+test('responses of other members arrive in any order, and replies leave in request order', async () => {
   const { held, client } = await startHeld()
   client.send(sent('SET near 1', 'SET far1 2', 'GET near', 'GET far2', 'SET near 3', 'GET near', 'SET far3 4'))
   await until(() => held.keys().length === 3, 'all are asked for')
@@ -34,12 +34,12 @@ test('answers of others come in any order, and leave in that of the requests', a
   await client.expect('$1\r\n2\r\n$1\r\n4\r\n')
 })
 
-test('a request waits while another one for its slot is under way, and those after it wait with it', async () => {
+test('a request waits while another one for its slot is in flight, and later requests wait with it', async () => {
   const { held, client } = await startHeld()
   client.send(sent('SET far1 1', 'SET far1 2', 'GET far2', 'GET far1'))
   await until(() => held.keys().length === 1, 'the first is asked for')
   held.release('far1')
-  await until(() => held.keys().length === 2, 'the second, and the third beside it')
+  await until(() => held.keys().length === 2, 'the second and the third request')
   assert.equal(held.keys(), ['far1', 'far2'])
   held.release('far2')
   held.release('far1')
@@ -48,7 +48,7 @@ test('a request waits while another one for its slot is under way, and those aft
   await client.expect('+OK\r\n+OK\r\n$-1\r\n$1\r\n2\r\n')
 })
 
-test('what was read of a piece of input is not read again when the rest of a request comes', async () => {
+test('parsed input is not parsed again when the rest of a request arrives', async () => {
   const { held, client } = await startHeld()
   const piece = sent('SET far1 one', 'SET far2 two', 'GET far3')
   for (let cut = 1; cut < piece.length; cut += 7) {
@@ -61,7 +61,7 @@ test('what was read of a piece of input is not read again when the rest of a req
   }
 })
 
-test('each is counted once', async () => {
+test('each request is counted once', async () => {
   const { held, server, client } = await startHeld()
   client.send(sent('SET far1 1', 'SET near 2', 'GET far2', 'GET near'))
   await until(() => held.keys().length === 2, 'both are asked for')
@@ -73,7 +73,7 @@ test('each is counted once', async () => {
   assert.equal([commandsTotal['get'], commandsTotal['set']], [2, 2])
 })
 
-test('beyond so many under way the rest waits, and none is lost', async () => {
+test('requests beyond the in-flight limit wait, and none is lost', async () => {
   const { held, client } = await startHeld()
   const keys = Array.from({ length: 300 }, (_, i) => `far${i}`)
   client.send(sent(...keys.map((key) => `SET ${key} ${key}`)))
@@ -84,7 +84,7 @@ test('beyond so many under way the rest waits, and none is lost', async () => {
     most = Math.max(most, held.keys().length)
     held.release(held.keys()[0] as string)
   }
-  assert.ok(most <= 128, `${most} were under way`)
+  assert.ok(most <= 128, `${most} were in flight`)
   await client.expect('+OK\r\n'.repeat(keys.length))
 })
 

@@ -11,7 +11,7 @@ const test = suite('gateway/resp/limits')
 
 const start = gatewaysOf(test)
 
-/** The machine's clock, running ahead by as much as a test says. */
+/** The real clock plus an offset that the test sets. */
 class LeapingClock extends SystemClock {
   leapMs = 0
 
@@ -33,7 +33,7 @@ function bulk(value: string): string {
   return `$${value.length}\r\n${value}\r\n`
 }
 
-test('a client too many is told so and sent away; when one leaves, another may come', async () => {
+test('a client over the limit gets an error and is disconnected, and is accepted when another one leaves', async () => {
   const server = await start({ maxClients: 2 })
   const first = await server.client()
   const second = await server.client()
@@ -50,7 +50,7 @@ test('a client too many is told so and sent away; when one leaves, another may c
   await first.ask('CONFIG GET maxclients\nCONFIG SET maxclients 1', '*2\r\n$10\r\nmaxclients\r\n$1\r\n2\r\n+OK\r\n')
 })
 
-test('a client that does not read is not read from, and gets all of it unharmed once it reads', async () => {
+test('input is paused for a client that does not read, and it gets all replies intact when it does', async () => {
   const server = await start({ clientMemory: clientMemory({ connectionBytes: 4 * 1024 * 1024 }) })
   const client = await server.client()
   const values = ['a', 'b', 'c', 'd', 'e', 'f', 'g'].map((letter, i) => letter.repeat(10_000 + 100 * i))
@@ -59,7 +59,7 @@ test('a client that does not read is not read from, and gets all of it unharmed 
   })
   await client.expect('+OK\r\n'.repeat(values.length))
   client.socket.pause()
-  // 70 MB of replies, were they all made at once.
+  // 70 MB of replies, if they were all buffered at once.
   const rounds = 1000
   client.send(
     values
@@ -139,7 +139,7 @@ test('EXEC answers what fits, and an error for each value that does not', async 
   )
 })
 
-test('commands in EXEC that are no operations share its limit', async () => {
+test('commands in EXEC that are not cache operations share its limit', async () => {
   const server = await start({ clientMemory: clientMemory({ connectionBytes: 256 * 1024 }) })
   const client = await server.client()
   client.send('COMMAND\r\nECHO end\r\n')
@@ -152,7 +152,7 @@ test('commands in EXEC that are no operations share its limit', async () => {
   )
 })
 
-test('a reply that is gathered bit by bit and over the limit is an error, and the connection stays', async () => {
+test('a reply that grows over the limit is an error, and the connection stays open', async () => {
   const server = await start({ clientMemory: clientMemory({ connectionBytes: 256 * 1024 }) })
   const client = await server.client()
   const name = 'n'.repeat(1000)
@@ -164,7 +164,7 @@ test('a reply that is gathered bit by bit and over the limit is an error, and th
   assert.is(server.gateway.stats().evictedTotal, 0)
 })
 
-test('more keys than the output limit has room for are refused before anything is made for them', async () => {
+test('more keys than fit into the output limit are refused before memory is allocated', async () => {
   const client = await (await start({ clientMemory: clientMemory({ connectionBytes: 1024 * 1024 }), maxRequestBytes: 400_000 })).client()
   await client.ask(`EXISTS${' k'.repeat(2621)}`, ':0\r\n')
   await client.ask(`MGET${' k'.repeat(2622)}`, "-ERR too many keys for 'mget': the limit is 2621\r\n")
@@ -181,7 +181,7 @@ test('more keys than the output limit has room for are refused before anything i
   await client.ask(`CONFIG GET${' c'.repeat(257)}`, '-ERR too many patterns: the limit is 256\r\n')
 })
 
-test('what single commands may ask for is limited', async () => {
+test('the arguments of single commands are limited', async () => {
   const client = await (await start()).client()
   const long = 'n'.repeat(1025)
   await client.ask(`CLIENT SETNAME ${long}\nCLIENT SETINFO LIB-VER ${long}`, '-ERR a name may have 1024 bytes\r\n'.repeat(2))
@@ -230,7 +230,7 @@ test('POST and Host: end the connection with a warning, once a minute', async ()
   await (await server.client()).ask('GET a\nGET POST', '$-1\r\n$-1\r\n')
 })
 
-test('a client that says nothing for too long is cut off, a subscriber is not', async () => {
+test('an idle client is disconnected, and a subscriber is not', async () => {
   const clock = new LeapingClock()
   const server = await start({ clock, idleTimeoutMs: 10_000 })
   const idle = await server.client()
@@ -244,7 +244,7 @@ test('a client that says nothing for too long is cut off, a subscriber is not', 
   assert.is(server.gateway.stats().idleKillsTotal, 1)
 })
 
-test('a client that takes its replies slowly is not idle; one that takes none is', async () => {
+test('a client that reads its replies slowly is not idle, but one that reads none is', async () => {
   const clock = new FakeClock()
   const server = await start({ clock, idleTimeoutMs: 10_000 })
   const client = await server.client()
@@ -258,7 +258,7 @@ test('a client that takes its replies slowly is not idle; one that takes none is
   client.socket.on('data', (piece: Buffer) => {
     got += piece.length
   })
-  // Ten megabytes in four seconds: more than the system holds between the two.
+  // Ten megabytes in four seconds: more than the socket buffers hold.
   for (let round = 1; round <= 8; round++) {
     client.socket.resume()
     await until(() => got >= round * 10_000_000, 'more has been read')
@@ -274,7 +274,7 @@ test('a client that takes its replies slowly is not idle; one that takes none is
   await until(() => server.gateway.outputBytes === 0, 'nothing waits')
 })
 
-test('without a timeout nobody is idle', async () => {
+test('without a timeout, idle clients stay connected', async () => {
   const clock = new LeapingClock()
   const server = await start({ clock })
   const idle = await server.client()
@@ -286,7 +286,7 @@ test('without a timeout nobody is idle', async () => {
 
 const LATE = '-ERR Protocol error: the client did not send the complete command in time\r\n'
 
-test('a command that stands still half-way is refused and given up', async () => {
+test('a command that stalls half-way is refused and dropped', async () => {
   const clock = new FakeClock()
   const server = await start({ clock })
   const client = await server.client()
@@ -300,7 +300,7 @@ test('a command that stands still half-way is refused and given up', async () =>
   assert.is(server.gateway.stats().halfRequestKillsTotal, 1)
 })
 
-test('a command that comes a byte now and then is refused, another client at the same pace between commands is not', async () => {
+test('a command that trickles in byte by byte is refused, but the same pauses between commands are allowed', async () => {
   const clock = new FakeClock()
   const server = await start({ clock })
   const slow = await server.client()
@@ -325,7 +325,7 @@ test('a command that comes a byte now and then is refused, another client at the
   assert.is(server.gateway.stats().halfRequestKillsTotal, 1)
 })
 
-test('a large value over a slow link has its time', async () => {
+test('a large value over a slow link gets enough time', async () => {
   const clock = new FakeClock()
   const server = await start({ clock })
   const client = await server.client()
@@ -362,7 +362,7 @@ test('a command over a limit breaks its transaction, and is answered in its turn
   const large = `*3\r\n$3\r\nSET\r\n$1\r\na\r\n${bulk('v'.repeat(1024 * 1024 + 1))}`
   const refused = '-ERR an argument has 1048577 bytes, over the limit of 1048576 (maxValueBytes)\r\n'
   client.send(`GET slow\r\n${large}PING\r\n`)
-  await until(() => held.held.length === 1, 'the first is under way')
+  await until(() => held.held.length === 1, 'the first request to be in flight')
   assert.is(client.received, '')
   held.release('slow')
   await client.expect(`$-1\r\n${refused}+PONG\r\n`)
@@ -372,7 +372,7 @@ test('a command over a limit breaks its transaction, and is answered in its turn
   await client.expect('+PONG\r\n')
 })
 
-test('a value over the limit that stops arriving is given up like any other', async () => {
+test('a value over the limit that stops arriving times out like any other', async () => {
   const clock = new FakeClock()
   const client = await (await start({ clock })).client()
   client.send(`*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$2000000\r\n${'v'.repeat(1000)}`)
@@ -384,7 +384,7 @@ test('a value over the limit that stops arriving is given up like any other', as
   await client.closed()
 })
 
-test('close lets clients finish, then goes', async () => {
+test('close lets clients finish first', async () => {
   const server = await start()
   const client = await server.client()
   await client.ask('PING', '+PONG\r\n')
@@ -394,18 +394,18 @@ test('close lets clients finish, then goes', async () => {
   await client.closed()
 })
 
-test('what is under way when close begins is still answered', async () => {
+test('requests in flight are still answered when close begins', async () => {
   const server = await start({ debugCommands: true })
   const client = await server.client()
   client.send('DEBUG SLEEP 0.2\r\n')
-  await until(() => server.gateway.stats().bytesInTotal > 0, 'it is under way')
+  await until(() => server.gateway.stats().bytesInTotal > 0, 'the request to be in flight')
   const closed = server.gateway.close(3_000)
   await client.expect('+OK\r\n')
   await client.closed()
   await closed
 })
 
-test('the time of commands is observed, a pipeline sharing it', async () => {
+test('command durations are observed, and the commands of a pipeline share one', async () => {
   const observed = new Map<string, number>()
   const server = await start({
     observe: (command, seconds, times) => {

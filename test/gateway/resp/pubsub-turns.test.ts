@@ -1,6 +1,6 @@
 /**
- * Messages for many, handed out in turns: each step of the clock below is one turn of the event
- * loop.
+ * Messages for many subscribers are delivered in time slices. Each step of the clock below is one
+ * turn of the event loop.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -9,7 +9,7 @@ import type { Clock } from '../../../src/lib/clock.ts'
 
 const test = suite('resp: pub/sub in turns')
 
-/** A clock that a receiver moves by a millisecond whenever it is handed something. */
+/** A clock that advances by a millisecond with each delivery. */
 class Turns {
   nowMs = 0
   readonly #soon: (() => void)[] = []
@@ -53,7 +53,7 @@ function crowd(size: number): { turns: Turns; pubsub: PubSub; listeners: Listene
   return { turns, pubsub, listeners }
 }
 
-test('no turn hands out for longer than its 2 ms, everybody is counted at once, and each gets all in order', () => {
+test('no turn delivers for more than 2 ms, all subscribers are counted immediately, and each gets all messages in order', () => {
   const { turns, pubsub, listeners } = crowd(100)
   pubsub.subscribePattern('n*', listeners[99] as Listener)
   const bytes = Buffer.from('first')
@@ -73,7 +73,7 @@ test('no turn hands out for longer than its 2 ms, everybody is counted at once, 
   assert.is(pubsub.deliveredTotal, 203)
 })
 
-test('who stops listening before a message has come to him does not get it, and who begins does not get what was published before', () => {
+test('a subscriber gets neither pending messages after it unsubscribes nor messages from before it subscribed', () => {
   const { turns, pubsub, listeners } = crowd(100)
   pubsub.deliver(CHANNEL, Buffer.from('first'))
   const [gone, late] = [listeners[90] as Listener, new Listener(turns)]
@@ -86,7 +86,7 @@ test('who stops listening before a message has come to him does not get it, and 
   assert.equal([gone.got, late.got], [[], ['second']])
 })
 
-test('a few get a small message at once, and if too many bytes wait, each message hands out the oldest', () => {
+test('a small message for a few subscribers is delivered immediately, and over the byte limit each new message delivers the oldest', () => {
   const few = crowd(64)
   assert.is(few.pubsub.deliver(CHANNEL, Buffer.from('x')), 64)
   assert.is(few.turns.pending, 0)

@@ -1,7 +1,4 @@
-/**
- * The slabs of replies: lent to as many as there are, and asked back from those who have had theirs
- * the longest.
- */
+/** The pool of reply slabs. If all are in use, it reclaims the one that was lent first. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { ReplySink, ReplyWriter } from '../../../src/gateway/resp/protocol/reply-writer.ts'
@@ -41,7 +38,7 @@ class Client implements BufferUser, ReplySink {
   }
 }
 
-test('of many that have something to send in one turn sixteen have a slab; the others have sent theirs, whole and in order', () => {
+test('if many clients write in one turn, sixteen have a slab, and the others have sent their replies intact and in order', () => {
   const pool = new ReplyBufferPool()
   const borrowers = Array.from({ length: 100 }, () => new Client(pool))
   const slabs = new Set<ReplyWriter>()
@@ -58,7 +55,7 @@ test('of many that have something to send in one turn sixteen have a slab; the o
   for (const { sent } of borrowers) assert.is(sent, '+one\r\n+two\r\n')
 })
 
-test('nobody is asked for a slab who is writing to it', () => {
+test('a slab is not reclaimed while its client writes to it', () => {
   const pool = new ReplyBufferPool()
   const busy = new Client(pool)
   busy.write('half', true)
@@ -71,7 +68,7 @@ test('nobody is asked for a slab who is writing to it', () => {
   assert.is(busy.sent, '+half\r\n')
 })
 
-test('one that has given its slab back is asked for none', () => {
+test('a client that has returned its slab is not asked for it', () => {
   const pool = new ReplyBufferPool()
   const gone = new Client(pool)
   gone.write('bye', true)

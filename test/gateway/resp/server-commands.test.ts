@@ -11,7 +11,7 @@ const test = suite('gateway/resp/server-commands')
 
 const start = gatewaysOf(test)
 
-test('INFO tells the sections in order, one or several when asked', async () => {
+test('INFO returns all sections in order, or the requested ones', async () => {
   const server = await start()
   const client = await server.client()
   client.send('SET a 1\r\nINFO\r\nPING\r\n')
@@ -51,7 +51,7 @@ test('INFO counts the errors that clients get, also late ones and those of scrip
   assert.match(await client.readTo('+PONG\r\n'), /# Errorstats\r\n\r\n/)
 })
 
-test('a client that asks for it is told to connect again when a stop is near, in both protocols, and nobody else is', async () => {
+test('only clients that ask for it are notified to reconnect before a stop, in both protocols', async () => {
   const server = await start()
   const [old, current, other] = [await server.client(), await server.client(), await server.client()]
   const ask = 'CLIENT MAINT_NOTIFICATIONS ON moving-endpoint-type'
@@ -67,7 +67,7 @@ test('a client that asks for it is told to connect again when a stop is near, in
   await other.ask(`${ask} none`, '+OK\r\n>4\r\n$6\r\nMOVING\r\n:1\r\n:5\r\n$-1\r\n')
 })
 
-test('CONFIG tells what matches and changes what can be changed', async () => {
+test('CONFIG returns the matching parameters and changes the writable ones', async () => {
   const client = await (await start()).client()
   await client.ask('CONFIG GET MAXMEM* sav? nothing', '*4\r\n$9\r\nmaxmemory\r\n$4\r\n1024\r\n$4\r\nsave\r\n$0\r\n\r\n')
   await client.ask(
@@ -81,7 +81,7 @@ test('CONFIG tells what matches and changes what can be changed', async () => {
   )
 })
 
-test('CONFIG SET of several parameters changes all or none, and takes none twice', async () => {
+test('CONFIG SET of several parameters changes all or none, and refuses duplicates', async () => {
   const client = await (await start()).client()
   await client.ask(
     'CONFIG SET maxmemory 5 timeout x\nCONFIG SET maxclients 7 save x\nCONFIG SET maxmemory 5 MAXMEMORY 5\nCONFIG GET maxmemory maxclients',
@@ -98,7 +98,7 @@ test('CONFIG SET of several parameters changes all or none, and takes none twice
   )
 })
 
-test('COMMAND tells the table', async () => {
+test('COMMAND returns the command table', async () => {
   const client = await (await start()).client()
   await client.ask('COMMAND COUNT', `:${COMMANDS.length}\r\n`)
   await client.ask(
@@ -177,7 +177,7 @@ test('WAIT asks for all slots at first, then for those the client has written to
   assert.is(asked[2]?.length, SLOT_COUNT)
 })
 
-test('WAIT asks since the first write that is not confirmed, the same again until the client goes on, and anew from then on', async () => {
+test('WAIT counts from the first unconfirmed write, repeats that until the client writes again, and then starts over', async () => {
   const asked: number[] = []
   let replicas = 1
   const real = localCache().cache
@@ -211,7 +211,7 @@ test('WAIT asks since the first write that is not confirmed, the same again unti
   assert.equal(await waits('MULTI\nSET e 1\nEXEC', '+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n'), [])
   ownerVersion = 6
   assert.equal(await waits('MSET d 1 b 2\nWAIT 1 50', '+OK\r\n:1\r\n'), [5], 'a transaction and what came after it')
-  // Plain runs, which nothing follows key by key.
+  // Batches of plain requests are not tracked key by key.
   const other = await server.client()
   await other.ask('SET a 1\nSET b 1', '+OK\r\n+OK\r\n')
   ownerVersion = 7
@@ -220,7 +220,7 @@ test('WAIT asks since the first write that is not confirmed, the same again unti
   assert.equal(asked, [6])
 })
 
-test('CLIENT NO-TOUCH marks reads, whatever they come in', async () => {
+test('CLIENT NO-TOUCH applies to all kinds of reads', async () => {
   const flags: number[] = []
   const real = localCache().cache
   const cache = withMethod(real, 'execute', (operation, done) => {
@@ -235,7 +235,7 @@ test('CLIENT NO-TOUCH marks reads, whatever they come in', async () => {
   assert.equal(flags, [0, NO_TOUCH, NO_TOUCH, 0])
 })
 
-test('RESP3 has types of its own for what RESP2 has none', async () => {
+test('RESP3 uses its own types where RESP2 has none', async () => {
   const client = await (await start({ debugCommands: true })).client()
   client.send('HELLO 3\r\n')
   await client.readTo('modules\r\n*0\r\n')

@@ -25,7 +25,7 @@ function cacheOfCluster(isAway: (key: string) => boolean): { cache: Cache; trans
   return { cache: withMethod(withMethod(real, 'transact', transact), 'alone', false), transactions }
 }
 
-test('EXEC answers what was queued, each in its place', async () => {
+test('EXEC returns the replies of the queued commands in order', async () => {
   const client = await (await start()).client()
   await client.ask(
     'MULTI\nSET a 5\nINCR a\nMGET a b\nDEL a b\nGET a\nEXEC',
@@ -55,7 +55,7 @@ test('a command that cannot be queued aborts all', async () => {
   }
 })
 
-test('what makes no sense is refused as in Redis, and aborts nothing', async () => {
+test('invalid use of transaction commands is refused as in Redis, and aborts nothing', async () => {
   const client = await (await start()).client()
   await client.ask(
     'EXEC\nDISCARD\nMULTI\nMULTI\nWATCH a\nSET a 1\nEXEC',
@@ -66,12 +66,12 @@ test('what makes no sense is refused as in Redis, and aborts nothing', async () 
   )
 })
 
-test('DISCARD forgets what was queued', async () => {
+test('DISCARD drops the queued commands', async () => {
   const client = await (await start()).client()
   await client.ask('MULTI\nSET a 1\nDISCARD\nGET a', '+OK\r\n+QUEUED\r\n+OK\r\n$-1\r\n')
 })
 
-test('a watched key that has changed lets EXEC do nothing, one that has not lets it go on', async () => {
+test('EXEC does nothing if a watched key has changed, and executes otherwise', async () => {
   const server = await start()
   const client = await server.client()
   const other = await server.client()
@@ -110,7 +110,7 @@ test('the same key can be watched in several databases', async () => {
   await client.ask('MULTI\nPING\nEXEC', '+OK\r\n+QUEUED\r\n*-1\r\n')
 })
 
-test('a watched key that was deleted and made again has changed; UNWATCH, DISCARD and EXEC forget it', async () => {
+test('a watched key that was deleted and created again has changed, and UNWATCH, DISCARD and EXEC end the watch', async () => {
   const server = await start()
   const client = await server.client()
   const other = await server.client()
@@ -126,7 +126,7 @@ test('a watched key that was deleted and made again has changed; UNWATCH, DISCAR
   }
 })
 
-test('commands that are no operations are executed in their place', async () => {
+test('commands that are not cache operations are executed in their place', async () => {
   const client = await (await start()).client()
   await client.ask(
     'MULTI\nSET a 1\nPING\nDBSIZE\nSET b 2\nECHO x\nDBSIZE\nEXEC',
@@ -134,14 +134,14 @@ test('commands that are no operations are executed in their place', async () => 
   )
 })
 
-test('a long queue of commands that are no operations does not overflow the stack', async () => {
+test('a long queue of commands that are not cache operations does not overflow the stack', async () => {
   const client = await (await start()).client()
   const count = 15_000
   client.send(`MULTI\r\n${'PING\r\n'.repeat(count)}EXEC\r\n`)
   await client.expect(`+OK\r\n${'+QUEUED\r\n'.repeat(count)}*${count}\r\n${'+PONG\r\n'.repeat(count)}`)
 })
 
-test('what is queued has a limit in bytes', async () => {
+test('the queue has a limit in bytes', async () => {
   const client = await (await start({ maxRequestBytes: 2000 })).client()
   client.send(`MULTI\r\n${`SET a ${'v'.repeat(400)}\r\n`.repeat(3)}EXEC\r\n`)
   await client.expect('+OK\r\n+QUEUED\r\n+QUEUED\r\n-ERR the transaction is over the limit of 2000 bytes\r\n-EXECABORT')
@@ -152,7 +152,7 @@ test('WATCH waits for versions that come late', async () => {
   const server = await start({ cache: held.cache })
   const client = await server.client()
   client.send('WATCH far near\r\nMULTI\r\nGET near\r\nEXEC\r\n')
-  await until(() => held.keys().length === 1, 'it is asked for')
+  await until(() => held.keys().length === 1, 'the request to reach the cache')
   assert.is(client.received, '')
   held.release('far')
   await client.expect('+OK\r\n+OK\r\n+QUEUED\r\n*1\r\n$-1\r\n')

@@ -1,4 +1,4 @@
-/** That one client's work, however much it asks for at once, leaves room for the others. */
+/** Time slices: the work of one client, however large, leaves time for the others. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { OPERATION_GET, Operation } from '../../../src/cache/operation.ts'
@@ -12,7 +12,7 @@ const test = suite('gateway/resp/turns')
 
 const start = gatewaysOf(test)
 
-/** Time stands still but for what a test adds, and what is to come soon waits for the test. */
+/** Time passes only when a test adds to it, and `soon` callbacks wait for the test. */
 class SteppedClock extends SystemClock {
   atMs = 0
   readonly waiting: (() => void)[] = []
@@ -35,7 +35,7 @@ async function withValues(): Promise<{ server: Running; busy: Client; other: Cli
   return { server, busy, other }
 }
 
-test('a pipeline of costly commands lets others in between, and keeps its order', async () => {
+test('a pipeline of costly commands yields to other clients, and keeps its order', async () => {
   const { server, busy, other } = await withValues()
   const rounds = 100
   busy.send(Array.from({ length: rounds }, (_, i) => `LCS a b LEN\r\nECHO ${i}\r\n`).join(''))
@@ -45,14 +45,14 @@ test('a pipeline of costly commands lets others in between, and keeps its order'
   await busy.expect(Array.from({ length: rounds }, (_, i) => `:999\r\n$${String(i).length}\r\n${i}\r\n`).join(''))
 })
 
-test('a pipeline that is cut short by its sender is executed to its end all the same', async () => {
+test('a pipeline is executed to its end even if its sender closes the connection', async () => {
   const { busy } = await withValues()
   busy.socket.end(`${'LCS a b LEN\r\n'.repeat(20)}GET nokey\r\n`)
   await busy.expect(`${':999\r\n'.repeat(20)}$-1\r\n`)
   await busy.closed()
 })
 
-test('a transaction of costly commands lets others in between its replies', async () => {
+test('a transaction of costly commands yields to other clients between its replies', async () => {
   const { server, busy, other } = await withValues()
   const rounds = 100
   const queued = '+QUEUED\r\n'.repeat(rounds + 1)
@@ -63,7 +63,7 @@ test('a transaction of costly commands lets others in between its replies', asyn
   await busy.expect(`*${rounds + 1}\r\n${':999\r\n'.repeat(rounds)}$3\r\nend\r\n`)
 })
 
-test('a transaction of commands that are no operations lets others in between', async () => {
+test('a transaction of commands that are not cache operations yields to other clients', async () => {
   const { server, busy, other } = await withValues()
   const rounds = 1000
   const queued = '+QUEUED\r\n'.repeat(rounds + 1)
@@ -74,7 +74,7 @@ test('a transaction of commands that are no operations lets others in between', 
   await busy.readTo('$3\r\nend\r\n')
 })
 
-test('operations are begun in slices of 500', () => {
+test('operations are started in slices of 500', () => {
   const { cache } = localCache()
   const clock = new SteppedClock()
   const operations = Array.from({ length: 1200 }, (_, i) => new Operation().reset(OPERATION_GET).setKey(Buffer.from(`k${i}`)))
@@ -101,7 +101,7 @@ test('operations are begun in slices of 500', () => {
   assert.is(clock.waiting.length, 0)
 })
 
-test('operations that take long are begun in turns of two milliseconds', () => {
+test('slow operations are started in time slices of two milliseconds', () => {
   const { cache } = localCache()
   const clock = new SteppedClock()
   const operations = Array.from({ length: 5 }, (_, i) => new Operation().reset(OPERATION_GET).setKey(Buffer.from(`k${i}`)))
@@ -119,7 +119,7 @@ test('operations that take long are begun in turns of two milliseconds', () => {
   assert.equal([answered, done, clock.waiting.length], [[0, 1, 2, 3, 4], 1, 0])
 })
 
-test('few operations are executed within the call', () => {
+test('a small number of operations is executed synchronously', () => {
   const { cache } = localCache()
   const clock = new SteppedClock()
   const operations = Array.from({ length: 500 }, (_, i) => new Operation().reset(OPERATION_GET).setKey(Buffer.from(`k${i}`)))
@@ -135,7 +135,7 @@ test('few operations are executed within the call', () => {
   assert.is(clock.waiting.length, 0)
 })
 
-test('items are gone through in turns of two milliseconds, until one says enough', () => {
+test('items are processed in time slices of two milliseconds, until one ends the loop', () => {
   const clock = new SteppedClock()
   const seen: number[] = []
   let done = 0

@@ -115,12 +115,12 @@ test('a packet that is truncated or has a changed bit is dropped', () => {
 
 test('a packet is not accepted as a request or response of an exchange', () => {
   const loop = new Loop()
-  let asked = 0
-  new SignedExchanges(loop, ring([OLD]), new SeededRandom(1), new FakeClock()).onExchange(() => asked++)
+  let callee = 0
+  new SignedExchanges(loop, ring([OLD]), new SeededRandom(1), new FakeClock()).onExchange(() => callee++)
   const packets = new Loop()
   new SignedPackets(packets, ring([OLD])).send('b:1', MESSAGE)
   loop.exchange('b:1', packets.sent[0] as Buffer, 100, () => {})
-  assert.is(asked, 0)
+  assert.is(callee, 0)
 })
 
 test('a key is replaced in three steps, and all members can communicate in each of them', () => {
@@ -160,12 +160,12 @@ test('a member without keys reads signed packets, and members that do not verify
   }
 })
 
-function exchanges(asker: KeyRing, asked: KeyRing): { loop: Loop; ask: () => string; forged: () => number } {
+function exchanges(caller: KeyRing, callee: KeyRing): { loop: Loop; ask: () => string; forged: () => number } {
   const loop = new Loop()
-  new SignedExchanges(loop, asked, new SeededRandom(1), new FakeClock()).onExchange((message, _from, respond) =>
+  new SignedExchanges(loop, callee, new SeededRandom(1), new FakeClock()).onExchange((message, _from, respond) =>
     respond(Buffer.from(`re: ${message}`)),
   )
-  const signed = new SignedExchanges(loop, asker, new SeededRandom(2), new FakeClock())
+  const signed = new SignedExchanges(loop, caller, new SeededRandom(2), new FakeClock())
   const ask = (): string => {
     let outcome = 'nothing'
     signed.exchange('b:1', MESSAGE, 100, (error, answer) => {

@@ -238,7 +238,7 @@ test('a member that was only declared dead is still contacted, and a confirmed d
 
 test('after a pause, a member declares nobody dead for missing responses, and reduces its own health', () => {
   const { cluster, node, scripted } = scene()
-  cluster.clock.runUntilTrue(() => scripted.heard('ping').length > 0, 600, 'a probe is under way', 1)
+  cluster.clock.runUntilTrue(() => scripted.heard('ping').length > 0, 600, 'a probe to be in flight', 1)
   node.clock.pause()
   cluster.clock.advance(8_000)
   node.clock.resume()

@@ -84,13 +84,13 @@ test('a member is decommissioned by its name or address', async ({ cache, port }
     call(port, `/register/${member}`, { method: 'DELETE' }).then(({ status, text }) => `${status} ${text}`)
   assert.is(await unregister('10.0.0.8:7946'), '202 {"member":"fake","state":"leaving"}')
   assert.is(await unregister('%5Bfd00::6%5D:7946'), '202 {"member":"fake","state":"leaving"}')
-  topology.retiredName = null
+  topology.decommissionedName = null
   assert.is(await unregister('10.0.0.9:7946'), '202 {"member":null,"state":"forgotten"}')
   topology.refusal = new CacheError('MEMBER_NOT_FOUND', 'nobody')
   assert.match(await unregister('nobody'), /^404 .*member_not_found/)
   topology.refusal = new CacheError('TRY_AGAIN', 'it could not be asked')
   assert.match(await unregister('somebody'), /^503 .*try_again/)
-  assert.equal(topology.retired, ['10.0.0.8:7946', '[fd00::6]:7946', '10.0.0.9:7946', 'nobody', 'somebody'])
+  assert.equal(topology.decommissioned, ['10.0.0.8:7946', '[fd00::6]:7946', '10.0.0.9:7946', 'nobody', 'somebody'])
   assert.is((await call(port, '/register/a/b', { method: 'DELETE' })).status, 404)
   assert.is((await call(port, '/register', { method: 'DELETE' })).status, 405)
 })

@@ -1,6 +1,6 @@
 /**
- * Speaker: says commands straight to their rows, on a real cache of one node, and answers the
- * replies as they would travel. No parser, no socket, no MULTI: those are tried elsewhere.
+ * Speaker: calls the handlers of commands directly, on a real cache of one node, and returns the
+ * encoded replies. The parser, sockets and MULTI are tested elsewhere.
  */
 import type { Cache } from '../../../../src/cache/cache.ts'
 import { ACK_LOCAL, copyOutcome, Operation, type Outcome } from '../../../../src/cache/operation.ts'
@@ -35,7 +35,7 @@ export class Speaker {
   readonly #sessions = new Map<number, unknown>()
   readonly #operation = new Operation()
   protocol: 2 | 3 = 2
-  /** What atomic commands are told of the cluster. */
+  /** The view of the cluster for atomic commands. */
   alone = true
 
   constructor(options: Omit<LocalCacheOptions, 'clock'> = {}) {
@@ -48,12 +48,12 @@ export class Speaker {
     this.#sessions.set(1, this.#session)
   }
 
-  /** The client goes. */
+  /** Disconnects the client. */
   hangUp(): void {
     this.#sessions.clear()
   }
 
-  /** The reply, one character a byte; arguments likewise. */
+  /** Arguments and reply are latin1 strings: one character for each byte. */
   say(...words: readonly (string | number)[]): string {
     const sent = words.map((word) => Buffer.from(String(word), 'latin1'))
     const args = new Arguments()
@@ -89,7 +89,7 @@ export class Speaker {
     this.local.cache.execute(this.#operation, (error, outcome) => {
       if (error !== null) reply.error(errorText(error, this.#operation.code))
       else {
-        // As the pipeline has it for what is answered late.
+        // The pipeline does the same for asynchronous replies.
         const kept = action.needsArguments?.(args) ? args : new Arguments()
         action.answer(reply, outcome as Outcome, kept, action.needsTime === true ? this.local.cache.nowMs : 0)
       }
@@ -132,10 +132,7 @@ export class Speaker {
     })
   }
 
-  /**
-   * Steps the clock until the reply is there: a walk over keys gives others their turn between two
-   * pages.
-   */
+  /** Steps the clock until the reply arrives, because a scan yields between two pages. */
   #direct(run: (call: Call) => void, args: Arguments, reply: ReplyWriter): void {
     const collector = new BufferedReply().open(this.protocol)
     let finished = false

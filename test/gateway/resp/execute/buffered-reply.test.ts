@@ -1,4 +1,4 @@
-/** The collector: a reply kept apart, moved whole, and the same collector used again. */
+/** Buffered reply: it is collected separately and moved as a whole, and its buffer is reused. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { BufferedReply } from '../../../../src/gateway/resp/execute/buffered-reply.ts'
@@ -22,7 +22,7 @@ function target(): { readonly writer: ReplyWriter; readonly text: () => string }
   return { writer, text }
 }
 
-test('what is used again holds nothing of what was in it, long or short', () => {
+test('a reused buffer has nothing of its previous reply, long or short', () => {
   const collector = new BufferedReply()
   const { writer, text } = target()
   let expected = ''
@@ -37,7 +37,7 @@ test('what is used again holds nothing of what was in it, long or short', () => 
   assert.is(text(), expected)
 })
 
-test('beyond the limit nothing is kept, which the length tells', () => {
+test('nothing is kept beyond the limit, and the length shows it', () => {
   const collector = new BufferedReply()
   const { reply } = collector.open(2, 1000)
   for (let i = 0; i < 10; i++) reply.bulk(Buffer.alloc(600))

@@ -1,6 +1,6 @@
 /**
- * Plain requests: what the recogniser takes is just what the parser would have read, and what it
- * does not know it leaves.
+ * Batch parser: it reads plain requests exactly as the general parser would, and leaves all other
+ * input to it.
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -17,7 +17,7 @@ function bulks(...words: readonly string[]): string {
   return `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`
 }
 
-/** What is recognised at the beginning, each as its words, and where that ends. */
+/** The requests recognised at the start of the input, as lists of words, and their end offset. */
 function read(bytes: Buffer, from: number = 0, to: number = bytes.length): { readonly requests: string[][]; readonly end: number } {
   const run = new RequestBatch()
   parseBatch(bytes, from, to, LIMITS, run)
@@ -80,14 +80,14 @@ for (const text of NOT_PLAIN) {
   })
 }
 
-test('a run is as long as it may be, and what follows is left', () => {
+test('a batch ends at its maximum length, and the rest is left', () => {
   const one = bulks('GET', 'k')
   const { requests, end } = read(Buffer.from(one.repeat(BATCH_CAPACITY + 3)))
   assert.is(requests.length, BATCH_CAPACITY)
   assert.is(end, BATCH_CAPACITY * one.length)
 })
 
-test('cut at any byte, what is whole is read and nothing beyond, though bytes of an earlier piece lie there', () => {
+test('if the input is cut at any byte, only complete requests are read, even if stale bytes follow', () => {
   const parts = [bulks('SET', 'key', 'value'), bulks('GET', 'a-longer-key'), bulks('SET', 'k', 'x'.repeat(25))]
   const bytes = Buffer.from(parts.join(''))
   for (let to = 0; to <= bytes.length; to++) {
@@ -99,7 +99,7 @@ test('cut at any byte, what is whole is read and nothing beyond, though bytes of
   }
 })
 
-test('the parser reads the same from the same bytes, and goes on where the run ended', () => {
+test('the general parser reads the same requests, and continues where the batch ended', () => {
   const random = new SeededRandom(7)
   const below = (limit: number): number => Math.floor(random.next() * limit)
   const word = (most: number): string => Array.from({ length: below(most) }, () => '\r\n$*3GETsk\xff'[below(11)]).join('')
@@ -117,7 +117,7 @@ test('the parser reads the same from the same bytes, and goes on where the run e
     const seen: string[][] = []
     for (;;) {
       const count = parser.readBatch(LIMITS, run)
-      // A part of a run may be executed; the rest is there again.
+      // If only a part of a batch is executed, the rest is read again.
       const taken = below(count + 1)
       for (let i = 0; i < taken; i++) {
         const text = (start: number | undefined, end: number | undefined): string => bytes.toString('latin1', start, end)
@@ -133,7 +133,7 @@ test('the parser reads the same from the same bytes, and goes on where the run e
   }
 })
 
-test('nothing is plain in the middle of a command', () => {
+test('no batch starts in the middle of a command', () => {
   const parser = new Parser({ maxBulkBytes: 100, maxRequestBytes: 1000 })
   const run = new RequestBatch()
   parser.push(Buffer.from('*2\r\n$4\r\nECHO\r\n'))

@@ -7,13 +7,13 @@ const test = suite('gateway/resp/parser')
 const LIMITS = { maxBulkBytes: 1000, maxRequestBytes: 5000 }
 
 /**
- * Feeds the pieces and collects the commands, each as a list of latin1 strings; what is malformed
- * ends it, as `!error`.
+ * Feeds the pieces and returns the commands as lists of latin1 strings. Malformed input ends the
+ * list with `!error`.
  */
 function parse(pieces: readonly Buffer[], limits = LIMITS): string[][] {
   const parser = new Parser(limits)
   const commands: string[][] = []
-  // One piece is lent after the other in the same memory, as from a socket.
+  // All pieces use the same buffer, as those from a socket do.
   const shared = Buffer.alloc(Math.max(...pieces.map(({ length }) => length)))
   for (const piece of pieces) {
     piece.copy(shared)
@@ -45,7 +45,7 @@ const STREAM = Buffer.from(
 )
 const COMMANDS = [['SET', 'key', 'a\r\nb'], ['PING'], ['GET', ''], ['set', 'a b', "c'd"], ['X'.repeat(300), '\0\xff']]
 
-test('commands that come whole are read where they lie', () => {
+test('complete commands are read in place', () => {
   const parser = new Parser(LIMITS)
   const piece = Buffer.from(bulks('GET', 'k'))
   parser.push(piece)
@@ -86,7 +86,7 @@ test('arguments stay readable while more is pushed and carried', () => {
   assert.is(args.text(1), 'first')
 })
 
-test('what was lent may be overwritten once it is owned: arguments, the commands that follow, and half of one', () => {
+test('the shared buffer may be overwritten after arguments, later commands and partial commands were copied', () => {
   const input = Buffer.from(bulks('GET', 'first') + bulks('GET', 'second') + bulks('GET', 'third') + bulks('GET', 'fourth').slice(0, 9))
   for (let owned = 1; owned <= 4; owned++) {
     const parser = new Parser(LIMITS)
@@ -122,7 +122,7 @@ test('a large value in many pieces is moved a bounded number of times', () => {
   assert.ok(buffers.size < 20, `moved ${buffers.size} times`)
 })
 
-test('limits are judged on the length that is announced, before the bytes come', () => {
+test('limits apply to the announced length, before the bytes arrive', () => {
   assert.is(failure('*1048577\r\n'), '!Protocol error: invalid multibulk length')
   assert.is(failure('x'.repeat(64 * 1024 + 1)), '!Protocol error: too big inline request')
   assert.is(failure('*2\r\n$3\r\nGET\r\n$536870913\r\n'), '!Protocol error: invalid bulk length')
@@ -130,7 +130,7 @@ test('limits are judged on the length that is announced, before the bytes come',
   assert.equal(parse([Buffer.from('*1048576\r\n')]), [])
 })
 
-test('a command over a limit is refused alone, however it is cut, and nothing of it is held', () => {
+test('a command over a limit is refused alone, however it is split, and none of it is buffered', () => {
   const large = bulks('SET', 'k', 'v'.repeat(1001), 'EX', '10')
   const many = bulks('MSET', ...Array.from({ length: 8 }, () => 'v'.repeat(900)))
   const stream = Buffer.from(`${bulks('GET', 'a')}${large}${bulks('GET', 'b')}${bulks('y'.repeat(2000))}${many}PING\r\n`)
@@ -153,7 +153,7 @@ test('a command over a limit is refused alone, however it is cut, and nothing of
   assert.equal([parser.next(), parser.heldBytes, parser.partial, parser.arrivedBytes], [NEEDS_MORE, 0, true, 4000])
 })
 
-test('what is malformed is named as Redis names it', () => {
+test('malformed input gets the error message of Redis', () => {
   const cases: Record<string, string> = {
     '*x\r\n': 'invalid multibulk length',
     '*\r\n': 'invalid multibulk length',
@@ -172,7 +172,7 @@ test('what is malformed is named as Redis names it', () => {
   for (const [input, error] of Object.entries(cases)) assert.is(failure(input), `!Protocol error: ${error}`, JSON.stringify(input))
 })
 
-test('what is malformed is found wherever the stream is split', () => {
+test('malformed input is detected wherever the stream is split', () => {
   const input = Buffer.from(`${bulks('PING')}*2\r\n$3\r\nGET\r\n$oops\r\n`)
   for (let at = 0; at <= input.length; at++) {
     const found = parse([input.subarray(0, at), input.subarray(at)])

@@ -4,7 +4,7 @@ import { ReplyWriter } from '../../../../src/gateway/resp/protocol/reply-writer.
 
 const test = suite('gateway/resp/reply-writer')
 
-/** What `write` writes in a version of the protocol, through a slab of the given size. */
+/** The output of `write` in a protocol version, through a slab of the given size. */
 function written(protocol: 2 | 3, write: (reply: ReplyWriter) => void, slabBytes = 64): string {
   let text = ''
   const reply = new ReplyWriter(
@@ -64,7 +64,7 @@ test('integers of every length are exact', () => {
   )
 })
 
-test('replies of all sizes come through a small slab whole and in order', () => {
+test('replies of all sizes pass through a small slab intact and in order', () => {
   let expected = ''
   const text = written(2, (reply) => {
     for (let length = 0; length < 300; length++) {

@@ -17,14 +17,14 @@ const start = gatewaysOf(test)
 
 type Ask = (...args: Argument[]) => Promise<string>
 
-async function asker(port: number): Promise<{ ask: Ask; client: RawClient }> {
+async function connectClient(port: number): Promise<{ ask: Ask; client: RawClient }> {
   const client = await RawClient.connect({ host: '127.0.0.1', port })
   return { client, ask: async (...args) => (await client.ask(...args)).toString('latin1') }
 }
 
 async function conversation(lines: readonly (readonly [args: readonly Argument[], reply: string | RegExp])[]): Promise<void> {
   const { port } = await start()
-  const { ask, client } = await asker(port)
+  const { ask, client } = await connectClient(port)
   try {
     for (const [args, expected] of lines) {
       const reply = await ask(...args)
@@ -79,7 +79,7 @@ test('scripts use all commands on keys, and errors keep what was written before'
 
 test('without memory, a script that declares its flags runs only with allow-oom or no-writes', async () => {
   const { port } = await start({ cache: fullCache() })
-  const { ask, client } = await asker(port)
+  const { ask, client } = await connectClient(port)
   assert.match(await ask('EVAL', '#!lua\nreturn 1', '0'), /^-OOM allow-oom flag is not set on the script/)
   for (const flag of ['allow-oom', 'no-writes']) assert.is(await ask('EVAL', `#!lua flags=${flag}\nreturn 1`, '0'), ':1\r\n')
   assert.is(await ask('EVAL', 'return 1', '0'), ':1\r\n')
@@ -124,7 +124,7 @@ async function withMembers(run: (asks: readonly Ask[], cluster: CacheCluster) =>
   for (const name of ['a', 'b', 'c']) {
     const gateway = respClient({ cache: cluster.cache(name), access: accessWith(users) })
     gateways.push(gateway)
-    const { ask, client } = await asker(await gateway.listen('127.0.0.1', 0))
+    const { ask, client } = await connectClient(await gateway.listen('127.0.0.1', 0))
     clients.push(client)
     asks.push(async (...args) => {
       let reply: string | null = null

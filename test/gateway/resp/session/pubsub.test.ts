@@ -9,7 +9,7 @@ const test = suite('gateway/resp/pubsub')
 
 const start = gatewaysOf(test)
 
-test('messages reach those who listen to the channel or to a pattern', async () => {
+test('messages reach the subscribers of the channel and of matching patterns', async () => {
   const server = await start()
   const listener = await server.client()
   const publisher = await server.client()
@@ -30,7 +30,7 @@ test('messages reach those who listen to the channel or to a pattern', async () 
   assert.is(server.gateway.stats().messagesTotal, 3)
 })
 
-test('a RESP2 subscriber may say little else', async () => {
+test('a RESP2 subscriber may send only a few commands', async () => {
   const client = await (await start()).client()
   await client.ask(
     'SUBSCRIBE a\nGET a\nPING\nPING x\nUNSUBSCRIBE\nGET a',
@@ -42,7 +42,7 @@ test('a RESP2 subscriber may say little else', async () => {
   )
 })
 
-test('a RESP3 subscriber gets pushes and may say everything', async () => {
+test('a RESP3 subscriber gets pushes and may send any command', async () => {
   const client = await (await start()).client()
   client.send('HELLO 3\r\n')
   await client.readTo('modules\r\n*0\r\n')
@@ -57,7 +57,7 @@ test('unsubscribing from nothing is answered too', async () => {
   await client.ask('UNSUBSCRIBE\nPUNSUBSCRIBE x', '*3\r\n$11\r\nunsubscribe\r\n$-1\r\n:0\r\n*3\r\n$12\r\npunsubscribe\r\n$1\r\nx\r\n:0\r\n')
 })
 
-test('PUBSUB tells who listens', async () => {
+test('PUBSUB reports the subscriptions', async () => {
   const server = await start()
   const listener = await server.client()
   await listener.ask('SUBSCRIBE news\nPSUBSCRIBE n* m*', '*3\r\n$9\r\nsubscribe\r\n$4\r\nnews\r\n:1\r\n')
@@ -69,7 +69,7 @@ test('PUBSUB tells who listens', async () => {
   )
 })
 
-test('who leaves listens no more', async () => {
+test('the subscriptions of a client end when it disconnects', async () => {
   const server = await start()
   const listener = await server.client()
   const publisher = await server.client()
@@ -77,7 +77,7 @@ test('who leaves listens no more', async () => {
   await listener.readTo(':2\r\n')
   await publisher.ask('PUBLISH a x', ':2\r\n')
   listener.destroy()
-  await until(() => server.gateway.stats().connections === 1, 'it is gone')
+  await until(() => server.gateway.stats().connections === 1, 'the connection to close')
   await publisher.ask('PUBLISH a x\nPUBSUB NUMPAT', ':0\r\n:0\r\n')
 })
 
@@ -87,14 +87,14 @@ test('RESET ends all subscriptions', async () => {
   await client.ask('SUBSCRIBE a\nRESET\nPUBLISH a x', '*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n+RESET\r\n:0\r\n')
 })
 
-test('names to listen to have a limit in bytes', async () => {
+test('subscribed names have a limit in bytes', async () => {
   const client = await (await start()).client()
   const names = Array.from({ length: 1100 }, (_, i) => `$1000\r\n${String(i).padEnd(1000, 'a')}\r\n`)
   client.send(`*1101\r\n$9\r\nSUBSCRIBE\r\n${names.join('')}`)
   await client.expect('-ERR the names that a client listens to are limited to 1048576 bytes in all\r\n')
 })
 
-test('a pattern twice as long as a key may be, or a channel as long, is the limit', async () => {
+test('a pattern or a channel may be at most twice as long as a key', async () => {
   const client = await (await start()).client()
   const pattern = 'a'.repeat(2049)
   const long = 'a'.repeat(1025)
@@ -107,7 +107,7 @@ test('a pattern twice as long as a key may be, or a channel as long, is the limi
   await client.ask('PUBSUB CHANNELS\nPUBSUB NUMPAT', '*0\r\n:0\r\n')
 })
 
-test('what EXEC publishes reaches the client itself, after the reply and in order', async () => {
+test('messages that EXEC publishes reach the client itself, after the reply and in order', async () => {
   const client = await (await start()).client()
   client.send('HELLO 3\r\n')
   await client.readTo('modules\r\n*0\r\n')
@@ -118,7 +118,7 @@ test('what EXEC publishes reaches the client itself, after the reply and in orde
   )
 })
 
-test('a message that not every member was told of answers an error of its own, alone and in a transaction', async () => {
+test('a message that did not reach every member gets its own error, alone and in a transaction', async () => {
   const real = localCache().cache
   const publish: Cache['publish'] = (_channel, _message, done) => done(new CacheError('PARTLY_PUBLISHED', 'delivered to 3'), 3)
   const cache = withMethod(real, 'publish', publish)

@@ -26,9 +26,8 @@ test('a pipeline is answered in order', async () => {
   )
 })
 
-test('a whole pipeline in one piece leaves in one piece', async () => {
-  // On a machine under load a turn may be over before the pipeline is; where no time passes it
-  // never is.
+test('a pipeline that arrives in one piece is answered in one piece', async () => {
+  // The clock is frozen. On a busy machine, the time slice could otherwise end before the pipeline.
   const client = await (await start({ clock: new FakeClock() })).client()
   let pieces = 0
   client.socket.on('data', () => pieces++)
@@ -36,12 +35,12 @@ test('a whole pipeline in one piece leaves in one piece', async () => {
   assert.ok(pieces <= 2, `${pieces} pieces`)
 })
 
-test('what is answered or begun late is not overwritten by what others send meanwhile', async () => {
+test('the input of other clients does not overwrite commands that start or finish late', async () => {
   const { held, server } = await startHeld((key) => key === 'far')
   const client = await server.client()
   const other = await server.client()
   const overwrite = (): Promise<void> => other.ask(`PING ${'!'.repeat(200)}`, `$200\r\n${'!'.repeat(200)}\r\n`)
-  // With GET the answer is what was there before.
+  // With GET, the reply is the previous value.
   client.send('*4\r\n$3\r\nSET\r\n$3\r\nfar\r\n$1\r\n1\r\n$3\r\nGET\r\n')
   await until(() => held.keys().length === 1, 'SET')
   await overwrite()
@@ -57,7 +56,7 @@ test('what is answered or begun late is not overwritten by what others send mean
   await client.expect('+OK\r\n')
 })
 
-test('what a late reply needs of its command is kept, and nothing else is', async () => {
+test('a late reply keeps only the parts of its command that it needs', async () => {
   const { held, server } = await startHeld((key) => key.startsWith('far'))
   const client = await server.client()
   const other = await server.client()
@@ -68,7 +67,7 @@ test('what a late reply needs of its command is kept, and nothing else is', asyn
   await client.expect('+OK\r\n+OK\r\n$0\r\n\r\n$-1\r\n$-1\r\n$-1\r\n:0\r\n')
 })
 
-test('names of commands and options have no case', async () => {
+test('commands and options are case-insensitive', async () => {
   const client = await (await start()).client()
   await client.ask('sEt k v nX\ngEt k', '+OK\r\n$1\r\nv\r\n')
 })
@@ -80,7 +79,7 @@ test('keys and values are any bytes', async () => {
   await client.expect(`+OK\r\n$256\r\n${value}\r\n`)
 })
 
-test('values larger than a slab come whole, with what is around them', async () => {
+test('values larger than a slab arrive intact, and so do the replies around them', async () => {
   const client = await (await start()).client()
   const value = 'v'.repeat(300_000)
   client.send(`*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$${value.length}\r\n${value}\r\nPING\r\nGET k\r\nGET k\r\nPING\r\n`)
@@ -100,7 +99,7 @@ test('answers that come late and out of order are written in order', async () =>
   await client.expect('+OK\r\n+OK\r\n$1\r\nb\r\n+OK\r\n$1\r\nb\r\n')
 })
 
-test('a command on a slot that is under way waits for the answer', async () => {
+test('a command waits while another one for its slot is in flight', async () => {
   const { held, server } = await startHeld((key) => key.startsWith('far'))
   const client = await server.client()
   client.send('SET far 1\r\nINCR far\r\nGET near\r\nGET far\r\n')
@@ -114,7 +113,7 @@ test('a command on a slot that is under way waits for the answer', async () => {
   await client.expect(':2\r\n$-1\r\n$1\r\n2\r\n')
 })
 
-test('what is no single operation waits until nothing is under way', async () => {
+test('a command that is not a single operation waits until nothing is in flight', async () => {
   const { held, server } = await startHeld((key) => key.startsWith('far'))
   const client = await server.client()
   client.send('GET far1\r\nGET far2\r\nPING\r\nGET far3\r\n')
@@ -128,7 +127,7 @@ test('what is no single operation waits until nothing is under way', async () =>
   await client.expect('$-1\r\n')
 })
 
-test('at most 128 operations of one client are under way', async () => {
+test('at most 128 operations of one client are in flight', async () => {
   const { held, server } = await startHeld((key) => key.startsWith('far'))
   const client = await server.client()
   const keys = Array.from({ length: 300 }, (_, i) => `far${i}`)
@@ -163,28 +162,28 @@ test('commands of several operations are answered when all are', async () => {
   await client.expect('*3\r\n$1\r\nb\r\n$1\r\na\r\n$1\r\nc\r\n+PONG\r\n')
 })
 
-test('a client that leaves before its answer harms nobody', async () => {
+test('a client that leaves before its reply does no harm', async () => {
   const { held, server } = await startHeld((key) => key.startsWith('far'))
   const client = await server.client()
   client.send('GET far\r\nMGET far2\r\n')
-  await until(() => held.keys().length === 1, 'it is asked for')
+  await until(() => held.keys().length === 1, 'the request to reach the cache')
   client.socket.resetAndDestroy()
-  await until(() => server.gateway.stats().connections === 0, 'it is gone')
+  await until(() => server.gateway.stats().connections === 0, 'the connection to close')
   held.release('far')
   await (await server.client()).ask('PING', '+PONG\r\n')
 })
 
-test('a client that closes its side gets what it has asked for', async () => {
+test('a client that half-closes its connection still gets its replies', async () => {
   const { held, server } = await startHeld((key) => key.startsWith('far'))
   const client = await server.client()
   client.socket.end('PING\r\nGET far\r\nPING\r\n')
-  await until(() => held.keys().length === 1, 'it is asked for')
+  await until(() => held.keys().length === 1, 'the request to reach the cache')
   held.release('far')
   await client.expect('+PONG\r\n$-1\r\n+PONG\r\n')
   await client.closed()
 })
 
-test('QUIT is answered, and nothing behind it is executed', async () => {
+test('QUIT is answered, and later commands are not executed', async () => {
   const server = await start()
   const client = await server.client()
   await client.ask('SET a 1\nQUIT\nSET a 2', '+OK\r\n+OK\r\n')
@@ -192,11 +191,11 @@ test('QUIT is answered, and nothing behind it is executed', async () => {
   await (await server.client()).ask('GET a', '$1\r\n1\r\n')
 })
 
-test('a protocol error is answered after what came before it, and ends the connection', async () => {
+test('a protocol error is reported after the earlier replies, and closes the connection', async () => {
   const { held, server } = await startHeld((key) => key === 'far')
   const client = await server.client()
   client.send('GET far\r\n*1\r\n!oops\r\nPING\r\n')
-  await until(() => held.keys().length === 1, 'it is asked for')
+  await until(() => held.keys().length === 1, 'the request to reach the cache')
   assert.is(client.received, '')
   held.release('far')
   await client.expect("$-1\r\n-ERR Protocol error: expected '$', got '!'\r\n")
@@ -228,7 +227,7 @@ test('a subscription is confirmed also after CLIENT REPLY OFF', async () => {
   await client.ask('CLIENT REPLY OFF\nPING\nSUBSCRIBE a', '*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n')
 })
 
-test('CLIENT PAUSE lets all wait, or those who write, and UNPAUSE wakes them', async () => {
+test('CLIENT PAUSE suspends all commands or only writes, and UNPAUSE resumes them', async () => {
   const server = await start()
   const client = await server.client()
   const operator = await server.client()
@@ -245,7 +244,7 @@ test('CLIENT PAUSE lets all wait, or those who write, and UNPAUSE wakes them', a
   assert.ok(performance.now() - startedMs > 15)
 })
 
-test('CLIENT tells and sets what belongs to a connection', async () => {
+test('CLIENT returns and sets the properties of a connection', async () => {
   const server = await start()
   const client = await server.client()
   await client.ask(
@@ -260,7 +259,7 @@ test('CLIENT tells and sets what belongs to a connection', async () => {
   }
 })
 
-test('CLIENT KILL cuts others at once and itself after the reply', async () => {
+test('CLIENT KILL closes other connections immediately, and its own after the reply', async () => {
   const server = await start()
   const first = await server.client()
   const second = await server.client()

@@ -21,7 +21,7 @@ function invalidate(...keys: string[]): string {
 
 const ALL = '>2\r\n$10\r\ninvalidate\r\n_\r\n'
 
-test('a client is told once when a key changes that it has read', async () => {
+test('a client is notified once when a key that it has read changes', async () => {
   const server = await start()
   const [reader, writer] = [await resp3(server), await server.client()]
   await reader.ask('CLIENT TRACKING ON\nGET a\nMGET b c', '+OK\r\n_\r\n*2\r\n_\r\n_\r\n')
@@ -34,14 +34,14 @@ test('a client is told once when a key changes that it has read', async () => {
   await reader.ask('PING', '+PONG\r\n')
 })
 
-test('a change by the client itself is told after its reply, with NOLOOP not at all', async () => {
+test('a change by the client itself is reported after its reply, and not at all with NOLOOP', async () => {
   const client = await resp3(await start())
   await client.ask('CLIENT TRACKING ON\nSET a 1\nGET a\nINCR a', `+OK\r\n+OK\r\n$1\r\n1\r\n:2\r\n${invalidate('a')}`)
   await client.ask('CLIENT TRACKING ON NOLOOP\nGET a\nINCR a\nSET a 5\nPING', '+OK\r\n$1\r\n2\r\n:3\r\n+OK\r\n+PONG\r\n')
   await client.ask('GET a\nMULTI\nINCR a\nEXEC\nPING', '$1\r\n5\r\n+OK\r\n+QUEUED\r\n*1\r\n:6\r\n+PONG\r\n')
 })
 
-test('a change that overtakes the reply of a read is told again after the reply', async () => {
+test('a change that overtakes the reply of a read is reported again after the reply', async () => {
   const held = new HeldCache(localCache().cache, (key) => key === 'far')
   const server = await start({ cache: held.cache })
   const [reader, writer] = [await resp3(server), await server.client()]
@@ -108,7 +108,7 @@ test('keys that a script reads are tracked', async () => {
   await reader.ask('PING', '+PONG\r\n')
 })
 
-test('CLIENT LIST and INFO show who tracks', async () => {
+test('CLIENT LIST and INFO show the tracking clients', async () => {
   const server = await start()
   const client = await resp3(server)
   await client.ask('CLIENT TRACKING ON BCAST PREFIX a', '+OK\r\n')

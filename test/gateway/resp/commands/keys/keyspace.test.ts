@@ -15,7 +15,7 @@ function filled(...keys: readonly string[]): Speaker {
   return speaker
 }
 
-test('what a pattern says of the ends of a key is never more than it says', () => {
+test('the prefix and suffix derived from a pattern never exclude a matching key', () => {
   const cases: readonly (readonly [pattern: string, prefix: string, suffix: string])[] = [
     ['*', '', ''],
     ['abc', 'abc', ''],
@@ -38,7 +38,7 @@ test('what a pattern says of the ends of a key is never more than it says', () =
   }
 })
 
-test('KEYS answers such keys as match, in byte order, and not those that have expired', () => {
+test('KEYS returns the matching keys in byte order, without expired ones', () => {
   const speaker = filled('b', 'ab', 'a', 'aab', 'zb')
   speaker.say('SET', 'a-gone', 'v', 'PX', 10)
   speaker.clock.advance(10)
@@ -49,7 +49,7 @@ test('KEYS answers such keys as match, in byte order, and not those that have ex
   assert.is(speaker.say('KEYS', 'none*'), array())
 })
 
-test('KEYS answers an error when the keys are more than it may gather, and SCAN still answers them', () => {
+test('KEYS fails if there are too many keys, and SCAN still returns them', () => {
   const speaker = new Speaker()
   const tail = 'x'.repeat(1000)
   for (let i = 0; i < 17_000; i++) speaker.say('SET', `${i}${tail}`, '')
@@ -58,7 +58,7 @@ test('KEYS answers an error when the keys are more than it may gather, and SCAN 
   assert.match(speaker.say('SCAN', 0), /^\*2\r\n\$\d+\r\n[1-9]/)
 })
 
-test('SCAN meets every key exactly once on the way from 0 to 0', () => {
+test('SCAN returns every key exactly once from cursor 0 to 0', () => {
   const keys = Array.from({ length: 1000 }, (_, i) => `key-${i}`)
   const speaker = filled(...keys)
   const met: string[] = []
@@ -72,7 +72,7 @@ test('SCAN meets every key exactly once on the way from 0 to 0', () => {
   assert.equal(met.sort(), keys.sort())
 })
 
-test('SCAN of another type meets nothing, and a cursor that is none is refused', () => {
+test('SCAN for another type returns nothing, and an invalid cursor is refused', () => {
   const speaker = filled('a')
   assert.is(speaker.say('SCAN', 0, 'TYPE', 'String', 'COUNT', 100), `*2\r\n$1\r\n0\r\n${array('a')}`)
   assert.is(speaker.say('SCAN', 0, 'TYPE', 'hash', 'COUNT', 100), `*2\r\n$1\r\n0\r\n${array()}`)
@@ -81,7 +81,7 @@ test('SCAN of another type meets nothing, and a cursor that is none is refused',
   }
 })
 
-test('FLUSHALL, FLUSHDB and FLUSH empty the cache, as often as they are said', () => {
+test('FLUSHALL, FLUSHDB and FLUSH empty the cache every time', () => {
   const speaker = new Speaker()
   for (const command of ['FLUSHALL', 'FLUSHDB', 'FLUSH', 'FLUSHALL', 'FLUSHALL', 'FLUSHALL']) {
     speaker.say('SET', 'a', '1')
@@ -136,7 +136,7 @@ test('commands that change a value keep its tags, and commands that replace it r
   }
 })
 
-test('RANDOMKEY answers a key, and nothing when there is none', () => {
+test('RANDOMKEY returns a key, or null if there is none', () => {
   assert.is(filled('a').say('RANDOMKEY'), '$1\r\na\r\n')
   assert.is(new Speaker().say('RANDOMKEY'), '$-1\r\n')
 })
@@ -146,7 +146,7 @@ function page(cursor: string, ...elements: string[]): string {
   return `*2\r\n$${cursor.length}\r\n${cursor}\r\n${array(...elements)}`
 }
 
-test('SEARCH pages through what has the prefix and the suffix', () => {
+test('SEARCH pages through the keys with the prefix and the suffix', () => {
   const speaker = filled('app:1:x', 'app:2:x', 'app:3:x', 'app:3:y', 'other:x')
   const cursor = Buffer.from('app:2:x').toString('base64url')
   assert.is(speaker.say('SEARCH'), page('', 'app:1:x', 'app:2:x', 'app:3:x', 'app:3:y', 'other:x'))
@@ -165,7 +165,7 @@ test('SEARCH VALUES returns each key with its value, and collections as JSON', (
   assert.is(speaker.say('SEARCH', 'PREFIX', 'a:', 'LIMIT', 1, 'VALUES'), page(Buffer.from('a:1').toString('base64url'), 'a:1', 'one'))
 })
 
-test('SEARCH refuses limits and cursors that are none', () => {
+test('SEARCH refuses invalid limits and cursors', () => {
   const speaker = new Speaker()
   for (const limit of ['0', '-1', '10001']) assert.is(speaker.say('SEARCH', 'LIMIT', limit), '-ERR LIMIT must be between 1 and 10000\r\n')
   assert.is(speaker.say('SEARCH', 'LIMIT', 'x'), '-ERR value is not an integer or out of range\r\n')
@@ -174,7 +174,7 @@ test('SEARCH refuses limits and cursors that are none', () => {
   for (const cursor of ['!', 'YQ==', 'a', 'x'.repeat(3000)]) assert.is(speaker.say('SEARCH', 'CURSOR', cursor), '-ERR invalid cursor\r\n')
 })
 
-test('a walk ends when its client has gone', () => {
+test('a scan ends when its client has gone', () => {
   const speaker = filled('a')
   speaker.hangUp()
   assert.throws(() => speaker.say('KEYS', '*'), /never answered/)

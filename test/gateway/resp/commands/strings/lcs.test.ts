@@ -20,7 +20,7 @@ test('the subsequence, its length and its ranges are those of the documentation 
   assert.match(speaker.say('LCS', 'key1', 'key2', 'IDX'), /^%2\r\n/)
 })
 
-test('values that would hold the loop are refused, and the largest that are not are not', () => {
+test('values that would block the event loop are refused, and the largest allowed ones are accepted', () => {
   const speaker = new Speaker()
   speaker.say('MSET', 'a', 'x'.repeat(1024), 'b', 'x'.repeat(1024), 'c', 'x'.repeat(1025), 'none', '')
   assert.is(speaker.say('LCS', 'a', 'b', 'LEN'), ':1024\r\n')
@@ -30,7 +30,7 @@ test('values that would hold the loop are refused, and the largest that are not 
   assert.is(speaker.say('LCS', 'big', 'none'), '$0\r\n\r\n')
 })
 
-test('options that contradict each other or are none are refused before anything is compared', () => {
+test('contradictory or unknown options are refused before anything is compared', () => {
   const speaker = new Speaker()
   assert.is(speaker.say('LCS', 'a', 'b', 'IDX', 'LEN'), '-ERR If you want both the length and indexes, please just use IDX.\r\n')
   assert.is(speaker.say('LCS', 'a', 'b', 'MINMATCHLEN'), '-ERR syntax error\r\n')

@@ -4,7 +4,7 @@ import { Speaker } from '../speaker.ts'
 
 const test = suite('resp: commands on several keys')
 
-test('MSET refuses all of its pairs when one is bad, wherever that stands', () => {
+test('MSET refuses all pairs if any one is invalid', () => {
   const speaker = new Speaker({ limits: { maxKeyBytes: 10, maxValueBytes: 20 } })
   const good = ['a', '1', 'b', '2']
   const bad: readonly (readonly string[])[] = [['c'], ['', 'v'], ['k'.repeat(11), 'v'], ['c', 'v'.repeat(21)]]
@@ -17,7 +17,7 @@ test('MSET refuses all of its pairs when one is bad, wherever that stands', () =
   assert.is(speaker.say('DBSIZE'), ':3\r\n')
 })
 
-test('MSETNX writes all or nothing, and of a key that is named twice the last value', () => {
+test('MSETNX writes all or nothing, and the last value of a repeated key wins', () => {
   const speaker = new Speaker()
   speaker.say('SET', 'taken', 'x')
   for (const words of [
@@ -32,7 +32,7 @@ test('MSETNX writes all or nothing, and of a key that is named twice the last va
   assert.is(speaker.say('MGET', 'a', 'b', 'taken', 'none'), '*4\r\n$1\r\n3\r\n$1\r\n2\r\n$1\r\nx\r\n$-1\r\n')
 })
 
-test('DEL counts what was there, EXISTS counts each naming, and a key that has expired is not there', () => {
+test('DEL counts existing keys, EXISTS counts every argument, and neither counts an expired key', () => {
   const speaker = new Speaker()
   speaker.say('MSET', 'a', '1', 'b', '2')
   speaker.say('SET', 'c', '3', 'PX', '100')
@@ -44,7 +44,7 @@ test('DEL counts what was there, EXISTS counts each naming, and a key that has e
   assert.is(speaker.say('UNLINK', 'b'), ':0\r\n')
 })
 
-test('what a RESP3 client misses is a null of its own type', () => {
+test('a miss is the null type of RESP3', () => {
   const speaker = new Speaker()
   speaker.protocol = 3
   assert.is(speaker.say('MGET', 'a', 'b'), '*2\r\n_\r\n_\r\n')

@@ -15,12 +15,12 @@ function bulk(text: string): string {
   return `$${text.length}\r\n${text}\r\n`
 }
 
-/** Lines of words, and what each is answered; all said to one cache. */
+/** Command lines and their expected replies, executed on one cache. */
 function conversation(speaker: Speaker, lines: readonly (readonly [line: string, reply: string])[]): void {
   for (const [line, reply] of lines) assert.is(speaker.say(...line.split(' ')), reply, line)
 }
 
-test('SET stores what GET answers, byte by byte', () => {
+test('GET returns what SET stored, byte for byte', () => {
   const speaker = new Speaker()
   const value = String.fromCharCode(...Array.from({ length: 256 }, (_, i) => i))
   assert.is(speaker.say('SET', '\x00\xff', value), OK)
@@ -28,13 +28,13 @@ test('SET stores what GET answers, byte by byte', () => {
   assert.is(speaker.say('GET', 'other'), NIL)
 })
 
-test('a value that another face stored as JSON is answered as its text', () => {
+test('a value that another protocol stored as JSON is returned as its text', () => {
   const speaker = new Speaker()
   speaker.local.cache.execute(setOf('k', '{"a":1}', { code: OPERATION_SET, kind: VALUE_JSON } as object), () => {})
   assert.is(speaker.say('GET', 'k'), bulk('{"a":1}'))
 })
 
-test('INCR leaves a JSON number, APPEND and SETRANGE a string, and SET a string whatever was there', () => {
+test('INCR stores a JSON number, and APPEND, SETRANGE and SET store a string', () => {
   const speaker = new Speaker()
   const kindOf = (): number | undefined => {
     let kind: number | undefined
@@ -54,7 +54,7 @@ test('INCR leaves a JSON number, APPEND and SETRANGE a string, and SET a string 
   assert.is.not(kindOf(), VALUE_JSON)
 })
 
-test('the options of SET exclude each other as in Redis, and a bad word is judged before a bad number', () => {
+test('the options of SET exclude each other as in Redis, and an invalid word is reported before an invalid number', () => {
   conversation(new Speaker(), [
     ['SET k v NX XX', SYNTAX],
     ['SET k v EX 10 PX 10', SYNTAX],
@@ -118,7 +118,7 @@ test('INCREX sets a TTL, with ENX only if the key has none', () => {
   lines(['INCREX s', '-ERR value is not an integer or out of range\r\n'])
 })
 
-test('a moment in the past leaves nothing, and SET says OK', () => {
+test('SET with an expiry in the past returns OK and leaves no key', () => {
   conversation(new Speaker(), [
     ['SET k v EXAT 1', OK],
     ['SET k v NX PXAT 1', OK],
@@ -143,7 +143,7 @@ test('KEEPTTL keeps the expiry and plain SET takes it away', () => {
   ])
 })
 
-test('GETEX looks for the key before it judges the number', () => {
+test('GETEX looks up the key before it validates the number', () => {
   conversation(new Speaker(), [
     ['GETEX k EX 0', NIL],
     ['GETEX k EX x', NIL],
@@ -162,7 +162,7 @@ test('GETEX looks for the key before it judges the number', () => {
   ])
 })
 
-test('DECRBY of every amount takes it away, and the one without an opposite is refused', () => {
+test('DECRBY subtracts any amount, except the one that cannot be negated', () => {
   conversation(new Speaker(), [
     ['DECRBY k 5', ':-5\r\n'],
     ['DECRBY k -7', ':2\r\n'],
@@ -196,7 +196,7 @@ test('GETRANGE counts from either end and stays within the value', () => {
   assert.is(speaker.say('SUBSTR', 'nothing', 0, -1), bulk(''))
 })
 
-test('SETRANGE fills gaps, writes nothing for nothing, and refuses what is too long or before the beginning', () => {
+test('SETRANGE fills gaps, ignores an empty value, and refuses negative or too large offsets', () => {
   const speaker = new Speaker()
   conversation(speaker, [
     ['SETRANGE k 3 x', ':4\r\n'],
