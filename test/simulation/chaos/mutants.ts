@@ -262,7 +262,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   'checkpoint-ignored': {
     consequence: 'after all members have restarted, the new owner fetches the entries of an old volume, and deleted keys return',
     rewrites: [
-      { file: 'replication/ownership/failover.ts', find: 'complete || table.restored.has(slot) ? mine', replace: 'complete ? mine' },
+      { file: 'replication/ownership/failover.ts', find: ' || table.restored.has(slot) ?', replace: ' ?' },
     ],
     seed: 176,
   },
