@@ -98,4 +98,4 @@ tests:
       backup.enabled: true
     asserts:
       - lengthEqual: { path: "spec.groups[0].rules", count: 23 }
-      - matchRegex: { path: "spec.groups[0].rules[21].expr", pattern: 'last_schedule_time\{namespace="caches",cronjob="jackdaw-backup"\}' }
+      - matchRegex: { path: "spec.groups[0].rules[22].expr", pattern: 'last_schedule_time\{namespace="caches",cronjob="jackdaw-backup"\}' }
