@@ -111,7 +111,12 @@ export function KeysView({ argument, numbers }: { readonly argument: string; rea
           <div class="row found">
             <p role="status">
               {error !== null ? (
-                <span class="bad">{error}</span>
+                <span class="bad">
+                  {error}{' '}
+                  <button type="button" class="link" onClick={() => void load(text, match, null)}>
+                    Search again
+                  </button>
+                </span>
               ) : (
                 <>
                   <b>

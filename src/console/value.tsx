@@ -14,6 +14,8 @@ const HEX_BYTES = 512
 const ROW_BYTES = 16
 /** Members of an object or array that are shown at once. */
 const PART = 100
+/** A tree is opened only as far as this number of rows allows. */
+const OPEN_ROWS = 1000
 
 export const TYPE_NAMES: Readonly<Record<ShownType, string>> = {
   string: 'text',
@@ -68,7 +70,7 @@ function decode(part: Uint8Array, isComplete: boolean): string | null {
 export function ValueView({ value, name }: { readonly value: ShownValue; readonly name: string }): JSX.Element {
   const { kind, isComplete, text, start } = value
   // The page is rendered every second. The same element is not compared again.
-  const tree = useMemo(() => kind === 'json' && <Tree value={sourceTree(text ?? 'null')} />, [kind, text])
+  const tree = useMemo(() => kind === 'json' && <Tree key={text} value={sourceTree(text ?? 'null')} />, [kind, text])
   return (
     <>
       {kind === 'json' && <div class="tree">{tree}</div>}
@@ -89,8 +91,18 @@ export function ValueView({ value, name }: { readonly value: ShownValue; readonl
   )
 }
 
-function Tree({ value, name }: { readonly value: SourceTree; readonly name?: string }): JSX.Element {
-  const [shown, setShown] = useState(PART)
+interface TreeProps {
+  readonly value: SourceTree
+  readonly name?: string
+  /** The part of `OPEN_ROWS` that this value may use. */
+  readonly rows?: number
+}
+
+function Tree({ value, name, rows = OPEN_ROWS }: TreeProps): JSX.Element {
+  const members = typeof value === 'string' ? [] : Object.entries(value)
+  const first = Math.min(members.length, PART)
+  // Members of a closed value are not rendered.
+  const [shown, setShown] = useState(first <= rows ? PART : 0)
   const label = name === undefined ? null : <span class="k">{name}: </span>
   if (typeof value === 'string') {
     return (
@@ -100,10 +112,9 @@ function Tree({ value, name }: { readonly value: SourceTree; readonly name?: str
       </>
     )
   }
-  const members = Object.entries(value)
   const count = Array.isArray(value) ? `[${members.length}]` : `{${members.length}}`
   return (
-    <details open>
+    <details open={first <= rows} onToggle={() => setShown(Math.max(shown, PART))}>
       <summary>
         {label}
         <span class="dim">{count}</span>
@@ -111,7 +122,7 @@ function Tree({ value, name }: { readonly value: SourceTree; readonly name?: str
       <ul>
         {members.slice(0, shown).map(([key, member]) => (
           <li key={key}>
-            <Tree name={String(JSON.parse(key))} value={member} />
+            <Tree name={String(JSON.parse(key))} value={member} rows={rows / first - 1} />
           </li>
         ))}
         {members.length > shown && (

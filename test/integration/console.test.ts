@@ -149,6 +149,15 @@ if (installed === null) {
     await call(http, '/delete', { body: '["exact","lines"]' })
   })
 
+  test('a value with 20,000 nodes is opened only in part', async ({ browser, url, member }) => {
+    await call(member.ports.http, '/set', { body: JSON.stringify({ wide: Array(100).fill(Array(100).fill([1])) }) })
+    await openKey(browser, url, 'wide')
+    await call(member.ports.http, '/delete', { body: '["wide"]' })
+    assert.ok(await browser.evaluate('document.querySelectorAll(".tree li").length <= 1000'))
+    await browser.click('.tree li summary')
+    await browser.until('document.querySelectorAll(".tree details[open] details[open] > ul > li > details").length === 100')
+  })
+
   test('keys that are the paths of other routes are not requested, and a broken address opens the page', async ({
     browser,
     url,
