@@ -67,6 +67,18 @@ test('in a cluster, BLPOP tries keys of several slots one by one, and those of o
   await worker.expect('*2\r\n$1\r\nb\r\n$1\r\n3\r\n')
 })
 
+test('BLPOP takes what is there, also if its time is over before its turn comes', async () => {
+  const clock = new SystemClock()
+  const after = clock.after.bind(clock)
+  clock.after = (ms, fn) => {
+    if (ms !== 7) return after(ms, fn)
+    queueMicrotask(fn)
+    return { cancel: () => {} }
+  }
+  const client = await (await start({ clock })).client()
+  await client.ask('RPUSH a 1\nBLPOP a 0.007\nBLPOP a 0.007', `:1\r\n*2\r\n$1\r\na\r\n$1\r\n1\r\n${NOTHING}`)
+})
+
 test('a client sees a transaction as a whole', async () => {
   const server = await start()
   const client = await server.client()

@@ -65,18 +65,20 @@ export class BlockedCommand {
       })
     this.#protocol = protocol
     this.#done = done
-    this.#timer = timeoutMs === 0 ? null : session.hub.clock.after(timeoutMs, () => this.end(null))
+    // The time can be over before the command has had its turn.
+    const succeedsAtLast = async (): Promise<boolean> => isFirst && (await attempt()) === 'done'
+    this.#timer = timeoutMs === 0 ? null : session.hub.clock.after(timeoutMs, () => this.end(null, succeedsAtLast))
     this.#stop = waiters.wait({ database: session.database, keys, attempt })
   }
 
   /** Ends the command with an error, or as after its timeout, unless it succeeds just now. */
-  end(error: string | null): void {
+  end(error: string | null, succeedsAtLast?: () => Promise<boolean>): void {
     if (this.#ended) return
     this.#ended = true
     this.#timer?.cancel()
     const reply = error !== null ? `-${error}\r\n` : this.#protocol === 3 ? '_\r\n' : '*-1\r\n'
-    void this.#stop().then((isDone) => {
-      if (!isDone) this.#done(null, Buffer.from(reply))
+    void this.#stop().then(async (isDone) => {
+      if (!isDone && !(await succeedsAtLast?.())) this.#done(null, Buffer.from(reply))
     })
   }
 }
