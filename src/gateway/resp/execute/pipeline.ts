@@ -210,7 +210,8 @@ export class Pipeline implements RequestOwner {
 
   #mayBegin(next: InFlightRequest): boolean {
     const { operation } = next
-    if (this.#inFlight >= MAX_IN_FLIGHT || operationRow(operation.code)?.twoKeys === true) return false
+    // An operation on two keys runs alone, because only the slots of first keys are counted.
+    if (this.#inFlight >= MAX_IN_FLIGHT || hasTwoKeys(next) || hasTwoKeys(this.#head as InFlightRequest)) return false
     const slot = operation.slot
     next.slot = slot
     if (this.#slotCounts === null || this.#slotCounts[slot & SLOT_MASK] === 0) return true
@@ -326,6 +327,10 @@ export function adaptTo(session: Session, operation: Operation, writes: boolean,
   }
   session.writes(cache)
   session.writtenSlots?.add(operation.slot)
+}
+
+function hasTwoKeys({ operation }: InFlightRequest): boolean {
+  return operationRow(operation.code)?.twoKeys === true
 }
 
 /** A function, because TypeScript does not know that a call can change the state. */

@@ -8,9 +8,10 @@ import { OPERATION_INCREMENT } from '../../../../src/cache/operation.ts'
 import { KIND_BATCH } from '../../../../src/cache/remote/batch-messages.ts'
 import { executeInParallel } from '../../../../src/gateway/parallel-operations.ts'
 import { CacheCluster } from '../../../cache/cache-cluster.ts'
+import { localCache } from '../../../support/local-cache.ts'
 import { operationOf } from '../../../support/operations.ts'
 import { encodeCommand } from '../../../support/raw-resp.ts'
-import { gatewaysOf, until } from '../harness.ts'
+import { gatewaysOf, HeldCache, until } from '../harness.ts'
 
 const test = suite('gateway/resp/execute/slot-order')
 const start = gatewaysOf(test)
@@ -33,6 +34,22 @@ test('a pipeline of 100 requests for one slot travels in one call, whatever they
   all.clock.advance(3)
   await client.expect(Array.from({ length: 25 }, (_, i) => `+OK\r\n$${String(i).length}\r\n${i}\r\n:${i + 1}\r\n:1\r\n`).join(''))
   assert.equal(all.network.log, [`a>b ${KIND_BATCH}`])
+})
+
+test('a request for the target of RENAME or COPY waits for that command', async () => {
+  const slow = new HeldCache(localCache().cache, (key) => key === 'source')
+  const client = await (await start({ cache: slow.cache })).client()
+  for (const [command, reply] of [
+    ['COPY', ':1'],
+    ['RENAME', '+OK'],
+  ] as const) {
+    client.send(`SET source ${command}\r\n${command} source after-${command}\r\nSTRLEN after-${command}\r\n`)
+    for (let released = 0; released < 2; released++) {
+      await until(() => slow.held.length > 0, 'the request to arrive')
+      slow.release('source')
+    }
+    await client.expect(`+OK\r\n${reply}\r\n:${command.length}\r\n`)
+  }
 })
 
 test('the 4,000 parts of a command on one slot travel in a few calls, and are executed in order', () => {
