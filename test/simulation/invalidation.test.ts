@@ -10,7 +10,7 @@ import type { FlushResult, KeyGroup } from '../../src/cache/cache.ts'
 import { OPERATION_APPEND } from '../../src/cache/operation.ts'
 import { tagList } from '../../src/lib/tags.ts'
 import { type Cluster, cluster, get, type Life } from '../support/cluster.ts'
-import { setOf } from '../support/operations.ts'
+import { operationOf, setOf } from '../support/operations.ts'
 
 const test = suite('simulation: invalidation')
 
@@ -160,6 +160,33 @@ for (const [by, group] of Object.entries(GROUPS)) {
     run.close()
   })
 }
+
+test('prefix: appends during an invalidation keep no old value', () => {
+  const run = started()
+  const lives = [...run.lives.values()]
+  write(run, 'k', 'old')
+  for (let ms = 0; ms < 30; ms++) {
+    run.clock.after(ms, () => {
+      for (let i = 0; i < KEYS; i++) lives[i % 3]?.node.cache.execute(operationOf(OPERATION_APPEND, `k${i}`, '+'), () => {})
+    })
+  }
+  invalidate(run, lives[0] as Life, GROUPS.prefix('k'))
+  assert.not.match(read(run, 'k').join(), 'old')
+  run.close()
+})
+
+test('prefix: an invalidation that a suspended member reads late spares the values that were written since', () => {
+  const run = started()
+  const [first, second, last] = [...run.lives.values()] as [Life, Life, Life]
+  last.clock.pause()
+  invalidate(run, first, GROUPS.prefix('k'))
+  run.clock.advance(5000)
+  write(run, 'k', 'new', { lives: [first, second] })
+  last.clock.resume()
+  run.untilAgreed(90_000)
+  assert.equal(read(run, 'k'), ['new'])
+  run.close()
+})
 
 test('tag: a value that the invalidated one had replaced does not return from a member that was cut off', () => {
   const run = started()

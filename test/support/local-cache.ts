@@ -77,8 +77,7 @@ export function localCache(options: LocalCacheOptions = {}): LocalCache {
       observe: (listener, ready) => changes.observe(listener, ready),
       invalidate: (rule) => {
         hybrid.observe(rule)
-        store.invalidate(rule, hybrid.physicalMs())
-        changes.reportInvalidation(rule)
+        if (store.invalidate(rule, hybrid.physicalMs())) changes.reportInvalidation(rule)
       },
       hasReplica: options.confirmable ?? (() => options.confirm !== undefined),
       waitForAck: options.confirm ?? ((_slot, _all, _timeoutMs, done) => done(false)),

@@ -67,6 +67,7 @@ function fanOut<Query, Answer>(kind: number, query: Layout<Query>, answer: Layou
 }
 
 const stamp = { write: encodeStamp, read: decodeStamp }
+const rule = { write: encodeRule, read: decodeRule }
 const entry: Layout<Entry> = { write: encodeEntry, read: (reader) => decodeEntry(reader, new Entry()) }
 const entryWithoutTags: Layout<Entry> = { write: (writer, value) => encodeEntry(writer, value, true, false), read: entry.read }
 /** The previous release has one database. */
@@ -107,11 +108,11 @@ export const RANDOM_KEY = fanOut(25, database, nullable(block))
 /** The number of keys with a stored prefix. If there are hashes of tags, with one of the tags. */
 export const COUNT = fanOut(36, struct({ prefix: block, hashes: list(u8, f64) }), f64)
 
-/** The highest stamp that the receiver knows. */
-export const CLOCK = call(26, nothing, stamp)
+/** The highest stamp that the receiver knows. It applies a rule in the request with this stamp. */
+export const CLOCK = call(26, appended(nullable(rule), null), stamp)
 /** Deletes everything up to a stamp. `DATABASES` means all, as the previous release does. */
 export const FLUSH = call(27, struct({ stamp, database: appended(u8, DATABASES) }), nothing)
-export const INVALIDATE = call(30, { write: encodeRule, read: decodeRule }, nothing)
+export const INVALIDATE = call(30, rule, nothing)
 /** `latest` is the highest stamp of all members. The rules may be above it. */
 export const INVALIDATE_TAGS = call(39, struct({ latest: stamp, rules: { write: encodeTagRules, read: decodeTagRules } }), nothing)
 

@@ -6,6 +6,7 @@
 import { NO_BYTES } from '../../lib/bytes.ts'
 import { Entry } from '../../lib/entry.ts'
 import { CacheError } from '../../lib/errors.ts'
+import type { InvalidationRule } from '../../lib/invalidation-rule.ts'
 import { SLOT_COUNT } from '../../lib/slot.ts'
 import { DATABASES } from '../../lib/stored-key.ts'
 import { hashTags, MAX_TAGS, type TagRule } from '../../lib/tags.ts'
@@ -51,7 +52,7 @@ export class ClusterCommands {
     this.#sizes = fanOut.serve(SIZE, (_query, done) => done(this.keysHere()))
     this.#randomKeyOf = fanOut.serve(RANDOM_KEY, (database, done) => this.#randomKeyHere(database, done))
     this.#countOf = fanOut.serve(COUNT, (query, done) => this.#countHere(query, done))
-    calls.handle(CLOCK, (_request, respond) => respond(this.#latest()))
+    calls.handle(CLOCK, (asked, respond) => respond(this.#clockHere(asked)))
     calls.handle(FLUSH, ({ stamp, database }, respond) => respond(this.#flushHere(stamp, database)))
     calls.handle(INVALIDATE, (rule, respond) => respond(authority.invalidate(rule)))
     calls.handle(INVALIDATE_TAGS, ({ latest, rules }, respond) => respond(this.#invalidateTagsHere(latest, rules)))
@@ -82,7 +83,7 @@ export class ClusterCommands {
 
   /** Flushes a database, or all for `DATABASES`. See `Cache.flush`. */
   flush(database: number, done: InvalidationDone): void {
-    this.#askClocks(done, (latest, unreached) => {
+    this.#askClocks(null, done, (latest, unreached) => {
       const stamp = this.#withMargin(latest)
       this.#flushHere(stamp, database)
       this.#tellOthers(FLUSH, { stamp, database }, unreached, done)
@@ -95,11 +96,12 @@ export class ClusterCommands {
       done(new CacheError('TRY_AGAIN', 'too many different prefixes were invalidated in the last seconds'), null)
       return
     }
-    this.#askClocks(done, (latest, unreached) => {
+    const asked = { scope: 'prefix', prefix, ms: this.#context.hybrid.physicalMs(), counter: 0 } as const
+    this.#askClocks(asked, done, (latest, unreached) => {
       // Versions that are ahead of the clock would win against those of writes that had to wait. So
       // this is only accepted if a member may be writing that has not got the rule.
       const { ms, counter } = unreached.length > 0 ? this.#withMargin(latest) : latest
-      const rule = { scope: 'prefix', prefix, ms, counter } as const
+      const rule = { ...asked, ms, counter }
       this.#context.authority.invalidate(rule)
       this.#tellOthers(INVALIDATE, rule, unreached, done)
     })
@@ -112,7 +114,7 @@ export class ClusterCommands {
       done(new CacheError('TRY_AGAIN', 'too many different tags were invalidated in the last seconds'), null)
       return
     }
-    this.#askClocks(done, (latest, unreached) => {
+    this.#askClocks(null, done, (latest, unreached) => {
       // From the clock, so that thousands of commands a second do not add their margins up.
       const aheadMs = hybrid.physicalMs() + FLUSH_MARGIN_MS
       const { ms, counter } = unreached.length > 0 && aheadMs > latest.ms ? { ms: aheadMs, counter: 0 } : latest
@@ -138,17 +140,29 @@ export class ClusterCommands {
    * Asks all members for their clocks, and calls `next` with the highest one, and with the members
    * that may only be isolated. These keep their entries until they are reached again.
    */
-  #askClocks(done: InvalidationDone, next: (latest: Stamp, unreached: readonly string[]) => void): void {
+  #askClocks(asked: InvalidationRule | null, done: InvalidationDone, next: (latest: Stamp, unreached: readonly string[]) => void): void {
     const { authority } = this.#context
     if (authority.refusesWrites) {
       done(writesRefused(), null)
       return
     }
-    const [names, unreachable, own] = [authority.otherMembers(), authority.unreachableMembers(), this.#latest()]
-    this.#calls.callAll(names, CLOCK, undefined, ASK_MS, (clocks) => {
+    const [names, unreachable, own] = [authority.otherMembers(), authority.unreachableMembers(), this.#clockHere(asked)]
+    this.#calls.callAll(names, CLOCK, asked, ASK_MS, (clocks) => {
       // Without the clock of a member, its entries may be above the stamp.
       next([...clocks.values()].reduce(laterStamp, own), [...unreachable, ...names.filter((name) => !clocks.has(name))])
     })
+  }
+
+  /**
+   * Returns `#latest`, and hides the keys of `asked`, a rule with the time of the request, at once.
+   * Otherwise an EXPIRE could give an old value a version above the final rule.
+   */
+  #clockHere(asked: InvalidationRule | null): Stamp {
+    const { authority, hybrid } = this.#context
+    const latest = this.#latest()
+    // A late request would also hide values that were written after the response to the client.
+    if (asked !== null && hybrid.physicalMs() < asked.ms + ASK_MS) authority.invalidate({ ...asked, ...latest })
+    return latest
   }
 
   /** Repeated commands must not move the stamp further and further ahead of the clock. */
