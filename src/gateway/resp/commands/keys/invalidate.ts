@@ -12,6 +12,8 @@ import { finishWithError, NO_KEY } from '../row.ts'
 function groupArguments({ args, session: { user } }: Call, at: number): KeyGroup {
   if (args.is(at, 'TAG')) {
     if (user?.writesAllKeys !== true) throw new ReplyError(NO_PERMISSION.key('*'))
+    // Read as a tag, the misplaced option would delete the keys that the client wants to count.
+    if (args.count > at + 2 && args.is(args.count - 1, 'DRYRUN')) throw new ReplyError('ERR DRYRUN must come before TAG')
     return { tags: tagArguments(args, at + 1, args.count - at - 1) }
   }
   if (args.count !== at + 2 || !args.is(at, 'PREFIX')) throw new ReplyError(SYNTAX_ERROR)

@@ -112,6 +112,7 @@ test('INVALIDATE TAG deletes the keys with any of the tags', () => {
   const say = (line: string): string => speaker.say(...line.split(' '))
   for (const line of ['SET a 1 TAGS 2 x y EX 9', 'SETJSON b 1 TAGS 1 y', 'SET c 1 TAGS 2 GET XX', 'SET d 1 TAGS 0'])
     assert.is(say(line), '+OK\r\n', line)
+  assert.is(say('INVALIDATE TAG x y DRYRUN'), '-ERR DRYRUN must come before TAG\r\n')
   assert.is(say('INVALIDATE DRYRUN TAG x y'), ':2\r\n')
   assert.is(say('INVALIDATE TAG x GET'), '+OK\r\n')
   assert.is(say('KEYS *'), array('b', 'd'))
