@@ -11,6 +11,7 @@ import { Clients } from './clients.ts'
 import { Collections } from './collections.ts'
 import { DataWatch } from './data-watch.ts'
 import { Faults } from './faults.ts'
+import { Fillers } from './fillers.ts'
 import { Fleeting } from './fleeting.ts'
 import { Impatient } from './impatient.ts'
 import { NearCaches } from './near-caches.ts'
@@ -21,6 +22,7 @@ import { Trace } from './trace.ts'
 import { Transfers } from './transfers.ts'
 import { Verdict, type Violation } from './verdict.ts'
 import { Volumes } from './volumes.ts'
+import { Watchers } from './watchers.ts'
 
 export interface Outcome {
   readonly seed: number
@@ -72,6 +74,8 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
   const scripts = new Scripts(run, plan, { clients, trace, verdict })
   const collections = new Collections(run, plan, { clients, trace, verdict })
   const nearCaches = new NearCaches(run, plan, { faults, trace, verdict })
+  const fillers = new Fillers(run, plan, { clients, trace, verdict })
+  const watchers = new Watchers(run, plan, { fillers, verdict })
   const authority = new AuthorityWatch(run, plan, faults, verdict)
   const data = new DataWatch(run, plan, { clients, faults, trace, verdict })
   const volumes = plan.disks ? new Volumes(run, plan, { trace, verdict }) : null
@@ -105,6 +109,8 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
   scripts.start()
   collections.start()
   nearCaches.start()
+  fillers.start()
+  watchers.start()
   run.clock.advance(QUIET_MS)
   faults.begin()
   run.clock.advance(plan.chaosMs)
@@ -118,6 +124,7 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
   scripts.stop()
   collections.stop()
   nearCaches.stop()
+  fillers.stop()
   const evicting = plan.kind === 'pressure'
   // All members may agree during a transfer: the target has taken the slots, and the former owner
   // does not know yet (seed 79).
@@ -128,6 +135,7 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
     scripts.idle &&
     collections.idle &&
     nearCaches.idle &&
+    fillers.idle &&
     !moving() &&
     run.disagreement(evicting) === null &&
     membershipDisagreement(run.lives.values()) === null &&
@@ -146,6 +154,7 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
     scripts.judge()
     collections.judge()
     nearCaches.judge()
+    fillers.judge()
     if (!within(QUORUM_TERMS_MS, () => minoritySlots(run.lives.values()) === 0, 250)) {
       verdict.broken(
         'minority terms end',

@@ -47,14 +47,16 @@ export class ClientLoop {
   /**
    * `send` runs at a random member that is ready. `done` is called once, with the member and its
    * response. The response is `null` after a timeout, and both are if no member is ready.
+   * If `preferred` is ready, it is the member.
    */
   ask<Response>(
     send: (life: Life, respond: (response: Response) => void) => void,
     done: (life: Life | null, response: Response | null) => void,
+    preferred: Life | null = null,
   ): void {
     const { clock, lives, network } = this.#cluster
     const candidates = [...lives.values()].filter(({ accepting, node }) => accepting && node.ready().ok)
-    const life = candidates[Math.floor(this.#random.next() * candidates.length)]
+    const life = candidates.find((one) => one === preferred) ?? candidates[Math.floor(this.#random.next() * candidates.length)]
     if (life === undefined) {
       this.later()
       done(null, null)

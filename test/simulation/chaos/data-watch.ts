@@ -13,6 +13,7 @@ import { sameTerm } from '../../../src/placement/index.ts'
 import type { Cluster, Life } from '../../support/cluster.ts'
 import { CLIENTS, type Clients, type KeyHistory } from './clients.ts'
 import type { Faults } from './faults.ts'
+import { FILLED } from './fillers.ts'
 import { FLEETING, FLEETING_CLIENTS } from './fleeting.ts'
 import { GIVEN_UP } from './impatient.ts'
 import type { Plan } from './plan.ts'
@@ -242,7 +243,7 @@ export class DataWatch {
    */
   #mayBeForgotten(entry: Entry): boolean {
     const key = entry.keyBytes().toString()
-    if (key.startsWith(FLEETING)) return true
+    if (key.startsWith(FLEETING) || key.includes(FILLED)) return true
     for (const { node } of this.#cluster.lives.values())
       if (entry.ms <= node.internals.store.rules.latestMs(entry.key, entry.keyStart, entry.keyEnd)) return true
     if (this.#plan.lifetimes.tombstoneMs === undefined) return false

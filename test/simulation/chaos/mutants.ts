@@ -266,6 +266,38 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     ],
     seed: 176,
   },
+  'leases-only-at-primary': {
+    consequence: 'a new primary ignores the leases of the old one, so a failover starts a second computation',
+    rewrites: [
+      {
+        file: 'cache/execute/lease-entries.ts',
+        find: 'if (lease === null || !this.#isLive(lease))',
+        replace: 'if (lease === null || !this.#isLive(lease) || lease.writer !== this.#name())',
+      },
+    ],
+    seed: 187,
+  },
+  'leases-never-end': {
+    consequence: 'nobody computes a value whose filler has died, and late fillers store theirs',
+    rewrites: [{ file: 'cache/execute/lease-entries.ts', find: 'lease.expiresAtMs = expiresAtMs', replace: '' }],
+    seed: 187,
+  },
+  'invalidation-keeps-lease': {
+    consequence: 'a value that was computed from the old record is stored after the invalidation of its prefix',
+    rewrites: [
+      {
+        file: 'cache/execute/lease-entries.ts',
+        find: 'this.#store.rules.covers(key, 0, key.length, lease.ms, lease.counter)',
+        replace: 'false',
+      },
+    ],
+    seed: 241,
+  },
+  'watch-without-prefix-rules': {
+    consequence: 'clients that watch keys keep their copies after an invalidation by prefix',
+    rewrites: [{ file: 'gateway/key-watches.ts', find: "this.#add({ cause: 'invalidate', key: prefix })", replace: 'return' }],
+    seed: 241,
+  },
   'silence-ignored': {
     consequence: 'clients keep old values for as long as an unreachable member cannot report its changes',
     rewrites: [

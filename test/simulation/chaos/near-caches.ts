@@ -15,7 +15,7 @@ import { CommandTrace } from '../../../src/gateway/resp/session/command-trace.ts
 import { ErrorStats } from '../../../src/gateway/resp/session/error-stats.ts'
 import { KeyTracking } from '../../../src/gateway/resp/session/key-tracking.ts'
 import { type GatewayState, Session, type SessionControl } from '../../../src/gateway/resp/session/session.ts'
-import { Entry } from '../../../src/lib/entry.ts'
+import { Entry, INVALIDATED } from '../../../src/lib/entry.ts'
 import { SILENT } from '../../../src/lib/logger.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { slotOf } from '../../../src/lib/slot.ts'
@@ -32,7 +32,7 @@ import type { Verdict } from './verdict.ts'
 const CLIENTS = 4
 const KEYS = Array.from({ length: 12 }, (_, i) => Buffer.from(`near-${i}`))
 const READ_EVERY_MS = 15
-const LOOK_EVERY_MS = 50
+export const LOOK_EVERY_MS = 50
 /**
  * A second without a confirmation from a primary, the intervals in which the member and this watch
  * look, and the delay of the network.
@@ -40,7 +40,7 @@ const LOOK_EVERY_MS = 50
 const BOUND_MS = 1000 + 50 + LOOK_EVERY_MS + 100
 const NONE = '_\r\n'
 
-interface Kept {
+export interface Kept {
   readonly reply: string
   /** Since when the member would read something else. -1 if it would not. */
   wrongSinceMs: number
@@ -266,31 +266,35 @@ export class NearCaches {
   #look(): void {
     if (!this.#active) return
     this.#cluster.clock.after(LOOK_EVERY_MS, () => this.#look())
-    const nowMs = this.#cluster.clock.now()
-    for (const client of this.#clients) {
-      if (client === null) continue
-      const { life } = client.server
-      for (const [key, kept] of client.kept) {
-        const reply = life.clock.dead || life.clock.paused ? null : this.#replyOf(life, Buffer.from(key))
-        if (reply === null || reply === kept.reply) kept.wrongSinceMs = -1
-        else if (kept.wrongSinceMs < 0) kept.wrongSinceMs = nowMs
-        else if (nowMs - kept.wrongSinceMs > BOUND_MS) {
-          const what = `${life.name} lets a client keep ${JSON.stringify(kept.reply)} of ${key} instead of ${JSON.stringify(reply)}`
-          this.#parts.verdict.broken('near caches are current', what)
-          kept.wrongSinceMs = nowMs
-        }
-      }
+    for (const client of this.#clients)
+      if (client !== null) findOutdated(this.#cluster, client.server.life, client.kept, this.#parts.verdict)
+  }
+}
+
+/** Compares the copies of a client with what its member would read. Call it in `LOOK_EVERY_MS`. */
+export function findOutdated(cluster: Cluster, life: Life, copies: ReadonlyMap<string, Kept>, verdict: Verdict): void {
+  const nowMs = cluster.clock.now()
+  for (const [key, kept] of copies) {
+    const reply = replyOf(cluster, life, key)
+    if (reply === null || reply === kept.reply) kept.wrongSinceMs = -1
+    else if (kept.wrongSinceMs < 0) kept.wrongSinceMs = nowMs
+    else if (nowMs - kept.wrongSinceMs > BOUND_MS) {
+      const what = `${life.name} lets a client keep ${JSON.stringify(kept.reply)} of ${key} instead of ${JSON.stringify(reply)}`
+      verdict.broken('near caches are current', what)
+      kept.wrongSinceMs = nowMs
     }
   }
+}
 
-  /** The reply to a GET at this member now. `null` if no member would answer. */
-  #replyOf({ name, node }: Life, key: Buffer): string | null {
-    const slot = slotOf(key)
-    const route = node.internals.replication.route(slot)
-    const owner = route === null ? undefined : this.#cluster.lives.get(route === 'here' ? name : route)
-    if (owner === undefined || owner.clock.paused || !owner.node.internals.replication.executes(slot)) return null
-    const entry = new Entry()
-    if (!owner.node.internals.store.peek(key, 0, key.length, entry) || entry.tombstone) return NONE
-    return `$${entry.valueEnd - entry.valueStart}\r\n${entry.valueBytes()}\r\n`
-  }
+/** The reply to a GET at this member now. `null` if no member would answer. */
+export function replyOf({ lives }: Cluster, { name, node, clock }: Life, text: string): string | null {
+  if (clock.dead || clock.paused) return null
+  const key = Buffer.from(text)
+  const slot = slotOf(key)
+  const route = node.internals.replication.route(slot)
+  const owner = route === null ? undefined : lives.get(route === 'here' ? name : route)
+  if (owner === undefined || owner.clock.paused || !owner.node.internals.replication.executes(slot)) return null
+  const entry = new Entry()
+  if (!owner.node.internals.store.peek(key, 0, key.length, entry) || entry.tombstone || entry.expiresAtMs === INVALIDATED) return NONE
+  return `$${entry.valueEnd - entry.valueStart}\r\n${entry.valueBytes()}\r\n`
 }

@@ -79,6 +79,8 @@ export interface Plan {
   readonly collections: boolean
   /** Clients that keep values in their own memory. */
   readonly nearCaches: boolean
+  /** Clients that compute values under leases, and clients that watch their keys. */
+  readonly fillers: boolean
   /** Members have volumes (`volumes.ts`). */
   readonly disks: boolean
   readonly faults: readonly Fault[]
@@ -125,6 +127,8 @@ const SCRIPT_SEEDS: readonly number[] = [4, 9, 17, 27]
 const COLLECTION_SEEDS: readonly number[] = [6, 13, 17, 18, 27]
 /** Five of 32 seeds have clients with near caches: planned, crashes, pressure and two mixed. */
 const NEAR_CACHE_SEEDS: readonly number[] = [8, 20, 21, 25, 27]
+/** Eight of 64 seeds have leases and watches: planned, two of crashes and five mixed. */
+const FILLER_SEEDS: readonly number[] = [2, 16, 30, 43, 47, 49, 54, 59]
 /** Eight of 64 seeds have volumes: two planned, two of crashes, pressure, mixed, and these two. */
 const BLACKOUT_SEEDS: readonly number[] = [38, 48]
 const DISK_SEEDS: readonly number[] = [33, 37, 43, 46, 49, 59, ...BLACKOUT_SEEDS]
@@ -217,6 +221,7 @@ export function planOf(seed: number): Plan {
     scripts: SCRIPT_SEEDS.includes(seed % (2 * RARE)),
     collections: COLLECTION_SEEDS.includes(seed % (2 * RARE)),
     nearCaches: NEAR_CACHE_SEEDS.includes(seed % (2 * RARE)),
+    fillers: FILLER_SEEDS.includes(seed % (4 * RARE)),
     disks: DISK_SEEDS.includes(seed % (4 * RARE)),
     faults,
     chaosMs: Math.max(...faults.map((fault) => fault.atMs + fault.forMs)),

@@ -1,0 +1,221 @@
+/**
+ * Fillers: clients that cache the records of a database under leases. A client with a token reads
+ * the record, computes for some time, and stores the value. It may be too slow, or die. Other
+ * clients change a record, and then delete its key or invalidate its prefix or its tag.
+ *
+ * Each record is used for a few seconds only, so what a failure did to its key is still there at
+ * rest. Runs with wrong clocks are not judged.
+ */
+import { ACK_REPLICA, IF_LEASE, OPERATION_LEASE, type Operation } from '../../../src/cache/operation.ts'
+import { askForLease } from '../../../src/gateway/lease-reads.ts'
+import { SeededRandom } from '../../../src/lib/random.ts'
+import { tagList } from '../../../src/lib/tags.ts'
+import type { Cluster, Life } from '../../support/cluster.ts'
+import { Asked, deleteOf, operationOf, setOf, type Told } from '../../support/operations.ts'
+import { ClientLoop, TIMEOUT_MS } from './client-loop.ts'
+import type { Clients } from './clients.ts'
+import type { Plan } from './plan.ts'
+import type { Trace } from './trace.ts'
+import type { Verdict } from './verdict.ts'
+
+/** How their keys begin. */
+export const FILLED = 'filled-'
+/** Many clients wait during a failure, and others must go on. */
+const LOOPS = 3
+/** Longer than a failover. */
+const LEASE_MS = 5000
+const NEW_RECORD_MS = 700
+const RECORDS_IN_USE = 10
+const CHANGE_SHARE = 0.04
+const SLOW_SHARE = 0.6
+const DYING_SHARE = 0.1
+/** The clocks of members agree to within less. */
+const CLOCK_DOUBT_MS = 500
+
+/** A request. Without a response, it may be executed at any later time. */
+interface Span {
+  readonly sentMs: number
+  answeredMs: number
+}
+
+interface Lease extends Span {
+  readonly token: Told
+  /** The member of the client's connection. */
+  readonly life: Life | null
+  /** The process that granted it, if it still ran at the response. */
+  readonly grantor: Life | undefined
+}
+
+interface Change extends Span {
+  /** The version of the record after the change. */
+  readonly version: number
+  /** A replica has the deletion, or all members have the invalidation. */
+  isConfirmed: boolean
+}
+
+interface Row {
+  /** Also the prefix and the tag of the record. */
+  readonly key: string
+  readonly leases: Lease[]
+  readonly changes: Change[]
+  readonly fills: Span[]
+}
+
+interface FillersParts {
+  readonly clients: Clients
+  readonly trace: Trace
+  readonly verdict: Verdict
+}
+
+export class Fillers {
+  readonly #cluster: Cluster
+  readonly #plan: Plan
+  readonly #parts: FillersParts
+  readonly #random: SeededRandom
+  readonly #loop: ClientLoop
+  readonly #rows = new Map<number, Row>()
+  /** Computations that have ended. The next free client stores their values. */
+  readonly #computed: (() => void)[] = []
+
+  constructor(cluster: Cluster, plan: Plan, parts: FillersParts) {
+    this.#cluster = cluster
+    this.#plan = plan
+    this.#parts = parts
+    this.#random = new SeededRandom(plan.seed ^ 0x1ea5e)
+    this.#loop = new ClientLoop(cluster, this.#random, () => this.#next())
+  }
+
+  /** The keys that are in use. */
+  get keys(): string[] {
+    const last = Math.floor(this.#cluster.clock.now() / NEW_RECORD_MS)
+    return Array.from({ length: 2 * RECORDS_IN_USE }, (_, i) => keyOf(last + i - RECORDS_IN_USE))
+  }
+
+  start(): void {
+    if (this.#plan.fillers) for (let i = 0; i < LOOPS; i++) this.#loop.start()
+  }
+
+  stop(): void {
+    this.#loop.stop()
+  }
+
+  get idle(): boolean {
+    return this.#loop.idle
+  }
+
+  /** At rest, when all leases have ended. */
+  judge(): void {
+    if (!this.#plan.fillers || !this.#plan.strict.ordered) return
+    this.#cluster.clock.advance(LEASE_MS + CLOCK_DOUBT_MS)
+    for (const row of this.#rows.values()) {
+      this.#execute(leaseOf(row), (told, { sentMs }) => {
+        if (told?.entry) this.#judgeValue(row, told.entry.value, sentMs)
+        else if (told?.written !== true) this.#parts.verdict.broken('leases end', `${row.key} has no value and no free lease at rest`)
+      })
+    }
+    this.#cluster.runUntil(() => this.idle, 2 * TIMEOUT_MS, 'the keys of fillers to be read')
+  }
+
+  #next(): void {
+    const fill = this.#computed.shift()
+    const number = Math.floor(this.#cluster.clock.now() / NEW_RECORD_MS + this.#random.next() * RECORDS_IN_USE)
+    const row = this.#rows.get(number) ?? { key: keyOf(number), leases: [], changes: [], fills: [] }
+    this.#rows.set(number, row)
+    if (fill !== undefined) fill()
+    else if (this.#random.next() < CHANGE_SHARE) this.#change(row)
+    else this.#read(row)
+  }
+
+  #read(row: Row): void {
+    this.#execute(leaseOf(row), (told, span, life) => {
+      // In a partition, the other side has not heard of a change yet.
+      if (told?.entry && this.#plan.strict.oneExecutor) this.#judgeValue(row, told.entry.value, span.sentMs)
+      if (told?.written !== true) return
+      const lease = { ...span, token: told, life, grantor: this.#cluster.lives.get(told.writer) }
+      for (const other of row.leases) this.#judgeLeases(row, other, lease)
+      row.leases.push(lease)
+      if (this.#random.next() < DYING_SHARE) return
+      const version = row.changes.length
+      const computeMs = this.#random.next() * (this.#random.next() < SLOW_SHARE ? 1.5 * LEASE_MS : 200)
+      this.#cluster.clock.after(computeMs, () => this.#computed.push(() => this.#fill(row, lease, version)))
+    })
+  }
+
+  #fill(row: Row, { token: { ms, counter, writer }, answeredMs, life }: Lease, version: number): void {
+    const operation = setOf(row.key, String(version), { condition: IF_LEASE, ms, counter, writer })
+    const judge = (told: Told | null, { sentMs }: Span): void => {
+      const lateMs = Math.round(sentMs - answeredMs - LEASE_MS)
+      if (told?.written && lateMs > CLOCK_DOUBT_MS && this.#plan.strict.ordered)
+        this.#parts.verdict.broken('leases end', `${row.key} is filled ${lateMs} ms after the end of the lease`)
+    }
+    row.fills.push(this.#execute(operation.setTags(tagList([Buffer.from(row.key)])), judge, life))
+  }
+
+  #change(row: Row): void {
+    const { clock, lives } = this.#cluster
+    const change = { sentMs: clock.now(), answeredMs: Number.POSITIVE_INFINITY, version: row.changes.length + 1, isConfirmed: false }
+    row.changes.push(change)
+    const name = Buffer.from(row.key)
+    const by = ['key', 'prefix', 'tag'][Math.floor(3 * this.#random.next())]
+    this.#loop.ask<boolean>(
+      ({ node }, respond) => {
+        const knowsAll = node.internals.replication.otherMembers().length + 1 === lives.size
+        if (by === 'key') node.cache.execute(deleteOf(name, { ack: ACK_REPLICA }), (error) => respond(error === null))
+        else
+          node.cache.invalidate(by === 'tag' ? { tags: [name] } : name, (_, result) => respond(knowsAll && result?.unreached.length === 0))
+      },
+      (life, isConfirmed) => {
+        this.#parts.trace.effect(`${life?.name} answers change ${change.version} of ${row.key} by ${by} with ${isConfirmed}`)
+        if (isConfirmed) Object.assign(change, { isConfirmed, answeredMs: clock.now() })
+      },
+    )
+  }
+
+  /** A second lease needs a reason: the first has ended, or another side has granted it. */
+  #judgeLeases(row: Row, one: Lease, other: Lease): void {
+    const fromMs = Math.min(one.sentMs, other.sentMs)
+    const toMs = other.answeredMs
+    const { oneExecutor, ordered } = this.#plan.strict
+    if (!ordered || this.#parts.clients.memoryLost || toMs - fromMs > LEASE_MS - CLOCK_DOUBT_MS) return
+    if (!oneExecutor && (one.grantor === undefined || one.grantor !== other.grantor)) return
+    if ([...row.changes, ...row.fills].some(({ answeredMs }) => answeredMs + CLOCK_DOUBT_MS >= fromMs)) return
+    this.#parts.verdict.broken('one lease at a time', `${row.key} has the leases ${one.token.version} and ${other.token.version}`)
+  }
+
+  #judgeValue(row: Row, value: string, sentMs: number): void {
+    if (!this.#plan.strict.ordered || this.#parts.clients.memoryLost) return
+    const missed = row.changes.find(({ version, isConfirmed, answeredMs }) => isConfirmed && version > Number(value) && answeredMs < sentMs)
+    if (missed !== undefined)
+      this.#parts.verdict.broken('fills are current', `${row.key} has version ${value} of its record after change ${missed.version}`)
+  }
+
+  /** `done` gets `null` after an error and without a response. */
+  #execute(operation: Operation, done: (told: Told | null, span: Span, life: Life | null) => void, through: Life | null = null): Span {
+    const { clock } = this.#cluster
+    const span = { sentMs: clock.now(), answeredMs: Number.POSITIVE_INFINITY }
+    const asked = new Asked()
+    this.#loop.ask<Told | null>(
+      ({ node }, respond) =>
+        node.cache.execute(operation, (error, outcome) => {
+          asked.answer(error, outcome)
+          respond(asked.told)
+        }),
+      (life, told) => {
+        if (told !== null) span.answeredMs = clock.now()
+        const what = `${operation.code === OPERATION_LEASE ? 'read' : 'fill'} of ${operation.keyBytes()}`
+        this.#parts.trace.effect(`${life?.name} answers ${what} with ${asked.state} ${told?.written} ${told?.version}`)
+        done(told, span, life)
+      },
+      through,
+    )
+    return span
+  }
+}
+
+function keyOf(number: number): string {
+  return `${FILLED}${number}:`
+}
+
+function leaseOf({ key }: Row): Operation {
+  return askForLease(operationOf(OPERATION_LEASE, key), { leaseMs: LEASE_MS, refreshMs: 0 })
+}

@@ -1,0 +1,70 @@
+/**
+ * Watchers: one client at each member keeps copies of the keys of the fillers, and drops them when
+ * its watch reports a change, an invalidation or a reset. The clients read slowly, so changes wait
+ * in batches. No client may keep a value for long after its member would read another one.
+ */
+import type { User } from '../../../src/access/index.ts'
+import { type Change, KeyWatches } from '../../../src/gateway/key-watches.ts'
+import { accessWith } from '../../support/access.ts'
+import type { Cluster, Life } from '../../support/cluster.ts'
+import { FILLED, type Fillers } from './fillers.ts'
+import { findOutdated, type Kept, LOOK_EVERY_MS, replyOf } from './near-caches.ts'
+import type { Plan } from './plan.ts'
+import type { Verdict } from './verdict.ts'
+
+/** The time that a client needs for a batch. */
+const READ_MS = 40
+
+interface WatchersParts {
+  readonly fillers: Fillers
+  readonly verdict: Verdict
+}
+
+export class Watchers {
+  readonly #cluster: Cluster
+  readonly #plan: Plan
+  readonly #parts: WatchersParts
+  /** The copies of each client. `null` until its first event. */
+  readonly #clients = new Map<Life, Map<string, Kept> | null>()
+  readonly #access = accessWith()
+
+  constructor(cluster: Cluster, plan: Plan, parts: WatchersParts) {
+    this.#cluster = cluster
+    this.#plan = plan
+    this.#parts = parts
+  }
+
+  start(): void {
+    if (this.#plan.fillers) this.#look()
+  }
+
+  #look(): void {
+    const { clock, lives } = this.#cluster
+    clock.after(LOOK_EVERY_MS, () => this.#look())
+    for (const life of lives.values()) {
+      if (!this.#clients.has(life) && life.node.ready().ok) this.#watch(life)
+      const kept = this.#clients.get(life)
+      if (!kept) continue
+      findOutdated(this.#cluster, life, kept, this.#parts.verdict)
+      for (const key of this.#parts.fillers.keys) {
+        const reply = kept.has(key) ? null : replyOf(this.#cluster, life, key)
+        if (reply !== null) kept.set(key, { reply, wrongSinceMs: -1 })
+      }
+    }
+  }
+
+  #watch(life: Life): void {
+    const { clock, node } = life
+    const access = this.#access
+    const kept = new Map<string, Kept>()
+    const write = (changes: readonly Change[], sent: () => void): void => {
+      // The key of a reset is empty, and no key begins with another one.
+      for (const { key } of changes) for (const name of kept.keys()) if (name.startsWith(key)) kept.delete(name)
+      this.#clients.set(life, kept)
+      clock.after(READ_MS, sent)
+    }
+    this.#clients.set(life, null)
+    const watches = new KeyWatches({ access, cache: node.cache, clock })
+    clock.run(() => watches.start(Buffer.from(FILLED), access.user('default') as User, { write, end: () => {} }))
+  }
+}
