@@ -105,6 +105,8 @@ export const LONGEST_WAIT_MS = 10_000
  * and about 7 KB/s. Higher: differences are found earlier, for more traffic.
  */
 export const COMPARED_SLOTS = 64
+/** After the removal of invalidated entries, comparisons pause for at most this many `BEAT_MS`. */
+export const MAX_SKIPPED_BEATS = 100
 /** Larger slots are not compared in the background, because a difference costs a snapshot. */
 export const MAX_COMPARED_ENTRIES = 256 * 1024
 /** A replica with a larger backlog is not compared. */

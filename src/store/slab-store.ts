@@ -145,6 +145,10 @@ export class SlabStore implements Store {
     return this.#indexes.rules
   }
 
+  get hasHiddenEntries(): boolean {
+    return this.#indexes.invisible.length > 0
+  }
+
   get tagRules(): Store['tagRules'] {
     return this.#indexes.tagRules
   }
@@ -401,7 +405,7 @@ export class SlabStore implements Store {
     const more = this.#sweeper.sweep(nowMs, maxSteps, mayDrop)
     const shrinks = this.#evictor.shrink(nowMs, maxSteps)
     this.#clearIfEmpty()
-    return more || shrinks || hasTagRules || this.#indexes.invisible.length > 0
+    return more || shrinks || hasTagRules || this.hasHiddenEntries
   }
 
   clear(): void {

@@ -240,7 +240,7 @@ export interface Store {
   /** Information about a live entry, or `null`. Does not count as an access. O(1). */
   describe(key: Buffer, start: number, end: number, nowMs: number): EntryInfo | null
 
-  /** Updated with every change. O(1). */
+  /** Updated with every change. O(1), but O(entries of the slot) if `hasHiddenEntries`. */
   slotDigest(slot: number): SlotDigest
 
   /**
@@ -270,6 +270,9 @@ export interface Store {
    * until then. A flushed database is removed at once. Returns false if the rule is known.
    */
   invalidate(rule: InvalidationRule, nowMs: number): boolean
+
+  /** Whether entries that a rule has hidden may still wait for `sweep`. */
+  readonly hasHiddenEntries: boolean
 
   readonly tagRules: Readonly<Pick<TagRules, 'last' | 'applied' | 'isFull' | 'latest' | 'after'>>
 

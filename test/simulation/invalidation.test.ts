@@ -188,6 +188,27 @@ test('prefix: an invalidation that a suspended member reads late spares the valu
   run.close()
 })
 
+test('prefix: background comparisons remove no hidden entries, because that would pause the member', () => {
+  const run = started()
+  const [first, second, slow] = [...run.lives.values()] as [Life, Life, Life]
+  write(run, 'many', 'v', { keys: 1500 })
+  let isSweeping = false
+  for (const life of [first, second, slow]) {
+    const { store } = life.node.internals
+    const sweep = store.sweep.bind(store)
+    store.sweep = (...args) => isSweeping && life !== slow && sweep(...args)
+  }
+  invalidate(run, first, GROUPS.prefix('many'))
+  const hidden = slow.node.stats().store.entries
+  run.clock.advance(2000)
+  isSweeping = true
+  run.clock.advance(1500)
+  assert.is(slow.node.stats().store.entries, hidden)
+  run.clock.advance(5000)
+  assert.ok(slow.node.stats().store.entries < hidden, 'the comparisons continue')
+  run.close()
+})
+
 test('tag: a value that the invalidated one had replaced does not return from a member that was cut off', () => {
   const run = started()
   write(run, 'k', 'first', { tag: 'other' })

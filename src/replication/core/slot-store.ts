@@ -28,6 +28,7 @@ export interface SlotStore {
   dropSlot(slot: number, most: number): number
   readonly rules: Iterable<InvalidationRule>
   invalidate(rule: InvalidationRule, nowMs: number): boolean
+  readonly hasHiddenEntries: boolean
   readonly tagRules: {
     readonly last: number
     readonly applied: number

@@ -26,6 +26,7 @@ import {
   COMPARED_SLOTS,
   MAX_COMPARE_BACKLOG_BYTES,
   MAX_COMPARED_ENTRIES,
+  MAX_SKIPPED_BEATS,
   REFOLLOW_MS,
   SILENT_MS,
   UNREACHABLE_AFTER_MS,
@@ -55,6 +56,8 @@ export class Replicas {
   #unreachable: ReadonlySet<string> = new Set()
   #dirty = true
   #epochs = 0
+  /** The number of beats until the next background comparison. */
+  #skippedBeats = 0
 
   constructor(context: Context) {
     this.#context = context
@@ -373,6 +376,9 @@ export class Replicas {
    */
   compareInSync(nowMs: number): void {
     const { store, table } = this.#context
+    // With hidden entries, a digest reads its whole slot. Replicas may need longer to remove them.
+    this.#skippedBeats = store.hasHiddenEntries ? Math.min(MAX_SKIPPED_BEATS, this.#skippedBeats + 1) : Math.max(0, this.#skippedBeats - 1)
+    if (this.#skippedBeats > 0) return
     for (const sender of this.#senders.values()) {
       if (!sender.isOpen || sender.backlogBytes > MAX_COMPARE_BACKLOG_BYTES) continue
       const slots = new SlotSet()
