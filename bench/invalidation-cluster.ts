@@ -41,16 +41,17 @@ function setOf(i: number): string[] {
   return i % 10 === 0 ? ['SET', `page:${i}`, VALUE, 'TAGS', '1', 'product:881'] : ['SET', `user:${i % 10}:${i}`, VALUE]
 }
 
-/** The entries of all members, with those of replicas. */
-async function storedEntries(): Promise<number> {
+/** The sum of a metric over all members. Entries and memory include those of replicas. */
+async function total(metric: 'entries' | 'memory_bytes'): Promise<number> {
+  const line = new RegExp(`^jackdaw_${metric}\\b\\S* (\\d+)`, 'm')
   let sum = 0
-  for (const { adminUrl } of processes.members.values())
-    sum += Number(/^jackdaw_entries\b\S* (\d+)/m.exec(await (await fetch(`${adminUrl}/metrics`)).text())?.[1])
+  for (const { adminUrl } of processes.members.values()) sum += Number(line.exec(await (await fetch(`${adminUrl}/metrics`)).text())?.[1])
   return sum
 }
 
 async function measure(command: string[]): Promise<Record<string, number>> {
-  const left = (await storedEntries()) - (2 * entries) / 10
+  const left = (await total('entries')) - (2 * entries) / 10
+  const bytes = await total('memory_bytes')
   const caller = await connect(0)
   let longestMs = 0
   let isOver = false
@@ -60,13 +61,23 @@ async function measure(command: string[]): Promise<Record<string, number>> {
       longestMs = Math.max(longestMs, ms)
     }
   })
+  // The command must not wait for the new connections.
+  await sleep(500)
+  const idlePauseMs = longestMs
+  longestMs = 0
   const begunMs = performance.now()
   const answerMs = await send(caller, [command])
-  while ((await storedEntries()) > left) await sleep(250)
+  while ((await total('entries')) > left) await sleep(250)
   const removalMs = performance.now() - begunMs
   isOver = true
   await Promise.all(probes)
-  return { 'invisible, ms': Math.round(answerMs), 'removed, ms': Math.round(removalMs), 'longest pause, ms': Math.round(longestMs) }
+  return {
+    'invisible, ms': Math.round(answerMs),
+    'removed, ms': Math.round(removalMs),
+    'longest pause, ms': Math.round(longestMs),
+    'longest pause before, ms': Math.round(idlePauseMs),
+    'freed, MB': Math.round((bytes - (await total('memory_bytes'))) / 1e6),
+  }
 }
 
 /** Only the invalidations that the members accept count. */
@@ -92,7 +103,7 @@ try {
     for (const client = await connect(member); next < entries; ) await send(client, nextBatch())
   }
   await Promise.all([0, 1, 2].map(fill))
-  await until(async () => (await storedEntries()) === 2 * entries, 120_000, 'two copies of each entry')
+  await until(async () => (await total('entries')) === 2 * entries, 120_000, 'two copies of each entry')
   console.table({ tag: await measure(['INVALIDATE', 'TAG', 'product:881']), prefix: await measure(['INVALIDATE', 'PREFIX', 'user:1:']) })
   console.log(`${await tagsPerSecond(Number(options.seconds))} different tags invalidated per second`)
 } finally {
