@@ -175,19 +175,6 @@ test('prefix: appends during an invalidation keep no old value', () => {
   run.close()
 })
 
-test('prefix: an invalidation that a suspended member reads late spares the values that were written since', () => {
-  const run = started()
-  const [first, second, last] = [...run.lives.values()] as [Life, Life, Life]
-  last.clock.pause()
-  invalidate(run, first, GROUPS.prefix('k'))
-  run.clock.advance(5000)
-  write(run, 'k', 'new', { lives: [first, second] })
-  last.clock.resume()
-  run.untilAgreed(90_000)
-  assert.equal(read(run, 'k'), ['new'])
-  run.close()
-})
-
 test('prefix: background comparisons remove no hidden entries, because that would pause the member', () => {
   const run = started()
   const [first, second, slow] = [...run.lives.values()] as [Life, Life, Life]

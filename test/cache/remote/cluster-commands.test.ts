@@ -6,6 +6,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { FlushResult } from '../../../src/cache/cache.ts'
 import { CLOCK } from '../../../src/cache/remote/call-table.ts'
+import { MemberCalls } from '../../../src/cache/remote/member-calls.ts'
 import { Entry } from '../../../src/lib/entry.ts'
 import { SLOT_COUNT, slotOf } from '../../../src/lib/slot.ts'
 import { compareVersions } from '../../../src/lib/version.ts'
@@ -338,6 +339,21 @@ test('a flush names a member with an unknown clock, because its entries may have
   cluster.network.failing.clear()
   assert.equal(flush(cluster), { unreached: [] })
   assert.is(store.stats().entries, 0)
+})
+
+test('a request for the clock hides the keys of its prefix, unless it is late', () => {
+  const cluster = new CacheCluster()
+  const [calls, { name, hybrid }] = [new MemberCalls(cluster.member('a')), cluster.member('b')]
+  cluster.owners[slotOf(Buffer.from('k'))] = name
+  cluster.settle()
+  write(cluster, 'k', 'v')
+  const valueAfter = (delayMs: number): string | undefined => {
+    const asked = { scope: 'prefix', prefix: Buffer.from('k'), ms: hybrid.physicalMs() - delayMs, counter: 0 } as const
+    calls.call(name, CLOCK, asked, 1000, () => {})
+    cluster.clock.advance(20)
+    return value(cluster, 'k')
+  }
+  assert.equal([valueAfter(2000), valueAfter(0)], ['v', undefined])
 })
 
 test('a message reaches all subscribers once, and their number is returned', () => {
