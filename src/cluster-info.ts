@@ -73,8 +73,8 @@ export class NodeClusterInfo implements ClusterInfo {
     return this.#parts.replication.replicationInfo.copies()
   }
 
-  isComplete(slot: number): boolean {
-    return this.#parts.replication.isComplete(slot)
+  isInSync(slot: number): boolean {
+    return this.#parts.replication.isInSync(slot)
   }
 
   isMigrating(slot: number): boolean {

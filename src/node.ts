@@ -214,7 +214,7 @@ export class Node {
       random,
       hybrid: this.#hybrid,
       store: this.#store,
-      authority: this.#replication,
+      ownership: this.#replication,
       calls: this.#relay,
       clusterInfo: this.#clusterInfo,
       name: () => options.name,

@@ -53,7 +53,7 @@ export class ClusterCache {
   readonly orderedScan: OrderedScan
   readonly cursorScan: CursorScan
   readonly commands: ClusterCommands
-  readonly #authority: SlotOwnership
+  readonly #ownership: SlotOwnership
   readonly #operations: Operations
   readonly #counters = new Counters()
   readonly #runs: CommandBatchExecutor
@@ -66,18 +66,18 @@ export class ClusterCache {
   readonly #batches: BatchSender
 
   constructor({ clusterInfo, ...context }: ClusterCacheOptions) {
-    const { hybrid, store, authority, name, forwardTimeoutMs, limits } = context
+    const { hybrid, store, ownership, name, forwardTimeoutMs, limits } = context
     const fanOut = new FanOut(context)
     this.context = context
     this.topology = new ClusterTopology(context, clusterInfo)
-    this.#authority = authority
-    this.#operations = new Operations(store, authority, hybrid, name, limits.maxValueBytes)
+    this.#ownership = ownership
+    this.#operations = new Operations(store, ownership, hybrid, name, limits.maxValueBytes)
     this.#largeWrites = new LargeWrites(context)
     this.check = new OperationCheck(context, this.topology)
     const runs = (counters: Counters): CommandBatchExecutor =>
       new CommandBatchExecutor(context, this.#largeWrites, this.#operations, this.check, counters)
     this.#runs = runs(this.#counters)
-    this.#executor = new Executor(this.#operations, authority)
+    this.#executor = new Executor(this.#operations, ownership)
     this.#confirmMs = forwardTimeoutMs * CONFIRM_SHARE
     this.#router = new RequestRouter(context, this.#executor, this.#largeWrites, this.#counters)
     this.#functions = new FunctionCalls(context, this.#router, this.#executor, (entries, origin) => this.#executeWith(entries, origin))
@@ -134,7 +134,7 @@ export class ClusterCache {
     const { batch, key, keyStart, keyEnd } = operation
     if (batch <= 0) return batch === EXECUTED
     if (this.#isLate(operation)) return false
-    const route = this.#authority.route(slotOf(key, keyStart, keyEnd))
+    const route = this.#ownership.route(slotOf(key, keyStart, keyEnd))
     return route !== null && route !== 'here' && this.#batches.takes(operation, route)
   }
 
@@ -201,7 +201,7 @@ export class ClusterCache {
   atomically(request: AtomicRequest): void {
     this.#counters.transactionsTotal++
     const { keys, ack, requester, timing = null, origin, run, done } = request
-    if (this.#authority.wasPaused) {
+    if (this.#ownership.wasPaused) {
       done(unknownAge())
       return
     }
@@ -245,7 +245,7 @@ export class ClusterCache {
   }
 
   #forward(operation: Operation, slot: number, done: OutcomeDone): void {
-    const route = this.#authority.route(slot)
+    const route = this.#ownership.route(slot)
     if (route !== null && route !== 'here' && !this.#isLate(operation) && this.#batches.send(operation, slot, route, done)) return
     operation.batch = 0
     this.#router.run(this.#router.requestFor(this.#received(operation), slot, done))
@@ -268,7 +268,7 @@ export class ClusterCache {
 
   /** Whether this member is primary and has all entries of the slot. */
   #isWhollyHere(slot: number): boolean {
-    return this.#authority.admission(slot) === 'execute'
+    return this.#ownership.admission(slot) === 'execute'
   }
 
   /**
@@ -278,7 +278,7 @@ export class ClusterCache {
   #mayReadHere({ code, maxStaleMs, batch }: Operation, slot: number): boolean {
     // A read after an operation that is on its way to the primary must follow it.
     if (maxStaleMs === 0 || batch > 0 || !REPLICA_READS.includes(code)) return false
-    if (this.#authority.staleMs(slot) > maxStaleMs) {
+    if (this.#ownership.staleMs(slot) > maxStaleMs) {
       this.#counters.replicaReadsForwardedTotal++
       return false
     }

@@ -15,7 +15,7 @@ export interface Context {
   readonly random: Random
   readonly hybrid: HybridClock
   readonly store: Store
-  readonly authority: SlotOwnership
+  readonly ownership: SlotOwnership
   readonly calls: CacheCalls
   /** This member's name, which is part of the versions that it creates. */
   readonly name: () => string

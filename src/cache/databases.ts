@@ -69,7 +69,7 @@ export class Database implements Cache {
   }
 
   get alone(): boolean {
-    return this.#cache.context.authority.otherMembers().length === 0
+    return this.#cache.context.ownership.otherMembers().length === 0
   }
 
   get hasRoom(): boolean {
@@ -81,7 +81,7 @@ export class Database implements Cache {
   }
 
   get ownerVersion(): number {
-    return this.#cache.context.authority.ownerVersion
+    return this.#cache.context.ownership.ownerVersion
   }
 
   select(database: number): Cache {
@@ -248,7 +248,7 @@ export class Database implements Cache {
   }
 
   observe(listener: ChangeListener, ready: () => void): () => void {
-    return this.#cache.context.authority.observe(listener, ready)
+    return this.#cache.context.ownership.observe(listener, ready)
   }
 
   subscribe(subscriber: Subscriber): () => void {

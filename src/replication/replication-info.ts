@@ -12,7 +12,7 @@ export interface ReplicaCopy {
 
 /** A member's two possible entries in a list of copies. */
 interface MemberCopies {
-  readonly isComplete: (slot: number, own: boolean) => boolean
+  readonly isInSync: (slot: number, own: boolean) => boolean
   readonly complete: ReplicaCopy
   readonly partial: ReplicaCopy
 }
@@ -60,7 +60,7 @@ export class ReplicationInfo {
       const copies: ReplicaCopy[] = []
       const add = (name: string): void => {
         const member = name === owner ? undefined : members.get(name)
-        if (member !== undefined) copies.push(member.isComplete(slot, own) ? member.complete : member.partial)
+        if (member !== undefined) copies.push(member.isInSync(slot, own) ? member.complete : member.partial)
       }
       for (let rank = 0; rank < view.copyCount; rank++) add(view.ring.at(slot, rank))
       // Temporary replicas.
@@ -88,10 +88,10 @@ export class ReplicationInfo {
     const { self, table } = this.#context
     const sender = this.#replicas.sender({ name, generation })
     const published = this.#routingTables.of(name, generation)?.complete
-    const isComplete =
+    const isInSync =
       name === self().name
         ? (slot: number): boolean => table.isInSync(slot)
         : (slot: number, own: boolean): boolean => (own ? sender?.state(slot) === IN_SYNC : published?.has(slot) === true)
-    return { isComplete, complete: { name, complete: true }, partial: { name, complete: false } }
+    return { isInSync, complete: { name, complete: true }, partial: { name, complete: false } }
   }
 }

@@ -341,7 +341,7 @@ export class Replication {
     return this.#lostSlots.lostMs(slot)
   }
 
-  isComplete(slot: number): boolean {
+  isInSync(slot: number): boolean {
     return this.#table.isInSync(slot)
   }
 

@@ -30,7 +30,7 @@ export class CacheCluster {
         random: new SeededRandom(i + 1),
         hybrid: member.hybrid,
         store: member.store,
-        authority: member,
+        ownership: member,
         calls: member,
         clusterInfo: singleMemberInfo(name),
         name: () => name,

@@ -36,7 +36,7 @@ function setting(clock: FakeClock = new FakeClock()): {
       random: new SeededRandom(1),
       hybrid,
       store,
-      authority: member,
+      ownership: member,
       calls: member,
       clusterInfo: singleMemberInfo(name),
       name: () => name,

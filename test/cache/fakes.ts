@@ -56,7 +56,7 @@ export class FakeMember implements SlotOwnership, CacheCalls {
       random: new SeededRandom(1),
       hybrid,
       store,
-      authority: this,
+      ownership: this,
       calls: this,
       name: () => this.name,
       limits,

@@ -248,7 +248,7 @@ for (const [what, break410] of [
     server.remove('pods', 'jackdaw-1')
     server.put('pods', podObject('jackdaw-1', 'uid-new'))
     server.compact()
-    await world.until('the new life', () => world.names?.[1] === 'jackdaw-1/uid-new', 10)
+    await world.until('the new process', () => world.names?.[1] === 'jackdaw-1/uid-new', 10)
     assert.equal(world.told, ['changed', 'gone jackdaw-1/uid-1', 'changed'])
     await world.watching()
     assert.is(server.listsOf('pods').length, 2)

@@ -14,17 +14,17 @@ function started(replicas = 1) {
   const members = cluster({ nodes: 3, seed: 11, replicas })
   members.startAll()
   members.untilReady()
-  const names = [...members.lives.keys()]
+  const names = [...members.instances.keys()]
   const explain = (name: string, key: string): KeyExplanation => {
     let result: KeyExplanation | null = null
-    explainKey(members.life(name).node.cache, 0, Buffer.from(key), (error, explanation) => {
+    explainKey(members.instance(name).node.cache, 0, Buffer.from(key), (error, explanation) => {
       assert.is(error, null)
       result = explanation
     })
     members.runUntil(() => result !== null, 6000, 'the explanation')
     return result as unknown as KeyExplanation
   }
-  const { cache } = members.life(names[0] as string).node
+  const { cache } = members.instance(names[0] as string).node
   return { members, names, explain, cache }
 }
 

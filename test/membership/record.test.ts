@@ -24,7 +24,7 @@ const OVERRULES: readonly [string, Change, Change][] = [
   ['a higher incarnation over suspicion', { incarnation: 2 }, { incarnation: 1, state: 'suspect' }],
   ['a higher incarnation over death', { incarnation: 2 }, { incarnation: 1, state: 'dead' }],
   ['a higher incarnation over a farewell', { incarnation: 2 }, { incarnation: 1, state: 'left' }],
-  ['suspicion over life of one incarnation', { state: 'suspect' }, { state: 'alive' }],
+  ['suspect over alive of one incarnation', { state: 'suspect' }, { state: 'alive' }],
   ['death over suspicion', { state: 'dead' }, { state: 'suspect' }],
   ['a farewell over death', { state: 'left' }, { state: 'dead' }],
 ]

@@ -236,7 +236,7 @@ test('after a restart within 100 ms, the old process is reported as dead and the
   cluster.clock.advance(100)
   for (const node of [a, b]) node.events.length = 0
   const born = cluster.start('a-2', { generation: old + 5_000, seeds: ['a-0'] })
-  cluster.clock.runUntilTrue(() => cluster.agree([a, b, born]), 600, 'the new life is known')
+  cluster.clock.runUntilTrue(() => cluster.agree([a, b, born]), 600, 'the new instance is known')
   for (const node of [a, b]) assert.equal(bare(node.events), [`a-2/${old} alive -> dead`, `a-2/${old + 5_000} dead -> alive`])
   cluster.clock.advance(10_000)
   assert.is(a.events.length, 2)
@@ -253,7 +253,7 @@ for (const [how, step] of [
     cluster.kill(c)
     const born = cluster.start('a-2', { generation: old + step, seeds: ['a-0', 'a-1'] })
     for (const node of [a, b]) node.events.length = 0
-    cluster.clock.runUntilTrue(() => cluster.agree([a, b, born]), 2_000, 'the new life is known')
+    cluster.clock.runUntilTrue(() => cluster.agree([a, b, born]), 2_000, 'the new instance is known')
     assert.is(born.swim.self().generation, old + 1)
     assert.equal(bare(b.events), [`a-2/${old} alive -> dead`, `a-2/${old + 1} dead -> alive`])
     assert.not(born.events.some((line) => line.endsWith('replaced')))

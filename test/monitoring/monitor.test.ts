@@ -16,7 +16,7 @@ const test = suite('monitoring: monitor')
 const BOUNDS = [0.001, 0.01]
 
 function monitorOf(members: Cluster, name: string): Monitor {
-  const { node, clock } = members.life(name)
+  const { node, clock } = members.instance(name)
   const monitor = new Monitor({
     clock,
     nowMs: () => node.cache.nowMs,
@@ -57,7 +57,7 @@ function countersOf(node: Node): Counters {
 test('the verdict and the events follow a failure and the return of the member', () => {
   const members = cluster({ nodes: 3, seed: 5 })
   members.startAll()
-  const names = [...members.lives.keys()].sort()
+  const names = [...members.instances.keys()].sort()
   const monitors = new Map(names.map((name) => [name, monitorOf(members, name)]))
   const seen = (name: string, afterStep = 0): Overview => {
     let result: Overview | null = null
@@ -69,7 +69,7 @@ test('the verdict and the events follow a failure and the return of the member',
   }
   const [first = '', , last = ''] = names
   members.untilReady()
-  const { cache } = members.life(first).node
+  const { cache } = members.instance(first).node
   for (let i = 0; i < 300; i++) cache.execute(setOf(`key ${i}`, 'value'), () => {})
   members.clock.advance(11_000)
 
@@ -121,7 +121,7 @@ test('an event says so if a failover has lost keys', () => {
   const members = cluster({ nodes: 3, seed: 5, replicas: 0 })
   members.startAll()
   members.untilReady()
-  const [first = '', , last = ''] = [...members.lives.keys()]
+  const [first = '', , last = ''] = [...members.instances.keys()]
   const monitor = monitorOf(members, first)
   members.kill(last, true)
   members.clock.advance(15_000)

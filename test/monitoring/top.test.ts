@@ -21,7 +21,7 @@ function started(withTop = 3) {
   const members = cluster({ nodes: 3, seed: 5 })
   members.startAll()
   members.untilReady()
-  const all = [...members.lives].slice(0, withTop).map(([self, { node, clock }]) => {
+  const all = [...members.instances].slice(0, withTop).map(([self, { node, clock }]) => {
     const clients = new ClientMemory({ connectionBytes: 2 ** 30, totalBytes: 2 ** 30 }, clock, SILENT)
     const { calls, clusterInfo, store, samplers } = node
     const slowLog = new SlowLog()
@@ -159,7 +159,7 @@ test('the slowest recent commands of all members are listed, one for each burst,
 
 test('a member of an earlier release is named as missing', () => {
   const { members, report } = started(2)
-  assert.equal(report().missing, [...members.lives.keys()].slice(2))
+  assert.equal(report().missing, [...members.instances.keys()].slice(2))
   members.close()
 })
 

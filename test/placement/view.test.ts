@@ -229,7 +229,7 @@ const SIGHTS: readonly (readonly [string, Situation, Quorum])[] = [
   ['a leaving member is seen as well as any other', { ring: ['a', 'b'], leaving: ['b'] }, 'most'],
   ['members off the ring do not count', { ring: ['a', 'b', 'c', 'd'], away: ['a', 'b', 'c'], strangers: ['x', 'y', 'z'] }, 'few'],
   ['names known gone that are not on the ring do not count', { away: ['a', 'b', 'c'], gone: ['x', 'y'] }, 'few'],
-  ['one present counts, although an earlier life of the name is known to be gone', { away: ['a', 'b'], gone: ['c', 'd', 'e'] }, 'most'],
+  ['one present counts, although an earlier instance of the name is known to be gone', { away: ['a', 'b'], gone: ['c', 'd', 'e'] }, 'most'],
 ]
 
 for (const [what, situation, sight] of SIGHTS)

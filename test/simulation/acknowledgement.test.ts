@@ -9,7 +9,7 @@ import * as assert from 'uvu/assert'
 import { ACK_ALL, ACK_REPLICA, type Operation } from '../../src/cache/operation.ts'
 import { shuffle } from '../../src/lib/random.ts'
 import { SLOT_COUNT, slotOf } from '../../src/lib/slot.ts'
-import { type Cluster, cluster, get, type Life } from '../support/cluster.ts'
+import { type Cluster, cluster, get, type Instance } from '../support/cluster.ts'
 import { deleteOf, setOf } from '../support/operations.ts'
 
 const test = suite('simulation: acknowledgement')
@@ -67,14 +67,14 @@ class Writers {
 
   /** Reads every key. The members take turns. */
   check(): void {
-    const lives = [...this.#cluster.lives.values()]
+    const instances = [...this.#cluster.instances.values()]
     let open = 0
     for (const [key, steps] of this.#steps) {
-      const life = lives[open++ % lives.length] as Life
-      get(life, key, (error, value) => {
+      const instance = instances[open++ % instances.length] as Instance
+      get(instance, key, (error, value) => {
         open--
-        if (error !== null) this.violations.push(`${key} through ${life.name} after the run: ${error.message}`)
-        else if (!isAllowed(steps, value)) this.violations.push(`${key}: ${value} at ${life.name} after ${describeSteps(steps)}`)
+        if (error !== null) this.violations.push(`${key} through ${instance.name} after the run: ${error.message}`)
+        else if (!isAllowed(steps, value)) this.violations.push(`${key}: ${value} at ${instance.name} after ${describeSteps(steps)}`)
       })
     }
     this.#cluster.runUntil(() => open === 0, 10_000, 'all keys to be read')
@@ -86,9 +86,9 @@ class Writers {
    */
   #write(writer: number, latest: readonly string[]): void {
     if (!this.#writing) return
-    const { clock, random, lives } = this.#cluster
-    const all = [...lives.values()]
-    const life = all[Math.floor(random.next() * all.length)] as Life
+    const { clock, random, instances } = this.#cluster
+    const all = [...instances.values()]
+    const instance = all[Math.floor(random.next() * all.length)] as Instance
     const again = random.next() < 0.25 ? latest[Math.floor(random.next() * latest.length)] : undefined
     const key = again ?? `key-${this.#steps.size}`
     const step: Step = {
@@ -111,9 +111,9 @@ class Writers {
     const timer = clock.after(CLIENT_TIMEOUT_MS, () => finish('unknown', 'none'))
     const ack = writer % 4 === 0 ? ACK_ALL : ACK_REPLICA
     const operation = step.value === undefined ? deleteOf(key, { ack }) : setOf(key, step.value, { ack })
-    life.node.cache.execute(operation, (error, outcome) => {
+    instance.node.cache.execute(operation, (error, outcome) => {
       // A killed member sends no response.
-      if (lives.get(life.name) !== life) return
+      if (instances.get(instance.name) !== instance) return
       if (outcome !== null) step.wrote = outcome.written
       if (error === null) finish('acknowledged', 'ok')
       else finish(NOT_EXECUTED.has(error.code) ? 'refused' : 'unknown', error.code)
@@ -164,8 +164,8 @@ function assertNothingLost(run: Cluster, writers: Writers, round: number): void 
  * own clients.
  */
 function isolate(run: Cluster, victim: string): void {
-  const { host } = run.life(victim)
-  const others = [...run.lives.values()].filter(({ name }) => name !== victim)
+  const { host } = run.instance(victim)
+  const others = [...run.instances.values()].filter(({ name }) => name !== victim)
   const isolated = run.random.next() < 0.5 ? others : others.slice(0, 1)
   for (const other of isolated) run.network.cut(host, other.host)
 }
@@ -202,7 +202,7 @@ for (const seed of [300, 319]) {
     for (let round = 0; round < ROUNDS; round++) {
       writers.start()
       run.clock.advance(1000 + run.random.next() * 3000)
-      const [isolated, ...others] = shuffle(run.random, [...run.lives.values()]) as [Life, ...Life[]]
+      const [isolated, ...others] = shuffle(run.random, [...run.instances.values()]) as [Instance, ...Instance[]]
       // Cut one direction between this member and one or all of the others.
       const cutOutgoing = run.random.next() < 0.5
       for (const other of run.random.next() < 0.5 ? others : others.slice(0, 1)) {
@@ -219,9 +219,9 @@ for (const seed of [300, 319]) {
   })
 }
 
-function written(run: Cluster, life: Life, operation: Operation): () => string {
+function written(run: Cluster, instance: Instance, operation: Operation): () => string {
   let answer = 'pending'
-  life.node.cache.execute(operation, (error) => {
+  instance.node.cache.execute(operation, (error) => {
     answer = error?.code ?? 'ok'
   })
   return () => {
@@ -231,13 +231,13 @@ function written(run: Cluster, life: Life, operation: Operation): () => string {
 }
 
 /** A key that `caller` routes to `primary`. */
-function keyServedBy(caller: Life, primary: Life): string {
+function keyServedBy(caller: Instance, primary: Instance): string {
   for (let i = 0; ; i++) if (caller.node.internals.replication.route(slotOf(Buffer.from(`k${i}`))) === primary.name) return `k${i}`
 }
 
-function readBack(run: Cluster, life: Life, key: string): string | undefined {
+function readBack(run: Cluster, instance: Instance, key: string): string | undefined {
   let found: string | undefined | null = null
-  get(life, key, (_error, value) => {
+  get(instance, key, (_error, value) => {
     found = value
   })
   run.runUntil(() => found !== null, CLIENT_TIMEOUT_MS, 'the value')
@@ -249,23 +249,23 @@ test('while the only replica is down, writes with ack=replica or ack=all are ref
   run.startAll()
   run.untilReady()
   run.untilAgreed()
-  const life = run.life('jackdaw-1')
+  const instance = run.instance('jackdaw-1')
   const keys = Array.from({ length: 50 }, (_, i) => `key-${i}`)
-  for (const key of keys) assert.is(written(run, life, setOf(key, 'old', { ack: ACK_ALL }))(), 'ok')
+  for (const key of keys) assert.is(written(run, instance, setOf(key, 'old', { ack: ACK_ALL }))(), 'ok')
   run.kill('jackdaw-0')
   run.clock.advance(10_000)
   for (const key of keys) {
-    assert.is(written(run, life, setOf(key, 'new', { ack: ACK_REPLICA }))(), 'NO_REPLICAS')
-    assert.is(written(run, life, deleteOf(key, { ack: ACK_ALL }))(), 'NO_REPLICAS')
-    assert.is(readBack(run, life, key), 'old')
+    assert.is(written(run, instance, setOf(key, 'new', { ack: ACK_REPLICA }))(), 'NO_REPLICAS')
+    assert.is(written(run, instance, deleteOf(key, { ack: ACK_ALL }))(), 'NO_REPLICAS')
+    assert.is(readBack(run, instance, key), 'old')
   }
-  assert.is(written(run, life, setOf('local', 'v'))(), 'ok')
+  assert.is(written(run, instance, setOf('local', 'v'))(), 'ok')
   run.start('jackdaw-0')
   run.untilReady()
   run.untilAgreed()
   for (const key of keys) {
-    assert.is(readBack(run, run.life('jackdaw-0'), key), 'old')
-    assert.is(written(run, life, setOf(key, 'new', { ack: ACK_REPLICA }))(), 'ok')
+    assert.is(readBack(run, run.instance('jackdaw-0'), key), 'old')
+    assert.is(written(run, instance, setOf(key, 'new', { ack: ACK_REPLICA }))(), 'ok')
   }
   run.close()
 })
@@ -275,7 +275,7 @@ test('a write that does not reach the replica is readable but not acknowledged, 
   run.startAll()
   run.untilReady()
   run.untilAgreed()
-  const [one, two] = [...run.lives.values()] as [Life, Life]
+  const [one, two] = [...run.instances.values()] as [Instance, Instance]
   const key = Array.from({ length: 50 }, (_, i) => `key-${i}`).find((name) =>
     one.node.internals.replication.executes(slotOf(Buffer.from(name))),
   )
@@ -298,23 +298,23 @@ test('WAIT counts the replicas of slots on all members, and returns the current 
   run.startAll()
   run.untilReady()
   run.untilAgreed()
-  const count = (life: Life, slots: Iterable<number>, wanted: number, timeoutMs: number): { replicas: number; tookMs: number } => {
+  const count = (instance: Instance, slots: Iterable<number>, wanted: number, timeoutMs: number): { replicas: number; tookMs: number } => {
     const startedMs = run.clock.now()
     let counted: number | null = null
-    life.node.cache.confirm(slots, life.node.cache.ownerVersion, wanted, timeoutMs, (replicas) => {
+    instance.node.cache.confirm(slots, instance.node.cache.ownerVersion, wanted, timeoutMs, (replicas) => {
       counted = replicas
     })
     run.runUntil(() => counted !== null, timeoutMs + 2000, 'the count', 1)
     return { replicas: counted ?? -1, tookMs: run.clock.now() - startedMs }
   }
   const all = Array.from({ length: SLOT_COUNT }, (_, slot) => slot)
-  for (const life of run.lives.values()) {
-    assert.is(written(run, life, setOf(`by-${life.name}`, 'v'))(), 'ok')
-    const { replicas, tookMs } = count(life, all, 2, 1000)
+  for (const instance of run.instances.values()) {
+    assert.is(written(run, instance, setOf(`by-${instance.name}`, 'v'))(), 'ok')
+    const { replicas, tookMs } = count(instance, all, 2, 1000)
     assert.is(replicas, 2)
     assert.ok(tookMs < 50, `${tookMs} ms`)
   }
-  const caller = run.life('jackdaw-0')
+  const caller = run.instance('jackdaw-0')
   const more = count(caller, all, 3, 300)
   assert.is(more.replicas, 2)
   assert.ok(more.tookMs >= 300 && more.tookMs < 350, `${more.tookMs} ms`)
@@ -335,7 +335,7 @@ test('WAIT does not confirm a write that was lost with its primary, but confirms
   run.startAll()
   run.untilReady()
   run.clock.advance(8000)
-  const [caller, primary] = [run.life('jackdaw-0'), run.life('jackdaw-1')]
+  const [caller, primary] = [run.instance('jackdaw-0'), run.instance('jackdaw-1')]
   const key = keyServedBy(caller, primary)
   const slots = [slotOf(Buffer.from(key))]
   const count = (since: number): number => {
@@ -349,7 +349,7 @@ test('WAIT does not confirm a write that was lost with its primary, but confirms
   const before = caller.node.cache.ownerVersion
   assert.is(written(run, caller, setOf(key, 'confirmed'))(), 'ok')
   assert.ok(count(before) >= 1)
-  for (const other of ['jackdaw-0', 'jackdaw-2', 'jackdaw-3']) run.network.cut(primary.host, run.life(other).host)
+  for (const other of ['jackdaw-0', 'jackdaw-2', 'jackdaw-3']) run.network.cut(primary.host, run.instance(other).host)
   // The write reaches no other member.
   assert.is(written(run, primary, setOf(key, 'promised'))(), 'ok')
   run.kill(primary.name)

@@ -10,7 +10,7 @@ import { Entry } from '../../src/lib/entry.ts'
 import { SLOT_COUNT, slotOf } from '../../src/lib/slot.ts'
 import { Replicas } from '../../src/replication/replicas/replicas.ts'
 import { SnapshotSender } from '../../src/replication/stream/snapshot.ts'
-import { type Cluster, cluster, get, type Life, set } from '../support/cluster.ts'
+import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
 
 const test = suite('simulation: anti-entropy')
 
@@ -26,7 +26,7 @@ function filled(seed: number): Cluster {
   run.untilReady()
   let open = KEYS
   for (let i = 0; i < KEYS; i++) {
-    set([...run.lives.values()][i % 3] as Life, `key-${i}`, `value-${i}`, (error) => {
+    set([...run.instances.values()][i % 3] as Instance, `key-${i}`, `value-${i}`, (error) => {
       assert.is(error, null)
       open--
     })
@@ -36,10 +36,10 @@ function filled(seed: number): Cluster {
   return run
 }
 
-function replicaOf(run: Cluster, slot: number): Life {
-  const found = [...run.lives.values()].find(({ node }) => {
+function replicaOf(run: Cluster, slot: number): Instance {
+  const found = [...run.instances.values()].find(({ node }) => {
     const { replication } = node.internals
-    return replication.isComplete(slot) && !replication.isPrimary(slot)
+    return replication.isInSync(slot) && !replication.isPrimary(slot)
   })
   assert.ok(found)
   return found
@@ -75,8 +75,8 @@ function differing(run: Cluster): number {
   let count = 0
   for (let slot = 0; slot < SLOT_COUNT; slot++) {
     const digests = new Set<string>()
-    for (const { node } of run.lives.values()) {
-      if (!node.internals.replication.isComplete(slot)) continue
+    for (const { node } of run.instances.values()) {
+      if (!node.internals.replication.isInSync(slot)) continue
       const { high, low } = node.internals.store.slotDigest(slot)
       digests.add(`${high} ${low}`)
     }
@@ -85,8 +85,8 @@ function differing(run: Cluster): number {
   return count
 }
 
-function sum(run: Cluster, of: (life: Life) => number): number {
-  return [...run.lives.values()].reduce((total, life) => total + of(life), 0)
+function sum(run: Cluster, of: (instance: Instance) => number): number {
+  return [...run.instances.values()].reduce((total, instance) => total + of(instance), 0)
 }
 
 test('lost large entries are resent at the pace of the stream, and the other slots of the replica stay in sync', () => {
@@ -94,7 +94,7 @@ test('lost large entries are resent at the pace of the stream, and the other slo
   run.startAll()
   run.untilReady()
   const keys = Array.from({ length: 80 }, (_, i) => Buffer.from(`{large}${i}`))
-  const [writer] = [...run.lives.values()] as [Life]
+  const [writer] = [...run.instances.values()] as [Instance]
   for (const key of keys) {
     set(writer, key.toString(), 'v'.repeat(1_000_000), (error) => assert.is(error, null))
     run.clock.advance(20)
@@ -105,7 +105,7 @@ test('lost large entries are resent at the pace of the stream, and the other slo
   const { store } = replica.node.internals
   const stored = new Entry()
   for (const key of keys) assert.ok(store.peek(key, 0, key.length, stored, slot) && store.drop(key, 0, key.length, stored.copy(false)))
-  const primary = [...run.lives.values()].find(({ node }) => node.internals.replication.isPrimary(slot)) as Life
+  const primary = [...run.instances.values()].find(({ node }) => node.internals.replication.isPrimary(slot)) as Instance
   let most = 0
   const healed = (): boolean => {
     const { replicaSlotsOutOfSync, backlogBytes } = primary.node.stats().replication
@@ -128,15 +128,15 @@ for (const seed of [1, 2]) {
     run.clock.advance(30_000)
     const differed = (): number => sum(run, ({ node }) => node.stats().replication.differedTotal)
     assert.ok(differed() >= 200, `${differed()} slots`)
-    for (const { node } of run.lives.values()) assert.ok(node.stats().replication.sinceComparedMs < 30_000)
+    for (const { node } of run.instances.values()) assert.ok(node.stats().replication.sinceComparedMs < 30_000)
     let open = 0
     for (let i = 0; i < KEYS; i++) {
       open += 2
-      get([...run.lives.values()][i % 3] as Life, `key-${i}`, (error, value) => {
+      get([...run.instances.values()][i % 3] as Instance, `key-${i}`, (error, value) => {
         open--
         assert.equal([error, value], [null, `value-${i}`])
       })
-      get([...run.lives.values()][i % 3] as Life, `more {key-${i}}`, (_error, value) => {
+      get([...run.instances.values()][i % 3] as Instance, `more {key-${i}}`, (_error, value) => {
         open--
         assert.is(value, undefined)
       })
@@ -179,7 +179,7 @@ test('a newer entry of a replica is merged into the primary and replicated from 
   run.clock.advance(20_000)
   assert.is(differing(run), 0)
   let value: string | undefined
-  get(run.life('jackdaw-1'), 'key-7', (_error, read) => {
+  get(run.instance('jackdaw-1'), 'key-7', (_error, read) => {
     value = read
   })
   run.clock.advance(100)
@@ -191,9 +191,9 @@ test('an entry that only one copy has is kept until it is merged, however long t
   const isOpen = Object.getOwnPropertyDescriptor(SnapshotSender.prototype, 'isOpen') as PropertyDescriptor
   try {
     const run = filled(5)
-    const alone = run.life('jackdaw-1')
+    const alone = run.instance('jackdaw-1')
     const cutOff = (): void => {
-      for (const far of run.lives.values()) {
+      for (const far of run.instances.values()) {
         if (far === alone) continue
         run.network.cut(alone.host, far.host)
         run.network.cut(far.host, alone.host)
@@ -221,7 +221,7 @@ test('an entry that only one copy has is kept until it is merged, however long t
     run.runUntil(() => differing(run) === 0, 60_000, 'all copies to be equal', 500)
     let open = KEYS
     for (let i = 0; i < KEYS; i++) {
-      get([...run.lives.values()][i % 3] as Life, `key-${i}`, (error, value) => {
+      get([...run.instances.values()][i % 3] as Instance, `key-${i}`, (error, value) => {
         open--
         assert.equal([error, value], [null, `value-${i}`])
       })
@@ -239,8 +239,8 @@ test('a replica that evicts entries is not sent them again and again', () => {
   run.start('jackdaw-0')
   run.start('jackdaw-1', { maxMemoryBytes: 8 * 1024 * 1024 })
   run.untilReady()
-  const large = run.life('jackdaw-0')
-  const small = run.life('jackdaw-1')
+  const large = run.instance('jackdaw-0')
+  const small = run.instance('jackdaw-1')
   const value = 'x'.repeat(20_000)
   let written = 0
   for (let i = 0; written < 500; i++) {

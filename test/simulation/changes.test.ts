@@ -6,16 +6,16 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { OPERATION_INCREMENT } from '../../src/cache/operation.ts'
-import { type Cluster, cluster, type Life, set } from '../support/cluster.ts'
+import { type Cluster, cluster, type Instance, set } from '../support/cluster.ts'
 import { deleteOf, operationOf, setOf } from '../support/operations.ts'
 
 const test = suite('simulation: changes')
 
 /** Collects `key event`, and `reset`. */
-function observe(life: Life): string[] {
+function observe(instance: Instance): string[] {
   const events: string[] = []
-  life.clock.run(() =>
-    life.node.cache.observe(
+  instance.clock.run(() =>
+    instance.node.cache.observe(
       {
         changed: (key, _database, { notifications }) => events.push(`${key} ${notifications.map(({ name }) => name)}`),
         invalidated: (prefix) => events.push(`${prefix}* invalidated`),
@@ -27,29 +27,29 @@ function observe(life: Life): string[] {
   return events
 }
 
-function started(nodes: number): { run: Cluster; lives: Life[] } {
+function started(nodes: number): { run: Cluster; instances: Instance[] } {
   const run = cluster({ nodes, seed: 1 })
   run.startAll()
   run.untilReady()
   run.clock.advance(10_000)
-  return { run, lives: [...run.lives.values()] }
+  return { run, instances: [...run.instances.values()] }
 }
 
 test('each member is notified of each change once', () => {
-  const { run, lives } = started(3)
-  const events = lives.map(observe)
+  const { run, instances } = started(3)
+  const events = instances.map(observe)
   run.clock.advance(300)
   assert.equal(events, [['ready'], ['ready'], ['ready']])
   const expected: string[] = ['ready']
   for (let i = 0; i < 60; i++) {
-    const { cache } = (lives[i % 3] as Life).node
+    const { cache } = (instances[i % 3] as Instance).node
     cache.execute(setOf(`key-${i}`, '1'), () => {})
     cache.execute(operationOf(OPERATION_INCREMENT, `key-${i}`, '1'), () => {})
     expected.push(`key-${i} set`, `key-${i} incrby`)
   }
   run.clock.advance(500)
   for (let i = 0; i < 60; i++) {
-    ;(lives[(i + 1) % 3] as Life).node.cache.execute(deleteOf(`key-${i}`), () => {})
+    ;(instances[(i + 1) % 3] as Instance).node.cache.execute(deleteOf(`key-${i}`), () => {})
     expected.push(`key-${i} del`)
   }
   run.clock.advance(5000)
@@ -58,8 +58,8 @@ test('each member is notified of each change once', () => {
 })
 
 test('a stopped and a crashed member cause resets, and later changes are reported', () => {
-  const { run, lives } = started(3)
-  const [first] = lives as [Life]
+  const { run, instances } = started(3)
+  const [first] = instances as [Instance]
   const events = observe(first)
   run.clock.advance(300)
   let stopped = false
@@ -78,7 +78,7 @@ test('a stopped and a crashed member cause resets, and later changes are reporte
   run.untilReady()
   run.clock.advance(20_000)
   events.length = 0
-  for (const life of run.lives.values()) set(life, `after-${life.name}`, 'v', () => {})
+  for (const instance of run.instances.values()) set(instance, `after-${instance.name}`, 'v', () => {})
   run.clock.advance(1000)
   assert.equal(events.toSorted(), ['after-jackdaw-0 set', 'after-jackdaw-1 set'])
   run.close()

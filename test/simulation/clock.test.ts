@@ -7,7 +7,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { EXPIRY_AT, EXPIRY_IN } from '../../src/cache/operation.ts'
-import { type Cluster, cluster, get, type Life } from '../support/cluster.ts'
+import { type Cluster, cluster, get, type Instance } from '../support/cluster.ts'
 import { EPOCH_MS } from '../support/fake-clock.ts'
 import { setOf } from '../support/operations.ts'
 
@@ -27,16 +27,16 @@ function started(seed: number, nodes: number, wallOffsetsMs: readonly number[] =
 }
 
 /** How far a member's time is ahead of the true time. */
-function aheadMs({ node, clock }: Life): number {
+function aheadMs({ node, clock }: Instance): number {
   return node.cache.nowMs - (EPOCH_MS + clock.now())
 }
 
 function write(run: Cluster, prefix: string, ttlMs: number): void {
-  const lives = [...run.lives.values()]
+  const instances = [...run.instances.values()]
   let open = KEYS
   for (let i = 0; i < KEYS; i++) {
-    const life = lives[i % lives.length] as Life
-    life.node.cache.execute(setOf(`${prefix}-${i}`, `${i}`, { expiry: EXPIRY_IN, expiryMs: ttlMs }), (error) => {
+    const instance = instances[i % instances.length] as Instance
+    instance.node.cache.execute(setOf(`${prefix}-${i}`, `${i}`, { expiry: EXPIRY_IN, expiryMs: ttlMs }), (error) => {
       assert.is(error, null)
       open--
     })
@@ -46,13 +46,13 @@ function write(run: Cluster, prefix: string, ttlMs: number): void {
 
 /** Reads each key through every member, and returns the average number of keys found. */
 function present(run: Cluster, prefix: string): number {
-  const lives = [...run.lives.values()]
+  const instances = [...run.instances.values()]
   let found = 0
   let open = 0
-  for (const life of lives) {
+  for (const instance of instances) {
     for (let i = 0; i < KEYS; i++) {
       open++
-      get(life, `${prefix}-${i}`, (error, value) => {
+      get(instance, `${prefix}-${i}`, (error, value) => {
         assert.is(error, null)
         open--
         if (value === `${i}`) found++
@@ -60,11 +60,11 @@ function present(run: Cluster, prefix: string): number {
     }
   }
   run.runUntil(() => open === 0, 10_000, 'the keys to be read')
-  return found / lives.length
+  return found / instances.length
 }
 
-function total(run: Cluster, what: (life: Life) => number): number {
-  return [...run.lives.values()].reduce((sum, life) => sum + what(life), 0)
+function total(run: Cluster, what: (instance: Instance) => number): number {
+  return [...run.instances.values()].reduce((sum, instance) => sum + what(instance), 0)
 }
 const ownerChanges = (run: Cluster): number =>
   total(run, ({ node }) => node.stats().replication.deposedTotal + node.stats().replication.failedOverTotal)
@@ -79,10 +79,10 @@ for (const { seed, nodes, jumpMs } of [
     const run = started(seed, nodes)
     write(run, 'before', 120_000)
     const changesBefore = ownerChanges(run)
-    const victim = run.life(`jackdaw-${seed % nodes}`)
+    const victim = run.instance(`jackdaw-${seed % nodes}`)
     victim.clock.wallOffsetMs = jumpMs
     run.clock.advance(CLOCK_CHECK_MS)
-    for (const life of run.lives.values()) assert.ok(Math.abs(aheadMs(life)) <= 500, life.name)
+    for (const instance of run.instances.values()) assert.ok(Math.abs(aheadMs(instance)) <= 500, instance.name)
     write(run, 'after', 60_000)
     assert.is(present(run, 'before'), KEYS)
     assert.is(present(run, 'after'), KEYS)
@@ -100,7 +100,10 @@ for (const { seed, nodes, jumpMs } of [
     run.start(victim.name)
     run.untilReady()
     run.untilAgreed()
-    assert.ok(Math.abs(aheadMs(run.life(victim.name))) <= 500, 'after a restart on the same machine, the member adopts the cluster time')
+    assert.ok(
+      Math.abs(aheadMs(run.instance(victim.name))) <= 500,
+      'after a restart on the same machine, the member adopts the cluster time',
+    )
     assert.is(present(run, 'before'), KEYS)
     // The keys still expire on time.
     run.clock.advance(120_000)
@@ -136,8 +139,8 @@ for (const { seed, offsetMs } of [
 
   test(`if three members start together and one clock is ${offsetMs} ms off, that member adopts the time of the majority (seed ${seed})`, () => {
     const run = started(seed, 3, [offsetMs])
-    for (const life of run.lives.values()) assert.ok(Math.abs(aheadMs(life)) <= 500, life.name)
-    for (const { node } of run.lives.values()) {
+    for (const instance of run.instances.values()) assert.ok(Math.abs(aheadMs(instance)) <= 500, instance.name)
+    for (const { node } of run.instances.values()) {
       for (let slot = 0; slot < 64; slot++) {
         assert.ok((node.internals.replication.term(slot)?.ms ?? 0) < EPOCH_MS + run.clock.now() + 1000, 'no term is in the future')
       }
@@ -154,20 +157,20 @@ for (const stepMs of [HOUR_MS, -HOUR_MS]) {
     write(run, 'relative', 2 * HOUR_MS)
     const deadlineMs = EPOCH_MS + run.clock.now() + HOUR_MS / 2
     let written = false
-    run.life('jackdaw-0').node.cache.execute(setOf('absolute', 'v', { expiry: EXPIRY_AT, expiryMs: deadlineMs }), () => {
+    run.instance('jackdaw-0').node.cache.execute(setOf('absolute', 'v', { expiry: EXPIRY_AT, expiryMs: deadlineMs }), () => {
       written = true
     })
     run.runUntil(() => written, 5_000, 'the key to be written')
     const changesBefore = ownerChanges(run)
-    for (const life of run.lives.values()) {
-      life.clock.wallOffsetMs = stepMs
+    for (const instance of run.instances.values()) {
+      instance.clock.wallOffsetMs = stepMs
       run.clock.advance(5_000)
     }
     run.clock.advance(CLOCK_CHECK_MS)
-    for (const life of run.lives.values()) {
-      assert.ok(Math.abs(aheadMs(life) - stepMs) <= 500, life.name)
-      assert.ok(Math.abs(life.node.stats().time.aheadOfWallMs) <= 500)
-      assert.ok(life.node.stats().time.spreadMs <= 500)
+    for (const instance of run.instances.values()) {
+      assert.ok(Math.abs(aheadMs(instance) - stepMs) <= 500, instance.name)
+      assert.ok(Math.abs(instance.node.stats().time.aheadOfWallMs) <= 500)
+      assert.ok(instance.node.stats().time.spreadMs <= 500)
     }
     // The last member adopted the time of the majority before its own wall clock was set.
     assert.is(
@@ -177,7 +180,7 @@ for (const stepMs of [HOUR_MS, -HOUR_MS]) {
     assert.is(ownerChanges(run), changesBefore)
     assert.is(present(run, 'relative'), KEYS)
     let value: string | undefined = 'unread'
-    get(run.life('jackdaw-1'), 'absolute', (_error, found) => {
+    get(run.instance('jackdaw-1'), 'absolute', (_error, found) => {
       value = found
     })
     run.clock.advance(1_000)
@@ -193,7 +196,7 @@ for (const stepMs of [HOUR_MS, -HOUR_MS]) {
     write(run, 'later', HOUR_MS)
     assert.is(present(run, 'relative'), KEYS)
     assert.is(present(run, 'later'), KEYS)
-    for (const { node } of run.lives.values()) assert.ok(node.stats().replication.primarySlots > 3000)
+    for (const { node } of run.instances.values()) assert.ok(node.stats().replication.primarySlots > 3000)
     run.close()
   })
 }
@@ -201,8 +204,8 @@ for (const stepMs of [HOUR_MS, -HOUR_MS]) {
 test('an unreachable member whose wall clock jumps keeps the cluster time, also after it returns', () => {
   const run = started(31, 3)
   write(run, 'key', 300_000)
-  const alone = run.life('jackdaw-1')
-  for (const { host } of run.lives.values()) {
+  const alone = run.instance('jackdaw-1')
+  for (const { host } of run.instances.values()) {
     if (host === alone.host) continue
     run.network.cut(alone.host, host)
     run.network.cut(host, alone.host)

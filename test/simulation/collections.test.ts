@@ -6,7 +6,7 @@ import { OPERATION_READ_COLLECTION, OPERATION_WRITE_COLLECTION } from '../../src
 import { SET_ADD, SET_LENGTH, writeString } from '../../src/collections/index.ts'
 import { ByteWriter } from '../../src/lib/bytes.ts'
 import { slotOf } from '../../src/lib/slot.ts'
-import { type Cluster, cluster, type Life } from '../support/cluster.ts'
+import { type Cluster, cluster, type Instance } from '../support/cluster.ts'
 import { operationOf } from '../support/operations.ts'
 
 const test = suite('simulation: collections')
@@ -15,13 +15,13 @@ const KEY = 'visitors'
 const MEMBERS = 100_000
 
 /** Executes a command on the set, and returns its number. */
-function execute(run: Cluster, life: Life, code: number, members: readonly string[] = []): number {
+function execute(run: Cluster, instance: Instance, code: number, members: readonly string[] = []): number {
   const command = new ByteWriter().u8(code)
   for (const member of members) writeString(command, Buffer.from(member))
   const operation = operationOf(code === SET_ADD ? OPERATION_WRITE_COLLECTION : OPERATION_READ_COLLECTION, KEY, command.view())
   let count: number | null = null
-  life.clock.run(() =>
-    life.node.cache.execute(operation, (_error, outcome) => {
+  instance.clock.run(() =>
+    instance.node.cache.execute(operation, (_error, outcome) => {
       count = outcome?.length ?? -1
     }),
   )
@@ -34,9 +34,9 @@ test('one SADD to a set of 100,000 members sends less than 200 bytes, and the re
   run.startAll()
   run.untilReady()
   run.clock.advance(10_000)
-  const isPrimary = ({ node }: Life): boolean => node.internals.replication.isPrimary(slotOf(Buffer.from(KEY)))
-  const primary = [...run.lives.values()].find(isPrimary) as Life
-  const replica = [...run.lives.values()].find((life) => life !== primary) as Life
+  const isPrimary = ({ node }: Instance): boolean => node.internals.replication.isPrimary(slotOf(Buffer.from(KEY)))
+  const primary = [...run.instances.values()].find(isPrimary) as Instance
+  const replica = [...run.instances.values()].find((instance) => instance !== primary) as Instance
   const members = Array.from({ length: MEMBERS }, (_, i) => `member:${i}`)
   for (let i = 0; i < MEMBERS; i += 10_000) execute(run, primary, SET_ADD, members.slice(i, i + 10_000))
   run.clock.advance(1000)

@@ -45,11 +45,11 @@ test('without replicas, a stop, a rolling update and a scale-down lose nothing a
 const KEYS = 100
 
 function writeKeys(run: Cluster): void {
-  const [life] = run.lives.values()
-  assert.ok(life)
+  const [instance] = run.instances.values()
+  assert.ok(instance)
   let written = 0
   for (let i = 0; i < KEYS; i++) {
-    set(life, `key-${i}`, 'value', (error) => {
+    set(instance, `key-${i}`, 'value', (error) => {
       assert.is(error, null)
       written++
     })
@@ -58,12 +58,12 @@ function writeKeys(run: Cluster): void {
 }
 
 function keysLeft(run: Cluster): number {
-  const [life] = run.lives.values()
-  assert.ok(life)
+  const [instance] = run.instances.values()
+  assert.ok(instance)
   let answered = 0
   let found = 0
   for (let i = 0; i < KEYS; i++) {
-    get(life, `key-${i}`, (_error, value) => {
+    get(instance, `key-${i}`, (_error, value) => {
       answered++
       if (value === 'value') found++
     })

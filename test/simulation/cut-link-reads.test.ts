@@ -6,20 +6,20 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { CacheError } from '../../src/lib/errors.ts'
-import { type Cluster, cluster, type Life, set } from '../support/cluster.ts'
+import { type Cluster, cluster, type Instance, set } from '../support/cluster.ts'
 
 const test = suite('simulation: cluster-wide reads with a cut link')
 
 const KEYS = 200
 
 /** DBSIZE, and the size of the first page of a scan of all keys. */
-function counts(run: Cluster, life: Life): unknown[] {
+function counts(run: Cluster, instance: Instance): unknown[] {
   const answers: unknown[] = []
   const note = (error: CacheError | null, value: unknown): void => {
     answers.push(error?.code ?? value)
   }
-  life.node.cache.size(note)
-  life.node.cache.scanSlots(0, 1000, (error, page) => note(error, page?.entries.length))
+  instance.node.cache.size(note)
+  instance.node.cache.scanSlots(0, 1000, (error, page) => note(error, page?.entries.length))
   run.runUntil(() => answers.length === 2, 12_000, 'the answers')
   return answers
 }
@@ -30,7 +30,7 @@ for (const seed of [9, 10]) {
     run.startAll()
     run.untilReady()
     run.clock.advance(8000)
-    const [a, b] = [run.life('jackdaw-0'), run.life('jackdaw-1')]
+    const [a, b] = [run.instance('jackdaw-0'), run.instance('jackdaw-1')]
     for (let i = 0; i < KEYS; i++) set(a, `key-${i}`, 'v', (error) => assert.is(error, null))
     run.clock.advance(1000)
     run.network.cut(a.host, b.host)
@@ -40,10 +40,10 @@ for (const seed of [9, 10]) {
     run.platform.replicas = 4
     run.start('jackdaw-3')
     run.clock.advance(40_000)
-    for (const life of run.lives.values()) assert.equal(counts(run, life), [KEYS, KEYS], life.name)
+    for (const instance of run.instances.values()) assert.equal(counts(run, instance), [KEYS, KEYS], instance.name)
     run.network.joinAll()
     run.clock.advance(10_000)
-    for (const life of run.lives.values()) assert.equal(counts(run, life), [KEYS, KEYS], life.name)
+    for (const instance of run.instances.values()) assert.equal(counts(run, instance), [KEYS, KEYS], instance.name)
     run.close()
   })
 }

@@ -19,7 +19,7 @@ test('slots transferred over a cut link are taken back within seconds, through a
   run.kill('jackdaw-2')
   run.clock.advance(3000)
   run.start('jackdaw-2')
-  const [source, target] = [run.life('jackdaw-0'), run.life('jackdaw-2')]
+  const [source, target] = [run.instance('jackdaw-0'), run.instance('jackdaw-2')]
   const migrating = (): number => source.node.stats().replication.migratingSlots
   const { writeTransfer } = Replicas.prototype
   Replicas.prototype.writeTransfer = function (number, term, slots): void {

@@ -8,7 +8,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { OPERATION_INCREMENT } from '../../src/cache/operation.ts'
 import { SLOT_COUNT, slotOf } from '../../src/lib/slot.ts'
-import { type Cluster, cluster, get, type Life, set } from '../support/cluster.ts'
+import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
 import { operationOf } from '../support/operations.ts'
 
 const test = suite('simulation: a cut link')
@@ -24,14 +24,14 @@ class CounterClients {
   readonly answers = new Map<string, number>()
   readonly lateErrors: string[] = []
   readonly #run: Cluster
-  readonly #at: Life
+  readonly #at: Instance
   readonly #keys: readonly string[]
   readonly #counts = new Map<string, { done: number; unknown: number }>()
   #noErrorsFromMs = Number.POSITIVE_INFINITY
   #open = 0
   #stopped = false
 
-  constructor(run: Cluster, at: Life, keys: readonly string[]) {
+  constructor(run: Cluster, at: Instance, keys: readonly string[]) {
     this.#run = run
     this.#at = at
     this.#keys = keys
@@ -87,7 +87,7 @@ class CounterClients {
   }
 }
 
-function keysOf(at: Life, primary: string): string[] {
+function keysOf(at: Instance, primary: string): string[] {
   const keys: string[] = []
   for (let i = 0; keys.length < COUNTERS; i++) {
     const key = `counter-${i}`
@@ -97,7 +97,7 @@ function keysOf(at: Life, primary: string): string[] {
   return keys
 }
 
-function cutBetween(run: Cluster, a: Life, b: Life, direction: 'both' | 'out' | 'back'): void {
+function cutBetween(run: Cluster, a: Instance, b: Instance, direction: 'both' | 'out' | 'back'): void {
   if (direction !== 'back') run.network.cut(a.host, b.host)
   if (direction !== 'out') run.network.cut(b.host, a.host)
 }
@@ -115,7 +115,7 @@ for (const [seed, direction] of CUTS) {
     run.startAll()
     run.untilReady()
     run.clock.advance(6000)
-    const [a, b] = [run.life('jackdaw-0'), run.life('jackdaw-1')]
+    const [a, b] = [run.instance('jackdaw-0'), run.instance('jackdaw-1')]
     const counters = new CounterClients(run, a, keysOf(a, b.name))
     run.clock.advance(2000)
     cutBetween(run, a, b, direction)
@@ -124,7 +124,7 @@ for (const [seed, direction] of CUTS) {
     run.clock.advance(CUT_MS - DETECTED_MS)
     assert.equal(counters.lateErrors.slice(0, 3), [])
     assert.ok(a.node.stats().relay.relayedTotal > 1000, `${a.node.stats().relay.relayedTotal} calls were relayed`)
-    assert.is(run.lives.size, 3 + (seed % 2))
+    assert.is(run.instances.size, 3 + (seed % 2))
     run.network.joinAll()
     run.clock.advance(5000)
     counters.stop()
@@ -145,8 +145,13 @@ for (const seed of [11, 12]) {
     run.startAll()
     run.untilReady()
     run.clock.advance(6000)
-    const lives = ['jackdaw-0', 'jackdaw-1', 'jackdaw-2', 'jackdaw-3'].map((name) => run.life(name)) as [Life, Life, Life, Life]
-    const [a, b, c, d] = lives
+    const instances = ['jackdaw-0', 'jackdaw-1', 'jackdaw-2', 'jackdaw-3'].map((name) => run.instance(name)) as [
+      Instance,
+      Instance,
+      Instance,
+      Instance,
+    ]
+    const [a, b, c, d] = instances
     const counters = new CounterClients(run, a, keysOf(a, b.name))
     cutBetween(run, a, b, 'both')
     run.clock.advance(8000)
@@ -173,12 +178,12 @@ for (const seed of [11, 12]) {
 }
 
 /** Number of slots of `primary` that have no replica in sync. */
-function slotsWithoutReplica(run: Cluster, primary: Life): number {
-  const others = [...run.lives.values()].filter((life) => life !== primary)
+function slotsWithoutReplica(run: Cluster, primary: Instance): number {
+  const others = [...run.instances.values()].filter((instance) => instance !== primary)
   let count = 0
   for (let slot = 0; slot < SLOT_COUNT; slot++) {
     if (!primary.node.internals.replication.isPrimary(slot)) continue
-    if (!others.some(({ node }) => node.internals.replication.isComplete(slot))) count++
+    if (!others.some(({ node }) => node.internals.replication.isInSync(slot))) count++
   }
   return count
 }
@@ -188,7 +193,7 @@ test('an unreachable replica is replaced after 30 s, and is assigned again when 
   run.startAll()
   run.untilReady()
   run.clock.advance(6000)
-  const [a, b] = [run.life('jackdaw-0'), run.life('jackdaw-1')]
+  const [a, b] = [run.instance('jackdaw-0'), run.instance('jackdaw-1')]
   let written = 0
   for (let i = 0; i < 300; i++) set(a, `key-${i}`, 'before', (error) => assert.is(error, null, `${written++}`))
   run.clock.advance(1000)
@@ -223,7 +228,7 @@ test('after a cut of more than 30 s heals, the temporary replicas are removed', 
   run.startAll()
   run.untilReady()
   run.clock.advance(6000)
-  const [a, b] = [run.life('jackdaw-0'), run.life('jackdaw-1')]
+  const [a, b] = [run.instance('jackdaw-0'), run.instance('jackdaw-1')]
   cutBetween(run, a, b, 'both')
   run.clock.advance(60_000)
   assert.equal([slotsWithoutReplica(run, a), slotsWithoutReplica(run, b)], [0, 0])
@@ -231,7 +236,7 @@ test('after a cut of more than 30 s heals, the temporary replicas are removed', 
   run.untilAgreed(60_000)
   run.clock.advance(15_000)
   let copies = 0
-  for (const { node } of run.lives.values()) copies += node.stats().replication.inSyncSlots
+  for (const { node } of run.instances.values()) copies += node.stats().replication.inSyncSlots
   assert.is(copies, 2 * SLOT_COUNT, 'each slot has a primary and one replica')
   run.close()
 })
@@ -241,13 +246,13 @@ test('a cut link between two members does not delay the failover of a third, and
   run.startAll()
   run.untilReady()
   run.clock.advance(6000)
-  const [a, b, c] = [run.life('jackdaw-0'), run.life('jackdaw-1'), run.life('jackdaw-2')]
+  const [a, b, c] = [run.instance('jackdaw-0'), run.instance('jackdaw-1'), run.instance('jackdaw-2')]
   cutBetween(run, a, b, 'both')
   run.clock.advance(8000)
   const slots: number[] = []
   for (let slot = 0; slot < SLOT_COUNT; slot++) if (c.node.internals.replication.isPrimary(slot)) slots.push(slot)
   run.kill('jackdaw-2')
-  const others = [...run.lives.values()]
+  const others = [...run.instances.values()]
   run.runUntil(
     () => a.node.internals.membership.members().some(({ name, state }) => name === c.name && state === 'dead'),
     10_000,
@@ -266,7 +271,7 @@ test('commands on all keys are relayed around the cut too', () => {
   run.startAll()
   run.untilReady()
   run.clock.advance(6000)
-  const [a, b] = [run.life('jackdaw-0'), run.life('jackdaw-1')]
+  const [a, b] = [run.instance('jackdaw-0'), run.instance('jackdaw-1')]
   cutBetween(run, a, b, 'both')
   run.clock.advance(8000)
   const keys = Array.from({ length: 300 }, (_, i) => `key-${i}`)

@@ -7,7 +7,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { FakeDisk } from '../persistence/fake-disk.ts'
-import type { ClusterOptions, Life } from '../support/cluster.ts'
+import type { ClusterOptions, Instance } from '../support/cluster.ts'
 import { FEW_SLOTS, fewerSlots, rewrite } from './chaos/rewrites.ts'
 
 rewrite([fewerSlots(FEW_SLOTS)])
@@ -116,8 +116,8 @@ class Scene {
     this.#expected.set(key, value)
   }
 
-  #member(): Life {
-    return this.run.lives.values().next().value as Life
+  #member(): Instance {
+    return this.run.instances.values().next().value as Instance
   }
 }
 
@@ -247,9 +247,9 @@ scenario('a value that was replaced and then evicted does not return from a disk
 })
 
 scenario('the writes of a majority survive its power cut, although a minority still serves', {}, (scene, a, b, c) => {
-  const { network, lives } = scene.run
-  const alone = [...lives.values()].at(-1) as Life
-  for (const { host } of lives.values()) {
+  const { network, instances } = scene.run
+  const alone = [...instances.values()].at(-1) as Instance
+  for (const { host } of instances.values()) {
     network.cut(alone.host, host)
     network.cut(host, alone.host)
   }

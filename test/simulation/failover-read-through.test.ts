@@ -8,7 +8,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ACK_REPLICA, OPERATION_INCREMENT } from '../../src/cache/operation.ts'
 import { slotOf } from '../../src/lib/slot.ts'
-import { type Cluster, cluster, get, type Life, set } from '../support/cluster.ts'
+import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
 import { operationOf, setOf } from '../support/operations.ts'
 
 const test = suite('simulation: a failover whose fetch fails')
@@ -26,7 +26,7 @@ const UNREACHABLE = 'jackdaw-3'
 function failOverBehindCut(run: Cluster): string[] {
   run.startAll()
   run.untilReady()
-  for (const [i, key] of KEYS.entries()) set([...run.lives.values()][i % 5] as Life, key, '0', (error) => assert.is(error, null))
+  for (const [i, key] of KEYS.entries()) set([...run.instances.values()][i % 5] as Instance, key, '0', (error) => assert.is(error, null))
   run.clock.advance(2000)
   let gone = false
   run.stop(OLD, () => {
@@ -35,14 +35,14 @@ function failOverBehindCut(run: Cluster): string[] {
   run.runUntil(() => gone, 60_000, `the end of ${OLD}`)
   let confirmed = 0
   for (const [i, key] of KEYS.entries()) {
-    const life = [...run.lives.values()][i % 4] as Life
-    life.node.cache.execute(setOf(key, '1', { ack: ACK_REPLICA }), (error) => error === null && confirmed++)
+    const instance = [...run.instances.values()][i % 4] as Instance
+    instance.node.cache.execute(setOf(key, '1', { ack: ACK_REPLICA }), (error) => error === null && confirmed++)
   }
   run.clock.advance(1000)
   assert.is(confirmed, KEYS.length)
   const { network } = run
   run.start(OLD)
-  const [returned, unreachable, dying] = [run.life(OLD), run.life(UNREACHABLE), run.life(DYING)]
+  const [returned, unreachable, dying] = [run.instance(OLD), run.instance(UNREACHABLE), run.instance(DYING)]
   network.cut(returned.host, unreachable.host)
   network.cut(unreachable.host, returned.host)
   run.runUntil(() => returned.node.internals.membership.joined, 5000, `${OLD} to join`, 1)
@@ -58,7 +58,7 @@ test('a candidate that cannot fetch reads through to the other copy, and complet
   const run = cluster({ nodes: 5, seed: 5, replicas: 1, network: { maxDelayMs: 5 } })
   const keys = failOverBehindCut(run)
   assert.ok(keys.length >= 10, `${keys.length} keys`)
-  const caller = run.life('jackdaw-0')
+  const caller = run.instance('jackdaw-0')
   const answers: string[] = []
   for (const [i, key] of keys.entries()) {
     if (i % 2 === 0) get(caller, key, (error, value) => answers.push(`${error?.code ?? value}`))
@@ -70,7 +70,7 @@ test('a candidate that cannot fetch reads through to the other copy, and complet
   run.clock.advance(1500)
   assert.equal(answers.sort(), keys.map((_, i) => (i % 2 === 0 ? '1' : '2')).sort())
   run.network.joinAll()
-  run.runUntil(() => !run.life(OLD).node.internals.replication.hasIncompleteSlots, 20_000, 'the fetch to complete')
+  run.runUntil(() => !run.instance(OLD).node.internals.replication.hasIncompleteSlots, 20_000, 'the fetch to complete')
   run.untilReady()
   run.untilAgreed(90_000)
   let correct = 0

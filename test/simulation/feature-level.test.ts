@@ -19,11 +19,11 @@ const { ask, setOf } = await import('../support/operations.ts')
 
 const test = suite('simulation: feature level')
 
-const levels = (run: Cluster): number[] => [...run.lives.values()].map(({ node }) => node.stats().featureLevel)
+const levels = (run: Cluster): number[] => [...run.instances.values()].map(({ node }) => node.stats().featureLevel)
 
 /** Number of contiguous slot ranges of all members. */
 function ranges(run: Cluster): number {
-  const { replication } = run.life('jackdaw-0').node.internals
+  const { replication } = run.instance('jackdaw-0').node.internals
   let count = 1
   for (let slot = 1; slot < SLOT_COUNT; slot++) if (replication.route(slot) !== replication.route(slot - 1)) count++
   return count
@@ -61,7 +61,7 @@ for (const seed of [1, 2]) {
     run.clock.advance(10_000)
     assert.equal(levels(run), [0, 0, 0])
     const tagged = setOf('k', 'v').setTags(tagList([Buffer.from('t')]))
-    assert.is(ask(run.life('jackdaw-2').node.cache, tagged).state, 'TRY_AGAIN', 'the old member could not read tags')
+    assert.is(ask(run.instance('jackdaw-2').node.cache, tagged).state, 'TRY_AGAIN', 'the old member could not read tags')
     assert.ok(ranges(run) > 10_000, `${ranges(run)} ranges before`)
     update(run, updated, 0)
     run.clock.advance(15_000)
@@ -88,7 +88,7 @@ test('an old member that joins afterwards gets no slots, is not ready, and forwa
   run.clock.advance(60_000)
   workload.stop()
   assert.equal([...workload.violations.slice(0, 5), ...workload.errors], [])
-  const { node } = run.life('jackdaw-3')
+  const { node } = run.instance('jackdaw-3')
   assert.not(node.ready().ok)
   assert.is(node.stats().replication.primarySlots, 0)
   assert.is(node.stats().replication.inSyncSlots, 0)
@@ -99,8 +99,8 @@ test('an old member that joins afterwards gets no slots, is not ready, and forwa
   run.clock.advance(10_000)
   assert.is(node.stats().replication.primarySlots, 0)
   let value: string | undefined
-  set(run.life('jackdaw-3'), 'through', 'the old member', () =>
-    get(run.life('jackdaw-0'), 'through', (_, read) => {
+  set(run.instance('jackdaw-3'), 'through', 'the old member', () =>
+    get(run.instance('jackdaw-0'), 'through', (_, read) => {
       value = read
     }),
   )
@@ -114,7 +114,7 @@ test('an old member that joins afterwards gets no slots, is not ready, and forwa
   run.clock.advance(40_000)
   run.untilReady()
   run.untilAgreed()
-  assert.ok(run.life('jackdaw-3').node.stats().replication.primarySlots > 0)
+  assert.ok(run.instance('jackdaw-3').node.stats().replication.primarySlots > 0)
   run.close()
 })
 

@@ -6,17 +6,17 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { FlushResult } from '../../src/cache/cache.ts'
-import { type Cluster, cluster, get, type Life, set } from '../support/cluster.ts'
+import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
 
 const test = suite('simulation: flush')
 
 const KEYS = 200
 
 function write(run: Cluster, prefix: string): void {
-  const lives = [...run.lives.values()]
+  const instances = [...run.instances.values()]
   let open = KEYS
   for (let i = 0; i < KEYS; i++) {
-    set(lives[i % lives.length] as Life, `${prefix}-${i}`, `value-${i}`, (error) => {
+    set(instances[i % instances.length] as Instance, `${prefix}-${i}`, `value-${i}`, (error) => {
       assert.is(error, null)
       open--
     })
@@ -28,14 +28,14 @@ function write(run: Cluster, prefix: string): void {
 function read(run: Cluster, prefix: string): Record<string, number> {
   const found: Record<string, number> = {}
   let open = 0
-  for (const life of run.lives.values()) {
-    found[life.name] = 0
+  for (const instance of run.instances.values()) {
+    found[instance.name] = 0
     for (let i = 0; i < KEYS; i++) {
       open++
-      get(life, `${prefix}-${i}`, (error, value) => {
+      get(instance, `${prefix}-${i}`, (error, value) => {
         open--
         assert.is(error, null)
-        if (value !== undefined) found[life.name] = (found[life.name] as number) + 1
+        if (value !== undefined) found[instance.name] = (found[instance.name] as number) + 1
       })
     }
   }
@@ -43,9 +43,9 @@ function read(run: Cluster, prefix: string): Record<string, number> {
   return found
 }
 
-function flush(run: Cluster, life: Life): FlushResult {
+function flush(run: Cluster, instance: Instance): FlushResult {
   let result: FlushResult | null = null
-  life.node.cache.flush((error, answer) => {
+  instance.node.cache.flush((error, answer) => {
     assert.is(error, null)
     result = answer
   })
@@ -54,7 +54,7 @@ function flush(run: Cluster, life: Life): FlushResult {
 }
 
 function everywhere(run: Cluster, count: number): Record<string, number> {
-  return Object.fromEntries([...run.lives.keys()].map((name) => [name, count]))
+  return Object.fromEntries([...run.instances.keys()].map((name) => [name, count]))
 }
 
 for (let seed = 1; seed <= 5; seed++) {
@@ -63,7 +63,7 @@ for (let seed = 1; seed <= 5; seed++) {
     run.startAll()
     run.untilReady()
     write(run, 'before')
-    assert.equal(flush(run, [...run.lives.values()][0] as Life).unreached, [])
+    assert.equal(flush(run, [...run.instances.values()][0] as Instance).unreached, [])
     write(run, 'after')
     assert.equal(read(run, 'before'), everywhere(run, 0))
     assert.equal(read(run, 'after'), everywhere(run, KEYS))
@@ -78,14 +78,14 @@ for (let seed = 1; seed <= 5; seed++) {
     run.untilReady()
     write(run, 'before')
     run.clock.advance(2000)
-    const [alone, ...others] = [...run.lives.values()] as [Life, ...Life[]]
+    const [alone, ...others] = [...run.instances.values()] as [Instance, ...Instance[]]
     for (const other of others) {
       run.network.cut(alone.host, other.host)
       run.network.cut(other.host, alone.host)
     }
     // The member is declared dead with odd seeds only.
     run.clock.advance(seed % 2 === 0 ? 500 : 15_000)
-    const { unreached } = flush(run, others[0] as Life)
+    const { unreached } = flush(run, others[0] as Instance)
     assert.equal(unreached, [alone.name])
     run.clock.advance(5000)
     run.network.joinAll()
@@ -101,14 +101,14 @@ test('a flush lists an unreachable member for as long as it is cut off, but not 
   run.startAll()
   run.untilReady()
   write(run, 'before')
-  const [first, , isolated, last] = [...run.lives.values()] as [Life, Life, Life, Life]
+  const [first, , isolated, last] = [...run.instances.values()] as [Instance, Instance, Instance, Instance]
   run.platform.replicas = 3
   let gone = false
   run.stop(last.name, () => {
     gone = true
   })
   run.runUntil(() => gone, 60_000, 'the last member to stop')
-  for (const other of run.lives.values()) {
+  for (const other of run.instances.values()) {
     if (other === isolated) continue
     run.network.cut(isolated.host, other.host)
     run.network.cut(other.host, isolated.host)

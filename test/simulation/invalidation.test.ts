@@ -9,7 +9,7 @@ import * as assert from 'uvu/assert'
 import type { FlushResult, KeyGroup } from '../../src/cache/cache.ts'
 import { OPERATION_APPEND } from '../../src/cache/operation.ts'
 import { tagList } from '../../src/lib/tags.ts'
-import { type Cluster, cluster, get, type Life } from '../support/cluster.ts'
+import { type Cluster, cluster, get, type Instance } from '../support/cluster.ts'
 import { operationOf, setOf } from '../support/operations.ts'
 
 const test = suite('simulation: invalidation')
@@ -17,7 +17,7 @@ const test = suite('simulation: invalidation')
 const KEYS = 60
 
 interface WriteOptions {
-  readonly lives?: readonly Life[]
+  readonly instances?: readonly Instance[]
   /** Default: the prefix. */
   readonly tag?: string
   readonly code?: number
@@ -25,12 +25,12 @@ interface WriteOptions {
 }
 
 function write(run: Cluster, prefix: string, value: string, options: WriteOptions = {}): void {
-  const { lives = [...run.lives.values()], tag = prefix, code, keys = KEYS } = options
+  const { instances = [...run.instances.values()], tag = prefix, code, keys = KEYS } = options
   let open = keys
   for (let i = 0; i < keys; i++) {
     const operation = setOf(`${prefix}${i}`, value).setTags(tagList([Buffer.from(tag)]))
     operation.code = code ?? operation.code
-    lives[i % lives.length]?.node.cache.execute(operation, (error) => {
+    instances[i % instances.length]?.node.cache.execute(operation, (error) => {
       assert.is(error, null)
       open--
     })
@@ -42,10 +42,10 @@ function write(run: Cluster, prefix: string, value: string, options: WriteOption
 function read(run: Cluster, prefix: string): string[] {
   const found = new Set<string>()
   let open = 0
-  for (const life of run.lives.values()) {
+  for (const instance of run.instances.values()) {
     for (let i = 0; i < KEYS; i++) {
       open++
-      get(life, `${prefix}${i}`, (error, value) => {
+      get(instance, `${prefix}${i}`, (error, value) => {
         assert.is(error, null)
         found.add(value ?? 'nothing')
         open--
@@ -56,9 +56,9 @@ function read(run: Cluster, prefix: string): string[] {
   return [...found]
 }
 
-function invalidate(run: Cluster, life: Life, group: KeyGroup): FlushResult {
+function invalidate(run: Cluster, instance: Instance, group: KeyGroup): FlushResult {
   let result: FlushResult | null = null
-  life.node.cache.invalidate(group, (error, answer) => {
+  instance.node.cache.invalidate(group, (error, answer) => {
     assert.is(error, null)
     result = answer
   })
@@ -66,9 +66,9 @@ function invalidate(run: Cluster, life: Life, group: KeyGroup): FlushResult {
   return result as unknown as FlushResult
 }
 
-function count(run: Cluster, life: Life, group: KeyGroup): number {
+function count(run: Cluster, instance: Instance, group: KeyGroup): number {
   let keys = -1
-  life.node.cache.count(group, (error, answer) => {
+  instance.node.cache.count(group, (error, answer) => {
     assert.is(error, null)
     keys = answer
   })
@@ -76,8 +76,8 @@ function count(run: Cluster, life: Life, group: KeyGroup): number {
   return keys
 }
 
-function cutOffFirst(run: Cluster): [Life, Life, Life] {
-  const [alone, ...others] = [...run.lives.values()] as [Life, Life, Life]
+function cutOffFirst(run: Cluster): [Instance, Instance, Instance] {
+  const [alone, ...others] = [...run.instances.values()] as [Instance, Instance, Instance]
   for (const other of others) {
     run.network.cut(alone.host, other.host)
     run.network.cut(other.host, alone.host)
@@ -103,10 +103,10 @@ for (const [by, group] of Object.entries(GROUPS)) {
     const run = cluster({ nodes: 3, seed: 1, network: { loss: 0.02, maxDelayMs: 3 } })
     run.startAll()
     run.untilReady()
-    const [first, second] = [...run.lives.values()] as [Life, Life]
+    const [first, second] = [...run.instances.values()] as [Instance, Instance]
     for (const prefix of ['user:1:', 'user:2:']) write(run, prefix, 'old')
     assert.is(count(run, first, group('user:1:')), KEYS)
-    const snapshots = (): number => [...run.lives.values()].reduce((sum, { node }) => sum + node.stats().replication.differedTotal, 0)
+    const snapshots = (): number => [...run.instances.values()].reduce((sum, { node }) => sum + node.stats().replication.differedTotal, 0)
     const before = snapshots()
     for (let round = 0; round < 3; round++) {
       assert.equal(invalidate(run, second, group('user:1:')).unreached, [])
@@ -135,7 +135,7 @@ for (const [by, group] of Object.entries(GROUPS)) {
       run.clock.advance(2000)
       const [alone, ...others] = cutOffFirst(run)
       run.clock.advance(100)
-      assert.equal(invalidate(run, others[0] as Life, group('user:1:')).unreached, [alone.name])
+      assert.equal(invalidate(run, others[0] as Instance, group('user:1:')).unreached, [alone.name])
       run.clock.advance(cutMs)
       run.network.joinAll()
       run.untilAgreed(90_000)
@@ -150,7 +150,7 @@ for (const [by, group] of Object.entries(GROUPS)) {
     run.startAll()
     run.untilReady()
     write(run, 'user:1:', 'old')
-    const [first, , last] = [...run.lives.values()] as [Life, Life, Life]
+    const [first, , last] = [...run.instances.values()] as [Instance, Instance, Instance]
     invalidate(run, first, group('user:1:'))
     run.kill(last.name)
     run.clock.advance(5000)
@@ -163,27 +163,27 @@ for (const [by, group] of Object.entries(GROUPS)) {
 
 test('prefix: appends during an invalidation keep no old value', () => {
   const run = started()
-  const lives = [...run.lives.values()]
+  const instances = [...run.instances.values()]
   write(run, 'k', 'old')
   for (let ms = 0; ms < 30; ms++) {
     run.clock.after(ms, () => {
-      for (let i = 0; i < KEYS; i++) lives[i % 3]?.node.cache.execute(operationOf(OPERATION_APPEND, `k${i}`, '+'), () => {})
+      for (let i = 0; i < KEYS; i++) instances[i % 3]?.node.cache.execute(operationOf(OPERATION_APPEND, `k${i}`, '+'), () => {})
     })
   }
-  invalidate(run, lives[0] as Life, GROUPS.prefix('k'))
+  invalidate(run, instances[0] as Instance, GROUPS.prefix('k'))
   assert.not.match(read(run, 'k').join(), 'old')
   run.close()
 })
 
 test('prefix: background comparisons remove no hidden entries, because that would pause the member', () => {
   const run = started()
-  const [first, second, slow] = [...run.lives.values()] as [Life, Life, Life]
+  const [first, second, slow] = [...run.instances.values()] as [Instance, Instance, Instance]
   write(run, 'many', 'v', { keys: 1500 })
   let isSweeping = false
-  for (const life of [first, second, slow]) {
-    const { store } = life.node.internals
+  for (const instance of [first, second, slow]) {
+    const { store } = instance.node.internals
     const sweep = store.sweep.bind(store)
-    store.sweep = (...args) => isSweeping && life !== slow && sweep(...args)
+    store.sweep = (...args) => isSweeping && instance !== slow && sweep(...args)
   }
   invalidate(run, first, GROUPS.prefix('many'))
   const hidden = slow.node.stats().store.entries
@@ -200,10 +200,10 @@ test('tag: a value that the invalidated one had replaced does not return from a 
   const run = started()
   write(run, 'k', 'first', { tag: 'other' })
   run.clock.advance(2000)
-  const [, ...lives] = cutOffFirst(run)
+  const [, ...instances] = cutOffFirst(run)
   run.clock.advance(10_000)
-  write(run, 'k', 'second', { lives })
-  invalidate(run, lives[0], GROUPS.tag('k'))
+  write(run, 'k', 'second', { instances })
+  invalidate(run, instances[0], GROUPS.tag('k'))
   run.clock.advance(2000)
   run.network.joinAll()
   run.untilAgreed(90_000)
@@ -215,11 +215,11 @@ test('tag: a rule of the smaller side also covers values that the other side has
   const run = started()
   write(run, 'k', 'old')
   run.clock.advance(2000)
-  const [alone, ...lives] = cutOffFirst(run)
+  const [alone, ...instances] = cutOffFirst(run)
   run.clock.advance(10_000)
   invalidate(run, alone, GROUPS.tag('k'))
   run.clock.advance(2000)
-  write(run, 'k', '+', { lives, code: OPERATION_APPEND })
+  write(run, 'k', '+', { instances, code: OPERATION_APPEND })
   run.network.joinAll()
   run.untilAgreed(90_000)
   assert.equal(read(run, 'k'), ['nothing'])
@@ -228,12 +228,12 @@ test('tag: a rule of the smaller side also covers values that the other side has
 
 test('tag: a write that has waited since before the invalidation is covered by it', () => {
   const run = started()
-  const [life] = [...run.lives.values()] as [Life]
+  const [instance] = [...run.instances.values()] as [Instance]
   const late = setOf('k0', 'old').setTags(tagList([Buffer.from('k')]))
-  late.receivedMs = life.clock.now()
+  late.receivedMs = instance.clock.now()
   run.clock.advance(2000)
-  invalidate(run, life, GROUPS.tag('k'))
-  life.node.cache.execute(late, (error) => assert.is(error, null))
+  invalidate(run, instance, GROUPS.tag('k'))
+  instance.node.cache.execute(late, (error) => assert.is(error, null))
   run.clock.advance(100)
   assert.equal(read(run, 'k'), ['nothing'])
   run.close()
@@ -241,19 +241,19 @@ test('tag: a write that has waited since before the invalidation is covered by i
 
 test('tag: observers hear of each key once, or get a reset if the members take too long', () => {
   const run = started()
-  const lives = [...run.lives.values()] as [Life, Life, Life]
+  const instances = [...run.instances.values()] as [Instance, Instance, Instance]
   write(run, 'few', 'v')
   write(run, 'many', 'v', { keys: 1500 })
   const told: string[] = []
   const listener = { changed: (key: string) => told.push(key), invalidated: () => {}, reset: () => told.push('reset') }
-  lives[0].node.cache.observe(listener, () => {})
+  instances[0].node.cache.observe(listener, () => {})
   run.clock.advance(2000)
   told.length = 0
-  invalidate(run, lives[1], GROUPS.tag('few'))
+  invalidate(run, instances[1], GROUPS.tag('few'))
   run.clock.advance(2000)
   assert.equal(told.sort(), Array.from({ length: KEYS }, (_, i) => `few${i}`).sort())
-  lives[2].node.internals.store.sweep = () => false
-  invalidate(run, lives[1], GROUPS.tag('many'))
+  instances[2].node.internals.store.sweep = () => false
+  invalidate(run, instances[1], GROUPS.tag('many'))
   for (const ms of [1000, 3000]) {
     run.clock.advance(ms)
     assert.is(told.filter((key) => key === 'reset').length, 1)

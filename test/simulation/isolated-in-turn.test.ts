@@ -30,8 +30,8 @@ for (const [seed, pauseMs] of [
     const names = Array.from({ length: NODES }, (_, i) => `jackdaw-${i}`)
     for (let round = 0; round < ROUNDS; round++) {
       const name = names[round % NODES] as string
-      const victim = run.life(name)
-      const others = names.filter((other) => other !== name).map((other) => run.life(other))
+      const victim = run.instance(name)
+      const others = names.filter((other) => other !== name).map((other) => run.instance(other))
       const slots = Array.from({ length: SLOT_COUNT }, (_, slot) => slot).filter((slot) =>
         victim.node.internals.replication.isPrimary(slot),
       )
@@ -46,7 +46,7 @@ for (const [seed, pauseMs] of [
         run.network.join(victim.host, other.host)
         run.network.join(other.host, victim.host)
       }
-      const back = (): boolean => [...run.lives.values()].every(({ node }) => node.stats().replication.primarySlots > 0)
+      const back = (): boolean => [...run.instances.values()].every(({ node }) => node.stats().replication.primarySlots > 0)
       run.runUntil(back, 90_000, `${name} to serve again`)
       run.clock.advance(pauseMs)
     }

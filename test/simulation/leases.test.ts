@@ -7,7 +7,7 @@ import { EXPIRY_IN, IF_LEASE, type Operation } from '../../src/cache/operation.t
 import { LeaseReads, type LeaseResult } from '../../src/gateway/lease-reads.ts'
 import { slotOf } from '../../src/lib/slot.ts'
 import type { Version } from '../../src/lib/version.ts'
-import { type Cluster, cluster, get, type Life } from '../support/cluster.ts'
+import { type Cluster, cluster, get, type Instance } from '../support/cluster.ts'
 import { deleteOf, setOf } from '../support/operations.ts'
 
 const test = suite('simulation: leases')
@@ -25,29 +25,29 @@ function fillOf({ ms, counter, writer }: Version, value: string): Operation {
 /** Three members and an expired key. */
 class Scene {
   readonly run: Cluster
-  readonly primary: Life
-  readonly others: readonly [Life, Life]
+  readonly primary: Instance
+  readonly others: readonly [Instance, Instance]
   /** One for each computation. */
   readonly tokens: Version[] = []
   /** The number of other callers by what they got. */
   readonly answers: Record<string, number> = {}
-  readonly #reads = new Map<Life, LeaseReads>()
+  readonly #reads = new Map<Instance, LeaseReads>()
 
   constructor(seed: number) {
     this.run = cluster({ nodes: 3, seed })
     this.run.startAll()
     this.run.untilReady()
     this.run.clock.advance(10_000)
-    const lives = [...this.run.lives.values()]
-    for (const life of lives) this.#reads.set(life, new LeaseReads(life.node.cache, life.clock))
-    this.primary = lives.find(({ node }) => node.internals.replication.executes(slotOf(Buffer.from(KEY)))) as Life
-    this.others = lives.filter((life) => life !== this.primary) as [Life, Life]
+    const instances = [...this.run.instances.values()]
+    for (const instance of instances) this.#reads.set(instance, new LeaseReads(instance.node.cache, instance.clock))
+    this.primary = instances.find(({ node }) => node.internals.replication.executes(slotOf(Buffer.from(KEY)))) as Instance
+    this.others = instances.filter((instance) => instance !== this.primary) as [Instance, Instance]
     this.primary.node.cache.execute(setOf(KEY, 'expired').setExpiry(EXPIRY_IN, 50), () => {})
     this.run.clock.advance(100)
   }
 
   /** Starts callers, at each of the members in turn. */
-  call(callers: number, lives: readonly Life[] = [...this.others, this.primary], onToken = (): void => {}): void {
+  call(callers: number, instances: readonly Instance[] = [...this.others, this.primary], onToken = (): void => {}): void {
     const request = { database: 0, key: Buffer.from(KEY), leaseMs: LEASE_MS, waitMs: 60_000, refreshMs: 0, requester: { gone: false } }
     const done = ({ error, entry, token }: LeaseResult): void => {
       const answer = error?.code ?? String(entry?.valueBytes())
@@ -57,7 +57,7 @@ class Scene {
         onToken()
       }
     }
-    for (let i = 0; i < callers; i++) this.#reads.get(lives[i % lives.length] as Life)?.read(request, done)
+    for (let i = 0; i < callers; i++) this.#reads.get(instances[i % instances.length] as Instance)?.read(request, done)
   }
 
   /** Waiters use promises, which run between the steps. */
@@ -69,9 +69,9 @@ class Scene {
   }
 
   /** Returns whether the value of computation `i` was stored. */
-  async fill(life: Life, i: number, value: string): Promise<unknown> {
+  async fill(instance: Instance, i: number, value: string): Promise<unknown> {
     let result: unknown
-    life.node.cache.execute(fillOf(this.tokens[i] as Version, value), (error, outcome) => {
+    instance.node.cache.execute(fillOf(this.tokens[i] as Version, value), (error, outcome) => {
       result = error ?? outcome?.written
     })
     await this.advance(300)

@@ -11,7 +11,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Random } from '../../src/lib/random.ts'
 import type { Channel, MessageStream } from '../../src/transport/transport.ts'
-import type { Cluster, Life } from '../support/cluster.ts'
+import type { Cluster, Instance } from '../support/cluster.ts'
 import { FEW_SLOTS, fewerSlots, rewrite } from './chaos/rewrites.ts'
 
 rewrite([fewerSlots(FEW_SLOTS)])
@@ -45,8 +45,8 @@ const ignore = (): void => {}
 
 /** Sends a random request. Together, the requests cause every common call between members. */
 function sendRandomRequest(run: Cluster, random: Random): void {
-  const lives = [...run.lives.values()]
-  const { cache } = (lives[randomBelow(random, lives.length)] as Life).node
+  const instances = [...run.instances.values()]
+  const { cache } = (instances[randomBelow(random, instances.length)] as Instance).node
   const key = `key-${randomBelow(random, 200)}`
   const requests: readonly (() => void)[] = [
     () => cache.execute(setOf(key, 'v'.repeat(randomBelow(random, 300))), ignore),
@@ -167,9 +167,9 @@ for (let seed = 1; seed <= 3; seed++) {
 }
 
 /** Bodies of messages that a healthy cluster sends rarely or never. */
-function rareMessages(life: Life): [number, Buffer][] {
+function rareMessages(instance: Instance): [number, Buffer][] {
   const slots = SlotSet.of(Array.from({ length: 20 }, (_, i) => i))
-  const { ms } = life.node.internals.replication.term(1) ?? ZERO_STAMP
+  const { ms } = instance.node.internals.replication.term(1) ?? ZERO_STAMP
   const term = { ms: ms + 1000, counter: 7, name: 'stranger', generation: 1, hasQuorum: true }
   const stamp = { ms, counter: 3 }
   const fetchRequest = new ByteWriter().u48(0).u16(0)
@@ -223,7 +223,7 @@ function recordTraffic(run: Cluster, random: Random): Corpus {
     if (step === 300) run.start('jackdaw-1')
   }
   run.network.tap = null
-  for (const [callKind, body] of rareMessages(run.life('jackdaw-0')))
+  for (const [callKind, body] of rareMessages(run.instance('jackdaw-0')))
     corpus.bodies.set(callKind, [...(corpus.bodies.get(callKind) ?? []), body])
   return corpus
 }
@@ -240,7 +240,7 @@ class Intruder {
   }
 
   /** Opens a new stream if the last one was closed. */
-  send(to: Life, channel: Channel, message: Buffer): void {
+  send(to: Instance, channel: Channel, message: Buffer): void {
     const id = `${to.host} ${channel}`
     let at = this.#open.get(id)
     if (at === undefined || !at.live) {
@@ -256,7 +256,7 @@ class Intruder {
     at.stream.send(message)
   }
 
-  call(to: Life, kind: number, body: Buffer, shape: number = CALL): void {
+  call(to: Instance, kind: number, body: Buffer, shape: number = CALL): void {
     const call = new ByteWriter(CALL_HEADER_BYTES + body.length)
       .u8(kind)
       .u8(shape)
@@ -266,14 +266,14 @@ class Intruder {
   }
 
   /** Sends `message` on a new stream, in place of the hello. */
-  sendFirst(to: Life, channel: Channel, message: Buffer): void {
+  sendFirst(to: Instance, channel: Channel, message: Buffer): void {
     const stream = this.#dial(to, channel, ignore)
     stream.send(message)
     this.#whole.clock.advance(5)
     stream.close()
   }
 
-  hello(to: Life): Buffer {
+  hello(to: Instance): Buffer {
     return new ByteWriter(128)
       .raw(Buffer.from('JKDW'))
       .u8(PROTOCOL_MIN)
@@ -286,7 +286,7 @@ class Intruder {
       .toBuffer()
   }
 
-  #dial(to: Life, channel: Channel, closed: () => void): MessageStream {
+  #dial(to: Instance, channel: Channel, closed: () => void): MessageStream {
     return this.#streams.dial(`${to.host}:${PEER_PORT}`, channel, { message: ignore, closed })
   }
 }
@@ -299,17 +299,18 @@ for (let seed = 1; seed <= 3; seed++) {
     const intruder = new Intruder(run)
     const largest = largestAllocation(() => {
       for (const [kind, known] of bodies) {
-        for (const body of known.slice(-5)) intruder.call(run.life('jackdaw-0'), kind, withInvalidName(body, random))
+        for (const body of known.slice(-5)) intruder.call(run.instance('jackdaw-0'), kind, withInvalidName(body, random))
         run.clock.advance(10)
       }
       for (let step = 0; step < 4000; step++) {
-        const life = run.lives.get(`jackdaw-${randomBelow(random, 3)}`) as Life
+        const instance = run.instances.get(`jackdaw-${randomBelow(random, 3)}`) as Instance
         const what = random.next()
-        if (what < 0.05) intruder.sendFirst(life, CHANNELS[randomBelow(random, 3)] as Channel, mutated([intruder.hello(life)], random))
-        else if (what < 0.4) intruder.send(life, CHANNELS[randomBelow(random, 3)] as Channel, mutated(all, random))
+        if (what < 0.05)
+          intruder.sendFirst(instance, CHANNELS[randomBelow(random, 3)] as Channel, mutated([intruder.hello(instance)], random))
+        else if (what < 0.4) intruder.send(instance, CHANNELS[randomBelow(random, 3)] as Channel, mutated(all, random))
         else {
           const kind = step % KINDS
-          intruder.call(life, kind, mutated(bodies.get(kind) ?? all, random), randomBelow(random, 2))
+          intruder.call(instance, kind, mutated(bodies.get(kind) ?? all, random), randomBelow(random, 2))
         }
         if (random.next() < 0.3) sendRandomRequest(run, random)
         run.clock.advance(2)
@@ -317,7 +318,7 @@ for (let seed = 1; seed <= 3; seed++) {
       run.clock.advance(20_000)
     })
     assert.ok(largest <= MAX_ALLOCATION_BYTES, `${largest} bytes at once`)
-    assert.is(run.lives.size, 3)
+    assert.is(run.instances.size, 3)
     run.close()
   })
 }

@@ -7,7 +7,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SecretKeys } from '../../src/lib/secret-keys.ts'
 import { KeyRing } from '../../src/membership/index.ts'
-import { type Cluster, cluster, type Life } from '../support/cluster.ts'
+import { type Cluster, cluster, type Instance } from '../support/cluster.ts'
 import { HostClock } from '../support/fake-clock.ts'
 import { Workload } from '../support/workload.ts'
 
@@ -84,18 +84,18 @@ for (const [index, [what, before, after]] of MISTAKES.entries()) {
     const workload = new Workload(run, WORKLOAD)
     keyed.next = { keys: after, verifies: after.length > 0 }
     const last = run.platform.nameOf(2)
-    let wrong: Life | null = null
+    let wrong: Instance | null = null
     run.stop(last, () => {
       wrong = run.start(last)
       // Clients do not reach a pod that is not ready.
       wrong.accepting = false
-      for (const { host } of run.lives.values()) {
+      for (const { host } of run.instances.values()) {
         run.network.blockStreams(host, wrong.host)
         run.network.blockStreams(wrong.host, host)
       }
     })
     run.clock.advance(60_000)
-    assert.equal((wrong as Life | null)?.node.ready(), { ok: false, reason: 'another member has no member key, or other ones' })
+    assert.equal((wrong as Instance | null)?.node.ready(), { ok: false, reason: 'another member has no member key, or other ones' })
     keyed.next = { keys: before, verifies: before.length > 0 }
     run.stop(last, () => run.start(last))
     run.clock.advance(30_000)
@@ -120,11 +120,11 @@ test('an intruder that replays all recorded packets and exchanges changes nothin
   run.clock.advance(30_000)
   run.network.tap = null
   const workload = new Workload(run, WORKLOAD)
-  const owners = (): number[] => [...run.lives.values()].map(({ node }) => node.internals.replication.stats().primarySlots)
+  const owners = (): number[] => [...run.instances.values()].map(({ node }) => node.internals.replication.stats().primarySlots)
   const before = owners()
   const intruder = run.network.host('stranger', new HostClock(run.clock))
   const [packets, exchanges] = [intruder.packets(7946), intruder.exchanges(7946)]
-  const hosts = [...run.lives.values()].map(({ host }) => `${host}:7946`)
+  const hosts = [...run.instances.values()].map(({ host }) => `${host}:7946`)
   for (const [index, [kind, , bytes]] of recorded.entries()) {
     const to = hosts[index % hosts.length] as string
     if (kind === 'packet') packets.send(to, bytes)

@@ -28,8 +28,8 @@ test('entries that were merged only into a member that crashed are merged into t
   const run = cluster({ nodes: 5, seed: 1, replicas: 1 })
   run.startAll()
   run.untilReady()
-  const [alone, dying] = [run.life(ALONE), run.life(DYING)]
-  for (const { host } of run.lives.values()) {
+  const [alone, dying] = [run.instance(ALONE), run.instance(DYING)]
+  for (const { host } of run.instances.values()) {
     if (host === alone.host) continue
     run.network.cut(alone.host, host)
     run.network.cut(host, alone.host)
@@ -44,7 +44,7 @@ test('entries that were merged only into a member that crashed are merged into t
   const unmerged = (): number => slots.filter((slot) => alone.node.internals.replication.needsMerge(slot)).length
   run.runUntil(() => unmerged() === slots.length, 10_000, 'the slots to need a merge', 1)
   // The messages of the owner no longer reach its replicas.
-  for (const name of OTHERS) run.network.cut(dying.host, run.life(name).host)
+  for (const name of OTHERS) run.network.cut(dying.host, run.instance(name).host)
   run.runUntil(() => unmerged() === 0, 2000, 'the merge to end', 1)
   run.kill(DYING)
   run.network.joinAll()

@@ -27,8 +27,8 @@ const KEYS = Array.from({ length: 2000 }, (_, i) => `k${i}`).filter((key) => {
 })
 
 function isolate(run: Cluster): void {
-  const alone = run.life(ALONE).host
-  for (const { host } of run.lives.values()) {
+  const alone = run.instance(ALONE).host
+  for (const { host } of run.instances.values()) {
     if (host === alone) continue
     run.network.cut(alone, host)
     run.network.cut(host, alone)
@@ -46,14 +46,14 @@ test('entries that are merged into a member that has transferred the slot also r
   run.start(PREFERRED)
   isolate(run)
   let acknowledged = 0
-  for (const key of KEYS) set(run.life(ALONE), key, 'promised', (error) => error === null && acknowledged++)
+  for (const key of KEYS) set(run.instance(ALONE), key, 'promised', (error) => error === null && acknowledged++)
   run.clock.advance(2000)
   assert.is(acknowledged, KEYS.length)
   const slots = new Set(KEYS.map((key) => slotOf(Buffer.from(key))))
-  const ownedBy = (name: string): boolean => [...slots].every((slot) => run.life(name).node.internals.replication.isPrimary(slot))
+  const ownedBy = (name: string): boolean => [...slots].every((slot) => run.instance(name).node.internals.replication.isPrimary(slot))
   assert.ok(ownedBy(ALONE))
   run.runUntil(
-    () => [...slots].every((slot) => run.life(PREFERRED).node.internals.replication.isComplete(slot)),
+    () => [...slots].every((slot) => run.instance(PREFERRED).node.internals.replication.isInSync(slot)),
     30_000,
     'the preferred primary to be in sync',
   )
@@ -64,7 +64,7 @@ test('entries that are merged into a member that has transferred the slot also r
   SnapshotSender.prototype.send = function (job): void {
     if (!stalled && OTHERS.includes(this.peer.name) && slots.has(job.slot)) {
       stalled = true
-      for (const name of OTHERS) run.network.cut(run.life(ALONE).host, run.life(name).host)
+      for (const name of OTHERS) run.network.cut(run.instance(ALONE).host, run.instance(name).host)
     }
     send.call(this, job)
   }
@@ -80,7 +80,7 @@ test('entries that are merged into a member that has transferred the slot also r
   run.clock.advance(60_000)
   run.untilAgreed(60_000)
   let found = 0
-  for (const key of KEYS) get(run.life(PREFERRED), key, (_error, value) => value === 'promised' && found++)
+  for (const key of KEYS) get(run.instance(PREFERRED), key, (_error, value) => value === 'promised' && found++)
   run.clock.advance(1000)
   assert.is(found, KEYS.length)
   run.close()

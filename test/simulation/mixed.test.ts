@@ -74,7 +74,7 @@ function rolled(run: Cluster): void {
 }
 
 function codes(run: Cluster): string[] {
-  return [...run.lives.values()].map(({ node }) => (node instanceof next.Node ? 'next' : 'this')).sort()
+  return [...run.instances.values()].map(({ node }) => (node instanceof next.Node ? 'next' : 'this')).sort()
 }
 
 for (const seed of [1, 2]) {

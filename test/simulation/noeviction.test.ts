@@ -9,7 +9,7 @@ import * as assert from 'uvu/assert'
 import { ACK_REPLICA } from '../../src/cache/operation.ts'
 import { Entry } from '../../src/lib/entry.ts'
 import { slotOf } from '../../src/lib/slot.ts'
-import { type Cluster, cluster, get, type Life, set } from '../support/cluster.ts'
+import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
 import { deleteOf, setOf } from '../support/operations.ts'
 
 const test = suite('simulation: noeviction')
@@ -20,8 +20,8 @@ const WRITES = 500
 
 interface Scenario {
   readonly run: Cluster
-  readonly large: Life
-  readonly small: Life
+  readonly large: Instance
+  readonly small: Instance
   readonly keys: readonly string[]
   /** By key: the error's code, or `done`. */
   readonly answers: ReadonlyMap<string, string>
@@ -49,9 +49,9 @@ function overfilled(): Scenario {
   return { run, large, small, keys, answers }
 }
 
-function has(life: Life, key: string): boolean {
+function has(instance: Instance, key: string): boolean {
   const bytes = Buffer.from(key)
-  return life.node.internals.store.peek(bytes, 0, bytes.length, new Entry())
+  return instance.node.internals.store.peek(bytes, 0, bytes.length, new Entry())
 }
 
 test('a full replica acknowledges only what it stored, is out of sync, gets snapshots with a back-off, and catches up when memory is free', () => {
@@ -64,7 +64,7 @@ test('a full replica acknowledges only what it stored, is out of sync, gets snap
   for (const code of answers.values()) assert.ok(['done', 'NOT_CONFIRMED', 'NO_REPLICAS'].includes(code), code)
 
   const missing = keys.filter((key) => !has(small, key))
-  for (const key of missing) assert.not(small.node.internals.replication.isComplete(slotOf(Buffer.from(key))), key)
+  for (const key of missing) assert.not(small.node.internals.replication.isInSync(slotOf(Buffer.from(key))), key)
   const sent = (): number => large.node.stats().replication.snapshotEntriesTotal
   run.clock.advance(30_000)
   const before = sent()
@@ -91,8 +91,8 @@ function healedIntoFull(
   run.startAll()
   run.untilReady()
   run.clock.advance(8000)
-  const lives = [...run.lives.values()]
-  const [smaller, larger] = [lives.slice(0, 2), lives.slice(2)]
+  const instances = [...run.instances.values()]
+  const [smaller, larger] = [instances.slice(0, 2), instances.slice(2)]
   for (const a of smaller) {
     for (const b of larger) {
       run.network.cut(a.host, b.host)
@@ -110,7 +110,7 @@ function healedIntoFull(
   run.clock.advance(2000)
   let refused = 0
   for (let i = 0; i < 3000; i++) {
-    set(larger[i % 3] as Life, `large-${i}`, 'x'.repeat(1500), (error) => {
+    set(larger[i % 3] as Instance, `large-${i}`, 'x'.repeat(1500), (error) => {
       if (error !== null) refused++
     })
     if (i % 50 === 0) run.clock.advance(5)
@@ -127,13 +127,13 @@ for (const policy of ['noeviction', 'volatile-lru'] as const) {
     const { run, acknowledged } = healedIntoFull(1, policy)
     run.clock.advance(90_000)
     assert.ok(
-      [...run.lives.values()].some(({ node }) => node.stats().replication.refusedTotal > 0),
+      [...run.instances.values()].some(({ node }) => node.stats().replication.refusedTotal > 0),
       'a member was out of memory',
     )
     let open = acknowledged.size
     const wrong: string[] = []
     for (const [key, value] of acknowledged) {
-      get(run.life('jackdaw-2'), key, (error, found) => {
+      get(run.instance('jackdaw-2'), key, (error, found) => {
         open--
         if (error !== null || found !== value) wrong.push(`${key}: ${error?.code ?? found}`)
       })

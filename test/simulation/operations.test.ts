@@ -18,7 +18,7 @@ import {
 } from '../../src/cache/operation.ts'
 import type { CacheError } from '../../src/lib/errors.ts'
 import { randomBelow } from '../../src/lib/random.ts'
-import { type Cluster, cluster, get, type Life, set } from '../support/cluster.ts'
+import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
 import { getOf, operationOf, setOf } from '../support/operations.ts'
 
 const test = suite('simulation: operations')
@@ -86,12 +86,12 @@ class CounterClients {
     let open = 0
     for (const [kind, counters] of this.counters) {
       for (const { key } of counters) {
-        for (const life of this.#cluster.lives.values()) {
+        for (const instance of this.#cluster.instances.values()) {
           open++
-          get(life, key, (error, text = '') => {
+          get(instance, key, (error, text = '') => {
             open--
             const value = kind === 'append' ? tokensOf(text).length : Number(text)
-            if (error !== null) this.violations.push(`${key} through ${life.name} after the run: ${error.message}`)
+            if (error !== null) this.violations.push(`${key} through ${instance.name} after the run: ${error.message}`)
             else if (values.has(key) && values.get(key) !== value)
               this.violations.push(`${key}: ${values.get(key)} and ${value} after the run`)
             values.set(key, value)
@@ -192,8 +192,8 @@ class CounterClients {
   /** Reads each page through a random member. Every stable key must appear once. */
   #scan(cursor: number, seenKeys: string[]): void {
     if (this.#stopped) return
-    const life = this.#randomMember()
-    if (life === undefined) {
+    const instance = this.#randomMember()
+    if (instance === undefined) {
       this.#later(() => this.#scan(cursor, seenKeys))
       return
     }
@@ -205,7 +205,7 @@ class CounterClients {
       this.#later(fn)
     }
     const timer = this.#cluster.clock.after(CLIENT_TIMEOUT_MS, () => finish(() => this.#scan(cursor, seenKeys)))
-    life.node.cache.scanSlots(cursor, 40, (error, page) => {
+    instance.node.cache.scanSlots(cursor, 40, (error, page) => {
       if (page === null) {
         this.#noteError(`scan ${error?.code}`)
         finish(() => this.#scan(cursor, seenKeys))
@@ -236,8 +236,8 @@ class CounterClients {
     onSuccess: (outcomes: readonly Outcome[]) => void,
     then: (executed: 'yes' | 'no' | 'unknown') => void,
   ): void {
-    const life = this.#randomMember()
-    if (life === undefined) {
+    const instance = this.#randomMember()
+    if (instance === undefined) {
       then('no')
       return
     }
@@ -255,7 +255,7 @@ class CounterClients {
     })
     const answered = (error: CacheError | null, outcomes: readonly Outcome[]): void => {
       if (finished) {
-        this.violations.push(`${operations[0]?.key} through ${life.name}: answered twice or late`)
+        this.violations.push(`${operations[0]?.key} through ${instance.name}: answered twice or late`)
         return
       }
       if (error === null) onSuccess(outcomes)
@@ -264,20 +264,20 @@ class CounterClients {
     }
     const [only] = operations
     if (operations.length === 1 && only !== undefined) {
-      life.node.cache.execute(only, (error, outcome) => answered(error, outcome === null ? [] : [outcome]))
+      instance.node.cache.execute(only, (error, outcome) => answered(error, outcome === null ? [] : [outcome]))
       return
     }
     const outcomes: Outcome[] = []
-    life.node.cache.transact(
+    instance.node.cache.transact(
       operations,
       (_index, outcome) => outcomes.push({ ...outcome, entry: outcome.entry?.copy() ?? null }),
       (error) => answered(error, outcomes),
     )
   }
 
-  #randomMember(): Life | undefined {
-    const lives = [...this.#cluster.lives.values()].filter(({ accepting }) => accepting)
-    return lives[randomBelow(this.#cluster.random, lives.length)]
+  #randomMember(): Instance | undefined {
+    const instances = [...this.#cluster.instances.values()].filter(({ accepting }) => accepting)
+    return instances[randomBelow(this.#cluster.random, instances.length)]
   }
 
   #noteError(code: string): void {
@@ -300,7 +300,7 @@ function started(seed: number): { run: Cluster; clients: CounterClients } {
   const stable = Array.from({ length: STABLE_KEYS }, (_, i) => (i % 4 === 0 ? `{stable}${i}` : `stable-${i}`))
   let written = 0
   for (const [i, key] of stable.entries()) {
-    set(run.life(`jackdaw-${i % 3}`), key, key, (error) => {
+    set(run.instance(`jackdaw-${i % 3}`), key, key, (error) => {
       assert.is(error, null)
       written++
     })
@@ -375,7 +375,7 @@ for (let seed = 21; seed <= 23; seed++) {
     const { run, clients } = started(seed)
     run.clock.advance(2000)
     // Requests arrive and are executed, but their responses are lost.
-    const [callee, caller] = [run.life(`jackdaw-${seed % 3}`), run.life(`jackdaw-${(seed + 1) % 3}`)]
+    const [callee, caller] = [run.instance(`jackdaw-${seed % 3}`), run.instance(`jackdaw-${(seed + 1) % 3}`)]
     for (let i = 0; i < 2; i++) {
       run.network.cut(callee.host, caller.host)
       run.clock.advance(4500)

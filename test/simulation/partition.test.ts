@@ -6,7 +6,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { CacheError } from '../../src/lib/errors.ts'
-import { type Cluster, cluster, get, type Life, set } from '../support/cluster.ts'
+import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
 
 const test = suite('simulation: the smaller side of a partition')
 
@@ -14,9 +14,9 @@ const KEYS = 200
 /** Long enough to declare the unreachable members dead and to fail over their slots. */
 const SETTLED_MS = 15_000
 
-function partitionOff(run: Cluster, side: readonly Life[]): void {
+function partitionOff(run: Cluster, side: readonly Instance[]): void {
   for (const near of side) {
-    for (const far of run.lives.values()) {
+    for (const far of run.instances.values()) {
       if (side.includes(far)) continue
       run.network.cut(near.host, far.host)
       run.network.cut(far.host, near.host)
@@ -25,25 +25,25 @@ function partitionOff(run: Cluster, side: readonly Life[]): void {
 }
 
 /** Writes every key through each given member, and counts the responses by result. */
-function writeAll(run: Cluster, lives: readonly Life[], value: string): Map<string, number> {
-  return askAll(run, lives, (life, key, done) => set(life, key, value, (error) => done(error, '')))
+function writeAll(run: Cluster, instances: readonly Instance[], value: string): Map<string, number> {
+  return askAll(run, instances, (instance, key, done) => set(instance, key, value, (error) => done(error, '')))
 }
 
-function readAll(run: Cluster, lives: readonly Life[]): Map<string, number> {
-  return askAll(run, lives, (life, key, done) => get(life, key, (error, value) => done(error, value ?? 'miss')))
+function readAll(run: Cluster, instances: readonly Instance[]): Map<string, number> {
+  return askAll(run, instances, (instance, key, done) => get(instance, key, (error, value) => done(error, value ?? 'miss')))
 }
 
 function askAll(
   run: Cluster,
-  lives: readonly Life[],
-  ask: (life: Life, key: string, done: (error: CacheError | null, answer: string) => void) => void,
+  instances: readonly Instance[],
+  ask: (instance: Instance, key: string, done: (error: CacheError | null, answer: string) => void) => void,
 ): Map<string, number> {
   const answers = new Map<string, number>()
   let open = 0
-  for (const life of lives) {
+  for (const instance of instances) {
     for (let i = 0; i < KEYS; i++) {
       open++
-      ask(life, `key-${i}`, (error, answer) => {
+      ask(instance, `key-${i}`, (error, answer) => {
         open--
         const result = error?.code ?? answer
         answers.set(result, (answers.get(result) ?? 0) + 1)
@@ -59,11 +59,11 @@ for (const seed of [1, 2]) {
     const run = cluster({ nodes: 5, seed, node: { partition: 'refuse' } })
     run.startAll()
     run.untilReady()
-    const all = [...run.lives.values()]
+    const all = [...run.instances.values()]
     assert.equal(writeAll(run, all.slice(0, 1), 'before'), new Map([['', KEYS]]))
     run.clock.advance(2000)
-    const minority = [run.life(`jackdaw-${seed % 5}`), run.life(`jackdaw-${(seed + 2) % 5}`)]
-    const majority = all.filter((life) => !minority.includes(life))
+    const minority = [run.instance(`jackdaw-${seed % 5}`), run.instance(`jackdaw-${(seed + 2) % 5}`)]
+    const majority = all.filter((instance) => !minority.includes(instance))
     partitionOff(run, minority)
     run.clock.advance(SETTLED_MS)
     // After the grace period, the other members are off the ring but still count for the majority.
@@ -92,7 +92,7 @@ test('the minority side refuses a flush', () => {
   const run = cluster({ nodes: 3, seed: 11, node: { partition: 'refuse' } })
   run.startAll()
   run.untilReady()
-  const alone = run.life('jackdaw-1')
+  const alone = run.instance('jackdaw-1')
   partitionOff(run, [alone])
   run.clock.advance(SETTLED_MS)
   const answers: (string | undefined)[] = []
@@ -106,7 +106,7 @@ test('exactly half of the members accept writes, and members that stopped or wer
   const run = cluster({ nodes: 4, seed: 12, node: { partition: 'refuse' } })
   run.startAll()
   run.untilReady()
-  const all = [...run.lives.values()]
+  const all = [...run.instances.values()]
   partitionOff(run, all.slice(0, 2))
   run.clock.advance(SETTLED_MS)
   assert.equal(writeAll(run, all, 'x'), new Map([['', 4 * KEYS]]))
@@ -116,7 +116,7 @@ test('exactly half of the members accept writes, and members that stopped or wer
   let stopped = 0
   for (const name of ['jackdaw-3', 'jackdaw-2', 'jackdaw-1']) run.stop(name, () => stopped++)
   run.runUntil(() => stopped === 3, 120_000, 'three to stop', 100)
-  assert.equal(writeAll(run, [run.life('jackdaw-0')], 'y'), new Map([['', KEYS]]))
+  assert.equal(writeAll(run, [run.instance('jackdaw-0')], 'y'), new Map([['', KEYS]]))
   run.close()
 })
 
@@ -124,7 +124,7 @@ test('by default the smaller side serves', () => {
   const run = cluster({ nodes: 3, seed: 13 })
   run.startAll()
   run.untilReady()
-  const alone = run.life('jackdaw-1')
+  const alone = run.instance('jackdaw-1')
   partitionOff(run, [alone])
   run.clock.advance(SETTLED_MS)
   assert.equal(writeAll(run, [alone], 'x'), new Map([['', KEYS]]))
@@ -135,8 +135,8 @@ test('a member that stops after a partition first merges its writes into the own
   const run = cluster({ nodes: 3, seed: 14 })
   run.startAll()
   run.untilReady()
-  const alone = run.life('jackdaw-2')
-  const late = run.life('jackdaw-0')
+  const alone = run.instance('jackdaw-2')
+  const late = run.instance('jackdaw-0')
   partitionOff(run, [alone])
   run.clock.advance(SETTLED_MS)
   assert.equal(writeAll(run, [alone], 'x'), new Map([['', KEYS]]))

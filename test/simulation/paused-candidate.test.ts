@@ -9,7 +9,7 @@ import * as assert from 'uvu/assert'
 import { ACK_REPLICA, OPERATION_INCREMENT } from '../../src/cache/operation.ts'
 import { slotOf } from '../../src/lib/slot.ts'
 import { CANDIDATE, SlotTable } from '../../src/replication/core/slot-table.ts'
-import { type Cluster, cluster, get, type Life, set } from '../support/cluster.ts'
+import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
 import { operationOf } from '../support/operations.ts'
 
 const test = suite('simulation: paused candidate')
@@ -17,9 +17,9 @@ const test = suite('simulation: paused candidate')
 const KEYS = Array.from({ length: 300 }, (_, i) => `k${i}`)
 
 /** Runs until a member is a candidate, and pauses it. Returns the member and its slots. */
-function pauseCandidate(run: Cluster): { life: Life; slots: number[] } {
+function pauseCandidate(run: Cluster): { instance: Instance; slots: number[] } {
   const failingOver = new Map<SlotTable, number[]>()
-  const tables = [...run.lives.values()].map((life) => ({ life, table: tableOf(life) }))
+  const tables = [...run.instances.values()].map((instance) => ({ instance, table: tableOf(instance) }))
   const { beginFailover } = SlotTable.prototype
   SlotTable.prototype.beginFailover = function (slot) {
     beginFailover.call(this, slot)
@@ -28,27 +28,27 @@ function pauseCandidate(run: Cluster): { life: Life; slots: number[] } {
     else slots.push(slot)
   }
   try {
-    let paused: { life: Life; slots: number[] } | null = null
+    let paused: { instance: Instance; slots: number[] } | null = null
     run.clock.observer = () => {
       if (paused !== null) return
-      for (const { life, table } of tables) {
+      for (const { instance, table } of tables) {
         // The slots that did not fail over in the same turn, because they need a fetch.
         const slots = (failingOver.get(table) ?? []).filter((slot) => table.role(slot) === CANDIDATE)
         if (slots.length === 0) continue
-        life.clock.pause()
-        paused = { life, slots }
+        instance.clock.pause()
+        paused = { instance, slots }
         return
       }
     }
     run.runUntil(() => paused !== null, 20_000, 'a failover that needs a fetch')
-    return paused as unknown as { life: Life; slots: number[] }
+    return paused as unknown as { instance: Instance; slots: number[] }
   } finally {
     SlotTable.prototype.beginFailover = beginFailover
     run.clock.observer = null
   }
 }
 
-function tableOf({ node }: Life): SlotTable {
+function tableOf({ node }: Instance): SlotTable {
   const { term } = SlotTable.prototype
   let found: SlotTable | null = null
   SlotTable.prototype.term = function (slot) {
@@ -64,7 +64,7 @@ test('a candidate that was suspended does not take slots that have failed over t
   const run = cluster({ nodes: 5, seed: 5, replicas: 1, network: { maxDelayMs: 5 } })
   run.startAll()
   run.untilReady()
-  for (const [i, key] of KEYS.entries()) set([...run.lives.values()][i % 5] as Life, key, '0', (error) => assert.is(error, null))
+  for (const [i, key] of KEYS.entries()) set([...run.instances.values()][i % 5] as Instance, key, '0', (error) => assert.is(error, null))
   run.clock.advance(2000)
   let gone = false
   run.stop('jackdaw-1', () => {
@@ -72,17 +72,17 @@ test('a candidate that was suspended does not take slots that have failed over t
   })
   run.runUntil(() => gone, 60_000, 'the end of jackdaw-1')
   // These writes go to hinted-handoff replicas, so a candidate has to fetch them.
-  for (const [i, key] of KEYS.entries()) set([...run.lives.values()][i % 4] as Life, key, '1', (error) => assert.is(error, null))
+  for (const [i, key] of KEYS.entries()) set([...run.instances.values()][i % 4] as Instance, key, '1', (error) => assert.is(error, null))
   run.clock.advance(1000)
   run.start('jackdaw-1')
-  const { membership } = run.life('jackdaw-1').node.internals
+  const { membership } = run.instance('jackdaw-1').node.internals
   run.runUntil(() => membership.joined, 5000, 'jackdaw-1 to join', 1)
   run.clock.advance(150)
   run.kill('jackdaw-2')
-  const { life: paused, slots } = pauseCandidate(run)
+  const { instance: paused, slots } = pauseCandidate(run)
   run.clock.advance(15_000)
 
-  const others = [...run.lives.values()].filter((life) => life !== paused)
+  const others = [...run.instances.values()].filter((instance) => instance !== paused)
   assert.ok(
     slots.every((slot) => others.some(({ node }) => node.internals.replication.executes(slot))),
     'other members have taken over the slots of the candidate',
@@ -91,7 +91,7 @@ test('a candidate that was suspended does not take slots that have failed over t
   const keys = KEYS.filter((key) => failedOver.has(slotOf(Buffer.from(key))))
   const confirmed = new Map<string, number>()
   for (const key of keys) {
-    ;(others[0] as Life).node.cache.execute(operationOf(OPERATION_INCREMENT, key, '1', { ack: ACK_REPLICA }), (error, outcome) => {
+    ;(others[0] as Instance).node.cache.execute(operationOf(OPERATION_INCREMENT, key, '1', { ack: ACK_REPLICA }), (error, outcome) => {
       if (error === null) confirmed.set(key, Number(outcome?.entry?.valueBytes().toString()))
     })
   }

@@ -7,7 +7,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { OPERATION_INCREMENT } from '../../src/cache/operation.ts'
 import { randomBelow } from '../../src/lib/random.ts'
-import { cluster, type Life } from '../support/cluster.ts'
+import { cluster, type Instance } from '../support/cluster.ts'
 import { operationOf } from '../support/operations.ts'
 import { OrderedCaller } from '../support/ordered-caller.ts'
 
@@ -20,7 +20,7 @@ for (const seed of [1, 2]) {
     run.untilReady()
     run.untilAgreed()
     const caller = new OrderedCaller(Array.from({ length: 400_000 }, () => operationOf(OPERATION_INCREMENT, 'counter', '1')))
-    let through: Life | undefined
+    let through: Instance | undefined
     let rolled = false
     run.roll(() => {
       rolled = true
@@ -28,7 +28,7 @@ for (const seed of [1, 2]) {
     run.runUntil(
       () => {
         if (through?.accepting !== true && caller.idle)
-          through = [...run.lives.values()].find((life) => life.accepting && life.node.ready().ok)
+          through = [...run.instances.values()].find((instance) => instance.accepting && instance.node.ready().ok)
         if (through?.accepting === true && !rolled) caller.ask(through.node.cache, randomBelow(run.random, 4))
         return rolled && caller.idle
       },

@@ -64,7 +64,7 @@ test('a member that started with a clock that was set back can transfer its slot
   }
   stop()
   run.start('jackdaw-2')
-  run.runUntil(() => run.life('jackdaw-2').node.stats().replication.primarySlots > 0, 60_000, 'its slots to return', 100)
+  run.runUntil(() => run.instance('jackdaw-2').node.stats().replication.primarySlots > 0, 60_000, 'its slots to return', 100)
   stop()
   run.close()
 })
@@ -103,12 +103,12 @@ test('a minute without the API server does not change the membership', () => {
   run.startAll()
   run.untilReady()
   run.platform.away = true
-  const before = [...run.lives.values()].map(({ node }) => node.stats().memberChangesTotal)
+  const before = [...run.instances.values()].map(({ node }) => node.stats().memberChangesTotal)
   const workload = new Workload(run, WORKLOAD)
   run.clock.advance(60_000)
   workload.stop()
   assert.equal(
-    [...run.lives.values()].map(({ node }) => node.stats().memberChangesTotal),
+    [...run.instances.values()].map(({ node }) => node.stats().memberChangesTotal),
     before,
   )
   assert.is(verdict(workload), '')
@@ -124,7 +124,7 @@ test('a start without failures gives no slot two primaries, in any order of arri
     }
     run.untilReady()
     run.untilAgreed()
-    for (const { node } of run.lives.values()) assert.is(node.stats().replication.deposedTotal, 0, `seed ${seed}`)
+    for (const { node } of run.instances.values()) assert.is(node.stats().replication.deposedTotal, 0, `seed ${seed}`)
     run.close()
   }
 })
@@ -137,7 +137,7 @@ test('the same seed gives the same run', () => {
     const workload = new Workload(run, WORKLOAD)
     run.clock.advance(5000)
     workload.stop()
-    const trace = `${run.clock.now()} ${workload.writes} ${workload.reads} ${JSON.stringify([...run.lives.values()].map(({ node }) => node.stats()))}`
+    const trace = `${run.clock.now()} ${workload.writes} ${workload.reads} ${JSON.stringify([...run.instances.values()].map(({ node }) => node.stats()))}`
     run.close()
     return trace
   }

@@ -5,7 +5,7 @@
 // deadline: 120 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { type Cluster, cluster, type Life } from '../support/cluster.ts'
+import { type Cluster, cluster, type Instance } from '../support/cluster.ts'
 import { getOf, setOf } from '../support/operations.ts'
 
 const test = suite('simulation: read hints')
@@ -20,7 +20,7 @@ const BETWEEN = 20
 function write(run: Cluster, keys: readonly string[]): void {
   let written = 0
   for (const [i, key] of keys.entries()) {
-    run.life(NAMES[i % 2] as string).node.cache.execute(setOf(key, VALUE), (error) => {
+    run.instance(NAMES[i % 2] as string).node.cache.execute(setOf(key, VALUE), (error) => {
       assert.is(error, null)
       written++
     })
@@ -29,7 +29,7 @@ function write(run: Cluster, keys: readonly string[]): void {
   assert.is(written, keys.length)
 }
 
-function found({ node }: Life, run: Cluster, keys: readonly string[]): number {
+function found({ node }: Instance, run: Cluster, keys: readonly string[]): number {
   let hits = 0
   for (const key of keys) {
     node.cache.execute(getOf(key), (_error, outcome) => {
@@ -48,17 +48,17 @@ for (const evictionPolicy of ['allkeys-lru', 'allkeys-lfu'] as const) {
     run.untilAgreed(60_000)
     write(run, HOT)
     for (let i = 0; i < COLD; i += BETWEEN) {
-      for (let again = 0; again < 40; again++) found(run.life(NAMES[again % 2] as string), run, HOT)
+      for (let again = 0; again < 40; again++) found(run.instance(NAMES[again % 2] as string), run, HOT)
       write(
         run,
         Array.from({ length: BETWEEN }, (_, j) => `cold-${i + j}`),
       )
     }
     const [dead, survivor] = NAMES
-    assert.ok(run.life(survivor).node.internals.store.stats().evictedTotal > 200, 'the memory limit was never reached')
+    assert.ok(run.instance(survivor).node.internals.store.stats().evictedTotal > 200, 'the memory limit was never reached')
     run.kill(dead)
     run.clock.advance(10_000)
-    const kept = found(run.life(survivor), run, HOT)
+    const kept = found(run.instance(survivor), run, HOT)
     assert.ok(kept >= HOT.length * 0.9, `${kept} of ${HOT.length}`)
     run.close()
   })

@@ -30,7 +30,7 @@ test('snapshot counters do not decrease when the receiver crashes', () => {
   const run = cluster({ nodes: 3, seed: 5, replicas: 1 })
   run.startAll()
   run.untilReady()
-  for (let i = 0; i < 300; i++) set(run.life('jackdaw-0'), `key-${i}`, 'v'.repeat(100), () => {})
+  for (let i = 0; i < 300; i++) set(run.instance('jackdaw-0'), `key-${i}`, 'v'.repeat(100), () => {})
   run.clock.advance(1000)
   run.kill('jackdaw-2')
   run.clock.advance(8000)
@@ -39,7 +39,7 @@ test('snapshot counters do not decrease when the receiver crashes', () => {
   run.clock.advance(8000)
   const sent = (): number[] =>
     ['jackdaw-0', 'jackdaw-1'].flatMap((name) => {
-      const { snapshotBytesTotal, snapshotEntriesTotal } = run.life(name).node.stats().replication
+      const { snapshotBytesTotal, snapshotEntriesTotal } = run.instance(name).node.stats().replication
       return [snapshotBytesTotal, snapshotEntriesTotal]
     })
   const before = sent()
@@ -56,15 +56,15 @@ test('lost slots count as found when their unreachable primary returns, and stay
   run.startAll()
   run.untilReady()
   run.clock.advance(8000)
-  const names = [...run.lives.keys()]
+  const names = [...run.instances.keys()]
   for (const near of names.slice(0, 2)) {
     for (const far of names.slice(2)) {
-      run.network.cut(run.life(near).host, run.life(far).host)
-      run.network.cut(run.life(far).host, run.life(near).host)
+      run.network.cut(run.instance(near).host, run.instance(far).host)
+      run.network.cut(run.instance(far).host, run.instance(near).host)
     }
   }
   const total = (counter: 'slotsLostTotal' | 'slotsFoundTotal'): number =>
-    [...run.lives.values()].reduce((sum, { node }) => sum + node.stats().replication[counter], 0)
+    [...run.instances.values()].reduce((sum, { node }) => sum + node.stats().replication[counter], 0)
   run.clock.advance(20_000)
   const lostInPartition = total('slotsLostTotal')
   assert.ok(lostInPartition > 1000, `${lostInPartition} slots had all copies on the other side`)
@@ -88,7 +88,7 @@ test('slots that fail over to an incomplete copy count as lost, and others do no
   run.startAll()
   run.untilReady()
   const keys = Array.from({ length: 80 }, (_, i) => `key-${i}`)
-  for (const key of keys) set(run.life('jackdaw-0'), key, 'v', () => {})
+  for (const key of keys) set(run.instance('jackdaw-0'), key, 'v', () => {})
   run.clock.advance(8000)
   let gone = false
   run.stop('jackdaw-1', () => {
@@ -98,9 +98,9 @@ test('slots that fail over to an incomplete copy count as lost, and others do no
   run.kill('jackdaw-2')
   run.clock.advance(15_000)
   let missing = 0
-  for (const key of keys) get(run.life('jackdaw-0'), key, (_error, value) => value === undefined && missing++)
+  for (const key of keys) get(run.instance('jackdaw-0'), key, (_error, value) => value === undefined && missing++)
   run.clock.advance(1000)
-  const lost = run.life('jackdaw-0').node.stats().replication.slotsLostTotal
+  const lost = run.instance('jackdaw-0').node.stats().replication.slotsLostTotal
   assert.ok(missing > 0, 'some keys had their only copy in sync at jackdaw-2')
   assert.ok(lost >= missing && lost < 8000, `${lost} slots lost, with ${missing} keys`)
   run.close()

@@ -6,7 +6,7 @@
 // deadline: 240 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { type Cluster, cluster, type Life, set } from '../support/cluster.ts'
+import { type Cluster, cluster, type Instance, set } from '../support/cluster.ts'
 import { getOf } from '../support/operations.ts'
 
 const test = suite('simulation: reads from replicas')
@@ -50,8 +50,8 @@ class Checker {
 
   #write(key: string, number: number): void {
     if (this.#stopped) return
-    const life = this.#randomMember()
-    set(life, key, String(number), (error) => {
+    const instance = this.#randomMember()
+    set(instance, key, String(number), (error) => {
       if (error === null) this.#confirmed.get(key)?.push({ number, atMs: this.#run.clock.now() })
       this.#later(WRITE_EVERY_MS, () => this.#write(key, number + 1))
     })
@@ -63,27 +63,27 @@ class Checker {
     const { clock, random } = this.#run
     const key = `key-${Math.floor(random.next() * KEYS)}`
     const maxStaleMs = BOUNDS_MS[Math.floor(random.next() * BOUNDS_MS.length)] as number
-    const life = this.#randomMember()
+    const instance = this.#randomMember()
     const askedMs = clock.now()
     const due = this.#confirmed.get(key)?.findLast(({ atMs }) => atMs <= askedMs - maxStaleMs)?.number ?? 0
     this.reads++
     let isSynchronous = true
-    life.clock.run(() =>
-      life.node.cache.execute(getOf(key, { maxStaleMs }), (error, outcome) => {
+    instance.clock.run(() =>
+      instance.node.cache.execute(getOf(key, { maxStaleMs }), (error, outcome) => {
         if (error !== null) return
         if (isSynchronous) this.synchronous++
         const number = Number(outcome?.entry?.valueBytes() ?? 0)
         if (number >= due) return
-        const line = `${(askedMs / 1000).toFixed(3)} s: ${key} at ${life.name} is ${number}, but ${due} was confirmed more than ${maxStaleMs} ms before`
+        const line = `${(askedMs / 1000).toFixed(3)} s: ${key} at ${instance.name} is ${number}, but ${due} was confirmed more than ${maxStaleMs} ms before`
         this.violations.push(line)
       }),
     )
     isSynchronous = false
   }
 
-  #randomMember(): Life {
-    const lives = [...this.#run.lives.values()].filter(({ accepting }) => accepting)
-    return lives[Math.floor(this.#run.random.next() * lives.length)] as Life
+  #randomMember(): Instance {
+    const instances = [...this.#run.instances.values()].filter(({ accepting }) => accepting)
+    return instances[Math.floor(this.#run.random.next() * instances.length)] as Instance
   }
 
   #later(ms: number, fn: () => void): void {
@@ -101,7 +101,7 @@ function started(seed: number, nodes: number, maxDelayMs: number, replicas: numb
 
 function served(run: Cluster): { readonly served: number; readonly forwarded: number } {
   let total = { served: 0, forwarded: 0 }
-  for (const { node } of run.lives.values()) {
+  for (const { node } of run.instances.values()) {
     const { replicaReadsServedTotal, replicaReadsForwardedTotal } = node.stats().cache
     total = { served: total.served + replicaReadsServedTotal, forwarded: total.forwarded + replicaReadsForwardedTotal }
   }
@@ -125,8 +125,8 @@ test('without failures, replicas serve reads that allow 300 ms, and primaries se
 for (const seed of [11, 12]) {
   test(`the bound holds while links stall, break and heal, and members pause (seed ${seed})`, () => {
     const { run, checker } = started(seed, 4, 1 + (seed % 3) * 20)
-    const names = [...run.lives.keys()]
-    const any = (): Life => run.life(names[Math.floor(run.random.next() * names.length)] as string)
+    const names = [...run.instances.keys()]
+    const any = (): Instance => run.instance(names[Math.floor(run.random.next() * names.length)] as string)
     for (let round = 0; round < 8; round++) {
       const [a, b] = [any(), any()]
       if (round % 4 === 3) {
@@ -175,7 +175,7 @@ test('a replica that has read a transfer record and cannot reach the new owner s
   run.untilReady()
   // Five seconds later, its slots are transferred back. The old primary keeps its stream to the
   // third member.
-  const [target, other] = [run.life('jackdaw-0'), run.life('jackdaw-2')]
+  const [target, other] = [run.instance('jackdaw-0'), run.instance('jackdaw-2')]
   run.network.cut(target.host, other.host)
   run.network.cut(other.host, target.host)
   run.clock.advance(12_000)

@@ -6,7 +6,7 @@
 // deadline: 120 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { Cluster, Life } from '../support/cluster.ts'
+import type { Cluster, Instance } from '../support/cluster.ts'
 import { FEW_SLOTS, fewerSlots, rewrite } from './chaos/rewrites.ts'
 
 rewrite([fewerSlots(FEW_SLOTS)])
@@ -17,11 +17,11 @@ const test = suite('simulation: starts')
 const HOSTS = ['10.0.0.1', '10.0.0.2', '10.0.0.3', '10.0.0.4']
 
 function primarySlots(run: Cluster): number[] {
-  return [...run.lives.values()].map(({ node }) => node.stats().replication.primarySlots)
+  return [...run.instances.values()].map(({ node }) => node.stats().replication.primarySlots)
 }
 
 /** Stores a key through one member and reads it through another. */
-function assertRoundTrip(run: Cluster, from: Life, to: Life): void {
+function assertRoundTrip(run: Cluster, from: Instance, to: Instance): void {
   let read: string | undefined
   set(from, 'key', from.name, (error) => {
     assert.is(error, null)
@@ -39,7 +39,7 @@ test('if gossip works and all streams are blocked, no member is ready or takes a
   run.startAll()
   run.clock.advance(120_000)
   assert.equal(primarySlots(run), [0, 0, 0])
-  for (const { node, host } of run.lives.values()) {
+  for (const { node, host } of run.instances.values()) {
     const { ok, reason } = node.ready()
     assert.not.ok(ok)
     for (const other of HOSTS.slice(0, 3)) if (other !== host) assert.match(reason, `${other}:7947`)
@@ -48,7 +48,7 @@ test('if gossip works and all streams are blocked, no member is ready or takes a
   run.network.joinAll()
   run.untilReady(15_000)
   run.untilAgreed()
-  for (const { node } of run.lives.values()) {
+  for (const { node } of run.instances.values()) {
     assert.is(node.stats().replication.deposedTotal, 0)
     assert.is(node.stats().unreachedMembers, 0)
   }
@@ -66,7 +66,7 @@ for (const [direction, [out, back]] of Object.entries(BROKEN)) {
       if (back) run.network.blockStreams(other, broken)
     }
     run.startAll()
-    const healthy = [run.life('jackdaw-1'), run.life('jackdaw-2')] as const
+    const healthy = [run.instance('jackdaw-1'), run.instance('jackdaw-2')] as const
     run.runUntil(() => healthy.every(({ node }) => node.ready().ok), 45_000, 'the two others to be ready')
     run.clock.advance(60_000)
     const [alone = -1, ...otherCounts] = primarySlots(run)
@@ -75,7 +75,7 @@ for (const [direction, [out, back]] of Object.entries(BROKEN)) {
       otherCounts.reduce((sum, slots) => sum + slots, 0),
       FEW_SLOTS,
     )
-    assert.not.ok(run.life('jackdaw-0').node.ready().ok)
+    assert.not.ok(run.instance('jackdaw-0').node.ready().ok)
     assertRoundTrip(run, healthy[0], healthy[1])
     run.network.joinAll()
     run.untilReady(30_000)
@@ -88,14 +88,14 @@ test('a new member whose streams fail takes no slots from a running cluster', ()
   const run = cluster({ nodes: 2, seed: 3 })
   run.startAll()
   run.untilReady()
-  assertRoundTrip(run, run.life('jackdaw-0'), run.life('jackdaw-1'))
+  assertRoundTrip(run, run.instance('jackdaw-0'), run.instance('jackdaw-1'))
   run.platform.scale(3)
   for (const other of HOSTS.slice(0, 2)) run.network.blockStreams(other, '10.0.0.3')
   for (const other of HOSTS.slice(0, 2)) run.network.blockStreams('10.0.0.3', other)
   run.start('jackdaw-2')
   run.clock.advance(60_000)
   assert.is(primarySlots(run)[2], 0)
-  assert.not.ok(run.life('jackdaw-2').node.ready().ok)
+  assert.not.ok(run.instance('jackdaw-2').node.ready().ok)
   run.close()
 })
 
@@ -104,9 +104,9 @@ test('a running member whose port is blocked transfers its slots, and gets them 
   run.startAll()
   run.untilReady()
   run.untilAgreed()
-  const [blocked, one, other] = [run.life('jackdaw-0'), run.life('jackdaw-1'), run.life('jackdaw-2')]
+  const [blocked, one, other] = [run.instance('jackdaw-0'), run.instance('jackdaw-1'), run.instance('jackdaw-2')]
   assert.ok(primarySlots(run).every((slots) => slots > 0))
-  for (const life of [one, other]) run.network.blockStreams(life.host, blocked.host)
+  for (const instance of [one, other]) run.network.blockStreams(instance.host, blocked.host)
   run.runUntil(() => primarySlots(run)[0] === 0, 20_000, 'the slots to be transferred')
   assert.is(blocked.node.stats().unreachedMembers, 2)
   assert.match(blocked.node.ready().reason, `${blocked.host}:7947`)
@@ -124,7 +124,7 @@ test('one of three expected members serves alone after 30 s, with minority terms
   run.clock.advance(28_000)
   assert.equal(primarySlots(run), [0])
   run.untilReady(6_000)
-  const alone = run.life('jackdaw-1')
+  const alone = run.instance('jackdaw-1')
   assertRoundTrip(run, alone, alone)
   run.clock.advance(60_000)
   const { replication } = alone.node.internals
@@ -133,7 +133,7 @@ test('one of three expected members serves alone after 30 s, with minority terms
   run.start('jackdaw-2')
   run.untilReady(30_000)
   run.untilAgreed()
-  get(run.life('jackdaw-0'), 'key', (_error, value) => assert.is(value, 'jackdaw-1'))
+  get(run.instance('jackdaw-0'), 'key', (_error, value) => assert.is(value, 'jackdaw-1'))
   run.clock.advance(1000)
   run.close()
 })
@@ -143,8 +143,8 @@ test('with partition=refuse, a member that starts alone refuses writes', () => {
   run.start('jackdaw-1')
   run.untilReady(40_000)
   const answers: (string | undefined)[] = []
-  set(run.life('jackdaw-1'), 'key', 'value', (error) => answers.push(error?.code))
-  get(run.life('jackdaw-1'), 'key', (error) => answers.push(error?.code))
+  set(run.instance('jackdaw-1'), 'key', 'value', (error) => answers.push(error?.code))
+  get(run.instance('jackdaw-1'), 'key', (error) => answers.push(error?.code))
   run.clock.advance(100)
   assert.equal(answers, ['PARTITIONED', undefined])
   run.close()
@@ -167,7 +167,7 @@ test('two members that start together and learn of each other late do not both s
   run.platform.lags = false
   run.untilReady()
   run.untilAgreed()
-  for (const { node } of run.lives.values()) assert.is(node.stats().replication.deposedTotal, 0)
+  for (const { node } of run.instances.values()) assert.is(node.stats().replication.deposedTotal, 0)
   run.close()
 })
 

@@ -15,7 +15,7 @@ let near = ''
 let far = ''
 
 function measure(request: (cache: Cache, timing: Timing, done: () => void) => void): Timing {
-  const { clock, node } = run.life('jackdaw-0')
+  const { clock, node } = run.instance('jackdaw-0')
   const timing = new Timing(clock).start()
   const startedMs = clock.now()
   let tookMs = -1
@@ -74,7 +74,7 @@ test('the wait for a replica is replicate, here and at another primary', () => {
 })
 
 test('the primary reports the phases of a function', () => {
-  run.life('jackdaw-1').node.cache.handleAtomic((request, _keys, execute) => {
+  run.instance('jackdaw-1').node.cache.handleAtomic((request, _keys, execute) => {
     execute(setOf(far, 'v'))
     return request
   })

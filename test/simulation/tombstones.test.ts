@@ -8,7 +8,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { EXPIRY_IN } from '../../src/cache/operation.ts'
 import { PurgeWatermarks } from '../../src/replication/tombstones/purge-watermark.ts'
-import { type Cluster, cluster, get, type Life, set } from '../support/cluster.ts'
+import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
 import { deleteOf, setOf } from '../support/operations.ts'
 
 const test = suite('simulation: tombstones')
@@ -33,10 +33,10 @@ function all(run: Cluster, what: string, send: (i: number, done: (error: Error |
 function found(run: Cluster): Set<number> {
   const indexes = new Set<number>()
   let open = 0
-  for (const life of run.lives.values()) {
+  for (const instance of run.instances.values()) {
     for (let i = 0; i < KEYS; i++) {
       open++
-      get(life, `key-${i}`, (error, value) => {
+      get(instance, `key-${i}`, (error, value) => {
         open--
         assert.is(error, null)
         if (value !== undefined) indexes.add(i)
@@ -47,7 +47,7 @@ function found(run: Cluster): Set<number> {
   return indexes
 }
 
-type Send = (life: Life, i: number, done: (error: Error | null) => void) => void
+type Send = (instance: Instance, i: number, done: (error: Error | null) => void) => void
 
 /**
  * The requests that the majority sends for every second key while one member is cut off. `gone` is
@@ -64,10 +64,10 @@ function awayAndBack(seed: number, { sends, awayMs, gone }: Absence): { run: Clu
   const run = cluster({ nodes: 3, seed, replicas: 1 })
   run.startAll()
   run.untilReady()
-  const lives = [...run.lives.values()] as [Life, Life, Life]
-  all(run, 'the keys to be written', (i, done) => set(lives[i % 3] as Life, `key-${i}`, `value-${i}`, done))
+  const instances = [...run.instances.values()] as [Instance, Instance, Instance]
+  all(run, 'the keys to be written', (i, done) => set(instances[i % 3] as Instance, `key-${i}`, `value-${i}`, done))
   run.clock.advance(2000)
-  const [alone, ...others] = lives
+  const [alone, ...others] = instances
   for (const other of others) {
     run.network.cut(alone.host, other.host)
     run.network.cut(other.host, alone.host)
@@ -76,7 +76,7 @@ function awayAndBack(seed: number, { sends, awayMs, gone }: Absence): { run: Clu
   for (const [what, send] of sends)
     all(run, what, (i, done) => {
       if (i % 2 === 0) done(null)
-      else send(others[i % 4 === 1 ? 0 : 1] as Life, i, done)
+      else send(others[i % 4 === 1 ? 0 : 1] as Instance, i, done)
     })
   run.clock.advance(awayMs)
   for (const { node } of others) assert.is(node.stats().store[gone], 0, `no more ${gone}`)
@@ -89,7 +89,8 @@ function awayAndBack(seed: number, { sends, awayMs, gone }: Absence): { run: Clu
 
 const DELETED = [
   'keys to be deleted',
-  (life: Life, i: number, done: (error: Error | null) => void) => life.node.cache.execute(deleteOf(`key-${i}`), (error) => done(error)),
+  (instance: Instance, i: number, done: (error: Error | null) => void) =>
+    instance.node.cache.execute(deleteOf(`key-${i}`), (error) => done(error)),
 ] as const
 
 /** The member returns after all tombstones were purged. */
@@ -99,8 +100,8 @@ function awayWhileKeysAreDeleted(seed: number, awayMs: number): ReturnType<typeo
 
 /** The keys are overwritten with a TTL of one second. The member returns after all have expired. */
 function awayWhileKeysExpire(seed: number, awayMs: number, deletedFirst: boolean): ReturnType<typeof awayAndBack> {
-  const again: Send = (life, i, done) =>
-    life.node.cache.execute(setOf(`key-${i}`, 'brief', { expiry: EXPIRY_IN, expiryMs: 1000 }), (error) => done(error))
+  const again: Send = (instance, i, done) =>
+    instance.node.cache.execute(setOf(`key-${i}`, 'brief', { expiry: EXPIRY_IN, expiryMs: 1000 }), (error) => done(error))
   const sends = [...(deletedFirst ? [DELETED] : []), ['keys to be written again', again] as const]
   return awayAndBack(seed, { sends, awayMs, gone: 'expiring' })
 }
@@ -110,7 +111,7 @@ test('a member that was cut off for longer than tombstones live restores no dele
   assert.equal(wrong, [])
   assert.is(kept, KEYS / 2)
   run.untilAgreed(60_000)
-  const discards = [...run.lives.values()].reduce((sum, { node }) => sum + node.stats().replication.staleEntriesDiscardedTotal, 0)
+  const discards = [...run.instances.values()].reduce((sum, { node }) => sum + node.stats().replication.staleEntriesDiscardedTotal, 0)
   assert.ok(discards > 0)
   run.close()
 })
@@ -146,14 +147,16 @@ test('if all members are present, keys that are overwritten with a TTL leave no 
   run.startAll()
   run.untilReady()
   run.clock.advance(30_000)
-  const lives = [...run.lives.values()]
-  const tombstones = (): number => lives.reduce((sum, { node }) => sum + node.stats().store.tombstones, 0)
+  const instances = [...run.instances.values()]
+  const tombstones = (): number => instances.reduce((sum, { node }) => sum + node.stats().store.tombstones, 0)
   for (let round = 0; round < 3; round++) {
-    all(run, 'the keys to be written', (i, done) => set(lives[i % 3] as Life, `key-${i}`, 'first', done))
+    all(run, 'the keys to be written', (i, done) => set(instances[i % 3] as Instance, `key-${i}`, 'first', done))
     all(run, 'the keys to be overwritten with a TTL', (i, done) =>
-      (lives[i % 3] as Life).node.cache.execute(setOf(`key-${i}`, 'brief', { expiry: EXPIRY_IN, expiryMs: 300 }), (error) => done(error)),
+      (instances[i % 3] as Instance).node.cache.execute(setOf(`key-${i}`, 'brief', { expiry: EXPIRY_IN, expiryMs: 300 }), (error) =>
+        done(error),
+      ),
     )
-    run.runUntil(() => lives.every(({ node }) => node.stats().store.expiring === 0), 5000, 'the keys to be swept')
+    run.runUntil(() => instances.every(({ node }) => node.stats().store.expiring === 0), 5000, 'the keys to be swept')
     assert.is(tombstones(), 0)
   }
   run.close()
@@ -163,14 +166,14 @@ test('while a member is absent, overwriting a key with the same TTL leaves no to
   const run = cluster({ nodes: 3, seed: 6, replicas: 1 })
   run.startAll()
   run.untilReady()
-  const [alone, ...others] = [...run.lives.values()] as [Life, Life, Life]
+  const [alone, ...others] = [...run.instances.values()] as [Instance, Instance, Instance]
   for (const other of others) {
     run.network.cut(alone.host, other.host)
     run.network.cut(other.host, alone.host)
   }
   run.clock.advance(20_000)
   const brief = (i: number, expiryMs: number, done: (error: Error | null) => void): void =>
-    (others[i % 2] as Life).node.cache.execute(setOf(`key-${i}`, 'brief', { expiry: EXPIRY_IN, expiryMs }), (error) => done(error))
+    (others[i % 2] as Instance).node.cache.execute(setOf(`key-${i}`, 'brief', { expiry: EXPIRY_IN, expiryMs }), (error) => done(error))
   for (let round = 0; round < 3; round++) all(run, 'the keys to be written', (i, done) => brief(i, 2000, done))
   all(run, 'some keys to be written to expire sooner', (i, done) => (i < 10 ? brief(i, 1000, done) : done(null)))
   run.clock.advance(5000)

@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert'
 import type { ClusterReport } from '../../src/cache/cache.ts'
 import type { CacheError } from '../../src/lib/errors.ts'
 import { SLOT_COUNT, slotOf } from '../../src/lib/slot.ts'
-import { type Cluster, cluster, get, type Life, set } from '../support/cluster.ts'
+import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
 import { setOf } from '../support/operations.ts'
 
 const test = suite('simulation: topology')
@@ -14,15 +14,15 @@ const PORTS = { http: 8080, resp: 6379, cluster: 6380, text: 31_337, grpc: 50_05
 function running(nodes: number, seed: number): Cluster {
   const run = cluster({ nodes, seed })
   run.startAll()
-  for (const { node } of run.lives.values()) node.announce(PORTS)
+  for (const { node } of run.instances.values()) node.announce(PORTS)
   run.untilReady()
   run.untilAgreed()
   return run
 }
 
-function report(run: Cluster, life: Life): ClusterReport {
+function report(run: Cluster, instance: Instance): ClusterReport {
   let reported: ClusterReport | null = null
-  life.node.cache.topology.report(false, (answer) => {
+  instance.node.cache.topology.report(false, (answer) => {
     reported = answer
   })
   run.runUntil(() => reported !== null, 1500, 'the report')
@@ -30,16 +30,16 @@ function report(run: Cluster, life: Life): ClusterReport {
 }
 
 /** The primary and the replicas in sync of each slot. */
-function slotMap(life: Life): string[] {
+function slotMap(instance: Instance): string[] {
   const slots: string[] = []
-  for (const { from, to, owner, copies } of life.node.cache.topology.snapshot().ranges) {
+  for (const { from, to, owner, copies } of instance.node.cache.topology.snapshot().ranges) {
     const complete = copies.filter((copy) => copy.complete).map(({ name }) => name)
     for (let slot = from; slot <= to; slot++) slots[slot] = `${owner}: ${complete.sort().join()}`
   }
   return slots
 }
 
-function decommission(run: Cluster, caller: Life, member: string): CacheError | string | null {
+function decommission(run: Cluster, caller: Instance, member: string): CacheError | string | null {
   let answer: { error: CacheError | null; name: string | null } | null = null
   caller.node.cache.topology.decommission(member, (error, name) => {
     answer = { error, name }
@@ -52,18 +52,18 @@ function decommission(run: Cluster, caller: Life, member: string): CacheError | 
 test('all members report the same topology, with a primary and a replica for every slot, and it is stable while nothing changes', () => {
   const run = running(4, 1)
   run.clock.advance(2000)
-  const [first, ...others] = [...run.lives.values()] as [Life, ...Life[]]
+  const [first, ...others] = [...run.instances.values()] as [Instance, ...Instance[]]
   const slots = slotMap(first)
   assert.is(slots.length, SLOT_COUNT)
   for (const slot of slots) assert.match(slot, /^jackdaw-\d: jackdaw-\d$/)
-  for (const life of others) assert.equal(slotMap(life), slots)
+  for (const instance of others) assert.equal(slotMap(instance), slots)
   const { topology } = first.node.cache
   const snapshot = topology.snapshot()
   run.clock.advance(10_000)
   assert.is(topology.version, snapshot.version)
   assert.is(topology.snapshot(), snapshot)
   for (const { name, state, ports, host } of snapshot.members) {
-    assert.equal([state, ports, host], ['alive', PORTS, run.life(name).host])
+    assert.equal([state, ports, host], ['alive', PORTS, run.instance(name).host])
   }
   for (let slot = 0; slot < SLOT_COUNT; slot += 97) {
     const primary = (slots[slot] as string).split(':')[0]
@@ -74,12 +74,12 @@ test('all members report the same topology, with a primary and a replica for eve
 
 test('the statistics of all members add up', () => {
   const run = running(3, 2)
-  const life = run.life('jackdaw-1')
+  const instance = run.instance('jackdaw-1')
   let written = 0
-  for (let i = 0; i < 300; i++) set(life, `key-${i}`, 'value', (error) => (written += error === null ? 1 : 0))
+  for (let i = 0; i < 300; i++) set(instance, `key-${i}`, 'value', (error) => (written += error === null ? 1 : 0))
   run.runUntil(() => written === 300, 5000, 'the writes')
   run.clock.advance(1000)
-  const reported = report(run, life)
+  const reported = report(run, instance)
   assert.is(reported.seenBy, 'jackdaw-1')
   assert.equal([reported.unservedSlots, reported.uncopiedSlots], [0, 0])
   const figures = reported.members.map((member) => member.figures)
@@ -104,7 +104,7 @@ test('the statistics of all members add up', () => {
   }
   assert.is(new Set(figures.map((one) => one?.digest)).size, 3)
   assert.equal(
-    report(run, run.life('jackdaw-2')).members.find(({ name }) => name === 'jackdaw-0')?.figures?.digest,
+    report(run, run.instance('jackdaw-2')).members.find(({ name }) => name === 'jackdaw-0')?.figures?.digest,
     figures.find((_, i) => reported.members[i]?.name === 'jackdaw-0')?.digest,
   )
   run.close()
@@ -112,10 +112,10 @@ test('the statistics of all members add up', () => {
 
 test('a killed member is reported dead, its slots fail over, and clients are not redirected to it meanwhile', () => {
   const run = running(3, 3)
-  const life = run.life('jackdaw-0')
-  const { topology } = life.node.cache
+  const instance = run.instance('jackdaw-0')
+  const { topology } = instance.node.cache
   const { version } = topology
-  const lost = slotMap(life).flatMap((slot, i) => (slot.startsWith('jackdaw-2:') ? [i] : []))
+  const lost = slotMap(instance).flatMap((slot, i) => (slot.startsWith('jackdaw-2:') ? [i] : []))
   run.kill('jackdaw-2', true)
   let sentThere = 0
   run.runUntil(
@@ -129,18 +129,18 @@ test('a killed member is reported dead, its slots fail over, and clients are not
   )
   assert.is(sentThere, 0)
   assert.ok(topology.version > version)
-  assert.ok(report(run, life).uncopiedSlots > lost.length / 2, 'the slots of the dead member have no replica in sync yet')
-  const dead = report(run, life).members.find(({ name }) => name === 'jackdaw-2')
+  assert.ok(report(run, instance).uncopiedSlots > lost.length / 2, 'the slots of the dead member have no replica in sync yet')
+  const dead = report(run, instance).members.find(({ name }) => name === 'jackdaw-2')
   assert.equal([dead?.state, dead?.slots, dead?.figures], ['dead', 0, null])
-  run.runUntil(() => report(run, life).uncopiedSlots === 0, 60_000, 'a copy of every slot', 500)
+  run.runUntil(() => report(run, instance).uncopiedSlots === 0, 60_000, 'a copy of every slot', 500)
   run.close()
 })
 
-/** The slots that `life` replicates, grouped by the state that its own topology reports. */
-function ownCopies(life: Life): { complete: number[]; partial: number[] } {
+/** The slots that `instance` replicates, grouped by the state that its own topology reports. */
+function ownCopies(instance: Instance): { complete: number[]; partial: number[] } {
   const own = { complete: [] as number[], partial: [] as number[] }
-  for (const { from, to, copies } of life.node.cache.topology.snapshot().ranges) {
-    const copy = copies.find(({ name }) => name === life.name)
+  for (const { from, to, copies } of instance.node.cache.topology.snapshot().ranges) {
+    const copy = copies.find(({ name }) => name === instance.name)
     if (copy === undefined) continue
     for (let slot = from; slot <= to; slot++) own[copy.complete ? 'complete' : 'partial'].push(slot)
   }
@@ -150,7 +150,7 @@ function ownCopies(life: Life): { complete: number[]; partial: number[] } {
 test('copies of a restarted member are reported as partial during the sync, and as complete soon afterwards', () => {
   const run = running(3, 6)
   run.kill('jackdaw-2')
-  const watcher = run.life('jackdaw-0')
+  const watcher = run.instance('jackdaw-0')
   run.runUntil(() => !slotMap(watcher).some((slot) => slot.startsWith('jackdaw-2') || slot.startsWith('null')), 15_000, 'the takeover')
   const back = run.start('jackdaw-2')
   const partial = { own: false, others: false }
@@ -175,14 +175,14 @@ test('copies of a restarted member are reported as partial during the sync, and 
   assert.ok(lateMs < 400, `a copy that was complete was reported as partial for ${lateMs} ms`)
   run.untilAgreed()
   run.clock.advance(1000)
-  for (const life of run.lives.values()) for (const slot of slotMap(life)) assert.match(slot, /^jackdaw-\d: jackdaw-\d$/)
+  for (const instance of run.instances.values()) for (const slot of slotMap(instance)) assert.match(slot, /^jackdaw-\d: jackdaw-\d$/)
   run.close()
 })
 
 test('a decommissioned member transfers all slots, loses nothing, and keeps answering requests', () => {
   const run = running(3, 4)
-  const caller = run.life('jackdaw-0')
-  const leaver = run.life('jackdaw-1')
+  const caller = run.instance('jackdaw-0')
+  const leaver = run.instance('jackdaw-1')
   let written = 0
   for (let i = 0; i < 200; i++) set(caller, `key-${i}`, `value-${i}`, (error) => (written += error === null ? 1 : 0))
   run.runUntil(() => written === 200, 5000, 'the writes')
@@ -201,13 +201,13 @@ test('a decommissioned member transfers all slots, loses nothing, and keeps answ
 
 test('the local keys of a slot are counted and listed', () => {
   const run = running(2, 5)
-  const life = run.life('jackdaw-0')
+  const instance = run.instance('jackdaw-0')
   let written = 0
-  for (const key of ['{tag}a', '{tag}b', '{tag}c']) set(life, key, 'value', () => written++)
-  life.node.cache.select(1).execute(setOf('{tag}d', 'value'), () => written++)
+  for (const key of ['{tag}a', '{tag}b', '{tag}c']) set(instance, key, 'value', () => written++)
+  instance.node.cache.select(1).execute(setOf('{tag}d', 'value'), () => written++)
   run.runUntil(() => written === 4, 5000, 'the writes')
   run.clock.advance(1000)
-  const { topology } = life.node.cache
+  const { topology } = instance.node.cache
   const slot = slotOf(Buffer.from('tag'))
   assert.is(topology.keysHere(slot), 3)
   assert.equal(topology.listKeysHere(slot, 10).map(String).sort(), ['{tag}a', '{tag}b', '{tag}c'])
@@ -219,11 +219,11 @@ test('the local keys of a slot are counted and listed', () => {
 
 test('a member that was scaled down for a moment transfers its slots, restarts and rejoins', () => {
   const run = running(3, 5)
-  const before = run.life('jackdaw-2')
+  const before = run.instance('jackdaw-2')
   const wrong: string[] = []
   const keys = Array.from({ length: 200 }, (_, i) => `key-${i}`)
   for (const key of keys) {
-    set(run.life('jackdaw-0'), key, key, (error) => {
+    set(run.instance('jackdaw-0'), key, key, (error) => {
       if (error !== null) wrong.push(`set ${key}: ${error.code}`)
     })
   }
@@ -234,11 +234,11 @@ test('a member that was scaled down for a moment transfers its slots, restarts a
   run.clock.advance(60_000)
   run.untilReady()
   run.untilAgreed()
-  const after = run.life('jackdaw-2')
+  const after = run.instance('jackdaw-2')
   assert.is.not(after, before)
   assert.is(after.uid, before.uid)
   assert.not(after.node.leaving)
-  for (const { node } of run.lives.values()) assert.ok(node.stats().replication.primarySlots > 4000)
+  for (const { node } of run.instances.values()) assert.ok(node.stats().replication.primarySlots > 4000)
   for (const key of keys) {
     get(after, key, (error, value) => {
       if (value !== key) wrong.push(`get ${key}: ${error?.code ?? value}`)

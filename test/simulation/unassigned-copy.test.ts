@@ -29,11 +29,11 @@ test('keys that expired while a copy could not be deleted do not return from tha
   const run = cluster({ nodes: 3, seed: 1, replicas: 1 })
   run.startAll()
   run.untilReady()
-  const [primary, third] = [run.life(PRIMARY), run.life(THIRD)]
+  const [primary, third] = [run.instance(PRIMARY), run.instance(THIRD)]
   for (const key of KEYS) set(primary, key, 'before', (error) => assert.is(error, null))
   run.clock.advance(2000)
   run.kill(REPLICA)
-  const isInSync = (name: string): boolean => SLOTS.every((slot) => run.life(name).node.internals.replication.isComplete(slot))
+  const isInSync = (name: string): boolean => SLOTS.every((slot) => run.instance(name).node.internals.replication.isInSync(slot))
   run.runUntil(() => isInSync(THIRD), 60_000, 'the third to have copies', 100)
   run.clock.advance(3000)
   run.start(REPLICA)

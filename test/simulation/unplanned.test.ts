@@ -18,11 +18,11 @@ const QUIET_KEYS = 300
 /** Writes keys once, and waits until they are replicated. */
 function writeQuietKeys(run: Cluster): void {
   let confirmed = 0
-  const lives = [...run.lives.values()]
+  const instances = [...run.instances.values()]
   for (let i = 0; i < QUIET_KEYS; i++) {
-    const life = lives[i % lives.length]
-    if (life === undefined) throw new Error('no member is running')
-    set(life, `quiet-${i}`, `value-${i}`, (error) => {
+    const instance = instances[i % instances.length]
+    if (instance === undefined) throw new Error('no member is running')
+    set(instance, `quiet-${i}`, `value-${i}`, (error) => {
       assert.is(error, null)
       confirmed++
     })
@@ -34,12 +34,12 @@ function writeQuietKeys(run: Cluster): void {
 function quietKeysMissing(run: Cluster): string[] {
   const missing: string[] = []
   let open = 0
-  for (const life of run.lives.values()) {
+  for (const instance of run.instances.values()) {
     for (let i = 0; i < QUIET_KEYS; i++) {
       open++
-      get(life, `quiet-${i}`, (error, value) => {
+      get(instance, `quiet-${i}`, (error, value) => {
         open--
-        if (value !== `value-${i}`) missing.push(`quiet-${i} through ${life.name}: ${error?.message ?? value}`)
+        if (value !== `value-${i}`) missing.push(`quiet-${i} through ${instance.name}: ${error?.message ?? value}`)
       })
     }
   }
@@ -82,7 +82,7 @@ for (let seed = 1; seed <= 6; seed++) {
 for (let seed = 11; seed <= 14; seed++) {
   test(`a member that was suspended does not serve slots that have failed over, and rejoins (seed ${seed})`, () => {
     const { run, workload } = started(seed, 3, 1, false)
-    const victim = run.life(`jackdaw-${seed % 3}`)
+    const victim = run.instance(`jackdaw-${seed % 3}`)
     victim.clock.pause()
     run.clock.advance(500 + run.random.next() * 9000)
     victim.clock.resume()
@@ -95,8 +95,8 @@ for (let seed = 11; seed <= 14; seed++) {
 for (let seed = 21; seed <= 26; seed++) {
   test(`after a partition heals, all members agree and all copies are equal (seed ${seed})`, () => {
     const { run, workload } = started(seed, 5, seed % 2 === 0 ? 2 : 1, false)
-    const alone = run.life(`jackdaw-${seed % 5}`)
-    for (const other of run.lives.values()) {
+    const alone = run.instance(`jackdaw-${seed % 5}`)
+    for (const other of run.instances.values()) {
       if (other === alone) continue
       run.network.cut(alone.host, other.host)
       if (seed % 3 !== 0) run.network.cut(other.host, alone.host)
@@ -131,11 +131,11 @@ test('if a cluster starts partitioned, neither side takes unowned slots before t
   for (const from of hosts) for (const to of hosts) if (apart(from, to)) run.network.cut(from, to)
   run.startAll()
   run.clock.advance(20_000)
-  for (const { node } of run.lives.values()) assert.is(node.stats().replication.primarySlots, 0)
+  for (const { node } of run.instances.values()) assert.is(node.stats().replication.primarySlots, 0)
   run.network.joinAll()
   run.untilReady()
   run.untilAgreed()
-  for (const { node } of run.lives.values()) assert.is(node.stats().replication.deposedTotal, 0)
+  for (const { node } of run.instances.values()) assert.is(node.stats().replication.deposedTotal, 0)
   run.close()
 })
 
@@ -172,10 +172,10 @@ for (const seed of [1, 3, 5]) {
       Replicas.prototype.writeTransfer = function (number, term, slots) {
         if (armed && !transferred && number > 0) {
           transferred = true
-          const primary = [...run.lives.values()].find(({ node }) => node.stats().replication.migratingSlots > 0)
+          const primary = [...run.instances.values()].find(({ node }) => node.stats().replication.migratingSlots > 0)
           assert.ok(primary)
           // Only the other replica receives the transfer record. Then the primary crashes.
-          run.network.cut(primary.host, run.life(term.name).host)
+          run.network.cut(primary.host, run.instance(term.name).host)
           run.clock.after(30, () => {
             run.kill(primary.name)
             run.network.joinAll()
@@ -207,7 +207,7 @@ test('a cluster that lost all members at once starts empty and serves', () => {
   run.startAll()
   run.untilReady()
   writeQuietKeys(run)
-  const names = [...run.lives.keys()]
+  const names = [...run.instances.keys()]
   for (const name of names) run.kill(name)
   run.clock.advance(1000)
   for (const name of names) run.start(name)

@@ -8,7 +8,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ACK_REPLICA } from '../../src/cache/operation.ts'
 import { SLOT_COUNT } from '../../src/lib/slot.ts'
-import { type Cluster, cluster, get, type Life } from '../support/cluster.ts'
+import { type Cluster, cluster, get, type Instance } from '../support/cluster.ts'
 import { setOf } from '../support/operations.ts'
 
 const test = suite('simulation: zones')
@@ -40,9 +40,9 @@ class Writers {
 
   #write(): void {
     if (!this.#writing) return
-    const { clock, random, lives } = this.#run
-    const all = [...lives.values()]
-    const life = all[Math.floor(random.next() * all.length)] as Life
+    const { clock, random, instances } = this.#run
+    const all = [...instances.values()]
+    const instance = all[Math.floor(random.next() * all.length)] as Instance
     const key = `key-${this.#sent++}`
     let finished = false
     const next = (): void => {
@@ -52,9 +52,9 @@ class Writers {
       clock.after(20 * (0.5 + random.next()), () => this.#write())
     }
     const timer = clock.after(RESPONSE_TIMEOUT_MS, next)
-    life.node.cache.execute(setOf(key, key, { ack: ACK_REPLICA }), (error) => {
+    instance.node.cache.execute(setOf(key, key, { ack: ACK_REPLICA }), (error) => {
       // A killed member sends no response.
-      if (lives.get(life.name) !== life) return
+      if (instances.get(instance.name) !== instance) return
       if (error === null) this.acknowledged.add(key)
       next()
     })
@@ -63,11 +63,11 @@ class Writers {
 
 /** Returns the keys that are missing. The members take turns to read them. */
 function missing(run: Cluster, keys: Iterable<string>): string[] {
-  const lives = [...run.lives.values()]
+  const instances = [...run.instances.values()]
   const lost: string[] = []
   let open = 0
   for (const key of keys) {
-    get(lives[open++ % lives.length] as Life, key, (_error, value) => {
+    get(instances[open++ % instances.length] as Instance, key, (_error, value) => {
       open--
       if (value !== key) lost.push(key)
     })
@@ -77,7 +77,7 @@ function missing(run: Cluster, keys: Iterable<string>): string[] {
 }
 
 function killZone(run: Cluster, zone: string, silent: boolean): void {
-  for (const name of [...run.lives.keys()]) if (ZONES[run.platform.ordinalOf(name)] === zone) run.kill(name, silent)
+  for (const name of [...run.instances.keys()]) if (ZONES[run.platform.ordinalOf(name)] === zone) run.kill(name, silent)
 }
 
 /**
@@ -106,10 +106,10 @@ for (let seed = 1; seed <= 5; seed++) {
     const { lost, acknowledged, run } = zoneLost(seed, ZONES)
     assert.ok(acknowledged > 1000, `${acknowledged} acknowledged`)
     assert.equal(lost.slice(0, 5), [])
-    for (const { node } of run.lives.values()) assert.is(node.stats().replication.slotsLostTotal, 0)
+    for (const { node } of run.instances.values()) assert.is(node.stats().replication.slotsLostTotal, 0)
     for (let ordinal = 0; ordinal < ZONES.length; ordinal++) {
       const name = run.platform.nameOf(ordinal)
-      if (!run.lives.has(name)) run.start(name)
+      if (!run.instances.has(name)) run.start(name)
     }
     run.untilReady()
     run.untilAgreed(90_000)
@@ -139,10 +139,10 @@ test('members that start one by one or return in another zone agree on a placeme
   run.untilReady()
   run.untilAgreed(90_000)
   // jackdaw-0 is now alone in its zone, so it has a copy of every slot.
-  const lives = [...run.lives.values()]
+  const instances = [...run.instances.values()]
   for (let slot = 0; slot < SLOT_COUNT; slot++) {
-    const copyZones = lives
-      .filter(({ node }) => node.internals.replication.isComplete(slot))
+    const copyZones = instances
+      .filter(({ node }) => node.internals.replication.isInSync(slot))
       .map(({ name }) => zones[run.platform.ordinalOf(name)])
     assert.ok(copyZones.includes('a') && copyZones.includes('b'), `slot ${slot} is in ${copyZones.join()}`)
   }

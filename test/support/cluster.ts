@@ -55,11 +55,11 @@ export interface StartOptions {
    */
   readonly wallOffsetMs?: number
   /** Restarts a container in its pod: address and UID stay the same. */
-  readonly inPlaceOf?: Life
+  readonly inPlaceOf?: Instance
 }
 
 /** One process of a member. */
-export interface Life {
+export interface Instance {
   readonly name: string
   readonly host: string
   readonly uid: string
@@ -76,13 +76,13 @@ export class Cluster {
   readonly network: MemoryNetwork
   readonly platform: Platform
   /** The current process of each name. */
-  readonly lives = new Map<string, Life>()
+  readonly instances = new Map<string, Instance>()
   readonly #options: ClusterOptions
   readonly #wallOffsetsMs = new Map<string, number>()
   /** Processes with a planned stop, and the callbacks for their end. */
-  readonly #stops = new Map<Life, () => void>()
+  readonly #stops = new Map<Instance, () => void>()
   /** Called for every process before it runs, and after it has ended. */
-  watcher: { started(life: Life): void; ended(life: Life): void } | null = null
+  watcher: { started(instance: Instance): void; ended(instance: Instance): void } | null = null
   #hosts = 0
 
   constructor(options: ClusterOptions) {
@@ -100,7 +100,7 @@ export class Cluster {
    * Starts a new pod with a new address and UID and an empty store. Later processes with this name
    * run on the same machine, whose wall clock is `wallOffsetMs` ahead.
    */
-  start(name: string, { wallOffsetMs = this.#wallOffsetsMs.get(name) ?? 0, maxMemoryBytes, inPlaceOf }: StartOptions = {}): Life {
+  start(name: string, { wallOffsetMs = this.#wallOffsetsMs.get(name) ?? 0, maxMemoryBytes, inPlaceOf }: StartOptions = {}): Instance {
     const number = ++this.#hosts
     const host = inPlaceOf?.host ?? `10.0.${number >> 8}.${number & 255}`
     const uid = inPlaceOf?.uid ?? `uid-${number}`
@@ -151,53 +151,53 @@ export class Cluster {
         streams: machine.streams(PEER_PORT),
         discovery: this.platform.discovery(clock),
         replaced: () => {
-          life.superseded = true
+          instance.superseded = true
           this.kill(name)
         },
-        scaledUpAgain: () => this.#restart(life),
+        scaledUpAgain: () => this.#restart(instance),
       },
     )
-    const life: Life = { name, host, uid, clock, node, superseded: false, accepting: true }
-    this.lives.set(name, life)
+    const instance: Instance = { name, host, uid, clock, node, superseded: false, accepting: true }
+    this.instances.set(name, instance)
     this.platform.create(name, uid, `${host}:${GOSSIP_PORT}`)
-    this.watcher?.started(life)
+    this.watcher?.started(instance)
     node.start()
-    return life
+    return instance
   }
 
-  life(name: string): Life {
-    const life = this.lives.get(name)
-    if (life === undefined) throw new Error(`no member ${name} is running`)
-    return life
+  instance(name: string): Instance {
+    const instance = this.instances.get(name)
+    if (instance === undefined) throw new Error(`no member ${name} is running`)
+    return instance
   }
 
   /** Changes the wall clock of a member's machine, for the current process and later ones. */
   setWallOffset(name: string, wallOffsetMs: number): void {
     this.#wallOffsetsMs.set(name, wallOffsetMs)
-    const life = this.lives.get(name)
-    if (life !== undefined) life.clock.wallOffsetMs = wallOffsetMs
+    const instance = this.instances.get(name)
+    if (instance !== undefined) instance.clock.wallOffsetMs = wallOffsetMs
   }
 
   /** SIGKILL. The pod stays, as after a restart of the container, unless it was being deleted. */
   kill(name: string, silent: boolean = false): void {
-    const life = this.life(name)
-    this.lives.delete(name)
-    life.node.close()
-    this.network.kill(life.host, silent)
-    this.watcher?.ended(life)
-    this.#stopped(life)
+    const instance = this.instance(name)
+    this.instances.delete(name)
+    instance.node.close()
+    this.network.kill(instance.host, silent)
+    this.watcher?.ended(instance)
+    this.#stopped(instance)
   }
 
   /** Stops the process normally, and restarts its container. */
-  #restart(life: Life): void {
-    if (this.isStopping(life)) return
-    life.node.transfer(30_000, () => {
-      life.node.stop(500, () => {
-        this.network.kill(life.host)
-        if (this.lives.get(life.name) !== life) return
-        this.lives.delete(life.name)
-        this.watcher?.ended(life)
-        this.start(life.name, { inPlaceOf: life })
+  #restart(instance: Instance): void {
+    if (this.isStopping(instance)) return
+    instance.node.transfer(30_000, () => {
+      instance.node.stop(500, () => {
+        this.network.kill(instance.host)
+        if (this.instances.get(instance.name) !== instance) return
+        this.instances.delete(instance.name)
+        this.watcher?.ended(instance)
+        this.start(instance.name, { inPlaceOf: instance })
       })
     })
   }
@@ -207,19 +207,19 @@ export class Cluster {
    * Kubernetes has removed the pod.
    */
   stop(name: string, done: () => void, graceMs: number = 30_000): void {
-    const life = this.life(name)
-    this.#stops.set(life, done)
+    const instance = this.instance(name)
+    this.#stops.set(instance, done)
     this.platform.stopping(name)
-    life.node.transfer(graceMs, () => {
+    instance.node.transfer(graceMs, () => {
       // The listeners stay open until the endpoints are updated.
-      life.clock.after(DRAIN_MS, () => {
-        life.accepting = false
-        life.clock.after(LAST_REQUESTS_MS, () => {
-          life.node.stop(500, () => {
-            this.network.kill(life.host)
-            if (this.lives.get(name) === life) this.lives.delete(name)
-            this.watcher?.ended(life)
-            this.#stopped(life)
+      instance.clock.after(DRAIN_MS, () => {
+        instance.accepting = false
+        instance.clock.after(LAST_REQUESTS_MS, () => {
+          instance.node.stop(500, () => {
+            this.network.kill(instance.host)
+            if (this.instances.get(name) === instance) this.instances.delete(name)
+            this.watcher?.ended(instance)
+            this.#stopped(instance)
           })
         })
       })
@@ -227,16 +227,16 @@ export class Cluster {
   }
 
   /** Called when the pod of a stopping process has ended, for any reason. */
-  #stopped(life: Life): void {
-    const done = this.#stops.get(life)
+  #stopped(instance: Instance): void {
+    const done = this.#stops.get(instance)
     if (done === undefined) return
-    this.#stops.delete(life)
-    this.platform.deleted(life.name)
+    this.#stops.delete(instance)
+    this.platform.deleted(instance.name)
     done()
   }
 
-  isStopping(life: Life): boolean {
-    return this.#stops.has(life)
+  isStopping(instance: Instance): boolean {
+    return this.#stops.has(instance)
   }
 
   /**
@@ -253,7 +253,7 @@ export class Cluster {
       this.stop(name, () => {
         this.start(name)
         const poll = (): void => {
-          if (this.lives.get(name)?.node.ready().ok === true) this.clock.after(5000, () => next(ordinal - 1))
+          if (this.instances.get(name)?.node.ready().ok === true) this.clock.after(5000, () => next(ordinal - 1))
           else this.clock.after(100, poll)
         }
         poll()
@@ -271,7 +271,7 @@ export class Cluster {
   }
 
   untilReady(limitMs: number = 60_000): void {
-    this.runUntil(() => [...this.lives.values()].every(({ node }) => node.ready().ok), limitMs, 'all ready')
+    this.runUntil(() => [...this.instances.values()].every(({ node }) => node.ready().ok), limitMs, 'all ready')
   }
 
   /**
@@ -279,26 +279,26 @@ export class Cluster {
    * the same data (unless members are full and `evicting`). Otherwise it returns the difference.
    */
   disagreement(evicting: boolean = false): string | null {
-    const lives = [...this.lives.values()]
+    const instances = [...this.instances.values()]
     // Calling a suspended member would let it notice the pause too early.
-    const paused = lives.find(({ clock }) => clock.paused)
+    const paused = instances.find(({ clock }) => clock.paused)
     if (paused !== undefined) return `${paused.name} is paused`
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const primaries = lives.filter(({ node }) => node.internals.replication.executes(slot))
+      const primaries = instances.filter(({ node }) => node.internals.replication.executes(slot))
       if (primaries.length !== 1) return `slot ${slot} is executed by ${primaries.map(({ name }) => name).join(' and ') || 'no member'}`
-      const primary = primaries[0] as Life
+      const primary = primaries[0] as Instance
       const digest = primary.node.internals.store.slotDigest(slot)
-      for (const { name, node } of lives) {
+      for (const { name, node } of instances) {
         const { replication, store } = node.internals
         const route = replication.route(slot)
         if (name !== primary.name && route !== primary.name)
           return `${name} routes slot ${slot} to ${route}, but the primary is ${primary.name}`
-        if (name === primary.name || evicting || !replication.isComplete(slot)) continue
+        if (name === primary.name || evicting || !replication.isInSync(slot)) continue
         const own = store.slotDigest(slot)
         if (own.high !== digest.high || own.low !== digest.low) return `slot ${slot} differs between ${primary.name} and ${name}`
       }
-      const inSync = lives.filter(({ node }) => node.internals.replication.isComplete(slot)).length
-      const wanted = Math.min((this.#options.replicas ?? 1) + 1, lives.length)
+      const inSync = instances.filter(({ node }) => node.internals.replication.isInSync(slot)).length
+      const wanted = Math.min((this.#options.replicas ?? 1) + 1, instances.length)
       if (inSync < wanted) return `slot ${slot} has ${inSync} copies in sync, not ${wanted}`
     }
     return null
@@ -309,7 +309,7 @@ export class Cluster {
   }
 
   describe(): string {
-    const lines = [...this.lives.values()].map(({ name, node }) => {
+    const lines = [...this.instances.values()].map(({ name, node }) => {
       const { replication } = node.internals
       const { primarySlots, inSyncSlots, migratingSlots, unownedSlots, replicaSlotsOutOfSync } = replication.stats()
       const members = node.internals.membership.members().map((member) => `${member.name}:${member.state}`)
@@ -319,7 +319,7 @@ export class Cluster {
   }
 
   close(): void {
-    for (const name of [...this.lives.keys()]) this.kill(name)
+    for (const name of [...this.instances.keys()]) this.kill(name)
   }
 
   #printing(name: string): Logger {
@@ -335,11 +335,11 @@ export function cluster(options: ClusterOptions): Cluster {
 }
 
 /** Stores a string. `done` receives the error or null. */
-export function set(life: Life, key: string, value: string, done: (error: CacheError | null) => void): void {
-  life.node.cache.execute(setOf(key, value), (error) => done(error))
+export function set(instance: Instance, key: string, value: string, done: (error: CacheError | null) => void): void {
+  instance.node.cache.execute(setOf(key, value), (error) => done(error))
 }
 
 /** Reads a string. `undefined`: the key does not exist. */
-export function get(life: Life, key: string, done: (error: CacheError | null, value: string | undefined) => void): void {
-  life.node.cache.execute(getOf(key), (error, outcome) => done(error, outcome?.entry?.valueBytes().toString()))
+export function get(instance: Instance, key: string, done: (error: CacheError | null, value: string | undefined) => void): void {
+  instance.node.cache.execute(getOf(key), (error, outcome) => done(error, outcome?.entry?.valueBytes().toString()))
 }

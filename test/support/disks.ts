@@ -5,9 +5,9 @@ import { DiskLog, type SyncMode } from '../../src/persistence/disk-log.ts'
 import type { Owner } from '../../src/persistence/records.ts'
 import { type Recovered, Recovery } from '../../src/persistence/recovery.ts'
 import { FakeDisk } from '../persistence/fake-disk.ts'
-import type { Life } from './cluster.ts'
+import type { Instance } from './cluster.ts'
 
-function ownerOf({ name }: Life): Owner {
+function ownerOf({ name }: Instance): Owner {
   return { clusterId: 'simulated', name }
 }
 
@@ -25,25 +25,33 @@ export class Disks {
   }
 
   /** Loads the member's volume, as `Persistence.open` does. */
-  started(life: Life): void {
-    const { name, clock, node } = life
+  started(instance: Instance): void {
+    const { name, clock, node } = instance
     const disk = new FakeDisk(clock, this.volumes.get(name)?.files)
     const { store } = node
-    const log = new DiskLog({ clock, disk, logger: SILENT, owner: ownerOf(life), store, sync: this.#sync, ...this.recover(life, disk) })
+    const log = new DiskLog({
+      clock,
+      disk,
+      logger: SILENT,
+      owner: ownerOf(instance),
+      store,
+      sync: this.#sync,
+      ...this.recover(instance, disk),
+    })
     store.log = log
     node.restored()
     this.volumes.set(name, disk)
     this.logs.set(name, log)
   }
 
-  recover(life: Life, disk: FakeDisk): Recovered {
-    const steps = new Recovery(life.node.store, life.clock).steps(disk, ownerOf(life))
+  recover(instance: Instance, disk: FakeDisk): Recovered {
+    const steps = new Recovery(instance.node.store, instance.clock).steps(disk, ownerOf(instance))
     let step = steps.next()
     while (!step.done) step = steps.next()
     return step.value
   }
 
-  ended({ name, clock }: Life): void {
+  ended({ name, clock }: Instance): void {
     this.volumes.set(name, (this.volumes.get(name) as FakeDisk).afterPowerCut(clock, this.#random))
     this.logs.delete(name)
   }

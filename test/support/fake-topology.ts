@@ -130,7 +130,7 @@ export function singleMemberInfo(name: string): ClusterInfo {
     featureLevel: FEATURE_LEVEL,
     members: () => [clusterMember(name)],
     copies: () => () => [],
-    isComplete: () => true,
+    isInSync: () => true,
     isMigrating: () => false,
     replicas: () => [],
     departureOf: () => ({ reason: null, ms: 0 }),

@@ -50,7 +50,7 @@ export function localCache(options: LocalCacheOptions = {}): LocalCache {
     random,
     hybrid,
     store,
-    authority: {
+    ownership: {
       executes: () => true,
       isPrimary: () => true,
       admission: () => 'execute',

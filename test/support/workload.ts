@@ -5,7 +5,7 @@
  * these keys which members may execute requests.
  */
 import { slotOf } from '../../src/lib/slot.ts'
-import { type Cluster, get, type Life, set } from './cluster.ts'
+import { type Cluster, get, type Instance, set } from './cluster.ts'
 
 export interface WorkloadOptions {
   readonly keys: number
@@ -80,19 +80,19 @@ export class Workload {
     let missing = 0
     let open = 0
     for (const { key, confirmed } of this.#clients) {
-      for (const life of this.#cluster.lives.values()) {
+      for (const instance of this.#cluster.instances.values()) {
         open++
-        get(life, key, (error, value) => {
+        get(instance, key, (error, value) => {
           open--
-          if (error !== null) this.violations.push(`${key} at ${life.name} after the run: ${error.message}`)
+          if (error !== null) this.violations.push(`${key} at ${instance.name} after the run: ${error.message}`)
           else if (Number(value ?? 0) < confirmed) missing++
         })
       }
     }
     for (const [i, key] of this.#once.entries()) {
-      const lives = [...this.#cluster.lives.values()]
+      const instances = [...this.#cluster.instances.values()]
       open++
-      get(lives[i % lives.length] as Life, key, (_error, value) => {
+      get(instances[i % instances.length] as Instance, key, (_error, value) => {
         open--
         if (value !== key) missing++
       })
@@ -106,8 +106,8 @@ export class Workload {
     const number = ++client.sent
     this.writes++
     this.#writeOnce(`once-${client.key}-${number}`, client)
-    this.#request('write', client, (life, done) => {
-      set(life, client.key, String(number), (error) => {
+    this.#request('write', client, (instance, done) => {
+      set(instance, client.key, String(number), (error) => {
         if (error === null) client.confirmed = number
         done(error === null ? null : error.code)
         this.#later(() => this.#read(client))
@@ -116,8 +116,8 @@ export class Workload {
   }
 
   #writeOnce(key: string, client: Client): void {
-    this.#request('write', client, (life, done) => {
-      set(life, key, key, (error) => {
+    this.#request('write', client, (instance, done) => {
+      set(instance, key, key, (error) => {
         if (error === null) this.#once.push(key)
         done(error === null ? null : error.code)
       })
@@ -128,10 +128,10 @@ export class Workload {
     if (this.#stopped) return
     const promised = client.confirmed
     this.reads++
-    this.#request('read', client, (life, done) => {
-      get(life, client.key, (error, value) => {
+    this.#request('read', client, (instance, done) => {
+      get(instance, client.key, (error, value) => {
         const number = Number(value ?? 0)
-        const at = `${(this.#cluster.clock.now() / 1000).toFixed(3)} s: ${client.key} (slot ${client.slot}) through ${life.name}`
+        const at = `${(this.#cluster.clock.now() / 1000).toFixed(3)} s: ${client.key} (slot ${client.slot}) through ${instance.name}`
         if (error === null && number > client.sent) this.violations.push(`${at}: ${number} was never written`)
         if (error === null && this.exact && number < promised) this.violations.push(`${at}: ${number} after ${promised} was confirmed`)
         if (error === null && !this.exact && number < promised) client.confirmed = number
@@ -141,10 +141,10 @@ export class Workload {
     })
   }
 
-  #request(what: string, client: Client, send: (life: Life, done: (reason: string | null) => void) => void): void {
-    const lives = [...this.#cluster.lives.values()].filter(({ accepting }) => accepting)
-    const life = lives[Math.floor(this.#cluster.random.next() * lives.length)]
-    if (life === undefined) {
+  #request(what: string, client: Client, send: (instance: Instance, done: (reason: string | null) => void) => void): void {
+    const instances = [...this.#cluster.instances.values()].filter(({ accepting }) => accepting)
+    const instance = instances[Math.floor(this.#cluster.random.next() * instances.length)]
+    if (instance === undefined) {
       this.#later(() => this.#write(client))
       return
     }
@@ -164,8 +164,8 @@ export class Workload {
       finish('no answer')
       this.#later(() => this.#write(client))
     })
-    send(life, (reason) => {
-      if (finished && this.exact) this.violations.push(`${client.key} through ${life.name}: answered twice or late`)
+    send(instance, (reason) => {
+      if (finished && this.exact) this.violations.push(`${client.key} through ${instance.name}: answered twice or late`)
       finish(reason)
     })
   }
@@ -177,20 +177,20 @@ export class Workload {
   #checkExecutors(): void {
     if (this.violations.length > 20) return
     for (const { slot, key } of this.#clients) {
-      let executor: Life | null = null
-      for (const life of this.#cluster.lives.values()) {
-        const { replication, membership } = life.node.internals
+      let executor: Instance | null = null
+      for (const instance of this.#cluster.instances.values()) {
+        const { replication, membership } = instance.node.internals
         if (!replication.isPrimary(slot)) continue
         const term = replication.term(slot)
-        if (term?.name !== life.name || term.generation !== membership.self().generation) {
-          this.violations.push(`${life.name} executes slot ${slot} under the term of ${term?.name}`)
+        if (term?.name !== instance.name || term.generation !== membership.self().generation) {
+          this.violations.push(`${instance.name} executes slot ${slot} under the term of ${term?.name}`)
         }
         if (executor !== null && this.#options.oneExecutor) {
           this.violations.push(
-            `${(this.#cluster.clock.now() / 1000).toFixed(3)} s: ${executor.name} and ${life.name} both execute slot ${slot} of ${key}`,
+            `${(this.#cluster.clock.now() / 1000).toFixed(3)} s: ${executor.name} and ${instance.name} both execute slot ${slot} of ${key}`,
           )
         }
-        executor = life
+        executor = instance
       }
     }
   }

@@ -59,11 +59,11 @@ export class CommandBatchExecutor {
   /** Returns the number of executed requests. `each` gets the outcomes of operations. */
   execute(run: OperationBatch, answers: BatchReplies, each: OnOutcome): number {
     const { count, slot, valueStart, valueEnd } = run
-    const authority = this.#context.authority
-    if (authority.fenced || authority.hasIncompleteSlots || authority.hasLockedSlots) return 0
+    const ownership = this.#context.ownership
+    if (ownership.fenced || ownership.hasIncompleteSlots || ownership.hasLockedSlots) return 0
     // If another member serves the first key, it usually serves the others too.
-    if (count === 0 || !authority.isPrimary(slotOf(run.buffer, run.keyStart[0] as number, run.keyEnd[0] as number))) return 0
-    const mayWrite = !authority.refusesWrites
+    if (count === 0 || !ownership.isPrimary(slotOf(run.buffer, run.keyStart[0] as number, run.keyEnd[0] as number))) return 0
+    const mayWrite = !ownership.refusesWrites
     const nowMs = this.#context.hybrid.physicalMs()
     const found = this.#found
     this.#written.writer = this.#context.name()
@@ -72,7 +72,7 @@ export class CommandBatchExecutor {
     let sets = 0
     let operations = 0
     let i = 0
-    while (i < count && authority.isPrimary(slot[i] as number)) {
+    while (i < count && ownership.isPrimary(slot[i] as number)) {
       let bytes = 0
       if ((valueStart[i] as number) >= 0) {
         if (!mayWrite || !this.#set(run, i, nowMs)) break
@@ -112,7 +112,7 @@ export class CommandBatchExecutor {
     entry.setValue(buffer, run.valueStart[i] as number, run.valueEnd[i] as number)
     entry.event = handle.live ? EVENT_SET : EVENT_SET + EVENT_NEW_KEY
     this.#context.hybrid.stamp(entry, this.#context.store.rules.highest, held ? handle : null)
-    return this.#context.authority.write(entry, run.slot[i] as number, handle) !== 'full'
+    return this.#context.ownership.write(entry, run.slot[i] as number, handle) !== 'full'
   }
 
   /** Returns the size of the result, or -1, without any change, after an error. */

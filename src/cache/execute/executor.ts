@@ -29,17 +29,17 @@ const LEASE_CONFIRM_MS = 500
 
 export class Executor {
   readonly #operations: Operations
-  readonly #authority: SlotOwnership
+  readonly #ownership: SlotOwnership
 
-  constructor(operations: Operations, authority: SlotOwnership) {
+  constructor(operations: Operations, ownership: SlotOwnership) {
     this.#operations = operations
-    this.#authority = authority
+    this.#ownership = ownership
   }
 
   /** Calls `done` immediately, or after the acknowledgement, at the latest after `confirmMs`. */
   run(operation: Operation, slot: number, confirmMs: number, done: OutcomeDone): void {
     const writes = operationRow(operation.code)?.writes === true
-    if (writes && this.#authority.refusesWrites) {
+    if (writes && this.#ownership.refusesWrites) {
       done(writesRefused(), null)
       return
     }
@@ -68,12 +68,12 @@ export class Executor {
    */
   #lease(operation: Operation, slot: number, confirmMs: number, done: OutcomeDone): void {
     const outcome = this.#operations.run(operation, slot)
-    if (!outcome.written || !this.#authority.hasReplica(slot)) {
+    if (!outcome.written || !this.#ownership.hasReplica(slot)) {
       reportOutcome(outcome, done)
       return
     }
     const saved = copyOutcome(outcome)
-    this.#authority.waitForAck(slot, false, Math.min(confirmMs, LEASE_CONFIRM_MS), () => done(null, saved))
+    this.#ownership.waitForAck(slot, false, Math.min(confirmMs, LEASE_CONFIRM_MS), () => done(null, saved))
   }
 
   /** See `Operations.answerBytes`. */
@@ -87,7 +87,7 @@ export class Executor {
    */
   runAll(list: readonly Operation[], slot: number, confirmMs: number, each: OnOutcome, done: Done): void {
     const refusal = this.#operations.refusalOf(list)
-    if (this.#authority.refusesWrites && list.some(({ code }) => operationRow(code)?.writes)) done(writesRefused())
+    if (this.#ownership.refusesWrites && list.some(({ code }) => operationRow(code)?.writes)) done(writesRefused())
     else if (refusal !== null) done(unchangedError(refusal))
     else this.#confirmed(() => this.#operations.runAll(list, each), slot, strongestAck(list), confirmMs, list[0]?.timing ?? null, done)
   }
@@ -110,7 +110,7 @@ export class Executor {
 
   /** Calls `run`, unless no replica could acknowledge its writes, and waits for them. */
   #confirmed(run: () => Effect, slot: number, ack: AckMode, confirmMs: number, timing: Timing | null, done: Done): void {
-    if (ack !== ACK_LOCAL && !this.#authority.hasReplica(slot)) {
+    if (ack !== ACK_LOCAL && !this.#ownership.hasReplica(slot)) {
       done(noReplicas())
       return
     }
@@ -129,8 +129,8 @@ export class Executor {
    * no-op confirms both.
    */
   #confirm(slot: number, ack: AckMode, wrote: boolean, confirmMs: number, done: Done): void {
-    if (!wrote) this.#authority.writeNoOp(slot)
-    this.#authority.waitForAck(slot, ack === ACK_ALL, confirmMs, (confirmed) => {
+    if (!wrote) this.#ownership.writeNoOp(slot)
+    this.#ownership.waitForAck(slot, ack === ACK_ALL, confirmMs, (confirmed) => {
       if (confirmed) done(null)
       else done(wrote ? notConfirmed() : leadershipNotConfirmed())
     })

@@ -21,13 +21,13 @@ const LONG_AGO_MS = 1
 /** All keys are stored keys of clients. `current` is the stored version of the key, if any. */
 export class LeaseEntries {
   readonly #store: Entries
-  readonly #authority: Pick<SlotOwnership, 'write'>
+  readonly #ownership: Pick<SlotOwnership, 'write'>
   readonly #hybrid: HybridClock
   readonly #name: () => string
 
-  constructor(store: Entries, authority: Pick<SlotOwnership, 'write'>, hybrid: HybridClock, name: () => string) {
+  constructor(store: Entries, ownership: Pick<SlotOwnership, 'write'>, hybrid: HybridClock, name: () => string) {
     this.#store = store
-    this.#authority = authority
+    this.#ownership = ownership
     this.#hybrid = hybrid
     this.#name = name
   }
@@ -48,7 +48,7 @@ export class LeaseEntries {
     this.#hybrid.stamp(lease, laterStamp(highest, current ?? highest), this.#peek(key))
     lease.writer = this.#name()
     lease.expiresAtMs = expiresAtMs
-    return this.#authority.write(lease, slot) === 'full' ? null : lease
+    return this.#ownership.write(lease, slot) === 'full' ? null : lease
   }
 
   /**

@@ -45,7 +45,7 @@ export class OperationCheck {
   /** Returns why the operation is refused, or `null`. */
   refusalOf(operation: Operation): CacheError | null {
     const { code, keyStart, keyEnd, valueStart, valueEnd, expiry } = operation
-    const { authority, limits } = this.#context
+    const { ownership, limits } = this.#context
     const { maxKeyBytes } = limits
     const storesCollection = isCollection(operation.kind)
     const maxValueBytes = storesCollection || code === OPERATION_READ_COLLECTION ? MAX_COLLECTION_BYTES : limits.maxValueBytes
@@ -55,8 +55,8 @@ export class OperationCheck {
     // Checked here, because the primary may be on the other side of the partition, and the write
     // would wait for it.
     const writes = operationRow(code)?.writes === true
-    if (writes && authority.refusesWrites) return writesRefused()
-    if (writes && authority.wasPaused) return unknownAge()
+    if (writes && ownership.refusesWrites) return writesRefused()
+    if (writes && ownership.wasPaused) return unknownAge()
     if ((storesCollection || code === OPERATION_WRITE_COLLECTION) && this.#topology.featureLevel < COLLECTIONS_LEVEL)
       return new CacheError('TRY_AGAIN', 'a member of an earlier version does not support collections')
     if (usesLease(operation) && this.#topology.featureLevel < LEASES_LEVEL)

@@ -122,7 +122,7 @@ const OLD_BYTES = 4096
 
 export class Operations {
   readonly #store: Entries
-  readonly #authority: Writes
+  readonly #ownership: Writes
   readonly #hybrid: HybridClock
   readonly #name: () => string
   readonly #maxValueBytes: number
@@ -152,13 +152,13 @@ export class Operations {
   /** The token of a write under a lease. */
   #token: Stamp | null = null
 
-  constructor(store: Entries, authority: Writes, hybrid: HybridClock, name: () => string, maxValueBytes: number) {
+  constructor(store: Entries, ownership: Writes, hybrid: HybridClock, name: () => string, maxValueBytes: number) {
     this.#store = store
-    this.#authority = authority
+    this.#ownership = ownership
     this.#hybrid = hybrid
     this.#name = name
     this.#maxValueBytes = maxValueBytes
-    this.#leases = new LeaseEntries(store, authority, hybrid, name)
+    this.#leases = new LeaseEntries(store, ownership, hybrid, name)
   }
 
   /** The fast path of `run(GET)`. `null` for a miss. */
@@ -610,7 +610,7 @@ export class Operations {
   #bury(operation: Operation, slot: number, old: Entry | null, event: number = EVENT_DELETE): Outcome {
     const result = this.#result
     result.length = 0
-    if (!this.#live && !this.#authority.writesMayWait) {
+    if (!this.#live && !this.#ownership.writesMayWait) {
       if (this.#store.mayHaveLeases(slot)) this.#leases.end(operation.keyBytes(), slot)
       result.entry = old
       return result
@@ -670,7 +670,7 @@ export class Operations {
     else if (this.#versionMs === 0) this.#hybrid.stamp(entry, this.#store.rules.highest, replaced)
     else this.#hybrid.stampAt(this.#versionMs, entry, this.#store.rules.highest, replaced)
     entry.writer = this.#name()
-    if (this.#authority.write(entry, slot, handle, delta) === 'full') return false
+    if (this.#ownership.write(entry, slot, handle, delta) === 'full') return false
     if (this.#store.mayHaveLeases(slot)) this.#leases.end(entry.keyBytes(), slot)
     return true
   }

@@ -74,7 +74,7 @@ export class CrossSlotTransactions {
   }
 
   #attempt(request: CrossSlotRequest, deadlineMs: number): void {
-    const { authority, clock, forwardTimeoutMs, hybrid, limits, name, store } = this.#context
+    const { ownership, clock, forwardTimeoutMs, hybrid, limits, name, store } = this.#context
     if (clock.now() >= deadlineMs || request.requester?.gone === true) {
       request.done(new CacheError('TRY_AGAIN', `the keys could not be locked within ${forwardTimeoutMs} ms: nothing was written`))
       return
@@ -85,7 +85,7 @@ export class CrossSlotTransactions {
       this.#retry(request, deadlineMs)
       return
     }
-    const entries = new LockedEntries(store, authority)
+    const entries = new LockedEntries(store, ownership)
     const attempt: Attempt = { request, deadlineMs, lockedMs: 0, number: ++this.#lastNumber, keys, entries }
     this.#lock(attempt, 0, () => {
       const abandoned = request.requester?.gone === true && clock.now() >= deadlineMs - forwardTimeoutMs + LATE_MS
@@ -109,9 +109,9 @@ export class CrossSlotTransactions {
 
   /** `null` while a slot has no known primary. */
   #byPrimary(keys: readonly Buffer[]): (readonly [string, Buffer[]])[] | null {
-    const { authority, name } = this.#context
+    const { ownership, name } = this.#context
     // A slot that is locked here has no route, but its primary is known.
-    const byName = Map.groupBy(keys, (key) => (authority.isPrimary(slotOf(key)) ? name() : (authority.route(slotOf(key)) ?? '')))
+    const byName = Map.groupBy(keys, (key) => (ownership.isPrimary(slotOf(key)) ? name() : (ownership.route(slotOf(key)) ?? '')))
     return byName.has('') ? null : [...byName].sort(([a], [b]) => (a < b ? -1 : 1))
   }
 

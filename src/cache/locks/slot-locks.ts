@@ -70,7 +70,7 @@ export class SlotLocks {
   /** Returns false if the request has to wait. */
   #try(request: LockRequest): boolean {
     const { id, slots, respond } = request
-    const ownership = this.#context.authority
+    const { ownership } = this.#context
     const admissions = [...slots].map((slot) => ownership.admission(slot))
     if (admissions.includes('forward')) {
       respond('refused')
@@ -124,7 +124,7 @@ export class SlotLocks {
   unlock(from: string, { number, ack, ackMs, writes }: ValueOf<typeof UNLOCK.request>, respond: (reply: Reply<void>) => void): void {
     const id = `${from} ${number}`
     const lock = this.#locks.get(id)
-    const ownership = this.#context.authority
+    const { ownership } = this.#context
     const isValid = lock !== undefined && !ownership.fenced && [...lock.slots].every((slot) => ownership.isPrimary(slot))
     if (!isValid) {
       this.#release(id)
@@ -156,7 +156,7 @@ export class SlotLocks {
     if (lock === undefined) return
     lock.timer.cancel()
     this.#locks.delete(id)
-    this.#context.authority.unlockSlots(lock.slots)
+    this.#context.ownership.unlockSlots(lock.slots)
     this.#onUnlocked()
     this.#retry()
   }

@@ -235,7 +235,7 @@ export class BatchSender {
   #retryQueue(retry: SlotRetry): void {
     const { slot, deadlineMs, queue } = retry
     if (retry.inFlight > 0 || queue.length === 0) return
-    const name = this.#context.authority.route(slot)
+    const name = this.#context.ownership.route(slot)
     if (name === null || name === 'here' || this.#context.clock.turn() >= deadlineMs) {
       this.#retryAlone(retry, queue.shift() as Unexecuted, (request) => this.#router.run(request, deadlineMs))
       return

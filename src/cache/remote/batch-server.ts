@@ -114,16 +114,16 @@ export class BatchServer {
   #one(slot: number): void {
     const operation = this.#operation
     const answer = this.#answer
-    const { authority } = this.#context
+    const { ownership } = this.#context
     const error = errorOfForwarded(operation, slot)
     if (error !== null) {
       writeError(answer, error)
       return
     }
-    const admission = authority.admission(slot)
+    const admission = ownership.admission(slot)
     if (admission === 'forward') {
       this.#counters.refusedTotal++
-      KNOWN_TERM.write(answer.u8(ANSWER_REFUSED), authority.term(slot))
+      KNOWN_TERM.write(answer.u8(ANSWER_REFUSED), ownership.term(slot))
     } else if (admission !== 'execute' || operation.ack !== ACK_LOCAL || answer.length > MAX_BATCH_ANSWER_BYTES) {
       answer.u8(ANSWER_RETRY_SINGLE)
     } else {

@@ -44,7 +44,7 @@ export class ClusterCommands {
   readonly #countOf: Question<CountQuery, number>
 
   constructor(context: Context, fanOut: FanOut) {
-    const { authority } = context
+    const { ownership } = context
     const calls = new MemberCalls(context.calls)
     this.#context = context
     this.#fanOut = fanOut
@@ -54,13 +54,13 @@ export class ClusterCommands {
     this.#countOf = fanOut.serve(COUNT, (query, done) => this.#countHere(query, done))
     calls.handle(CLOCK, (asked, respond) => respond(this.#clockHere(asked)))
     calls.handle(FLUSH, ({ stamp, database }, respond) => respond(this.#flushHere(stamp, database)))
-    calls.handle(INVALIDATE, (rule, respond) => respond(authority.invalidate(rule)))
+    calls.handle(INVALIDATE, (rule, respond) => respond(ownership.invalidate(rule)))
     calls.handle(INVALIDATE_TAGS, ({ latest, rules }, respond) => respond(this.#invalidateTagsHere(latest, rules)))
     calls.handle(PUBLISH, ({ channel, message }, respond) => respond(this.#deliver(channel, message)))
     calls.handle(WAIT, ({ wanted, timeoutMs, slots, generation }, respond) => {
       // If the slot has another primary by now, this member has no replicas of it.
-      const isAsked = (slot: number): boolean => authority.executes(slot) && (authority.term(slot)?.generation ?? 0) === generation
-      if (slots.every(isAsked)) authority.countInSyncReplicas(slots, wanted, Math.min(timeoutMs, MAX_CONFIRM_MS), respond)
+      const isAsked = (slot: number): boolean => ownership.executes(slot) && (ownership.term(slot)?.generation ?? 0) === generation
+      if (slots.every(isAsked)) ownership.countInSyncReplicas(slots, wanted, Math.min(timeoutMs, MAX_CONFIRM_MS), respond)
       else respond(0)
     })
   }
@@ -102,7 +102,7 @@ export class ClusterCommands {
       // this is only accepted if a member may be writing that has not got the rule.
       const { ms, counter } = unreached.length > 0 ? this.#withMargin(latest) : latest
       const rule = { ...asked, ms, counter }
-      this.#context.authority.invalidate(rule)
+      this.#context.ownership.invalidate(rule)
       this.#tellOthers(INVALIDATE, rule, unreached, done)
     })
   }
@@ -141,12 +141,12 @@ export class ClusterCommands {
    * that may only be isolated. These keep their entries until they are reached again.
    */
   #askClocks(asked: InvalidationRule | null, done: InvalidationDone, next: (latest: Stamp, unreached: readonly string[]) => void): void {
-    const { authority } = this.#context
-    if (authority.refusesWrites) {
+    const { ownership } = this.#context
+    if (ownership.refusesWrites) {
       done(writesRefused(), null)
       return
     }
-    const [names, unreachable, own] = [authority.otherMembers(), authority.unreachableMembers(), this.#clockHere(asked)]
+    const [names, unreachable, own] = [ownership.otherMembers(), ownership.unreachableMembers(), this.#clockHere(asked)]
     this.#calls.callAll(names, CLOCK, asked, ASK_MS, (clocks) => {
       // Without the clock of a member, its entries may be above the stamp.
       next([...clocks.values()].reduce(laterStamp, own), [...unreachable, ...names.filter((name) => !clocks.has(name))])
@@ -158,10 +158,10 @@ export class ClusterCommands {
    * Otherwise an EXPIRE could give an old value a version above the final rule.
    */
   #clockHere(asked: InvalidationRule | null): Stamp {
-    const { authority, hybrid } = this.#context
+    const { ownership, hybrid } = this.#context
     const latest = this.#latest()
     // A late request would also hide values that were written after the response to the client.
-    if (asked !== null && hybrid.physicalMs() < asked.ms + ASK_MS) authority.invalidate({ ...asked, ...latest })
+    if (asked !== null && hybrid.physicalMs() < asked.ms + ASK_MS) ownership.invalidate({ ...asked, ...latest })
     return latest
   }
 
@@ -172,16 +172,16 @@ export class ClusterCommands {
   }
 
   #tellOthers<Request>(call: Call<Request, void>, request: Request, unreached: readonly string[], done: InvalidationDone): void {
-    const names = this.#context.authority.otherMembers()
+    const names = this.#context.ownership.otherMembers()
     this.#calls.callAll(names, call, request, ASK_MS, (told) => {
       done(null, { unreached: [...new Set([...unreached, ...names.filter((name) => !told.has(name))])] })
     })
   }
 
   publish(channel: Buffer, message: Buffer, done: (error: CacheError | null, receivers: number) => void): void {
-    const { authority, clock } = this.#context
+    const { ownership, clock } = this.#context
     let receivers = this.#deliver(channel, message)
-    const names = authority.otherMembers()
+    const names = ownership.otherMembers()
     // The caller may reuse its bytes.
     const request = names.length === 0 ? { channel, message } : { channel: Buffer.from(channel), message: Buffer.from(message) }
     const untilMs = clock.now() + ASK_MS
@@ -191,30 +191,30 @@ export class ClusterCommands {
       this.#calls.call(name, PUBLISH, request, Math.max(1, leftMs), (failure, count) => {
         receivers += count ?? 0
         const again = (failure === 'unreachable' || failure === 'busy') && leftMs > PUBLISH_RETRY_MS
-        if (again && authority.otherMembers().includes(name)) clock.after(PUBLISH_RETRY_MS, () => tell(name, told))
+        if (again && ownership.otherMembers().includes(name)) clock.after(PUBLISH_RETRY_MS, () => tell(name, told))
         else told(failure === null ? null : name)
       })
     }
     gather(names, tell, (untold) => {
       // Members that have left have no subscribers.
-      const left = authority.otherMembers().filter((name) => untold.includes(name)).length
+      const left = ownership.otherMembers().filter((name) => untold.includes(name)).length
       done(left === 0 ? null : partlyPublished(receivers, left), receivers)
     })
   }
 
   /** See `Cache.confirm`. Each member counts for the slots that it serves. */
   confirm(slots: Iterable<number>, since: number, wanted: number, timeoutMs: number, done: (replicas: number) => void): void {
-    const { authority } = this.#context
+    const { ownership } = this.#context
     // A slot without a primary has no replicas, and a slot with another primary than before may
     // have lost the writes.
-    const byRoute = Map.groupBy(slots, (slot) => (authority.ownerChangedAt(slot) > since ? null : authority.route(slot)))
+    const byRoute = Map.groupBy(slots, (slot) => (ownership.ownerChangedAt(slot) > since ? null : ownership.route(slot)))
     const count = ([route, own]: [string | null, number[]], counted: (replicas: number) => void): void => {
       if (route === null) counted(0)
-      else if (route === 'here') authority.countInSyncReplicas(own, wanted, timeoutMs, counted)
+      else if (route === 'here') ownership.countInSyncReplicas(own, wanted, timeoutMs, counted)
       else {
         // The receiver must be the process that is known here. A newer one may have lost the
         // writes.
-        const generation = Math.min(...own.map((slot) => authority.term(slot)?.generation ?? 0))
+        const generation = Math.min(...own.map((slot) => ownership.term(slot)?.generation ?? 0))
         const request = { wanted, timeoutMs, slots: own, generation }
         this.#calls.call(route, WAIT, request, timeoutMs + ASK_MS, (_failure, replicas) => counted(replicas ?? 0))
       }
@@ -271,17 +271,17 @@ export class ClusterCommands {
 
   #flushHere({ ms, counter }: Stamp, flushed: number): void {
     const databases = flushed < DATABASES ? [flushed] : Array.from({ length: DATABASES }, (_, database) => database)
-    for (const database of databases) this.#context.authority.invalidate({ scope: 'database', database, ms, counter })
+    for (const database of databases) this.#context.ownership.invalidate({ scope: 'database', database, ms, counter })
   }
 
   #countHere(query: CountQuery, done: (keys: number) => void, after: Buffer | null = null, counted: number = 0): void {
-    const { authority, clock, hybrid, store } = this.#context
+    const { ownership, clock, hybrid, store } = this.#context
     const { prefix, hashes } = query
     const found = new Float64Array(MAX_TAGS)
     const hasTag = (entry: Entry): boolean => found.subarray(0, hashTags(entry, found)).some((hash) => hashes.includes(hash))
     let keys = counted
     const next = store.search({ prefix, suffix: NO_BYTES, after }, hybrid.physicalMs(), COUNT_STEPS, (entry, slot) => {
-      if (authority.isPrimary(slot) && (hashes.length === 0 || hasTag(entry))) keys++
+      if (ownership.isPrimary(slot) && (hashes.length === 0 || hasTag(entry))) keys++
       return true
     })
     if (next === null) done(keys)
@@ -293,7 +293,7 @@ export class ClusterCommands {
     const sizes: number[] = new Array(DATABASES).fill(0)
     const used = this.#context.store.stats().databases.flatMap(({ entries }, database) => (entries === 0 ? [] : [database]))
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if (!this.#context.authority.isPrimary(slot)) continue
+      if (!this.#context.ownership.isPrimary(slot)) continue
       for (const database of used) sizes[database] = (sizes[database] as number) + this.#context.store.slotLive(slot, database)
     }
     return sizes
@@ -308,7 +308,7 @@ export class ClusterCommands {
     const outcome = this.#context.store.randomKey(
       this.#context.hybrid.physicalMs(),
       database,
-      (slot) => this.#context.authority.isPrimary(slot),
+      (slot) => this.#context.ownership.isPrimary(slot),
       into,
     )
     if (outcome === 'unfinished') this.#context.clock.soon(() => this.#randomKeyHere(database, done))

@@ -65,7 +65,7 @@ export class FanOut {
    * `null` only for a moment.
    */
   #makePlan(): FanOutPlan | null {
-    const { routeVersion, primaryVersion } = this.#context.authority
+    const { routeVersion, primaryVersion } = this.#context.ownership
     if (this.#plan?.routeVersion === routeVersion) return this.#plan
     const nowMs = this.#context.clock.now()
     if (this.#unplannedFor === routeVersion && nowMs - this.#unplannedMs < REPLAN_MS) return null
@@ -74,13 +74,13 @@ export class FanOut {
     this.#unplannedMs = nowMs
     const versions = new Map<string | null, number>()
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const route = this.#context.authority.route(slot)
+      const route = this.#context.ownership.route(slot)
       if (route === null) return null
       if (route === 'here') {
         versions.set(null, primaryVersion)
         continue
       }
-      const table = this.#context.authority.peerPrimaries(route)
+      const table = this.#context.ownership.peerPrimaries(route)
       if (table === undefined || !table.primary.has(slot)) return null
       versions.set(route, table.primaryVersion)
     }
@@ -129,7 +129,7 @@ export class FanOut {
     primaryVersion: number,
     done: (answer: Answer | 'refused') => void,
   ): void {
-    const isCurrent = (): boolean => primaryVersion === this.#context.authority.primaryVersion && !this.#context.authority.fenced
+    const isCurrent = (): boolean => primaryVersion === this.#context.ownership.primaryVersion && !this.#context.ownership.fenced
     if (isCurrent()) question.answer(query, (answer) => done(isCurrent() ? answer : 'refused'))
     else done('refused')
   }

@@ -128,7 +128,7 @@ export class RequestRouter {
   }
 
   #wakeSlot(slot: number, waiting: Waiting): void {
-    const route = this.#context.authority.route(slot)
+    const route = this.#context.ownership.route(slot)
     const stays = route === null || (route !== 'here' && !waiting.local && !this.#reaches(route))
     if (stays && this.#context.clock.now() < waiting.endMs) return
     for (const pending of this.#dequeue(slot, waiting)) {
@@ -159,9 +159,9 @@ export class RequestRouter {
       request.fail(new CacheError('TRY_AGAIN', 'the client has gone, or its deadline has passed'))
       return
     }
-    const { authority } = this.#context
-    const admission = authority.admission(request.slot)
-    const route = remote === null ? null : authority.route(request.slot)
+    const { ownership } = this.#context
+    const admission = ownership.admission(request.slot)
+    const route = remote === null ? null : ownership.route(request.slot)
     if (admission === 'execute' || admission === 'fetch') {
       this.#execute(pending, admission)
     } else if (remote !== null && route !== null) {
@@ -189,9 +189,9 @@ export class RequestRouter {
     } else {
       this.#asking++
       request.timing?.enter('queue')
-      this.#context.authority.fetchKeys(request.keys(), request.slot, () => {
+      this.#context.ownership.fetchKeys(request.keys(), request.slot, () => {
         this.#asking--
-        if (!this.#closed && this.#context.authority.executes(request.slot)) this.#executeNow(pending)
+        if (!this.#closed && this.#context.ownership.executes(request.slot)) this.#executeNow(pending)
         else this.#enqueue(pending)
       })
     }
@@ -253,7 +253,7 @@ export class RequestRouter {
   }
 
   #refused(pending: Pending, term: Term | null): void {
-    if (term !== null) this.#context.authority.adoptTerms(new Map([[term, SlotSet.of([pending.request.slot])]]))
+    if (term !== null) this.#context.ownership.adoptTerms(new Map([[term, SlotSet.of([pending.request.slot])]]))
     this.#enqueue(pending)
   }
 
@@ -325,7 +325,7 @@ export class RequestRouter {
    */
   serve(request: Request, timeoutMs: number): void {
     // The other member knows how old the request is, and sends it again.
-    if (this.#context.authority.wasPaused) {
+    if (this.#context.ownership.wasPaused) {
       request.fail(new CacheError('TRY_AGAIN', 'this member was paused'))
       return
     }
@@ -338,7 +338,7 @@ export class RequestRouter {
     return (error) => {
       const writer = new ByteWriter(64)
       if (error.code !== 'TRY_AGAIN' && error.code !== 'BUSY') writeError(writer, error)
-      else KNOWN_TERM.write(writer.u8(ANSWER_REFUSED), this.#context.authority.term(slot))
+      else KNOWN_TERM.write(writer.u8(ANSWER_REFUSED), this.#context.ownership.term(slot))
       respond(writer.view())
     }
   }

@@ -85,8 +85,8 @@ export class CursorScan {
   /** See `Cache.exportSlots`. */
   exportPage(cursor: number, done: (error: CacheError | null, page: SlotPage | null) => void): void {
     const from = Math.min(cursor, END - 1)
-    const { authority } = this.#context
-    const isOwner = (name: string | null): boolean => authority.route(slotOfCursor(from)) === (name ?? 'here')
+    const { ownership } = this.#context
+    const isOwner = (name: string | null): boolean => ownership.route(slotOfCursor(from)) === (name ?? 'here')
     this.#fanOut.ask(
       this.#export,
       from,
@@ -113,7 +113,7 @@ export class CursorScan {
       const slot = slotOfCursor(position)
       const entries = this.#context.store.slotEntries(slot)
       const next = (slot + 1) * CURSORS_PER_SLOT
-      const isPrimary = this.#context.authority.isPrimary(slot)
+      const isPrimary = this.#context.ownership.isPrimary(slot)
       if (!isPrimary && database === null) break
       if (!isPrimary || (database === null ? entries : this.#context.store.slotLive(slot, database)) === 0) {
         position = next

@@ -68,7 +68,7 @@ export class OrderedScan {
       this.#context.hybrid.physicalMs(),
       SEARCH_STEPS,
       (found, slot) => {
-        if (!this.#context.authority.isPrimary(slot)) return true
+        if (!this.#context.ownership.isPrimary(slot)) return true
         entries.push(found.copy(values))
         bytes += found.bytes
         return entries.length < MAX_PART_ENTRIES && bytes < MAX_PART_BYTES

@@ -88,7 +88,7 @@ export class ScanBuffer {
   }
 
   #forgetOld(): void {
-    const { primaryVersion } = this.#context.authority
+    const { primaryVersion } = this.#context.ownership
     if (primaryVersion === this.#primaryVersion) return
     this.#primaryVersion = primaryVersion
     this.#kept.clear()
@@ -103,7 +103,7 @@ export class ScanBuffer {
 
   /** Examines the slot, a part in each turn, for as many positions as the buffer can have. */
   #look({ from, parts, done }: Waiting): void {
-    const { primaryVersion } = this.#context.authority
+    const { primaryVersion } = this.#context.ownership
     const slot = slotOfCursor(from)
     const entries = this.#context.store.slotEntries(slot)
     const piece = Math.max(SCANNED_PER_TURN, Math.ceil(entries / MAX_TURNS))
@@ -112,7 +112,7 @@ export class ScanBuffer {
     const range = new BufferedRange(from, Math.min(slotEnd, from + wanted))
     let position: number | null = null
     const step = (): void => {
-      if (primaryVersion !== this.#context.authority.primaryVersion) {
+      if (primaryVersion !== this.#context.ownership.primaryVersion) {
         this.#lookNext()
         done(null)
         return

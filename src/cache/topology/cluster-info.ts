@@ -18,7 +18,7 @@ export interface ClusterInfo {
   copies(): (slot: number) => readonly CopyInfo[]
 
   /** Whether this member's copy of the slot is in sync, or it is primary. */
-  isComplete(slot: number): boolean
+  isInSync(slot: number): boolean
 
   /** The slot was transferred away and its new owner has not confirmed yet. */
   isMigrating(slot: number): boolean

@@ -56,7 +56,7 @@ export class ClusterTopology implements Topology {
   }
 
   get version(): number {
-    const { routeVersion } = this.#context.authority
+    const { routeVersion } = this.#context.ownership
     const { version } = this.#clusterInfo
     if (routeVersion !== this.#routeVersion || version !== this.#clusterInfoVersion) {
       if (version !== this.#clusterInfoVersion) this.#members = null
@@ -84,21 +84,21 @@ export class ClusterTopology implements Topology {
   }
 
   ownerFor(slot: number): 'here' | string | null {
-    if (this.#context.authority.executes(slot)) return 'here'
+    if (this.#context.ownership.executes(slot)) return 'here'
     // The new owner would send the client back until it has accepted the transfer.
     if (this.#clusterInfo.isMigrating(slot)) return null
-    const route = this.#context.authority.route(slot)
+    const route = this.#context.ownership.route(slot)
     if (route === null || route === 'here') return route
     return this.member(route)?.state === 'alive' ? route : null
   }
 
   migrationTarget(slot: number): string | null {
-    const route = this.#clusterInfo.isMigrating(slot) ? this.#context.authority.route(slot) : null
+    const route = this.#clusterInfo.isMigrating(slot) ? this.#context.ownership.route(slot) : null
     return route !== null && route !== 'here' && this.member(route)?.state === 'alive' ? route : null
   }
 
   hasCopy(slot: number): boolean {
-    return this.#clusterInfo.isComplete(slot)
+    return this.#clusterInfo.isInSync(slot)
   }
 
   keysHere(slot: number): number {
@@ -161,7 +161,7 @@ export class ClusterTopology implements Topology {
     let begun: Omit<SlotRange, 'from' | 'to'> | null = null
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       const owner = this.#ownerOf(slot)
-      const minorityTerm = this.#context.authority.term(slot)?.hasQuorum === false
+      const minorityTerm = this.#context.ownership.term(slot)?.hasQuorum === false
       const copies = copiesOf(slot)
       if (begun !== null && begun.owner === owner && begun.minorityTerm === minorityTerm && areSame(begun.copies, copies)) continue
       if (begun !== null) ranges.push({ from, to: slot - 1, ...begun })
@@ -174,8 +174,8 @@ export class ClusterTopology implements Topology {
 
   /** The owner of the slot, even if it does not execute requests at present. */
   #ownerOf(slot: number): string | null {
-    if (this.#context.authority.isPrimary(slot)) return this.self
-    const route = this.#context.authority.route(slot)
+    if (this.#context.ownership.isPrimary(slot)) return this.self
+    const route = this.#context.ownership.route(slot)
     return route === 'here' ? this.self : route
   }
 
@@ -186,8 +186,8 @@ export class ClusterTopology implements Topology {
     let high = 0
     let low = 0
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if (this.#clusterInfo.isComplete(slot)) completeSlots++
-      if (!this.#context.authority.isPrimary(slot)) continue
+      if (this.#clusterInfo.isInSync(slot)) completeSlots++
+      if (!this.#context.ownership.isPrimary(slot)) continue
       primarySlots++
       const digest = this.#context.store.slotDigest(slot)
       high = (high + (digest.high >>> 0)) % WORD

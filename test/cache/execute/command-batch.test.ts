@@ -34,7 +34,7 @@ function setting(options: Partial<StoreOptions> = {}): Setting {
     random: new SeededRandom(1),
     hybrid: member.hybrid,
     store: member.store,
-    authority: member,
+    ownership: member,
     calls: member,
     clusterInfo: singleMemberInfo('me'),
     name: () => 'me',

@@ -62,7 +62,7 @@ function three(): Three {
         random: new SeededRandom(1),
         hybrid: member.hybrid,
         store: member.store,
-        authority: member,
+        ownership: member,
         calls: member,
         clusterInfo: singleMemberInfo(member.name),
         name: () => member.name,

@@ -6,7 +6,7 @@
 import { FEATURE_LEVEL } from '../../../src/lib/protocol.ts'
 import { SLOT_COUNT } from '../../../src/lib/slot.ts'
 import { type Cluster, cluster } from '../../support/cluster.ts'
-import { AuthorityWatch } from './authority-watch.ts'
+import { OwnershipWatch } from './ownership-watch.ts'
 import { Clients } from './clients.ts'
 import { Collections } from './collections.ts'
 import { DataWatch } from './data-watch.ts'
@@ -76,21 +76,21 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
   const nearCaches = new NearCaches(run, plan, { faults, trace, verdict })
   const fillers = new Fillers(run, plan, { clients, trace, verdict })
   const watchers = new Watchers(run, plan, { fillers, verdict })
-  const authority = new AuthorityWatch(run, plan, faults, verdict)
+  const ownership = new OwnershipWatch(run, plan, faults, verdict)
   const data = new DataWatch(run, plan, { clients, faults, trace, verdict })
   const volumes = plan.disks ? new Volumes(run, plan, { trace, verdict }) : null
   run.watcher = {
-    started(life) {
-      volumes?.started(life)
-      authority.started(life)
-      data.started(life)
-      if (plan.impatient) impatient.started(life)
-      if (plan.scripts) scripts.started(life)
+    started(instance) {
+      volumes?.started(instance)
+      ownership.started(instance)
+      data.started(instance)
+      if (plan.impatient) impatient.started(instance)
+      if (plan.scripts) scripts.started(instance)
     },
-    ended(life) {
-      volumes?.ended(life)
-      authority.ended(life)
-      data.ended(life)
+    ended(instance) {
+      volumes?.ended(instance)
+      ownership.ended(instance)
+      data.ended(instance)
     },
   }
   const within = (ms: number, done: () => boolean, stepMs: number): boolean => {
@@ -128,7 +128,7 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
   const evicting = plan.kind === 'pressure'
   // All members may agree during a transfer: the target has taken the slots, and the former owner
   // does not know yet (seed 79).
-  const moving = (): boolean => [...run.lives.values()].some(({ node }) => node.stats().replication.migratingSlots > 0)
+  const moving = (): boolean => [...run.instances.values()].some(({ node }) => node.stats().replication.migratingSlots > 0)
   const agreed = (): boolean =>
     clients.underWay === 0 &&
     transfers.idle &&
@@ -138,7 +138,7 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
     fillers.idle &&
     !moving() &&
     run.disagreement(evicting) === null &&
-    membershipDisagreement(run.lives.values()) === null &&
+    membershipDisagreement(run.instances.values()) === null &&
     levelDisagreement(run, faults) === null
   // The agreement must last, because slots may still move back to their preferred owners.
   let agreedSinceMs = Number.POSITIVE_INFINITY
@@ -155,16 +155,16 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
     collections.judge()
     nearCaches.judge()
     fillers.judge()
-    if (!within(QUORUM_TERMS_MS, () => minoritySlots(run.lives.values()) === 0, 250)) {
+    if (!within(QUORUM_TERMS_MS, () => minoritySlots(run.instances.values()) === 0, 250)) {
       verdict.broken(
         'minority terms end',
-        `${minoritySlots(run.lives.values())} slots have minority terms ${QUORUM_TERMS_MS} ms after all agreed`,
+        `${minoritySlots(run.instances.values())} slots have minority terms ${QUORUM_TERMS_MS} ms after all agreed`,
       )
     }
   } else {
     const why =
       run.disagreement(evicting) ??
-      membershipDisagreement(run.lives.values()) ??
+      membershipDisagreement(run.instances.values()) ??
       levelDisagreement(run, faults) ??
       (moving() ? 'transferring slots are not taken' : `${clients.underWay} requests are not answered`)
     verdict.broken(
@@ -187,11 +187,11 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
   }
 }
 
-type Lives = Iterable<{ readonly name: string; readonly node: import('../../../src/node.ts').Node }>
+type Instances = Iterable<{ readonly name: string; readonly node: import('../../../src/node.ts').Node }>
 
-function minoritySlots(lives: Lives): number {
+function minoritySlots(instances: Instances): number {
   let count = 0
-  for (const { node } of lives) {
+  for (const { node } of instances) {
     const { replication } = node.internals
     for (let slot = 0; slot < SLOT_COUNT; slot++) if (replication.isPrimary(slot) && replication.term(slot)?.hasQuorum === false) count++
   }
@@ -199,9 +199,9 @@ function minoritySlots(lives: Lives): number {
 }
 
 /** All use the highest feature level that all support. */
-function levelDisagreement({ lives }: Cluster, faults: Faults): string | null {
-  const level = [...lives.keys()].some((name) => faults.startsPrevious(name)) ? 0 : FEATURE_LEVEL
-  for (const { name, node } of lives.values()) {
+function levelDisagreement({ instances }: Cluster, faults: Faults): string | null {
+  const level = [...instances.keys()].some((name) => faults.startsPrevious(name)) ? 0 : FEATURE_LEVEL
+  for (const { name, node } of instances.values()) {
     const { featureLevel } = node.stats()
     if (featureLevel !== level) return `${name} uses feature level ${featureLevel}, and all support ${level}`
   }
@@ -209,8 +209,8 @@ function levelDisagreement({ lives }: Cluster, faults: Faults): string | null {
 }
 
 /** Each running member must see all others as alive, with their present generation. */
-function membershipDisagreement(lives: Lives): string | null {
-  const all = [...lives]
+function membershipDisagreement(instances: Instances): string | null {
+  const all = [...instances]
   for (const { name, node } of all) {
     for (const other of all) {
       if (other.name === name) continue

@@ -3,7 +3,7 @@
  * response, the next one.
  */
 import type { Random } from '../../../src/lib/random.ts'
-import type { Cluster, Life } from '../../support/cluster.ts'
+import type { Cluster, Instance } from '../../support/cluster.ts'
 
 const CLIENTS = 4
 const INTERVAL_MS = 150
@@ -50,14 +50,14 @@ export class ClientLoop {
    * If `preferred` is ready, it is the member.
    */
   ask<Response>(
-    send: (life: Life, respond: (response: Response) => void) => void,
-    done: (life: Life | null, response: Response | null) => void,
-    preferred: Life | null = null,
+    send: (instance: Instance, respond: (response: Response) => void) => void,
+    done: (instance: Instance | null, response: Response | null) => void,
+    preferred: Instance | null = null,
   ): void {
-    const { clock, lives, network } = this.#cluster
-    const candidates = [...lives.values()].filter(({ accepting, node }) => accepting && node.ready().ok)
-    const life = candidates.find((one) => one === preferred) ?? candidates[Math.floor(this.#random.next() * candidates.length)]
-    if (life === undefined) {
+    const { clock, instances, network } = this.#cluster
+    const candidates = [...instances.values()].filter(({ accepting, node }) => accepting && node.ready().ok)
+    const instance = candidates.find((one) => one === preferred) ?? candidates[Math.floor(this.#random.next() * candidates.length)]
+    if (instance === undefined) {
       this.later()
       done(null, null)
       return
@@ -70,12 +70,12 @@ export class ClientLoop {
       timeout.cancel()
       this.#open--
       this.later()
-      done(life, response)
+      done(instance, response)
     }
     const timeout = clock.after(TIMEOUT_MS, () => finish(null))
     const respond = (response: Response): void => {
-      if (!life.clock.dead) clock.after(network.delay(), () => finish(response))
+      if (!instance.clock.dead) clock.after(network.delay(), () => finish(response))
     }
-    clock.after(network.delay(), () => life.clock.run(() => send(life, respond)))
+    clock.after(network.delay(), () => instance.clock.run(() => send(instance, respond)))
   }
 }

@@ -10,7 +10,7 @@
 import { ACK_ALL, ACK_LOCAL, ACK_REPLICA, type AckMode, OPERATION_INCREMENT, type Operation } from '../../../src/cache/operation.ts'
 import { slotOf } from '../../../src/lib/slot.ts'
 import { sameTerm } from '../../../src/placement/index.ts'
-import type { Cluster, Life } from '../../support/cluster.ts'
+import type { Cluster, Instance } from '../../support/cluster.ts'
 import { deleteOf, getOf, operationOf, setOf } from '../../support/operations.ts'
 import type { Plan } from './plan.ts'
 import type { Trace } from './trace.ts'
@@ -265,11 +265,11 @@ export class Clients {
   #ask(what: string, operation: Operation, turn: number | null, done: (answer: Answer) => void): void {
     const { clock, network, random } = this.#cluster
     // A Service leads to ready members only. Other clients may use any address.
-    const lives = [...this.#cluster.lives.values()].filter(
+    const instances = [...this.#cluster.instances.values()].filter(
       ({ accepting, node }) => accepting && (!this.#plan.strict.flawless || node.ready().ok),
     )
-    const life = lives[turn === null ? Math.floor(random.next() * lives.length) : turn % lives.length]
-    if (life === undefined) {
+    const instance = instances[turn === null ? Math.floor(random.next() * instances.length) : turn % instances.length]
+    if (instance === undefined) {
       clock.after(0, () => done({ fate: 'refused', ...NOTHING }))
       return
     }
@@ -281,26 +281,26 @@ export class Clients {
       timer.cancel()
       this.underWay--
       this.answers.set(said, (this.answers.get(said) ?? 0) + 1)
-      this.#trace.effect(`${life.name} answers ${what} of ${operation.keyBytes()} with ${said} ${answer.value?.slice(0, 20) ?? ''}`)
+      this.#trace.effect(`${instance.name} answers ${what} of ${operation.keyBytes()} with ${said} ${answer.value?.slice(0, 20) ?? ''}`)
       if (answer.fate !== 'acknowledged' && this.#plan.strict.flawless && !(said === 'NO_REPLICAS' && this.#isAlone()))
         this.#verdict.broken(
           said === 'NOT_CONFIRMED' ? 'planned changes keep replicas' : 'planned changes lose nothing',
-          `${what} of ${operation.keyBytes()} at ${life.name}: ${said}`,
+          `${what} of ${operation.keyBytes()} at ${instance.name}: ${said}`,
         )
       done(answer)
     }
     const timer = clock.after(TIMEOUT_MS, () => finish({ fate: 'unknown', ...NOTHING }, 'silence'))
-    clock.after(network.delay(), () => life.clock.run(() => this.#execute(life, operation, finish)))
+    clock.after(network.delay(), () => instance.clock.run(() => this.#execute(instance, operation, finish)))
   }
 
-  #execute(life: Life, operation: Operation, finish: (answer: Answer, said: string) => void): void {
+  #execute(instance: Instance, operation: Operation, finish: (answer: Answer, said: string) => void): void {
     const slot = slotOf(operation.keyBytes())
     const contested = this.#executors(slot) > 1
     const unmerged = this.#needsMerge(slot)
-    life.node.cache.execute(operation, (error, outcome) => {
+    instance.node.cache.execute(operation, (error, outcome) => {
       const value = outcome?.entry?.valueBytes().toString()
       const existed = outcome?.existed === true
-      if (life.clock.dead || this.#cluster.lives.get(life.name) !== life) return
+      if (instance.clock.dead || this.#cluster.instances.get(instance.name) !== instance) return
       const divided = unmerged || this.#isDivided(slot) || (contested && this.#haveMet(slot))
       this.#cluster.clock.after(this.#cluster.network.delay(), () => {
         if (error === null) finish({ fate: 'acknowledged', value, existed, divided }, 'ok')
@@ -315,28 +315,29 @@ export class Clients {
    * not a side.
    */
   #isDivided(slot: number): boolean {
-    const lives = [...this.#cluster.lives.values()]
+    const instances = [...this.#cluster.instances.values()]
     if (this.#needsMerge(slot)) return true
-    const sides = lives.filter((life) => {
-      const { replication } = life.node.internals
+    const sides = instances.filter((instance) => {
+      const { replication } = instance.node.internals
       const term = replication.term(slot)
       // A fenced primary counts too.
       if (term === null || !replication.isPrimary(slot)) return false
       // A primary with a minority term counts until it learns that it is deposed. Its replicas may
       // have acknowledged writes and then learned it first.
-      return !term.hasQuorum || lives.some((other) => other !== life && sameTerm(other.node.internals.replication.term(slot), term))
+      return !term.hasQuorum || instances.some((other) => other !== instance && sameTerm(other.node.internals.replication.term(slot), term))
     })
     return sides.length > 1
   }
 
   /** Whether any copy of the slot still needs a merge. */
   #needsMerge(slot: number): boolean {
-    return [...this.#cluster.lives.values()].some(({ node }) => node.internals.replication.needsMerge(slot))
+    return [...this.#cluster.instances.values()].some(({ node }) => node.internals.replication.needsMerge(slot))
   }
 
   #executors(slot: number): number {
     // A call to a paused member would make it notice the pause too early.
-    return [...this.#cluster.lives.values()].filter(({ clock, node }) => !clock.paused && node.internals.replication.executes(slot)).length
+    return [...this.#cluster.instances.values()].filter(({ clock, node }) => !clock.paused && node.internals.replication.executes(slot))
+      .length
   }
 
   /**
@@ -344,7 +345,7 @@ export class Clients {
    * answered after it.
    */
   #haveMet(slot: number): boolean {
-    const [first, ...others] = [...this.#cluster.lives.values()].map(({ node }) => node.internals.replication.term(slot))
+    const [first, ...others] = [...this.#cluster.instances.values()].map(({ node }) => node.internals.replication.term(slot))
     return others.every((term) => sameTerm(term, first ?? null))
   }
 
@@ -352,8 +353,8 @@ export class Clients {
    * Whether fewer than two members are ready and staying. No replica can acknowledge a write then.
    */
   #isAlone(): boolean {
-    const lives = [...this.#cluster.lives.values()]
-    return lives.filter((life) => !this.#cluster.isStopping(life) && life.node.ready().ok).length < 2
+    const instances = [...this.#cluster.instances.values()]
+    return instances.filter((instance) => !this.#cluster.isStopping(instance) && instance.node.ready().ok).length < 2
   }
 
   #later(fn: () => void): void {

@@ -153,15 +153,15 @@ export class Collections {
     let at = 1
     for (const string of strings) at = putString(command, at, string, 0, string.length)
     this.#loop.ask<Answer>(
-      (life, respond) => {
+      (instance, respond) => {
         const operation = new Operation().reset(operationCode).setKey(Buffer.from(key)).setValue(command)
         if (operationCode === OPERATION_WRITE_COLLECTION) operation.ack = ACK_REPLICA
-        life.node.cache.execute(operation, (error, outcome) => respond({ error, strings: outcome === null ? [] : stringsOf(outcome) }))
+        instance.node.cache.execute(operation, (error, outcome) => respond({ error, strings: outcome === null ? [] : stringsOf(outcome) }))
       },
-      (life, answer) => {
-        this.#parts.trace.effect(`${life?.name} answers ${strings[0]} in ${key} with ${answer?.error?.code ?? answer?.strings.length}`)
+      (instance, answer) => {
+        this.#parts.trace.effect(`${instance?.name} answers ${strings[0]} in ${key} with ${answer?.error?.code ?? answer?.strings.length}`)
         // Nothing was sent if no member is ready.
-        if (life !== null) done(answer)
+        if (instance !== null) done(answer)
       },
     )
   }

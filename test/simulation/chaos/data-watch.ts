@@ -10,7 +10,7 @@ import { VALUE_HASH } from '../../../src/lib/item.ts'
 import { SLOT_COUNT } from '../../../src/lib/slot.ts'
 import { compareStamps } from '../../../src/lib/version.ts'
 import { sameTerm } from '../../../src/placement/index.ts'
-import type { Cluster, Life } from '../../support/cluster.ts'
+import type { Cluster, Instance } from '../../support/cluster.ts'
 import { CLIENTS, type Clients, type KeyHistory } from './clients.ts'
 import type { Faults } from './faults.ts'
 import { FILLED } from './fillers.ts'
@@ -60,7 +60,7 @@ export class DataWatch {
   readonly #faults: Faults
   readonly #trace: Trace
   readonly #verdict: Verdict
-  readonly #ready = new Set<Life>()
+  readonly #ready = new Set<Instance>()
   /** Some slot has lacked a copy since the start, or since a process ended. */
   #degraded = true
   /** At the last check, all members agreed on the primaries, and every slot had all its copies. */
@@ -89,29 +89,29 @@ export class DataWatch {
     cluster.clock.after(LOOK_MS, look)
   }
 
-  started(life: Life): void {
-    this.#trace.effect(`${life.name} starts at ${life.host}`)
-    const { replication, store } = life.node.internals
+  started(instance: Instance): void {
+    this.#trace.effect(`${instance.name} starts at ${instance.host}`)
+    const { replication, store } = instance.node.internals
     const write = replication.write.bind(replication)
     replication.write = (entry, slot, place, delta) => {
       const outcome = write(entry, slot, place, delta)
-      this.#trace.effect(`${life.name} writes ${entry.keyBytes()} at ${entry.ms}-${entry.counter}: ${outcome}`)
+      this.#trace.effect(`${instance.name} writes ${entry.keyBytes()} at ${entry.ms}-${entry.counter}: ${outcome}`)
       return outcome
     }
     const dropped = replication.onEntryDropped.bind(replication)
     replication.onEntryDropped = (entry, slot, evicted) => {
-      const wasComplete = replication.isComplete(slot)
+      const wasComplete = replication.isInSync(slot)
       dropped(entry, slot, evicted)
-      if (wasComplete && !replication.isComplete(slot)) {
+      if (wasComplete && !replication.isInSync(slot)) {
         this.#verdict.broken(
           'eviction keeps copies in sync',
-          `slot ${slot} of ${life.name} is no longer in sync after the removal of ${entry.keyBytes()}`,
+          `slot ${slot} of ${instance.name} is no longer in sync after the removal of ${entry.keyBytes()}`,
         )
       }
     }
     const dropSlot = store.dropSlot.bind(store)
     store.dropSlot = (slot, most) => {
-      this.#beforeDrop(life, slot)
+      this.#beforeDrop(instance, slot)
       return dropSlot(slot, most)
     }
   }
@@ -120,9 +120,9 @@ export class DataWatch {
    * A process has ended. Its only copies are lost, which is allowed if the cluster had not
    * recovered from an earlier failure.
    */
-  ended(life: Life): void {
-    this.#trace.effect(`${life.name} at ${life.host} has ended`)
-    this.#ready.delete(life)
+  ended(instance: Instance): void {
+    this.#trace.effect(`${instance.name} at ${instance.host} has ended`)
+    this.#ready.delete(instance)
     this.#endedMs = this.#cluster.clock.now()
     for (const history of this.#clients.histories) {
       if (this.#plan.kind === 'blackout') {
@@ -131,8 +131,8 @@ export class DataWatch {
       }
       if (!isAcknowledged(history)) continue
       history.shaken ||= !this.#agreed || this.#faults.cutting
-      if (!this.#degraded || history.excused || !this.#isHeld(life, history)) continue
-      const others = [...this.#cluster.lives.values()].filter((other) => other !== life)
+      if (!this.#degraded || history.excused || !this.#isHeld(instance, history)) continue
+      const others = [...this.#cluster.instances.values()].filter((other) => other !== instance)
       history.excused = !others.some((other) => this.#isHeld(other, history))
     }
     // Copies of registers and counters are not tracked, so two failures excuse their loss.
@@ -143,8 +143,8 @@ export class DataWatch {
   /** Ends the regular checks. All queues must be empty now. */
   judge(): void {
     this.#looking = false
-    const { clock, lives, network } = this.#cluster
-    for (const { name, node } of lives.values()) {
+    const { clock, instances, network } = this.#cluster
+    for (const { name, node } of instances.values()) {
       const { cache, replication } = node.stats()
       if (cache.queued > 0 || replication.backlogBytes > REST_BYTES || replication.migratingSlots > 0) {
         const waits = `${cache.queued} requests, ${replication.backlogBytes} bytes and ${replication.migratingSlots} slots`
@@ -153,25 +153,25 @@ export class DataWatch {
       if (node.internals.replication.hasLockedSlots) this.#verdict.broken('queues are bounded', `${name} has locked slots at rest`)
     }
     if (network.stalledBytes > 0) this.#verdict.broken('queues are bounded', `at rest ${network.stalledBytes} bytes wait on streams`)
-    if (clock.pending > MAX_TIMERS * lives.size) this.#verdict.broken('queues are bounded', `${clock.pending} timers at rest`)
+    if (clock.pending > MAX_TIMERS * instances.size) this.#verdict.broken('queues are bounded', `${clock.pending} timers at rest`)
     this.#compareContents()
   }
 
   #look(): void {
-    const { lives } = this.#cluster
-    for (const life of lives.values()) {
-      const { cache, replication } = life.node.stats()
-      if (cache.queued > MAX_QUEUED) this.#verdict.broken('queues are bounded', `${cache.queued} requests wait at ${life.name}`)
+    const { instances } = this.#cluster
+    for (const instance of instances.values()) {
+      const { cache, replication } = instance.node.stats()
+      if (cache.queued > MAX_QUEUED) this.#verdict.broken('queues are bounded', `${cache.queued} requests wait at ${instance.name}`)
       if (replication.backlogBytes > MAX_BACKLOG_BYTES) {
-        this.#verdict.broken('queues are bounded', `${replication.backlogBytes} bytes wait at ${life.name}`)
+        this.#verdict.broken('queues are bounded', `${replication.backlogBytes} bytes wait at ${instance.name}`)
       }
-      const ready = life.node.ready().ok
-      if (!ready && this.#ready.has(life)) this.#verdict.broken('readiness is stable', `${life.name} was ready, and is not`)
-      if (ready) this.#ready.add(life)
+      const ready = instance.node.ready().ok
+      if (!ready && this.#ready.has(instance)) this.#verdict.broken('readiness is stable', `${instance.name} was ready, and is not`)
+      if (ready) this.#ready.add(instance)
     }
     this.#agreed = this.#cluster.disagreement(this.#plan.kind === 'pressure') === null
     // A single member always agrees with itself, but its entries have no copies.
-    if (this.#agreed && lives.size > 1) this.#degraded = false
+    if (this.#agreed && instances.size > 1) this.#degraded = false
     if (this.#plan.kind !== 'pressure') this.#lookForGaps()
   }
 
@@ -181,57 +181,57 @@ export class DataWatch {
    * compared.
    */
   #lookForGaps(): void {
-    const { clock, lives } = this.#cluster
+    const { clock, instances } = this.#cluster
     const lacking = new Map<string, number>()
-    for (const life of lives.values()) {
-      if (this.#faults.wasPaused(life, AWAKE_MS)) continue
+    for (const instance of instances.values()) {
+      if (this.#faults.wasPaused(instance, AWAKE_MS)) continue
       for (let slot = 0; slot < SLOT_COUNT; slot++) {
-        const primary = this.#primaryOf(life, slot)
+        const primary = this.#primaryOf(instance, slot)
         if (primary === null) continue
-        const gap = this.#gap(life, primary, slot)
+        const gap = this.#gap(instance, primary, slot)
         if (gap === null) continue
-        const id = `${life.host} ${slot} ${gap.keyBytes()} ${gap.ms} ${gap.counter}`
+        const id = `${instance.host} ${slot} ${gap.keyBytes()} ${gap.ms} ${gap.counter}`
         const sinceMs = this.#lacking.get(id) ?? clock.now()
         lacking.set(id, sinceMs)
-        if (clock.now() - sinceMs < SILENCE_MS || !isBelieved(life, primary) || !isBelieved(primary, life)) continue
+        if (clock.now() - sinceMs < SILENCE_MS || !isBelieved(instance, primary) || !isBelieved(primary, instance)) continue
         const lack = `lacks ${gap.keyBytes()}, which ${primary.name} has had for ${Math.round(clock.now() - sinceMs)} ms`
-        this.#verdict.broken('in-sync copies are current', `slot ${slot} at ${life.name} is in sync and ${lack}`)
+        this.#verdict.broken('in-sync copies are current', `slot ${slot} at ${instance.name} is in sync and ${lack}`)
       }
     }
     this.#lacking = lacking
   }
 
   /** The primary that an in-sync copy should equal. */
-  #primaryOf({ name, node }: Life, slot: number): Life | null {
+  #primaryOf({ name, node }: Instance, slot: number): Instance | null {
     const { replication } = node.internals
     const term = replication.term(slot)
-    if (term === null || term.name === name || !replication.isComplete(slot)) return null
-    const primary = this.#cluster.lives.get(term.name)
+    if (term === null || term.name === name || !replication.isInSync(slot)) return null
+    const primary = this.#cluster.instances.get(term.name)
     if (primary === undefined || primary.clock.paused || !primary.node.internals.replication.executes(slot)) return null
     return sameTerm(primary.node.internals.replication.term(slot), term) ? primary : null
   }
 
   /** The first entry of the primary's that the copy lacks. */
-  #gap(life: Life, primary: Life, slot: number): Entry | null {
-    const own = life.node.internals.store.slotDigest(slot)
+  #gap(instance: Instance, primary: Instance, slot: number): Entry | null {
+    const own = instance.node.internals.store.slotDigest(slot)
     const theirs = primary.node.internals.store.slotDigest(slot)
     if (own.high === theirs.high && own.low === theirs.low) return null
-    return entriesOf(primary, slot).find((entry) => !holds(life, entry)) ?? null
+    return entriesOf(primary, slot).find((entry) => !holds(instance, entry)) ?? null
   }
 
-  #beforeDrop(life: Life, slot: number): void {
+  #beforeDrop(instance: Instance, slot: number): void {
     // A replica that was in sync a moment ago may have crashed since.
     if (this.#plan.kind === 'pressure' || this.#cluster.clock.now() - this.#endedMs < IN_SYNC_MS) return
-    const others = [...this.#cluster.lives.values()].filter((other) => other !== life)
+    const others = [...this.#cluster.instances.values()].filter((other) => other !== instance)
     const wanted = Math.min(this.#plan.replicas + 1, others.filter((other) => this.#isWanted(other)).length)
-    for (const entry of entriesOf(life, slot)) {
+    for (const entry of entriesOf(instance, slot)) {
       // A member whose clock is far ahead purges tombstones at once.
       if (entry.tombstone && !this.#plan.strict.ordered) continue
       const copies = others.filter((other) => holds(other, entry)).length
       if (copies >= wanted || this.#mayBeForgotten(entry)) continue
       this.#verdict.broken(
         'copies are replaced first',
-        `${life.name} deletes slot ${slot} with ${entry.keyBytes()}, of which ${copies} other copies exist`,
+        `${instance.name} deletes slot ${slot} with ${entry.keyBytes()}, of which ${copies} other copies exist`,
       )
       return
     }
@@ -244,7 +244,7 @@ export class DataWatch {
   #mayBeForgotten(entry: Entry): boolean {
     const key = entry.keyBytes().toString()
     if (key.startsWith(FLEETING) || key.includes(FILLED)) return true
-    for (const { node } of this.#cluster.lives.values())
+    for (const { node } of this.#cluster.instances.values())
       if (entry.ms <= node.internals.store.rules.latestMs(entry.key, entry.keyStart, entry.keyEnd)) return true
     if (this.#plan.lifetimes.tombstoneMs === undefined) return false
     const history = this.#clients.histories.find((one) => one.key === key)
@@ -254,25 +254,25 @@ export class DataWatch {
   /**
    * Whether Kubernetes expects the member. A member that was scaled down has no assigned copies.
    */
-  #isWanted(life: Life): boolean {
+  #isWanted(instance: Instance): boolean {
     const { platform } = this.#cluster
-    return Array.from({ length: platform.replicas }, (_, ordinal) => platform.nameOf(ordinal)).includes(life.name)
+    return Array.from({ length: platform.replicas }, (_, ordinal) => platform.nameOf(ordinal)).includes(instance.name)
   }
 
   /** Compares in-sync copies entry by entry, without digests. */
   #compareContents(): void {
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const lives = [...this.#cluster.lives.values()].filter(({ node }) => node.internals.replication.isComplete(slot))
-      const primary = lives.find(({ node }) => node.internals.replication.isPrimary(slot))
+      const instances = [...this.#cluster.instances.values()].filter(({ node }) => node.internals.replication.isInSync(slot))
+      const primary = instances.find(({ node }) => node.internals.replication.isPrimary(slot))
       if (primary === undefined) continue
       const wanted = contentsOf(primary, slot)
-      for (const life of lives) {
-        const found = contentsOf(life, slot)
+      for (const instance of instances) {
+        const found = contentsOf(instance, slot)
         for (const key of new Set([...wanted.keys(), ...found.keys()])) {
           const [one, other] = [wanted.get(key), found.get(key)]
           // Full members evict different entries.
           if (one === other || (this.#plan.kind === 'pressure' && versionOf(one) !== versionOf(other))) continue
-          const differ = `slot ${slot}: ${key} is ${one} at ${primary.name} and ${other} at ${life.name}`
+          const differ = `slot ${slot}: ${key} is ${one} at ${primary.name} and ${other} at ${instance.name}`
           this.#verdict.broken('copies converge', differ)
         }
       }
@@ -280,7 +280,7 @@ export class DataWatch {
   }
 
   /** Whether a member has the last acknowledged value or deletion. */
-  #isHeld({ node }: Life, { key, steps }: KeyHistory): boolean {
+  #isHeld({ node }: Instance, { key, steps }: KeyHistory): boolean {
     const bytes = Buffer.from(key)
     const found = new Entry()
     const last = steps.findLast(({ fate }) => fate === 'acknowledged')
@@ -293,14 +293,14 @@ function isAcknowledged({ kind, steps }: KeyHistory): boolean {
 }
 
 /** Whether `by` sees this process of another member as live. */
-function isBelieved(by: Life, whom: Life): boolean {
+function isBelieved(by: Instance, whom: Instance): boolean {
   const member = by.node.internals.membership.member(whom.name)
   if (member?.generation !== whom.node.internals.membership.self().generation) return false
   return member.state === 'alive' || member.state === 'suspect'
 }
 
 /** Returns copies of the entries. */
-function entriesOf({ node }: Life, slot: number): Entry[] {
+function entriesOf({ node }: Instance, slot: number): Entry[] {
   const entries: Entry[] = []
   node.internals.store.scanSlot(slot, null, (entry) => {
     entries.push(entry.copy())
@@ -310,7 +310,7 @@ function entriesOf({ node }: Life, slot: number): Entry[] {
 }
 
 /** The entry itself, or a newer one of its key. */
-function holds({ node }: Life, entry: Entry): boolean {
+function holds({ node }: Instance, entry: Entry): boolean {
   const found = new Entry()
   const key = entry.keyBytes()
   return node.internals.store.peek(key, 0, key.length, found) && compareStamps(found, entry) >= 0
@@ -331,9 +331,9 @@ function textOf(entry: Entry): string {
 }
 
 /** By key: value and version. */
-function contentsOf(life: Life, slot: number): Map<string, string> {
+function contentsOf(instance: Instance, slot: number): Map<string, string> {
   return new Map(
-    entriesOf(life, slot).map((entry) => {
+    entriesOf(instance, slot).map((entry) => {
       const version = `${entry.ms}-${entry.counter}/${entry.writer}`
       return [entry.keyBytes().toString(), `${entry.tombstone ? 'deleted' : textOf(entry)}${VERSION}${version}`]
     }),

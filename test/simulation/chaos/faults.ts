@@ -3,7 +3,7 @@
  * that restarts. Rolling updates and scaling work as in Kubernetes: one pod at a time, and only
  * while the others are ready.
  */
-import type { Cluster, Life } from '../../support/cluster.ts'
+import type { Cluster, Instance } from '../../support/cluster.ts'
 import type { Fault, Plan } from './plan.ts'
 import type { Trace } from './trace.ts'
 
@@ -22,9 +22,9 @@ export class Faults {
   readonly #plan: Plan
   readonly #trace: Trace
   readonly #cuts = new Set<Cut>()
-  readonly #paused = new Set<Life>()
-  /** When a life was last resumed, in virtual time. */
-  readonly #resumedMs = new Map<Life, number>()
+  readonly #paused = new Set<Instance>()
+  /** When a process was last resumed, in virtual time. */
+  readonly #resumedMs = new Map<Instance, number>()
   /** Names that run the previous release. `null` until the update begins: all do. */
   #previous: Set<string> | null = null
   /** Number of rolling updates, stops and changes of scale in progress. */
@@ -67,10 +67,10 @@ export class Faults {
     this.#cluster.network.joinAll()
     this.#calm(0)
     this.#cluster.platform.away = false
-    for (const life of [...this.#paused]) this.#resume(life)
+    for (const instance of [...this.#paused]) this.#resume(instance)
     for (let ordinal = 0; ordinal < this.#cluster.platform.replicas; ordinal++) {
       const name = this.#cluster.platform.nameOf(ordinal)
-      if (!this.#cluster.lives.has(name)) this.#start(name)
+      if (!this.#cluster.instances.has(name)) this.#start(name)
     }
   }
 
@@ -80,9 +80,9 @@ export class Faults {
   }
 
   /** Whether the process is paused, or was within the last `ms`. */
-  wasPaused(life: Life, ms: number): boolean {
-    const resumedMs = this.#resumedMs.get(life) ?? Number.NEGATIVE_INFINITY
-    return life.clock.paused || this.#cluster.clock.now() - resumedMs < ms
+  wasPaused(instance: Instance, ms: number): boolean {
+    const resumedMs = this.#resumedMs.get(instance) ?? Number.NEGATIVE_INFINITY
+    return instance.clock.paused || this.#cluster.clock.now() - resumedMs < ms
   }
 
   /** Whether a member that starts now runs the previous release. */
@@ -111,7 +111,7 @@ export class Faults {
     }
     switch (fault.kind) {
       case 'update':
-        this.#previous = new Set(this.#cluster.lives.keys())
+        this.#previous = new Set(this.#cluster.instances.keys())
         this.#roll()
         break
       case 'roll':
@@ -140,7 +140,7 @@ export class Faults {
         })
         break
       case 'blackout':
-        for (const name of [...this.#cluster.lives.keys()]) this.#cluster.kill(name, true)
+        for (const name of [...this.#cluster.instances.keys()]) this.#cluster.kill(name, true)
         for (let ordinal = 0; ordinal < platform.replicas; ordinal++)
           clock.after(this.#cluster.random.next() * fault.forMs, () => this.#startIfWanted(platform.nameOf(ordinal)))
         break
@@ -168,7 +168,7 @@ export class Faults {
         this.#cutFor(fault.forMs, (from, to) => [from, to].includes(victim.name) && [from, to].includes(other.name))
         break
       case 'reset':
-        for (const life of this.#cluster.lives.values()) if (victim !== undefined) network.reset(victim.host, life.host)
+        for (const instance of this.#cluster.instances.values()) if (victim !== undefined) network.reset(victim.host, instance.host)
         break
       case 'storm': {
         const worst = this.#plan.strict.flawless ? 0.1 : 1
@@ -188,24 +188,24 @@ export class Faults {
     }
   }
 
-  #pauseFor(life: Life, ms: number): void {
-    if (this.#cluster.isStopping(life)) return
-    life.clock.pause()
-    this.#paused.add(life)
+  #pauseFor(instance: Instance, ms: number): void {
+    if (this.#cluster.isStopping(instance)) return
+    instance.clock.pause()
+    this.#paused.add(instance)
     this.#cluster.clock.after(ms, () => {
-      if (!this.#healed) this.#resume(life)
+      if (!this.#healed) this.#resume(instance)
     })
   }
 
-  #resume(life: Life): void {
-    this.#paused.delete(life)
-    this.#resumedMs.set(life, this.#cluster.clock.now())
-    life.clock.resume()
+  #resume(instance: Instance): void {
+    this.#paused.delete(instance)
+    this.#resumedMs.set(instance, this.#cluster.clock.now())
+    instance.clock.resume()
   }
 
-  #pick(draw: number, not: readonly Life[]): Life | undefined {
-    const lives = [...this.#cluster.lives.values()].filter((life) => !not.includes(life))
-    return lives[Math.floor(draw * lives.length)]
+  #pick(draw: number, not: readonly Instance[]): Instance | undefined {
+    const instances = [...this.#cluster.instances.values()].filter((instance) => !not.includes(instance))
+    return instances[Math.floor(draw * instances.length)]
   }
 
   /** Sets the quality of the network: as planned, and worse by `storm`, 0 to 1. */
@@ -228,16 +228,16 @@ export class Faults {
   }
 
   #applyCuts(): void {
-    const { lives, network } = this.#cluster
-    for (const from of lives.values()) {
-      for (const to of lives.values()) {
+    const { instances, network } = this.#cluster
+    for (const from of instances.values()) {
+      for (const to of instances.values()) {
         if (from !== to && this.isCut(from.name, to.name)) network.cut(from.host, to.host)
         else network.join(from.host, to.host)
       }
     }
   }
 
-  #start(name: string, wallOffsetMs?: number, inPlaceOf?: Life): void {
+  #start(name: string, wallOffsetMs?: number, inPlaceOf?: Instance): void {
     this.#cluster.start(name, {
       ...(wallOffsetMs === undefined ? {} : { wallOffsetMs }),
       ...(inPlaceOf === undefined ? {} : { inPlaceOf }),
@@ -245,10 +245,10 @@ export class Faults {
     this.#applyCuts()
   }
 
-  #startIfWanted(name: string, inPlaceOf?: Life): void {
-    const { lives, platform } = this.#cluster
+  #startIfWanted(name: string, inPlaceOf?: Instance): void {
+    const { instances, platform } = this.#cluster
     const wanted = Array.from({ length: platform.replicas }, (_, ordinal) => platform.nameOf(ordinal)).includes(name)
-    if (wanted && !lives.has(name)) this.#start(name, undefined, inPlaceOf)
+    if (wanted && !instances.has(name)) this.#start(name, undefined, inPlaceOf)
   }
 
   #move(begin: (done: () => void) => void): void {
@@ -262,11 +262,13 @@ export class Faults {
    * Calls `then` when all expected members are ready and none is paused, or after `PATIENCE_MS`.
    */
   #whenReady(then: () => void): void {
-    const { clock, lives, platform } = this.#cluster
+    const { clock, instances, platform } = this.#cluster
     const untilMs = clock.now() + PATIENCE_MS
     const look = (): void => {
-      const all = Array.from({ length: platform.replicas }, (_, ordinal) => lives.get(platform.nameOf(ordinal)))
-      const ready = all.every((life) => life !== undefined && !this.#cluster.isStopping(life) && !life.clock.paused && life.node.ready().ok)
+      const all = Array.from({ length: platform.replicas }, (_, ordinal) => instances.get(platform.nameOf(ordinal)))
+      const ready = all.every(
+        (instance) => instance !== undefined && !this.#cluster.isStopping(instance) && !instance.clock.paused && instance.node.ready().ok,
+      )
       if (ready || clock.now() > untilMs) then()
       else clock.after(LOOK_MS, look)
     }
@@ -276,8 +278,8 @@ export class Faults {
   /** Stops a pod when the others are ready. With `again`, starts its successor. */
   #stop(name: string, again: boolean, done: () => void): void {
     this.#whenReady(() => {
-      const life = this.#cluster.lives.get(name)
-      if (life === undefined || this.#cluster.isStopping(life) || life.clock.paused || this.#cluster.lives.size < 2) {
+      const instance = this.#cluster.instances.get(name)
+      if (instance === undefined || this.#cluster.isStopping(instance) || instance.clock.paused || this.#cluster.instances.size < 2) {
         done()
         return
       }
@@ -306,14 +308,14 @@ export class Faults {
     platform.scale(replicas)
     for (let ordinal = before; ordinal < replicas; ordinal++) {
       const name = platform.nameOf(ordinal)
-      if (!this.#cluster.lives.has(name)) this.#start(name, this.#plan.wallOffsetsMs[ordinal])
+      if (!this.#cluster.instances.has(name)) this.#start(name, this.#plan.wallOffsetsMs[ordinal])
     }
   }
 
   #scaleDown(by: number): void {
     this.#move((done) => {
       this.#whenReady(() => {
-        const { lives, platform } = this.#cluster
+        const { instances, platform } = this.#cluster
         const replicas = Math.max(2, platform.replicas - by)
         const before = platform.replicas
         platform.scale(replicas)
@@ -323,8 +325,8 @@ export class Faults {
         }
         for (let ordinal = replicas; ordinal < before; ordinal++) {
           const name = platform.nameOf(ordinal)
-          const life = lives.get(name)
-          if (life === undefined || this.#cluster.isStopping(life)) continue
+          const instance = instances.get(name)
+          if (instance === undefined || this.#cluster.isStopping(instance)) continue
           open++
           this.#cluster.stop(name, finish)
         }

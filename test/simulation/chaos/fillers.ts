@@ -10,7 +10,7 @@ import { ACK_REPLICA, IF_LEASE, OPERATION_LEASE, type Operation } from '../../..
 import { askForLease } from '../../../src/gateway/lease-reads.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { tagList } from '../../../src/lib/tags.ts'
-import type { Cluster, Life } from '../../support/cluster.ts'
+import type { Cluster, Instance } from '../../support/cluster.ts'
 import { Asked, deleteOf, operationOf, setOf, type Told } from '../../support/operations.ts'
 import { ClientLoop, TIMEOUT_MS } from './client-loop.ts'
 import type { Clients } from './clients.ts'
@@ -41,9 +41,9 @@ interface Span {
 interface Lease extends Span {
   readonly token: Told
   /** The member of the client's connection. */
-  readonly life: Life | null
+  readonly instance: Instance | null
   /** The process that granted it, if it still ran at the response. */
-  readonly grantor: Life | undefined
+  readonly grantor: Instance | undefined
 }
 
 interface Change extends Span {
@@ -127,11 +127,11 @@ export class Fillers {
   }
 
   #read(row: Row): void {
-    this.#execute(leaseOf(row), (told, span, life) => {
+    this.#execute(leaseOf(row), (told, span, instance) => {
       // In a partition, the other side has not heard of a change yet.
       if (told?.entry && this.#plan.strict.oneExecutor) this.#judgeValue(row, told.entry.value, span.sentMs)
       if (told?.written !== true) return
-      const lease = { ...span, token: told, life, grantor: this.#cluster.lives.get(told.writer) }
+      const lease = { ...span, token: told, instance, grantor: this.#cluster.instances.get(told.writer) }
       for (const other of row.leases) this.#judgeLeases(row, other, lease)
       row.leases.push(lease)
       if (this.#random.next() < DYING_SHARE) return
@@ -141,31 +141,31 @@ export class Fillers {
     })
   }
 
-  #fill(row: Row, { token: { ms, counter, writer }, answeredMs, life }: Lease, version: number): void {
+  #fill(row: Row, { token: { ms, counter, writer }, answeredMs, instance }: Lease, version: number): void {
     const operation = setOf(row.key, String(version), { condition: IF_LEASE, ms, counter, writer })
     const judge = (told: Told | null, { sentMs }: Span): void => {
       const lateMs = Math.round(sentMs - answeredMs - LEASE_MS)
       if (told?.written && lateMs > CLOCK_DOUBT_MS && this.#plan.strict.ordered)
         this.#parts.verdict.broken('leases end', `${row.key} is filled ${lateMs} ms after the end of the lease`)
     }
-    row.fills.push(this.#execute(operation.setTags(tagList([Buffer.from(row.key)])), judge, life))
+    row.fills.push(this.#execute(operation.setTags(tagList([Buffer.from(row.key)])), judge, instance))
   }
 
   #change(row: Row): void {
-    const { clock, lives } = this.#cluster
+    const { clock, instances } = this.#cluster
     const change = { sentMs: clock.now(), answeredMs: Number.POSITIVE_INFINITY, version: row.changes.length + 1, isConfirmed: false }
     row.changes.push(change)
     const name = Buffer.from(row.key)
     const by = ['key', 'prefix', 'tag'][Math.floor(3 * this.#random.next())]
     this.#loop.ask<boolean>(
       ({ node }, respond) => {
-        const knowsAll = node.internals.replication.otherMembers().length + 1 === lives.size
+        const knowsAll = node.internals.replication.otherMembers().length + 1 === instances.size
         if (by === 'key') node.cache.execute(deleteOf(name, { ack: ACK_REPLICA }), (error) => respond(error === null))
         else
           node.cache.invalidate(by === 'tag' ? { tags: [name] } : name, (_, result) => respond(knowsAll && result?.unreached.length === 0))
       },
-      (life, isConfirmed) => {
-        this.#parts.trace.effect(`${life?.name} answers change ${change.version} of ${row.key} by ${by} with ${isConfirmed}`)
+      (instance, isConfirmed) => {
+        this.#parts.trace.effect(`${instance?.name} answers change ${change.version} of ${row.key} by ${by} with ${isConfirmed}`)
         if (isConfirmed) Object.assign(change, { isConfirmed, answeredMs: clock.now() })
       },
     )
@@ -190,7 +190,11 @@ export class Fillers {
   }
 
   /** `done` gets `null` after an error and without a response. */
-  #execute(operation: Operation, done: (told: Told | null, span: Span, life: Life | null) => void, through: Life | null = null): Span {
+  #execute(
+    operation: Operation,
+    done: (told: Told | null, span: Span, instance: Instance | null) => void,
+    through: Instance | null = null,
+  ): Span {
     const { clock } = this.#cluster
     const span = { sentMs: clock.now(), answeredMs: Number.POSITIVE_INFINITY }
     const asked = new Asked()
@@ -200,11 +204,11 @@ export class Fillers {
           asked.answer(error, outcome)
           respond(asked.told)
         }),
-      (life, told) => {
+      (instance, told) => {
         if (told !== null) span.answeredMs = clock.now()
         const what = `${operation.code === OPERATION_LEASE ? 'read' : 'fill'} of ${operation.keyBytes()}`
-        this.#parts.trace.effect(`${life?.name} answers ${what} with ${asked.state} ${told?.written} ${told?.version}`)
-        done(told, span, life)
+        this.#parts.trace.effect(`${instance?.name} answers ${what} with ${asked.state} ${told?.written} ${told?.version}`)
+        done(told, span, instance)
       },
       through,
     )

@@ -11,7 +11,7 @@
 import type { FlushResult } from '../../../src/cache/cache.ts'
 import { ACK_REPLICA, EXPIRY_IN } from '../../../src/cache/operation.ts'
 import { tagList } from '../../../src/lib/tags.ts'
-import type { Cluster, Life } from '../../support/cluster.ts'
+import type { Cluster, Instance } from '../../support/cluster.ts'
 import { getOf, setOf } from '../../support/operations.ts'
 import type { Clients } from './clients.ts'
 import type { Plan } from './plan.ts'
@@ -55,7 +55,7 @@ interface Removal {
   readonly tag: string
   readonly beganMs: number
   readonly answeredMs: number
-  readonly life: Life
+  readonly instance: Instance
   /** Every member has confirmed it. */
   readonly reachedAll: boolean
 }
@@ -128,22 +128,22 @@ export class Fleeting {
     this.#written.set(value, written)
     const operation = setOf(nameOf(key), value, { ack: ACK_REPLICA, ...(ttlMs === 0 ? {} : { expiry: EXPIRY_IN, expiryMs: ttlMs }) })
     if (tag !== '') operation.setTags(tagList([Buffer.from(tag)]))
-    this.#send((life, done) =>
-      life.node.cache.execute(operation, (error) => {
+    this.#send((instance, done) =>
+      instance.node.cache.execute(operation, (error) => {
         done()
         if (error === null) written.acknowledgedMs = clock.now()
-        this.#parts.trace.effect(`${life.name} answers set of ${nameOf(key)} for ${ttlMs} ms with ${error?.code ?? 'ok'} ${value}`)
+        this.#parts.trace.effect(`${instance.name} answers set of ${nameOf(key)} for ${ttlMs} ms with ${error?.code ?? 'ok'} ${value}`)
       }),
     )
   }
 
   #read(key: number, isFinal: boolean): void {
     const sentMs = this.#cluster.clock.now()
-    this.#send((life, done) =>
-      life.node.cache.execute(getOf(nameOf(key)), (_error, outcome) => {
+    this.#send((instance, done) =>
+      instance.node.cache.execute(getOf(nameOf(key)), (_error, outcome) => {
         done()
         const value = outcome?.entry?.valueBytes().toString()
-        if (value !== undefined) this.#check(nameOf(key), `read through ${life.name}, has "${value}"`, value, sentMs, isFinal)
+        if (value !== undefined) this.#check(nameOf(key), `read through ${instance.name}, has "${value}"`, value, sentMs, isFinal)
       }),
     )
   }
@@ -166,8 +166,8 @@ export class Fleeting {
       ({ prefix, tag, beganMs }) => name.startsWith(prefix) && (tag === '' || tag === written.tag) && beganMs > acknowledgedMs,
     )
     // If it did not reach all members, it can be lost with the member that executed it.
-    const before = removals.find(({ answeredMs, life, reachedAll }) =>
-      isFinal ? reachedAll || !life.clock.dead : reachedAll && answeredMs <= sentMs,
+    const before = removals.find(({ answeredMs, instance, reachedAll }) =>
+      isFinal ? reachedAll || !instance.clock.dead : reachedAll && answeredMs <= sentMs,
     )
     if (before !== undefined) {
       const kind = before.prefix + before.tag === '' ? 'a flush' : `the invalidation of ${before.tag || `${before.prefix}*`}`
@@ -181,12 +181,12 @@ export class Fleeting {
     const { clock } = this.#cluster
     const beganMs = clock.now()
     clients.beginForgetting()
-    this.#send((life, done) =>
-      life.node.cache.flush((error, result) => {
+    this.#send((instance, done) =>
+      instance.node.cache.flush((error, result) => {
         done()
-        trace.effect(`${life.name} answers flush with ${error?.code ?? 'ok'}`)
+        trace.effect(`${instance.name} answers flush with ${error?.code ?? 'ok'}`)
         if (error !== null) return
-        const reachedAll = this.#removed('', beganMs, life, result)
+        const reachedAll = this.#removed('', beganMs, instance, result)
         if (reachedAll) clock.after(FLUSH_MARGIN_MS, () => clients.endForgetting())
       }),
     )
@@ -196,12 +196,12 @@ export class Fleeting {
   #invalidate(digit: number): void {
     const prefix = nameOf(digit)
     const beganMs = this.#cluster.clock.now()
-    this.#send((life, done) =>
-      life.node.cache.invalidate(Buffer.from(prefix), (error, result) => {
+    this.#send((instance, done) =>
+      instance.node.cache.invalidate(Buffer.from(prefix), (error, result) => {
         done()
-        this.#parts.trace.effect(`${life.name} answers invalidation of ${prefix} with ${error?.code ?? 'ok'}`)
+        this.#parts.trace.effect(`${instance.name} answers invalidation of ${prefix} with ${error?.code ?? 'ok'}`)
         if (error !== null) return
-        this.#removed(prefix, beganMs, life, result)
+        this.#removed(prefix, beganMs, instance, result)
         for (let i = 0; i < INVALIDATED_READS; i++) this.#read(10 * digit + i, false)
       }),
     )
@@ -210,12 +210,12 @@ export class Fleeting {
   /** Invalidates a tag, and reads the last keys with it as soon as that is answered. */
   #invalidateTag(tag: string): void {
     const beganMs = this.#cluster.clock.now()
-    this.#send((life, done) =>
-      life.node.cache.invalidate({ tags: [Buffer.from(tag)] }, (error, result) => {
+    this.#send((instance, done) =>
+      instance.node.cache.invalidate({ tags: [Buffer.from(tag)] }, (error, result) => {
         done()
-        this.#parts.trace.effect(`${life.name} answers invalidation of the tag ${tag} with ${error?.code ?? 'ok'}`)
+        this.#parts.trace.effect(`${instance.name} answers invalidation of the tag ${tag} with ${error?.code ?? 'ok'}`)
         if (error !== null) return
-        this.#removed('', beganMs, life, result, tag)
+        this.#removed('', beganMs, instance, result, tag)
         const tagged = [...this.#written.values()].filter((written) => written.tag === tag)
         for (const { key } of tagged.slice(-INVALIDATED_READS)) this.#read(key, false)
       }),
@@ -226,10 +226,10 @@ export class Fleeting {
    * Records a flush or an invalidation, and returns whether every member has confirmed it. A member
    * that was unreachable or unknown keeps serving old values until it learns of the removal.
    */
-  #removed(prefix: string, beganMs: number, life: Life, result: FlushResult | null, tag: string = ''): boolean {
-    const knowsAll = life.node.internals.replication.otherMembers().length + 1 === this.#cluster.lives.size
+  #removed(prefix: string, beganMs: number, instance: Instance, result: FlushResult | null, tag: string = ''): boolean {
+    const knowsAll = instance.node.internals.replication.otherMembers().length + 1 === this.#cluster.instances.size
     const reachedAll = result?.unreached.length === 0 && knowsAll
-    this.#removals.push({ prefix, tag, beganMs, answeredMs: this.#cluster.clock.now(), life, reachedAll })
+    this.#removals.push({ prefix, tag, beganMs, answeredMs: this.#cluster.clock.now(), instance, reachedAll })
     return reachedAll
   }
 
@@ -237,10 +237,10 @@ export class Fleeting {
    * Calls `send` at a random member that accepts requests, if there is one. `send` calls `done`
    * when it has the response. Otherwise the request times out.
    */
-  #send(send: (life: Life, done: () => void) => void): void {
-    const lives = [...this.#cluster.lives.values()].filter(({ accepting }) => accepting)
-    const life = lives[Math.floor(this.#cluster.random.next() * lives.length)]
-    if (life === undefined) return
+  #send(send: (instance: Instance, done: () => void) => void): void {
+    const instances = [...this.#cluster.instances.values()].filter(({ accepting }) => accepting)
+    const instance = instances[Math.floor(this.#cluster.random.next() * instances.length)]
+    if (instance === undefined) return
     this.#inFlight++
     const done = (): void => {
       if (!waiting) return
@@ -250,7 +250,7 @@ export class Fleeting {
     }
     let waiting = true
     const timer = this.#cluster.clock.after(TIMEOUT_MS, done)
-    life.clock.run(() => send(life, done))
+    instance.clock.run(() => send(instance, done))
   }
 }
 

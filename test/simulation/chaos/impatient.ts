@@ -11,7 +11,7 @@ import { Entry } from '../../../src/lib/entry.ts'
 import { MAX_SKEW_MS } from '../../../src/lib/hybrid-clock.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import type { Version } from '../../../src/lib/version.ts'
-import type { Cluster, Life } from '../../support/cluster.ts'
+import type { Cluster, Instance } from '../../support/cluster.ts'
 import { operationOf } from '../../support/operations.ts'
 import type { FaultKind, Plan } from './plan.ts'
 import type { Trace } from './trace.ts'
@@ -82,8 +82,8 @@ export class Impatient {
   }
 
   /** Checks every write that this process executes from now on. */
-  started(life: Life): void {
-    const { replication, store } = life.node.internals
+  started(instance: Instance): void {
+    const { replication, store } = instance.node.internals
     const write = replication.write.bind(replication)
     replication.write = (entry, slot, place, delta) => {
       const known = store.peek(entry.key, entry.keyStart, entry.keyEnd, this.#found, slot)
@@ -92,12 +92,12 @@ export class Impatient {
       const key = entry.keyBytes().toString()
       // If the clocks disagree, the order of two writes is unknown.
       if (outcome === 'applied' && before !== null && key.startsWith(KEY_PREFIX) && this.#plan.strict.ordered)
-        this.#check(life, key, entry, before)
+        this.#check(instance, key, entry, before)
       return outcome
     }
   }
 
-  #check(life: Life, key: string, entry: Entry, before: Entry): void {
+  #check(instance: Instance, key: string, entry: Entry, before: Entry): void {
     const steps = this.#steps.get(key) ?? []
     const last = steps.findLastIndex(({ status }) => status === 'acknowledged')
     const step = steps[last]
@@ -108,21 +108,24 @@ export class Impatient {
     if (index >= last || versionOf(before) !== step.version) return
     if (this.#cluster.clock.now() - (steps[index] as Step).sentMs < this.#shortestMs) return
     const what = entry.tombstone ? 'a deletion' : `write ${entry.valueBytes()}`
-    this.#parts.verdict.broken('abandoned writes lose', `${life.name} executes ${what} of ${key}, replacing the acknowledged write ${last}`)
+    this.#parts.verdict.broken(
+      'abandoned writes lose',
+      `${instance.name} executes ${what} of ${key}, replacing the acknowledged write ${last}`,
+    )
   }
 
-  #later(key: string, excluded: Life | null): void {
+  #later(key: string, excluded: Instance | null): void {
     this.#cluster.clock.after(INTERVAL_MS * (0.5 + this.#random.next()), () => {
       if (this.#writing) this.#write(key, excluded)
     })
   }
 
   /** Writes the next value. `excluded` is the member that did not answer the previous write. */
-  #write(key: string, excluded: Life | null): void {
-    const { clock, lives, network } = this.#cluster
-    const candidates = [...lives.values()].filter((life) => life.accepting && life !== excluded)
-    const life = candidates[Math.floor(this.#random.next() * candidates.length)]
-    if (life === undefined) {
+  #write(key: string, excluded: Instance | null): void {
+    const { clock, instances, network } = this.#cluster
+    const candidates = [...instances.values()].filter((instance) => instance.accepting && instance !== excluded)
+    const instance = candidates[Math.floor(this.#random.next() * candidates.length)]
+    if (instance === undefined) {
       this.#later(key, null)
       return
     }
@@ -133,11 +136,11 @@ export class Impatient {
     const operation = operationOf(step.deletes ? OPERATION_DELETE : OPERATION_SET, key, step.deletes ? '' : value)
     const requester: { -readonly [K in keyof Requester]: Requester[K] } = { gone: false }
     operation.requester = requester
-    const finish = (status: Step['status'], except: Life | null): void => {
+    const finish = (status: Step['status'], except: Instance | null): void => {
       if (step.status !== 'under way') return
       step.status = status
       timeout.cancel()
-      this.#parts.trace.effect(`${key} ${value}${step.deletes ? ', a deletion,' : ''} at ${life.name}: ${status}`)
+      this.#parts.trace.effect(`${key} ${value}${step.deletes ? ', a deletion,' : ''} at ${instance.name}: ${status}`)
       if (except === null) this.#later(key, null)
       else if (this.#writing) this.#write(key, except)
     }
@@ -146,17 +149,17 @@ export class Impatient {
     const timeout = clock.after(timeoutMs, () => {
       if (closes) {
         clock.after(network.delay(), () =>
-          life.clock.run(() => {
+          instance.clock.run(() => {
             requester.gone = true
           }),
         )
       }
-      finish('over', life)
+      finish('over', instance)
     })
     clock.after(network.delay(), () =>
-      life.clock.run(() =>
-        life.node.cache.execute(operation, (error, outcome) => {
-          if (life.clock.dead) return
+      instance.clock.run(() =>
+        instance.node.cache.execute(operation, (error, outcome) => {
+          if (instance.clock.dead) return
           if (outcome !== null) step.version = versionOf(outcome)
           clock.after(network.delay(), () => finish(error === null ? 'acknowledged' : 'over', null))
         }),

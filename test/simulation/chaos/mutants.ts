@@ -212,7 +212,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'old-input-executed': {
     consequence: 'a member that was suspended executes writes whose clients have written the keys again since',
-    rewrites: [{ file: 'cache/execute/operation-check.ts', find: 'if (writes && authority.wasPaused) return unknownAge()', replace: '' }],
+    rewrites: [{ file: 'cache/execute/operation-check.ts', find: 'if (writes && ownership.wasPaused) return unknownAge()', replace: '' }],
     seed: 7,
   },
   'slots-not-locked': {
@@ -261,9 +261,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'checkpoint-ignored': {
     consequence: 'after all members have restarted, the new owner fetches the entries of an old volume, and deleted keys return',
-    rewrites: [
-      { file: 'replication/ownership/failover.ts', find: ' || table.restored.has(slot) ?', replace: ' ?' },
-    ],
+    rewrites: [{ file: 'replication/ownership/failover.ts', find: ' || table.restored.has(slot) ?', replace: ' ?' }],
     seed: 176,
   },
   'leases-only-at-primary': {

@@ -20,7 +20,7 @@ import { SILENT } from '../../../src/lib/logger.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { slotOf } from '../../../src/lib/slot.ts'
 import { accessWith } from '../../support/access.ts'
-import type { Cluster, Life } from '../../support/cluster.ts'
+import type { Cluster, Instance } from '../../support/cluster.ts'
 import { deleteOf, setOf } from '../../support/operations.ts'
 import { elementsOf, endOfReply } from '../../support/raw-resp.ts'
 import { ClientLoop } from './client-loop.ts'
@@ -48,16 +48,16 @@ export interface Kept {
 
 /** The RESP server of a member without sockets. */
 class Server {
-  readonly life: Life
+  readonly instance: Instance
   readonly #context: ExecutorContext
   readonly #hub: GatewayState
   #sessions = 0
 
-  constructor(life: Life, table: CommandTable) {
-    const { cache } = life.node
-    const { clock } = life
+  constructor(instance: Instance, table: CommandTable) {
+    const { cache } = instance.node
+    const { clock } = instance
     const errorStats = new ErrorStats()
-    this.life = life
+    this.instance = instance
     // What GET and CLIENT use.
     this.#hub = {
       access: accessWith(),
@@ -83,7 +83,7 @@ class Server {
   }
 
   connect(control: SessionControl, output: Output): Executor {
-    const { cache } = this.life.node
+    const { cache } = this.instance.node
     const session = new Session({ id: ++this.#sessions, address: '', localAddress: '', local: true, hub: this.#hub, control, cache })
     session.protocol = 3
     return new Executor(session, output, this.#context)
@@ -122,7 +122,7 @@ class Client {
   #send(key: string | null, ...words: readonly string[]): void {
     this.#asked.push(key)
     this.#waiting.push(words.map((word) => Buffer.from(word)))
-    this.server.life.clock.run(() => this.#execute())
+    this.server.instance.clock.run(() => this.#execute())
   }
 
   #execute(): void {
@@ -143,7 +143,7 @@ class Client {
     this.#writer.protocol = 3
     if (!this.#isDue) {
       this.#isDue = true
-      this.server.life.clock.soon(() => {
+      this.server.instance.clock.soon(() => {
         this.#isDue = false
         this.#writer.flush()
       })
@@ -186,7 +186,7 @@ export class NearCaches {
   readonly #random: SeededRandom
   readonly #writers: ClientLoop
   readonly #table = new CommandTable(COMMANDS)
-  readonly #servers = new Map<Life, Server>()
+  readonly #servers = new Map<Instance, Server>()
   readonly #clients: (Client | null)[] = new Array(CLIENTS).fill(null)
   #active = false
   #writes = 0
@@ -229,7 +229,7 @@ export class NearCaches {
     const key = KEYS[Math.floor(this.#random.next() * KEYS.length)] as Buffer
     const operation = this.#random.next() < 0.2 ? deleteOf(key) : setOf(key, String(++this.#writes))
     this.#writers.ask<string>(
-      (life, respond) => life.node.cache.execute(operation, (error) => respond(error?.code ?? 'done')),
+      (instance, respond) => instance.node.cache.execute(operation, (error) => respond(error?.code ?? 'done')),
       () => {},
     )
   }
@@ -239,7 +239,7 @@ export class NearCaches {
     if (!this.#active) return
     this.#cluster.clock.after(READ_EVERY_MS * (0.5 + this.#random.next()), () => this.#read(i))
     const client = this.#clients[i] ?? null
-    if (client === null || client.server.life.clock.dead || !client.server.life.accepting) {
+    if (client === null || client.server.instance.clock.dead || !client.server.instance.accepting) {
       this.#clients[i] = this.#connect()
       return
     }
@@ -250,15 +250,16 @@ export class NearCaches {
   }
 
   #connect(): Client | null {
-    const lives = [...this.#cluster.lives.values()].filter(
-      (life) => life.accepting && !life.clock.paused && life.node.ready().ok && !this.#parts.faults.startsPrevious(life.name),
+    const instances = [...this.#cluster.instances.values()].filter(
+      (instance) =>
+        instance.accepting && !instance.clock.paused && instance.node.ready().ok && !this.#parts.faults.startsPrevious(instance.name),
     )
-    const life = lives[Math.floor(this.#random.next() * lives.length)]
-    if (life === undefined) return null
-    let server = this.#servers.get(life)
+    const instance = instances[Math.floor(this.#random.next() * instances.length)]
+    if (instance === undefined) return null
+    let server = this.#servers.get(instance)
     if (server === undefined) {
-      server = new Server(life, this.#table)
-      this.#servers.set(life, server)
+      server = new Server(instance, this.#table)
+      this.#servers.set(instance, server)
     }
     return new Client(server)
   }
@@ -267,19 +268,19 @@ export class NearCaches {
     if (!this.#active) return
     this.#cluster.clock.after(LOOK_EVERY_MS, () => this.#look())
     for (const client of this.#clients)
-      if (client !== null) findOutdated(this.#cluster, client.server.life, client.kept, this.#parts.verdict)
+      if (client !== null) findOutdated(this.#cluster, client.server.instance, client.kept, this.#parts.verdict)
   }
 }
 
 /** Compares the copies of a client with what its member would read. Call it in `LOOK_EVERY_MS`. */
-export function findOutdated(cluster: Cluster, life: Life, copies: ReadonlyMap<string, Kept>, verdict: Verdict): void {
+export function findOutdated(cluster: Cluster, instance: Instance, copies: ReadonlyMap<string, Kept>, verdict: Verdict): void {
   const nowMs = cluster.clock.now()
   for (const [key, kept] of copies) {
-    const reply = replyOf(cluster, life, key)
+    const reply = replyOf(cluster, instance, key)
     if (reply === null || reply === kept.reply) kept.wrongSinceMs = -1
     else if (kept.wrongSinceMs < 0) kept.wrongSinceMs = nowMs
     else if (nowMs - kept.wrongSinceMs > BOUND_MS) {
-      const what = `${life.name} lets a client keep ${JSON.stringify(kept.reply)} of ${key} instead of ${JSON.stringify(reply)}`
+      const what = `${instance.name} lets a client keep ${JSON.stringify(kept.reply)} of ${key} instead of ${JSON.stringify(reply)}`
       verdict.broken('near caches are current', what)
       kept.wrongSinceMs = nowMs
     }
@@ -287,12 +288,12 @@ export function findOutdated(cluster: Cluster, life: Life, copies: ReadonlyMap<s
 }
 
 /** The reply to a GET at this member now. `null` if no member would answer. */
-export function replyOf({ lives }: Cluster, { name, node, clock }: Life, text: string): string | null {
+export function replyOf({ instances }: Cluster, { name, node, clock }: Instance, text: string): string | null {
   if (clock.dead || clock.paused) return null
   const key = Buffer.from(text)
   const slot = slotOf(key)
   const route = node.internals.replication.route(slot)
-  const owner = route === null ? undefined : lives.get(route === 'here' ? name : route)
+  const owner = route === null ? undefined : instances.get(route === 'here' ? name : route)
   if (owner === undefined || owner.clock.paused || !owner.node.internals.replication.executes(slot)) return null
   const entry = new Entry()
   if (!owner.node.internals.store.peek(key, 0, key.length, entry) || entry.tombstone || entry.expiresAtMs === INVALIDATED) return NONE

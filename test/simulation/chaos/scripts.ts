@@ -16,7 +16,7 @@ import { SILENT } from '../../../src/lib/logger.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { ScriptEngine } from '../../../src/scripting/index.ts'
 import { accessWith } from '../../support/access.ts'
-import type { Cluster, Life } from '../../support/cluster.ts'
+import type { Cluster, Instance } from '../../support/cluster.ts'
 import { ClientLoop, TIMEOUT_MS } from './client-loop.ts'
 import type { Clients } from './clients.ts'
 import type { Plan } from './plan.ts'
@@ -60,7 +60,7 @@ export class Scripts {
   readonly #engine: ScriptEngine
   readonly #table = new CommandTable(COMMANDS)
   readonly #access = accessWith()
-  readonly #members = new Map<Life, { readonly runner: ScriptRunner; readonly session: () => Session }>()
+  readonly #members = new Map<Instance, { readonly runner: ScriptRunner; readonly session: () => Session }>()
   /** The index is the number that the run appends. */
   readonly #runs: Run[] = []
   readonly #loop: ClientLoop
@@ -75,10 +75,15 @@ export class Scripts {
   }
 
   /** Lets a member run scripts. */
-  started(life: Life): void {
-    const { cache } = life.node
+  started(instance: Instance): void {
+    const { cache } = instance.node
     // The part of the server state that scripts use.
-    const hub = { access: this.#access, clock: life.clock, cluster: false, trace: new CommandTrace(life.clock) } as unknown as GatewayState
+    const hub = {
+      access: this.#access,
+      clock: instance.clock,
+      cluster: false,
+      trace: new CommandTrace(instance.clock),
+    } as unknown as GatewayState
     const session = (): Session => scriptSession(hub, cache, 'default')
     const scripts = new ScriptCache(cache)
     const runner = new ScriptRunner({
@@ -91,7 +96,7 @@ export class Scripts {
       session,
       maxReplyBytes: 2 ** 20,
     })
-    this.#members.set(life, { runner, session })
+    this.#members.set(instance, { runner, session })
   }
 
   start(): void {
@@ -153,15 +158,15 @@ export class Scripts {
     const keys = group.map((key) => Buffer.from(key))
     const args = number === null ? [] : [Buffer.from(String(number))]
     this.#loop.ask<string>(
-      (life, respond) => {
-        const { runner, session: newSession } = this.#members.get(life) as { runner: ScriptRunner; session: () => Session }
+      (instance, respond) => {
+        const { runner, session: newSession } = this.#members.get(instance) as { runner: ScriptRunner; session: () => Session }
         const session = newSession()
         session.ack = ACK_REPLICA
         runner.run({ session, script: SCRIPT, isSha: false, keys, args, readOnly: false }, (reply) => respond(reply.toString()))
       },
-      (life, response) => {
-        const reply = life === null ? '-TRYAGAIN no member is ready' : (response ?? '')
-        this.#parts.trace.effect(`${life?.name} answers run ${number} on ${group} with ${reply.slice(0, 40)}`)
+      (instance, response) => {
+        const reply = instance === null ? '-TRYAGAIN no member is ready' : (response ?? '')
+        this.#parts.trace.effect(`${instance?.name} answers run ${number} on ${group} with ${reply.slice(0, 40)}`)
         done(reply)
       },
     )

@@ -124,15 +124,15 @@ export class Transfers {
           },
           (error) => respond({ error: error?.code ?? null }),
         ),
-      (life, response) => {
-        if (life === null) {
+      (instance, response) => {
+        if (instance === null) {
           done('TRY_AGAIN')
           return
         }
         const error = response === null ? 'silence' : response.error
-        this.#parts.trace.effect(`${life.name} answers ${what} with ${error ?? 'ok'}`)
+        this.#parts.trace.effect(`${instance.name} answers ${what} with ${error ?? 'ok'}`)
         if (error !== null && this.#plan.strict.flawless && error !== 'NO_REPLICAS')
-          this.#parts.verdict.broken('planned changes lose nothing', `${what} at ${life.name}: ${error}`)
+          this.#parts.verdict.broken('planned changes lose nothing', `${what} at ${instance.name}: ${error}`)
         done(error)
       },
     )

@@ -5,7 +5,7 @@
  */
 import { type Random, randomBelow, SeededRandom } from '../../../src/lib/random.ts'
 import { FakeDisk } from '../../persistence/fake-disk.ts'
-import type { Cluster, Life } from '../../support/cluster.ts'
+import type { Cluster, Instance } from '../../support/cluster.ts'
 import { Disks } from '../../support/disks.ts'
 import type { Plan } from './plan.ts'
 import type { Trace } from './trace.ts'
@@ -39,33 +39,34 @@ export class Volumes {
     clock.after(IMAGE_MS, takeImage)
   }
 
-  started(life: Life): void {
-    if (life.name === this.#name && this.#images.length > 0) this.#replace(life)
-    this.#disks.started(life)
+  started(instance: Instance): void {
+    if (instance.name === this.#name && this.#images.length > 0) this.#replace(instance)
+    this.#disks.started(instance)
   }
 
-  ended(life: Life): void {
-    this.#disks.ended(life)
+  ended(instance: Instance): void {
+    this.#disks.ended(instance)
   }
 
-  #replace(life: Life): void {
+  #replace(instance: Instance): void {
     const { volumes } = this.#disks
     const which = this.#pick(VOLUMES)
-    this.#trace.effect(`${life.name} gets its ${which} volume`)
-    if (which === 'earlier') volumes.set(life.name, this.#pick(this.#images))
-    else if (which === 'empty') volumes.delete(life.name)
-    else if (which === 'foreign') this.#offerForeign(life)
+    this.#trace.effect(`${instance.name} gets its ${which} volume`)
+    if (which === 'earlier') volumes.set(instance.name, this.#pick(this.#images))
+    else if (which === 'empty') volumes.delete(instance.name)
+    else if (which === 'foreign') this.#offerForeign(instance)
   }
 
   /** The member must refuse the volume, and read nothing of it. Then it gets its own. */
-  #offerForeign(life: Life): void {
-    const [name, volume] = this.#pick([...this.#disks.volumes].filter(([other]) => other !== life.name))
+  #offerForeign(instance: Instance): void {
+    const [name, volume] = this.#pick([...this.#disks.volumes].filter(([other]) => other !== instance.name))
     try {
-      this.#disks.recover(life, volume)
+      this.#disks.recover(instance, volume)
     } catch (error) {
       if (!(error as Error).message.includes(`belongs to the member '${name}'`)) throw error
     }
-    if (life.node.store.highestStamp.ms > 0) this.#verdict.broken('foreign volumes are refused', `${life.name} has read that of ${name}`)
+    if (instance.node.store.highestStamp.ms > 0)
+      this.#verdict.broken('foreign volumes are refused', `${instance.name} has read that of ${name}`)
   }
 
   #pick<T>(items: readonly T[]): T {

@@ -6,7 +6,7 @@
 import type { User } from '../../../src/access/index.ts'
 import { type Change, KeyWatches } from '../../../src/gateway/key-watches.ts'
 import { accessWith } from '../../support/access.ts'
-import type { Cluster, Life } from '../../support/cluster.ts'
+import type { Cluster, Instance } from '../../support/cluster.ts'
 import { FILLED, type Fillers } from './fillers.ts'
 import { findOutdated, type Kept, LOOK_EVERY_MS, replyOf } from './near-caches.ts'
 import type { Plan } from './plan.ts'
@@ -25,7 +25,7 @@ export class Watchers {
   readonly #plan: Plan
   readonly #parts: WatchersParts
   /** The copies of each client. `null` until its first event. */
-  readonly #clients = new Map<Life, Map<string, Kept> | null>()
+  readonly #clients = new Map<Instance, Map<string, Kept> | null>()
   readonly #access = accessWith()
 
   constructor(cluster: Cluster, plan: Plan, parts: WatchersParts) {
@@ -39,31 +39,31 @@ export class Watchers {
   }
 
   #look(): void {
-    const { clock, lives } = this.#cluster
+    const { clock, instances } = this.#cluster
     clock.after(LOOK_EVERY_MS, () => this.#look())
-    for (const life of lives.values()) {
-      if (!this.#clients.has(life) && life.node.ready().ok) this.#watch(life)
-      const kept = this.#clients.get(life)
+    for (const instance of instances.values()) {
+      if (!this.#clients.has(instance) && instance.node.ready().ok) this.#watch(instance)
+      const kept = this.#clients.get(instance)
       if (!kept) continue
-      findOutdated(this.#cluster, life, kept, this.#parts.verdict)
+      findOutdated(this.#cluster, instance, kept, this.#parts.verdict)
       for (const key of this.#parts.fillers.keys) {
-        const reply = kept.has(key) ? null : replyOf(this.#cluster, life, key)
+        const reply = kept.has(key) ? null : replyOf(this.#cluster, instance, key)
         if (reply !== null) kept.set(key, { reply, wrongSinceMs: -1 })
       }
     }
   }
 
-  #watch(life: Life): void {
-    const { clock, node } = life
+  #watch(instance: Instance): void {
+    const { clock, node } = instance
     const access = this.#access
     const kept = new Map<string, Kept>()
     const write = (changes: readonly Change[], sent: () => void): void => {
       // The key of a reset is empty, and no key begins with another one.
       for (const { key } of changes) for (const name of kept.keys()) if (name.startsWith(key)) kept.delete(name)
-      this.#clients.set(life, kept)
+      this.#clients.set(instance, kept)
       clock.after(READ_MS, sent)
     }
-    this.#clients.set(life, null)
+    this.#clients.set(instance, null)
     const watches = new KeyWatches({ access, cache: node.cache, clock })
     clock.run(() => watches.start(Buffer.from(FILLED), access.user('default') as User, { write, end: () => {} }))
   }

@@ -4,7 +4,7 @@
  */
 import { SLOT_COUNT } from '../../../src/lib/slot.ts'
 import { compareTerms, sameTerm, type Term } from '../../../src/placement/index.ts'
-import type { Cluster, Life } from '../../support/cluster.ts'
+import type { Cluster, Instance } from '../../support/cluster.ts'
 import type { Faults } from './faults.ts'
 import type { Plan } from './plan.ts'
 import type { Verdict } from './verdict.ts'
@@ -22,7 +22,7 @@ const MINORITY_WAIT_MS = 4800
 type Identity = Pick<Term, 'name' | 'generation'>
 
 interface Watched {
-  readonly life: Life
+  readonly instance: Instance
   readonly startedMs: number
   routeVersion: number
   lookedMs: number
@@ -35,17 +35,17 @@ interface Watched {
   /** By slot: since when the member has seen no live owner. Infinite while it sees one. */
   readonly unownedSinceMs: Float64Array
   /** The processes that the member has seen alive. Others were never on its ring. */
-  readonly met: Set<Life>
+  readonly met: Set<Instance>
   /** By slot: the term of the last transfer to another member. */
   readonly transferred: (Term | null)[]
 }
 
-export class AuthorityWatch {
+export class OwnershipWatch {
   readonly #cluster: Cluster
   readonly #plan: Plan
   readonly #faults: Faults
   readonly #verdict: Verdict
-  readonly #watched = new Map<Life, Watched>()
+  readonly #watched = new Map<Instance, Watched>()
 
   constructor(cluster: Cluster, plan: Plan, faults: Faults, verdict: Verdict) {
     this.#cluster = cluster
@@ -55,9 +55,9 @@ export class AuthorityWatch {
     cluster.clock.observer = () => this.#look()
   }
 
-  started(life: Life): void {
-    this.#watched.set(life, {
-      life,
+  started(instance: Instance): void {
+    this.#watched.set(instance, {
+      instance,
       startedMs: this.#cluster.clock.now(),
       routeVersion: 0,
       lookedMs: 0,
@@ -70,20 +70,20 @@ export class AuthorityWatch {
     })
   }
 
-  ended(life: Life): void {
-    this.#watched.delete(life)
+  ended(instance: Instance): void {
+    this.#watched.delete(instance)
   }
 
   #look(): void {
     for (const watched of this.#watched.values()) {
-      const { routeVersion } = watched.life.node.internals.replication
+      const { routeVersion } = watched.instance.node.internals.replication
       const nowMs = this.#cluster.clock.now()
       if (routeVersion === watched.routeVersion && nowMs - watched.lookedMs < LOOK_MS) continue
       watched.lookedMs = nowMs
-      for (const other of this.#cluster.lives.values())
-        if (this.#knowsAlive(watched.life, other.node.internals.membership.self())) watched.met.add(other)
+      for (const other of this.#cluster.instances.values())
+        if (this.#knowsAlive(watched.instance, other.node.internals.membership.self())) watched.met.add(other)
       this.#findUnowned(watched)
-      if (seesHalf(watched.life)) watched.sawHalfMs = nowMs
+      if (seesHalf(watched.instance)) watched.sawHalfMs = nowMs
       if (routeVersion === watched.routeVersion) continue
       watched.routeVersion = routeVersion
       for (let slot = 0; slot < SLOT_COUNT; slot++) this.#lookAt(watched, slot)
@@ -91,8 +91,8 @@ export class AuthorityWatch {
   }
 
   #lookAt(watched: Watched, slot: number): void {
-    const { life, known, primary, transferred } = watched
-    const { replication } = life.node.internals
+    const { instance, known, primary, transferred } = watched
+    const { replication } = instance.node.internals
     const term = replication.term(slot)
     const isPrimary = replication.isPrimary(slot)
     const before = known[slot] as Term | null
@@ -100,16 +100,16 @@ export class AuthorityWatch {
     if (term === before && isPrimary === wasPrimary) return
     known[slot] = term
     primary[slot] = isPrimary ? 1 : 0
-    if (wasPrimary && !isPrimary && term !== null && !this.#isOwn(life, term)) {
-      transferred[slot] = replication.isComplete(slot) ? term : null
+    if (wasPrimary && !isPrimary && term !== null && !this.#isOwn(instance, term)) {
+      transferred[slot] = replication.isInSync(slot) ? term : null
     }
     if (!isPrimary) return
-    const at = `slot ${slot}: ${life.name}`
-    if (term === null || !this.#isOwn(life, term)) {
+    const at = `slot ${slot}: ${instance.name}`
+    if (term === null || !this.#isOwn(instance, term)) {
       this.#verdict.broken('deposed primaries stop', `${at} executes under the term of ${term?.name ?? 'nobody'}`)
       return
     }
-    if (before !== null && !sameTerm(before, term) && compareTerms(before, term) > 0 && this.#knowsAlive(life, before)) {
+    if (before !== null && !sameTerm(before, term) && compareTerms(before, term) > 0 && this.#knowsAlive(instance, before)) {
       this.#verdict.broken('deposed primaries stop', `${at} takes a term below that of ${before.name}, which it sees as live`)
     }
     if (!wasPrimary && before !== null) this.#checkMinorityWait(watched, slot, before)
@@ -118,16 +118,16 @@ export class AuthorityWatch {
   }
 
   /** Finds the slots without a live owner in the member's view. */
-  #findUnowned({ life, known, unownedSinceMs }: Watched): void {
+  #findUnowned({ instance, known, unownedSinceMs }: Watched): void {
     const nowMs = this.#cluster.clock.now()
     let last: Term | null = null
-    let lives = false
+    let instances = false
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       const term = known[slot] as Term | null
       if (term === null) continue
-      if (term !== last) lives = this.#isOwn(life, term) || this.#knowsAlive(life, term)
+      if (term !== last) instances = this.#isOwn(instance, term) || this.#knowsAlive(instance, term)
       last = term
-      if (lives) unownedSinceMs[slot] = Number.POSITIVE_INFINITY
+      if (instances) unownedSinceMs[slot] = Number.POSITIVE_INFINITY
       else unownedSinceMs[slot] = Math.min(nowMs, unownedSinceMs[slot] as number)
     }
   }
@@ -137,43 +137,45 @@ export class AuthorityWatch {
    * waited.
    */
   #checkMinorityWait(watched: Watched, slot: number, before: Term): void {
-    const { life, unownedSinceMs, sawHalfMs } = watched
+    const { instance, unownedSinceMs, sawHalfMs } = watched
     const nowMs = this.#cluster.clock.now()
     const unownedMs = nowMs - (unownedSinceMs[slot] as number)
     const fewMs = nowMs - sawHalfMs
     if (unownedMs < 0 || Math.min(unownedMs, fewMs) >= MINORITY_WAIT_MS) return
     // A transfer. The former owner may already have announced that it leaves.
-    const owner = [...this.#cluster.lives.values()].find((other) => this.#isOwn(other, before))
+    const owner = [...this.#cluster.instances.values()].find((other) => this.#isOwn(other, before))
     if (owner !== undefined && !owner.node.internals.replication.isPrimary(slot)) return
     const { isHalf, seen, running } = this.#seen(watched)
     if (isHalf) return
     const waited = `had no owner for ${Math.round(unownedMs)} ms, and it has seen so few for ${Math.round(fewMs)} ms`
-    this.#verdict.broken('minorities wait', `slot ${slot}: ${life.name} sees ${seen} of ${running}, and takes it when it has ${waited}`)
+    this.#verdict.broken('minorities wait', `slot ${slot}: ${instance.name} sees ${seen} of ${running}, and takes it when it has ${waited}`)
   }
 
   /** How many of the others that it has met the member sees. */
-  #seen({ life, met }: Watched): { readonly isHalf: boolean; readonly seen: number; readonly running: number } {
+  #seen({ instance, met }: Watched): { readonly isHalf: boolean; readonly seen: number; readonly running: number } {
     // A process that the member has not met does not count. Its predecessor may be confirmed gone.
-    const running = [...this.#cluster.lives.values()].filter((other) => other === life || (met.has(other) && this.#counts(life, other)))
-    const isSeen = ({ name }: Life): boolean => name === life.name || this.#seesAlive(life, name)
+    const running = [...this.#cluster.instances.values()].filter(
+      (other) => other === instance || (met.has(other) && this.#counts(instance, other)),
+    )
+    const isSeen = ({ name }: Instance): boolean => name === instance.name || this.#seesAlive(instance, name)
     const seen = running.filter(isSeen).length
     // A stopping member may or may not be on the ring.
-    const staying = running.filter((other) => other === life || !this.#cluster.isStopping(other))
+    const staying = running.filter((other) => other === instance || !this.#cluster.isStopping(other))
     // A member that has just ended counts until this one notices.
-    const ghosts = life.node.internals.membership
+    const ghosts = instance.node.internals.membership
       .members()
-      .filter(({ name }) => !this.#cluster.lives.has(name) && this.#seesAlive(life, name)).length
+      .filter(({ name }) => !this.#cluster.instances.has(name) && this.#seesAlive(instance, name)).length
     const isHalf = 2 * (seen + ghosts) >= running.length + ghosts || 2 * staying.filter(isSeen).length >= staying.length
     return { isHalf, seen, running: running.length }
   }
 
-  #counts(life: Life, other: Life): boolean {
-    const member = life.node.internals.membership.member(other.name)
+  #counts(instance: Instance, other: Instance): boolean {
+    const member = instance.node.internals.membership.member(other.name)
     return member?.generation === other.node.internals.membership.self().generation && member.state !== 'left'
   }
 
-  #seesAlive(life: Life, name: string): boolean {
-    const state = life.node.internals.membership.member(name)?.state
+  #seesAlive(instance: Instance, name: string): boolean {
+    const state = instance.node.internals.membership.member(name)?.state
     return state === 'alive' || state === 'suspect'
   }
 
@@ -182,10 +184,10 @@ export class AuthorityWatch {
    * is allowed.
    */
   #compare(watched: Watched, other: Watched, slot: number, before: Term | null): void {
-    const { life } = watched
-    const { replication } = other.life.node.internals
+    const { instance } = watched
+    const { replication } = other.instance.node.internals
     if (!replication.isPrimary(slot)) return
-    const both = `slot ${slot}: ${life.name} begins to execute while ${other.life.name} does`
+    const both = `slot ${slot}: ${instance.name} begins to execute while ${other.instance.name} does`
     const { clock } = this.#cluster
     if (this.#plan.strict.oneExecutor) {
       this.#verdict.broken(this.#plan.strict.flawless ? 'transfers keep one primary' : 'one primary per slot', both)
@@ -194,24 +196,24 @@ export class AuthorityWatch {
     // A later term replaces that of the transfer: the target may be partitioned from the members
     // that took over.
     const isTransfer = before !== null && sameTerm(watched.transferred[slot] ?? null, before)
-    if (isTransfer && sameTerm(before, replication.term(slot)) && this.#knowsAlive(life, before)) {
+    if (isTransfer && sameTerm(before, replication.term(slot)) && this.#knowsAlive(instance, before)) {
       this.#verdict.broken('transfers keep one primary', `${both}, although it had transferred the slot to that member and sees it as live`)
     }
-    const unmet = life.node.internals.membership.member(other.life.name) === undefined
+    const unmet = instance.node.internals.membership.member(other.instance.name) === undefined
     const young = clock.now() - watched.startedMs < START_WAIT_MS
     if (before === null && unmet && young) {
-      const cut = this.#faults.isCut(life.name, other.life.name) || this.#faults.isCut(other.life.name, life.name)
+      const cut = this.#faults.isCut(instance.name, other.instance.name) || this.#faults.isCut(other.instance.name, instance.name)
       this.#verdict.broken('new members ask first', `${both}, which it has not met${cut ? ' because of a partition' : ''}`)
     }
   }
 
-  #isOwn(life: Life, term: Term): boolean {
-    return term.name === life.name && term.generation === life.node.internals.membership.self().generation
+  #isOwn(instance: Instance, term: Term): boolean {
+    return term.name === instance.name && term.generation === instance.node.internals.membership.self().generation
   }
 
   /** Whether the member sees the owner of a term as live. */
-  #knowsAlive(life: Life, { name, generation }: Identity): boolean {
-    const member = life.node.internals.membership.member(name)
+  #knowsAlive(instance: Instance, { name, generation }: Identity): boolean {
+    const member = instance.node.internals.membership.member(name)
     return member?.generation === generation && (member.state === 'alive' || member.state === 'suspect')
   }
 }
@@ -219,7 +221,7 @@ export class AuthorityWatch {
 /**
  * Whether the member sees at least half of the members. An absent member counts until it has left.
  */
-function seesHalf({ node }: Life): boolean {
+function seesHalf({ node }: Instance): boolean {
   const states = node.internals.membership.members().map(({ state }) => state)
   const seen = states.filter((state) => state === 'alive' || state === 'suspect').length
   return 2 * (seen + 1) >= states.filter((state) => state !== 'left').length + 1
