@@ -31,8 +31,8 @@ async function scene(run: (scene: Scene) => Promise<void>): Promise<void> {
     await run({
       client,
       cli: (...args) => jackdaw(args, { addresses }).then(({ code, stdout }) => `${code} ${stdout}`.trim()),
-      post: async (path, body = '', tags = '') => {
-        const headers = { 'content-type': 'application/json', 'cache-tag': Buffer.from(tags).toString('latin1') }
+      post: async (path, body = '', tags) => {
+        const headers = { 'content-type': 'application/json', ...(tags && { 'cache-tag': Buffer.from(tags).toString('latin1') }) }
         const response = await fetch(url + path, { method: 'POST', headers, body })
         return `${response.status} ${await response.text()}`.trim()
       },
