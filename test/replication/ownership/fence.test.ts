@@ -9,7 +9,6 @@ import { SlotSet } from '../../../src/lib/slot-set.ts'
 import type { Context } from '../../../src/replication/core/context.ts'
 import { Fence } from '../../../src/replication/ownership/fence.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
-import { term } from '../fakes.ts'
 
 const test = suite('fence')
 
@@ -33,7 +32,7 @@ function scene(): Scene {
   const clock = new FakeClock()
   const slots = new SlotSet()
   slots.add(7)
-  const table = { primariesByTerm: () => new Map([[term('a', 1), slots]]), adopt: () => {} }
+  const table = { primarySet: () => slots, adopt: () => {} }
   const view = { ring: { names: ['a', 'b'] } }
   const context = { clock, logger: SILENT, table, view: () => view, routesChangedSoon: () => {} } as unknown as Context
   const made: Scene = {
