@@ -2,7 +2,6 @@
  * Signals during the start and later. The kernel drops signals without a handler for process 1 of a
  * container. Here, such a signal ends the process, which the exit status shows.
  */
-// deadline: 120 s
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { suite } from 'uvu'

@@ -1,5 +1,4 @@
 /** The command line as users see it: stdout, stderr and the exit code. */
-// deadline: 240 s
 import { closeSync, openSync } from 'node:fs'
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'

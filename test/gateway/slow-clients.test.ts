@@ -2,7 +2,6 @@
  * Clients that write without reading, disconnect or stall, with RESP and the text protocol over
  * real sockets.
  */
-// deadline: 180 s
 import { connect, type Socket } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -2,7 +2,6 @@
  * Writes whose clients gave up while a member was dead or suspended. They must not replace newer
  * writes. Uses real processes.
  */
-// deadline: 120 s
 import { request } from 'node:http'
 import { connect } from 'node:net'
 import { suite } from 'uvu'

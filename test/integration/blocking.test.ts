@@ -1,5 +1,4 @@
 /** Clients that wait at one member for elements that others add elsewhere. */
-// deadline: 60 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Processes } from '../support/processes.ts'

@@ -3,7 +3,6 @@
  * the comments at the ends of its lines say. `npm run test:libraries` repeats this with real
  * members and redis-py: `caching-patterns.test.ts URL REDIS_PORT PYTHON`.
  */
-// deadline: 240 s
 import { execFile, spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { extname } from 'node:path'

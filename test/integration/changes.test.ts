@@ -1,5 +1,4 @@
 /** Clients of one member hear of changes that clients of others make, in a cluster of three. */
-// deadline: 240 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Client } from '../gateway/resp/harness.ts'

@@ -2,7 +2,6 @@
  * Redis Cluster clients with three real members: they connect directly to the primaries, and
  * continue after one is killed.
  */
-// deadline: 120 s
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { Cluster } from 'ioredis'

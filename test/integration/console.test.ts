@@ -1,5 +1,4 @@
 /** The web console of a real member in a real browser. Without Chromium, the tests are skipped. */
-// deadline: 240 s
 
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'

@@ -1,5 +1,4 @@
 /** The page `/docs` in a real browser. Without Chromium, the tests are skipped. */
-// deadline: 240 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { HttpGateway } from '../../src/gateway/http/index.ts'

@@ -2,7 +2,6 @@
  * Background work of the store in a real process: it must be finished soon without delaying
  * requests.
  */
-// deadline: 180 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Processes, until } from '../support/processes.ts'

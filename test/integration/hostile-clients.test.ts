@@ -3,7 +3,6 @@
  * real member. They receive their responses, other clients are served meanwhile, and memory is
  * limited.
  */
-// deadline: 240 s
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { connect as connectHttp2 } from 'node:http2'

@@ -1,5 +1,4 @@
 /** Members on IPv6: one, three, and one that listens on both families. */
-// deadline: 180 s
 import { networkInterfaces } from 'node:os'
 import { Cluster } from 'ioredis'
 import { suite } from 'uvu'

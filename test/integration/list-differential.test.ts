@@ -1,5 +1,4 @@
 /** Random commands on lists: replies must be equal to those of redis-server. */
-// deadline: 120 s
 import { suite } from 'uvu'
 import { type Random, randomBelow, SeededRandom } from '../../src/lib/random.ts'
 import type { Argument } from '../support/raw-resp.ts'

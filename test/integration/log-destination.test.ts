@@ -2,7 +2,6 @@
  * A member whose standard output and standard error cannot be written serves requests and stops
  * normally.
  */
-// deadline: 120 s
 import { closeSync, openSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -1,5 +1,4 @@
 /** The Node.js client with three real members, one of which is killed. */
-// deadline: 120 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { JackdawClient } from '../../src/client/index.ts'

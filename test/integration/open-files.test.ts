@@ -1,7 +1,6 @@
 /**
  * More connections than the limit of open files allows must not affect health checks and metrics.
  */
-// deadline: 120 s
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { suite } from 'uvu'

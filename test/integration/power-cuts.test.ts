@@ -3,7 +3,6 @@
  * its log is cut off anywhere behind the synced part, as a power cut does. Every other round has
  * `--persist-sync always`. `npm run test:power-cuts` runs 200 rounds.
  */
-// deadline: 900 s
 import { mkdtempSync, readdirSync, rmSync, statSync, truncateSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

@@ -2,7 +2,6 @@
  * Members as real processes over real sockets. The simulation does not cover signals, gRPC, UDP and
  * HTTP.
  */
-// deadline: 400 s
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { suite } from 'uvu'

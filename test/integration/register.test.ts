@@ -2,7 +2,6 @@
  * Members without discovery join by `POST /register`, and one is removed by `DELETE
  * /register/{address}`.
  */
-// deadline: 90 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { ClusterReport } from '../../src/cache/cache.ts'

@@ -6,7 +6,6 @@
  * random chunks. A failing run prints its seed, and `JACKDAW_SEED=n` repeats it. Without
  * redis-server, the tests are skipped.
  */
-// deadline: 120 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { COMMANDS, type RespGateway } from '../../src/gateway/resp/index.ts'

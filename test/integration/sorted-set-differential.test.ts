@@ -1,5 +1,4 @@
 /** The same commands on sorted sets: replies must be equal to those of redis-server. */
-// deadline: 120 s
 import { suite } from 'uvu'
 import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
 import type { Argument } from '../support/raw-resp.ts'

@@ -2,7 +2,6 @@
  * Members are stopped while clients use `INCR` through one address, as with a Service. No client
  * may see an error, and no increment may be executed twice.
  */
-// deadline: 600 s
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
 import { Redis } from 'ioredis'

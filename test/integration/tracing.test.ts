@@ -1,5 +1,4 @@
 /** Real members export spans to OTLP receivers, from the sources and from the image's bundle. */
-// deadline: 240 s
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'

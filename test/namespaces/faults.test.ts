@@ -3,7 +3,6 @@
  * simulation tests the same rules without sockets, signals and TCP. Requires root, otherwise the
  * tests are skipped. `npm run test:namespaces` runs random faults repeatedly.
  */
-// deadline: 400 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { whyNoNetwork } from '../support/namespaces.ts'

@@ -2,7 +2,6 @@
  * Three real processes on separate hosts with firewalls that allow gossip and block streams.
  * Requires root, otherwise the tests are skipped.
  */
-// deadline: 240 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Network, whyNoNetwork } from '../support/namespaces.ts'

@@ -1,5 +1,4 @@
 /** `npm run cluster` on separate ports. */
-// deadline: 90 s
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { suite } from 'uvu'

@@ -3,7 +3,6 @@
  * on a lossy network, often after its last messages were dropped. Afterwards, each key has its
  * acknowledged value or a later one. A refused write is never stored.
  */
-// deadline: 240 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ACK_ALL, ACK_REPLICA, type Operation } from '../../src/cache/operation.ts'

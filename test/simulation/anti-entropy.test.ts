@@ -3,7 +3,6 @@
  * repair that cannot succeed is not repeated constantly. The tests corrupt the store of a replica
  * directly, bypassing replication.
  */
-// deadline: 180 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Entry } from '../../src/lib/entry.ts'

@@ -1,5 +1,4 @@
 /** Collections in a cluster: replicas get the changes, and not the whole values. */
-// deadline: 120 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { OPERATION_READ_COLLECTION, OPERATION_WRITE_COLLECTION } from '../../src/cache/operation.ts'

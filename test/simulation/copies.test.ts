@@ -2,7 +2,6 @@
  * Copies while members join and leave. A planned stop transfers all slots for any value of
  * `replicas`. The place that is kept for an absent member does not leave slots without a copy.
  */
-// deadline: 240 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Cluster } from '../support/cluster.ts'

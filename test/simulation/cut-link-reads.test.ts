@@ -2,7 +2,6 @@
  * Cluster-wide commands on a member whose link to another member is cut. They depend on routing
  * tables, which a third member relays like calls.
  */
-// deadline: 120 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { CacheError } from '../../src/lib/errors.ts'

@@ -3,7 +3,6 @@
  * primary learns through a third member that the target has not read the record, and takes the
  * slots back. They are therefore available before the link heals.
  */
-// deadline: 60 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Replicas } from '../../src/replication/replicas/replicas.ts'

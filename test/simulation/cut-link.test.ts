@@ -3,7 +3,6 @@
  * and a third member relays their requests. No request is executed twice, however often links
  * break.
  */
-// deadline: 240 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { OPERATION_INCREMENT } from '../../src/cache/operation.ts'

@@ -3,7 +3,6 @@
  * volumes. No synced write is lost, and no deleted or replaced value returns. `SEEDS=100` runs more
  * seeds than usual.
  */
-// deadline: 900 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { FakeDisk } from '../persistence/fake-disk.ts'

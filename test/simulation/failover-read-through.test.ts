@@ -3,7 +3,6 @@
  * slots anyway, before waiting requests time out. For each requested key, it first reads through to
  * the copy, relayed by a third member. So reads and increments find the acknowledged values.
  */
-// deadline: 120 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ACK_REPLICA, OPERATION_INCREMENT } from '../../src/cache/operation.ts'

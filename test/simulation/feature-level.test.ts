@@ -2,7 +2,6 @@
  * An update from the previous release under load. Members keep the old placement until the last one
  * is replaced, and then move the slots. An old member that joins afterwards does no harm.
  */
-// deadline: 240 s
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -2,7 +2,6 @@
  * FLUSHALL: earlier writes are removed on every member and never return, despite absent members and
  * messages in flight. Later writes are kept.
  */
-// deadline: 120 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { FlushResult } from '../../src/cache/cache.ts'

@@ -2,7 +2,6 @@
  * INVALIDATE in a cluster: when it is answered, no member serves an older value of the keys. A
  * member that it did not reach follows when it is back, however long that takes.
  */
-// deadline: 240 s
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

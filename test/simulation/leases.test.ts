@@ -1,5 +1,4 @@
 /** Leases in a cluster: one computation for 10,000 callers, also if members or links fail. */
-// deadline: 240 s
 import { setImmediate } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

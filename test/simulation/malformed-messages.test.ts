@@ -6,7 +6,6 @@
  * An unreadable message closes its link or fails its call. No handler or later turn throws, and no
  * message causes a disproportionate allocation.
  */
-// deadline: 180 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Random } from '../../src/lib/random.ts'

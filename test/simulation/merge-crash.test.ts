@@ -3,7 +3,6 @@
  * replicated the entries. The deposed primary still has its copy, and merges it into the next
  * owner.
  */
-// deadline: 120 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { slotOf } from '../../src/lib/slot.ts'

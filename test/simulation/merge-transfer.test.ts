@@ -3,7 +3,6 @@
  * meanwhile. The new owner still receives the entries, because the copy needs a merge until an
  * owner has them.
  */
-// deadline: 120 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { slotOf } from '../../src/lib/slot.ts'

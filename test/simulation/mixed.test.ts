@@ -5,7 +5,6 @@
  * downgraded one by one under load. No request fails, nothing is lost, and this version passes the
  * additions on to members of the next.
  */
-// deadline: 120 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Cluster } from '../support/cluster.ts'

@@ -3,7 +3,6 @@
  * product lost that rule. Each mutant runs in its own process, because a rewrite applies to
  * everything that a process loads.
  */
-// deadline: 240 s
 import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'

@@ -4,7 +4,6 @@
  * planned transfers, every count is exact. A crash may lose recently acknowledged operations, but
  * never adds one.
  */
-// deadline: 120 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import {

@@ -3,7 +3,6 @@
  * resumes, it must abandon the failover. Otherwise it would take a newer term and depose the new
  * primaries, and the writes that they accepted would be lost.
  */
-// deadline: 120 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ACK_REPLICA, OPERATION_INCREMENT } from '../../src/cache/operation.ts'

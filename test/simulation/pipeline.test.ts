@@ -2,7 +2,6 @@
  * A client pipelines increments of one counter during a rolling update. It moves to another member
  * when its member stops.
  */
-// deadline: 120 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { OPERATION_INCREMENT } from '../../src/cache/operation.ts'

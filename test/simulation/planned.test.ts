@@ -2,7 +2,6 @@
  * Planned changes: rolling updates, scaling, an unavailable API server. No request may fail,
  * nothing may be lost, and no slot may have two primaries.
  */
-// deadline: 240 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Cluster, cluster } from '../support/cluster.ts'

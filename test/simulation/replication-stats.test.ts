@@ -1,5 +1,4 @@
 /** Replication statistics stay correct while members join, leave or are unreachable. */
-// deadline: 120 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { cluster, get, set } from '../support/cluster.ts'

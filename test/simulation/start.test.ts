@@ -3,7 +3,6 @@
  * by gossip never serve separate caches, even if their streams fail. A member whose peers do not
  * run serves alone.
  */
-// deadline: 120 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Cluster, Instance } from '../support/cluster.ts'

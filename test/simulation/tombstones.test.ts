@@ -3,7 +3,6 @@
  * a replica or a primary of the minority side. A control test shows that the keys return without
  * purge watermarks.
  */
-// deadline: 400 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { EXPIRY_IN } from '../../src/cache/operation.ts'

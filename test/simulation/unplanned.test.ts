@@ -3,7 +3,6 @@
  * entry, and no read returns a value that was not written. Afterwards, all members agree on the
  * primaries and all copies are equal.
  */
-// deadline: 240 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Replicas } from '../../src/replication/replicas/replicas.ts'

@@ -3,7 +3,6 @@
  * that was acknowledged with `ack=replica` survives, because no slot has both copies in one zone. A
  * member may return in another zone.
  */
-// deadline: 240 s
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ACK_REPLICA } from '../../src/cache/operation.ts'

@@ -1,4 +1,3 @@
-// deadline: 120 s
 import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'

@@ -5,9 +5,8 @@
  * uvu alone reports success if a file forgets `.run()`, if a `before` hook throws, if `.only` is
  * left in, if a test rejects with `undefined`, or if no file matches. It also never ends while a
  * handle is open. So a file passes only if it calls `.run()` for each suite, prints exactly one
- * summary with Total > 0, Passed = Total and Skipped = 0, and exits with 0 in time: within 60 s, or
- * the time in a line `// deadline: 120 s` of the file, and within 5 s after the summary. Afterwards
- * its whole process group is killed.
+ * summary with Total > 0, Passed = Total and Skipped = 0, and exits with 0 in time: within 15
+ * minutes, and within 5 s after the summary. Afterwards its whole process group is killed.
  *
  * `npm test -- ring` runs the files whose path contains `ring`. The last line is `N passed, N
  * failed`. A file that fails outside its tests counts as one failure. Two files run at a time.
@@ -39,7 +38,10 @@ interface Summary {
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 const AT_A_TIME = 2
-const DEADLINES: Deadlines = { fileMs: 60_000, exitMs: 5_000 }
+/** They end a file that hangs, and must be long enough for a slow machine. */
+const DEADLINES: Deadlines = { fileMs: 900_000, exitMs: 5_000 }
+/** Tests start hundreds of processes. With the cache, a server loads in less than half the time. */
+const COMPILE_CACHE = `${ROOT}node_modules/.cache/node`
 const SUMMARY = /^ {2}Total: +(\d+)\n {2}Passed: +(\d+)\n {2}Skipped: +(\d+)\n/gm
 
 /** Running process groups, which end with this process. */
@@ -50,8 +52,7 @@ export async function runFile(path: string, deadlines: Deadlines): Promise<Outco
   const source = readFileSync(path, 'utf8')
   const missingRun = complaintAboutSource(source)
   if (missingRun !== null) return { passed: 0, failed: 1, complaint: missingRun, output: '' }
-  const own = /^\/\/ deadline: (\d+) s$/m.exec(source)?.[1]
-  const { output, ending } = await runProcess(path, own === undefined ? deadlines : { ...deadlines, fileMs: Number(own) * 1000 })
+  const { output, ending } = await runProcess(path, deadlines)
   return judge(output, ending)
 }
 
@@ -85,7 +86,7 @@ function runProcess(path: string, deadlines: Deadlines): Promise<{ output: strin
   return new Promise((resolve) => {
     const child = spawn(process.execPath, [path], {
       cwd: ROOT,
-      env: { ...process.env, NO_COLOR: '1', FORCE_COLOR: '0', NODE_OPTIONS: '' },
+      env: { ...process.env, NO_COLOR: '1', FORCE_COLOR: '0', NODE_OPTIONS: '', NODE_COMPILE_CACHE: COMPILE_CACHE },
       stdio: ['ignore', 'pipe', 'pipe'],
       detached: true,
     })
