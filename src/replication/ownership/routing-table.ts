@@ -73,15 +73,10 @@ export class RoutingTableBroadcast {
   fetch(peer: PeerIdentity, done: (isRead: boolean) => void): void {
     this.#context.relayedCalls.call(peer.name, KIND_ROUTING_TABLE_REQUEST, Buffer.alloc(0), CALL_TIMEOUT_MS, (failure, body) => {
       if (this.#closed) return
-      let isRead = false
-      try {
-        if (failure === null && body !== null) {
-          this.#read(peer, body)
-          isRead = true
-        }
-      } finally {
-        done(isRead)
-      }
+      const isRead = failure === null && body !== null
+      // If the table is malformed, this function is called again with a failure.
+      if (isRead) this.#read(peer, body)
+      done(isRead)
     })
   }
 

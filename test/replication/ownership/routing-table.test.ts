@@ -26,6 +26,7 @@ class Scene {
   /** The version in the response. `null`: no response. */
   version: number | null = null
   present = true
+  isMalformed = false
 
   constructor() {
     const context = {
@@ -43,7 +44,12 @@ class Scene {
         ) => {
           this.requestedMs.push(this.clock.now())
           const { version } = this
-          this.clock.after(1, () => (version === null ? done('unreachable', null) : done(null, tableOf(version))))
+          this.clock.after(1, () => {
+            // `Calls` reports a failure after a response that could not be read.
+            if (this.isMalformed) assert.throws(() => done(null, Buffer.of(0)))
+            if (version === null) done('lost', null)
+            else done(null, tableOf(version))
+          })
         },
       },
       routesChangedSoon: () => {},
@@ -114,6 +120,14 @@ test('a version that is announced while an older table is in flight is requested
   scene.clock.advance(200)
   assert.is(scene.knownVersion, 4)
   assert.is(scene.requestedMs.length, 2)
+})
+
+test('a malformed table is requested again once a second', () => {
+  const scene = new Scene()
+  scene.isMalformed = true
+  scene.broadcast.onVersionAnnounced(OTHER, 3)
+  scene.clock.advance(5 * SECOND_MS)
+  assert.is(scene.requestedMs.length, 5)
 })
 
 test('the table of a process that has ended is not requested', () => {
