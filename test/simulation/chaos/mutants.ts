@@ -251,13 +251,15 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         find: 'this.#tellOthers(INVALIDATE, rule, unreached, done)',
         replace: 'done(null, { unreached: [...unreached] })',
       },
+      // The request for the clocks hides most keys already.
+      { file: 'cache/remote/cluster-commands.ts', find: 'if (asked !== null && ', replace: 'if (false && ' },
     ],
     seed: 3,
   },
   'tags-not-replicated': {
     consequence: 'replicas get entries without their tags, and serve invalidated values after a failover',
     rewrites: [{ file: 'lib/entry-codec.ts', find: 'withTags && entry.tagsLength > 0', replace: 'false' }],
-    seed: 83,
+    seed: 131,
   },
   'checkpoint-ignored': {
     consequence: 'after all members have restarted, the new owner fetches the entries of an old volume, and deleted keys return',
