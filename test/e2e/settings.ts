@@ -66,7 +66,7 @@ export function readSettings(env: NodeJS.ProcessEnv, args: readonly string[]): S
     loadPrefix: text('E2E_CLIENT') ?? '',
     kill: text('E2E_KILL'),
     api: text('E2E_API'),
-    apiAwaySeconds: Number(text('E2E_API_AWAY_SECONDS') ?? (full ? 300 : 60)),
+    apiAwaySeconds: Number(text('E2E_API_AWAY_SECONDS') ?? 300),
     node: text('E2E_NODE'),
     previousImage: text('E2E_PREVIOUS_IMAGE'),
     previousChart: text('E2E_PREVIOUS_CHART'),

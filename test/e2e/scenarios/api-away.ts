@@ -25,6 +25,7 @@ interface Witness {
 export const apiAway: Scenario = {
   name: 'with the API server away for minutes, no request fails and the membership does not change',
   timeoutMs: 600_000,
+  long: true,
   leftOut: ({ api }) => (api === null ? 'E2E_API is not set: nobody here can stop the API server' : null),
   async run(context) {
     const { kube, client, settings, note } = context

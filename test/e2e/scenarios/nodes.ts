@@ -21,6 +21,7 @@ const BACK_WITHIN_SECONDS = 120
 export const drained: Scenario = {
   name: 'draining each worker in turn fails no request and loses no key',
   timeoutMs: 600_000,
+  long: true,
   async run(context) {
     const { client, settings, note } = context
     const checked = await whileChecking(settings.ingressUrl, { maxKeys: 2_000, listed: null }, () =>

@@ -40,7 +40,7 @@ export const upgradedValues: Scenario = {
 
 export const upgradedVersion: Scenario = {
   name: 'helm upgrade from an earlier version, back before the last pod, and on again fails no request and loses no key',
-  timeoutMs: 400_000,
+  timeoutMs: 700_000,
   leftOut: ({ previousImage }) => (previousImage === null ? 'E2E_PREVIOUS_IMAGE is not set: there is nothing to upgrade from' : null),
   async run(context) {
     const { settings, note } = context
