@@ -41,7 +41,7 @@ interface Summary {
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 const AT_A_TIME = 2
-/** They end a file that hangs, and must be long enough for a slow machine. */
+/** The deadlines end a file that hangs. They must be long enough for a slow machine. */
 const DEADLINES: Deadlines = { fileMs: 900_000, exitMs: 5_000 }
 /** Tests start hundreds of processes. With the cache, a server loads in less than half the time. */
 const COMPILE_CACHE = `${ROOT}node_modules/.cache/node`
