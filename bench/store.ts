@@ -147,7 +147,7 @@ function measure(subject: Subject): Figures {
   return {
     'set, new keys, k/s': rate(entries, (i) => subject.set(i, VALUE_BYTES)),
     'bytes/entry, resident': (resident() - empty) / entries,
-    'bytes/entry, counted': subject instanceof StoreSubject ? subject.store.stats().bytes / entries : null,
+    'bytes/entry, counted': subject instanceof StoreSubject ? subject.store.stats().allocatedBytes / entries : null,
     'set, same length, k/s': rate(OPERATIONS, () => subject.set(below(entries), VALUE_BYTES)),
     'get, k/s': rate(OPERATIONS, () => subject.get(below(entries))),
     ...pauses(subject),

@@ -38,7 +38,7 @@ export function registerNodeMetrics(metrics: Metrics, clock: Clock, read: () => 
   gauge('tombstones', 'Tombstones in the store.', ({ store }) => store.tombstones)
   gauge(
     'memory_bytes',
-    'Memory of the store, indexes included. Buffers of connections and streams are not included.',
+    'Memory of entries and indexes. Freed blocks and buffers of connections and streams are not included.',
     ({ store }) => store.bytes,
   )
   gauge('memory_limit_bytes', 'Memory limit of the store. Above it, entries are evicted.', ({ store }) => store.maxBytes)

@@ -34,6 +34,7 @@ export function nodeInfoSections(node: Node, options: Options, disk: Persistence
         ...memory('total_system_memory', totalmem()),
         ...memory('maxmemory', store.maxBytes),
         ['maxmemory_policy', node.evictionPolicy],
+        ['allocator_resident', store.allocatedBytes],
         ['mem_fragmentation_ratio', (rss / store.bytes).toFixed(2)],
         ['mem_replication_backlog', replication.backlogBytes],
       ],

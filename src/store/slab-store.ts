@@ -3,7 +3,7 @@
  * million entries cause no work for the garbage collector.
  *
  * - Memory: an arena of fixed segments (`arena.ts`) has records, the hash table and both sorted
- *   indexes. Together with small tables outside it, this is `bytes`, which stays below
+ *   indexes. Together with small tables outside it, this is `allocatedBytes`, which stays below
  *   `maxMemoryBytes`.
  * - Lookups by key and by slot: a keyed hash table for each slot (`slot-tables.ts`).
  * - Searches by prefix and suffix: two sorted indexes (`sorted-index.ts`, `key-search.ts`).
@@ -469,7 +469,8 @@ export class SlabStore implements Store {
   }
 
   stats(): StoreStats {
-    const { entries, tombstones, bytes } = this.#indexes
+    const { arena, entries, tombstones } = this.#indexes
+    const allocatedBytes = this.#indexes.bytes + this.#reservedBytes
     return {
       entries: entries - tombstones.size,
       tombstones: tombstones.size,
@@ -478,7 +479,8 @@ export class SlabStore implements Store {
         entries: this.#indexes.liveIn[database] as number,
         expiring: this.#indexes.expiringIn[database] as number,
       })),
-      bytes: bytes + this.#reservedBytes,
+      bytes: allocatedBytes - arena.freeBytes,
+      allocatedBytes,
       maxBytes: this.#maxMemoryBytes,
       evictedTotal: this.#evictor.evictedTotal,
       expiredTotal: this.#evictor.expiredTotal,

@@ -85,7 +85,10 @@ export interface StoreStats {
   readonly expiring: number
   /** `entries` and `expiring` of each database. */
   readonly databases: readonly { readonly entries: number; readonly expiring: number }[]
+  /** Memory of entries and indexes. It falls with each removal. */
   readonly bytes: number
+  /** `bytes`, and the free blocks that the store keeps for new entries. At most `maxBytes`. */
+  readonly allocatedBytes: number
   readonly maxBytes: number
   readonly evictedTotal: number
   readonly expiredTotal: number

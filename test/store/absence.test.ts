@@ -47,10 +47,10 @@ test('the rule for a prefix explains a key only if its record may have been repl
 
 test('memory that is reserved for the departed keys counts against the limit', () => {
   const { store } = empty(2 ** 21)
-  assert.ok(store.stats().bytes >= 2 ** 21)
+  assert.ok(store.stats().allocatedBytes >= 2 ** 21)
   const entry = new Entry().setValue(Buffer.alloc(1000)).setVersion(START_MS, 0, 'a')
   for (let i = 0; i < 5000; i++) store.apply(entry.setKey(Buffer.from(`${i}`)), START_MS)
-  assert.ok(store.stats().bytes <= 2 ** 22)
+  assert.ok(store.stats().allocatedBytes <= 2 ** 22)
 })
 
 test.run()

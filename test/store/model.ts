@@ -100,9 +100,9 @@ export function storeSuite(name: string, make: MakeStore, limitBytes: number = 1
       const store = make({ maxMemoryBytes: limitBytes, evictionPolicy, tombstoneMs: TOMBSTONE_MS, onDrop: () => drops++ })
       assert.is(put(store, { key: 'k', value: 'old' }), 'applied')
       assert.is(put(store, { key: 'other' }), 'applied')
-      const { bytes } = store.stats()
+      const { allocatedBytes: bytes } = store.stats()
       assert.is(put(store, { key: 'k', value: 'x'.repeat(limitBytes), ms: START_MS + 1 }), 'full')
-      assert.is(store.stats().bytes, bytes)
+      assert.is(store.stats().allocatedBytes, bytes)
       assert.is(drops, 0)
       assert.equal(searchKeys(store, START_MS), ['k', 'other'])
     }
@@ -120,12 +120,12 @@ export function storeSuite(name: string, make: MakeStore, limitBytes: number = 1
     let count = 0
     while (put(store, { key: `k${count}`, value }) === 'applied') count++
     assert.ok(count > 4, `only ${count} entries fit`)
-    assert.ok(store.stats().bytes > limitBytes / 2, 'full, and half empty')
+    assert.ok(store.stats().allocatedBytes > limitBytes / 2, 'full, and half empty')
     assert.equal(dropped, [])
     for (let i = 0; i < count; i++) assert.is(put(store, { key: `k${i}`, ms: START_MS + 1, tombstone: true }), 'applied')
     for (let i = 0; i < count; i++) {
       assert.is(put(store, { key: `n${i}`, value }), 'applied', `entry ${i} of ${count} after all were deleted`)
-      assert.ok(store.stats().bytes <= limitBytes)
+      assert.ok(store.stats().allocatedBytes <= limitBytes)
     }
   })
 

@@ -57,20 +57,31 @@ function share(dropped: readonly Dropped[], prefix: string): number {
 
 test('an empty store uses less than 1 MiB with any limit, also after it was full', () => {
   const { store } = storeOf(8 * 1024 * MIB, 'allkeys-lru')
-  const { bytes } = store.stats()
-  assert.ok(bytes < MIB)
+  const { allocatedBytes } = store.stats()
+  assert.ok(allocatedBytes < MIB)
   for (let i = 0; i < 5_000; i++) set(store, `k${i}`)
   store.clear()
-  assert.is(store.stats().bytes, bytes)
+  assert.is(store.stats().allocatedBytes, allocatedBytes)
+})
+
+test('the memory in use falls with each removed entry, also if no segment becomes empty', () => {
+  const { store } = storeOf(64 * MIB, 'noeviction')
+  for (let i = 0; i < 10_000; i++) set(store, `${i % 10}:${i}`)
+  const before = store.stats()
+  store.invalidate({ scope: 'prefix', prefix: latin1('3:'), ms: ++ms, counter: 0 }, NOW_MS)
+  while (store.sweep(NOW_MS, 1000, () => true));
+  const after = store.stats()
+  assert.ok(after.allocatedBytes > before.allocatedBytes - 100_000)
+  assert.ok(after.bytes < before.bytes - 1_000_000, `${before.bytes - after.bytes} bytes less`)
 })
 
 test('entries with 24 and 100 bytes use less than 195 bytes each, including indexes', () => {
   const { store } = storeOf(256 * MIB, 'noeviction')
-  const empty = store.stats().bytes
+  const empty = store.stats().allocatedBytes
   const random = new SeededRandom(3)
   const count = 200_000
   for (let i = 0; i < count; i++) set(store, `${randomBelow(random, 2 ** 32)}`.padStart(12, '0') + `${i}`.padStart(12, '.'), { bytes: 100 })
-  const each = (store.stats().bytes - empty) / count
+  const each = (store.stats().allocatedBytes - empty) / count
   assert.ok(each < 195, `${each} bytes an entry`)
 })
 
@@ -250,7 +261,7 @@ for (const policy of ['allkeys-lru', 'noeviction'] as const) {
             held.delete(other)
           }
         }
-        if (i % 1_000 === 0) assert.ok(store.stats().bytes <= maxMemoryBytes)
+        if (i % 1_000 === 0) assert.ok(store.stats().allocatedBytes <= maxMemoryBytes)
         if (i % 5_000 === 4_999) fullest = [...held.values()].reduce((sum, one) => sum + one, 0)
       }
       assert.is(store.stats().entries, held.size, `phase ${phase}`)
@@ -277,7 +288,7 @@ test('a lower memory limit evicts in slices, moves the other entries together an
   store.setMaxMemory(8 * MIB)
   let slices = 1
   while (store.sweep(NOW_MS + 60_000, 50, () => false)) slices++
-  const { bytes, maxBytes, entries } = store.stats()
+  const { allocatedBytes: bytes, maxBytes, entries } = store.stats()
   assert.is(maxBytes, 8 * MIB)
   assert.ok(bytes <= 8 * MIB, `${bytes} bytes`)
   assert.ok(entries > 6_000, `${entries} entries`)

@@ -70,7 +70,7 @@ export class Trial {
       tombstoneMs: TOMBSTONE_MS,
       onDrop: (entry, slot, reason) => this.#onDrop(entry, slot, reason),
     })
-    this.#emptyBytes = this.store.stats().bytes
+    this.#emptyBytes = this.store.stats().allocatedBytes
   }
 
   apply(next: Held): void {
@@ -189,7 +189,7 @@ export class Trial {
     assert.is(facts !== null, held !== undefined && this.#isLive(held), `describe ${JSON.stringify(key)}`)
     if (facts === null || held === undefined) return
     assert.ok(facts.bytes > held.key.length + held.value.length, `${facts.bytes} bytes are said to be all that it takes`)
-    assert.ok(facts.bytes <= this.store.stats().bytes)
+    assert.ok(facts.bytes <= this.store.stats().allocatedBytes)
     assert.is(facts.frequency, null, 'no policy here goes by frequency')
     assert.ok(facts.idleMs !== null && facts.idleMs >= 0 && facts.idleMs <= this.now - START_MS)
   }
@@ -295,7 +295,7 @@ export class Trial {
 
   /** Compares everything that is comparable after any step. */
   check(): void {
-    const { entries, tombstones, bytes, maxBytes, evictedTotal, expiredTotal } = this.store.stats()
+    const { entries, tombstones, allocatedBytes: bytes, maxBytes, evictedTotal, expiredTotal } = this.store.stats()
     let heldTombstones = 0
     let payload = 0
     const contents = new Map<number, string[]>()

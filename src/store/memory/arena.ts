@@ -53,6 +53,11 @@ export class Arena extends Segments {
     return this.takenUnits * UNIT_BYTES
   }
 
+  /** Size of the free blocks in the segments. */
+  get freeBytes(): number {
+    return this.#free.units * UNIT_BYTES
+  }
+
   /** After a lower limit, the owners of blocks free memory until `isOverLimit` is false. */
   setLimit(limitBytes: number): void {
     this.limitUnits = Math.floor(limitBytes / UNIT_BYTES)
