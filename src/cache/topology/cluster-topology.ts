@@ -189,6 +189,8 @@ export class ClusterTopology implements Topology {
       if (this.#clusterInfo.isInSync(slot)) completeSlots++
       if (!this.#context.ownership.isPrimary(slot)) continue
       primarySlots++
+      // A digest would first remove the invalidated entries of its slot, without a pause.
+      if (this.#context.store.hasHiddenEntries) continue
       const digest = this.#context.store.slotDigest(slot)
       high = (high + (digest.high >>> 0)) % WORD
       low = (low + (digest.low >>> 0)) % WORD

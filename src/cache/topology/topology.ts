@@ -86,7 +86,7 @@ export interface MemberStats {
   readonly maxBytes: number
   /**
    * Sum of the digests of its primary slots, 16 hexadecimal digits. Equal for the same slots with
-   * the same entries.
+   * the same entries. Zero while the entries of an invalidated prefix are being removed.
    */
   readonly digest: string
   readonly followers: readonly ReplicaStats[]
