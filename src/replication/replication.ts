@@ -449,6 +449,7 @@ export class Replication {
   tick(): void {
     const nowMs = this.#context.clock.now()
     this.#fence.tick(nowMs)
+    this.#expiryTombstones.flush()
     if (!this.#view.allPresent || !this.#replicas.allHeardFrom(nowMs, HALT_MS)) this.#writesMayWaitUntilMs = nowMs + LONGEST_WAIT_MS
     if (nowMs - this.#lastReviewMs >= REVIEW_MS) {
       this.#lastReviewMs = nowMs

@@ -2,7 +2,7 @@
  * INVALIDATE in a cluster: when it is answered, no member serves an older value of the keys. A
  * member that it did not reach follows when it is back, however long that takes.
  */
-
+// npm test: few slots
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { FlushResult, KeyGroup } from '../../src/cache/cache.ts'
@@ -174,7 +174,7 @@ test('prefix: appends during an invalidation keep no old value', () => {
   run.close()
 })
 
-test('prefix: background comparisons remove no hidden entries, because that would pause the member', () => {
+test('prefix: background comparisons and reports remove no hidden entries, because that would pause the member', () => {
   const run = started()
   const [first, second, slow] = [...run.instances.values()] as [Instance, Instance, Instance]
   write(run, 'many', 'v', { keys: 1500 })
@@ -186,6 +186,7 @@ test('prefix: background comparisons remove no hidden entries, because that woul
   }
   invalidate(run, first, GROUPS.prefix('many'))
   const hidden = slow.node.stats().store.entries
+  first.node.cache.topology.report(false, () => {})
   run.clock.advance(2000)
   isSweeping = true
   run.clock.advance(1500)

@@ -53,7 +53,7 @@ export class ExpiryTombstones {
   onExpired(entry: Entry, slot: number): boolean {
     if (!entry.needsTombstone || this.#isEverywhere(entry, slot)) return false
     // The store must not be changed during this call.
-    if (this.#expired.length === 0) this.#context.clock.soon(() => this.#writeTombstones())
+    if (this.#expired.length === 0) this.#context.clock.soon(() => this.flush())
     this.#expired.push({ entry: entry.copy(false), slot })
     return true
   }
@@ -62,7 +62,12 @@ export class ExpiryTombstones {
     this.#closed = true
   }
 
-  #writeTombstones(): void {
+  /**
+   * Writes the pending tombstones. Must be called before copies are compared: until then, the
+   * replicas have entries that this member has removed.
+   */
+  flush(): void {
+    if (this.#expired.length === 0) return
     const expired = this.#expired
     this.#expired = []
     if (this.#closed) return
