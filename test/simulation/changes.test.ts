@@ -5,6 +5,8 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { OPERATION_INCREMENT } from '../../src/cache/operation.ts'
+import { slotOf } from '../../src/lib/slot.ts'
+import { MAX_BACKLOG_BYTES } from '../../src/replication/options.ts'
 import { type Cluster, cluster, type Instance, set } from '../support/cluster.ts'
 import { deleteOf, operationOf, setOf } from '../support/operations.ts'
 
@@ -27,7 +29,7 @@ function observe(instance: Instance): string[] {
 }
 
 function started(nodes: number): { run: Cluster; instances: Instance[] } {
-  const run = cluster({ nodes, seed: 1 })
+  const run = cluster({ nodes, seed: 1, node: { maxMemoryBytes: 64 * 1024 * 1024 } })
   run.startAll()
   run.untilReady()
   run.clock.advance(10_000)
@@ -80,6 +82,26 @@ test('a stopped and a crashed member cause resets, and later changes are reporte
   for (const instance of run.instances.values()) set(instance, `after-${instance.name}`, 'v', () => {})
   run.clock.advance(1000)
   assert.equal(events.toSorted(), ['after-jackdaw-0 set', 'after-jackdaw-1 set'])
+  run.close()
+})
+
+test('a stream that has lost messages causes a reset', () => {
+  const { run, instances } = started(2)
+  const [primary, observer] = instances as [Instance, Instance]
+  const events = observe(observer)
+  run.clock.advance(300)
+  const keys = Array.from({ length: 100 }, (_, i) => `key-${i}`)
+  const [lost, large] = keys.filter((key) => primary.node.internals.replication.isPrimary(slotOf(Buffer.from(key)))) as [string, string]
+  const value = 'v'.repeat(100_000)
+  primary.clock.run(() => {
+    for (let bytes = 0; bytes < 2 * MAX_BACKLOG_BYTES; bytes += value.length) {
+      set(primary, large, value, (error) => assert.is(error, null))
+      if (bytes === 300 * value.length) set(primary, lost, 'v', () => {})
+    }
+  })
+  run.clock.advance(500)
+  assert.not.ok(events.includes(`${lost} set`))
+  assert.ok(events.includes('reset'))
   run.close()
 })
 

@@ -4,6 +4,7 @@ import * as assert from 'uvu/assert'
 import { OPERATION_READ_COLLECTION, OPERATION_WRITE_COLLECTION } from '../../src/cache/operation.ts'
 import { SET_ADD, SET_LENGTH, writeString } from '../../src/collections/index.ts'
 import { ByteWriter } from '../../src/lib/bytes.ts'
+import { Entry } from '../../src/lib/entry.ts'
 import { slotOf } from '../../src/lib/slot.ts'
 import { type Cluster, cluster, type Instance } from '../support/cluster.ts'
 import { operationOf } from '../support/operations.ts'
@@ -28,7 +29,8 @@ function execute(run: Cluster, instance: Instance, code: number, members: readon
   return count ?? -1
 }
 
-test('one SADD to a set of 100,000 members sends less than 200 bytes, and the replica has it after a crash', () => {
+/** Two members that both have a set of `count` members. */
+function withSet(count: number): { run: Cluster; primary: Instance; replica: Instance } {
   const run = cluster({ nodes: 2, seed: 1, node: { maxMemoryBytes: 64 * 1024 * 1024 } })
   run.startAll()
   run.untilReady()
@@ -36,10 +38,14 @@ test('one SADD to a set of 100,000 members sends less than 200 bytes, and the re
   const isPrimary = ({ node }: Instance): boolean => node.internals.replication.isPrimary(slotOf(Buffer.from(KEY)))
   const primary = [...run.instances.values()].find(isPrimary) as Instance
   const replica = [...run.instances.values()].find((instance) => instance !== primary) as Instance
-  const members = Array.from({ length: MEMBERS }, (_, i) => `member:${i}`)
-  for (let i = 0; i < MEMBERS; i += 10_000) execute(run, primary, SET_ADD, members.slice(i, i + 10_000))
+  const members = Array.from({ length: count }, (_, i) => `member:${i}`)
+  for (let i = 0; i < count; i += 10_000) execute(run, primary, SET_ADD, members.slice(i, i + 10_000))
   run.clock.advance(1000)
+  return { run, primary, replica }
+}
 
+test('one SADD to a set of 100,000 members sends less than 200 bytes, and the replica has it after a crash', () => {
+  const { run, primary, replica } = withSet(MEMBERS)
   const sent: Buffer[] = []
   run.network.tap = (kind, from, _to, bytes) => {
     if (kind === 'message' && from === primary.host && bytes.includes(KEY)) sent.push(bytes)
@@ -51,6 +57,19 @@ test('one SADD to a set of 100,000 members sends less than 200 bytes, and the re
 
   run.kill(primary.name)
   assert.is(execute(run, replica, SET_LENGTH), MEMBERS + 1)
+  run.close()
+})
+
+test('a replica without the previous version gets the whole value', () => {
+  const { run, primary, replica } = withSet(1000)
+  const { store } = replica.node.internals
+  const [key, stored] = [Buffer.from(KEY), new Entry()]
+  assert.ok(store.peek(key, 0, key.length, stored) && store.drop(key, 0, key.length, stored))
+  assert.is(execute(run, primary, SET_ADD, ['member:new']), 1)
+  // Too short for the comparison of copies.
+  run.clock.advance(50)
+  run.kill(primary.name)
+  assert.is(execute(run, replica, SET_LENGTH), 1001)
   run.close()
 })
 

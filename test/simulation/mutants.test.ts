@@ -1,9 +1,9 @@
 /**
- * Each mutant (chaos/mutants.ts) is found by its pinned seed, so the simulator would notice if the
- * product lost that rule. Each mutant runs in its own process, because a rewrite applies to
- * everything that a process loads.
+ * Each mutant (chaos/mutants.ts) is found by its pinned seed or its test, so the simulation would
+ * notice if the product lost that rule. Each mutant runs in its own process, because a rewrite
+ * applies to everything that a process loads.
  */
-import { spawnSync } from 'node:child_process'
+import { type SpawnSyncReturns, spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -14,16 +14,28 @@ import { rewrite } from './chaos/rewrites.ts'
 const test = suite('simulation: mutants')
 
 const SEEDS = fileURLToPath(new URL('./chaos/seeds.ts', import.meta.url))
+const MUTATED_TEST = fileURLToPath(new URL('./chaos/mutated-test.ts', import.meta.url))
 
-for (const [name, { consequence, seed }] of Object.entries(MUTANTS)) {
-  test(`seed ${seed} finds ${name}: ${consequence}`, () => {
-    const { stdout, stderr, status } = spawnSync(process.execPath, [SEEDS, String(seed), String(seed), '1', '--mutant', name], {
-      encoding: 'utf8',
+function run(...args: readonly string[]): SpawnSyncReturns<string> {
+  return spawnSync(process.execPath, args, { encoding: 'utf8', env: { ...process.env, NO_COLOR: '1' } })
+}
+
+for (const [name, mutant] of Object.entries(MUTANTS)) {
+  if ('seed' in mutant) {
+    const { consequence, seed } = mutant
+    test(`seed ${seed} finds ${name}: ${consequence}`, () => {
+      const { stdout, stderr, status } = run(SEEDS, String(seed), String(seed), '1', '--mutant', name)
+      assert.is(status, 0, stderr)
+      const outcome = JSON.parse(stdout) as Outcome
+      assert.ok(outcome.failed, `${name} survives seed ${seed}: npm run simulate -- --mutant ${name} finds another`)
     })
-    assert.is(status, 0, stderr)
-    const outcome = JSON.parse(stdout) as Outcome
-    assert.ok(outcome.failed, `${name} survives seed ${seed}: npm run simulate -- --mutant ${name} finds another`)
-  })
+  } else {
+    test(`${mutant.file} finds ${name}: ${mutant.consequence}`, () => {
+      const { stdout, stderr } = run(MUTATED_TEST, name)
+      const isFound = stdout.split('\n').some((line) => line.includes('FAIL') && line.includes(mutant.test))
+      assert.ok(isFound, `${name} survives "${mutant.test}" ${stderr}`)
+    })
+  }
 }
 
 test('a rewrite whose snippet is missing or occurs twice is refused', () => {

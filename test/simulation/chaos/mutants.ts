@@ -4,16 +4,17 @@
  * `npm run simulate -- --mutant NAME` searches for a seed, and `mutants.test.ts` replays the pinned
  * one. `rewrites.ts` changes the source when it is loaded, so the product contains no test code. A
  * mutant whose snippet no longer exists is refused and must be updated.
+ *
+ * Some rules matter only in states that random runs rarely reach. Their mutants name a test instead
+ * of a seed.
  */
 import type { Rewrite } from './rewrites.ts'
 
-export interface Mutant {
+export type Mutant = {
   /** What users would see with the wrong rule. */
   readonly consequence: string
   readonly rewrites: readonly Rewrite[]
-  /** A seed that finds it. */
-  readonly seed: number
-}
+} & ({ readonly seed: number } | { readonly file: string; readonly test: string })
 
 export const MUTANTS: Readonly<Record<string, Mutant>> = {
   'failover-while-leaving': {
@@ -308,5 +309,35 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
       },
     ],
     seed: 148,
+  },
+  'gap-without-reset': {
+    consequence: 'clients keep old values if the stream that reports their changes has lost messages',
+    rewrites: [{ file: 'replication/local-replicas.ts', find: '    this.#context.changes.reset()\n', replace: '' }],
+    file: 'changes.test.ts',
+    test: 'a stream that has lost messages causes a reset',
+  },
+  'new-owner-without-reset': {
+    consequence: 'clients keep values that the new owner of a slot does not have',
+    rewrites: [{ file: 'replication/core/change-stream.ts', find: ' || ownerVersion !== this.#ownerVersion', replace: '' }],
+    file: 'changes.test.ts',
+    test: 'a stopped and a crashed member cause resets',
+  },
+  'compared-before-tombstones': {
+    consequence: 'replicas lose their in-sync state and get snapshots while many entries expire',
+    rewrites: [{ file: 'replication/replication.ts', find: '    this.#expiryTombstones.flush()\n', replace: '' }],
+    file: 'invalidation.test.ts',
+    test: 'tag: an invalidation hides the older values',
+  },
+  'whole-value-not-requested': {
+    consequence: 'a replica that has evicted a collection ignores its changes, and a failover loses the collection',
+    rewrites: [
+      {
+        file: 'replication/local-replicas.ts',
+        find: 'this.#context.calls.tell(receiver.peer.name, KIND_RESEND_ENTRY, key)',
+        replace: '',
+      },
+    ],
+    file: 'collections.test.ts',
+    test: 'a replica without the previous version gets the whole value',
   },
 }

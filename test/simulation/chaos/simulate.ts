@@ -98,7 +98,8 @@ function help(): void {
   console.log('npm run simulate -- [--seeds N] [--from K] [--seed S] [--mutant NAME] [--slots N] [--trace]\n\nInvariants:')
   for (const [name, meaning] of Object.entries(INVARIANTS)) console.log(`  ${name}: ${meaning}`)
   console.log('\nMutants:')
-  for (const [name, { consequence, seed }] of Object.entries(MUTANTS)) console.log(`  ${name}: ${consequence} (seed ${seed})`)
+  for (const [name, mutant] of Object.entries(MUTANTS))
+    console.log(`  ${name}: ${mutant.consequence} (${'seed' in mutant ? `seed ${mutant.seed}` : mutant.file})`)
 }
 
 if (values.help) help()
