@@ -2,12 +2,14 @@
  * Clock synchronisation of one node. `ClusterTime` decides which time the node uses. This class
  * passes the result to the hybrid clock, to membership, which tells other members, and to the log.
  */
+
 import type { ClusterMembers } from './cluster-members.ts'
 import type { Clock } from './lib/clock.ts'
 import { AGREEMENT_MS, type ClockChange, ClusterTime, type TimeStats } from './lib/cluster-time.ts'
 import type { HybridClock } from './lib/hybrid-clock.ts'
 import type { Logger } from './lib/logger.ts'
-import { isLive, type Swim } from './membership/index.ts'
+import { isLive } from './lib/member-state.ts'
+import type { Swim } from './membership/index.ts'
 
 export interface ClockSyncOptions {
   readonly clock: Clock

@@ -2,10 +2,12 @@
  * Cluster info of one node: combines the members from membership and the copies from replication
  * for the cache. It also keeps the addresses that operators have registered as seeds.
  */
+
 import type { ClusterInfo, ClusterMember, CopyInfo, Departure, JoinResult, ReplicaStats } from './cache/index.ts'
 import { type HostAndPort, isLoopback, parseAddress } from './lib/address.ts'
+import { isLive } from './lib/member-state.ts'
 import { NO_PORTS, type ProtocolPorts } from './lib/protocol-ports.ts'
-import { isLive, type Member, type Swim } from './membership/index.ts'
+import type { Member, Swim } from './membership/index.ts'
 import type { Replication } from './replication/index.ts'
 import type { Address } from './transport/transport.ts'
 

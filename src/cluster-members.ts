@@ -4,10 +4,12 @@
  * Membership knows the live members, and discovery the expected ones. This class combines both into
  * the cluster view. `node.ts` passes it their events, and decides when a new view is created.
  */
+
 import type { Candidate, DiscoverySnapshot } from './discovery/index.ts'
 import type { FeatureLevel } from './feature-level.ts'
 import type { Clock } from './lib/clock.ts'
-import { isLive, type Member, type Swim } from './membership/index.ts'
+import { isLive } from './lib/member-state.ts'
+import type { Member, Swim } from './membership/index.ts'
 import { ClusterView, type Presence, RingMembers } from './placement/index.ts'
 import type { Members } from './replication/index.ts'
 

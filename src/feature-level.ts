@@ -11,9 +11,11 @@
  *
  * A member that does not support the level in use is unsupported. It gets no slots.
  */
+
 import type { Logger } from './lib/logger.ts'
+import { isLive } from './lib/member-state.ts'
 import { FEATURE_LEVEL } from './lib/protocol.ts'
-import { isLive, type Member, type Swim } from './membership/index.ts'
+import type { Member, Swim } from './membership/index.ts'
 
 export interface FeatureLevelParts {
   readonly membership: Pick<Swim, 'members' | 'updateMeta'>

@@ -1,9 +1,11 @@
 /** The feature level rises when all members support it, and never falls. */
+
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { FeatureLevel } from '../src/feature-level.ts'
+import type { MemberState } from '../src/lib/member-state.ts'
 import { FEATURE_LEVEL } from '../src/lib/protocol.ts'
-import type { Member, MemberMeta, MemberState } from '../src/membership/index.ts'
+import type { Member, MemberMeta } from '../src/membership/index.ts'
 import { meta } from './membership/swim-cluster.ts'
 
 const test = suite('feature level')

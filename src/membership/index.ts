@@ -1,8 +1,7 @@
 /** The public interface of membership, and SWIM, which implements it. */
 
-export type { Member, MemberMeta, MemberState, MembershipEvents } from './membership.ts'
+export type { Member, MemberMeta, MembershipEvents } from './membership.ts'
 export type { OwnIdentity } from './own-record.ts'
-export { isLive } from './record.ts'
 export { KeyRing } from './signing/key-ring.ts'
 export { SignedExchanges } from './signing/signed-exchanges.ts'
 export { SignedPackets } from './signing/signed-packets.ts'

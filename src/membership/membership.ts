@@ -6,14 +6,9 @@
  * process is identified by name and generation. Its address is only used to reach it. A process
  * with a larger generation replaces the earlier one.
  */
+import type { MemberState } from '../lib/member-state.ts'
 import type { ProtocolPorts } from '../lib/protocol-ports.ts'
 import type { Address } from '../transport/transport.ts'
-
-/**
- * `left`: stopped in order. `dead`: declared dead by gossip, or its pod was deleted. Both are kept,
- * so that late updates cannot revive the member.
- */
-export type MemberState = 'alive' | 'suspect' | 'dead' | 'left'
 
 /** What a member publishes about itself. Sent with gossip, at most `MAX_META_BYTES` encoded. */
 export interface MemberMeta {

@@ -6,7 +6,8 @@
  * and other members pass a record on unchanged. They only change the state. All members order
  * records in the same way, so updates may arrive late, twice or in any order.
  */
-import type { Member, MemberState } from './membership.ts'
+import type { MemberState } from '../lib/member-state.ts'
+import type { Member } from './membership.ts'
 
 /** The receiver or sender of a message. */
 export interface MemberIdentity {
@@ -51,11 +52,6 @@ export function compareRecords(a: MemberRecord, b: MemberRecord): number {
     a.incarnation - b.incarnation ||
     RANK[a.state] - RANK[b.state]
   )
-}
-
-/** Whether the member is alive or suspected. Such members are probed and get gossip. */
-export function isLive(member: Member): boolean {
-  return member.state === 'alive' || member.state === 'suspect'
 }
 
 export function isSameMember(a: MemberIdentity, b: MemberIdentity): boolean {

@@ -17,9 +17,11 @@
  * Everything runs in a turn of a timer, a packet or an exchange. Each turn first checks whether the
  * process was paused.
  */
+
 import type { Clock, Timer } from '../lib/clock.ts'
 import type { MemberTime, PeerClock } from '../lib/cluster-time.ts'
 import type { Logger } from '../lib/logger.ts'
+import { isLive, type MemberState } from '../lib/member-state.ts'
 import { type Random, randomBelow, sample } from '../lib/random.ts'
 import type { Address, ExchangeTransport, PacketTransport } from '../transport/transport.ts'
 import type { Context } from './context.ts'
@@ -31,7 +33,7 @@ import { Exchanger } from './gossip/exchanger.ts'
 import { Gossiper } from './gossip/gossiper.ts'
 import { MemberList } from './gossip/member-list.ts'
 import { Seeds } from './gossip/seeds.ts'
-import type { Member, MemberMeta, MemberState, MembershipEvents } from './membership.ts'
+import type { Member, MemberMeta, MembershipEvents } from './membership.ts'
 import {
   ANNOUNCE_INTERVAL_MS,
   GOSSIP_INTERVAL_MS,
@@ -46,7 +48,7 @@ import {
 } from './options.ts'
 import { type OwnIdentity, OwnRecord } from './own-record.ts'
 import { PeerClocks } from './peer-clocks.ts'
-import { isLive, isSameMember, MAX_ORDINAL, type MemberRecord } from './record.ts'
+import { isSameMember, MAX_ORDINAL, type MemberRecord } from './record.ts'
 import { Codec, type GossipMessage, type Ping, type PushPull } from './wire/codec.ts'
 import { MAX_NAME_BYTES } from './wire/record-codec.ts'
 

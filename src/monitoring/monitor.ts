@@ -2,8 +2,10 @@
  * Monitor: what the console shows of the cluster. Each member keeps the figures of its last 15
  * minutes and a log of events. The member that serves the console asks the others for theirs.
  */
+
 import type { CacheCalls, ClusterInfo, Topology } from '../cache/index.ts'
 import type { Clock, Timer } from '../lib/clock.ts'
+import { isLive } from '../lib/member-state.ts'
 import { CopyProgress } from './copy-progress.ts'
 import { EventLog, NOTICE_MS } from './events.ts'
 import { type Counters, History, KEPT_SAMPLES, STEP_MS } from './history.ts'
@@ -93,7 +95,7 @@ export class Monitor {
     this.#gatheredMs = clock.now()
     const members = clusterInfo.members()
     for (const name of this.#others.keys()) if (!members.some((member) => member.name === name)) this.#others.delete(name)
-    const names = members.filter(({ name, state }) => name !== topology.self && isLive(state)).map(({ name }) => name)
+    const names = members.filter((member) => member.name !== topology.self && isLive(member)).map(({ name }) => name)
     let open = names.length
     if (open === 0) done()
     for (const name of names) {
@@ -143,7 +145,7 @@ export class Monitor {
       const before = this.#members.get(name)
       if (before === id) continue
       // The generation is the time at which the process started, so all members report the same.
-      if (state === 'alive' || state === 'suspect') this.#events.add('started', name, generation)
+      if (isLive({ state })) this.#events.add('started', name, generation)
       else if (before !== undefined) this.#events.add(state === 'dead' ? 'failed' : 'stopped', name, nowMs())
     }
     this.#members = members
@@ -171,8 +173,4 @@ export class Monitor {
     if (clock.now() - this.#evictedMs > EVICTION_PAUSE_MS) this.#events.add('full', topology.self, nowMs())
     this.#evictedMs = clock.now()
   }
-}
-
-export function isLive(state: string): boolean {
-  return state === 'alive' || state === 'suspect'
 }

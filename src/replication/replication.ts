@@ -8,6 +8,7 @@
  */
 
 import { ByteReader, ByteWriter } from '../lib/bytes.ts'
+import { coalesced } from '../lib/clock.ts'
 import type { Delta } from '../lib/delta.ts'
 import { type Entry, INVALIDATED } from '../lib/entry.ts'
 import type { EntryHandle } from '../lib/entry-handle.ts'
@@ -85,7 +86,7 @@ export class Replication {
   #view = new ClusterView({ ringNames: [], present: [], confirmedGone: [], replicas: 0 })
   #leaving = false
   #closed = false
-  #routesScheduled = false
+  readonly #announceRoutesSoon: () => void
   /** A term or a role of this member has changed since the last `routesChanged`. */
   #ownersChanged = false
   /** Changes whenever a route may have changed. */
@@ -99,6 +100,7 @@ export class Replication {
   #deposedTotal = 0
 
   constructor(options: ReplicationOptions) {
+    this.#announceRoutesSoon = coalesced(options.clock, 'soon', () => this.#announceRoutes())
     this.#table = new SlotTable({
       isGone: (name, generation) => options.members.isGone(name, generation),
       routesChanged: () => {
@@ -609,15 +611,14 @@ export class Replication {
 
   #routesSoon(): void {
     this.routeVersion++
-    if (this.#routesScheduled) return
-    this.#routesScheduled = true
-    this.#context.clock.soon(() => {
-      this.#routesScheduled = false
-      if (this.#closed) return
-      // The set of streams that count may have changed too.
-      if (this.#ownersChanged) this.#localReplicas.statusChanged()
-      this.#ownersChanged = false
-      this.#context.routesChanged()
-    })
+    this.#announceRoutesSoon()
+  }
+
+  #announceRoutes(): void {
+    if (this.#closed) return
+    // The set of streams that count may have changed too.
+    if (this.#ownersChanged) this.#localReplicas.statusChanged()
+    this.#ownersChanged = false
+    this.#context.routesChanged()
   }
 }

@@ -1,7 +1,9 @@
 /** Which of two member records wins. */
+
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { compareGenerations, compareRecords, isLive, isSameMember, type MemberRecord } from '../../src/membership/record.ts'
+import { isLive } from '../../src/lib/member-state.ts'
+import { compareGenerations, compareRecords, isSameMember, type MemberRecord } from '../../src/membership/record.ts'
 import { record } from './samples.ts'
 
 const test = suite('record')

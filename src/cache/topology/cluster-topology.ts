@@ -6,6 +6,7 @@
 import { formatAddress } from '../../lib/address.ts'
 import { laterDeparture } from '../../lib/departure.ts'
 import { CacheError } from '../../lib/errors.ts'
+import { isLive } from '../../lib/member-state.ts'
 import { SLOT_COUNT } from '../../lib/slot.ts'
 import { clientKey, databaseOf } from '../../lib/stored-key.ts'
 import type { Context } from '../context.ts'
@@ -133,7 +134,7 @@ export class ClusterTopology implements Topology {
 
   decommission(member: string, done: (error: CacheError | null, name: string | null) => void): void {
     const forgotten = this.#clusterInfo.removeSeed(member)
-    const found = this.#clusterInfo.members().find((candidate) => isLive(candidate.state) && isCalled(candidate, member))
+    const found = this.#clusterInfo.members().find((candidate) => isLive(candidate) && isCalled(candidate, member))
     if (found === undefined) {
       if (forgotten) done(null, null)
       else done(new CacheError('MEMBER_NOT_FOUND', 'no live member has this name or address'), null)
@@ -150,7 +151,7 @@ export class ClusterTopology implements Topology {
 
   /** Asks the other live members. */
   #askOthers<Q, R>(call: Call<Q, R>, request: Q, done: (byName: Map<string, R>) => void): void {
-    const names = this.#clusterInfo.members().flatMap(({ name, state }) => (name !== this.self && isLive(state) ? [name] : []))
+    const names = this.#clusterInfo.members().flatMap((member) => (member.name !== this.self && isLive(member) ? [member.name] : []))
     this.#calls.callAll(names, call, request, MEMBER_STATS_MS, done)
   }
 
@@ -206,10 +207,6 @@ export class ClusterTopology implements Topology {
       followers: this.#clusterInfo.replicas(),
     }
   }
-}
-
-function isLive(state: ClusterMember['state']): boolean {
-  return state === 'alive' || state === 'suspect'
 }
 
 function isCalled({ name, host, gossipAddress, peerAddress, ports }: ClusterMember, wanted: string): boolean {

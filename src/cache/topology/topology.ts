@@ -9,11 +9,10 @@
 
 import type { Departure } from '../../lib/departure.ts'
 import type { CacheError } from '../../lib/errors.ts'
+import type { MemberState } from '../../lib/member-state.ts'
 import type { ProtocolPorts } from '../../lib/protocol-ports.ts'
 
 export type { Departure } from '../../lib/departure.ts'
-
-export type MemberState = 'alive' | 'suspect' | 'dead' | 'left'
 
 export interface ClusterMember {
   readonly name: string

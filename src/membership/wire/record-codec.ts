@@ -6,8 +6,9 @@
  */
 
 import { appended, checked, decode, encode, type Layout, rest, struct, text, u8, u16, u32, u48 } from '../../lib/layout.ts'
+import type { MemberState } from '../../lib/member-state.ts'
 import { NO_PORTS } from '../../lib/protocol-ports.ts'
-import { MAX_META_BYTES, type MemberMeta, type MemberState } from '../membership.ts'
+import { MAX_META_BYTES, type MemberMeta } from '../membership.ts'
 import { MAX_ORDINAL, type MemberRecord } from '../record.ts'
 
 export const MAX_NAME_BYTES = 128

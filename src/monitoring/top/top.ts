@@ -6,9 +6,9 @@
 import type { CacheCalls, ClusterInfo } from '../../cache/index.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
 import type { MissReason } from '../../lib/departure.ts'
+import { isLive } from '../../lib/member-state.ts'
 import type { SlowLog } from '../../lib/slow-log.ts'
 import type { SlowCommand, TopReport } from '../../lib/top-report.ts'
-import { isLive } from '../monitor.ts'
 import { type MemberTop, reportOf, slowestOf } from './report.ts'
 import { Survey, type SurveyParts } from './survey.ts'
 import { Traffic, type TrafficParts } from './traffic.ts'
@@ -45,7 +45,7 @@ export class Top {
   /** See `AskTop`. */
   report(done: (report: TopReport) => void): void {
     const { self, calls, clusterInfo } = this.#parts
-    const others = clusterInfo.members().filter(({ name, state }) => name !== self && isLive(state))
+    const others = clusterInfo.members().filter((member) => member.name !== self && isLive(member))
     const heard = [this.#ownFigures()]
     const missing: string[] = []
     const finish = (): void => {

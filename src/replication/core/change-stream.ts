@@ -12,7 +12,7 @@
  * primary has not confirmed its changes of the last `GAP_MS`. Listeners then get `reset`, once in
  * `GAP_MS` for as long as changes may be missing, and once after that.
  */
-import type { Clock } from '../../lib/clock.ts'
+import { type Clock, coalesced } from '../../lib/clock.ts'
 import { Entry } from '../../lib/entry.ts'
 import type { InvalidationRule } from '../../lib/invalidation-rule.ts'
 import { type ChangeListener, EVENT_INVALIDATED, keyEvent } from '../../lib/key-event.ts'
@@ -61,10 +61,13 @@ export class ChangeStream {
   #isComplete = false
   #ownerVersion = 0
   #resetMs = Number.NEGATIVE_INFINITY
-  #resetDue = false
+  readonly #resetSoon: () => void
 
   constructor(parts: ChangeStreamParts) {
     this.#parts = parts
+    this.#resetSoon = coalesced(parts.clock, 'soon', () => {
+      for (const listener of this.#listeners) listener.reset()
+    })
   }
 
   /** Whether this member observes the others. */
@@ -128,12 +131,7 @@ export class ChangeStream {
   /** Changes may have been missed. Listeners hear of several resets in one turn once. */
   reset(): void {
     this.#resetMs = this.#parts.clock.now()
-    if (this.#resetDue || this.#listeners.size === 0) return
-    this.#resetDue = true
-    this.#parts.clock.soon(() => {
-      this.#resetDue = false
-      for (const listener of this.#listeners) listener.reset()
-    })
+    if (this.#listeners.size > 0) this.#resetSoon()
   }
 
   tick(nowMs: number): void {

@@ -5,6 +5,7 @@
  * A member that learns of a newer version fetches it, through a third member if necessary. The
  * table also has the invalidation rules, for members that FLUSHALL or INVALIDATE did not reach.
  */
+import { coalesced } from '../../lib/clock.ts'
 import { type InvalidationRule, MIN_RULE_MS } from '../../lib/invalidation-rule.ts'
 import { SlotSet } from '../../lib/slot-set.ts'
 import type { Term } from '../../placement/index.ts'
@@ -33,11 +34,12 @@ export class RoutingTableBroadcast {
   /** The version of this member's own table. */
   version = 1
   #dueNow = false
-  #dueLater = false
+  readonly #publishLater: () => void
 
   constructor(context: Context, transfer: Pick<OwnershipTransfer, 'onOwnerHeard'>) {
     this.#context = context
     this.#transfer = transfer
+    this.#publishLater = coalesced(context.clock, PUBLISH_MS, () => this.#publish())
     const { calls } = context
     calls.onOpen((peer) => calls.tell(peer.name, KIND_ROUTING_TABLE, this.#encoded()))
     calls.handle(KIND_ROUTING_TABLE, (from, body) => this.#read(from, body))
@@ -86,17 +88,10 @@ export class RoutingTableBroadcast {
 
   /** This member's table has changed. `primaries`: also the set of slots that it is primary of. */
   changed(primaries: boolean): void {
-    const { clock } = this.#context
-    if (primaries) {
-      if (this.#dueNow) return
+    if (!primaries) this.#publishLater()
+    else if (!this.#dueNow) {
       this.#dueNow = true
-      clock.soon(() => this.#publish())
-    } else if (!this.#dueLater) {
-      this.#dueLater = true
-      clock.after(PUBLISH_MS, () => {
-        this.#dueLater = false
-        this.#publish()
-      })
+      this.#context.clock.soon(() => this.#publish())
     }
   }
 

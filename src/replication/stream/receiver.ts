@@ -12,7 +12,7 @@
  * comes after everything the primary had written when it read the acknowledgement.
  */
 import { ByteReader, MalformedError, NO_BYTES } from '../../lib/bytes.ts'
-import type { Clock } from '../../lib/clock.ts'
+import { type Clock, coalesced } from '../../lib/clock.ts'
 import { Delta } from '../../lib/delta.ts'
 import { decodeDelta } from '../../lib/delta-codec.ts'
 import { Entry } from '../../lib/entry.ts'
@@ -112,13 +112,14 @@ export class ReplicationReceiver {
   /** Of the present message. */
   #progress: Progress = NO_PROGRESS
   #statusDue = true
-  #ackDue = false
+  readonly #ackSoon: () => void
 
   constructor(peer: PeerIdentity, clock: Clock, events: ReceiverEvents) {
     this.peer = peer
     this.#clock = clock
     this.#events = events
     this.lastHeardMs = clock.now()
+    this.#ackSoon = coalesced(clock, 'soon', () => this.#acknowledge())
   }
 
   opened(link: PeerLink): void {
@@ -190,19 +191,14 @@ export class ReplicationReceiver {
     this.changesUntilMs = hasChanges ? echo : Number.NEGATIVE_INFINITY
   }
 
-  #ackSoon(): void {
-    if (this.#ackDue) return
-    this.#ackDue = true
-    this.#clock.soon(() => {
-      this.#ackDue = false
-      if (this.#link === null) return
-      const status = this.#statusDue ? this.#events.statusFor(this) : null
-      this.#statusDue = false
-      const sentMs = Math.floor(this.#clock.now())
-      const { awaited, observes } = this.#events
-      this.#link.send(encodeAck({ epoch: this.#epoch, sequence: this.#applied, sentMs, status, refused: this.#refused, awaited, observes }))
-      this.#refused = null
-    })
+  #acknowledge(): void {
+    if (this.#link === null) return
+    const status = this.#statusDue ? this.#events.statusFor(this) : null
+    this.#statusDue = false
+    const sentMs = Math.floor(this.#clock.now())
+    const { awaited, observes } = this.#events
+    this.#link.send(encodeAck({ epoch: this.#epoch, sequence: this.#applied, sentMs, status, refused: this.#refused, awaited, observes }))
+    this.#refused = null
   }
 
   #frames(reader: ByteReader): void {

@@ -8,7 +8,7 @@
  * its backlog.
  */
 import { ByteReader, MESSAGE_HEADROOM } from '../../lib/bytes.ts'
-import type { Clock } from '../../lib/clock.ts'
+import { type Clock, coalesced } from '../../lib/clock.ts'
 import type { Entry } from '../../lib/entry.ts'
 import type { HybridClock } from '../../lib/hybrid-clock.ts'
 import { MessagePool } from '../../lib/message-pool.ts'
@@ -115,7 +115,7 @@ export class ReplicationSender {
   #echo = 0
   /** The member wants to learn of all changes of keys. */
   isObserver = false
-  #flushScheduled = false
+  readonly #flushAtEndOfTurn: () => void
   #closed = false
   /** The slots that it follows but does not have in sync. Must not be modified. */
   readonly incompleteSlots = new SlotSet()
@@ -136,6 +136,7 @@ export class ReplicationSender {
     this.comparedMs = this.#beganMs
     this.#hybrid = hybrid
     this.#events = events
+    this.#flushAtEndOfTurn = coalesced(clock, 'soon', () => this.flush())
   }
 
   /** Bytes that the replica has not acknowledged. */
@@ -450,15 +451,7 @@ export class ReplicationSender {
   /** Sends the message at the end of the turn, or now if it is large. */
   #flushSoon(): void {
     if (this.#frames.bytes >= FLUSH_BYTES) this.flush()
-    else if (!this.#flushScheduled) {
-      this.#flushScheduled = true
-      this.#clock.soon(this.#flushAtEndOfTurn)
-    }
-  }
-
-  readonly #flushAtEndOfTurn = (): void => {
-    this.#flushScheduled = false
-    this.flush()
+    else this.#flushAtEndOfTurn()
   }
 
   #dropBacklog(): void {

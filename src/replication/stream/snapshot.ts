@@ -9,7 +9,7 @@
  * entries for which the receiver had no memory.
  */
 import { ByteReader, ByteWriter, MalformedError } from '../../lib/bytes.ts'
-import type { Clock } from '../../lib/clock.ts'
+import { type Clock, coalesced } from '../../lib/clock.ts'
 import { Entry } from '../../lib/entry.ts'
 import { decodeEntry, encodeEntry } from '../../lib/entry-codec.ts'
 import { PROTOCOL_MAX, PROTOCOL_MIN } from '../../lib/protocol.ts'
@@ -49,7 +49,7 @@ interface InFlight {
 
 export class SnapshotSender {
   readonly peer: PeerIdentity
-  readonly #clock: Clock
+  readonly #pumpSoon: () => void
   readonly #store: SlotStore
   readonly #totals: SnapshotTotals
   readonly #writer = new ByteWriter(SNAPSHOT_MESSAGE_BYTES)
@@ -64,11 +64,10 @@ export class SnapshotSender {
   /** Jobs in progress of which the receiver has refused entries. */
   readonly #refused = new Set<SnapshotJob>()
   #nextNumber = 1
-  #scheduled = false
 
   constructor(peer: PeerIdentity, clock: Clock, store: SlotStore, totals: SnapshotTotals) {
     this.peer = peer
-    this.#clock = clock
+    this.#pumpSoon = coalesced(clock, 'soon', () => this.#pump())
     this.#store = store
     this.#totals = totals
   }
@@ -121,15 +120,6 @@ export class SnapshotSender {
       for (const job of arrived.finished) job.done(true, this.#refused.delete(job))
     }
     this.#pumpSoon()
-  }
-
-  #pumpSoon(): void {
-    if (this.#scheduled) return
-    this.#scheduled = true
-    this.#clock.soon(() => {
-      this.#scheduled = false
-      this.#pump()
-    })
   }
 
   /** Creates one message in each turn, so that requests are not delayed. */

@@ -2,12 +2,14 @@
  * Encoding of packets and exchanges: truncated, malformed, from later versions and from other
  * clusters.
  */
+
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ByteReader, ByteWriter, MalformedError } from '../../../src/lib/bytes.ts'
+import type { MemberState } from '../../../src/lib/member-state.ts'
 import { NO_PORTS } from '../../../src/lib/protocol-ports.ts'
-import { MAX_META_BYTES, type MemberState } from '../../../src/membership/membership.ts'
+import { MAX_META_BYTES } from '../../../src/membership/membership.ts'
 import { MAX_ORDINAL } from '../../../src/membership/record.ts'
 import { CODE_BYTES } from '../../../src/membership/signing/key-ring.ts'
 import {

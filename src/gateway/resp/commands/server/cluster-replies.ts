@@ -6,8 +6,10 @@
  * address, so all members are listed as masters, and no replicas. Addresses have the port for
  * cluster clients. Each reply is rendered once for each snapshot and protocol.
  */
+
 import { createHash } from 'node:crypto'
 import type { ClusterMember, ClusterSnapshot, SlotRange } from '../../../../cache/cache.ts'
+import { isLive } from '../../../../lib/member-state.ts'
 import { SLOT_COUNT } from '../../../../lib/slot.ts'
 import { type Protocol, ReplyWriter } from '../../protocol/reply-writer.ts'
 
@@ -179,8 +181,8 @@ function isShown({ state }: ClusterMember): boolean {
   return state !== 'left'
 }
 
-function isReachable({ state, ports }: ClusterMember): boolean {
-  return (state === 'alive' || state === 'suspect') && ports.cluster !== 0
+function isReachable(member: ClusterMember): boolean {
+  return isLive(member) && member.ports.cluster !== 0
 }
 
 function renderNode(protocol: Protocol, { name, host, ports }: ClusterMember): Buffer {
