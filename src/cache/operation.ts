@@ -185,9 +185,10 @@ export const LATE_MS = 200
 
 /**
  * A flush also deletes entries that are written in this time after it, while it reaches the
- * members. Must be below `MAX_LEAD_MS`.
+ * members. Versions are ahead of the clock by as much. With more than `LATE_MS`, an earlier write
+ * would supersede a late one.
  */
-export const FLUSH_MARGIN_MS = 250
+export const FLUSH_MARGIN_MS: number = LATE_MS
 
 /** The keys with a prefix of 1 to 254 bytes, or those with any of 1 to 64 tags. */
 export type KeyGroup = Buffer | { readonly tags: readonly Buffer[] }

@@ -165,10 +165,14 @@ export class ClusterCommands {
     return latest
   }
 
-  /** Repeated commands must not move the stamp further and further ahead of the clock. */
-  #withMargin({ ms }: Stamp): Stamp {
-    const isAhead = ms >= this.#context.hybrid.physicalMs() + FLUSH_MARGIN_MS
-    return { ms: ms + (isAhead ? 1 : FLUSH_MARGIN_MS), counter: 0 }
+  /**
+   * A stamp above `latest`, and `FLUSH_MARGIN_MS` ahead of the fastest clock. `latest` may have the
+   * margin of an earlier command, which must not count twice.
+   */
+  #withMargin(latest: Stamp): Stamp {
+    const { hybrid } = this.#context
+    const clockMs = Math.min(latest.ms, Math.floor(hybrid.physicalMs() + hybrid.skewMs))
+    return { ms: Math.max(latest.ms + 1, clockMs + FLUSH_MARGIN_MS), counter: 0 }
   }
 
   #tellOthers<Request>(call: Call<Request, void>, request: Request, unreached: readonly string[], done: InvalidationDone): void {

@@ -122,6 +122,22 @@ test('a delayed write does not restore a deleted or flushed key', () => {
   }
 })
 
+test('a delayed DELETE removes a value that was written before it, with a version above a recent flush', () => {
+  for (const flushes of [1, 2]) {
+    const scene = new Scene()
+    for (let i = 0; i < flushes; i++) {
+      scene.wait(10)
+      scene.cluster.wait((done) => scene.cluster.cache('b').flush(done))
+    }
+    scene.ask('b', setOf('k', 'before'))
+    const deletion = scene.ask('a', deleteOf('k'))
+    scene.wait(1000)
+    scene.find('a')
+    assert.is(deletion.state, 'done')
+    assert.is(scene.value, undefined, `after ${flushes} flushes`)
+  }
+})
+
 test('deleting a missing key leaves a tombstone only while another member may have a delayed write', () => {
   for (const settled of [true, false]) {
     const scene = new Scene()
