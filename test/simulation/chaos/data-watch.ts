@@ -129,8 +129,9 @@ export class DataWatch {
         history.excused ||= history.steps.some(({ endedMs }) => endedMs > this.#endedMs - SYNCED_MS)
         continue
       }
-      if (!isAcknowledged(history)) continue
-      history.shaken ||= !this.#agreed || this.#faults.cutting
+      if (isAcknowledged(history)) history.shaken ||= !this.#agreed || this.#faults.cutting
+      // The acknowledgement of a first write may be on its way to the client.
+      else if (history.steps[0]?.fate !== 'under way') continue
       if (!this.#degraded || history.excused || !this.#isHeld(instance, history)) continue
       const others = [...this.#cluster.instances.values()].filter((other) => other !== instance)
       history.excused = !others.some((other) => this.#isHeld(other, history))
@@ -283,7 +284,7 @@ export class DataWatch {
   #isHeld({ node }: Instance, { key, steps }: KeyHistory): boolean {
     const bytes = Buffer.from(key)
     const found = new Entry()
-    const last = steps.findLast(({ fate }) => fate === 'acknowledged')
+    const last = steps.findLast(({ fate }) => fate === 'acknowledged') ?? steps[0]
     return node.internals.store.peek(bytes, 0, bytes.length, found) && found.tombstone === (last?.value === undefined)
   }
 }
