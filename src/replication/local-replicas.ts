@@ -375,8 +375,9 @@ export class LocalReplicas implements ReceiverEvents {
   #followTransfer(receiver: ReplicationReceiver, term: Term, slots: SlotSet, taken: SlotSet | null): void {
     const { clock, self, table } = this.#context
     for (const slot of slots.copy().retainAll(receiver.streamedSlots)) {
-      table.copyTransferred(slot, receiver.peer, term)
-      if (this.#streams.last(slot) !== receiver) continue
+      const isStreamed = this.#streams.last(slot) === receiver
+      table.copyTransferred(slot, receiver.peer, term, isStreamed)
+      if (!isStreamed) continue
       const wasInSync = sameTerm(table.inSyncTerm(slot), this.#streams.lastTerm(slot))
       table.adopt(slot, term)
       if (!sameTerm(table.term(slot), term)) continue

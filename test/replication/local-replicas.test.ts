@@ -67,6 +67,18 @@ test('a later term of the same owner is not another owner', () => {
   assert.ok(sameTerm(scene.table.term(SLOT), LATER))
 })
 
+test('a primary needs a merge after a rival has replaced its minority term by a higher one', () => {
+  const scene = new Scene()
+  const slots = SlotSet.of([SLOT])
+  const [minority, quorum] = [{ ...term('rival', 100), hasQuorum: false }, term('rival', 300)]
+  scene.table.take(SLOT, term('me', 200))
+  const sender = scene.of('rival')
+  sender.write((frames) => frames.follow(minority, slots, false))
+  sender.write((frames) => frames.transfer(0, quorum, slots))
+  scene.pass(10).table.adopt(SLOT, quorum)
+  assert.ok(scene.table.needsMerge(SLOT))
+})
+
 test('a mirrored entry that the primary lacks was removed there: it is not stored again', () => {
   const scene = new Scene()
   scene.table.take(SLOT, term('me', 100))

@@ -185,10 +185,13 @@ export class SlotTable {
     this.#mergedInto[slot] = into
   }
 
-  /** `from` transfers the slot to `to`, which has everything that `from` has. */
-  copyTransferred(slot: number, from: PeerIdentity, to: PeerIdentity): void {
+  /**
+   * `from` transfers the slot to `to`, which has everything that `from` has. `isStreamed`: `from`
+   * was the last to stream this copy, so it also has the entries after a transfer that it reverts.
+   */
+  copyTransferred(slot: number, from: PeerIdentity, to: PeerIdentity, isStreamed: boolean): void {
     const into = this.#mergedInto[slot] as MergedInto
-    if (typeof into === 'object' && (sameProcess(into, from) || !this.needsMerge(slot))) this.#mergedInto[slot] = to
+    if (typeof into === 'object' && (sameProcess(into, from) || (isStreamed && !this.needsMerge(slot)))) this.#mergedInto[slot] = to
   }
 
   /** The copy of the slot was deleted. */
