@@ -188,7 +188,7 @@ export const LATE_MS = 200
  * members. Versions are ahead of the clock by as much. With more than `LATE_MS`, an earlier write
  * would supersede a late one.
  */
-export const FLUSH_MARGIN_MS: number = LATE_MS
+export const FLUSH_MARGIN_MS = 200
 
 /** The keys with a prefix of 1 to 254 bytes, or those with any of 1 to 64 tags. */
 export type KeyGroup = Buffer | { readonly tags: readonly Buffer[] }
