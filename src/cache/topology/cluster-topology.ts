@@ -190,7 +190,7 @@ export class ClusterTopology implements Topology {
       if (this.#clusterInfo.isInSync(slot)) completeSlots++
       if (!this.#context.ownership.isPrimary(slot)) continue
       primarySlots++
-      // A digest would first remove the invalidated entries of its slot, without a pause.
+      // Each digest would first remove the hidden entries of its slot, which blocks the member.
       if (this.#context.store.hasHiddenEntries) continue
       const digest = this.#context.store.slotDigest(slot)
       high = (high + (digest.high >>> 0)) % WORD
