@@ -6,7 +6,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import type { TopReport } from '../src/lib/top-report.ts'
+import type { TopReport } from '../src/observability/top/top-report.ts'
 import { Browser, browserPath } from '../test/support/browser.ts'
 import { redisBenchmark } from './load.ts'
 import { HOST } from './machine.ts'

@@ -10,9 +10,9 @@
  */
 
 import { parseArgs } from 'node:util'
-import { Entry } from '../src/lib/entry.ts'
 import { SeededRandom } from '../src/lib/random.ts'
-import { hashTag, tagList } from '../src/lib/tags.ts'
+import { Entry } from '../src/model/entry.ts'
+import { hashTag, tagList } from '../src/model/tags.ts'
 import { createStore, type Store } from '../src/store/index.ts'
 
 const START_MS = 1_767_225_600_000

@@ -3,7 +3,7 @@
  * with the package `hashring`, which computes the points of the ring.
  */
 import HashRing from 'hashring'
-import { slotOf } from '../src/lib/slot.ts'
+import { slotOf } from '../src/model/slot.ts'
 import { ClusterView } from '../src/placement/index.ts'
 import { ratioText, type Section, thousands } from './report.ts'
 import { median, type Plan, spreadOf } from './rounds.ts'

@@ -18,8 +18,8 @@
  */
 import { spawnSync } from 'node:child_process'
 import { parseArgs } from 'node:util'
-import { Entry } from '../src/lib/entry.ts'
 import { SeededRandom } from '../src/lib/random.ts'
+import { Entry } from '../src/model/entry.ts'
 import { createStore, type Store } from '../src/store/index.ts'
 import { elapsedMs } from './elapsed.ts'
 

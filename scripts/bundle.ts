@@ -28,7 +28,7 @@ const bundlesBeside: Plugin = {
   name: 'bundles-beside',
   setup({ onResolve }) {
     onResolve({ filter: /^\.\.\/main\.ts$/ }, () => ({ path: './main.js', external: true }))
-    onResolve({ filter: /^\.\/observability\/tracing\.ts$/ }, () => ({ path: './tracing.js', external: true }))
+    onResolve({ filter: /^\.\.\/observability\/tracing\.ts$/ }, () => ({ path: './tracing.js', external: true }))
   },
 }
 

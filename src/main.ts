@@ -6,15 +6,15 @@
  * `--help` and `--version`. 1 if a stop timed out, if a newer process with the same name runs, or
  * if the start failed. 2 for invalid options.
  */
-import './stop-signals.ts'
+import './server/signals.ts'
 import packageJson from '../package.json' with { type: 'json' }
 import { ConfigError, helpText, processOptions } from './config/index.ts'
 import { SystemClock } from './lib/clock.ts'
 import { SystemRandom } from './lib/random.ts'
 import { openLog } from './observability/index.ts'
-import { Server } from './server.ts'
-import { startLines } from './start-lines.ts'
-import { whenAskedToStop } from './stop-signals.ts'
+import { startLines } from './server/banner.ts'
+import { Server } from './server/server.ts'
+import { whenAskedToStop } from './server/signals.ts'
 
 if (process.argv.includes('--help')) {
   console.log(helpText())

@@ -1,6 +1,6 @@
 /** The members of a benchmark: real processes in network namespaces, pinned to cores. */
 import { availableParallelism } from 'node:os'
-import { SLOT_COUNT, slotOf } from '../../src/lib/slot.ts'
+import { SLOT_COUNT, slotOf } from '../../src/model/slot.ts'
 import { Network } from '../../test/support/namespaces.ts'
 import { type Flags, NetworkedMembers, RESP_PORT } from '../../test/support/networked-members.ts'
 import { RawClient } from '../../test/support/raw-resp.ts'

@@ -5,7 +5,7 @@
  * Results come by callback: during the call if this member serves the slot, later if the request
  * was forwarded or had to wait. Hot paths therefore create no promises. Each callback is called
  * exactly once, at the latest after `forwardTimeoutMs` and the time on the network, with an error
- * from `lib/errors.ts` if necessary. An `Outcome` and its entry are valid until the callback
+ * from `model/errors.ts` if necessary. An `Outcome` and its entry are valid until the callback
  * returns or calls the cache again.
  *
  * The limits for keys and values are checked here, so they are equal for all protocols. A rejected
@@ -16,12 +16,12 @@
  * `keepsOrder` returned true.
  */
 import type { Bytes } from '../lib/bytes.ts'
-import type { Entry, ValueKind } from '../lib/entry.ts'
-import type { CacheError } from '../lib/errors.ts'
-import type { ChangeListener } from '../lib/key-event.ts'
 import type { Timing } from '../lib/timing.ts'
+import type { Entry, ValueKind } from '../model/entry.ts'
+import type { CacheError } from '../model/errors.ts'
+import type { ChangeListener } from '../model/key-event.ts'
 import type { Limits } from './context.ts'
-import type { BatchReplies } from './execute/command-batch.ts'
+import type { BatchReplies } from './execute/batch-runner.ts'
 import type { AckMode, KeyGroup, OnOutcome, Operation, OperationBatch, Outcome, Requester } from './operation.ts'
 import type { Topology } from './topology/topology.ts'
 
@@ -206,7 +206,7 @@ export interface Cache {
 
   /**
    * Returns a page of the entries of all databases, with values and stored keys (see
-   * `lib/stored-key.ts`), in the order of slots. Cursors are as for `scanSlots`. The entries of one
+   * `model/stored-key.ts`), in the order of slots. Cursors are as for `scanSlots`. The entries of one
    * slot are those of one moment, up to 10,000 entries and 8 MiB. Larger slots have several pages.
    */
   exportSlots(cursor: number, done: (error: CacheError | null, page: SlotPage | null) => void): void

@@ -1,7 +1,7 @@
 /** What the parts of the cache share. `node.ts` and tests create it. */
 import type { Clock } from '../lib/clock.ts'
-import type { HybridClock } from '../lib/hybrid-clock.ts'
 import type { Random } from '../lib/random.ts'
+import type { HybridClock } from '../model/hybrid-clock.ts'
 import type { Store } from '../store/index.ts'
 import type { CacheCalls, SlotOwnership } from './ownership.ts'
 

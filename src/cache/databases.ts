@@ -1,19 +1,19 @@
 /**
  * Databases: what the protocol servers see of the cache. Each of the 16 databases of Redis has keys
- * of its own (see `lib/stored-key.ts`). HTTP, text and gRPC use database 0.
+ * of its own (see `model/stored-key.ts`). HTTP, text and gRPC use database 0.
  *
  * The slot of a stored key is the slot of the client's key, so a key can be moved between databases
  * within its slot.
  */
 
 import { type Bytes, NO_BYTES } from '../lib/bytes.ts'
-import type { Entry } from '../lib/entry.ts'
-import type { CacheError } from '../lib/errors.ts'
-import type { ChangeListener } from '../lib/key-event.ts'
-import { BELOW_DATABASE_0, clientKey, DATABASES, PREFIX_BYTES, storedKey } from '../lib/stored-key.ts'
-import { hashTag } from '../lib/tags.ts'
 import { forEachInSlices } from '../lib/time-slice.ts'
 import type { Timing } from '../lib/timing.ts'
+import type { Entry } from '../model/entry.ts'
+import type { CacheError } from '../model/errors.ts'
+import type { ChangeListener } from '../model/key-event.ts'
+import { BELOW_DATABASE_0, clientKey, DATABASES, PREFIX_BYTES, storedKey } from '../model/stored-key.ts'
+import { hashTag } from '../model/tags.ts'
 import type {
   AtomicHandler,
   AtomicRequest,
@@ -31,7 +31,7 @@ import type {
   Subscriber,
 } from './cache.ts'
 import type { ClusterCache } from './cluster-cache.ts'
-import type { BatchReplies } from './execute/command-batch.ts'
+import type { BatchReplies } from './execute/batch-runner.ts'
 import {
   ACK_LOCAL,
   EXPIRY_IN,

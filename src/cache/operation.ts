@@ -8,19 +8,19 @@
  */
 
 import { NO_BYTES } from '../lib/bytes.ts'
-import { type Entry, NEVER } from '../lib/entry.ts'
-import { CacheError, type ErrorCode } from '../lib/errors.ts'
-import { Item, VALUE_STRING } from '../lib/item.ts'
-import { BATCH_CAPACITY, RequestBatch } from '../lib/request-batch.ts'
-import { slotOf, slotOfClientKey } from '../lib/slot.ts'
 import type { Timing } from '../lib/timing.ts'
-import type { Version } from '../lib/version.ts'
+import { type Entry, NEVER } from '../model/entry.ts'
+import { CacheError, type ErrorCode } from '../model/errors.ts'
+import { Item, VALUE_STRING } from '../model/item.ts'
+import { BATCH_CAPACITY, RequestBatch } from '../model/request-batch.ts'
+import { slotOf, slotOfClientKey } from '../model/slot.ts'
+import type { Version } from '../model/version.ts'
 
 /** Returns the entry and counts as an access for eviction. See `HEAD` and `NO_TOUCH`. */
 export const OPERATION_GET = 1
 /**
  * Stores `value` as `kind`, with the given expiry and condition. `WANT_OLD` returns the replaced
- * entry. For a collection, `offset` can be a number of `lib/key-event.ts` instead of `EVENT_SET`.
+ * entry. For a collection, `offset` can be a number of `model/key-event.ts` instead of `EVENT_SET`.
  * `tags` replace those of the entry, except with `KEEP_TAGS`. All other operations keep them.
  * OBJECT with the flag `HEAD` returns the list of tags as its value.
  */
@@ -230,7 +230,7 @@ export class Operation extends Item {
    * empty.
    */
   origin = ''
-  /** The keys are stored keys (see `lib/stored-key.ts`). Set by `Cache.execute`. */
+  /** The keys are stored keys (see `model/stored-key.ts`). Set by `Cache.execute`. */
   isStored = false
   /** For RENAME and COPY: the database of the second key. `null`: the same. */
   targetDatabase: number | null = null

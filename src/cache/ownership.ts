@@ -1,10 +1,10 @@
 /** What the cache needs of replication and of the connections to other members. */
-import type { Delta } from '../lib/delta.ts'
-import type { Entry } from '../lib/entry.ts'
-import type { EntryHandle } from '../lib/entry-handle.ts'
-import type { InvalidationRule } from '../lib/invalidation-rule.ts'
-import type { ChangeListener } from '../lib/key-event.ts'
-import type { SlotSet } from '../lib/slot-set.ts'
+import type { Delta } from '../model/delta.ts'
+import type { Entry } from '../model/entry.ts'
+import type { EntryHandle } from '../model/entry-handle.ts'
+import type { InvalidationRule } from '../model/invalidation-rule.ts'
+import type { ChangeListener } from '../model/key-event.ts'
+import type { SlotSet } from '../model/slot-set.ts'
 import type { Term } from '../placement/index.ts'
 
 /**

@@ -7,7 +7,7 @@
  * scanned and read one by one.
  */
 import { type ClientOptions, type JackdawClient, type Reply, ServerError } from '../client/index.ts'
-import { SLOT_COUNT } from '../lib/slot.ts'
+import { SLOT_COUNT } from '../model/slot.ts'
 import { type DumpEntry, writeDumpLine, writeDumpMark } from './dump-line.ts'
 import { isUnknownCommand, lookUp } from './foreign-server.ts'
 

@@ -4,8 +4,8 @@
  */
 import type { Argument, JackdawClient } from '../client/index.ts'
 import { ByteReader } from '../lib/bytes.ts'
-import { readListpack, readZiplist } from '../lib/compact-lists.ts'
-import { readLength, readString } from '../lib/rdb-string.ts'
+import { readListpack, readZiplist } from '../rdb/compact-lists.ts'
+import { readLength, readString } from '../rdb/strings.ts'
 import type { DumpEntry } from './dump-line.ts'
 
 /** The types of large collections in the format of DUMP. Smaller ones have others, too. */

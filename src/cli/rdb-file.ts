@@ -9,8 +9,8 @@
  * restores them. The memory is limited to the largest value.
  */
 import { ByteReader, MalformedError } from '../lib/bytes.ts'
-import { Crc64, crc64 } from '../lib/crc64.ts'
-import { readLength, readString, skipStringHead } from '../lib/rdb-string.ts'
+import { Crc64, crc64 } from '../rdb/crc64.ts'
+import { readLength, readString, skipStringHead } from '../rdb/strings.ts'
 import type { DumpEntry } from './dump-line.ts'
 import { UsageError } from './exit-code.ts'
 

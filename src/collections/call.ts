@@ -7,10 +7,10 @@
  * to a command that names the chosen items.
  */
 import { ByteWriter } from '../lib/bytes.ts'
-import type { ErrorCode } from '../lib/errors.ts'
-import type { CollectionKind } from '../lib/item.ts'
+import type { ErrorCode } from '../model/errors.ts'
+import type { CollectionKind } from '../model/item.ts'
 import { Collection } from './collection.ts'
-import { StringReader, writeNull, writeString } from './strings.ts'
+import { StringReader, writeNull, writeString } from './item-encoding.ts'
 
 /**
  * A command that can return an item several times fails with `MESSAGE_TOO_LARGE` when its results
@@ -20,7 +20,7 @@ export const MAX_RESULT_BYTES = 48 * 1024 * 1024
 
 export interface CollectionCommand {
   readonly kind: CollectionKind
-  /** What observers are told of a change: see `lib/key-event.ts`. `null` for a read. */
+  /** What observers are told of a change: see `model/key-event.ts`. `null` for a read. */
   readonly event: number | null
   /**
    * Runs the command on `call.collection`, which is empty if there is no key. Must not change

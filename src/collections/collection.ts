@@ -24,9 +24,9 @@
  * few thousand.
  */
 import { copyBytes, NO_BYTES } from '../lib/bytes.ts'
-import { type CollectionKind, VALUE_HASH, VALUE_LIST, VALUE_SET, VALUE_SORTED_SET } from '../lib/item.ts'
+import { type CollectionKind, VALUE_HASH, VALUE_LIST, VALUE_SET, VALUE_SORTED_SET } from '../model/item.ts'
+import { putUint32, uint32At } from './item-encoding.ts'
 import { DIRECTORY_FIELDS_BYTES, LEAF_BYTES, Sequence } from './sequence.ts'
-import { putUint32, uint32At } from './strings.ts'
 
 /** Up to this size, a collection has no directory. */
 const SMALL_BYTES = 1024

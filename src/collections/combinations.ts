@@ -2,8 +2,8 @@
  * Unions, intersections and differences of sets and sorted sets. The members of a set have the
  * score 1. The results are those of Redis, also for infinite scores.
  */
-import type { Entry } from '../lib/entry.ts'
-import { VALUE_SET } from '../lib/item.ts'
+import type { Entry } from '../model/entry.ts'
+import { VALUE_SET } from '../model/item.ts'
 import { Collection } from './collection.ts'
 import type { Sequence } from './sequence.ts'
 

@@ -1,11 +1,12 @@
 /** Commands that sets, hashes and sorted sets have in common. */
-import type { ErrorCode } from '../lib/errors.ts'
+
 import { matchesGlob } from '../lib/glob.ts'
-import { VALUE_SORTED_SET } from '../lib/item.ts'
 import { randomBelow, SeededRandom, shuffle } from '../lib/random.ts'
+import type { ErrorCode } from '../model/errors.ts'
+import { VALUE_SORTED_SET } from '../model/item.ts'
 import { type Call, MAX_RESULT_BYTES } from './call.ts'
+import { stringEnd } from './item-encoding.ts'
 import type { Sequence } from './sequence.ts'
-import { stringEnd } from './strings.ts'
 
 /** Which parts of an item a command returns. Members of sets are keys, and scores are values. */
 export const KEYS = 1

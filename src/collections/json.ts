@@ -9,8 +9,8 @@
  * names of fields, invalid bytes become U+FFFD. Infinite scores are "inf" and "-inf".
  */
 import { isUtf8 } from 'node:buffer'
-import { type Entry, isCollection, VALUE_JSON } from '../lib/entry.ts'
-import { VALUE_HASH, VALUE_SORTED_SET } from '../lib/item.ts'
+import { type Entry, isCollection, VALUE_JSON } from '../model/entry.ts'
+import { VALUE_HASH, VALUE_SORTED_SET } from '../model/item.ts'
 import { Collection } from './collection.ts'
 
 const collection = new Collection()

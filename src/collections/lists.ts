@@ -2,7 +2,7 @@
  * Commands on lists. Items are elements. Numbers are decimal integers, and negative positions count
  * from the end: -1 is the last element.
  */
-import { VALUE_LIST } from '../lib/item.ts'
+import { VALUE_LIST } from '../model/item.ts'
 import {
   EVENT_LIST_INSERT,
   EVENT_LIST_POP_LEFT,
@@ -12,10 +12,10 @@ import {
   EVENT_LIST_REMOVE,
   EVENT_LIST_SET,
   EVENT_LIST_TRIM,
-} from '../lib/key-event.ts'
+} from '../model/key-event.ts'
 import { type Call, type CollectionCommand, readRow, writeRow } from './call.ts'
+import { stringEnd, writeString } from './item-encoding.ts'
 import { LEAF_BYTES } from './sequence.ts'
-import { stringEnd, writeString } from './strings.ts'
 
 /** Adds elements at the start or at the end, one after the other. `count`: the new length. */
 export const LIST_PUSH_LEFT = 50

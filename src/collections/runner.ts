@@ -4,9 +4,9 @@
  *     command   u8 code | arguments, as strings
  */
 import { MalformedError } from '../lib/bytes.ts'
-import type { Delta } from '../lib/delta.ts'
-import { type Entry, isCollection } from '../lib/entry.ts'
-import type { ErrorCode } from '../lib/errors.ts'
+import type { Delta } from '../model/delta.ts'
+import { type Entry, isCollection } from '../model/entry.ts'
+import type { ErrorCode } from '../model/errors.ts'
 import { Call, type CollectionCommand } from './call.ts'
 import type { Collection } from './collection.ts'
 import { HASH_COMMANDS } from './hashes.ts'

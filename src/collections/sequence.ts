@@ -13,7 +13,7 @@
  * to `Collection.buffer`.
  */
 import { compareBytes, copyBytes } from '../lib/bytes.ts'
-import { contentStart, doubleAt, putUint32, type StringReader, stringBytes, stringEnd, uint32At } from './strings.ts'
+import { contentStart, doubleAt, putUint32, type StringReader, stringBytes, stringEnd, uint32At } from './item-encoding.ts'
 
 /** The usual capacity of a leaf. A change moves half of this, and a scan steps over the items. */
 export const LEAF_BYTES = 1024

@@ -1,8 +1,8 @@
 /** Commands on sets. Items are the members. */
 import { NO_BYTES } from '../lib/bytes.ts'
-import type { ErrorCode } from '../lib/errors.ts'
-import { VALUE_SET } from '../lib/item.ts'
-import { EVENT_SET_ADD, EVENT_SET_POP, EVENT_SET_REMOVE } from '../lib/key-event.ts'
+import type { ErrorCode } from '../model/errors.ts'
+import { VALUE_SET } from '../model/item.ts'
+import { EVENT_SET_ADD, EVENT_SET_POP, EVENT_SET_REMOVE } from '../model/key-event.ts'
 import { type Call, type CollectionCommand, readRow, writeRow } from './call.ts'
 import { allItems, countItems, randomItems, removeItems, scanItems } from './items.ts'
 

@@ -6,8 +6,8 @@
  * set, where both are the same leaf. A large one has its items twice, so a change concerns both.
  */
 import { compareBytes } from '../lib/bytes.ts'
-import type { ErrorCode } from '../lib/errors.ts'
-import { VALUE_SORTED_SET } from '../lib/item.ts'
+import type { ErrorCode } from '../model/errors.ts'
+import { VALUE_SORTED_SET } from '../model/item.ts'
 import {
   EVENT_SORTED_SET_ADD,
   EVENT_SORTED_SET_INCREMENT,
@@ -17,10 +17,10 @@ import {
   EVENT_SORTED_SET_REMOVE_BY_LEX,
   EVENT_SORTED_SET_REMOVE_BY_RANK,
   EVENT_SORTED_SET_REMOVE_BY_SCORE,
-} from '../lib/key-event.ts'
+} from '../model/key-event.ts'
 import { type Call, type CollectionCommand, readRow, writeRow } from './call.ts'
+import { doubleAt, stringEnd, writeDouble } from './item-encoding.ts'
 import { randomItems, scanItems } from './items.ts'
-import { doubleAt, stringEnd, writeDouble } from './strings.ts'
 
 /**
  * Adds members or changes their scores: options, n x (member, score). `count`: new members. With

@@ -1,8 +1,8 @@
 /** Deletes all keys with a prefix, in parts, after a preview of their number. */
 import type { JSX } from 'preact'
 import { useRef, useState } from 'preact/hooks'
-import type { KeyList } from '../gateway/key-facts.ts'
 import { whole } from '../lib/format.ts'
+import type { KeyList } from '../protocols/requests/key-facts.ts'
 import { type ApiError, getJson, request } from './api.ts'
 
 const PART = '1000'

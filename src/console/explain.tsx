@@ -1,9 +1,9 @@
 /** Explain: why one key is missing, and why reads miss in general. It never reads a value. */
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import type { KeyExplanation } from '../gateway/key-facts.ts'
-import { MISS_REASONS, type MissReason } from '../lib/departure.ts'
 import { clock, whole } from '../lib/format.ts'
+import { MISS_REASONS, type MissReason } from '../model/removal-reason.ts'
+import type { KeyExplanation } from '../protocols/requests/key-facts.ts'
 import { getJson, keyPath } from './api.ts'
 import type { History } from './history.ts'
 import { absenceIcon, Facts } from './key-panel.tsx'

@@ -2,8 +2,8 @@
  * The history of all members as lines of charts. The browser asks only for new samples and keeps
  * the others.
  */
-import type { Sample } from '../monitoring/history.ts'
-import type { Overview } from '../monitoring/overview-types.ts'
+import type { Sample } from '../observability/overview/history.ts'
+import type { Overview } from '../observability/overview/overview-types.ts'
 
 /** The latest step is not shown, because some members may not have sampled it yet. */
 const SAMPLES = 180

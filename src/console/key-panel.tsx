@@ -1,8 +1,8 @@
 /** The selected key: where it is, what is stored under it, and changes of it. */
 import type { JSX } from 'preact'
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks'
-import type { Absence, KeyExplanation } from '../gateway/key-facts.ts'
 import { bytes, clock, span, whole } from '../lib/format.ts'
+import type { Absence, KeyExplanation } from '../protocols/requests/key-facts.ts'
 import { type ApiError, getJson, keyPath, request } from './api.ts'
 import { indented } from './json-text.ts'
 import { Icon, type IconName, MemberName, type MemberNumbers } from './parts.tsx'

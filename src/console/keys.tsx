@@ -1,8 +1,8 @@
 /** Keys: search while typing, and the key that is selected. */
 import type { JSX } from 'preact'
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks'
-import type { KeyList } from '../gateway/key-facts.ts'
 import { span, whole } from '../lib/format.ts'
+import type { KeyList } from '../protocols/requests/key-facts.ts'
 import { type ApiError, getJson } from './api.ts'
 import { DeleteAll } from './delete-all.tsx'
 import { useShortcuts } from './help.tsx'

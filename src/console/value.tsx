@@ -4,8 +4,8 @@
  */
 import type { JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
-import type { ShownType } from '../gateway/key-facts.ts'
 import { bytes, whole } from '../lib/format.ts'
+import type { ShownType } from '../protocols/requests/key-facts.ts'
 import { keyPath } from './api.ts'
 import { type SourceTree, sourceTree } from './json-text.ts'
 

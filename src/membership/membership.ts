@@ -6,8 +6,9 @@
  * process is identified by name and generation. Its address is only used to reach it. A process
  * with a larger generation replaces the earlier one.
  */
-import type { MemberState } from '../lib/member-state.ts'
-import type { ProtocolPorts } from '../lib/protocol-ports.ts'
+
+import type { ProtocolPorts } from '../model/client-ports.ts'
+import type { MemberState } from '../model/member-state.ts'
 import type { Address } from '../transport/transport.ts'
 
 /** What a member publishes about itself. Sent with gossip, at most `MAX_META_BYTES` encoded. */

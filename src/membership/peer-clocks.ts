@@ -7,7 +7,7 @@
  * are ignored.
  */
 import type { Clock } from '../lib/clock.ts'
-import type { MemberTime, PeerClock } from '../lib/cluster-time.ts'
+import type { MemberTime, PeerClock } from './cluster-time.ts'
 import { MAX_ROUND_TRIP_MS } from './options.ts'
 import type { MemberIdentity, MemberRecord } from './record.ts'
 

@@ -6,7 +6,7 @@
  * and other members pass a record on unchanged. They only change the state. All members order
  * records in the same way, so updates may arrive late, twice or in any order.
  */
-import type { MemberState } from '../lib/member-state.ts'
+import type { MemberState } from '../model/member-state.ts'
 import type { Member } from './membership.ts'
 
 /** The receiver or sender of a message. */

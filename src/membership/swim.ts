@@ -19,11 +19,11 @@
  */
 
 import type { Clock, Timer } from '../lib/clock.ts'
-import type { MemberTime, PeerClock } from '../lib/cluster-time.ts'
 import type { Logger } from '../lib/logger.ts'
-import { isLive, type MemberState } from '../lib/member-state.ts'
 import { type Random, randomBelow, sample } from '../lib/random.ts'
+import { isLive, type MemberState } from '../model/member-state.ts'
 import type { Address, ExchangeTransport, PacketTransport } from '../transport/transport.ts'
+import type { MemberTime, PeerClock } from './cluster-time.ts'
 import type { Context } from './context.ts'
 import { Awareness } from './detection/awareness.ts'
 import { MemberStates } from './detection/member-states.ts'

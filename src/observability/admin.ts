@@ -9,7 +9,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { Logger } from '../lib/logger.ts'
-import type { Metrics } from './metrics.ts'
+import type { Metrics } from './metric-registry.ts'
 
 export interface ProbeResult {
   readonly ok: boolean

@@ -2,4 +2,4 @@
 export { AdminServer, type Health, type ProbeResult } from './admin.ts'
 export type { Histogram } from './histogram.ts'
 export { openLog } from './log.ts'
-export { Metrics, type Sample } from './metrics.ts'
+export { Metrics, type Sample } from './metric-registry.ts'

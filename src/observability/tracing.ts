@@ -27,8 +27,8 @@ import { defaultResource, detectResources, envDetector, resourceFromAttributes }
 import { BasicTracerProvider, BatchSpanProcessor } from '@opentelemetry/sdk-trace-base'
 import type { Clock } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
-import type { FinishedRequest, SpanRecorder } from '../lib/request-log.ts'
 import type { Timing } from '../lib/timing.ts'
+import type { FinishedRequest, SpanRecorder } from './request-log.ts'
 
 const EXPORTERS = { 'http/protobuf': ProtobufExporter, 'http/json': JsonExporter, grpc: GrpcExporter }
 const WARNING_INTERVAL_MS = 60_000

@@ -6,7 +6,7 @@
  */
 import type { Clock } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
-import type { StoreLog } from '../lib/store-log.ts'
+import type { StoreLog } from '../model/store-log.ts'
 import { FolderDisk } from './disk.ts'
 import { DiskLog, type DiskLogStats, type SyncMode } from './disk-log.ts'
 import { FolderLock } from './folder-lock.ts'

@@ -17,13 +17,13 @@
 
 import { crc32 } from 'node:zlib'
 import { type ByteReader, ByteWriter, MalformedError } from '../lib/bytes.ts'
-import type { Delta } from '../lib/delta.ts'
-import { encodeDelta } from '../lib/delta-codec.ts'
-import type { Entry } from '../lib/entry.ts'
-import { encodeEntry } from '../lib/entry-codec.ts'
-import { encodeRule, type InvalidationRule } from '../lib/invalidation-rule.ts'
-import { SLOT_COUNT } from '../lib/slot.ts'
-import { encodeTagRules, type TagRule } from '../lib/tags.ts'
+import type { Delta } from '../model/delta.ts'
+import { encodeDelta } from '../model/delta-codec.ts'
+import type { Entry } from '../model/entry.ts'
+import { encodeEntry } from '../model/entry-codec.ts'
+import { encodeRule, type InvalidationRule } from '../model/invalidation-rule.ts'
+import { SLOT_COUNT } from '../model/slot.ts'
+import { encodeTagRules, type TagRule } from '../model/tags.ts'
 
 export const RECORD_ENTRY = 1
 export const RECORD_DELTA = 2

@@ -7,10 +7,10 @@
  */
 
 import type { Clock } from '../lib/clock.ts'
-import type { Entry } from '../lib/entry.ts'
-import type { InvalidationRule } from '../lib/invalidation-rule.ts'
-import { SLOT_COUNT } from '../lib/slot.ts'
-import type { TagRule } from '../lib/tags.ts'
+import type { Entry } from '../model/entry.ts'
+import type { InvalidationRule } from '../model/invalidation-rule.ts'
+import { SLOT_COUNT } from '../model/slot.ts'
+import type { TagRule } from '../model/tags.ts'
 import type { Disk, DiskFile, Done } from './disk.ts'
 import { BATCH_BYTES, BatchWriter, fileHeader, type Owner } from './records.ts'
 

@@ -10,7 +10,7 @@
  * others. docs/decisions/0026-contiguous-slots.md has the figures.
  */
 import HashRing from 'hashring'
-import { SLOT_COUNT } from '../lib/slot.ts'
+import { SLOT_COUNT } from '../model/slot.ts'
 import { DIGESTS_PER_NAME, MAX_SHARE } from './options.ts'
 
 interface Point {

@@ -7,7 +7,7 @@
  * Equal names and zones give an equal ring on every member. With zones, the order is spread over
  * them (zone-order.ts).
  */
-import { SLOT_COUNT } from '../lib/slot.ts'
+import { SLOT_COUNT } from '../model/slot.ts'
 import { contiguousOrders } from './contiguous-slots.ts'
 import { scatteredOrders } from './scattered-slots.ts'
 import { numberZones, spreadOverZones, type ZoneNumbers } from './zone-order.ts'

@@ -4,7 +4,7 @@
  * updates from that release are no longer supported.
  */
 import HashRing from 'hashring'
-import { SLOT_COUNT } from '../lib/slot.ts'
+import { SLOT_COUNT } from '../model/slot.ts'
 import { serverOf } from './contiguous-slots.ts'
 
 /** Digests per name, with four points each. */

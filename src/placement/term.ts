@@ -5,8 +5,8 @@
  * members therefore prefer the same term.
  */
 import type { ByteReader, ByteWriter } from '../lib/bytes.ts'
-import { decodeStamp } from '../lib/stamp-codec.ts'
-import { compareStamps, type Stamp } from '../lib/version.ts'
+import { decodeStamp } from '../model/stamp-codec.ts'
+import { compareStamps, type Stamp } from '../model/version.ts'
 
 export interface Term extends Stamp {
   readonly name: string

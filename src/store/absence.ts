@@ -2,9 +2,10 @@
  * Absence: why a key is not in the store of this member. The evidence is a tombstone or an expired
  * entry, the departed keys, the invalidation rules, and the loss of the key's slot.
  */
-import { type Departure, laterDeparture, PRECISION_MS } from '../lib/departure.ts'
-import { Entry, INVALIDATED } from '../lib/entry.ts'
-import { databaseOf } from '../lib/stored-key.ts'
+
+import { Entry, INVALIDATED } from '../model/entry.ts'
+import { type Departure, laterDeparture, PRECISION_MS } from '../model/removal-reason.ts'
+import { databaseOf } from '../model/stored-key.ts'
 import type { DepartedKeys } from './departed-keys.ts'
 import type { Store } from './store.ts'
 

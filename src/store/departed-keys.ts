@@ -8,7 +8,7 @@
  */
 
 import type { Bytes } from '../lib/bytes.ts'
-import type { Departure } from '../lib/departure.ts'
+import type { Departure } from '../model/removal-reason.ts'
 import { HalfSipHash } from './indexes/half-sip-hash.ts'
 import { DEPARTED_SHARE } from './options.ts'
 

@@ -6,9 +6,9 @@
  */
 
 import type { Bytes } from '../lib/bytes.ts'
-import { type InvalidationRule, MIN_RULE_MS } from '../lib/invalidation-rule.ts'
-import { DATABASE_NUMBERS, DATABASES, databaseOf } from '../lib/stored-key.ts'
-import { compareStamps, type Stamp, ZERO_STAMP } from '../lib/version.ts'
+import { type InvalidationRule, MIN_RULE_MS } from '../model/invalidation-rule.ts'
+import { DATABASE_NUMBERS, DATABASES, databaseOf } from '../model/stored-key.ts'
+import { compareStamps, type Stamp, ZERO_STAMP } from '../model/version.ts'
 import { KEPT_PREFIX_RULES, MAX_PREFIX_RULES } from './options.ts'
 import { PrefixRules } from './prefix-rules.ts'
 import type { Rules } from './store.ts'

@@ -7,7 +7,7 @@
  * other members may have removed more or fewer entries.
  */
 import { NO_BYTES } from '../lib/bytes.ts'
-import { SLOT_COUNT } from '../lib/slot.ts'
+import { SLOT_COUNT } from '../model/slot.ts'
 import type { Indexes } from './indexes/indexes.ts'
 
 /** Smaller steps would sort the same leaf of the index again and again. */

@@ -4,11 +4,11 @@
  * nearly everything examines only the slots with recent writes.
  */
 
-import { Entry } from '../lib/entry.ts'
-import { SLOT_COUNT } from '../lib/slot.ts'
-import { DATABASE_NUMBERS, databaseOf } from '../lib/stored-key.ts'
-import { tagStamp } from '../lib/tags.ts'
-import { type Stamp, ZERO_STAMP } from '../lib/version.ts'
+import { Entry } from '../model/entry.ts'
+import { SLOT_COUNT } from '../model/slot.ts'
+import { DATABASE_NUMBERS, databaseOf } from '../model/stored-key.ts'
+import { tagStamp } from '../model/tags.ts'
+import { type Stamp, ZERO_STAMP } from '../model/version.ts'
 import type { Indexes } from './indexes/indexes.ts'
 
 /** A copy of an entry, and its access value. */

@@ -6,8 +6,8 @@
  * each length, and allocates nothing.
  */
 import { type Bytes, startsWith } from '../lib/bytes.ts'
-import type { PrefixRule } from '../lib/invalidation-rule.ts'
-import { compareStamps } from '../lib/version.ts'
+import type { PrefixRule } from '../model/invalidation-rule.ts'
+import { compareStamps } from '../model/version.ts'
 
 const SEED = 0x811c9dc5
 const PRIME = 0x01000193

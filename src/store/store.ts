@@ -11,15 +11,15 @@
  */
 
 import type { Bytes } from '../lib/bytes.ts'
-import type { Delta } from '../lib/delta.ts'
-import type { Entry } from '../lib/entry.ts'
-import type { EntryHandle } from '../lib/entry-handle.ts'
-import type { InvalidationRule } from '../lib/invalidation-rule.ts'
 import type { KeySampler } from '../lib/key-sampler.ts'
-import type { RequestBatch } from '../lib/request-batch.ts'
-import type { StoreLog } from '../lib/store-log.ts'
-import type { TagRule } from '../lib/tags.ts'
-import type { Stamp, Version } from '../lib/version.ts'
+import type { Delta } from '../model/delta.ts'
+import type { Entry } from '../model/entry.ts'
+import type { EntryHandle } from '../model/entry-handle.ts'
+import type { InvalidationRule } from '../model/invalidation-rule.ts'
+import type { RequestBatch } from '../model/request-batch.ts'
+import type { StoreLog } from '../model/store-log.ts'
+import type { TagRule } from '../model/tags.ts'
+import type { Stamp, Version } from '../model/version.ts'
 import type { TagRules } from './tag-rules.ts'
 
 /** Why an entry was removed without a newer version. */

@@ -5,11 +5,11 @@
  * another member has got, and another one which rules have been applied to the stored entries.
  */
 
-import { MAX_SKEW_MS } from '../lib/hybrid-clock.ts'
-import { MIN_RULE_MS } from '../lib/invalidation-rule.ts'
-import type { Item } from '../lib/item.ts'
-import { hashTags, MAX_TAGS, type TagRule, tagStamp } from '../lib/tags.ts'
-import { compareStamps, type Stamp } from '../lib/version.ts'
+import { MAX_SKEW_MS } from '../model/hybrid-clock.ts'
+import { MIN_RULE_MS } from '../model/invalidation-rule.ts'
+import type { Item } from '../model/item.ts'
+import { hashTags, MAX_TAGS, type TagRule, tagStamp } from '../model/tags.ts'
+import { compareStamps, type Stamp } from '../model/version.ts'
 import { KEPT_TAG_RULES, MAX_TAG_RULES } from './options.ts'
 
 interface KnownRule extends TagRule {

@@ -9,8 +9,8 @@
 import { ByteReader, ByteWriter, MalformedError } from '../lib/bytes.ts'
 import type { Clock, Timer } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
-import { PROTOCOL_MAX, PROTOCOL_MIN } from '../lib/protocol.ts'
 import type { Random } from '../lib/random.ts'
+import { PROTOCOL_MAX, PROTOCOL_MIN } from '../model/peer-protocol.ts'
 import { type Address, CHANNELS, type Channel, type MessageStream, type MessageStreamHandlers, type StreamTransport } from './transport.ts'
 
 export interface PeerIdentity {

@@ -3,10 +3,10 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { describedAlerts } from '../../scripts/tables/alerts.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
-import { registerMissMetrics, registerNodeMetrics } from '../../src/node-metrics.ts'
 import { Metrics } from '../../src/observability/index.ts'
-import { registerPersistenceMetrics } from '../../src/persistence-metrics.ts'
-import { registerProtocolMetrics } from '../../src/protocol-metrics.ts'
+import { registerMissMetrics, registerNodeMetrics } from '../../src/server/metrics/node.ts'
+import { registerPersistenceMetrics } from '../../src/server/metrics/persistence.ts'
+import { registerProtocolMetrics } from '../../src/server/metrics/protocols.ts'
 
 const test = suite('alerts and dashboard')
 

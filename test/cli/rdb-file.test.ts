@@ -8,7 +8,7 @@ import type { DumpEntry } from '../../src/cli/dump-line.ts'
 import { UsageError } from '../../src/cli/exit-code.ts'
 import { typeNameOf } from '../../src/cli/rdb-file.ts'
 import type { Command } from '../../src/client/index.ts'
-import { crc64 } from '../../src/lib/crc64.ts'
+import { crc64 } from '../../src/rdb/crc64.ts'
 import { redisVersion } from '../support/redis-server.ts'
 import { Peer } from './peer.ts'
 

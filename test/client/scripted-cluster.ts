@@ -3,7 +3,7 @@
  * port for cluster clients, which redirects. A key belongs to the member whose name it begins with.
  * While the primary of a key is `dead`, plain ports delay the request and all replies behind it.
  */
-import { SLOT_COUNT, slotOf } from '../../src/lib/slot.ts'
+import { SLOT_COUNT, slotOf } from '../../src/model/slot.ts'
 import { array, bulk, type Entries, memory, type Peer, type Script, ScriptedServer } from './scripted-server.ts'
 
 export interface ScriptedMember {

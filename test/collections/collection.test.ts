@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { suite } from 'uvu'
 import { Collection } from '../../src/collections/collection.ts'
-import { writeString } from '../../src/collections/strings.ts'
+import { writeString } from '../../src/collections/item-encoding.ts'
 import { ByteWriter } from '../../src/lib/bytes.ts'
-import { type CollectionKind, VALUE_HASH, VALUE_LIST, VALUE_SET, VALUE_SORTED_SET } from '../../src/lib/item.ts'
 import { type Random, randomBelow, SeededRandom } from '../../src/lib/random.ts'
+import { type CollectionKind, VALUE_HASH, VALUE_LIST, VALUE_SET, VALUE_SORTED_SET } from '../../src/model/item.ts'
 
 const test = suite('collection')
 

@@ -1,8 +1,8 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { CommandRunner, HASH_SET, putString, showAsJson, stringBytes } from '../../src/collections/index.ts'
-import { Entry } from '../../src/lib/entry.ts'
-import { VALUE_HASH, VALUE_JSON } from '../../src/lib/item.ts'
+import { Entry } from '../../src/model/entry.ts'
+import { VALUE_HASH, VALUE_JSON } from '../../src/model/item.ts'
 
 const test = suite('collections as JSON')
 

@@ -15,9 +15,9 @@ import {
   writeString,
 } from '../../src/collections/index.ts'
 import { ByteWriter } from '../../src/lib/bytes.ts'
-import { Entry } from '../../src/lib/entry.ts'
-import { type CollectionKind, VALUE_HASH, VALUE_LIST, VALUE_SET, VALUE_SORTED_SET } from '../../src/lib/item.ts'
 import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
+import { Entry } from '../../src/model/entry.ts'
+import { type CollectionKind, VALUE_HASH, VALUE_LIST, VALUE_SET, VALUE_SORTED_SET } from '../../src/model/item.ts'
 
 const test = suite('refused changes')
 

@@ -2,8 +2,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { CommandRunner, KEYS, SET_ADD, SET_ALL, SET_POP, writeString } from '../../src/collections/index.ts'
 import { ByteWriter } from '../../src/lib/bytes.ts'
-import { Entry } from '../../src/lib/entry.ts'
-import { VALUE_SET } from '../../src/lib/item.ts'
+import { Entry } from '../../src/model/entry.ts'
+import { VALUE_SET } from '../../src/model/item.ts'
 
 const test = suite('sets')
 

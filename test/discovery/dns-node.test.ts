@@ -5,7 +5,7 @@ import { DnsDiscovery, type DnsResolver } from '../../src/discovery/index.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { Swim } from '../../src/membership/index.ts'
-import { Node } from '../../src/node.ts'
+import { Node } from '../../src/node/node.ts'
 import { FakeClock, HostClock } from '../support/fake-clock.ts'
 import { MemoryNetwork } from '../support/memory-network.ts'
 

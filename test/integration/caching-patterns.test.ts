@@ -9,7 +9,7 @@ import { extname } from 'node:path'
 import { promisify } from 'node:util'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { httpServer } from '../gateway/http/http-server.ts'
+import { httpServer } from '../protocols/http/harness.ts'
 import { localCache } from '../support/local-cache.ts'
 import { respClient } from '../support/resp-server.ts'
 

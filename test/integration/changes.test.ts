@@ -1,7 +1,7 @@
 /** Clients of one member hear of changes that clients of others make, in a cluster of three. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Client } from '../gateway/resp/harness.ts'
+import { Client } from '../protocols/resp/harness.ts'
 import { Processes } from '../support/processes.ts'
 
 const test = suite('integration: changes of keys')

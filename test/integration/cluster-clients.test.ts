@@ -8,7 +8,7 @@ import { Cluster } from 'ioredis'
 import { createCluster } from 'redis'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { slotOf } from '../../src/lib/slot.ts'
+import { slotOf } from '../../src/model/slot.ts'
 import { type Process, Processes, until } from '../support/processes.ts'
 
 const test = suite('integration: cluster clients')

@@ -1,8 +1,8 @@
 /** The page `/docs` in a real browser. Without Chromium, the tests are skipped. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { HttpGateway } from '../../src/gateway/http/index.ts'
-import { httpServer } from '../gateway/http/http-server.ts'
+import type { HttpGateway } from '../../src/protocols/http/index.ts'
+import { httpServer } from '../protocols/http/harness.ts'
 import { accessWith } from '../support/access.ts'
 import { Browser, browserPath } from '../support/browser.ts'
 import { call } from '../support/http-client.ts'

@@ -6,8 +6,8 @@ import { status } from '@grpc/grpc-js'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { jackdaw } from '../cli/command-line.ts'
-import { type Failure, GrpcClient } from '../gateway/grpc/grpc-client.ts'
-import { LineClient } from '../gateway/text/line-client.ts'
+import { type Failure, GrpcClient } from '../protocols/grpc/grpc-client.ts'
+import { LineClient } from '../protocols/text/line-client.ts'
 import { type Process, Processes, until } from '../support/processes.ts'
 
 const test = suite('integration: logins')

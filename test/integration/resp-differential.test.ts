@@ -8,8 +8,8 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { COMMANDS, type RespGateway } from '../../src/gateway/resp/index.ts'
 import { type Random, randomBelow, SeededRandom, SystemRandom } from '../../src/lib/random.ts'
+import { COMMANDS, type RespGateway } from '../../src/protocols/resp/index.ts'
 import { CommandStream, type StreamedCommand, StreamedRun } from '../support/command-stream.ts'
 import { localCache } from '../support/local-cache.ts'
 import { type Argument, encodeCommand, RawClient } from '../support/raw-resp.ts'

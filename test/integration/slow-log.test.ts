@@ -2,9 +2,9 @@
 import { Redis } from 'ioredis'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { GrpcClient } from '../gateway/grpc/grpc-client.ts'
-import { CACHE } from '../gateway/grpc/running.ts'
-import { LineClient } from '../gateway/text/line-client.ts'
+import { GrpcClient } from '../protocols/grpc/grpc-client.ts'
+import { CACHE } from '../protocols/grpc/running.ts'
+import { LineClient } from '../protocols/text/line-client.ts'
 import { kill, startLoneMember } from '../support/lone-member.ts'
 import { getValue, setPairs } from '../support/processes.ts'
 

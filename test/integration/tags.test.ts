@@ -6,7 +6,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { JackdawClient } from '../../src/client/index.ts'
 import { jackdaw } from '../cli/command-line.ts'
-import { httpServer } from '../gateway/http/http-server.ts'
+import { httpServer } from '../protocols/http/harness.ts'
 import { localCache } from '../support/local-cache.ts'
 import { respClient } from '../support/resp-server.ts'
 

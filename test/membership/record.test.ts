@@ -2,8 +2,8 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { isLive } from '../../src/lib/member-state.ts'
 import { compareGenerations, compareRecords, isSameMember, type MemberRecord } from '../../src/membership/record.ts'
+import { isLive } from '../../src/model/member-state.ts'
 import { record } from './samples.ts'
 
 const test = suite('record')

@@ -2,11 +2,11 @@ import type { Server } from 'node:http'
 import { connect } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { HttpConnection, interposeConnections } from '../../src/gateway/http/index.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 import { AdminServer } from '../../src/observability/admin.ts'
-import { Metrics } from '../../src/observability/metrics.ts'
+import { Metrics } from '../../src/observability/metric-registry.ts'
+import { HttpConnection, interposeConnections } from '../../src/protocols/http/index.ts'
 import { clientMemory } from '../support/client-memory.ts'
 import { call, raw } from '../support/http-client.ts'
 
@@ -20,7 +20,7 @@ interface Context {
 
 const test = suite<Context>('admin')
 
-/** The same as in src/protocol-servers.ts. */
+/** The same as in src/server/protocol-servers.ts. */
 function limitClients(server: Server): void {
   interposeConnections(server, (socket) => new HttpConnection(socket, new SystemClock(), clientMemory()))
 }

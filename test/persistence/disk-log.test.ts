@@ -2,10 +2,10 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Entry, VALUE_STRING } from '../../src/lib/entry.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 import { type Random, randomBelow, SeededRandom } from '../../src/lib/random.ts'
-import { hashTag, tagList, tagNames } from '../../src/lib/tags.ts'
+import { Entry, VALUE_STRING } from '../../src/model/entry.ts'
+import { hashTag, tagList, tagNames } from '../../src/model/tags.ts'
 import { DiskLog, type SyncMode } from '../../src/persistence/disk-log.ts'
 import { type Recovered, Recovery } from '../../src/persistence/recovery.ts'
 import { createStore, type Store } from '../../src/store/index.ts'

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SeededRandom, shuffle } from '../../src/lib/random.ts'
-import { SLOT_COUNT } from '../../src/lib/slot.ts'
+import { SLOT_COUNT } from '../../src/model/slot.ts'
 import { Ring } from '../../src/placement/ring.ts'
 
 const test = suite('ring')

@@ -4,7 +4,7 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { SLOT_COUNT } from '../../src/lib/slot.ts'
+import { SLOT_COUNT } from '../../src/model/slot.ts'
 import { ClusterView, type Quorum, type ViewInput } from '../../src/placement/view.ts'
 
 const test = suite('cluster view')

@@ -3,13 +3,13 @@
  * millisecond, a recorder of stream events, and a store.
  */
 import * as assert from 'uvu/assert'
-import type { Delta } from '../../src/lib/delta.ts'
-import { Entry, VALUE_STRING } from '../../src/lib/entry.ts'
-import { HybridClock } from '../../src/lib/hybrid-clock.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
-import type { RequestBatch } from '../../src/lib/request-batch.ts'
-import { SlotSet } from '../../src/lib/slot-set.ts'
+import type { Delta } from '../../src/model/delta.ts'
+import { Entry, VALUE_STRING } from '../../src/model/entry.ts'
+import { HybridClock } from '../../src/model/hybrid-clock.ts'
+import type { RequestBatch } from '../../src/model/request-batch.ts'
+import { SlotSet } from '../../src/model/slot-set.ts'
 import type { Term } from '../../src/placement/index.ts'
 import { ChangeStream } from '../../src/replication/core/change-stream.ts'
 import { Checkpoints } from '../../src/replication/core/checkpoints.ts'

@@ -2,10 +2,10 @@
  * A member with a copy of one slot, and two others, `one` and `other`, that stream the slot to it
  * and receive its copy, over links on which a message takes a millisecond.
  */
-import { HybridClock } from '../../src/lib/hybrid-clock.ts'
-import { slotOf } from '../../src/lib/slot.ts'
-import { SlotSet } from '../../src/lib/slot-set.ts'
-import { ZERO_STAMP } from '../../src/lib/version.ts'
+import { HybridClock } from '../../src/model/hybrid-clock.ts'
+import { slotOf } from '../../src/model/slot.ts'
+import { SlotSet } from '../../src/model/slot-set.ts'
+import { ZERO_STAMP } from '../../src/model/version.ts'
 import { ClusterView, type Term } from '../../src/placement/index.ts'
 import {
   COPY_NONE,

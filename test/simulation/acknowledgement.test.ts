@@ -7,7 +7,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ACK_ALL, ACK_REPLICA, type Operation } from '../../src/cache/operation.ts'
 import { shuffle } from '../../src/lib/random.ts'
-import { SLOT_COUNT, slotOf } from '../../src/lib/slot.ts'
+import { SLOT_COUNT, slotOf } from '../../src/model/slot.ts'
 import { type Cluster, cluster, get, type Instance } from '../support/cluster.ts'
 import { deleteOf, setOf } from '../support/operations.ts'
 

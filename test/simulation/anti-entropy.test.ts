@@ -5,8 +5,8 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Entry } from '../../src/lib/entry.ts'
-import { SLOT_COUNT, slotOf } from '../../src/lib/slot.ts'
+import { Entry } from '../../src/model/entry.ts'
+import { SLOT_COUNT, slotOf } from '../../src/model/slot.ts'
 import { Replicas } from '../../src/replication/replicas/replicas.ts'
 import { SnapshotSender } from '../../src/replication/stream/snapshot.ts'
 import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'

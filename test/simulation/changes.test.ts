@@ -5,7 +5,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { OPERATION_INCREMENT } from '../../src/cache/operation.ts'
-import { slotOf } from '../../src/lib/slot.ts'
+import { slotOf } from '../../src/model/slot.ts'
 import { MAX_BACKLOG_BYTES } from '../../src/replication/options.ts'
 import { type Cluster, cluster, type Instance, set } from '../support/cluster.ts'
 import { deleteOf, operationOf, setOf } from '../support/operations.ts'

@@ -4,7 +4,7 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { CacheError } from '../../src/lib/errors.ts'
+import type { CacheError } from '../../src/model/errors.ts'
 import { type Cluster, cluster, type Instance, set } from '../support/cluster.ts'
 
 const test = suite('simulation: cluster-wide reads with a cut link')

@@ -6,7 +6,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { OPERATION_INCREMENT } from '../../src/cache/operation.ts'
-import { SLOT_COUNT, slotOf } from '../../src/lib/slot.ts'
+import { SLOT_COUNT, slotOf } from '../../src/model/slot.ts'
 import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
 import { operationOf } from '../support/operations.ts'
 

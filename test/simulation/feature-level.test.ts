@@ -5,9 +5,9 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { FEATURE_LEVEL } from '../../src/lib/protocol.ts'
-import { SLOT_COUNT } from '../../src/lib/slot.ts'
-import { tagList } from '../../src/lib/tags.ts'
+import { FEATURE_LEVEL } from '../../src/model/peer-protocol.ts'
+import { SLOT_COUNT } from '../../src/model/slot.ts'
+import { tagList } from '../../src/model/tags.ts'
 import type { Cluster } from '../support/cluster.ts'
 import { previousRelease } from './chaos/rewrites.ts'
 

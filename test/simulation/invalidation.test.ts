@@ -7,7 +7,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { FlushResult, KeyGroup } from '../../src/cache/cache.ts'
 import { OPERATION_APPEND } from '../../src/cache/operation.ts'
-import { tagList } from '../../src/lib/tags.ts'
+import { tagList } from '../../src/model/tags.ts'
 import { type Cluster, cluster, get, type Instance } from '../support/cluster.ts'
 import { operationOf, setOf } from '../support/operations.ts'
 

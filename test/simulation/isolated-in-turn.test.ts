@@ -5,7 +5,7 @@
 // npm test: few slots
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { SLOT_COUNT } from '../../src/lib/slot.ts'
+import { SLOT_COUNT } from '../../src/model/slot.ts'
 import { cluster } from '../support/cluster.ts'
 
 const test = suite('simulation: members isolated in turn')

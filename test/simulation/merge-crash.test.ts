@@ -5,7 +5,7 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { slotOf } from '../../src/lib/slot.ts'
+import { slotOf } from '../../src/model/slot.ts'
 import { Ring } from '../../src/placement/ring.ts'
 import { cluster, get, set } from '../support/cluster.ts'
 

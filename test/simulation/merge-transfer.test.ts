@@ -6,7 +6,7 @@
 // npm test: few slots
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { slotOf } from '../../src/lib/slot.ts'
+import { slotOf } from '../../src/model/slot.ts'
 import { Ring } from '../../src/placement/ring.ts'
 import { SnapshotSender } from '../../src/replication/stream/snapshot.ts'
 import { type Cluster, cluster, get, set } from '../support/cluster.ts'

@@ -11,7 +11,7 @@ import type { Cluster } from '../support/cluster.ts'
 import { FEW_SLOTS, fewerSlots, otherProgram, type Rewrite, rewrite } from './chaos/rewrites.ts'
 
 const NEXT: readonly Rewrite[] = [
-  { file: 'lib/protocol.ts', find: 'PROTOCOL_MAX = 1', replace: 'PROTOCOL_MAX = 2' },
+  { file: 'model/peer-protocol.ts', find: 'PROTOCOL_MAX = 1', replace: 'PROTOCOL_MAX = 2' },
   // A new field in the metadata of a member, and one in its record.
   {
     file: 'membership/wire/record-codec.ts',

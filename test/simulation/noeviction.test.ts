@@ -7,8 +7,8 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ACK_REPLICA } from '../../src/cache/operation.ts'
-import { Entry } from '../../src/lib/entry.ts'
-import { slotOf } from '../../src/lib/slot.ts'
+import { Entry } from '../../src/model/entry.ts'
+import { slotOf } from '../../src/model/slot.ts'
 import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
 import { deleteOf, setOf } from '../support/operations.ts'
 

@@ -16,8 +16,8 @@ import {
   type Outcome,
   WANT_OLD,
 } from '../../src/cache/operation.ts'
-import type { CacheError } from '../../src/lib/errors.ts'
 import { randomBelow } from '../../src/lib/random.ts'
+import type { CacheError } from '../../src/model/errors.ts'
 import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
 import { getOf, operationOf, setOf } from '../support/operations.ts'
 

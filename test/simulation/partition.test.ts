@@ -5,7 +5,7 @@
 // npm test: few slots
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { CacheError } from '../../src/lib/errors.ts'
+import type { CacheError } from '../../src/model/errors.ts'
 import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
 
 const test = suite('simulation: the smaller side of a partition')

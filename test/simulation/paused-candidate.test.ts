@@ -6,7 +6,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ACK_REPLICA, OPERATION_INCREMENT } from '../../src/cache/operation.ts'
-import { slotOf } from '../../src/lib/slot.ts'
+import { slotOf } from '../../src/model/slot.ts'
 import { CANDIDATE, SlotTable } from '../../src/replication/core/slot-table.ts'
 import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
 import { operationOf } from '../support/operations.ts'

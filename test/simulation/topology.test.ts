@@ -2,8 +2,8 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { ClusterReport } from '../../src/cache/cache.ts'
-import type { CacheError } from '../../src/lib/errors.ts'
-import { SLOT_COUNT, slotOf } from '../../src/lib/slot.ts'
+import type { CacheError } from '../../src/model/errors.ts'
+import { SLOT_COUNT, slotOf } from '../../src/model/slot.ts'
 import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
 import { setOf } from '../support/operations.ts'
 

@@ -6,7 +6,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ACK_REPLICA } from '../../src/cache/operation.ts'
-import { SLOT_COUNT } from '../../src/lib/slot.ts'
+import { SLOT_COUNT } from '../../src/model/slot.ts'
 import { type Cluster, cluster, get, type Instance } from '../support/cluster.ts'
 import { setOf } from '../support/operations.ts'
 

@@ -1,8 +1,8 @@
 /** Which evidence explains an absent key. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Entry } from '../../src/lib/entry.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
+import { Entry } from '../../src/model/entry.ts'
 import { absenceOf, createStore, DepartedKeys } from '../../src/store/index.ts'
 
 const test = suite('store: absence')

@@ -1,10 +1,10 @@
 /** Entry handles: a write after a lookup needs no second lookup, unless the store has changed. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Entry } from '../../src/lib/entry.ts'
-import { EntryHandle } from '../../src/lib/entry-handle.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
-import { slotOf } from '../../src/lib/slot.ts'
+import { Entry } from '../../src/model/entry.ts'
+import { EntryHandle } from '../../src/model/entry-handle.ts'
+import { slotOf } from '../../src/model/slot.ts'
 import { createStore, type Store } from '../../src/store/index.ts'
 
 const test = suite('entry handle')

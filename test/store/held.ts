@@ -1,9 +1,9 @@
 /**
  * Entries of store tests as plain objects with strings, with their conversion from and to `Entry`.
  */
-import type { Entry, ValueKind } from '../../src/lib/entry.ts'
-import { slotOf } from '../../src/lib/slot.ts'
-import type { Version } from '../../src/lib/version.ts'
+import type { Entry, ValueKind } from '../../src/model/entry.ts'
+import { slotOf } from '../../src/model/slot.ts'
+import type { Version } from '../../src/model/version.ts'
 
 /** Keys and values are strings with one character for each byte. */
 export interface Held extends Version {

@@ -1,9 +1,9 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { PrefixRule } from '../../src/lib/invalidation-rule.ts'
-import { MIN_RULE_MS } from '../../src/lib/invalidation-rule.ts'
-import { compareStamps } from '../../src/lib/version.ts'
+import type { PrefixRule } from '../../src/model/invalidation-rule.ts'
+import { MIN_RULE_MS } from '../../src/model/invalidation-rule.ts'
+import { compareStamps } from '../../src/model/version.ts'
 import { InvalidationRules } from '../../src/store/invalidation-rules.ts'
 import { PrefixRules } from '../../src/store/prefix-rules.ts'
 

@@ -4,8 +4,8 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Entry } from '../../src/lib/entry.ts'
 import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
+import { Entry } from '../../src/model/entry.ts'
 import { SlabStore } from '../../src/store/slab-store.ts'
 import type { DropReason, EvictionPolicy } from '../../src/store/store.ts'
 import { latin1 } from './held.ts'

@@ -1,9 +1,9 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Entry } from '../../src/lib/entry.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
-import { slotOf } from '../../src/lib/slot.ts'
-import { hashTag, setTagStamp, type TagRule, tagList, tagNames } from '../../src/lib/tags.ts'
+import { Entry } from '../../src/model/entry.ts'
+import { slotOf } from '../../src/model/slot.ts'
+import { hashTag, setTagStamp, type TagRule, tagList, tagNames } from '../../src/model/tags.ts'
 import { createStore, type Store, type StoreOptions } from '../../src/store/index.ts'
 
 const test = suite('tag rules')

@@ -6,8 +6,8 @@
  * while the content changes. They must return all keys that have stayed since their start.
  */
 import * as assert from 'uvu/assert'
-import { Entry, NEVER } from '../../src/lib/entry.ts'
-import { compareStamps, compareVersions, type Stamp, type Version } from '../../src/lib/version.ts'
+import { Entry, NEVER } from '../../src/model/entry.ts'
+import { compareStamps, compareVersions, type Stamp, type Version } from '../../src/model/version.ts'
 import type { DropReason, EvictionPolicy, Store, StoreOptions } from '../../src/store/store.ts'
 import { embedded, fill, type Held, latin1, read, slotOfKey } from './held.ts'
 

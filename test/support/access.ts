@@ -1,8 +1,8 @@
 /** Users for tests, with the commands of the RESP server. */
 import { AccessControl, CommandIndex, parseUsers, type User } from '../../src/access/index.ts'
-import { COMMANDS, commandPermissions } from '../../src/gateway/resp/index.ts'
 import type { Clock } from '../../src/lib/clock.ts'
 import { type Logger, SILENT } from '../../src/lib/logger.ts'
+import { COMMANDS, commandPermissions } from '../../src/protocols/resp/index.ts'
 import { FakeClock } from './fake-clock.ts'
 
 export const INDEX: CommandIndex = new CommandIndex(commandPermissions(COMMANDS))

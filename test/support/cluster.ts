@@ -3,12 +3,13 @@
  * Kubernetes. `cluster({ nodes: 5, seed })` starts it, and the same seed repeats the run. Clients
  * are functions of the test that call the cache of a node.
  */
-import type { CacheError } from '../../src/lib/errors.ts'
+
 import { type Logger, SILENT } from '../../src/lib/logger.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
-import { SLOT_COUNT } from '../../src/lib/slot.ts'
 import { type KeyRing, SignedExchanges, SignedPackets, Swim } from '../../src/membership/index.ts'
-import { Node, type NodeOptions } from '../../src/node.ts'
+import type { CacheError } from '../../src/model/errors.ts'
+import { SLOT_COUNT } from '../../src/model/slot.ts'
+import { Node, type NodeOptions } from '../../src/node/node.ts'
 import { FakeClock, HostClock } from './fake-clock.ts'
 import { MemoryNetwork, type NetworkOptions } from './memory-network.ts'
 import { getOf, setOf } from './operations.ts'

@@ -36,8 +36,8 @@ import {
   UNLESS_VERSION,
 } from '../../src/cache/operation.ts'
 import { compareBytes, endsWith, NO_BYTES, startsWith } from '../../src/lib/bytes.ts'
-import { Entry, VALUE_JSON, VALUE_STRING, type ValueKind } from '../../src/lib/entry.ts'
-import { CacheError } from '../../src/lib/errors.ts'
+import { Entry, VALUE_JSON, VALUE_STRING, type ValueKind } from '../../src/model/entry.ts'
+import { CacheError } from '../../src/model/errors.ts'
 import { FakeTopology } from './fake-topology.ts'
 
 interface Held {

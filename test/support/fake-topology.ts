@@ -14,9 +14,9 @@ import type {
   SlotRange,
   Topology,
 } from '../../src/cache/topology/topology.ts'
-import type { CacheError } from '../../src/lib/errors.ts'
-import { FEATURE_LEVEL } from '../../src/lib/protocol.ts'
-import { SLOT_COUNT } from '../../src/lib/slot.ts'
+import type { CacheError } from '../../src/model/errors.ts'
+import { FEATURE_LEVEL } from '../../src/model/peer-protocol.ts'
+import { SLOT_COUNT } from '../../src/model/slot.ts'
 
 export function clusterMember(name: string, change: Partial<ClusterMember> = {}): ClusterMember {
   return {

@@ -4,9 +4,9 @@
  */
 import type { Cache } from '../../src/cache/cache.ts'
 import { OPERATION_DELETE, OPERATION_GET, OPERATION_SET, Operation, type Outcome } from '../../src/cache/operation.ts'
-import type { ValueKind } from '../../src/lib/entry.ts'
-import type { CacheError, ErrorCode } from '../../src/lib/errors.ts'
-import type { Version } from '../../src/lib/version.ts'
+import type { ValueKind } from '../../src/model/entry.ts'
+import type { CacheError, ErrorCode } from '../../src/model/errors.ts'
+import type { Version } from '../../src/model/version.ts'
 
 export type Change = Partial<
   Pick<

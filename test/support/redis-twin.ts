@@ -1,5 +1,5 @@
 /** Sends the same commands to redis-server and to a gateway, and compares the replies. */
-import type { RespGateway } from '../../src/gateway/resp/index.ts'
+import type { RespGateway } from '../../src/protocols/resp/index.ts'
 import { localCache } from './local-cache.ts'
 import { type Argument, encodeCommand, RawClient } from './raw-resp.ts'
 import { RedisServer } from './redis-server.ts'

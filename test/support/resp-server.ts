@@ -3,10 +3,10 @@
  * default.
  */
 
-import { RespGateway, type RespGatewayOptions } from '../../src/gateway/resp/index.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 import { SystemRandom } from '../../src/lib/random.ts'
+import { RespGateway, type RespGatewayOptions } from '../../src/protocols/resp/index.ts'
 import { accessWith } from './access.ts'
 import { clientMemory } from './client-memory.ts'
 

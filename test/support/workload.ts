@@ -4,7 +4,7 @@
  * that a lost message remains visible. After every event, the workload also checks for the slots of
  * these keys which members may execute requests.
  */
-import { slotOf } from '../../src/lib/slot.ts'
+import { slotOf } from '../../src/model/slot.ts'
 import { type Cluster, get, type Instance, set } from './cluster.ts'
 
 export interface WorkloadOptions {

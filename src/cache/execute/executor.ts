@@ -4,8 +4,9 @@
  * If no replica could acknowledge a write, it is rejected before it is executed. If the
  * acknowledgement does not arrive in time, the write stays, and the error says so.
  */
-import { CacheError, ERRORS, type ErrorCode } from '../../lib/errors.ts'
+
 import type { Timing } from '../../lib/timing.ts'
+import { CacheError, ERRORS, type ErrorCode } from '../../model/errors.ts'
 import type { OutcomeDone } from '../cache.ts'
 import {
   ACK_ALL,
@@ -20,7 +21,7 @@ import {
 } from '../operation.ts'
 import type { SlotOwnership } from '../ownership.ts'
 import { writesRefused } from './operation-check.ts'
-import type { Effect, Operations } from './operations.ts'
+import type { Effect, Operations } from './operation-runner.ts'
 
 export type Done = (error: CacheError | null) => void
 

@@ -1,15 +1,15 @@
 /**
  * Lease entries: the right of one client to compute the value of a key (Nishtala et al., "Scaling
- * Memcache at Facebook", 2013). `gateway/lease-reads.ts` lets the other clients wait.
+ * Memcache at Facebook", 2013). `protocols/requests/lease-reads.ts` lets the other clients wait.
  *
  * A lease is an internal entry without a value in the slot of its key, so it is replicated,
  * transferred and expired like any other. Its version is the token. A lease is valid until it
  * expires, or until its key is written, deleted or invalidated.
  */
-import { Entry } from '../../lib/entry.ts'
-import type { HybridClock } from '../../lib/hybrid-clock.ts'
-import { leaseKey } from '../../lib/stored-key.ts'
-import { compareVersions, laterStamp, type Version } from '../../lib/version.ts'
+import { Entry } from '../../model/entry.ts'
+import type { HybridClock } from '../../model/hybrid-clock.ts'
+import { leaseKey } from '../../model/stored-key.ts'
+import { compareVersions, laterStamp, type Version } from '../../model/version.ts'
 import type { Store } from '../../store/index.ts'
 import type { SlotOwnership } from '../ownership.ts'
 

@@ -3,11 +3,11 @@
  * expiry, and whether the cluster accepts it at present.
  */
 
-import { isCollection } from '../../lib/entry.ts'
-import { CacheError } from '../../lib/errors.ts'
-import { MAX_RULE_PREFIX_BYTES } from '../../lib/invalidation-rule.ts'
-import { PREFIX_BYTES } from '../../lib/stored-key.ts'
-import { refusalOfTags } from '../../lib/tags.ts'
+import { isCollection } from '../../model/entry.ts'
+import { CacheError } from '../../model/errors.ts'
+import { MAX_RULE_PREFIX_BYTES } from '../../model/invalidation-rule.ts'
+import { PREFIX_BYTES } from '../../model/stored-key.ts'
+import { refusalOfTags } from '../../model/tags.ts'
 import type { Context } from '../context.ts'
 import {
   EXPIRY_AT,

@@ -5,7 +5,7 @@
  * Each value counts with its present size, or the size that earlier operations of the transaction
  * may give it. Costs one lookup for each key that is read.
  */
-import { maxFieldResultBytes, writtenFieldsEnd } from '../../lib/bit-field.ts'
+import { maxFieldResultBytes, writtenFieldsEnd } from '../../model/bit-field.ts'
 import {
   ALWAYS,
   EXPIRY_NONE,

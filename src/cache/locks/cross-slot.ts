@@ -15,12 +15,12 @@
  * part may have been written, and the error says so.
  */
 
-import { CacheError } from '../../lib/errors.ts'
 import type { ValueOf } from '../../lib/layout.ts'
-import { slotOf } from '../../lib/slot.ts'
 import type { Timing } from '../../lib/timing.ts'
+import { CacheError } from '../../model/errors.ts'
+import { slotOf } from '../../model/slot.ts'
 import type { Context } from '../context.ts'
-import { Operations } from '../execute/operations.ts'
+import { Operations } from '../execute/operation-runner.ts'
 import { ACK_LOCAL, type AckMode, LATE_MS, type Requester } from '../operation.ts'
 import { LOCK_MS, MAX_LOCK_WAIT_MS, MAX_LOCKED_KEYS, TRANSACTION_RETRY_MS } from '../options.ts'
 import { LOCK, type Reply, UNLOCK } from '../remote/call-table.ts'

@@ -5,7 +5,7 @@
  * the primaries have sent, and writes stay here until the primaries get them with the release of
  * their locks. Only declared keys exist.
  */
-import { Entry } from '../../lib/entry.ts'
+import { Entry } from '../../model/entry.ts'
 import type { EntryInfo, Store } from '../../store/index.ts'
 import type { SlotOwnership } from '../ownership.ts'
 

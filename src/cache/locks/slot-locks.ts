@@ -9,11 +9,11 @@
  */
 
 import { coalesced, type Timer } from '../../lib/clock.ts'
-import { Entry } from '../../lib/entry.ts'
-import { CacheError } from '../../lib/errors.ts'
 import type { ValueOf } from '../../lib/layout.ts'
-import { slotOf } from '../../lib/slot.ts'
-import { leaseKey } from '../../lib/stored-key.ts'
+import { Entry } from '../../model/entry.ts'
+import { CacheError } from '../../model/errors.ts'
+import { slotOf } from '../../model/slot.ts'
+import { leaseKey } from '../../model/stored-key.ts'
 import type { Context } from '../context.ts'
 import { notConfirmed, unchangedError } from '../execute/executor.ts'
 import { ACK_ALL, ACK_LOCAL } from '../operation.ts'

@@ -15,11 +15,11 @@
  * nothing.
  */
 import type { ByteReader, ByteWriter } from '../../lib/bytes.ts'
-import { type Entry, isCollection, NEVER, VALUE_JSON, VALUE_STRING } from '../../lib/entry.ts'
-import { BATCH_CAPACITY, NO_VALUE, type RequestBatch } from '../../lib/request-batch.ts'
-import { slotOf } from '../../lib/slot.ts'
-import { encodeStamp } from '../../lib/stamp-codec.ts'
-import type { BatchReplies } from '../execute/command-batch.ts'
+import { type Entry, isCollection, NEVER, VALUE_JSON, VALUE_STRING } from '../../model/entry.ts'
+import { BATCH_CAPACITY, NO_VALUE, type RequestBatch } from '../../model/request-batch.ts'
+import { slotOf } from '../../model/slot.ts'
+import { encodeStamp } from '../../model/stamp-codec.ts'
+import type { BatchReplies } from '../execute/batch-runner.ts'
 import { ANY_TYPE, OPERATION_GET, OPERATION_SET, type Operation, type Outcome, type Result } from '../operation.ts'
 import { ANSWER_DONE, EXISTED, readVersion, WRITTEN, writeOutcome } from './operation-messages.ts'
 

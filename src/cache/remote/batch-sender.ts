@@ -14,7 +14,7 @@
 
 import { ByteReader, MalformedError } from '../../lib/bytes.ts'
 import { coalesced } from '../../lib/clock.ts'
-import { Entry } from '../../lib/entry.ts'
+import { Entry } from '../../model/entry.ts'
 import type { OutcomeDone } from '../cache.ts'
 import type { Context } from '../context.ts'
 import type { Counters } from '../counters.ts'

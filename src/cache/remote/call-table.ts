@@ -6,11 +6,7 @@
  * Members of two releases run together during an update. So a number is never reused, and a layout
  * only gets further fields at its end.
  */
-import type { Departure } from '../../lib/departure.ts'
-import { Entry } from '../../lib/entry.ts'
-import { decodeEntry, encodeEntry } from '../../lib/entry-codec.ts'
-import { CacheError } from '../../lib/errors.ts'
-import { decodeRule, encodeRule } from '../../lib/invalidation-rule.ts'
+
 import {
   appended,
   block,
@@ -28,9 +24,14 @@ import {
   u32,
   u48,
 } from '../../lib/layout.ts'
-import { decodeStamp, encodeStamp } from '../../lib/stamp-codec.ts'
-import { DATABASES } from '../../lib/stored-key.ts'
-import { decodeTagRules, encodeTagRules } from '../../lib/tags.ts'
+import { Entry } from '../../model/entry.ts'
+import { decodeEntry, encodeEntry } from '../../model/entry-codec.ts'
+import { CacheError } from '../../model/errors.ts'
+import { decodeRule, encodeRule } from '../../model/invalidation-rule.ts'
+import type { Departure } from '../../model/removal-reason.ts'
+import { decodeStamp, encodeStamp } from '../../model/stamp-codec.ts'
+import { DATABASES } from '../../model/stored-key.ts'
+import { decodeTagRules, encodeTagRules } from '../../model/tags.ts'
 import type { ScanQuery } from '../cache.ts'
 import type { Call } from './member-calls.ts'
 import { ANSWER_DONE, ANSWER_ERROR, ANSWER_REFUSED, readError, writeError } from './operation-messages.ts'

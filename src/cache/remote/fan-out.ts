@@ -7,8 +7,8 @@
  * no plan.
  */
 
-import { CacheError } from '../../lib/errors.ts'
-import { SLOT_COUNT } from '../../lib/slot.ts'
+import { CacheError } from '../../model/errors.ts'
+import { SLOT_COUNT } from '../../model/slot.ts'
 import type { Context } from '../context.ts'
 import { FAN_OUT_RETRY_MS, REPLAN_MS } from '../options.ts'
 import type { FanOutCall, Reply } from './call-table.ts'

@@ -6,14 +6,14 @@
  */
 
 import { ByteWriter } from '../../lib/bytes.ts'
-import { CacheError } from '../../lib/errors.ts'
 import { block, decode, encode, list, struct, text, u8, u16, u32 } from '../../lib/layout.ts'
-import { databaseOf } from '../../lib/stored-key.ts'
 import { Timing } from '../../lib/timing.ts'
+import { CacheError } from '../../model/errors.ts'
+import { databaseOf } from '../../model/stored-key.ts'
 import type { AtomicHandler, AtomicRequest } from '../cache.ts'
 import type { Context } from '../context.ts'
 import type { Executor } from '../execute/executor.ts'
-import type { Operations } from '../execute/operations.ts'
+import type { Operations } from '../execute/operation-runner.ts'
 import type { AckMode, Operation, Outcome } from '../operation.ts'
 import { ANSWER_DONE, encodeError, readTiming, TIMING_BYTES, writeTiming } from './operation-messages.ts'
 import { MAX_ANSWER_BYTES } from './remote-request.ts'

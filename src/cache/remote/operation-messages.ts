@@ -4,15 +4,15 @@
  */
 
 import { ByteReader, ByteWriter, copyBytes, MalformedError } from '../../lib/bytes.ts'
-import { Entry, type ValueKind } from '../../lib/entry.ts'
-import { decodeEntry, encodeEntry } from '../../lib/entry-codec.ts'
-import { CacheError, ERRORS, type ErrorCode } from '../../lib/errors.ts'
-import { VALUE_SORTED_SET } from '../../lib/item.ts'
 import { type Layout, nullable } from '../../lib/layout.ts'
 import { NameCache } from '../../lib/name-cache.ts'
-import { encodeStamp } from '../../lib/stamp-codec.ts'
-import { decodeTags, encodeTags } from '../../lib/tags.ts'
 import type { Timing } from '../../lib/timing.ts'
+import { Entry, type ValueKind } from '../../model/entry.ts'
+import { decodeEntry, encodeEntry } from '../../model/entry-codec.ts'
+import { CacheError, ERRORS, type ErrorCode } from '../../model/errors.ts'
+import { VALUE_SORTED_SET } from '../../model/item.ts'
+import { encodeStamp } from '../../model/stamp-codec.ts'
+import { decodeTags, encodeTags } from '../../model/tags.ts'
 import { decodeTerm, encodeTerm, type Term } from '../../placement/index.ts'
 import {
   ACK_ALL,

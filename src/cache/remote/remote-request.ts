@@ -5,9 +5,9 @@
  */
 
 import { type ByteReader, ByteWriter } from '../../lib/bytes.ts'
-import { CacheError } from '../../lib/errors.ts'
-import { leaseKey } from '../../lib/stored-key.ts'
 import type { Timing } from '../../lib/timing.ts'
+import { CacheError } from '../../model/errors.ts'
+import { leaseKey } from '../../model/stored-key.ts'
 import type { OutcomeDone } from '../cache.ts'
 import { type Done, type Executor, reportOutcome } from '../execute/executor.ts'
 import {

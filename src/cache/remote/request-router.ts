@@ -13,9 +13,9 @@
 
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { coalesced } from '../../lib/clock.ts'
-import { CacheError } from '../../lib/errors.ts'
-import { SlotSet } from '../../lib/slot-set.ts'
 import { Timing } from '../../lib/timing.ts'
+import { CacheError } from '../../model/errors.ts'
+import { SlotSet } from '../../model/slot-set.ts'
 import type { Term } from '../../placement/index.ts'
 import type { OutcomeDone } from '../cache.ts'
 import type { Context } from '../context.ts'

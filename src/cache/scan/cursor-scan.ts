@@ -12,9 +12,9 @@
  * exported completely or not at all.
  */
 
-import { Entry } from '../../lib/entry.ts'
-import { CacheError } from '../../lib/errors.ts'
-import { DATABASES, databaseOf } from '../../lib/stored-key.ts'
+import { Entry } from '../../model/entry.ts'
+import { CacheError } from '../../model/errors.ts'
+import { DATABASES, databaseOf } from '../../model/stored-key.ts'
 import type { SlotPage } from '../cache.ts'
 import type { Context } from '../context.ts'
 import { MAX_LOOKED_AT, MAX_PAGE_BYTES, WHOLE_SLOT_ENTRIES } from '../options.ts'

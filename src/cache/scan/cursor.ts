@@ -2,7 +2,7 @@
  * Cursors: positions of a scan over slots. They are small numbers in ascending order, equal on
  * every member. A slot has 4,096 of them, and 12 bits of a key's hash select one.
  */
-import { SLOT_COUNT } from '../../lib/slot.ts'
+import { SLOT_COUNT } from '../../model/slot.ts'
 
 /** Number of positions in one slot. */
 export const CURSORS_PER_SLOT = 4096

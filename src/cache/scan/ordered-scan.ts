@@ -8,7 +8,7 @@
  */
 
 import { compareBytes } from '../../lib/bytes.ts'
-import type { Entry } from '../../lib/entry.ts'
+import type { Entry } from '../../model/entry.ts'
 import type { Scan, ScanQuery } from '../cache.ts'
 import type { Context } from '../context.ts'
 import { MAX_PART_BYTES, MAX_PART_ENTRIES, SEARCH_STEPS } from '../options.ts'

@@ -3,7 +3,7 @@
  * `GET /cluster`.
  */
 import { formatAddress } from '../../lib/address.ts'
-import { SLOT_COUNT } from '../../lib/slot.ts'
+import { SLOT_COUNT } from '../../model/slot.ts'
 import type { ClusterMember, ClusterReport, ClusterSnapshot, MemberReport, MemberStats } from './topology.ts'
 
 /** `figures` by name, without members that did not answer. */

@@ -4,11 +4,11 @@
  */
 
 import { formatAddress } from '../../lib/address.ts'
-import { laterDeparture } from '../../lib/departure.ts'
-import { CacheError } from '../../lib/errors.ts'
-import { isLive } from '../../lib/member-state.ts'
-import { SLOT_COUNT } from '../../lib/slot.ts'
-import { clientKey, databaseOf } from '../../lib/stored-key.ts'
+import { CacheError } from '../../model/errors.ts'
+import { isLive } from '../../model/member-state.ts'
+import { laterDeparture } from '../../model/removal-reason.ts'
+import { SLOT_COUNT } from '../../model/slot.ts'
+import { clientKey, databaseOf } from '../../model/stored-key.ts'
 import type { Context } from '../context.ts'
 import { DECOMMISSION_MS, MAX_SNAPSHOT_AGE_MS, MEMBER_STATS_MS } from '../options.ts'
 import { DECOMMISSION, DEPARTURE, MEMBER_STATS } from '../remote/call-table.ts'

@@ -7,12 +7,12 @@
  * members.
  */
 
-import type { Departure } from '../../lib/departure.ts'
-import type { CacheError } from '../../lib/errors.ts'
-import type { MemberState } from '../../lib/member-state.ts'
-import type { ProtocolPorts } from '../../lib/protocol-ports.ts'
+import type { ProtocolPorts } from '../../model/client-ports.ts'
+import type { CacheError } from '../../model/errors.ts'
+import type { MemberState } from '../../model/member-state.ts'
+import type { Departure } from '../../model/removal-reason.ts'
 
-export type { Departure } from '../../lib/departure.ts'
+export type { Departure } from '../../model/removal-reason.ts'
 
 export interface ClusterMember {
   readonly name: string

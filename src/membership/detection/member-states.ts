@@ -10,7 +10,7 @@
  * then refute it. Without this rule, a member that was isolated, and has declared all others dead,
  * would be believed when it returns.
  */
-import { isLive } from '../../lib/member-state.ts'
+import { isLive } from '../../model/member-state.ts'
 import type { Context } from '../context.ts'
 import type { Gossiper } from '../gossip/gossiper.ts'
 import { compareGenerations, compareRecords, type MemberRecord } from '../record.ts'

@@ -8,7 +8,7 @@
  * higher generation than the other one, because a clock may have been set back. Afterwards, a newer
  * process means that this one must exit. An older process is told about this one.
  */
-import { isLive } from '../../lib/member-state.ts'
+import { isLive } from '../../model/member-state.ts'
 import type { Context } from '../context.ts'
 import type { Gossiper } from '../gossip/gossiper.ts'
 import { compareGenerations, type MemberRecord } from '../record.ts'

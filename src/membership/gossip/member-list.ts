@@ -6,8 +6,9 @@
  * order (SWIM, section 4.3), so every member is probed within 2n - 1 intervals. A new member gets a
  * random place in the rest of the round.
  */
-import { isLive } from '../../lib/member-state.ts'
+
 import { type Random, randomBelow, sample, shuffle } from '../../lib/random.ts'
+import { isLive } from '../../model/member-state.ts'
 import type { MemberRecord } from '../record.ts'
 import { MAX_PUSH_PULL_MEMBERS } from '../wire/codec.ts'
 

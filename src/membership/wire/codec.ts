@@ -16,7 +16,7 @@
 import { createHash } from 'node:crypto'
 import { ByteReader, ByteWriter, MalformedError } from '../../lib/bytes.ts'
 import { checked, encode, type Layout, list, rest, struct, text, u16, u32, type ValueOf } from '../../lib/layout.ts'
-import { PROTOCOL_MAX, PROTOCOL_MIN } from '../../lib/protocol.ts'
+import { PROTOCOL_MAX, PROTOCOL_MIN } from '../../model/peer-protocol.ts'
 import type { AckClock } from '../peer-clocks.ts'
 import type { MemberIdentity, MemberRecord } from '../record.ts'
 import { decodeRecord, encodeRecord, name, ordinal, shortBlock } from './record-codec.ts'

@@ -6,8 +6,8 @@
  */
 
 import { appended, checked, decode, encode, type Layout, rest, struct, text, u8, u16, u32, u48 } from '../../lib/layout.ts'
-import type { MemberState } from '../../lib/member-state.ts'
-import { NO_PORTS } from '../../lib/protocol-ports.ts'
+import { NO_PORTS } from '../../model/client-ports.ts'
+import type { MemberState } from '../../model/member-state.ts'
 import { MAX_META_BYTES, type MemberMeta } from '../membership.ts'
 import { MAX_ORDINAL, type MemberRecord } from '../record.ts'
 

@@ -13,10 +13,10 @@
  * `GAP_MS` for as long as changes may be missing, and once after that.
  */
 import { type Clock, coalesced } from '../../lib/clock.ts'
-import { Entry } from '../../lib/entry.ts'
-import type { InvalidationRule } from '../../lib/invalidation-rule.ts'
-import { type ChangeListener, EVENT_INVALIDATED, keyEvent } from '../../lib/key-event.ts'
-import { DATABASES, databaseOf, PREFIX_BYTES } from '../../lib/stored-key.ts'
+import { Entry } from '../../model/entry.ts'
+import type { InvalidationRule } from '../../model/invalidation-rule.ts'
+import { type ChangeListener, EVENT_INVALIDATED, keyEvent } from '../../model/key-event.ts'
+import { DATABASES, databaseOf, PREFIX_BYTES } from '../../model/stored-key.ts'
 import { GAP_MS, OBSERVE_LINGER_MS } from '../options.ts'
 import { type PeerIdentity, sameProcess } from './peers.ts'
 import type { SlotTable } from './slot-table.ts'

@@ -17,10 +17,10 @@
  */
 
 import type { Clock } from '../../lib/clock.ts'
-import type { Entry } from '../../lib/entry.ts'
-import type { HybridClock } from '../../lib/hybrid-clock.ts'
-import { SLOT_COUNT } from '../../lib/slot.ts'
-import type { Stamp } from '../../lib/version.ts'
+import type { Entry } from '../../model/entry.ts'
+import type { HybridClock } from '../../model/hybrid-clock.ts'
+import { SLOT_COUNT } from '../../model/slot.ts'
+import type { Stamp } from '../../model/version.ts'
 import type { ClusterView } from '../../placement/index.ts'
 import { CHECKPOINT_MS, HOLD_CHECKPOINT_MS, LONGEST_WAIT_MS, RESTORED_MERGE_MS } from '../options.ts'
 import type { SlotStore } from './slot-store.ts'

@@ -1,8 +1,8 @@
 /** What the parts of replication share. `Replication` creates it from the options of `node.ts`. */
 import type { Clock } from '../../lib/clock.ts'
-import type { Entry } from '../../lib/entry.ts'
-import type { HybridClock } from '../../lib/hybrid-clock.ts'
 import type { Logger } from '../../lib/logger.ts'
+import type { Entry } from '../../model/entry.ts'
+import type { HybridClock } from '../../model/hybrid-clock.ts'
 import type { ClusterView } from '../../placement/index.ts'
 import type { ChangeStream } from './change-stream.ts'
 import type { Checkpoints } from './checkpoints.ts'

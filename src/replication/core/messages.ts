@@ -4,12 +4,12 @@
  * some.
  */
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
-import { decodeRule, encodeRule, type InvalidationRule } from '../../lib/invalidation-rule.ts'
-import { SLOT_COUNT } from '../../lib/slot.ts'
-import { SlotSet } from '../../lib/slot-set.ts'
-import { decodeStamp, encodeStamp } from '../../lib/stamp-codec.ts'
-import { DATABASES } from '../../lib/stored-key.ts'
-import { type Stamp, ZERO_STAMP } from '../../lib/version.ts'
+import { decodeRule, encodeRule, type InvalidationRule } from '../../model/invalidation-rule.ts'
+import { SLOT_COUNT } from '../../model/slot.ts'
+import { SlotSet } from '../../model/slot-set.ts'
+import { decodeStamp, encodeStamp } from '../../model/stamp-codec.ts'
+import { DATABASES } from '../../model/stored-key.ts'
+import { type Stamp, ZERO_STAMP } from '../../model/version.ts'
 import { decodeTerm, encodeTerm, type Term } from '../../placement/index.ts'
 import { decodePurgeWatermarks, encodePurgeWatermarks } from './watermark-table.ts'
 

@@ -1,5 +1,5 @@
 /** Asks one member for its term, copy, position and purge watermark of some slots. */
-import type { SlotSet } from '../../lib/slot-set.ts'
+import type { SlotSet } from '../../model/slot-set.ts'
 import { decodeSlotStatus, encodeSlotSet, KIND_SLOT_STATUS, type SlotStatus } from './messages.ts'
 import type { PeerCalls } from './peers.ts'
 

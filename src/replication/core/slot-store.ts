@@ -1,13 +1,13 @@
 /** What replication needs of the store. `Store` implements it. */
 
-import type { Delta } from '../../lib/delta.ts'
-import type { Entry } from '../../lib/entry.ts'
-import type { EntryHandle } from '../../lib/entry-handle.ts'
-import type { InvalidationRule } from '../../lib/invalidation-rule.ts'
-import type { RequestBatch } from '../../lib/request-batch.ts'
-import type { StoreLog } from '../../lib/store-log.ts'
-import type { TagRule } from '../../lib/tags.ts'
-import type { Stamp, Version } from '../../lib/version.ts'
+import type { Delta } from '../../model/delta.ts'
+import type { Entry } from '../../model/entry.ts'
+import type { EntryHandle } from '../../model/entry-handle.ts'
+import type { InvalidationRule } from '../../model/invalidation-rule.ts'
+import type { RequestBatch } from '../../model/request-batch.ts'
+import type { StoreLog } from '../../model/store-log.ts'
+import type { TagRule } from '../../model/tags.ts'
+import type { Stamp, Version } from '../../model/version.ts'
 
 /** The entry was applied, was already there, was older than the stored one, or found no memory. */
 export type ApplyResult = 'applied' | 'same' | 'stale' | 'full'

@@ -9,9 +9,9 @@
  * owner. For a `CANDIDATE`, a failover is in progress.
  */
 
-import { SLOT_COUNT } from '../../lib/slot.ts'
-import { SlotSet } from '../../lib/slot-set.ts'
-import { compareStamps } from '../../lib/version.ts'
+import { SLOT_COUNT } from '../../model/slot.ts'
+import { SlotSet } from '../../model/slot-set.ts'
+import { compareStamps } from '../../model/version.ts'
 import { compareTerms, sameTerm, type Term } from '../../placement/index.ts'
 import { type PeerIdentity, sameProcess } from './peers.ts'
 

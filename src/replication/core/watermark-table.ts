@@ -3,10 +3,10 @@
  * it. `tombstones/purge-watermark.ts` explains their use.
  */
 import type { ByteReader, ByteWriter } from '../../lib/bytes.ts'
-import type { Entry } from '../../lib/entry.ts'
-import { SLOT_COUNT } from '../../lib/slot.ts'
-import { decodeStamp, encodeStamp } from '../../lib/stamp-codec.ts'
-import { compareStamps, type Stamp, ZERO_STAMP } from '../../lib/version.ts'
+import type { Entry } from '../../model/entry.ts'
+import { SLOT_COUNT } from '../../model/slot.ts'
+import { decodeStamp, encodeStamp } from '../../model/stamp-codec.ts'
+import { compareStamps, type Stamp, ZERO_STAMP } from '../../model/version.ts'
 
 /** By slot. Slots without a watermark are absent. */
 export type PurgeWatermarksBySlot = ReadonlyMap<number, Stamp>

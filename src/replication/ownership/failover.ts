@@ -20,9 +20,9 @@
  * because other members may have taken the slots meanwhile.
  */
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
-import { SLOT_COUNT } from '../../lib/slot.ts'
-import { SlotSet } from '../../lib/slot-set.ts'
-import { compareStamps, type Stamp, ZERO_STAMP } from '../../lib/version.ts'
+import { SLOT_COUNT } from '../../model/slot.ts'
+import { SlotSet } from '../../model/slot-set.ts'
+import { compareStamps, type Stamp, ZERO_STAMP } from '../../model/version.ts'
 import { compareTerms, sameTerm, type Term } from '../../placement/index.ts'
 import type { Context } from '../core/context.ts'
 import {

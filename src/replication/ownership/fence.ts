@@ -7,7 +7,7 @@
  * answered, or after `FENCE_MS` (`LONG_FENCE_MS` after a long absence). After a silence it asks
  * twice: when the silence is noticed, and when it ends, because only then can the others answer.
  */
-import type { SlotSet } from '../../lib/slot-set.ts'
+import type { SlotSet } from '../../model/slot-set.ts'
 import type { Context } from '../core/context.ts'
 import { AFTER_STALL_MS, FENCE_MS, ISOLATED_MS, LONG_FENCE_MS, LONG_PAUSE_MS, RETRY_MS, STALL_MS } from '../options.ts'
 import type { Replicas } from '../replicas/replicas.ts'

@@ -4,7 +4,7 @@
  * The last owner of a lost slot may only have been unreachable. If the same process is back, its
  * copy is back too, and its slots count as found.
  */
-import type { SlotSet } from '../../lib/slot-set.ts'
+import type { SlotSet } from '../../model/slot-set.ts'
 import type { Context } from '../core/context.ts'
 import type { PeerIdentity } from '../core/peers.ts'
 

@@ -6,8 +6,8 @@
  * table also has the invalidation rules, for members that FLUSHALL or INVALIDATE did not reach.
  */
 import { coalesced } from '../../lib/clock.ts'
-import { type InvalidationRule, MIN_RULE_MS } from '../../lib/invalidation-rule.ts'
-import { SlotSet } from '../../lib/slot-set.ts'
+import { type InvalidationRule, MIN_RULE_MS } from '../../model/invalidation-rule.ts'
+import { SlotSet } from '../../model/slot-set.ts'
 import type { Term } from '../../placement/index.ts'
 import type { Context } from '../core/context.ts'
 import { decodeTable, encodeTable, KIND_ROUTING_TABLE, KIND_ROUTING_TABLE_REQUEST } from '../core/messages.ts'

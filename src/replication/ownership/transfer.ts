@@ -16,8 +16,8 @@
  * never has two primaries.
  */
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
-import { SlotSet } from '../../lib/slot-set.ts'
-import { compareStamps, type Stamp, ZERO_STAMP } from '../../lib/version.ts'
+import { SlotSet } from '../../model/slot-set.ts'
+import { compareStamps, type Stamp, ZERO_STAMP } from '../../model/version.ts'
 import { sameTerm, type Term } from '../../placement/index.ts'
 import type { Context } from '../core/context.ts'
 import { decodeSlotSet, encodeSlotSet, KIND_TRANSFER_OFFER, KIND_TRANSFER_STATUS } from '../core/messages.ts'

@@ -10,12 +10,12 @@
  * If this member cannot stream to a live member for `UNREACHABLE_AFTER_MS`, it assigns its slots to
  * the next members in preference order. Only the primary decides this.
  */
-import { type Delta, MIN_DELTA_BYTES } from '../../lib/delta.ts'
-import { Entry } from '../../lib/entry.ts'
-import type { EntryHandle } from '../../lib/entry-handle.ts'
-import { SLOT_COUNT, slotOf } from '../../lib/slot.ts'
-import { SlotSet } from '../../lib/slot-set.ts'
-import { ZERO_STAMP } from '../../lib/version.ts'
+import { type Delta, MIN_DELTA_BYTES } from '../../model/delta.ts'
+import { Entry } from '../../model/entry.ts'
+import type { EntryHandle } from '../../model/entry-handle.ts'
+import { SLOT_COUNT, slotOf } from '../../model/slot.ts'
+import { SlotSet } from '../../model/slot-set.ts'
+import { ZERO_STAMP } from '../../model/version.ts'
 import { sameTerm, type Term } from '../../placement/index.ts'
 import type { Context } from '../core/context.ts'
 import { KIND_RESEND_ENTRY } from '../core/messages.ts'

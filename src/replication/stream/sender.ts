@@ -9,11 +9,11 @@
  */
 import { ByteReader, MESSAGE_HEADROOM } from '../../lib/bytes.ts'
 import { type Clock, coalesced } from '../../lib/clock.ts'
-import type { Entry } from '../../lib/entry.ts'
-import type { HybridClock } from '../../lib/hybrid-clock.ts'
 import { MessagePool } from '../../lib/message-pool.ts'
-import { SLOT_COUNT } from '../../lib/slot.ts'
-import { SlotSet } from '../../lib/slot-set.ts'
+import type { Entry } from '../../model/entry.ts'
+import type { HybridClock } from '../../model/hybrid-clock.ts'
+import { SLOT_COUNT } from '../../model/slot.ts'
+import { SlotSet } from '../../model/slot-set.ts'
 import type { PeerIdentity, PeerLink } from '../core/peers.ts'
 import {
   FLUSH_BYTES,

@@ -3,9 +3,9 @@
  *
  * A stream covers a slot from the primary's follow frame until a gap or the end of the replication.
  */
-import { SLOT_COUNT } from '../../lib/slot.ts'
-import { SlotSet } from '../../lib/slot-set.ts'
-import { type Stamp, ZERO_STAMP } from '../../lib/version.ts'
+import { SLOT_COUNT } from '../../model/slot.ts'
+import { SlotSet } from '../../model/slot-set.ts'
+import { type Stamp, ZERO_STAMP } from '../../model/version.ts'
 import { sameTerm, type Term } from '../../placement/index.ts'
 import type { Context } from '../core/context.ts'
 import type { ReplicationReceiver } from './receiver.ts'

@@ -15,8 +15,8 @@
  * agrees. It counts as deleted at once. Its entries are removed a few at a time, because a slot may
  * have millions.
  */
-import { SlotSet } from '../../lib/slot-set.ts'
-import { ZERO_STAMP } from '../../lib/version.ts'
+import { SlotSet } from '../../model/slot-set.ts'
+import { ZERO_STAMP } from '../../model/version.ts'
 import type { Context } from '../core/context.ts'
 import { COPY_PRIMARY, decodeDeletable, encodeSlotSet, KIND_MAY_DELETE_COPY } from '../core/messages.ts'
 import { type PeerIdentity, sameProcess } from '../core/peers.ts'

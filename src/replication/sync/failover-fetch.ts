@@ -8,12 +8,12 @@
  * used. Such calls go around a broken link, which snapshots do not.
  */
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
-import { Entry } from '../../lib/entry.ts'
-import { decodeEntry, encodeEntry } from '../../lib/entry-codec.ts'
-import { SLOT_COUNT, slotOf } from '../../lib/slot.ts'
-import { SlotSet } from '../../lib/slot-set.ts'
-import { decodeStamp, encodeStamp } from '../../lib/stamp-codec.ts'
-import type { Stamp } from '../../lib/version.ts'
+import { Entry } from '../../model/entry.ts'
+import { decodeEntry, encodeEntry } from '../../model/entry-codec.ts'
+import { SLOT_COUNT, slotOf } from '../../model/slot.ts'
+import { SlotSet } from '../../model/slot-set.ts'
+import { decodeStamp, encodeStamp } from '../../model/stamp-codec.ts'
+import type { Stamp } from '../../model/version.ts'
 import type { Context } from '../core/context.ts'
 import { KIND_FETCH_KEY, KIND_FETCH_SLOTS } from '../core/messages.ts'
 import type { PeerIdentity } from '../core/peers.ts'

@@ -9,7 +9,7 @@
  * longer than `TAG_RULES_MS` for that, they get a reset.
  */
 import { ByteReader, ByteWriter, NO_BYTES } from '../../lib/bytes.ts'
-import { decodeTagRules, encodeTagRules } from '../../lib/tags.ts'
+import { decodeTagRules, encodeTagRules } from '../../model/tags.ts'
 import type { Context } from '../core/context.ts'
 import { KIND_TAG_RULES } from '../core/messages.ts'
 import type { PeerIdentity } from '../core/peers.ts'

@@ -12,8 +12,8 @@
  * No tombstone is needed if no copy can have missed the entry: all expected members were reachable,
  * all replicas were in sync, and all have acknowledged the entry.
  */
-import { type Entry, NEVER, VALUE_STRING } from '../../lib/entry.ts'
-import { MAX_COUNTER } from '../../lib/version.ts'
+import { type Entry, NEVER, VALUE_STRING } from '../../model/entry.ts'
+import { MAX_COUNTER } from '../../model/version.ts'
 import type { Context } from '../core/context.ts'
 import { UNASSIGNED_COPY_MS } from '../options.ts'
 import type { Replicas } from '../replicas/replicas.ts'

@@ -12,8 +12,8 @@
  * until they last heard the new primary. A deletion that waited for its owner has an earlier
  * version, so a copy has seen only the tombstones that are `LONGEST_WAIT_MS` older than that.
  */
-import type { Entry } from '../../lib/entry.ts'
-import { SLOT_COUNT } from '../../lib/slot.ts'
+import type { Entry } from '../../model/entry.ts'
+import { SLOT_COUNT } from '../../model/slot.ts'
 import type { Context } from '../core/context.ts'
 import type { PeerIdentity } from '../core/peers.ts'
 import { MIGRATING, NONE, PRIMARY } from '../core/slot-table.ts'

@@ -19,9 +19,9 @@
  */
 
 import { NO_BYTES } from '../../lib/bytes.ts'
-import { Entry } from '../../lib/entry.ts'
 import type { Random } from '../../lib/random.ts'
-import { databaseOf, LEASES } from '../../lib/stored-key.ts'
+import { Entry } from '../../model/entry.ts'
+import { databaseOf, LEASES } from '../../model/stored-key.ts'
 import type { Indexes } from '../indexes/indexes.ts'
 import { BLOCK_ENTRY, BLOCK_HELD, type BlockType } from '../memory/arena.ts'
 import { UNIT_BYTES } from '../memory/segments.ts'

@@ -10,8 +10,8 @@
  * Steps that only read have their own loops. Mixed with branches, a SET took 0.85 µs instead of
  * 0.70, and a GET 0.61 instead of 0.44 (without sockets, 16 requests at a time, 100,000 keys).
  */
-import { BATCH_CAPACITY, type RequestBatch } from '../../lib/request-batch.ts'
-import { slotOf } from '../../lib/slot.ts'
+import { BATCH_CAPACITY, type RequestBatch } from '../../model/request-batch.ts'
+import { slotOf } from '../../model/slot.ts'
 import type { Indexes } from './indexes.ts'
 import { PAIRS, seek } from './slot-tables.ts'
 

@@ -13,8 +13,8 @@
  * that can choose versions, which they cannot.
  */
 import type { Bytes } from '../../lib/bytes.ts'
-import { SLOT_COUNT } from '../../lib/slot.ts'
-import type { Version } from '../../lib/version.ts'
+import { SLOT_COUNT } from '../../model/slot.ts'
+import type { Version } from '../../model/version.ts'
 import type { SlotDigest } from '../store.ts'
 
 const SEED_HIGH = 0x9747b28c

@@ -13,7 +13,7 @@
  * Some due entries must stay, because a replica waits for its primary. They are set aside, so that
  * they do not delay others.
  */
-import { NEVER } from '../../lib/entry.ts'
+import { NEVER } from '../../model/entry.ts'
 import type { RecordLayout } from '../memory/record-layout.ts'
 
 const BUCKETS = 256

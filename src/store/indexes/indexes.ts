@@ -9,10 +9,10 @@
  */
 
 import type { Bytes } from '../../lib/bytes.ts'
-import { Entry, NEVER } from '../../lib/entry.ts'
 import type { Random } from '../../lib/random.ts'
-import { SLOT_COUNT, slotOf } from '../../lib/slot.ts'
-import { DATABASE_NUMBERS, databaseOf } from '../../lib/stored-key.ts'
+import { Entry, NEVER } from '../../model/entry.ts'
+import { SLOT_COUNT, slotOf } from '../../model/slot.ts'
+import { DATABASE_NUMBERS, databaseOf } from '../../model/stored-key.ts'
 import { InvalidationRules } from '../invalidation-rules.ts'
 import { Arena, BLOCK_BUCKET, BLOCK_ENTRY, type BlockType } from '../memory/arena.ts'
 import { RecordLayout } from '../memory/record-layout.ts'

@@ -9,7 +9,7 @@
  * calls is the last key.
  */
 import { compareBytes, startsWith } from '../../lib/bytes.ts'
-import { Entry } from '../../lib/entry.ts'
+import { Entry } from '../../model/entry.ts'
 import type { SearchQuery } from '../store.ts'
 import type { Indexes } from './indexes.ts'
 

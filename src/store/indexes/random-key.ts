@@ -7,8 +7,8 @@
  * are slightly more likely.
  */
 import { type Random, randomBelow } from '../../lib/random.ts'
-import { SLOT_COUNT } from '../../lib/slot.ts'
-import { databaseOf } from '../../lib/stored-key.ts'
+import { SLOT_COUNT } from '../../model/slot.ts'
+import { databaseOf } from '../../model/stored-key.ts'
 import type { Indexes } from './indexes.ts'
 
 const MAX_TRIES = 500

@@ -11,7 +11,7 @@
  * The order by hash also makes scans of a slot resumable.
  */
 import type { Bytes } from '../../lib/bytes.ts'
-import { SLOT_COUNT } from '../../lib/slot.ts'
+import { SLOT_COUNT } from '../../model/slot.ts'
 import { type Arena, BLOCK_BUCKET } from '../memory/arena.ts'
 import type { RecordLayout } from '../memory/record-layout.ts'
 import { UNIT_BYTES } from '../memory/segments.ts'

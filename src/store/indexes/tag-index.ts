@@ -6,8 +6,8 @@
  * table is created for the first entry with tags, and takes 0.1 % in addition to the memory limit.
  */
 import assert from 'node:assert/strict'
-import type { Entry } from '../../lib/entry.ts'
-import { hashTags, MAX_TAGS } from '../../lib/tags.ts'
+import type { Entry } from '../../model/entry.ts'
+import { hashTags, MAX_TAGS } from '../../model/tags.ts'
 import { type RecordLayout, TAG_LINK_WORDS } from '../memory/record-layout.ts'
 
 /** Memory of the store for each bucket. Higher: more entries with other tags are examined. */

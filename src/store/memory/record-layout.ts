@@ -12,8 +12,8 @@
  */
 
 import { type Bytes, compareBytes, copyBytes } from '../../lib/bytes.ts'
-import { type Entry, NEVER, type ValueKind } from '../../lib/entry.ts'
-import { countTags } from '../../lib/tags.ts'
+import { type Entry, NEVER, type ValueKind } from '../../model/entry.ts'
+import { countTags } from '../../model/tags.ts'
 import type { Arena } from './arena.ts'
 import { SIZE_SHIFT } from './free-lists.ts'
 import { UNIT_BYTES } from './segments.ts'

@@ -5,7 +5,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { IF_ABSENT, OPERATION_COPY, OPERATION_INCREMENT, OPERATION_RENAME, OPERATION_REQUIRE } from '../../../src/cache/operation.ts'
-import { slotOf } from '../../../src/lib/slot.ts'
+import { slotOf } from '../../../src/model/slot.ts'
 import { ask, askTransaction, getOf, operationOf, setOf } from '../../support/operations.ts'
 import { CacheCluster } from '../cache-cluster.ts'
 

@@ -12,7 +12,7 @@ import {
   type Operation,
 } from '../../../src/cache/operation.ts'
 import { KIND_BATCH } from '../../../src/cache/remote/batch-messages.ts'
-import { slotOf } from '../../../src/lib/slot.ts'
+import { slotOf } from '../../../src/model/slot.ts'
 import { type Asked, ask, askTransaction, deleteOf, getOf, operationOf, setOf } from '../../support/operations.ts'
 import { CacheCluster, NAMES } from '../cache-cluster.ts'
 

@@ -40,7 +40,7 @@ import {
   WANT_OLD,
   WAS_LIVE,
 } from '../../../src/cache/operation.ts'
-import { VALUE_JSON, VALUE_STRING, type ValueKind } from '../../../src/lib/entry.ts'
+import { VALUE_JSON, VALUE_STRING, type ValueKind } from '../../../src/model/entry.ts'
 import { EPOCH_MS } from '../../support/fake-clock.ts'
 import { type Change, deleteOf, getOf, operationOf, setOf, type Told } from '../../support/operations.ts'
 import { KEYS, MAX_VALUE_BYTES, Pair } from './operation-pair.ts'

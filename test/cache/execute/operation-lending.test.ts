@@ -21,8 +21,8 @@ import {
   Operation,
   WANT_OLD,
 } from '../../../src/cache/operation.ts'
-import { VALUE_JSON } from '../../../src/lib/entry.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
+import { VALUE_JSON } from '../../../src/model/entry.ts'
 import type { EvictionPolicy } from '../../../src/store/index.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { localCache } from '../../support/local-cache.ts'

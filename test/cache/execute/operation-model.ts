@@ -36,9 +36,9 @@ import {
   WANT_OLD,
   WAS_LIVE,
 } from '../../../src/cache/operation.ts'
-import { NEVER, VALUE_JSON, VALUE_STRING, type ValueKind } from '../../../src/lib/entry.ts'
-import type { ErrorCode } from '../../../src/lib/errors.ts'
-import type { Version } from '../../../src/lib/version.ts'
+import { NEVER, VALUE_JSON, VALUE_STRING, type ValueKind } from '../../../src/model/entry.ts'
+import type { ErrorCode } from '../../../src/model/errors.ts'
+import type { Version } from '../../../src/model/version.ts'
 
 /** A known key. Values are strings with one character for each byte. */
 export interface Known {

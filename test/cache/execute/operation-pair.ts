@@ -5,7 +5,7 @@
 import * as assert from 'uvu/assert'
 import type { Database } from '../../../src/cache/databases.ts'
 import { HEAD, NO_TOUCH, OPERATION_REQUIRE, type Operation } from '../../../src/cache/operation.ts'
-import { compareVersions, type Version } from '../../../src/lib/version.ts'
+import { compareVersions, type Version } from '../../../src/model/version.ts'
 import { EPOCH_MS, FakeClock } from '../../support/fake-clock.ts'
 import { localCache } from '../../support/local-cache.ts'
 import { ask, askTransaction, getOf, type Told } from '../../support/operations.ts'

@@ -24,9 +24,9 @@ import {
 } from '../../../src/cache/operation.ts'
 import { ANSWER_DONE, ANSWER_ERROR, encodeRequest, KIND_TRANSACTION, readError } from '../../../src/cache/remote/operation-messages.ts'
 import { MAX_ANSWER_BYTES } from '../../../src/cache/remote/remote-request.ts'
-import { ADD_TO_FIELD, encodeFieldAccesses, type FieldAccess, SATURATE } from '../../../src/lib/bit-field.ts'
 import { ByteReader } from '../../../src/lib/bytes.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
+import { ADD_TO_FIELD, encodeFieldAccesses, type FieldAccess, SATURATE } from '../../../src/model/bit-field.ts'
 import { deleteOf, getOf, operationOf, setOf } from '../../support/operations.ts'
 import { MIB, SLOT, trio } from '../trio.ts'
 

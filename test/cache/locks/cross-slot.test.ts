@@ -11,7 +11,7 @@ import {
   OPERATION_REQUIRE,
 } from '../../../src/cache/operation.ts'
 import { LOCK, UNLOCK } from '../../../src/cache/remote/call-table.ts'
-import { slotOf } from '../../../src/lib/slot.ts'
+import { slotOf } from '../../../src/model/slot.ts'
 import { ask, askTransaction, getOf, operationOf, setOf } from '../../support/operations.ts'
 import { CacheCluster } from '../cache-cluster.ts'
 

@@ -2,7 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ACK_ALL, ACK_LOCAL, type AckMode, OPERATION_APPEND } from '../../../src/cache/operation.ts'
-import { slotOf } from '../../../src/lib/slot.ts'
+import { slotOf } from '../../../src/model/slot.ts'
 import { ask, getOf, operationOf } from '../../support/operations.ts'
 import { CacheCluster, NAMES } from '../cache-cluster.ts'
 

@@ -32,9 +32,9 @@ import {
   writeOutcome,
 } from '../../../src/cache/remote/operation-messages.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../../src/lib/bytes.ts'
-import { Entry, VALUE_JSON, VALUE_STRING } from '../../../src/lib/entry.ts'
-import { CacheError, ERRORS, type ErrorCode } from '../../../src/lib/errors.ts'
 import { decode, encode } from '../../../src/lib/layout.ts'
+import { Entry, VALUE_JSON, VALUE_STRING } from '../../../src/model/entry.ts'
+import { CacheError, ERRORS, type ErrorCode } from '../../../src/model/errors.ts'
 import { fill, type Held, read } from '../../store/held.ts'
 
 const test = suite('cache messages')

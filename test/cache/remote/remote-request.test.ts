@@ -2,7 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Executor } from '../../../src/cache/execute/executor.ts'
-import { Operations } from '../../../src/cache/execute/operations.ts'
+import { Operations } from '../../../src/cache/execute/operation-runner.ts'
 import {
   EXPIRY_AT,
   EXPIRY_IN,
@@ -36,7 +36,7 @@ import {
 } from '../../../src/cache/remote/operation-messages.ts'
 import { transactionRequest } from '../../../src/cache/remote/remote-request.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../../src/lib/bytes.ts'
-import { slotOf } from '../../../src/lib/slot.ts'
+import { slotOf } from '../../../src/model/slot.ts'
 import { type Change, getOf, operationOf, setOf } from '../../support/operations.ts'
 import type { FakeNetwork } from '../fakes.ts'
 import { MIB, SLOT, TIMEOUT_MS, term, trio } from '../trio.ts'

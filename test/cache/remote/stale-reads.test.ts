@@ -3,7 +3,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { ClusterCache } from '../../../src/cache/cluster-cache.ts'
 import { HEAD, OPERATION_OBJECT, OPERATION_REQUIRE } from '../../../src/cache/operation.ts'
-import { slotOf } from '../../../src/lib/slot.ts'
+import { slotOf } from '../../../src/model/slot.ts'
 import { ask, askTransaction, getOf, operationOf, setOf } from '../../support/operations.ts'
 import { CacheCluster } from '../cache-cluster.ts'
 

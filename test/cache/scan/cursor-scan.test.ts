@@ -7,7 +7,7 @@ import * as assert from 'uvu/assert'
 import type { SlotPage } from '../../../src/cache/cache.ts'
 import { SCANNED_PER_TURN } from '../../../src/cache/scan/scan-buffer.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
-import { SLOT_COUNT, slotOf } from '../../../src/lib/slot.ts'
+import { SLOT_COUNT, slotOf } from '../../../src/model/slot.ts'
 import type { Store } from '../../../src/store/index.ts'
 import { CacheCluster, NAMES, numbered, TIMEOUT_MS } from '../cache-cluster.ts'
 

@@ -6,8 +6,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { SlotPage } from '../../../src/cache/cache.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
-import { SLOT_COUNT, slotOf } from '../../../src/lib/slot.ts'
-import { storedKey } from '../../../src/lib/stored-key.ts'
+import { SLOT_COUNT, slotOf } from '../../../src/model/slot.ts'
+import { storedKey } from '../../../src/model/stored-key.ts'
 import { CacheCluster, NAMES, numbered } from '../cache-cluster.ts'
 
 const test = suite('cache: export')

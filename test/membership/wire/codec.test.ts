@@ -7,8 +7,6 @@ import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ByteReader, ByteWriter, MalformedError } from '../../../src/lib/bytes.ts'
-import type { MemberState } from '../../../src/lib/member-state.ts'
-import { NO_PORTS } from '../../../src/lib/protocol-ports.ts'
 import { MAX_META_BYTES } from '../../../src/membership/membership.ts'
 import { MAX_ORDINAL } from '../../../src/membership/record.ts'
 import { CODE_BYTES } from '../../../src/membership/signing/key-ring.ts'
@@ -22,6 +20,8 @@ import {
   PACKET_HEAD_BYTES,
 } from '../../../src/membership/wire/codec.ts'
 import { decodeRecord, encodeMeta, encodeRecord } from '../../../src/membership/wire/record-codec.ts'
+import { NO_PORTS } from '../../../src/model/client-ports.ts'
+import type { MemberState } from '../../../src/model/member-state.ts'
 import { record } from '../samples.ts'
 import { meta } from '../swim-cluster.ts'
 

@@ -1,6 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { Entry } from '../../../src/lib/entry.ts'
+import type { Entry } from '../../../src/model/entry.ts'
 import {
   EVENT_APPEND,
   EVENT_INVALIDATED,
@@ -8,9 +8,9 @@ import {
   EVENT_SET,
   EVENT_SET_WITH_EXPIRY,
   type KeyEvent,
-} from '../../../src/lib/key-event.ts'
-import { SlotSet } from '../../../src/lib/slot-set.ts'
-import { storedKey } from '../../../src/lib/stored-key.ts'
+} from '../../../src/model/key-event.ts'
+import { SlotSet } from '../../../src/model/slot-set.ts'
+import { storedKey } from '../../../src/model/stored-key.ts'
 import { ChangeStream } from '../../../src/replication/core/change-stream.ts'
 import type { SlotOwner } from '../../../src/replication/core/slot-table.ts'
 import { FakeClock } from '../../support/fake-clock.ts'

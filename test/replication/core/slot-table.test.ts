@@ -1,7 +1,7 @@
 /** The slot table: which term wins, how roles change, and what is published. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { SLOT_COUNT } from '../../../src/lib/slot.ts'
+import { SLOT_COUNT } from '../../../src/model/slot.ts'
 import type { Term } from '../../../src/placement/index.ts'
 import { addToGroup, CANDIDATE, MIGRATING, NONE, PRIMARY, SlotTable } from '../../../src/replication/core/slot-table.ts'
 import { term } from '../fakes.ts'

@@ -5,10 +5,10 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ByteWriter } from '../../../src/lib/bytes.ts'
-import type { Entry } from '../../../src/lib/entry.ts'
-import { encodeEntry } from '../../../src/lib/entry-codec.ts'
-import { SLOT_COUNT } from '../../../src/lib/slot.ts'
-import { ZERO_STAMP } from '../../../src/lib/version.ts'
+import type { Entry } from '../../../src/model/entry.ts'
+import { encodeEntry } from '../../../src/model/entry-codec.ts'
+import { SLOT_COUNT } from '../../../src/model/slot.ts'
+import { ZERO_STAMP } from '../../../src/model/version.ts'
 import { ClusterView, sameTerm, type Term } from '../../../src/placement/index.ts'
 import {
   COPY_NONE,

@@ -5,7 +5,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SILENT } from '../../../src/lib/logger.ts'
-import { SlotSet } from '../../../src/lib/slot-set.ts'
+import { SlotSet } from '../../../src/model/slot-set.ts'
 import type { Context } from '../../../src/replication/core/context.ts'
 import { Fence } from '../../../src/replication/ownership/fence.ts'
 import { FakeClock } from '../../support/fake-clock.ts'

@@ -2,7 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SILENT } from '../../../src/lib/logger.ts'
-import { SlotSet } from '../../../src/lib/slot-set.ts'
+import { SlotSet } from '../../../src/model/slot-set.ts'
 import { SlotTable } from '../../../src/replication/core/slot-table.ts'
 import { LostSlots } from '../../../src/replication/ownership/lost-slots.ts'
 import { peer, term } from '../fakes.ts'

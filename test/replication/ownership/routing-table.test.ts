@@ -4,7 +4,7 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { SlotSet } from '../../../src/lib/slot-set.ts'
+import { SlotSet } from '../../../src/model/slot-set.ts'
 import { ClusterView } from '../../../src/placement/index.ts'
 import type { Context } from '../../../src/replication/core/context.ts'
 import { encodeTable } from '../../../src/replication/core/messages.ts'

@@ -6,9 +6,9 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ByteReader, ByteWriter } from '../../../src/lib/bytes.ts'
-import { HybridClock } from '../../../src/lib/hybrid-clock.ts'
-import { slotOf } from '../../../src/lib/slot.ts'
-import { SlotSet } from '../../../src/lib/slot-set.ts'
+import { HybridClock } from '../../../src/model/hybrid-clock.ts'
+import { slotOf } from '../../../src/model/slot.ts'
+import { SlotSet } from '../../../src/model/slot-set.ts'
 import { ClusterView, compareTerms, type Term } from '../../../src/placement/index.ts'
 import {
   decodeSlotSet,

@@ -4,8 +4,8 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { HybridClock } from '../../../src/lib/hybrid-clock.ts'
-import { SlotSet } from '../../../src/lib/slot-set.ts'
+import { HybridClock } from '../../../src/model/hybrid-clock.ts'
+import { SlotSet } from '../../../src/model/slot-set.ts'
 import { AckWaiters } from '../../../src/replication/replicas/ack-waiters.ts'
 import { ReplicationReceiver } from '../../../src/replication/stream/receiver.ts'
 import { IN_SYNC, NOT_REPLICATED, type ReplicaState, ReplicationSender, STREAMING } from '../../../src/replication/stream/sender.ts'

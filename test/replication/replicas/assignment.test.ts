@@ -4,8 +4,8 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { HybridClock } from '../../../src/lib/hybrid-clock.ts'
-import { SLOT_COUNT } from '../../../src/lib/slot.ts'
+import { HybridClock } from '../../../src/model/hybrid-clock.ts'
+import { SLOT_COUNT } from '../../../src/model/slot.ts'
 import { ClusterView } from '../../../src/placement/index.ts'
 import { AssignmentCache } from '../../../src/replication/replicas/assignment.ts'
 import { ReplicationSender } from '../../../src/replication/stream/sender.ts'

@@ -6,8 +6,8 @@ import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ByteReader, ByteWriter, MalformedError } from '../../../src/lib/bytes.ts'
-import type { Entry } from '../../../src/lib/entry.ts'
-import { SlotSet } from '../../../src/lib/slot-set.ts'
+import type { Entry } from '../../../src/model/entry.ts'
+import { SlotSet } from '../../../src/model/slot-set.ts'
 import {
   decodeAck,
   decodeProgress,

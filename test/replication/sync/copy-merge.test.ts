@@ -1,7 +1,7 @@
 /** Copy merge: which copies are sent to the owner of their slot, and when they are deleted. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { SlotSet } from '../../../src/lib/slot-set.ts'
+import { SlotSet } from '../../../src/model/slot-set.ts'
 import { DELETED_PER_TURN } from '../../../src/replication/options.ts'
 import { entry, term } from '../fakes.ts'
 import { EARLIER, KEY, LATER, Scene, SLOT } from '../replica-scene.ts'

@@ -1,8 +1,8 @@
 /** Failover fetch: all entries of the other copies arrive, however long they take to send. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { SlotSet } from '../../../src/lib/slot-set.ts'
-import { ZERO_STAMP } from '../../../src/lib/version.ts'
+import { SlotSet } from '../../../src/model/slot-set.ts'
+import { ZERO_STAMP } from '../../../src/model/version.ts'
 import { ClusterView } from '../../../src/placement/index.ts'
 import { SlotTable } from '../../../src/replication/core/slot-table.ts'
 import type { SnapshotJob, SnapshotSender } from '../../../src/replication/stream/snapshot.ts'

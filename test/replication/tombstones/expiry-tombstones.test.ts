@@ -1,9 +1,9 @@
 /** Expiry tombstones: an expired entry leaves a tombstone if a copy may have an older value. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { Entry } from '../../../src/lib/entry.ts'
-import { HybridClock } from '../../../src/lib/hybrid-clock.ts'
-import { slotOf } from '../../../src/lib/slot.ts'
+import type { Entry } from '../../../src/model/entry.ts'
+import { HybridClock } from '../../../src/model/hybrid-clock.ts'
+import { slotOf } from '../../../src/model/slot.ts'
 import { ClusterView } from '../../../src/placement/index.ts'
 import { SlotTable } from '../../../src/replication/core/slot-table.ts'
 import { ExpiryTombstones } from '../../../src/replication/tombstones/expiry-tombstones.ts'

@@ -4,8 +4,8 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { HybridClock } from '../../../src/lib/hybrid-clock.ts'
-import { SLOT_COUNT, slotOf } from '../../../src/lib/slot.ts'
+import { HybridClock } from '../../../src/model/hybrid-clock.ts'
+import { SLOT_COUNT, slotOf } from '../../../src/model/slot.ts'
 import { ClusterView } from '../../../src/placement/index.ts'
 import type { PeerIdentity } from '../../../src/replication/core/peers.ts'
 import { SlotTable } from '../../../src/replication/core/slot-table.ts'

@@ -3,8 +3,8 @@
  * has planned. Then all faults end, and the members must converge in bounded time. The outcome has
  * the violated invariants and the hash of the trace.
  */
-import { FEATURE_LEVEL } from '../../../src/lib/protocol.ts'
-import { SLOT_COUNT } from '../../../src/lib/slot.ts'
+import { FEATURE_LEVEL } from '../../../src/model/peer-protocol.ts'
+import { SLOT_COUNT } from '../../../src/model/slot.ts'
 import { type Cluster, cluster } from '../../support/cluster.ts'
 import { Clients } from './clients.ts'
 import { Collections } from './collections.ts'
@@ -187,7 +187,7 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
   }
 }
 
-type Instances = Iterable<{ readonly name: string; readonly node: import('../../../src/node.ts').Node }>
+type Instances = Iterable<{ readonly name: string; readonly node: import('../../../src/node/node.ts').Node }>
 
 function minoritySlots(instances: Instances): number {
   let count = 0

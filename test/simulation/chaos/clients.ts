@@ -8,7 +8,7 @@
  * with `ack=replica`. Counters are incremented by all clients.
  */
 import { ACK_ALL, ACK_LOCAL, ACK_REPLICA, type AckMode, OPERATION_INCREMENT, type Operation } from '../../../src/cache/operation.ts'
-import { slotOf } from '../../../src/lib/slot.ts'
+import { slotOf } from '../../../src/model/slot.ts'
 import { sameTerm } from '../../../src/placement/index.ts'
 import type { Cluster, Instance } from '../../support/cluster.ts'
 import { deleteOf, getOf, operationOf, setOf } from '../../support/operations.ts'

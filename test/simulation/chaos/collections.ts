@@ -20,8 +20,8 @@ import {
   StringReader,
   stringBytes,
 } from '../../../src/collections/index.ts'
-import type { CacheError } from '../../../src/lib/errors.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
+import type { CacheError } from '../../../src/model/errors.ts'
 import type { Cluster } from '../../support/cluster.ts'
 import { ClientLoop, TIMEOUT_MS } from './client-loop.ts'
 import type { Clients } from './clients.ts'

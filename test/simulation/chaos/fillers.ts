@@ -7,9 +7,9 @@
  * rest. Runs with wrong clocks are not judged.
  */
 import { ACK_REPLICA, IF_LEASE, OPERATION_LEASE, type Operation } from '../../../src/cache/operation.ts'
-import { askForLease } from '../../../src/gateway/lease-reads.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
-import { tagList } from '../../../src/lib/tags.ts'
+import { tagList } from '../../../src/model/tags.ts'
+import { askForLease } from '../../../src/protocols/requests/lease-reads.ts'
 import type { Cluster, Instance } from '../../support/cluster.ts'
 import { Asked, deleteOf, operationOf, setOf, type Told } from '../../support/operations.ts'
 import { ClientLoop, TIMEOUT_MS } from './client-loop.ts'

@@ -10,7 +10,7 @@
 
 import type { FlushResult } from '../../../src/cache/cache.ts'
 import { ACK_REPLICA, EXPIRY_IN } from '../../../src/cache/operation.ts'
-import { tagList } from '../../../src/lib/tags.ts'
+import { tagList } from '../../../src/model/tags.ts'
 import type { Cluster, Instance } from '../../support/cluster.ts'
 import { getOf, setOf } from '../../support/operations.ts'
 import type { Clients } from './clients.ts'

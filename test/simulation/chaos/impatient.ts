@@ -7,10 +7,10 @@
  * newer one that was acknowledged.
  */
 import { LATE_MS, OPERATION_DELETE, OPERATION_SET, type Requester } from '../../../src/cache/operation.ts'
-import { Entry } from '../../../src/lib/entry.ts'
-import { MAX_SKEW_MS } from '../../../src/lib/hybrid-clock.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
-import type { Version } from '../../../src/lib/version.ts'
+import { Entry } from '../../../src/model/entry.ts'
+import { MAX_SKEW_MS } from '../../../src/model/hybrid-clock.ts'
+import type { Version } from '../../../src/model/version.ts'
 import type { Cluster, Instance } from '../../support/cluster.ts'
 import { operationOf } from '../../support/operations.ts'
 import type { FaultKind, Plan } from './plan.ts'

@@ -80,14 +80,14 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         find: 'unowned && unknownMembers.length > 0 && waitedMs < this.#context.startWaitMs',
         replace: 'false',
       },
-      { file: 'node.ts', find: '&& (this.#membership.joined || this.#members.mayStartAlone())', replace: '' },
+      { file: 'node/node.ts', find: '&& (this.#membership.joined || this.#members.mayStartAlone())', replace: '' },
     ],
     seed: 22,
   },
   'in-sync-after-declared-dead': {
     consequence: 'a member that was declared dead reports its copies as in sync, although it has missed writes',
     rewrites: [
-      { file: 'node.ts', find: 'declaredDead: () => this.#replication.onDeclaredDead()', replace: 'declaredDead: () => {}' },
+      { file: 'node/node.ts', find: 'declaredDead: () => this.#replication.onDeclaredDead()', replace: 'declaredDead: () => {}' },
       // The check for silent primaries would hide the fault.
       { file: 'replication/replication.ts', find: '    this.#localReplicas.markSilentOutOfSync(this.#context.clock.now())\n', replace: '' },
     ],
@@ -108,7 +108,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     consequence: 'one crash makes all other members unready, so the Service has no endpoints',
     rewrites: [
       {
-        file: 'node.ts',
+        file: 'node/node.ts',
         find: '    this.#replication.tick()\n',
         replace: '    this.#replication.tick()\n    this.#ready &&= this.#replication.assignedSlotsInSync()\n',
       },
@@ -208,7 +208,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'late-writes-replace': {
     consequence: 'a write that waited, and that its client gave up, replaces what was acknowledged meanwhile',
-    rewrites: [{ file: 'cache/execute/operations.ts', find: 'if (this.isSuperseded(operation))', replace: 'if (false)' }],
+    rewrites: [{ file: 'cache/execute/operation-runner.ts', find: 'if (this.isSuperseded(operation))', replace: 'if (false)' }],
     seed: 39,
   },
   'old-input-executed': {
@@ -241,7 +241,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'invalidation-not-repeated': {
     consequence: 'a client keeps an old value permanently if the report of its change overtakes the reply that has it',
-    rewrites: [{ file: 'gateway/resp/session/tracked-client.ts', find: 'if (read.changed.size > 0)', replace: 'if (false)' }],
+    rewrites: [{ file: 'protocols/resp/session/tracked-client.ts', find: 'if (read.changed.size > 0)', replace: 'if (false)' }],
     seed: 8,
   },
   'invalidation-answered-early': {
@@ -259,7 +259,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'tags-not-replicated': {
     consequence: 'replicas get entries without their tags, and serve invalidated values after a failover',
-    rewrites: [{ file: 'lib/entry-codec.ts', find: 'withTags && entry.tagsLength > 0', replace: 'false' }],
+    rewrites: [{ file: 'model/entry-codec.ts', find: 'withTags && entry.tagsLength > 0', replace: 'false' }],
     seed: 131,
   },
   'checkpoint-ignored': {
@@ -296,7 +296,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'watch-without-prefix-rules': {
     consequence: 'clients that watch keys keep their copies after an invalidation by prefix',
-    rewrites: [{ file: 'gateway/key-watches.ts', find: "this.#add({ cause: 'invalidate', key: prefix })", replace: 'return' }],
+    rewrites: [{ file: 'protocols/requests/key-watches.ts', find: "this.#add({ cause: 'invalidate', key: prefix })", replace: 'return' }],
     seed: 241,
   },
   'silence-ignored': {

@@ -2,7 +2,7 @@
  * Checks after every event which member is primary of which slot: the rules for terms, transfers
  * and failovers.
  */
-import { SLOT_COUNT } from '../../../src/lib/slot.ts'
+import { SLOT_COUNT } from '../../../src/model/slot.ts'
 import { compareTerms, sameTerm, type Term } from '../../../src/placement/index.ts'
 import type { Cluster, Instance } from '../../support/cluster.ts'
 import type { Faults } from './faults.ts'

@@ -29,12 +29,12 @@ export const FEW_SLOTS = 256
  * and makes the same decisions with fewer.
  */
 export function fewerSlots(slots: number): Rewrite {
-  return { file: 'lib/slot.ts', find: 'SLOT_COUNT = 16_384', replace: `SLOT_COUNT = ${slots}` }
+  return { file: 'model/slot.ts', find: 'SLOT_COUNT = 16_384', replace: `SLOT_COUNT = ${slots}` }
 }
 
 /** The previous release: it gossips no feature level, and scatters the slots. */
 const PREVIOUS: readonly Rewrite[] = [
-  { file: 'lib/protocol.ts', find: 'FEATURE_LEVEL = 3', replace: 'FEATURE_LEVEL = 0' },
+  { file: 'model/peer-protocol.ts', find: 'FEATURE_LEVEL = 3', replace: 'FEATURE_LEVEL = 0' },
   {
     file: 'membership/wire/record-codec.ts',
     find: 'featureLevel: appended(u8, 0),\n  maxFeatureLevel: appended(u8, 0),',
@@ -50,7 +50,7 @@ export async function previousRelease(slots: number): Promise<NodeCode> {
 
 /** The other program. Its rewrites must be set before. */
 export async function otherProgram(): Promise<NodeCode> {
-  const node = '../../../src/node.ts?version=other'
+  const node = '../../../src/node/node.ts?version=other'
   const membership = '../../../src/membership/index.ts?version=other'
   return {
     ...((await import(node)) as Pick<NodeCode, 'Node'>),

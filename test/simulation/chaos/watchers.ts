@@ -4,7 +4,7 @@
  * in batches. No client may keep a value for long after its member would read another one.
  */
 import type { User } from '../../../src/access/index.ts'
-import { type Change, KeyWatches } from '../../../src/gateway/key-watches.ts'
+import { type Change, KeyWatches } from '../../../src/protocols/requests/key-watches.ts'
 import { accessWith } from '../../support/access.ts'
 import type { Cluster, Instance } from '../../support/cluster.ts'
 import { FILLED, type Fillers } from './fillers.ts'

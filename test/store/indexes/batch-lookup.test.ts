@@ -4,11 +4,11 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Entry } from '../../../src/lib/entry.ts'
-import { EntryHandle } from '../../../src/lib/entry-handle.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
-import { BATCH_CAPACITY, RequestBatch } from '../../../src/lib/request-batch.ts'
-import { slotOf } from '../../../src/lib/slot.ts'
+import { Entry } from '../../../src/model/entry.ts'
+import { EntryHandle } from '../../../src/model/entry-handle.ts'
+import { BATCH_CAPACITY, RequestBatch } from '../../../src/model/request-batch.ts'
+import { slotOf } from '../../../src/model/slot.ts'
 import { createStore, type Store } from '../../../src/store/index.ts'
 
 const test = suite('batch lookup')

@@ -1,7 +1,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SeededRandom, shuffle } from '../../../src/lib/random.ts'
-import type { Version } from '../../../src/lib/version.ts'
+import type { Version } from '../../../src/model/version.ts'
 import { EntryHash, SlotDigests } from '../../../src/store/indexes/digest.ts'
 
 const test = suite('digest')

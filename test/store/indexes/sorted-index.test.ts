@@ -3,8 +3,8 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Entry } from '../../../src/lib/entry.ts'
 import { randomBelow, SeededRandom, shuffle } from '../../../src/lib/random.ts'
+import { Entry } from '../../../src/model/entry.ts'
 import { LEAF_UNITS } from '../../../src/store/indexes/leaves.ts'
 import { leavesFor, SortedIndex } from '../../../src/store/indexes/sorted-index.ts'
 import { Arena, BLOCK_ENTRY } from '../../../src/store/memory/arena.ts'

@@ -1,0 +1,136 @@
+/**
+ * Command batches: executes consecutive requests for one key each, and returns their results in the
+ * same call.
+ *
+ * This is a faster form of `ClusterCache.execute`: it checks the state of this member once, and
+ * looks up all keys together. Plain reads and writes of strings create no operation. A batch stops
+ * at the first request that cannot be answered immediately and without an error. The caller
+ * executes that one in the normal way.
+ */
+import { Entry, isCollection, VALUE_STRING } from '../../model/entry.ts'
+import { EntryHandle } from '../../model/entry-handle.ts'
+import { EVENT_NEW_KEY, EVENT_SET } from '../../model/key-event.ts'
+import { slotOf } from '../../model/slot.ts'
+import type { Context } from '../context.ts'
+import type { Counters } from '../counters.ts'
+import { IS_OPERATION, type OnOutcome, OPERATION_GET, type Operation, type OperationBatch } from '../operation.ts'
+import type { LargeWrites } from './large-writes.ts'
+import type { OperationCheck } from './operation-check.ts'
+import type { Operations } from './operation-runner.ts'
+
+/** Receives the results of a batch in order. */
+export interface BatchReplies {
+  /**
+   * A GET has found the value `bytes[start, end)` of `entry`, which is valid during the call.
+   */
+  bulk(bytes: Buffer, start: number, end: number, entry: Entry): void
+  /** A GET has found nothing. */
+  nil(): void
+  /**
+   * A SET has written `written`, which is valid during the call. `existed`: the key had a value
+   * before.
+   */
+  ok(written: Entry, existed: boolean): void
+}
+
+/** A longer value ends the batch, so that the caller can check its time slice and its output. */
+const LONG_BYTES = 4096
+
+export class CommandBatchExecutor {
+  readonly #context: Context
+  readonly #largeWrites: LargeWrites
+  readonly #operations: Operations
+  readonly #check: OperationCheck
+  readonly #counters: Counters
+  /** Refers to memory of the store. */
+  readonly #found = new Entry()
+  readonly #written = new Entry()
+  readonly #handle = new EntryHandle()
+
+  constructor(context: Context, largeWrites: LargeWrites, operations: Operations, check: OperationCheck, counters: Counters) {
+    this.#context = context
+    this.#largeWrites = largeWrites
+    this.#operations = operations
+    this.#check = check
+    this.#counters = counters
+    this.#written.kind = VALUE_STRING
+  }
+
+  /** Returns the number of executed requests. `each` gets the outcomes of operations. */
+  execute(run: OperationBatch, answers: BatchReplies, each: OnOutcome): number {
+    const { count, slot, valueStart, valueEnd } = run
+    const ownership = this.#context.ownership
+    if (ownership.fenced || ownership.hasIncompleteSlots || ownership.hasLockedSlots) return 0
+    // If another member serves the first key, it usually serves the others too.
+    if (count === 0 || !ownership.isPrimary(slotOf(run.buffer, run.keyStart[0] as number, run.keyEnd[0] as number))) return 0
+    const mayWrite = !ownership.refusesWrites
+    const nowMs = this.#context.hybrid.physicalMs()
+    const found = this.#found
+    this.#written.writer = this.#context.name()
+    this.#context.store.lookUpBatch(run)
+    let hits = 0
+    let sets = 0
+    let operations = 0
+    let i = 0
+    while (i < count && ownership.isPrimary(slot[i] as number)) {
+      let bytes = 0
+      if ((valueStart[i] as number) >= 0) {
+        if (!mayWrite || !this.#set(run, i, nowMs)) break
+        sets++
+        answers.ok(this.#written, this.#handle.live)
+        bytes = (valueEnd[i] as number) - (valueStart[i] as number)
+      } else if (valueStart[i] === IS_OPERATION) {
+        bytes = this.#operate(run, i, each)
+        if (bytes < 0) break
+        operations++
+      } else if (this.#context.store.getAt(run, i, nowMs, found)) {
+        if (isCollection(found.kind)) break
+        hits++
+        bytes = found.valueEnd - found.valueStart
+        answers.bulk(found.value, found.valueStart, found.valueEnd, found)
+      } else {
+        answers.nil()
+      }
+      i++
+      if (bytes >= LONG_BYTES) break
+    }
+    const counters = this.#counters
+    counters.getsTotal += i - sets - operations
+    counters.hitsTotal += hits
+    counters.setsTotal += sets
+    return i
+  }
+
+  /** False, without any change, if there is no memory or not yet. */
+  #set(run: OperationBatch, i: number, nowMs: number): boolean {
+    const { buffer } = run
+    if (!this.#largeWrites.mayBegin((run.valueEnd[i] as number) - (run.keyStart[i] as number))) return false
+    const handle = this.#handle
+    const entry = this.#written
+    const held = this.#context.store.handleAt(run, i, nowMs, handle)
+    entry.setKey(buffer, run.keyStart[i] as number, run.keyEnd[i] as number)
+    entry.setValue(buffer, run.valueStart[i] as number, run.valueEnd[i] as number)
+    entry.event = handle.live ? EVENT_SET : EVENT_SET + EVENT_NEW_KEY
+    this.#context.hybrid.stamp(entry, this.#context.store.rules.highest, held ? handle : null)
+    return this.#context.ownership.write(entry, run.slot[i] as number, handle) !== 'full'
+  }
+
+  /** Returns the size of the result, or -1, without any change, after an error. */
+  #operate(run: OperationBatch, i: number, each: OnOutcome): number {
+    const operation = run.operations[i] as Operation
+    const { code } = operation
+    if (this.#check.refusalOf(operation) !== null || !this.#largeWrites.mayBegin(operation.bytes)) return -1
+    const operations = this.#operations
+    const slot = run.slot[i] as number
+    const outcome =
+      code === OPERATION_GET
+        ? operations.run(operation, slot)
+        : operations.runFound(operation, slot, this.#context.store.peekAt(run, i, operations.found, operations.handle))
+    if (outcome.error !== null) return -1
+    this.#counters.count(code)
+    this.#counters.countHit(code, outcome)
+    each(i, outcome)
+    const { entry } = outcome
+    return entry === null ? 0 : entry.valueEnd - entry.valueStart
+  }
+}

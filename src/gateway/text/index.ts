@@ -1,4 +1,0 @@
-/** The public interface of the text server. */
-export type { CommandName } from './command-parser.ts'
-export { TextGateway, type TextGatewayOptions } from './text-gateway.ts'
-export type { TextStats } from './text-stats.ts'

@@ -1,0 +1,131 @@
+/**
+ * Bit fields: integers of 1 to 64 bits at any bit position of a value, as in BITFIELD of Redis.
+ *
+ * Bit 0 is the highest bit of the first byte. Bits after the end of the value are 0. The functions
+ * use an encoded list of accesses, so that the primary of the key can execute it as one operation.
+ */
+import { ByteReader, ByteWriter } from '../lib/bytes.ts'
+
+export const READ_FIELD = 0
+/** Stores `value` and returns the old integer. */
+export const SET_FIELD = 1
+/** Adds `value` and returns the new integer. */
+export const ADD_TO_FIELD = 2
+
+/** What happens to a result that has too many bits. */
+export const WRAP = 0
+export const SATURATE = 1
+/** Writes nothing and returns nothing. */
+export const FAIL = 2
+
+export interface FieldAccess {
+  readonly action: typeof READ_FIELD | typeof SET_FIELD | typeof ADD_TO_FIELD
+  readonly signed: boolean
+  /** Number of bits. 1 to 64. */
+  readonly width: number
+  /** In bits, below 2^32. */
+  readonly offset: number
+  /** 64 bits, signed. */
+  readonly value: bigint
+  readonly overflow: typeof WRAP | typeof SATURATE | typeof FAIL
+}
+
+const ENCODED_BYTES = 16
+const SIGNED = 0x80
+
+/** 16 bytes for each: u8 action | u8 overflow | u16 type | u32 offset | i64 value. */
+export function encodeFieldAccesses(accesses: readonly FieldAccess[]): Buffer {
+  const writer = new ByteWriter(accesses.length * ENCODED_BYTES)
+  for (const { action, signed, width, offset, value, overflow } of accesses) {
+    writer
+      .u8(action)
+      .u8(overflow)
+      .u16((signed ? SIGNED : 0) | width)
+      .u32(offset)
+    writer.buffer.writeBigInt64BE(value, writer.claim(8))
+  }
+  return writer.toBuffer()
+}
+
+function* decode(encoded: Buffer): Generator<FieldAccess> {
+  const reader = new ByteReader(encoded)
+  while (reader.remaining >= ENCODED_BYTES) {
+    const action = reader.u8() as FieldAccess['action']
+    const overflow = reader.u8() as FieldAccess['overflow']
+    const type = reader.u16()
+    const offset = reader.u32()
+    const value = reader.buffer.readBigInt64BE(reader.skip(8))
+    yield { action, overflow, signed: (type & SIGNED) !== 0, width: Math.min(64, type & (SIGNED - 1)), offset, value }
+  }
+}
+
+/** Limit for the size of the results in bytes. */
+export function maxFieldResultBytes(encodedBytes: number): number {
+  return Math.floor(encodedBytes / ENCODED_BYTES) * '-9223372036854775808,'.length
+}
+
+/** The length that the value must have for the writes. 0 if there are none. */
+export function writtenFieldsEnd(encoded: Buffer): number {
+  let end = 0
+  for (const { action, offset, width } of decode(encoded)) {
+    if (action !== READ_FIELD) end = Math.max(end, Math.ceil((offset + width) / 8))
+  }
+  return end
+}
+
+/**
+ * Executes the accesses in order on `bytes`. Returns each result in decimal digits with a comma
+ * behind it. The result of a failed access is empty.
+ */
+export function accessFields(encoded: Buffer, bytes: Buffer): { results: string; changed: boolean } {
+  let results = ''
+  let changed = false
+  for (const { action, signed, width, offset, value, overflow } of decode(encoded)) {
+    const cut = signed ? BigInt.asIntN : BigInt.asUintN
+    const old = cut(width, readBits(bytes, offset, width))
+    if (action === READ_FIELD) {
+      results += `${old},`
+      continue
+    }
+    const given = signed || action === ADD_TO_FIELD ? value : BigInt.asUintN(64, value)
+    const wanted = action === ADD_TO_FIELD ? old + given : given
+    const fits = cut(width, wanted) === wanted
+    if (!fits && overflow === FAIL) {
+      results += ','
+      continue
+    }
+    const stored = fits || overflow === WRAP ? cut(width, wanted) : limitOf(signed, width, wanted > 0n)
+    results += `${action === ADD_TO_FIELD ? stored : old},`
+    if (stored === old) continue
+    writeBits(bytes, offset, width, BigInt.asUintN(width, stored))
+    changed = true
+  }
+  return { results, changed }
+}
+
+/** The highest or lowest integer of a type. */
+function limitOf(signed: boolean, width: number, highest: boolean): bigint {
+  const bits = BigInt(signed ? width - 1 : width)
+  if (highest) return (1n << bits) - 1n
+  return signed ? -(1n << bits) : 0n
+}
+
+function readBits(bytes: Buffer, offset: number, width: number): bigint {
+  const end = Math.ceil((offset + width) / 8)
+  let window = 0n
+  for (let at = Math.floor(offset / 8); at < end; at++) window = (window << 8n) | BigInt(bytes[at] ?? 0)
+  return window >> BigInt(end * 8 - offset - width)
+}
+
+/** The bytes must exist. `value` has `width` bits. */
+function writeBits(bytes: Buffer, offset: number, width: number, value: bigint): void {
+  const end = Math.ceil((offset + width) / 8)
+  const shift = BigInt(end * 8 - offset - width)
+  let mask = ((1n << BigInt(width)) - 1n) << shift
+  let window = value << shift
+  for (let at = end - 1; at >= Math.floor(offset / 8); at--) {
+    bytes[at] = ((bytes[at] as number) & ~Number(mask & 0xffn)) | Number(window & 0xffn)
+    mask >>= 8n
+    window >>= 8n
+  }
+}

@@ -1,0 +1,15 @@
+/**
+ * Ports of a member's protocol servers. Gossip sends them to other members, which show them to
+ * clients.
+ */
+export interface ProtocolPorts {
+  readonly http: number
+  readonly resp: number
+  /** RESP for cluster clients: see protocols/resp/execute/redirects.ts. */
+  readonly cluster: number
+  readonly text: number
+  readonly grpc: number
+}
+
+/** The ports are not known yet, or the member runs a version that does not send them. */
+export const NO_PORTS: ProtocolPorts = { http: 0, resp: 0, cluster: 0, text: 0, grpc: 0 }

@@ -1,0 +1,64 @@
+/**
+ * Entry: one key with its value, version and expiry. It refers to bytes that somebody else owns.
+ * The store and decoders fill an entry, and the receiver reads it before the next call. One object
+ * is reused, so that requests allocate none.
+ */
+import { copyBytes } from '../lib/bytes.ts'
+import { Item } from './item.ts'
+
+export { isCollection, VALUE_JSON, VALUE_STRING, type ValueKind } from './item.ts'
+
+/** `expiresAtMs` of an entry without expiry. */
+export const NEVER = 0
+/** `expiresAtMs` of an entry that has ended because one of its tags was invalidated. */
+export const INVALIDATED = 1
+
+export class Entry extends Item {
+  /** The key was deleted. The value is empty. */
+  tombstone = false
+  /** Expiry in ms since 1970, or `NEVER` (0). */
+  expiresAtMs: number = NEVER
+  /**
+   * For entries that expire: the entry has replaced one that would exist for longer, or a deletion.
+   * A copy that missed it may still have the older one, so a tombstone must remain after the
+   * expiry.
+   */
+  needsTombstone = false
+  /**
+   * What observers are told of this write: a number of `key-event.ts`. Neither stored nor encoded.
+   */
+  event = 0
+  /** The client that has written it, if that client does not want to be told. Not stored either. */
+  origin = ''
+
+  /** An independent copy that owns its bytes, optionally without the value and its tags. */
+  copy(withValue: boolean = true): Entry {
+    const copy = this.#describe(new Entry()).setKey(Buffer.from(this.keyBytes()))
+    return withValue ? copy.setValue(Buffer.from(this.valueBytes())).copyTags(this) : copy
+  }
+
+  /** A copy without tags in `buffer`, which must have room. Allocates nothing. */
+  copyTo(copy: Entry, buffer: Buffer): Entry {
+    const keyBytes = this.keyEnd - this.keyStart
+    copyBytes(this.key, this.keyStart, this.keyEnd, buffer, 0)
+    copyBytes(this.value, this.valueStart, this.valueEnd, buffer, keyBytes)
+    return this.#describe(copy)
+      .setKey(buffer, 0, keyBytes)
+      .setValue(buffer, keyBytes, this.bytes - this.tagsLength)
+  }
+
+  #describe(copy: Entry): Entry {
+    copy.kind = this.kind
+    copy.tombstone = this.tombstone
+    copy.expiresAtMs = this.expiresAtMs
+    copy.needsTombstone = this.needsTombstone
+    copy.event = this.event
+    copy.origin = this.origin
+    return copy.setVersion(this.ms, this.counter, this.writer)
+  }
+
+  /** Whether `nowMs` (since 1970) has reached the expiry. */
+  isExpired(nowMs: number): boolean {
+    return this.expiresAtMs !== NEVER && this.expiresAtMs <= nowMs
+  }
+}

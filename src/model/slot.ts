@@ -1,0 +1,89 @@
+/**
+ * Slots: 16,384 parts of the key space, as in Redis Cluster (cluster specification, "Key
+ * distribution model"): CRC16/XMODEM of the key, or of the text between the first `{` and the next
+ * `}` if it is not empty.
+ */
+
+import type { Bytes } from '../lib/bytes.ts'
+import { LEASE_PREFIX_BYTES, LEASES, PREFIX_BYTES } from './stored-key.ts'
+
+export const SLOT_COUNT = 16_384
+
+const OPEN_BRACE = 0x7b
+const CLOSE_BRACE = 0x7d
+
+/**
+ * Tables for four bytes at a time ("slicing by four"): `T0` for a last byte, `T1` to `T3` for a
+ * byte that is followed by one to three others.
+ */
+const T0 = firstTable()
+const T1 = nextTable(T0)
+const T2 = nextTable(T1)
+const T3 = nextTable(T2)
+
+/**
+ * The slot of the stored key in `bytes[start, end)`: that of the client's key in it (see
+ * `stored-key.ts`). Allocates nothing.
+ */
+export function slotOf(bytes: Bytes, start: number = 0, end: number = bytes.length): number {
+  if (bytes[start] !== 0 || end <= start + 1) return slotOfClientKey(bytes, start, end)
+  return slotOfClientKey(bytes, start + (bytes[start + 1] === LEASES ? LEASE_PREFIX_BYTES : PREFIX_BYTES), end)
+}
+
+/** The slot of a key as the client sends it. */
+export function slotOfClientKey(bytes: Bytes, start: number = 0, end: number = bytes.length): number {
+  // Most keys have no tag, so the sum is computed while one is searched.
+  let crc = 0
+  let i = start
+  for (; i + 4 <= end; i += 4) {
+    const a = bytes[i] as number
+    const b = bytes[i + 1] as number
+    const c = bytes[i + 2] as number
+    const d = bytes[i + 3] as number
+    if (a === OPEN_BRACE || b === OPEN_BRACE || c === OPEN_BRACE || d === OPEN_BRACE) return slotOfTagged(bytes, start, end, i)
+    crc = (T3[(crc >> 8) ^ a] as number) ^ (T2[(crc & 0xff) ^ b] as number) ^ (T1[c] as number) ^ (T0[d] as number)
+  }
+  for (; i < end; i++) {
+    const a = bytes[i] as number
+    if (a === OPEN_BRACE) return slotOfTagged(bytes, start, end, i)
+    crc = ((crc << 8) & 0xffff) ^ (T0[(crc >> 8) ^ a] as number)
+  }
+  return crc & (SLOT_COUNT - 1)
+}
+
+/** The first brace is at `from` or in the three bytes after it. */
+function slotOfTagged(bytes: Bytes, start: number, end: number, from: number): number {
+  let open = from
+  while (bytes[open] !== OPEN_BRACE) open++
+  let close = open + 1
+  while (close < end && bytes[close] !== CLOSE_BRACE) close++
+  return close < end && close > open + 1 ? crc16(bytes, open + 1, close) : crc16(bytes, start, end)
+}
+
+function crc16(bytes: Bytes, start: number, end: number): number {
+  let crc = 0
+  let i = start
+  for (; i + 4 <= end; i += 4) {
+    crc =
+      (T3[(crc >> 8) ^ (bytes[i] as number)] as number) ^
+      (T2[(crc & 0xff) ^ (bytes[i + 1] as number)] as number) ^
+      (T1[bytes[i + 2] as number] as number) ^
+      (T0[bytes[i + 3] as number] as number)
+  }
+  for (; i < end; i++) crc = ((crc << 8) & 0xffff) ^ (T0[(crc >> 8) ^ (bytes[i] as number)] as number)
+  return crc & (SLOT_COUNT - 1)
+}
+
+function firstTable(): Uint16Array {
+  const table = new Uint16Array(256)
+  for (let i = 0; i < 256; i++) {
+    let crc = i << 8
+    for (let bit = 0; bit < 8; bit++) crc = (crc & 0x8000) !== 0 ? (crc << 1) ^ 0x1021 : crc << 1
+    table[i] = crc & 0xffff
+  }
+  return table
+}
+
+function nextTable(before: Uint16Array): Uint16Array {
+  return before.map((crc) => ((crc << 8) & 0xffff) ^ (T0[crc >> 8] as number))
+}

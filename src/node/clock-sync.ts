@@ -1,0 +1,90 @@
+/**
+ * Clock synchronisation of one node. `ClusterTime` decides which time the node uses. This class
+ * passes the result to the hybrid clock, to membership, which tells other members, and to the log.
+ */
+
+import type { Clock } from '../lib/clock.ts'
+import type { Logger } from '../lib/logger.ts'
+import { AGREEMENT_MS, type ClockChange, ClusterTime, type TimeStats } from '../membership/cluster-time.ts'
+import type { Swim } from '../membership/index.ts'
+import type { HybridClock } from '../model/hybrid-clock.ts'
+import { isLive } from '../model/member-state.ts'
+import type { ClusterMembers } from './cluster-members.ts'
+
+export interface ClockSyncOptions {
+  readonly clock: Clock
+  readonly hybrid: HybridClock
+  readonly membership: Swim
+  readonly members: ClusterMembers
+  readonly logger: Logger
+}
+
+/** Interval of the checks after the clock has settled. Before that, every call checks. */
+const CHECK_MS = 1_000
+/**
+ * How fast an earlier skew is forgotten. Versions written by a member that has left still have its
+ * clock.
+ */
+const SKEW_DECAY = 0.85
+
+export class ClockSync {
+  readonly #parts: ClockSyncOptions
+  readonly #time: ClusterTime
+  #checkedMs = Number.NEGATIVE_INFINITY
+  #toldMs = Number.NaN
+
+  constructor(parts: ClockSyncOptions) {
+    this.#parts = parts
+    this.#time = new ClusterTime(parts.clock.now(), parts.clock.wallMs())
+  }
+
+  /** Until this is true, the node creates no stamps. */
+  get settled(): boolean {
+    return this.#time.settled
+  }
+
+  stats(): TimeStats {
+    return this.#time.stats()
+  }
+
+  /** Must be called often. Checks the clocks when it is time. */
+  tick(): void {
+    const { clock, hybrid, members, membership } = this.#parts
+    const nowMs = clock.now()
+    if (this.settled && nowMs - this.#checkedMs < CHECK_MS) return
+    this.#checkedMs = nowMs
+    let live = 0
+    let known = 0
+    for (const member of membership.members()) {
+      if (isLive(member)) live++
+      if (isLive(member) || !members.isConfirmedGone(member)) known++
+    }
+    const peers = membership.peerClocks()
+    const alone = members.mayStartAlone()
+    const change = this.#time.update({ nowMs, wallMs: clock.wallMs(), peers, live, known, met: membership.joined, alone })
+    hybrid.settled = this.settled
+    hybrid.skewMs = Math.max(this.#time.stats().spreadMs, hybrid.skewMs * SKEW_DECAY)
+    const { own } = this.#time
+    if (own.offsetMs !== this.#toldMs || change !== null) {
+      this.#toldMs = own.offsetMs
+      hybrid.follow(own.offsetMs)
+      membership.setClock(own)
+    }
+    if (change !== null) this.#log(change)
+  }
+
+  #log({ kind, byMs }: ClockChange): void {
+    const { logger } = this.#parts
+    const fields = { byMs: Math.round(byMs) }
+    if (kind === 'settled') {
+      if (Math.abs(byMs) <= AGREEMENT_MS) logger.debug(fields, 'clock settled')
+      else logger.warn(fields, 'the clock of this machine is wrong, using the time of the other members: check NTP')
+    } else if (kind === 'followed') {
+      logger.warn(fields, 'clock stepped on most members: following')
+    } else if (kind === 'refused') {
+      logger.warn(fields, 'clock differs from most members and is ignored: check NTP')
+    } else {
+      logger.warn(fields, 'clock adjusted to the majority')
+    }
+  }
+}

@@ -1,0 +1,225 @@
+/**
+ * Cluster members: which members this node expects, sees, and knows to be gone.
+ *
+ * Membership knows the live members, and discovery the expected ones. This class combines both into
+ * the cluster view. `node.ts` passes it their events, and decides when a new view is created.
+ */
+
+import type { Candidate, DiscoverySnapshot } from '../discovery/index.ts'
+import type { Clock } from '../lib/clock.ts'
+import type { Member, Swim } from '../membership/index.ts'
+import { isLive } from '../model/member-state.ts'
+import { ClusterView, type Presence, RingMembers } from '../placement/index.ts'
+import type { Members } from '../replication/index.ts'
+import type { FeatureLevel } from './feature-level.ts'
+
+export interface ClusterMembersOptions {
+  readonly name: string
+  /** Number of copies in addition to the primary. */
+  readonly replicas: number
+  /** What happens to writes in a minority partition. */
+  readonly partition: 'serve' | 'refuse'
+  /**
+   * How long a starting member waits for expected members that it cannot reach, before it serves
+   * without them.
+   */
+  readonly startWaitMs: number
+  /**
+   * Whether discovery knows all expected members, as with Kubernetes. Members with other names do
+   * not return.
+   */
+  readonly usesKubernetes: boolean
+  /** How long an absent member stays on the ring. Default: `REJOIN_GRACE_MS`. */
+  readonly rejoinGraceMs?: number
+}
+
+/**
+ * The Kubernetes API reports one or two seconds late that a container runs. Its reports that others
+ * do not run count after this time.
+ */
+const NOT_RUNNING_MS = 5_000
+/** A process that no member has heard of for so long counts as ended. */
+const UNKNOWN_MS = 10_000
+const MAX_UNKNOWN = 1000
+
+export class ClusterMembers implements Members {
+  /** The result of the last `refreshView`. */
+  view: ClusterView = new ClusterView({ ringNames: [], present: [], confirmedGone: [], replicas: 0 })
+  /** The store had entries from disk at the start. */
+  isRestored = false
+  readonly #options: ClusterMembersOptions
+  readonly #clock: Clock
+  readonly #membership: Swim
+  readonly #ring: RingMembers
+  /** UIDs of deleted pods. */
+  readonly #deletedUids = new Set<string>()
+  /** By name and generation of unknown processes: when they were first asked for. */
+  readonly #unknownSinceMs = new Map<string, number>()
+  #snapshot: DiscoverySnapshot = { candidates: [], wanted: [], isLoaded: false }
+  /** When discovery was first loaded, in ms of the clock. */
+  #discoveredMs = Number.POSITIVE_INFINITY
+  #viewedNames = ''
+
+  constructor(options: ClusterMembersOptions, clock: Clock, membership: Swim) {
+    this.#options = options
+    this.#clock = clock
+    this.#membership = membership
+    this.#ring = new RingMembers(options.rejoinGraceMs)
+    this.#ring.memberUp(options.name, false)
+  }
+
+  memberUp(name: string, decommissioned: boolean): void {
+    this.#ring.memberUp(name, decommissioned)
+  }
+
+  memberDown(member: Member): void {
+    const absence = member.meta.decommissioned ? 'for-good' : this.isConfirmedGone(member) ? 'stopped' : 'crashed'
+    this.#ring.memberDown(member.name, absence, this.#clock.now())
+  }
+
+  discovered(snapshot: DiscoverySnapshot): void {
+    this.#snapshot = snapshot
+    if (!snapshot.isLoaded) return
+    this.#discoveredMs = Math.min(this.#discoveredMs, this.#clock.now())
+    if (this.#options.usesKubernetes) this.#ring.setExpectedMembers((name) => !snapshot.wanted.includes(name))
+  }
+
+  podDeleted(uid: string): void {
+    this.#deletedUids.add(uid)
+  }
+
+  /** The gossip addresses that discovery has for the other members. */
+  seeds(): string[] {
+    const others = this.#snapshot.candidates.filter(({ name }) => name !== this.#options.name)
+    return others.map(({ address }) => address).filter((address) => address !== null)
+  }
+
+  /** Whether an absent member has left the ring since the last view. There is no event for that. */
+  isViewOutdated(): boolean {
+    return this.#ring.names(this.#clock.now()).join() !== this.#viewedNames
+  }
+
+  /** Creates `view`. Members that do not support the feature level get no slots. */
+  refreshView(leaving: boolean, featureLevel: FeatureLevel): void {
+    const self = this.#membership.self()
+    const present: Presence[] = [{ name: self.name, generation: self.generation, leaving }]
+    const confirmedGone: string[] = []
+    const unsupported = new Set<string>()
+    for (const member of this.#membership.members()) {
+      const { name, generation, meta } = member
+      if (isLive(member)) {
+        if (!featureLevel.isSupportedBy(member)) unsupported.add(name)
+        present.push({ name, generation, leaving: meta.leaving || unsupported.has(name) })
+      } else if (this.isConfirmedGone(member)) {
+        confirmedGone.push(name)
+        this.#ring.confirmGone(name)
+      }
+    }
+    const nowMs = this.#clock.now()
+    const names = this.#ring.names(nowMs)
+    // A member that serves alone and has met nobody counts the expected members as missing, and is
+    // therefore a minority.
+    const missing = [...this.#ring.missing(nowMs), ...(this.#membership.joined ? [] : this.unknown())]
+    this.#viewedNames = names.join()
+    this.view = new ClusterView({
+      ringNames: names.filter((name) => !unsupported.has(name)),
+      present,
+      confirmedGone,
+      missing,
+      replicas: this.#options.replicas,
+      // Only gossip counts, because members hear from Kubernetes at different times. An absent
+      // member keeps its last zone.
+      zoneOf: (name) => (name === self.name ? self : this.#membership.member(name))?.meta.zone ?? '',
+      placement: featureLevel.level === 0 ? 'scattered' : 'contiguous',
+    })
+  }
+
+  get refusesWrites(): boolean {
+    return this.#options.partition === 'refuse' && this.view.isMinority
+  }
+
+  /** Whether the member has left, or Kubernetes has deleted its pod. */
+  isConfirmedGone({ state, meta }: Member): boolean {
+    return state === 'left' || this.#deletedUids.has(meta.uid)
+  }
+
+  isGone(name: string, generation: number): boolean {
+    const self = this.#membership.self()
+    if (name === self.name) return generation !== self.generation
+    const member = this.#membership.member(name)
+    if (member === undefined || member.generation < generation) return this.#isUnknownTooLong(`${name} ${generation}`)
+    return member.generation > generation || !isLive(member)
+  }
+
+  /**
+   * No other member is expected, the expected ones do not run, or they could not be reached for
+   * `startWaitMs`.
+   */
+  mayStartAlone(): boolean {
+    const { isLoaded, candidates, wanted } = this.#snapshot
+    const { name, startWaitMs } = this.#options
+    if (!isLoaded || this.#membership.keysDiffer) return false
+    if (candidates.every((other) => other.name === name) && wanted.every((other) => other === name)) return true
+    const waitedMs = this.#clock.now() - this.#discoveredMs
+    return waitedMs >= startWaitMs || (waitedMs >= NOT_RUNNING_MS && this.unknown().length === 0)
+  }
+
+  unknown(): string[] {
+    const { isLoaded, candidates } = this.#snapshot
+    if (!isLoaded) return ['discovery']
+    return this.#mayRun([...candidates.map((candidate) => this.#nameOf(candidate)), ...this.#ring.names(this.#clock.now())])
+  }
+
+  unreachable(): string[] {
+    const nowMs = this.#clock.now()
+    return this.#mayRun([...this.#ring.names(nowMs), ...this.#ring.missing(nowMs)])
+  }
+
+  /**
+   * Whether a member may be running that this one has not met, or is expected to return soon. Its
+   * release is unknown then.
+   */
+  isAnyMissing(): boolean {
+    if (!this.#membership.joined && !this.mayStartAlone()) return true
+    return !this.#areLive(this.#ring.names(this.#clock.now())) || this.unreachable().length > 0
+  }
+
+  isAnyAbsent(): boolean {
+    return this.isAnyMissing() || !this.#areLive(this.#snapshot.wanted)
+  }
+
+  #areLive(names: readonly string[]): boolean {
+    return names.every((name) => this.view.generationOf(name) !== undefined)
+  }
+
+  #isUnknownTooLong(id: string): boolean {
+    const sinceMs = this.#unknownSinceMs.get(id)
+    if (sinceMs !== undefined) return this.#clock.now() - sinceMs > UNKNOWN_MS
+    if (this.#unknownSinceMs.size >= MAX_UNKNOWN) this.#unknownSinceMs.clear()
+    this.#unknownSinceMs.set(id, this.#clock.now())
+    return false
+  }
+
+  /** Which of these names and the expected ones are not live and not known to be stopped. */
+  #mayRun(others: readonly string[]): string[] {
+    const { candidates, wanted } = this.#snapshot
+    const notRunning = new Set(candidates.filter((candidate) => candidate.isStopped).map(({ name }) => name))
+    // A pod that has not started yet may have entries on its volume that this member lacks.
+    if (this.isRestored) notRunning.clear()
+    else if (this.#options.usesKubernetes)
+      for (const name of wanted) if (!candidates.some((candidate) => candidate.name === name)) notRunning.add(name)
+    return [...new Set([...wanted, ...others])].filter((name) => {
+      if (notRunning.has(name) || this.view.generationOf(name) !== undefined) return false
+      const member = this.#membership.member(name)
+      return member === undefined || !this.isConfirmedGone(member)
+    })
+  }
+
+  /**
+   * The name of a candidate. If discovery knows only addresses, the member with this address, or
+   * the address itself.
+   */
+  #nameOf({ name, address }: Candidate): string {
+    return name ?? this.#membership.members().find((member) => member.address === address)?.name ?? `${address}`
+  }
+}

@@ -1,0 +1,80 @@
+/**
+ * Feature level: which record types, key layouts and placements the members use. The levels are
+ * listed at `FEATURE_LEVEL`, the reasons in docs/decisions/0025-feature-level.md.
+ *
+ * Each member gossips the level that it uses and the highest one that it supports. It raises its
+ * level in three cases, and never lowers it:
+ *
+ * - Another live member uses a higher level.
+ * - All live members support a higher level, and none is missing.
+ * - All live members support a higher level that this member used before its restart.
+ *
+ * A member that does not support the level in use is unsupported. It gets no slots.
+ */
+
+import type { Logger } from '../lib/logger.ts'
+import type { Member, Swim } from '../membership/index.ts'
+import { isLive } from '../model/member-state.ts'
+import { FEATURE_LEVEL } from '../model/peer-protocol.ts'
+
+export interface FeatureLevelParts {
+  readonly membership: Pick<Swim, 'members' | 'updateMeta'>
+  readonly logger: Logger
+  /** See `ClusterMembers`. */
+  readonly members: { isAnyMissing(): boolean }
+  /** The level in the data directory. 0 without one, and while the member waits for the others. */
+  readonly restoredLevel: () => number
+}
+
+export class FeatureLevel {
+  readonly #parts: FeatureLevelParts
+  #level = 0
+
+  constructor(parts: FeatureLevelParts) {
+    this.#parts = parts
+  }
+
+  /** The level that this member uses. */
+  get level(): number {
+    return this.#level
+  }
+
+  /** Whether the cluster uses a higher level than this build supports. */
+  get isUnsupported(): boolean {
+    return this.#level > FEATURE_LEVEL
+  }
+
+  /** Whether the member supports the level in use. */
+  isSupportedBy({ meta }: Member): boolean {
+    return meta.maxFeatureLevel >= this.#level
+  }
+
+  /** Checks the levels of the other members. Returns true if the level was raised. */
+  update(): boolean {
+    const { membership, members, logger, restoredLevel } = this.#parts
+    const live = membership.members().filter(isLive)
+    let level = Math.max(this.#level, ...live.map(({ meta }) => meta.featureLevel))
+    const common = Math.min(FEATURE_LEVEL, ...live.map(({ meta }) => meta.maxFeatureLevel))
+    if (common > level) level = members.isAnyMissing() ? Math.max(level, Math.min(common, restoredLevel())) : common
+    if (level === this.#level) return false
+    this.#level = level
+    if (this.isUnsupported) {
+      logger.error(
+        { featureLevel: level, supported: FEATURE_LEVEL },
+        'the cluster uses a feature level of a later release: this member gets no slots',
+      )
+      return true
+    }
+    logger.info({ featureLevel: level }, 'feature level raised')
+    membership.updateMeta({ featureLevel: level })
+    for (const member of live) this.warnIfUnsupported(member)
+    return true
+  }
+
+  /** To be called for each live member that is new or was restarted. */
+  warnIfUnsupported(member: Member): void {
+    if (this.isSupportedBy(member)) return
+    const fields = { member: member.name, supported: member.meta.maxFeatureLevel, featureLevel: this.#level }
+    this.#parts.logger.warn(fields, 'member gets no slots: its release does not support the feature level of the cluster')
+  }
+}

@@ -1,0 +1,149 @@
+/**
+ * Cluster info of one node: combines the members from membership and the copies from replication
+ * for the cache. It also keeps the addresses that operators have registered as seeds.
+ */
+
+import type { ClusterInfo, ClusterMember, CopyInfo, Departure, JoinResult, ReplicaStats } from '../cache/index.ts'
+import { type HostAndPort, isLoopback, parseAddress } from '../lib/address.ts'
+import type { Member, Swim } from '../membership/index.ts'
+import { NO_PORTS, type ProtocolPorts } from '../model/client-ports.ts'
+import { isLive } from '../model/member-state.ts'
+import type { Replication } from '../replication/index.ts'
+import type { Address } from '../transport/transport.ts'
+
+export interface NodeClusterInfoParts {
+  /** `NodeOptions.advertiseDomain` */
+  readonly advertiseDomain: string | null
+  readonly featureLevel: { readonly level: number }
+  readonly membership: Swim
+  readonly replication: Replication
+  readonly leaving: () => boolean
+  readonly ready: () => boolean
+  readonly decommission: () => void
+  readonly departureOf: ClusterInfo['departureOf']
+  /** `manualSeeds` has changed. */
+  readonly registeredChanged: () => void
+}
+
+/** One reachable seed is enough, because every member knows the others. */
+const MAX_REGISTERED = 64
+
+export class NodeClusterInfo implements ClusterInfo {
+  readonly #parts: NodeClusterInfoParts
+  readonly #registered = new Set<Address>()
+  #ports: ProtocolPorts = NO_PORTS
+  #changes = 0
+
+  constructor(parts: NodeClusterInfoParts) {
+    this.#parts = parts
+  }
+
+  /** Addresses that operators have registered. */
+  get manualSeeds(): readonly Address[] {
+    return [...this.#registered]
+  }
+
+  /** A member has changed. */
+  changed(): void {
+    this.#changes++
+  }
+
+  /** The protocol servers of this node listen on these ports. */
+  announce(ports: ProtocolPorts): void {
+    this.#ports = ports
+    this.#parts.membership.updateMeta({ protocolPorts: ports })
+    this.changed()
+  }
+
+  get featureLevel(): number {
+    return this.#parts.featureLevel.level
+  }
+
+  get version(): string {
+    return `${this.#changes} ${this.#parts.replication.replicationInfo.version}`
+  }
+
+  members(): readonly ClusterMember[] {
+    const { leaving, membership, advertiseDomain } = this.#parts
+    const describe = (member: Member): ClusterMember => clusterMember(member, advertiseDomain)
+    const self = describe(membership.self())
+    // Membership may not have published these values yet.
+    return [{ ...self, leaving: leaving(), ports: this.#ports }, ...membership.members().map(describe)]
+  }
+
+  copies(): (slot: number) => readonly CopyInfo[] {
+    return this.#parts.replication.replicationInfo.copies()
+  }
+
+  isInSync(slot: number): boolean {
+    return this.#parts.replication.isInSync(slot)
+  }
+
+  isMigrating(slot: number): boolean {
+    return this.#parts.replication.replicationInfo.isMigrating(slot)
+  }
+
+  replicas(): readonly ReplicaStats[] {
+    return this.#parts.replication.replicationInfo.replicas()
+  }
+
+  ready(): boolean {
+    return this.#parts.ready()
+  }
+
+  departureOf(key: Buffer): Departure {
+    return this.#parts.departureOf(key)
+  }
+
+  join(address: Address): JoinResult {
+    const target = parseAddress(address)
+    if (target === null) return 'malformed'
+    const { membership, registeredChanged } = this.#parts
+    const met = [membership.self(), ...membership.members()].some((member) => member.address === address && isLive(member))
+    if (met) return 'met'
+    if (!this.#mayContact(target)) return 'refused'
+    this.#registered.delete(address)
+    for (const oldest of this.#registered) if (this.#registered.size >= MAX_REGISTERED) this.#registered.delete(oldest)
+    this.#registered.add(address)
+    registeredChanged()
+    return 'asked'
+  }
+
+  /**
+   * A member sends its list of members to registered addresses. It must not contact other services
+   * for a client, so only its own gossip port is allowed. Members that share a loopback address
+   * have different ports.
+   */
+  #mayContact({ host, port }: HostAndPort): boolean {
+    const own = parseAddress(this.#parts.membership.self().address)
+    return own !== null && (port === own.port || (isLoopback(own.host) && isLoopback(host)))
+  }
+
+  removeSeed(address: Address): boolean {
+    if (!this.#registered.delete(address)) return false
+    this.#parts.registeredChanged()
+    return true
+  }
+
+  decommission(): void {
+    this.#parts.decommission()
+  }
+}
+
+function clusterMember({ name, generation, incarnation, state, address, meta }: Member, domain: string | null): ClusterMember {
+  const { leaving, zone, peerAddress, protocolPorts, tableVersion } = meta
+  const host = domain === null ? (parseAddress(address)?.host ?? '') : `${name}.${domain}`
+  return {
+    name,
+    generation,
+    incarnation,
+    state,
+    leaving,
+    zone,
+    host,
+    gossipAddress: address,
+    peerAddress,
+    ports: protocolPorts,
+    tableVersion,
+  }
+}

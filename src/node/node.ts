@@ -1,0 +1,569 @@
+/**
+ * One node: creates membership, discovery, replication, store and cache, and connects them.
+ * `main.ts` runs it over real sockets, the simulation over a network in memory.
+ *
+ * `cluster-members.ts` combines membership and discovery into the cluster view for replication.
+ * When routes change, replication notifies the cache. The subsystems do not know each other.
+ */
+
+import { type Cache, type CacheCalls, type CacheStats, ClusterCache, type ClusterInfo, Database, type Limits } from '../cache/index.ts'
+import type { Discovery, DiscoverySnapshot } from '../discovery/index.ts'
+import type { Clock, Timer } from '../lib/clock.ts'
+import type { KeySampler } from '../lib/key-sampler.ts'
+import type { Logger } from '../lib/logger.ts'
+import type { Random } from '../lib/random.ts'
+import type { TimeStats } from '../membership/cluster-time.ts'
+import type { Member, MembershipEvents, MembershipStats, OwnIdentity, Swim } from '../membership/index.ts'
+import { NO_PORTS, type ProtocolPorts } from '../model/client-ports.ts'
+import { type Entry, INVALIDATED, NEVER } from '../model/entry.ts'
+import { HybridClock } from '../model/hybrid-clock.ts'
+import { isLive } from '../model/member-state.ts'
+import { FEATURE_LEVEL, PROTOCOL_MAX, PROTOCOL_MIN } from '../model/peer-protocol.ts'
+import { slotOf } from '../model/slot.ts'
+import { databaseOf, LEASES } from '../model/stored-key.ts'
+import { type PeerIdentity, Replication, type ReplicationStats, TICK_MS } from '../replication/index.ts'
+import { absenceOf, createStore, DepartedKeys, type EvictionPolicy, Maintenance, type Store, type StoreStats } from '../store/index.ts'
+import { Calls, type CallsStats } from '../transport/calls.ts'
+import { Links } from '../transport/links.ts'
+import { Relay, type RelayStats } from '../transport/relay.ts'
+import type { Address, StreamTransport } from '../transport/transport.ts'
+import { ClockSync } from './clock-sync.ts'
+import { ClusterMembers, type ClusterMembersOptions } from './cluster-members.ts'
+import { FeatureLevel } from './feature-level.ts'
+import { NodeClusterInfo } from './node-cluster-info.ts'
+import { StreamReach } from './peer-reachability.ts'
+
+export interface NodeOptions extends ClusterMembersOptions {
+  /** Streams of other clusters are rejected. */
+  readonly clusterId: string
+  /** The addresses for other members. */
+  readonly gossipAddress: Address
+  readonly peerAddress: Address
+  /** Clients reach each member at `NAME.DOMAIN`. Default: at the host of its gossip address. */
+  readonly advertiseDomain?: string | null
+  readonly podUid: string
+  readonly zone: string
+  readonly maxMemoryBytes: number
+  readonly evictionPolicy: EvictionPolicy
+  readonly limits: Limits
+  readonly forwardTimeoutMs: number
+  /**
+   * Minimum age of tombstones before they are purged. Default: 15 minutes. A member that was away
+   * for less cannot bring back deleted entries.
+   */
+  readonly tombstoneMs?: number
+}
+
+export interface NodeParts {
+  readonly clock: Clock
+  readonly random: Random
+  readonly logger: Logger
+  /** Creates the membership of this node. Called once, by the constructor. */
+  readonly membership: (self: OwnIdentity, events: MembershipEvents) => Swim
+  readonly streams: StreamTransport
+  readonly discovery: Discovery
+  /** A newer process with the same name runs, so this one must exit. */
+  readonly replaced: () => void
+  /** The node was scaled down and is expected again. It must stop in order and be restarted. */
+  readonly scaledUpAgain: () => void
+}
+
+export interface NodeStats {
+  readonly store: StoreStats
+  readonly membership: MembershipStats
+  readonly memberChangesTotal: number
+  readonly replication: ReplicationStats
+  readonly cache: CacheStats
+  readonly calls: CallsStats
+  readonly time: TimeStats
+  readonly relay: RelayStats
+  /** Live members that gossip reaches and streams do not. */
+  readonly unreachedMembers: number
+  readonly draining: boolean
+  readonly featureLevel: number
+}
+
+const TOMBSTONE_MS = 15 * 60 * 1000
+/** A stop gives up finding a new owner for its slots this long before its deadline. */
+const GIVE_UP_MS = 5_000
+const TRANSFER_CHECK_MS = 20
+
+export class Node {
+  readonly cache: Cache
+  readonly #options: NodeOptions
+  readonly #parts: NodeParts
+  readonly #clock: Clock
+  readonly #membership: Swim
+  readonly #store: Store
+  readonly #departed: DepartedKeys
+  readonly #maintenance: Maintenance
+  readonly #links: Links
+  readonly #calls: Calls
+  readonly #relay: Relay
+  readonly #reach: StreamReach
+  readonly #hybrid: HybridClock
+  readonly #clockSync: ClockSync
+  readonly #featureLevel: FeatureLevel
+  readonly #replication: Replication
+  readonly #cache: ClusterCache
+  readonly #clusterInfo: NodeClusterInfo
+  readonly #members: ClusterMembers
+  #evictionPolicy: EvictionPolicy
+  #leaving = false
+  #decommissioned = false
+  /** Kubernetes does not expect this node. */
+  #scaledDown = false
+  #ready = false
+  #memberChangesTotal = 0
+  #timers: Timer[] = []
+  #viewTimer: Timer | null = null
+  #closed = false
+
+  constructor(options: NodeOptions, parts: NodeParts) {
+    this.#options = options
+    this.#parts = parts
+    const { clock, random, logger } = parts
+    this.#clock = clock
+    this.#hybrid = new HybridClock(clock)
+    this.#evictionPolicy = options.evictionPolicy
+    this.#membership = this.#makeMembership()
+    const members = new ClusterMembers(options, clock, this.#membership)
+    this.#members = members
+    this.#clockSync = new ClockSync({ clock, hybrid: this.#hybrid, membership: this.#membership, members, logger })
+    this.#featureLevel = new FeatureLevel({
+      membership: this.#membership,
+      members,
+      logger,
+      restoredLevel: () => (members.mayStartAlone() ? (this.#store.log?.featureLevel ?? 0) : 0),
+    })
+    this.#calls = new Calls(clock, logger)
+    this.#relay = new Relay({ calls: this.#calls, clock, random, others: () => this.#others() })
+    this.#reach = new StreamReach({
+      clock,
+      logger,
+      membership: this.#membership,
+      calls: this.#calls,
+      ownAddress: options.peerAddress,
+    })
+    this.#links = new Links({
+      self: () => this.#identity(),
+      clusterId: options.clusterId,
+      streams: parts.streams,
+      clock,
+      random,
+      logger,
+      onTrouble: (name) => this.#membership.hintUnreachable(name),
+    })
+    this.#departed = new DepartedKeys(options.maxMemoryBytes, this.#hybrid.physicalMs())
+    this.#store = createStore(
+      {
+        maxMemoryBytes: options.maxMemoryBytes,
+        evictionPolicy: options.evictionPolicy,
+        tombstoneMs: options.tombstoneMs ?? TOMBSTONE_MS,
+        onTagInvalidated: (entry, slot) => {
+          this.#noteDeparture(entry)
+          this.#replication.onEntryInvalidated(entry, slot)
+        },
+        reservedBytes: this.#departed.bytes,
+        onInvalidated: (entry) => this.#noteInvalidation(entry),
+        onDrop: (entry, slot, reason) => {
+          this.#noteDeparture(entry)
+          this.#replication.onEntryDropped(entry, slot, reason === 'evicted')
+        },
+      },
+      random,
+    )
+    this.#replication = new Replication({
+      self: () => this.#identity(),
+      clock,
+      hybrid: this.#hybrid,
+      logger,
+      store: this.#store,
+      calls: this.#calls,
+      relayedCalls: this.#relay,
+      members,
+      reach: this.#reach,
+      mayStartFailover: () => this.#mayStartFailover(),
+      startWaitMs: options.startWaitMs,
+      routesChanged: () => this.#cache.routesChanged(),
+      replicaDropped: (entry) => this.#noteDeparture(entry),
+      tablePublished: (tableVersion) => this.#membership.updateMeta({ tableVersion }),
+    })
+    this.#clusterInfo = new NodeClusterInfo({
+      advertiseDomain: options.advertiseDomain ?? null,
+      featureLevel: this.#featureLevel,
+      membership: this.#membership,
+      replication: this.#replication,
+      leaving: () => this.#leaving,
+      ready: () => this.#ready && !this.#leaving,
+      departureOf: (key) =>
+        absenceOf(this.#store, this.#departed, key, this.#replication.lostMs(slotOf(key, 0, key.length)), this.#hybrid.physicalMs()),
+      decommission: () => this.leave(true),
+      registeredChanged: () => this.#seed(),
+    })
+    this.#maintenance = new Maintenance({
+      clock,
+      store: this.#store,
+      nowMs: () => this.#hybrid.physicalMs(),
+      mayDrop: (slot, reason) => this.#replication.maySweep(slot, reason === 'tombstone-collected'),
+    })
+    this.#links.use('request', this.#calls)
+    this.#links.use('replication', this.#replication.replicationLinks())
+    this.#links.use('bulk', this.#replication.snapshotLinks())
+    this.#cache = new ClusterCache({
+      clock,
+      random,
+      hybrid: this.#hybrid,
+      store: this.#store,
+      ownership: this.#replication,
+      calls: this.#relay,
+      clusterInfo: this.#clusterInfo,
+      name: () => options.name,
+      limits: options.limits,
+      forwardTimeoutMs: options.forwardTimeoutMs,
+    })
+    this.cache = new Database(this.#cache)
+  }
+
+  start(): void {
+    this.#refreshView()
+    this.#clockSync.tick()
+    this.#membership.start()
+    this.#parts.discovery.start({
+      changed: (snapshot) => this.#discovered(snapshot),
+      gone: (name, uid) => this.#podDeleted(name, uid),
+    })
+    this.#every(TICK_MS, () => this.#tick())
+    this.#maintenance.start()
+    this.#every(1000, () => {
+      if (this.#members.isViewOutdated()) this.#refreshView()
+    })
+  }
+
+  /** Becomes true when all assigned slots are in sync, and stays true until the node stops. */
+  ready(): { readonly ok: boolean; readonly reason: string } {
+    const unreached = this.#reach.describe()
+    const state = this.#ready ? 'ready' : this.#notReadyReason()
+    return { ok: this.#ready, reason: unreached === '' ? state : `${state}; ${unreached}` }
+  }
+
+  #notReadyReason(): string {
+    if (this.#featureLevel.isUnsupported) return 'the cluster uses a feature level of a later release'
+    if (this.#membership.keysDiffer) return 'another member has no member key, or other ones'
+    if (!this.#clockSync.settled) return 'waiting for the clock of another member'
+    const { unownedSlots, inSyncSlots } = this.#replication.stats()
+    return `copying data: ${inSyncSlots} slots in sync, ${unownedSlots} without a primary`
+  }
+
+  /** The ports of the protocol servers, which other members need for redirects. */
+  announce(ports: ProtocolPorts): void {
+    this.#clusterInfo.announce(ports)
+  }
+
+  get leaving(): boolean {
+    return this.#leaving
+  }
+
+  /**
+   * Begins to transfer all slots. The node still answers requests. May be called again, also with
+   * `decommissioned`.
+   */
+  leave(decommissioned: boolean): void {
+    if (this.#leaving && (this.#decommissioned || !decommissioned)) return
+    this.#leaving = true
+    this.#decommissioned ||= decommissioned
+    this.#parts.logger.info({ decommissioned: this.#decommissioned }, 'draining: transferring slots')
+    this.#members.memberUp(this.#options.name, this.#decommissioned)
+    this.#membership.updateMeta({ leaving: true, decommissioned: this.#decommissioned })
+    this.#clusterInfo.changed()
+    this.#replication.leave()
+    this.#refreshView()
+  }
+
+  /**
+   * Transfers all slots. Calls `done` with true when all were transferred, or with false shortly
+   * before `timeoutMs`.
+   */
+  transfer(timeoutMs: number, done: (all: boolean) => void): void {
+    this.leave(false)
+    const deadlineMs = this.#clock.now() + timeoutMs - GIVE_UP_MS
+    const check = (): void => {
+      if (this.#closed) return
+      const over = this.#replication.isDrained()
+      if (over || this.#clock.now() >= deadlineMs) {
+        done(over && this.#replication.stats().primarySlots === 0)
+      } else this.#clock.after(TRANSFER_CHECK_MS, check)
+    }
+    check()
+  }
+
+  /** Tells the other members that this one leaves, then closes. */
+  stop(timeoutMs: number, done: () => void): void {
+    this.#membership.leave(timeoutMs, () => {
+      this.close()
+      done()
+    })
+  }
+
+  /** Ends at once. The caller closes the sockets. */
+  close(): void {
+    if (this.#closed) return
+    this.#closed = true
+    for (const timer of this.#timers) timer.cancel()
+    this.#viewTimer?.cancel()
+    this.#maintenance.close()
+    this.#parts.discovery.close()
+    this.#cache.close()
+    this.#replication.close()
+    this.#membership.close()
+    this.#links.close()
+  }
+
+  stats(): NodeStats {
+    return {
+      store: this.#store.stats(),
+      membership: this.#membership.stats(),
+      memberChangesTotal: this.#memberChangesTotal,
+      replication: this.#replication.stats(),
+      cache: this.#cache.stats(),
+      calls: this.#calls.stats(),
+      time: this.#clockSync.stats(),
+      relay: this.#relay.stats(),
+      unreachedMembers: this.#reach.unreached,
+      draining: this.#leaving,
+      featureLevel: this.#featureLevel.level,
+    }
+  }
+
+  /** Calls to other members. */
+  get calls(): CacheCalls {
+    return this.#relay
+  }
+
+  get clusterInfo(): ClusterInfo {
+    return this.#clusterInfo
+  }
+
+  /** The number of keys in the primary slots of this member. O(slots). */
+  get primaryKeys(): number {
+    return this.#cache.commands.keysHere().reduce((sum, keys) => sum + keys, 0)
+  }
+
+  isPrimary(slot: number): boolean {
+    return this.#replication.isPrimary(slot)
+  }
+
+  /** The keys that this member reads and writes for the clients of all members. */
+  get samplers(): Readonly<Record<'hits' | 'misses' | 'writes', KeySampler>> {
+    return { hits: this.#store.hits, misses: this.#store.misses, writes: this.#replication.writes }
+  }
+
+  get evictionPolicy(): EvictionPolicy {
+    return this.#evictionPolicy
+  }
+
+  /** Until the next start. */
+  setEvictionPolicy(policy: EvictionPolicy): void {
+    this.#evictionPolicy = policy
+    this.#store.setEvictionPolicy(policy)
+  }
+
+  get maxMemoryBytes(): number {
+    return this.#store.stats().maxBytes
+  }
+
+  /** Until the next start. */
+  setMaxMemory(bytes: number): void {
+    this.#store.setMaxMemory(bytes)
+  }
+
+  /** The store, which persistence fills before `start`. */
+  get store(): Store {
+    return this.#store
+  }
+
+  /** The store has the entries of an earlier process. Must be called before `start`. */
+  restored(): void {
+    this.#members.isRestored = this.#store.highestStamp.ms > 0
+    this.#hybrid.observe(this.#store.highestStamp)
+    this.#replication.restored()
+  }
+
+  /** For the simulation. */
+  get internals(): { readonly replication: Replication; readonly membership: Swim; readonly store: Store } {
+    return { replication: this.#replication, membership: this.#membership, store: this.#store }
+  }
+
+  /** Remembers why an entry was removed. */
+  #noteDeparture({ key, keyStart, keyEnd, tombstone, expiresAtMs, ms, writer }: Entry): void {
+    if (databaseOf(key, keyStart) === LEASES) return
+    const nowMs = this.#hybrid.physicalMs()
+    const isExpired = expiresAtMs !== NEVER && expiresAtMs <= nowMs
+    if (expiresAtMs === INVALIDATED) this.#departed.add(key, keyStart, keyEnd, 'invalidated', nowMs)
+    else if (!tombstone) this.#departed.add(key, keyStart, keyEnd, isExpired ? 'expired' : 'evicted', isExpired ? expiresAtMs : nowMs)
+    // Tombstones of expired entries have no writer.
+    else if (writer !== '') this.#departed.add(key, keyStart, keyEnd, 'deleted', ms)
+  }
+
+  /** Flushed entries get no records, which would replace all others. Their rule stays. */
+  #noteInvalidation(entry: Entry): void {
+    const { key, keyStart, keyEnd, ms } = entry
+    const { rules } = this.#store
+    if (ms <= rules.databaseMs(databaseOf(key, keyStart))) return
+    if (entry.tombstone) this.#noteDeparture(entry)
+    else this.#departed.add(key, keyStart, keyEnd, 'invalidated', rules.highest.ms)
+  }
+
+  #identity(): PeerIdentity {
+    const { name, generation } = this.#membership.self()
+    return { name, generation }
+  }
+
+  /** The other members that are not suspected. */
+  #others(): PeerIdentity[] {
+    return this.#membership.members().filter(({ state }) => state === 'alive')
+  }
+
+  #makeMembership(): Swim {
+    const { clock, membership } = this.#parts
+    const { name, gossipAddress, peerAddress, podUid, zone } = this.#options
+    const meta = {
+      peerAddress,
+      uid: podUid,
+      zone,
+      leaving: false,
+      decommissioned: false,
+      tableVersion: 0,
+      protocolMin: PROTOCOL_MIN,
+      protocolMax: PROTOCOL_MAX,
+      protocolPorts: NO_PORTS,
+      featureLevel: 0,
+      maxFeatureLevel: FEATURE_LEVEL,
+    }
+    // A later start has a larger number. If the wall clock was set back, membership learns of the
+    // earlier process and takes a higher generation.
+    const generation = Math.floor(clock.wallMs())
+    return membership(
+      { name, generation, address: gossipAddress, meta },
+      {
+        memberChanged: (member, previous) => this.#memberChanged(member, previous),
+        declaredDead: () => this.#replication.onDeclaredDead(),
+        replaced: () => this.#parts.replaced(),
+      },
+    )
+  }
+
+  #tick(): void {
+    this.#clockSync.tick()
+    this.#reach.check()
+    // Before slots are taken, so that a new cluster starts with the placement that it keeps.
+    if (this.#featureLevel.update()) this.#refreshView()
+    if (this.#featureLevel.isUnsupported) this.leave(true)
+    else this.#store.log?.raiseFeatureLevel(this.#featureLevel.level)
+    this.#replication.tick()
+    if (!this.#ready && !this.#leaving && this.#mayStartFailover() && this.#replication.assignedSlotsInSync()) {
+      this.#ready = true
+      this.#parts.logger.info({ members: this.#membership.stats().alive + 1 }, 'ready: all assigned slots are in sync')
+    }
+  }
+
+  #memberChanged(member: Member, previous: Member | undefined): void {
+    if (this.#closed) return
+    this.#clusterInfo.changed()
+    const { name, generation, state, meta } = member
+    if (state !== previous?.state || generation !== previous.generation) {
+      this.#memberChangesTotal++
+      this.#parts.logger.info({ member: name, generation, state, was: previous?.state ?? 'unknown' }, 'member changed')
+      if (state === 'alive') this.#featureLevel.warnIfUnsupported(member)
+    }
+    if (isLive(member)) {
+      this.#members.memberUp(name, meta.decommissioned)
+      this.#replication.peerPresent({ name, generation })
+      this.#links.keep({ name, generation }, meta.peerAddress)
+      this.#viewSoon()
+      this.#replication.peerTableVersion({ name, generation }, meta.tableVersion)
+    } else if (previous === undefined || isLive(previous)) {
+      this.#members.memberDown(member)
+      this.#links.drop(name)
+      this.#refreshView()
+      this.#replication.peerGone(name)
+    }
+  }
+
+  #discovered(snapshot: DiscoverySnapshot): void {
+    if (this.#closed) return
+    this.#members.discovered(snapshot)
+    this.#seed()
+    const { name, podUid, usesKubernetes } = this.#options
+    const own = snapshot.candidates.find((candidate) => candidate.name === name && candidate.uid === podUid)
+    if (snapshot.isLoaded && usesKubernetes && own !== undefined) this.#handleOwnPod(own.stopping, snapshot.wanted.includes(name))
+    this.#viewSoon()
+  }
+
+  /**
+   * Handles what Kubernetes says about this pod. A node that was scaled down cannot take its slots
+   * back, so it restarts when it is expected again.
+   */
+  #handleOwnPod(stopping: boolean, wanted: boolean): void {
+    if (stopping || !wanted) this.leave(!wanted)
+    if (!wanted) this.#scaledDown = true
+    else if (this.#scaledDown && !stopping) {
+      this.#scaledDown = false
+      this.#parts.scaledUpAgain()
+    }
+  }
+
+  /** Passes the addresses of expected and registered members to membership. */
+  #seed(): void {
+    this.#membership.setSeeds([...this.#members.seeds(), ...this.#clusterInfo.manualSeeds])
+  }
+
+  #podDeleted(name: string, uid: string): void {
+    if (this.#closed || uid === '' || uid === this.#options.podUid) return
+    this.#members.podDeleted(uid)
+    this.#membership.confirmGone(name, uid)
+    this.#viewSoon()
+  }
+
+  /** Creates one view for all changes of a turn. */
+  #viewSoon(): void {
+    this.#viewTimer ??= this.#clock.after(0, () => this.#refreshView())
+  }
+
+  #refreshView(): void {
+    if (this.#closed) return
+    this.#viewTimer?.cancel()
+    this.#viewTimer = null
+    const members = this.#members
+    const refusedWrites = members.refusesWrites
+    // Slots must not be taken by the placement of an earlier level.
+    do members.refreshView(this.#leaving, this.#featureLevel)
+    while (this.#featureLevel.update())
+    if (members.refusesWrites !== refusedWrites) {
+      const seen = [...members.view.present()].length
+      if (refusedWrites) this.#parts.logger.info({ seen }, 'majority reachable: accepting writes')
+      else this.#parts.logger.warn({ seen }, 'minority partition: refusing writes')
+    }
+    this.#replication.setView(members.view)
+  }
+
+  /**
+   * Requires that the node has met another member or may start alone, that no member has rejected
+   * its keys, that its clock has settled, and that its streams reach most members.
+   */
+  #mayStartFailover(): boolean {
+    // A rolling update must stop at this member. It would start a second cache.
+    if (!this.#ready && this.#membership.keysDiffer) return false
+    return this.#clockSync.settled && this.#reach.reachesMost && (this.#membership.joined || this.#members.mayStartAlone())
+  }
+
+  #every(ms: number, fn: () => void): void {
+    const index = this.#timers.length
+    const again = (): void => {
+      if (this.#closed) return
+      this.#timers[index] = this.#clock.after(ms, again)
+      fn()
+    }
+    this.#timers.push(this.#clock.after(ms, again))
+  }
+}

@@ -1,0 +1,118 @@
+/**
+ * History: the figures of one member for the last 15 minutes, one sample every 5 s. Samples of
+ * different members can be compared, because they are taken at the same steps of cluster time.
+ */
+import { MISS_REASONS, type MissReason } from '../../model/removal-reason.ts'
+import { quantileOf } from './quantile.ts'
+
+export const STEP_MS = 5000
+/** The first one of 15 minutes, and one for each step since. */
+export const KEPT_SAMPLES = 181
+/** After a longer pause, the history has a gap. */
+const MOST_LATE_STEPS = 6
+
+/** Counters since the start of the process, and current values. */
+export interface Counters {
+  /** Requests of clients by protocol. */
+  readonly requests: Readonly<Record<Protocol, number>>
+  readonly gets: number
+  readonly hits: number
+  readonly misses: Readonly<Record<MissReason, number>>
+  readonly expired: number
+  readonly evicted: number
+  /** Number of requests by duration, for the buckets of `bounds`. */
+  readonly durations: readonly number[]
+  /** Processor time in ms. */
+  readonly cpuMs: number
+  readonly keys: number
+  readonly bytes: number
+  readonly maxBytes: number
+  readonly lagMs: number
+}
+
+const PROTOCOLS = ['http', 'resp', 'text', 'grpc'] as const
+type Protocol = (typeof PROTOCOLS)[number]
+
+/**
+ * The figures of a sample, in the order of `Sample`. Rates are per second. `p50` and `p99` are in
+ * ms, and `null` without requests. `keys` are those of primary slots. `cpu` is a share of one core.
+ */
+export const FIGURES = [
+  ...PROTOCOLS,
+  'gets',
+  'hits',
+  'p50',
+  'p99',
+  'keys',
+  'bytes',
+  'maxBytes',
+  'expired',
+  'evicted',
+  'lagMs',
+  'cpu',
+  ...MISS_REASONS.map((reason) => `misses.${reason}` as const),
+] as const
+
+/** The number of the step since 1970, and the figures. */
+export type Sample = readonly [step: number, ...figures: (number | null)[]]
+
+export class History {
+  readonly #bounds: readonly number[]
+  #samples: Sample[] = []
+  #last: { readonly counters: Counters; readonly ms: number } | null = null
+
+  /** `bounds` are the upper bounds of the buckets of `Counters.durations`, in seconds. */
+  constructor(bounds: readonly number[]) {
+    this.#bounds = bounds
+  }
+
+  /** Adds a sample if a new step has begun. `nowMs` is cluster time. */
+  tick(nowMs: number, read: () => Counters): void {
+    const step = Math.floor(nowMs / STEP_MS)
+    const last = this.#last
+    if (last !== null && step <= Math.floor(last.ms / STEP_MS)) return
+    const counters = read()
+    if (last !== null) {
+      const figures = this.#figures(last.counters, counters, (nowMs - last.ms) / 1000)
+      // A busy member can be late. The sample then applies to all steps since the last one.
+      const first = Math.max(Math.floor(last.ms / STEP_MS) + 1, step - MOST_LATE_STEPS)
+      for (let at = first; at <= step; at++) this.#samples.push([at, ...figures])
+      this.#samples = this.#samples.slice(-KEPT_SAMPLES)
+    }
+    this.#last = { counters, ms: nowMs }
+  }
+
+  /** The samples after a step, the oldest first. */
+  after(step: number): readonly Sample[] {
+    return this.#samples.filter(([at]) => at > step)
+  }
+
+  #figures(from: Counters, to: Counters, seconds: number): (number | null)[] {
+    const rate = (then: number, now: number): number => rounded((now - then) / seconds)
+    const durations = to.durations.map((count, i) => count - (from.durations[i] ?? 0))
+    const ms = (share: number): number | null => {
+      const value = quantileOf(share, durations, this.#bounds)
+      return value === null ? null : rounded(value * 1000)
+    }
+    return [
+      ...PROTOCOLS.map((protocol) => rate(from.requests[protocol], to.requests[protocol])),
+      rate(from.gets, to.gets),
+      rate(from.hits, to.hits),
+      ms(0.5),
+      ms(0.99),
+      to.keys,
+      to.bytes,
+      to.maxBytes,
+      rate(from.expired, to.expired),
+      rate(from.evicted, to.evicted),
+      rounded(to.lagMs),
+      rounded((to.cpuMs - from.cpuMs) / seconds / 1000),
+      ...MISS_REASONS.map((reason) => rate(from.misses[reason], to.misses[reason])),
+    ]
+  }
+}
+
+/** Three significant digits or whole numbers, which keeps responses small. */
+function rounded(value: number): number {
+  return value >= 100 ? Math.round(value) : Number(value.toPrecision(3))
+}

@@ -1,0 +1,5 @@
+/** The public interface of the monitoring that the console shows. */
+
+export { Top } from '../top/top.ts'
+export type { Counters } from './history.ts'
+export { Monitor, type MonitorParts } from './monitor.ts'

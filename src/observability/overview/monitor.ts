@@ -1,0 +1,176 @@
+/**
+ * Monitor: what the console shows of the cluster. Each member keeps the figures of its last 15
+ * minutes and a log of events. The member that serves the console asks the others for theirs.
+ */
+
+import type { CacheCalls, ClusterInfo, Topology } from '../../cache/index.ts'
+import type { Clock, Timer } from '../../lib/clock.ts'
+import { isLive } from '../../model/member-state.ts'
+import { CopyProgress } from './copy-progress.ts'
+import { EventLog, NOTICE_MS } from './events.ts'
+import { type Counters, History, KEPT_SAMPLES, STEP_MS } from './history.ts'
+import { overviewOf } from './overview.ts'
+import type { MemberFigures, Overview } from './overview-types.ts'
+
+/** Call: figures, events and copies of the receiver. Request and response are JSON. */
+const KIND_MONITOR = 45
+/** The others are asked this often, so that the figures of a member outlive it. */
+const GATHER_MS = STEP_MS
+const ASK_MS = 1000
+/** Evictions after a pause of this length are a new event. */
+const EVICTION_PAUSE_MS = 10 * 60_000
+
+/** Counters of the ownership of slots, since the start. */
+export interface SlotCounters {
+  readonly failedOver: number
+  readonly lost: number
+  readonly transferred: number
+}
+
+export interface MonitorParts {
+  readonly clock: Clock
+  /** Cluster time. */
+  readonly nowMs: () => number
+  readonly calls: Pick<CacheCalls, 'call' | 'handle'>
+  readonly clusterInfo: Pick<ClusterInfo, 'version' | 'members' | 'replicas' | 'ready'>
+  readonly topology: Pick<Topology, 'self' | 'snapshot' | 'report'>
+  readonly version: string
+  /** The number of replicas that each slot should have. */
+  readonly replicas: number
+  /** Upper bounds of the buckets of `Counters.durations`, in seconds. */
+  readonly bounds: readonly number[]
+  readonly counters: () => Counters
+  readonly slots: () => SlotCounters
+}
+
+export class Monitor {
+  readonly #parts: MonitorParts
+  readonly #history: History
+  readonly #events = new EventLog()
+  readonly #copies = new CopyProgress()
+  /** State and generation by name. */
+  #members = new Map<string, string>()
+  #clusterInfoVersion = ''
+  #ready = false
+  #slots: SlotCounters = { failedOver: 0, lost: 0, transferred: 0 }
+  #evicted = 0
+  #evictedMs = Number.NEGATIVE_INFINITY
+  #timer: Timer | null = null
+  #gatheredMs = Number.NEGATIVE_INFINITY
+  /** What the others have said, by name. Kept for members that are down. */
+  readonly #others = new Map<string, MemberFigures>()
+
+  constructor(parts: MonitorParts) {
+    this.#parts = parts
+    this.#history = new History(parts.bounds)
+    parts.calls.handle(KIND_MONITOR, (_from, body, respond) => {
+      respond?.(Buffer.from(JSON.stringify(this.#ownFigures(Number(body.toString())))))
+    })
+  }
+
+  start(): void {
+    this.#tick()
+  }
+
+  close(): void {
+    this.#timer?.cancel()
+  }
+
+  /** The state of the cluster, with the samples after a step. Takes up to a second. */
+  overview(afterStep: number, done: (overview: Overview) => void): void {
+    const { topology, replicas, nowMs } = this.#parts
+    this.#gather(() =>
+      topology.report(false, (report) => {
+        const figures = new Map([[topology.self, this.#ownFigures(0)], ...this.#others])
+        const { ranges, members } = topology.snapshot()
+        const respPort = members[0]?.ports.resp ?? 0
+        done(overviewOf({ report, respPort, ranges, figures, replicas, nowMs: nowMs(), afterStep }))
+      }),
+    )
+  }
+
+  /** Asks the live members for what is new. */
+  #gather(done: () => void): void {
+    const { clock, calls, clusterInfo, topology } = this.#parts
+    this.#gatheredMs = clock.now()
+    const members = clusterInfo.members()
+    for (const name of this.#others.keys()) if (!members.some((member) => member.name === name)) this.#others.delete(name)
+    const names = members.filter((member) => member.name !== topology.self && isLive(member)).map(({ name }) => name)
+    let open = names.length
+    if (open === 0) done()
+    for (const name of names) {
+      const known = this.#others.get(name)?.samples ?? []
+      const after = String(known.at(-1)?.[0] ?? 0)
+      calls.call(name, KIND_MONITOR, Buffer.from(after), ASK_MS, (_failure, body) => {
+        // Members of the previous release refuse the call.
+        const figures = body === null ? null : (JSON.parse(body.toString()) as MemberFigures)
+        if (figures !== null) this.#others.set(name, { ...figures, samples: [...known, ...figures.samples].slice(-KEPT_SAMPLES) })
+        if (--open === 0) done()
+      })
+    }
+  }
+
+  #ownFigures(afterStep: number): MemberFigures {
+    return {
+      version: this.#parts.version,
+      samples: this.#history.after(afterStep),
+      events: this.#events.records,
+      copies: this.#copies.running(this.#parts.clock.now()),
+    }
+  }
+
+  readonly #tick = (): void => {
+    const { clock, nowMs, counters, clusterInfo } = this.#parts
+    this.#timer = clock.after(NOTICE_MS, this.#tick)
+    this.#history.tick(nowMs(), () => {
+      const now = counters()
+      this.#noticeEvictions(now.evicted)
+      return now
+    })
+    this.#copies.update(clusterInfo.replicas(), clock.now())
+    this.#noticeMembers()
+    this.#noticeSlots()
+    if (clock.now() - this.#gatheredMs >= GATHER_MS) this.#gather(() => {})
+  }
+
+  #noticeMembers(): void {
+    const { clusterInfo, nowMs } = this.#parts
+    if (clusterInfo.version === this.#clusterInfoVersion) return
+    this.#clusterInfoVersion = clusterInfo.version
+    const members = new Map<string, string>()
+    for (const { name, generation, state } of clusterInfo.members()) {
+      // A suspected member may still be alive.
+      const id = `${generation} ${state === 'suspect' ? 'alive' : state}`
+      members.set(name, id)
+      const before = this.#members.get(name)
+      if (before === id) continue
+      // The generation is the time at which the process started, so all members report the same.
+      if (isLive({ state })) this.#events.add('started', name, generation)
+      else if (before !== undefined) this.#events.add(state === 'dead' ? 'failed' : 'stopped', name, nowMs())
+    }
+    this.#members = members
+  }
+
+  #noticeSlots(): void {
+    const { clusterInfo, topology, slots, nowMs } = this.#parts
+    const last = this.#slots
+    const now = slots()
+    this.#slots = now
+    const took = now.failedOver - last.failedOver
+    const gave = now.transferred - last.transferred
+    if (took > 0) this.#events.add('took-over', topology.self, nowMs(), took)
+    if (now.lost > last.lost) this.#events.add('lost', topology.self, nowMs(), now.lost - last.lost)
+    if (gave > 0) this.#events.add('transferred', topology.self, nowMs(), gave)
+    const wasReady = this.#ready
+    this.#ready = clusterInfo.ready()
+    if (this.#ready && !wasReady) this.#events.add('ready', topology.self, nowMs())
+  }
+
+  #noticeEvictions(evicted: number): void {
+    const { clock, topology, nowMs } = this.#parts
+    if (evicted === this.#evicted) return
+    this.#evicted = evicted
+    if (clock.now() - this.#evictedMs > EVICTION_PAUSE_MS) this.#events.add('full', topology.self, nowMs())
+    this.#evictedMs = clock.now()
+  }
+}

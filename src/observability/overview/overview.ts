@@ -1,0 +1,97 @@
+/**
+ * Overview: what the first page of the console shows, as data. `verdict.ts` judges the same
+ * figures, so that both agree.
+ */
+import type { ClusterReport, MemberReport, SlotRange } from '../../cache/index.ts'
+import { describeEvents, type EventRecord } from './events.ts'
+import { FIGURES, STEP_MS } from './history.ts'
+import type { MemberFigures, Overview, RunningCopy, ShownCopy, ShownMember, SlotGroup } from './overview-types.ts'
+import { verdictOf } from './verdict.ts'
+
+export interface OverviewInput {
+  readonly report: ClusterReport
+  readonly respPort: number
+  readonly ranges: readonly SlotRange[]
+  /** By name. */
+  readonly figures: ReadonlyMap<string, MemberFigures>
+  /** The number of replicas that each slot should have. */
+  readonly replicas: number
+  readonly nowMs: number
+  /** Only samples after this step. */
+  readonly afterStep: number
+}
+
+const SHOWN_RANGES = 200
+
+export function overviewOf({ report, respPort, ranges, figures, replicas, nowMs, afterStep }: OverviewInput): Overview {
+  const records = [...figures.values()].flatMap(({ events }) => events)
+  const members = report.members
+    .filter(({ state }) => state !== 'left')
+    .map((member) => shownMember(member, figures.get(member.name), records, nowMs))
+    .sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }))
+  const slots = groupsOf(ranges)
+  const copies = members.flatMap(({ name, state }) =>
+    state === 'down' ? [] : (figures.get(name)?.copies ?? []).map((copy) => shownCopy(name, copy)),
+  )
+  const isUncopied = ({ owner, copies }: SlotRange): boolean => owner !== null && !copies.some(({ complete }) => complete)
+  return {
+    seenBy: report.seenBy,
+    respPort,
+    nowMs,
+    verdict: verdictOf({ members, slots, copies, replicas }),
+    members,
+    slots,
+    uncopied: ranges
+      .filter(isUncopied)
+      .slice(0, SHOWN_RANGES)
+      .map(({ from, to }) => [from, to] as const),
+    copies,
+    events: describeEvents(records),
+    stepMs: STEP_MS,
+    figures: FIGURES,
+    samples: Object.fromEntries(members.map(({ name }) => [name, (figures.get(name)?.samples ?? []).filter(([step]) => step > afterStep)])),
+  }
+}
+
+function shownMember(
+  member: MemberReport,
+  figures: MemberFigures | undefined,
+  records: readonly EventRecord[],
+  nowMs: number,
+): ShownMember {
+  const { name, zone, slots, state, leaving, figures: stats } = member
+  const isDown = state === 'dead'
+  const failure = isDown ? records.findLast((record) => record.kind === 'failed' && record.member === name) : undefined
+  const last = isDown ? undefined : figures?.samples.at(-1)
+  const figure = (wanted: (typeof FIGURES)[number]): number | null => last?.[FIGURES.indexOf(wanted) + 1] ?? null
+  const requests = (['http', 'resp', 'text', 'grpc'] as const).map(figure)
+  return {
+    name,
+    state: isDown ? 'down' : stats === null ? 'unknown' : leaving ? 'leaving' : stats.ready ? 'ready' : 'copying',
+    downMs: failure === undefined ? null : nowMs - failure.ms,
+    zone,
+    version: figures?.version ?? '',
+    slots,
+    keys: figure('keys'),
+    requests: last === undefined ? null : requests.reduce<number>((sum, rate) => sum + (rate ?? 0), 0),
+    cpu: figure('cpu'),
+    bytes: stats?.bytes ?? null,
+    maxBytes: stats?.maxBytes ?? null,
+    lagMs: stats === null ? null : Math.max(0, ...stats.followers.map(({ lagMs }) => lagMs)),
+  }
+}
+
+function groupsOf(ranges: readonly SlotRange[]): SlotGroup[] {
+  const groups = new Map<string, SlotGroup>()
+  for (const { from, to, owner, copies } of ranges) {
+    const replicas = copies.flatMap(({ name, complete }) => (complete ? [name] : [])).sort()
+    const id = JSON.stringify([owner, replicas])
+    groups.set(id, { primary: owner, replicas, slots: (groups.get(id)?.slots ?? 0) + to - from + 1 })
+  }
+  return [...groups.values()].sort((a, b) => b.slots - a.slots)
+}
+
+function shownCopy(from: string, copy: RunningCopy): ShownCopy {
+  const { slots, done, forMs } = copy
+  return { from, ...copy, leftMs: done === 0 ? null : Math.round((forMs * (slots - done)) / done) }
+}

@@ -1,0 +1,137 @@
+/**
+ * Verdict: whether every key is served and would survive the failure of a member, and whether a
+ * rolling update may start. Computed from the figures that the console shows below it.
+ */
+
+import { countOf, durationOf, listOf } from '../../lib/words.ts'
+import type { Level, ShownCopy, ShownMember, SlotGroup, Verdict } from './overview-types.ts'
+
+export interface VerdictInput {
+  readonly members: readonly ShownMember[]
+  readonly slots: readonly SlotGroup[]
+  readonly copies: readonly ShownCopy[]
+  /** The number of replicas that each slot should have. */
+  readonly replicas: number
+}
+
+const NO_REPLICAS = 'Keys have no replicas (replicas=0). If a member fails, its keys are lost.'
+
+type Summary = Pick<Verdict, 'level' | 'title' | 'text' | 'update'>
+
+export function verdictOf({ members, slots, copies, replicas }: VerdictInput): Verdict {
+  const sum = (groups: readonly SlotGroup[]): number => groups.reduce((total, group) => total + group.slots, 0)
+  const live = members.filter(({ state }) => state !== 'down')
+  const down = members.filter(({ state }) => state === 'down').map(({ name }) => name)
+  const unready = live.filter(({ state }) => state !== 'ready')
+  const total = sum(slots)
+  const unserved = sum(slots.filter(({ primary }) => primary === null))
+  const hasReplicas = replicas > 0 && members.length > 1 && unserved < total
+  const bare = hasReplicas ? slots.filter((group) => group.primary !== null && group.replicas.length === 0) : []
+  const uncopied = sum(bare)
+  return {
+    ...summaryOf({ total, unserved, uncopied, lost: keysOf(bare, members), down, unready, live, hasReplicas, copies }),
+    checks: [
+      check(unserved === 0, 'bad', `${(total - unserved).toLocaleString('en-US')} of ${countOf(total, 'slot')} served`),
+      check(down.length === 0, 'bad', `${live.length - unready.length} of ${countOf(members.length, 'member')} ready`, unready.length > 0),
+      ...(hasReplicas
+        ? [check(uncopied === 0, 'warn', uncopied === 0 ? 'Every slot has a replica' : `${countOf(uncopied, 'slot')} without a replica`)]
+        : []),
+    ],
+  }
+}
+
+interface Facts {
+  readonly total: number
+  readonly unserved: number
+  readonly uncopied: number
+  /** The keys that the failure of one more member can lose. */
+  readonly lost: number
+  readonly down: readonly string[]
+  readonly unready: readonly ShownMember[]
+  readonly live: readonly ShownMember[]
+  readonly hasReplicas: boolean
+  readonly copies: readonly ShownCopy[]
+}
+
+function summaryOf(facts: Facts): Summary {
+  const { total, unserved, uncopied, lost, down, unready, live, hasReplicas, copies } = facts
+  const no = (reason: string): Verdict['update'] => ({ mayStart: false, title: 'Do not start', reason })
+  if (unserved === total) {
+    const text = 'The members look for each other, and then divide the slots. This takes a few seconds, or 30 s if a member is missing.'
+    return { level: 'warn', title: 'The cache is starting.', text, update: no('no slot is served yet') }
+  }
+  if (unserved > 0) {
+    const title = `${percentOf(unserved, total)} of the keys are not served.`
+    const text = `${countOf(unserved, 'slot')} have no primary. Requests for their keys wait for up to 5 s. A failover normally takes 3 s.`
+    return { level: 'bad', title, text, update: no('keys are not served') }
+  }
+  const left = Math.max(0, ...copies.map(({ leftMs }) => leftMs ?? 0))
+  const wait = (reason: string): Verdict['update'] => ({
+    mayStart: false,
+    title: left === 0 ? 'Wait' : `Wait about ${durationOf(left)}`,
+    reason,
+  })
+  const copied = hasReplicas ? 'Every key has a replica on another member.' : NO_REPLICAS
+  const silent = unready.filter(({ state }) => state === 'unknown').map(({ name }) => name)
+  const risk = `If another member fails before the copies are complete, up to ${countOf(lost, 'key')} are lost.`
+  if (silent.length > 0) {
+    const title = `${listOf(silent)} ${silent.length === 1 ? 'does' : 'do'} not respond.`
+    const text = 'Requests for the keys of a silent member wait. If it has failed, the others take over its slots within a few seconds.'
+    return { level: down.length > 0 ? 'bad' : 'warn', title, text, update: no('not every member responds') }
+  }
+  if (down.length > 0) {
+    const title = `Every key is served, but ${listOf(down)} ${down.length === 1 ? 'is' : 'are'} down.`
+    const text = uncopied === 0 ? copied : risk
+    return { level: uncopied === 0 ? 'warn' : 'bad', title, text, update: no(down.length === 1 ? 'a member is down' : 'members are down') }
+  }
+  if (uncopied > 0) {
+    const title = `Every key is served, but ${countOf(uncopied, 'slot')} ${uncopied === 1 ? 'has' : 'have'} no replica yet.`
+    return { level: 'warn', title, text: risk, update: wait('until every slot has a replica') }
+  }
+  if (unready.length > 0) {
+    const names = listOf(unready.map(({ name }) => name))
+    const state = unready.every((member) => member.state === 'leaving') ? 'stopping' : 'not ready yet'
+    return {
+      level: 'warn',
+      title: `${names} ${unready.length === 1 ? 'is' : 'are'} ${state}.`,
+      text: hasReplicas ? 'Every key is served and has a replica.' : 'Every key is served.',
+      update: wait('until every member is ready'),
+    }
+  }
+  if (live.length === 1) {
+    const text = 'This cache has one member, so its keys have no replica. Start a second member to survive a failure.'
+    return {
+      level: 'ok',
+      title: 'Every key is served.',
+      text,
+      update: { mayStart: false, title: 'Not without a gap', reason: 'keys have no replica' },
+    }
+  }
+  const reason = hasReplicas ? 'every slot has a replica' : 'a stopping member transfers its keys'
+  const update = { mayStart: true, title: 'May start now', reason }
+  if (!hasReplicas) return { level: 'ok', title: 'Every key is served.', text: NO_REPLICAS, update }
+  return {
+    level: 'ok',
+    title: 'Every key is served and has a replica.',
+    text: 'Any one member can fail: another one has a copy of its keys.',
+    update,
+  }
+}
+
+/** The most keys that one member has in these slots. Assumes evenly filled slots. */
+function keysOf(groups: readonly SlotGroup[], members: readonly ShownMember[]): number {
+  const keys = members.map((member) => {
+    const slots = groups.reduce((sum, group) => sum + (group.primary === member.name ? group.slots : 0), 0)
+    return ((member.keys ?? 0) * slots) / (member.slots || 1)
+  })
+  return Math.ceil(Math.max(0, ...keys))
+}
+
+function check(isOk: boolean, otherwise: Level, text: string, isWarning = false): Verdict['checks'][number] {
+  return { level: isOk ? (isWarning ? 'warn' : 'ok') : otherwise, text }
+}
+
+function percentOf(part: number, whole: number): string {
+  const percent = (part / whole) * 100
+  return `${percent < 1 ? 'Less than 1' : Math.round(percent)} %`
+}

@@ -1,0 +1,151 @@
+/**
+ * Request log: receives the finished requests of all protocols, and passes the slow ones to the
+ * slow log and to the log. Protocol servers compare the duration with `thresholdMs` first, so that
+ * they describe only the requests that are wanted.
+ *
+ * With tracing, a request gets spans if it has a `traceparent` or a log line, or if it is a sample.
+ * For a sample, the threshold drops to 0 until the next request is added.
+ *
+ * A log line has the id of its entry in the slow log instead of the key, because keys are logged at
+ * level `debug` only.
+ */
+import type { Clock } from '../lib/clock.ts'
+import { type Logger, SILENT } from '../lib/logger.ts'
+import type { Timing } from '../lib/timing.ts'
+import { MAX_LOGGED_BYTES, SlowLog, type SlowRequest } from './slow-log.ts'
+
+/** Valid during the call of `RequestLog.add`. */
+export interface FinishedRequest extends Pick<SlowRequest, 'protocol' | 'command' | 'clientAddress'> {
+  /** The first key, if the request has one. */
+  readonly key: Buffer | null
+  /** Default: the command and the key. */
+  readonly args?: readonly string[] | undefined
+  /** Default: the protocol. */
+  readonly clientName?: string
+  /** Updated at the end of the request. */
+  readonly timing: Timing
+  /** The status code of HTTP or gRPC. */
+  readonly status?: number | undefined
+  /** Headers or metadata, for `traceparent` and `tracestate`. */
+  readonly headers?: Readonly<Record<string, unknown>>
+}
+
+export interface SpanRecorder {
+  /** Returns the id of the trace, unless the sampler has dropped it. */
+  record(request: FinishedRequest): string | undefined
+}
+
+/** Minimum time between two log lines. */
+const LINE_INTERVAL_MS = 1000
+const SAMPLE_INTERVAL_MS = 100
+const OFF = Number.POSITIVE_INFINITY
+
+export class RequestLog {
+  readonly slowLog = new SlowLog()
+  /** Faster requests need not be added, unless they have a `traceparent` and `isTracing`. */
+  thresholdMs = 0
+  readonly #clock: Clock
+  readonly #logger: Logger
+  readonly #lineThresholdMs: number
+  #slowerThanUs = 10_000
+  #nextLineMs = Number.NEGATIVE_INFINITY
+  #skippedLines = 0
+  #spans: SpanRecorder | null = null
+  #isSampleDue = false
+
+  /** Requests that take at least `slowRequestMs` get a log line. 0: none. */
+  constructor(clock: Clock, logger: Logger = SILENT, slowRequestMs: number = 0) {
+    this.#clock = clock
+    this.#logger = logger
+    this.#lineThresholdMs = slowRequestMs || OFF
+    this.slowerThanUs = Math.min(this.#slowerThanUs, this.#lineThresholdMs * 1000)
+  }
+
+  /** Threshold of the slow log. Negative: off. */
+  get slowerThanUs(): number {
+    return this.#slowerThanUs
+  }
+
+  set slowerThanUs(us: number) {
+    this.#slowerThanUs = us
+    this.#update()
+  }
+
+  get isTracing(): boolean {
+    return this.#spans !== null
+  }
+
+  /** Turns tracing on. */
+  traceTo(spans: SpanRecorder): void {
+    this.#spans = spans
+    this.#setSampleDue(true)
+  }
+
+  add(request: FinishedRequest): void {
+    const entry = entryOf(request, this.#clock.wallMs())
+    const { isBlocking } = request.timing
+    const isSlow = !isBlocking && this.#slowerThanUs >= 0 && entry.durationMs >= this.#slowerThanUs / 1000
+    const id = isSlow ? this.slowLog.add(entry) : undefined
+    const hasLine = !isBlocking && entry.durationMs >= this.#lineThresholdMs && this.#takeLine()
+    const hasSpans = this.#takeSample() || hasLine || request.headers?.['traceparent'] !== undefined
+    const traceId = hasSpans ? this.#spans?.record(request) : undefined
+    if (hasLine) this.#writeLine(entry, id, traceId)
+  }
+
+  #takeSample(): boolean {
+    if (!this.#isSampleDue) return false
+    this.#setSampleDue(false)
+    this.#clock.after(SAMPLE_INTERVAL_MS, () => this.#setSampleDue(true))
+    return true
+  }
+
+  #setSampleDue(isDue: boolean): void {
+    this.#isSampleDue = isDue
+    this.#update()
+  }
+
+  #takeLine(): boolean {
+    const nowMs = this.#clock.now()
+    if (nowMs < this.#nextLineMs) {
+      this.#skippedLines++
+      return false
+    }
+    this.#nextLineMs = nowMs + LINE_INTERVAL_MS
+    return true
+  }
+
+  #writeLine(entry: Omit<SlowRequest, 'id'>, slowLogId: number | undefined, traceId: string | undefined): void {
+    const { protocol, command, key, clientAddress: client, forwardedTo, durationMs, phases } = entry
+    const skipped = this.#skippedLines
+    this.#logger.info({ slowLogId, traceId, protocol, command, client, forwardedTo, durationMs, ...phases, skipped }, 'slow request')
+    if (key !== null) this.#logger.debug({ slowLogId, key: Buffer.from(key, 'latin1').toString() }, 'key of the slow request')
+    this.#skippedLines = 0
+  }
+
+  #update(): void {
+    this.thresholdMs = this.#isSampleDue ? 0 : Math.min(this.#slowerThanUs < 0 ? OFF : this.#slowerThanUs / 1000, this.#lineThresholdMs)
+  }
+}
+
+function entryOf(request: FinishedRequest, atMs: number): Omit<SlowRequest, 'id'> {
+  const { protocol, command, args, clientAddress, clientName = protocol } = request
+  const { durationMs, queueMs, forwardMs, executeMs, replicateMs, forwardedTo } = request.timing
+  const key = request.key?.toString('latin1', 0, MAX_LOGGED_BYTES) ?? null
+  return {
+    atMs,
+    protocol,
+    command,
+    key,
+    args: args ?? (key === null ? [command] : [command, key]),
+    clientAddress,
+    clientName,
+    forwardedTo,
+    durationMs: rounded(durationMs),
+    phases: { queueMs: rounded(queueMs), forwardMs: rounded(forwardMs), executeMs: rounded(executeMs), replicateMs: rounded(replicateMs) },
+  }
+}
+
+/** To whole microseconds. */
+function rounded(ms: number): number {
+  return Math.round(ms * 1000) / 1000
+}

@@ -1,0 +1,98 @@
+/**
+ * Top: what keeps the cluster busy and what fills it. Each member knows its own traffic and surveys
+ * its own keys. The member that is asked for a report calls the others.
+ */
+
+import type { CacheCalls, ClusterInfo } from '../../cache/index.ts'
+import { NO_BYTES } from '../../lib/bytes.ts'
+import { isLive } from '../../model/member-state.ts'
+import type { MissReason } from '../../model/removal-reason.ts'
+import type { SlowLog } from '../slow-log.ts'
+import { type MemberTop, reportOf, slowestOf } from './report.ts'
+import { Survey, type SurveyParts } from './survey.ts'
+import type { SlowCommand, TopReport } from './top-report.ts'
+import { Traffic, type TrafficParts } from './traffic.ts'
+
+/** Call: the `MemberTop` of the receiver, as JSON. Members of the previous release refuse it. */
+const KIND_TOP = 46
+const ASK_MS = 2000
+const SLOW_AGE_MS = 15 * 60_000
+
+export interface TopParts extends TrafficParts, SurveyParts {
+  readonly self: string
+  readonly slowLog: SlowLog
+  readonly calls: Pick<CacheCalls, 'call' | 'handle'>
+  readonly clusterInfo: Pick<ClusterInfo, 'members'>
+}
+
+export class Top {
+  readonly #parts: TopParts
+  readonly #traffic: Traffic
+  readonly #survey: Survey
+
+  constructor(parts: TopParts) {
+    this.#parts = parts
+    this.#traffic = new Traffic(parts)
+    this.#survey = new Survey(parts)
+    parts.calls.handle(KIND_TOP, (_from, _body, respond) => respond?.(Buffer.from(JSON.stringify(this.#ownFigures()))))
+  }
+
+  /** See `Traffic.misses`. */
+  get misses(): Readonly<Record<MissReason, number>> {
+    return { ...this.#traffic.misses }
+  }
+
+  /** See `AskTop`. */
+  report(done: (report: TopReport) => void): void {
+    const { self, calls, clusterInfo } = this.#parts
+    const others = clusterInfo.members().filter((member) => member.name !== self && isLive(member))
+    const heard = [this.#ownFigures()]
+    const missing: string[] = []
+    const finish = (): void => {
+      if (heard.length + missing.length <= others.length) return
+      // Rows of the same size keep their order, whichever member responds first.
+      heard.sort((a, b) => a.member.localeCompare(b.member))
+      done(reportOf(heard, missing.sort()))
+    }
+    finish()
+    for (const { name } of others) {
+      calls.call(name, KIND_TOP, NO_BYTES, ASK_MS, (_failure, body) => {
+        if (body === null) missing.push(name)
+        else heard.push(JSON.parse(body.toString()) as MemberTop)
+        finish()
+      })
+    }
+  }
+
+  start(): void {
+    this.#traffic.start()
+  }
+
+  close(): void {
+    this.#traffic.close()
+    this.#survey.close()
+  }
+
+  #ownFigures(): MemberTop {
+    return {
+      member: this.#parts.self,
+      traffic: this.#traffic.figures(),
+      survey: this.#survey.figures(),
+      slowest: this.#slowCommands(),
+    }
+  }
+
+  #slowCommands(): SlowCommand[] {
+    const { self: member, slowLog, clock } = this.#parts
+    const slowest = slowestOf(slowLog.peaks.filter(({ atMs }) => clock.wallMs() - atMs < SLOW_AGE_MS))
+    return slowest.map(({ atMs, protocol, command, key, clientAddress, durationMs, phases }) => ({
+      member,
+      atMs,
+      command: protocol === 'resp' ? command.toUpperCase() : command,
+      key: Buffer.from(key ?? '', 'latin1').toString(),
+      client: clientAddress,
+      durationMs,
+      ...phases,
+    }))
+  }
+}

@@ -1,0 +1,179 @@
+/**
+ * Client login: who the client of a connection is, and what it may do. For HTTP, gRPC and the text
+ * protocol; the RESP server has its own, with the errors of Redis.
+ *
+ * HTTP and gRPC clients send the header `Authorization` with each request: `Basic` with user and
+ * password (RFC 7617), or `Bearer` with a password alone (RFC 6750). A connection normally repeats
+ * the same header, so only the first request costs a hash, and each further one a comparison.
+ *
+ * Without configured users, the header is ignored, because it may be meant for a proxy.
+ */
+import type { Socket } from 'node:net'
+import { type AccessControl, DEFAULT_USER, isSameMachine, type LoggedClient, type ProtocolName, type User } from '../../access/index.ts'
+import type { Cache } from '../../cache/cache.ts'
+import type { Clock } from '../../lib/clock.ts'
+import { CacheError } from '../../model/errors.ts'
+import { UserCache } from '../requests/user-cache.ts'
+import { certificateName } from './client-tls.ts'
+
+/** The Redis command that a user must be allowed to run for a request. */
+export type Permission =
+  | 'get'
+  | 'set'
+  | 'del'
+  | 'incrby'
+  | 'pexpire'
+  | 'getlease'
+  | 'dellease'
+  | 'search'
+  | 'explain'
+  | 'top'
+  | 'flushall'
+  | 'invalidate'
+  | 'ping'
+  | 'cluster|report'
+  | 'cluster|join'
+  | 'cluster|retire'
+
+export interface ClientLoginParts {
+  readonly access: AccessControl
+  readonly cache: Cache
+  readonly clock: Clock
+}
+
+/** Called with `null` if the client may go on. After a failed login, up to 10 s late. */
+export type LoginDone = (error: CacheError | null) => void
+
+export class ClientLogin {
+  readonly #parts: ClientLoginParts
+  readonly #client: LoggedClient
+  readonly #isLocal: boolean
+  readonly #certificateName: string
+  /** The version of the users by which `#cache` was found. */
+  #version = -1
+  #header: string | undefined
+  /** `null`: the client has not logged in. */
+  #name: string | null = null
+  #cache: UserCache | null = null
+
+  constructor(parts: ClientLoginParts, protocol: ProtocolName, socket: Socket) {
+    const { remoteAddress, remotePort, localAddress } = socket
+    this.#parts = parts
+    this.#client = { protocol, address: `${remoteAddress}:${remotePort}` }
+    this.#isLocal = isSameMachine(remoteAddress, localAddress)
+    this.#certificateName = certificateName(socket)
+  }
+
+  /** The cache as the client may use it. Throws `UNAUTHENTICATED` if a login is required. */
+  get cache(): UserCache {
+    const cache = this.#current()
+    if (cache === null) throw this.#loginRequired()
+    return cache
+  }
+
+  /** `host:port` of the client. */
+  get address(): string {
+    return this.#client.address
+  }
+
+  /** Whether the client must log in before it may use the cache. */
+  get isRequired(): boolean {
+    return this.#current() === null
+  }
+
+  /** Logs in for this and later requests. After an error, the earlier login stays valid. */
+  login(name: string, password: Buffer, done: LoginDone): void {
+    this.#finish(this.#parts.access.login(name, password, this.#isLocal), name, done)
+  }
+
+  /** Logs in with the header of a request and checks the permission. */
+  authorize(header: string | undefined, permission: Permission | null, done: LoginDone): void {
+    if (permission === null) {
+      done(null)
+      return
+    }
+    const { access } = this.#parts
+    if (header === this.#header && access.version === this.#version) {
+      done(this.refusalOf(permission))
+      return
+    }
+    const loggedIn: LoginDone = (error) => {
+      if (error === null) this.#header = header
+      done(error ?? this.refusalOf(permission))
+    }
+    if (header === undefined || !access.configured) {
+      this.#name = null
+      this.#use(this.#anonymous())
+      loggedIn(null)
+      return
+    }
+    const { name, password } = readHeader(header)
+    if (name === null) this.#finish(access.loginWithPassword(password), '', loggedIn)
+    else this.login(name, password, loggedIn)
+  }
+
+  /** Returns an error if the client lacks the permission. */
+  refusalOf(permission: Permission | null): CacheError | null {
+    if (permission === null) return null
+    const user = this.#current()?.user
+    if (user === undefined) return this.#loginRequired()
+    const { access } = this.#parts
+    if (!user.mayRun(permission)) {
+      access.log.denied(this.#client, user.name, 'command', permission)
+      const why = access.configured ? `the user '${user.name}' may not run` : 'without configured users, other machines may not run'
+      return new CacheError('PERMISSION_DENIED', `${why} '${permission}'`)
+    }
+    if (this.#name === null && user.name === DEFAULT_USER) access.log.countAnonymous(this.#client.protocol)
+    if (access.administrates(permission)) access.log.administered(this.#client, user.name, permission)
+    return null
+  }
+
+  /** The user without a login: that of the client certificate, if there is one. */
+  #anonymous(): User | null {
+    const { access } = this.#parts
+    return access.certified(this.#certificateName) ?? access.anonymous(this.#isLocal)
+  }
+
+  /** Returns `null` if a login is required. The user may have been changed or removed. */
+  #current(): UserCache | null {
+    const { access } = this.#parts
+    if (this.#version !== access.version) this.#use(this.#name === null ? this.#anonymous() : access.user(this.#name))
+    return this.#cache
+  }
+
+  #finish(user: User | null, name: string, done: LoginDone): void {
+    const { access, clock } = this.#parts
+    if (user !== null) {
+      access.log.loggedIn(this.#client, user.name)
+      this.#name = access.configured ? user.name : null
+      this.#use(user)
+      done(null)
+      return
+    }
+    const error = new CacheError('UNAUTHENTICATED', 'the user name or the password is wrong')
+    const delayMs = access.log.loginFailed(this.#client, name)
+    if (delayMs === 0) done(error)
+    else clock.after(delayMs, () => done(error))
+  }
+
+  /** In protected mode, no login is possible. */
+  #loginRequired(): CacheError {
+    const { configured, whyLoginIsRequired } = this.#parts.access
+    return new CacheError(configured ? 'UNAUTHENTICATED' : 'PERMISSION_DENIED', whyLoginIsRequired)
+  }
+
+  #use(user: User | null): void {
+    const { access, cache } = this.#parts
+    this.#version = access.version
+    this.#cache = user && new UserCache(cache, user, (reason, object) => access.log.denied(this.#client, user.name, reason, object))
+  }
+}
+
+/** `name` is `null` if the header has only a password. An unknown scheme is a wrong login. */
+function readHeader(header: string): { readonly name: string | null; readonly password: Buffer } {
+  const [scheme = '', credentials = ''] = header.split(' ', 2)
+  if (scheme.toLowerCase() === 'bearer') return { name: null, password: Buffer.from(credentials, 'latin1') }
+  const pair = Buffer.from(scheme.toLowerCase() === 'basic' ? credentials : '', 'base64')
+  const colon = pair.indexOf(':')
+  return { name: pair.toString('utf8', 0, Math.max(0, colon)) || DEFAULT_USER, password: pair.subarray(colon + 1) }
+}

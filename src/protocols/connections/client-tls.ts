@@ -1,0 +1,159 @@
+/**
+ * TLS for the clients of one port.
+ *
+ * `ClientTls` stands between the listener of a protocol server and its connections, which do not
+ * know whether they are encrypted. One port can serve both kinds, because TLS begins with the byte
+ * 0x16, and no protocol of this member does. So clients can change to TLS one after the other.
+ *
+ * A handshake takes some milliseconds. After a restart, thousands of clients connect at once, so
+ * each turn of the event loop begins only a few, and other clients are served in between.
+ */
+import type { Socket } from 'node:net'
+import { createServer, type Server, TLSSocket } from 'node:tls'
+import type { Certificate } from '../../lib/certificate.ts'
+import type { Clock } from '../../lib/clock.ts'
+import type { Logger } from '../../lib/logger.ts'
+
+/** Receives a new connection. */
+export type Accept = (socket: Socket) => void
+
+export interface ClientTlsOptions {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly certificate: Certificate
+  /** Whether clients without TLS are served too. */
+  readonly allowsPlain: boolean
+  /** Whether clients may, or must, have a certificate of one of the CAs. */
+  readonly clientCertificates: 'none' | 'optional' | 'require'
+  /** The protocol for clients that ask for one (ALPN): `h2` for gRPC. */
+  readonly protocol: 'h2' | 'http/1.1' | undefined
+  /** Further connections are closed, also before their handshake. */
+  readonly maxConnections: number
+}
+
+/** Time limit for the first byte, and for the rest of the handshake. */
+const HANDSHAKE_MS = 30_000
+const HANDSHAKES_PER_TURN = 5
+const HANDSHAKE_RECORD = 0x16
+
+export class ClientTls {
+  readonly #options: ClientTlsOptions
+  readonly #server: Server
+  readonly #sockets = new Set<Socket>()
+  /** Clients that have begun a handshake, in the order of their arrival. */
+  readonly #waiting: Socket[] = []
+  #accept: Accept = () => {}
+  /** Open connections without TLS. */
+  plainConnections = 0
+  plainConnectionsTotal = 0
+
+  constructor(options: ClientTlsOptions) {
+    const { certificate, clientCertificates, protocol, logger } = options
+    this.#options = options
+    this.#server = createServer({
+      ...contextOf(certificate),
+      handshakeTimeout: HANDSHAKE_MS,
+      requestCert: clientCertificates !== 'none',
+      rejectUnauthorized: clientCertificates === 'require',
+      ...(protocol === undefined ? {} : { ALPNProtocols: [protocol] }),
+    })
+    this.#server.on('secureConnection', (socket) => {
+      const { authorizationError } = socket
+      // A client without a certificate is welcome if certificates are optional. One with a wrong
+      // certificate is not.
+      if (clientCertificates === 'optional' && !socket.authorized && socket.getPeerX509Certificate() !== undefined) {
+        logger.debug({ client: socket.remoteAddress, error: String(authorizationError) }, 'client certificate refused')
+        socket.destroy()
+        return
+      }
+      // Only TCP can reset. TLS clients notice an aborted response, because `close_notify` is
+      // missing.
+      socket.resetAndDestroy = () => socket.destroy()
+      this.#accept(socket)
+    })
+    this.#server.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
+      logger.debug({ client: socket.remoteAddress, error: error.code ?? error.message }, 'TLS handshake failed')
+      socket.destroy()
+    })
+  }
+
+  /** Returns the function for accepted sockets, which passes connections to `accept`. */
+  protect(accept: Accept): Accept {
+    this.#accept = accept
+    return (socket) => this.#identify(socket)
+  }
+
+  /** Uses another certificate for new connections. */
+  replace(certificate: Certificate): void {
+    this.#server.setSecureContext(contextOf(certificate))
+  }
+
+  /** Closes all connections, also those without a complete handshake. */
+  destroy(): void {
+    for (const socket of this.#sockets) socket.destroy()
+  }
+
+  /** Waits for the first byte. */
+  #identify(socket: Socket): void {
+    const { clock, allowsPlain, maxConnections } = this.#options
+    if (this.#sockets.size >= maxConnections) {
+      socket.destroy()
+      return
+    }
+    this.#sockets.add(socket)
+    socket.on('error', () => socket.destroy())
+    const timer = clock.after(HANDSHAKE_MS, () => {
+      socket.off('readable', begin)
+      // Clients with TLS speak first. Others may keep a connection for later.
+      if (allowsPlain) this.#acceptPlain(socket)
+      else socket.destroy()
+    })
+    const begin = (): void => {
+      timer.cancel()
+      const first: Buffer | null = socket.read(1)
+      if (first === null) {
+        socket.destroy()
+        return
+      }
+      socket.unshift(first)
+      if (allowsPlain && first[0] !== HANDSHAKE_RECORD) this.#acceptPlain(socket)
+      else if (this.#waiting.push(socket) === 1) clock.soon(this.#startHandshakes)
+    }
+    socket.once('readable', begin)
+    socket.once('close', () => {
+      timer.cancel()
+      this.#sockets.delete(socket)
+    })
+  }
+
+  readonly #startHandshakes = (): void => {
+    for (const socket of this.#waiting.splice(0, HANDSHAKES_PER_TURN)) {
+      if (!socket.destroyed) this.#server.emit('connection', socket)
+    }
+    if (this.#waiting.length > 0) this.#options.clock.soon(this.#startHandshakes)
+  }
+
+  #acceptPlain(socket: Socket): void {
+    this.plainConnections++
+    this.plainConnectionsTotal++
+    socket.once('close', () => this.plainConnections--)
+    this.#accept(socket)
+  }
+}
+
+/** Returns the common name in the verified certificate of a client, or an empty string. */
+export function certificateName(socket: Socket): string {
+  if (!(socket instanceof TLSSocket) || !socket.authorized) return ''
+  // A resumed session can have no certificate.
+  const name = socket.getPeerCertificate()?.subject?.CN
+  return typeof name === 'string' ? name : ''
+}
+
+/** Returns the function for the accepted sockets of a port: `accept` itself if it has no TLS. */
+export function protectedBy(tls: ClientTls | undefined, accept: Accept): Accept {
+  return tls === undefined ? accept : tls.protect(accept)
+}
+
+function contextOf({ cert, key, ca }: Certificate): { cert: string; key: string; ca: string | undefined; minVersion: 'TLSv1.2' } {
+  return { cert, key, ca, minVersion: 'TLSv1.2' }
+}

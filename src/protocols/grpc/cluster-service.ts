@@ -1,0 +1,96 @@
+/**
+ * Cluster service: the calls of cluster.proto.
+ */
+import type { ClusterReport, MemberReport, Topology } from '../../cache/cache.ts'
+import { CacheError } from '../../model/errors.ts'
+import { type Done, type Methods, unary } from './method.ts'
+
+interface DescribeRequest {
+  readonly ranges: boolean
+}
+
+interface RegisterRequest {
+  readonly address: string
+}
+
+interface UnregisterRequest {
+  readonly member: string
+}
+
+export class ClusterService {
+  readonly #topology: Topology
+
+  constructor(topology: Topology) {
+    this.#topology = topology
+  }
+
+  methods(): Methods {
+    const topology = this.#topology
+    return {
+      Describe: unary('cluster|report', ({ ranges }: DescribeRequest, done: Done<object>) =>
+        topology.report(ranges, (report) => done(null, reportMessage(report))),
+      ),
+      Register: unary('cluster|join', ({ address }: RegisterRequest, done: Done<object>) => {
+        const joining = topology.join(address)
+        if (joining === 'malformed') done(new CacheError('QUERY_INVALID', 'address must be host:port'), null)
+        else if (joining === 'refused') done(new CacheError('QUERY_INVALID', 'the port must be the gossip port of this member'), null)
+        else done(null, { met: joining === 'met' })
+      }),
+      Unregister: unary('cluster|retire', ({ member }: UnregisterRequest, done: Done<object>) =>
+        topology.decommission(member, (error, name) => {
+          if (error === null) done(null, { name: name ?? '' })
+          else done(error, null)
+        }),
+      ),
+    }
+  }
+}
+
+function reportMessage({ seenBy, version, slots, unservedSlots, uncopiedSlots, members }: ClusterReport): object {
+  return {
+    seen_by: seenBy,
+    version,
+    slots,
+    unserved_slots: unservedSlots,
+    uncopied_slots: uncopiedSlots,
+    members: members.map(memberMessage),
+  }
+}
+
+function memberMessage(member: MemberReport): object {
+  const { name, state, leaving, zone, generation, incarnation, tableVersion, addresses, slots, weakSlots, ranges = [], figures } = member
+  return {
+    name,
+    state: `MEMBER_STATE_${state.toUpperCase()}`,
+    leaving,
+    zone,
+    generation,
+    incarnation,
+    table_version: tableVersion,
+    addresses: Object.fromEntries(Object.entries(addresses).filter(([, address]) => address !== null)),
+    slots,
+    weak_slots: weakSlots,
+    ranges: ranges.map(([from, to]) => ({ from, to })),
+    figures: figures === null ? null : figuresMessage(figures),
+  }
+}
+
+function figuresMessage(figures: NonNullable<MemberReport['figures']>): object {
+  const { ready, primarySlots, completeSlots, entries, bytes, maxBytes, digest, followers } = figures
+  return {
+    ready,
+    primary_slots: primarySlots,
+    complete_slots: completeSlots,
+    entries,
+    bytes,
+    max_bytes: maxBytes,
+    digest,
+    followers: followers.map(({ name, lagMs, backlogBytes, incompleteSlots }) => ({
+      name,
+      lag_ms: Math.round(lagMs),
+      backlog_bytes: backlogBytes,
+      incomplete_slots: incompleteSlots,
+    })),
+    lost: {},
+  }
+}

@@ -1,0 +1,181 @@
+/**
+ * The gRPC server: cache.proto, cluster.proto, health and reflection, on grpc-js.
+ *
+ * It limits the number of connections, the calls on each connection and their memory
+ * (connection.ts), the size of a message, the time for a request to arrive and for a response to be
+ * read, and the time without a call or without an answer to a ping. The rate of pings by clients is
+ * not limited.
+ *
+ * A stop has two steps. After `drain()`, the health service reports NOT_SERVING, and all calls are
+ * still served. `close()` accepts no more connections, sends GOAWAY to clients, and finishes the
+ * current calls.
+ */
+
+import type { Socket } from 'node:net'
+import { type ConnectionInjector, Server, ServerCredentials, type ServiceDefinition } from '@grpc/grpc-js'
+import { loadSync } from '@grpc/proto-loader'
+import { ReflectionService } from '@grpc/reflection'
+import type { AccessControl } from '../../access/index.ts'
+import type { Cache } from '../../cache/cache.ts'
+import { assetPath } from '../../lib/asset-path.ts'
+import type { Clock } from '../../lib/clock.ts'
+import type { Logger } from '../../lib/logger.ts'
+import { RequestLog } from '../../observability/request-log.ts'
+import type { ClientMemory } from '../connections/client-memory.ts'
+import type { ClientTls } from '../connections/client-tls.ts'
+import { requestDeadlineMs } from '../connections/request-timeout.ts'
+import { KeyWatches } from '../requests/key-watches.ts'
+import { LeaseReads } from '../requests/lease-reads.ts'
+import { CacheService } from './cache-service.ts'
+import { CallLogins } from './call-logins.ts'
+import { watchCalls } from './call-watch.ts'
+import { ClusterService } from './cluster-service.ts'
+import { Connections } from './connection.ts'
+import { GrpcCounters, type GrpcStats, type ObserveCall } from './grpc-stats.ts'
+import { Health, healthDefinition } from './health.ts'
+import { Listener } from './listener.ts'
+import { implementationOf, type MethodContext, type Methods } from './method.ts'
+
+export interface GrpcGatewayOptions {
+  readonly access: AccessControl
+  readonly cache: Cache
+  readonly clock: Clock
+  readonly logger: Logger
+  /** Shared by the protocol servers of a member. Default: a log for this server alone. */
+  readonly requests?: RequestLog
+  readonly observe: ObserveCall
+  /** The result of the health service until the server drains. */
+  readonly ready: () => boolean
+  /** Further connections receive GOAWAY. */
+  readonly maxClients: number
+  readonly clientMemory: ClientMemory
+  readonly tls?: ClientTls | undefined
+  /**
+   * Limit for a connection without a call, a request that does not arrive, and a response that is
+   * not read. 0: no limit, except for requests (`requestDeadlineMs`).
+   */
+  readonly idleTimeoutMs: number
+}
+
+const CACHE_SERVICE = 'jackdaw.cache.v1.Cache'
+const CLUSTER_SERVICE = 'jackdaw.cluster.v1.Cluster'
+const HEALTH_SERVICE = 'grpc.health.v1.Health'
+/** For field tags, lengths, and all fields except key and value. */
+const MESSAGE_MARGIN_BYTES = 1024
+/** Maximum number of calls at a time on one connection. Clients queue further calls. */
+const MAX_CONCURRENT_CALLS = 100
+/** A connection without an answer is closed after the sum of both. */
+const PING_MS = 30_000
+const PING_TIMEOUT_MS = 10_000
+const PROTO_FILES = ['proto/jackdaw/cache/v1/cache.proto', 'proto/jackdaw/cluster/v1/cluster.proto'] as const
+/**
+ * Field names stay as in the proto file, because reflection returns them. 64-bit integers are
+ * strings, because JavaScript numbers have fewer digits.
+ */
+const PROTO_OPTIONS = { keepCase: true, longs: String, enums: String, defaults: true, oneofs: true }
+
+export class GrpcGateway {
+  readonly #clock: Clock
+  readonly #counters: GrpcCounters
+  readonly #server: Server
+  readonly #listener: Listener
+  readonly #watches: KeyWatches
+  readonly #leases: LeaseReads
+  readonly #health: Health
+  readonly #connections: Connections
+  #injector: ConnectionInjector | null = null
+  #draining = false
+
+  constructor(options: GrpcGatewayOptions) {
+    const { cache, clock, logger, maxClients, clientMemory, tls, idleTimeoutMs, requests = new RequestLog(clock) } = options
+    const { maxKeyBytes, maxValueBytes } = cache.limits
+    this.#clock = clock
+    this.#counters = new GrpcCounters(options.observe)
+    const maxMessageBytes = 2 * maxKeyBytes + maxValueBytes + MESSAGE_MARGIN_BYTES
+    const requestTimeoutMs = idleTimeoutMs || requestDeadlineMs(maxMessageBytes)
+    this.#connections = new Connections(options, clientMemory)
+    const logins = new CallLogins(this.#connections)
+    this.#server = new Server({
+      interceptors: [watchCalls({ counters: this.#counters, clock, connections: this.#connections, logins, requestTimeoutMs })],
+      'grpc.max_receive_message_length': maxMessageBytes,
+      // Each call holds one message at a time. With this limit, the calls of a client fit into the
+      // memory limit of a connection.
+      'grpc.max_concurrent_streams': Math.min(MAX_CONCURRENT_CALLS, Math.floor(clientMemory.limits.connectionBytes / maxMessageBytes)),
+      'grpc.keepalive_time_ms': PING_MS,
+      'grpc.keepalive_timeout_ms': PING_TIMEOUT_MS,
+      'grpc.enable_channelz': 0,
+      ...(idleTimeoutMs > 0 ? { 'grpc.max_connection_idle_ms': idleTimeoutMs } : {}),
+    })
+    const ready = (): boolean => !this.#draining && options.ready()
+    this.#health = new Health({ clock, services: ['', CACHE_SERVICE, CLUSTER_SERVICE], ready })
+    const connected = (socket: Socket): void => {
+      this.#connections.add(socket)
+      this.#injector?.injectConnection(socket)
+    }
+    this.#listener = new Listener({ clock, logger, maxClients, prefaceTimeoutMs: idleTimeoutMs || requestDeadlineMs(0), tls, connected })
+    this.#watches = new KeyWatches(options)
+    this.#leases = new LeaseReads(cache, clock)
+    const cacheService = new CacheService(cache.limits, this.#watches, this.#leases, maxMessageBytes, {
+      clock,
+      counters: this.#counters,
+      stallTimeoutMs: idleTimeoutMs,
+    })
+    this.#addServices(
+      { [CACHE_SERVICE]: cacheService.methods(), [CLUSTER_SERVICE]: new ClusterService(cache.topology).methods() },
+      logins,
+      { clock, logger, requests },
+    )
+  }
+
+  /** Returns the port. Port 0 selects a free one. Rejects if the port is taken. */
+  listen(host: string, port: number): Promise<number> {
+    this.#injector = this.#server.createConnectionInjector(ServerCredentials.createInsecure())
+    return this.#listener.listen(host, port)
+  }
+
+  /** Reports NOT_SERVING, also to watching clients. All calls are still accepted. */
+  drain(): void {
+    this.#draining = true
+    this.#health.update()
+  }
+
+  /** Accepts no more connections, finishes current calls, and aborts the rest after `graceMs`. */
+  async close(graceMs: number): Promise<void> {
+    this.drain()
+    this.#health.close()
+    this.#watches.close()
+    this.#leases.close()
+    const deadline = this.#clock.after(graceMs, () => this.#listener.destroy())
+    const closed = this.#listener.close()
+    await new Promise<void>((resolve) => this.#server.tryShutdown(() => resolve()))
+    await closed
+    deadline.cancel()
+  }
+
+  /** Counters since the start. */
+  stats(): GrpcStats {
+    const { connections, connectionsTotal, rejectedTotal } = this.#listener
+    const { callsTotal, errorsTotal, timeoutsTotal } = this.#counters
+    return { connections, connectionsTotal, rejectedTotal, callsTotal, errorsTotal, timeoutsTotal }
+  }
+
+  /** Size of the responses that clients have not read. O(connections). */
+  get outputBytes(): number {
+    return this.#connections.outputBytes
+  }
+
+  /** `services` are those that need a login, by name. */
+  #addServices(services: Readonly<Record<string, Methods>>, logins: CallLogins, context: MethodContext): void {
+    const files = PROTO_FILES.map((name) => assetPath(name))
+    const definition = { ...loadSync(files, PROTO_OPTIONS), ...healthDefinition(PROTO_OPTIONS) }
+    for (const [name, methods] of Object.entries(services)) {
+      logins.add(name, methods)
+      this.#server.addService(
+        definition[name] as ServiceDefinition,
+        implementationOf(methods, (metadata) => logins.cacheOf(metadata), context),
+      )
+    }
+    this.#server.addService(definition[HEALTH_SERVICE] as ServiceDefinition, this.#health.implementation())
+    new ReflectionService(definition).addToServer(this.#server)
+  }
+}

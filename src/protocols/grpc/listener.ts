@@ -1,0 +1,108 @@
+/**
+ * Listener: accepts connections for grpc-js and limits their number, which grpc-js cannot do. A
+ * connection over the limit receives a GOAWAY frame. Clients then try another address, or try again
+ * later.
+ */
+import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
+import type { Clock } from '../../lib/clock.ts'
+import type { Logger } from '../../lib/logger.ts'
+import { type ClientTls, protectedBy } from '../connections/client-tls.ts'
+import { RefusedConnections } from '../connections/refused-connections.ts'
+
+export interface ListenerOptions {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly maxClients: number
+  /** A connection is closed if it has not sent the HTTP/2 preface by then. */
+  readonly prefaceTimeoutMs: number
+  readonly tls: ClientTls | undefined
+  readonly connected: (socket: Socket) => void
+}
+
+const KEEP_ALIVE_MS = 60_000
+const PREFACE_BYTES = 24
+
+/**
+ * RFC 9113: an empty SETTINGS frame, which must come first, and GOAWAY with the last stream 0, the
+ * code ENHANCE_YOUR_CALM and a message.
+ */
+const REFUSAL = Buffer.concat([
+  frame(0x4, Buffer.alloc(0)),
+  frame(0x7, Buffer.concat([Buffer.from([0, 0, 0, 0, 0, 0, 0, 0xb]), Buffer.from('too many clients')])),
+])
+
+export class Listener {
+  readonly #options: ListenerOptions
+  readonly #server: Server
+  readonly #sockets = new Set<Socket>()
+  readonly #refused: RefusedConnections
+  connectionsTotal = 0
+  rejectedTotal = 0
+
+  constructor(options: ListenerOptions) {
+    this.#options = options
+    this.#refused = new RefusedConnections(options.clock, REFUSAL)
+    this.#server = createServer(
+      { noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS },
+      protectedBy(options.tls, (socket) => this.#accept(socket)),
+    )
+  }
+
+  get connections(): number {
+    return this.#sockets.size
+  }
+
+  listen(host: string, port: number): Promise<number> {
+    return new Promise((resolve, reject) => {
+      this.#server.once('error', reject)
+      this.#server.listen({ host, port }, () => {
+        this.#server.off('error', reject)
+        this.#server.on('error', (error) => this.#options.logger.warn({ error: error.message }, 'grpc: a connection could not be accepted'))
+        resolve((this.#server.address() as AddressInfo).port)
+      })
+    })
+  }
+
+  /** Accepts no more connections. Resolves when the last one has closed. */
+  close(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#server.close(() => resolve())
+    })
+  }
+
+  destroy(): void {
+    for (const socket of this.#sockets) socket.destroy()
+    this.#refused.destroy()
+  }
+
+  #accept(socket: Socket): void {
+    socket.on('error', (error) => this.#options.logger.debug({ error: error.message }, 'grpc: a connection broke'))
+    if (this.#sockets.size >= this.#options.maxClients) {
+      this.rejectedTotal++
+      this.#refused.add(socket)
+      return
+    }
+    this.connectionsTotal++
+    this.#sockets.add(socket)
+    socket.on('close', () => this.#sockets.delete(socket))
+    this.#expectPreface(socket)
+    this.#options.connected(socket)
+  }
+
+  /** An HTTP/2 session that has not begun has no idle timeout. */
+  #expectPreface(socket: Socket): void {
+    const { clock, prefaceTimeoutMs } = this.#options
+    const timer = clock.after(prefaceTimeoutMs, () => {
+      if (socket.bytesRead < PREFACE_BYTES) socket.destroy()
+    })
+    socket.on('close', () => timer.cancel())
+  }
+}
+
+/** A frame on stream 0 without flags. */
+function frame(type: number, payload: Buffer): Buffer {
+  const head = Buffer.alloc(9)
+  head.writeUIntBE(payload.length, 0, 3)
+  head[3] = type
+  return Buffer.concat([head, payload])
+}

@@ -1,0 +1,261 @@
+/**
+ * Messages of cache.proto as proto-loader returns them, and their translation from and to the
+ * types of the cache. Invalid fields cause a `CacheError`.
+ */
+import {
+  ACK_ALL,
+  ACK_LOCAL,
+  ACK_REPLICA,
+  type AckMode,
+  IF_ABSENT,
+  IF_LEASE,
+  IF_PRESENT,
+  IF_VERSION,
+  MAX_STALE_MS,
+  type Operation,
+  type Outcome,
+} from '../../cache/operation.ts'
+import { type Entry, VALUE_JSON, VALUE_STRING, type ValueKind } from '../../model/entry.ts'
+import { CacheError } from '../../model/errors.ts'
+import { MAX_WRITER_BYTES, type Version } from '../../model/version.ts'
+import { isJson } from '../requests/json-scanner.ts'
+
+/** The name of the enum value, or a number if this version does not know the value. */
+export type KindMessage = 'KIND_UNSPECIFIED' | 'KIND_STRING' | 'KIND_JSON' | number
+
+/** The name of the enum value, or a number if this version does not know the value. */
+export type AckMessage = 'ACK_UNSPECIFIED' | 'ACK_LOCAL' | 'ACK_REPLICA' | 'ACK_ALL' | number
+
+export interface VersionMessage {
+  readonly ms: number
+  readonly counter: number
+  readonly writer: string
+}
+
+/** A 64-bit integer of a request, with all digits. */
+type Long = string
+
+/** A version in a request. */
+export interface SentVersion extends Omit<VersionMessage, 'ms'> {
+  readonly ms: Long
+}
+
+export interface EntryMessage {
+  readonly key: Buffer
+  readonly value: Buffer
+  readonly kind: KindMessage
+  readonly version: VersionMessage
+  readonly expires_at_ms: number
+}
+
+export interface GetRequest {
+  readonly key: Buffer
+  readonly max_stale_ms: number
+}
+
+export type GetResponse = Omit<EntryMessage, 'key'>
+
+export interface SetRequest {
+  readonly key: Buffer
+  readonly value: Buffer
+  readonly kind: KindMessage
+  readonly ttl_ms?: Long
+  readonly keep_ttl?: boolean
+  /** The name of the field that was sent. */
+  readonly condition?: 'if_absent' | 'if_present' | 'if_version' | 'if_lease'
+  readonly if_absent?: boolean
+  readonly if_present?: boolean
+  readonly if_version?: SentVersion
+  readonly if_lease?: SentVersion
+  readonly tags: readonly Buffer[]
+  readonly keep_tags: boolean
+  readonly ack: AckMessage
+}
+
+export interface SetResponse {
+  readonly existed: boolean
+  readonly version: VersionMessage
+}
+
+export interface InvalidateRequest {
+  readonly prefix: Buffer
+  readonly tags: readonly Buffer[]
+  readonly dry_run: boolean
+}
+
+export type InvalidateResponse = FlushResponse | { readonly keys: number }
+
+export interface DeleteRequest {
+  readonly key: Buffer
+  readonly if_version: SentVersion | null
+  readonly ack: AckMessage
+}
+
+export interface DeleteResponse {
+  readonly existed: boolean
+}
+
+export interface IncrementRequest {
+  readonly key: Buffer
+  readonly by?: Long
+  readonly ttl_ms?: Long
+  readonly ack: AckMessage
+}
+
+export interface IncrementResponse {
+  readonly value: Long
+}
+
+export interface ExpireRequest {
+  readonly key: Buffer
+  readonly ttl_ms?: Long
+  readonly ack: AckMessage
+}
+
+export interface GetLeaseRequest {
+  readonly key: Buffer
+  readonly lease_ms: number
+  readonly wait_ms: number
+  readonly refresh_ms: number
+}
+
+export interface GetLeaseResponse {
+  readonly entry: EntryMessage | null
+  readonly token: VersionMessage | null
+}
+
+export interface DeleteLeaseRequest {
+  readonly key: Buffer
+  readonly token: SentVersion | null
+}
+
+export interface DeleteLeaseResponse {
+  readonly ended: boolean
+}
+
+export interface GetManyRequest {
+  readonly keys: readonly Buffer[]
+  readonly max_stale_ms: number
+}
+
+export interface GetManyResponse {
+  readonly entries: readonly EntryMessage[]
+}
+
+export interface SetManyRequest {
+  readonly pairs: readonly Pick<SetRequest, 'key' | 'value' | 'kind' | 'tags'>[]
+  readonly ttl_ms?: Long
+  readonly ack: AckMessage
+}
+
+export interface DeleteManyRequest {
+  readonly keys: readonly Buffer[]
+  readonly ack: AckMessage
+}
+
+export interface DeleteManyResponse {
+  readonly deleted: number
+}
+
+export interface SearchRequest {
+  readonly prefix: Buffer
+  readonly suffix: Buffer
+  readonly limit: number
+  readonly cursor: Buffer
+  readonly values: boolean
+}
+
+export interface WatchRequest {
+  readonly prefix: Buffer
+}
+
+export interface WatchResponse {
+  readonly changes: readonly { readonly cause: string; readonly key: Buffer }[]
+}
+
+export interface SearchResponse {
+  readonly entries: readonly EntryMessage[]
+  readonly cursor: Buffer
+}
+
+export interface FlushResponse {
+  readonly unreached: readonly string[]
+}
+
+/** Ten years of 365 days, as in the other protocols. */
+const MAX_TTL_MS = 10 * 365 * 86_400_000
+const VERSION_MS_END = 2 ** 48
+const VERSION_COUNTER_END = 2 ** 16
+
+export function readKind(kind: KindMessage, value: Buffer): ValueKind {
+  if (kind === 'KIND_UNSPECIFIED' || kind === 'KIND_STRING') return VALUE_STRING
+  if (kind !== 'KIND_JSON') throw new CacheError('BODY_INVALID', 'kind is not one of KIND_STRING and KIND_JSON')
+  if (!isJson(value)) throw new CacheError('BODY_INVALID', 'the value is not valid JSON in UTF-8')
+  return VALUE_JSON
+}
+
+const ACKS: ReadonlyMap<AckMessage, AckMode> = new Map([
+  ['ACK_UNSPECIFIED', ACK_LOCAL],
+  ['ACK_LOCAL', ACK_LOCAL],
+  ['ACK_REPLICA', ACK_REPLICA],
+  ['ACK_ALL', ACK_ALL],
+])
+
+/** An unknown mode may have stronger guarantees, so it is rejected. */
+export function readAck(ack: AckMessage): AckMode {
+  const mode = ACKS.get(ack)
+  if (mode === undefined) throw new CacheError('BODY_INVALID', 'ack is not one of ACK_LOCAL, ACK_REPLICA and ACK_ALL')
+  return mode
+}
+
+export function readTtlMs(sent: Long): number {
+  const ttlMs = Number(sent)
+  if (ttlMs < 1 || ttlMs > MAX_TTL_MS) {
+    throw new CacheError('TTL_INVALID', 'ttl_ms must be at least 1 and at most ten years (315360000000); leave it out for none')
+  }
+  return ttlMs
+}
+
+export function readMs(field: string, ms: number, least: number, most: number): number {
+  if (ms < least || ms > most) throw new CacheError('BODY_INVALID', `${field} must be from ${least} to ${most}`)
+  return ms
+}
+
+export function readMaxStaleMs(maxStaleMs: number): number {
+  return readMs('max_stale_ms', maxStaleMs, 0, MAX_STALE_MS)
+}
+
+export function readVersion(field: string, sent: SentVersion | null | undefined): Version {
+  const ms = Number(sent?.ms)
+  if (!sent || ms >= VERSION_MS_END || sent.counter >= VERSION_COUNTER_END || Buffer.byteLength(sent.writer) > MAX_WRITER_BYTES) {
+    throw new CacheError('BODY_INVALID', `${field} must come from an earlier response`)
+  }
+  return { ms, counter: sent.counter, writer: sent.writer }
+}
+
+export function requireVersion(operation: Operation, field: 'if_version' | 'if_lease', sent: SentVersion | undefined): void {
+  const { ms, counter, writer } = readVersion(field, sent)
+  operation.setVersion(ms, counter, writer).condition = field === 'if_lease' ? IF_LEASE : IF_VERSION
+}
+
+export function readCondition(operation: Operation, request: SetRequest): void {
+  if (request.if_absent === true) operation.condition = IF_ABSENT
+  else if (request.if_present === true) operation.condition = IF_PRESENT
+  else if (request.condition === 'if_version' || request.condition === 'if_lease')
+    requireVersion(operation, request.condition, request[request.condition])
+}
+
+export function versionMessage({ ms, counter, writer }: Entry | Outcome): VersionMessage {
+  return { ms, counter, writer }
+}
+
+/** Copies all bytes, because the entry is valid only during the call. */
+export function entryMessage(entry: Entry): EntryMessage {
+  return {
+    key: Buffer.from(entry.keyBytes()),
+    value: Buffer.from(entry.valueBytes()),
+    kind: entry.kind === VALUE_JSON ? 'KIND_JSON' : 'KIND_STRING',
+    version: versionMessage(entry),
+    expires_at_ms: entry.expiresAtMs,
+  }
+}

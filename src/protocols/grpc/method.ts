@@ -1,0 +1,115 @@
+/**
+ * Methods: the rows of a service, each with the permission that it needs.
+ */
+import type {
+  Metadata,
+  ServerUnaryCall,
+  ServerWritableStream,
+  sendUnaryData,
+  UntypedHandleCall,
+  UntypedServiceImplementation,
+} from '@grpc/grpc-js'
+import type { Requester } from '../../cache/operation.ts'
+import type { Clock } from '../../lib/clock.ts'
+import type { Logger } from '../../lib/logger.ts'
+import { Timing } from '../../lib/timing.ts'
+import { CacheError } from '../../model/errors.ts'
+import type { RequestLog } from '../../observability/request-log.ts'
+import type { Permission } from '../connections/client-login.ts'
+import type { UserCache } from '../requests/user-cache.ts'
+import { statusOf } from './status.ts'
+
+/** Exactly one of the arguments is `null`. */
+export type Done<Response> = (error: CacheError | null, response: Response | null) => void
+
+/** `gone` is true if the call was cancelled or its deadline has passed. */
+export interface Caller extends Requester {
+  /** The cache as the user may use it. */
+  readonly cache: UserCache
+}
+
+type Call = ServerUnaryCall<never, unknown> & ServerWritableStream<never, unknown>
+
+export interface Method {
+  readonly permission: Permission
+  /** May throw `CacheError`. A stream of responses has no `callback`. */
+  readonly run: (call: Call, cache: UserCache, callback?: sendUnaryData<unknown>) => void
+}
+
+/** By the names in the proto file. */
+export type Methods = Readonly<Record<string, Method>>
+
+/** A method with one request and one response. */
+export function unary<Request, Response>(
+  permission: Permission,
+  handle: (request: Request, done: Done<Response>, caller: Caller) => void,
+): Method {
+  return {
+    permission,
+    run: (call, cache, callback) => {
+      const caller: Caller = {
+        cache,
+        get gone() {
+          return call.cancelled
+        },
+      }
+      handle(
+        call.request,
+        (error, response) => {
+          if (response === null) callback?.(statusOf(error))
+          else callback?.(null, response)
+        },
+        caller,
+      )
+    },
+  }
+}
+
+export interface MethodContext {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly requests: RequestLog
+}
+
+/** Returns the handlers for grpc-js. `cacheOf` returns the cache for the user of a call. */
+export function implementationOf(
+  methods: Methods,
+  cacheOf: (metadata: Metadata) => UserCache,
+  { clock, logger, requests }: MethodContext,
+): UntypedServiceImplementation {
+  const handlerOf = ({ run }: Method): UntypedHandleCall => {
+    const handler = (call: Call, respond?: sendUnaryData<unknown>): void => {
+      const timing = new Timing(clock).start()
+      const cache = cacheOf(call.metadata).forRequest(timing)
+      // A stream of responses is not reported, because its client sets the pace.
+      const callback: typeof respond =
+        respond &&
+        ((error, response) => {
+          respond(error, response)
+          const isTraced = requests.isTracing && call.metadata.get('traceparent').length > 0
+          if (timing.update().durationMs < requests.thresholdMs && !isTraced) return
+          requests.add({
+            protocol: 'grpc',
+            command: call.getPath().slice(1),
+            key: cache.firstKey,
+            clientAddress: call.getPeer(),
+            timing,
+            status: error === null ? 0 : error.code,
+            headers: call.metadata.getMap(),
+          })
+        })
+      const fail = (error: unknown): void => {
+        if (!(error instanceof CacheError)) logger.error({ err: error, path: call.getPath() }, 'internal error')
+        if (callback === undefined) call.emit('error', statusOf(error))
+        else callback(statusOf(error))
+      }
+      try {
+        run(call, cache, callback)
+      } catch (error) {
+        fail(error)
+      }
+    }
+    return handler as UntypedHandleCall
+  }
+  return Object.fromEntries(Object.entries(methods).map(([name, method]) => [name, handlerOf(method)]))
+}

@@ -1,0 +1,135 @@
+/**
+ * Search stream: sends all matching keys page by page, as fast as the client reads.
+ *
+ * A message has about 64 KiB of keys and values, or one larger entry. This is below the default
+ * limit of clients. While the client does not read, the scan pauses and nothing is buffered. After
+ * `stallTimeoutMs` without reading, the call fails. The scan also ends if the call is cancelled or
+ * its deadline passes.
+ */
+import type { ServerWritableStream } from '@grpc/grpc-js'
+import type { Scan, ScanPage } from '../../cache/cache.ts'
+import { NO_BYTES } from '../../lib/bytes.ts'
+import type { Clock, Timer } from '../../lib/clock.ts'
+import { CacheError } from '../../model/errors.ts'
+import type { GrpcCounters } from './grpc-stats.ts'
+import { type EntryMessage, entryMessage, type SearchRequest, type SearchResponse } from './messages.ts'
+import { statusOf } from './status.ts'
+
+const MESSAGE_BYTES = 64 * 1024
+
+export type SearchCall = ServerWritableStream<SearchRequest, SearchResponse>
+
+export interface SearchStreamOptions {
+  readonly clock: Clock
+  readonly counters: GrpcCounters
+  /** 0: no limit. */
+  readonly stallTimeoutMs: number
+}
+
+export class SearchStream {
+  readonly #call: SearchCall
+  readonly #scan: Scan
+  readonly #options: SearchStreamOptions
+  readonly #limit: number
+  #entries: EntryMessage[] = []
+  #bytes = 0
+  #count = 0
+  #lastKey: Buffer = NO_BYTES
+  #stall: Timer | null = null
+  #deadline: Timer | null = null
+  #over = false
+
+  constructor(call: SearchCall, scan: Scan, options: SearchStreamOptions) {
+    this.#call = call
+    this.#scan = scan
+    this.#options = options
+    this.#limit = call.request.limit === 0 ? Number.POSITIVE_INFINITY : call.request.limit
+  }
+
+  start(): void {
+    this.#call.on('cancelled', () => this.#end())
+    // grpc-js reports the deadline to the client. It does not report it here while the client does
+    // not read.
+    const { clock } = this.#options
+    const deadlineMs = Number(this.#call.getDeadline())
+    if (Number.isFinite(deadlineMs)) this.#deadline = clock.after(deadlineMs - clock.wallMs(), () => this.#end())
+    this.#next()
+  }
+
+  #next(): void {
+    if (this.#over) return
+    this.#scan.next((error, page) => {
+      if (this.#over) return
+      if (page === null) this.#fail(error)
+      else this.#take(page, 0)
+    })
+  }
+
+  /**
+   * Sends the entries of a page, beginning at index `from`. The next page is requested in a later
+   * turn of the event loop, so that other calls are served.
+   */
+  #take(page: ScanPage, from: number): void {
+    for (let i = from; i < page.entries.length; i++) {
+      const entry = page.entries[i]
+      if (entry === undefined) break
+      if (this.#count === this.#limit) {
+        this.#finish(this.#lastKey)
+        return
+      }
+      if (this.#bytes > 0 && this.#bytes + entry.bytes > MESSAGE_BYTES) {
+        this.#send(this.#lastKey, () => this.#take(page, i))
+        return
+      }
+      const message = entryMessage(entry)
+      this.#entries.push(message)
+      this.#bytes += entry.bytes
+      this.#count++
+      this.#lastKey = message.key
+    }
+    if (page.done) this.#finish(NO_BYTES)
+    else this.#options.clock.soon(() => this.#next())
+  }
+
+  /**
+   * Continues when the message has been sent, which requires that the client reads. So only one
+   * message is in flight. grpc-js would otherwise buffer 16 messages of any size, and could not end
+   * a call in order after its deadline.
+   */
+  #send(cursor: Buffer, next: () => void): void {
+    const { clock, counters, stallTimeoutMs } = this.#options
+    const entries = this.#entries
+    this.#entries = []
+    this.#bytes = 0
+    if (stallTimeoutMs > 0) {
+      this.#stall = clock.after(stallTimeoutMs, () => {
+        counters.timeoutsTotal++
+        this.#fail(new CacheError('REQUEST_TIMEOUT', 'the client did not read the response in time'))
+      })
+    }
+    this.#call.write({ entries, cursor }, () => {
+      this.#stall?.cancel()
+      if (!this.#over) next()
+    })
+  }
+
+  #finish(cursor: Buffer): void {
+    this.#send(cursor, () => {
+      this.#end()
+      this.#call.end()
+    })
+  }
+
+  #fail(error: CacheError | null): void {
+    this.#end()
+    this.#call.emit('error', statusOf(error))
+  }
+
+  #end(): void {
+    if (this.#over) return
+    this.#over = true
+    this.#stall?.cancel()
+    this.#deadline?.cancel()
+    this.#scan.close()
+  }
+}

@@ -1,0 +1,91 @@
+/**
+ * Request guard: rejects requests before routing. It rejects ambiguous requests, unknown
+ * expectations, and writes by web pages of another origin.
+ *
+ * An ambiguous request may be used for request smuggling. Node's parser already rejects duplicate
+ * lengths, a length together with `Transfer-Encoding`, bare line feeds and folded lines. The guard
+ * also rejects versions other than 1.0 and 1.1, a missing, duplicate or invalid `Host` (RFC 9112,
+ * section 3.2), transfer encodings other than `chunked`, and any transfer encoding in HTTP/1.0
+ * (section 6.1).
+ *
+ * Browsers send simple requests to other origins without a preflight. So a page on the internet
+ * could write to a cache in a private network. Browsers identify such requests by `Sec-Fetch-Site`
+ * and `Origin`. The host of `Origin` must be the `Host` of the request. Other clients send neither
+ * header. Reads need no check, because pages cannot read a response without CORS headers.
+ *
+ * A page can also change the address of its own name to 127.0.0.1 (DNS rebinding). The browser then
+ * takes the cache for the origin of the page. The `Host` header still has the name, so members that
+ * serve only their own machine accept no names that can be in the public DNS.
+ */
+import type { IncomingMessage } from 'node:http'
+import { CacheError } from '../../../model/errors.ts'
+
+const SAFE_METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS', 'TRACE'])
+/** The same expression as in Node. */
+const CONTINUE = /(?:^|\W)100-continue(?:$|\W)/i
+
+/** Host and port as in RFC 3986. The host may be empty. */
+const HOST = /^(?:\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._~!$&'()*+,;=%-]*)(?::[0-9]*)?$/
+/** An IPv6 address, an IPv4 address, or a name that is not in the public DNS. */
+const LOCAL_HOST = /^(?:\[.*\]|[\d.]+|[^.]*|.*\.localhost)(?::\d*)?$/i
+
+function isHost(value: string): boolean {
+  return HOST.test(value)
+}
+
+/** Returns the reason to reject a request, or `null`. */
+export function refusalOf(request: IncomingMessage): CacheError | null {
+  const { method = 'GET', httpVersion, headers } = request
+  const { host, origin, expect } = headers
+  const ambiguity = ambiguityOf(request)
+  if (ambiguity !== null) return new CacheError('REQUEST_INVALID', ambiguity)
+  if (httpVersion === '1.1' && expect !== undefined && !CONTINUE.test(expect)) {
+    return new CacheError('REQUEST_INVALID', 'the only supported Expect header is 100-continue')
+  }
+  if (SAFE_METHODS.has(method)) return null
+  if (headers['sec-fetch-site'] !== 'cross-site' && (origin === undefined || isOf(origin, host ?? ''))) return null
+  return new CacheError('FORBIDDEN', 'web pages of another origin cannot change data')
+}
+
+/** Whether `host`, with or without a port, has a dot and is not `*.localhost` (RFC 6761). */
+export function isPublicName(host: string): boolean {
+  return !LOCAL_HOST.test(host)
+}
+
+function ambiguityOf({ httpVersion, headers, rawHeaders }: IncomingMessage): string | null {
+  if (httpVersion !== '1.1' && httpVersion !== '1.0') return 'the version is neither HTTP/1.1 nor HTTP/1.0'
+  const { host, 'transfer-encoding': encoding } = headers
+  if (host === undefined) {
+    if (httpVersion === '1.1') return 'an HTTP/1.1 request needs a Host header'
+  } else if (countOf('host', rawHeaders) > 1) {
+    return 'the Host header is given more than once'
+  } else if (!isHost(host)) {
+    return 'the Host header is not a valid host'
+  }
+  if (encoding === undefined) return null
+  if (httpVersion === '1.0') return 'HTTP/1.0 has no Transfer-Encoding'
+  return encoding.toLowerCase() === 'chunked' ? null : 'the only supported Transfer-Encoding is chunked'
+}
+
+/**
+ * `rawHeaders` contains names and values in turn. Node's `headersDistinct` would copy all headers.
+ */
+function countOf(name: string, rawHeaders: readonly string[]): number {
+  let count = 0
+  for (let i = 0; i < rawHeaders.length; i += 2) {
+    const candidate = rawHeaders[i] as string
+    if (candidate.length === name.length && candidate.toLowerCase() === name) count++
+  }
+  return count
+}
+
+/**
+ * Whether `origin` has this host. The default port may be omitted. The origin `null`, which
+ * sandboxed pages send, has no host.
+ */
+function isOf(origin: string, host: string): boolean {
+  if (!URL.canParse(origin)) return false
+  const { protocol, host: own } = new URL(origin)
+  const asked = `${protocol}//${host}`
+  return own !== '' && URL.canParse(asked) && new URL(asked).host === own
+}

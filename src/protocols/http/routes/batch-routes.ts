@@ -1,0 +1,115 @@
+/**
+ * Batch routes: several keys in one request. `POST /get` returns their values, `POST /delete`
+ * deletes them. `POST /set`, which writes several keys, is in pairs-routes.ts.
+ *
+ * Each key is read or deleted by itself, so other clients can write in between.
+ */
+import { ACK_LOCAL, OPERATION_GET, Operation } from '../../../cache/operation.ts'
+import { ByteWriter } from '../../../lib/bytes.ts'
+import { CacheError } from '../../../model/errors.ts'
+import { CLOSE_BRACE, COLON, COMMA, OPEN_BRACE } from '../../requests/json-scanner.ts'
+import { deleteInParallel, executeInParallel } from '../../requests/parallel-operations.ts'
+import type { Exchange } from '../exchange.ts'
+import { MAX_KEYS, readKeys } from '../json/json-pairs.ts'
+import { appendString, appendValue } from '../json/json-text.ts'
+import { JSON_FORM, JSON_TYPE } from '../request/media-type.ts'
+import { ACK, MAX_STALE } from '../request/parameter.ts'
+import { BODY_ERRORS, CACHE_ERRORS, PAIRS, type Route, type RouteBody, type RouteParts, WRITE_ERRORS } from './route.ts'
+
+export function batchRoutes(parts: RouteParts): Route[] {
+  const { maxKeyBytes } = parts.cache.limits
+  const keys = { type: 'array', maxItems: MAX_KEYS, items: { type: 'string', minLength: 1, maxLength: maxKeyBytes } }
+  const body: RouteBody = {
+    description: 'The keys.',
+    required: true,
+    types: [JSON_FORM],
+    contents: [{ type: JSON_FORM, schema: keys, example: ['abc-1', 'abc-2'] }],
+  }
+  return [
+    {
+      method: 'POST',
+      path: '/get',
+      permission: 'get',
+      operationId: 'getPairs',
+      tag: 'pairs',
+      summary: 'Returns the values of several keys',
+      description: 'Keys without a value are omitted.',
+      parameters: [MAX_STALE],
+      body,
+      answers: [
+        {
+          status: 200,
+          description: 'The keys that exist, with their values.',
+          contents: [{ type: JSON_FORM, schema: PAIRS, example: { 'abc-1': 1, 'abc-2': 2 } }],
+        },
+      ],
+      errors: ['KEY_INVALID', 'MESSAGE_TOO_LARGE', ...BODY_ERRORS, ...CACHE_ERRORS],
+      handle: (exchange, sent) => getPairs(parts, exchange, sent),
+    },
+    {
+      method: 'POST',
+      path: '/delete',
+      permission: 'del',
+      operationId: 'deleteKeys',
+      tag: 'pairs',
+      summary: 'Deletes several keys',
+      description: 'After an error, some of the keys may have been deleted. Send the request again.',
+      parameters: [ACK],
+      body,
+      answers: [
+        {
+          status: 200,
+          description: 'The keys do not exist now. `deleted` is the number of those that existed.',
+          contents: [
+            {
+              type: JSON_FORM,
+              schema: { type: 'object', required: ['deleted'], properties: { deleted: { type: 'integer' } } },
+              example: { deleted: 2 },
+            },
+          ],
+        },
+      ],
+      errors: ['KEY_INVALID', ...BODY_ERRORS, ...WRITE_ERRORS],
+      handle: (exchange, sent) => deleteKeys(maxKeyBytes, exchange, sent),
+    },
+  ]
+}
+
+function getPairs({ cache, outputBufferLimitBytes }: RouteParts, exchange: Exchange, body: Buffer): void {
+  const keys = readKeys(body, cache.limits.maxKeyBytes)
+  const maxStaleMs = exchange.parameter(MAX_STALE) ?? 0
+  const operations = keys.map((key) => {
+    const operation = new Operation().reset(OPERATION_GET).setKey(key)
+    operation.maxStaleMs = maxStaleMs
+    return operation
+  })
+  const out = new ByteWriter().u8(OPEN_BRACE)
+  let fits = true
+  executeInParallel(
+    exchange.cache,
+    exchange.context.clock,
+    operations,
+    (index, { entry }) => {
+      const key = keys[index] as Buffer
+      if (entry === null || !fits) return
+      fits = out.length + key.length + entry.valueEnd - entry.valueStart <= outputBufferLimitBytes
+      if (!fits) return
+      if (out.length > 1) out.u8(COMMA)
+      appendString(out, key, 0, key.length)
+      appendValue(out.u8(COLON), entry)
+    },
+    (error) => {
+      if (error !== null) exchange.fail(error)
+      else if (fits) exchange.send(200, JSON_TYPE, out.u8(CLOSE_BRACE).toBuffer())
+      else exchange.fail(new CacheError('MESSAGE_TOO_LARGE', `the values are over outputBufferLimitBytes (${outputBufferLimitBytes})`))
+    },
+  )
+}
+
+function deleteKeys(maxKeyBytes: number, exchange: Exchange, body: Buffer): void {
+  const ack = exchange.parameter(ACK) ?? ACK_LOCAL
+  deleteInParallel(exchange.cache, exchange.context.clock, readKeys(body, maxKeyBytes), ack, exchange, (error, deleted) => {
+    if (error !== null) exchange.fail(error)
+    else exchange.send(200, JSON_TYPE, `{"deleted":${deleted}}`)
+  })
+}

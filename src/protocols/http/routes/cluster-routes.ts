@@ -1,0 +1,269 @@
+/**
+ * Cluster routes: `GET /cluster` describes the members, `POST /register` joins other members, and
+ * `DELETE /register/{address}` decommissions one.
+ */
+import { CacheError } from '../../../model/errors.ts'
+import type { JsonScanner } from '../../requests/json-scanner.ts'
+import type { Exchange } from '../exchange.ts'
+import { type ObjectSchema, readMembers, readText } from '../json/json-members.ts'
+import { JSON_FORM, JSON_TYPE } from '../request/media-type.ts'
+import type { Parameter, Schema } from '../request/parameter.ts'
+import { BODY_ERRORS, type Route, type RouteParts } from './route.ts'
+
+/** Maximum length of an address: a host name of 253 characters and a port. */
+const MAX_ADDRESS_BYTES = 260
+const ADDRESS_EXAMPLE = '10.0.0.8:7946'
+
+const ADDRESS_SCHEMA: Schema = { type: 'string', minLength: 1, maxLength: MAX_ADDRESS_BYTES }
+const ADDRESS_BODY: ObjectSchema = {
+  type: 'object',
+  required: ['address'],
+  properties: { address: ADDRESS_SCHEMA },
+  additionalProperties: false,
+}
+
+const RANGES: Parameter<boolean> = {
+  name: 'ranges',
+  in: 'query',
+  description: '`true` includes the slot ranges of each member.',
+  schema: { type: 'boolean', default: false },
+  error: 'QUERY_INVALID',
+  parse: (text) => {
+    if (text !== 'true' && text !== 'false') throw new CacheError('QUERY_INVALID', 'ranges must be true or false')
+    return text === 'true'
+  },
+}
+
+/** The rest of the path. */
+const ADDRESS: Parameter<never> = {
+  name: 'address',
+  in: 'path',
+  description: 'The name of a member, or `host:port` of one of its ports, such as its gossip port.',
+  schema: ADDRESS_SCHEMA,
+  example: ADDRESS_EXAMPLE,
+  error: 'KEY_INVALID',
+  parse: () => {
+    throw new TypeError('addresses are read from the path')
+  },
+}
+
+/** Deprecated: the next release removes `figures.lost`. */
+const LOST = { conflict: 0, stop: 0, discarded: 0, atLeast: 0, atMost: 0, windowMs: 0 }
+
+const COUNT: Schema = { type: 'integer', minimum: 0 }
+const TEXT: Schema = { type: 'string' }
+const FLAG: Schema = { type: 'boolean' }
+const ADDRESS_OR_NULL: Schema = { type: ['string', 'null'] }
+
+/** An object that has all these properties. */
+function objectOf(properties: Readonly<Record<string, Schema>>): Schema {
+  return { type: 'object', required: Object.keys(properties), properties }
+}
+
+const FIGURES_SCHEMA = objectOf({
+  ready: FLAG,
+  primarySlots: COUNT,
+  completeSlots: COUNT,
+  entries: COUNT,
+  bytes: COUNT,
+  maxBytes: COUNT,
+  digest: TEXT,
+  followers: {
+    type: 'array',
+    items: objectOf({ name: TEXT, lagMs: { type: 'number', minimum: 0 }, backlogBytes: COUNT, incompleteSlots: COUNT }),
+  },
+  lost: objectOf(Object.fromEntries(Object.keys(LOST).map((name) => [name, COUNT]))),
+})
+
+const MEMBER_SCHEMA = objectOf({
+  name: TEXT,
+  state: { type: 'string', enum: ['alive', 'suspect', 'dead', 'left'] },
+  leaving: FLAG,
+  zone: TEXT,
+  generation: COUNT,
+  incarnation: COUNT,
+  tableVersion: COUNT,
+  addresses: objectOf({
+    gossip: ADDRESS_OR_NULL,
+    peer: ADDRESS_OR_NULL,
+    http: ADDRESS_OR_NULL,
+    resp: ADDRESS_OR_NULL,
+    cluster: ADDRESS_OR_NULL,
+    text: ADDRESS_OR_NULL,
+    grpc: ADDRESS_OR_NULL,
+  }),
+  slots: COUNT,
+  weakSlots: COUNT,
+  figures: { oneOf: [FIGURES_SCHEMA, { type: 'null' }] },
+})
+
+const RANGES_SCHEMA: Schema = {
+  type: 'array',
+  description: 'First and last slot of each range. Only with `ranges=true`.',
+  items: { type: 'array', items: COUNT, minItems: 2, maxItems: 2 },
+}
+
+const REPORT_SCHEMA = objectOf({
+  seenBy: TEXT,
+  version: COUNT,
+  slots: COUNT,
+  unservedSlots: COUNT,
+  uncopiedSlots: COUNT,
+  members: {
+    type: 'array',
+    items: { ...MEMBER_SCHEMA, properties: { ...(MEMBER_SCHEMA['properties'] as object), ranges: RANGES_SCHEMA } },
+  },
+})
+
+const REPORT_EXAMPLE = {
+  seenBy: 'jackdaw-0',
+  version: 12,
+  slots: 16_384,
+  unservedSlots: 0,
+  uncopiedSlots: 0,
+  members: [
+    {
+      name: 'jackdaw-0',
+      state: 'alive',
+      leaving: false,
+      zone: '',
+      generation: 1_767_225_600_000,
+      incarnation: 3,
+      tableVersion: 5,
+      addresses: {
+        gossip: '10.0.0.7:7946',
+        peer: '10.0.0.7:7947',
+        http: '10.0.0.7:8080',
+        resp: '10.0.0.7:6379',
+        cluster: '10.0.0.7:6380',
+        text: '10.0.0.7:31337',
+        grpc: '10.0.0.7:50051',
+      },
+      slots: 5437,
+      weakSlots: 0,
+      figures: {
+        ready: true,
+        primarySlots: 5437,
+        completeSlots: 11_167,
+        entries: 40_000,
+        bytes: 9_000_000,
+        maxBytes: 1_073_741_824,
+        digest: '1f0c55a2039be417',
+        followers: [{ name: 'jackdaw-1', lagMs: 0, backlogBytes: 0, incompleteSlots: 0 }],
+        lost: LOST,
+      },
+    },
+  ],
+}
+
+const JOINING_SCHEMA: Schema = {
+  type: 'object',
+  required: ['address', 'state'],
+  properties: { address: ADDRESS_SCHEMA, state: { type: 'string', enum: ['member', 'asked'] } },
+}
+const LEAVING_SCHEMA: Schema = {
+  type: 'object',
+  required: ['member', 'state'],
+  properties: { member: { type: ['string', 'null'] }, state: { type: 'string', enum: ['leaving', 'forgotten'] } },
+}
+
+export function clusterRoutes(parts: RouteParts): Route[] {
+  return [
+    {
+      method: 'GET',
+      path: '/cluster',
+      permission: 'cluster|report',
+      operationId: 'cluster',
+      tag: 'cluster',
+      summary: 'Returns the members as this member sees them: states, addresses, slots, replication',
+      description:
+        'Each live member reports its own `figures`. They are `null` if a member does not respond within a second. `unservedSlots` is the number of slots without a primary, `uncopiedSlots` the number of slots without an in-sync replica. `lost` is deprecated and always 0.',
+      parameters: [RANGES],
+      answers: [
+        { status: 200, description: 'The members.', contents: [{ type: JSON_FORM, schema: REPORT_SCHEMA, example: REPORT_EXAMPLE }] },
+      ],
+      errors: [],
+      handle: (exchange) => sendReport(parts, exchange),
+    },
+    {
+      method: 'POST',
+      path: '/register',
+      permission: 'cluster|join',
+      operationId: 'register',
+      tag: 'cluster',
+      summary: 'Joins the members at an address',
+      description:
+        'This member contacts the address until a member responds there or the address is removed. A restart of this member forgets the address.',
+      parameters: [],
+      body: {
+        description: '`host:port` of any member. The port must be the gossip port of this member, unless both have a loopback address.',
+        required: true,
+        types: [JSON_FORM],
+        contents: [{ type: JSON_FORM, schema: ADDRESS_BODY, example: { address: ADDRESS_EXAMPLE } }],
+      },
+      answers: [
+        {
+          status: 200,
+          description: 'A member with this address is already in the cluster.',
+          contents: [{ type: JSON_FORM, schema: JOINING_SCHEMA, example: { address: ADDRESS_EXAMPLE, state: 'member' } }],
+        },
+        {
+          status: 202,
+          description: 'This member contacts the address.',
+          contents: [{ type: JSON_FORM, schema: JOINING_SCHEMA, example: { address: ADDRESS_EXAMPLE, state: 'asked' } }],
+        },
+      ],
+      errors: BODY_ERRORS,
+      handle: (exchange, body) => register(parts, exchange, body),
+    },
+    {
+      method: 'DELETE',
+      path: '/register/{address}',
+      permission: 'cluster|retire',
+      operationId: 'unregister',
+      tag: 'cluster',
+      summary: 'Removes a member from the cluster',
+      description:
+        'The member transfers all its slots and receives no new ones. It forwards requests to the others until it is stopped. After a restart, it joins again. On Kubernetes, scale the StatefulSet instead.',
+      parameters: [ADDRESS],
+      answers: [
+        {
+          status: 202,
+          description: 'The member is leaving. `member` is `null` if only an address from `POST /register` was removed.',
+          contents: [{ type: JSON_FORM, schema: LEAVING_SCHEMA, example: { member: 'jackdaw-2', state: 'leaving' } }],
+        },
+      ],
+      errors: ['MEMBER_NOT_FOUND', 'TRY_AGAIN'],
+      handle: (exchange) => unregister(parts, exchange),
+    },
+  ]
+}
+
+function sendReport({ cache }: RouteParts, exchange: Exchange): void {
+  cache.topology.report(exchange.parameter(RANGES) ?? false, (report) => {
+    const members = report.members.map((member) => ({ ...member, figures: member.figures && { ...member.figures, lost: LOST } }))
+    exchange.send(200, JSON_TYPE, JSON.stringify({ ...report, members }))
+  })
+}
+
+function register({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
+  const address = readAddress(body)
+  const joining = cache.topology.join(address)
+  if (joining === 'malformed') throw new CacheError('BODY_INVALID', 'address must be host:port')
+  if (joining === 'refused') throw new CacheError('BODY_INVALID', 'the port must be the gossip port of this member')
+  const met = joining === 'met'
+  exchange.send(met ? 200 : 202, JSON_TYPE, JSON.stringify({ address, state: met ? 'member' : 'asked' }))
+}
+
+function unregister({ cache }: RouteParts, exchange: Exchange): void {
+  cache.topology.decommission(exchange.key(MAX_ADDRESS_BYTES).toString(), (error, member) => {
+    if (error !== null) exchange.fail(error)
+    else exchange.send(202, JSON_TYPE, JSON.stringify({ member, state: member === null ? 'forgotten' : 'leaving' }))
+  })
+}
+
+function readAddress(body: Buffer): string {
+  const address = readText(readMembers(body, ADDRESS_BODY).get('address') as JsonScanner, 'address')
+  if (address.length > MAX_ADDRESS_BYTES) throw new CacheError('BODY_INVALID', 'the address is too long')
+  return address.toString()
+}

@@ -1,0 +1,281 @@
+/**
+ * Console routes: the web page `/console`, its files, and what it shows of the cluster. The source
+ * of the page is in `src/console`, and `npm run build:console` writes the files.
+ */
+import { readFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { assetPath } from '../../../lib/asset-path.ts'
+import { NO_BYTES } from '../../../lib/bytes.ts'
+import { CacheError } from '../../../model/errors.ts'
+import { DEPARTURE_REASONS } from '../../../model/removal-reason.ts'
+import type { Exchange } from '../exchange.ts'
+import { HTML_TYPE, JSON_FORM, JSON_TYPE } from '../request/media-type.ts'
+import { cursorParameter, integerParameter, keyParameter, LIMIT, type Parameter, PREFIX, SUFFIX } from '../request/parameter.ts'
+import { pathOf, prefixOf } from '../request/request-target.ts'
+import { sendKeyList } from './key-list.ts'
+import { CACHE_ERRORS, type Route, type RouteParts } from './route.ts'
+
+/** Next to the bundle of the server, or in the source folder. */
+const ASSET_FOLDERS = ['console', 'src/console/dist'] as const
+
+const ASSETS: ReadonlyMap<string, string> = new Map([
+  ['console.js', 'text/javascript; charset=utf-8'],
+  ['console.css', 'text/css; charset=utf-8'],
+  ['icon.svg', 'image/svg+xml'],
+])
+const FILES = [...ASSETS.keys()]
+
+const POLICY =
+  "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+
+const PAGE = `<!doctype html>
+<html lang="en">
+<head>
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<title>Jackdaw</title>
+<link rel="stylesheet" href="/console/console.css">
+<link rel="icon" href="/console/icon.svg">
+</head>
+<body>
+<noscript>The console needs JavaScript. <a href="/docs">The HTTP routes</a> and the command <code>jackdaw</code> do not.</noscript>
+<div id="console"></div>
+<script type="module" src="/console/console.js"></script>
+</body>
+</html>
+`
+
+const FILE: Parameter<never> = {
+  name: 'file',
+  in: 'path',
+  description: 'A file that the page loads.',
+  schema: { type: 'string', enum: FILES },
+  example: 'console.css',
+  error: 'ROUTE_NOT_FOUND',
+  parse: () => {
+    throw new TypeError('the file is read from the path')
+  },
+}
+
+const DEFAULT_LIMIT = 200
+const LIST_EXAMPLE = { keys: [{ key: 'abc-1', type: 'json', expiresInMs: null }], count: 1, isComplete: true, cursor: null, mayWrite: true }
+
+const EXPLANATION_EXAMPLE = {
+  slot: 4418,
+  primary: 'jackdaw-1',
+  replicas: [{ name: 'jackdaw-2', inSync: true }],
+  value: {
+    type: 'json',
+    bytes: 120,
+    memoryBytes: 208,
+    expiresInMs: 3_540_000,
+    writtenMs: 1_767_225_600_000,
+    writer: 'jackdaw-1',
+    version: '1767225600000-0-jackdaw-1',
+    tags: ['user:42'],
+    idleMs: 1200,
+  },
+  absence: null,
+}
+const EXPLANATION_SCHEMA = {
+  type: 'object',
+  required: ['slot', 'primary', 'replicas', 'value', 'absence'],
+  properties: {
+    slot: { type: 'integer' },
+    primary: { type: ['string', 'null'] },
+    replicas: {
+      type: 'array',
+      items: { type: 'object', required: ['name', 'inSync'], properties: { name: { type: 'string' }, inSync: { type: 'boolean' } } },
+    },
+    value: {
+      type: ['object', 'null'],
+      required: ['type', 'bytes', 'memoryBytes', 'expiresInMs', 'writtenMs', 'writer', 'version', 'tags', 'idleMs'],
+      properties: {
+        type: { type: 'string', enum: ['string', 'json', 'list', 'set', 'hash', 'zset'] },
+        bytes: { type: 'integer' },
+        memoryBytes: { type: 'integer' },
+        expiresInMs: { type: ['integer', 'null'] },
+        writtenMs: { type: 'integer' },
+        writer: { type: 'string' },
+        version: { type: 'string' },
+        tags: { type: 'array', items: { type: 'string' } },
+        idleMs: { type: ['integer', 'null'] },
+      },
+    },
+    absence: {
+      type: ['object', 'null'],
+      required: ['reason', 'ms', 'text'],
+      properties: {
+        reason: { type: ['string', 'null'], enum: [...DEPARTURE_REASONS, null] },
+        ms: { type: 'integer' },
+        text: { type: 'string' },
+      },
+    },
+  },
+}
+
+const TOP_EXAMPLE = { examined: 1, memory: [{ name: 'cart:', database: 0, isNested: false, keys: 120, keysWithoutTtl: 0, bytes: 48_000 }] }
+
+/** Steps are counted since 1970. */
+const AFTER = integerParameter('after', 'Return only samples after this step. Default: those of the last 15 minutes.', 0, 999_999_999)
+
+export function consoleRoutes(parts: RouteParts): Route[] {
+  const folder = assetFolder()
+  const { maxKeyBytes } = parts.cache.limits
+  const cursor = cursorParameter(maxKeyBytes)
+  return [
+    {
+      method: 'GET',
+      path: '/console',
+      permission: null,
+      operationId: 'console',
+      tag: 'console',
+      summary: 'Returns the web console',
+      parameters: [],
+      answers: [
+        {
+          status: 200,
+          description: 'The page.',
+          contents: [{ type: 'text/html', schema: { type: 'string' }, example: '<!doctype html>...' }],
+        },
+      ],
+      errors: [],
+      handle: (exchange) =>
+        exchange.header('content-security-policy', POLICY).header('cache-control', 'no-cache').send(200, HTML_TYPE, PAGE),
+    },
+    {
+      method: 'GET',
+      path: '/console/overview',
+      permission: 'cluster|report',
+      operationId: 'consoleOverview',
+      tag: 'console',
+      summary: 'Returns what the first page of the console shows',
+      description:
+        'The state of the cluster in words and figures, recent events, and the history of each member. The fields can change with each release. `GET /cluster` is stable.',
+      parameters: [AFTER],
+      answers: [
+        {
+          status: 200,
+          description: 'The overview.',
+          contents: [
+            {
+              type: JSON_FORM,
+              schema: { type: 'object' },
+              example: { verdict: { level: 'ok', title: 'Every key is served and has a replica.' } },
+            },
+          ],
+        },
+      ],
+      errors: [],
+      handle: (exchange) =>
+        parts.overview(exchange.parameter(AFTER) ?? 0, (overview) => exchange.send(200, JSON_TYPE, JSON.stringify(overview))),
+    },
+    {
+      method: 'GET',
+      path: '/console/keys',
+      permission: 'search',
+      operationId: 'consoleKeys',
+      tag: 'console',
+      summary: 'Returns keys with their types, for the console',
+      description: 'The fields can change with each release. `GET /search` is stable.',
+      parameters: [PREFIX, SUFFIX, LIMIT, cursor],
+      answers: [
+        {
+          status: 200,
+          description: 'The keys.',
+          contents: [{ type: JSON_FORM, schema: { type: 'object' }, example: LIST_EXAMPLE }],
+        },
+      ],
+      errors: CACHE_ERRORS,
+      handle: (exchange) => {
+        const after = exchange.parameter(cursor)
+        const query = { prefix: exchange.parameter(PREFIX) ?? NO_BYTES, suffix: exchange.parameter(SUFFIX) ?? NO_BYTES, after }
+        sendKeyList(exchange, query, exchange.parameter(LIMIT) ?? DEFAULT_LIMIT, parts.cache.nowMs)
+      },
+    },
+    {
+      method: 'GET',
+      path: '/explain/{key}',
+      permission: 'explain',
+      operationId: 'explain',
+      tag: 'keys',
+      summary: 'Returns where a key is and what is stored under it, without the value',
+      parameters: [keyParameter(maxKeyBytes)],
+      answers: [
+        {
+          status: 200,
+          description:
+            '`value` is `null` if the key does not exist. `absence` then says when and why it was removed. If its `reason` is `null`, no member has removed the key since then.',
+          contents: [{ type: JSON_FORM, schema: EXPLANATION_SCHEMA, example: EXPLANATION_EXAMPLE }],
+        },
+      ],
+      errors: CACHE_ERRORS,
+      handle: (exchange) =>
+        exchange.cache.explain(exchange.key(maxKeyBytes), (error, explanation) => {
+          if (error !== null) exchange.fail(error)
+          else exchange.send(200, JSON_TYPE, JSON.stringify(explanation))
+        }),
+    },
+    {
+      method: 'GET',
+      path: '/top',
+      permission: 'top',
+      operationId: 'top',
+      tag: 'cluster',
+      summary: 'Returns hot and large keys, memory by prefix, clients and slow commands of the cluster',
+      description: 'Only for users who may read all keys. Rates are per second. The fields can change with each release.',
+      parameters: [],
+      answers: [
+        {
+          status: 200,
+          description: 'The report. While `examined` is below 1, memory and largest keys come from a part of the keys: ask again.',
+          contents: [{ type: JSON_FORM, schema: { type: 'object' }, example: TOP_EXAMPLE }],
+        },
+      ],
+      errors: [],
+      handle: (exchange) => {
+        exchange.cache.requireAllKeys()
+        parts.top((report) => exchange.send(200, JSON_TYPE, JSON.stringify(report)))
+      },
+    },
+    {
+      method: 'GET',
+      path: '/console/{file}',
+      permission: null,
+      operationId: 'consoleFile',
+      tag: 'console',
+      summary: 'Returns a file of the console',
+      parameters: [FILE],
+      answers: [
+        {
+          status: 200,
+          description: 'The file.',
+          contents: [{ type: 'text/css', schema: { type: 'string' }, example: 'body { margin: 0 }' }],
+        },
+      ],
+      errors: ['INTERNAL'],
+      handle: (exchange) => sendFile(exchange, folder),
+    },
+  ]
+}
+
+function sendFile(exchange: Exchange, folder: string): void {
+  const name = pathOf(exchange.target).slice(prefixOf(exchange.route).length)
+  const type = ASSETS.get(name)
+  if (type === undefined) throw new CacheError('ROUTE_NOT_FOUND', `the files are ${FILES.join(', ')}`)
+  // Browsers ask again after an update of the server.
+  exchange.header('x-content-type-options', 'nosniff').header('cache-control', 'no-cache')
+  readFile(join(folder, name)).then(
+    (bytes) => exchange.send(200, type, bytes),
+    (cause: unknown) => exchange.fail(cause),
+  )
+}
+
+function assetFolder(): string {
+  const [bundled, source] = ASSET_FOLDERS
+  try {
+    return assetPath(bundled)
+  } catch {
+    return assetPath(source)
+  }
+}

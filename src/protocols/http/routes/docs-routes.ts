@@ -1,0 +1,165 @@
+/**
+ * Documentation routes: `/openapi.json`, and the page `/docs`, which shows the document and can
+ * call the routes.
+ *
+ * The page is Swagger UI. Its files are read from disk for each request, so they use no memory. The
+ * page loads nothing from other hosts, and its content security policy enforces this. The policy
+ * allows inline styles because Swagger UI uses them.
+ */
+
+import { readFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { assetPath } from '../../../lib/asset-path.ts'
+import { CacheError } from '../../../model/errors.ts'
+import type { Exchange } from '../exchange.ts'
+import { HTML_TYPE, JSON_TYPE } from '../request/media-type.ts'
+import type { Parameter } from '../request/parameter.ts'
+import { pathOf, prefixOf } from '../request/request-target.ts'
+import { openApiText } from './openapi.ts'
+import type { Route } from './route.ts'
+
+/** The folder of Swagger UI: next to the bundle, or in the npm package. */
+const ASSET_FOLDERS = ['swagger-ui', 'node_modules/@fastify/swagger-ui/static'] as const
+
+const SCRIPT_TYPE = 'text/javascript; charset=utf-8'
+const ASSETS: ReadonlyMap<string, string> = new Map([
+  ['swagger-ui-bundle.js', SCRIPT_TYPE],
+  ['swagger-ui.css', 'text/css; charset=utf-8'],
+  ['favicon-32x32.png', 'image/png'],
+])
+const START_FILE = 'start.js'
+const FILES = [START_FILE, ...ASSETS.keys()]
+
+const POLICY =
+  "default-src 'none'; script-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; font-src 'self' data:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+/** The files change only with the version of the server. */
+const KEEP_FOR = 'public, max-age=3600'
+
+const PAGE = `<!doctype html>
+<html lang="en">
+<head>
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<title>Jackdaw: HTTP API</title>
+<link rel="stylesheet" href="/docs/swagger-ui.css">
+<link rel="icon" type="image/png" href="/docs/favicon-32x32.png">
+</head>
+<body>
+<noscript>This page needs JavaScript; <a href="/openapi.json">the document</a> does not.</noscript>
+<div id="swagger-ui"></div>
+<script src="/docs/swagger-ui-bundle.js"></script>
+<script src="/docs/start.js"></script>
+</body>
+</html>
+`
+
+/** By default, `validatorUrl` sends the document to an external service. */
+const START = `SwaggerUIBundle({
+  url: '/openapi.json',
+  dom_id: '#swagger-ui',
+  presets: [SwaggerUIBundle.presets.apis],
+  deepLinking: true,
+  tryItOutEnabled: true,
+  displayRequestDuration: true,
+  validatorUrl: null,
+})
+`
+
+const FILE: Parameter<never> = {
+  name: 'file',
+  in: 'path',
+  description: 'A file that the page loads.',
+  schema: { type: 'string', enum: FILES },
+  example: START_FILE,
+  error: 'ROUTE_NOT_FOUND',
+  parse: () => {
+    throw new TypeError('the file is read from the path')
+  },
+}
+
+/**
+ * `routes` are all other routes. The document also contains the routes that this function returns.
+ */
+export function docsRoutes(routes: readonly Route[], version: string): Route[] {
+  const folder = assetFolder()
+  let document = ''
+  const page = { type: 'text/html', schema: { type: 'string' }, example: '<!doctype html>...' }
+  const own: Route[] = [
+    {
+      method: 'GET',
+      path: '/openapi.json',
+      permission: null,
+      operationId: 'openApi',
+      tag: 'documents',
+      summary: 'Returns this OpenAPI document',
+      parameters: [],
+      answers: [
+        {
+          status: 200,
+          description: 'OpenAPI 3.1.',
+          contents: [{ type: 'application/json', schema: { type: 'object' }, example: { openapi: '3.1.0' } }],
+        },
+      ],
+      errors: [],
+      handle: (exchange) => exchange.send(200, JSON_TYPE, document),
+    },
+    {
+      method: 'GET',
+      path: '/docs',
+      permission: null,
+      operationId: 'docs',
+      tag: 'documents',
+      summary: 'Returns a web page to read and try all routes',
+      parameters: [],
+      answers: [{ status: 200, description: 'The page.', contents: [page] }],
+      errors: [],
+      handle: (exchange) => exchange.header('content-security-policy', POLICY).send(200, HTML_TYPE, PAGE),
+    },
+    {
+      method: 'GET',
+      path: '/docs/{file}',
+      permission: null,
+      operationId: 'docsFile',
+      tag: 'documents',
+      summary: 'Returns a file of the page at `/docs`',
+      parameters: [FILE],
+      answers: [
+        { status: 200, description: 'The file.', contents: [{ type: 'text/javascript', schema: { type: 'string' }, example: START }] },
+        { status: 308, description: 'Redirects `/docs/` to `/docs`.', contents: [], headers: { Location: '`/docs`.' } },
+      ],
+      errors: ['INTERNAL'],
+      handle: (exchange) => sendFile(exchange, folder),
+    },
+  ]
+  document = openApiText([...routes, ...own], version)
+  return own
+}
+
+function sendFile(exchange: Exchange, folder: string): void {
+  const name = pathOf(exchange.target).slice(prefixOf(exchange.route).length)
+  const type = ASSETS.get(name)
+  if (name === '') {
+    exchange.header('location', '/docs').sendNothing(308)
+    return
+  }
+  exchange.header('x-content-type-options', 'nosniff')
+  if (name === START_FILE) {
+    exchange.header('cache-control', KEEP_FOR).send(200, SCRIPT_TYPE, START)
+  } else if (type === undefined) {
+    throw new CacheError('ROUTE_NOT_FOUND', `the files are ${FILES.join(', ')}`)
+  } else {
+    readFile(join(folder, name)).then(
+      (bytes) => exchange.header('cache-control', KEEP_FOR).send(200, type, bytes),
+      (cause: unknown) => exchange.fail(cause),
+    )
+  }
+}
+
+function assetFolder(): string {
+  const [bundled, installed] = ASSET_FOLDERS
+  try {
+    return assetPath(bundled)
+  } catch {
+    return assetPath(installed)
+  }
+}

@@ -1,0 +1,54 @@
+/** Invalidation routes: `/invalidate` deletes all keys that belong together. */
+import { CacheError } from '../../../model/errors.ts'
+import type { Exchange } from '../exchange.ts'
+import { JSON_TYPE } from '../request/media-type.ts'
+import { DRY_RUN, PREFIX, TAGS } from '../request/parameter.ts'
+import { CHANGE_ERRORS, type Route } from './route.ts'
+
+const ANSWER = {
+  type: 'object',
+  properties: { unreached: { type: 'array', items: { type: 'string' } }, keys: { type: 'integer', minimum: 0 } },
+}
+
+export const INVALIDATION_ROUTES: readonly Route[] = [
+  {
+    method: 'POST',
+    path: '/invalidate',
+    permission: 'invalidate',
+    operationId: 'invalidate',
+    tag: 'texts',
+    summary: 'Deletes all keys with a prefix or a tag',
+    description: 'After the response, no member returns a value of these keys that was written before the request.',
+    parameters: [PREFIX, TAGS, DRY_RUN],
+    answers: [
+      { status: 204, description: 'The keys were deleted.', contents: [] },
+      {
+        status: 200,
+        description:
+          'With `dryrun`: `keys` is the number of keys. Otherwise, `unreached` lists members that did not respond. They delete the keys before they serve other members again.',
+        contents: [{ type: 'application/json', schema: ANSWER, example: { unreached: ['jackdaw-2'] } }],
+      },
+    ],
+    errors: ['KEY_INVALID', 'QUERY_INVALID', ...CHANGE_ERRORS],
+    handle: (exchange) => invalidate(exchange),
+  },
+]
+
+function invalidate(exchange: Exchange): void {
+  const prefix = exchange.parameter(PREFIX)
+  const tags = exchange.parameter(TAGS)
+  if ((prefix === null) === (tags === null)) throw new CacheError('QUERY_INVALID', 'send either prefix or tags')
+  const group = prefix === null ? { tags: tags ?? [] } : Buffer.from(prefix)
+  if (exchange.parameter(DRY_RUN) === true) {
+    exchange.cache.count(group, (error, keys) => {
+      if (error !== null) exchange.fail(error)
+      else exchange.send(200, JSON_TYPE, JSON.stringify({ keys }))
+    })
+    return
+  }
+  exchange.cache.invalidate(group, (error, result) => {
+    if (error !== null || result === null) exchange.fail(error)
+    else if (result.unreached.length === 0) exchange.sendNothing(204)
+    else exchange.send(200, JSON_TYPE, JSON.stringify({ unreached: result.unreached }))
+  })
+}

@@ -1,0 +1,55 @@
+/**
+ * Key list: the first keys with a prefix and a suffix, with their types and times to live, and how
+ * many there are. The search ends after `MAX_COUNTED` keys, so that its cost has a limit.
+ */
+import { isUtf8 } from 'node:buffer'
+import type { ScanPage, ScanQuery } from '../../../cache/cache.ts'
+import { type Entry, NEVER } from '../../../model/entry.ts'
+import type { CacheError } from '../../../model/errors.ts'
+import { shownType } from '../../requests/explain-key.ts'
+import type { KeyList, ListedKey } from '../../requests/key-facts.ts'
+import type { Exchange } from '../exchange.ts'
+import { JSON_TYPE } from '../request/media-type.ts'
+
+const MAX_COUNTED = 10_000
+
+/** `nowMs` is cluster time. */
+export function sendKeyList(exchange: Exchange, query: Omit<ScanQuery, 'values'>, limit: number, nowMs: number): void {
+  const scan = exchange.cache.scan({ ...query, values: false })
+  const shown: ListedKey[] = []
+  let count = 0
+  let last: Buffer | null = null
+  const add = (entry: Entry): void => {
+    count++
+    const key = entry.keyBytes()
+    // JSON has no bytes that are not UTF-8.
+    if (shown.length === limit || !isUtf8(key)) return
+    const { kind, expiresAtMs } = entry
+    shown.push({ key: key.toString(), type: shownType(kind), expiresInMs: expiresAtMs === NEVER ? null : expiresAtMs - nowMs })
+    last = Buffer.from(key)
+  }
+  const received = (error: CacheError | null, page: ScanPage | null): void => {
+    if (error !== null || page === null) {
+      scan.close()
+      exchange.fail(error)
+      return
+    }
+    for (const entry of page.entries) add(entry)
+    if (!page.done && count < MAX_COUNTED && !exchange.gone) {
+      exchange.context.clock.soon(() => scan.next(received))
+      return
+    }
+    scan.close()
+    const hasMore = count > shown.length || !page.done
+    const { user } = exchange.cache
+    const list: KeyList = {
+      keys: shown,
+      count,
+      isComplete: page.done,
+      cursor: hasMore && last !== null ? last.toString('base64url') : null,
+      mayWrite: user.mayRun('set') && (user.writesAllKeys || shown.some(({ key }) => user.mayWrite(Buffer.from(key)))),
+    }
+    exchange.send(200, JSON_TYPE, JSON.stringify(list))
+  }
+  scan.next(received)
+}

@@ -1,0 +1,277 @@
+/**
+ * Pair routes: keys with JSON values. `/get/{key}`, `/set`, `/search`, and `/`, which returns
+ * everything.
+ */
+
+import type { SetManyResult } from '../../../cache/cache.ts'
+import { ACK_LOCAL, EXPIRY_IN, KEEP_OLD_EXPIRY, OPERATION_GET, OPERATION_INCREMENT, Operation } from '../../../cache/operation.ts'
+import { ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
+import type { Entry } from '../../../model/entry.ts'
+import { CacheError } from '../../../model/errors.ts'
+import { COMMA } from '../../requests/json-scanner.ts'
+import { keyNotFound } from '../../requests/user-cache.ts'
+import { errorObject } from '../error-response.ts'
+import type { Exchange } from '../exchange.ts'
+import { PairReader } from '../json/json-pairs.ts'
+import { appendString, appendValue } from '../json/json-text.ts'
+import { preferred } from '../request/accept.ts'
+import { JSON_FORM, JSON_TYPE, OCTETS_TYPE, TEXT_TYPE, VALUE_FORMS } from '../request/media-type.ts'
+import {
+  ACK,
+  BY,
+  CACHE_TAG,
+  cursorParameter,
+  keyParameter,
+  LIMIT,
+  MAX_STALE,
+  type Parameter,
+  PREFIX,
+  type Schema,
+  SUFFIX,
+  TTL,
+  VALUES,
+} from '../request/parameter.ts'
+import { ANY_JSON, BINARY, BODY_ERRORS, CACHE_ERRORS, type Content, PAIRS, type Route, type RouteParts, WRITE_ERRORS } from './route.ts'
+import { ScanResponse, SKIPPED_KEYS_HEADER } from './scan-response.ts'
+
+const PAGE_FORMS = [JSON_FORM, 'text/html'] as const
+
+const EXAMPLE = { 'abc-1': 1, 'abc-2': 2, 'xyz-1': 'three', 'xyz-2': 4 }
+const KEYS: Schema = { type: 'array', items: { type: 'string' } }
+const FOUND: Content = { type: JSON_FORM, schema: { oneOf: [KEYS, PAIRS] }, example: ['abc-1', 'abc-2'] }
+const ALL: Content = { type: JSON_FORM, schema: PAIRS, example: EXAMPLE }
+const SKIPPED = {
+  [SKIPPED_KEYS_HEADER]: 'Number of omitted keys that are not UTF-8. Absent if there are none. A trailer if the response is streamed.',
+}
+
+export function pairsRoutes(parts: RouteParts): Route[] {
+  const { limits } = parts.cache
+  const cursor = cursorParameter(limits.maxKeyBytes)
+  return [
+    {
+      method: 'GET',
+      path: '/get/{key}',
+      permission: 'get',
+      operationId: 'getValue',
+      tag: 'pairs',
+      summary: 'Returns the value of a key as JSON',
+      description:
+        'A value that is not UTF-8 is returned as `{"$base64":"..."}`. With `Accept: text/plain` or `application/octet-stream`, the response is the raw bytes.',
+      parameters: [keyParameter(limits.maxKeyBytes), MAX_STALE],
+      answers: [
+        {
+          status: 200,
+          description: 'The value.',
+          contents: [
+            { type: JSON_FORM, schema: ANY_JSON, example: 'three' },
+            { type: 'text/plain', schema: { type: 'string' }, example: 'three' },
+            { type: OCTETS_TYPE, schema: BINARY },
+          ],
+        },
+      ],
+      errors: ['KEY_NOT_FOUND', ...CACHE_ERRORS],
+      handle: (exchange) => get(parts, exchange),
+    },
+    {
+      method: 'POST',
+      path: '/set',
+      permission: 'set',
+      operationId: 'setPairs',
+      tag: 'pairs',
+      summary: 'Sets one or more keys to JSON values',
+      description:
+        'Numbers keep their digits. `{"$base64":"..."}` sets bytes. All pairs are validated before the first one is written. If some pairs then cannot be written or acknowledged, the response is an error that lists their keys.',
+      parameters: [TTL, CACHE_TAG, ACK],
+      body: { description: 'Keys and values.', required: true, types: [JSON_FORM], contents: [ALL] },
+      answers: [
+        {
+          status: 200,
+          description: 'The number of keys that were set.',
+          contents: [
+            {
+              type: JSON_FORM,
+              schema: { type: 'object', required: ['set'], properties: { set: { type: 'integer' } } },
+              example: { set: 4 },
+            },
+          ],
+        },
+      ],
+      errors: ['KEY_INVALID', 'VALUE_TOO_LARGE', 'OUT_OF_MEMORY', ...BODY_ERRORS, ...WRITE_ERRORS],
+      handle: (exchange, body) => set(parts, exchange, body),
+    },
+    {
+      method: 'POST',
+      path: '/incr/{key}',
+      permission: 'incrby',
+      operationId: 'increment',
+      tag: 'pairs',
+      summary: 'Adds a number to the value of a key',
+      description:
+        'A missing key counts as 0. `ttl` applies only if the value has no TTL, so the counter starts again when the time is over.',
+      parameters: [keyParameter(limits.maxKeyBytes), BY, TTL, ACK],
+      answers: [
+        {
+          status: 200,
+          description: 'The sum. It can have more digits than a JavaScript number.',
+          contents: [{ type: JSON_FORM, schema: { type: 'integer', format: 'int64' }, example: 5 }],
+        },
+      ],
+      errors: ['NOT_AN_INTEGER', 'OVERFLOW', 'WRONG_TYPE', 'OUT_OF_MEMORY', ...WRITE_ERRORS],
+      handle: (exchange) => increment(parts, exchange),
+    },
+    {
+      method: 'GET',
+      path: '/search',
+      permission: 'search',
+      operationId: 'search',
+      tag: 'pairs',
+      summary: 'Returns keys by prefix and suffix, in byte order',
+      description:
+        'A key must match both `prefix` and `suffix`. Without either, all keys match. The response is streamed unless `limit` is given.',
+      parameters: [PREFIX, SUFFIX, LIMIT, cursor, VALUES],
+      answers: [
+        {
+          status: 200,
+          description: 'An array of keys. With `values=true`, an object of keys and values.',
+          contents: [FOUND],
+          headers: { Link: 'With `limit`, if there are more keys: `</search?...>; rel="next"`.', ...SKIPPED },
+        },
+      ],
+      errors: CACHE_ERRORS,
+      handle: (exchange) => search(parts, cursor, exchange),
+    },
+    {
+      method: 'GET',
+      path: '/',
+      permission: 'search',
+      operationId: 'getAll',
+      tag: 'pairs',
+      summary: 'Returns all keys and values as one JSON object',
+      description: 'The response is streamed. With `Accept: text/html`, as browsers send it, the response redirects to the web console.',
+      parameters: [],
+      answers: [
+        {
+          status: 200,
+          description: 'All keys and values.',
+          contents: [ALL],
+          headers: SKIPPED,
+        },
+        { status: 302, description: 'Redirects browsers to the console.', contents: [], headers: { Location: '`/console`.' } },
+      ],
+      errors: CACHE_ERRORS,
+      handle: (exchange) => all(parts, exchange),
+    },
+  ]
+}
+
+function get({ cache }: RouteParts, exchange: Exchange): void {
+  const operation = new Operation().reset(OPERATION_GET).setKey(exchange.key(cache.limits.maxKeyBytes))
+  operation.maxStaleMs = exchange.parameter(MAX_STALE) ?? 0
+  exchange.header('vary', 'accept')
+  exchange.cache.execute(operation, (error, outcome) => {
+    if (error !== null) exchange.fail(error)
+    else if (outcome?.entry == null) exchange.fail(keyNotFound())
+    else sendValue(exchange, outcome.entry)
+  })
+}
+
+function set({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
+  const ttlMs = exchange.parameter(TTL)
+  const ack = exchange.parameter(ACK) ?? ACK_LOCAL
+  const tags = exchange.parameter(CACHE_TAG)
+  if (body.length === 0) throw new CacheError('BODY_INVALID', 'the body is empty: send a JSON object of pairs')
+  const reader = new PairReader(body, ttlMs, cache.limits, ack, exchange)
+  const readNext = (): void => {
+    try {
+      if (!reader.read()) exchange.context.clock.soon(readNext)
+      else
+        exchange.cache.setMany(
+          tags === null ? reader.requests : reader.requests.map((request) => ({ ...request, tags })),
+          (error, result) => {
+            if (error !== null || result === null) exchange.fail(error)
+            else sendResult(exchange, result)
+          },
+        )
+    } catch (error) {
+      exchange.fail(error)
+    }
+  }
+  readNext()
+}
+
+function increment({ cache }: RouteParts, exchange: Exchange): void {
+  const by = Buffer.from(exchange.parameter(BY) ?? '1')
+  const operation = new Operation().reset(OPERATION_INCREMENT).setKey(exchange.key(cache.limits.maxKeyBytes)).setValue(by)
+  const ttlMs = exchange.parameter(TTL)
+  if (ttlMs !== null) operation.setExpiry(EXPIRY_IN, ttlMs).flags = KEEP_OLD_EXPIRY
+  operation.ack = exchange.parameter(ACK) ?? ACK_LOCAL
+  operation.requester = exchange
+  exchange.cache.execute(operation, (error, outcome) => {
+    if (error !== null || outcome === null || outcome.entry === null) exchange.fail(error)
+    else exchange.send(200, JSON_TYPE, outcome.entry.valueBytes().toString())
+  })
+}
+
+function search({ outputBufferLimitBytes }: RouteParts, cursor: Parameter<Buffer>, exchange: Exchange): void {
+  const values = exchange.parameter(VALUES) ?? false
+  const limit = exchange.parameter(LIMIT)
+  const prefix = exchange.parameter(PREFIX) ?? NO_BYTES
+  const suffix = exchange.parameter(SUFFIX) ?? NO_BYTES
+  const after = exchange.parameter(cursor)
+  const linkAfter = (key: Buffer): string => linkTo(exchange, cursor, key)
+  const scan = exchange.cache.scan({ prefix, suffix, after, values })
+  new ScanResponse(exchange, scan, { values, limit, linkAfter, maxBytes: outputBufferLimitBytes }).start()
+}
+
+function all({ outputBufferLimitBytes }: RouteParts, exchange: Exchange): void {
+  exchange.header('vary', 'accept')
+  if (preferred(exchange.reply.request.headers.accept, PAGE_FORMS) === 'text/html') {
+    exchange.header('location', '/console').sendNothing(302)
+    return
+  }
+  const scan = exchange.cache.scan({ prefix: NO_BYTES, suffix: NO_BYTES, after: null, values: true })
+  new ScanResponse(exchange, scan, { values: true, limit: null, linkAfter: () => '', maxBytes: outputBufferLimitBytes }).start()
+}
+
+/** The entry is valid only during the call, so its bytes are copied. */
+function sendValue(exchange: Exchange, entry: Entry): void {
+  const form = preferred(exchange.reply.request.headers.accept, VALUE_FORMS)
+  if (form === JSON_FORM) {
+    const text = new ByteWriter(entry.valueEnd - entry.valueStart + 16)
+    appendValue(text, entry)
+    exchange.send(200, JSON_TYPE, text.view())
+  } else {
+    exchange.send(200, form === 'text/plain' ? TEXT_TYPE : form, Buffer.from(entry.valueBytes()))
+  }
+}
+
+function sendResult(exchange: Exchange, result: SetManyResult): void {
+  const { set, failed, unconfirmed, error } = result
+  if (error === null) {
+    exchange.send(200, JSON_TYPE, `{"set":${set}}`)
+    return
+  }
+  const written = unconfirmed.length === 0 ? '' : `,"unconfirmed":${keyList(unconfirmed)}`
+  const body = `{"error":${errorObject(error)},"set":${set},"failed":${keyList(failed)}${written}}`
+  exchange.send(error.row.http, JSON_TYPE, body)
+}
+
+function keyList(keys: readonly Buffer[]): string {
+  const text = new ByteWriter()
+  keys.forEach((key, i) => {
+    if (i > 0) text.u8(COMMA)
+    appendString(text, key, 0, key.length)
+  })
+  return `[${text.toBuffer().toString()}]`
+}
+
+/** Returns a link to the same search, starting after `key`. */
+function linkTo(exchange: Exchange, cursor: Parameter<Buffer>, key: Buffer): string {
+  const parameters = new URLSearchParams()
+  for (const parameter of [PREFIX, SUFFIX, VALUES, LIMIT]) {
+    const text = exchange.text(parameter)
+    if (text !== null) parameters.set(parameter.name, text)
+  }
+  parameters.set(cursor.name, key.toString('base64url'))
+  return `</search?${parameters}>; rel="next"`
+}

@@ -1,0 +1,278 @@
+/**
+ * Value routes: `/v1/{key}` is one value of any type, and `/flush` deletes all.
+ *
+ * The content type says whether a value is JSON. The entity tag is the version of the value (see
+ * entity-tag.ts), so clients can make conditional reads and writes.
+ */
+
+import { isUtf8 } from 'node:buffer'
+import type { FlushResult } from '../../../cache/cache.ts'
+import {
+  ACK_LOCAL,
+  EXPIRY_IN,
+  EXPIRY_KEEP,
+  IF_LEASE,
+  KEEP_TAGS,
+  OPERATION_DELETE,
+  OPERATION_EXPIRE,
+  OPERATION_GET,
+  OPERATION_SET,
+  Operation,
+} from '../../../cache/operation.ts'
+import { NO_BYTES } from '../../../lib/bytes.ts'
+import { type Entry, NEVER, VALUE_JSON } from '../../../model/entry.ts'
+import { CacheError } from '../../../model/errors.ts'
+import { formatVersion } from '../../../model/version.ts'
+import { releaseOf } from '../../requests/lease-reads.ts'
+import { keyNotFound } from '../../requests/user-cache.ts'
+import type { Exchange } from '../exchange.ts'
+import { readBodyValue } from '../json/json-pairs.ts'
+import { writeIf } from '../request/conditional-write.ts'
+import { formatEntityTag, meetsIfMatch, meetsIfNoneMatch, type Preconditions } from '../request/entity-tag.ts'
+import { LEASE, LEASE_TOKEN } from '../request/lease.ts'
+import { JSON_FORM, JSON_TYPE, mediaTypeOf, OCTETS_TYPE, TEXT_TYPE } from '../request/media-type.ts'
+import {
+  ACK,
+  CACHE_CONTROL,
+  CACHE_TAG,
+  IF_MATCH,
+  IF_NONE_MATCH,
+  KEEP,
+  keyParameter,
+  MAX_STALE,
+  NEW_TTL,
+  TTL,
+} from '../request/parameter.ts'
+import {
+  ANY_JSON,
+  BINARY,
+  BODY_ERRORS,
+  CHANGE_ERRORS,
+  type Content,
+  type Method,
+  type Route,
+  type RouteAnswer,
+  type RouteParts,
+  WRITE_ERRORS,
+} from './route.ts'
+
+const OK: Content = { type: 'text/plain', schema: { type: 'string' }, example: 'OK' }
+const TAG = { ETag: 'The version of the value: `"ms-counter-writer"`.' }
+/** Routes of their own have these paths. */
+const RESERVED =
+  'Encode a slash as `%2F`, because paths below `/v1/keys/` are other routes. The keys `ping` and `readiness` are at `/get/{key}` and `/keys/{key}`.'
+const TTL_HEADER = 'x-jackdaw-ttl-ms'
+const GONE: RouteAnswer = { status: 204, description: 'The key does not exist now.', contents: [] }
+
+export function textRoutes(parts: RouteParts): Route[] {
+  const { limits } = parts.cache
+  const key = keyParameter(limits.maxKeyBytes, RESERVED)
+  const shared = { path: '/v1/{key}', tag: 'texts' } as const
+  const write = (method: Method, operationId: string, summary: string, content: Content): Route => ({
+    ...shared,
+    method,
+    permission: 'set',
+    operationId,
+    summary,
+    description:
+      'The body replaces the old value, its TTL and its tags. With `Content-Type: application/json`, it is stored as JSON, as by `POST /set`. Otherwise it is a string of any bytes. `PUT` and `POST` do the same. For generated clients, this document has one format for each: JSON for `PUT`, bytes for `POST`.',
+    parameters: [key, TTL, CACHE_CONTROL, CACHE_TAG, KEEP, ACK, IF_MATCH, IF_NONE_MATCH, LEASE_TOKEN],
+    body: {
+      description: `The value, at most ${limits.maxValueBytes} bytes.`,
+      required: false,
+      types: [OCTETS_TYPE, JSON_FORM],
+      contents: [content],
+    },
+    answers: [{ status: 200, description: 'The value was stored.', contents: [OK], headers: TAG }],
+    errors: ['PRECONDITION_FAILED', 'VALUE_TOO_LARGE', 'OUT_OF_MEMORY', ...BODY_ERRORS, ...WRITE_ERRORS],
+    handle: (exchange, body) => put(parts, exchange, body),
+  })
+  const flushRoute = (method: Method, operationId: string): Route => ({
+    method,
+    path: '/flush',
+    permission: 'flushall',
+    operationId,
+    tag: 'texts',
+    summary: 'Deletes all keys',
+    parameters: [],
+    answers: [
+      { status: 204, description: 'All keys were deleted.', contents: [] },
+      {
+        status: 200,
+        description: '`unreached` lists members that did not respond. Keys that only they store may come back.',
+        contents: [
+          {
+            type: 'application/json',
+            schema: { type: 'object', required: ['unreached'], properties: { unreached: { type: 'array', items: { type: 'string' } } } },
+            example: { unreached: ['jackdaw-2'] },
+          },
+        ],
+      },
+    ],
+    errors: CHANGE_ERRORS,
+    handle: (exchange) => flush(exchange),
+  })
+  return [
+    {
+      ...shared,
+      method: 'GET',
+      permission: 'get',
+      operationId: 'getBytes',
+      summary: 'Returns a value as it was written',
+      description:
+        'The content type is `application/json` for JSON, `text/plain` for strings, and `application/octet-stream` for strings that are not UTF-8.',
+      parameters: [key, MAX_STALE, IF_MATCH, IF_NONE_MATCH, LEASE],
+      answers: [
+        {
+          status: 200,
+          description: 'The value.',
+          contents: [
+            { type: OCTETS_TYPE, schema: BINARY },
+            { type: 'text/plain', schema: { type: 'string' }, example: 'a value' },
+            { type: JSON_FORM, schema: ANY_JSON, example: { price: 6 } },
+          ],
+          headers: {
+            ...TAG,
+            [TTL_HEADER]: 'The remaining time to live in milliseconds. Absent if the value does not expire.',
+            [LEASE_TOKEN.name]: 'The client has the lease, and should compute a new value.',
+          },
+        },
+        { status: 304, description: 'The value has a version that `If-None-Match` lists.', contents: [], headers: TAG },
+      ],
+      errors: ['KEY_NOT_FOUND', 'PRECONDITION_FAILED', 'WRONG_TYPE', 'OUT_OF_MEMORY', ...CHANGE_ERRORS],
+      handle: (exchange) => get(parts, exchange),
+    },
+    write('PUT', 'putValue', 'Sets a key to JSON or bytes', { type: JSON_FORM, schema: ANY_JSON, example: { price: 6 } }),
+    write('POST', 'postBytes', 'Same as `PUT`', { type: OCTETS_TYPE, schema: BINARY }),
+    {
+      ...shared,
+      method: 'PATCH',
+      permission: 'pexpire',
+      operationId: 'patchTtl',
+      summary: 'Changes the time to live of a value',
+      parameters: [key, NEW_TTL, ACK, IF_MATCH, IF_NONE_MATCH],
+      answers: [{ status: 204, description: 'The value has this time to live now.', contents: [], headers: TAG }],
+      errors: ['KEY_NOT_FOUND', 'PRECONDITION_FAILED', 'OUT_OF_MEMORY', ...WRITE_ERRORS],
+      handle: (exchange) => expire(parts, exchange),
+    },
+    {
+      ...shared,
+      method: 'DELETE',
+      permission: 'del',
+      operationId: 'deleteValue',
+      summary: 'Deletes a key',
+      parameters: [key, ACK, IF_MATCH, IF_NONE_MATCH, LEASE_TOKEN],
+      answers: [GONE],
+      errors: ['PRECONDITION_FAILED', ...WRITE_ERRORS],
+      handle: (exchange) => remove(parts, exchange),
+    },
+    flushRoute('DELETE', 'flush'),
+    flushRoute('POST', 'postFlush'),
+  ]
+}
+
+function get({ cache, leases }: RouteParts, exchange: Exchange): void {
+  const preconditions = preconditionsOf(exchange)
+  const key = exchange.key(cache.limits.maxKeyBytes)
+  const maxStaleMs = exchange.parameter(MAX_STALE) ?? 0
+  const lease = exchange.parameter(LEASE)
+  if (lease === null) {
+    const operation = new Operation().reset(OPERATION_GET).setKey(key)
+    operation.maxStaleMs = maxStaleMs
+    exchange.cache.execute(operation, (error, outcome) => {
+      if (outcome?.entry == null) exchange.fail(error ?? keyNotFound())
+      else sendEntry(cache, exchange, outcome.entry, preconditions)
+    })
+    return
+  }
+  exchange.cache.checkLease(key)
+  leases.read({ ...lease, database: 0, key, requester: exchange }, ({ error, entry, token }) => {
+    if (token !== null) exchange.header(LEASE_TOKEN.name, formatVersion(token)).header('cache-control', 'no-store')
+    if (entry === null) exchange.fail(error ?? keyNotFound())
+    else sendEntry(cache, exchange, entry, preconditions)
+  })
+}
+
+function sendEntry(cache: RouteParts['cache'], exchange: Exchange, entry: Entry, preconditions: Preconditions): void {
+  const tag = formatEntityTag(entry)
+  exchange.header('etag', tag)
+  if (entry.expiresAtMs !== NEVER) exchange.header(TTL_HEADER, String(Math.max(1, Math.ceil(entry.expiresAtMs - cache.nowMs))))
+  if (!meetsIfMatch(preconditions, tag)) {
+    exchange.fail(new CacheError('PRECONDITION_FAILED', `the value has the version ${tag}`))
+  } else if (!meetsIfNoneMatch(preconditions, tag)) {
+    exchange.sendNothing(304)
+  } else {
+    const value = Buffer.from(entry.valueBytes())
+    const type = entry.kind === VALUE_JSON ? JSON_TYPE : isUtf8(value) ? TEXT_TYPE : OCTETS_TYPE
+    exchange.header('x-content-type-options', 'nosniff').send(200, type, value)
+  }
+}
+
+function put({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
+  const { maxKeyBytes, maxValueBytes } = cache.limits
+  const operation = new Operation().reset(OPERATION_SET).setKey(exchange.key(maxKeyBytes)).setValue(body)
+  if (mediaTypeOf(exchange.reply.request.headers['content-type']) === JSON_FORM) {
+    const { value, kind } = readBodyValue(body, maxValueBytes, operation.key)
+    operation.setValue(value).kind = kind
+  }
+  operation.setTags(exchange.parameter(CACHE_TAG) ?? NO_BYTES)
+  const ttlMs = exchange.parameter(TTL) ?? exchange.parameter(CACHE_CONTROL)
+  if (ttlMs !== null) operation.setExpiry(EXPIRY_IN, ttlMs)
+  for (const kept of exchange.parameter(KEEP) ?? []) {
+    if (kept === 'ttl' && ttlMs === null) operation.setExpiry(EXPIRY_KEEP)
+    else if (kept === 'tags' && operation.tagsLength === 0) operation.flags |= KEEP_TAGS
+    else throw new CacheError('QUERY_INVALID', `a request cannot both keep and set the ${kept}`)
+  }
+  operation.ack = exchange.parameter(ACK) ?? ACK_LOCAL
+  operation.requester = exchange
+  operation.receivedMs = exchange.context.clock.now()
+  const preconditions = preconditionsOf(exchange)
+  const token = exchange.parameter(LEASE_TOKEN)
+  if (token !== null) operation.setVersion(token.ms, token.counter, token.writer).condition = IF_LEASE
+  if (body.length > maxValueBytes) {
+    throw new CacheError('VALUE_TOO_LARGE', `the value has ${body.length} bytes, over maxValueBytes (${maxValueBytes})`)
+  }
+  writeIf(exchange.cache, operation, preconditions, (error, tag) => {
+    if (error !== null) exchange.fail(error)
+    else exchange.header('etag', tag ?? '').sendText(200, 'OK')
+  })
+}
+
+function expire({ cache }: RouteParts, exchange: Exchange): void {
+  const operation = new Operation().reset(OPERATION_EXPIRE).setKey(exchange.key(cache.limits.maxKeyBytes))
+  if (exchange.text(NEW_TTL) === null) throw new CacheError('TTL_INVALID', 'ttl is missing: send a duration, or none')
+  const ttlMs = exchange.parameter(NEW_TTL)
+  if (ttlMs !== null) operation.setExpiry(EXPIRY_IN, ttlMs)
+  operation.ack = exchange.parameter(ACK) ?? ACK_LOCAL
+  operation.requester = exchange
+  operation.receivedMs = exchange.context.clock.now()
+  writeIf(exchange.cache, operation, preconditionsOf(exchange), (error, tag) => {
+    if (error !== null) exchange.fail(error)
+    else exchange.header('etag', tag ?? '').sendNothing(204)
+  })
+}
+
+function remove({ cache }: RouteParts, exchange: Exchange): void {
+  const key = exchange.key(cache.limits.maxKeyBytes)
+  const token = exchange.parameter(LEASE_TOKEN)
+  const operation = token === null ? new Operation().reset(OPERATION_DELETE).setKey(key) : releaseOf(key, token)
+  operation.ack = exchange.parameter(ACK) ?? ACK_LOCAL
+  operation.requester = exchange
+  operation.receivedMs = exchange.context.clock.now()
+  writeIf(exchange.cache, operation, preconditionsOf(exchange), (error) => {
+    if (error !== null) exchange.fail(error)
+    else exchange.sendNothing(204)
+  })
+}
+
+function flush(exchange: Exchange): void {
+  exchange.cache.flush((error, result: FlushResult | null) => {
+    if (error !== null || result === null) exchange.fail(error)
+    else if (result.unreached.length === 0) exchange.sendNothing(204)
+    else exchange.send(200, JSON_TYPE, JSON.stringify({ unreached: result.unreached }))
+  })
+}
+
+function preconditionsOf(exchange: Exchange): Preconditions {
+  return { ifMatch: exchange.parameter(IF_MATCH), ifNoneMatch: exchange.parameter(IF_NONE_MATCH) }
+}

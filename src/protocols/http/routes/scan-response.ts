@@ -1,0 +1,169 @@
+/**
+ * Scan response: streams all matching keys as one JSON array or object, page by page, as fast as
+ * the client reads.
+ *
+ * The first bytes are sent when 64 KiB are ready or the scan is complete. So a small response has a
+ * `Content-Length` and is sent in one write, and a scan that fails early produces an error
+ * response. If the scan fails later, the connection is reset, because a client could mistake
+ * truncated JSON for a complete result. If the client stops reading, the scan pauses until the
+ * server closes the connection. With `limit`, the whole response is buffered, because its `Link`
+ * header depends on the last key.
+ *
+ * Keys that are not UTF-8 are omitted and counted. The count is a header of a buffered response and
+ * a trailer of a streamed one.
+ */
+
+import { isUtf8 } from 'node:buffer'
+import type { Scan } from '../../../cache/cache.ts'
+import { ByteWriter } from '../../../lib/bytes.ts'
+import type { Entry } from '../../../model/entry.ts'
+import type { CacheError } from '../../../model/errors.ts'
+import { CLOSE_BRACE, CLOSE_BRACKET, COLON, COMMA, OPEN_BRACE, OPEN_BRACKET } from '../../requests/json-scanner.ts'
+import type { Exchange } from '../exchange.ts'
+import { appendString, appendValue } from '../json/json-text.ts'
+import { JSON_TYPE } from '../request/media-type.ts'
+
+export const SKIPPED_KEYS_HEADER = 'x-jackdaw-skipped-keys'
+
+/** Size of the first write and of each later one. */
+const CHUNK_BYTES = 64 * 1024
+/** A response with `limit` ends at this size, and links to the next page. */
+const MAX_GATHERED_BYTES = 4 * 1024 * 1024
+
+export interface ScanAnswerOptions {
+  /** True: an object of keys and values. False: an array of keys. */
+  readonly values: boolean
+  /** Maximum number of entries, or `null` for a streamed response. */
+  readonly limit: number | null
+  /** Returns the `Link` header for the entries after a key. */
+  readonly linkAfter: (key: Buffer) => string
+  /** Maximum size of the buffer, which may exceed it by one entry. */
+  readonly maxBytes: number
+}
+
+export class ScanResponse {
+  readonly #exchange: Exchange
+  readonly #scan: Scan
+  readonly #options: ScanAnswerOptions
+  readonly #chunkBytes: number
+  readonly #gatheredBytes: number
+  readonly #out = new ByteWriter()
+  #count = 0
+  #skipped = 0
+  #lastKey: Buffer | null = null
+  #streaming = false
+  #over = false
+
+  constructor(exchange: Exchange, scan: Scan, options: ScanAnswerOptions) {
+    this.#exchange = exchange
+    this.#scan = scan
+    this.#options = options
+    this.#chunkBytes = Math.min(CHUNK_BYTES, options.maxBytes)
+    this.#gatheredBytes = Math.min(MAX_GATHERED_BYTES, options.maxBytes)
+    this.#out.u8(options.values ? OPEN_BRACE : OPEN_BRACKET)
+  }
+
+  start(): void {
+    this.#exchange.reply.raw.on('close', () => this.#end())
+    this.#next()
+  }
+
+  #next(): void {
+    if (this.#over) return
+    this.#scan.next((error, page) => {
+      if (this.#over) return
+      if (error !== null || page === null) this.#fail(error)
+      else if (!this.#appendAll(page.entries)) this.#finish(true)
+      else if (page.done) this.#finish(false)
+      else this.#flush()
+    })
+  }
+
+  /** Returns false if the limit is reached and more entries exist. */
+  #appendAll(entries: readonly Entry[]): boolean {
+    for (const entry of entries) {
+      const { limit } = this.#options
+      if (limit !== null && (this.#count === limit || this.#out.length >= this.#gatheredBytes)) return false
+      if (!isUtf8(entry.keyBytes())) {
+        this.#skipped++
+        continue
+      }
+      this.#append(entry)
+    }
+    return true
+  }
+
+  #append(entry: Entry): void {
+    const out = this.#out
+    if (this.#count++ > 0) out.u8(COMMA)
+    appendString(out, entry.key, entry.keyStart, entry.keyEnd)
+    if (this.#options.values) {
+      out.u8(COLON)
+      appendValue(out, entry)
+    }
+    if (this.#options.limit !== null) this.#lastKey = entry.keyBytes()
+  }
+
+  #finish(more: boolean): void {
+    const { raw } = this.#exchange.reply
+    this.#out.u8(this.#options.values ? CLOSE_BRACE : CLOSE_BRACKET)
+    if (this.#streaming) {
+      if (this.#hasTrailer) raw.addTrailers({ [SKIPPED_KEYS_HEADER]: String(this.#skipped) })
+      raw.end(this.#out.toBuffer())
+    } else {
+      if (this.#skipped > 0) this.#exchange.header(SKIPPED_KEYS_HEADER, String(this.#skipped))
+      if (more && this.#lastKey !== null) this.#exchange.header('link', this.#options.linkAfter(this.#lastKey))
+      this.#exchange.send(200, JSON_TYPE, this.#out.toBuffer())
+    }
+    this.#end()
+  }
+
+  /**
+   * Sends the buffer if it is large enough, and continues when the client has accepted it. Each
+   * page is requested in a new turn of the event loop, so that other requests are served.
+   */
+  #flush(): void {
+    const { reply, context, isHead } = this.#exchange
+    if (this.#options.limit !== null || this.#out.length < this.#chunkBytes) {
+      context.clock.soon(() => this.#next())
+      return
+    }
+    if (!this.#streaming) {
+      this.#streaming = true
+      if (this.#hasTrailer) this.#exchange.header('trailer', SKIPPED_KEYS_HEADER)
+      this.#exchange.beginStream(JSON_TYPE)
+    }
+    if (isHead) {
+      reply.raw.end()
+      this.#end()
+      return
+    }
+    const accepted = reply.raw.write(this.#out.toBuffer())
+    this.#out.reset()
+    if (accepted) context.clock.soon(() => this.#next())
+    else reply.raw.once('drain', () => this.#next())
+  }
+
+  /** Trailers need a chunked body: HTTP/1.0 has none, and neither has the response to HEAD. */
+  get #hasTrailer(): boolean {
+    return this.#exchange.reply.request.raw.httpVersion === '1.1' && !this.#exchange.isHead
+  }
+
+  #fail(error: CacheError | null): void {
+    const { reply, context } = this.#exchange
+    if (this.#streaming) {
+      context.counters.brokenStreamsTotal++
+      context.logger.warn({ code: error?.code, route: this.#exchange.route }, 'response aborted: scan failed')
+      reply.raw.socket?.resetAndDestroy()
+    } else {
+      this.#exchange.fail(error)
+    }
+    this.#end()
+  }
+
+  #end(): void {
+    if (this.#over) return
+    this.#over = true
+    this.#scan.close()
+  }
+}

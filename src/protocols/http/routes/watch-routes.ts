@@ -1,0 +1,58 @@
+/** Watch routes: `/watch` sends the changes of keys as server-sent events (HTML standard, 9.2). */
+import { isUtf8 } from 'node:buffer'
+import { NO_BYTES } from '../../../lib/bytes.ts'
+import type { Change } from '../../requests/key-watches.ts'
+import type { Exchange } from '../exchange.ts'
+import { PREFIX } from '../request/parameter.ts'
+import type { Route, RouteParts } from './route.ts'
+
+const EVENT_STREAM = 'text/event-stream'
+/** A comment, which `EventSource` ignores. */
+const HEARTBEAT = ':\n'
+
+export function watchRoutes(parts: RouteParts): Route[] {
+  return [
+    {
+      method: 'GET',
+      path: '/watch',
+      permission: 'search',
+      operationId: 'watch',
+      tag: 'keys',
+      summary: 'Streams the changes of keys as server-sent events',
+      description:
+        'Each event has a `cause`: `set`, `delete`, `expire` or `evict` with a `key`, `invalidate` with a `prefix`, or `reset`. After `reset`, which is also the first event, any key may have changed. The response ends when the member stops or its users change. Then send the request again.',
+      parameters: [PREFIX],
+      answers: [
+        {
+          status: 200,
+          description: 'The events. Read them as a stream.',
+          contents: [{ type: EVENT_STREAM, schema: { type: 'string' }, example: eventOf({ cause: 'set', key: 'user:7' }) }],
+        },
+      ],
+      errors: ['TRY_AGAIN'],
+      handle: (exchange) => watch(parts, exchange),
+    },
+  ]
+}
+
+function watch({ watches }: RouteParts, exchange: Exchange): void {
+  const { raw } = exchange.reply
+  const stop = watches.start(Buffer.from(exchange.parameter(PREFIX) ?? NO_BYTES), exchange.cache.user, {
+    write: (changes, sent) => raw.write(changes.map(eventOf).join('') || HEARTBEAT, sent),
+    end: () => raw.end(),
+  })
+  raw.on('close', stop)
+  // The next request should reach another member. nginx would otherwise buffer the events.
+  exchange.header('connection', 'close').header('x-accel-buffering', 'no').header('cache-control', 'no-store').beginStream(EVENT_STREAM)
+  if (!exchange.isHead && !raw.destroyed) return
+  stop()
+  raw.end()
+}
+
+/** Keys that are not UTF-8 are omitted, as in a search. A prefix may end within a character. */
+function eventOf({ cause, key }: Change): string {
+  const bytes = Buffer.from(key, 'latin1')
+  const isText = isUtf8(bytes)
+  if (cause === 'reset' || (cause === 'invalidate' && !isText)) return 'data: {"cause":"reset"}\n\n'
+  return isText ? `data: ${JSON.stringify({ cause, [cause === 'invalidate' ? 'prefix' : 'key']: bytes.toString() })}\n\n` : ''
+}

@@ -1,0 +1,100 @@
+/**
+ * Where a key is and what is stored under it, for `GET /explain/{key}` and the console. The value
+ * itself is not read.
+ */
+import type { Cache, Departure, Topology } from '../../cache/cache.ts'
+import { ANY_TYPE, HEAD, NO_TOUCH, OPERATION_GET, OPERATION_OBJECT, Operation } from '../../cache/operation.ts'
+import { durationOf } from '../../lib/words.ts'
+import { Entry, NEVER, type ValueKind } from '../../model/entry.ts'
+import type { CacheError } from '../../model/errors.ts'
+import { slotOfClientKey } from '../../model/slot.ts'
+import { storedKey } from '../../model/stored-key.ts'
+import { tagNames } from '../../model/tags.ts'
+import { formatVersion } from '../../model/version.ts'
+import type { KeyExplanation, ShownType } from './key-facts.ts'
+
+const TYPES: Readonly<Record<ValueKind, ShownType>> = ['string', 'json', 'list', 'set', 'hash', 'zset']
+
+/** The types of Redis, and `json` for strings that were written as JSON. */
+export function shownType(kind: ValueKind): ShownType {
+  return TYPES[kind]
+}
+
+export function explainKey(
+  cache: Pick<Cache, 'execute' | 'topology' | 'nowMs'>,
+  database: number,
+  key: Buffer,
+  done: (error: CacheError | null, explanation: KeyExplanation | null) => void,
+): void {
+  const place = placeOf(cache.topology, slotOfClientKey(key, 0, key.length))
+  const read = new Operation().reset(OPERATION_GET).setKey(key)
+  read.flags = HEAD | NO_TOUCH | ANY_TYPE
+  cache.execute(read, (error, outcome) => {
+    const entry = outcome?.entry ?? null
+    if (error !== null || outcome === null) {
+      done(error, null)
+      return
+    }
+    if (entry === null) {
+      cache.topology.departureOf(storedKey(database, key), (departure) =>
+        done(null, { ...place, value: null, absence: { ...departure, text: textOf(departure, cache.nowMs) } }),
+      )
+      return
+    }
+    const { kind, expiresAtMs } = entry
+    const value = {
+      type: shownType(kind),
+      bytes: outcome.length,
+      expiresInMs: expiresAtMs === NEVER ? null : Math.max(0, expiresAtMs - cache.nowMs),
+      writtenMs: outcome.ms,
+      writer: outcome.writer,
+      version: formatVersion(outcome),
+    }
+    const describe = new Operation().reset(OPERATION_OBJECT).setKey(key)
+    describe.flags = HEAD
+    cache.execute(describe, (failure, object) => {
+      if (failure !== null || object === null) done(failure, null)
+      else
+        done(null, {
+          ...place,
+          absence: null,
+          value: {
+            ...value,
+            tags: tagsOf(object.entry),
+            memoryBytes: object.length,
+            idleMs: object.idleMs < 0 ? null : Math.round(object.idleMs),
+          },
+        })
+    })
+  })
+}
+
+function tagsOf(list: Entry | null): string[] {
+  return list === null ? [] : tagNames(new Entry().setTags(list.valueBytes())).map(String)
+}
+
+function textOf({ reason, ms }: Departure, nowMs: number): string {
+  const ago = `${durationOf(Math.max(1000, nowMs - ms))} ago`
+  switch (reason) {
+    case 'evicted':
+      return `It was evicted ${ago}, because the memory limit was reached. Raise maxMemoryBytes, or give large values a time to live.`
+    case 'expired':
+      return `It expired ${ago}: its time to live was over. Reads do not extend it; GETEX does.`
+    case 'deleted':
+      return `A client deleted it ${ago}.`
+    case 'invalidated':
+      return `A client invalidated it ${ago}, by a prefix or a tag (INVALIDATE).`
+    case 'flushed':
+      return `A client flushed all keys ${ago} (FLUSHALL or FLUSHDB). If the key existed then, it was removed with them.`
+    case 'lost':
+      return `Its slot was lost in a failover ${ago}: the primary failed, and no replica was in sync. If the key existed then, it was lost too. More replicas prevent this.`
+    case null:
+      return `There is no trace of it: no member has removed it in the last ${durationOf(Math.max(1000, nowMs - ms))}. Either it was never written, or it was removed before.`
+  }
+}
+
+function placeOf(topology: Topology, slot: number): Pick<KeyExplanation, 'slot' | 'primary' | 'replicas'> {
+  const range = topology.snapshot().ranges.find(({ from, to }) => from <= slot && slot <= to)
+  const replicas = range?.copies.map(({ name, complete }) => ({ name, inSync: complete })) ?? []
+  return { slot, primary: range?.owner ?? null, replicas }
+}

@@ -1,0 +1,165 @@
+/**
+ * Key watches: the changes of the keys with a prefix in database 0, for `GET /watch` and the gRPC
+ * method `Watch`. There are no values and no history, so the first change of a watch is `reset`.
+ *
+ * A watch has one batch of changes on its way to the client, and collects the next one meanwhile.
+ * If that batch grows beyond its limit, one `reset` replaces it. So a slow client costs a fixed
+ * amount of memory, and learns that it has missed something.
+ */
+import type { AccessControl, User } from '../../access/index.ts'
+import type { Cache } from '../../cache/cache.ts'
+import type { Clock, Timer } from '../../lib/clock.ts'
+import { CacheError } from '../../model/errors.ts'
+import type { ChangeListener, KeyEvent } from '../../model/key-event.ts'
+
+/** For each protocol server. Every change is compared with the prefix of every watch. */
+const MAX_WATCHES = 1000
+/** Limit for a batch. A change counts its key and `CHANGE_BYTES`. */
+const MAX_BATCH_BYTES = 256 * 1024
+const CHANGE_BYTES = 40
+/** After this time without a change, the client gets an empty batch. */
+const HEARTBEAT_MS = 500
+
+export interface Change {
+  /** `invalidate`: `key` is a prefix. `reset`: any key may have changed, and `key` is empty. */
+  readonly cause: KeyEvent['cause'] | 'invalidate' | 'reset'
+  /** The bytes as latin1. */
+  readonly key: string
+}
+
+const RESET: Change = { cause: 'reset', key: '' }
+
+export interface WatchOutput {
+  /** Calls `sent` when the connection has accepted the batch. */
+  write(changes: readonly Change[], sent: () => void): void
+  /** The member ends the watch. The client should start a new one. */
+  end(reason: CacheError): void
+}
+
+interface WatchParts {
+  readonly access: AccessControl
+  readonly cache: Pick<Cache, 'observe' | 'limits'>
+  readonly clock: Clock
+}
+
+export class KeyWatches {
+  readonly #parts: WatchParts
+  /** The function that stops each watch. */
+  readonly #watches = new Map<WatchOutput, () => void>()
+  #closed = false
+
+  constructor(parts: WatchParts) {
+    this.#parts = parts
+    parts.access.onChange(() => this.#endAll(usersChanged()))
+  }
+
+  /**
+   * Reports the keys that the user may read, from a later turn of the event loop on. Returns a
+   * function that stops the watch. Throws `CacheError`.
+   */
+  start(prefix: Buffer, user: User, output: WatchOutput): () => void {
+    const { access, cache, clock } = this.#parts
+    if (prefix.length > cache.limits.maxKeyBytes) throw new CacheError('QUERY_INVALID', 'the prefix is longer than the longest key')
+    if (this.#watches.size >= MAX_WATCHES) throw new CacheError('TRY_AGAIN', `this member already has ${MAX_WATCHES} watches`)
+    if (this.#closed) throw stopping()
+    // A gRPC client can send its request long after its login.
+    if (access.configured && access.user(user.name) !== user) throw usersChanged()
+    const watch = new Watch(prefix.toString('latin1'), user, output, clock)
+    const stopObserving = cache.observe(watch, () => watch.reset())
+    const stop = (): void => {
+      this.#watches.delete(output)
+      stopObserving()
+      watch.stop()
+    }
+    this.#watches.set(output, stop)
+    return stop
+  }
+
+  /** Ends all watches, and refuses new ones. */
+  close(): void {
+    this.#closed = true
+    this.#endAll(stopping())
+  }
+
+  #endAll(reason: CacheError): void {
+    for (const [output, stop] of this.#watches) {
+      stop()
+      output.end(reason)
+    }
+  }
+}
+
+class Watch implements ChangeListener {
+  readonly #prefix: string
+  readonly #user: User
+  readonly #output: WatchOutput
+  readonly #clock: Clock
+  #batch: Change[] = []
+  #batchBytes = 0
+  #state: 'idle' | 'sending' | 'stopped' = 'idle'
+  #heartbeat: Timer | null = null
+
+  constructor(prefix: string, user: User, output: WatchOutput, clock: Clock) {
+    this.#prefix = prefix
+    this.#user = user
+    this.#output = output
+    this.#clock = clock
+  }
+
+  changed(key: string, database: number, { cause }: KeyEvent): void {
+    if (database === 0 && key.startsWith(this.#prefix) && this.#mayRead(key)) this.#add({ cause, key })
+  }
+
+  invalidated(prefix: string, database: number): void {
+    if (database !== 0 || !(prefix.startsWith(this.#prefix) || this.#prefix.startsWith(prefix))) return
+    // The user may be allowed to read some keys with the prefix, but not to know the prefix.
+    if (this.#mayRead(prefix)) this.#add({ cause: 'invalidate', key: prefix })
+    else this.reset()
+  }
+
+  reset(): void {
+    this.#batch = []
+    this.#batchBytes = 0
+    this.#add(RESET)
+  }
+
+  stop(): void {
+    this.#state = 'stopped'
+    this.#heartbeat?.cancel()
+  }
+
+  #mayRead(key: string): boolean {
+    return this.#user.readsAllKeys || this.#user.mayRead(Buffer.from(key, 'latin1'))
+  }
+
+  #add(change: Change): void {
+    this.#batch.push(change)
+    this.#batchBytes += change.key.length + CHANGE_BYTES
+    if (this.#batchBytes > MAX_BATCH_BYTES) this.reset()
+    else if (this.#state === 'idle') this.#sendSoon()
+  }
+
+  #sendSoon(): void {
+    this.#state = 'sending'
+    this.#heartbeat?.cancel()
+    this.#clock.soon(() => {
+      this.#batchBytes = 0
+      if (this.#state !== 'stopped') this.#output.write(this.#batch.splice(0), () => this.#sent())
+    })
+  }
+
+  #sent(): void {
+    if (this.#state === 'stopped') return
+    this.#state = 'idle'
+    if (this.#batch.length > 0) this.#sendSoon()
+    else this.#heartbeat = this.#clock.after(HEARTBEAT_MS, () => this.#sendSoon())
+  }
+}
+
+function stopping(): CacheError {
+  return new CacheError('TRY_AGAIN', 'this member is stopping')
+}
+
+function usersChanged(): CacheError {
+  return new CacheError('TRY_AGAIN', 'the users have changed')
+}

@@ -1,0 +1,187 @@
+/**
+ * Lease reads: reads whose client computes a missing value. One client gets the lease of the key
+ * (see `cache/execute/lease-entries.ts`). The others get the old value, or wait for the new one.
+ *
+ * A hit costs one ordinary read. The clients that wait for the same key share their attempts, so
+ * the load on its primary does not grow with their number. An attempt follows each change of the
+ * key. The end of a lease is no such change, so there is also one attempt in `RETRY_MS`.
+ */
+import type { Cache } from '../../cache/cache.ts'
+import {
+  ACK_REPLICA,
+  EXPIRY_IN,
+  IF_LEASE,
+  needsRefresh,
+  OPERATION_GET,
+  OPERATION_LEASE,
+  Operation,
+  type Requester,
+} from '../../cache/operation.ts'
+import type { Clock, Timer } from '../../lib/clock.ts'
+import type { Entry } from '../../model/entry.ts'
+import { CacheError } from '../../model/errors.ts'
+import type { Version } from '../../model/version.ts'
+import { type Attempt, KeyWaiters } from './key-waiters.ts'
+
+/** Limit for a lease and for a wait. Below the lifetime of tombstones and invalidation rules. */
+export const MAX_LEASE_MS = 300_000
+const RETRY_MS = 100
+
+export interface LeaseRequest {
+  readonly database: number
+  /** Must stay unchanged. */
+  readonly key: Buffer
+  /** How long the client may compute, from 1 to `MAX_LEASE_MS`. */
+  readonly leaseMs: number
+  /** How long the client waits while there is no value and another client has the lease. */
+  readonly waitMs: number
+  /** A value that expires within this time is computed again. */
+  readonly refreshMs: number
+  readonly requester: Requester
+}
+
+/** All fields are `null` if another client still computes the value. */
+export interface LeaseResult {
+  readonly error: CacheError | null
+  /** Owns its bytes. Several clients may get the same object. */
+  readonly entry: Entry | null
+  /** Set if the client has the lease. */
+  readonly token: Version | null
+}
+
+export type LeaseDone = (result: LeaseResult) => void
+
+const NOTHING: LeaseResult = { error: null, entry: null, token: null }
+
+interface Waiter {
+  readonly request: LeaseRequest
+  /** Removes the waiter from its group, and answers the client. */
+  readonly finish: LeaseDone
+}
+
+/** The waiters for one key, in the order of their arrival. */
+interface Group {
+  readonly waiters: Set<Waiter>
+  readonly stop: () => unknown
+}
+
+export class LeaseReads {
+  readonly #cache: Cache
+  readonly #clock: Clock
+  readonly #changes: KeyWaiters
+  readonly #groups = new Map<string, Group>()
+  #retry: Timer | null = null
+  #closed = false
+
+  constructor(cache: Cache, clock: Clock) {
+    this.#cache = cache
+    this.#clock = clock
+    this.#changes = new KeyWaiters(cache, clock, ({ cause }) => cause === 'set')
+  }
+
+  /** Calls `done` once, during this call or later. */
+  read(request: LeaseRequest, done: LeaseDone): void {
+    const { database, key, waitMs, refreshMs } = request
+    this.#cache.select(database).execute(new Operation().reset(OPERATION_GET).setKey(key), (error, outcome) => {
+      const entry = outcome?.entry?.copy() ?? null
+      if (error !== null || (entry !== null && !needsRefresh(entry, refreshMs, this.#cache.nowMs))) done({ error, entry, token: null })
+      // The old value is better than an error.
+      else if (entry !== null)
+        this.#ask(request, (result) => done(result.entry === null && result.token === null ? { ...NOTHING, entry } : result))
+      else this.#ask(request, (result) => (waitMs > 0 && isPending(result) ? this.#wait(request, done) : done(result)))
+    })
+  }
+
+  /** Ends all waits, also later ones, with `TRY_AGAIN`. */
+  close(): void {
+    this.#closed = true
+    this.#retry?.cancel()
+    for (const { waiters } of this.#groups.values()) for (const { finish } of waiters) finish(stopping())
+  }
+
+  #ask(request: LeaseRequest, done: LeaseDone): void {
+    const operation = askForLease(new Operation().reset(OPERATION_LEASE).setKey(request.key), request)
+    operation.requester = request.requester
+    this.#cache.select(request.database).execute(operation, (error, outcome) => {
+      const token = outcome?.written ? { ms: outcome.ms, counter: outcome.counter, writer: outcome.writer } : null
+      done({ error, entry: outcome?.entry?.copy() ?? null, token })
+    })
+  }
+
+  #wait(request: LeaseRequest, done: LeaseDone): void {
+    if (this.#closed) {
+      done(stopping())
+      return
+    }
+    const name = `${request.database} ${request.key.toString('latin1')}`
+    const group = this.#groups.get(name) ?? this.#createGroup(request)
+    this.#groups.set(name, group)
+    const finish: LeaseDone = (result) => {
+      if (!group.waiters.delete(waiter)) return
+      timer.cancel()
+      if (group.waiters.size === 0) {
+        this.#groups.delete(name)
+        group.stop()
+      }
+      done(result)
+    }
+    const waiter = { request, finish }
+    const timer = this.#clock.after(request.waitMs, () => finish(NOTHING))
+    group.waiters.add(waiter)
+    this.#scheduleRetry()
+  }
+
+  #createGroup({ database, key }: LeaseRequest): Group {
+    const waiters = new Set<Waiter>()
+    return { waiters, stop: this.#changes.wait({ database, keys: [key], attempt: () => this.#attempt(waiters) }) }
+  }
+
+  /** Asks for the lease in the name of the first waiter. A value or an error is for all. */
+  async #attempt(waiters: ReadonlySet<Waiter>): Promise<Attempt> {
+    for (const { request, finish } of waiters) if (request.requester.gone) finish(NOTHING)
+    // A client that comes during the attempt may have deleted the value that the attempt finds.
+    const [first, ...others] = waiters
+    if (first === undefined) return 'nothing'
+    const result = await new Promise<LeaseResult>((resolve) => this.#ask(first.request, resolve))
+    if (isPending(result)) return 'nothing'
+    if (result.token !== null && !waiters.has(first)) {
+      const { database, key } = first.request
+      this.#cache.select(database).execute(releaseOf(key, result.token), () => {})
+    }
+    first.finish(result)
+    const shared = { ...result, token: null }
+    if (!isPending(shared)) for (const { finish } of others) finish(shared)
+    return 'nothing'
+  }
+
+  #scheduleRetry(): void {
+    this.#retry ??= this.#clock.after(RETRY_MS, () => {
+      this.#retry = null
+      this.#changes.reset()
+      if (this.#groups.size > 0) this.#scheduleRetry()
+    })
+  }
+}
+
+/** Completes an `OPERATION_LEASE` that asks for the lease. */
+export function askForLease(operation: Operation, { leaseMs, refreshMs }: Pick<LeaseRequest, 'leaseMs' | 'refreshMs'>): Operation {
+  operation.offset = refreshMs
+  operation.ack = ACK_REPLICA
+  return operation.setExpiry(EXPIRY_IN, leaseMs)
+}
+
+/** The operation that ends a lease without a new value. */
+export function releaseOf(key: Buffer, { ms, counter, writer }: Version): Operation {
+  const operation = new Operation().reset(OPERATION_LEASE).setKey(key).setVersion(ms, counter, writer)
+  operation.condition = IF_LEASE
+  return operation
+}
+
+/** Whether another client has the lease, and there is no value. */
+function isPending({ error, entry, token }: LeaseResult): boolean {
+  return error === null && entry === null && token === null
+}
+
+function stopping(): LeaseResult {
+  return { ...NOTHING, error: new CacheError('TRY_AGAIN', 'this member is stopping') }
+}

@@ -1,0 +1,176 @@
+/**
+ * Parallel operations: how a request for several keys is executed. A long list is begun in slices,
+ * between which other clients have their turn.
+ */
+import type { Cache } from '../../cache/cache.ts'
+import { type AckMode, OPERATION_DELETE, OPERATION_GET, Operation, type Outcome, type Requester } from '../../cache/operation.ts'
+import type { Clock } from '../../lib/clock.ts'
+import { TimeSlice } from '../../lib/time-slice.ts'
+import type { CacheError } from '../../model/errors.ts'
+
+/**
+ * Operations that may be unanswered at a time, and that are begun in one turn of the event loop.
+ */
+const SLICE = 500
+
+/** How much an error says of what was changed, from the least on. */
+const TOUCHED = ['no', 'maybe', 'yes'] as const
+
+/**
+ * Executes each operation by itself, wherever its key is; those on one slot in order. `done` is
+ * called once, when all are answered: with the first of the errors that leave most changed, the
+ * kind of operation that met it, and whether another of the operations has written something.
+ */
+export function executeInParallel(
+  cache: Pick<Cache, 'execute' | 'keepsOrder'>,
+  clock: Clock,
+  operations: readonly Operation[],
+  each: (index: number, outcome: Outcome) => void,
+  done: (error: CacheError | null, operation: number, partly: boolean) => void,
+): void {
+  /** By slot: the number of unanswered operations, and the latest one. */
+  const slots = new Map<number, { open: number; latest: Operation }>()
+  const receivedMs = clock.now()
+  let failed: CacheError | null = null
+  let failedOperation = OPERATION_GET
+  let partly = false
+  const begin = (index: number, answered: () => void): boolean => {
+    const operation = operations[index] as Operation
+    operation.receivedMs ||= receivedMs
+    const slot = operation.slot
+    const onSlot = slots.get(slot) ?? { open: 0, latest: operation }
+    if (onSlot.open > 0) {
+      operation.batch = onSlot.latest.batch
+      if (!cache.keepsOrder(operation)) return false
+    }
+    onSlot.open++
+    onSlot.latest = operation
+    slots.set(slot, onSlot)
+    cache.execute(operation, (error, outcome) => {
+      onSlot.open--
+      if (onSlot.open === 0) slots.delete(slot)
+      if (outcome !== null) {
+        partly ||= outcome.written
+        each(index, outcome)
+      }
+      if (error !== null && worse(error, failed)) {
+        failed = error
+        failedOperation = operation.code
+      }
+      answered()
+    })
+    return true
+  }
+  beginEach(clock, operations.length, begin, () => done(failed, failedOperation, partly))
+}
+
+/** Deletes keys, each by itself. `done` gets the number of those that existed. */
+export function deleteInParallel(
+  cache: Pick<Cache, 'execute' | 'keepsOrder'>,
+  clock: Clock,
+  keys: readonly Buffer[],
+  ack: AckMode,
+  requester: Requester,
+  done: (error: CacheError | null, deleted: number) => void,
+): void {
+  const operations = keys.map((key) => {
+    const operation = new Operation().reset(OPERATION_DELETE).setKey(key)
+    operation.ack = ack
+    operation.requester = requester
+    return operation
+  })
+  let deleted = 0
+  const count = (_index: number, { existed }: Outcome): void => {
+    if (existed) deleted++
+  }
+  executeInParallel(cache, clock, operations, count, (error) => done(error, deleted))
+}
+
+/**
+ * Executes the operations of each slot as one transaction; those of different slots independently
+ * of each other. `done` gets the error of each operation, `null` for those that were executed.
+ */
+export function executeBySlot(
+  cache: Cache,
+  clock: Clock,
+  operations: readonly Operation[],
+  each: (index: number, outcome: Outcome) => void,
+  done: (errors: readonly (CacheError | null)[]) => void,
+): void {
+  const errors: (CacheError | null)[] = new Array(operations.length).fill(null)
+  const slots = new Map<number, number[]>()
+  for (const [index, { slot }] of operations.entries()) {
+    const indices = slots.get(slot)
+    if (indices === undefined) slots.set(slot, [index])
+    else indices.push(index)
+  }
+  const groups = [...slots.values()]
+  const begin = (group: number, answered: () => void): boolean => {
+    const indices = groups[group] as number[]
+    const own = indices.map((index) => operations[index] as Operation)
+    const finish = (error: CacheError | null): void => {
+      for (const index of indices) errors[index] = error
+      answered()
+    }
+    if (own.length > 1) {
+      cache.transact(own, (i, outcome) => each(indices[i] as number, outcome), finish)
+    } else {
+      // Single operations travel together.
+      cache.execute(own[0] as Operation, (error, outcome) => {
+        if (outcome !== null) each(indices[0] as number, outcome)
+        finish(error)
+      })
+    }
+    return true
+  }
+  beginEach(clock, groups.length, begin, () => done(errors))
+}
+
+/** The error that leaves more changed; the first of equal ones. */
+export function worse(error: CacheError, than: CacheError | null): boolean {
+  return than === null || TOUCHED.indexOf(error.row.touched) > TOUCHED.indexOf(than.row.touched)
+}
+
+/**
+ * Calls `begin` for 0 to `count - 1`, as long as fewer than `SLICE` are unanswered. `begin` answers
+ * false if it has to wait for an earlier one, and is called again for the same index.
+ */
+function beginEach(clock: Clock, count: number, begin: (index: number, answered: () => void) => boolean, done: () => void): void {
+  let open = 0
+  let next = 0
+  let starting = false
+  let resting = false
+  let finished = false
+  const turn = new TimeSlice(clock)
+  const answered = (): void => {
+    open--
+    if (!starting && !resting) start()
+  }
+  const start = (): void => {
+    starting = true
+    turn.begin()
+    const sliceEnd = next + SLICE
+    while (next < count && open < SLICE) {
+      if (next === sliceEnd || turn.overNow()) {
+        resting = true
+        clock.soon(goOn)
+        break
+      }
+      open++
+      if (!begin(next, answered)) {
+        open--
+        break
+      }
+      next++
+    }
+    starting = false
+    if (finished || next < count || open > 0) return
+    finished = true
+    done()
+  }
+  const goOn = (): void => {
+    resting = false
+    start()
+  }
+  start()
+}

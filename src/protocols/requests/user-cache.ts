@@ -1,0 +1,148 @@
+/**
+ * User cache: the cache as one user may use it, for HTTP, gRPC and the text protocol. Operations on
+ * keys that the user may not use fail, and scans omit keys that the user may not read. Collections
+ * are returned as JSON. The RESP server checks keys itself, because its commands have several keys.
+ */
+import type { User } from '../../access/index.ts'
+import type { Cache, FlushResult, KeyGroup, OutcomeDone, Scan, ScanQuery, SetManyResult, SetRequest } from '../../cache/cache.ts'
+import { ANY_TYPE, HEAD, OPERATION_GET, OPERATION_INCREMENT, type Operation } from '../../cache/operation.ts'
+import { showAsJson } from '../../collections/index.ts'
+import type { Bytes } from '../../lib/bytes.ts'
+import type { Timing } from '../../lib/timing.ts'
+import { CacheError } from '../../model/errors.ts'
+import { explainKey } from './explain-key.ts'
+import type { KeyExplanation } from './key-facts.ts'
+
+export class UserCache {
+  readonly user: User
+  /** Of a cache from `forRequest`: the first key that the request has used. */
+  firstKey: Buffer | null = null
+  #timing: Timing | null = null
+  readonly #cache: Cache
+  readonly #denied: (reason: 'command' | 'key', object: string) => void
+
+  /** `denied` is called for each refusal, with the command or the key. */
+  constructor(cache: Cache, user: User, denied: (reason: 'command' | 'key', object: string) => void) {
+    this.#cache = cache
+    this.user = user
+    this.#denied = denied
+  }
+
+  /** The same cache for one request, whose operations are measured with `timing`. */
+  forRequest(timing: Timing): UserCache {
+    const cache = new UserCache(this.#cache, this.user, this.#denied)
+    cache.#timing = timing
+    return cache
+  }
+
+  execute(operation: Operation, done: OutcomeDone): void {
+    const { code, key, keyStart, keyEnd } = operation
+    if (this.#timing !== null) {
+      operation.timing = this.#timing
+      this.firstKey ??= keyEnd - keyStart === key.length ? key : key.subarray(keyStart, keyEnd)
+    }
+    const allowed =
+      (code === OPERATION_GET || this.user.mayWrite(key, keyStart, keyEnd)) &&
+      ((code !== OPERATION_GET && code !== OPERATION_INCREMENT) || this.user.mayRead(key, keyStart, keyEnd))
+    if (allowed && code === OPERATION_GET) this.#get(operation, done)
+    else if (allowed) this.#cache.execute(operation, done)
+    else done(this.#refuse(key, keyStart, keyEnd), null)
+  }
+
+  /** Throws `PERMISSION_DENIED` unless the user may take the lease of a key. */
+  checkLease(key: Buffer): void {
+    if (!this.user.mayRun('getlease')) {
+      this.#denied('command', 'getlease')
+      throw new CacheError('PERMISSION_DENIED', `the user '${this.user.name}' may not run 'getlease'`)
+    }
+    if (!this.user.mayRead(key) || !this.user.mayWrite(key)) throw this.#refuse(key, 0, key.length)
+    // The request waits while another client has the lease.
+    if (this.#timing !== null) this.#timing.isBlocking = true
+  }
+
+  /** See `Cache.keepsOrder`. */
+  keepsOrder(operation: Operation): boolean {
+    return this.#cache.keepsOrder(operation)
+  }
+
+  #get(operation: Operation, done: OutcomeDone): void {
+    operation.flags |= ANY_TYPE
+    const hasValue = (operation.flags & HEAD) === 0
+    this.#cache.execute(operation, (error, outcome) => {
+      if (hasValue && outcome !== null && outcome.entry !== null) showAsJson(outcome.entry)
+      done(error, outcome)
+    })
+  }
+
+  /** Writes nothing if one of the keys is not allowed. */
+  setMany(requests: readonly SetRequest[], done: (error: CacheError | null, result: SetManyResult | null) => void): void {
+    const refused = requests.find(({ key }) => !this.user.mayWrite(key))
+    if (this.#timing !== null) this.firstKey ??= requests[0]?.key ?? null
+    if (refused === undefined) this.#cache.setMany(requests, done, this.#timing)
+    else done(this.#refuse(refused.key, 0, refused.key.length), null)
+  }
+
+  /** Values need the permission for `get`. Throws `PERMISSION_DENIED`. */
+  scan(query: ScanQuery): Scan {
+    if (query.values && !this.user.mayRun('get')) {
+      this.#denied('command', 'get')
+      throw new CacheError('PERMISSION_DENIED', `the user '${this.user.name}' may not run 'get', which shows values`)
+    }
+    const scan = this.#cache.scan(query)
+    if (this.user.readsAllKeys && !query.values) return scan
+    return {
+      next: (done) =>
+        scan.next((error, page) => {
+          const entries = page?.entries.filter(({ key, keyStart, keyEnd }) => this.user.mayRead(key, keyStart, keyEnd)) ?? []
+          if (query.values) for (const entry of entries) showAsJson(entry)
+          done(error, page && { ...page, entries })
+        }),
+      close: () => scan.close(),
+    }
+  }
+
+  explain(key: Buffer, done: (error: CacheError | null, explanation: KeyExplanation | null) => void): void {
+    if (this.user.mayRead(key)) explainKey(this.#cache, 0, key, done)
+    else done(this.#refuse(key, 0, key.length), null)
+  }
+
+  /** Throws `PERMISSION_DENIED` unless the user may read all keys. */
+  requireAllKeys(): void {
+    if (this.user.readsAllKeys) return
+    this.#denied('key', '*')
+    throw new CacheError('PERMISSION_DENIED', `the user '${this.user.name}' may not read all keys`)
+  }
+
+  flush(done: (error: CacheError | null, result: FlushResult | null) => void): void {
+    this.#cache.flush(done)
+  }
+
+  invalidate(group: KeyGroup, done: (error: CacheError | null, result: FlushResult | null) => void): void {
+    const refusal = this.#refusalOf(group)
+    if (refusal === null) this.#cache.invalidate(group, done)
+    else done(refusal, null)
+  }
+
+  count(group: KeyGroup, done: (error: CacheError | null, keys: number) => void): void {
+    const refusal = this.#refusalOf(group)
+    if (refusal === null) this.#cache.count(group, done)
+    else done(refusal, 0)
+  }
+
+  /** The user must be allowed to write all keys with the prefix. Any key can have a tag. */
+  #refusalOf(group: KeyGroup): CacheError | null {
+    if (!('tags' in group)) return this.user.mayWritePrefix(group) ? null : this.#refuse(group, 0, group.length)
+    if (this.user.writesAllKeys) return null
+    this.#denied('key', '*')
+    return new CacheError('PERMISSION_DENIED', `the user '${this.user.name}' may not write all keys, and any key can have a tag`)
+  }
+
+  #refuse(key: Bytes, start: number, end: number): CacheError {
+    this.#denied('key', Buffer.from(key.subarray(start, end)).toString())
+    return new CacheError('PERMISSION_DENIED', `the user '${this.user.name}' may not use this key`)
+  }
+}
+
+export function keyNotFound(): CacheError {
+  return new CacheError('KEY_NOT_FOUND', 'no value is stored under the key')
+}

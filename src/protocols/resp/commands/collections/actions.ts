@@ -1,0 +1,193 @@
+/**
+ * Helpers for commands on collections: their arguments become a command of `src/collections`, which
+ * the primary of the key executes, and its results become a reply.
+ */
+import type { Execute } from '../../../../cache/cache.ts'
+import {
+  ANY_TYPE,
+  OPERATION_DELETE,
+  OPERATION_GET,
+  OPERATION_READ_COLLECTION,
+  OPERATION_SET,
+  OPERATION_WRITE_COLLECTION,
+  Operation,
+  type Outcome,
+} from '../../../../cache/operation.ts'
+import { createCollection, MemberSource, StringReader, stringBytes, writesCollection } from '../../../../collections/index.ts'
+import type { Entry, ValueKind } from '../../../../model/entry.ts'
+import { CacheError, ERRORS } from '../../../../model/errors.ts'
+import type { Arguments } from '../../wire/arguments.ts'
+import { ReplyError } from '../../wire/reply-error.ts'
+import type { ReplyWriter } from '../../wire/reply-writer.ts'
+import { on } from '../builders.ts'
+import type { AtomicCommand, OneOperation } from '../command.ts'
+import { CommandWriter } from './command-writer.ts'
+
+const KEY_AT = 1
+/** The limit of Redis: 63 bits, including the present time. */
+const MAX_TIMEOUT_MS = 2 ** 63 - 2 ** 42
+const strings = new StringReader()
+/** For all commands. They are encoded one by one. */
+export const commandWriter: CommandWriter = new CommandWriter()
+
+/** Prepares the command `code` on the key in argument 1, with all further arguments. */
+function prepareCommand(args: Arguments, operation: Operation, code: number): void {
+  let bytes = 0
+  for (let i = KEY_AT + 1; i < args.count; i++) bytes += stringBytes(args.length(i))
+  commandWriter.begin(code, bytes)
+  for (let i = KEY_AT + 1; i < args.count; i++) commandWriter.string(args.buffer, args.start(i), args.end(i))
+  commandWriter.end(on(operation, codeOf(code), args, KEY_AT))
+}
+
+/** Prepares the command `code` on the key in argument `i`. */
+export function prepareStrings(
+  args: Arguments,
+  operation: Operation,
+  i: number,
+  code: number,
+  ...list: readonly (Buffer | number | bigint)[]
+): Operation {
+  const items = list.map((item) => (Buffer.isBuffer(item) ? item : Buffer.from(String(item))))
+  const bytes = items.reduce((sum, { length }) => sum + stringBytes(length), 0)
+  commandWriter.begin(code, bytes)
+  for (const item of items) commandWriter.string(item, 0, item.length)
+  return commandWriter.end(on(operation, codeOf(code), args, i))
+}
+
+/** Executes the command `code` on the key in argument `i`, as a part of an atomic command. */
+export function runCommand(
+  execute: Execute,
+  args: Arguments,
+  i: number,
+  code: number,
+  ...list: readonly (Buffer | number | bigint)[]
+): StringReader {
+  return resultsOf(execute(prepareStrings(args, new Operation(), i, code, ...list)))
+}
+
+/**
+ * Reads the members in argument `i`, as a part of an atomic command. Throws `CacheError` for a
+ * value that has none of the types. The members are valid until the next write.
+ */
+export function sourceAt(args: Arguments, execute: Execute, i: number, kinds: readonly ValueKind[]): MemberSource {
+  const operation = on(new Operation(), OPERATION_GET, args, i)
+  operation.flags = ANY_TYPE
+  const { entry } = execute(operation)
+  if (entry !== null && !kinds.includes(entry.kind)) throw new CacheError('WRONG_TYPE', ERRORS.WRONG_TYPE.meaning)
+  return new MemberSource(entry)
+}
+
+/**
+ * Replaces the key in argument `i` by the collection that the command `code` creates, as a part of
+ * an atomic command. Without items, deletes the key. Returns the number of items. `event` is a
+ * number of `model/key-event.ts`.
+ */
+export function storeCollection(execute: Execute, args: Arguments, i: number, code: number, strings: Buffer, event: number): number {
+  const { buffer, start, end, kind, length } = createCollection(code, strings)
+  const operation = on(new Operation(), length === 0 ? OPERATION_DELETE : OPERATION_SET, args, i)
+  if (length > 0) {
+    operation.setValue(buffer, start, end).kind = kind
+    operation.offset = event
+  }
+  execute(operation)
+  return length
+}
+
+function codeOf(command: number): number {
+  return writesCollection(command) ? OPERATION_WRITE_COLLECTION : OPERATION_READ_COLLECTION
+}
+
+/** A command that passes its arguments on unchanged. `check` throws `ReplyError`. */
+export function collectionAction(code: number, answer: OneOperation['answer'], check?: (args: Arguments) => void): OneOperation {
+  return {
+    kind: 'one',
+    prepare: (args, operation) => {
+      check?.(args)
+      prepareCommand(args, operation, code)
+    },
+    answer,
+  }
+}
+
+/** The returned strings. Valid until the next command. */
+export function resultsOf({ entry }: Outcome): StringReader {
+  const { value, valueStart, valueEnd } = entry as Entry
+  return strings.over(value, valueStart, valueEnd)
+}
+
+/** Replies with the returned number. */
+export function answerCount(reply: ReplyWriter, { length }: Outcome): void {
+  reply.integer(length)
+}
+
+/** Replies with the next string, which can be null. */
+export function answerNext(reply: ReplyWriter, results: StringReader): void {
+  const { isNull, start, end } = results.next()
+  if (isNull) reply.nil()
+  else reply.bulk(results.buffer, start, end)
+}
+
+/** Replies with the only string, which can be null. */
+export function answerString(reply: ReplyWriter, outcome: Outcome): void {
+  answerNext(reply, resultsOf(outcome))
+}
+
+/** Replies 1 if the only string is not null, else 0. */
+export function answerExists(reply: ReplyWriter, outcome: Outcome): void {
+  reply.integer(resultsOf(outcome).next().isNull ? 0 : 1)
+}
+
+export function writeStrings(reply: ReplyWriter, results: StringReader): void {
+  reply.array(results.count())
+  while (results.hasMore) answerNext(reply, results)
+}
+
+export function answerStrings(reply: ReplyWriter, outcome: Outcome): void {
+  writeStrings(reply, resultsOf(outcome))
+}
+
+/** Replies with a set of strings. */
+export function answerSet(reply: ReplyWriter, outcome: Outcome): void {
+  const results = resultsOf(outcome)
+  reply.set(results.count())
+  while (results.hasMore) answerNext(reply, results)
+}
+
+/** Replies with a map of strings. */
+export function answerMap(reply: ReplyWriter, outcome: Outcome): void {
+  const results = resultsOf(outcome)
+  reply.map(results.count() / 2)
+  while (results.hasMore) answerNext(reply, results)
+}
+
+/** Replies with pairs of strings: nested in RESP3, as a flat array in RESP2. */
+export function answerPairs(reply: ReplyWriter, outcome: Outcome): void {
+  const results = resultsOf(outcome)
+  if (reply.protocol === 2) {
+    writeStrings(reply, results)
+    return
+  }
+  reply.array(results.count() / 2)
+  while (results.hasMore) {
+    reply.array(2)
+    answerNext(reply, results)
+    answerNext(reply, results)
+  }
+}
+
+/**
+ * A command that waits until it has something to return. The time limit is an argument in seconds,
+ * the first one or the last (-1).
+ */
+export function blocks(run: AtomicCommand['run'], timeoutAt: 1 | -1): AtomicCommand {
+  return { kind: 'atomic', run, timeoutMs: (args) => timeoutArgument(args, timeoutAt === 1 ? 1 : args.count - 1) }
+}
+
+function timeoutArgument(args: Arguments, i: number): number {
+  const text = args.text(i, 'latin1')
+  const ms = Math.ceil(1000 * Number(text))
+  if (!/^(0x[\da-f]+|[+-]?(\d+\.?\d*|\.\d+)(e[+-]?\d+)?)$/i.test(text)) throw new ReplyError('ERR timeout is not a float or out of range')
+  if (ms < 0) throw new ReplyError('ERR timeout is negative')
+  if (ms >= MAX_TIMEOUT_MS) throw new ReplyError('ERR timeout is out of range')
+  return ms
+}

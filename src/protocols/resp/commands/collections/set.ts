@@ -1,0 +1,132 @@
+/** Commands on sets. */
+import { SET_ADD, SET_ALL, SET_HAS, SET_LENGTH, SET_POP, SET_RANDOM, SET_REMOVE, SET_SCAN } from '../../../../collections/index.ts'
+import { countArgument } from '../arguments/integer-argument.ts'
+import { ONE_KEY, probes, reads, updates, writes } from '../builders.ts'
+import type { CommandRow, OneOperation } from '../command.ts'
+import { answerCount, answerExists, answerSet, answerStrings, collectionAction, resultsOf } from './actions.ts'
+import { randomAction } from './random.ts'
+import { scanAction } from './scan.ts'
+
+const pop = randomAction(SET_POP, answerSet)
+const POP: OneOperation = {
+  ...pop,
+  prepare: (args, operation) => {
+    if (args.count === 3) countArgument(args, 2, 'ERR value is out of range, must be positive')
+    pop.prepare(args, operation)
+  },
+}
+
+export const SET_COMMANDS: readonly CommandRow[] = [
+  {
+    name: 'SADD',
+    arity: -3,
+    flags: ['write', 'denyoom', 'fast'],
+    keys: writes(ONE_KEY),
+    group: 'set',
+    summary: 'Adds members to a set. Returns the number of new members.',
+    since: '1.0.0',
+    complexity: 'O(N) with the number of members.',
+    syntax: 'key member [member ...]',
+    action: collectionAction(SET_ADD, answerCount),
+  },
+  {
+    name: 'SREM',
+    arity: -3,
+    flags: ['write', 'fast'],
+    keys: writes(ONE_KEY),
+    group: 'set',
+    summary: 'Removes members of a set. Returns the number of removed members.',
+    since: '1.0.0',
+    complexity: 'O(N) with the number of members.',
+    syntax: 'key member [member ...]',
+    action: collectionAction(SET_REMOVE, answerCount),
+  },
+  {
+    name: 'SISMEMBER',
+    arity: 3,
+    flags: ['readonly', 'fast'],
+    keys: probes(ONE_KEY),
+    group: 'set',
+    summary: 'Returns whether a set has a member.',
+    since: '1.0.0',
+    complexity: 'O(1)',
+    syntax: 'key member',
+    action: collectionAction(SET_HAS, answerExists),
+  },
+  {
+    name: 'SMISMEMBER',
+    arity: -3,
+    flags: ['readonly', 'fast'],
+    keys: reads(ONE_KEY),
+    group: 'set',
+    summary: 'Returns for each of the given members whether a set has it.',
+    since: '6.2.0',
+    complexity: 'O(N) with the number of given members.',
+    syntax: 'key member [member ...]',
+    action: collectionAction(SET_HAS, (reply, outcome) => {
+      const results = resultsOf(outcome)
+      reply.array(results.count())
+      while (results.hasMore) reply.integer(results.next().isNull ? 0 : 1)
+    }),
+  },
+  {
+    name: 'SMEMBERS',
+    arity: 2,
+    flags: ['readonly'],
+    keys: reads(ONE_KEY),
+    group: 'set',
+    summary: 'Returns all members of a set.',
+    since: '1.0.0',
+    complexity: 'O(N) with the number of members.',
+    syntax: 'key',
+    action: collectionAction(SET_ALL, answerSet),
+  },
+  {
+    name: 'SCARD',
+    arity: 2,
+    flags: ['readonly', 'fast'],
+    keys: probes(ONE_KEY),
+    group: 'set',
+    summary: 'Returns the number of members of a set.',
+    since: '1.0.0',
+    complexity: 'O(1)',
+    syntax: 'key',
+    action: collectionAction(SET_LENGTH, answerCount),
+  },
+  {
+    name: 'SPOP',
+    arity: -2,
+    flags: ['write', 'fast'],
+    keys: updates(ONE_KEY),
+    group: 'set',
+    summary: 'Removes random members of a set and returns them.',
+    since: '1.0.0',
+    complexity: 'O(N) with the number of returned members.',
+    syntax: 'key [count]',
+    action: POP,
+  },
+  {
+    name: 'SRANDMEMBER',
+    arity: -2,
+    flags: ['readonly'],
+    keys: reads(ONE_KEY),
+    group: 'set',
+    summary: 'Returns random members of a set. A negative count allows repetitions.',
+    since: '1.0.0',
+    complexity: 'O(N) with the number of returned members.',
+    syntax: 'key [count]',
+    action: randomAction(SET_RANDOM, answerStrings),
+  },
+  {
+    name: 'SSCAN',
+    arity: -3,
+    flags: ['readonly'],
+    keys: reads(ONE_KEY),
+    group: 'set',
+    summary: 'Returns a page of members and the next cursor. A member that exists during the whole scan is returned at least once.',
+    since: '2.8.0',
+    complexity: 'O(1) for a call, O(N) for all.',
+    syntax: 'key cursor [MATCH pattern] [COUNT count]',
+    action: scanAction(SET_SCAN),
+  },
+]

@@ -1,0 +1,243 @@
+/** Commands on ranges of sorted sets. */
+import {
+  ABOVE_MIN,
+  BELOW_MAX,
+  BY_LEX,
+  BY_RANK,
+  BY_SCORE,
+  REVERSED,
+  SORTED_SET_COUNT,
+  SORTED_SET_RANGE,
+  SORTED_SET_REMOVE_RANGE,
+  WITH_SCORES,
+} from '../../../../collections/index.ts'
+import type { Arguments } from '../../wire/arguments.ts'
+import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
+import { doubleBytes, parseDouble } from '../arguments/double-argument.ts'
+import { integerArgument } from '../arguments/integer-argument.ts'
+import { ONE_KEY, reads, writes } from '../builders.ts'
+import type { CommandRow, OneOperation } from '../command.ts'
+import { answerCount, answerStrings, prepareStrings, resultsOf } from './actions.ts'
+import { answerScored } from './sorted-set.ts'
+
+const KEY_AT = 1
+const MIN_AT = 2
+
+const OPENING = 0x28
+const INCLUSIVE = 0x5b
+const MINUS = 0x2d
+const PLUS = 0x2b
+
+type By = typeof BY_RANK | typeof BY_SCORE | typeof BY_LEX
+type Argument = Buffer | number | bigint
+type Limits = readonly [options: number, min: Argument, max: Argument]
+
+function limitsOf(args: Arguments, by: By, minAt: number, maxAt: number): Limits {
+  if (by === BY_RANK) return [by, integerArgument(args, minAt), integerArgument(args, maxAt)]
+  if (by === BY_LEX) return [by, memberLimit(args, minAt), memberLimit(args, maxAt)]
+  const isAbove = args.buffer[args.start(minAt)] === OPENING
+  const isBelow = args.buffer[args.start(maxAt)] === OPENING
+  const min = parseDouble(args.buffer, args.start(minAt) + (isAbove ? 1 : 0), args.end(minAt))
+  const max = parseDouble(args.buffer, args.start(maxAt) + (isBelow ? 1 : 0), args.end(maxAt))
+  if (min === null || max === null) throw new ReplyError('ERR min or max is not a float')
+  return [by | (isAbove ? ABOVE_MIN : 0) | (isBelow ? BELOW_MAX : 0), doubleBytes(min), doubleBytes(max)]
+}
+
+function memberLimit(args: Arguments, i: number): Buffer {
+  const limit = args.bytes(i)
+  const hasMember = limit[0] === OPENING || limit[0] === INCLUSIVE
+  if (!hasMember && (limit.length !== 1 || (limit[0] !== MINUS && limit[0] !== PLUS)))
+    throw new ReplyError('ERR min or max not valid string range item')
+  return limit
+}
+
+/** What the name of an older form of ZRANGE says. */
+interface Form {
+  readonly by?: By
+  readonly isReversed?: boolean
+}
+
+/**
+ * Reads a range and its options, as arguments of `SORTED_SET_RANGE`. The minimum is argument
+ * `minAt`. The order of the checks is that of Redis. ZRANGESTORE allows no WITHSCORES.
+ */
+export function rangeArguments(args: Arguments, minAt: number, form: Form = {}, mayHaveScores: boolean = true): Argument[] {
+  let { by, isReversed } = form
+  let hasScores = false
+  let skipped: number | bigint = 0
+  let count: number | bigint = -1
+  for (let i = minAt + 2; i < args.count; i++) {
+    if (mayHaveScores && args.is(i, 'WITHSCORES')) hasScores = true
+    else if (args.is(i, 'LIMIT') && i + 2 < args.count) {
+      skipped = integerArgument(args, ++i)
+      count = integerArgument(args, ++i)
+    } else if (isReversed === undefined && args.is(i, 'REV')) isReversed = true
+    else if (by === undefined && args.is(i, 'BYLEX')) by = BY_LEX
+    else if (by === undefined && args.is(i, 'BYSCORE')) by = BY_SCORE
+    else throw new ReplyError(SYNTAX_ERROR)
+  }
+  by ??= BY_RANK
+  if (count !== -1 && by === BY_RANK)
+    throw new ReplyError('ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX')
+  if (hasScores && by === BY_LEX) throw new ReplyError('ERR syntax error, WITHSCORES not supported in combination with BYLEX')
+  const isSwapped = isReversed === true && by !== BY_RANK
+  const [options, min, max] = limitsOf(args, by, isSwapped ? minAt + 1 : minAt, isSwapped ? minAt : minAt + 1)
+  const range = [options | (isReversed === true ? REVERSED : 0) | (hasScores ? WITH_SCORES : 0), min, max]
+  return by === BY_RANK ? range : [...range, skipped, count]
+}
+
+function rangeAction(form?: Form): OneOperation {
+  return {
+    kind: 'one',
+    prepare: (args, operation) => void prepareStrings(args, operation, KEY_AT, SORTED_SET_RANGE, ...rangeArguments(args, MIN_AT, form)),
+    answer: (reply, outcome) => {
+      const hasScores = resultsOf(outcome).count() > outcome.length
+      if (hasScores) answerScored(reply, outcome)
+      else answerStrings(reply, outcome)
+    },
+  }
+}
+
+/** `code` returns a number. */
+function countAction(code: number, by: By): OneOperation {
+  return {
+    kind: 'one',
+    prepare: (args, operation) => prepareStrings(args, operation, KEY_AT, code, ...limitsOf(args, by, MIN_AT, MIN_AT + 1)),
+    answer: answerCount,
+  }
+}
+
+export const SORTED_SET_RANGE_COMMANDS: readonly CommandRow[] = [
+  {
+    name: 'ZRANGE',
+    arity: -4,
+    flags: ['readonly'],
+    keys: reads(ONE_KEY),
+    group: 'sortedset',
+    summary: 'Returns the members in a range of ranks, of scores, or in byte order.',
+    since: '1.2.0',
+    complexity: 'O(M) with the number of returned members.',
+    syntax: 'key start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]',
+    action: rangeAction(),
+  },
+  {
+    name: 'ZREVRANGE',
+    arity: -4,
+    flags: ['readonly'],
+    keys: reads(ONE_KEY),
+    group: 'sortedset',
+    summary: 'Returns the members in a range of ranks, beginning with the highest score.',
+    since: '1.2.0',
+    complexity: 'O(M) with the number of returned members.',
+    syntax: 'key start stop [WITHSCORES]',
+    action: rangeAction({ by: BY_RANK, isReversed: true }),
+  },
+  {
+    name: 'ZRANGEBYSCORE',
+    arity: -4,
+    flags: ['readonly'],
+    keys: reads(ONE_KEY),
+    group: 'sortedset',
+    summary: 'Returns the members in a range of scores.',
+    since: '1.0.5',
+    complexity: 'O(M) with the number of returned members.',
+    syntax: 'key min max [WITHSCORES] [LIMIT offset count]',
+    action: rangeAction({ by: BY_SCORE, isReversed: false }),
+  },
+  {
+    name: 'ZREVRANGEBYSCORE',
+    arity: -4,
+    flags: ['readonly'],
+    keys: reads(ONE_KEY),
+    group: 'sortedset',
+    summary: 'Returns the members in a range of scores, beginning with the highest.',
+    since: '2.2.0',
+    complexity: 'O(M) with the number of returned members.',
+    syntax: 'key max min [WITHSCORES] [LIMIT offset count]',
+    action: rangeAction({ by: BY_SCORE, isReversed: true }),
+  },
+  {
+    name: 'ZRANGEBYLEX',
+    arity: -4,
+    flags: ['readonly'],
+    keys: reads(ONE_KEY),
+    group: 'sortedset',
+    summary: 'Returns the members between two others in byte order, if all have the same score.',
+    since: '2.8.9',
+    complexity: 'O(M) with the number of returned members.',
+    syntax: 'key min max [LIMIT offset count]',
+    action: rangeAction({ by: BY_LEX, isReversed: false }),
+  },
+  {
+    name: 'ZREVRANGEBYLEX',
+    arity: -4,
+    flags: ['readonly'],
+    keys: reads(ONE_KEY),
+    group: 'sortedset',
+    summary: 'The same as ZRANGEBYLEX, beginning with the last member.',
+    since: '2.8.9',
+    complexity: 'O(M) with the number of returned members.',
+    syntax: 'key max min [LIMIT offset count]',
+    action: rangeAction({ by: BY_LEX, isReversed: true }),
+  },
+  {
+    name: 'ZCOUNT',
+    arity: 4,
+    flags: ['readonly', 'fast'],
+    keys: reads(ONE_KEY),
+    group: 'sortedset',
+    summary: 'Returns the number of members in a range of scores.',
+    since: '2.0.0',
+    complexity: 'O(log N) with the number of members.',
+    syntax: 'key min max',
+    action: countAction(SORTED_SET_COUNT, BY_SCORE),
+  },
+  {
+    name: 'ZLEXCOUNT',
+    arity: 4,
+    flags: ['readonly', 'fast'],
+    keys: reads(ONE_KEY),
+    group: 'sortedset',
+    summary: 'Returns the number of members between two others in byte order, if all have the same score.',
+    since: '2.8.9',
+    complexity: 'O(log N) with the number of members.',
+    syntax: 'key min max',
+    action: countAction(SORTED_SET_COUNT, BY_LEX),
+  },
+  {
+    name: 'ZREMRANGEBYRANK',
+    arity: 4,
+    flags: ['write'],
+    keys: writes(ONE_KEY),
+    group: 'sortedset',
+    summary: 'Removes the members in a range of ranks. Returns their number.',
+    since: '2.0.0',
+    complexity: 'O(M) with the number of removed members.',
+    syntax: 'key start stop',
+    action: countAction(SORTED_SET_REMOVE_RANGE, BY_RANK),
+  },
+  {
+    name: 'ZREMRANGEBYSCORE',
+    arity: 4,
+    flags: ['write'],
+    keys: writes(ONE_KEY),
+    group: 'sortedset',
+    summary: 'Removes the members in a range of scores. Returns their number.',
+    since: '1.2.0',
+    complexity: 'O(M) with the number of removed members.',
+    syntax: 'key min max',
+    action: countAction(SORTED_SET_REMOVE_RANGE, BY_SCORE),
+  },
+  {
+    name: 'ZREMRANGEBYLEX',
+    arity: 4,
+    flags: ['write'],
+    keys: writes(ONE_KEY),
+    group: 'sortedset',
+    summary: 'Removes the members between two others in byte order, if all have the same score. Returns their number.',
+    since: '2.8.9',
+    complexity: 'O(M) with the number of removed members.',
+    syntax: 'key min max',
+    action: countAction(SORTED_SET_REMOVE_RANGE, BY_LEX),
+  },
+]

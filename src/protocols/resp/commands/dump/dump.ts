@@ -1,0 +1,90 @@
+/** DUMP and RESTORE, in the format of Redis: see `rdb-value.ts`. */
+import { ANY_TYPE, EXPIRY_AT, EXPIRY_IN, HEAD, NO_TOUCH, OPERATION_GET, OPERATION_SET, Operation } from '../../../../cache/operation.ts'
+import { MalformedError } from '../../../../lib/bytes.ts'
+import type { Arguments } from '../../wire/arguments.ts'
+import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
+import { integerArgument } from '../arguments/integer-argument.ts'
+import { ONE_KEY, on, reads, writes } from '../builders.ts'
+import type { AtomicCommand, CommandRow } from '../command.ts'
+import { dumpValue, hasChecksum, type LoadedValue, loadValue } from './rdb-value.ts'
+
+const TTL_AT = 2
+const PAYLOAD_AT = 3
+const OPTIONS_AT = 4
+const MAX_FREQUENCY = 255
+
+const restore: AtomicCommand['run'] = (args, execute, reply) => {
+  let replaces = false
+  let mode: typeof EXPIRY_IN | typeof EXPIRY_AT = EXPIRY_IN
+  for (let i = OPTIONS_AT; i < args.count; i++) {
+    if (args.is(i, 'REPLACE')) replaces = true
+    else if (args.is(i, 'ABSTTL')) mode = EXPIRY_AT
+    else if (args.is(i, 'IDLETIME') && i + 1 < args.count) checkRange(args, ++i, 'IDLETIME', Number.POSITIVE_INFINITY)
+    else if (args.is(i, 'FREQ') && i + 1 < args.count) checkRange(args, ++i, 'FREQ', MAX_FREQUENCY)
+    else throw new ReplyError(SYNTAX_ERROR)
+  }
+  const operation = on(new Operation(), OPERATION_GET, args, 1)
+  operation.flags = HEAD | NO_TOUCH
+  if (!replaces && execute(operation).existed) throw new ReplyError('BUSYKEY Target key name already exists.')
+  const ttl = integerArgument(args, TTL_AT)
+  if (ttl < 0) throw new ReplyError('ERR Invalid TTL value, must be >= 0')
+  const payload = args.bytes(PAYLOAD_AT)
+  if (!hasChecksum(payload)) throw new ReplyError('ERR DUMP payload version or checksum are wrong')
+  const { kind, value } = load(payload)
+  on(operation, OPERATION_SET, args, 1).setValue(value).kind = kind
+  if (ttl > 0) operation.setExpiry(mode, Number(ttl))
+  execute(operation)
+  reply.ok()
+}
+
+function load(payload: Buffer): LoadedValue {
+  try {
+    return loadValue(payload)
+  } catch (error) {
+    if (error instanceof MalformedError) throw new ReplyError('ERR Bad data format')
+    throw error
+  }
+}
+
+/** The value has no effect, as in Redis with another eviction policy. */
+function checkRange(args: Arguments, i: number, name: string, max: number): void {
+  const value = integerArgument(args, i)
+  if (value < 0 || value > max) throw new ReplyError(`ERR Invalid ${name} value, must be >= 0${max === MAX_FREQUENCY ? ' and <= 255' : ''}`)
+}
+
+export const DUMP_COMMANDS: readonly CommandRow[] = [
+  {
+    name: 'DUMP',
+    arity: 2,
+    flags: ['readonly'],
+    keys: reads(ONE_KEY),
+    group: 'generic',
+    summary: 'Returns a value of any type in the format of Redis, for RESTORE.',
+    since: '2.6.0',
+    complexity: 'O(N) with the size of the value.',
+    syntax: 'key',
+    action: {
+      kind: 'one',
+      prepare: (args, operation) => {
+        on(operation, OPERATION_GET, args, 1).flags = ANY_TYPE
+      },
+      answer: (reply, { entry }) => {
+        if (entry === null) reply.nil()
+        else reply.bulk(dumpValue(entry))
+      },
+    },
+  },
+  {
+    name: 'RESTORE',
+    arity: -4,
+    flags: ['write', 'denyoom'],
+    keys: writes(ONE_KEY),
+    group: 'generic',
+    categories: ['dangerous'],
+    summary: 'Stores a value that DUMP returned, also that of a Redis server. A `ttl` of 0 is none. IDLETIME and FREQ have no effect.',
+    since: '2.6.0',
+    complexity: 'O(N) with the size of the value.',
+    syntax: 'key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]',
+    action: { kind: 'atomic', run: restore },
+  },
+]

@@ -1,0 +1,227 @@
+/**
+ * Values in the format of Redis' DUMP and RESTORE (`rdb.c`):
+ *
+ *     u8 type | value | u16 version, little-endian | u64 CRC-64 of everything before
+ *
+ * Written values have the plain types, which all versions of Redis since 4.0 can read. The types of
+ * Redis 2.6 to 7.2 can be read, except for streams and modules.
+ */
+
+import { MAX_COLLECTION_BYTES } from '../../../../cache/operation.ts'
+import {
+  Collection,
+  createCollection,
+  HASH_SET,
+  LIST_PUSH_RIGHT,
+  SET_ADD,
+  SORTED_SET_ADD,
+  writeDouble,
+  writeString,
+} from '../../../../collections/index.ts'
+import { ByteReader, ByteWriter, MalformedError } from '../../../../lib/bytes.ts'
+import { type Entry, isCollection, VALUE_STRING, type ValueKind } from '../../../../model/entry.ts'
+import { VALUE_HASH, VALUE_SORTED_SET } from '../../../../model/item.ts'
+import { readIntset, readListpack, readZiplist } from '../../../../rdb/compact-lists.ts'
+import { crc64 } from '../../../../rdb/crc64.ts'
+import { readLength, readString } from '../../../../rdb/strings.ts'
+
+const VERSION = 8
+const CHECKSUM_BYTES = 8
+const FOOTER_BYTES = 2 + CHECKSUM_BYTES
+
+const TYPE_STRING = 0
+const TYPE_LIST = 1
+const TYPE_SET = 2
+/** With scores as text. */
+const TYPE_OLD_SORTED_SET = 3
+const TYPE_HASH = 4
+const TYPE_SORTED_SET = 5
+const TYPE_LIST_ZIPLIST = 10
+const TYPE_SET_INTSET = 11
+const TYPE_SORTED_SET_ZIPLIST = 12
+const TYPE_HASH_ZIPLIST = 13
+const TYPE_QUICKLIST = 14
+const TYPE_HASH_LISTPACK = 16
+const TYPE_SORTED_SET_LISTPACK = 17
+const TYPE_QUICKLIST_2 = 18
+const TYPE_SET_LISTPACK = 20
+
+/** The node of a `TYPE_QUICKLIST_2` is a single element. */
+const PLAIN_NODE = 1
+
+/** The highest two bits of a length. */
+const LENGTH_14 = 1
+const LENGTH_LONG = 2
+
+const WRITTEN_TYPES: Readonly<Record<ValueKind, number>> = [TYPE_STRING, TYPE_STRING, TYPE_LIST, TYPE_SET, TYPE_HASH, TYPE_SORTED_SET]
+
+const collection = new Collection()
+
+function writeLength(writer: ByteWriter, length: number): void {
+  if (length < 2 ** 6) writer.u8(length)
+  else if (length < 2 ** 14) writer.u16((LENGTH_14 << 14) | length)
+  else writer.u8(LENGTH_LONG << 6).u32(length)
+}
+
+function writeBytes(writer: ByteWriter, bytes: Buffer, start: number, end: number): void {
+  writeLength(writer, end - start)
+  writer.raw(bytes, start, end)
+}
+
+/** Returns the value of an entry as DUMP does. O(n). */
+export function dumpValue({ kind, value, valueStart, valueEnd }: Entry): Buffer {
+  const writer = new ByteWriter(valueEnd - valueStart + 64).u8(WRITTEN_TYPES[kind])
+  if (isCollection(kind)) {
+    const { buffer, items, length } = collection.open(value, valueStart, valueEnd)
+    writeLength(writer, length)
+    for (let more = items.first(); more; more = items.next()) {
+      writeBytes(writer, buffer, items.keyStart, items.keyEnd)
+      if (kind === VALUE_HASH) writeBytes(writer, buffer, items.valueStart, items.valueEnd)
+      else if (kind === VALUE_SORTED_SET) writer.raw(buffer, items.valueStart, items.valueEnd)
+    }
+  } else {
+    writeBytes(writer, value, valueStart, valueEnd)
+  }
+  writer.u8(VERSION).u8(0)
+  return writer.raw(crc64(writer.view())).view()
+}
+
+/** Whether the checksum of a dumped value is correct. */
+export function hasChecksum(payload: Buffer): boolean {
+  const end = payload.length - CHECKSUM_BYTES
+  return end > 2 && crc64(payload, end).equals(payload.subarray(end))
+}
+
+export interface LoadedValue {
+  readonly kind: ValueKind
+  /** Valid until the next call. */
+  readonly value: Buffer
+}
+
+/** Reads a dumped value, up to the largest collection. Throws `MalformedError`. O(n). */
+export function loadValue(payload: Buffer): LoadedValue {
+  const loader = new ValueLoader(new ByteReader(payload, 0, payload.length - FOOTER_BYTES))
+  const type = loader.reader.u8()
+  const loaded: LoadedValue = type === TYPE_STRING ? { kind: VALUE_STRING, value: loader.string() } : loader.collection(type)
+  if (loader.reader.remaining > 0) throw new MalformedError('bytes after the value')
+  return loaded
+}
+
+class ValueLoader {
+  readonly reader: ByteReader
+  /** The items, as arguments of the command that adds them. */
+  readonly #items = new ByteWriter()
+  /** Bytes that the strings may still have. Compressed ones are much longer than the payload. */
+  #bytesLeft = MAX_COLLECTION_BYTES
+
+  constructor(reader: ByteReader) {
+    this.reader = reader
+  }
+
+  collection(type: number): LoadedValue {
+    const code = this.#readItems(type)
+    const { buffer, start, end, kind, length } = createCollection(code, this.#items.view())
+    if (length === 0) throw new MalformedError('the collection is empty')
+    return { kind, value: buffer.subarray(start, end) }
+  }
+
+  string(): Buffer {
+    return readString(this.reader, this.#spend)
+  }
+
+  /** Returns the command that adds the items. */
+  #readItems(type: number): number {
+    switch (type) {
+      case TYPE_LIST:
+        this.#strings(this.#length())
+        return LIST_PUSH_RIGHT
+      case TYPE_LIST_ZIPLIST:
+        readZiplist(this.string(), this.#add)
+        return LIST_PUSH_RIGHT
+      case TYPE_QUICKLIST:
+        for (let left = this.#length(); left > 0; left--) readZiplist(this.string(), this.#add)
+        return LIST_PUSH_RIGHT
+      case TYPE_QUICKLIST_2:
+        for (let left = this.#length(); left > 0; left--) {
+          if (this.#length() === PLAIN_NODE) this.#strings(1)
+          else readListpack(this.string(), this.#add)
+        }
+        return LIST_PUSH_RIGHT
+      case TYPE_SET:
+        this.#strings(this.#length())
+        return SET_ADD
+      case TYPE_SET_INTSET:
+        readIntset(this.string(), this.#add)
+        return SET_ADD
+      case TYPE_SET_LISTPACK:
+        readListpack(this.string(), this.#add)
+        return SET_ADD
+      case TYPE_HASH:
+        this.#strings(2 * this.#length())
+        return HASH_SET
+      case TYPE_HASH_ZIPLIST:
+        readZiplist(this.string(), this.#add)
+        return HASH_SET
+      case TYPE_HASH_LISTPACK:
+        readListpack(this.string(), this.#add)
+        return HASH_SET
+      default:
+        this.#readScored(type)
+        return SORTED_SET_ADD
+    }
+  }
+
+  /** Reads members and scores, after the options of `SORTED_SET_ADD`. */
+  #readScored(type: number): void {
+    writeString(this.#items, Buffer.from('0'))
+    let isScore = false
+    const add = (bytes: Buffer, start: number, end: number): void => {
+      if (isScore) this.#score(bytes.toString('latin1', start, end))
+      else this.#add(bytes, start, end)
+      isScore = !isScore
+    }
+    if (type === TYPE_SORTED_SET_LISTPACK) readListpack(this.string(), add)
+    else if (type === TYPE_SORTED_SET_ZIPLIST) readZiplist(this.string(), add)
+    else if (type === TYPE_SORTED_SET || type === TYPE_OLD_SORTED_SET) {
+      for (let left = this.#length(); left > 0; left--) {
+        this.#strings(1)
+        if (type === TYPE_OLD_SORTED_SET) this.#oldScore()
+        else this.#score(this.reader.buffer.readDoubleLE(this.reader.skip(8)))
+      }
+    } else throw new MalformedError(`there is no type ${type}`)
+    if (isScore) throw new MalformedError('a member has no score')
+  }
+
+  #score(score: number | string): void {
+    const value = score === 'inf' ? Infinity : score === '-inf' ? -Infinity : Number(score)
+    if (Number.isNaN(value)) throw new MalformedError('a score is no number')
+    writeDouble(this.#items, value)
+  }
+
+  #oldScore(): void {
+    const length = this.reader.u8()
+    if (length === 254) this.#score(Infinity)
+    else if (length === 255) this.#score(-Infinity)
+    else this.#score(this.reader.raw(length).toString('latin1'))
+  }
+
+  #strings(count: number): void {
+    for (let left = count; left > 0; left--) {
+      const bytes = this.string()
+      this.#add(bytes, 0, bytes.length)
+    }
+  }
+
+  readonly #add = (bytes: Buffer, start: number, end: number): void => {
+    writeString(this.#items, bytes, start, end)
+  }
+
+  #length(): number {
+    return readLength(this.reader)
+  }
+
+  readonly #spend = (length: number): void => {
+    this.#bytesLeft -= length
+    if (this.#bytesLeft < 0) throw new MalformedError('the value is too large')
+  }
+}

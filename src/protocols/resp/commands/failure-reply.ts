@@ -1,0 +1,62 @@
+/**
+ * Error replies for failed operations, with the text of Redis where Redis has one.
+ *
+ * The text depends on the operation too: `OVERFLOW` has different texts for INCR and INCRBYFLOAT.
+ */
+import { OPERATION_APPEND, OPERATION_BIT_FIELD, OPERATION_INCREMENT_FLOAT, OPERATION_SET_RANGE } from '../../../cache/operation.ts'
+import { ERRORS, type ErrorCode } from '../../../model/errors.ts'
+import { NO_SUCH_KEY, NOT_A_FLOAT, NOT_AN_INTEGER } from '../wire/reply-error.ts'
+import type { ReplyWriter } from '../wire/reply-writer.ts'
+import type { SavedOutcome } from './command.ts'
+
+/** Redis names the parameter of its own limit. */
+export const STRING_TOO_LONG = 'ERR string exceeds maximum allowed size (proto-max-bulk-len)'
+
+/** Returns the error reply, including its code. `operation` is the code of the operation. */
+export function failureText(error: ErrorCode, operation: number): string {
+  switch (error) {
+    case 'NOT_AN_INTEGER':
+      return NOT_AN_INTEGER
+    case 'NOT_A_NUMBER':
+      return NOT_A_FLOAT
+    case 'OVERFLOW':
+      return operation === OPERATION_INCREMENT_FLOAT
+        ? 'ERR increment would produce NaN or Infinity'
+        : 'ERR increment or decrement would overflow'
+    case 'WRONG_TYPE':
+      return 'WRONGTYPE Operation against a key holding the wrong kind of value'
+    case 'HASH_NOT_INTEGER':
+      return 'ERR hash value is not an integer'
+    case 'HASH_NOT_NUMBER':
+      return 'ERR hash value is not a float'
+    case 'INDEX_OUT_OF_RANGE':
+      return 'ERR index out of range'
+    case 'SCORE_NOT_A_NUMBER':
+      return 'ERR resulting score is not a number (NaN)'
+    case 'SAME_KEY':
+      return 'ERR source and destination objects are the same'
+    case 'KEY_NOT_FOUND':
+      return NO_SUCH_KEY
+    case 'VALUE_TOO_LARGE':
+      return [OPERATION_APPEND, OPERATION_SET_RANGE, OPERATION_BIT_FIELD].includes(operation)
+        ? STRING_TOO_LONG
+        : 'ERR the value is over the limit of maxValueBytes'
+    case 'OUT_OF_MEMORY':
+      return "OOM command not allowed when used memory > 'maxmemory'."
+    default:
+      return `${ERRORS[error].resp} ${ERRORS[error].meaning}`
+  }
+}
+
+/**
+ * Writes an error reply if one of the outcomes failed, and returns whether it did. `operation` is
+ * the code of the operations that can fail.
+ */
+export function answeredFailure(reply: ReplyWriter, outcomes: readonly (SavedOutcome | null)[], operation: number): boolean {
+  for (const outcome of outcomes) {
+    if (outcome === null || outcome.error === null) continue
+    reply.error(failureText(outcome.error, operation))
+    return true
+  }
+  return false
+}

@@ -1,0 +1,181 @@
+/**
+ * OBJECT and MEMORY USAGE: information about a key other than its value.
+ *
+ * ENCODING returns what Redis would use by default, for tools that ask. Jackdaw stores all values
+ * of a type in the same way.
+ */
+import { ANY_TYPE, NO_TOUCH, OPERATION_GET, OPERATION_OBJECT, type Operation, type Outcome } from '../../../../cache/operation.ts'
+import { Collection } from '../../../../collections/index.ts'
+import { type Entry, isCollection } from '../../../../model/entry.ts'
+import { VALUE_HASH, VALUE_LIST, VALUE_SET, VALUE_SORTED_SET } from '../../../../model/item.ts'
+import type { Arguments } from '../../wire/arguments.ts'
+import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
+import type { ReplyWriter } from '../../wire/reply-writer.ts'
+import { integerArgument, parseInteger } from '../arguments/integer-argument.ts'
+import { containerRow, helpRow, on, probes, SUBCOMMAND_KEY } from '../builders.ts'
+import type { CommandRow } from '../command.ts'
+
+/** Redis stores longer strings separately from their header. */
+const EMBEDDED_BYTES = 44
+
+/** Limits for the compact encodings of collections: items of sets and hashes, members, bytes. */
+const COMPACT_ITEMS = 512
+const COMPACT_MEMBERS = 128
+const COMPACT_BYTES = 64
+
+const KEY_AT = 2
+const USAGE_OPTIONS_AT = 3
+
+const TAKES_TIME = 'Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.'
+const NO_FREQUENCY = `ERR An LFU maxmemory policy is not selected, access frequency not tracked. ${TAKES_TIME}`
+const NO_IDLE_TIME = `ERR An LFU maxmemory policy is selected, idle time not tracked. ${TAKES_TIME}`
+
+const collection = new Collection()
+
+function describe(args: Arguments, operation: Operation): void {
+  on(operation, OPERATION_OBJECT, args, KEY_AT)
+}
+
+function prepareUsage(args: Arguments, operation: Operation): void {
+  describe(args, operation)
+  for (let i = USAGE_OPTIONS_AT; i < args.count; i++) {
+    if (!args.is(i, 'SAMPLES') || i + 1 === args.count || integerArgument(args, ++i) < 0) throw new ReplyError(SYNTAX_ERROR)
+  }
+}
+
+/**
+ * Replies with one number about a key. If it is negative, it is not tracked, and the reply is
+ * `refusal`.
+ */
+function answerFact(reply: ReplyWriter, { existed }: Outcome, fact: number, refusal: string): void {
+  if (!existed) reply.nil()
+  else if (fact < 0) reply.error(refusal)
+  else reply.integer(fact)
+}
+
+function encodingOf({ kind, value, valueStart, valueEnd }: Entry): string {
+  if (kind === VALUE_LIST) return 'quicklist'
+  if (isCollection(kind)) return collectionEncoding(collection.open(value, valueStart, valueEnd))
+  if (parseInteger(value, valueStart, valueEnd) !== null) return 'int'
+  return valueEnd - valueStart <= EMBEDDED_BYTES ? 'embstr' : 'raw'
+}
+
+function collectionEncoding({ buffer, items, kind, length }: Collection): string {
+  let isCompact = length <= (kind === VALUE_SORTED_SET ? COMPACT_MEMBERS : COMPACT_ITEMS)
+  for (let more = isCompact && items.first(); more && isCompact; more = items.next()) {
+    const { keyStart, keyEnd, valueStart, valueEnd } = items
+    if (kind === VALUE_SET) isCompact = parseInteger(buffer, keyStart, keyEnd) !== null
+    else isCompact = keyEnd - keyStart <= COMPACT_BYTES && (kind !== VALUE_HASH || valueEnd - valueStart <= COMPACT_BYTES)
+  }
+  if (kind === VALUE_SET) return isCompact ? 'intset' : 'hashtable'
+  if (isCompact) return 'listpack'
+  return kind === VALUE_HASH ? 'hashtable' : 'skiplist'
+}
+
+const OBJECT_SUBCOMMANDS: readonly CommandRow[] = [
+  {
+    name: 'ENCODING',
+    arity: 3,
+    flags: ['readonly'],
+    keys: probes(SUBCOMMAND_KEY),
+    group: 'generic',
+    summary: 'Returns the encoding that Redis would use for the value, such as `embstr` or `listpack`.',
+    since: '2.2.3',
+    complexity: 'O(1)',
+    syntax: 'key',
+    action: {
+      kind: 'one',
+      prepare: (args, operation) => {
+        on(operation, OPERATION_GET, args, KEY_AT).flags = NO_TOUCH | ANY_TYPE
+      },
+      answer: (reply, { entry }) => {
+        if (entry === null) reply.nil()
+        else reply.text(encodingOf(entry))
+      },
+    },
+  },
+  {
+    name: 'FREQ',
+    arity: 3,
+    flags: ['readonly'],
+    keys: probes(SUBCOMMAND_KEY),
+    group: 'generic',
+    summary: 'Returns the access frequency of a key, on a logarithmic scale. Needs an LFU eviction policy.',
+    since: '4.0.0',
+    complexity: 'O(1)',
+    syntax: 'key',
+    action: {
+      kind: 'one',
+      prepare: describe,
+      answer: (reply, outcome) => answerFact(reply, outcome, outcome.frequency, NO_FREQUENCY),
+    },
+  },
+  {
+    name: 'IDLETIME',
+    arity: 3,
+    flags: ['readonly'],
+    keys: probes(SUBCOMMAND_KEY),
+    group: 'generic',
+    summary: 'Returns the seconds since the last access to a key. Needs an eviction policy other than LFU.',
+    since: '2.2.3',
+    complexity: 'O(1)',
+    syntax: 'key',
+    action: {
+      kind: 'one',
+      prepare: describe,
+      answer: (reply, outcome) => answerFact(reply, outcome, Math.floor(outcome.idleMs / 1000), NO_IDLE_TIME),
+    },
+  },
+  {
+    name: 'REFCOUNT',
+    arity: 3,
+    flags: ['readonly'],
+    keys: probes(SUBCOMMAND_KEY),
+    group: 'generic',
+    summary: 'Returns 1 if the key exists: values are not shared.',
+    since: '2.2.3',
+    complexity: 'O(1)',
+    syntax: 'key',
+    action: {
+      kind: 'one',
+      prepare: describe,
+      answer: (reply, outcome) => answerFact(reply, outcome, 1, ''),
+    },
+  },
+  helpRow('OBJECT', 'generic', '6.2.0', [
+    'ENCODING <key>',
+    '    Return the encoding that Redis would use for the value of <key>.',
+    'FREQ <key>',
+    '    Return the access frequency of <key>, on a logarithmic scale.',
+    'IDLETIME <key>',
+    '    Return the seconds since the last access to <key>.',
+    'REFCOUNT <key>',
+    '    Return 1, since values are not shared.',
+  ]),
+]
+
+export const OBJECT: CommandRow = containerRow(
+  'OBJECT',
+  'generic',
+  '2.2.3',
+  'Container for commands that inspect keys.',
+  OBJECT_SUBCOMMANDS,
+  'subcommand [key]',
+)
+
+export const MEMORY_USAGE: CommandRow = {
+  name: 'USAGE',
+  arity: -3,
+  flags: ['readonly'],
+  keys: probes(SUBCOMMAND_KEY),
+  group: 'server',
+  summary: 'Returns the memory that a key and its value use, in bytes, including overhead.',
+  since: '4.0.0',
+  complexity: 'O(1)',
+  syntax: 'key [SAMPLES count]',
+  action: {
+    kind: 'one',
+    prepare: prepareUsage,
+    answer: (reply, outcome) => answerFact(reply, outcome, outcome.length, ''),
+  },
+}

@@ -1,0 +1,124 @@
+/**
+ * EVAL, EVALSHA, their read-only variants, and SCRIPT. `scripts/script-runner.ts` runs the scripts.
+ */
+import type { Arguments } from '../../wire/arguments.ts'
+import { ReplyError } from '../../wire/reply-error.ts'
+import { integerArgument } from '../arguments/integer-argument.ts'
+import { COUNTED_KEYS, containerRow, directRows, helpRow, reads, updates } from '../builders.ts'
+import type { Call, CommandRow } from '../command.ts'
+
+const HELP = [
+  'EXISTS <sha1> [<sha1> ...]',
+  '    Return information about the existence of the scripts in the script cache.',
+  'FLUSH [ASYNC|SYNC]',
+  '    Flush the Lua scripts cache.',
+  'KILL',
+  '    Fails: scripts end by themselves after half a second.',
+  'LOAD <script>',
+  '    Load a script into the scripts cache without executing it.',
+]
+
+/** Begins an error reply. */
+const DASH = 0x2d
+const MAX_ERROR_CODE = 100
+
+const row = directRows('scripting', () => 'Depends on the script.')
+
+export const SCRIPTING_COMMANDS: readonly CommandRow[] = [
+  evalRow('EVAL', false, false, 'Runs a Lua script.', '2.6.0'),
+  evalRow('EVALSHA', true, false, 'Runs a Lua script by its SHA-1.', '2.6.0'),
+  evalRow('EVAL_RO', false, true, 'Runs a Lua script that cannot write.', '7.0.0'),
+  evalRow('EVALSHA_RO', true, true, 'Runs a Lua script that cannot write by its SHA-1.', '7.0.0'),
+  containerRow('SCRIPT', 'scripting', '2.6.0', 'Container for commands about stored scripts.', [
+    row('LOAD', 3, ['noscript', 'stale'], 'Stores a script at all members and returns its SHA-1.', 'script', '2.6.0', load),
+    row('EXISTS', -3, ['noscript'], 'Returns whether each script is stored.', 'sha1 [sha1 ...]', '2.6.0', exists),
+    row('FLUSH', -2, ['noscript'], 'Removes all stored scripts.', '[ASYNC | SYNC]', '2.6.0', flush),
+    row('KILL', 2, ['noscript', 'allow_busy'], 'Always fails: a script ends by itself in time.', '', '2.6.0', () => {
+      throw new ReplyError('NOTBUSY No scripts in execution right now.')
+    }),
+    helpRow('SCRIPT', 'scripting', '5.0.0', HELP),
+  ]),
+]
+
+function evalRow(name: string, isSha: boolean, readOnly: boolean, summary: string, since: string): CommandRow {
+  return {
+    name,
+    arity: -3,
+    flags: readOnly ? ['readonly', 'noscript', 'stale', 'movablekeys'] : ['noscript', 'stale', 'movablekeys'],
+    keys: readOnly ? reads(COUNTED_KEYS) : updates(COUNTED_KEYS),
+    keyCountAt: 2,
+    group: 'scripting',
+    summary,
+    since,
+    complexity: 'Depends on the script.',
+    syntax: `${isSha ? 'sha1' : 'script'} numkeys [key [key ...]] [arg [arg ...]]`,
+    action: { kind: 'direct', run: (call) => evaluate(call, isSha, readOnly) },
+  }
+}
+
+function evaluate(call: Call, isSha: boolean, readOnly: boolean): void {
+  const { args, session } = call
+  const count = Number(integerArgument(args, 2))
+  if (count > args.count - 3) throw new ReplyError("ERR Number of keys can't be greater than number of args")
+  if (count < 0) throw new ReplyError("ERR Number of keys can't be negative")
+  const keys = range(args, 3, 3 + count)
+  const script = { session, script: args.bytes(1), isSha, keys, args: range(args, 3 + count), readOnly }
+  answerLater<Buffer>(
+    call,
+    (done) => session.hub.scripts.run(script, done),
+    (reply, bytes) => {
+      reply.raw(bytes)
+      if (bytes[0] === DASH) reply.errors?.count(bytes.toString('latin1', 1, MAX_ERROR_CODE))
+    },
+  )
+}
+
+function load(call: Call): void {
+  answerLater<string>(
+    call,
+    (done) => call.session.hub.scripts.load(call.args.bytes(2), done),
+    (reply, sha) => reply.text(sha),
+  )
+}
+
+function exists(call: Call): void {
+  const shas = range(call.args, 2).map((sha) => sha.toString('latin1'))
+  answerLater<readonly boolean[]>(
+    call,
+    (done) => call.session.hub.scripts.exist(shas, done),
+    (reply, known) => {
+      reply.array(known.length)
+      for (const each of known) reply.integer(each ? 1 : 0)
+    },
+  )
+}
+
+function flush(call: Call): void {
+  const { args } = call
+  if (args.count > 3 || (args.count === 3 && !args.is(2, 'SYNC') && !args.is(2, 'ASYNC')))
+    throw new ReplyError('ERR SCRIPT FLUSH only support SYNC|ASYNC option')
+  answerLater<void>(
+    call,
+    (done) => call.session.hub.scripts.flush(done),
+    (reply) => reply.ok(),
+  )
+}
+
+/** Writes the result of `start`, which comes during the call or later. */
+function answerLater<T>(call: Call, start: (done: (result: T) => void) => void, write: (reply: Call['reply'], result: T) => void): void {
+  let later: ReturnType<Call['later']> | null = null
+  let answered = false
+  start((result) => {
+    answered = true
+    write(later?.reply ?? call.reply, result)
+    later?.finish()
+  })
+  if (!answered) later = call.later()
+}
+
+/** The arguments from `first` on, before `end`, as views. */
+function range(args: Arguments, first: number, end: number = args.count): Buffer[] {
+  const list: Buffer[] = []
+  for (let i = first; i < end; i++) list.push(args.bytes(i))
+  return list
+}

@@ -1,0 +1,160 @@
+/**
+ * MULTI, EXEC, DISCARD, WATCH and UNWATCH. The executor queues and executes the commands.
+ *
+ * WATCH stores the version of each key. EXEC requires that the version is unchanged, and the
+ * primary checks that within the transaction. So no client has to be notified of changes.
+ */
+import { HEAD, NO_TOUCH, OPERATION_GET, Operation } from '../../../../cache/operation.ts'
+import type { CacheError } from '../../../../model/errors.ts'
+import { storedKey } from '../../../../model/stored-key.ts'
+import type { Watch } from '../../session/session.ts'
+import { ReplyError } from '../../wire/reply-error.ts'
+import { ALL_KEYS, NO_KEY, probes } from '../builders.ts'
+import type { Call, CommandRow, DeferredReply } from '../command.ts'
+import { errorText } from '../outcome-reply.ts'
+
+/** Limit for the watched keys of one client. */
+const MAX_WATCHES = 10_000
+const TOO_MANY_WATCHES = `ERR a client may watch ${MAX_WATCHES} keys`
+
+export const TRANSACTION_COMMANDS: readonly CommandRow[] = [
+  {
+    name: 'MULTI',
+    arity: 1,
+    flags: ['noscript', 'loading', 'stale', 'fast', 'allow_busy'],
+    keys: NO_KEY,
+    group: 'transactions',
+    summary: 'Starts a transaction. The following commands are queued until EXEC.',
+    since: '1.2.0',
+    complexity: 'O(1)',
+    syntax: '',
+    action: {
+      kind: 'direct',
+      run: ({ session, reply }) => {
+        if (session.control.inTransaction) throw new ReplyError('ERR MULTI calls can not be nested')
+        session.control.multi()
+        reply.ok()
+      },
+    },
+  },
+  {
+    name: 'EXEC',
+    arity: 1,
+    flags: ['noscript', 'loading', 'stale'],
+    keys: NO_KEY,
+    group: 'transactions',
+    summary: 'Executes the queued commands, unless a watched key has changed.',
+    since: '1.2.0',
+    complexity: 'That of the queued commands.',
+    syntax: '',
+    action: {
+      kind: 'direct',
+      run: ({ session }) => {
+        if (!session.control.inTransaction) throw new ReplyError('ERR EXEC without MULTI')
+        session.control.exec()
+      },
+    },
+  },
+  {
+    name: 'DISCARD',
+    arity: 1,
+    flags: ['noscript', 'loading', 'stale', 'fast', 'allow_busy'],
+    keys: NO_KEY,
+    group: 'transactions',
+    summary: 'Discards the queued commands and stops watching all keys.',
+    since: '2.0.0',
+    complexity: 'O(N) with N queued commands.',
+    syntax: '',
+    action: {
+      kind: 'direct',
+      run: ({ session, reply }) => {
+        if (!session.control.inTransaction) throw new ReplyError('ERR DISCARD without MULTI')
+        session.control.discard()
+        reply.ok()
+      },
+    },
+  },
+  {
+    name: 'WATCH',
+    arity: -2,
+    flags: ['noscript', 'loading', 'stale', 'fast', 'allow_busy'],
+    keys: probes(ALL_KEYS),
+    group: 'transactions',
+    summary: 'Watches keys. The next EXEC executes nothing if one of them has changed.',
+    since: '2.2.0',
+    complexity: 'O(1) for each key.',
+    syntax: 'key [key ...]',
+    action: { kind: 'direct', run: watch },
+  },
+  {
+    name: 'UNWATCH',
+    arity: 1,
+    flags: ['noscript', 'loading', 'stale', 'fast', 'allow_busy'],
+    keys: NO_KEY,
+    group: 'transactions',
+    summary: 'Stops watching all keys.',
+    since: '2.2.0',
+    complexity: 'O(1)',
+    syntax: '',
+    action: {
+      kind: 'direct',
+      run: ({ session, reply }) => {
+        session.watches = []
+        reply.ok()
+      },
+    },
+  },
+]
+
+function watch(call: Call): void {
+  const { session, cache } = call
+  if (session.control.inTransaction) throw new ReplyError('ERR WATCH inside MULTI is not allowed')
+  if (call.args.count - 1 > MAX_WATCHES) throw new ReplyError(TOO_MANY_WATCHES)
+  const keys = unwatchedKeys(call)
+  if (session.watches.length + keys.length > MAX_WATCHES) throw new ReplyError(TOO_MANY_WATCHES)
+  const watches: Watch[] = []
+  let missing = keys.length
+  let failed: CacheError | null = null
+  let later: DeferredReply | null = null
+  const finish = (): void => {
+    const reply = later === null ? call.reply : later.reply
+    if (failed !== null) {
+      reply.error(errorText(failed, OPERATION_GET))
+    } else {
+      session.watches.push(...watches)
+      reply.ok()
+    }
+    later?.finish()
+  }
+  for (const key of keys) {
+    const operation = new Operation().reset(OPERATION_GET).setKey(key)
+    operation.flags = HEAD | NO_TOUCH
+    cache.execute(operation, (error, outcome) => {
+      if (outcome === null) failed ??= error
+      else
+        watches.push({
+          key: operation.keyBytes(),
+          existed: outcome.existed,
+          ms: outcome.ms,
+          counter: outcome.counter,
+          writer: outcome.writer,
+        })
+      if (--missing === 0) finish()
+    })
+  }
+  if (keys.length === 0) finish()
+  else if (missing > 0) later = call.later()
+}
+
+function unwatchedKeys({ args, session }: Call): Buffer[] {
+  // By stored key, which includes the database.
+  const known = new Set(session.watches.map(({ key }) => key.toString('latin1')))
+  const keys: Buffer[] = []
+  for (let i = 1; i < args.count; i++) {
+    const name = storedKey(session.database, args.bytes(i)).toString('latin1')
+    if (known.has(name)) continue
+    known.add(name)
+    keys.push(args.copy(i))
+  }
+  return keys
+}

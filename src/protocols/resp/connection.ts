@@ -1,0 +1,609 @@
+/**
+ * Connection: one client's socket. The parser turns input into commands, the executor executes
+ * them, and all replies to one read leave in one write.
+ *
+ * If a client does not read its replies, the execution of its requests stops, and further input
+ * waits unparsed (`WaitingInput`): a client may write a whole pipeline before it reads. Input and
+ * output, including Pub/Sub messages, count as client memory, whose limits close the connection.
+ * The connection is also closed if a command does not arrive completely in time, or if the client
+ * is idle for too long (`check`).
+ */
+import type { Socket } from 'node:net'
+import { TLSSocket } from 'node:tls'
+import { isSameMachine } from '../../access/index.ts'
+import { LATE_MS } from '../../cache/operation.ts'
+import { formatAddress } from '../../lib/address.ts'
+import { TimeSlice } from '../../lib/time-slice.ts'
+import type { ClientAccount, ClientMemory, MemoryClient } from '../connections/client-memory.ts'
+import { certificateName } from '../connections/client-tls.ts'
+import { requestDeadlineMs } from '../connections/request-timeout.ts'
+import { WaitingInput } from '../connections/waiting-input.ts'
+import { Executor, type ExecutorContext } from './execute/dispatcher.ts'
+import type { Output } from './execute/pipeline.ts'
+import type { BufferUser, ReplyBufferPool } from './reply-buffer-pool.ts'
+import type { Receiver } from './session/pubsub.ts'
+import { type GatewayState, Session, type SessionControl } from './session/session.ts'
+import { type SocketReader, sentBytes } from './shared-read-buffer.ts'
+import { COMMAND, CROSS_PROTOCOL, NEEDS_MORE, Parser, type ParserLimits } from './wire/parser.ts'
+import type { ReplySink, ReplyWriter } from './wire/reply-writer.ts'
+
+/** Counters of all connections of the server. */
+export interface RespCounters {
+  bytesIn: number
+  bytesOut: number
+  protocolErrors: number
+  idleKills: number
+  halfRequestKills: number
+  /** Last time a client that sent HTTP was logged, by `Clock.now`. */
+  crossProtocolLoggedMs: number
+}
+
+export interface ConnectionContext extends ExecutorContext {
+  readonly hub: GatewayState
+  readonly reader: SocketReader
+  readonly writers: ReplyBufferPool
+  readonly counters: RespCounters
+  readonly parserLimits: ParserLimits
+  readonly clientMemory: ClientMemory
+  /** 0: no idle timeout. */
+  readonly idleTimeoutMs: () => number
+  /** Called when the connection is closed. */
+  readonly left: (connection: Connection) => void
+}
+
+/**
+ * A command of which no further bytes arrive for this long is given up, or after `idleTimeoutMs` if
+ * that is shorter. See also `requestDeadlineMs`.
+ */
+const HALF_REQUEST_MS = 30_000
+/** Limits for clients that have to log in and have not done so. */
+const MAX_STRANGER_INPUT_BYTES = 16 * 1024
+const STRANGER_IDLE_MS = 10_000
+/** Time for the client to close its side after the server has closed its own. */
+const LINGER_MS = 5_000
+/** While a command waits for earlier ones, the socket is read up to this amount of input. */
+const MAX_WAITING_INPUT_BYTES = 64 * 1024
+/** If more messages wait for a reply, they are sent before it. */
+const MAX_HELD_MESSAGE_BYTES = 1024 * 1024
+const MESSAGE_OVERHEAD_BYTES = 200
+/** Minimum interval between two log messages about clients that send HTTP. */
+const CROSS_PROTOCOL_LOG_MS = 60_000
+
+export class Connection implements SessionControl, Receiver, ReplySink, Output, MemoryClient, BufferUser {
+  readonly session: Session
+  readonly source: Parser
+  /** Input behind that of the parser. Empty unless execution has stopped. */
+  readonly #waitingInput = new WaitingInput()
+  readonly #socket: Socket
+  readonly #encrypted: boolean
+  readonly #context: ConnectionContext
+  readonly #executor: Executor
+  /** Borrowed from the pool while there is something to write. */
+  #writer: ReplyWriter | null = null
+  #working = false
+  #scheduled = false
+  /** A parsed command waits for replies to earlier commands. */
+  #commandWaiting = false
+  #waitingSinceMs = 0
+  /** It waits for a command that blocks on purpose, such as BLPOP. */
+  #isBehindBlocked = false
+  /** The client has not read enough of its replies. */
+  #throttled = false
+  /** The time slice ended before the input did. Execution continues in the next event-loop turn. */
+  #yielded = false
+  readonly #timeSlice: TimeSlice
+  /**
+   * Messages that come after the reply to the command in progress: one that the client has
+   * published to itself, and those behind it.
+   */
+  #heldMessages: ((reply: ReplyWriter) => void)[] = []
+  #heldMessageBytes = 0
+  /** The last read filled the buffer, so the next one may follow in the same event-loop turn. */
+  #lastReadFull = false
+  /** Reading is paused because the input of all clients exceeds its memory limit. */
+  #inputHeld = false
+  #inputEnded = false
+  /** An error that is sent as the last reply, after the commands in progress. */
+  #finalError: string | null = null
+  /** Time when the server closed its side, by `Clock.now`; -1 while it is open. */
+  #endedMs = -1
+  #closed = false
+  readonly #account: ClientAccount
+  /**
+   * Number of the incomplete command at the last check (`Parser.ended`), and the time when it was
+   * first seen.
+   */
+  #partialCommand = -1
+  #partialSinceMs = 0
+  /** Bytes sent at the last check, to see whether the client reads. */
+  #sentBytes = 0
+
+  constructor(id: number, accepted: Socket, context: ConnectionContext) {
+    const socket = context.reader.adopt(accepted, (shared, length, isFull) => this.#onData(shared, length, isFull))
+    this.#socket = socket
+    this.#encrypted = socket instanceof TLSSocket
+    this.#context = context
+    this.source = new Parser(context.parserLimits)
+    this.#timeSlice = new TimeSlice(context.hub.clock)
+    this.session = new Session({
+      id,
+      // A socket that is already closed has no address.
+      address: formatAddress(socket.remoteAddress ?? '?', socket.remotePort ?? 0),
+      localAddress: formatAddress(socket.localAddress ?? '?', socket.localPort ?? 0),
+      local: isSameMachine(socket.remoteAddress, socket.localAddress),
+      hub: context.hub,
+      control: this,
+      cache: context.cache,
+    })
+    const user = this.#encrypted ? context.hub.access.certified(certificateName(socket)) : null
+    if (user !== null) this.session.logIn(user)
+    this.#executor = new Executor(this.session, this, context)
+    this.#account = context.clientMemory.open(this)
+    socket.setNoDelay(true)
+    socket.on('drain', () => this.#onDrain())
+    socket.on('end', () => this.#onEnd())
+    // 'close' follows every error.
+    socket.on('error', () => {})
+    socket.on('close', () => this.#onClose())
+  }
+
+  get inTransaction(): boolean {
+    return this.#executor.inTransaction
+  }
+
+  get ended(): boolean {
+    return this.#endedMs >= 0
+  }
+
+  get queued(): number {
+    return this.#executor.queued
+  }
+
+  get blocked(): boolean {
+    return this.#executor.blocked
+  }
+
+  get outputBytes(): number {
+    return this.#socket.writableLength + (this.#writer?.length ?? 0)
+  }
+
+  get inputBytes(): number {
+    return this.source.pendingBytes + this.#waitingInput.bytes + (this.#working ? this.source.commandBytes : 0)
+  }
+
+  /** No command is in progress, incomplete or waiting, except for one that waits for its keys. */
+  get quiet(): boolean {
+    return (this.#executor.idle || this.#executor.waitsForKeys) && !this.#commandWaiting && !this.source.partial && this.outputBytes === 0
+  }
+
+  unblock(error: string | null): boolean {
+    return this.#executor.unblock(error)
+  }
+
+  multi(): void {
+    this.#executor.multi()
+  }
+
+  exec(): void {
+    this.#executor.exec()
+  }
+
+  discard(): void {
+    this.#executor.discard()
+  }
+
+  reply(): ReplyWriter {
+    if (this.#writer === null) {
+      const { writers } = this.#context
+      this.#writer = writers.borrow(this, this.session.protocol)
+      if (!this.#working) writers.mayReclaim(this)
+      this.#schedule()
+    }
+    this.#writer.protocol = this.session.protocol
+    return this.#writer
+  }
+
+  send(write: (reply: ReplyWriter) => void): void {
+    if (!this.#closed && this.#endedMs < 0) write(this.reply())
+  }
+
+  proceed(): void {
+    if (!this.#working) this.#schedule()
+  }
+
+  end(): void {
+    if (this.#endedMs >= 0 || this.#closed) return
+    this.#executor.unblock(FORCED)
+    this.#endedMs = this.#context.hub.clock.now()
+    this.#context.hub.tracking.turnOff(this.session)
+    this.#dropInput()
+    this.#schedule()
+  }
+
+  destroy(): void {
+    this.#closed = true
+    this.#executor.close()
+    this.#socket.destroy()
+  }
+
+  message(channel: Buffer, message: Buffer): void {
+    this.#pushMessage(message.length, (reply) => {
+      reply.push(3)
+      reply.bulk(MESSAGE)
+      reply.bulk(channel)
+      reply.bulk(message)
+    })
+  }
+
+  patternMessage(pattern: Buffer, channel: Buffer, message: Buffer): void {
+    this.#pushMessage(message.length, (reply) => {
+      reply.push(4)
+      reply.bulk(PATTERN_MESSAGE)
+      reply.bulk(pattern)
+      reply.bulk(channel)
+      reply.bulk(message)
+    })
+  }
+
+  #pushMessage(bytes: number, write: (reply: ReplyWriter) => void): void {
+    if (!this.session.publishing && this.#heldMessages.length === 0) {
+      this.send(write)
+      return
+    }
+    this.#heldMessages.push(write)
+    this.#heldMessageBytes += MESSAGE_OVERHEAD_BYTES + bytes
+    if (this.#heldMessageBytes > MAX_HELD_MESSAGE_BYTES) this.#sendHeldMessages()
+  }
+
+  #sendHeldMessages(): void {
+    for (const write of this.#heldMessages.splice(0)) this.send(write)
+    this.#heldMessageBytes = 0
+  }
+
+  get name(): string {
+    return this.session.name || this.session.libName
+  }
+
+  get requests(): number {
+    return this.session.commands
+  }
+
+  get description(): string {
+    return `resp ${this.session.address}`
+  }
+
+  evict(reason: string): void {
+    if (this.#closed) return
+    // A client that does not read its replies would not read this one either.
+    if (this.#socket.writableLength > 0 || !this.#executor.idle) this.destroy()
+    else this.#refuse(`ERR ${reason}`)
+  }
+
+  holdInput(held: boolean): void {
+    this.#inputHeld = held
+    this.#updateReading()
+  }
+
+  /** Applies a change of the users. */
+  renewUser(): void {
+    if (this.session.renewUser()) this.#executor.refresh()
+    else this.end()
+  }
+
+  /** Continues after CLIENT PAUSE. */
+  wake(): void {
+    if (this.#commandWaiting) this.proceed()
+  }
+
+  /**
+   * Closes the connection if it is idle, sends an incomplete command, or does not close its side.
+   */
+  check(nowMs: number): void {
+    if (this.#closed) return
+    const { counters } = this.#context
+    const idleTimeoutMs = this.#context.idleTimeoutMs()
+    this.#recordOutputProgress(nowMs)
+    const silentMs = nowMs - this.session.lastActiveMs
+    if (this.#endedMs >= 0) {
+      if (nowMs - this.#endedMs >= LINGER_MS) this.destroy()
+    } else if (
+      this.#hasPartialCommand() &&
+      (silentMs >= Math.min(idleTimeoutMs || HALF_REQUEST_MS, HALF_REQUEST_MS) || this.#isPartialTooLong(nowMs))
+    ) {
+      counters.halfRequestKills++
+      this.#refuse('ERR Protocol error: the client did not send the complete command in time')
+    } else if (
+      this.#mayBeIdle() &&
+      silentMs >= (this.session.user === null ? STRANGER_IDLE_MS : idleTimeoutMs || Number.POSITIVE_INFINITY)
+    ) {
+      counters.idleKills++
+      this.destroy()
+    }
+  }
+
+  /** Flushes the reply buffer and returns it to the pool. */
+  giveBack(): void {
+    const writer = this.#writer
+    if (writer === null) return
+    const { writers } = this.#context
+    writer.flush()
+    this.#writer = null
+    writers.keep(this)
+    writers.giveBack(writer)
+  }
+
+  take(buffer: Buffer, end: number): boolean {
+    const socket = this.#socket
+    if (this.#closed || socket.destroyed) return true
+    this.#context.hub.snapshots?.commitDeferred()
+    this.#context.counters.bytesOut += end
+    // A write that has to wait is copied, so that a client that does not read occupies at most one
+    // reply buffer. Over TLS, every write ends later, and would occupy one for some replies.
+    const isCopied = socket.writableLength > 0 || this.#encrypted
+    if (isCopied) socket.write(Buffer.from(buffer.subarray(0, end)))
+    else socket.write(buffer.subarray(0, end))
+    const left = this.#unsentBytes
+    if (left > 0) {
+      if (socket.writableNeedDrain) this.#throttled = true
+      // Reported at once, because one message can be written to many subscribers in one event-loop
+      // turn.
+      this.#reportMemory()
+    }
+    return isCopied || left === 0
+  }
+
+  /** Discards unexecuted input and closes the connection with an error. */
+  #refuse(words: string): void {
+    this.#dropInput()
+    this.#executor.discard()
+    this.#finalError = words
+    this.#reportMemory()
+    this.#schedule()
+  }
+
+  #onData(shared: Buffer, length: number, isFull: boolean): void {
+    this.#context.counters.bytesIn += length
+    if (this.#endedMs >= 0 || this.#closed || this.#finalError !== null) return
+    if (this.#throttled || this.#commandWaiting || this.#yielded) {
+      this.session.lastActiveMs = this.#context.hub.clock.now()
+      this.#waitingInput.push(shared, 0, length)
+      this.#updateReading()
+      this.#reportMemory()
+      return
+    }
+    // Reads of one event-loop turn share one time slice.
+    const continues = this.#lastReadFull
+    this.#lastReadFull = isFull
+    this.source.push(shared, length)
+    this.#work(true, continues)
+    this.source.own()
+    if (this.session.user === null && this.inputBytes > MAX_STRANGER_INPUT_BYTES) {
+      this.#refuse('ERR Protocol error: the request is too large for a client that has not logged in')
+    }
+  }
+
+  #dropInput(): void {
+    this.source.clear()
+    this.#waitingInput.clear()
+    this.#commandWaiting = false
+  }
+
+  #onEnd(): void {
+    this.#inputEnded = true
+    this.session.gone = true
+    if (this.#executor.waitsForKeys) this.destroy()
+    this.#work()
+  }
+
+  #onDrain(): void {
+    this.#throttled = false
+    this.#work(true)
+  }
+
+  /** A client that reads its replies is not idle, however slowly it reads. */
+  #recordOutputProgress(nowMs: number): void {
+    if (this.#socket.writableLength === 0) return
+    const sent = sentBytes(this.#socket)
+    if (sent !== this.#sentBytes) this.session.lastActiveMs = nowMs
+    this.#sentBytes = sent
+  }
+
+  /**
+   * Executes as much input as possible and flushes the replies. `byClient`: the client has sent
+   * input or read its replies. `continues`: continues the time slice of the previous call.
+   */
+  #work(byClient: boolean = false, continues: boolean = false): void {
+    if (this.#working || this.#closed) return
+    this.#working = true
+    const { commandStats, hub, writers } = this.#context
+    if (this.#writer !== null) writers.keep(this)
+    const measured = commandStats.begin()
+    if (byClient) this.session.lastActiveMs = commandStats.startedMs
+    if (!continues) this.#timeSlice.begin()
+    hub.snapshots?.deferCommits()
+    try {
+      this.#execute()
+    } finally {
+      hub.snapshots?.commitDeferred()
+    }
+    if (measured) commandStats.end()
+    this.#closeIfDone()
+    this.#working = false
+    this.#flush()
+    this.#updateReading()
+    this.#reportMemory()
+  }
+
+  /**
+   * Bytes that wait for the client. Every write over TLS ends in a later turn, and without an event
+   * if it is short, so short ones do not count.
+   */
+  get #unsentBytes(): number {
+    const { writableLength, writableNeedDrain } = this.#socket
+    return this.#encrypted && !writableNeedDrain ? 0 : writableLength
+  }
+
+  #reportMemory(): void {
+    if (this.#closed) this.#account.close()
+    else {
+      const inputBytes = this.source.heldBytes + this.#waitingInput.heldBytes + this.#executor.heldBytes
+      this.#account.update(inputBytes, this.#unsentBytes + this.#executor.heldReplyBytes)
+    }
+  }
+
+  #execute(): void {
+    const { source } = this
+    const executor = this.#executor
+    const turn = this.#timeSlice
+    const { commandStats } = this.#context
+    while (!this.#throttled && !this.#yielded && this.#endedMs < 0 && this.#finalError === null && !this.#closed) {
+      if (this.#heldMessages.length > 0 && executor.idle) this.#sendHeldMessages()
+      if (!this.#commandWaiting && this.#executeBatch()) {
+        if (source.pendingBytes > 0 && turn.overNow()) this.#yield()
+        continue
+      }
+      if (!this.#commandWaiting) {
+        const found = source.next()
+        if (found === NEEDS_MORE) {
+          const waiting = this.#waitingInput.shift()
+          if (waiting === null) {
+            this.session.receivedMs = 0
+            break
+          }
+          source.pushOwned(waiting)
+          continue
+        }
+        if (found === CROSS_PROTOCOL) {
+          this.#crossProtocol()
+          break
+        }
+        if (found !== COMMAND) {
+          this.#context.counters.protocolErrors++
+          this.#finalError = `ERR ${source.error}`
+          break
+        }
+        this.#waitingSinceMs = commandStats.startedMs
+      } else if (this.#isBehindBlocked) {
+        // The client has asked for this wait, so the commands behind it are not late.
+        this.#waitingSinceMs = commandStats.startedMs
+        this.session.receivedMs = 0
+      } else if (commandStats.startedMs - this.#waitingSinceMs >= LATE_MS) {
+        // The client may have given up the commands that arrived since then.
+        this.session.receivedMs ||= this.#waitingSinceMs
+      }
+      this.#commandWaiting = !(source.refusal === null ? executor.execute(source.args) : executor.refuse(source.refusal))
+      if (this.#commandWaiting) {
+        this.#isBehindBlocked = executor.blocked
+        break
+      }
+      if (source.pendingBytes > 0 && (executor.plain ? turn.over() : turn.overNow())) this.#yield()
+    }
+    if (source.pendingBytes === 0 && executor.idle) executor.release()
+  }
+
+  /** Returns false if the next command does not belong in a batch or has to wait. */
+  #executeBatch(): boolean {
+    const end = this.#executor.executeBatch(this.source)
+    if (end >= 0) this.source.passed(end)
+    return end >= 0
+  }
+
+  #yield(): void {
+    this.#yielded = true
+    this.#context.hub.clock.soon(() => {
+      this.#yielded = false
+      this.#work()
+    })
+  }
+
+  /**
+   * A web page can make a browser send commands to the Redis port. Nothing after the HTTP header is
+   * executed.
+   */
+  #crossProtocol(): void {
+    const { counters, hub, logger } = this.#context
+    counters.protocolErrors++
+    const nowMs = hub.clock.now()
+    if (nowMs - counters.crossProtocolLoggedMs >= CROSS_PROTOCOL_LOG_MS) {
+      counters.crossProtocolLoggedMs = nowMs
+      logger.warn({ client: this.session.address }, 'connection closed: HTTP request on the Redis port, possibly a cross-protocol attack')
+    }
+    this.destroy()
+  }
+
+  /** Sends the final error or closes the connection, once no command is in progress. */
+  #closeIfDone(): void {
+    if (!this.#executor.idle || this.#endedMs >= 0) return
+    if (this.#finalError !== null) {
+      this.reply().error(this.#finalError)
+      this.end()
+    } else if (this.#inputEnded && !this.#commandWaiting && !this.#throttled && !this.#yielded) {
+      this.end()
+    }
+  }
+
+  #flush(): void {
+    this.giveBack()
+    if (this.#endedMs >= 0 && this.#executor.idle && !this.#socket.writableEnded) this.#socket.end()
+  }
+
+  /**
+   * Pauses reading while this member has work to do for the client. Unread replies are no reason to
+   * pause: a client that writes before it reads would wait forever.
+   */
+  #updateReading(): void {
+    const behind = this.#yielded || (this.#commandWaiting && this.inputBytes > MAX_WAITING_INPUT_BYTES)
+    if ((this.#inputHeld || (behind && !this.#throttled)) && this.#endedMs < 0) this.#socket.pause()
+    else if (this.#socket.isPaused()) this.#socket.resume()
+  }
+
+  #schedule(): void {
+    if (this.#working || this.#scheduled) return
+    this.#scheduled = true
+    // Runs after all input that is available now, so that the replies leave in one write.
+    process.nextTick(() => {
+      this.#scheduled = false
+      if (this.#closed) this.giveBack()
+      else this.#work()
+    })
+  }
+
+  #hasPartialCommand(): boolean {
+    const stopped = this.#commandWaiting || this.#throttled || this.#yielded || this.#inputHeld
+    return this.source.partial && !stopped && this.#executor.idle
+  }
+
+  /** Whether the incomplete command takes longer than `requestDeadlineMs` allows for its size. */
+  #isPartialTooLong(nowMs: number): boolean {
+    const { ended, arrivedBytes } = this.source
+    if (ended !== this.#partialCommand) {
+      this.#partialCommand = ended
+      this.#partialSinceMs = nowMs
+    }
+    return nowMs - this.#partialSinceMs >= requestDeadlineMs(arrivedBytes)
+  }
+
+  #mayBeIdle(): boolean {
+    return this.session.subscriptions === 0 && this.#executor.idle && !this.#commandWaiting
+  }
+
+  #onClose(): void {
+    this.#closed = true
+    this.session.gone = true
+    this.#executor.close()
+    this.#dropInput()
+    this.#reportMemory()
+    this.giveBack()
+    const { pubsub, trace, tracking } = this.#context.hub
+    trace.removeMonitor(this.session)
+    tracking.turnOff(this.session)
+    for (const channel of this.session.channels) pubsub.unsubscribe(channel, this)
+    for (const pattern of this.session.patterns) pubsub.unsubscribePattern(pattern, this)
+    this.#context.left(this)
+  }
+}
+
+/** As in Redis, when a replica can no longer serve the client. */
+const FORCED = 'UNBLOCKED force unblock from blocking operation, the connection is closed by the server'
+const MESSAGE = Buffer.from('message')
+const PATTERN_MESSAGE = Buffer.from('pmessage')

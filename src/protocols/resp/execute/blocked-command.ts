@@ -1,0 +1,106 @@
+/**
+ * Blocked command: an atomic command that is executed again after changes of its keys, until its
+ * reply is not null, its time is over, or it is ended.
+ */
+import type { Timer } from '../../../lib/clock.ts'
+import { slotOfClientKey } from '../../../model/slot.ts'
+import type { Attempt, KeyWaiters } from '../../requests/key-waiters.ts'
+import { KEYS_BEFORE_LAST, MOVED_KEYS } from '../commands/builders.ts'
+import { keyAfter } from '../commands/key-positions.ts'
+import { Arguments } from '../wire/arguments.ts'
+import type { AtomicCall, AtomicCommands, AtomicDone } from './atomic-commands.ts'
+
+const NULL_REPLIES = ['*-1\r\n', '$-1\r\n', '_\r\n'].map((reply) => Buffer.from(reply))
+/** Between two attempts while a slot cannot be locked. */
+const RETRY_MS = 100
+/** With more keys, one transaction needs fewer round trips than a request for each key. */
+const MAX_PARTS = 64
+const WRONG_TYPE = Buffer.from('-WRONGTYPE')
+
+export interface BlockedCommandContext {
+  readonly atomic: AtomicCommands
+  readonly waiters: KeyWaiters
+}
+
+export class BlockedCommand {
+  readonly #protocol: 2 | 3
+  readonly #stop: () => Promise<boolean>
+  readonly #timer: Timer | null
+  readonly #done: AtomicDone
+  #ended = false
+
+  /** `timeoutMs`: 0 for no limit. `done` is called once, never during this call. */
+  constructor(call: AtomicCall, timeoutMs: number, { atomic, waiters }: BlockedCommandContext, done: AtomicDone) {
+    const { session, protocol, commands } = call
+    const [{ command, args }] = commands as [AtomicCall['commands'][0]]
+    const keys: Buffer[] = []
+    for (let i = keyAfter(command.row, args, 0); i > 0; i = keyAfter(command.row, args, i)) keys.push(args.bytes(i))
+    // Only a command that moves elements can fail because of another key than the one it waits for.
+    const waitsForType = command.row.keys !== MOVED_KEYS
+    let isFirst = true
+    const attempt = (): Promise<Attempt> =>
+      new Promise((resolve) => {
+        const wasBlocked = !isFirst
+        isFirst = false
+        const parts = partsOf(call, keys)
+        const tryNext = (found: Attempt): void => {
+          const part = parts.shift()
+          if (part === undefined || session.gone) {
+            resolve(part === undefined ? found : 'unfit')
+            return
+          }
+          atomic.run(part, (error, replies) => {
+            if (replies !== null && NULL_REPLIES.some((reply) => reply.equals(replies))) tryNext(found)
+            else if (wasBlocked && waitsForType && isWrongType(replies)) tryNext('unfit')
+            else if (wasBlocked && error?.code === 'TRY_AGAIN')
+              session.hub.clock.after(RETRY_MS, () => resolve(this.#ended ? 'unfit' : attempt()))
+            else {
+              this.#timer?.cancel()
+              resolve('done')
+              done(error, replies)
+            }
+          })
+        }
+        tryNext('nothing')
+      })
+    this.#protocol = protocol
+    this.#done = done
+    // The time can be over before the command has had its turn.
+    const succeedsAtLast = async (): Promise<boolean> => isFirst && (await attempt()) === 'done'
+    this.#timer = timeoutMs === 0 ? null : session.hub.clock.after(timeoutMs, () => this.end(null, succeedsAtLast))
+    this.#stop = waiters.wait({ database: session.database, keys, attempt })
+  }
+
+  /** Ends the command with an error, or as after its timeout, unless it succeeds just now. */
+  end(error: string | null, succeedsAtLast?: () => Promise<boolean>): void {
+    if (this.#ended) return
+    this.#ended = true
+    this.#timer?.cancel()
+    const reply = error !== null ? `-${error}\r\n` : this.#protocol === 3 ? '_\r\n' : '*-1\r\n'
+    void this.#stop().then(async (isDone) => {
+      if (!isDone && !(await succeedsAtLast?.())) this.#done(null, Buffer.from(reply))
+    })
+  }
+}
+
+/**
+ * A command such as `BLPOP a b 0` becomes `BLPOP a 0` and `BLPOP b 0` if its keys are in several
+ * slots. Each part runs at its primary. As one command, it would fetch the whole lists.
+ */
+function partsOf(call: AtomicCall, keys: readonly Buffer[]): AtomicCall[] {
+  const [{ command, args }] = call.commands as [AtomicCall['commands'][0]]
+  const [first, last] = command.row.keys
+  const takesFirstFound = first === KEYS_BEFORE_LAST[0] && last === KEYS_BEFORE_LAST[1]
+  if (!takesFirstFound || call.session.cache.alone || keys.length > MAX_PARTS) return [call]
+  if (new Set(keys.map((key) => slotOfClientKey(key))).size === 1) return [call]
+  return keys.map((_, i) => {
+    const part = new Arguments()
+    part.reset(args.buffer)
+    for (const at of [0, first + i, args.count - 1]) part.add(args.start(at), args.end(at))
+    return { ...call, commands: [{ command, args: part }] }
+  })
+}
+
+function isWrongType(replies: Buffer | null): boolean {
+  return replies?.subarray(0, WRONG_TYPE.length).equals(WRONG_TYPE) === true
+}

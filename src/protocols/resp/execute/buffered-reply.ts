@@ -1,0 +1,60 @@
+/**
+ * BufferedReply: a reply that cannot be sent yet, because earlier replies are missing or because it
+ * is not complete. Reusable after `moveTo`.
+ */
+import { type ErrorCounter, type Protocol, type ReplySink, ReplyWriter } from '../wire/reply-writer.ts'
+
+/** Most replies are shorter. */
+const SLAB_BYTES = 512
+
+export class BufferedReply implements ReplySink {
+  readonly #errors: ErrorCounter | null
+  #reply: ReplyWriter | null = null
+  readonly #chunks: Buffer[] = []
+  #bytes = 0
+  #limitBytes = Number.POSITIVE_INFINITY
+
+  constructor(errors: ErrorCounter | null = null) {
+    this.#errors = errors
+  }
+
+  /**
+   * Starts a reply. If `bytes` exceeds `limitBytes`, the reply is discarded and the caller writes
+   * an error instead. The default is no limit.
+   */
+  open(protocol: Protocol, limitBytes: number = Number.POSITIVE_INFINITY): this {
+    this.#limitBytes = limitBytes
+    this.reply.protocol = protocol
+    return this
+  }
+
+  get reply(): ReplyWriter {
+    this.#reply ??= new ReplyWriter(this, SLAB_BYTES, this.#errors)
+    return this.#reply
+  }
+
+  get bytes(): number {
+    return this.#bytes + this.reply.length
+  }
+
+  take(buffer: Buffer, end: number): boolean {
+    this.#bytes += end
+    if (this.#bytes > this.#limitBytes) {
+      this.#chunks.length = 0
+      return true
+    }
+    this.#chunks.push(buffer.subarray(0, end))
+    return false
+  }
+
+  /** Moves the reply to `target`. */
+  moveTo(target: ReplyWriter): void {
+    for (const chunk of this.#chunks) target.raw(chunk)
+    this.#chunks.length = 0
+    this.#bytes = 0
+    this.reply.moveTo(target)
+  }
+}
+
+/** Discards replies, for example after CLIENT REPLY OFF. */
+export const NOWHERE: ReplySink = { take: () => true }

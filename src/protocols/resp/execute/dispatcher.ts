@@ -1,0 +1,641 @@
+/**
+ * Executor: executes the commands of one client in order.
+ *
+ * A command that consists of one operation goes to the pipeline at once, unless the connection is
+ * in a special state such as MULTI. Any other command waits until no command is in progress, and
+ * the next one waits for its reply. So such commands can read and change any state.
+ */
+import type { User } from '../../../access/index.ts'
+import type { Cache } from '../../../cache/cache.ts'
+import { ACK_LOCAL, copyOutcome, OPERATION_GET, type Outcome } from '../../../cache/operation.ts'
+import type { CacheError } from '../../../model/errors.ts'
+import type { KeyWaiters } from '../../requests/key-waiters.ts'
+import { executeInParallel } from '../../requests/parallel-operations.ts'
+import type { Call, DeferredReply, ManyOperations, OneOperation, SavedOutcome } from '../commands/command.ts'
+import { type CommandTable, type ResolvedCommand, resolveCommand } from '../commands/command-table.ts'
+import { failureText } from '../commands/failure-reply.ts'
+import { keyAfter } from '../commands/key-positions.ts'
+import { errorText, OPERATION_OVERHEAD_BYTES, outcomeBytes, replyTooLarge, writeCacheError } from '../commands/outcome-reply.ts'
+import { denialOf, NO_PERMISSION } from '../commands/permissions.ts'
+import type { CommandTrace } from '../session/command-trace.ts'
+import type { Session } from '../session/session.ts'
+import type { TrackedRead } from '../session/tracked-client.ts'
+import { Arguments } from '../wire/arguments.ts'
+import type { Parser } from '../wire/parser.ts'
+import { ReplyError } from '../wire/reply-error.ts'
+import type { ReplyWriter } from '../wire/reply-writer.ts'
+import type { AtomicCall, AtomicCommands, AtomicDone } from './atomic-commands.ts'
+import { BlockedCommand } from './blocked-command.ts'
+import { BufferedReply } from './buffered-reply.ts'
+import type { CommandBatch } from './command-batch.ts'
+import type { CommandStats } from './command-stats.ts'
+import { runDirect, runOf } from './direct-command.ts'
+import { NO_ARGUMENTS } from './in-flight-request.ts'
+import { adaptTo, type Output, Pipeline, type PipelineContext, rememberKeys } from './pipeline.ts'
+import type { ClusterRedirects } from './redirects.ts'
+import { type Queued, TransactionRun } from './transaction.ts'
+
+export interface ExecutorContext extends PipelineContext {
+  readonly table: CommandTable
+  /** Shared by all connections: it is filled and executed within one call. */
+  readonly batch: CommandBatch
+  /**
+   * Limit for all commands of a transaction. Each command counts its arguments, plus 400 bytes for
+   * itself and for each of its keys.
+   */
+  readonly maxTransactionBytes: number
+  /** Limit for one reply, equal to the output limit of a connection. */
+  readonly maxReplyBytes: number
+  readonly atomic: AtomicCommands
+  /** For commands that wait for lists and sorted sets. */
+  readonly waiters: KeyWaiters
+  /** Redirects cluster clients; `null` for standalone clients. */
+  readonly redirects: ClusterRedirects | null
+}
+
+/** Memory that a queued command uses in addition to its arguments. */
+const QUEUED_OVERHEAD_BYTES = 400
+/** Limit for the arguments of a command without operations on keys. */
+const MAX_DIRECT_ARGUMENTS = 16_384
+
+/** The time slice is checked after a reply of this length. */
+const LONG_BYTES = 4096
+
+/** Commands that MULTI does not queue. */
+const NOT_QUEUED: ReadonlySet<string> = new Set(['multi', 'exec', 'discard', 'watch', 'quit', 'reset'])
+/**
+ * Commands that a RESP2 client may send while it is subscribed. Other replies could be confused
+ * with messages.
+ */
+const FOR_SUBSCRIBERS: ReadonlySet<string> = new Set(['subscribe', 'psubscribe', 'unsubscribe', 'punsubscribe', 'ping', 'quit', 'reset'])
+
+export class Executor {
+  readonly #session: Session
+  readonly #output: Output
+  readonly #context: ExecutorContext
+  readonly #table: CommandTable
+  readonly #commandStats: CommandStats
+  readonly #trace: CommandTrace
+  readonly #pipeline: Pipeline
+  readonly #redirects: ClusterRedirects | null
+  /** The reply of a command that has not finished, other than a single operation. */
+  #deferred: DeferredReply | null = null
+  /** Bytes of its arguments. */
+  #deferredBytes = 0
+  /** The command in progress, for the trace. `null` for a single operation. */
+  #command: ResolvedCommand | null = null
+  #commandArgs = NO_ARGUMENTS
+  /** What the client may keep of its reply. */
+  #read: TrackedRead | null = null
+  /**
+   * Commands need no further checks: the client is logged in, is not in MULTI, is no RESP2
+   * subscriber, wants replies, and did not send ASKING.
+   */
+  #unrestricted = false
+  /** The user at the last `refresh`. */
+  #user: User | null = null
+  /** The user, if single operations need a check. */
+  #limitedUser: User | null = null
+  /** A command that waits for a change of its keys. */
+  #blocked: BlockedCommand | null = null
+  #queue: Queued[] | null = null
+  /** The user who queued the commands. */
+  #queueUser: User | null = null
+  #queuedBytes = 0
+  #lastWasSingle = false
+  /** A command was refused after MULTI, so EXEC fails. */
+  #aborted = false
+  #closed = false
+
+  constructor(session: Session, output: Output, context: ExecutorContext) {
+    this.#session = session
+    this.#output = output
+    this.#context = context
+    this.#table = context.table
+    this.#commandStats = context.commandStats
+    this.#trace = session.hub.trace
+    this.#pipeline = new Pipeline(session, output, context)
+    this.#redirects = context.redirects
+    this.refresh()
+  }
+
+  /** The selected database. */
+  get #cache(): Cache {
+    return this.#session.cache
+  }
+
+  /** No command is in progress. */
+  get idle(): boolean {
+    return this.#pipeline.idle && this.#deferred === null
+  }
+
+  /** The last command was a single operation, which is cheap. */
+  get plain(): boolean {
+    return this.#lastWasSingle
+  }
+
+  /** The command in progress blocks on purpose. */
+  get blocked(): boolean {
+    return this.#deferred !== null && this.#command?.row.flags.includes('blocking') === true
+  }
+
+  /** The client waits for a change of keys. */
+  get waitsForKeys(): boolean {
+    return this.#blocked !== null
+  }
+
+  /** Ends this wait with an error, or as after its timeout. Returns false if there is none. */
+  unblock(error: string | null): boolean {
+    this.#blocked?.end(error)
+    return this.#blocked !== null
+  }
+
+  get inTransaction(): boolean {
+    return this.#queue !== null
+  }
+
+  get queued(): number {
+    return this.#queue?.length ?? 0
+  }
+
+  /** Bytes of queued commands and of the arguments of a command in progress. */
+  get heldBytes(): number {
+    return (this.#queue === null ? 0 : this.#queuedBytes) + (this.#deferred === null ? 0 : this.#deferredBytes)
+  }
+
+  /** Bytes of replies that wait for earlier ones. */
+  get heldReplyBytes(): number {
+    return this.#pipeline.heldBytes
+  }
+
+  /** Releases the input that was executed last. */
+  release(): void {
+    this.#pipeline.release()
+  }
+
+  /** Discards all further replies. */
+  close(): void {
+    this.#closed = true
+    this.unblock(null)
+    this.#queue = null
+    this.#pipeline.close()
+  }
+
+  /**
+   * Executes or queues a command. Returns false if the command has to wait. It then had no effect,
+   * and the caller retries it after `Output.proceed`.
+   */
+  execute(args: Arguments): boolean {
+    const command = this.#table.find(args)
+    if (
+      this.#unrestricted &&
+      command !== undefined &&
+      command.action.kind === 'one' &&
+      command.accepts(args.count) &&
+      this.#deferred === null &&
+      this.#session.hub.pause === null &&
+      !this.#trace.every &&
+      (this.#limitedUser === null || denialOf(this.#limitedUser, command, args) === null) &&
+      (this.#redirects === null || this.#redirects.isHere(command, args))
+    ) {
+      this.#lastWasSingle = true
+      if (!this.#pipeline.begin(command, args, false)) return false
+      this.#session.commands++
+      this.#session.lastCommand = command.name
+      return true
+    }
+    this.#lastWasSingle = false
+    // The command may keep its arguments.
+    this.#output.source.own()
+    return this.idle && this.#executeChecked(command, args)
+  }
+
+  /**
+   * Replies with an error to a command that exceeds a limit. Returns false if the reply has to
+   * wait, as in `execute`.
+   */
+  refuse(error: string): boolean {
+    if (!this.idle) return false
+    this.#lastWasSingle = false
+    this.#aborted = true
+    this.#writerFor(this.#repliesOff()).error(error)
+    this.#commandEnded()
+    return true
+  }
+
+  /**
+   * Whether commands can be executed in batches now: no other command is in progress, and no
+   * setting of the client affects them.
+   */
+  get #takesBatches(): boolean {
+    const { hub, database, noTouch, ack, writtenSlots, receivedMs, tracking } = this.#session
+    return (
+      receivedMs === 0 &&
+      this.#unrestricted &&
+      this.#deferred === null &&
+      // Keys of other databases are stored with a prefix.
+      database === 0 &&
+      hub.pause === null &&
+      !this.#trace.every &&
+      !noTouch &&
+      ack === ACK_LOCAL &&
+      writtenSlots === null &&
+      (tracking === null || !(tracking.keepsReplies || tracking.options.noLoop))
+    )
+  }
+
+  /**
+   * Executes the commands at the start of the input that belong in one batch, as far as their keys
+   * are on this member, and starts those that follow. Returns the end of the last one in the input,
+   * or -1 if the caller has to parse the next command on its own.
+   */
+  executeBatch(source: Parser): number {
+    if (!this.#takesBatches) return -1
+    const { batch } = this.#context
+    batch.read(source, this.#limitedUser)
+    if (batch.count === 0) return -1
+    const executed = this.#pipeline.idle ? this.#executeLocally(batch) : 0
+    const begun = this.#redirects === null ? this.#startBatch(batch, executed) : executed
+    if (begun === 0) return -1
+    const session = this.#session
+    session.commands += begun
+    session.lastCommand = batch.commandOf(begun - 1).name
+    this.#lastWasSingle = true
+    return batch.end[begun - 1] as number
+  }
+
+  #executeLocally(batch: CommandBatch): number {
+    const reply = this.#output.reply()
+    const executed = this.#cache.executeRun(batch, reply, (i, outcome) => {
+      const { action } = batch.commandOf(i)
+      ;(action as OneOperation).answer(reply, outcome, NO_ARGUMENTS, (action as OneOperation).needsTime === true ? this.#cache.nowMs : 0)
+    })
+    let writes = false
+    for (let i = 0; i < executed; ) {
+      const command = batch.commandOf(i)
+      const first = i
+      do i++
+      while (i < executed && batch.commandOf(i) === command)
+      this.#commandStats.countMany(command.id, i - first)
+      writes ||= command.writes
+    }
+    if (writes) this.#session.writes(this.#cache)
+    return executed
+  }
+
+  /**
+   * Starts the commands from `i` on. Stops after a reply that came at once, if the next keys can be
+   * looked up as a batch or the reply was long. Returns the index of the next command.
+   */
+  #startBatch(batch: CommandBatch, i: number): number {
+    const pipeline = this.#pipeline
+    for (; i < batch.count; i++) {
+      if (!pipeline.beginAt(batch, i)) return i
+      if (pipeline.idle || pipeline.lastBytes >= LONG_BYTES) return i + 1
+    }
+    return i
+  }
+
+  multi(): void {
+    this.#queue = []
+    this.#queuedBytes = 0
+    this.#queueUser = this.#session.user
+    this.#aborted = false
+  }
+
+  discard(): void {
+    this.#queue = null
+    this.#session.watches = []
+  }
+
+  /** Executes the queued commands and writes the reply of EXEC. */
+  exec(): void {
+    const queue = this.#queue ?? []
+    const { user, watches } = this.#session
+    this.discard()
+    if (user !== null && user !== this.#queueUser && queue.some(({ command, args }) => denialOf(user, command, args) !== null)) {
+      throw new ReplyError('EXECABORT Transaction discarded because the permissions of the user have changed.')
+    }
+    if (this.#aborted) throw new ReplyError('EXECABORT Transaction discarded because of previous errors.')
+    for (const { command, args } of queue) rememberKeys(this.#session, command, args)
+    const later = this.#later(this.#repliesOff(), new Arguments())
+    this.#deferredBytes = this.#queuedBytes
+    // The slots that a transaction writes to are not tracked. The next WAIT covers all slots.
+    if (queue.some(({ command }) => command.writes)) {
+      this.#session.writes(this.#cache)
+      this.#session.writtenSlots = null
+    }
+    new TransactionRun({
+      queue,
+      watches,
+      session: this.#session,
+      reply: later.reply,
+      clock: this.#session.hub.clock,
+      severalSlots: this.#redirects === null,
+      isExec: true,
+      adapt: (operation) => adaptTo(this.#session, operation, false, this.#cache),
+      gone: () => this.#closed,
+      maxReplyBytes: this.#context.maxReplyBytes,
+      atomic: this.#context.atomic,
+      runDirect: (queued, reply, done) => this.#directInTransaction(queued, reply, done),
+      done: () => later.finish(),
+    }).run()
+  }
+
+  /** Executes a command with all checks. No other command is in progress. */
+  #executeChecked(found: ResolvedCommand | undefined, args: Arguments): boolean {
+    const session = this.#session
+    const { hub } = session
+    const { pause } = hub
+    if (pause !== null && found !== undefined && found.row.name !== 'CLIENT' && (!pause.writesOnly || this.#mayWrite(found))) return false
+    session.commands++
+    const silent = this.#repliesOff()
+    let admitted = false
+    try {
+      const command = resolveCommand(found, args)
+      this.#refuse(command, args)
+      session.lastCommand = command.name
+      admitted = this.#queue === null || NOT_QUEUED.has(command.name)
+      if (command.dangerous && session.user !== null && hub.access.administrates(command.name)) {
+        hub.access.log.administered(session.client, session.user.name, command.name)
+      }
+      if (admitted) this.#runTraced(command, args, silent)
+      else this.#enqueue(command, args, silent)
+    } catch (error) {
+      // A command that cannot be queued aborts the transaction. A command that fails in EXEC does
+      // not.
+      if (!admitted) this.#aborted = true
+      writeCacheError(
+        this.#writerFor(silent),
+        !admitted && found?.row.name === 'EXEC' ? this.#abortExec(error) : error,
+        this.#context.logger,
+      )
+    }
+    this.#commandEnded()
+    return true
+  }
+
+  #commandEnded(): void {
+    const session = this.#session
+    if (session.replyMode === 'skip') session.replyMode = 'on'
+    else if (session.replyMode === 'skipping') session.replyMode = 'skip'
+    // CLIENT CACHING is valid for the next command, or for all of a transaction.
+    if (session.tracking !== null && this.#queue === null && !session.lastCommand.startsWith('client|')) session.tracking.caching = false
+    this.refresh()
+  }
+
+  /** An EXEC with wrong arguments discards the transaction. */
+  #abortExec(error: unknown): unknown {
+    this.discard()
+    if (!(error instanceof ReplyError)) return error
+    return new ReplyError(`EXECABORT Transaction discarded because of: ${error.message.replace(/^ERR /, '')}`, error.encoding)
+  }
+
+  /** Call this after a change of the state that `#unrestricted` depends on. */
+  refresh(): void {
+    const session = this.#session
+    const { user } = session
+    if (user !== this.#user) {
+      this.#user = user
+      this.#limitedUser = user === null || this.#table.isOpenTo(user) ? null : user
+    }
+    const subscriber = session.protocol === 2 && session.subscriptions > 0
+    this.#unrestricted =
+      user !== null &&
+      this.#queue === null &&
+      !subscriber &&
+      session.replyMode === 'on' &&
+      !session.asking &&
+      session.tracking?.caching !== true
+  }
+
+  #mayWrite(command: ResolvedCommand): boolean {
+    if (command.name === 'exec') return this.#queue?.some((queued) => queued.command.writes) ?? false
+    return command.writes || command.name === 'publish'
+  }
+
+  #repliesOff(): boolean {
+    return this.#session.replyMode !== 'on'
+  }
+
+  #refuse(command: ResolvedCommand, args: Arguments): void {
+    const session = this.#session
+    this.#refuseDenied(command, args)
+    if (session.protocol === 2 && session.subscriptions > 0 && !FOR_SUBSCRIBERS.has(command.name)) {
+      const allowed = '(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET'
+      throw new ReplyError(`ERR Can't execute '${command.name}': only ${allowed} are allowed in this context`)
+    }
+    if (this.#queue !== null && command.row.flags.includes('no_multi')) {
+      throw new ReplyError('ERR Command not allowed inside a transaction')
+    }
+    const elsewhere = this.#redirects?.redirectFor(command, args, session) ?? null
+    session.asking = false
+    if (elsewhere !== null) throw new ReplyError(elsewhere)
+  }
+
+  #refuseDenied(command: ResolvedCommand, args: Arguments): void {
+    const { user, hub, client } = this.#session
+    if (user === null) {
+      if (!hub.access.configured) throw new ReplyError(`DENIED ${hub.access.whyLoginIsRequired}`)
+      if (command.row.flags.includes('no_auth')) return
+      throw new ReplyError('NOAUTH Authentication required.')
+    }
+    const denial = denialOf(user, command, args)
+    if (denial === null) return
+    hub.access.log.denied(client, user.name, denial.reason, denial.object, this.#queue === null ? 'toplevel' : 'multi')
+    throw new ReplyError(NO_PERMISSION[denial.reason](denial.object))
+  }
+
+  #enqueue(command: ResolvedCommand, args: Arguments, silent: boolean): void {
+    // With several members, another one may have the key and memory for it. EXEC finds out.
+    if (command.row.flags.includes('denyoom') && this.#cache.alone && !this.#cache.hasRoom) {
+      throw new ReplyError(failureText('OUT_OF_MEMORY', OPERATION_GET))
+    }
+    const operations = command.action.kind === 'many' ? args.count - 1 : 0
+    if (command.action.kind !== 'many') refuseTooMany(args)
+    const copy = args.copyAll()
+    this.#queuedBytes += copy.buffer.length + QUEUED_OVERHEAD_BYTES + operations * OPERATION_OVERHEAD_BYTES
+    if (this.#queuedBytes > this.#context.maxTransactionBytes) {
+      throw new ReplyError(`ERR the transaction is over the limit of ${this.#context.maxTransactionBytes} bytes`)
+    }
+    this.#queue?.push({ command, args: copy })
+    this.#writerFor(silent).simple('QUEUED')
+  }
+
+  #runTraced(command: ResolvedCommand, args: Arguments, silent: boolean): void {
+    const session = this.#session
+    if (command.name === 'exec' && !this.#aborted) {
+      for (const queued of this.#queue ?? []) this.#trace.started(session, queued.command, queued.args)
+    }
+    this.#trace.started(session, command, args)
+    // The pipeline reports single operations.
+    if (command.action.kind !== 'one') {
+      this.#command = command
+      this.#commandArgs = args
+      session.timing.start()
+      this.#read = session.tracking?.begin() ?? null
+      rememberKeys(session, command, args)
+    }
+    try {
+      this.#run(command, args, silent)
+    } finally {
+      if (this.#deferred === null) this.#traceEnd()
+    }
+  }
+
+  /** The reply was written. */
+  #traceEnd(): void {
+    if (this.#read !== null) this.#session.tracking?.end(this.#read)
+    this.#read = null
+    const command = this.#command
+    if (command === null) return
+    const timing = this.#session.timing.update()
+    if (timing.durationMs >= this.#trace.thresholdMs) {
+      const args = this.#commandArgs
+      const keyAt = keyAfter(command.row, args, 0)
+      this.#trace.finished(this.#session, command, args, keyAt === 0 ? null : args.bytes(keyAt), timing)
+    }
+    this.#command = null
+    this.#commandArgs = NO_ARGUMENTS
+  }
+
+  #run(command: ResolvedCommand, args: Arguments, silent: boolean): void {
+    const { action } = command
+    if (action.kind === 'one') {
+      this.#pipeline.begin(command, args, silent)
+    } else if (action.kind === 'many') {
+      this.#commandStats.count(command.id)
+      this.#refuseTooManyKeys(command, action, args)
+      this.#many(action, command.writes, args, silent)
+    } else if (action.kind === 'atomic') {
+      refuseTooMany(args)
+      this.#commandStats.count(command.id)
+      this.#executeAtomically(command, action.timeoutMs?.(args), args, silent)
+    } else {
+      refuseTooMany(args)
+      this.#commandStats.count(command.id)
+      runOf(action)(this.#call(args, silent))
+    }
+  }
+
+  /**
+   * Checked before memory is allocated for the operations. An atomic command runs without a pause,
+   * so the limit for transactions applies too.
+   */
+  #refuseTooManyKeys(command: ResolvedCommand, { atomic }: ManyOperations, args: Arguments): void {
+    const { maxReplyBytes, maxTransactionBytes } = this.#context
+    const limitBytes = atomic ? Math.min(maxReplyBytes, maxTransactionBytes) : maxReplyBytes
+    if ((args.count - 1) * OPERATION_OVERHEAD_BYTES <= limitBytes) return
+    const keys = Math.floor(limitBytes / OPERATION_OVERHEAD_BYTES / Math.max(1, command.row.keys[2]))
+    throw new ReplyError(`ERR too many keys for '${command.name}': the limit is ${keys}`)
+  }
+
+  /**
+   * Executes a command of several operations: atomically, or in parallel with the operations of
+   * each slot in order.
+   */
+  #many(action: ManyOperations, writes: boolean, args: Arguments, silent: boolean): void {
+    const operations = action.prepare(args, this.#cache.limits)
+    for (const operation of operations) adaptTo(this.#session, operation, writes, this.#cache)
+    const outcomes: (SavedOutcome | null)[] = new Array(operations.length).fill(null)
+    let later: DeferredReply | null = null
+    let finished = false
+    const { maxReplyBytes } = this.#context
+    let held = 0
+    const save = (index: number, outcome: Outcome): void => {
+      if (this.#closed || held > maxReplyBytes) return
+      held += outcomeBytes(outcome)
+      if (held > maxReplyBytes) outcomes.fill(null)
+      else outcomes[index] = copyOutcome(outcome)
+    }
+    const finish = (error: CacheError | null, operation: number, partly: boolean): void => {
+      finished = true
+      if (this.#closed) return
+      const reply = later === null ? this.#writerFor(silent) : later.reply
+      if (error === null && held > maxReplyBytes) reply.error(replyTooLarge(maxReplyBytes))
+      else if (error === null) action.answer(reply, outcomes, args)
+      else reply.error(errorText(error, operation, partly))
+      later?.finish()
+    }
+    if (action.atomic) this.#cache.transact(operations, save, (error) => finish(error, operations[0]?.code ?? OPERATION_GET, false))
+    else executeInParallel(this.#cache, this.#session.hub.clock, operations, save, finish)
+    if (!finished) later = this.#later(silent, args)
+  }
+
+  /** With `timeoutMs`, the command blocks the client while its reply is null. */
+  #executeAtomically(command: ResolvedCommand, timeoutMs: number | undefined, args: Arguments, silent: boolean): void {
+    const { reply, finish } = this.#later(silent, args)
+    const session = this.#session
+    const call: AtomicCall = { session, protocol: session.protocol, commands: [{ command, args }], watches: [] }
+    const done: AtomicDone = (error, replies) => {
+      this.#blocked = null
+      if (replies === null) reply.error(errorText(error as CacheError, OPERATION_GET))
+      else reply.raw(replies)
+      finish()
+    }
+    if (timeoutMs === undefined) this.#context.atomic.run(call, done)
+    else this.#blocked = new BlockedCommand(call, timeoutMs, this.#context, done)
+  }
+
+  #call(args: Arguments, silent: boolean): Call {
+    const session = this.#session
+    return {
+      args,
+      session,
+      cache: this.#cache,
+      reply: this.#writerFor(silent),
+      later: () => this.#later(silent, args),
+    }
+  }
+
+  /**
+   * Executes a queued command that has no operations. Its reply belongs between the neighbouring
+   * ones.
+   */
+  #directInTransaction(queued: Queued, reply: ReplyWriter, done: () => void): void {
+    const { command, args } = queued
+    this.#commandStats.count(command.id)
+    let complete = true
+    try {
+      complete = runDirect(command, { args, session: this.#session, cache: this.#cache, reply }, done)
+    } catch (error) {
+      writeCacheError(reply, error, this.#context.logger)
+    }
+    if (complete) done()
+  }
+
+  /**
+   * Defers the reply. No other command is executed before `finish`. The parser gets new arguments,
+   * so that those of this command stay valid.
+   */
+  #later(silent: boolean, args: Arguments): DeferredReply {
+    const { maxReplyBytes, errorStats } = this.#context
+    const collector = new BufferedReply(errorStats).open(this.#session.protocol, maxReplyBytes)
+    const later: DeferredReply = {
+      args,
+      reply: silent ? this.#context.nowhere : collector.reply,
+      finish: () => {
+        // A command that failed after `later` has already been answered.
+        if (this.#closed || this.#deferred !== later) return
+        this.#deferred = null
+        if (collector.bytes > maxReplyBytes) this.#output.reply().error(replyTooLarge(maxReplyBytes))
+        else collector.moveTo(this.#output.reply())
+        this.#traceEnd()
+        this.refresh()
+        this.#output.proceed()
+      },
+    }
+    this.#deferred = later
+    this.#deferredBytes = args.buffer.length
+    this.#output.source.args = new Arguments()
+    return later
+  }
+
+  #writerFor(silent: boolean): ReplyWriter {
+    return silent ? this.#context.nowhere : this.#output.reply()
+  }
+}
+
+function refuseTooMany(args: Arguments): void {
+  if (args.count > MAX_DIRECT_ARGUMENTS) throw new ReplyError(`ERR too many arguments: the limit is ${MAX_DIRECT_ARGUMENTS}`)
+}

@@ -1,0 +1,529 @@
+/**
+ * RESP server: the Redis protocol, versions 2 and 3, over TCP.
+ *
+ * The server listens on two ports: one for standalone clients, one for cluster clients (see
+ * redirects.ts). It accepts connections up to `maxClients`, closes idle and stuck ones, and counts.
+ * `Connection` reads and executes the commands.
+ *
+ * A member stops in two steps. `drain()` notifies the clients that asked for maintenance
+ * notifications; the others are served as before, because the protocol has no way to ask a client
+ * to leave. `close()` accepts no more connections and closes the existing ones between two
+ * commands, a few at a time, so that the clients do not all reconnect at the same moment.
+ */
+
+import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
+import type { AccessControl } from '../../access/index.ts'
+import type { Cache, ClusterMember } from '../../cache/cache.ts'
+import type { Clock, Timer } from '../../lib/clock.ts'
+import type { Logger } from '../../lib/logger.ts'
+import type { Random } from '../../lib/random.ts'
+import type { RequestLog } from '../../observability/request-log.ts'
+import { ScriptEngine } from '../../scripting/index.ts'
+import type { ClientMemory } from '../connections/client-memory.ts'
+import { type ClientTls, protectedBy } from '../connections/client-tls.ts'
+import { RefusedConnections } from '../connections/refused-connections.ts'
+import { stopListening } from '../connections/stop-listening.ts'
+import { KeyWaiters } from '../requests/key-waiters.ts'
+import { LeaseReads } from '../requests/lease-reads.ts'
+import { COMMANDS } from './commands/command-list.ts'
+import { CommandTable } from './commands/command-table.ts'
+import { runId } from './commands/server/cluster-replies.ts'
+import { REDIS_VERSION } from './commands/server/connection.ts'
+import { Connection, type ConnectionContext, type RespCounters } from './connection.ts'
+import { AtomicCommands } from './execute/atomic-commands.ts'
+import { NOWHERE } from './execute/buffered-reply.ts'
+import { CommandBatch } from './execute/command-batch.ts'
+import { CommandStats, type ObserveRespCommand } from './execute/command-stats.ts'
+import { InFlightRequestPool } from './execute/in-flight-request.ts'
+import { ClusterRedirects } from './execute/redirects.ts'
+import { ReplyBufferPool } from './reply-buffer-pool.ts'
+import type { RespStats } from './resp-stats.ts'
+import { ScriptCache } from './scripts/script-cache.ts'
+import { ScriptRunner } from './scripts/script-runner.ts'
+import { scriptSession } from './scripts/script-session.ts'
+import { type GatewayFacts, infoSections, type Rates } from './server-info.ts'
+import { CommandTrace } from './session/command-trace.ts'
+import { ErrorStats } from './session/error-stats.ts'
+import { KeyTracking } from './session/key-tracking.ts'
+import { KeyspaceEvents, refusalOfFlags } from './session/keyspace-events.ts'
+import { MEMBER_CHANNEL, PubSub } from './session/pubsub.ts'
+import type { GatewayState, InfoSection, Pause, RedisSettings, Session, Snapshots } from './session/session.ts'
+import { EVENT_READER, SharedReadBuffer } from './shared-read-buffer.ts'
+import { ReplyWriter } from './wire/reply-writer.ts'
+
+export interface RespGatewayOptions {
+  readonly access: AccessControl
+  readonly cache: Cache
+  readonly clock: Clock
+  readonly logger: Logger
+  /** Version of Jackdaw. */
+  readonly version: string
+  /** Further connections get an error and are closed. */
+  readonly maxClients: number
+  /** Connections without a command for this long are closed, except subscribers. 0: never. */
+  readonly idleTimeoutMs: number
+  /**
+   * Limit for one command with its arguments, and for all commands of one transaction. It is raised
+   * to fit one key and one value of the maximum size.
+   */
+  readonly maxRequestBytes: number
+  readonly clientMemory: ClientMemory
+  readonly tls?: ClientTls | undefined
+  /** TLS of the port for cluster clients. */
+  readonly clusterTls?: ClientTls | undefined
+  /** Whether the DEBUG command is enabled. */
+  readonly debugCommands: boolean
+  /** Maximum age in ms of the data that READONLY clients read. 0: they read from the primary. */
+  readonly maxStaleMs: number
+  /** The events that clients can subscribe to, as in Redis. Default: none. */
+  readonly notifyKeyspaceEvents?: string
+  /** Shared by the protocol servers of a member. Default: a log for this server alone. */
+  readonly requests?: RequestLog
+  readonly observe: ObserveRespCommand
+  /** Sections of INFO that come from other parts of the member. */
+  readonly info: () => readonly InfoSection[]
+  /** Seeds `math.random` of scripts. */
+  readonly random: Random
+  /** Parameters of CONFIG other than `maxclients` and `timeout`. */
+  readonly settings: RedisSettings
+  /** Default: none. */
+  readonly snapshots?: Snapshots | null
+  /** Default: TOP returns an empty object. */
+  readonly top?: GatewayState['top']
+}
+
+const CHECK_MS = 1_000
+const TOO_MANY_CLIENTS = '-ERR max number of clients reached\r\n'
+const KEEP_ALIVE_DELAY_MS = 60_000
+/** Room for a key, the length lines and the options of a command. */
+const REQUEST_OVERHEAD_BYTES = 4096
+/** Connections are closed in this many steps, during the first half of the grace period. */
+const CLOSE_STEPS = 10
+/** Initial size of the buffer for replies that are discarded. */
+const NOWHERE_BYTES = 64 * 1024
+/** Of a message of `redis.log`. */
+const MAX_LOGGED = 1024
+const BACKLOG = 511
+const SOCKET_OPTIONS = {
+  allowHalfOpen: true,
+  pauseOnConnect: true,
+  noDelay: true,
+  keepAlive: true,
+  keepAliveInitialDelay: KEEP_ALIVE_DELAY_MS,
+}
+const CLUSTER_ENABLED = 'cluster-enabled'
+const KEYSPACE_EVENTS = 'notify-keyspace-events'
+
+/** Upper limit for parameters of CONFIG that are numbers. */
+const MAX_SETTING = 999_999_999
+
+interface NumberSetting {
+  readonly min: number
+  readonly get: () => number
+  readonly set: (value: number) => void
+}
+
+export class RespGateway {
+  readonly #options: RespGatewayOptions
+  readonly #server: Server
+  /** Accepts cluster clients. */
+  readonly #clusterServer: Server
+  readonly #connections = new Map<number, Connection>()
+  readonly #sessions = new Map<number, Session>()
+  readonly #refused: RefusedConnections
+  readonly #pubsub: PubSub
+  readonly #tracking: KeyTracking
+  readonly #keyspaceEvents: KeyspaceEvents
+  readonly #trace: CommandTrace
+  readonly #scripts: ScriptCache
+  readonly #scriptRunner: ScriptRunner
+  readonly #atomic: AtomicCommands
+  readonly #waiters: KeyWaiters
+  readonly #leases: LeaseReads
+  readonly #readBuffer = new SharedReadBuffer()
+  readonly #commandStats: CommandStats
+  readonly #redirects: ClusterRedirects
+  readonly #context: ConnectionContext
+  readonly #clusterContext: ConnectionContext
+  readonly #counters: RespCounters = {
+    bytesIn: 0,
+    bytesOut: 0,
+    protocolErrors: 0,
+    idleKills: 0,
+    halfRequestKills: 0,
+    crossProtocolLoggedMs: Number.NEGATIVE_INFINITY,
+  }
+  readonly #errorStats = new ErrorStats()
+  readonly #requestPool: InFlightRequestPool
+  readonly #unsubscribe: () => void
+  readonly #startedMs: number
+  #maxClients: number
+  #idleTimeoutMs: number
+  #lastId = 0
+  #accepted = 0
+  #rejected = 0
+  #pause: Pause | null = null
+  #pauseTimer: Timer | null = null
+  #checkTimer: Timer | null = null
+  #closesAtMs: number | null = null
+  #closing = false
+  #statsBaseline: RespStats | null = null
+  #rates: Rates = { commandsPerSecond: 0, inputBytesPerSecond: 0, outputBytesPerSecond: 0 }
+  /** At the last check. */
+  #counted = { ms: 0, commands: 0, bytesIn: 0, bytesOut: 0 }
+
+  constructor(options: RespGatewayOptions) {
+    this.#options = options
+    this.#refused = new RefusedConnections(options.clock, TOO_MANY_CLIENTS)
+    this.#maxClients = options.maxClients
+    this.#idleTimeoutMs = options.idleTimeoutMs
+    this.#startedMs = options.clock.now()
+    const table = new CommandTable(COMMANDS)
+    this.#pubsub = new PubSub(options.clock)
+    this.#tracking = new KeyTracking(options.cache, options.clock)
+    this.#keyspaceEvents = new KeyspaceEvents(options.cache, this.#pubsub, options.notifyKeyspaceEvents ?? '')
+    this.#requestPool = new InFlightRequestPool(this.#errorStats, options.clock)
+    this.#trace = new CommandTrace(options.clock, options.requests)
+    this.#commandStats = new CommandStats(options.clock, table.all, options.observe)
+    this.#redirects = new ClusterRedirects(options.cache.topology)
+    this.#scripts = new ScriptCache(options.cache)
+    this.#atomic = new AtomicCommands(table, options.logger, options.clientMemory.limits.connectionBytes)
+    this.#waiters = new KeyWaiters(options.cache, options.clock, ({ cause }) => cause === 'set')
+    this.#leases = new LeaseReads(options.cache, options.clock)
+    this.#scriptRunner = new ScriptRunner({
+      cache: options.cache,
+      engine: this.#buildEngine(),
+      scripts: this.#scripts,
+      table,
+      atomic: this.#atomic,
+      logger: options.logger,
+      session: (user) => scriptSession(this.#context.hub, options.cache, user),
+      maxReplyBytes: options.clientMemory.limits.connectionBytes,
+    })
+    this.#context = this.#buildContext(table, false, options.tls)
+    this.#clusterContext = this.#buildContext(table, true, options.clusterTls)
+    this.#unsubscribe = options.cache.subscribe((channel, message) => {
+      if (!channel.equals(MEMBER_CHANNEL)) return this.#pubsub.deliver(channel, message)
+      this.#scripts.receive(message)
+      this.#keyspaceEvents.receive(message)
+      return 0
+    })
+    options.access.onChange(() => {
+      for (const connection of this.#connections.values()) connection.renewUser()
+    })
+    this.#server = this.#buildServer(this.#context, options.tls)
+    this.#clusterServer = this.#buildServer(this.#clusterContext, options.clusterTls)
+  }
+
+  /** Returns the port. Port 0 chooses a free one. Rejects if the port is in use. */
+  async listen(host: string, port: number): Promise<number> {
+    const taken = await this.#listen(this.#server, host, port)
+    this.#scheduleCheck()
+    return taken
+  }
+
+  /**
+   * Listens on a second port for cluster clients, which are redirected to the owner of their keys.
+   * Call `listen` first.
+   */
+  listenForClusterClients(host: string, port: number): Promise<number> {
+    return this.#listen(this.#clusterServer, host, port)
+  }
+
+  /** Announces that `close` will be called in `drainMs`. */
+  drain(drainMs: number): void {
+    this.#closesAtMs = this.#options.clock.now() + drainMs
+    for (const session of this.#sessions.values()) session.tellOfStop()
+  }
+
+  /**
+   * Stops listening, closes connections that have no command in progress, and destroys the
+   * remaining ones after `graceMs`.
+   */
+  async close(graceMs: number): Promise<void> {
+    const { clock } = this.#options
+    this.#closing = true
+    this.#leases.close()
+    this.#checkTimer?.cancel()
+    this.#setPause(null)
+    const closed = Promise.all(
+      [this.#server, this.#clusterServer].map((server) => new Promise<void>((done) => stopListening(server, done))),
+    )
+    const stepMs = graceMs / 2 / CLOSE_STEPS
+    const share = Math.ceil(this.#connections.size / CLOSE_STEPS)
+    const timers = Array.from({ length: 2 * CLOSE_STEPS }, (_, step) =>
+      clock.after(step * stepMs, () => this.#closeQuietConnections(step < CLOSE_STEPS ? share : Number.POSITIVE_INFINITY)),
+    )
+    timers.push(
+      clock.after(graceMs, () => {
+        for (const connection of this.#connections.values()) connection.destroy()
+        this.#refused.destroy()
+      }),
+    )
+    await closed
+    for (const timer of timers) timer.cancel()
+    this.#unsubscribe()
+  }
+
+  /** Bytes of replies that clients have not read. O(connections). */
+  get outputBytes(): number {
+    let bytes = 0
+    for (const connection of this.#connections.values()) bytes += connection.outputBytes
+    return bytes
+  }
+
+  /** Takes a snapshot of the statistics. O(connections + commands). */
+  stats(): RespStats {
+    let subscribers = 0
+    for (const session of this.#sessions.values()) if (session.subscriptions > 0) subscribers++
+    return {
+      connections: this.#connections.size,
+      subscribers,
+      acceptedTotal: this.#accepted,
+      rejectedTotal: this.#rejected,
+      commandsTotal: this.#commandStats.calls(),
+      bytesInTotal: this.#counters.bytesIn,
+      bytesOutTotal: this.#counters.bytesOut,
+      evictedTotal: this.#options.clientMemory.evictedTotal,
+      idleKillsTotal: this.#counters.idleKills,
+      halfRequestKillsTotal: this.#counters.halfRequestKills,
+      redirectsTotal: this.#redirects.redirectsTotal,
+      protocolErrorsTotal: this.#counters.protocolErrors,
+      messagesTotal: this.#pubsub.deliveredTotal,
+    }
+  }
+
+  #listen(server: Server, host: string, port: number): Promise<number> {
+    return new Promise((resolve, reject) => {
+      server.once('error', reject)
+      server.listen({ host, port, backlog: BACKLOG }, () => {
+        server.off('error', reject)
+        server.on('error', (error) => this.#options.logger.warn({ err: error }, 'a RESP listener failed'))
+        resolve(portOf(server))
+      })
+    })
+  }
+
+  #buildServer(context: ConnectionContext, tls: ClientTls | undefined): Server {
+    return createServer(
+      SOCKET_OPTIONS,
+      protectedBy(tls, (socket) => this.#accept(socket, context)),
+    )
+  }
+
+  #buildEngine(): ScriptEngine {
+    const { clock, random, logger } = this.#options
+    const log = (level: number, message: string): void => {
+      const line = `script: ${message.slice(0, MAX_LOGGED)}`
+      if (level <= 1) logger.debug({}, line)
+      else if (level === 2) logger.info({}, line)
+      else logger.warn({}, line)
+    }
+    return new ScriptEngine({ clock, random, redisVersion: REDIS_VERSION, log })
+  }
+
+  #buildContext(table: CommandTable, cluster: boolean, tls: ClientTls | undefined): ConnectionContext {
+    const { cache, logger, clientMemory, maxRequestBytes } = this.#options
+    const { maxKeyBytes, maxValueBytes } = cache.limits
+    return {
+      cache,
+      table,
+      atomic: this.#atomic,
+      waiters: this.#waiters,
+      logger,
+      clientMemory,
+      maxReplyBytes: clientMemory.limits.connectionBytes,
+      commandStats: this.#commandStats,
+      requestPool: this.#requestPool,
+      errorStats: this.#errorStats,
+      nowhere: new ReplyWriter(NOWHERE, NOWHERE_BYTES),
+      maxTransactionBytes: maxRequestBytes,
+      redirects: cluster ? this.#redirects : null,
+      hub: this.#buildHub(cluster),
+      reader: tls === undefined ? this.#readBuffer : EVENT_READER,
+      writers: new ReplyBufferPool(this.#errorStats),
+      batch: new CommandBatch(table, cache.limits),
+      counters: this.#counters,
+      parserLimits: {
+        maxBulkBytes: Math.max(maxValueBytes, maxKeyBytes),
+        maxRequestBytes: Math.max(maxRequestBytes, maxValueBytes + maxKeyBytes + REQUEST_OVERHEAD_BYTES),
+      },
+      idleTimeoutMs: () => this.#idleTimeoutMs,
+      left: (connection) => {
+        this.#connections.delete(connection.session.id)
+        this.#sessions.delete(connection.session.id)
+      },
+    }
+  }
+
+  #buildHub(cluster: boolean): GatewayState {
+    const { access, clock, version, debugCommands, maxStaleMs } = this.#options
+    const gateway = this
+    return {
+      access,
+      clock,
+      version,
+      debugCommands,
+      maxStaleMs,
+      cluster,
+      pubsub: this.#pubsub,
+      tracking: this.#tracking,
+      keyspaceEvents: this.#keyspaceEvents,
+      leases: this.#leases,
+      trace: this.#trace,
+      scripts: this.#scriptRunner,
+      sessions: this.#sessions,
+      settings: this.#settings(cluster),
+      snapshots: this.#options.snapshots ?? null,
+      top: this.#options.top ?? ((done) => done({})),
+      get pause() {
+        return gateway.#pause
+      },
+      get closesAtMs() {
+        return gateway.#closesAtMs
+      },
+      setPause: (pause) => this.#setPause(pause),
+      info: () => this.#info(cluster),
+      commandTimes: () => this.#commandStats.times(),
+      resetStats: () => {
+        this.#statsBaseline = this.stats()
+        this.#commandStats.reset()
+        this.#errorStats.reset()
+      },
+    }
+  }
+
+  #accept(socket: Socket, context: ConnectionContext): void {
+    if (this.#connections.size >= this.#maxClients) {
+      this.#rejected++
+      this.#refused.add(socket)
+      return
+    }
+    this.#accepted++
+    const id = ++this.#lastId
+    const connection = new Connection(id, socket, context)
+    this.#connections.set(id, connection)
+    this.#sessions.set(id, connection.session)
+  }
+
+  #scheduleCheck(): void {
+    const { clock } = this.#options
+    this.#checkTimer = clock.after(CHECK_MS, () => {
+      const nowMs = clock.now()
+      for (const connection of this.#connections.values()) connection.check(nowMs)
+      this.#updateRates(nowMs)
+      if (!this.#closing) this.#scheduleCheck()
+    })
+  }
+
+  #updateRates(nowMs: number): void {
+    const last = this.#counted
+    const { bytesIn, bytesOut } = this.#counters
+    const commands = this.#commandStats.callsTotal
+    const seconds = (nowMs - last.ms) / 1000
+    this.#rates = {
+      commandsPerSecond: (commands - last.commands) / seconds,
+      inputBytesPerSecond: (bytesIn - last.bytesIn) / seconds,
+      outputBytesPerSecond: (bytesOut - last.bytesOut) / seconds,
+    }
+    this.#counted = { ms: nowMs, commands, bytesIn, bytesOut }
+  }
+
+  /** Closes up to `count` connections that have no command in progress. */
+  #closeQuietConnections(count: number): void {
+    let left = count
+    for (const connection of this.#connections.values()) {
+      if (left === 0) return
+      if (!connection.quiet) continue
+      connection.end()
+      left--
+    }
+  }
+
+  /** If two pauses overlap, the later end and the stricter mode apply, as in Redis. */
+  #setPause(pause: Pause | null): void {
+    this.#pauseTimer?.cancel()
+    this.#pauseTimer = null
+    const running = this.#pause
+    if (pause === null || running === null) {
+      this.#pause = pause
+    } else {
+      this.#pause = { untilMs: Math.max(pause.untilMs, running.untilMs), writesOnly: pause.writesOnly && running.writesOnly }
+    }
+    if (this.#pause !== null) {
+      this.#pauseTimer = this.#options.clock.after(this.#pause.untilMs - this.#options.clock.now(), () => this.#setPause(null))
+      return
+    }
+    for (const connection of this.#connections.values()) connection.wake()
+  }
+
+  #settings(cluster: boolean): RedisSettings {
+    const { settings } = this.#options
+    const trace = this.#trace
+    const { requests } = trace
+    const tracking = this.#tracking
+    const events = this.#keyspaceEvents
+    const own: Readonly<Record<string, NumberSetting>> = {
+      maxclients: { min: 1, get: () => this.#maxClients, set: (value) => (this.#maxClients = value) },
+      timeout: { min: 0, get: () => Math.ceil(this.#idleTimeoutMs / 1000), set: (value) => (this.#idleTimeoutMs = value * 1000) },
+      'slowlog-log-slower-than': { min: -1, get: () => requests.slowerThanUs, set: (value) => (requests.slowerThanUs = value) },
+      'slowlog-max-len': { min: 0, get: () => requests.slowLog.maxLength, set: (value) => (requests.slowLog.maxLength = value) },
+      'tracking-table-max-keys': { min: 1, get: () => tracking.maxKeys, set: (value) => (tracking.maxKeys = value) },
+      'latency-monitor-threshold': { min: 0, get: () => trace.latencyThresholdMs, set: (value) => (trace.latencyThresholdMs = value) },
+    }
+    return {
+      names: () => [...Object.keys(own), CLUSTER_ENABLED, KEYSPACE_EVENTS, ...settings.names()],
+      get: (name) => {
+        if (name === CLUSTER_ENABLED) return cluster ? 'yes' : 'no'
+        if (name === KEYSPACE_EVENTS) return events.flags
+        return own[name] === undefined ? settings.get(name) : String(own[name].get())
+      },
+      refusal: (name, value) => {
+        if (name === CLUSTER_ENABLED) return "can't set immutable config"
+        if (name === KEYSPACE_EVENTS) return refusalOfFlags(value)
+        const setting = own[name]
+        if (setting === undefined) return settings.refusal(name, value)
+        if (!/^-?[0-9]{1,15}$/.test(value)) return "argument couldn't be parsed into an integer"
+        const fits = Number(value) >= setting.min && Number(value) <= MAX_SETTING
+        return fits ? null : `argument must be between ${setting.min} and ${MAX_SETTING} inclusive`
+      },
+      set: (name, value) => {
+        if (name === KEYSPACE_EVENTS) events.flags = value
+        else if (own[name] === undefined) settings.set(name, value)
+        else own[name].set(Number(value))
+      },
+    }
+  }
+
+  #info(cluster: boolean): readonly InfoSection[] {
+    const { cache, clock, version, info } = this.#options
+    const sessions = [...this.#sessions.values()]
+    const watching = sessions.filter(({ watches }) => watches.length > 0)
+    const facts: GatewayFacts = {
+      version,
+      runId: runId(cache.topology.member(cache.topology.self) as ClusterMember),
+      port: portOf(cluster ? this.#clusterServer : this.#server),
+      cluster,
+      uptimeMs: clock.now() - this.#startedMs,
+      maxClients: this.#maxClients,
+      channels: this.#pubsub.channelCount,
+      patterns: this.#pubsub.patternCount,
+      tracking: this.#tracking,
+      blockedClients: sessions.filter(({ control }) => control.blocked).length,
+      watchingClients: watching.length,
+      watchedKeys: watching.reduce((sum, { watches }) => sum + watches.length, 0),
+      clientBytes: sessions.reduce((sum, { control }) => sum + control.inputBytes + control.outputBytes, 0),
+      rates: this.#rates,
+      commands: this.#commandStats.times(),
+      errors: this.#errorStats,
+      scripts: this.#scripts.count,
+      stats: this.stats(),
+      reset: this.#statsBaseline,
+    }
+    return infoSections(facts, info())
+  }
+}
+
+function portOf(server: Server): number {
+  return (server.address() as AddressInfo | null)?.port ?? 0
+}

@@ -1,0 +1,358 @@
+/**
+ * ScriptRunner: runs scripts for EVAL and EVALSHA.
+ *
+ * A script with keys is one atomic request: the cache runs it without interruption on the declared
+ * keys, and each `redis.call` is answered at once. A script without keys may call commands on any
+ * key, and each of its calls is a request of its own.
+ */
+import { DEFAULT_USER } from '../../../access/index.ts'
+import type { Cache, Execute } from '../../../cache/cache.ts'
+import { OPERATION_GET } from '../../../cache/operation.ts'
+import { ByteReader, ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
+import type { Logger } from '../../../lib/logger.ts'
+import { slotOfClientKey } from '../../../model/slot.ts'
+import { type Protocol, parseScript, type Script, type ScriptEngine, type ScriptInput } from '../../../scripting/index.ts'
+import { type CommandTable, type ResolvedCommand, resolveCommand } from '../commands/command-table.ts'
+import { keyAfter } from '../commands/key-positions.ts'
+import { errorText, writeCacheError } from '../commands/outcome-reply.ts'
+import { type Denial, denialOf } from '../commands/permissions.ts'
+import { type AtomicCommands, COMMANDS_REQUEST, executeCommand } from '../execute/atomic-commands.ts'
+import { CommandReply } from '../execute/command-reply.ts'
+import { runDirect } from '../execute/direct-command.ts'
+import { adaptTo, rememberKeys } from '../execute/pipeline.ts'
+import { TransactionRun } from '../execute/transaction.ts'
+import type { ScriptCall, Scripts, Session } from '../session/session.ts'
+import { Arguments } from '../wire/arguments.ts'
+import { ReplyError } from '../wire/reply-error.ts'
+import type { ScriptCache } from './script-cache.ts'
+
+export interface ScriptRunnerOptions {
+  readonly cache: Cache
+  readonly engine: ScriptEngine
+  readonly scripts: ScriptCache
+  readonly table: CommandTable
+  readonly atomic: AtomicCommands
+  readonly logger: Logger
+  /** Stands for the client of another member who has this user. */
+  readonly session: (user: string) => Session
+  /** Of the reply to one command of a script. */
+  readonly maxReplyBytes: number
+}
+
+/** What a script can use while it runs without interruption. */
+interface Atomic {
+  readonly execute: Execute
+  /** Whether the script may use the key in argument `i`. */
+  readonly mayUse: (args: Arguments, i: number) => boolean
+}
+
+/** What the commands of a script depend on. */
+interface Context {
+  readonly session: Session
+  readonly readOnly: boolean
+  /** `null`: each command is a request of its own. */
+  readonly atomic: Atomic | null
+}
+
+const SHA_LENGTH = 40
+const LENGTH_BYTES = 4
+/** The reply to a transaction of one command begins with `*1`, unless it failed as a whole. */
+const ARRAY_HEADER_BYTES = 4
+const STAR = 0x2a
+/** In Redis, these commands change the state of the script alone. */
+const CHANGES_SESSION: ReadonlySet<string> = new Set(['select', 'readonly', 'readwrite'])
+const UNKNOWN_COMMAND = 'ERR Unknown Redis command called from script'
+const WRONG_ARITY = 'ERR Wrong number of args calling Redis command from script'
+
+export class ScriptRunner implements Scripts {
+  readonly #options: ScriptRunnerOptions
+  /** For commands that are answered at once. */
+  readonly #reply = new CommandReply()
+  readonly #args = new Arguments()
+
+  constructor(options: ScriptRunnerOptions) {
+    this.#options = options
+    const { atomic, cache } = options
+    cache.handleAtomic((request, keys, execute, database) =>
+      request[0] === COMMANDS_REQUEST
+        ? atomic.serve(new ByteReader(request, 1), cache.select(database), execute)
+        : this.#serve(new ByteReader(request), keys, execute, database),
+    )
+  }
+
+  run(call: ScriptCall, done: (reply: Buffer) => void): void {
+    const sha = call.isSha ? call.script.toString('latin1').toLowerCase() : ''
+    const known = call.isSha ? this.#options.scripts.get(sha) : this.#compiled(call.script)
+    if (known !== undefined) {
+      this.#run(known, call, done)
+      return
+    }
+    this.#find(sha, (script) => {
+      if (script === undefined) done(errorReply('NOSCRIPT No matching script. Please use EVAL.'))
+      else this.#run(script, call, done)
+    })
+  }
+
+  load(body: Buffer, done: (sha: string) => void): void {
+    const { scripts } = this.#options
+    const { sha } = this.#compiled(body)
+    if (!scripts.hasRoom(body)) throw new ReplyError('ERR there is no room for a further script: SCRIPT FLUSH removes all')
+    scripts.load(body, () => done(sha))
+  }
+
+  exist(shas: readonly string[], done: (known: readonly boolean[]) => void): void {
+    const known: boolean[] = shas.map(() => false)
+    let open = shas.length
+    for (const [i, sha] of shas.entries()) {
+      this.#find(sha.toLowerCase(), (script) => {
+        known[i] = script !== undefined
+        if (--open === 0) done(known)
+      })
+    }
+  }
+
+  flush(done: () => void): void {
+    this.#options.scripts.flush(done)
+  }
+
+  #find(sha: string, done: (script: Script | undefined) => void): void {
+    const { scripts } = this.#options
+    const known = scripts.get(sha)
+    if (known !== undefined || sha.length !== SHA_LENGTH) done(known)
+    else scripts.fetch(sha, done)
+  }
+
+  #compiled(body: Buffer): Script {
+    const { engine, scripts } = this.#options
+    const script = parsed(body)
+    const known = scripts.get(script.sha)
+    if (known !== undefined) return known
+    const refusal = engine.check(script)
+    if (refusal !== null) throw new ReplyError(refusal)
+    return scripts.keep(body)
+  }
+
+  #run(script: Script, call: ScriptCall, done: (reply: Buffer) => void): void {
+    const { engine } = this.#options
+    const { session, keys, args } = call
+    const { cache } = session
+    const { flags } = script
+    if (session.hub.cluster && flags?.has('no-cluster')) {
+      done(errorReply("ERR Can not run script on cluster, 'no-cluster' flag is set."))
+      return
+    }
+    if (call.readOnly && flags?.has('no-writes') === false) {
+      done(errorReply('ERR Can not execute a script with write flag using *_ro command.'))
+      return
+    }
+    const readOnly = call.readOnly || flags?.has('no-writes') === true
+    if (!readOnly && flags?.has('allow-oom') === false && cache.alone && !cache.hasRoom) {
+      done(errorReply("OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'"))
+      return
+    }
+    const input = { script, keys, args, protocol: session.protocol }
+    if (!readOnly) {
+      session.writes(cache)
+      session.writtenSlots = null
+    }
+    if (keys.length === 0) {
+      const context = { session, readOnly, atomic: null }
+      const later = (request: Buffer, protocol: Protocol): Promise<Buffer> =>
+        new Promise((resolve) =>
+          this.#command(context, argumentsOf(request, 0, request.length, new Arguments()), new CommandReply(protocol), resolve),
+        )
+      engine.start(input, later).then(done, (error: unknown) => done(this.#failure(error)))
+      return
+    }
+    let reply = NO_BYTES
+    const { tracking } = session
+    cache.atomically({
+      keys,
+      ack: session.ack,
+      requester: session,
+      timing: session.timing,
+      origin: tracking?.origin ?? '',
+      run: (execute) => {
+        reply = this.#runAtomically(input, { session, readOnly, atomic: { execute, mayUse: this.#usable(keys) } })
+      },
+      encode: () => {
+        // Another member does not say which of the keys the script has read.
+        for (const key of keys) tracking?.remember(key.toString('latin1'))
+        return encodeRequest(input, readOnly, session.user?.name ?? '')
+      },
+      onResult: (result) => {
+        reply = result
+      },
+      done: (error) => done(error === null ? reply : errorReply(errorText(error, OPERATION_GET))),
+    })
+  }
+
+  /** Runs a script that another member has sent. */
+  #serve(reader: ByteReader, keys: readonly Buffer[], execute: Execute, database: number): Buffer {
+    const { scripts } = this.#options
+    const readOnly = reader.u8() === 1
+    const protocol = reader.u8() as Protocol
+    const script = scripts.keep(reader.block())
+    const args: Buffer[] = []
+    for (let left = reader.u32(); left > 0; left--) args.push(reader.block())
+    // A member of version 0.1 sends no user.
+    const session = this.#options.session(reader.remaining > 0 ? reader.text() : DEFAULT_USER)
+    session.select(database)
+    return this.#runAtomically({ script, keys, args, protocol }, { session, readOnly, atomic: { execute, mayUse: this.#usable(keys) } })
+  }
+
+  #runAtomically(input: ScriptInput, context: Context): Buffer {
+    try {
+      return this.#options.engine.run(input, (memory, start, end, protocol) =>
+        this.#answer(context, argumentsOf(memory, start, end, this.#args), protocol),
+      )
+    } catch (error) {
+      return this.#failure(error)
+    }
+  }
+
+  /**
+   * The keys that an atomic script may use: if the declared keys are in one slot, all keys of this
+   * slot, else only the declared ones. With a single member, all keys.
+   */
+  #usable(keys: readonly Buffer[]): Atomic['mayUse'] {
+    const { cache } = this.#options
+    const [first] = keys as [Buffer]
+    const slot = slotOfClientKey(first)
+    if (keys.every((key) => slotOfClientKey(key) === slot))
+      return (args, i) => slotOfClientKey(args.buffer, args.start(i), args.end(i)) === slot || cache.alone
+    const declared = new Set(keys.map((key) => key.toString('latin1')))
+    return (args, i) => declared.has(args.text(i, 'latin1')) || cache.alone
+  }
+
+  /** Executes a command of an atomic script. */
+  #answer(context: Context, args: Arguments, protocol: Protocol): Buffer {
+    let answer: Buffer | null = null
+    this.#command(context, args, this.#reply.open(protocol), (reply) => {
+      answer = reply
+    })
+    if (answer !== null) return answer
+    // The message is on its way, and the number of its receivers is not known yet.
+    if (args.is(0, 'PUBLISH')) return Buffer.from(':0\r\n')
+    return errorReply('ERR This Redis command waits for other members and is not allowed from script with keys')
+  }
+
+  /** Executes a command. `done` gets its reply, during this call or later. */
+  #command({ session, readOnly, atomic }: Context, args: Arguments, reply: CommandReply, done: (reply: Buffer) => void): void {
+    const { logger, table, maxReplyBytes } = this.#options
+    const { cache } = session
+    const { writer } = reply
+    const finish = (): void => done(reply.toBuffer())
+    try {
+      const command = resolved(table, args)
+      const { action } = command
+      session.hub.trace.started(session, command, args, 'lua')
+      rememberKeys(session, command, args)
+      if (command.row.flags.includes('noscript') || CHANGES_SESSION.has(command.name))
+        throw new ReplyError('ERR This Redis command is not allowed from script')
+      refuseDenied(session, command, args)
+      if (readOnly && (command.writes || command.name === 'publish'))
+        throw new ReplyError('ERR Write commands are not allowed from read-only scripts.')
+      if (action.kind === 'direct' || action.kind === 'container') {
+        // The command may keep its arguments.
+        if (runDirect(command, { args: args.copyAll(), session, cache, reply: writer }, finish)) finish()
+      } else if (atomic === null) {
+        new TransactionRun({
+          queue: [{ command, args }],
+          watches: [],
+          session,
+          reply: writer,
+          clock: session.hub.clock,
+          severalSlots: true,
+          isExec: false,
+          adapt: (operation) => adaptTo(session, operation, command.writes, cache),
+          gone: () => false,
+          maxReplyBytes,
+          atomic: this.#options.atomic,
+          runDirect: () => {},
+          done: () => {
+            const bytes = reply.toBuffer()
+            done(bytes[0] === STAR ? bytes.subarray(ARRAY_HEADER_BYTES) : bytes)
+          },
+        }).run()
+      } else {
+        if (!mayUseKeys(atomic, command, args)) throw new ReplyError('ERR Script attempted to access a non local key in a cluster node')
+        executeCommand(command, args, atomic.execute, writer, cache)
+        finish()
+      }
+    } catch (error) {
+      writeCacheError(writer, error, logger)
+      finish()
+    }
+  }
+
+  #failure(error: unknown): Buffer {
+    const reply = new CommandReply()
+    writeCacheError(reply.writer, error, this.#options.logger)
+    return reply.toBuffer()
+  }
+}
+
+/** The arguments of `redis.call`, see `ScriptHost.call`. */
+function argumentsOf(memory: Buffer, start: number, end: number, args: Arguments): Arguments {
+  args.reset(memory)
+  for (let at = start; at < end; ) {
+    const from = at + LENGTH_BYTES
+    at = from + memory.readUInt32LE(at)
+    args.add(from, at)
+  }
+  return args
+}
+
+/** As `resolveCommand`, with the errors that Redis has for scripts. */
+function resolved(table: CommandTable, args: Arguments): ResolvedCommand {
+  const found = table.find(args)
+  if (found === undefined) throw new ReplyError(UNKNOWN_COMMAND)
+  try {
+    return resolveCommand(found, args)
+  } catch (error) {
+    if (!(error instanceof ReplyError)) throw error
+    throw new ReplyError(error.message.startsWith('ERR unknown') ? UNKNOWN_COMMAND : WRONG_ARITY)
+  }
+}
+
+/** The error replies of Redis 7.0. */
+const DENIED: Readonly<Record<Denial['reason'], string>> = {
+  command: "ERR The user executing the script can't run this command or subcommand",
+  key: "ERR The user executing the script can't access at least one of the keys mentioned in the command arguments",
+  channel: "ERR The user executing the script can't publish to the channel mentioned in the command",
+}
+
+function refuseDenied({ user, hub, client }: Session, command: ResolvedCommand, args: Arguments): void {
+  const denial: Denial | null = user === null ? { reason: 'command', object: command.name } : denialOf(user, command, args)
+  if (denial === null) return
+  hub.access.log.denied(client, user?.name ?? '', denial.reason, denial.object, 'lua')
+  throw new ReplyError(DENIED[denial.reason])
+}
+
+function mayUseKeys({ mayUse }: Atomic, command: ResolvedCommand, args: Arguments): boolean {
+  for (let i = keyAfter(command.row, args, 0); i > 0; i = keyAfter(command.row, args, i)) if (!mayUse(args, i)) return false
+  return true
+}
+
+function encodeRequest({ script, args, protocol }: ScriptInput, readOnly: boolean, user: string): Buffer {
+  const writer = new ByteWriter(256)
+    .u8(readOnly ? 1 : 0)
+    .u8(protocol)
+    .block(script.body)
+    .u32(args.length)
+  for (const arg of args) writer.block(arg)
+  return writer.text(user).toBuffer()
+}
+
+function parsed(body: Buffer): Script {
+  try {
+    return parseScript(body)
+  } catch (error) {
+    throw new ReplyError(`ERR ${(error as Error).message}`)
+  }
+}
+
+function errorReply(text: string): Buffer {
+  return Buffer.from(`-${text}\r\n`)
+}

@@ -1,0 +1,236 @@
+/**
+ * KeyTracking: tells clients with a cache of their own which keys have changed (CLIENT TRACKING).
+ *
+ * As in Redis, the table has the keys that clients have read, and forgets a key when it has told
+ * them of a change. Keys of different databases are not distinguished. Over the limit, the keys
+ * that were read first are forgotten, as if they had changed. Clients in broadcast mode hear of all
+ * keys with their prefixes, in one message for all changes of an event-loop turn.
+ *
+ * Messages are sent at the end of the turn, so a client that changes a key gets its reply first.
+ */
+import type { Cache } from '../../../cache/cache.ts'
+import type { Clock } from '../../../lib/clock.ts'
+import type { ChangeListener, KeyEvent } from '../../../model/key-event.ts'
+import { TrackedClient, type TrackedSession, type TrackingOptions } from './tracked-client.ts'
+
+/** Each key takes about 300 bytes of the heap. */
+const MAX_KEYS = 100_000
+
+/** A power of two. The filter takes 4 bytes for each. */
+const FILTER_BUCKETS = 2 ** 18
+/** Longer keys are distinguished by their end. */
+const HASHED_LENGTH = 32
+
+/** Clients in broadcast mode with one prefix. */
+interface Prefix {
+  readonly clients: Set<TrackedClient>
+  /** The keys that have changed in this turn, and the client that has changed each last. */
+  readonly changed: Map<string, string>
+}
+
+export class KeyTracking implements ChangeListener {
+  readonly #cache: Pick<Cache, 'observe'>
+  readonly #clock: Clock
+  /** By the number of their connection. */
+  readonly #clients = new Map<number, TrackedClient>()
+  /** The clients that have read a key, some of which have gone. In the order of the first read. */
+  readonly #readers = new Map<string, Set<number>>()
+  /**
+   * The number of keys in the table by a simple hash. Most changes concern no client, and looking
+   * up a new string in a `Map` costs several times as much.
+   */
+  readonly #filter = new Uint32Array(FILTER_BUCKETS)
+  readonly #prefixes = new Map<string, Prefix>()
+  /** The keys that have changed in this turn, by client. */
+  readonly #changed = new Map<TrackedClient, Set<string>>()
+  #isDue = false
+  #maxKeys = MAX_KEYS
+  /** Ends the observation of changes. `null` without clients. */
+  #stop: (() => void) | null = null
+  #isObserving = false
+  #waiting: (() => void)[] = []
+
+  constructor(cache: Pick<Cache, 'observe'>, clock: Clock) {
+    this.#cache = cache
+    this.#clock = clock
+  }
+
+  get clients(): number {
+    return this.#clients.size
+  }
+
+  get keys(): number {
+    return this.#readers.size
+  }
+
+  /** Pairs of a key and a client. O(keys). */
+  get items(): number {
+    let items = 0
+    for (const readers of this.#readers.values()) items += readers.size
+    return items
+  }
+
+  get prefixes(): number {
+    return this.#prefixes.size
+  }
+
+  /** `tracking-table-max-keys` of Redis. */
+  get maxKeys(): number {
+    return this.#maxKeys
+  }
+
+  set maxKeys(keys: number) {
+    this.#maxKeys = keys
+    this.#forgetOldest()
+  }
+
+  /**
+   * Turns tracking on, or changes its options. `ready` is called when the member hears of all
+   * changes, now or within a second.
+   */
+  turnOn(session: TrackedSession, options: TrackingOptions, prefixes: readonly string[], ready: () => void): void {
+    session.tracking ??= new TrackedClient(session, options, this)
+    const client = session.tracking
+    client.options = options
+    client.isRedirectBroken = false
+    this.#clients.set(session.id, client)
+    for (const prefix of options.broadcast && prefixes.length === 0 && client.prefixes.size === 0 ? [''] : prefixes) {
+      client.prefixes.add(prefix)
+      const known = this.#prefixes.get(prefix)
+      if (known === undefined) this.#prefixes.set(prefix, { clients: new Set([client]), changed: new Map() })
+      else known.clients.add(client)
+    }
+    if (this.#isObserving) ready()
+    else this.#waiting.push(ready)
+    this.#stop ??= this.#cache.observe(this, () => {
+      this.#isObserving = true
+      for (const next of this.#waiting.splice(0)) next()
+    })
+  }
+
+  /** The table forgets the client when its keys change. */
+  turnOff(session: TrackedSession): void {
+    const client = session.tracking
+    if (client === null) return
+    session.tracking = null
+    this.#clients.delete(session.id)
+    this.#changed.delete(client)
+    for (const name of client.prefixes) {
+      const prefix = this.#prefixes.get(name)
+      prefix?.clients.delete(client)
+      if (prefix?.clients.size === 0) this.#prefixes.delete(name)
+    }
+    if (this.#clients.size > 0) return
+    this.#stop?.()
+    this.#stop = null
+    this.#isObserving = false
+    this.#forgetAll()
+  }
+
+  /** A client has read a key. */
+  remember(key: string, client: TrackedClient): void {
+    const readers = this.#readers.get(key)
+    if (readers !== undefined) {
+      readers.add(client.session.id)
+      if (readers.size > 2 * this.#clients.size) for (const id of readers) if (!this.#clients.has(id)) readers.delete(id)
+      return
+    }
+    this.#readers.set(key, new Set([client.session.id]))
+    ;(this.#filter[bucketOf(key)] as number)++
+    this.#forgetOldest()
+  }
+
+  changed(key: string, _database: number, _event: KeyEvent, origin: string): void {
+    if (this.#filter[bucketOf(key)] !== 0) this.#invalidate(key, origin)
+    // Without an iterator for each change of the cluster.
+    if (this.#prefixes.size === 0) return
+    for (const [prefix, { changed }] of this.#prefixes) {
+      if (!key.startsWith(prefix)) continue
+      changed.set(key, origin)
+      this.#sendSoon()
+    }
+  }
+
+  /** O(keys). In broadcast mode, the names of the removed keys are not known. */
+  invalidated(prefix: string): void {
+    for (const key of this.#readers.keys()) if (key.startsWith(prefix)) this.#invalidate(key, '')
+    for (const [name, { clients }] of this.#prefixes)
+      if (name.startsWith(prefix) || prefix.startsWith(name)) for (const client of clients) client.invalidate(null)
+  }
+
+  reset(): void {
+    this.#forgetAll()
+    this.#changed.clear()
+    for (const { changed } of this.#prefixes.values()) changed.clear()
+    for (const client of this.#clients.values()) client.invalidate(null)
+  }
+
+  #invalidate(key: string, origin: string): void {
+    const readers = this.#readers.get(key)
+    if (readers === undefined) return
+    this.#readers.delete(key)
+    ;(this.#filter[bucketOf(key)] as number)--
+    for (const id of readers) {
+      const client = this.#clients.get(id)
+      if (client === undefined || client.options.broadcast) continue
+      if (isOwn(client, origin)) {
+        // Another member can report the change after the client has read the key again.
+        this.remember(key, client)
+        continue
+      }
+      const changed = this.#changed.get(client)
+      if (changed === undefined) this.#changed.set(client, new Set([key]))
+      else changed.add(key)
+      this.#sendSoon()
+    }
+  }
+
+  #forgetAll(): void {
+    this.#readers.clear()
+    this.#filter.fill(0)
+  }
+
+  #forgetOldest(): void {
+    for (const key of this.#readers.keys()) {
+      if (this.#readers.size <= this.#maxKeys) return
+      this.#invalidate(key, '')
+    }
+  }
+
+  #sendSoon(): void {
+    if (this.#isDue) return
+    this.#isDue = true
+    this.#clock.soon(() => {
+      this.#isDue = false
+      this.#send()
+    })
+  }
+
+  #send(): void {
+    // One key in each message, as in Redis.
+    for (const [client, keys] of this.#changed) for (const key of keys) client.invalidate([key])
+    this.#changed.clear()
+    for (const { clients, changed } of this.#prefixes.values()) {
+      if (changed.size === 0) continue
+      for (const client of clients) {
+        const { user } = client.session
+        const mayKnow = (key: string): boolean => user?.readsAllKeys === true || user?.mayRead(Buffer.from(key, 'latin1')) === true
+        const keys = [...changed].filter(([key, origin]) => !isOwn(client, origin) && mayKnow(key)).map(([key]) => key)
+        if (keys.length > 0) client.invalidate(keys)
+      }
+      changed.clear()
+    }
+  }
+}
+
+/** FNV-1a. */
+function bucketOf(key: string): number {
+  let hash = 0x811c9dc5
+  for (let i = Math.max(0, key.length - HASHED_LENGTH); i < key.length; i++) hash = Math.imul(hash ^ key.charCodeAt(i), 0x01000193)
+  return (hash ^ (hash >>> 16)) & (FILTER_BUCKETS - 1)
+}
+
+/** The client has changed the key and does not want to know. */
+function isOwn(client: TrackedClient, origin: string): boolean {
+  return origin !== '' && client.origin === origin
+}

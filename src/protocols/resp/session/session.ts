@@ -1,0 +1,334 @@
+/**
+ * Session: the state of one connection that commands read and change.
+ *
+ * `control` has the operations that need the socket or the command queue, `hub` the state that all
+ * sessions share. So commands can be tested without either.
+ */
+
+import type { AccessControl, LoggedClient, User } from '../../../access/index.ts'
+import type { Cache } from '../../../cache/cache.ts'
+import { ACK_LOCAL, type AckMode, type Requester } from '../../../cache/operation.ts'
+import type { Clock } from '../../../lib/clock.ts'
+import { Timing } from '../../../lib/timing.ts'
+import type { StoreLog } from '../../../model/store-log.ts'
+import type { LeaseReads } from '../../requests/lease-reads.ts'
+import type { ReplyWriter } from '../wire/reply-writer.ts'
+import type { CommandTrace } from './command-trace.ts'
+import type { KeyTracking } from './key-tracking.ts'
+import type { KeyspaceEvents } from './keyspace-events.ts'
+import type { PubSub, Receiver } from './pubsub.ts'
+import type { TrackedClient } from './tracked-client.ts'
+
+/** A watched key and its version at the time of WATCH. */
+export interface Watch {
+  /** The stored key, which includes the database. */
+  readonly key: Buffer
+  readonly existed: boolean
+  readonly ms: number
+  readonly counter: number
+  readonly writer: string
+}
+
+/**
+ * `skip`: the next reply is omitted. `off`: all replies are. `skipping`: CLIENT REPLY SKIP is being
+ * executed and has no reply itself.
+ */
+export type ReplyMode = 'on' | 'off' | 'skip' | 'skipping'
+
+/** Operations of the connection that commands use. */
+export interface SessionControl extends Receiver {
+  /** Starts a transaction: the next commands are queued. */
+  multi(): void
+  /** Executes the queued commands and writes the reply of EXEC, now or later. */
+  exec(): void
+  /** Discards the queued commands and the watched keys. */
+  discard(): void
+  readonly inTransaction: boolean
+  readonly queued: number
+  /** The client waits for a command that blocks on purpose. */
+  readonly blocked: boolean
+  /**
+   * Ends a command that waits for its keys with an error, or as after its timeout. Returns false if
+   * there is none.
+   */
+  unblock(error: string | null): boolean
+  /** Closes the connection after the pending replies were sent. No further command is executed. */
+  end(): void
+  /** The server has closed its side, so `send` has no effect. */
+  readonly ended: boolean
+  /** Closes the connection at once. */
+  destroy(): void
+  /** Writes a message that is no reply. It is sent at the end of this event-loop turn. */
+  send(write: (reply: ReplyWriter) => void): void
+  /** Bytes of replies that the client has not read, and of input that was not executed. */
+  readonly outputBytes: number
+  readonly inputBytes: number
+}
+
+/** Parameters of CONFIG GET and CONFIG SET. */
+export interface RedisSettings {
+  /** All names, in lower case. */
+  names(): readonly string[]
+  get(name: string): string
+  /** Returns the reason why `set` would fail, or `null`. Changes nothing. */
+  refusal(name: string, value: string): string | null
+  /** Sets a value that `refusal` has accepted. */
+  set(name: string, value: string): void
+}
+
+/** One section of INFO. */
+export interface InfoSection {
+  /** As in Redis: `Server`, `Memory`. */
+  readonly name: string
+  readonly fields: readonly (readonly [name: string, value: string | number])[]
+}
+
+/** CLIENT PAUSE. `untilMs` is by `Clock.now`. */
+export interface Pause {
+  readonly untilMs: number
+  readonly writesOnly: boolean
+}
+
+/** Calls of one command. */
+export interface CommandTimes {
+  readonly name: string
+  readonly calls: number
+  readonly seconds: number
+  /** Number of calls by duration: `buckets[i]` took up to 2^i microseconds. */
+  readonly buckets: readonly number[]
+}
+
+/** EVAL and its variants. */
+export interface ScriptCall {
+  readonly session: Session
+  /** The source, or the SHA-1 in hexadecimal digits. */
+  readonly script: Buffer
+  readonly isSha: boolean
+  readonly keys: readonly Buffer[]
+  readonly args: readonly Buffer[]
+  /** EVAL_RO and EVALSHA_RO: commands that write fail. */
+  readonly readOnly: boolean
+}
+
+/** What the script commands need. */
+export interface Scripts {
+  /** Runs a script. `done` gets its reply in RESP, during this call or later. */
+  run(call: ScriptCall, done: (reply: Buffer) => void): void
+  /**
+   * Stores a script at all members. `done` gets its SHA-1. Throws `ReplyError` if the script cannot
+   * be compiled or there is no room.
+   */
+  load(body: Buffer, done: (sha: string) => void): void
+  /** Whether any member knows the scripts. */
+  exist(shas: readonly string[], done: (known: readonly boolean[]) => void): void
+  /** Removes all scripts from all members. */
+  flush(done: () => void): void
+}
+
+/** The data on disk: BGSAVE, LASTSAVE, and one sync for all writes of a pipeline. */
+export interface Snapshots extends Pick<StoreLog, 'deferCommits' | 'commitDeferred'> {
+  /** Returns false if a snapshot is being written, or the disk fails. */
+  beginSnapshot(): boolean
+  /** `snapshotMs`: when the last snapshot was complete, in ms since 1970. */
+  stats(): { readonly snapshotMs: number; readonly hasFailed: boolean }
+}
+
+/** State that all sessions of the server share. */
+export interface GatewayState {
+  readonly access: AccessControl
+  readonly clock: Clock
+  readonly version: string
+  readonly pubsub: PubSub
+  readonly tracking: KeyTracking
+  readonly keyspaceEvents: KeyspaceEvents
+  readonly leases: LeaseReads
+  readonly trace: CommandTrace
+  readonly scripts: Scripts
+  readonly sessions: ReadonlyMap<number, Session>
+  readonly settings: RedisSettings
+  /** `null`: the member has no data directory. */
+  readonly snapshots: Snapshots | null
+  /** See `AskTop`. */
+  readonly top: (done: (report: object) => void) => void
+  readonly debugCommands: boolean
+  /** Maximum age in ms of the data that READONLY clients read. */
+  readonly maxStaleMs: number
+  /**
+   * The session is on the cluster port, so its commands are redirected to the owner of their keys.
+   */
+  readonly cluster: boolean
+  readonly pause: Pause | null
+  /** Time when this member closes its connections, by `Clock.now`; `null` unless it is stopping. */
+  readonly closesAtMs: number | null
+  setPause(pause: Pause | null): void
+  info(): readonly InfoSection[]
+  commandTimes(): readonly CommandTimes[]
+  resetStats(): void
+}
+
+export class Session implements Requester {
+  readonly id: number
+  /** `host:port` of the client, and of this member. */
+  readonly address: string
+  readonly localAddress: string
+  /** By `Clock.now`. */
+  readonly createdAtMs: number
+  readonly hub: GatewayState
+  readonly control: SessionControl
+  /** Of the command in progress. The single operations of the pipeline have their own. */
+  readonly timing: Timing
+  /** The client runs on this machine. */
+  readonly local: boolean
+  /** `null`: the client has to log in. */
+  user: User | null
+  /** The client has sent a password. */
+  loggedIn = false
+  lastActiveMs: number
+  /** The client has closed its side of the connection. */
+  gone = false
+  /** Earliest time when the next command may have been received, if it waited for long; else 0. */
+  receivedMs = 0
+  name = ''
+  libName = ''
+  libVersion = ''
+  noEvict = false
+  /** Reads do not count as accesses for eviction (CLIENT NO-TOUCH). */
+  noTouch = false
+  /** When writes are acknowledged (CLIENT ACK). */
+  ack: AckMode = ACK_LOCAL
+  /**
+   * Maximum age of the data that this client reads, in ms. 0: it reads from the primary. Set by
+   * READONLY and CLIENT MAXSTALE.
+   */
+  maxStaleMs = 0
+  /**
+   * ASKING was sent: this member executes the next command although it may not own the slot yet.
+   */
+  asking = false
+  replyMode: ReplyMode = 'on'
+  /** The client publishes a message. If it gets the message too, the reply comes first. */
+  publishing = false
+  /**
+   * The client gets a notification before the member closes the connection (CLIENT
+   * MAINT_NOTIFICATIONS).
+   */
+  hearsMoves = false
+  protocol: 2 | 3 = 2
+  /** The selected database and its number. */
+  cache: Cache
+  database = 0
+  /** `client|kill` for a subcommand; empty before the first command. */
+  lastCommand = ''
+  commands = 0
+  watches: Watch[] = []
+  /**
+   * Slots that this client has written to since its first WAIT; `null` before, because most clients
+   * never send WAIT.
+   */
+  writtenSlots: Set<number> | null = null
+  /**
+   * The cache's `ownerVersion` before the first write that no WAIT has covered; -1 if there is
+   * none.
+   */
+  unconfirmedSince = -1
+  /**
+   * The same for writes that a WAIT has covered but not confirmed. It is reset by the next write.
+   */
+  askedSince = -1
+  /** `null` unless CLIENT TRACKING is on. */
+  tracking: TrackedClient | null = null
+  /** Subscribed channels and patterns, as latin1 strings. */
+  readonly channels = new Set<string>()
+  readonly patterns = new Set<string>()
+
+  constructor(options: {
+    readonly id: number
+    readonly address: string
+    readonly localAddress: string
+    readonly local: boolean
+    readonly hub: GatewayState
+    readonly control: SessionControl
+    readonly cache: Cache
+  }) {
+    this.id = options.id
+    this.address = options.address
+    this.localAddress = options.localAddress
+    this.local = options.local
+    this.hub = options.hub
+    this.timing = new Timing(this.hub.clock)
+    this.user = options.hub.access.anonymous(options.local)
+    this.control = options.control
+    this.cache = options.cache.select(0)
+    this.createdAtMs = options.hub.clock.now()
+    this.lastActiveMs = this.createdAtMs
+  }
+
+  /** For the log of logins and refusals. */
+  get client(): LoggedClient {
+    return { protocol: 'resp', address: this.address }
+  }
+
+  logIn(user: User): void {
+    this.user = user
+    this.loggedIn = true
+  }
+
+  logOut(): void {
+    this.user = this.hub.access.anonymous(this.local)
+    this.loggedIn = false
+  }
+
+  /**
+   * Call this after a change of the users. Returns false if the connection must be closed, because
+   * its user no longer exists or may not use one of its subscriptions.
+   */
+  renewUser(): boolean {
+    const { access, trace } = this.hub
+    const user = this.loggedIn && this.user !== null ? access.user(this.user.name) : access.anonymous(this.local)
+    this.user = user
+    if (user === null) return !this.loggedIn && this.subscriptions === 0 && !trace.isMonitor(this)
+    const bytes = (name: string): Buffer => Buffer.from(name, 'latin1')
+    return (
+      [...this.channels].every((channel) => user.mayUseChannel(bytes(channel))) &&
+      [...this.patterns].every((pattern) => user.mayUsePattern(bytes(pattern))) &&
+      (!trace.isMonitor(this) || user.mayRun('monitor'))
+    )
+  }
+
+  select(database: number): void {
+    this.cache = this.cache.select(database)
+    this.database = database
+  }
+
+  /** Call this before a write starts. */
+  writes(cache: Pick<Cache, 'ownerVersion'>): void {
+    if (this.unconfirmedSince >= 0) return
+    this.unconfirmedSince = cache.ownerVersion
+    this.askedSince = -1
+  }
+
+  /**
+   * Sends the notification MOVING, as Redis does, if the client has asked for it and the member is
+   * stopping. The client connects again after half of the time and finishes its commands here, so
+   * that no request is in progress when the connection is closed.
+   */
+  tellOfStop(): void {
+    const { closesAtMs, clock } = this.hub
+    if (!this.hearsMoves || closesAtMs === null) return
+    const seconds = Math.max(0, Math.floor((closesAtMs - clock.now()) / 1000))
+    this.control.send((reply) => {
+      // A push message in RESP2 too. An array would be taken for the reply to a command.
+      reply.protocol = 3
+      reply.push(4)
+      reply.protocol = this.protocol
+      reply.text('MOVING')
+      reply.integer(1)
+      reply.integer(seconds)
+      reply.nil()
+    })
+  }
+
+  get subscriptions(): number {
+    return this.channels.size + this.patterns.size
+  }
+}

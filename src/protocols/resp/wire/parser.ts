@@ -1,0 +1,397 @@
+/**
+ * Parser: reads RESP arrays of bulk strings and inline commands from a stream of chunks.
+ *
+ * A command within one chunk is parsed in place and allocates nothing. The chunk is borrowed; `own`
+ * copies what is needed for longer. An incomplete command is moved to a buffer that doubles in size
+ * as the rest arrives, and parsing continues where it stopped. So a command of n bytes costs O(n),
+ * however it is split. Every length is checked against its limit before memory is allocated.
+ *
+ * A command over a limit is skipped, and `refusal` has its error reply; the next commands are
+ * executed. After `MALFORMED` the connection must be closed, because the rest of the input cannot
+ * be interpreted.
+ *
+ * Inline commands are split into words and quoted as in Redis (see inline.ts).
+ */
+import { NO_BYTES } from '../../../lib/bytes.ts'
+import type { RequestBatch } from '../../../model/request-batch.ts'
+import { Arguments } from './arguments.ts'
+import { type BatchLimits, type OperationParser, parseBatch } from './batch-parser.ts'
+import { splitWords } from './inline.ts'
+
+export interface ParserLimits {
+  /** Limit for one argument. */
+  readonly maxBulkBytes: number
+  /** Limit for a whole command. */
+  readonly maxRequestBytes: number
+}
+
+/** Results of `next`. `NEEDS_MORE`: the input has no further complete command. */
+export const NEEDS_MORE = 0
+export const COMMAND = 1
+/** `error` has the text of the error, without `ERR`. */
+export const MALFORMED = 2
+/** An HTTP request. No command is called POST or `Host:`. */
+export const CROSS_PROTOCOL = 3
+
+const MAX_ARGUMENTS = 1024 * 1024
+/**
+ * Limit for all arguments of a command that is skipped. It is the limit of Redis for one argument.
+ */
+const MAX_SKIPPED_BYTES = 512 * 1024 * 1024
+/** Limit for an inline command. */
+const MAX_LINE_BYTES = 64 * 1024
+
+const LF = 0x0a
+const CR = 0x0d
+const STAR = 0x2a
+const DOLLAR = 0x24
+const ZERO = 0x30
+const DASH = 0x2d
+/** Enough for every valid length, and exact in a double. */
+const MAX_DIGITS = 15
+
+const INITIAL_CARRY_BYTES = 1024
+
+/** Results of `#length` other than a length: the line is incomplete, invalid or negative. */
+const UNFINISHED = -3
+const INVALID = -2
+const NEGATIVE = -1
+
+export class Parser {
+  /** The command that `next` found. The owner may replace the object between two calls. */
+  args = new Arguments()
+  /** Set with `MALFORMED`. */
+  error = ''
+  /** Error reply if the command that `next` found is over a limit. `args` is empty then. */
+  refusal: string | null = null
+  /** Number of commands read so far. It identifies an incomplete command. */
+  ended = 0
+  readonly #limits: ParserLimits
+  /**
+   * Unread input is `#input[#position, #unreadEnd)`. The current command starts at `#unreadStart`.
+   */
+  #input: Buffer = NO_BYTES
+  #unreadStart = 0
+  #position = 0
+  #unreadEnd = 0
+  /** Whether `#input` is the parser's own buffer, with room behind `#unreadEnd`, or a chunk. */
+  #isCarried = false
+  /** Whether `#input` is borrowed and may be overwritten after the call. */
+  #isBorrowed = false
+  /**
+   * Start of the command found last, or of the current one. The bytes before it are no longer
+   * needed.
+   */
+  #commandStart = 0
+  /** Arguments of the current array that are still missing; -1 between commands. */
+  #missingArguments = -1
+  /** Length of the next bulk string, including CR LF if it is skipped; -1 before its header. */
+  #bulkBytes = -1
+  /** Position up to which the current line was searched for its end. */
+  #searchedTo = 0
+  /** Length of all skipped arguments of the current command. */
+  #skippedBytes = 0
+  /** Skipped bytes that have arrived. */
+  #droppedBytes = 0
+
+  constructor(limits: ParserLimits) {
+    this.#limits = limits
+  }
+
+  /** Bytes of input that were not executed yet. */
+  get pendingBytes(): number {
+    return this.#unreadEnd - this.#unreadStart
+  }
+
+  /** Bytes of the command that `next` found last. */
+  get commandBytes(): number {
+    return this.#unreadStart - this.#commandStart
+  }
+
+  /** Whether the input ends within a command. */
+  get partial(): boolean {
+    return this.#missingArguments >= 0 || this.#unreadStart < this.#unreadEnd
+  }
+
+  /** Bytes of the current command that have arrived, including skipped ones. */
+  get arrivedBytes(): number {
+    return this.pendingBytes + this.#droppedBytes
+  }
+
+  /** Memory that the unread input occupies. */
+  get heldBytes(): number {
+    return this.#isCarried && this.#unreadStart < this.#unreadEnd ? this.#input.length : this.#unreadEnd - this.#unreadStart
+  }
+
+  /**
+   * Adds the input `piece[0, length)`. The piece is borrowed: call `own` before it is overwritten,
+   * or to keep arguments that point into it.
+   */
+  push(piece: Buffer, length: number = piece.length): void {
+    if (this.#unreadStart === this.#unreadEnd) this.#take(piece, length, true)
+    else this.#carry(piece, length)
+  }
+
+  /** The same for a piece that is never overwritten. */
+  pushOwned(piece: Buffer): void {
+    if (this.#unreadStart === this.#unreadEnd) this.#take(piece, piece.length, false)
+    else this.#carry(piece, piece.length)
+  }
+
+  /** Copies unread input and the command found last, if they are in a borrowed piece. */
+  own(): void {
+    if (!this.#isBorrowed) return
+    this.#isBorrowed = false
+    const from = this.#commandStart
+    const own = Buffer.allocUnsafeSlow(this.#unreadEnd - from)
+    this.#input.copy(own, 0, from, this.#unreadEnd)
+    if (this.args.buffer === this.#input) this.args.rebase(own, from)
+    this.#input = own
+    this.#unreadStart -= from
+    this.#position -= from
+    this.#unreadEnd -= from
+    this.#searchedTo -= from
+    this.#commandStart = 0
+  }
+
+  /**
+   * Reads the commands at the start of the input into `run`, as far as they belong in a batch, and
+   * returns their number. They remain in the input until `passed` is called.
+   */
+  readBatch(limits: BatchLimits, run: RequestBatch, operations: OperationParser | null = null): number {
+    // `run` may still have the requests of another connection.
+    run.count = 0
+    if (this.#missingArguments >= 0) return 0
+    this.#commandStart = this.#unreadStart
+    parseBatch(this.#input, this.#unreadStart, this.#unreadEnd, limits, run, operations)
+    return run.count
+  }
+
+  /** Removes the executed requests of a batch, which end at `end`. */
+  passed(end: number): void {
+    this.#position = end
+    this.#ended()
+    this.#commandStart = end
+  }
+
+  /** Reads the next complete command. `args` is valid until the next call. */
+  next(): number {
+    if (this.#missingArguments < 0) {
+      this.#commandStart = this.#unreadStart
+      const found = this.#commandHeader()
+      if (found !== COMMAND || this.#missingArguments < 0) return found
+    }
+    while (this.#missingArguments > 0) {
+      if (this.#bulkBytes < 0) {
+        const found = this.#bulkHeader()
+        if (found !== COMMAND) return found
+      }
+      if (this.refusal !== null) {
+        if (!this.#skip()) return NEEDS_MORE
+        continue
+      }
+      const from = this.#position
+      const to = from + this.#bulkBytes
+      if (to + 2 > this.#unreadEnd) return NEEDS_MORE
+      this.args.add(from, to)
+      this.#position = to + 2
+      this.#bulkBytes = -1
+      this.#missingArguments--
+    }
+    return this.#ended()
+  }
+
+  /** Discards all input. */
+  clear(): void {
+    this.#drop()
+    this.#missingArguments = -1
+    this.#bulkBytes = -1
+  }
+
+  #drop(): void {
+    this.#input = NO_BYTES
+    this.#unreadStart = 0
+    this.#position = 0
+    this.#unreadEnd = 0
+    this.#isCarried = false
+    this.#isBorrowed = false
+    this.#commandStart = 0
+  }
+
+  /**
+   * Reads the first line of a command. After `COMMAND`, `#missingArguments` has the number of
+   * arguments of an array, or -1 for a complete inline command.
+   */
+  #commandHeader(): number {
+    for (;;) {
+      if (this.#unreadStart === this.#unreadEnd) {
+        this.clear()
+        return NEEDS_MORE
+      }
+      this.args.reset(this.#input)
+      this.refusal = null
+      this.#droppedBytes = 0
+      if (this.#input[this.#position] !== STAR) {
+        const found = this.#inline()
+        if (found !== COMMAND || this.args.count > 0) return found
+        continue
+      }
+      const count = this.#length()
+      if (count === UNFINISHED) return NEEDS_MORE
+      if (count > MAX_ARGUMENTS || count === INVALID) return this.#fail('invalid multibulk length')
+      // `*0` and `*-1` are ignored, as in Redis.
+      if (count > 0) {
+        this.#missingArguments = count
+        return COMMAND
+      }
+      this.#ended()
+    }
+  }
+
+  #bulkHeader(): number {
+    if (this.#position === this.#unreadEnd) return NEEDS_MORE
+    const type = this.#input[this.#position] as number
+    if (type !== DOLLAR) return this.#fail(`expected '$', got '${printable(type)}'`)
+    const length = this.#length()
+    if (length === UNFINISHED) return NEEDS_MORE
+    if (length < 0) return this.#fail('invalid bulk length')
+    if (this.refusal === null) {
+      const { maxBulkBytes, maxRequestBytes } = this.#limits
+      if (length > maxBulkBytes) this.#refuse(`an argument has ${length} bytes, over the limit of ${maxBulkBytes} (maxValueBytes)`)
+      else if (this.#position - this.#unreadStart + length > maxRequestBytes)
+        this.#refuse(`the command is over ${maxRequestBytes} bytes (maxBodyBytes)`)
+    }
+    this.#bulkBytes = length
+    if (this.refusal === null) return COMMAND
+    // CR LF is skipped too.
+    this.#bulkBytes += 2
+    this.#skippedBytes += length
+    return this.#skippedBytes > MAX_SKIPPED_BYTES ? this.#fail('invalid bulk length') : COMMAND
+  }
+
+  #refuse(reason: string): void {
+    this.refusal = `ERR ${reason}`
+    this.#skippedBytes = 0
+    this.#droppedBytes = 0
+    this.args.reset(NO_BYTES)
+  }
+
+  /** Skips the bytes of an argument that have arrived. Returns true at its end. */
+  #skip(): boolean {
+    const left = this.#bulkBytes - (this.#unreadEnd - this.#position)
+    this.#droppedBytes += Math.min(this.#bulkBytes, this.#unreadEnd - this.#position)
+    if (left > 0) {
+      this.#bulkBytes = left
+      this.#drop()
+      return false
+    }
+    this.#position = this.#unreadEnd + left
+    this.#unreadStart = this.#position
+    this.#commandStart = this.#position
+    this.#bulkBytes = -1
+    this.#missingArguments--
+    return true
+  }
+
+  /**
+   * Reads the number between the type byte at `#position` and the end of the line. As in Redis, a
+   * plus sign and leading zeros are invalid.
+   */
+  #length(): number {
+    const input = this.#input
+    const end = this.#unreadEnd
+    let first = this.#position + 1
+    const negative = input[first] === DASH && first < end
+    if (negative) first++
+    let value = 0
+    let at = first
+    for (; at < end; at++) {
+      const digit = (input[at] as number) - ZERO
+      if (digit < 0 || digit > 9) break
+      value = value * 10 + digit
+    }
+    const digits = at - first
+    if (digits > MAX_DIGITS || (digits > 1 && input[first] === ZERO)) return INVALID
+    if (at === end) return UNFINISHED
+    if (input[at] !== CR || digits === 0 || (negative && value === 0)) return INVALID
+    // Redis does not check the byte after CR either.
+    if (at + 2 > end) return UNFINISHED
+    this.#position = at + 2
+    return negative ? NEGATIVE : value
+  }
+
+  #inline(): number {
+    const from = Math.max(this.#position, this.#searchedTo)
+    const lineEnd = this.#input.subarray(0, this.#unreadEnd).indexOf(LF, from)
+    if (lineEnd < 0) {
+      this.#searchedTo = this.#unreadEnd
+      return this.#unreadEnd - this.#position > MAX_LINE_BYTES ? this.#fail('too big inline request') : NEEDS_MORE
+    }
+    const start = this.#position
+    if (lineEnd - start > MAX_LINE_BYTES) return this.#fail('too big inline request')
+    const to = lineEnd > start && this.#input[lineEnd - 1] === CR ? lineEnd - 1 : lineEnd
+    if (!splitWords(this.#input, start, to, this.args)) return this.#fail('unbalanced quotes in request')
+    if (this.args.count > 0 && (this.args.is(0, 'POST') || this.args.is(0, 'HOST:'))) {
+      this.clear()
+      return CROSS_PROTOCOL
+    }
+    this.#position = lineEnd + 1
+    return this.#ended()
+  }
+
+  #ended(): number {
+    this.ended++
+    this.#missingArguments = -1
+    this.#unreadStart = this.#position
+    this.#searchedTo = this.#position
+    return COMMAND
+  }
+
+  #fail(error: string): number {
+    this.error = `Protocol error: ${error}`
+    this.clear()
+    return MALFORMED
+  }
+
+  #take(piece: Buffer, length: number, shared: boolean): void {
+    this.#input = piece
+    this.#unreadStart = 0
+    this.#position = 0
+    this.#unreadEnd = length
+    this.#searchedTo = 0
+    this.#isCarried = false
+    this.#isBorrowed = shared
+    this.#commandStart = 0
+  }
+
+  /**
+   * Appends `piece` to the unread input. The bytes of earlier commands are not moved, because their
+   * arguments may still be in use.
+   */
+  #carry(piece: Buffer, length: number): void {
+    const held = this.#unreadEnd - this.#unreadStart
+    if (!this.#isCarried || this.#unreadEnd + length > this.#input.length) {
+      const needed = held + length
+      let capacity = INITIAL_CARRY_BYTES
+      while (capacity < needed) capacity *= 2
+      // The capacity at least doubles, so that a command is copied only a few times. Lengths were
+      // checked before, so it stays below twice the limit.
+      const grown = Buffer.allocUnsafeSlow(capacity)
+      this.#input.copy(grown, 0, this.#unreadStart, this.#unreadEnd)
+      if (this.#missingArguments >= 0) this.args.rebase(grown, this.#unreadStart)
+      this.#position -= this.#unreadStart
+      this.#searchedTo -= this.#unreadStart
+      this.#unreadStart = 0
+      this.#commandStart = 0
+      this.#input = grown
+      this.#unreadEnd = held
+      this.#isCarried = true
+      this.#isBorrowed = false
+    }
+    this.#unreadEnd += piece.copy(this.#input, this.#unreadEnd, 0, length)
+  }
+}
+
+function printable(byte: number): string {
+  return byte >= 0x20 && byte < 0x7f ? String.fromCharCode(byte) : '?'
+}

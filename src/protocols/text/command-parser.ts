@@ -1,0 +1,131 @@
+/**
+ * Command: parses one line without copying it.
+ *
+ * A line is `NAME`, `NAME key` or `NAME key value`; `AUTH` takes a password, or a user and a
+ * password. Any number of spaces and tabs may precede the
+ * name and the key. Exactly one separates key and value; the value is the rest of the line,
+ * including its spaces. Names are not case-sensitive.
+ */
+import type { Permission } from '../connections/client-login.ts'
+import { unescapeInPlace } from './escape.ts'
+
+interface CommandRow {
+  readonly arguments: 'none' | 'key' | 'pair' | 'login'
+  /** `null`: the command needs no login. */
+  readonly permission: Permission | null
+}
+
+const COMMANDS = {
+  GET: { arguments: 'key', permission: 'get' },
+  SET: { arguments: 'pair', permission: 'set' },
+  DELETE: { arguments: 'key', permission: 'del' },
+  KEYS: { arguments: 'none', permission: 'search' },
+  FLUSH: { arguments: 'none', permission: 'flushall' },
+  PING: { arguments: 'none', permission: 'ping' },
+  AUTH: { arguments: 'login', permission: null },
+  EXIT: { arguments: 'none', permission: null },
+} as const satisfies Record<string, CommandRow>
+
+type Known = keyof typeof COMMANDS
+
+/** The name in metrics. `other`: the line is not a valid command. */
+export type CommandName = Lowercase<Known> | 'other'
+
+export const COMMAND_NAMES: readonly CommandName[] = ['get', 'set', 'delete', 'keys', 'flush', 'ping', 'auth', 'exit', 'other']
+
+interface Row extends CommandRow {
+  readonly name: Lowercase<Known>
+  readonly word: Buffer
+  readonly usage: string
+}
+
+const ROWS: readonly Row[] = (Object.keys(COMMANDS) as Known[]).map((word) => ({
+  ...COMMANDS[word],
+  name: word.toLowerCase() as Lowercase<Known>,
+  word: Buffer.from(word),
+  usage: usageOf(word),
+}))
+
+const UNKNOWN = 'Unknown command. Use GET, SET, DELETE, KEYS, FLUSH, PING, AUTH or EXIT'
+const SPACE = 0x20
+const TAB = 0x09
+/** The bit that distinguishes lower-case letters in ASCII. */
+const CASE_BIT = 0x20
+
+/** Reused for all lines of a connection. */
+export class TextCommand {
+  name: CommandName = 'other'
+  /** An error message if the line is invalid. The other fields are then undefined. */
+  problem: string | null = null
+  permission: Permission | null = null
+  /** For AUTH, the user is the key and the password the value. The user may be empty. */
+  keyStart = 0
+  keyEnd = 0
+  valueStart = 0
+  valueEnd = 0
+
+  /** Unescapes the key and the value in place. */
+  parse(bytes: Buffer, start: number, end: number): void {
+    const from = skipBlanks(bytes, start, end)
+    const to = skipWord(bytes, from, end)
+    const row = find(bytes, from, to)
+    if (row === undefined) {
+      this.name = 'other'
+      this.problem = from === to ? 'The line is empty' : UNKNOWN
+      return
+    }
+    this.name = row.name
+    this.permission = row.permission
+    this.problem = this.#arguments(row, bytes, skipBlanks(bytes, to, end), end) ? null : row.usage
+  }
+
+  #arguments({ arguments: shape }: Row, bytes: Buffer, at: number, end: number): boolean {
+    if (shape === 'none') return at === end
+    const keyEnd = skipWord(bytes, at, end)
+    if (keyEnd === at) return false
+    if (shape === 'login' && keyEnd === end) {
+      this.keyStart = this.keyEnd = this.valueStart = at
+      this.valueEnd = unescapeInPlace(bytes, at, end)
+      return true
+    }
+    this.keyStart = at
+    this.keyEnd = unescapeInPlace(bytes, at, keyEnd)
+    if (shape === 'key') return skipBlanks(bytes, keyEnd, end) === end
+    if (keyEnd === end) return false
+    this.valueStart = keyEnd + 1
+    this.valueEnd = unescapeInPlace(bytes, keyEnd + 1, end)
+    return true
+  }
+}
+
+function find(bytes: Buffer, start: number, end: number): Row | undefined {
+  for (const row of ROWS) if (equalWithoutCase(bytes, start, end, row.word)) return row
+  return undefined
+}
+
+function equalWithoutCase(bytes: Buffer, start: number, end: number, word: Buffer): boolean {
+  if (end - start !== word.length) return false
+  for (let i = 0; i < word.length; i++) if (((bytes[start + i] as number) & ~CASE_BIT) !== word[i]) return false
+  return true
+}
+
+function skipBlanks(bytes: Buffer, at: number, end: number): number {
+  while (at < end && isBlank(bytes[at] as number)) at++
+  return at
+}
+
+function skipWord(bytes: Buffer, at: number, end: number): number {
+  while (at < end && !isBlank(bytes[at] as number)) at++
+  return at
+}
+
+function isBlank(byte: number): boolean {
+  return byte === SPACE || byte === TAB
+}
+
+function usageOf(word: Known): string {
+  const { arguments: shape } = COMMANDS[word]
+  if (shape === 'none') return `${word} takes no arguments`
+  if (shape === 'login') return `${word} takes a password, or a user, one space and a password`
+  return shape === 'key' ? `${word} takes one key without white space` : `${word} takes a key, one space and a value`
+}

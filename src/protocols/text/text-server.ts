@@ -1,0 +1,169 @@
+/**
+ * The text server: one command per line, for `nc`, `telnet` and simple programs.
+ *
+ * `SET key value`, `DELETE key` and `FLUSH` return `OK`, `GET key` the value, `KEYS` one key per
+ * line or `No keys found`, and `PING` returns `PONG`. `AUTH [user] password` logs in. `EXIT`
+ * returns `Goodbye!` and closes the connection. Each command has a response. An error response is
+ * `ERROR: ` and a sentence. This file has the listener and its limits; `TextSession` executes the
+ * commands.
+ *
+ * A stop has two steps. After `drain()`, all connections are still served, but each one closes when
+ * it is idle, so that clients reconnect elsewhere. `close()` accepts no more connections and
+ * finishes the current commands.
+ */
+import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
+import type { AccessControl } from '../../access/index.ts'
+import type { Cache } from '../../cache/cache.ts'
+import type { Clock, Timer } from '../../lib/clock.ts'
+import type { Logger } from '../../lib/logger.ts'
+import { RequestLog } from '../../observability/request-log.ts'
+import type { ClientMemory } from '../connections/client-memory.ts'
+import { type ClientTls, protectedBy } from '../connections/client-tls.ts'
+import { RefusedConnections } from '../connections/refused-connections.ts'
+import { stopListening } from '../connections/stop-listening.ts'
+import { type SessionContext, TextSession } from './text-session.ts'
+import { type ObserveTextCommand, TextCounters, type TextStats } from './text-stats.ts'
+
+export interface TextGatewayOptions {
+  readonly access: AccessControl
+  readonly cache: Cache
+  readonly clock: Clock
+  readonly logger: Logger
+  /** Shared by the protocol servers of a member. Default: a log for this server alone. */
+  readonly requests?: RequestLog
+  readonly observe: ObserveTextCommand
+  /** Further connections receive `ERROR: too many clients` and are closed. */
+  readonly maxClients: number
+  readonly clientMemory: ClientMemory
+  readonly tls?: ClientTls | undefined
+  /**
+   * Closes a connection after this time without a command, or if the client does not finish a line
+   * or read the output in this time. 0: no limit, except for incomplete lines
+   * (`requestDeadlineMs`).
+   */
+  readonly idleTimeoutMs: number
+}
+
+const TOO_MANY_CLIENTS = 'ERROR: too many clients\n'
+/** For the command name, spaces, and telnet negotiation before the key. */
+const LINE_MARGIN_BYTES = 64
+/** Maximum length of an escaped byte. */
+const ESCAPED_BYTES = 2
+/** While the server drains, it closes a connection after this time without input. */
+const DRAIN_REST_MS = 500
+const MAX_SWEEP_MS = 1_000
+const KEEP_ALIVE_MS = 60_000
+
+export class TextGateway {
+  readonly #options: TextGatewayOptions
+  readonly #context: SessionContext
+  readonly #counters: TextCounters
+  readonly #server: Server
+  readonly #sessions = new Set<TextSession>()
+  readonly #refused: RefusedConnections
+  #sweep: Timer | null = null
+  #draining = false
+
+  constructor(options: TextGatewayOptions) {
+    const { access, cache, clock, clientMemory, requests = new RequestLog(clock) } = options
+    const { maxKeyBytes, maxValueBytes } = cache.limits
+    this.#options = options
+    this.#refused = new RefusedConnections(clock, TOO_MANY_CLIENTS)
+    this.#counters = new TextCounters(options.observe)
+    const maxLineBytes = ESCAPED_BYTES * (maxKeyBytes + maxValueBytes) + LINE_MARGIN_BYTES
+    this.#context = { access, cache, clock, requests, counters: this.#counters, maxLineBytes, clientMemory }
+    const settings = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS }
+    this.#server = createServer(
+      settings,
+      protectedBy(options.tls, (socket) => this.#accept(socket)),
+    )
+  }
+
+  /** Returns the port. Port 0 selects a free one. Rejects if the port is taken. */
+  listen(host: string, port: number): Promise<number> {
+    return new Promise((resolve, reject) => {
+      this.#server.once('error', reject)
+      this.#server.listen({ host, port }, () => {
+        this.#server.off('error', reject)
+        this.#server.on('error', (error) =>
+          this.#options.logger.warn({ error: error.message }, 'telnet: a connection could not be accepted'),
+        )
+        this.#startSweep()
+        resolve((this.#server.address() as AddressInfo).port)
+      })
+    })
+  }
+
+  /** Closes connections when they are idle. New connections are still accepted. */
+  drain(): void {
+    if (this.#draining) return
+    this.#draining = true
+    this.#startSweep()
+  }
+
+  /**
+   * Accepts no more connections, finishes current commands, and aborts the rest after `graceMs`.
+   */
+  close(graceMs: number): Promise<void> {
+    const deadline = this.#options.clock.after(graceMs, () => this.#cut())
+    for (const session of this.#sessions) session.end()
+    return new Promise((resolve) => {
+      stopListening(this.#server, () => {
+        deadline.cancel()
+        this.#sweep?.cancel()
+        this.#sweep = null
+        resolve()
+      })
+    })
+  }
+
+  /** Size of the responses that clients have not read. O(connections). */
+  get outputBytes(): number {
+    let bytes = 0
+    for (const session of this.#sessions) bytes += session.outputBytes
+    return bytes
+  }
+
+  /** Counters since the start. */
+  stats(): TextStats {
+    return this.#counters.stats(this.#sessions.size)
+  }
+
+  #accept(socket: Socket): void {
+    socket.on('error', (error) => this.#options.logger.debug({ error: error.message }, 'telnet: a connection broke'))
+    if (this.#sessions.size >= this.#options.maxClients) {
+      this.#counters.rejectedTotal++
+      this.#refused.add(socket)
+      return
+    }
+    this.#counters.connectionsTotal++
+    const session = new TextSession(socket, this.#context)
+    this.#sessions.add(session)
+    socket.on('close', () => this.#sessions.delete(session))
+  }
+
+  #cut(): void {
+    for (const session of this.#sessions) session.destroy()
+    this.#refused.destroy()
+  }
+
+  /** One timer checks all connections. */
+  #startSweep(): void {
+    this.#sweep?.cancel()
+    const { clock, idleTimeoutMs } = this.#options
+    const shortest = this.#draining ? DRAIN_REST_MS : idleTimeoutMs || Number.POSITIVE_INFINITY
+    this.#sweep = clock.after(Math.min(shortest / 4, MAX_SWEEP_MS), () => {
+      this.#endIdle(clock.now())
+      this.#startSweep()
+    })
+  }
+
+  #endIdle(nowMs: number): void {
+    const { idleTimeoutMs } = this.#options
+    for (const session of this.#sessions) {
+      session.endIfLate(nowMs)
+      if (idleTimeoutMs > 0) session.endIfIdle(nowMs, idleTimeoutMs, false)
+      if (this.#draining) session.endIfIdle(nowMs, DRAIN_REST_MS, true)
+    }
+  }
+}

@@ -1,0 +1,544 @@
+/**
+ * Text session: one connection. It executes the commands of a client in order. If the client does
+ * not read its responses, execution stops, and later input waits in `WaitingInput`, because a
+ * client may write a whole pipeline before it reads. Input and output count as client memory.
+ *
+ * Responses to the same chunk are sent in one write. When the server closes a connection, it first
+ * closes only its own side and ignores further input for a moment. Closing both sides at once would
+ * reset the connection, and the client could lose the last response.
+ */
+import type { Socket } from 'node:net'
+import { type AccessControl, DEFAULT_USER } from '../../access/index.ts'
+import type { Cache, FlushResult, Scan, ScanPage } from '../../cache/cache.ts'
+import { OPERATION_DELETE, OPERATION_GET, OPERATION_SET, Operation, type Outcome, type Requester } from '../../cache/operation.ts'
+import { ByteWriter, NO_BYTES } from '../../lib/bytes.ts'
+import type { Clock } from '../../lib/clock.ts'
+import { TIME_SLICE_MS } from '../../lib/time-slice.ts'
+import { Timing } from '../../lib/timing.ts'
+import { VALUE_JSON } from '../../model/entry.ts'
+import type { CacheError } from '../../model/errors.ts'
+import { clientKey } from '../../model/stored-key.ts'
+import type { RequestLog } from '../../observability/request-log.ts'
+import { ClientLogin } from '../connections/client-login.ts'
+import type { ClientAccount, ClientMemory, MemoryClient } from '../connections/client-memory.ts'
+import { requestDeadlineMs } from '../connections/request-timeout.ts'
+import { WaitingInput } from '../connections/waiting-input.ts'
+import { TextCommand } from './command-parser.ts'
+import { appendEscaped, appendJson } from './escape.ts'
+import { LineReader } from './line-reader.ts'
+import type { TextCounters } from './text-stats.ts'
+
+export interface SessionContext {
+  readonly access: AccessControl
+  readonly cache: Cache
+  readonly clock: Clock
+  readonly counters: TextCounters
+  readonly requests: RequestLog
+  readonly maxLineBytes: number
+  readonly clientMemory: ClientMemory
+}
+
+/** Buffered responses are written at this size. A larger buffer is not reused. */
+const WRITE_BYTES = 64 * 1024
+/**
+ * If a client leaves more than this unread, or half of the limit for each connection, its commands
+ * are not executed.
+ */
+const PAUSE_BYTES = 256 * 1024
+/** Maximum size of one read. Node may read several times in one turn of the event loop. */
+const READ_BYTES = 64 * 1024
+/** Maximum length of a line of a client that has to log in and has not done so. */
+const MAX_STRANGER_LINE_BYTES = 16 * 1024
+/** How long the client may take to close its side. */
+const LINGER_MS = 2_000
+
+const OK = Buffer.from('OK\n')
+const PONG = Buffer.from('PONG\n')
+const GOODBYE = Buffer.from('Goodbye!\n')
+const NO_KEYS = Buffer.from('No keys found\n')
+const NOT_FOUND = 'Key not found'
+const HOST = 'host:'
+const VERSION_LENGTH = ' HTTP/1.1'.length
+const LINE_FEED = 0x0a
+
+/**
+ * `ending`: executes no more commands and closes after the current one. `ended`: the own side is
+ * closed.
+ */
+type State = 'open' | 'ending' | 'ended'
+
+export class TextSession implements MemoryClient, Requester {
+  readonly #socket: Socket
+  readonly #context: SessionContext
+  readonly #reader: LineReader
+  /** Input after that of the reader. Empty unless execution has stopped. */
+  readonly #waitingInput = new WaitingInput()
+  readonly #command = new TextCommand()
+  readonly #operation = new Operation()
+  readonly #timing: Timing
+  readonly #login: ClientLogin
+  readonly #pauseBytes: number
+  #out = new ByteWriter()
+  #state: State = 'open'
+  /** A command is being executed. */
+  #waiting = false
+  #running = false
+  /** The client has closed its side. */
+  #inputOver = false
+  /** The client has too much unread output. */
+  #slow = false
+  /** The time slice ended before the input. The session continues after other connections. */
+  #resting = false
+  /** `ClientMemory` has paused this connection. */
+  #inputHeld = false
+  /** By `Clock.now`. */
+  #sliceEndMs = 0
+  /** The last chunk had the maximum size. */
+  #full = false
+  #scan: Scan | null = null
+  #listed = 0
+  readonly #account: ClientAccount
+  requests = 0
+  /** When the current command became the next one. */
+  #sinceMs: number
+  /** When a line last began, a command was last completed, or output was last sent. */
+  #activeMs: number
+  readonly #outcomeDone = (error: CacheError | null, outcome: Outcome | null): void => this.#answerOutcome(error, outcome)
+  readonly #written = (error?: Error | null): void => this.#outputLeft(error)
+
+  constructor(socket: Socket, context: SessionContext) {
+    this.#socket = socket
+    this.#context = context
+    this.#reader = new LineReader(context.maxLineBytes)
+    this.#timing = new Timing(context.clock)
+    this.#login = new ClientLogin(context, 'text', socket)
+    this.#account = context.clientMemory.open(this)
+    this.#pauseBytes = Math.min(PAUSE_BYTES, context.clientMemory.limits.connectionBytes / 2)
+    this.#sinceMs = this.#activeMs = context.clock.now()
+    socket.on('data', (chunk: Buffer) => this.#received(chunk))
+    socket.on('end', () => this.#inputEnded())
+    socket.on('close', () => this.#closed())
+  }
+
+  /** Whether the client has closed its side. */
+  get gone(): boolean {
+    return this.#inputOver
+  }
+
+  /** Size of the responses that the client has not read. */
+  get outputBytes(): number {
+    return this.#out.length + this.#socket.writableLength
+  }
+
+  /** Executes no more commands, finishes the current one, and closes the connection. */
+  end(): void {
+    if (this.#state !== 'open') return
+    this.#state = 'ending'
+    if (!this.#running && !this.#waiting) this.#finish()
+  }
+
+  /**
+   * Aborts the connection. During `KEYS`, the connection is reset, because the client could mistake
+   * a normal close for the end of the list.
+   */
+  destroy(): void {
+    if (this.#scan === null) this.#socket.destroy()
+    else this.#socket.resetAndDestroy()
+  }
+
+  /**
+   * Closes the connection after `timeoutMs` without activity. With `restingOnly`, a connection with
+   * an incomplete line or unread output stays open.
+   */
+  endIfIdle(nowMs: number, timeoutMs: number, restingOnly: boolean): void {
+    if (nowMs - this.#activeMs < timeoutMs) return
+    const stuck = this.#slow || this.#socket.writableLength > 0
+    // The cache has its own timeout, and so has a client that must still close its side.
+    if (!stuck && (this.#waiting || this.#state === 'ended')) return
+    if (restingOnly) {
+      if (!stuck && !this.#reader.partial) this.end()
+      return
+    }
+    if (!stuck && this.#reader.partial) {
+      this.#endLine()
+      return
+    }
+    this.#context.counters.timeoutsTotal++
+    if (stuck) this.destroy()
+    else this.end()
+  }
+
+  /** Closes the connection if the rest of a line does not arrive in time. */
+  endIfLate(nowMs: number): void {
+    const reader = this.#reader
+    if (this.#state !== 'open' || !reader.partial || this.#stopped || this.#inputHeld) return
+    if (nowMs - this.#activeMs >= requestDeadlineMs(reader.partialBytes)) this.#endLine()
+  }
+
+  #endLine(): void {
+    this.#context.counters.timeoutsTotal++
+    this.#error('The line did not end in time')
+    this.end()
+  }
+
+  #received(chunk: Buffer): void {
+    this.#context.counters.readBytesTotal += chunk.length
+    if (this.#state !== 'open') return
+    if (this.#stopped) {
+      this.#activeMs = this.#context.clock.now()
+      this.#waitingInput.push(chunk, 0, chunk.length)
+      this.#reportMemory()
+      return
+    }
+    // Chunks that are read in one turn of the event loop share one time slice.
+    const continues = this.#full
+    this.#full = chunk.length === READ_BYTES
+    const began = !this.#reader.partial
+    this.#reader.push(chunk)
+    this.#run(continues)
+    if (this.#reader.partialBytes > MAX_STRANGER_LINE_BYTES && this.#login.isRequired && this.#state === 'open') {
+      this.#error('The line is too long for a client that has not logged in')
+      this.end()
+    }
+    if (began && this.#reader.partial) this.#activeMs = this.#context.clock.now()
+    this.#reportMemory()
+  }
+
+  /** Whether new input must wait. */
+  get #stopped(): boolean {
+    return this.#waiting || this.#slow || this.#resting
+  }
+
+  get description(): string {
+    return `text ${this.#socket.remoteAddress}:${this.#socket.remotePort}`
+  }
+
+  evict(reason: string): void {
+    this.#reader.drop()
+    this.#waitingInput.clear()
+    // The client could mistake a truncated response for a complete one.
+    if (this.#state !== 'open' || this.#waiting || this.outputBytes > 0) {
+      this.#socket.resetAndDestroy()
+      return
+    }
+    this.#error(reason.charAt(0).toUpperCase() + reason.slice(1))
+    this.end()
+  }
+
+  holdInput(held: boolean): void {
+    this.#inputHeld = held
+    this.#regulate()
+  }
+
+  #reportMemory(): void {
+    if (this.#socket.destroyed) return
+    this.#account.update(this.#reader.heldBytes + this.#waitingInput.heldBytes, this.#socket.writableLength)
+  }
+
+  /** The client sends nothing more but still receives all responses. */
+  #inputEnded(): void {
+    this.#inputOver = true
+    if (!this.#stopped) this.end()
+  }
+
+  /**
+   * Executes commands until the input is used up, a command must wait, or the time slice is over.
+   * `continues`: the time slice has already begun.
+   */
+  #run(continues: boolean = false): void {
+    if (this.#running) return
+    this.#running = true
+    this.#sinceMs = this.#context.clock.now()
+    if (!continues) this.#sliceEndMs = this.#sinceMs + TIME_SLICE_MS
+    let more = false
+    while (!more && this.#state === 'open' && !this.#stopped) {
+      const result = this.#reader.next()
+      if (result === 'more') {
+        const waiting = this.#waitingInput.shift()
+        if (waiting === null) more = true
+        else this.#reader.push(waiting)
+        continue
+      }
+      if (result === 'line') this.#execute()
+      else this.#refuseLine()
+      if (this.#out.length >= WRITE_BYTES) this.#flush()
+      if (this.#sinceMs >= this.#sliceEndMs) this.#rest()
+    }
+    this.#running = false
+    if (more && this.#inputOver && this.#state === 'open') this.#state = 'ending'
+    if (this.#state === 'ending' && !this.#waiting) {
+      this.#finish()
+      return
+    }
+    this.#flush()
+    this.#regulate()
+  }
+
+  #rest(): void {
+    this.#resting = true
+    this.#context.clock.soon(() => {
+      this.#resting = false
+      if (!this.#stopped) this.#run()
+    })
+  }
+
+  /**
+   * Reading pauses only while this member executes a command. It does not pause because of unread
+   * responses: a client that writes before it reads would then wait forever.
+   */
+  #regulate(): void {
+    const behind = (this.#waiting || this.#resting) && !this.#slow
+    if ((this.#inputHeld || behind) && this.#state === 'open') this.#socket.pause()
+    else this.#socket.resume()
+  }
+
+  #execute(): void {
+    const { bytes, start, end } = this.#reader
+    const command = this.#command
+    command.parse(bytes, start, end)
+    if (command.problem !== null) {
+      // The request of a browser. Its other lines could contain commands.
+      const http = isOfHttp(bytes, start, end)
+      if (http) this.#state = 'ending'
+      this.#error(http ? 'This is not an HTTP server' : command.problem)
+      this.#answered()
+      return
+    }
+    const refusal = this.#login.refusalOf(command.permission)
+    if (refusal !== null) {
+      this.#fail(refusal)
+      this.#answered()
+      return
+    }
+    switch (command.name) {
+      case 'get':
+        this.#ask(OPERATION_GET, bytes)
+        break
+      case 'set':
+        this.#ask(OPERATION_SET, bytes)
+        break
+      case 'delete':
+        this.#ask(OPERATION_DELETE, bytes)
+        break
+      case 'keys':
+        this.#list()
+        break
+      case 'flush':
+        this.#waiting = true
+        this.#login.cache.flush((error, result) => this.#answerFlush(error, result))
+        break
+      case 'ping':
+        this.#answer(PONG)
+        break
+      case 'auth':
+        this.#logIn(bytes)
+        break
+      case 'exit':
+        this.#state = 'ending'
+        this.#answer(GOODBYE)
+        break
+    }
+  }
+
+  #ask(code: number, bytes: Buffer): void {
+    const { keyStart, keyEnd, valueStart, valueEnd } = this.#command
+    const operation = this.#operation.reset(code).setKey(bytes, keyStart, keyEnd)
+    if (code === OPERATION_SET) operation.setValue(bytes, valueStart, valueEnd)
+    operation.requester = this
+    operation.timing = this.#timing.start(this.#sinceMs)
+    this.#waiting = true
+    this.#login.cache.execute(operation, this.#outcomeDone)
+  }
+
+  #logIn(bytes: Buffer): void {
+    const { keyStart, keyEnd, valueStart, valueEnd } = this.#command
+    const name = bytes.toString('utf8', keyStart, keyEnd) || DEFAULT_USER
+    this.#waiting = true
+    this.#login.login(name, bytes.subarray(valueStart, valueEnd), (error) => {
+      if (error === null) this.#out.raw(OK)
+      else this.#fail(error)
+      this.#answered()
+    })
+  }
+
+  #answerOutcome(error: CacheError | null, outcome: Outcome | null): void {
+    if (outcome === null) this.#fail(error)
+    else if (this.#command.name === 'get') this.#writeValue(outcome)
+    else if (this.#command.name === 'delete' && !outcome.existed) this.#error(NOT_FOUND)
+    else this.#out.raw(OK)
+    this.#answered()
+  }
+
+  #writeValue({ entry }: Outcome): void {
+    if (entry === null) {
+      this.#error(NOT_FOUND)
+      return
+    }
+    const append = entry.kind === VALUE_JSON ? appendJson : appendEscaped
+    append(this.#out, entry.value, entry.valueStart, entry.valueEnd)
+    this.#out.u8(LINE_FEED)
+  }
+
+  #answerFlush(error: CacheError | null, result: FlushResult | null): void {
+    if (result === null) this.#fail(error)
+    else if (result.unreached.length === 0) this.#out.raw(OK)
+    else this.#error(`Flushed, but these members did not respond, so their keys may come back: ${result.unreached.join(', ')}`)
+    this.#answered()
+  }
+
+  #refuseLine(): void {
+    this.#command.name = 'other'
+    this.#error(`The line is longer than ${this.#context.maxLineBytes} bytes`)
+    this.#answered()
+  }
+
+  #list(): void {
+    this.#waiting = true
+    this.#listed = 0
+    this.#scan = this.#login.cache.scan({ prefix: NO_BYTES, suffix: NO_BYTES, after: null, values: false })
+    this.#nextPage()
+  }
+
+  #nextPage(): void {
+    this.#scan?.next((error, page) => {
+      if (this.#scan === null) return
+      if (page === null) this.#failListing(error)
+      else this.#writePage(page)
+    })
+  }
+
+  /**
+   * Each page is requested in a new turn of the event loop, so that other connections are served.
+   */
+  #writePage(page: ScanPage): void {
+    for (const { key, keyStart, keyEnd } of page.entries) {
+      appendEscaped(this.#out, key, keyStart, keyEnd)
+      this.#out.u8(LINE_FEED)
+      if (this.#out.length >= WRITE_BYTES) this.#flush()
+    }
+    this.#listed += page.entries.length
+    if (page.done) {
+      this.#scan = null
+      if (this.#listed === 0) this.#out.raw(NO_KEYS)
+      this.#answered()
+      return
+    }
+    this.#flush()
+    if (this.#slow) this.#regulate()
+    else this.#context.clock.soon(() => this.#nextPage())
+  }
+
+  #failListing(error: CacheError | null): void {
+    this.#scan = null
+    this.#fail(error)
+    if (this.#listed > 0) {
+      this.#context.counters.brokenListingsTotal++
+      this.#state = 'ending'
+    }
+    this.#answered()
+  }
+
+  #answer(bytes: Buffer): void {
+    this.#out.raw(bytes)
+    this.#answered()
+  }
+
+  #fail(error: CacheError | null): void {
+    const message = error?.message ?? 'internal error'
+    this.#error(message.charAt(0).toUpperCase() + message.slice(1))
+  }
+
+  #error(sentence: string): void {
+    this.#context.counters.errorsTotal++
+    this.#out.raw(Buffer.from(`ERROR: ${sentence}\n`))
+  }
+
+  /** The response to the current command is complete. */
+  #answered(): void {
+    const { clock, counters, requests } = this.#context
+    const now = clock.now()
+    this.requests++
+    counters.count(this.#command.name, (now - this.#sinceMs) / 1000)
+    if (now - this.#sinceMs >= requests.thresholdMs) this.#report(now)
+    this.#operation.timing = null
+    this.#sinceMs = this.#activeMs = now
+    this.#waiting = false
+    this.#run()
+  }
+
+  #report(nowMs: number): void {
+    const operation = this.#operation
+    this.#context.requests.add({
+      protocol: 'text',
+      command: this.#command.name,
+      key: operation.timing === null ? null : clientKey(operation.keyBytes()),
+      clientAddress: this.#login.address,
+      timing: (operation.timing ?? this.#timing.start(this.#sinceMs)).update(nowMs),
+    })
+  }
+
+  #flush(): void {
+    const out = this.#out
+    if (out.length === 0 || this.#socket.destroyed) return
+    this.#context.counters.writtenBytesTotal += out.length
+    this.#socket.write(out.toBuffer(), this.#written)
+    if (out.length > WRITE_BYTES) this.#out = new ByteWriter()
+    else out.reset()
+    if (this.#socket.writableLength >= this.#pauseBytes) this.#slow = true
+    this.#reportMemory()
+  }
+
+  /**
+   * Called for each write. If the connection is closed, it is called with an error for each
+   * remaining write, and no more commands may be executed.
+   */
+  #outputLeft(error?: Error | null): void {
+    if (error != null || this.#socket.destroyed) return
+    this.#activeMs = this.#context.clock.now()
+    this.#reportMemory()
+    if (!this.#slow || this.#socket.writableLength >= this.#pauseBytes) return
+    this.#slow = false
+    if (this.#scan !== null) {
+      this.#regulate()
+      this.#nextPage()
+    } else if (!this.#stopped) {
+      this.#run()
+    }
+  }
+
+  #finish(): void {
+    if (this.#state === 'ended') return
+    this.#flush()
+    this.#state = 'ended'
+    endGently(this.#socket, this.#context.clock)
+  }
+
+  #closed(): void {
+    this.#inputOver = true
+    this.#state = 'ended'
+    this.#reader.drop()
+    this.#waitingInput.clear()
+    this.#account.close()
+    this.#scan?.close()
+    this.#scan = null
+  }
+}
+
+/** Whether the line is the request line or the `Host` header of an HTTP request. */
+function isOfHttp(bytes: Buffer, start: number, end: number): boolean {
+  const ending = bytes.toString('latin1', Math.max(start, end - VERSION_LENGTH), end)
+  const beginning = bytes.toString('latin1', start, Math.min(end, start + HOST.length))
+  return / HTTP\/1\.\d$/.test(ending) || beginning.toLowerCase() === HOST
+}
+
+/**
+ * Closes the own side and ignores further input. Destroys the socket if the client does not close
+ * its side in time.
+ */
+function endGently(socket: Socket, clock: Clock): void {
+  socket.end(() => {
+    const timer = clock.after(LINGER_MS, () => socket.destroy())
+    socket.on('close', () => timer.cancel())
+  })
+  socket.resume()
+}

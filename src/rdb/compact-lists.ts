@@ -1,0 +1,73 @@
+/**
+ * Reads the compact lists of Redis, which have the items of small collections: listpacks
+ * (`listpack.c`), ziplists (`ziplist.c`, until Redis 6) and intsets (`intset.c`). Each function
+ * calls `each` with the strings in order, and with integers as text. All throw `MalformedError`.
+ */
+import { ByteReader, MalformedError } from '../lib/bytes.ts'
+
+type Each = (bytes: Buffer, start: number, end: number) => void
+
+const END = 0xff
+const LISTPACK_HEADER_BYTES = 6
+const ZIPLIST_HEADER_BYTES = 10
+const LONG_PREVIOUS = 0xfe
+
+function eachInteger(each: Each, value: number | bigint): void {
+  const text = Buffer.from(String(value))
+  each(text, 0, text.length)
+}
+
+/** Reads a little-endian integer of 1 to 8 bytes. */
+function integer(reader: ByteReader, bytes: number): number | bigint {
+  const at = reader.skip(bytes)
+  return bytes === 8 ? reader.buffer.readBigInt64LE(at) : reader.buffer.readIntLE(at, bytes)
+}
+
+function eachString(each: Each, reader: ByteReader, length: number): void {
+  const start = reader.skip(length)
+  each(reader.buffer, start, start + length)
+}
+
+export function readListpack(bytes: Buffer, each: Each): void {
+  const reader = new ByteReader(bytes)
+  reader.skip(LISTPACK_HEADER_BYTES)
+  for (let first = reader.u8(); first !== END; first = reader.u8()) {
+    const start = reader.at - 1
+    if (first < 0x80) eachInteger(each, first)
+    else if (first < 0xc0) eachString(each, reader, first & 0x3f)
+    else if (first < 0xe0) eachInteger(each, ((((first & 0x1f) << 8) | reader.u8()) << 19) >> 19)
+    else if (first < 0xf0) eachString(each, reader, ((first & 0x0f) << 8) | reader.u8())
+    else if (first === 0xf0) eachString(each, reader, reader.buffer.readUInt32LE(reader.skip(4)))
+    else if (first <= 0xf4) eachInteger(each, integer(reader, [2, 3, 4, 8][first - 0xf1] as number))
+    else throw new MalformedError(`a listpack has no encoding ${first}`)
+    // The length of the item follows, in groups of 7 bits.
+    const length = reader.at - start
+    reader.skip(length < 2 ** 7 ? 1 : length < 2 ** 14 ? 2 : length < 2 ** 21 ? 3 : length < 2 ** 28 ? 4 : 5)
+  }
+}
+
+export function readZiplist(bytes: Buffer, each: Each): void {
+  const reader = new ByteReader(bytes)
+  reader.skip(ZIPLIST_HEADER_BYTES)
+  for (let previous = reader.u8(); previous !== END; previous = reader.u8()) {
+    if (previous === LONG_PREVIOUS) reader.skip(4)
+    const first = reader.u8()
+    if (first < 0x40) eachString(each, reader, first)
+    else if (first < 0x80) eachString(each, reader, ((first & 0x3f) << 8) | reader.u8())
+    else if (first < 0xc0) eachString(each, reader, reader.u32())
+    else if (first === 0xc0) eachInteger(each, integer(reader, 2))
+    else if (first === 0xd0) eachInteger(each, integer(reader, 4))
+    else if (first === 0xe0) eachInteger(each, integer(reader, 8))
+    else if (first === 0xf0) eachInteger(each, integer(reader, 3))
+    else if (first === 0xfe) eachInteger(each, integer(reader, 1))
+    else if (first > 0xf0 && first < 0xfe) eachInteger(each, first - 0xf1)
+    else throw new MalformedError(`a ziplist has no encoding ${first}`)
+  }
+}
+
+export function readIntset(bytes: Buffer, each: Each): void {
+  const reader = new ByteReader(bytes)
+  const width = reader.buffer.readUInt32LE(reader.skip(4))
+  if (width !== 2 && width !== 4 && width !== 8) throw new MalformedError(`an intset has no integers of ${width} bytes`)
+  for (let left = reader.buffer.readUInt32LE(reader.skip(4)); left > 0; left--) eachInteger(each, integer(reader, width))
+}

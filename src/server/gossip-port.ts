@@ -1,0 +1,72 @@
+/**
+ * Gossip: opens the gossip port (UDP for probes, TCP for exchanges of the member list) and runs
+ * SWIM on it. With member keys, packets and exchanges are signed.
+ */
+import { parseAddress } from '../lib/address.ts'
+import type { Clock } from '../lib/clock.ts'
+import type { Logger } from '../lib/logger.ts'
+import type { Random } from '../lib/random.ts'
+import { type KeyRing, type MembershipEvents, type OwnIdentity, SignedExchanges, SignedPackets, Swim } from '../membership/index.ts'
+import { TcpExchanges } from '../transport/tcp.ts'
+import { UdpPackets } from '../transport/udp.ts'
+
+export interface GossipOptions {
+  /** The local address to listen at. */
+  readonly host: string
+  /** For UDP and TCP. 0 takes a free port. */
+  readonly port: number
+  /** Members of other clusters are ignored. */
+  readonly clusterId: string
+  readonly keys: KeyRing
+}
+
+export interface GossipParts {
+  readonly clock: Clock
+  readonly random: Random
+  readonly logger: Logger
+}
+
+export class Gossip {
+  readonly port: number
+  readonly #parts: GossipParts
+  readonly #clusterId: string
+  readonly #sockets: readonly [UdpPackets, TcpExchanges]
+  readonly #keys: KeyRing
+
+  private constructor({ clusterId, keys }: GossipOptions, port: number, parts: GossipParts, sockets: readonly [UdpPackets, TcpExchanges]) {
+    this.port = port
+    this.#clusterId = clusterId
+    this.#keys = keys
+    this.#parts = parts
+    this.#sockets = sockets
+  }
+
+  /** Resolves when the port is bound. Rejects if it is taken. */
+  static async open(options: GossipOptions, parts: GossipParts): Promise<Gossip> {
+    const { host, port } = options
+    const packets = new UdpPackets({ host, port })
+    await packets.listen()
+    const bound = parseAddress(packets.address())?.port as number
+    const exchanges = new TcpExchanges({ host, port: bound, clock: parts.clock })
+    try {
+      await exchanges.listen()
+    } catch (error) {
+      await packets.close()
+      throw error
+    }
+    return new Gossip(options, bound, parts, [packets, exchanges])
+  }
+
+  /** The membership of this process. To be called once. */
+  membership(self: OwnIdentity, events: MembershipEvents): Swim {
+    const packets = new SignedPackets(this.#sockets[0], this.#keys)
+    const exchanges = new SignedExchanges(this.#sockets[1], this.#keys, this.#parts.random, this.#parts.clock)
+    const unsignedTotal = (): number => packets.unsignedTotal + exchanges.unsignedTotal
+    const keysDiffer = (): boolean => exchanges.keysDiffer
+    return new Swim({ ...this.#parts, packets, exchanges, clusterId: this.#clusterId, self, events, unsignedTotal, keysDiffer })
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.#sockets.map((socket) => socket.close()))
+  }
+}

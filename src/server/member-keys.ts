@@ -1,0 +1,91 @@
+/**
+ * Member keys: the secret that all members share. It signs gossip and proves both sides of the
+ * streams between members.
+ *
+ * A file with the keys may be created while the members run, as an optional Secret of Kubernetes.
+ * The kubelets write it at different times, so members use its keys at once, but accept others
+ * without keys for five more minutes.
+ */
+import { existsSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { parseCertificate } from '../lib/certificate.ts'
+import type { Clock } from '../lib/clock.ts'
+import { watchFiles } from '../lib/file-watcher.ts'
+import type { Logger } from '../lib/logger.ts'
+import { SecretKeys } from '../lib/secret-keys.ts'
+import { KeyRing } from '../membership/index.ts'
+import { type MemberCertificate, StreamSecurity } from '../transport/stream-security.ts'
+
+/** Kubelets update a file within two minutes. */
+const INTRODUCTION_MS = 5 * 60 * 1000
+
+const NO_KEYS =
+  'there is no member key, so anybody who reaches the ports for members can read and change all keys. On Kubernetes, create one: ' +
+  'kubectl create secret generic jackdaw-members --from-literal=keys="$(openssl rand -base64 32)"'
+
+/** What is rejected without a key: nothing, gossip, or gossip and streams. */
+export type MemberVerify = 'off' | 'gossip' | 'on'
+
+export interface MemberKeysOptions {
+  readonly memberKeys: SecretKeys | null
+  /** Instead of `memberKeys`. May be missing if its folder exists. */
+  readonly memberKeysFile: string | null
+  readonly memberVerify: MemberVerify
+  /** A folder with certificates for streams, instead of a proof by the member keys. */
+  readonly memberCertificates: string | null
+  readonly clusterId: string
+}
+
+export class MemberKeys {
+  readonly gossip: KeyRing
+  readonly streams: StreamSecurity
+
+  private constructor(keys: SecretKeys | null, certificate: MemberCertificate | null) {
+    this.gossip = new KeyRing(keys, false)
+    this.streams = new StreamSecurity(keys, false, certificate)
+  }
+
+  /** Follows the files for the lifetime of the process. Rejects if they cannot be read. */
+  static async open(options: MemberKeysOptions, clock: Clock, logger: Logger): Promise<MemberKeys> {
+    const { memberKeys, memberKeysFile, memberVerify, memberCertificates, clusterId } = options
+    let keys = memberKeys
+    if (memberKeysFile !== null) {
+      const file = {
+        name: 'member keys',
+        paths: [memberKeysFile],
+        isOptional: existsSync(dirname(memberKeysFile)),
+        parse: ([content = '']: readonly string[]) => (content === '' && keys === null ? null : SecretKeys.parseFile(content)),
+        changed: (changed: SecretKeys | null) => {
+          if (changed === null) return
+          if (keys === null) clock.after(INTRODUCTION_MS, () => own.#verify(memberVerify))
+          keys = changed
+          own.gossip.replace(changed)
+          own.streams.replace(changed)
+        },
+      }
+      keys = await watchFiles(file, clock, logger)
+      if (keys === null) logger.warn({ memberKeysFile }, NO_KEYS)
+    }
+    let certificate: MemberCertificate | null = null
+    if (memberCertificates !== null) {
+      const files = {
+        name: 'the certificate for members',
+        paths: ['tls.crt', 'tls.key', 'ca.crt'].map((file) => join(memberCertificates, file)),
+        parse: (contents: readonly string[]) => ({
+          certificate: parseCertificate(contents, clock.wallMs()),
+          name: `members.${clusterId}`,
+        }),
+        changed: (renewed: MemberCertificate) => own.streams.renew(renewed),
+      }
+      certificate = await watchFiles(files, clock, logger)
+    }
+    const own = new MemberKeys(keys, certificate)
+    if (keys !== null) own.#verify(memberVerify)
+    return own
+  }
+
+  #verify(level: MemberVerify): void {
+    this.gossip.verifies = level !== 'off'
+    this.streams.required = level === 'on'
+  }
+}

@@ -1,0 +1,267 @@
+/**
+ * Metrics of one node. Each one reads a counter of a subsystem when it is scraped. The help text
+ * says what is not included.
+ */
+import type { Clock } from '../../lib/clock.ts'
+import type { NodeStats } from '../../node/node.ts'
+import type { Metrics, Sample } from '../../observability/index.ts'
+
+/** All metrics of a scrape read the same statistics. */
+const FRESH_MS = 20
+
+export function registerMissMetrics(metrics: Metrics, read: () => Readonly<Record<string, number>>): void {
+  metrics.counter(
+    'jackdaw_misses_total',
+    'Reads executed by this member that found no key: evicted, expired, deleted, invalidated, flushed, lost or unknown. Above 32 misses a second, the reasons are sampled.',
+    () => Object.entries(read()).map(([reason, value]) => ({ labels: { reason }, value })),
+    ['reason'],
+  )
+}
+
+export function registerNodeMetrics(metrics: Metrics, clock: Clock, read: () => NodeStats): void {
+  let last: { readonly stats: NodeStats; readonly readMs: number } | null = null
+  const node = (): NodeStats => {
+    const nowMs = clock.now()
+    if (last === null || nowMs - last.readMs > FRESH_MS) last = { stats: read(), readMs: nowMs }
+    return last.stats
+  }
+  const gauge = (name: string, help: string, read: (stats: NodeStats) => number): void =>
+    metrics.gauge(`jackdaw_${name}`, help, () => read(node()))
+  const counter = (name: string, help: string, read: (stats: NodeStats) => number): void =>
+    metrics.counter(`jackdaw_${name}`, help, () => read(node()))
+
+  gauge(
+    'entries',
+    'Entries in the store, primaries and replicas. Includes expired entries that are not removed yet, but no tombstones.',
+    ({ store }) => store.entries,
+  )
+  gauge('tombstones', 'Tombstones in the store.', ({ store }) => store.tombstones)
+  gauge(
+    'memory_bytes',
+    'Memory of entries and indexes. Freed blocks and buffers of connections and streams are not included.',
+    ({ store }) => store.bytes,
+  )
+  gauge('memory_limit_bytes', 'Memory limit of the store. Above it, entries are evicted.', ({ store }) => store.maxBytes)
+  counter('evictions_total', 'Entries removed because the store was full.', ({ store }) => store.evictedTotal)
+  counter('expired_total', 'Entries removed because their time to live was over.', ({ store }) => store.expiredTotal)
+
+  metrics.gauge('jackdaw_members', 'Members by state, as this member sees them. It counts itself.', () => memberSamples(node()), ['state'])
+  counter('member_changes_total', 'How often another member changed its state or restarted.', (stats) => stats.memberChangesTotal)
+  counter('gossip_probes_total', 'Gossip probes sent.', ({ membership }) => membership.probesTotal)
+  counter(
+    'gossip_probe_failures_total',
+    'Gossip probes that were answered neither directly nor through other members.',
+    ({ membership }) => membership.probeFailuresTotal,
+  )
+  counter(
+    'gossip_suspicions_total',
+    'Suspicions against other members, started here or received.',
+    ({ membership }) => membership.suspicionsTotal,
+  )
+  counter('gossip_refutations_total', 'Suspicions against this member that it refuted.', ({ membership }) => membership.refutationsTotal)
+  counter('gossip_packets_sent_total', 'Gossip packets sent.', ({ membership }) => membership.packetsSentTotal)
+  counter('gossip_packets_received_total', 'Gossip packets received and accepted.', ({ membership }) => membership.packetsReceivedTotal)
+  counter(
+    'gossip_packets_refused_total',
+    'Gossip packets rejected because they were malformed, or of another cluster or protocol version.',
+    ({ membership }) => membership.packetsRefusedTotal,
+  )
+  counter(
+    'gossip_packets_unsigned_total',
+    'Gossip packets and exchanges rejected because no known key has signed them. 0 without keys.',
+    ({ membership }) => membership.packetsUnsignedTotal,
+  )
+  gauge(
+    'clock_offset_seconds',
+    'How far the time of this member is ahead of the clock of its machine. 0 while the clock agrees with the majority.',
+    ({ time }) => time.aheadOfWallMs / 1000,
+  )
+  gauge(
+    'clock_spread_seconds',
+    'Largest difference between the time of this member and that of another one, measured over the network.',
+    ({ time }) => time.spreadMs / 1000,
+  )
+  counter(
+    'clock_steps_followed_total',
+    'How often the clocks of most members jumped, and this member followed.',
+    ({ time }) => time.followedTotal,
+  )
+  counter(
+    'clock_steps_refused_total',
+    'How often the clock of this machine differed from the majority and was ignored.',
+    ({ time }) => time.refusedTotal,
+  )
+  gauge(
+    'gossip_local_health',
+    'Health score of this member in gossip (Lifeguard). 0 is healthy.',
+    ({ membership }) => membership.localHealth,
+  )
+
+  metrics.gauge(
+    'jackdaw_slots',
+    'Slots by the role of this member: primary, transferring, in sync, or without any primary.',
+    () => slotSamples(node()),
+    ['role'],
+  )
+  gauge(
+    'replica_slots_out_of_sync',
+    "Slots whose replicas are not in sync yet, counted for each replica of this member's slots.",
+    ({ replication }) => replication.replicaSlotsOutOfSync,
+  )
+  gauge(
+    'members_unreached',
+    'Live members that gossip has reached for 10 s and streams have not, for example because a firewall blocks peerPort. /readyz names their addresses.',
+    (stats) => stats.unreachedMembers,
+  )
+  gauge(
+    'replicas_unreachable',
+    'Live members that this member could not replicate to for 30 s. Other members get their copies.',
+    ({ replication }) => replication.unreachableReplicas,
+  )
+  gauge(
+    'replication_backlog_bytes',
+    'Replication data that replicas have not acknowledged yet.',
+    ({ replication }) => replication.backlogBytes,
+  )
+  gauge(
+    'replication_lag_seconds',
+    'Time since the slowest replica with a backlog acknowledged anything.',
+    ({ replication }) => replication.lagSeconds,
+  )
+  counter('snapshot_bytes_total', 'Bytes sent in snapshots of slots.', ({ replication }) => replication.snapshotBytesTotal)
+  counter('snapshot_entries_total', 'Entries sent in snapshots of slots.', ({ replication }) => replication.snapshotEntriesTotal)
+  counter('slots_transferred_total', 'Slots transferred to another member.', ({ replication }) => replication.movedTotal)
+  counter(
+    'slot_transfers_reverted_total',
+    'Slots whose transfer failed, so that this member stayed primary.',
+    ({ replication }) => replication.revertedTotal,
+  )
+  counter(
+    'slots_failed_over_total',
+    'Slots taken over by failover, because they had no primary.',
+    ({ replication }) => replication.failedOverTotal,
+  )
+  counter(
+    'slots_lost_total',
+    'Slots taken over by failover although no complete copy of them could be reached.',
+    ({ replication }) => replication.slotsLostTotal,
+  )
+  counter(
+    'slots_recovered_total',
+    'Lost slots whose last primary was only unreachable and has returned with its copy.',
+    ({ replication }) => replication.slotsFoundTotal,
+  )
+  counter(
+    'slots_deposed_total',
+    'Slots given up because another member was primary under a higher term.',
+    ({ replication }) => replication.deposedTotal,
+  )
+  counter(
+    'conflicts_total',
+    'Entries of another primary that were discarded, because this member had newer ones.',
+    ({ replication }) => replication.conflictsTotal,
+  )
+  counter(
+    'replica_entries_rejected_total',
+    'Replica entries refused because the store is full and nothing may be evicted. Each attempt counts.',
+    ({ replication }) => replication.refusedTotal,
+  )
+  counter(
+    'anti_entropy_slots_total',
+    'Copies on this member that were in sync and differed from their primary. Each gets a snapshot.',
+    ({ replication }) => replication.differedTotal,
+  )
+  gauge(
+    'anti_entropy_round_age_seconds',
+    'Time since all slots were last compared with all replicas that are in sync.',
+    ({ replication }) => replication.sinceComparedMs / 1000,
+  )
+  counter(
+    'stale_entries_discarded_total',
+    'Entries discarded because they may have been deleted: their copy was last in sync before a tombstone of the slot was removed.',
+    ({ replication }) => replication.staleEntriesDiscardedTotal,
+  )
+  gauge(
+    'transfer_longest_pause_seconds',
+    'Longest time that requests waited for the transfer of a group of slots.',
+    ({ replication }) => replication.longestPauseMs / 1000,
+  )
+
+  counter('gets_total', 'Reads requested by clients of this member.', ({ cache }) => cache.getsTotal)
+  counter('hits_total', 'Reads requested by clients of this member that found a value.', ({ cache }) => cache.hitsTotal)
+  counter('sets_total', 'Writes requested by clients of this member.', ({ cache }) => cache.setsTotal)
+  counter('deletes_total', 'Deletes requested by clients of this member.', ({ cache }) => cache.deletesTotal)
+  counter(
+    'other_operations_total',
+    'Other operations on keys requested by clients of this member, such as increments, renames and changes of the time to live.',
+    ({ cache }) => cache.otherOperationsTotal,
+  )
+  counter('transactions_total', 'Transactions requested by clients of this member.', ({ cache }) => cache.transactionsTotal)
+  counter(
+    'replica_reads_served_total',
+    'Reads with a maximum staleness that a replica on this member answered.',
+    ({ cache }) => cache.replicaReadsServedTotal,
+  )
+  counter(
+    'replica_reads_forwarded_total',
+    'Reads with a maximum staleness that went to the primary, because no replica here was fresh enough.',
+    ({ cache }) => cache.replicaReadsForwardedTotal,
+  )
+  counter(
+    'forwarded_requests_total',
+    'Requests forwarded to the primary of their slot, retries included.',
+    ({ cache }) => cache.forwardedTotal,
+  )
+  counter(
+    'forwarded_request_retries_total',
+    'Forwarded requests that were sent again after a connection broke.',
+    ({ cache }) => cache.retriedTotal,
+  )
+  counter(
+    'forwarded_request_refusals_total',
+    'Forwarded requests that this member refused because it is not primary of the slot.',
+    ({ cache }) => cache.refusedTotal,
+  )
+  counter('forwarded_request_timeouts_total', 'Requests that no member answered in time.', ({ cache }) => cache.timedOutTotal)
+  gauge('queued_requests', 'Requests that wait for a primary of their slot.', ({ cache }) => cache.queued)
+  counter('queued_requests_total', 'Requests that had to wait for a primary of their slot.', ({ cache }) => cache.queuedTotal)
+  counter('peer_calls_total', 'Calls to other members.', ({ calls }) => calls.sentTotal)
+  counter(
+    'peer_messages_total',
+    'Messages with calls and responses to other members. One message can contain many.',
+    ({ calls }) => calls.messagesTotal,
+  )
+  counter(
+    'relayed_calls_total',
+    'Calls sent through a third member, because the direct connection was broken.',
+    ({ relay }) => relay.relayedTotal,
+  )
+  counter(
+    'relayed_calls_served_total',
+    'Calls between two other members that this member relayed.',
+    ({ relay }) => relay.servedForOthersTotal,
+  )
+  gauge(
+    'feature_level',
+    'The feature level that this member uses. It rises when all members support a higher one.',
+    ({ featureLevel }) => featureLevel,
+  )
+  gauge('draining', '1 while this member transfers its slots in order to stop.', ({ draining }) => (draining ? 1 : 0))
+}
+
+/** Metrics of the process. */
+export function describeProcess(metrics: Metrics, lostLogLines: () => number): void {
+  metrics.counter('jackdaw_log_lines_lost_total', 'Log lines dropped because standard output was blocked.', lostLogLines)
+}
+
+function memberSamples({ membership }: NodeStats): Sample[] {
+  const { alive, suspect, dead, left } = membership
+  return Object.entries({ alive: alive + 1, suspect, dead, left }).map(([state, value]) => ({ labels: { state }, value }))
+}
+
+function slotSamples({ replication }: NodeStats): Sample[] {
+  const { primarySlots, migratingSlots, inSyncSlots, unownedSlots } = replication
+  return Object.entries({ primary: primarySlots, migrating: migratingSlots, in_sync: inSyncSlots, unowned: unownedSlots }).map(
+    ([role, value]) => ({ labels: { role }, value }),
+  )
+}

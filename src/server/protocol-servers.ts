@@ -1,0 +1,166 @@
+/**
+ * The protocol servers of one member: HTTP, RESP, text and gRPC. They are opened and closed
+ * together. Each of them uses only the cache.
+ */
+
+import type { Server as HttpServer } from 'node:http'
+import type { AccessControl } from '../access/index.ts'
+import type { Cache } from '../cache/index.ts'
+import type { Options } from '../config/index.ts'
+import type { Clock } from '../lib/clock.ts'
+import type { Logger } from '../lib/logger.ts'
+import type { Random } from '../lib/random.ts'
+import type { ProtocolPorts } from '../model/client-ports.ts'
+import type { Metrics } from '../observability/index.ts'
+import type { RequestLog } from '../observability/request-log.ts'
+import type { AskTop } from '../observability/top/top-report.ts'
+import { ClientMemory } from '../protocols/connections/client-memory.ts'
+import { GrpcGateway } from '../protocols/grpc/index.ts'
+import { HttpConnection, HttpGateway, type HttpGatewayOptions, interposeConnections } from '../protocols/http/index.ts'
+import { type InfoSection, type RedisSettings, RespGateway, type Snapshots } from '../protocols/resp/index.ts'
+import { TextGateway } from '../protocols/text/index.ts'
+import { type OutputBytes, type ProtocolStats, registerProtocolMetrics } from './metrics/protocols.ts'
+import type { ProtocolTls } from './protocol-tls.ts'
+
+export interface ProtocolServersOptions {
+  readonly access: AccessControl
+  readonly cache: Cache
+  readonly clock: Clock
+  readonly random: Random
+  readonly logger: Logger
+  readonly version: string
+  readonly metrics: Metrics
+  readonly requests: RequestLog
+  readonly tls: ProtocolTls
+  readonly ready: () => { readonly ok: boolean; readonly reason: string }
+  /** The sections of INFO about the node, and the parameters of CONFIG. */
+  readonly info: () => readonly InfoSection[]
+  readonly settings: RedisSettings
+  readonly snapshots: Snapshots | null
+  /** See `RouteParts.overview`. */
+  readonly overview: HttpGatewayOptions['overview']
+  readonly top: AskTop
+}
+
+/**
+ * Idle timeout of HTTP connections unless `idleTimeoutMs` is set. Proxies keep their connections
+ * for up to 90 s.
+ */
+const HTTP_IDLE_MS = 100_000
+
+export class ProtocolServers {
+  /** See `Observers.durations`. */
+  readonly durations: () => number[]
+  readonly #access: AccessControl
+  readonly #options: Options
+  readonly #clock: Clock
+  readonly #tls: ProtocolTls
+  readonly clientMemory: ClientMemory
+  readonly #http: HttpGateway
+  readonly #resp: RespGateway
+  readonly #text: TextGateway
+  readonly #grpc: GrpcGateway
+
+  constructor(options: Options, parts: ProtocolServersOptions) {
+    const { access, cache, clock, random, logger, version, metrics, requests, tls, ready, info, settings, snapshots, overview } = parts
+    const { maxClients, maxInputBytes, outputBufferLimitBytes, idleTimeoutMs, maxBodyBytes } = options
+    const observe = registerProtocolMetrics(
+      metrics,
+      () => this.stats(),
+      () => this.#outputBytes(),
+    )
+    const clientMemory = new ClientMemory({ connectionBytes: outputBufferLimitBytes, totalBytes: maxInputBytes }, clock, logger)
+    const common = { access, cache, clock, logger, requests, clientMemory, maxClients, outputBufferLimitBytes, idleTimeoutMs }
+    this.durations = observe.durations
+    this.#access = access
+    this.#options = options
+    this.#clock = clock
+    this.#tls = tls
+    this.clientMemory = clientMemory
+    this.#http = new HttpGateway({
+      ...common,
+      idleTimeoutMs: idleTimeoutMs === 0 ? HTTP_IDLE_MS : idleTimeoutMs,
+      version,
+      ready,
+      overview,
+      top: parts.top,
+      adminPort: options.adminPort,
+      maxBodyBytes,
+      tls: tls.ports.http,
+      observe: observe.http,
+    })
+    this.#resp = new RespGateway({
+      ...common,
+      random,
+      version,
+      maxRequestBytes: maxBodyBytes,
+      debugCommands: options.debugCommands === 'on',
+      maxStaleMs: options.maxStaleMs,
+      notifyKeyspaceEvents: options.notifyKeyspaceEvents,
+      info,
+      settings,
+      snapshots,
+      top: parts.top,
+      tls: tls.ports.resp,
+      clusterTls: tls.ports.cluster,
+      observe: observe.resp,
+    })
+    this.#text = new TextGateway({ ...common, tls: tls.ports.text, observe: observe.text })
+    this.#grpc = new GrpcGateway({ ...common, tls: tls.ports.grpc, ready: () => ready().ok, observe: observe.grpc })
+  }
+
+  /** Rejects if a port is taken. */
+  async listen(): Promise<ProtocolPorts> {
+    const { host, httpPort, respPort, clusterPort, textPort, grpcPort } = this.#options
+    return {
+      http: await this.#http.listen(host, httpPort),
+      resp: await this.#resp.listen(host, respPort),
+      cluster: await this.#resp.listenForClusterClients(host, clusterPort),
+      text: await this.#text.listen(host, textPort),
+      grpc: await this.#grpc.listen(host, grpcPort),
+    }
+  }
+
+  /** Asks clients to reconnect elsewhere. All requests are still served. */
+  drain(): void {
+    for (const server of this.#all()) server.drain(this.#options.drainMs)
+  }
+
+  /**
+   * Accepts no more connections, finishes current requests, and aborts the rest after `graceMs`.
+   */
+  async close(graceMs: number): Promise<void> {
+    const deadline = this.#clock.after(graceMs, () => this.#tls.destroy())
+    await Promise.all(this.#all().map((server) => server.close(graceMs)))
+    deadline.cancel()
+  }
+
+  /**
+   * Applies the limits for clients to another HTTP server: one request at a time, and the shared
+   * memory limit.
+   */
+  limitClients(server: HttpServer): void {
+    interposeConnections(server, (socket) => new HttpConnection(socket, this.#clock, this.clientMemory))
+  }
+
+  stats(): ProtocolStats {
+    const { inputBytes, evictedTotal } = this.clientMemory
+    return {
+      clients: { inputBytes, evictedTotal },
+      http: this.#http.stats(),
+      resp: this.#resp.stats(),
+      text: this.#text.stats(),
+      grpc: this.#grpc.stats(),
+      tls: this.#tls.stats(),
+      access: this.#access.log.counters,
+    }
+  }
+
+  #outputBytes(): OutputBytes {
+    return { http: this.#http.outputBytes, resp: this.#resp.outputBytes, text: this.#text.outputBytes, grpc: this.#grpc.outputBytes }
+  }
+
+  #all(): readonly { drain(drainMs: number): void; close(graceMs: number): Promise<void> }[] {
+    return [this.#http, this.#resp, this.#text, this.#grpc]
+  }
+}

@@ -1,0 +1,163 @@
+/**
+ * The node as Redis clients see it: sections of INFO and parameters of CONFIG, under the names that
+ * Redis tools expect.
+ */
+import { totalmem } from 'node:os'
+import { type Options, parseSize } from '../config/index.ts'
+import { DATABASES } from '../model/stored-key.ts'
+import type { Node } from '../node/node.ts'
+import type { PersistenceStats } from '../persistence/index.ts'
+import type { InfoSection, RedisSettings } from '../protocols/resp/index.ts'
+import { EVICTION_POLICIES, EVICTION_SAMPLES, type EvictionPolicy } from '../store/index.ts'
+
+const MICROSECONDS = 1_000_000
+
+/** `disk` is `null` without a data directory. */
+export function nodeInfoSections(node: Node, options: Options, disk: PersistenceStats | null): readonly InfoSection[] {
+  const { store, cache, replication, membership } = node.stats()
+  const { user, system } = process.cpuUsage()
+  const rss = process.memoryUsage.rss()
+  return [
+    {
+      name: 'Server',
+      fields: [
+        ['node_name', options.name],
+        ['process_id', process.pid],
+        ['os', `${process.platform} ${process.arch}`],
+      ],
+    },
+    {
+      name: 'Memory',
+      fields: [
+        ...memory('used_memory', store.bytes),
+        ...memory('used_memory_rss', rss),
+        ...memory('total_system_memory', totalmem()),
+        ...memory('maxmemory', store.maxBytes),
+        ['maxmemory_policy', node.evictionPolicy],
+        ['allocator_resident', store.allocatedBytes],
+        ['mem_fragmentation_ratio', (rss / store.bytes).toFixed(2)],
+        ['mem_replication_backlog', replication.backlogBytes],
+      ],
+    },
+    {
+      name: 'Persistence',
+      fields: [
+        ['loading', 0],
+        ['rdb_bgsave_in_progress', disk?.isWritingSnapshot ? 1 : 0],
+        ['rdb_last_save_time', Math.floor((disk?.snapshotMs ?? 0) / 1000)],
+        ['aof_enabled', disk === null ? 0 : 1],
+        ['aof_rewrite_in_progress', disk?.isWritingSnapshot ? 1 : 0],
+        ['aof_last_write_status', disk?.hasFailed ? 'err' : 'ok'],
+        ['aof_current_size', disk?.logBytes ?? 0],
+        ['aof_base_size', disk?.snapshotBytes ?? 0],
+      ],
+    },
+    {
+      name: 'Stats',
+      fields: [
+        ['keyspace_hits', cache.hitsTotal],
+        ['keyspace_misses', cache.getsTotal - cache.hitsTotal],
+        ['expired_keys', store.expiredTotal],
+        ['evicted_keys', store.evictedTotal],
+        ['forwarded_operations', cache.forwardedTotal],
+      ],
+    },
+    {
+      name: 'Replication',
+      fields: [
+        ['role', 'master'],
+        ['connected_slaves', 0],
+        ['replication_backlog_bytes', replication.backlogBytes],
+        ['replication_lag_seconds', replication.lagSeconds],
+      ],
+    },
+    {
+      name: 'CPU',
+      fields: [
+        ['used_cpu_sys', (system / MICROSECONDS).toFixed(6)],
+        ['used_cpu_user', (user / MICROSECONDS).toFixed(6)],
+      ],
+    },
+    {
+      name: 'Cluster',
+      fields: [
+        ['members_alive', membership.alive + 1],
+        ['primary_slots', replication.primarySlots],
+        ['complete_slots', replication.inSyncSlots],
+      ],
+    },
+    {
+      name: 'Keyspace',
+      fields: store.databases.flatMap(({ entries, expiring }, database): [string, string][] =>
+        entries === 0 ? [] : [[`db${database}`, `keys=${entries},expires=${expiring}`]],
+      ),
+    },
+  ]
+}
+
+/** A field in bytes, and the same rounded for people, as in Redis. */
+function memory(name: string, bytes: number): [string, string | number][] {
+  const power = Math.min(4, Math.floor(Math.log2(Math.max(1, bytes)) / 10))
+  const text = power === 0 ? `${bytes}B` : `${(bytes / 1024 ** power).toFixed(2)}${'_KMGT'[power]}`
+  return [
+    [name, bytes],
+    [`${name}_human`, text],
+  ]
+}
+
+interface Setting {
+  readonly get: () => string
+  /** Returns the reason why a value is invalid, or `null`. */
+  readonly refusal: (value: string) => string | null
+  readonly set: (value: string) => void
+}
+
+/** Parameters of CONFIG that belong to the node. A fixed one can only be set to its own value. */
+export function redisSettings(node: Node, options: Options): RedisSettings {
+  const fixed = (value: string): Setting => ({
+    get: () => value,
+    refusal: (wanted) => (wanted === value ? null : "can't set immutable config"),
+    set: () => {},
+  })
+  const bufferBytes = options.outputBufferLimitBytes
+  const settings: Readonly<Record<string, Setting>> = {
+    maxmemory: {
+      get: () => String(node.maxMemoryBytes),
+      refusal: (value) => (parseSize(value) === null ? 'argument must be a memory value' : null),
+      // In Redis, 0 removes the limit. Here, it restores the limit of the start options.
+      set: (value) => node.setMaxMemory(parseSize(value) || options.maxMemoryBytes),
+    },
+    'maxmemory-policy': {
+      get: () => node.evictionPolicy,
+      refusal: (value) => (policyOf(value) === undefined ? `argument must be one of the following: ${EVICTION_POLICIES.join(', ')}` : null),
+      set: (value) => node.setEvictionPolicy(policyOf(value) ?? node.evictionPolicy),
+    },
+    'proto-max-bulk-len': fixed(String(options.maxValueBytes)),
+    databases: fixed(String(DATABASES)),
+    appendonly: fixed(options.dataDir === null ? 'no' : 'yes'),
+    appendfsync: fixed(options.persistSync),
+    dir: fixed(options.dataDir ?? ''),
+    save: fixed(''),
+    daemonize: fixed('no'),
+    'io-threads': fixed('1'),
+    'notify-keyspace-events': fixed(''),
+    replicaof: fixed(''),
+    slaveof: fixed(''),
+    bind: fixed(options.host),
+    port: fixed(String(options.respPort)),
+    'maxmemory-samples': fixed(String(EVICTION_SAMPLES)),
+    'maxmemory-clients': fixed(String(options.maxInputBytes)),
+    requirepass: fixed(''),
+    'client-output-buffer-limit': fixed(`normal ${bufferBytes} 0 0 slave ${bufferBytes} 0 0 pubsub ${bufferBytes} 0 0`),
+  }
+  return {
+    names: () => Object.keys(settings),
+    get: (name) => settings[name]?.get() ?? '',
+    refusal: (name, value) => settings[name]?.refusal(value) ?? null,
+    set: (name, value) => settings[name]?.set(value),
+  }
+}
+
+function policyOf(value: string): EvictionPolicy | undefined {
+  return EVICTION_POLICIES.find((one) => one === value.toLowerCase())
+}

@@ -1,0 +1,371 @@
+/**
+ * One server: a node over real sockets, its protocol servers, and the admin port. `main.ts` runs
+ * one for a process, and integration tests several with free ports.
+ *
+ * A stop takes these steps: readiness ends, and responses ask clients to reconnect. Requests are
+ * still served while the slots are transferred. Then the listeners close, and the other members are
+ * told that this one has left.
+ */
+import type { Options, OtlpProtocol } from '../config/index.ts'
+import { type Discovery, DnsDiscovery, ownHosts, StaticDiscovery, systemResolver } from '../discovery/index.ts'
+import { formatAddress } from '../lib/address.ts'
+import type { Clock } from '../lib/clock.ts'
+import type { Logger } from '../lib/logger.ts'
+import type { Random } from '../lib/random.ts'
+import type { ProtocolPorts } from '../model/client-ports.ts'
+import { Node } from '../node/node.ts'
+import { AdminServer, Metrics, type ProbeResult } from '../observability/index.ts'
+import { type Counters, Monitor, Top } from '../observability/overview/index.ts'
+import { RequestLog } from '../observability/request-log.ts'
+import type { Tracing } from '../observability/tracing.ts'
+import { Persistence } from '../persistence/index.ts'
+import { GrpcStreams } from '../transport/grpc.ts'
+import { Gossip } from './gossip-port.ts'
+import { MemberKeys } from './member-keys.ts'
+import { describeProcess, registerMissMetrics, registerNodeMetrics } from './metrics/node.ts'
+import { registerPersistenceMetrics } from './metrics/persistence.ts'
+import { LATENCY_BOUNDS, requestsOf } from './metrics/protocols.ts'
+import { ProtocolServers } from './protocol-servers.ts'
+import { ProtocolTls } from './protocol-tls.ts'
+import { nodeInfoSections, redisSettings } from './redis-info.ts'
+import { openAccess } from './users.ts'
+
+export interface ServerParts {
+  readonly clock: Clock
+  readonly random: Random
+  readonly logger: Logger
+  readonly version: string
+  /** Number of log lines that could not be written. */
+  readonly lostLogLines: () => number
+  /** How spans are exported. Default: tracing is off. */
+  readonly otlpProtocol?: OtlpProtocol | null
+  /** A newer process with the same name runs, so this one must exit. */
+  readonly replaced: () => void
+  /** The process must stop in order and be started again. */
+  readonly scaledUpAgain: () => void
+}
+
+/** The ports of a server. */
+export interface ServerPorts extends ProtocolPorts {
+  readonly gossip: number
+  readonly peer: number
+  readonly admin: number
+}
+
+/**
+ * Limits for the last requests after the listeners have closed, for the leave message, and time
+ * left to close everything else.
+ */
+const LAST_REQUESTS_MS = 10_000
+const LEAVE_MS = 500
+const CLOSING_MS = 1000
+
+export class Server {
+  readonly ports: ServerPorts
+  readonly #options: Options
+  readonly #logger: Logger
+  readonly #clock: Clock
+  readonly #node: Node
+  readonly #monitor: Monitor
+  readonly #top: Top
+  readonly #protocolServers: ProtocolServers
+  readonly #admin: AdminServer
+  readonly #sockets: Sockets
+  readonly #persistence: Persistence | null
+  readonly #tracing: Tracing | null
+  #draining = false
+
+  private constructor(
+    options: Options,
+    parts: ServerParts,
+    { node, monitor, top, protocolServers, admin, sockets, persistence, tracing }: OpenParts,
+    ports: ServerPorts,
+  ) {
+    this.#options = options
+    this.#logger = parts.logger
+    this.#clock = parts.clock
+    this.#node = node
+    this.#monitor = monitor
+    this.#top = top
+    this.#protocolServers = protocolServers
+    this.#admin = admin
+    this.#sockets = sockets
+    this.#persistence = persistence
+    this.#tracing = tracing
+    this.ports = ports
+  }
+
+  /**
+   * Opens all ports and begins to join. Rejects if a port is taken or the Kubernetes API is not
+   * configured.
+   */
+  static async start(options: Options, parts: ServerParts): Promise<Server> {
+    const { clock, random, logger, version } = parts
+    const tls = await ProtocolTls.open(options, clock, logger)
+    const access = await openAccess(options, clock, logger)
+    const tracing = await openTracing(options, parts)
+    const sockets = await openSockets(options, parts)
+    const { gossip, peer } = sockets.ports
+    const node = new Node(
+      {
+        name: options.name,
+        clusterId: options.clusterId,
+        gossipAddress: formatAddress(options.advertiseHost, gossip),
+        peerAddress: formatAddress(options.advertiseHost, peer),
+        advertiseDomain: options.advertiseDomain,
+        podUid: options.podUid ?? '',
+        zone: options.zone ?? '',
+        replicas: options.replicas,
+        maxMemoryBytes: options.maxMemoryBytes,
+        evictionPolicy: options.evictionPolicy,
+        limits: { maxKeyBytes: options.maxKeyBytes, maxValueBytes: options.maxValueBytes },
+        forwardTimeoutMs: options.forwardTimeoutMs,
+        partition: options.partition,
+        startWaitMs: options.startWaitMs,
+        usesKubernetes: options.discovery === 'kubernetes',
+      },
+      {
+        clock,
+        random,
+        logger,
+        membership: (self, events) => sockets.gossip.membership(self, events),
+        streams: sockets.streams,
+        discovery: await openDiscovery(options, parts),
+        replaced: parts.replaced,
+        scaledUpAgain: parts.scaledUpAgain,
+      },
+    )
+    const persistence = options.dataDir === null ? null : await openPersistence(options.dataDir, options, node, parts)
+    const metrics = new Metrics(version)
+    metrics.observeProcess()
+    describeProcess(metrics, parts.lostLogLines)
+    registerNodeMetrics(metrics, clock, () => node.stats())
+    registerPersistenceMetrics(metrics, persistence)
+    const draining = { reason: 'draining: this member is stopping', ok: false }
+    const ready = (): ProbeResult => (server.#draining ? draining : node.ready())
+    const requests = new RequestLog(clock, logger, options.slowRequestMs)
+    if (tracing !== null) requests.traceTo(tracing)
+    const protocolServers = new ProtocolServers(options, {
+      access,
+      cache: node.cache,
+      clock,
+      random,
+      logger,
+      version,
+      metrics,
+      requests,
+      tls,
+      ready,
+      info: () => nodeInfoSections(node, options, persistence?.stats() ?? null),
+      settings: redisSettings(node, options),
+      snapshots: persistence,
+      overview: (afterStep, done) => monitor.overview(afterStep, done),
+      top: (done) => top.report(done),
+    })
+    const top: Top = new Top({
+      clock,
+      random,
+      self: options.name,
+      nowMs: () => node.cache.nowMs,
+      calls: node.calls,
+      clusterInfo: node.clusterInfo,
+      store: node.store,
+      slowLog: requests.slowLog,
+      samplers: node.samplers,
+      isPrimary: (slot) => node.isPrimary(slot),
+      departureOf: (key) => node.clusterInfo.departureOf(key),
+      clients: protocolServers.clientMemory,
+    })
+    registerMissMetrics(metrics, () => top.misses)
+    const monitor = new Monitor({
+      clock,
+      nowMs: () => node.cache.nowMs,
+      calls: node.calls,
+      clusterInfo: node.clusterInfo,
+      topology: node.cache.topology,
+      version,
+      replicas: options.replicas,
+      bounds: LATENCY_BOUNDS,
+      counters: () => countersOf(node, protocolServers, top),
+      slots: () => {
+        const { failedOverTotal, slotsLostTotal, movedTotal } = node.stats().replication
+        return { failedOver: failedOverTotal, lost: slotsLostTotal, transferred: movedTotal }
+      },
+    })
+    const admin = new AdminServer({
+      metrics,
+      logger,
+      limitClients: (server) => protocolServers.limitClients(server),
+      health: {
+        ready,
+        started: () => ({ ok: true, reason: 'the listeners are bound' }),
+      },
+    })
+    const protocolPorts = await protocolServers.listen()
+    node.announce(protocolPorts)
+    const ports = {
+      gossip,
+      peer,
+      ...protocolPorts,
+      admin: await admin.listen(options.host, options.adminPort),
+    }
+    const server = new Server(options, parts, { node, monitor, top, protocolServers, admin, sockets, persistence, tracing }, ports)
+    node.start()
+    monitor.start()
+    top.start()
+    logger.info({ ...ports, advertise: options.advertiseHost, version }, 'listening')
+    return server
+  }
+
+  ready(): { readonly ok: boolean; readonly reason: string } {
+    return this.#node.ready()
+  }
+
+  /**
+   * Drains connections, transfers the slots and leaves. Resolves with true if all slots were
+   * transferred. Takes at most `stopTimeoutMs`; longer requests are aborted.
+   */
+  async stop(): Promise<boolean> {
+    const { drainMs, stopTimeoutMs } = this.#options
+    const deadlineMs = this.#clock.now() + stopTimeoutMs - LEAVE_MS - CLOSING_MS
+    this.#draining = true
+    this.#logger.info({ drainMs, stopTimeoutMs }, 'stopping: draining connections and transferring slots')
+    this.#protocolServers.drain()
+    this.#node.leave(false)
+    // Slots are checked after draining, because this member may take over slots of a crashed one
+    // until then.
+    await new Promise<void>((resolve) => this.#clock.after(drainMs, resolve))
+    const all = await new Promise<boolean>((resolve) => this.#node.transfer(stopTimeoutMs - drainMs, resolve))
+    await this.#protocolServers.close(Math.max(0, Math.min(LAST_REQUESTS_MS, deadlineMs - this.#clock.now())))
+    await new Promise<void>((resolve) => this.#node.stop(LEAVE_MS, resolve))
+    await this.#close()
+    this.#logger.info({ all }, all ? 'stopped: all slots transferred' : 'stopped: some slots could not be transferred')
+    return all
+  }
+
+  /** Ends without telling the other members. For tests. */
+  async destroy(): Promise<void> {
+    this.#node.close()
+    await this.#protocolServers.close(0)
+    await this.#close()
+  }
+
+  async #close(): Promise<void> {
+    this.#monitor.close()
+    this.#top.close()
+    await this.#admin.close()
+    await this.#sockets.close()
+    await Promise.all([this.#persistence?.close(), this.#tracing?.close()])
+  }
+}
+
+interface OpenParts {
+  readonly node: Node
+  readonly monitor: Monitor
+  readonly top: Top
+  readonly protocolServers: ProtocolServers
+  readonly admin: AdminServer
+  readonly sockets: Sockets
+  readonly persistence: Persistence | null
+  readonly tracing: Tracing | null
+}
+
+/** What the history of the console is made of. */
+function countersOf(node: Node, servers: ProtocolServers, top: Top): Counters {
+  const { store, cache, replication } = node.stats()
+  const { user, system } = process.cpuUsage()
+  return {
+    requests: requestsOf(servers.stats()),
+    gets: cache.getsTotal,
+    hits: cache.hitsTotal,
+    misses: top.misses,
+    expired: store.expiredTotal,
+    evicted: store.evictedTotal,
+    durations: servers.durations(),
+    cpuMs: (user + system) / 1000,
+    keys: node.primaryKeys,
+    bytes: store.bytes,
+    maxBytes: store.maxBytes,
+    lagMs: replication.lagSeconds * 1000,
+  }
+}
+
+interface Sockets {
+  readonly gossip: Gossip
+  readonly streams: GrpcStreams
+  readonly ports: Pick<ServerPorts, 'gossip' | 'peer'>
+  close(): Promise<void>
+}
+
+async function openSockets(options: Options, { clock, random, logger }: ServerParts): Promise<Sockets> {
+  const { host, clusterId } = options
+  const keys = await MemberKeys.open(options, clock, logger)
+  const gossip = await Gossip.open({ host, port: options.gossipPort, clusterId, keys: keys.gossip }, { clock, random, logger })
+  const streams = new GrpcStreams(clock, keys.streams)
+  const peer = await streams.listen(host, options.peerPort)
+  const close = async (): Promise<void> => {
+    streams.close()
+    await gossip.close()
+  }
+  return { gossip, streams, ports: { gossip: gossip.port, peer }, close }
+}
+
+async function openPersistence(
+  path: string,
+  { clusterId, name, discovery, persistSync, seeds }: Options,
+  node: Node,
+  { clock, logger }: ServerParts,
+): Promise<Persistence> {
+  // The default name is the host name, which can change. Only a member of a cluster must keep it.
+  const isAlone = discovery === 'static' && seeds.length === 0
+  const owner = { clusterId, name: isAlone ? '' : name }
+  const persistence = await Persistence.open(path, owner, persistSync, { clock, logger, store: node.store }).catch((error: Error) => {
+    throw 'syscall' in error ? unusable(path, error) : error
+  })
+  node.restored()
+  return persistence
+}
+
+/** A volume often belongs to another user than the process, or is read-only. */
+function unusable(path: string, { message }: Error): Error {
+  const advice = 'Give this user a writable volume there, or set JACKDAW_DATA_DIR to nothing to keep entries in memory only'
+  return new Error(`user ${process.getuid?.()} cannot use the data directory ${path}: ${message}. ${advice}`)
+}
+
+/** OpenTelemetry is loaded only if it is used. */
+async function openTracing({ name }: Options, parts: ServerParts): Promise<Tracing | null> {
+  if (!parts.otlpProtocol) return null
+  const { Tracing } = await import('../observability/tracing.ts')
+  parts.logger.info({ protocol: parts.otlpProtocol }, 'tracing is on')
+  return new Tracing(parts.otlpProtocol, name, parts)
+}
+
+/** The Kubernetes client is loaded only if it is used, because it needs memory and 0.1 s. */
+async function openDiscovery(options: Options, { clock, random, logger }: ServerParts): Promise<Discovery> {
+  if (options.discovery === 'dns') {
+    return new DnsDiscovery({
+      clock,
+      random,
+      logger,
+      resolver: systemResolver(),
+      dnsName: options.dnsName ?? '',
+      self: options.name,
+      advertiseHost: options.advertiseHost,
+      ownHosts: ownHosts(),
+      gossipPort: options.gossipPort,
+    })
+  }
+  if (options.discovery !== 'kubernetes') return new StaticDiscovery({ clock, logger, self: options.name, seeds: options.seeds })
+  const { inClusterSource, KubernetesDiscovery } = await import('../discovery/kubernetes.ts')
+  return new KubernetesDiscovery({
+    clock,
+    random,
+    logger,
+    source: inClusterSource(),
+    namespace: options.kubernetesNamespace ?? '',
+    selector: options.kubernetesSelector ?? '',
+    statefulSet: options.kubernetesStatefulSet ?? '',
+    selfUid: options.podUid ?? '',
+    gossipPort: options.gossipPort,
+  })
+}

@@ -1,0 +1,46 @@
+/**
+ * Users: the access control of a member, with the users from its options. A changed file takes
+ * effect within two seconds; a file with an error has no effect.
+ */
+import { AccessControl, CommandIndex, parseUsers, type User } from '../access/index.ts'
+import type { Options } from '../config/index.ts'
+import type { Clock } from '../lib/clock.ts'
+import { readFileBounded, watchFiles } from '../lib/file-watcher.ts'
+import type { Logger } from '../lib/logger.ts'
+import { COMMANDS, commandPermissions } from '../protocols/resp/index.ts'
+
+/** Rejects if the file cannot be read or has an error. */
+export async function openAccess(
+  { aclFile, passwordFile, password, protectedMode }: Pick<Options, 'aclFile' | 'passwordFile' | 'password' | 'protectedMode'>,
+  clock: Clock,
+  logger: Logger,
+): Promise<AccessControl> {
+  const commands = new CommandIndex(commandPermissions(COMMANDS))
+  const path = aclFile ?? passwordFile
+  const parse = (text: string): readonly User[] => {
+    try {
+      return parseUsers(aclFile === null ? onlyPassword(text) : text, commands)
+    } catch (error) {
+      throw new RangeError(`${path ?? 'password'}: ${(error as Error).message}`)
+    }
+  }
+  const read = path === null ? undefined : async (): Promise<readonly User[]> => parse(await readFileBounded(path))
+  const access = new AccessControl({ commands, clock, logger, protectedMode: protectedMode === 'on', read })
+  if (password !== null) access.replace(parse(password.text))
+  if (path === null) return access
+  const file = {
+    name: 'users',
+    paths: [path],
+    parse: ([text = '']: readonly string[]) => parse(text),
+    changed: (users: readonly User[]) => access.replace(users),
+  }
+  access.replace(await watchFiles(file, clock, logger))
+  return access
+}
+
+/** The ACL file for a single password. It may end with a line break. */
+function onlyPassword(text: string): string {
+  const password = text.replace(/\r?\n$/, '')
+  if (password === '' || /\s/.test(password)) throw new RangeError('the password is empty or contains white space')
+  return `user default on >${password} ~* &* +@all`
+}

@@ -1,0 +1,62 @@
+/** The error table. */
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { CacheError, ERRORS, type ErrorCode, publicCode } from '../../src/model/errors.ts'
+
+const test = suite('errors')
+
+const CODES = Object.keys(ERRORS) as ErrorCode[]
+
+test('every error has a status for each protocol and a meaning', () => {
+  for (const code of CODES) {
+    const { http, resp, grpc, meaning } = ERRORS[code]
+    assert.match(code, /^[A-Z]+(_[A-Z]+)*$/)
+    assert.ok(Number.isInteger(http) && http >= 400 && http < 600, code)
+    assert.match(resp, /^[A-Z]+$/, code)
+    assert.ok(Number.isInteger(grpc) && grpc > 0 && grpc <= 16, code)
+    assert.match(meaning, /^[A-Z].*\.$/, code)
+  }
+})
+
+test('client errors have changed nothing, and only server errors may have', () => {
+  for (const code of CODES) {
+    const { http, touched } = ERRORS[code]
+    if (http < 500) assert.is(touched, 'no', code)
+  }
+  assert.equal(
+    CODES.filter((code) => ERRORS[code].touched === 'maybe'),
+    ['OUTCOME_UNKNOWN', 'INTERNAL'],
+  )
+})
+
+test('errors that allow a retry have matching codes in all protocols', () => {
+  for (const code of ['TRY_AGAIN', 'BUSY'] as const) {
+    const { http, resp, grpc } = ERRORS[code]
+    assert.equal({ http, resp, grpc }, { http: 503, resp: 'TRYAGAIN', grpc: 14 }, code)
+  }
+})
+
+test('an error after a possible execution has no code that clients retry', () => {
+  for (const code of CODES) {
+    const { resp, grpc, touched } = ERRORS[code]
+    if (touched !== 'no') assert.ok(resp !== 'TRYAGAIN' && grpc !== 14, code)
+  }
+})
+
+test('public codes are lower case and unique', () => {
+  assert.is(publicCode('KEY_NOT_FOUND'), 'key_not_found')
+  assert.is(new Set(CODES.map(publicCode)).size, CODES.length)
+})
+
+test('an error has its code, its row and its cause', () => {
+  const cause = new Error('the link broke')
+  const error = new CacheError('OUTCOME_UNKNOWN', 'lost', { cause })
+  assert.instance(error, Error)
+  assert.is(error.name, 'CacheError')
+  assert.is(error.code, 'OUTCOME_UNKNOWN')
+  assert.is(error.row, ERRORS.OUTCOME_UNKNOWN)
+  assert.is(error.message, 'lost')
+  assert.is(error.cause, cause)
+})
+
+test.run()

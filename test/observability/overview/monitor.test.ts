@@ -1,0 +1,152 @@
+/** The monitor of a virtual cluster: what the console says about members, failures and copies. */
+
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { NO_MISSES } from '../../../src/model/removal-reason.ts'
+import type { Node } from '../../../src/node/node.ts'
+import { CopyProgress } from '../../../src/observability/overview/copy-progress.ts'
+import type { Counters } from '../../../src/observability/overview/history.ts'
+import { Monitor } from '../../../src/observability/overview/index.ts'
+import type { Overview } from '../../../src/observability/overview/overview-types.ts'
+import { type Cluster, cluster } from '../../support/cluster.ts'
+import { setOf } from '../../support/operations.ts'
+
+const test = suite('monitoring: monitor')
+
+const BOUNDS = [0.001, 0.01]
+
+function monitorOf(members: Cluster, name: string): Monitor {
+  const { node, clock } = members.instance(name)
+  const monitor = new Monitor({
+    clock,
+    nowMs: () => node.cache.nowMs,
+    calls: node.calls,
+    clusterInfo: node.clusterInfo,
+    topology: node.cache.topology,
+    version: '1.2.3',
+    replicas: 1,
+    bounds: BOUNDS,
+    counters: () => countersOf(node),
+    slots: () => {
+      const { failedOverTotal, movedTotal, slotsLostTotal } = node.stats().replication
+      return { failedOver: failedOverTotal, transferred: movedTotal, lost: slotsLostTotal }
+    },
+  })
+  monitor.start()
+  return monitor
+}
+
+function countersOf(node: Node): Counters {
+  const { store, cache } = node.stats()
+  return {
+    requests: { http: 0, resp: cache.getsTotal, text: 0, grpc: 0 },
+    gets: cache.getsTotal,
+    hits: cache.hitsTotal,
+    misses: NO_MISSES,
+    expired: store.expiredTotal,
+    evicted: store.evictedTotal,
+    durations: [cache.getsTotal, 0, 0],
+    cpuMs: 0,
+    keys: node.primaryKeys,
+    bytes: store.bytes,
+    maxBytes: store.maxBytes,
+    lagMs: 0,
+  }
+}
+
+test('the verdict and the events follow a failure and the return of the member', () => {
+  const members = cluster({ nodes: 3, seed: 5 })
+  members.startAll()
+  const names = [...members.instances.keys()].sort()
+  const monitors = new Map(names.map((name) => [name, monitorOf(members, name)]))
+  const seen = (name: string, afterStep = 0): Overview => {
+    let result: Overview | null = null
+    monitors.get(name)?.overview(afterStep, (overview) => {
+      result = overview
+    })
+    members.runUntil(() => result !== null, 3000, 'the overview')
+    return result as unknown as Overview
+  }
+  const [first = '', , last = ''] = names
+  members.untilReady()
+  const { cache } = members.instance(first).node
+  for (let i = 0; i < 300; i++) cache.execute(setOf(`key ${i}`, 'value'), () => {})
+  members.clock.advance(11_000)
+
+  const healthy = seen(first)
+  assert.is(healthy.verdict.title, 'Every key is served and has a replica.')
+  assert.ok(healthy.verdict.update.mayStart)
+  assert.equal(
+    healthy.members.map(({ name }) => name),
+    names,
+  )
+  assert.is(
+    healthy.members.reduce((sum, { keys }) => sum + (keys ?? 0), 0),
+    300,
+  )
+  assert.is(
+    healthy.slots.reduce((sum, { slots }) => sum + slots, 0),
+    16_384,
+  )
+  assert.ok((healthy.samples[last]?.length ?? 0) >= 2)
+  assert.equal(seen(first, healthy.samples[first]?.at(-1)?.[0]).samples[last], [])
+
+  monitors.get(last)?.close()
+  members.kill(last, true)
+  members.runUntil(() => seen(first).verdict.level === 'bad', 10_000, 'the failure', 250)
+  const failed = seen(first)
+  assert.match(failed.verdict.title, last)
+  assert.not.ok(failed.verdict.update.mayStart)
+  assert.is(failed.members.at(-1)?.state, 'down')
+  assert.is(failed.members.at(-1)?.requests, null)
+  // The others keep its history.
+  assert.ok((failed.samples[last]?.length ?? 0) >= 2)
+
+  members.clock.advance(5000)
+  assert.match(textsOf(seen(first)), new RegExp(`${names[0]} and ${names[1]} took over [\\d,]+ slots of ${last} within [\\d.]+ s`))
+  members.start(last)
+  monitors.set(last, monitorOf(members, last))
+  members.untilReady()
+  members.clock.advance(10_000)
+  const back = seen(first)
+  assert.is(back.verdict.level, 'ok')
+  assert.match(textsOf(back), new RegExp(`${last} is back after [\\d.]+ s`))
+  assert.match(textsOf(back), `${last} failed`)
+  assert.not.match(textsOf(back), 'no replica')
+  for (const monitor of monitors.values()) monitor.close()
+  members.close()
+})
+
+test('an event says so if a failover has lost keys', () => {
+  const members = cluster({ nodes: 3, seed: 5, replicas: 0 })
+  members.startAll()
+  members.untilReady()
+  const [first = '', , last = ''] = [...members.instances.keys()]
+  const monitor = monitorOf(members, first)
+  members.kill(last, true)
+  members.clock.advance(15_000)
+  let texts = ''
+  monitor.overview(0, (overview) => {
+    texts = textsOf(overview)
+  })
+  members.clock.advance(3000)
+  assert.match(texts, /found no replica in sync for [\d,]+ slots/)
+  monitor.close()
+  members.close()
+})
+
+test('the wait before a copy begins does not count for its speed', () => {
+  const progress = new CopyProgress()
+  const update = (incompleteSlots: number, nowMs: number): void =>
+    progress.update([{ name: 'b', lagMs: 0, backlogBytes: 0, incompleteSlots }], nowMs)
+  update(100, 0)
+  update(100, 20_000)
+  update(50, 21_000)
+  assert.equal(progress.running(21_000), [{ to: 'b', slots: 100, done: 50, forMs: 1000 }])
+})
+
+function textsOf({ events }: Overview): string {
+  return events.map(({ text }) => text).join('\n')
+}
+
+test.run()

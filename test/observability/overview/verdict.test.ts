@@ -1,0 +1,76 @@
+/** The verdict of the console for each state of a cluster. */
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import type { ShownMember, ShownState, SlotGroup } from '../../../src/observability/overview/overview-types.ts'
+import { type VerdictInput, verdictOf } from '../../../src/observability/overview/verdict.ts'
+
+const test = suite('monitoring: verdict')
+
+function member(name: string, state: ShownState = 'ready'): ShownMember {
+  const figures = { keys: 1000, requests: 0, cpu: 0, bytes: 0, maxBytes: 0, lagMs: 0 }
+  return { name, state, downMs: null, zone: '', version: '', slots: 8192, ...figures }
+}
+
+function group(primary: string | null, slots: number, ...replicas: readonly string[]): SlotGroup {
+  return { primary, replicas, slots }
+}
+
+const BOTH = [group('a', 8192, 'b'), group('b', 8192, 'a')]
+
+function summary(input: Partial<VerdictInput>): readonly unknown[] {
+  const { level, title, update } = verdictOf({ members: [member('a'), member('b')], slots: BOTH, copies: [], replicas: 1, ...input })
+  return [level, title, update.mayStart, update.title]
+}
+
+test('a rolling update may start only if every slot has a replica and every member is ready', () => {
+  assert.equal(summary({}), ['ok', 'Every key is served and has a replica.', true, 'May start now'])
+  assert.equal(summary({ members: [member('a'), member('b', 'copying')] }), ['warn', 'b is not ready yet.', false, 'Wait'])
+  const bare = [group('a', 8128, 'b'), group('a', 64), group('b', 8192, 'a')]
+  const copy = { from: 'a', to: 'b', slots: 100, done: 36, forMs: 10_000, leftMs: 17_777 }
+  assert.equal(summary({ slots: bare, copies: [copy] }), [
+    'warn',
+    'Every key is served, but 64 slots have no replica yet.',
+    false,
+    'Wait about 18 s',
+  ])
+  assert.equal(summary({ members: [member('a'), member('b', 'down')] }), [
+    'warn',
+    'Every key is served, but b is down.',
+    false,
+    'Do not start',
+  ])
+})
+
+test('slots without a primary are worse than everything else', () => {
+  const slots = [group('a', 12_288, 'b'), group(null, 4096)]
+  assert.equal(summary({ slots, members: [member('a'), member('b', 'down')] }).slice(0, 2), ['bad', '25 % of the keys are not served.'])
+  assert.equal(summary({ slots: [group(null, 16_384)] }).slice(0, 2), ['warn', 'The cache is starting.'])
+})
+
+test('the number of keys at risk is that of the member with the most keys without a replica', () => {
+  const slots = [group('a', 4096), group('a', 4096, 'b'), group('b', 2048), group('b', 6144, 'a')]
+  const { text } = verdictOf({ members: [member('a'), member('b')], slots, copies: [], replicas: 1 })
+  assert.match(text, 'up to 500 keys are lost')
+})
+
+test('a member that is silent or stopping is not described as one that starts', () => {
+  const silent = verdictOf({ members: [member('a'), member('b', 'unknown')], slots: BOTH, copies: [], replicas: 1 })
+  assert.equal([silent.title, silent.update.title], ['b does not respond.', 'Do not start'])
+  assert.not.match(silent.text, 'Every key is served')
+  assert.equal(summary({ members: [member('a'), member('b', 'leaving')] }), ['warn', 'b is stopping.', false, 'Wait'])
+})
+
+test('with replicas=0, no verdict claims a replica', () => {
+  for (const state of ['ready', 'copying', 'leaving', 'unknown', 'down'] as const) {
+    const { title, text } = verdictOf({ members: [member('a'), member('b', state)], slots: [group('a', 16_384)], copies: [], replicas: 0 })
+    assert.not.match(title + text, 'has a replica', state)
+  }
+})
+
+test('without replicas, a rolling update needs a second member that takes the keys', () => {
+  const alone = summary({ members: [member('a')], slots: [group('a', 16_384)] })
+  assert.equal(alone, ['ok', 'Every key is served.', false, 'Not without a gap'])
+  assert.equal(summary({ slots: [group('a', 8192), group('b', 8192)], replicas: 0 }), ['ok', 'Every key is served.', true, 'May start now'])
+})
+
+test.run()

@@ -1,0 +1,144 @@
+/** Every protocol server tells the cache when a client no longer waits for its response. */
+import { connect } from 'node:net'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import type { OutcomeDone, SetRequest } from '../../src/cache/cache.ts'
+import { LATE_MS, MAYBE_LATER, type Operation, type Requester } from '../../src/cache/operation.ts'
+import { CacheError } from '../../src/model/errors.ts'
+import { FakeCache } from '../support/fake-cache.ts'
+import { localCache } from '../support/local-cache.ts'
+import { withGateway as withGrpc } from './grpc/running.ts'
+import { httpServer, until } from './http/harness.ts'
+import { startGateway } from './resp/harness.ts'
+import { withGateway as withText } from './text/running.ts'
+
+const test = suite('abandoned requests')
+
+/** A cache that does not answer until the end, and records the requesters. */
+class DeafCache extends FakeCache {
+  readonly requesters: (Requester | null)[] = []
+  readonly #dones: OutcomeDone[] = []
+
+  override execute({ requester }: Operation, done: OutcomeDone): void {
+    this.requesters.push(requester)
+    this.#dones.push(done)
+  }
+
+  end(): void {
+    for (const done of this.#dones) done(new CacheError('TRY_AGAIN', 'the end of the test'), null)
+  }
+
+  override setMany(requests: readonly SetRequest[], done: Parameters<FakeCache['setMany']>[1]): void {
+    this.requesters.push(requests[0]?.requester ?? null)
+    this.#dones.push((error) => done(error, null))
+  }
+}
+
+/** Sends a request and closes its connection as soon as the cache has received the operation. */
+async function askAndLeave(port: number, request: string, { requesters }: DeafCache): Promise<void> {
+  const before = requesters.length
+  const socket = connect(port, '127.0.0.1', () => socket.write(request))
+  await until(() => requesters.length > before)
+  const requester = requesters.at(-1)
+  assert.is(requester?.gone, false, request)
+  socket.destroy()
+  await until(() => requester?.gone === true)
+}
+
+test('HTTP: the client closes the connection during a write', async () => {
+  const cache = new DeafCache()
+  const gateway = httpServer({ cache })
+  try {
+    const port = await gateway.listen('127.0.0.1', 0)
+    const head = 'HTTP/1.1\r\nhost: a\r\n'
+    const json = (body: string): string => `${head}content-type: application/json\r\ncontent-length: ${body.length}\r\n\r\n${body}`
+    for (const request of [
+      `PUT /v1/k ${head}content-length: 1\r\n\r\nv`,
+      `DELETE /v1/k ${head}\r\n`,
+      `POST /set ${json('{"k":1}')}`,
+      `POST /keys ${json('{"key":"k","value":1}')}`,
+      `DELETE /keys/k ${head}\r\n`,
+    ])
+      await askAndLeave(port, request, cache)
+  } finally {
+    // The connection of a waiting request is not read, and does not keep the process running.
+    cache.end()
+    await gateway.close(0)
+  }
+})
+
+test('RESP: the client closes the connection during several commands', async () => {
+  const { cache } = localCache()
+  const deaf = new DeafCache()
+  cache.select = () => cache
+  cache.executeRun = () => 0
+  cache.execute = (operation, done) => deaf.execute(operation, done)
+  const running = await startGateway({ cache })
+  try {
+    await askAndLeave(running.port, 'SET k v\r\nSET other v\r\n', deaf)
+    assert.equal(
+      deaf.requesters.map((requester) => requester?.gone),
+      [true, true],
+    )
+  } finally {
+    deaf.end()
+    await running.close()
+  }
+})
+
+test('RESP: commands that waited behind others count as received at the same time', async () => {
+  const { cache } = localCache()
+  const asked: { readonly late: boolean; readonly done: OutcomeDone }[] = []
+  cache.select = () => cache
+  cache.executeRun = () => 0
+  cache.execute = ({ receivedMs, flags }, done) =>
+    asked.push({ late: receivedMs > 0 && performance.now() - receivedMs >= LATE_MS && (flags & MAYBE_LATER) !== 0, done })
+  const running = await startGateway({ cache })
+  const answer = (): void => asked.at(-1)?.done(new CacheError('TRY_AGAIN', 'in vain'), null)
+  try {
+    const client = await running.client()
+    client.send('SET k 1\r\n')
+    await until(() => asked.length === 1)
+    client.send('SET k 2\r\nSET k 3\r\n')
+    await new Promise((resolve) => setTimeout(resolve, 400))
+    for (let count = 2; count <= 3; count++) {
+      answer()
+      await until(() => asked.length === count)
+    }
+    answer()
+    client.send('SET k 4\r\n')
+    await until(() => asked.length === 4)
+    answer()
+    assert.equal(
+      asked.map(({ late }) => late),
+      [false, true, true, false],
+    )
+  } finally {
+    await running.close()
+  }
+})
+
+test('text: the client closes the connection', () => {
+  const cache = new DeafCache()
+  return withText(async ({ port }) => {
+    await askAndLeave(port, 'SET k v\n', cache)
+    cache.end()
+  }, cache)
+})
+
+test('gRPC: the client cancels the call, or its deadline passes', () => {
+  const cache = new DeafCache()
+  return withGrpc({ cache }, async ({ client }) => {
+    for (const [method, request] of [
+      ['Set', { key: Buffer.from('k'), value: Buffer.from('v') }],
+      ['Delete', { key: Buffer.from('k') }],
+    ] as const) {
+      await client.call(method, request, { deadline: Date.now() + 500 })
+      const requester = cache.requesters.pop()
+      assert.ok(requester !== undefined && requester !== null)
+      await until(() => requester.gone)
+    }
+  })
+})
+
+test.run()

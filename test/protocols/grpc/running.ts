@@ -1,0 +1,64 @@
+/** A gRPC server on a free port with a fake cache. */
+
+import { SystemClock } from '../../../src/lib/clock.ts'
+import { SILENT } from '../../../src/lib/logger.ts'
+import { GrpcGateway, type GrpcGatewayOptions, type GrpcStats } from '../../../src/protocols/grpc/index.ts'
+import { accessWith } from '../../support/access.ts'
+import { clientMemory } from '../../support/client-memory.ts'
+import { FakeCache } from '../../support/fake-cache.ts'
+import { GrpcClient } from './grpc-client.ts'
+
+export const CACHE = 'jackdaw.cache.v1.Cache'
+
+export interface Running {
+  readonly cache: FakeCache
+  readonly gateway: GrpcGateway
+  readonly port: number
+  readonly client: GrpcClient
+  /** The calls of `observe`. */
+  readonly observed: string[]
+  readonly connect: (service: string, file: string, options?: object) => GrpcClient
+}
+
+export async function withGateway(options: Partial<GrpcGatewayOptions>, use: (running: Running) => Promise<void>): Promise<void> {
+  const cache = new FakeCache({ maxKeyBytes: 64, maxValueBytes: 1024 * 1024 })
+  const observed: string[] = []
+  const observe = (method: string, seconds: number): void => {
+    observed.push(seconds >= 0 ? method : `${method} ended before it began`)
+  }
+  const defaults = {
+    access: accessWith(),
+    cache,
+    clock: new SystemClock(),
+    logger: SILENT,
+    observe,
+    ready: () => true,
+    maxClients: 10,
+    clientMemory: clientMemory(),
+    idleTimeoutMs: 0,
+  }
+  const gateway = new GrpcGateway({ ...defaults, ...options })
+  const port = await gateway.listen('127.0.0.1', 0)
+  const clients: GrpcClient[] = []
+  const connect = (service: string, file: string, clientOptions: object = {}): GrpcClient => {
+    const client = new GrpcClient(port, service, file, clientOptions)
+    clients.push(client)
+    return client
+  }
+  try {
+    await use({ cache, gateway, port, client: connect(CACHE, 'cache.proto'), observed, connect })
+  } finally {
+    for (const client of clients) client.close()
+    await gateway.close(100)
+  }
+}
+
+export async function until(condition: () => boolean): Promise<void> {
+  for (let turn = 0; turn < 2000 && !condition(); turn++) await new Promise((resolve) => setTimeout(resolve, 5))
+  if (!condition()) throw new Error('did not come about within three seconds')
+}
+
+/** Number of failed calls by status. */
+export function failuresOf({ errorsTotal }: GrpcStats): Record<string, number> {
+  return Object.fromEntries(Object.entries(errorsTotal).filter(([, count]) => count > 0))
+}

@@ -1,0 +1,33 @@
+/** An HTTP server for tests, with high limits by default. */
+
+import { SystemClock } from '../../../src/lib/clock.ts'
+import { SILENT } from '../../../src/lib/logger.ts'
+import { HttpGateway, type HttpGatewayOptions } from '../../../src/protocols/http/index.ts'
+import { accessWith } from '../../support/access.ts'
+import { clientMemory } from '../../support/client-memory.ts'
+
+export function httpServer(options: Pick<HttpGatewayOptions, 'cache'> & Partial<HttpGatewayOptions>): HttpGateway {
+  return new HttpGateway({
+    access: accessWith(),
+    clock: new SystemClock(),
+    logger: SILENT,
+    observe: () => {},
+    ready: () => ({ ok: true, reason: '' }),
+    overview: (_afterStep, done) => done({}),
+    top: (done) => done({}),
+    version: '1.2.3',
+    adminPort: 9123,
+    maxBodyBytes: 16 * 1024,
+    clientMemory: clientMemory(),
+    maxClients: 1000,
+    idleTimeoutMs: 100_000,
+    outputBufferLimitBytes: 32 * 1024 * 1024,
+    ...options,
+  })
+}
+
+/** Waits for up to one second. */
+export async function until(condition: () => boolean): Promise<void> {
+  for (let turn = 0; turn < 5000 && !condition(); turn++) await new Promise((resolve) => setTimeout(resolve, 2))
+  if (!condition()) throw new Error('the condition was not met in time')
+}

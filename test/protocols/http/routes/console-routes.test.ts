@@ -1,0 +1,57 @@
+/** The routes of the console, and `/explain/{key}`. */
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import type { HttpGateway } from '../../../../src/protocols/http/index.ts'
+import type { KeyExplanation, KeyList } from '../../../../src/protocols/requests/key-facts.ts'
+import { accessWith } from '../../../support/access.ts'
+import { call } from '../../../support/http-client.ts'
+import { localCache } from '../../../support/local-cache.ts'
+import { httpServer } from '../harness.ts'
+
+const test = suite<{ gateway: HttpGateway; port: number }>('console routes')
+
+test.before.each(async (context) => {
+  const access = accessWith('user default on nopass ~* +@all\nuser reader on >pass %R~a* +search +explain +top +set')
+  context.gateway = httpServer({ cache: localCache().cache, access })
+  context.port = await context.gateway.listen('127.0.0.1', 0)
+  await call(context.port, '/set?ttl=1h', { body: '{"a1":{"x":1},"a2":"text","b1":3}' })
+})
+
+test.after.each(({ gateway }) => gateway.close(0))
+
+const LOGIN = { headers: { authorization: `Basic ${Buffer.from('reader:pass').toString('base64')}` } }
+
+test('a list has a part of the keys, and the number of all', async ({ port }) => {
+  const get = async (query: string): Promise<KeyList> => JSON.parse((await call(port, `/console/keys?${query}`)).text)
+  const first = await get('limit=2')
+  assert.equal(
+    first.keys.map(({ key, type }) => [key, type]),
+    [
+      ['a1', 'json'],
+      ['a2', 'string'],
+    ],
+  )
+  assert.ok((first.keys[0]?.expiresInMs ?? 0) > 3_590_000)
+  assert.equal([first.count, first.isComplete, first.mayWrite], [3, true, true])
+  const rest = await get(`limit=2&cursor=${first.cursor}`)
+  assert.equal([rest.keys.map(({ key }) => key), rest.count, rest.cursor], [['b1'], 1, null])
+})
+
+test('explain says where a key is and what is stored under it, without counting as an access', async ({ port }) => {
+  const { slot, primary, replicas, value } = JSON.parse((await call(port, '/explain/a1')).text) as KeyExplanation
+  assert.equal([slot, primary, replicas], [7785, 'local', []])
+  assert.equal([value?.type, value?.bytes, value?.writer], ['json', 7, 'local'])
+  assert.is(`"${value?.version}"`, (await call(port, '/v1/a1')).headers['etag'])
+  assert.is((JSON.parse((await call(port, '/explain/none')).text) as KeyExplanation).value, null)
+})
+
+test('users see only the keys that they may read', async ({ port }) => {
+  const list = JSON.parse((await call(port, '/console/keys', LOGIN)).text) as KeyList
+  assert.equal([list.keys.map(({ key }) => key), list.count, list.mayWrite], [['a1', 'a2'], 2, false])
+  assert.is((await call(port, '/explain/a1', LOGIN)).status, 200)
+  assert.is((await call(port, '/explain/b1', LOGIN)).status, 403)
+  assert.equal([(await call(port, '/top')).status, (await call(port, '/top', LOGIN)).status], [200, 403])
+  assert.is((await call(port, '/console/overview', LOGIN)).status, 403)
+})
+
+test.run()

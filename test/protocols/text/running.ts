@@ -1,0 +1,44 @@
+/** A text server on a free port with a fake cache. */
+
+import type { AccessControl } from '../../../src/access/index.ts'
+import { SystemClock } from '../../../src/lib/clock.ts'
+import { SILENT } from '../../../src/lib/logger.ts'
+import { TextGateway } from '../../../src/protocols/text/index.ts'
+import { accessWith } from '../../support/access.ts'
+import { clientMemory } from '../../support/client-memory.ts'
+import { FakeCache } from '../../support/fake-cache.ts'
+import { LineClient } from './line-client.ts'
+
+export interface Running {
+  readonly cache: FakeCache
+  readonly gateway: TextGateway
+  readonly port: number
+  readonly client: LineClient
+  readonly observed: string[]
+}
+
+export async function withGateway(
+  use: (running: Running) => Promise<void>,
+  cache: FakeCache = new FakeCache(),
+  access: AccessControl = accessWith(),
+): Promise<void> {
+  const observed: string[] = []
+  const gateway = new TextGateway({
+    access,
+    cache,
+    clock: new SystemClock(),
+    logger: SILENT,
+    observe: (command, seconds) => observed.push(seconds >= 0 ? command : `${command} ended before it began`),
+    clientMemory: clientMemory(),
+    maxClients: 10,
+    idleTimeoutMs: 0,
+  })
+  const port = await gateway.listen('127.0.0.1', 0)
+  const client = new LineClient(port)
+  try {
+    await use({ cache, gateway, port, client, observed })
+  } finally {
+    client.close()
+    await gateway.close(100)
+  }
+}

@@ -1,0 +1,36 @@
+/** A member at a terminal, which `script` of util-linux provides. */
+import { execSync, spawnSync } from 'node:child_process'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { kill, startLoneMember } from '../support/lone-member.ts'
+import { until } from '../support/processes.ts'
+
+const test = suite('start lines')
+
+test('a terminal gets commands that work, and a log without JSON', async () => {
+  if (['script', 'curl'].some((tool) => spawnSync(tool, ['--version']).status !== 0)) {
+    console.log('skipped: script or curl is not installed')
+    return
+  }
+  const before = `exec script --quiet --command "exec $(printf "'%s' " "$@")" /dev/null`
+  const member = await startLoneMember({ stdio: ['pipe', 'pipe', 'inherit'], before })
+  try {
+    let output = ''
+    member.child.stdout?.on('data', (chunk) => {
+      output += chunk
+    })
+    await until(
+      async () => output.includes('GET greeting') && /^\d\d:\d\d:\d\d info +listening .*http=\d+/m.test(output),
+      60_000,
+      'the lines',
+    )
+    const printed = output.match(/curl .*/g)?.map((command) => execSync(command, { stdio: 'pipe' }).toString().trim())
+    assert.equal(printed, ['{"set":1}', '"hello"'])
+    for (const [url] of output.matchAll(/(?<= {2})http:\S+/g)) assert.is((await fetch(url)).status, 200, url)
+  } finally {
+    member.child.stdin?.write('\x03')
+    await until(async () => member.child.exitCode !== null, 30_000, 'Ctrl-C to stop the member').finally(() => kill(member))
+  }
+})
+
+test.run()

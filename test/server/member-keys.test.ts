@@ -1,0 +1,65 @@
+/** Member keys from the options or a file that appears later. The clock is virtual. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { SILENT } from '../../src/lib/logger.ts'
+import { SecretKeys } from '../../src/lib/secret-keys.ts'
+import { MemberKeys, type MemberVerify } from '../../src/server/member-keys.ts'
+import { FakeClock } from '../support/fake-clock.ts'
+import { until } from '../support/processes.ts'
+
+const test = suite('member keys')
+
+const KEY = Buffer.alloc(32, 1).toString('base64')
+
+const PLAIN = { memberCertificates: null, clusterId: 'flock' }
+
+const strictness = ({ gossip, streams }: MemberKeys): readonly boolean[] => [gossip.verifies, streams.required]
+
+test('memberVerify selects what requires a key: nothing, gossip, or gossip and streams', async () => {
+  const open = async (memberVerify: MemberVerify, keys: readonly string[] = [KEY]): Promise<readonly boolean[]> => {
+    const memberKeys = keys.length === 0 ? null : SecretKeys.parse(keys)
+    return strictness(await MemberKeys.open({ memberKeys, memberKeysFile: null, memberVerify, ...PLAIN }, new FakeClock(), SILENT))
+  }
+  assert.equal(await open('off'), [false, false])
+  assert.equal(await open('gossip'), [true, false])
+  assert.equal(await open('on'), [true, true])
+  assert.equal(await open('on', []), [false, false], 'no keys')
+})
+
+test('keys that appear while the member runs are used at once, and required five minutes later', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'jackdaw-keys-'))
+  const memberKeysFile = join(folder, 'keys')
+  const clock = new FakeClock()
+  const warnings: string[] = []
+  const logger = { ...SILENT, warn: (_fields: object, message: string) => void warnings.push(message) }
+  const keys = await MemberKeys.open({ memberKeys: null, memberKeysFile, memberVerify: 'on', ...PLAIN }, clock, logger)
+  const check = async (): Promise<void> => {
+    const pending = clock.pending
+    clock.advance(2_000)
+    await until(async () => clock.pending >= pending, 5_000, 'the file to be read')
+  }
+  assert.match(warnings.join(), /^there is no member key.*kubectl create secret generic jackdaw-members/)
+  await check()
+  assert.is(keys.gossip.hasKeys, false)
+  writeFileSync(memberKeysFile, KEY)
+  await check()
+  assert.equal([keys.gossip.hasKeys, keys.streams.hasKeys, ...strictness(keys)], [true, true, false, false])
+  rmSync(memberKeysFile)
+  await check()
+  clock.advance(290_000)
+  assert.equal(strictness(keys), [false, false])
+  clock.advance(10_000)
+  assert.equal([keys.gossip.hasKeys, ...strictness(keys)], [true, true, true], 'a deleted file removes no key')
+  rmSync(folder, { recursive: true })
+})
+
+test('a file in a folder that does not exist is an error', async () => {
+  const options = { memberKeys: null, memberKeysFile: '/there/is/none', memberVerify: 'on', ...PLAIN } as const
+  const reason = await MemberKeys.open(options, new FakeClock(), SILENT).catch((error: Error) => error.message)
+  assert.match(String(reason), /ENOENT/)
+})
+
+test.run()

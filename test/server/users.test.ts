@@ -1,0 +1,79 @@
+/** Users from files: changes take effect without a restart, and a bad line changes nothing. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import type { Logger } from '../../src/lib/logger.ts'
+import { SILENT } from '../../src/lib/logger.ts'
+import { Password } from '../../src/lib/secret-keys.ts'
+import { openAccess } from '../../src/server/users.ts'
+import { FakeClock } from '../support/fake-clock.ts'
+import { until } from '../support/processes.ts'
+
+const test = suite('users')
+
+const NOTHING = { aclFile: null, passwordFile: null, password: null, protectedMode: 'off' } as const
+const SECRET = Buffer.from('secret')
+
+const folder = mkdtempSync(join(tmpdir(), 'jackdaw-'))
+const path = join(folder, 'users')
+test.after(() => rmSync(folder, { recursive: true }))
+
+/** Lets the watcher read the file again. */
+async function passTime(clock: FakeClock, done: () => boolean): Promise<void> {
+  const step = async (): Promise<boolean> => {
+    clock.advance(2000)
+    return done()
+  }
+  await until(step, 10_000, 'the file to be read')
+}
+
+test('an ACL file is followed, and a bad line keeps the users and is logged with its number', async () => {
+  const warnings: string[] = []
+  const logger: Logger = { ...SILENT, warn: (fields) => warnings.push(JSON.stringify(fields)) }
+  const clock = new FakeClock()
+  writeFileSync(path, 'user web on >secret\n')
+  const access = await openAccess({ ...NOTHING, aclFile: path }, clock, logger)
+  assert.is(access.login('web', SECRET)?.name, 'web')
+  writeFileSync(path, 'user ops on >secret\nuser other on +nothing\n')
+  await passTime(clock, () => warnings.length > 0)
+  assert.match(warnings.join(), "line 2: rule 2 of user 'other'")
+  assert.is(access.login('web', SECRET)?.name, 'web')
+  writeFileSync(path, 'user ops on >secret\n')
+  await passTime(clock, () => access.user('ops') !== null)
+  assert.is(access.login('ops', SECRET)?.name, 'ops')
+  assert.is(access.login('web', SECRET), null)
+})
+
+test('`reload` reads the file at once', async () => {
+  writeFileSync(path, 'user web on >secret\n')
+  const access = await openAccess({ ...NOTHING, aclFile: path }, new FakeClock(), SILENT)
+  writeFileSync(path, 'user ops on >secret\n')
+  await access.reload()
+  assert.ok(access.user('ops'))
+})
+
+test('a single password is that of the user `default`', async () => {
+  writeFileSync(path, 'secret\n')
+  for (const given of [{ passwordFile: path }, { password: new Password('secret') }]) {
+    const access = await openAccess({ ...NOTHING, ...given }, new FakeClock(), SILENT)
+    assert.is(access.anonymous(true), null)
+    assert.ok(access.login('default', SECRET)?.mayRun('config|set'))
+    assert.is(access.login('default', Buffer.from('secret\n')), null)
+  }
+})
+
+test('an ACL file with an error, or a file without a password, prevents the start', async () => {
+  for (const [given, text, error] of [
+    [{ aclFile: path }, 'user web on\nuser web', 'line 2'],
+    [{ passwordFile: path }, '\n', 'the password is empty'],
+  ] as const) {
+    writeFileSync(path, text)
+    const thrown = await openAccess({ ...NOTHING, ...given }, new FakeClock(), SILENT).catch((reason: Error) => reason)
+    assert.ok(thrown instanceof Error)
+    assert.match(thrown.message, error)
+  }
+})
+
+test.run()
