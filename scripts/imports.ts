@@ -1,0 +1,59 @@
+/**
+ * `npm run check` part: every import in `src/` is allowed by the table below. The table is the
+ * architecture: a folder imports only folders that stand below it, and the packages of its row.
+ * Node's own modules are always allowed. Biome finds cycles between files.
+ */
+import { globSync, readFileSync } from 'node:fs'
+import { dirname, join, relative, sep } from 'node:path'
+
+/** For each part of `src/`: the parts and the packages or scopes (`npm:`) that it may import. */
+const ALLOWED: Readonly<Record<string, string>> = {
+  cli: 'main.ts client observability rdb model lib npm:commander npm:cli-progress',
+  'main.ts': 'server observability config lib',
+  console: 'protocols observability placement model lib npm:preact npm:uplot',
+  server: 'node protocols observability cache persistence membership discovery store transport access config model lib',
+  node: 'cache replication membership discovery store placement transport model lib',
+  protocols: 'observability cache collections access scripting rdb model lib npm:@grpc npm:fastify npm:negotiator',
+  observability: 'cache model lib npm:pino npm:prom-client npm:@opentelemetry',
+  cache: 'store collections placement model lib',
+  replication: 'collections placement model lib',
+  persistence: 'collections model lib',
+  membership: 'transport model lib',
+  discovery: 'transport lib npm:@kubernetes/client-node',
+  store: 'model lib',
+  collections: 'model lib',
+  placement: 'model lib npm:hashring',
+  transport: 'model lib npm:@grpc',
+  access: 'lib',
+  scripting: 'lib',
+  config: 'lib',
+  rdb: 'lib',
+  model: 'lib',
+  lib: '',
+  client: '',
+}
+
+const IMPORT = /^(?:import|export|\})(?:[^'\n]* from)? '([^']+)'|\bimport\('([^']+)'\)/gm
+
+const partOf = (path: string): string => relative('src', path).split(sep)[0] ?? ''
+
+/** Returns a message for each import of the file at `path` that the table does not allow. */
+export function forbiddenImports(path: string, source: string): string[] {
+  const part = partOf(path)
+  const allowed = ALLOWED[part]?.split(' ')
+  if (allowed === undefined) return [`${path}: src/${part} has no row in scripts/imports.ts`]
+  return [...source.matchAll(IMPORT)].flatMap(([, fixed, dynamic]) => {
+    const specifier = fixed ?? dynamic ?? ''
+    if (specifier.startsWith('node:') || specifier.endsWith('/package.json')) return []
+    const target = specifier.startsWith('.') ? partOf(join(dirname(path), specifier)) : `npm:${specifier}`
+    const isAllowed = [part, ...allowed].some((name) => target === name || target.startsWith(`${name}/`))
+    return isAllowed ? [] : [`${path}: ${part} may not import ${target}, see scripts/imports.ts`]
+  })
+}
+
+if (import.meta.main) {
+  const files = globSync('src/**/*.{ts,tsx}').filter((path) => !/[/\\](?:dist|node_modules)[/\\]/.test(path))
+  const messages = files.flatMap((path) => forbiddenImports(path, readFileSync(path, 'utf8')))
+  for (const message of messages) console.error(message)
+  process.exitCode = messages.length === 0 ? 0 : 1
+}
