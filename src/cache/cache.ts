@@ -172,7 +172,7 @@ export interface Cache {
    * number of executed requests. The keys and values of plain reads and writes must be within the
    * limits. `each` gets the outcomes of operations.
    */
-  executeRun(run: OperationBatch, answers: BatchReplies, each: OnOutcome): number
+  executeBatch(run: OperationBatch, answers: BatchReplies, each: OnOutcome): number
 
   /**
    * Executes operations in order and without interruption, on keys of any slots. An operation that
@@ -206,8 +206,9 @@ export interface Cache {
 
   /**
    * Returns a page of the entries of all databases, with values and stored keys (see
-   * `model/stored-key.ts`), in the order of slots. Cursors are as for `scanSlots`. The entries of one
-   * slot are those of one moment, up to 10,000 entries and 8 MiB. Larger slots have several pages.
+   * `model/stored-key.ts`), in the order of slots. Cursors are as for `scanSlots`. The entries of
+   * one slot are those of one moment, up to 10,000 entries and 8 MiB. Larger slots have several
+   * pages.
    */
   exportSlots(cursor: number, done: (error: CacheError | null, page: SlotPage | null) => void): void
 

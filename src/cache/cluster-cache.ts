@@ -3,11 +3,11 @@ import { slotOf } from '../model/slot.ts'
 import type { AtomicHandler, AtomicRequest, Execute, OutcomeDone } from './cache.ts'
 import type { Context } from './context.ts'
 import { type CacheStats, Counters } from './counters.ts'
-import { type BatchReplies, CommandBatchExecutor } from './execute/batch-runner.ts'
+import { type BatchReplies, BatchRunner } from './execute/batch-runner.ts'
 import { Executor, reportOutcome, strongestAck, unchangedError } from './execute/executor.ts'
 import { LargeWrites } from './execute/large-writes.ts'
 import { OperationCheck, unknownAge } from './execute/operation-check.ts'
-import { Operations } from './execute/operation-runner.ts'
+import { OperationRunner } from './execute/operation-runner.ts'
 import { CrossSlotTransactions } from './locks/cross-slot.ts'
 import { SlotLocks } from './locks/slot-locks.ts'
 import {
@@ -54,9 +54,9 @@ export class ClusterCache {
   readonly cursorScan: CursorScan
   readonly commands: ClusterCommands
   readonly #ownership: SlotOwnership
-  readonly #operations: Operations
+  readonly #operations: OperationRunner
   readonly #counters = new Counters()
-  readonly #runs: CommandBatchExecutor
+  readonly #runs: BatchRunner
   readonly #executor: Executor
   readonly #largeWrites: LargeWrites
   readonly #confirmMs: number
@@ -71,11 +71,10 @@ export class ClusterCache {
     this.context = context
     this.topology = new ClusterTopology(context, clusterInfo)
     this.#ownership = ownership
-    this.#operations = new Operations(store, ownership, hybrid, name, limits.maxValueBytes)
+    this.#operations = new OperationRunner(store, ownership, hybrid, name, limits.maxValueBytes)
     this.#largeWrites = new LargeWrites(context)
     this.check = new OperationCheck(context, this.topology)
-    const runs = (counters: Counters): CommandBatchExecutor =>
-      new CommandBatchExecutor(context, this.#largeWrites, this.#operations, this.check, counters)
+    const runs = (counters: Counters): BatchRunner => new BatchRunner(context, this.#largeWrites, this.#operations, this.check, counters)
     this.#runs = runs(this.#counters)
     this.#executor = new Executor(this.#operations, ownership)
     this.#confirmMs = forwardTimeoutMs * CONFIRM_SHARE
@@ -138,7 +137,7 @@ export class ClusterCache {
     return route !== null && route !== 'here' && this.#batches.takes(operation, route)
   }
 
-  executeRun(run: OperationBatch, answers: BatchReplies, each: OnOutcome): number {
+  executeBatch(run: OperationBatch, answers: BatchReplies, each: OnOutcome): number {
     return this.#runs.execute(run, answers, each)
   }
 
@@ -180,7 +179,7 @@ export class ClusterCache {
   /** Executes operations on several slots, with locks. They own their bytes. */
   #transactAcross(list: readonly Operation[], each: OnOutcome, done: (error: CacheError | null) => void): void {
     let outcomes: [number, Outcome][] = []
-    let refusal: ReturnType<Operations['refusalOf']> = null
+    let refusal: ReturnType<OperationRunner['refusalOf']> = null
     this.#crossSlot.run({
       keys: list.flatMap(keysOf),
       ack: strongestAck(list),
@@ -220,7 +219,7 @@ export class ClusterCache {
     this.#functions.handler = handler
   }
 
-  #executeWith(entries: Operations, origin: string): Execute {
+  #executeWith(entries: OperationRunner, origin: string): Execute {
     return (operation) => {
       operation.origin = origin
       const refusal = this.check.refusalOf(operation)

@@ -99,13 +99,13 @@ export class Database implements Cache {
     return this.#cache.keepsOrder(operation)
   }
 
-  executeRun(run: OperationBatch, answers: BatchReplies, each: OnOutcome): number {
+  executeBatch(run: OperationBatch, answers: BatchReplies, each: OnOutcome): number {
     if (this.#index !== 0) return 0
     const { buffer, count, keyStart, keyEnd } = run
     let plain = 0
     while (plain < count && buffer[keyStart[plain] as number] !== 0 && keyEnd[plain] !== keyStart[plain]) plain++
     run.count = plain
-    const executed = this.#cache.executeRun(run, answers, each)
+    const executed = this.#cache.executeBatch(run, answers, each)
     run.count = count
     return executed
   }

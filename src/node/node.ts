@@ -22,7 +22,7 @@ import { FEATURE_LEVEL, PROTOCOL_MAX, PROTOCOL_MIN } from '../model/peer-protoco
 import { slotOf } from '../model/slot.ts'
 import { databaseOf, LEASES } from '../model/stored-key.ts'
 import { type PeerIdentity, Replication, type ReplicationStats, TICK_MS } from '../replication/index.ts'
-import { absenceOf, createStore, DepartedKeys, type EvictionPolicy, Maintenance, type Store, type StoreStats } from '../store/index.ts'
+import { absenceOf, createStore, type EvictionPolicy, Maintenance, RemovedKeys, type Store, type StoreStats } from '../store/index.ts'
 import { Calls, type CallsStats } from '../transport/calls.ts'
 import { Links } from '../transport/links.ts'
 import { Relay, type RelayStats } from '../transport/relay.ts'
@@ -31,7 +31,7 @@ import { ClockSync } from './clock-sync.ts'
 import { ClusterMembers, type ClusterMembersOptions } from './cluster-members.ts'
 import { FeatureLevel } from './feature-level.ts'
 import { NodeClusterInfo } from './node-cluster-info.ts'
-import { StreamReach } from './peer-reachability.ts'
+import { PeerReachability } from './peer-reachability.ts'
 
 export interface NodeOptions extends ClusterMembersOptions {
   /** Streams of other clusters are rejected. */
@@ -95,12 +95,12 @@ export class Node {
   readonly #clock: Clock
   readonly #membership: Swim
   readonly #store: Store
-  readonly #departed: DepartedKeys
+  readonly #departed: RemovedKeys
   readonly #maintenance: Maintenance
   readonly #links: Links
   readonly #calls: Calls
   readonly #relay: Relay
-  readonly #reach: StreamReach
+  readonly #reach: PeerReachability
   readonly #hybrid: HybridClock
   readonly #clockSync: ClockSync
   readonly #featureLevel: FeatureLevel
@@ -138,7 +138,7 @@ export class Node {
     })
     this.#calls = new Calls(clock, logger)
     this.#relay = new Relay({ calls: this.#calls, clock, random, others: () => this.#others() })
-    this.#reach = new StreamReach({
+    this.#reach = new PeerReachability({
       clock,
       logger,
       membership: this.#membership,
@@ -154,7 +154,7 @@ export class Node {
       logger,
       onTrouble: (name) => this.#membership.hintUnreachable(name),
     })
-    this.#departed = new DepartedKeys(options.maxMemoryBytes, this.#hybrid.physicalMs())
+    this.#departed = new RemovedKeys(options.maxMemoryBytes, this.#hybrid.physicalMs())
     this.#store = createStore(
       {
         maxMemoryBytes: options.maxMemoryBytes,

@@ -19,7 +19,7 @@ import type { Address } from '../transport/transport.ts'
  */
 const PATIENCE_MS = 10_000
 
-export interface StreamReachParts {
+export interface PeerReachabilityParts {
   readonly clock: Clock
   readonly logger: Logger
   readonly membership: Pick<Swim, 'members'>
@@ -35,8 +35,8 @@ interface Failure {
   reported: boolean
 }
 
-export class StreamReach {
-  readonly #parts: StreamReachParts
+export class PeerReachability {
+  readonly #parts: PeerReachabilityParts
   /** By name of a live member. */
   readonly #failures = new Map<string, Failure>()
   #live = 0
@@ -44,7 +44,7 @@ export class StreamReach {
   #hasReached = false
   #fewSinceMs = -1
 
-  constructor(parts: StreamReachParts) {
+  constructor(parts: PeerReachabilityParts) {
     this.#parts = parts
   }
 

@@ -3,7 +3,7 @@
  * together. Each of them uses only the cache.
  */
 
-import type { Server as HttpServer } from 'node:http'
+import type { Server as NodeHttpServer } from 'node:http'
 import type { AccessControl } from '../access/index.ts'
 import type { Cache } from '../cache/index.ts'
 import type { Options } from '../config/index.ts'
@@ -15,10 +15,10 @@ import type { Metrics } from '../observability/index.ts'
 import type { RequestLog } from '../observability/request-log.ts'
 import type { AskTop } from '../observability/top/top-report.ts'
 import { ClientMemory } from '../protocols/connections/client-memory.ts'
-import { GrpcGateway } from '../protocols/grpc/index.ts'
-import { HttpConnection, HttpGateway, type HttpGatewayOptions, interposeConnections } from '../protocols/http/index.ts'
-import { type InfoSection, type RedisSettings, RespGateway, type Snapshots } from '../protocols/resp/index.ts'
-import { TextGateway } from '../protocols/text/index.ts'
+import { GrpcServer } from '../protocols/grpc/index.ts'
+import { HttpConnection, HttpServer, type HttpServerOptions, interposeConnections } from '../protocols/http/index.ts'
+import { type InfoSection, type RedisSettings, RespServer, type Snapshots } from '../protocols/resp/index.ts'
+import { TextServer } from '../protocols/text/index.ts'
 import { type OutputBytes, type ProtocolStats, registerProtocolMetrics } from './metrics/protocols.ts'
 import type { ProtocolTls } from './protocol-tls.ts'
 
@@ -38,7 +38,7 @@ export interface ProtocolServersOptions {
   readonly settings: RedisSettings
   readonly snapshots: Snapshots | null
   /** See `RouteParts.overview`. */
-  readonly overview: HttpGatewayOptions['overview']
+  readonly overview: HttpServerOptions['overview']
   readonly top: AskTop
 }
 
@@ -56,10 +56,10 @@ export class ProtocolServers {
   readonly #clock: Clock
   readonly #tls: ProtocolTls
   readonly clientMemory: ClientMemory
-  readonly #http: HttpGateway
-  readonly #resp: RespGateway
-  readonly #text: TextGateway
-  readonly #grpc: GrpcGateway
+  readonly #http: HttpServer
+  readonly #resp: RespServer
+  readonly #text: TextServer
+  readonly #grpc: GrpcServer
 
   constructor(options: Options, parts: ProtocolServersOptions) {
     const { access, cache, clock, random, logger, version, metrics, requests, tls, ready, info, settings, snapshots, overview } = parts
@@ -77,7 +77,7 @@ export class ProtocolServers {
     this.#clock = clock
     this.#tls = tls
     this.clientMemory = clientMemory
-    this.#http = new HttpGateway({
+    this.#http = new HttpServer({
       ...common,
       idleTimeoutMs: idleTimeoutMs === 0 ? HTTP_IDLE_MS : idleTimeoutMs,
       version,
@@ -89,7 +89,7 @@ export class ProtocolServers {
       tls: tls.ports.http,
       observe: observe.http,
     })
-    this.#resp = new RespGateway({
+    this.#resp = new RespServer({
       ...common,
       random,
       version,
@@ -105,8 +105,8 @@ export class ProtocolServers {
       clusterTls: tls.ports.cluster,
       observe: observe.resp,
     })
-    this.#text = new TextGateway({ ...common, tls: tls.ports.text, observe: observe.text })
-    this.#grpc = new GrpcGateway({ ...common, tls: tls.ports.grpc, ready: () => ready().ok, observe: observe.grpc })
+    this.#text = new TextServer({ ...common, tls: tls.ports.text, observe: observe.text })
+    this.#grpc = new GrpcServer({ ...common, tls: tls.ports.grpc, ready: () => ready().ok, observe: observe.grpc })
   }
 
   /** Rejects if a port is taken. */
@@ -139,7 +139,7 @@ export class ProtocolServers {
    * Applies the limits for clients to another HTTP server: one request at a time, and the shared
    * memory limit.
    */
-  limitClients(server: HttpServer): void {
+  limitClients(server: NodeHttpServer): void {
     interposeConnections(server, (socket) => new HttpConnection(socket, this.#clock, this.clientMemory))
   }
 

@@ -6,7 +6,7 @@
 import { Entry, INVALIDATED } from '../model/entry.ts'
 import { type Departure, laterDeparture, PRECISION_MS } from '../model/removal-reason.ts'
 import { databaseOf } from '../model/stored-key.ts'
-import type { DepartedKeys } from './departed-keys.ts'
+import type { RemovedKeys } from './departed-keys.ts'
 import type { Store } from './store.ts'
 
 /**
@@ -16,7 +16,7 @@ import type { Store } from './store.ts'
 const BULK_REASON_MS = 60 * 60_000
 
 /** `lostMs` is when the slot of the key was lost in a failover, or 0. O(1). */
-export function absenceOf(store: Store, departed: DepartedKeys, key: Buffer, lostMs: number, nowMs: number): Departure {
+export function absenceOf(store: Store, departed: RemovedKeys, key: Buffer, lostMs: number, nowMs: number): Departure {
   const found = new Entry()
   // An invalidated entry moves to the departed keys during this call.
   if (store.peek(key, 0, key.length, found)) {

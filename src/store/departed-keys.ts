@@ -22,7 +22,7 @@ const BUCKET_WORDS = BUCKET * RECORD_WORDS
 const MAX_BUCKETS = 2 ** 17
 const HASH = new HalfSipHash(1, 2)
 
-export class DepartedKeys {
+export class RemovedKeys {
   readonly #sinceMs: number
   readonly #buckets: number
   /** Times are seconds since `#sinceMs`, from 1 on, times four, plus the number of the reason. */

@@ -4,7 +4,7 @@ import { SlabStore } from './slab-store.ts'
 import type { Store, StoreOptions } from './store.ts'
 
 export { absenceOf } from './absence.ts'
-export { DepartedKeys } from './departed-keys.ts'
+export { RemovedKeys } from './departed-keys.ts'
 export { Maintenance } from './maintenance.ts'
 export { EVICTION_SAMPLES } from './options.ts'
 export type {

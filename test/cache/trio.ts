@@ -3,7 +3,7 @@
 import { Counters } from '../../src/cache/counters.ts'
 import { Executor } from '../../src/cache/execute/executor.ts'
 import { LargeWrites } from '../../src/cache/execute/large-writes.ts'
-import { Operations } from '../../src/cache/execute/operation-runner.ts'
+import { OperationRunner } from '../../src/cache/execute/operation-runner.ts'
 import { OPERATION_GET, OPERATION_SET, type Operation } from '../../src/cache/operation.ts'
 import { operationRequest, transactionRequest } from '../../src/cache/remote/remote-request.ts'
 import { RequestRouter } from '../../src/cache/remote/request-router.ts'
@@ -30,7 +30,7 @@ export class Member extends FakeMember {
 
   constructor(name: string, network: FakeNetwork, options: Partial<StoreOptions> = {}) {
     super(name, network, options)
-    this.#executor = new Executor(new Operations(this.store, this, this.hybrid, () => name, 16 * MIB), this)
+    this.#executor = new Executor(new OperationRunner(this.store, this, this.hybrid, () => name, 16 * MIB), this)
     const largeWrites = new LargeWrites(this.context())
     this.router = new RequestRouter(this.context(TIMEOUT_MS), this.#executor, largeWrites, this.counters)
   }

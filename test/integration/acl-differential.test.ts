@@ -6,7 +6,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type AccessControl, parseUsers } from '../../src/access/index.ts'
 import { randomBelow, SeededRandom, SystemRandom } from '../../src/lib/random.ts'
-import { COMMANDS, commandPermissions, type RespGateway } from '../../src/protocols/resp/index.ts'
+import { COMMANDS, commandPermissions, type RespServer } from '../../src/protocols/resp/index.ts'
 import { accessWith, INDEX } from '../support/access.ts'
 import { localCache } from '../support/local-cache.ts'
 import { RawClient } from '../support/raw-resp.ts'
@@ -46,7 +46,7 @@ const STRICTER: ReadonlySet<string> = new Set(['bitfield', 'sort', 'sort_ro'])
 
 interface Context {
   redis: RedisServer
-  gateway: RespGateway
+  gateway: RespServer
   access: AccessControl
   port: number
 }

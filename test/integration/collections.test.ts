@@ -3,7 +3,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { JackdawClient } from '../../src/client/index.ts'
 import { SILENT } from '../../src/lib/logger.ts'
-import { TextGateway } from '../../src/protocols/text/index.ts'
+import { TextServer } from '../../src/protocols/text/index.ts'
 import { httpServer } from '../protocols/http/harness.ts'
 import { LineClient } from '../protocols/text/line-client.ts'
 import { accessWith } from '../support/access.ts'
@@ -24,7 +24,7 @@ const COLLECTIONS = [
 
 const { cache, clock } = localCache()
 const [http, resp] = [httpServer({ cache }), respClient({ cache })]
-const text = new TextGateway({
+const text = new TextServer({
   access: accessWith(),
   cache,
   clock,

@@ -1,7 +1,7 @@
 /** The page `/docs` in a real browser. Without Chromium, the tests are skipped. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { HttpGateway } from '../../src/protocols/http/index.ts'
+import type { HttpServer } from '../../src/protocols/http/index.ts'
 import { httpServer } from '../protocols/http/harness.ts'
 import { accessWith } from '../support/access.ts'
 import { Browser, browserPath } from '../support/browser.ts'
@@ -9,7 +9,7 @@ import { call } from '../support/http-client.ts'
 import { localCache } from '../support/local-cache.ts'
 
 interface Context {
-  gateway: HttpGateway
+  gateway: HttpServer
   port: number
   browser: Browser
 }

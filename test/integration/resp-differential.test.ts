@@ -9,7 +9,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Random, randomBelow, SeededRandom, SystemRandom } from '../../src/lib/random.ts'
-import { COMMANDS, type RespGateway } from '../../src/protocols/resp/index.ts'
+import { COMMANDS, type RespServer } from '../../src/protocols/resp/index.ts'
 import { CommandStream, type StreamedCommand, StreamedRun } from '../support/command-stream.ts'
 import { localCache } from '../support/local-cache.ts'
 import { type Argument, encodeCommand, RawClient } from '../support/raw-resp.ts'
@@ -20,7 +20,7 @@ import { CONVERSATIONS } from './resp-conversations.ts'
 
 interface Context {
   redis: RedisServer
-  gateway: RespGateway
+  gateway: RespServer
   port: number
 }
 

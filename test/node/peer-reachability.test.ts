@@ -3,7 +3,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SILENT } from '../../src/lib/logger.ts'
 import type { Member } from '../../src/membership/index.ts'
-import { StreamReach } from '../../src/node/peer-reachability.ts'
+import { PeerReachability } from '../../src/node/peer-reachability.ts'
 import { meta } from '../membership/swim-cluster.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 
@@ -20,7 +20,7 @@ class Scene {
   readonly clock = new FakeClock()
   readonly open = new Set<string>()
   live: readonly string[] = []
-  readonly reach = new StreamReach({
+  readonly reach = new PeerReachability({
     clock: this.clock,
     logger: SILENT,
     membership: { members: () => this.live.map(alive) },

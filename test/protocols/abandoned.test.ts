@@ -71,7 +71,7 @@ test('RESP: the client closes the connection during several commands', async () 
   const { cache } = localCache()
   const deaf = new DeafCache()
   cache.select = () => cache
-  cache.executeRun = () => 0
+  cache.executeBatch = () => 0
   cache.execute = (operation, done) => deaf.execute(operation, done)
   const running = await startGateway({ cache })
   try {
@@ -90,7 +90,7 @@ test('RESP: commands that waited behind others count as received at the same tim
   const { cache } = localCache()
   const asked: { readonly late: boolean; readonly done: OutcomeDone }[] = []
   cache.select = () => cache
-  cache.executeRun = () => 0
+  cache.executeBatch = () => 0
   cache.execute = ({ receivedMs, flags }, done) =>
     asked.push({ late: receivedMs > 0 && performance.now() - receivedMs >= LATE_MS && (flags & MAYBE_LATER) !== 0, done })
   const running = await startGateway({ cache })

@@ -10,7 +10,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { AccessControl } from '../../src/access/index.ts'
 import { parseUsers } from '../../src/access/index.ts'
-import { type HttpGateway, routeTable } from '../../src/protocols/http/index.ts'
+import { type HttpServer, routeTable } from '../../src/protocols/http/index.ts'
 import { accessWith, INDEX } from '../support/access.ts'
 import { FakeCache } from '../support/fake-cache.ts'
 import type { Failure } from './grpc/grpc-client.ts'
@@ -38,7 +38,7 @@ interface Http {
 async function withHttp(use: (http: Http) => Promise<void>): Promise<void> {
   const access = accessWith(USERS)
   const cache = new FakeCache()
-  const gateway: HttpGateway = httpServer({ cache, access })
+  const gateway: HttpServer = httpServer({ cache, access })
   const port = await gateway.listen('127.0.0.1', 0)
   const ask = async (path: string, login?: string, options: RequestInit = {}): Promise<string> => {
     const headers = { connection: 'close', ...(login === undefined ? {} : { authorization: basic(login) }), ...options.headers }

@@ -8,7 +8,7 @@ import * as assert from 'uvu/assert'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 import type { ClientMemory } from '../../src/protocols/connections/client-memory.ts'
-import { TextGateway } from '../../src/protocols/text/index.ts'
+import { TextServer } from '../../src/protocols/text/index.ts'
 import { accessWith } from '../support/access.ts'
 import { clientMemory } from '../support/client-memory.ts'
 import { FakeClock } from '../support/fake-clock.ts'
@@ -55,7 +55,7 @@ const TEXT: Protocol = {
   start: async (memory) => {
     const options = { clock: new SystemClock(), logger: SILENT, observe: () => {}, maxClients: 1000 }
     const { cache } = localCache({ maxMemoryBytes: 256 * MIB })
-    const gateway = new TextGateway({ access: accessWith(), ...options, cache, idleTimeoutMs: 0, clientMemory: memory })
+    const gateway = new TextServer({ access: accessWith(), ...options, cache, idleTimeoutMs: 0, clientMemory: memory })
     const port = await gateway.listen('127.0.0.1', 0)
     return { port, executed: () => gateway.stats().commandsTotal.get, close: () => gateway.close(0) }
   },

@@ -3,7 +3,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { Entry } from '../../src/model/entry.ts'
-import { absenceOf, createStore, DepartedKeys } from '../../src/store/index.ts'
+import { absenceOf, createStore, RemovedKeys } from '../../src/store/index.ts'
 
 const test = suite('store: absence')
 
@@ -17,7 +17,7 @@ function empty(reservedBytes = 0) {
     { maxMemoryBytes: 2 ** 22, evictionPolicy: 'noeviction', tombstoneMs: 1000, reservedBytes },
     new SeededRandom(1),
   )
-  const departed = new DepartedKeys(0, START_MS)
+  const departed = new RemovedKeys(0, START_MS)
   return { store, departed, at: (nowMs: number) => absenceOf(store, departed, KEY, 0, nowMs) }
 }
 

@@ -130,7 +130,7 @@ export class FakeCache implements Cache {
   }
 
   /** All requests use `execute`. */
-  executeRun(): number {
+  executeBatch(): number {
     return 0
   }
 

@@ -3,7 +3,7 @@
  * bridge. Links can be cut, and packets can be dropped in one direction. Requires Linux, root, and
  * the programs `ip` and `iptables`.
  *
- *   this process -- veth -- [ hub: bridge ] -- veth -- [ host 0: eth0, lo ]
+ *   this process -- veth -- [ server: bridge ] -- veth -- [ host 0: eth0, lo ]
  *                                           -- veth -- [ host 1: eth0, lo ]
  *
  * The bridge has its own namespace, so that the firewall of the machine has no effect. Addresses
@@ -75,11 +75,11 @@ export class Network {
 
   /** Cuts the link in both directions, without notifying anybody. */
   cut(host: number): void {
-    ip(['-n', this.#hub, 'link', 'set', `p${host}`, 'down'])
+    ip(['-n', this.#server, 'link', 'set', `p${host}`, 'down'])
   }
 
   reconnect(host: number): void {
-    ip(['-n', this.#hub, 'link', 'set', `p${host}`, 'up'])
+    ip(['-n', this.#server, 'link', 'set', `p${host}`, 'up'])
   }
 
   /** Drops all packets from `others` at `host`, but not in the other direction. */
@@ -104,8 +104,8 @@ export class Network {
     removeOf(process.pid)
   }
 
-  get #hub(): string {
-    return `${this.#prefix}-hub`
+  get #server(): string {
+    return `${this.#prefix}-server`
   }
 
   #host(host: number): string {
@@ -113,18 +113,18 @@ export class Network {
   }
 
   #make(hosts: number): void {
-    ip(['netns', 'add', this.#hub])
-    ip(['link', 'add', this.#prefix, 'type', 'veth', 'peer', 'name', 'up0', 'netns', this.#hub])
-    const hub = ['link add bridge type bridge', 'link set bridge up', 'link set up0 master bridge', 'link set up0 up']
+    ip(['netns', 'add', this.#server])
+    ip(['link', 'add', this.#prefix, 'type', 'veth', 'peer', 'name', 'up0', 'netns', this.#server])
+    const server = ['link add bridge type bridge', 'link set bridge up', 'link set up0 master bridge', 'link set up0 up']
     for (let host = 0; host < hosts; host++) {
       ip(['netns', 'add', this.#host(host)])
-      hub.push(
+      server.push(
         `link add p${host} type veth peer name eth0 netns ${this.#host(host)}`,
         `link set p${host} master bridge`,
         `link set p${host} up`,
       )
     }
-    ip(['-n', this.#hub, '-batch', '-'], hub)
+    ip(['-n', this.#server, '-batch', '-'], server)
     for (let host = 0; host < hosts; host++)
       ip(['-n', this.#host(host), '-batch', '-'], ['link set lo up', `addr add ${this.address(host)}/24 dev eth0`, 'link set eth0 up'])
     ip(['-batch', '-'], [`addr add ${this.#subnet}.1/24 dev ${this.#prefix}`, `link set ${this.#prefix} up`])

@@ -1,5 +1,5 @@
 /** Sends the same commands to redis-server and to a gateway, and compares the replies. */
-import type { RespGateway } from '../../src/protocols/resp/index.ts'
+import type { RespServer } from '../../src/protocols/resp/index.ts'
 import { localCache } from './local-cache.ts'
 import { type Argument, encodeCommand, RawClient } from './raw-resp.ts'
 import { RedisServer } from './redis-server.ts'
@@ -17,12 +17,12 @@ const alikeByName: Alike = ([name], wanted, answered) => alike(likenessOf(name a
 
 export class RedisTwin {
   readonly #redis: RedisServer
-  readonly #gateway: RespGateway
+  readonly #gateway: RespServer
   readonly theirs: RawClient
   readonly ours: RawClient
   readonly #sent: string[] = []
 
-  private constructor(redis: RedisServer, gateway: RespGateway, theirs: RawClient, ours: RawClient) {
+  private constructor(redis: RedisServer, gateway: RespServer, theirs: RawClient, ours: RawClient) {
     this.#redis = redis
     this.#gateway = gateway
     this.theirs = theirs

@@ -6,12 +6,12 @@
 import { SystemClock } from '../../src/lib/clock.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 import { SystemRandom } from '../../src/lib/random.ts'
-import { RespGateway, type RespGatewayOptions } from '../../src/protocols/resp/index.ts'
+import { RespServer, type RespServerOptions } from '../../src/protocols/resp/index.ts'
 import { accessWith } from './access.ts'
 import { clientMemory } from './client-memory.ts'
 
-export function respClient(options: Pick<RespGatewayOptions, 'cache'> & Partial<RespGatewayOptions>): RespGateway {
-  return new RespGateway({
+export function respClient(options: Pick<RespServerOptions, 'cache'> & Partial<RespServerOptions>): RespServer {
+  return new RespServer({
     access: accessWith(),
     clock: new SystemClock(),
     logger: SILENT,

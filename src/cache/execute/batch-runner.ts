@@ -16,7 +16,7 @@ import type { Counters } from '../counters.ts'
 import { IS_OPERATION, type OnOutcome, OPERATION_GET, type Operation, type OperationBatch } from '../operation.ts'
 import type { LargeWrites } from './large-writes.ts'
 import type { OperationCheck } from './operation-check.ts'
-import type { Operations } from './operation-runner.ts'
+import type { OperationRunner } from './operation-runner.ts'
 
 /** Receives the results of a batch in order. */
 export interface BatchReplies {
@@ -36,10 +36,10 @@ export interface BatchReplies {
 /** A longer value ends the batch, so that the caller can check its time slice and its output. */
 const LONG_BYTES = 4096
 
-export class CommandBatchExecutor {
+export class BatchRunner {
   readonly #context: Context
   readonly #largeWrites: LargeWrites
-  readonly #operations: Operations
+  readonly #operations: OperationRunner
   readonly #check: OperationCheck
   readonly #counters: Counters
   /** Refers to memory of the store. */
@@ -47,7 +47,7 @@ export class CommandBatchExecutor {
   readonly #written = new Entry()
   readonly #handle = new EntryHandle()
 
-  constructor(context: Context, largeWrites: LargeWrites, operations: Operations, check: OperationCheck, counters: Counters) {
+  constructor(context: Context, largeWrites: LargeWrites, operations: OperationRunner, check: OperationCheck, counters: Counters) {
     this.#context = context
     this.#largeWrites = largeWrites
     this.#operations = operations

@@ -21,7 +21,7 @@ import {
 } from '../operation.ts'
 import type { SlotOwnership } from '../ownership.ts'
 import { writesRefused } from './operation-check.ts'
-import type { Effect, Operations } from './operation-runner.ts'
+import type { Effect, OperationRunner } from './operation-runner.ts'
 
 export type Done = (error: CacheError | null) => void
 
@@ -29,10 +29,10 @@ export type Done = (error: CacheError | null) => void
 const LEASE_CONFIRM_MS = 500
 
 export class Executor {
-  readonly #operations: Operations
+  readonly #operations: OperationRunner
   readonly #ownership: SlotOwnership
 
-  constructor(operations: Operations, ownership: SlotOwnership) {
+  constructor(operations: OperationRunner, ownership: SlotOwnership) {
     this.#operations = operations
     this.#ownership = ownership
   }
@@ -77,7 +77,7 @@ export class Executor {
     this.#ownership.waitForAck(slot, false, Math.min(confirmMs, LEASE_CONFIRM_MS), () => done(null, saved))
   }
 
-  /** See `Operations.answerBytes`. */
+  /** See `OperationRunner.answerBytes`. */
   answerBytes(list: readonly Operation[]): number {
     return this.#operations.answerBytes(list)
   }
@@ -95,7 +95,7 @@ export class Executor {
 
   /** Runs a function of several operations without interruption. */
   runFunction(
-    run: (operations: Operations) => void,
+    run: (operations: OperationRunner) => void,
     slot: number,
     ack: AckMode,
     confirmMs: number,

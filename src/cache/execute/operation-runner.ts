@@ -120,7 +120,7 @@ type Writes = Pick<SlotOwnership, 'write' | 'writesMayWait'>
 /** Longer entries that an operation returns and replaces get memory of their own. */
 const OLD_BYTES = 4096
 
-export class Operations {
+export class OperationRunner {
   readonly #store: Entries
   readonly #ownership: Writes
   readonly #hybrid: HybridClock

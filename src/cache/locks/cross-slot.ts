@@ -20,7 +20,7 @@ import type { Timing } from '../../lib/timing.ts'
 import { CacheError } from '../../model/errors.ts'
 import { slotOf } from '../../model/slot.ts'
 import type { Context } from '../context.ts'
-import { Operations } from '../execute/operation-runner.ts'
+import { OperationRunner } from '../execute/operation-runner.ts'
 import { ACK_LOCAL, type AckMode, LATE_MS, type Requester } from '../operation.ts'
 import { LOCK_MS, MAX_LOCK_WAIT_MS, MAX_LOCKED_KEYS, TRANSACTION_RETRY_MS } from '../options.ts'
 import { LOCK, type Reply, UNLOCK } from '../remote/call-table.ts'
@@ -35,7 +35,7 @@ export interface CrossSlotRequest {
   readonly requester: Requester | null
   readonly timing: Timing | null
   /** Executes operations on these keys. Called again if nothing could be written. */
-  readonly run: (operations: Operations) => void
+  readonly run: (operations: OperationRunner) => void
   /** Called once, at the latest after the timeout. */
   readonly done: (error: CacheError | null) => void
 }
@@ -94,7 +94,7 @@ export class CrossSlotTransactions {
       else {
         const startedMs = clock.now()
         request.timing?.enter('execute')
-        request.run(new Operations(entries, entries, hybrid, name, limits.maxValueBytes))
+        request.run(new OperationRunner(entries, entries, hybrid, name, limits.maxValueBytes))
         // The next attempt would take as long.
         const isTooSlow = clock.now() - startedMs > LOCK_MS / 2 && clock.now() - attempt.lockedMs > LOCK_MS
         if (isTooSlow && entries.hasWrites) this.#abort(attempt, attempt.keys.length, tooSlow())

@@ -12,7 +12,7 @@ import { ByteReader, ByteWriter, MalformedError } from '../../lib/bytes.ts'
 import type { OutcomeDone } from '../cache.ts'
 import type { Context } from '../context.ts'
 import type { Counters } from '../counters.ts'
-import type { CommandBatchExecutor } from '../execute/batch-runner.ts'
+import type { BatchRunner } from '../execute/batch-runner.ts'
 import type { Executor } from '../execute/executor.ts'
 import { ACK_LOCAL, errorOfForwarded, LATE_MS, Operation, OperationBatch } from '../operation.ts'
 import { MAX_BATCH_ANSWER_BYTES } from '../options.ts'
@@ -30,7 +30,7 @@ export class BatchServer {
   readonly #operation = new Operation()
   #answer = new ByteWriter(MAX_BATCH_ANSWER_BYTES / 8)
   readonly #answers = new PeerBatchReplies(this.#answer)
-  readonly #runs: CommandBatchExecutor
+  readonly #runs: BatchRunner
   readonly #run = new OperationBatch()
   /** Number of the next operations to execute one by one. */
   #single = 0
@@ -44,7 +44,7 @@ export class BatchServer {
    * `runs` is separate from the one for clients, because statistics count where a request was
    * received.
    */
-  constructor(context: Context, executor: Executor, runs: CommandBatchExecutor, counters: Counters) {
+  constructor(context: Context, executor: Executor, runs: BatchRunner, counters: Counters) {
     this.#counters = counters
     this.#runs = runs
     this.#context = context

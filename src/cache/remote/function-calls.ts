@@ -13,7 +13,7 @@ import { databaseOf } from '../../model/stored-key.ts'
 import type { AtomicHandler, AtomicRequest } from '../cache.ts'
 import type { Context } from '../context.ts'
 import type { Executor } from '../execute/executor.ts'
-import type { Operations } from '../execute/operation-runner.ts'
+import type { OperationRunner } from '../execute/operation-runner.ts'
 import type { AckMode, Operation, Outcome } from '../operation.ts'
 import { ANSWER_DONE, encodeError, readTiming, TIMING_BYTES, writeTiming } from './operation-messages.ts'
 import { MAX_ANSWER_BYTES } from './remote-request.ts'
@@ -23,7 +23,7 @@ import type { RequestRouter } from './request-router.ts'
 const KIND_FUNCTION = 34
 const REQUEST = struct({ slot: u16, timeoutMs: u32, ack: u8, keys: list(u32, block), body: block, origin: text })
 
-export type ExecuteWith = (operations: Operations, origin: string) => (operation: Operation) => Outcome
+export type ExecuteWith = (operations: OperationRunner, origin: string) => (operation: Operation) => Outcome
 
 export class FunctionCalls {
   readonly #router: RequestRouter
@@ -77,7 +77,7 @@ export class FunctionCalls {
     }
     const execute = (confirmMs: number): void => {
       let result: Buffer = Buffer.of()
-      const run = (operations: Operations): void => {
+      const run = (operations: OperationRunner): void => {
         result = handler(body, keys, this.#executeWith(operations, origin), databaseOf(first, 0))
       }
       this.#executor.runFunction(run, slot, ack as AckMode, confirmMs, timing, (error) => {

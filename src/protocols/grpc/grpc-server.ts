@@ -36,7 +36,7 @@ import { Health, healthDefinition } from './health.ts'
 import { Listener } from './listener.ts'
 import { implementationOf, type MethodContext, type Methods } from './method.ts'
 
-export interface GrpcGatewayOptions {
+export interface GrpcServerOptions {
   readonly access: AccessControl
   readonly cache: Cache
   readonly clock: Clock
@@ -74,7 +74,7 @@ const PROTO_FILES = ['proto/jackdaw/cache/v1/cache.proto', 'proto/jackdaw/cluste
  */
 const PROTO_OPTIONS = { keepCase: true, longs: String, enums: String, defaults: true, oneofs: true }
 
-export class GrpcGateway {
+export class GrpcServer {
   readonly #clock: Clock
   readonly #counters: GrpcCounters
   readonly #server: Server
@@ -86,7 +86,7 @@ export class GrpcGateway {
   #injector: ConnectionInjector | null = null
   #draining = false
 
-  constructor(options: GrpcGatewayOptions) {
+  constructor(options: GrpcServerOptions) {
     const { cache, clock, logger, maxClients, clientMemory, tls, idleTimeoutMs, requests = new RequestLog(clock) } = options
     const { maxKeyBytes, maxValueBytes } = cache.limits
     this.#clock = clock

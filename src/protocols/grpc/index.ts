@@ -1,3 +1,3 @@
 /** The public interface of the gRPC server. */
-export { GrpcGateway, type GrpcGatewayOptions } from './grpc-server.ts'
+export { GrpcServer, type GrpcServerOptions } from './grpc-server.ts'
 export type { GrpcMethod, GrpcStats } from './grpc-stats.ts'

@@ -1,6 +1,6 @@
 /**
- * Error responses: `{"error":{"code","message"}}`, with the status from the table in model/errors.ts.
- * Errors of Fastify and of Node's parser are translated to rows of this table.
+ * Error responses: `{"error":{"code","message"}}`, with the status from the table in
+ * model/errors.ts. Errors of Fastify and of Node's parser are translated to rows of this table.
  */
 
 import { STATUS_CODES } from 'node:http'

@@ -39,7 +39,7 @@ import { pathOf } from './request/request-target.ts'
 import { patternOf, type ReadyState, type Route, type RouteBody, type RouteParts } from './routes/route.ts'
 import { RouteTable } from './routes/route-table.ts'
 
-export interface HttpGatewayOptions {
+export interface HttpServerOptions {
   readonly access: AccessControl
   readonly cache: Cache
   readonly clock: Clock
@@ -110,8 +110,8 @@ const BYTE_ORDER_MARK = Buffer.from('\ufeff')
 /** Some libraries send this with every POST. */
 const EMPTY_JSON = /^(?:\{\}|null)?$/
 
-export class HttpGateway {
-  readonly #options: HttpGatewayOptions
+export class HttpServer {
+  readonly #options: HttpServerOptions
   readonly #clock: Clock
   readonly #context: ExchangeContext
   readonly #counters: HttpCounters
@@ -121,7 +121,7 @@ export class HttpGateway {
   readonly #listener: Listener
   readonly #app: FastifyInstance
 
-  constructor(options: HttpGatewayOptions) {
+  constructor(options: HttpServerOptions) {
     const { clock, logger, clientMemory, maxClients, tls, requests = new RequestLog(clock) } = options
     this.#options = options
     this.#clock = clock

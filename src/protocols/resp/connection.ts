@@ -18,11 +18,11 @@ import type { ClientAccount, ClientMemory, MemoryClient } from '../connections/c
 import { certificateName } from '../connections/client-tls.ts'
 import { requestDeadlineMs } from '../connections/request-timeout.ts'
 import { WaitingInput } from '../connections/waiting-input.ts'
-import { Executor, type ExecutorContext } from './execute/dispatcher.ts'
+import { Dispatcher, type ExecutorContext } from './execute/dispatcher.ts'
 import type { Output } from './execute/pipeline.ts'
 import type { BufferUser, ReplyBufferPool } from './reply-buffer-pool.ts'
 import type { Receiver } from './session/pubsub.ts'
-import { type GatewayState, Session, type SessionControl } from './session/session.ts'
+import { type RespServerState, Session, type SessionControl } from './session/session.ts'
 import { type SocketReader, sentBytes } from './shared-read-buffer.ts'
 import { COMMAND, CROSS_PROTOCOL, NEEDS_MORE, Parser, type ParserLimits } from './wire/parser.ts'
 import type { ReplySink, ReplyWriter } from './wire/reply-writer.ts'
@@ -39,7 +39,7 @@ export interface RespCounters {
 }
 
 export interface ConnectionContext extends ExecutorContext {
-  readonly hub: GatewayState
+  readonly server: RespServerState
   readonly reader: SocketReader
   readonly writers: ReplyBufferPool
   readonly counters: RespCounters
@@ -77,7 +77,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   readonly #socket: Socket
   readonly #encrypted: boolean
   readonly #context: ConnectionContext
-  readonly #executor: Executor
+  readonly #executor: Dispatcher
   /** Borrowed from the pool while there is something to write. */
   #writer: ReplyWriter | null = null
   #working = false
@@ -124,20 +124,20 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     this.#encrypted = socket instanceof TLSSocket
     this.#context = context
     this.source = new Parser(context.parserLimits)
-    this.#timeSlice = new TimeSlice(context.hub.clock)
+    this.#timeSlice = new TimeSlice(context.server.clock)
     this.session = new Session({
       id,
       // A socket that is already closed has no address.
       address: formatAddress(socket.remoteAddress ?? '?', socket.remotePort ?? 0),
       localAddress: formatAddress(socket.localAddress ?? '?', socket.localPort ?? 0),
       local: isSameMachine(socket.remoteAddress, socket.localAddress),
-      hub: context.hub,
+      server: context.server,
       control: this,
       cache: context.cache,
     })
-    const user = this.#encrypted ? context.hub.access.certified(certificateName(socket)) : null
+    const user = this.#encrypted ? context.server.access.certified(certificateName(socket)) : null
     if (user !== null) this.session.logIn(user)
-    this.#executor = new Executor(this.session, this, context)
+    this.#executor = new Dispatcher(this.session, this, context)
     this.#account = context.clientMemory.open(this)
     socket.setNoDelay(true)
     socket.on('drain', () => this.#onDrain())
@@ -214,8 +214,8 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   end(): void {
     if (this.#endedMs >= 0 || this.#closed) return
     this.#executor.unblock(FORCED)
-    this.#endedMs = this.#context.hub.clock.now()
-    this.#context.hub.tracking.turnOff(this.session)
+    this.#endedMs = this.#context.server.clock.now()
+    this.#context.server.tracking.turnOff(this.session)
     this.#dropInput()
     this.#schedule()
   }
@@ -335,7 +335,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   take(buffer: Buffer, end: number): boolean {
     const socket = this.#socket
     if (this.#closed || socket.destroyed) return true
-    this.#context.hub.snapshots?.commitDeferred()
+    this.#context.server.snapshots?.commitDeferred()
     this.#context.counters.bytesOut += end
     // A write that has to wait is copied, so that a client that does not read occupies at most one
     // reply buffer. Over TLS, every write ends later, and would occupy one for some replies.
@@ -365,7 +365,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     this.#context.counters.bytesIn += length
     if (this.#endedMs >= 0 || this.#closed || this.#finalError !== null) return
     if (this.#throttled || this.#commandWaiting || this.#yielded) {
-      this.session.lastActiveMs = this.#context.hub.clock.now()
+      this.session.lastActiveMs = this.#context.server.clock.now()
       this.#waitingInput.push(shared, 0, length)
       this.#updateReading()
       this.#reportMemory()
@@ -415,16 +415,16 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   #work(byClient: boolean = false, continues: boolean = false): void {
     if (this.#working || this.#closed) return
     this.#working = true
-    const { commandStats, hub, writers } = this.#context
+    const { commandStats, server, writers } = this.#context
     if (this.#writer !== null) writers.keep(this)
     const measured = commandStats.begin()
     if (byClient) this.session.lastActiveMs = commandStats.startedMs
     if (!continues) this.#timeSlice.begin()
-    hub.snapshots?.deferCommits()
+    server.snapshots?.deferCommits()
     try {
       this.#execute()
     } finally {
-      hub.snapshots?.commitDeferred()
+      server.snapshots?.commitDeferred()
     }
     if (measured) commandStats.end()
     this.#closeIfDone()
@@ -510,7 +510,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   #yield(): void {
     this.#yielded = true
-    this.#context.hub.clock.soon(() => {
+    this.#context.server.clock.soon(() => {
       this.#yielded = false
       this.#work()
     })
@@ -521,9 +521,9 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
    * executed.
    */
   #crossProtocol(): void {
-    const { counters, hub, logger } = this.#context
+    const { counters, server, logger } = this.#context
     counters.protocolErrors++
-    const nowMs = hub.clock.now()
+    const nowMs = server.clock.now()
     if (nowMs - counters.crossProtocolLoggedMs >= CROSS_PROTOCOL_LOG_MS) {
       counters.crossProtocolLoggedMs = nowMs
       logger.warn({ client: this.session.address }, 'connection closed: HTTP request on the Redis port, possibly a cross-protocol attack')
@@ -594,7 +594,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     this.#dropInput()
     this.#reportMemory()
     this.giveBack()
-    const { pubsub, trace, tracking } = this.#context.hub
+    const { pubsub, trace, tracking } = this.#context.server
     trace.removeMonitor(this.session)
     tracking.turnOff(this.session)
     for (const channel of this.session.channels) pubsub.unsubscribe(channel, this)

@@ -2,6 +2,6 @@
 export { COMMANDS } from './commands/command-list.ts'
 export { commandPermissions } from './commands/permissions.ts'
 export type { ObserveRespCommand } from './execute/command-stats.ts'
-export { RespGateway, type RespGatewayOptions } from './resp-server.ts'
+export { RespServer, type RespServerOptions } from './resp-server.ts'
 export type { RespStats } from './resp-stats.ts'
 export type { InfoSection, RedisSettings, Snapshots } from './session/session.ts'

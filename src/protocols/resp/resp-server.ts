@@ -41,17 +41,17 @@ import type { RespStats } from './resp-stats.ts'
 import { ScriptCache } from './scripts/script-cache.ts'
 import { ScriptRunner } from './scripts/script-runner.ts'
 import { scriptSession } from './scripts/script-session.ts'
-import { type GatewayFacts, infoSections, type Rates } from './server-info.ts'
+import { infoSections, type Rates, type ServerFacts } from './server-info.ts'
 import { CommandTrace } from './session/command-trace.ts'
 import { ErrorStats } from './session/error-stats.ts'
 import { KeyTracking } from './session/key-tracking.ts'
 import { KeyspaceEvents, refusalOfFlags } from './session/keyspace-events.ts'
 import { MEMBER_CHANNEL, PubSub } from './session/pubsub.ts'
-import type { GatewayState, InfoSection, Pause, RedisSettings, Session, Snapshots } from './session/session.ts'
+import type { InfoSection, Pause, RedisSettings, RespServerState, Session, Snapshots } from './session/session.ts'
 import { EVENT_READER, SharedReadBuffer } from './shared-read-buffer.ts'
 import { ReplyWriter } from './wire/reply-writer.ts'
 
-export interface RespGatewayOptions {
+export interface RespServerOptions {
   readonly access: AccessControl
   readonly cache: Cache
   readonly clock: Clock
@@ -89,7 +89,7 @@ export interface RespGatewayOptions {
   /** Default: none. */
   readonly snapshots?: Snapshots | null
   /** Default: TOP returns an empty object. */
-  readonly top?: GatewayState['top']
+  readonly top?: RespServerState['top']
 }
 
 const CHECK_MS = 1_000
@@ -123,8 +123,8 @@ interface NumberSetting {
   readonly set: (value: number) => void
 }
 
-export class RespGateway {
-  readonly #options: RespGatewayOptions
+export class RespServer {
+  readonly #options: RespServerOptions
   readonly #server: Server
   /** Accepts cluster clients. */
   readonly #clusterServer: Server
@@ -172,7 +172,7 @@ export class RespGateway {
   /** At the last check. */
   #counted = { ms: 0, commands: 0, bytesIn: 0, bytesOut: 0 }
 
-  constructor(options: RespGatewayOptions) {
+  constructor(options: RespServerOptions) {
     this.#options = options
     this.#refused = new RefusedConnections(options.clock, TOO_MANY_CLIENTS)
     this.#maxClients = options.maxClients
@@ -197,7 +197,7 @@ export class RespGateway {
       table,
       atomic: this.#atomic,
       logger: options.logger,
-      session: (user) => scriptSession(this.#context.hub, options.cache, user),
+      session: (user) => scriptSession(this.#context.server, options.cache, user),
       maxReplyBytes: options.clientMemory.limits.connectionBytes,
     })
     this.#context = this.#buildContext(table, false, options.tls)
@@ -339,7 +339,7 @@ export class RespGateway {
       nowhere: new ReplyWriter(NOWHERE, NOWHERE_BYTES),
       maxTransactionBytes: maxRequestBytes,
       redirects: cluster ? this.#redirects : null,
-      hub: this.#buildHub(cluster),
+      server: this.#buildHub(cluster),
       reader: tls === undefined ? this.#readBuffer : EVENT_READER,
       writers: new ReplyBufferPool(this.#errorStats),
       batch: new CommandBatch(table, cache.limits),
@@ -356,7 +356,7 @@ export class RespGateway {
     }
   }
 
-  #buildHub(cluster: boolean): GatewayState {
+  #buildHub(cluster: boolean): RespServerState {
     const { access, clock, version, debugCommands, maxStaleMs } = this.#options
     const gateway = this
     return {
@@ -499,7 +499,7 @@ export class RespGateway {
     const { cache, clock, version, info } = this.#options
     const sessions = [...this.#sessions.values()]
     const watching = sessions.filter(({ watches }) => watches.length > 0)
-    const facts: GatewayFacts = {
+    const facts: ServerFacts = {
       version,
       runId: runId(cache.topology.member(cache.topology.self) as ClusterMember),
       port: portOf(cluster ? this.#clusterServer : this.#server),

@@ -9,7 +9,7 @@ import { mergeSections } from './session/info.ts'
 import type { KeyTracking } from './session/key-tracking.ts'
 import type { CommandTimes, InfoSection } from './session/session.ts'
 
-export interface GatewayFacts {
+export interface ServerFacts {
   readonly version: string
   readonly runId: string
   readonly port: number
@@ -66,7 +66,7 @@ const ORDER = [
  * Merges the sections of the RESP server with `others`, in order. If both have a field, `others`
  * wins for descriptions and the RESP server for counters.
  */
-export function infoSections(facts: GatewayFacts, others: readonly InfoSection[]): readonly InfoSection[] {
+export function infoSections(facts: ServerFacts, others: readonly InfoSection[]): readonly InfoSection[] {
   return [...mergeSections(describe(facts), others, counted(facts))].sort((a, b) => rank(a) - rank(b))
 }
 
@@ -75,7 +75,7 @@ function rank({ name }: InfoSection): number {
   return at < 0 ? ORDER.length : at
 }
 
-function describe(facts: GatewayFacts): readonly InfoSection[] {
+function describe(facts: ServerFacts): readonly InfoSection[] {
   const { version, runId, port, cluster, uptimeMs, maxClients, stats } = facts
   const uptimeSeconds = Math.floor(uptimeMs / 1000)
   return [
@@ -114,7 +114,7 @@ function describe(facts: GatewayFacts): readonly InfoSection[] {
   ]
 }
 
-function counted({ stats, reset, channels, patterns, tracking, rates, commands, errors }: GatewayFacts): readonly InfoSection[] {
+function counted({ stats, reset, channels, patterns, tracking, rates, commands, errors }: ServerFacts): readonly InfoSection[] {
   const since = (name: Counter): number => stats[name] - (reset?.[name] ?? 0)
   return [
     {

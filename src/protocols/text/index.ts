@@ -1,4 +1,4 @@
 /** The public interface of the text server. */
 export type { CommandName } from './command-parser.ts'
-export { TextGateway, type TextGatewayOptions } from './text-server.ts'
+export { TextServer, type TextServerOptions } from './text-server.ts'
 export type { TextStats } from './text-stats.ts'

@@ -24,7 +24,7 @@ import { stopListening } from '../connections/stop-listening.ts'
 import { type SessionContext, TextSession } from './text-session.ts'
 import { type ObserveTextCommand, TextCounters, type TextStats } from './text-stats.ts'
 
-export interface TextGatewayOptions {
+export interface TextServerOptions {
   readonly access: AccessControl
   readonly cache: Cache
   readonly clock: Clock
@@ -54,8 +54,8 @@ const DRAIN_REST_MS = 500
 const MAX_SWEEP_MS = 1_000
 const KEEP_ALIVE_MS = 60_000
 
-export class TextGateway {
-  readonly #options: TextGatewayOptions
+export class TextServer {
+  readonly #options: TextServerOptions
   readonly #context: SessionContext
   readonly #counters: TextCounters
   readonly #server: Server
@@ -64,7 +64,7 @@ export class TextGateway {
   #sweep: Timer | null = null
   #draining = false
 
-  constructor(options: TextGatewayOptions) {
+  constructor(options: TextServerOptions) {
     const { access, cache, clock, clientMemory, requests = new RequestLog(clock) } = options
     const { maxKeyBytes, maxValueBytes } = cache.limits
     this.#options = options

@@ -72,7 +72,7 @@ function execute({ cache }: Setting, requests: readonly Request[]): { readonly e
     nil: () => answers.push(null),
     ok: () => answers.push('OK'),
   }
-  const executed = cache.executeRun(runOf(requests), replies, () => assert.unreachable())
+  const executed = cache.executeBatch(runOf(requests), replies, () => assert.unreachable())
   assert.is(answers.length, executed)
   return { executed, answers }
 }
@@ -182,7 +182,7 @@ test('a batch executes operations between reads and writes, and stops before one
     nil: () => assert.unreachable(),
     ok: () => answers.push('OK'),
   }
-  const executed = one.cache.executeRun(run, replies, (i, { entry }) => answers.push(`${i}: ${entry?.valueBytes()}`))
+  const executed = one.cache.executeBatch(run, replies, (i, { entry }) => answers.push(`${i}: ${entry?.valueBytes()}`))
   assert.is(executed, 3)
   assert.equal(answers, ['OK', '1: 7', '7'])
   const { getsTotal, setsTotal, otherOperationsTotal } = one.cache.stats()

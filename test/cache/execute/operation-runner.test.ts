@@ -4,7 +4,7 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Operations } from '../../../src/cache/execute/operation-runner.ts'
+import { OperationRunner } from '../../../src/cache/execute/operation-runner.ts'
 import {
   EXPIRY_IN,
   isIdempotent,
@@ -42,7 +42,7 @@ const HOUR_MS = 3_600_000
 interface Setting {
   readonly clock: FakeClock
   readonly member: FakeMember
-  readonly operations: Operations
+  readonly operations: OperationRunner
   readonly set: (key: string, value: string, change?: Change) => { error: string | null; existed: boolean }
   readonly get: (key: string) => string | undefined
   readonly remove: (key: string) => { error: string | null; existed: boolean }
@@ -51,7 +51,7 @@ interface Setting {
 function setting(options: Partial<StoreOptions> = {}): Setting {
   const clock = new FakeClock()
   const member = new FakeMember('me', new FakeNetwork(clock), options)
-  const operations = new Operations(member.store, member, member.hybrid, () => 'me', 16 * 1024 * 1024)
+  const operations = new OperationRunner(member.store, member, member.hybrid, () => 'me', 16 * 1024 * 1024)
   const run = (operation: Operation): { error: string | null; existed: boolean } => {
     const { error, existed } = operations.run(operation, slotOf(operation.key))
     return { error, existed }
@@ -66,7 +66,7 @@ function setting(options: Partial<StoreOptions> = {}): Setting {
   }
 }
 
-function entryOf(operations: Operations, key: string): Entry | null {
+function entryOf(operations: OperationRunner, key: string): Entry | null {
   return operations.run(getOf(key), slotOf(Buffer.from(key))).entry
 }
 

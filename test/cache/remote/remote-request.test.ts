@@ -2,7 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Executor } from '../../../src/cache/execute/executor.ts'
-import { Operations } from '../../../src/cache/execute/operation-runner.ts'
+import { OperationRunner } from '../../../src/cache/execute/operation-runner.ts'
 import {
   EXPIRY_AT,
   EXPIRY_IN,
@@ -364,7 +364,7 @@ test('a malformed response reports no results before it throws', () => {
   const told: number[] = []
   const [first, second] = [encodedOutcome(0), encodedOutcome(1)]
   const body = Buffer.concat([Buffer.from([ANSWER_DONE, 0, 0, 0, 3]), first, second])
-  const operations = new Executor(new Operations(a.store, a, a.hybrid, () => 'a', MIB), a)
+  const operations = new Executor(new OperationRunner(a.store, a, a.hybrid, () => 'a', MIB), a)
   const request = transactionRequest(
     [getOf('k'), getOf('k'), getOf('k')],
     SLOT,

@@ -6,8 +6,8 @@ import * as assert from 'uvu/assert'
 import { SystemClock } from '../../../src/lib/clock.ts'
 import { SILENT } from '../../../src/lib/logger.ts'
 import { type ClientAccount, ClientMemory, type MemoryClient } from '../../../src/protocols/connections/client-memory.ts'
-import { GrpcGateway } from '../../../src/protocols/grpc/index.ts'
-import { TextGateway } from '../../../src/protocols/text/index.ts'
+import { GrpcServer } from '../../../src/protocols/grpc/index.ts'
+import { TextServer } from '../../../src/protocols/text/index.ts'
 import { accessWith } from '../../support/access.ts'
 import { clientMemory } from '../../support/client-memory.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
@@ -255,7 +255,7 @@ test('HTTP: a client that received this error may reuse the connection after its
 test('text: clients with incomplete lines receive an error and are closed', async () => {
   const memory = clientMemory({ totalBytes: LIMIT })
   const options = { clock: new SystemClock(), logger: SILENT, observe: () => {}, maxClients: 100 }
-  const gateway = new TextGateway({
+  const gateway = new TextServer({
     access: accessWith(),
     ...options,
     cache: localCache().cache,
@@ -270,7 +270,7 @@ test('text: clients with incomplete lines receive an error and are closed', asyn
 test('gRPC: connections with incomplete messages are closed', async () => {
   const memory = clientMemory({ totalBytes: LIMIT })
   const options = { clock: new SystemClock(), logger: SILENT, observe: () => {}, maxClients: 100, ready: () => true }
-  const gateway = new GrpcGateway({
+  const gateway = new GrpcServer({
     access: accessWith(),
     ...options,
     cache: localCache().cache,

@@ -10,7 +10,7 @@ import { type Certificate, parseCertificate } from '../../../src/lib/certificate
 import { SystemClock } from '../../../src/lib/clock.ts'
 import { SILENT } from '../../../src/lib/logger.ts'
 import { ClientTls, type ClientTlsOptions, protectedBy } from '../../../src/protocols/connections/client-tls.ts'
-import { TextGateway } from '../../../src/protocols/text/index.ts'
+import { TextServer } from '../../../src/protocols/text/index.ts'
 import { accessWith } from '../../support/access.ts'
 import { TestCa } from '../../support/certificates.ts'
 import { clientMemory } from '../../support/client-memory.ts'
@@ -59,7 +59,7 @@ async function withPort(
   const tls = tlsWith(options)
   const common = { clock: new SystemClock(), logger: SILENT }
   const limits = { clientMemory: clientMemory(), maxClients: 10, idleTimeoutMs: 0 }
-  const gateway = new TextGateway({ access, ...common, ...limits, cache: new FakeCache(), observe: () => {}, tls })
+  const gateway = new TextServer({ access, ...common, ...limits, cache: new FakeCache(), observe: () => {}, tls })
   const port = await gateway.listen('127.0.0.1', 0)
   try {
     await use(port, tls)

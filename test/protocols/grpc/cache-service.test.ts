@@ -7,7 +7,7 @@ import { ACK_ALL, ACK_LOCAL, ACK_REPLICA } from '../../../src/cache/operation.ts
 import { SILENT } from '../../../src/lib/logger.ts'
 import { VALUE_JSON } from '../../../src/model/entry.ts'
 import { CacheError, ERRORS, type ErrorCode, publicCode } from '../../../src/model/errors.ts'
-import { GrpcGateway } from '../../../src/protocols/grpc/index.ts'
+import { GrpcServer } from '../../../src/protocols/grpc/index.ts'
 import type { GetLeaseResponse, GetResponse, SearchResponse, SetResponse } from '../../../src/protocols/grpc/messages.ts'
 import { accessWith } from '../../support/access.ts'
 import { clientMemory } from '../../support/client-memory.ts'
@@ -347,7 +347,7 @@ test('the service works with a real cache, including limits and expiry', async (
     maxClients: 10,
     idleTimeoutMs: 0,
   }
-  const gateway = new GrpcGateway(options)
+  const gateway = new GrpcServer(options)
   const client = new GrpcClient(await gateway.listen('127.0.0.1', 0), CACHE, 'cache.proto')
   const k = Buffer.from('12345678')
   assert.is((await client.call<SetResponse>('Set', { key: k, value, ttl_ms: 60_000 })).existed, false)

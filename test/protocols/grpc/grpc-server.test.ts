@@ -10,7 +10,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SystemClock } from '../../../src/lib/clock.ts'
 import { SILENT } from '../../../src/lib/logger.ts'
-import { GrpcGateway } from '../../../src/protocols/grpc/index.ts'
+import { GrpcServer } from '../../../src/protocols/grpc/index.ts'
 import type { SearchResponse } from '../../../src/protocols/grpc/messages.ts'
 import { accessWith } from '../../support/access.ts'
 import { clientMemory } from '../../support/client-memory.ts'
@@ -307,7 +307,7 @@ test('close aborts calls after the grace period', () =>
   }))
 
 test('close works before listen, and a port in use is an error', async () => {
-  const make = (): GrpcGateway => {
+  const make = (): GrpcServer => {
     const options = {
       clock: new SystemClock(),
       logger: SILENT,
@@ -317,7 +317,7 @@ test('close works before listen, and a port in use is an error', async () => {
       maxClients: 1,
       idleTimeoutMs: 0,
     }
-    return new GrpcGateway({ access: accessWith(), cache: new FakeCache(), ...options })
+    return new GrpcServer({ access: accessWith(), cache: new FakeCache(), ...options })
   }
   await make().close(100)
   const first = make()

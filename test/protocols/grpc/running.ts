@@ -2,7 +2,7 @@
 
 import { SystemClock } from '../../../src/lib/clock.ts'
 import { SILENT } from '../../../src/lib/logger.ts'
-import { GrpcGateway, type GrpcGatewayOptions, type GrpcStats } from '../../../src/protocols/grpc/index.ts'
+import { GrpcServer, type GrpcServerOptions, type GrpcStats } from '../../../src/protocols/grpc/index.ts'
 import { accessWith } from '../../support/access.ts'
 import { clientMemory } from '../../support/client-memory.ts'
 import { FakeCache } from '../../support/fake-cache.ts'
@@ -12,7 +12,7 @@ export const CACHE = 'jackdaw.cache.v1.Cache'
 
 export interface Running {
   readonly cache: FakeCache
-  readonly gateway: GrpcGateway
+  readonly gateway: GrpcServer
   readonly port: number
   readonly client: GrpcClient
   /** The calls of `observe`. */
@@ -20,7 +20,7 @@ export interface Running {
   readonly connect: (service: string, file: string, options?: object) => GrpcClient
 }
 
-export async function withGateway(options: Partial<GrpcGatewayOptions>, use: (running: Running) => Promise<void>): Promise<void> {
+export async function withGateway(options: Partial<GrpcServerOptions>, use: (running: Running) => Promise<void>): Promise<void> {
   const cache = new FakeCache({ maxKeyBytes: 64, maxValueBytes: 1024 * 1024 })
   const observed: string[] = []
   const observe = (method: string, seconds: number): void => {
@@ -37,7 +37,7 @@ export async function withGateway(options: Partial<GrpcGatewayOptions>, use: (ru
     clientMemory: clientMemory(),
     idleTimeoutMs: 0,
   }
-  const gateway = new GrpcGateway({ ...defaults, ...options })
+  const gateway = new GrpcServer({ ...defaults, ...options })
   const port = await gateway.listen('127.0.0.1', 0)
   const clients: GrpcClient[] = []
   const connect = (service: string, file: string, clientOptions: object = {}): GrpcClient => {

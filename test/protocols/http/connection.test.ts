@@ -4,7 +4,7 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { HttpGateway, HttpGatewayOptions } from '../../../src/protocols/http/index.ts'
+import type { HttpServer, HttpServerOptions } from '../../../src/protocols/http/index.ts'
 import { clientMemory } from '../../support/client-memory.ts'
 import { FakeCache } from '../../support/fake-cache.ts'
 import { call, raw } from '../../support/http-client.ts'
@@ -13,7 +13,7 @@ import { httpServer } from './harness.ts'
 const test = suite('http connection')
 
 /** Closed after each test. */
-const gateways: HttpGateway[] = []
+const gateways: HttpServer[] = []
 const sockets: Socket[] = []
 
 test.after.each(async () => {
@@ -24,7 +24,7 @@ test.after.each(async () => {
 const HOST = 'Host: x\r\n'
 const get = (key: string, fields: string = HOST): string => `GET /get/${key} HTTP/1.1\r\n${fields}\r\n`
 
-async function start(options: Partial<HttpGatewayOptions> = {}): Promise<{ cache: FakeCache; port: number }> {
+async function start(options: Partial<HttpServerOptions> = {}): Promise<{ cache: FakeCache; port: number }> {
   const cache = new FakeCache()
   cache.put('k', 'three')
   const gateway = httpServer({ cache, ...options })

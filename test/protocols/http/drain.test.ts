@@ -3,14 +3,14 @@ import { Agent } from 'node:http'
 import { connect } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { HttpGateway } from '../../../src/protocols/http/index.ts'
+import type { HttpServer } from '../../../src/protocols/http/index.ts'
 import { FakeCache } from '../../support/fake-cache.ts'
 import { call, raw } from '../../support/http-client.ts'
 import { httpServer, until } from './harness.ts'
 
 const test = suite('drain')
 
-async function start(): Promise<{ cache: FakeCache; gateway: HttpGateway; port: number }> {
+async function start(): Promise<{ cache: FakeCache; gateway: HttpServer; port: number }> {
   const cache = new FakeCache()
   cache.put('k', 'v')
   const gateway = httpServer({ cache, maxBodyBytes: 1024 })

@@ -2,12 +2,12 @@
 
 import { SystemClock } from '../../../src/lib/clock.ts'
 import { SILENT } from '../../../src/lib/logger.ts'
-import { HttpGateway, type HttpGatewayOptions } from '../../../src/protocols/http/index.ts'
+import { HttpServer, type HttpServerOptions } from '../../../src/protocols/http/index.ts'
 import { accessWith } from '../../support/access.ts'
 import { clientMemory } from '../../support/client-memory.ts'
 
-export function httpServer(options: Pick<HttpGatewayOptions, 'cache'> & Partial<HttpGatewayOptions>): HttpGateway {
-  return new HttpGateway({
+export function httpServer(options: Pick<HttpServerOptions, 'cache'> & Partial<HttpServerOptions>): HttpServer {
+  return new HttpServer({
     access: accessWith(),
     clock: new SystemClock(),
     logger: SILENT,

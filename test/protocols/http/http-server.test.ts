@@ -5,14 +5,14 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { VALUE_JSON } from '../../../src/model/entry.ts'
 import { CacheError } from '../../../src/model/errors.ts'
-import type { HttpGateway } from '../../../src/protocols/http/index.ts'
+import type { HttpServer } from '../../../src/protocols/http/index.ts'
 import { FakeCache } from '../../support/fake-cache.ts'
 import { type Answer, call, raw } from '../../support/http-client.ts'
 import { httpServer } from './harness.ts'
 
 interface Context {
   cache: FakeCache
-  gateway: HttpGateway
+  gateway: HttpServer
   port: number
   observed: [route: string, status: number, seconds: number][]
 }

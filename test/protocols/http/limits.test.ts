@@ -2,7 +2,7 @@
 import { connect, type Socket } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { HttpGateway, HttpGatewayOptions } from '../../../src/protocols/http/index.ts'
+import type { HttpServer, HttpServerOptions } from '../../../src/protocols/http/index.ts'
 import { FakeCache } from '../../support/fake-cache.ts'
 import { call, raw } from '../../support/http-client.ts'
 import { httpServer, until } from './harness.ts'
@@ -13,7 +13,7 @@ const HOST = 'Host: x\r\n'
 const GET = `GET /get/k HTTP/1.1\r\n${HOST}\r\n`
 const LIVE = `GET /live HTTP/1.1\r\n${HOST}\r\n`
 
-async function start(options: Partial<HttpGatewayOptions>): Promise<{ cache: FakeCache; gateway: HttpGateway; port: number }> {
+async function start(options: Partial<HttpServerOptions>): Promise<{ cache: FakeCache; gateway: HttpServer; port: number }> {
   const cache = new FakeCache()
   cache.put('k', 'v')
   const gateway = httpServer({ cache, ...options })

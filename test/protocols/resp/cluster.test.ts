@@ -27,7 +27,7 @@ async function start(topology: FakeTopology): Promise<{ plain: Client; cluster: 
       if (name === 'topology') return topology
       if (name === 'select') return () => faked
       // Disables the fast path, so that the topology decides which member serves a key.
-      if (name === 'executeRun') return () => 0
+      if (name === 'executeBatch') return () => 0
       const value = Reflect.get(target, name, target) as unknown
       return typeof value === 'function' ? value.bind(target) : value
     },

@@ -10,7 +10,7 @@ import type { Cache, OutcomeDone } from '../../../src/cache/cache.ts'
 import type { Operation } from '../../../src/cache/operation.ts'
 import { SILENT } from '../../../src/lib/logger.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
-import { RespGateway, type RespGatewayOptions } from '../../../src/protocols/resp/index.ts'
+import { RespServer, type RespServerOptions } from '../../../src/protocols/resp/index.ts'
 import { accessWith } from '../../support/access.ts'
 import { clientMemory } from '../../support/client-memory.ts'
 import { localCache } from '../../support/local-cache.ts'
@@ -19,7 +19,7 @@ import { setOf } from '../../support/operations.ts'
 const PATIENCE_MS = 5_000
 
 export interface Running {
-  readonly gateway: RespGateway
+  readonly gateway: RespServer
   readonly cache: Cache
   readonly port: number
   readonly errors: string[]
@@ -28,14 +28,14 @@ export interface Running {
   close(): Promise<void>
 }
 
-export async function startGateway(options: Partial<RespGatewayOptions> = {}): Promise<Running> {
+export async function startGateway(options: Partial<RespServerOptions> = {}): Promise<Running> {
   const local = localCache()
   const errors: string[] = []
   const settings = new Map([
     ['maxmemory', '1024'],
     ['save', ''],
   ])
-  const gateway = new RespGateway({
+  const gateway = new RespServer({
     access: accessWith(undefined, local.clock),
     cache: local.cache,
     clock: local.clock,
@@ -81,7 +81,7 @@ export async function startGateway(options: Partial<RespGatewayOptions> = {}): P
  * Starts a gateway for a test of the suite. After each test its gateway is closed, and nothing may
  * have been logged as an error.
  */
-export function gatewaysOf(test: Test): (options?: Partial<RespGatewayOptions>) => Promise<Running> {
+export function gatewaysOf(test: Test): (options?: Partial<RespServerOptions>) => Promise<Running> {
   let running: Running | null = null
   test.after.each(async () => {
     const errors = running?.errors ?? []
@@ -219,7 +219,7 @@ export function withMethod<Name extends 'alone' | 'execute' | 'confirm' | 'publi
     get: (target, wanted) => {
       if (wanted === name) return replacement
       if (wanted === 'select') return () => changed
-      if (wanted === 'executeRun' && name === 'execute') return () => 0
+      if (wanted === 'executeBatch' && name === 'execute') return () => 0
       const value = Reflect.get(target, wanted, target) as unknown
       return typeof value === 'function' ? value.bind(target) : value
     },

@@ -4,7 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SystemClock } from '../../../src/lib/clock.ts'
 import { SILENT } from '../../../src/lib/logger.ts'
-import { TextGateway, type TextGatewayOptions } from '../../../src/protocols/text/index.ts'
+import { TextServer, type TextServerOptions } from '../../../src/protocols/text/index.ts'
 import { accessWith } from '../../support/access.ts'
 import { clientMemory } from '../../support/client-memory.ts'
 import { FakeCache } from '../../support/fake-cache.ts'
@@ -15,14 +15,14 @@ const test = suite('text gateway limits')
 
 interface Running {
   readonly cache: FakeCache
-  readonly gateway: TextGateway
+  readonly gateway: TextServer
   readonly client: () => LineClient
 }
 
-async function withGateway(options: Partial<TextGatewayOptions>, use: (running: Running) => Promise<void>): Promise<void> {
+async function withGateway(options: Partial<TextServerOptions>, use: (running: Running) => Promise<void>): Promise<void> {
   const cache = new FakeCache({ maxKeyBytes: 64, maxValueBytes: 4 * 1024 * 1024 })
   const defaults = { maxClients: 10, clientMemory: clientMemory(), idleTimeoutMs: 0 }
-  const gateway = new TextGateway({
+  const gateway = new TextServer({
     access: accessWith(),
     cache,
     clock: new SystemClock(),
@@ -295,8 +295,8 @@ test('close works before listen, and a port in use is an error', async () => {
       maxClients: 1,
       idleTimeoutMs: 0,
     }
-    const first = new TextGateway({ access: accessWith(), cache: new FakeCache(), ...options })
-    const second = new TextGateway({ access: accessWith(), cache: new FakeCache(), ...options })
+    const first = new TextServer({ access: accessWith(), cache: new FakeCache(), ...options })
+    const second = new TextServer({ access: accessWith(), cache: new FakeCache(), ...options })
     const port = await first.listen('127.0.0.1', 0)
     let code: unknown
     await second.listen('127.0.0.1', port).catch((error: { code?: string }) => {

@@ -3,7 +3,7 @@
 import type { AccessControl } from '../../../src/access/index.ts'
 import { SystemClock } from '../../../src/lib/clock.ts'
 import { SILENT } from '../../../src/lib/logger.ts'
-import { TextGateway } from '../../../src/protocols/text/index.ts'
+import { TextServer } from '../../../src/protocols/text/index.ts'
 import { accessWith } from '../../support/access.ts'
 import { clientMemory } from '../../support/client-memory.ts'
 import { FakeCache } from '../../support/fake-cache.ts'
@@ -11,7 +11,7 @@ import { LineClient } from './line-client.ts'
 
 export interface Running {
   readonly cache: FakeCache
-  readonly gateway: TextGateway
+  readonly gateway: TextServer
   readonly port: number
   readonly client: LineClient
   readonly observed: string[]
@@ -23,7 +23,7 @@ export async function withGateway(
   access: AccessControl = accessWith(),
 ): Promise<void> {
   const observed: string[] = []
-  const gateway = new TextGateway({
+  const gateway = new TextServer({
     access,
     cache,
     clock: new SystemClock(),

@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert'
 import { SILENT } from '../../../src/lib/logger.ts'
 import { VALUE_JSON } from '../../../src/model/entry.ts'
 import { CacheError } from '../../../src/model/errors.ts'
-import { TextGateway } from '../../../src/protocols/text/index.ts'
+import { TextServer } from '../../../src/protocols/text/index.ts'
 import { accessWith } from '../../support/access.ts'
 import { clientMemory } from '../../support/client-memory.ts'
 import { FakeCache } from '../../support/fake-cache.ts'
@@ -194,7 +194,7 @@ test('KEYS loses no key if a page needs many writes', () =>
 
 test('the server works with a real cache, including limits of keys and values', async () => {
   const { cache, clock } = localCache({ limits: { maxKeyBytes: 8, maxValueBytes: 16 } })
-  const gateway = new TextGateway({
+  const gateway = new TextServer({
     access: accessWith(),
     cache,
     clock,

@@ -11,13 +11,13 @@ import { slotOf } from '../../../src/model/slot.ts'
 import { COMMANDS } from '../../../src/protocols/resp/commands/command-list.ts'
 import { CommandTable } from '../../../src/protocols/resp/commands/command-table.ts'
 import { CommandStats } from '../../../src/protocols/resp/execute/command-stats.ts'
-import { Executor, type ExecutorContext } from '../../../src/protocols/resp/execute/dispatcher.ts'
+import { Dispatcher, type ExecutorContext } from '../../../src/protocols/resp/execute/dispatcher.ts'
 import { InFlightRequestPool } from '../../../src/protocols/resp/execute/in-flight-request.ts'
 import type { Output } from '../../../src/protocols/resp/execute/pipeline.ts'
 import { CommandTrace } from '../../../src/protocols/resp/session/command-trace.ts'
 import { ErrorStats } from '../../../src/protocols/resp/session/error-stats.ts'
 import { KeyTracking } from '../../../src/protocols/resp/session/key-tracking.ts'
-import { type GatewayState, Session, type SessionControl } from '../../../src/protocols/resp/session/session.ts'
+import { type RespServerState, Session, type SessionControl } from '../../../src/protocols/resp/session/session.ts'
 import { Arguments } from '../../../src/protocols/resp/wire/arguments.ts'
 import { ReplyWriter } from '../../../src/protocols/resp/wire/reply-writer.ts'
 import { accessWith } from '../../support/access.ts'
@@ -51,7 +51,7 @@ export interface Kept {
 class Server {
   readonly instance: Instance
   readonly #context: ExecutorContext
-  readonly #hub: GatewayState
+  readonly #server: RespServerState
   #sessions = 0
 
   constructor(instance: Instance, table: CommandTable) {
@@ -60,7 +60,7 @@ class Server {
     const errorStats = new ErrorStats()
     this.instance = instance
     // What GET and CLIENT use.
-    this.#hub = {
+    this.#server = {
       access: accessWith(),
       clock,
       cluster: false,
@@ -68,7 +68,7 @@ class Server {
       sessions: new Map(),
       tracking: new KeyTracking(cache, clock),
       pause: null,
-    } as unknown as GatewayState
+    } as unknown as RespServerState
     this.#context = {
       cache,
       table,
@@ -83,11 +83,11 @@ class Server {
     } as unknown as ExecutorContext
   }
 
-  connect(control: SessionControl, output: Output): Executor {
+  connect(control: SessionControl, output: Output): Dispatcher {
     const { cache } = this.instance.node
-    const session = new Session({ id: ++this.#sessions, address: '', localAddress: '', local: true, hub: this.#hub, control, cache })
+    const session = new Session({ id: ++this.#sessions, address: '', localAddress: '', local: true, server: this.#server, control, cache })
     session.protocol = 3
-    return new Executor(session, output, this.#context)
+    return new Dispatcher(session, output, this.#context)
   }
 }
 
@@ -95,7 +95,7 @@ class Server {
 class Client {
   readonly server: Server
   readonly kept = new Map<string, Kept>()
-  readonly #executor: Executor
+  readonly #executor: Dispatcher
   readonly #source = { args: new Arguments(), own: (): void => {} }
   readonly #waiting: Buffer[][] = []
   /** The keys of the reads without a reply, and `null` for other commands. */

@@ -13,7 +13,7 @@ import { ScriptCache } from '../../../src/protocols/resp/scripts/script-cache.ts
 import { ScriptRunner } from '../../../src/protocols/resp/scripts/script-runner.ts'
 import { scriptSession } from '../../../src/protocols/resp/scripts/script-session.ts'
 import { CommandTrace } from '../../../src/protocols/resp/session/command-trace.ts'
-import type { GatewayState, Session } from '../../../src/protocols/resp/session/session.ts'
+import type { RespServerState, Session } from '../../../src/protocols/resp/session/session.ts'
 import { ScriptEngine } from '../../../src/scripting/index.ts'
 import { accessWith } from '../../support/access.ts'
 import type { Cluster, Instance } from '../../support/cluster.ts'
@@ -78,13 +78,13 @@ export class Scripts {
   started(instance: Instance): void {
     const { cache } = instance.node
     // The part of the server state that scripts use.
-    const hub = {
+    const server = {
       access: this.#access,
       clock: instance.clock,
       cluster: false,
       trace: new CommandTrace(instance.clock),
-    } as unknown as GatewayState
-    const session = (): Session => scriptSession(hub, cache, 'default')
+    } as unknown as RespServerState
+    const session = (): Session => scriptSession(server, cache, 'default')
     const scripts = new ScriptCache(cache)
     const runner = new ScriptRunner({
       cache,

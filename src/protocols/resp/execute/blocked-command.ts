@@ -53,7 +53,7 @@ export class BlockedCommand {
             if (replies !== null && NULL_REPLIES.some((reply) => reply.equals(replies))) tryNext(found)
             else if (wasBlocked && waitsForType && isWrongType(replies)) tryNext('unfit')
             else if (wasBlocked && error?.code === 'TRY_AGAIN')
-              session.hub.clock.after(RETRY_MS, () => resolve(this.#ended ? 'unfit' : attempt()))
+              session.server.clock.after(RETRY_MS, () => resolve(this.#ended ? 'unfit' : attempt()))
             else {
               this.#timer?.cancel()
               resolve('done')
@@ -67,7 +67,7 @@ export class BlockedCommand {
     this.#done = done
     // The time can be over before the command has had its turn.
     const succeedsAtLast = async (): Promise<boolean> => isFirst && (await attempt()) === 'done'
-    this.#timer = timeoutMs === 0 ? null : session.hub.clock.after(timeoutMs, () => this.end(null, succeedsAtLast))
+    this.#timer = timeoutMs === 0 ? null : session.server.clock.after(timeoutMs, () => this.end(null, succeedsAtLast))
     this.#stop = waiters.wait({ database: session.database, keys, attempt })
   }
 

@@ -1,5 +1,5 @@
 /**
- * Executor: executes the commands of one client in order.
+ * Dispatcher: executes the commands of one client in order.
  *
  * A command that consists of one operation goes to the pipeline at once, unless the connection is
  * in a special state such as MULTI. Any other command waits until no command is in progress, and
@@ -69,7 +69,7 @@ const NOT_QUEUED: ReadonlySet<string> = new Set(['multi', 'exec', 'discard', 'wa
  */
 const FOR_SUBSCRIBERS: ReadonlySet<string> = new Set(['subscribe', 'psubscribe', 'unsubscribe', 'punsubscribe', 'ping', 'quit', 'reset'])
 
-export class Executor {
+export class Dispatcher {
   readonly #session: Session
   readonly #output: Output
   readonly #context: ExecutorContext
@@ -113,7 +113,7 @@ export class Executor {
     this.#context = context
     this.#table = context.table
     this.#commandStats = context.commandStats
-    this.#trace = session.hub.trace
+    this.#trace = session.server.trace
     this.#pipeline = new Pipeline(session, output, context)
     this.#redirects = context.redirects
     this.refresh()
@@ -193,7 +193,7 @@ export class Executor {
       command.action.kind === 'one' &&
       command.accepts(args.count) &&
       this.#deferred === null &&
-      this.#session.hub.pause === null &&
+      this.#session.server.pause === null &&
       !this.#trace.every &&
       (this.#limitedUser === null || denialOf(this.#limitedUser, command, args) === null) &&
       (this.#redirects === null || this.#redirects.isHere(command, args))
@@ -228,14 +228,14 @@ export class Executor {
    * setting of the client affects them.
    */
   get #takesBatches(): boolean {
-    const { hub, database, noTouch, ack, writtenSlots, receivedMs, tracking } = this.#session
+    const { server, database, noTouch, ack, writtenSlots, receivedMs, tracking } = this.#session
     return (
       receivedMs === 0 &&
       this.#unrestricted &&
       this.#deferred === null &&
       // Keys of other databases are stored with a prefix.
       database === 0 &&
-      hub.pause === null &&
+      server.pause === null &&
       !this.#trace.every &&
       !noTouch &&
       ack === ACK_LOCAL &&
@@ -266,7 +266,7 @@ export class Executor {
 
   #executeLocally(batch: CommandBatch): number {
     const reply = this.#output.reply()
-    const executed = this.#cache.executeRun(batch, reply, (i, outcome) => {
+    const executed = this.#cache.executeBatch(batch, reply, (i, outcome) => {
       const { action } = batch.commandOf(i)
       ;(action as OneOperation).answer(reply, outcome, NO_ARGUMENTS, (action as OneOperation).needsTime === true ? this.#cache.nowMs : 0)
     })
@@ -330,7 +330,7 @@ export class Executor {
       watches,
       session: this.#session,
       reply: later.reply,
-      clock: this.#session.hub.clock,
+      clock: this.#session.server.clock,
       severalSlots: this.#redirects === null,
       isExec: true,
       adapt: (operation) => adaptTo(this.#session, operation, false, this.#cache),
@@ -345,8 +345,8 @@ export class Executor {
   /** Executes a command with all checks. No other command is in progress. */
   #executeChecked(found: ResolvedCommand | undefined, args: Arguments): boolean {
     const session = this.#session
-    const { hub } = session
-    const { pause } = hub
+    const { server } = session
+    const { pause } = server
     if (pause !== null && found !== undefined && found.row.name !== 'CLIENT' && (!pause.writesOnly || this.#mayWrite(found))) return false
     session.commands++
     const silent = this.#repliesOff()
@@ -356,8 +356,8 @@ export class Executor {
       this.#refuse(command, args)
       session.lastCommand = command.name
       admitted = this.#queue === null || NOT_QUEUED.has(command.name)
-      if (command.dangerous && session.user !== null && hub.access.administrates(command.name)) {
-        hub.access.log.administered(session.client, session.user.name, command.name)
+      if (command.dangerous && session.user !== null && server.access.administrates(command.name)) {
+        server.access.log.administered(session.client, session.user.name, command.name)
       }
       if (admitted) this.#runTraced(command, args, silent)
       else this.#enqueue(command, args, silent)
@@ -434,15 +434,15 @@ export class Executor {
   }
 
   #refuseDenied(command: ResolvedCommand, args: Arguments): void {
-    const { user, hub, client } = this.#session
+    const { user, server, client } = this.#session
     if (user === null) {
-      if (!hub.access.configured) throw new ReplyError(`DENIED ${hub.access.whyLoginIsRequired}`)
+      if (!server.access.configured) throw new ReplyError(`DENIED ${server.access.whyLoginIsRequired}`)
       if (command.row.flags.includes('no_auth')) return
       throw new ReplyError('NOAUTH Authentication required.')
     }
     const denial = denialOf(user, command, args)
     if (denial === null) return
-    hub.access.log.denied(client, user.name, denial.reason, denial.object, this.#queue === null ? 'toplevel' : 'multi')
+    server.access.log.denied(client, user.name, denial.reason, denial.object, this.#queue === null ? 'toplevel' : 'multi')
     throw new ReplyError(NO_PERMISSION[denial.reason](denial.object))
   }
 
@@ -558,7 +558,7 @@ export class Executor {
       later?.finish()
     }
     if (action.atomic) this.#cache.transact(operations, save, (error) => finish(error, operations[0]?.code ?? OPERATION_GET, false))
-    else executeInParallel(this.#cache, this.#session.hub.clock, operations, save, finish)
+    else executeInParallel(this.#cache, this.#session.server.clock, operations, save, finish)
     if (!finished) later = this.#later(silent, args)
   }
 

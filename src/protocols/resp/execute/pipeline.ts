@@ -90,7 +90,7 @@ export class Pipeline implements RequestOwner {
     this.#output = output
     this.#context = context
     this.#commandStats = context.commandStats
-    this.#trace = session.hub.trace
+    this.#trace = session.server.trace
   }
 
   /** The selected database. */

@@ -137,7 +137,7 @@ export class ScriptRunner implements Scripts {
     const { session, keys, args } = call
     const { cache } = session
     const { flags } = script
-    if (session.hub.cluster && flags?.has('no-cluster')) {
+    if (session.server.cluster && flags?.has('no-cluster')) {
       done(errorReply("ERR Can not run script on cluster, 'no-cluster' flag is set."))
       return
     }
@@ -246,7 +246,7 @@ export class ScriptRunner implements Scripts {
     try {
       const command = resolved(table, args)
       const { action } = command
-      session.hub.trace.started(session, command, args, 'lua')
+      session.server.trace.started(session, command, args, 'lua')
       rememberKeys(session, command, args)
       if (command.row.flags.includes('noscript') || CHANGES_SESSION.has(command.name))
         throw new ReplyError('ERR This Redis command is not allowed from script')
@@ -262,7 +262,7 @@ export class ScriptRunner implements Scripts {
           watches: [],
           session,
           reply: writer,
-          clock: session.hub.clock,
+          clock: session.server.clock,
           severalSlots: true,
           isExec: false,
           adapt: (operation) => adaptTo(session, operation, command.writes, cache),
@@ -323,10 +323,10 @@ const DENIED: Readonly<Record<Denial['reason'], string>> = {
   channel: "ERR The user executing the script can't publish to the channel mentioned in the command",
 }
 
-function refuseDenied({ user, hub, client }: Session, command: ResolvedCommand, args: Arguments): void {
+function refuseDenied({ user, server, client }: Session, command: ResolvedCommand, args: Arguments): void {
   const denial: Denial | null = user === null ? { reason: 'command', object: command.name } : denialOf(user, command, args)
   if (denial === null) return
-  hub.access.log.denied(client, user?.name ?? '', denial.reason, denial.object, 'lua')
+  server.access.log.denied(client, user?.name ?? '', denial.reason, denial.object, 'lua')
   throw new ReplyError(DENIED[denial.reason])
 }
 

@@ -3,7 +3,7 @@
  * need one are not allowed in scripts.
  */
 import type { Cache } from '../../../cache/cache.ts'
-import { type GatewayState, Session, type SessionControl } from '../session/session.ts'
+import { type RespServerState, Session, type SessionControl } from '../session/session.ts'
 
 const nothing = (): void => {}
 
@@ -26,8 +26,8 @@ const NO_CONNECTION: SessionControl = {
 }
 
 /** `user` is the name of the user who runs the script. */
-export function scriptSession(hub: GatewayState, cache: Cache, user: string): Session {
-  const session = new Session({ id: 0, address: '', localAddress: '', local: true, hub, control: NO_CONNECTION, cache })
-  session.user = hub.access.user(user)
+export function scriptSession(server: RespServerState, cache: Cache, user: string): Session {
+  const session = new Session({ id: 0, address: '', localAddress: '', local: true, server, control: NO_CONNECTION, cache })
+  session.user = server.access.user(user)
   return session
 }

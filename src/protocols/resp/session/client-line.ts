@@ -13,7 +13,7 @@ export function typeOf(session: Session): ClientType {
 /** Without a line end. */
 export function clientLine(session: Session): string {
   const { control } = session
-  const nowMs = session.hub.clock.now()
+  const nowMs = session.server.clock.now()
   const fields: (readonly [string, string | number])[] = [
     ['id', session.id],
     ['addr', session.address],
@@ -52,7 +52,7 @@ export function clientLine(session: Session): string {
 
 function flagsOf(session: Session): string {
   const flags = [
-    session.hub.trace.isMonitor(session) ? 'O' : '',
+    session.server.trace.isMonitor(session) ? 'O' : '',
     session.control.inTransaction ? 'x' : '',
     session.control.blocked ? 'b' : '',
     session.subscriptions > 0 ? 'P' : '',

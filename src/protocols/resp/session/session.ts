@@ -1,8 +1,8 @@
 /**
  * Session: the state of one connection that commands read and change.
  *
- * `control` has the operations that need the socket or the command queue, `hub` the state that all
- * sessions share. So commands can be tested without either.
+ * `control` has the operations that need the socket or the command queue, `server` the state that
+ * all sessions share. So commands can be tested without either.
  */
 
 import type { AccessControl, LoggedClient, User } from '../../../access/index.ts'
@@ -134,7 +134,7 @@ export interface Snapshots extends Pick<StoreLog, 'deferCommits' | 'commitDeferr
 }
 
 /** State that all sessions of the server share. */
-export interface GatewayState {
+export interface RespServerState {
   readonly access: AccessControl
   readonly clock: Clock
   readonly version: string
@@ -173,7 +173,7 @@ export class Session implements Requester {
   readonly localAddress: string
   /** By `Clock.now`. */
   readonly createdAtMs: number
-  readonly hub: GatewayState
+  readonly server: RespServerState
   readonly control: SessionControl
   /** Of the command in progress. The single operations of the pipeline have their own. */
   readonly timing: Timing
@@ -246,7 +246,7 @@ export class Session implements Requester {
     readonly address: string
     readonly localAddress: string
     readonly local: boolean
-    readonly hub: GatewayState
+    readonly server: RespServerState
     readonly control: SessionControl
     readonly cache: Cache
   }) {
@@ -254,12 +254,12 @@ export class Session implements Requester {
     this.address = options.address
     this.localAddress = options.localAddress
     this.local = options.local
-    this.hub = options.hub
-    this.timing = new Timing(this.hub.clock)
-    this.user = options.hub.access.anonymous(options.local)
+    this.server = options.server
+    this.timing = new Timing(this.server.clock)
+    this.user = options.server.access.anonymous(options.local)
     this.control = options.control
     this.cache = options.cache.select(0)
-    this.createdAtMs = options.hub.clock.now()
+    this.createdAtMs = options.server.clock.now()
     this.lastActiveMs = this.createdAtMs
   }
 
@@ -274,7 +274,7 @@ export class Session implements Requester {
   }
 
   logOut(): void {
-    this.user = this.hub.access.anonymous(this.local)
+    this.user = this.server.access.anonymous(this.local)
     this.loggedIn = false
   }
 
@@ -283,7 +283,7 @@ export class Session implements Requester {
    * its user no longer exists or may not use one of its subscriptions.
    */
   renewUser(): boolean {
-    const { access, trace } = this.hub
+    const { access, trace } = this.server
     const user = this.loggedIn && this.user !== null ? access.user(this.user.name) : access.anonymous(this.local)
     this.user = user
     if (user === null) return !this.loggedIn && this.subscriptions === 0 && !trace.isMonitor(this)
@@ -313,7 +313,7 @@ export class Session implements Requester {
    * that no request is in progress when the connection is closed.
    */
   tellOfStop(): void {
-    const { closesAtMs, clock } = this.hub
+    const { closesAtMs, clock } = this.server
     if (!this.hearsMoves || closesAtMs === null) return
     const seconds = Math.max(0, Math.floor((closesAtMs - clock.now()) / 1000))
     this.control.send((reply) => {

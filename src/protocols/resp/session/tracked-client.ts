@@ -30,7 +30,7 @@ export interface TrackedSession {
   readonly subscriptions: number
   readonly cache: { readonly topology: { readonly self: string } }
   readonly control: { readonly ended: boolean; send(write: (reply: ReplyWriter) => void): void }
-  readonly hub: { readonly sessions: ReadonlyMap<number, TrackedSession> }
+  readonly server: { readonly sessions: ReadonlyMap<number, TrackedSession> }
   tracking: TrackedClient | null
 }
 
@@ -107,7 +107,7 @@ export class TrackedClient {
 
   #send(keys: readonly string[] | null): void {
     const { redirect } = this.options
-    const { sessions } = this.session.hub
+    const { sessions } = this.session.server
     const receiver = redirect === 0 ? this.session : sessions.get(redirect)
     if (receiver === undefined || receiver.control.ended) {
       this.isRedirectBroken = true

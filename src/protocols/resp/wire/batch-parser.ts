@@ -1,6 +1,6 @@
 /**
  * Batch parser: parses consecutive commands together, so that they are looked up and executed
- * together (`Cache.executeRun`), which halves their cost in pipelines of 16.
+ * together (`Cache.executeBatch`), which halves their cost in pipelines of 16.
  *
  * `GET key` and `SET key value`, encoded as every client library does, are most requests to a cache
  * and have the fastest parser. Other commands go to `OperationParser`. The batch ends before

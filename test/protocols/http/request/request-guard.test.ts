@@ -3,7 +3,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AccessControl } from '../../../../src/access/index.ts'
 import { SILENT } from '../../../../src/lib/logger.ts'
-import type { HttpGateway } from '../../../../src/protocols/http/index.ts'
+import type { HttpServer } from '../../../../src/protocols/http/index.ts'
 import { INDEX, userWith } from '../../../support/access.ts'
 import { FakeCache } from '../../../support/fake-cache.ts'
 import { FakeClock } from '../../../support/fake-clock.ts'
@@ -12,7 +12,7 @@ import { httpServer } from '../harness.ts'
 
 interface Context {
   cache: FakeCache
-  gateway: HttpGateway
+  gateway: HttpServer
   port: number
 }
 

@@ -1,7 +1,7 @@
 /** `POST /get`, `POST /delete` and `POST /incr/{key}`, on a real cache. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { HttpGateway } from '../../../../src/protocols/http/index.ts'
+import type { HttpServer } from '../../../../src/protocols/http/index.ts'
 import { FakeClock } from '../../../support/fake-clock.ts'
 import { type Answer, call } from '../../../support/http-client.ts'
 import { localCache } from '../../../support/local-cache.ts'
@@ -9,7 +9,7 @@ import { httpServer } from '../harness.ts'
 
 interface Context {
   clock: FakeClock
-  gateway: HttpGateway
+  gateway: HttpServer
   port: number
 }
 

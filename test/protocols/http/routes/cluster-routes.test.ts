@@ -3,7 +3,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { CacheError } from '../../../../src/model/errors.ts'
 import { SLOT_COUNT } from '../../../../src/model/slot.ts'
-import type { HttpGateway } from '../../../../src/protocols/http/index.ts'
+import type { HttpServer } from '../../../../src/protocols/http/index.ts'
 import { FakeCache } from '../../../support/fake-cache.ts'
 import { clusterMember, memberFigures } from '../../../support/fake-topology.ts'
 import { call } from '../../../support/http-client.ts'
@@ -11,7 +11,7 @@ import { httpServer } from '../harness.ts'
 
 interface Context {
   cache: FakeCache
-  gateway: HttpGateway
+  gateway: HttpServer
   port: number
 }
 

@@ -1,14 +1,14 @@
 /** The routes of the console, and `/explain/{key}`. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { HttpGateway } from '../../../../src/protocols/http/index.ts'
+import type { HttpServer } from '../../../../src/protocols/http/index.ts'
 import type { KeyExplanation, KeyList } from '../../../../src/protocols/requests/key-facts.ts'
 import { accessWith } from '../../../support/access.ts'
 import { call } from '../../../support/http-client.ts'
 import { localCache } from '../../../support/local-cache.ts'
 import { httpServer } from '../harness.ts'
 
-const test = suite<{ gateway: HttpGateway; port: number }>('console routes')
+const test = suite<{ gateway: HttpServer; port: number }>('console routes')
 
 test.before.each(async (context) => {
   const access = accessWith('user default on nopass ~* +@all\nuser reader on >pass %R~a* +search +explain +top +set')

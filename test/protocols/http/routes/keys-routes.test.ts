@@ -1,14 +1,14 @@
 /** `/keys` and `/v1/keys`: a key and its value as a JSON object, with JSON or base64. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { HttpGateway } from '../../../../src/protocols/http/index.ts'
+import type { HttpServer } from '../../../../src/protocols/http/index.ts'
 import { FakeCache } from '../../../support/fake-cache.ts'
 import { type Answer, call } from '../../../support/http-client.ts'
 import { httpServer } from '../harness.ts'
 
 interface Context {
   cache: FakeCache
-  gateway: HttpGateway
+  gateway: HttpServer
   port: number
 }
 

@@ -6,7 +6,7 @@ import { Ajv2020 } from 'ajv/dist/2020.js'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ERRORS } from '../../../../src/model/errors.ts'
-import type { HttpGateway } from '../../../../src/protocols/http/index.ts'
+import type { HttpServer } from '../../../../src/protocols/http/index.ts'
 import { FakeCache } from '../../../support/fake-cache.ts'
 import { FakeTopology } from '../../../support/fake-topology.ts'
 import { type Call, call } from '../../../support/http-client.ts'
@@ -36,7 +36,7 @@ interface Document {
 
 interface Context {
   cache: FakeCache
-  gateway: HttpGateway
+  gateway: HttpServer
   port: number
   document: Document
 }

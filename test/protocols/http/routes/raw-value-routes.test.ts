@@ -5,7 +5,7 @@ import { HEAD } from '../../../../src/cache/operation.ts'
 import { Entry, VALUE_JSON } from '../../../../src/model/entry.ts'
 import { CacheError } from '../../../../src/model/errors.ts'
 import { VALUE_LIST } from '../../../../src/model/item.ts'
-import type { HttpGateway } from '../../../../src/protocols/http/index.ts'
+import type { HttpServer } from '../../../../src/protocols/http/index.ts'
 import { FAKE_MS, FAKE_WRITER, FakeCache } from '../../../support/fake-cache.ts'
 import { FakeClock } from '../../../support/fake-clock.ts'
 import { type Answer, call } from '../../../support/http-client.ts'
@@ -14,7 +14,7 @@ import { httpServer } from '../harness.ts'
 
 interface Context {
   cache: FakeCache
-  gateway: HttpGateway
+  gateway: HttpServer
   port: number
 }
 

@@ -43,7 +43,7 @@ export class Speaker {
     this.#session = {
       id: 1,
       user: userWith('allkeys +@all'),
-      hub: { clock: this.clock, sessions: this.#sessions },
+      server: { clock: this.clock, sessions: this.#sessions },
     } as unknown as Call['session']
     this.#sessions.set(1, this.#session)
   }

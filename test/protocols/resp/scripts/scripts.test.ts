@@ -3,7 +3,7 @@
 import { hash } from 'node:crypto'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { RespGateway } from '../../../../src/protocols/resp/index.ts'
+import type { RespServer } from '../../../../src/protocols/resp/index.ts'
 import { CacheCluster } from '../../../cache/cache-cluster.ts'
 import { accessWith } from '../../../support/access.ts'
 import { type Argument, RawClient } from '../../../support/raw-resp.ts'
@@ -118,7 +118,7 @@ test('a script in a transaction runs in its turn', () =>
 /** Three members with a gateway each. `users` is their ACL file. */
 async function withMembers(run: (asks: readonly Ask[], cluster: CacheCluster) => Promise<void>, users?: string): Promise<void> {
   const cluster = new CacheCluster()
-  const gateways: RespGateway[] = []
+  const gateways: RespServer[] = []
   const clients: RawClient[] = []
   const asks: Ask[] = []
   for (const name of ['a', 'b', 'c']) {

@@ -55,7 +55,7 @@ class Scene {
       subscriptions: 0,
       cache: { topology: { self: 'a' } },
       control: { ended: false, send: (write) => this.told.push(`${id}: ${messageOf(write)}`) },
-      hub: { sessions: this.#sessions },
+      server: { sessions: this.#sessions },
       tracking: null,
     }
     this.#sessions.set(id, session)

@@ -32,7 +32,7 @@ function runExport(call: Call): void {
       writeEntry(later.reply, entry, cache.nowMs)
       return true
     }
-    forEachInSlices(session.hub.clock, entries, write, () => later.finish())
+    forEachInSlices(session.server.clock, entries, write, () => later.finish())
   })
 }
 

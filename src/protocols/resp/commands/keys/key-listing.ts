@@ -80,7 +80,7 @@ export function listKeys(
   { query, matches, maxKeys, maxBytes }: KeyWalkOptions,
   done: (error: CacheError | null, keys: KeyList) => void,
 ): void {
-  const { clock, sessions } = session.hub
+  const { clock, sessions } = session.server
   const mayRead = readableBy(session.user)
   const scan = cache.scan(query)
   const keys = new KeyList(query.values)

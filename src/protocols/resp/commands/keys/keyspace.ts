@@ -89,7 +89,7 @@ function runScan(call: Call): void {
       if (matches(entry) && mayRead(entry)) found.push(entry)
       return true
     }
-    forEachInSlices(call.session.hub.clock, entries, judge, () => {
+    forEachInSlices(call.session.server.clock, entries, judge, () => {
       later.reply.array(2)
       later.reply.text(String(next))
       later.reply.array(found.length)

@@ -1,7 +1,7 @@
 /**
- * Commands of Jackdaw against stampedes (see `protocols/requests/lease-reads.ts`). The client with the lease
- * stores its value with `SET ... IFLEASE`. GETLEASE is one operation, so the next commands of its
- * connection start without waiting for it. BGETLEASE blocks the connection.
+ * Commands of Jackdaw against stampedes (see `protocols/requests/lease-reads.ts`). The client with
+ * the lease stores its value with `SET ... IFLEASE`. GETLEASE is one operation, so the next
+ * commands of its connection start without waiting for it. BGETLEASE blocks the connection.
  */
 import { MAX_REFRESH_MS, OPERATION_LEASE } from '../../../../cache/operation.ts'
 import { formatVersion } from '../../../../model/version.ts'
@@ -35,7 +35,7 @@ function waitForLease(call: Call): void {
   const request = { ...readTimes(args, 4), waitMs, database: session.database, key: args.copy(1), requester: session }
   let result: LeaseResult
   const read = (ready: () => void): void =>
-    session.hub.leases.read(request, (found) => {
+    session.server.leases.read(request, (found) => {
       result = found
       ready()
     })

@@ -58,7 +58,7 @@ interface Memory {
 
 /** Reads the values of INFO, so that both commands agree. */
 function memoryOf(session: Call['session']): Memory {
-  const fields = new Map(session.hub.info().flatMap(({ fields }) => fields))
+  const fields = new Map(session.server.info().flatMap(({ fields }) => fields))
   const number = (name: string): number => Number(fields.get(name) ?? 0)
   const databases = [...fields].filter(([name]) => /^db\d+$/.test(name))
   return {

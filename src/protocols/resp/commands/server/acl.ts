@@ -66,7 +66,7 @@ export function aclCommand(rows: () => readonly CommandRow[]): CommandRow {
     row('GENPASS', -2, PLAIN, 'Returns a random password.', '[bits]', '6.0.0', generatePassword),
     row('GETUSER', 3, ADMIN, 'Returns the rules of a user.', 'username', '6.0.0', getUser),
     row('LIST', 2, ADMIN, 'Returns all users as lines of an ACL file.', '', '6.0.0', ({ session, reply }) => {
-      writeTexts(reply, session.hub.access.users.map(describe))
+      writeTexts(reply, session.server.access.users.map(describe))
     }),
     row('LOAD', 2, ADMIN, 'Reads the ACL file of this member now, instead of within two seconds.', '', '6.0.0', load),
     row('LOG', -2, ADMIN, 'Returns the last failed logins and refused commands of this member.', '[count | RESET]', '6.0.0', log),
@@ -75,7 +75,7 @@ export function aclCommand(rows: () => readonly CommandRow[]): CommandRow {
     row('USERS', 2, ADMIN, 'Returns the names of all users.', '', '6.0.0', ({ session, reply }) => {
       writeTexts(
         reply,
-        session.hub.access.users.map(({ name }) => name),
+        session.server.access.users.map(({ name }) => name),
       )
     }),
     row('WHOAMI', 2, PLAIN, 'Returns the user of this connection.', '', '6.0.0', ({ session, reply }) => {
@@ -102,7 +102,7 @@ function categories({ args, session, reply }: Call): void {
   }
   const name = args.text(2).toLowerCase()
   if (!CATEGORIES.includes(name as Category)) throw new ReplyError(`ERR Unknown category '${args.text(2)}'`)
-  writeTexts(reply, session.hub.access.commands.namesIn(name as Category))
+  writeTexts(reply, session.server.access.commands.namesIn(name as Category))
 }
 
 function generatePassword({ args, reply }: Call): void {
@@ -119,7 +119,7 @@ function generatePassword({ args, reply }: Call): void {
 
 function userArgument({ args, session }: Call): User | undefined {
   const name = args.text(2)
-  return session.hub.access.users.find((user) => user.name === name)
+  return session.server.access.users.find((user) => user.name === name)
 }
 
 function keysOf({ rules }: User): string {
@@ -199,7 +199,7 @@ function dryRun(call: Call, table: CommandTable): void {
 }
 
 function load(call: Call): void {
-  const { access } = call.session.hub
+  const { access } = call.session.server
   if (!access.configured) throw new ReplyError('ERR there is no ACL file: set the option aclFile')
   const later = call.later()
   access.reload().then(
@@ -215,7 +215,7 @@ function load(call: Call): void {
 }
 
 function log({ args, session, reply }: Call): void {
-  const { access, clock } = session.hub
+  const { access, clock } = session.server
   if (args.count > 3) throw new ReplyError("ERR unknown subcommand or wrong number of arguments for 'log'. Try ACL HELP.")
   if (args.count === 3 && args.is(2, 'RESET')) {
     access.log.clear()

@@ -47,13 +47,13 @@ function track(call: Call): void {
   const { args, session, reply } = call
   const { prefixes, ...options } = readOptions(call)
   if (args.is(2, 'OFF')) {
-    session.hub.tracking.turnOff(session)
+    session.server.tracking.turnOff(session)
     reply.ok()
     return
   }
   if (!args.is(2, 'ON')) throw new ReplyError(SYNTAX_ERROR)
   refuse(options, prefixes, session.tracking)
-  replyWhen(call, (ready) => session.hub.tracking.turnOn(session, options, prefixes, ready), answerOk)
+  replyWhen(call, (ready) => session.server.tracking.turnOn(session, options, prefixes, ready), answerOk)
 }
 
 function readOptions({ args, session }: Call): TrackingOptions & { readonly prefixes: readonly string[] } {
@@ -65,7 +65,7 @@ function readOptions({ args, session }: Call): TrackingOptions & { readonly pref
     if (args.is(i, 'REDIRECT') && hasNext) {
       if (redirect !== 0) throw new ReplyError('ERR A client can only redirect to a single other client')
       redirect = Number(integerArgument(args, ++i))
-      if (!session.hub.sessions.has(redirect)) throw new ReplyError('ERR The client ID you want redirect to does not exist')
+      if (!session.server.sessions.has(redirect)) throw new ReplyError('ERR The client ID you want redirect to does not exist')
     } else if (args.is(i, 'PREFIX') && hasNext) {
       prefixes.push(args.text(++i, 'latin1'))
     } else {

@@ -140,7 +140,7 @@ export const CLIENT_COMMAND: CommandRow = containerRow(
     ),
     row('UNBLOCK', -3, ADMIN, 'Ends a command that waits for its keys.', 'client-id [TIMEOUT | ERROR]', '5.0.0', unblock),
     row('UNPAUSE', 2, ADMIN, 'Resumes clients after `CLIENT PAUSE`.', '', '6.2.0', ({ session, reply }) => {
-      session.hub.setPause(null)
+      session.server.setPause(null)
       reply.ok()
     }),
     ...TRACKING_COMMANDS,
@@ -231,7 +231,7 @@ function setReply({ args, session }: Call): void {
 }
 
 function list({ args, session, reply }: Call): void {
-  let sessions = [...session.hub.sessions.values()]
+  let sessions = [...session.server.sessions.values()]
   if (args.count === 4 && args.is(2, 'TYPE')) {
     const type = readType(args, 3)
     sessions = sessions.filter((other) => typeOf(other) === type)
@@ -239,7 +239,7 @@ function list({ args, session, reply }: Call): void {
     const wanted = new Set<Session>()
     for (let i = 3; i < args.count; i++) {
       if (!/^-?[0-9]{1,15}$/.test(args.text(i))) throw new ReplyError('ERR Invalid client ID')
-      const other = session.hub.sessions.get(Number(args.text(i)))
+      const other = session.server.sessions.get(Number(args.text(i)))
       if (other !== undefined) wanted.add(other)
     }
     sessions = [...wanted]
@@ -257,7 +257,7 @@ function readType(args: Arguments, i: number): ClientType {
 }
 
 function kill({ args, session, reply }: Call): void {
-  const { sessions } = session.hub
+  const { sessions } = session.server
   if (args.count === 3) {
     const address = args.text(2)
     const found = [...sessions.values()].find((other) => other.address === address)
@@ -298,7 +298,7 @@ function readCondition(session: Session, args: Arguments, i: number): (other: Se
   if (args.is(i, 'ADDR')) return (other) => other.address === value
   if (args.is(i, 'LADDR')) return (other) => other.localAddress === value
   if (args.is(i, 'USER')) {
-    if (session.hub.access.user(value) === null) throw new ReplyError(`ERR No such user '${value}'`)
+    if (session.server.access.user(value) === null) throw new ReplyError(`ERR No such user '${value}'`)
     return (other) => other.user?.name === value
   }
   throw new ReplyError(SYNTAX_ERROR)
@@ -314,7 +314,7 @@ function unblock({ args, session, reply }: Call): void {
   const isError = args.count === 4 && args.is(3, 'ERROR')
   if (args.count > 4) throw new ReplyError(SYNTAX_ERROR)
   if (args.count === 4 && !isError && !args.is(3, 'TIMEOUT')) throw new ReplyError('ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR')
-  const client = session.hub.sessions.get(Number(integerArgument(args, 2)))
+  const client = session.server.sessions.get(Number(integerArgument(args, 2)))
   reply.integer(client?.control.unblock(isError ? 'UNBLOCKED client unblocked via CLIENT UNBLOCK' : null) === true ? 1 : 0)
 }
 
@@ -325,6 +325,6 @@ function pause({ args, session, reply }: Call): void {
   const word = args.text(2)
   if (!/^-?[0-9]{1,15}$/.test(word)) throw new ReplyError('ERR timeout is not an integer or out of range')
   if (Number(word) < 0) throw new ReplyError('ERR timeout is negative')
-  session.hub.setPause({ untilMs: session.hub.clock.now() + Math.min(MAX_PAUSE_MS, Number(word)), writesOnly })
+  session.server.setPause({ untilMs: session.server.clock.now() + Math.min(MAX_PAUSE_MS, Number(word)), writesOnly })
   reply.ok()
 }

@@ -87,7 +87,7 @@ export const CLUSTER_COMMANDS: readonly CommandRow[] = [
   },
   {
     ...row('READONLY', 1, FAST, 'Allows this connection to read from replicas that are at most `maxStaleMs` old.', '', '3.0.0', (call) => {
-      call.session.maxStaleMs = call.session.hub.maxStaleMs
+      call.session.maxStaleMs = call.session.server.maxStaleMs
       ok(call)
     }),
     categories: ['connection'],

@@ -111,7 +111,7 @@ export const CONNECTION_COMMANDS: readonly CommandRow[] = [
       run: ({ args, session, reply, cache }) => {
         const database = readIndex(args.text(1), NOT_AN_INTEGER)
         if (database < 0 || database >= DATABASES) throw new ReplyError('ERR DB index is out of range')
-        if (database !== 0 && session.hub.cluster) throw new ReplyError('ERR SELECT is not allowed in cluster mode')
+        if (database !== 0 && session.server.cluster) throw new ReplyError('ERR SELECT is not allowed in cluster mode')
         if (database !== 0 && cache.topology.featureLevel < 1)
           throw new ReplyError('TRYAGAIN a member of an earlier version has one database')
         session.select(database)
@@ -160,9 +160,9 @@ function ping({ args, session, reply }: Call): void {
 
 function reset({ session, reply }: Call): void {
   session.control.discard()
-  session.hub.trace.removeMonitor(session)
+  session.server.trace.removeMonitor(session)
   unsubscribeAll(session)
-  session.hub.tracking.turnOff(session)
+  session.server.tracking.turnOff(session)
   session.protocol = 2
   session.name = ''
   session.noEvict = false
@@ -180,7 +180,7 @@ function reset({ session, reply }: Call): void {
 function auth(call: Call): void {
   const { args, session, reply } = call
   if (args.count > 3) throw new ReplyError(SYNTAX_ERROR)
-  if (args.count === 2 && session.hub.access.anonymous(session.local) !== null) {
+  if (args.count === 2 && session.server.access.anonymous(session.local) !== null) {
     const doubt = 'Are you sure your configuration is correct?'
     throw new ReplyError(`ERR AUTH <password> called without any password configured for the default user. ${doubt}`)
   }
@@ -190,7 +190,7 @@ function auth(call: Call): void {
 /** Returns whether the client is logged in. If not, the error reply is sent when it may be. */
 function logIn(call: Call, name: string, password: Buffer): boolean {
   const { session } = call
-  const { access, clock } = session.hub
+  const { access, clock } = session.server
   const user = access.login(name, password, session.local)
   if (user !== null) {
     session.logIn(user)
@@ -244,7 +244,7 @@ function hello(call: Call): void {
   reply.text('id')
   reply.integer(session.id)
   reply.text('mode')
-  reply.text(session.hub.cluster ? 'cluster' : 'standalone')
+  reply.text(session.server.cluster ? 'cluster' : 'standalone')
   reply.text('role')
   reply.text('master')
   reply.text('modules')

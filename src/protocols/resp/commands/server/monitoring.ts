@@ -34,7 +34,7 @@ export const MONITORING_COMMANDS: readonly CommandRow[] = [
     categories: ['admin', 'dangerous'],
   },
   row('MONITOR', 1, ADMIN, 'Streams all commands of this member, without credentials.', '', '1.0.0', ({ session, reply }) => {
-    session.hub.trace.addMonitor(session)
+    session.server.trace.addMonitor(session)
     reply.ok()
   }),
   {
@@ -53,10 +53,10 @@ export const MONITORING_COMMANDS: readonly CommandRow[] = [
       explainSlow,
     ),
     row('LEN', 2, ADMIN, 'Returns the number of entries in the slow log.', '', '2.2.12', ({ session, reply }) => {
-      reply.integer(session.hub.trace.requests.slowLog.length)
+      reply.integer(session.server.trace.requests.slowLog.length)
     }),
     row('RESET', 2, ADMIN, 'Clears the slow log.', '', '2.2.12', ({ session, reply }) => {
-      session.hub.trace.requests.slowLog.clear()
+      session.server.trace.requests.slowLog.clear()
       reply.ok()
     }),
     helpRow('SLOWLOG', 'server', '6.2.0', [
@@ -89,10 +89,10 @@ export const MONITORING_COMMANDS: readonly CommandRow[] = [
 ]
 
 function top(call: Call): void {
-  const { user, hub } = call.session
+  const { user, server } = call.session
   if (user?.readsAllKeys !== true) throw new ReplyError('NOPERM TOP needs the permission to read all keys')
   const later = call.later()
-  hub.top((report) => {
+  server.top((report) => {
     later.reply.text(JSON.stringify(report))
     later.finish()
   })
@@ -101,7 +101,7 @@ function top(call: Call): void {
 function slowRequests({ args, session }: Call): readonly SlowRequest[] {
   const count = args.count > 2 ? integerArgument(args, 2) : DEFAULT_COUNT
   if (count < -1 || args.count > 3) throw new ReplyError('ERR count should be greater than or equal to -1')
-  return session.hub.trace.requests.slowLog.newest(count === -1 ? Number.POSITIVE_INFINITY : Number(count))
+  return session.server.trace.requests.slowLog.newest(count === -1 ? Number.POSITIVE_INFINITY : Number(count))
 }
 
 function explainSlow(call: Call): void {
@@ -150,7 +150,7 @@ function slowCommands(call: Call): void {
 }
 
 function latest({ session, reply }: Call): void {
-  const events = session.hub.trace.latency.events()
+  const events = session.server.trace.latency.events()
   reply.array(events.length)
   for (const { name, samples, maxMs } of events) {
     const last = samples.at(-1)
@@ -163,7 +163,7 @@ function latest({ session, reply }: Call): void {
 }
 
 function history({ args, session, reply }: Call): void {
-  const samples = session.hub.trace.latency.samplesOf(args.text(2))
+  const samples = session.server.trace.latency.samplesOf(args.text(2))
   reply.array(samples.length)
   for (const { time, ms } of samples) {
     reply.array(2)
@@ -173,14 +173,14 @@ function history({ args, session, reply }: Call): void {
 }
 
 function reset({ args, session, reply }: Call): void {
-  const { latency } = session.hub.trace
+  const { latency } = session.server.trace
   const names = args.count === 2 ? latency.events().map(({ name }) => name) : namesFrom(args, 2)
   reply.integer(names.filter((name) => latency.remove(name)).length)
 }
 
 function histogram({ args, session, reply }: Call): void {
   const wanted = new Set(namesFrom(args, 2).map((name) => name.toLowerCase()))
-  const commands = session.hub.commandTimes().filter(({ name }) => wanted.size === 0 || wanted.has(name))
+  const commands = session.server.commandTimes().filter(({ name }) => wanted.size === 0 || wanted.has(name))
   reply.map(commands.length)
   for (const { name, calls, buckets } of commands) {
     reply.text(name)

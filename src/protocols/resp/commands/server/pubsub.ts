@@ -32,15 +32,15 @@ interface Kind {
 const CHANNELS: Kind = {
   check: checkChannel,
   names: (session) => session.channels,
-  add: (session, name) => session.hub.pubsub.subscribe(name, session.control),
-  remove: (session, name) => session.hub.pubsub.unsubscribe(name, session.control),
+  add: (session, name) => session.server.pubsub.subscribe(name, session.control),
+  remove: (session, name) => session.server.pubsub.unsubscribe(name, session.control),
 }
 
 const PATTERNS: Kind = {
   check: patternArgument,
   names: (session) => session.patterns,
-  add: (session, name) => session.hub.pubsub.subscribePattern(name, session.control),
-  remove: (session, name) => session.hub.pubsub.unsubscribePattern(name, session.control),
+  add: (session, name) => session.server.pubsub.subscribePattern(name, session.control),
+  remove: (session, name) => session.server.pubsub.unsubscribePattern(name, session.control),
 }
 
 const PUBSUB_HELP = [
@@ -163,7 +163,7 @@ export const PUBSUB_COMMANDS: readonly CommandRow[] = [
           since: '2.8.0',
           complexity: 'O(1)',
           syntax: '',
-          action: { kind: 'direct', run: ({ session, reply }) => reply.integer(session.hub.pubsub.patternCount) },
+          action: { kind: 'direct', run: ({ session, reply }) => reply.integer(session.server.pubsub.patternCount) },
         },
         helpRow('PUBSUB', 'pubsub', '6.2.0', PUBSUB_HELP),
       ],
@@ -196,7 +196,7 @@ function subscribe(call: Call, word: string, kind: Kind): void {
     }
     confirmations.push([name, session.subscriptions])
   }
-  const begin = (ready: () => void): void => session.hub.keyspaceEvents.subscribed(ready)
+  const begin = (ready: () => void): void => session.server.keyspaceEvents.subscribed(ready)
   replyWhen(call, begin, (reply) => {
     for (const [name, subscriptions] of confirmations) confirm(reply, session, word, Buffer.from(name, 'latin1'), subscriptions)
   })
@@ -261,7 +261,7 @@ function listChannels(call: Call): void {
   if (call.args.count > 2) patternArgument(call.args, 2, call.cache.limits)
   const later = call.later()
   const { args, reply } = later
-  const { clock, pubsub } = call.session.hub
+  const { clock, pubsub } = call.session.server
   const pattern = args.count > 2 ? args.bytes(2) : null
   const found: Buffer[] = []
   const judge = (name: string): boolean => {
@@ -281,6 +281,6 @@ function countSubscribers({ args, session, reply }: Call): void {
   reply.array((args.count - 2) * 2)
   for (let i = 2; i < args.count; i++) {
     reply.bulk(args.buffer, args.start(i), args.end(i))
-    reply.integer(session.hub.pubsub.subscribers(args.text(i, 'latin1')))
+    reply.integer(session.server.pubsub.subscribers(args.text(i, 'latin1')))
   }
 }

@@ -65,7 +65,7 @@ function evaluate(call: Call, isSha: boolean, readOnly: boolean): void {
   const script = { session, script: args.bytes(1), isSha, keys, args: range(args, 3 + count), readOnly }
   answerLater<Buffer>(
     call,
-    (done) => session.hub.scripts.run(script, done),
+    (done) => session.server.scripts.run(script, done),
     (reply, bytes) => {
       reply.raw(bytes)
       if (bytes[0] === DASH) reply.errors?.count(bytes.toString('latin1', 1, MAX_ERROR_CODE))
@@ -76,7 +76,7 @@ function evaluate(call: Call, isSha: boolean, readOnly: boolean): void {
 function load(call: Call): void {
   answerLater<string>(
     call,
-    (done) => call.session.hub.scripts.load(call.args.bytes(2), done),
+    (done) => call.session.server.scripts.load(call.args.bytes(2), done),
     (reply, sha) => reply.text(sha),
   )
 }
@@ -85,7 +85,7 @@ function exists(call: Call): void {
   const shas = range(call.args, 2).map((sha) => sha.toString('latin1'))
   answerLater<readonly boolean[]>(
     call,
-    (done) => call.session.hub.scripts.exist(shas, done),
+    (done) => call.session.server.scripts.exist(shas, done),
     (reply, known) => {
       reply.array(known.length)
       for (const each of known) reply.integer(each ? 1 : 0)
@@ -99,7 +99,7 @@ function flush(call: Call): void {
     throw new ReplyError('ERR SCRIPT FLUSH only support SYNC|ASYNC option')
   answerLater<void>(
     call,
-    (done) => call.session.hub.scripts.flush(done),
+    (done) => call.session.server.scripts.flush(done),
     (reply) => reply.ok(),
   )
 }

@@ -89,7 +89,7 @@ export const SERVER_COMMANDS: readonly CommandRow[] = [
     row('GET', -3, ADMIN, 'Returns parameters by name or pattern.', 'parameter [parameter ...]', '2.0.0', configGet),
     row('SET', -4, ADMIN, 'Sets parameters of this member until it restarts.', 'parameter value [parameter value ...]', '2.0.0', configSet),
     row('RESETSTAT', 2, ADMIN, 'Resets the statistics of INFO.', '', '2.0.0', ({ session, reply }) => {
-      session.hub.resetStats()
+      session.server.resetStats()
       reply.ok()
     }),
     row('REWRITE', 2, ADMIN, 'Always fails: there is no configuration file.', '', '2.8.0', () => {
@@ -110,7 +110,7 @@ export const SERVER_COMMANDS: readonly CommandRow[] = [
 ]
 
 function save({ args, session, reply }: Call): void {
-  const { snapshots } = session.hub
+  const { snapshots } = session.server
   if (snapshots === null) throw new ReplyError(NO_PERSISTENCE)
   const begins = snapshots.beginSnapshot()
   if (!begins && snapshots.stats().hasFailed) throw new ReplyError('ERR changes are not written to disk: see the log')
@@ -119,13 +119,13 @@ function save({ args, session, reply }: Call): void {
 }
 
 function lastSave({ session, reply }: Call): void {
-  reply.integer(Math.floor((session.hub.snapshots?.stats().snapshotMs ?? 0) / 1000))
+  reply.integer(Math.floor((session.server.snapshots?.stats().snapshotMs ?? 0) / 1000))
 }
 
 function info({ args, session, reply }: Call): void {
   const wanted: string[] = []
   for (let i = 1; i < args.count; i++) wanted.push(args.text(i).toLowerCase())
-  reply.verbatim('txt', infoText(session.hub.info(), wanted))
+  reply.verbatim('txt', infoText(session.server.info(), wanted))
 }
 
 /**
@@ -180,12 +180,12 @@ function readNumber(word: string, text: string): number {
 function lolwut({ args, session, reply }: Call): void {
   // The version is validated and ignored.
   if (args.count > 2 && args.is(1, 'VERSION')) integerArgument(args, 2)
-  reply.verbatim('txt', `${BIRD}\n\nJackdaw ver. ${session.hub.version}\n`)
+  reply.verbatim('txt', `${BIRD}\n\nJackdaw ver. ${session.server.version}\n`)
 }
 
 function configGet({ args, session, reply, cache }: Call): void {
   if (args.count - 2 > MAX_PATTERNS) throw new ReplyError(`ERR too many patterns: the limit is ${MAX_PATTERNS}`)
-  const { settings } = session.hub
+  const { settings } = session.server
   const found = new Set<string>()
   for (let i = 2; i < args.count; i++) {
     const pattern = patternArgument(args, i, cache.limits)
@@ -199,7 +199,7 @@ function configGet({ args, session, reply, cache }: Call): void {
 }
 
 function configSet({ args, session, reply }: Call): void {
-  const { settings } = session.hub
+  const { settings } = session.server
   const known = new Set(settings.names())
   if (args.count % 2 !== 0) throw new ReplyError(SYNTAX_ERROR)
   for (let i = 2; i < args.count; i += 2) {
@@ -221,7 +221,7 @@ function configSet({ args, session, reply }: Call): void {
 
 function debug(call: Call): void {
   const { args, session, reply } = call
-  if (!session.hub.debugCommands) {
+  if (!session.server.debugCommands) {
     throw new ReplyError(
       'ERR DEBUG command not allowed. If the enable-debug-command option is set to "local", you can run it from a local connection, ' +
         'otherwise you need to set this option in the configuration file, and then restart the server.',
@@ -231,7 +231,7 @@ function debug(call: Call): void {
     const seconds = Number(args.text(2))
     if (!(seconds >= 0)) throw new ReplyError('ERR value is not a valid float')
     const later = call.later()
-    session.hub.clock.after(seconds * 1000, () => {
+    session.server.clock.after(seconds * 1000, () => {
       later.reply.ok()
       later.finish()
     })
