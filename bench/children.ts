@@ -89,7 +89,12 @@ export class Child {
  * Runs a program and returns its standard output. Rejects if it fails or takes longer than
  * `limitMs`.
  */
-export async function runProgram(command: string, args: readonly string[], limitMs: number, options?: ChildOptions): Promise<string> {
+export async function runProgram(
+  command: string,
+  args: readonly string[],
+  limitMs: number,
+  options?: ChildOptions,
+): Promise<string> {
   const child = new Child(command, args, options)
   let late = false
   const timer = setTimeout(() => {

@@ -42,7 +42,9 @@ const { values: options } = parseArgs({
 async function send(client: RawClient, from: number, to: number, commandOf: (i: number) => string[]): Promise<void> {
   for (let first = from; first < to; first += BATCH) {
     const commands = Array.from({ length: Math.min(BATCH, to - first) }, (_, i) => encodeCommand(commandOf(first + i)))
-    const refused = (await client.exchange([Buffer.concat(commands)], commands.length)).find((reply) => reply[0] === ERROR)
+    const refused = (await client.exchange([Buffer.concat(commands)], commands.length)).find(
+      (reply) => reply[0] === ERROR,
+    )
     if (refused !== undefined) throw new Error(String(refused))
   }
 }
@@ -65,13 +67,23 @@ async function bytesPerHash(subject: Subject): Promise<number> {
 
 async function hashes(): Promise<void> {
   const [own, rival] = [await bytesPerHash(jackdaw('resp')), await bytesPerHash(redisServer())]
-  console.table({ 'bytes per hash': { Jackdaw: own, 'redis-server': rival, ratio: (own / rival).toFixed(2), goal: 1.5 } })
+  console.table({
+    'bytes per hash': { Jackdaw: own, 'redis-server': rival, ratio: (own / rival).toFixed(2), goal: 1.5 },
+  })
 }
 
 async function observer(members: NetworkedMembers): Promise<void> {
   const keys = await keysOf(members, 0, 0, 50_000, 'key:')
-  const load = { address: members.network.address(0), connections: 50, depth: 16, keys, value: 'x'.repeat(100), requests: SETS }
-  const cpuMicros = (host: number): number => cpuTicks(readFileSync(`/proc/${members.pid(host)}/stat`, 'utf8')) * TICK_MICROS
+  const load = {
+    address: members.network.address(0),
+    connections: 50,
+    depth: 16,
+    keys,
+    value: 'x'.repeat(100),
+    requests: SETS,
+  }
+  const cpuMicros = (host: number): number =>
+    cpuTicks(readFileSync(`/proc/${members.pid(host)}/stat`, 'utf8')) * TICK_MICROS
   /** By member. */
   const microsPerSet = async (): Promise<[number, number]> => {
     const before = [cpuMicros(0), cpuMicros(1)] as const
@@ -95,7 +107,11 @@ async function observer(members: NetworkedMembers): Promise<void> {
     observed: median(rounds.map(({ observed }) => of(observed))).toFixed(2),
     ratio: ratioText(spreadOf(rounds.map(({ plain, observed }) => of(observed) / of(plain)))),
   })
-  console.table({ primary: row(([one]) => one), observer: row(([, other]) => other), both: row(([one, other]) => one + other) })
+  console.table({
+    primary: row(([one]) => one),
+    observer: row(([, other]) => other),
+    both: row(([one, other]) => one + other),
+  })
 }
 
 /** The longest PING at each member during `work`, and half a second after it. */

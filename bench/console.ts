@@ -22,11 +22,20 @@ if (chromium === null) throw new Error('Chromium is not installed')
 const server = await jackdaw('resp').start()
 const url = `http://${HOST}:${server.httpPort}`
 // Random keys of so large a range are nearly all different.
-await redisBenchmark(server, { command: 'SET', requests: Number(values.keys), keys: 2e9, pipeline: 50, connections: 4, valueBytes: 64 })
+await redisBenchmark(server, {
+  command: 'SET',
+  requests: Number(values.keys),
+  keys: 2e9,
+  pipeline: 50,
+  connections: 4,
+  valueBytes: 64,
+})
 
 const [beganMs, beganMicros] = [performance.now(), server.cpuMicros()]
 while (((await (await fetch(`${url}/top`)).json()) as TopReport).examined < 1) await pause(500)
-console.log(`survey: ${Math.round(performance.now() - beganMs)} ms, ${(server.cpuMicros() - beganMicros) / 1000} ms of CPU time`)
+console.log(
+  `survey: ${Math.round(performance.now() - beganMs)} ms, ${(server.cpuMicros() - beganMicros) / 1000} ms of CPU time`,
+)
 
 const browser = await Browser.start(chromium)
 const rows: Record<string, object> = {}

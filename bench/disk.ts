@@ -56,7 +56,12 @@ function usedBytes(): number {
   )
 }
 
-async function write(store: Store, count: number, keyOf: (i: number) => string, turned: (ms: number) => void): Promise<void> {
+async function write(
+  store: Store,
+  count: number,
+  keyOf: (i: number) => string,
+  turned: (ms: number) => void,
+): Promise<void> {
   const entry = new Entry().setValue(VALUE)
   let begun = elapsedMs()
   for (let i = 0; i < count; i++) {

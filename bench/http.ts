@@ -34,7 +34,11 @@ export interface HttpSubjects {
   readonly ceiling: Subject | null
 }
 
-export async function measureHttp(plan: Plan, { jackdaw, rival, ceiling }: HttpSubjects, notes: readonly string[]): Promise<Section> {
+export async function measureHttp(
+  plan: Plan,
+  { jackdaw, rival, ceiling }: HttpSubjects,
+  notes: readonly string[],
+): Promise<Section> {
   const samples = new Samples<Sample>()
   const subjects = [ceiling, rival, jackdaw].filter((subject) => subject !== null)
   const pathsFile = join(temporaryFolder('http'), 'paths')
@@ -73,7 +77,10 @@ export async function measureHttp(plan: Plan, { jackdaw, rival, ceiling }: HttpS
       `wrk on one core, ${CONNECTIONS} persistent connections, ${KEYS.toLocaleString('en')} keys in random order, responses of 100 B. nginx stores no keys. It ` +
       'always returns the same 100 B and shows the limit of the machine. Goal: 1.3 x Go.',
     head: ['', 'requests/s', 'x Go net/http', 'p99, ms', 'CPU µs per request'],
-    rows: [...subjects.map((subject) => row(GET_KEY, subject, subject === rival ? null : rival)), row(GET_ALL, jackdaw, null)],
+    rows: [
+      ...subjects.map((subject) => row(GET_KEY, subject, subject === rival ? null : rival)),
+      row(GET_ALL, jackdaw, null),
+    ],
     notes,
   }
 }
@@ -94,7 +101,10 @@ async function expectValue(server: ServerProcess): Promise<void> {
 }
 
 async function request(server: ServerProcess, path: string, init?: RequestInit): Promise<Response> {
-  const response = await fetch(`http://${HOST}:${server.port}${path}`, { ...init, signal: AbortSignal.timeout(REQUEST_LIMIT_MS) })
+  const response = await fetch(`http://${HOST}:${server.port}${path}`, {
+    ...init,
+    signal: AbortSignal.timeout(REQUEST_LIMIT_MS),
+  })
   if (response.status !== 200) throw new Error(`${path} returned ${response.status}: ${await response.text()}`)
   return response
 }

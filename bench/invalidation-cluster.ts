@@ -23,7 +23,10 @@ const processes = new Processes(['a', 'b', 'c'], { 'max-memory-bytes': entries *
 const clients: RawClient[] = []
 
 async function connect(member: number): Promise<RawClient> {
-  const client = await RawClient.connect({ host: '127.0.0.1', port: [...processes.members.values()][member % 3]?.respPort ?? 0 })
+  const client = await RawClient.connect({
+    host: '127.0.0.1',
+    port: [...processes.members.values()][member % 3]?.respPort ?? 0,
+  })
   clients.push(client)
   return client
 }
@@ -45,7 +48,8 @@ function setOf(i: number): string[] {
 async function total(metric: 'entries' | 'memory_bytes'): Promise<number> {
   const line = new RegExp(`^jackdaw_${metric}\\b\\S* (\\d+)`, 'm')
   let sum = 0
-  for (const { adminUrl } of processes.members.values()) sum += Number(line.exec(await (await fetch(`${adminUrl}/metrics`)).text())?.[1])
+  for (const { adminUrl } of processes.members.values())
+    sum += Number(line.exec(await (await fetch(`${adminUrl}/metrics`)).text())?.[1])
   return sum
 }
 
@@ -104,7 +108,10 @@ try {
   }
   await Promise.all([0, 1, 2].map(fill))
   await until(async () => (await total('entries')) === 2 * entries, 120_000, 'two copies of each entry')
-  console.table({ tag: await measure(['INVALIDATE', 'TAG', 'product:881']), prefix: await measure(['INVALIDATE', 'PREFIX', 'user:1:']) })
+  console.table({
+    tag: await measure(['INVALIDATE', 'TAG', 'product:881']),
+    prefix: await measure(['INVALIDATE', 'PREFIX', 'user:1:']),
+  })
   console.log(`${await tagsPerSecond(Number(options.seconds))} different tags invalidated per second`)
 } finally {
   for (const client of clients) client.close()

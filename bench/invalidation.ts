@@ -40,7 +40,10 @@ function keyOf(i: number): Buffer {
 }
 
 function filled(): Store {
-  const store = createStore({ maxMemoryBytes: entries * 250 + 2 ** 26, evictionPolicy: 'noeviction', tombstoneMs: 900_000 }, random)
+  const store = createStore(
+    { maxMemoryBytes: entries * 250 + 2 ** 26, evictionPolicy: 'noeviction', tombstoneMs: 900_000 },
+    random,
+  )
   const entry = new Entry().setValue(Buffer.alloc(20, 'v'))
   for (let i = 0; i < entries; i++) {
     const key = keyOf(i)

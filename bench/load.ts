@@ -61,13 +61,24 @@ export async function redisBenchmark(server: ServerProcess, load: RespLoad): Pro
 
 /** Stores a script, for EVALSHA. */
 export async function loadScript({ port }: ServerProcess, script: string): Promise<void> {
-  await runProgram(programPath('redis-benchmark'), ['-h', HOST, '-p', String(port), '-n', '1', 'script', 'load', script], LATE_MS)
+  await runProgram(
+    programPath('redis-benchmark'),
+    ['-h', HOST, '-p', String(port), '-n', '1', 'script', 'load', script],
+    LATE_MS,
+  )
 }
 
 export async function wrk(server: ServerProcess, load: HttpLoad): Promise<Sample> {
   const { path, pathsFile, seconds, connections } = load
   const script = pathsFile === undefined ? [] : ['-s', PATHS_SCRIPT]
-  const args = ['-t1', `-c${connections}`, `-d${seconds}s`, '--latency', ...script, `http://${HOST}:${server.port}${path}`]
+  const args = [
+    '-t1',
+    `-c${connections}`,
+    `-d${seconds}s`,
+    '--latency',
+    ...script,
+    `http://${HOST}:${server.port}${path}`,
+  ]
   if (pathsFile !== undefined) args.push('--', pathsFile)
   return sampled(server, async () => parseWrk(await runProgram(programPath('wrk'), args, LATE_MS + seconds * 1_000)))
 }
@@ -85,7 +96,8 @@ export function parseRedisBenchmark(csv: string, command: string): Pick<LoadFigu
   const row = lines.find((cells) => cells[0] === command)
   const figure = (name: string): number => Number(row?.[names?.indexOf(name) ?? -1])
   const figures = { perSecond: figure('rps'), p99Ms: figure('p99_latency_ms') }
-  if (!(figures.perSecond > 0) || !(figures.p99Ms >= 0)) throw new Error(`redis-benchmark had unexpected output: ${csv.trim()}`)
+  if (!(figures.perSecond > 0) || !(figures.p99Ms >= 0))
+    throw new Error(`redis-benchmark had unexpected output: ${csv.trim()}`)
   return figures
 }
 
@@ -103,5 +115,9 @@ export function parseWrk(text: string): LoadFigures {
   const p99 = /^\s*99%\s+([\d.]+)(us|ms|s|m)$/m.exec(text)
   if (requests === undefined || perSecond === undefined || p99 === null || requests === '0')
     throw new Error(`wrk had unexpected output: ${text.trim()}`)
-  return { requests: Number(requests), perSecond: Number(perSecond), p99Ms: Number(p99[1]) * (UNIT_MS[p99[2] as string] as number) }
+  return {
+    requests: Number(requests),
+    perSecond: Number(perSecond),
+    p99Ms: Number(p99[1]) * (UNIT_MS[p99[2] as string] as number),
+  }
 }

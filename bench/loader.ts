@@ -79,7 +79,10 @@ export class Loader {
   /** Sets `count` keys. Keys and values are ASCII. */
   async set(count: number, keyOf: (i: number) => string, value: string): Promise<void> {
     for (let from = 0; from < count; from += PAIRS_AT_A_TIME) {
-      const pairs = Array.from({ length: Math.min(PAIRS_AT_A_TIME, count - from) }, (_, i) => [keyOf(from + i), value] as const)
+      const pairs = Array.from(
+        { length: Math.min(PAIRS_AT_A_TIME, count - from) },
+        (_, i) => [keyOf(from + i), value] as const,
+      )
       await this.#send(this.#dialect.sets(pairs))
     }
   }
@@ -107,7 +110,8 @@ export class Loader {
         if (this.#failure !== null) resolve()
       })
       if (this.#failure !== null) throw this.#failure
-      if (!reply.startsWith(this.#received)) throw new Error(`unexpected response ${firstDifference(this.#received, reply)}`)
+      if (!reply.startsWith(this.#received))
+        throw new Error(`unexpected response ${firstDifference(this.#received, reply)}`)
     }
   }
 }

@@ -36,7 +36,8 @@ const CASES: readonly Case[] = [
   { name: '250,000 GETs in one pipeline', run: (server) => ask(server, command('GET', mixedKey(1)).repeat(250_000)) },
   {
     name: 'MSET of 4,000 keys, 50 times',
-    run: (server) => ask(server, command('MSET', ...Array.from({ length: 4_000 }, (_, i) => [mixedKey(i), VALUE]).flat()).repeat(50)),
+    run: (server) =>
+      ask(server, command('MSET', ...Array.from({ length: 4_000 }, (_, i) => [mixedKey(i), VALUE]).flat()).repeat(50)),
   },
   {
     name: '`POST /set` of 16 MiB',
@@ -77,7 +78,11 @@ const CASES: readonly Case[] = [
 const FULL = CASES.length - 1
 
 /** The first subject is Jackdaw. */
-export async function measureLongestWait(plan: Plan, subjects: readonly Subject[], notes: readonly string[]): Promise<Section> {
+export async function measureLongestWait(
+  plan: Plan,
+  subjects: readonly Subject[],
+  notes: readonly string[],
+): Promise<Section> {
   const samples = new Samples<number>()
   const entries = plan.quick ? ENTRIES / 10 : ENTRIES
   await measureInTurn('longest wait', plan, subjects, async (server, { name: subject }) => {

@@ -98,8 +98,12 @@ export function whyUnsuitable(): string | null {
 
 /** Moves this process, all its threads and its future children. */
 export function moveToLoadCore(): void {
-  const { status, stderr } = spawnSync('taskset', ['--all-tasks', '--cpu-list', '--pid', String(LOAD_CORE), String(process.pid)], {
-    encoding: 'utf8',
-  })
+  const { status, stderr } = spawnSync(
+    'taskset',
+    ['--all-tasks', '--cpu-list', '--pid', String(LOAD_CORE), String(process.pid)],
+    {
+      encoding: 'utf8',
+    },
+  )
   if (status !== 0) throw new Error(`cannot move to core ${LOAD_CORE}: ${stderr.trim()}`)
 }

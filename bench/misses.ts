@@ -9,7 +9,9 @@ import { parseArgs } from 'node:util'
 import { redisBenchmark } from './load.ts'
 import { jackdaw } from './servers.ts'
 
-const { values } = parseArgs({ options: { requests: { type: 'string', default: '2000000' }, rounds: { type: 'string', default: '5' } } })
+const { values } = parseArgs({
+  options: { requests: { type: 'string', default: '2000000' }, rounds: { type: 'string', default: '5' } },
+})
 const LOAD = { pipeline: 64, connections: 8, keys: 20_000, valueBytes: 64, requests: Number(values.requests) }
 /** SET comes first, because it writes the keys for the hits. */
 const COMMANDS = { SET: 'SET', 'GET hit': 'GET', 'GET miss': ['GET', 'none:__rand_int__'] }

@@ -49,7 +49,9 @@ export function decimals(figure: number | null, digits: number): string {
 }
 
 /** Formats `1.04 (0.98-1.10)`: median, minimum and maximum of the rounds. */
-export function ratioText(ratio: { readonly median: number; readonly least: number; readonly most: number } | null): string {
+export function ratioText(
+  ratio: { readonly median: number; readonly least: number; readonly most: number } | null,
+): string {
   if (ratio === null) return NOTHING
   return `${ratio.median.toFixed(2)} (${ratio.least.toFixed(2)}-${ratio.most.toFixed(2)})`
 }

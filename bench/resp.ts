@@ -49,12 +49,23 @@ const KINDS: readonly Kind[] = [
 ]
 
 /** The first subject is compared with the second one, if there is one. */
-export async function measureResp(plan: Plan, subjects: readonly [Subject, ...Subject[]], notes: readonly string[]): Promise<Section> {
+export async function measureResp(
+  plan: Plan,
+  subjects: readonly [Subject, ...Subject[]],
+  notes: readonly string[],
+): Promise<Section> {
   const samples = new Samples<Sample>()
   const requestsOf = (kind: Kind): number => (plan.quick ? kind.quickRequests : kind.requests)
   await measureInTurn('RESP', plan, subjects, async (server, { name }) => {
     const run = ({ command, pipeline }: Kind, requests: number): Promise<Sample> =>
-      redisBenchmark(server, { command, pipeline, requests, connections: CONNECTIONS, keys: KEYS, valueBytes: VALUE_BYTES })
+      redisBenchmark(server, {
+        command,
+        pipeline,
+        requests,
+        connections: CONNECTIONS,
+        keys: KEYS,
+        valueBytes: VALUE_BYTES,
+      })
     await fill(server)
     await loadScript(server, UNLOCK)
     for (const kind of KINDS) await run(kind, Math.ceil(requestsOf(kind) * WARM_SHARE))

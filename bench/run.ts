@@ -15,7 +15,15 @@ import { measureCluster, measurePatience } from './cluster/index.ts'
 import { HTTP_VALUE, measureHttp } from './http.ts'
 import { MEMCACHED, REDIS } from './loader.ts'
 import { MAX_MEMORY_MIB, measureLongestWait } from './longest-wait.ts'
-import { describeMachine, describePrograms, isInstalled, missingMessage, moveToLoadCore, type Program, whyUnsuitable } from './machine.ts'
+import {
+  describeMachine,
+  describePrograms,
+  isInstalled,
+  missingMessage,
+  moveToLoadCore,
+  type Program,
+  whyUnsuitable,
+} from './machine.ts'
 import { measureMemory } from './memory.ts'
 import { measureDisk, measurePersistence } from './persistence.ts'
 import { measurePlacement } from './placement.ts'
@@ -100,9 +108,13 @@ const { values: options } = parseArgs({
     quick: { type: 'boolean', default: false },
   },
 })
-const plan: Plan = { quick: options.quick, rounds: wholeRounds(options.rounds ?? String(options.quick ? 1 : DEFAULT_ROUNDS)) }
+const plan: Plan = {
+  quick: options.quick,
+  rounds: wholeRounds(options.rounds ?? String(options.quick ? 1 : DEFAULT_ROUNDS)),
+}
 const chosen = options.only === undefined ? Object.keys(FIGURES) : options.only.split(',')
-if (chosen.some((name) => FIGURES[name] === undefined)) refuse(`--only names some of ${Object.keys(FIGURES).join(', ')}`)
+if (chosen.some((name) => FIGURES[name] === undefined))
+  refuse(`--only names some of ${Object.keys(FIGURES).join(', ')}`)
 const reason = whyUnsuitable()
 if (reason !== null) refuse(reason)
 const startLoad = loadavg()[0]?.toFixed(1)
@@ -163,7 +175,10 @@ function hasNetwork(): boolean {
 }
 
 /** Returns the installed programs, and a note for each missing one. */
-function installedRivals(...rivals: readonly Program[]): { readonly installed: ReadonlySet<Program>; readonly notes: string[] } {
+function installedRivals(...rivals: readonly Program[]): {
+  readonly installed: ReadonlySet<Program>
+  readonly notes: string[]
+} {
   const installed = new Set(rivals.filter(isInstalled))
   const notes = rivals.filter((rival) => !installed.has(rival)).map((rival) => `Left out: ${missingMessage(rival)}.`)
   return { installed, notes }
@@ -171,7 +186,8 @@ function installedRivals(...rivals: readonly Program[]): { readonly installed: R
 
 function wholeRounds(given: string): number {
   const rounds = Number(given)
-  if (!Number.isInteger(rounds) || rounds < 1 || rounds > MOST_ROUNDS) refuse(`--rounds is a whole number from 1 to ${MOST_ROUNDS}`)
+  if (!Number.isInteger(rounds) || rounds < 1 || rounds > MOST_ROUNDS)
+    refuse(`--rounds is a whole number from 1 to ${MOST_ROUNDS}`)
   return rounds
 }
 

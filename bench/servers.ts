@@ -20,7 +20,11 @@ const MAX_MEMORY_MIB = 4096
 
 /** `client` selects the measured protocol. The other protocol servers also listen. */
 /** `isPersistent`: with a data directory. */
-export function jackdaw(client: 'resp' | 'http', maxMemoryMib: number = MAX_MEMORY_MIB, isPersistent: boolean = false): Subject {
+export function jackdaw(
+  client: 'resp' | 'http',
+  maxMemoryMib: number = MAX_MEMORY_MIB,
+  isPersistent: boolean = false,
+): Subject {
   return {
     name: isPersistent ? 'Jackdaw, on disk' : 'Jackdaw',
     async start() {
@@ -93,7 +97,19 @@ export function memcached(): Subject {
         name: 'memcached',
         command: programPath('memcached'),
         // -M: a full memory is an error. -u: required for root.
-        args: ['-l', HOST, '-p', String(port), '-U', '0', '-m', String(MAX_MEMORY_MIB), '-M', '-u', userInfo().username],
+        args: [
+          '-l',
+          HOST,
+          '-p',
+          String(port),
+          '-U',
+          '0',
+          '-m',
+          String(MAX_MEMORY_MIB),
+          '-M',
+          '-u',
+          userInfo().username,
+        ],
         port,
       })
     },

@@ -24,7 +24,16 @@ export async function measureStore(plan: Plan): Promise<Section> {
   const entries = plan.quick ? QUICK_ENTRIES : ENTRIES
   const rounds = Math.min(plan.rounds, MOST_ROUNDS)
   console.error(`store: rounds: ${rounds}, each takes minutes`)
-  const args = ['--cpu-list', String(SERVER_CORE), process.execPath, PROGRAM, '--entries', String(entries), '--rounds', String(rounds)]
+  const args = [
+    '--cpu-list',
+    String(SERVER_CORE),
+    process.execPath,
+    PROGRAM,
+    '--entries',
+    String(entries),
+    '--rounds',
+    String(rounds),
+  ]
   const printed = await runProgram('taskset', args, rounds * ROUND_LIMIT_MS, {
     env: { ...process.env, NODE_OPTIONS: `--max-old-space-size=${HEAP_MIB}` },
   })

@@ -67,7 +67,8 @@ const value = Buffer.alloc(MIB, 'v')
 
 function writeKey(i: number): void {
   let mixed = Math.imul(i, 0x9e3779b1) >>> 0
-  for (let at = HEX_END - 1; at >= NAME.length; at--, mixed >>>= 4) key[at] = (mixed & 15) < 10 ? 0x30 + (mixed & 15) : 0x57 + (mixed & 15)
+  for (let at = HEX_END - 1; at >= NAME.length; at--, mixed >>>= 4)
+    key[at] = (mixed & 15) < 10 ? 0x30 + (mixed & 15) : 0x57 + (mixed & 15)
   let left = i
   for (let at = DIGITS_END - 1; at >= HEX_END; at--, left = Math.floor(left / 10)) key[at] = 0x30 + (left % 10)
   key[DIGITS_END] = 0x61 + (i % LETTERS)
@@ -169,8 +170,13 @@ function pauses(subject: Subject): Figures {
     batches[b] = elapsedMs() - begun
   }
   batches.sort()
-  const at = (share: number): number => batches[Math.min(batches.length - 1, Math.floor(share * batches.length))] as number
-  return { 'batch under churn, median, ms': at(0.5), 'batch under churn, p99.9, ms': at(0.999), 'batch under churn, worst, ms': at(1) }
+  const at = (share: number): number =>
+    batches[Math.min(batches.length - 1, Math.floor(share * batches.length))] as number
+  return {
+    'batch under churn, median, ms': at(0.5),
+    'batch under churn, p99.9, ms': at(0.999),
+    'batch under churn, worst, ms': at(1),
+  }
 }
 
 function searches(store: Store): Figures {
@@ -197,7 +203,11 @@ function searches(store: Store): Figures {
   for (const [prefix, digits] of kinds)
     slowest = Math.max(slowest, median(Array.from({ length: REPEATS }, (_, i) => page(prefix, suffixOf(digits, i)))))
   const byPrefix = Array.from({ length: REPEATS }, (_, i) => page(`${NAME}${i}${i}`, ''))
-  return { 'page by prefix, ms': median(byPrefix), 'page by ending, slowest kind, ms': slowest, 'search call, worst, ms': worstCall }
+  return {
+    'page by prefix, ms': median(byPrefix),
+    'page by ending, slowest kind, ms': slowest,
+    'search call, worst, ms': worstCall,
+  }
 }
 
 /** A flush up to a stamp that one entry exceeds. */
@@ -259,10 +269,14 @@ const SUBJECTS: Readonly<Record<string, () => Figures>> = {
 }
 
 function run(subject: string): Figures {
-  const child = spawnSync(process.execPath, ['--expose-gc', import.meta.filename, '--entries', String(entries), '--subject', subject], {
-    encoding: 'utf8',
-    stdio: ['ignore', 'pipe', 'inherit'],
-  })
+  const child = spawnSync(
+    process.execPath,
+    ['--expose-gc', import.meta.filename, '--entries', String(entries), '--subject', subject],
+    {
+      encoding: 'utf8',
+      stdio: ['ignore', 'pipe', 'inherit'],
+    },
+  )
   if (child.status !== 0) throw new Error(`the run of ${subject} ended with ${child.status ?? child.signal}`)
   return JSON.parse(child.stdout) as Figures
 }
@@ -278,7 +292,8 @@ function table(): void {
   const maps = rounds.map((round) => round.map)
   console.log(`${entries.toLocaleString('en')} entries, Node ${process.version}, medians of ${rounds.length}`)
   console.log(`${'|'.padEnd(46)}| store | Map |\n|---|---|---|`)
-  for (const row of Object.keys(stores[0] as Figures)) console.log(`| ${row.padEnd(44)}| ${cell(stores, row)} | ${cell(maps, row)} |`)
+  for (const row of Object.keys(stores[0] as Figures))
+    console.log(`| ${row.padEnd(44)}| ${cell(stores, row)} | ${cell(maps, row)} |`)
 }
 
 const subject = options.subject

@@ -27,5 +27,7 @@ app.get('/visits', ({ session }, response) => {
   session.visits = (session.visits ?? 0) + 1
   response.json(session.visits)
 })
-app.post('/logout', ({ session }, response, next) => session.destroy((error) => (error ? next(error) : response.sendStatus(204))))
+app.post('/logout', ({ session }, response, next) =>
+  session.destroy((error) => (error ? next(error) : response.sendStatus(204))),
+)
 app.listen(process.env.PORT ?? 3000)

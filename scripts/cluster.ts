@@ -98,11 +98,15 @@ function startNode(name: string, i: number): ChildProcess {
     'log-level': 'warn',
   }
   const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)
-  const child = spawn(process.execPath, [...NODE_FLAGS, new URL('../src/main.ts', import.meta.url).pathname, ...args, ...passedOn], {
-    stdio: ['ignore', 'inherit', 'inherit'],
-    // The terminal sends Ctrl-C to its process group. A second signal would end a member at once.
-    detached: true,
-  })
+  const child = spawn(
+    process.execPath,
+    [...NODE_FLAGS, new URL('../src/main.ts', import.meta.url).pathname, ...args, ...passedOn],
+    {
+      stdio: ['ignore', 'inherit', 'inherit'],
+      // The terminal sends Ctrl-C to its process group. A second signal would end a member at once.
+      detached: true,
+    },
+  )
   child.on('exit', (code, signal) => {
     console.error(`${name} ended (${signal ?? code})`)
     if (ending) return

@@ -38,7 +38,9 @@ function judge(file: string, schema: string): string | null {
     mkdirSync(`${chart}/templates`)
     writeFileSync(`${chart}/Chart.yaml`, 'apiVersion: v2\nname: config\nversion: 0.0.0\n')
     copyFileSync(schema, `${chart}/values.schema.json`)
-    const { error, status, stderr } = spawnSync('helm', ['template', 'config', chart, '--values', file], { encoding: 'utf8' })
+    const { error, status, stderr } = spawnSync('helm', ['template', 'config', chart, '--values', file], {
+      encoding: 'utf8',
+    })
     if (error !== undefined) throw new Error('helm is not on the PATH', { cause: error })
     return status === 0 ? null : stderr
   } finally {

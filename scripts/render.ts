@@ -28,10 +28,14 @@ const CHECKED_VERSIONS = ['1.27.0', '1.30.0', KUBERNETES_VERSION]
 
 function render(): string | null {
   // `kubectl apply` would start the pods of `helm test`.
-  const helm = spawnSync('helm', ['template', 'jackdaw', 'charts/jackdaw', '--skip-tests', '--kube-version', KUBERNETES_VERSION], {
-    cwd: root,
-    encoding: 'utf8',
-  })
+  const helm = spawnSync(
+    'helm',
+    ['template', 'jackdaw', 'charts/jackdaw', '--skip-tests', '--kube-version', KUBERNETES_VERSION],
+    {
+      cwd: root,
+      encoding: 'utf8',
+    },
+  )
   if (helm.error !== undefined) return null
   if (helm.status !== 0) throw new Error(helm.stderr)
   // Helm 4 writes an empty line before each separator, Helm 3 does not.
@@ -46,7 +50,16 @@ function checkChart(): void {
   const installs = globSync('charts/jackdaw/ci/*-values.yaml', { cwd: root })
   const lints = installs.map((file) => ['helm', 'lint', '--strict', 'charts/jackdaw', '--values', file])
   const renders = installs.flatMap((file) =>
-    CHECKED_VERSIONS.map((version) => ['helm', 'template', 'jackdaw', 'charts/jackdaw', '--kube-version', version, '--values', file]),
+    CHECKED_VERSIONS.map((version) => [
+      'helm',
+      'template',
+      'jackdaw',
+      'charts/jackdaw',
+      '--kube-version',
+      version,
+      '--values',
+      file,
+    ]),
   )
   for (const [command = '', ...args] of [...lints, ...renders, ['helm-unittest', '--strict', 'charts/jackdaw']]) {
     const result = spawnSync(command, args, { cwd: root, encoding: 'utf8' })

@@ -34,7 +34,11 @@ export async function measureFailover(quick: boolean): Promise<Figure[]> {
         killed,
         KILLED_GOAL_MS,
       ),
-      figure(`the same for an unresponsive member: SIGSTOP ${half} times, network cut ${half} times`, [...stopped, ...cut], SILENT_GOAL_MS),
+      figure(
+        `the same for an unresponsive member: SIGSTOP ${half} times, network cut ${half} times`,
+        [...stopped, ...cut],
+        SILENT_GOAL_MS,
+      ),
       { ...figure('only SIGSTOP', stopped, SILENT_GOAL_MS), goal: '', met: null },
       { ...figure('only network cut', cut, SILENT_GOAL_MS), goal: '', met: null },
     ]
@@ -59,7 +63,11 @@ async function outages(members: NetworkedMembers, times: number, fault: Fault): 
   for (let i = 0; i < times; i++) {
     const victim = i % HOSTS
     const through = (victim + 1) % HOSTS
-    await until(async () => (await slotsOf(members, victim, through)) > 0, RETURN_MS, `${members.name(victim)} to serve slots again`)
+    await until(
+      async () => (await slotsOf(members, victim, through)) > 0,
+      RETURN_MS,
+      `${members.name(victim)} to serve slots again`,
+    )
     const keys = await keysOf(members, victim, through, SLOTS, `failover-${i}-`)
     const survivors = keys.map((_, n) => (victim + 1 + (n % (HOSTS - 1))) % HOSTS)
     const lines = await Promise.all(survivors.map((host) => lineTo(members, host)))

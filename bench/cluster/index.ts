@@ -51,7 +51,12 @@ async function section(title: string, measures: Readonly<Record<string, Measure>
     title,
     text: 'Real processes with default options and one replica, each in its own network namespace. Members and load share the cores of this machine.',
     head: ['', 'measured', 'goal', 'met'],
-    rows: figures.map(({ what, measured, goal, met }) => [what, measured, goal, met === null ? '' : met ? 'yes' : '**no**']),
+    rows: figures.map(({ what, measured, goal, met }) => [
+      what,
+      measured,
+      goal,
+      met === null ? '' : met ? 'yes' : '**no**',
+    ]),
     notes,
   }
 }

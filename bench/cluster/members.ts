@@ -18,7 +18,10 @@ export interface MembersPlan {
 const ALL_CORES = `0-${availableParallelism() - 1}`
 
 /** Starts the members, calls `measure` when all slots are in sync, and ends the members. */
-export async function withMembers<T>(plan: MembersPlan, measure: (members: NetworkedMembers, network: Network) => Promise<T>): Promise<T> {
+export async function withMembers<T>(
+  plan: MembersPlan,
+  measure: (members: NetworkedMembers, network: Network) => Promise<T>,
+): Promise<T> {
   const { hosts, seeds = hosts, flags = {}, core } = plan
   const network = new Network(hosts)
   const members = new NetworkedMembers(network, {
@@ -30,7 +33,9 @@ export async function withMembers<T>(plan: MembersPlan, measure: (members: Netwo
     await members.startAll()
     return await measure(members, network)
   } catch (error) {
-    throw new Error(`${(error as Error).message}; last output of the members:\n${members.lastWords(20)}`, { cause: error })
+    throw new Error(`${(error as Error).message}; last output of the members:\n${members.lastWords(20)}`, {
+      cause: error,
+    })
   } finally {
     await members.close()
     network.close()
@@ -53,7 +58,13 @@ async function owners(members: NetworkedMembers, through: number): Promise<Int16
 }
 
 /** Returns `count` keys of slots that `host` owns. */
-export async function keysOf(members: NetworkedMembers, host: number, through: number, count: number, prefix: string): Promise<string[]> {
+export async function keysOf(
+  members: NetworkedMembers,
+  host: number,
+  through: number,
+  count: number,
+  prefix: string,
+): Promise<string[]> {
   const served = await owners(members, through)
   if (!served.includes(host)) throw new Error(`${members.name(host)} serves no slot`)
   const keys: string[] = []

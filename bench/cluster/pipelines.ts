@@ -31,7 +31,11 @@ export async function runPipelines(plan: PipelinePlan): Promise<number> {
   const batches: Buffer[] = []
   for (let at = 0; at + depth <= keys.length; at += depth)
     batches.push(
-      Buffer.concat(keys.slice(at, at + depth).map((key) => encodeCommand(command === 'SET' ? [command, key, value] : [command, key]))),
+      Buffer.concat(
+        keys
+          .slice(at, at + depth)
+          .map((key) => encodeCommand(command === 'SET' ? [command, key, value] : [command, key])),
+      ),
     )
   const sockets = await Promise.all(
     Array.from({ length: connections }, async () => {

@@ -55,9 +55,15 @@ interface Stop {
 async function stopOne(members: NetworkedMembers, host: number, round: number): Promise<Stop> {
   const others = Array.from({ length: HOSTS }, (_, other) => other).filter((other) => other !== host)
   const through = others[0] as number
-  await until(async () => (await slotsOf(members, host, through)) > 0, RETURN_MS, `${members.name(host)} to serve slots again`)
+  await until(
+    async () => (await slotsOf(members, host, through)) > 0,
+    RETURN_MS,
+    `${members.name(host)} to serve slots again`,
+  )
   const keys = await keysOf(members, host, through, CLIENTS, `stop-${round}-`)
-  const clients = await Promise.all(keys.map(async (key, i) => new Writer(await lineTo(members, others[i % others.length] as number), key)))
+  const clients = await Promise.all(
+    keys.map(async (key, i) => new Writer(await lineTo(members, others[i % others.length] as number), key)),
+  )
   try {
     await until(async () => clients.every(({ writes }) => writes > WARM_WRITES), RETURN_MS, 'the writers to run')
     for (const client of clients) client.longestMs = 0
@@ -119,7 +125,9 @@ class Writer {
     while (!this.#stopped) {
       const number = this.writes + 1
       const sentMs = performance.now()
-      const reply = await this.#line.ask('SET', this.#key, String(number)).catch((error: Error) => Buffer.from(`-${error.message}`))
+      const reply = await this.#line
+        .ask('SET', this.#key, String(number))
+        .catch((error: Error) => Buffer.from(`-${error.message}`))
       this.longestMs = Math.max(this.longestMs, performance.now() - sentMs)
       this.writes = number
       if (reply[0] === 0x2b) this.#confirmed = number

@@ -55,7 +55,12 @@ export async function measureReplicationLag(quick: boolean): Promise<Figure[]> {
   })
 }
 
-async function probe(members: NetworkedMembers, host: number, ack: 'local' | 'replica', untilMs: number): Promise<number[]> {
+async function probe(
+  members: NetworkedMembers,
+  host: number,
+  ack: 'local' | 'replica',
+  untilMs: number,
+): Promise<number[]> {
   const [key] = (await keysOf(members, host, 0, 1, `probe-${ack}-`)) as [string]
   const line = await lineTo(members, host)
   const times: number[] = []

@@ -30,7 +30,9 @@ export async function measureScaling(quick: boolean): Promise<Figure[]> {
   const keys = quick ? QUICK_KEYS : KEYS
   return withMembers({ hosts: MANY, seeds: FEW }, async (members) => {
     await fillMembers(members, FEW, keys, restingKey, restingValue)
-    const readers = await Promise.all(Array.from({ length: READERS }, (_, i) => Reader.start(members, i % FEW, i, keys)))
+    const readers = await Promise.all(
+      Array.from({ length: READERS }, (_, i) => Reader.start(members, i % FEW, i, keys)),
+    )
     const moves: Move[] = []
     try {
       moves.push(
@@ -38,18 +40,30 @@ export async function measureScaling(quick: boolean): Promise<Figure[]> {
           for (let host = FEW; host < MANY; host++) members.start(host)
           for (let host = FEW; host < MANY; host++) await members.ready(host)
           for (let host = FEW; host < MANY; host++)
-            await until(async () => (await slotsOf(members, host, 0)) > SHARE, MOVE_MS, `${members.name(host)} to serve its share`)
+            await until(
+              async () => (await slotsOf(members, host, 0)) > SHARE,
+              MOVE_MS,
+              `${members.name(host)} to serve its share`,
+            )
           await members.settled(MOVE_MS)
         }),
       )
       // The first three members must delete copies that are not assigned to them. Otherwise scaling
       // down would copy less than usual.
-      await until(async () => (await entries(members)) <= 2 * (keys + OWN_KEYS * READERS), MOVE_MS, 'unassigned copies to be deleted')
+      await until(
+        async () => (await entries(members)) <= 2 * (keys + OWN_KEYS * READERS),
+        MOVE_MS,
+        'unassigned copies to be deleted',
+      )
       moves.push(
         await timed(members, async () => {
           for (let host = FEW; host < MANY; host++) await members.decommission(host, 0)
           for (let host = FEW; host < MANY; host++) {
-            await until(async () => (await slotsOf(members, host, 0)) === 0, MOVE_MS, `${members.name(host)} to transfer all slots`)
+            await until(
+              async () => (await slotsOf(members, host, 0)) === 0,
+              MOVE_MS,
+              `${members.name(host)} to transfer all slots`,
+            )
           }
           await until(async () => (await members.report(0)).uncopiedSlots === 0, MOVE_MS, 'a copy of every slot')
           for (let host = FEW; host < MANY; host++) {
@@ -151,7 +165,11 @@ async function sent(members: NetworkedMembers, before?: Sent): Promise<Sent> {
     if (figures !== null) by.set(host, figures as unknown as [number, number])
   }
   const all = [...by.values()]
-  return { bytes: all.reduce((sum, [bytes]) => sum + bytes, 0), entries: all.reduce((sum, [, entries]) => sum + entries, 0), by }
+  return {
+    bytes: all.reduce((sum, [bytes]) => sum + bytes, 0),
+    entries: all.reduce((sum, [, entries]) => sum + entries, 0),
+    by,
+  }
 }
 
 const restingKey = (i: number): string => `resting:${i}`
@@ -165,7 +183,10 @@ async function missing(members: NetworkedMembers, keys: number): Promise<number>
   try {
     for (let from = 0; from < keys; from += batch) {
       const some = Array.from({ length: Math.min(batch, keys - from) }, (_, i) => from + i)
-      const replies = await line.exchange([Buffer.concat(some.map((i) => encodeCommand(['GET', restingKey(i)])))], some.length)
+      const replies = await line.exchange(
+        [Buffer.concat(some.map((i) => encodeCommand(['GET', restingKey(i)])))],
+        some.length,
+      )
       for (const [n, i] of some.entries()) if (!isValue(replies[n] as Buffer, restingValue(i))) wrong++
     }
   } finally {

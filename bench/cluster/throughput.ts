@@ -66,12 +66,24 @@ export async function measureForwarding(quick: boolean): Promise<Figure[]> {
     ...(await withMembers({ hosts: 3 }, async (members) => {
       const keys = await keysOf(members, 0, 0, KEYS, 'key:')
       const counted = members.running
-      return forwardingOf(members, { host: 0, keys, counted }, { host: 1, keys, counted }, 'members and load share all cores', quick)
+      return forwardingOf(
+        members,
+        { host: 0, keys, counted },
+        { host: 1, keys, counted },
+        'members and load share all cores',
+        quick,
+      )
     })),
   ]
 }
 
-async function forwardingOf(members: NetworkedMembers, local: Ask, forwarded: Ask, where: string, quick: boolean): Promise<Figure[]> {
+async function forwardingOf(
+  members: NetworkedMembers,
+  local: Ask,
+  forwarded: Ask,
+  where: string,
+  quick: boolean,
+): Promise<Figure[]> {
   const figures: Figure[] = []
   for (const ask of [local, forwarded]) await benchmark(members, ask, 'SET', LOADS[0], KEYS)
   for (const command of ['SET', 'GET'] as const) {
@@ -105,11 +117,21 @@ export async function measureReplicationCost(quick: boolean): Promise<Figure[]> 
     }
   }
   const what = 'SET with one replica compared with none; primary alone on its core'
-  return LOADS.map((load, i) => compared(what, load, measured.with[i] ?? [], measured.without[i] ?? [], REPLICATION_GOAL))
+  return LOADS.map((load, i) =>
+    compared(what, load, measured.with[i] ?? [], measured.without[i] ?? [], REPLICATION_GOAL),
+  )
 }
 
-function compared(what: string, { depth }: Load, subject: readonly Measured[], other: readonly Measured[], goal: number): Figure {
-  const ratio: Spread = spreadOf(subject.map(({ perSecond }, round) => perSecond / (other[round] as Measured).perSecond))
+function compared(
+  what: string,
+  { depth }: Load,
+  subject: readonly Measured[],
+  other: readonly Measured[],
+  goal: number,
+): Figure {
+  const ratio: Spread = spreadOf(
+    subject.map(({ perSecond }, round) => perSecond / (other[round] as Measured).perSecond),
+  )
   const format = (measured: readonly Measured[]): string =>
     `${thousands(median(measured.map(({ perSecond }) => perSecond)))}/s (${median(measured.map(({ cpuMicros }) => cpuMicros)).toFixed(1)} µs of CPU)`
   return {
@@ -129,7 +151,15 @@ async function benchmark(
 ): Promise<Measured> {
   const address = members.network.address(host)
   const before = cpuOf(members, counted)
-  const perSecond = await runPipelines({ address, connections: CONNECTIONS, depth, command, keys, value: VALUE, requests })
+  const perSecond = await runPipelines({
+    address,
+    connections: CONNECTIONS,
+    depth,
+    command,
+    keys,
+    value: VALUE,
+    requests,
+  })
   return { perSecond, cpuMicros: ((cpuOf(members, counted) - before) * TICK_MICROS) / requests }
 }
 

@@ -28,14 +28,17 @@ export function alerts(): string {
 /** In the order of the file. */
 export function describedAlerts(): readonly Alert[] {
   const text = readFileSync(new URL('../../charts/jackdaw/alerts.yaml', import.meta.url), 'utf8')
-  const found = [...text.matchAll(ALERT)].map(({ groups: { name = '', severity = '', lasting = '', summary = '' } = {} }) => ({
-    name: `Jackdaw${name}`,
-    severity,
-    lasting,
-    summary,
-    page: `${name.replace(/(?<=.)(?=[A-Z])/g, '-').toLowerCase()}.md`,
-  }))
+  const found = [...text.matchAll(ALERT)].map(
+    ({ groups: { name = '', severity = '', lasting = '', summary = '' } = {} }) => ({
+      name: `Jackdaw${name}`,
+      severity,
+      lasting,
+      summary,
+      page: `${name.replace(/(?<=.)(?=[A-Z])/g, '-').toLowerCase()}.md`,
+    }),
+  )
   const count = text.match(/^- alert:/gm)?.length
-  if (found.length !== count) throw new Error(`alerts.yaml has ${count} alerts, of which ${found.length} are in the form that is read here`)
+  if (found.length !== count)
+    throw new Error(`alerts.yaml has ${count} alerts, of which ${found.length} are in the form that is read here`)
   return found
 }

@@ -50,8 +50,16 @@ function example(language: string, file: string): string {
 function options(): string {
   const rows = OPTION_NAMES.map((name) => {
     const row: AnyOptionRow = OPTION_TABLE[name]
-    const effects = [row.higher === undefined ? '' : ` Higher: ${row.higher}.`, row.lower === undefined ? '' : ` Lower: ${row.lower}.`]
-    return [`${code(flagOf(name))}<br>${code(envOf(name))}`, describe(row.type), defaultText(row), `${row.doc}${effects.join('')}`]
+    const effects = [
+      row.higher === undefined ? '' : ` Higher: ${row.higher}.`,
+      row.lower === undefined ? '' : ` Lower: ${row.lower}.`,
+    ]
+    return [
+      `${code(flagOf(name))}<br>${code(envOf(name))}`,
+      describe(row.type),
+      defaultText(row),
+      `${row.doc}${effects.join('')}`,
+    ]
   })
   return table(['option', 'value', 'default', 'meaning'], rows)
 }

@@ -45,10 +45,12 @@ export function describedValues(text: string): readonly DescribedValue[] {
       continue
     }
     const depth = indent.length / 2
-    if (!Number.isInteger(depth) || depth > above.length) throw new Error(`${where}: ${key} is indented by ${indent.length} spaces`)
+    if (!Number.isInteger(depth) || depth > above.length)
+      throw new Error(`${where}: ${key} is indented by ${indent.length} spaces`)
     above.length = depth
     const path = [...above, key].join('.')
-    if ((doc === null) !== (fallback === undefined)) throw new Error(`${where}: ${path} has a description and a default, or neither`)
+    if ((doc === null) !== (fallback === undefined))
+      throw new Error(`${where}: ${path} has a description and a default, or neither`)
     if (doc !== null && fallback !== undefined) found.push({ path, fallback, doc })
     else above.push(key)
     doc = null

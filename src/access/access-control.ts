@@ -140,7 +140,9 @@ export class AccessControl {
    */
   loginWithPassword(password: Buffer): User | null {
     const hash = Buffer.from(sha256(password), 'hex')
-    const found = this.users.filter(({ rules }) => rules.enabled && !rules.withoutPassword).filter((user) => user.hasPassword(hash))
+    const found = this.users
+      .filter(({ rules }) => rules.enabled && !rules.withoutPassword)
+      .filter((user) => user.hasPassword(hash))
     return found.length === 1 ? (found[0] as User) : null
   }
 

@@ -101,7 +101,8 @@ export class AccessLog {
 
   loggedIn(client: LoggedClient, user: string): void {
     this.#counters[client.protocol].succeeded++
-    if (this.#isNews(`login ${hostOf(client)} ${user}`)) this.#logger.info({ audit: true, ...shown(client), user }, 'login')
+    if (this.#isNews(`login ${hostOf(client)} ${user}`))
+      this.#logger.info({ audit: true, ...shown(client), user }, 'login')
   }
 
   /** Returns the time in ms after which the client may get its answer, at most 10 s. */
@@ -113,7 +114,13 @@ export class AccessLog {
   }
 
   /** `object` is the command, key or channel that the user may not use. */
-  denied(client: LoggedClient, user: string, reason: RefusalReason, object: string, context: string = 'toplevel'): void {
+  denied(
+    client: LoggedClient,
+    user: string,
+    reason: RefusalReason,
+    object: string,
+    context: string = 'toplevel',
+  ): void {
     this.#counters[client.protocol].denied++
     this.#refuse(client, user, reason, object, context)
     const command = reason === 'command' ? { command: object } : {}
@@ -153,7 +160,17 @@ export class AccessLog {
       return
     }
     const id = this.#lastId++
-    const entry = { id, reason, context, object: cut, user: name, client: shown(client), createdAtMs: nowMs, updatedAtMs: nowMs, count: 1 }
+    const entry = {
+      id,
+      reason,
+      context,
+      object: cut,
+      user: name,
+      client: shown(client),
+      createdAtMs: nowMs,
+      updatedAtMs: nowMs,
+      count: 1,
+    }
     this.#refusals = [entry, ...this.#refusals.slice(0, MAX_REFUSALS - 1)]
   }
 

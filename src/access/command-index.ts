@@ -65,7 +65,8 @@ export class CommandIndex {
     this.#commands = [...commands.filter(({ aliasOf }) => aliasOf === undefined), ...MEMBER_ADMINISTRATION]
     const numbers = new Map(this.#commands.map(({ name }, number) => [name, number]))
     this.#numbers = numbers
-    for (const { name, aliasOf } of commands) if (aliasOf !== undefined) numbers.set(name, numbers.get(aliasOf) as number)
+    for (const { name, aliasOf } of commands)
+      if (aliasOf !== undefined) numbers.set(name, numbers.get(aliasOf) as number)
     this.all = this.#setOf(() => true)
     this.free = this.#setOf(({ free }) => free)
     this.#byCategory = new Map(CATEGORIES.map((category) => [category, this.#inCategory(category)]))

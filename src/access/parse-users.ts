@@ -33,7 +33,8 @@ export function parseUsers(text: string, commands: CommandIndex): readonly User[
 
 function parseUser([keyword, name, ...rules]: readonly string[], commands: CommandIndex): User {
   if (keyword !== 'user' || name === undefined) throw new RangeError("the line must begin with 'user' and a name")
-  if (Buffer.byteLength(name) > MAX_NAME_BYTES) throw new RangeError(`the name of a user may have ${MAX_NAME_BYTES} bytes`)
+  if (Buffer.byteLength(name) > MAX_NAME_BYTES)
+    throw new RangeError(`the name of a user may have ${MAX_NAME_BYTES} bytes`)
   const draft = new Draft(commands)
   for (const [index, rule] of rules.entries()) {
     const problem = draft.apply(rule)
@@ -133,7 +134,8 @@ class Draft {
       case '%':
         return this.#addKeysWithAccess(rule)
       case '&':
-        if (this.#channels.includes('*')) return "a channel after all channels has no effect: put 'resetchannels' before it"
+        if (this.#channels.includes('*'))
+          return "a channel after all channels has no effect: put 'resetchannels' before it"
         if (!this.#channels.includes(rule.slice(1))) this.#channels.push(rule.slice(1))
         return null
       case '+':
@@ -159,7 +161,8 @@ class Draft {
 
   #addKeysWithAccess(rule: string): string | null {
     const [, letters, pattern] = /^%([RW]{1,2})~(.*)$/i.exec(rule) ?? []
-    if (letters === undefined || pattern === undefined || /^(.)\1$/i.test(letters)) return `'${rule}' must begin with %R~, %W~ or %RW~`
+    if (letters === undefined || pattern === undefined || /^(.)\1$/i.test(letters))
+      return `'${rule}' must begin with %R~, %W~ or %RW~`
     return this.#addKeys(pattern, (/r/i.test(letters) ? READS : 0) | (/w/i.test(letters) ? WRITES : 0))
   }
 

@@ -75,7 +75,10 @@ export class User {
 
   /** Whether the user may write all keys with a prefix. */
   mayWritePrefix(prefix: Bytes): boolean {
-    return this.writesAllKeys || this.#keys.some(({ access, pattern }) => (access & WRITES) !== 0 && pattern.matchesAllWith(prefix))
+    return (
+      this.writesAllKeys ||
+      this.#keys.some(({ access, pattern }) => (access & WRITES) !== 0 && pattern.matchesAllWith(prefix))
+    )
   }
 
   /**
@@ -125,7 +128,9 @@ class Pattern {
   }
 
   matches(bytes: Bytes, start: number, end: number): boolean {
-    return this.#prefix === null ? matchesGlob(this.#bytes, bytes, start, end) : startsWith(bytes, start, end, this.#prefix)
+    return this.#prefix === null
+      ? matchesGlob(this.#bytes, bytes, start, end)
+      : startsWith(bytes, start, end, this.#prefix)
   }
 
   /** Whether all keys with the prefix match. False for some patterns that are more complex. */

@@ -27,7 +27,15 @@ import type { Topology } from './topology/topology.ts'
 
 export type { Limits } from './context.ts'
 export type { KeyGroup } from './operation.ts'
-export type { ClusterMember, ClusterReport, ClusterSnapshot, Departure, MemberReport, SlotRange, Topology } from './topology/topology.ts'
+export type {
+  ClusterMember,
+  ClusterReport,
+  ClusterSnapshot,
+  Departure,
+  MemberReport,
+  SlotRange,
+  Topology,
+} from './topology/topology.ts'
 
 /** Exactly one of the two is `null`. The `error` of an outcome becomes the error. */
 export type OutcomeDone = (error: CacheError | null, outcome: Outcome | null) => void
@@ -249,7 +257,13 @@ export interface Cache {
    * the value of `ownerVersion` before the first of the writes. A slot that has changed its owner
    * since then may have lost the write and counts as 0.
    */
-  confirm(slots: Iterable<number>, since: number, wanted: number, timeoutMs: number, done: (replicas: number) => void): void
+  confirm(
+    slots: Iterable<number>,
+    since: number,
+    wanted: number,
+    timeoutMs: number,
+    done: (replicas: number) => void,
+  ): void
 
   /**
    * Reports the changes of all keys of all databases and members to `listener`, until the returned

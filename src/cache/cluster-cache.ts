@@ -74,12 +74,15 @@ export class ClusterCache {
     this.#operations = new OperationRunner(store, ownership, hybrid, name, limits.maxValueBytes)
     this.#largeWrites = new LargeWrites(context)
     this.check = new OperationCheck(context, this.topology)
-    const runs = (counters: Counters): BatchRunner => new BatchRunner(context, this.#largeWrites, this.#operations, this.check, counters)
+    const runs = (counters: Counters): BatchRunner =>
+      new BatchRunner(context, this.#largeWrites, this.#operations, this.check, counters)
     this.#runs = runs(this.#counters)
     this.#executor = new Executor(this.#operations, ownership)
     this.#confirmMs = forwardTimeoutMs * CONFIRM_SHARE
     this.#router = new RequestRouter(context, this.#executor, this.#largeWrites, this.#counters)
-    this.#functions = new FunctionCalls(context, this.#router, this.#executor, (entries, origin) => this.#executeWith(entries, origin))
+    this.#functions = new FunctionCalls(context, this.#router, this.#executor, (entries, origin) =>
+      this.#executeWith(entries, origin),
+    )
     const locks = new SlotLocks(context, () => this.#router.retryQueued())
     this.#crossSlot = new CrossSlotTransactions(context, locks)
     this.#batches = new BatchSender(context, this.#router, this.#counters)
@@ -96,7 +99,10 @@ export class ClusterCache {
       return
     }
     const slot = slotOf(operation.key, operation.keyStart, operation.keyEnd)
-    if (operationRow(operation.code)?.twoKeys && slotOf(operation.value, operation.valueStart, operation.valueEnd) !== slot) {
+    if (
+      operationRow(operation.code)?.twoKeys &&
+      slotOf(operation.value, operation.valueStart, operation.valueEnd) !== slot
+    ) {
       this.#executeAcross(operation, done)
       return
     }
@@ -150,7 +156,8 @@ export class ClusterCache {
         return
       }
       slots.add(slotOf(operation.key, operation.keyStart, operation.keyEnd))
-      if (operationRow(operation.code)?.twoKeys) slots.add(slotOf(operation.value, operation.valueStart, operation.valueEnd))
+      if (operationRow(operation.code)?.twoKeys)
+        slots.add(slotOf(operation.value, operation.valueStart, operation.valueEnd))
     }
     const [slot] = slots
     if (slot === undefined) {
@@ -212,7 +219,15 @@ export class ClusterCache {
     const slots = new Set(keys.map((key) => slotOf(key, 0, key.length)))
     const [slot] = slots
     if (slots.size === 1 && slot !== undefined) this.#functions.run(request, slot)
-    else this.#crossSlot.run({ keys, ack, requester, timing, run: (entries) => run(this.#executeWith(entries, origin)), done })
+    else
+      this.#crossSlot.run({
+        keys,
+        ack,
+        requester,
+        timing,
+        run: (entries) => run(this.#executeWith(entries, origin)),
+        done,
+      })
   }
 
   handleAtomic(handler: AtomicHandler): void {
@@ -245,7 +260,13 @@ export class ClusterCache {
 
   #forward(operation: Operation, slot: number, done: OutcomeDone): void {
     const route = this.#ownership.route(slot)
-    if (route !== null && route !== 'here' && !this.#isLate(operation) && this.#batches.send(operation, slot, route, done)) return
+    if (
+      route !== null &&
+      route !== 'here' &&
+      !this.#isLate(operation) &&
+      this.#batches.send(operation, slot, route, done)
+    )
+      return
     operation.batch = 0
     this.#router.run(this.#router.requestFor(this.#received(operation), slot, done))
   }

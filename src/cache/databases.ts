@@ -243,7 +243,13 @@ export class Database implements Cache {
     this.#cache.commands.publish(channel, message, done)
   }
 
-  confirm(slots: Iterable<number>, since: number, wanted: number, timeoutMs: number, done: (replicas: number) => void): void {
+  confirm(
+    slots: Iterable<number>,
+    since: number,
+    wanted: number,
+    timeoutMs: number,
+    done: (replicas: number) => void,
+  ): void {
     this.#cache.commands.confirm(slots, since, wanted, timeoutMs, done)
   }
 

@@ -280,7 +280,10 @@ export class Operation extends Item {
 
   /** An independent copy that owns its bytes. */
   copy(): Operation {
-    const copy = new Operation().reset(this.code).setExpiry(this.expiry, this.expiryMs).setVersion(this.ms, this.counter, this.writer)
+    const copy = new Operation()
+      .reset(this.code)
+      .setExpiry(this.expiry, this.expiryMs)
+      .setVersion(this.ms, this.counter, this.writer)
     copy.flags = this.flags
     copy.condition = this.condition
     copy.ack = this.ack
@@ -383,7 +386,18 @@ export class OperationBatch extends RequestBatch {
 /** A copy that owns its bytes and stays valid. */
 export function copyOutcome(outcome: Outcome): Outcome {
   const { error, existed, written, entry, length, idleMs, frequency, ms, counter, writer } = outcome
-  return { error, existed, written, entry: entry === null ? null : entry.copy(), length, idleMs, frequency, ms, counter, writer }
+  return {
+    error,
+    existed,
+    written,
+    entry: entry === null ? null : entry.copy(),
+    length,
+    idleMs,
+    frequency,
+    ms,
+    counter,
+    writer,
+  }
 }
 
 /** Properties of one kind of operation. */
@@ -451,7 +465,15 @@ export function isIdempotent(operation: Operation): boolean {
 }
 
 function row(name: string, properties: Partial<OperationRow>): OperationRow {
-  const defaults = { writes: true, repeatable: false, twoKeys: false, adds: false, needsString: false, stores: false, returnsEntry: false }
+  const defaults = {
+    writes: true,
+    repeatable: false,
+    twoKeys: false,
+    adds: false,
+    needsString: false,
+    stores: false,
+    returnsEntry: false,
+  }
   return { name, ...defaults, ...properties }
 }
 
@@ -463,6 +485,7 @@ export function errorOfForwarded(operation: Operation, slot: number): CacheError
   const { code, key, keyStart, keyEnd, value, valueStart, valueEnd } = operation
   const known = ROWS[code]
   if (known === undefined) return new CacheError('INTERNAL', `operation ${code} is not known here`)
-  const isInSlot = slotOf(key, keyStart, keyEnd) === slot && (!known.twoKeys || slotOf(value, valueStart, valueEnd) === slot)
+  const isInSlot =
+    slotOf(key, keyStart, keyEnd) === slot && (!known.twoKeys || slotOf(value, valueStart, valueEnd) === slot)
   return isInSlot ? null : new CacheError('CROSS_SLOT', `an operation on another slot than ${slot}`)
 }

@@ -87,7 +87,12 @@ export interface SlotOwnership {
    * Calls `done` once with the smallest number of replicas among the slots that have everything
    * that was written here.
    */
-  countInSyncReplicas(slots: Iterable<number>, wanted: number, timeoutMs: number, done: (replicas: number) => void): void
+  countInSyncReplicas(
+    slots: Iterable<number>,
+    wanted: number,
+    timeoutMs: number,
+    done: (replicas: number) => void,
+  ): void
   /** Increases whenever a slot changes its owner, as far as known here. */
   readonly ownerVersion: number
   /**
@@ -115,5 +120,8 @@ export interface CacheCalls {
   /** Whether a call to this member could be sent now. */
   reaches(name: string): boolean
   /** `respond` copies its argument. */
-  handle(kind: number, handler: (from: { readonly name: string }, body: Buffer, respond: ((body: Buffer) => void) | null) => void): void
+  handle(
+    kind: number,
+    handler: (from: { readonly name: string }, body: Buffer, respond: ((body: Buffer) => void) | null) => void,
+  ): void
 }

@@ -19,7 +19,16 @@ interface BenchOptions {
 }
 
 const PROGRESS_MS = 200
-const COLUMNS = ['calls', 'perSecond', 'meanMs', 'p50Ms', 'p90Ms', 'p99Ms', 'p999Ms', 'maxMs'] as const satisfies readonly (keyof Figures)[]
+const COLUMNS = [
+  'calls',
+  'perSecond',
+  'meanMs',
+  'p50Ms',
+  'p90Ms',
+  'p99Ms',
+  'p999Ms',
+  'maxMs',
+] as const satisfies readonly (keyof Figures)[]
 const TITLES: Readonly<Record<(typeof COLUMNS)[number], string>> = {
   calls: 'calls',
   perSecond: 'per s',
@@ -34,12 +43,19 @@ const WIDTH = 10
 
 export function addBenchCommand(shell: Shell): void {
   clientCommand(shell, 'bench', 'run a load test; prints requests per second and latencies')
-    .option('-c, --connections <n>', 'number of clients, each with its own connection to every member', wholeNumber(1, 1024), 10)
+    .option(
+      '-c, --connections <n>',
+      'number of clients, each with its own connection to every member',
+      wholeNumber(1, 1024),
+      10,
+    )
     .option('-p, --pipeline <n>', 'concurrent requests of each client', wholeNumber(1, 1024), 1)
     .option('--gets <share>', 'share of reads, 0 to 1; the rest are writes', readShare, 0.9)
     .option('--keys <n>', 'number of keys', wholeNumber(1, 100_000_000), 10_000)
     .option('--value-bytes <n>', 'size of each value', wholeNumber(0, 32 * 1024 * 1024), 64)
-    .addOption(new Option('--duration <duration>', 'duration, such as 10s or 1m').argParser(readDuration).default(10_000, '10s'))
+    .addOption(
+      new Option('--duration <duration>', 'duration, such as 10s or 1m').argParser(readDuration).default(10_000, '10s'),
+    )
     .option('--requests <n>', 'stop after this many requests, if that is earlier', wholeNumber(1, 1e12))
     .option('--prefix <text>', 'prefix of the keys', 'bench:')
     .option('--keep', 'do not delete the keys at the end')

@@ -72,13 +72,16 @@ export class Bench {
 
   /** Stores all keys, so that reads find them. */
   async fill(): Promise<void> {
-    for (const keys of this.#keysInTurn()) await this.#clientOf(0).setMany(keys.map((key) => [key, this.#value] as const))
+    for (const keys of this.#keysInTurn())
+      await this.#clientOf(0).setMany(keys.map((key) => [key, this.#value] as const))
   }
 
   async run(): Promise<BenchReport> {
     const began = performance.now()
     const end = began + this.#plan.maxMs
-    await Promise.all(Array.from({ length: this.#plan.callers }, (_, caller) => this.#callUntil(end, this.#clientOf(caller))))
+    await Promise.all(
+      Array.from({ length: this.#plan.callers }, (_, caller) => this.#callUntil(end, this.#clientOf(caller))),
+    )
     const seconds = (performance.now() - began) / 1000
     const { all, get, set } = this.#histograms
     return {

@@ -19,7 +19,10 @@ const BYTE_ORDER_MARK = '\ufeff'
  * Throws `UsageError` if a line exceeds `maxBytes` or is not UTF-8. The last line needs no line
  * end.
  */
-export async function* boundedLines(stream: AsyncIterable<Buffer>, maxBytes: number): AsyncGenerator<Line, void, undefined> {
+export async function* boundedLines(
+  stream: AsyncIterable<Buffer>,
+  maxBytes: number,
+): AsyncGenerator<Line, void, undefined> {
   let pieces: Buffer[] = []
   let pending = 0
   let number = 0

@@ -29,7 +29,11 @@ interface MemberOfReport {
     readonly completeSlots: number
     readonly entries: number
     readonly bytes: number
-    readonly followers: readonly { readonly lagMs: number; readonly backlogBytes: number; readonly incompleteSlots: number }[]
+    readonly followers: readonly {
+      readonly lagMs: number
+      readonly backlogBytes: number
+      readonly incompleteSlots: number
+    }[]
   } | null
 }
 
@@ -51,7 +55,20 @@ interface Explanation {
   readonly absence: { readonly text: string } | null
 }
 
-const HEAD = ['member', 'state', 'ready', 'slots', 'in sync', 'entries', 'bytes', 'lag ms', 'backlog', 'out of sync', 'gossip', 'zone']
+const HEAD = [
+  'member',
+  'state',
+  'ready',
+  'slots',
+  'in sync',
+  'entries',
+  'bytes',
+  'lag ms',
+  'backlog',
+  'out of sync',
+  'gossip',
+  'zone',
+]
 const UNKNOWN = '-'
 
 export function addClusterCommand(shell: Shell): void {
@@ -59,9 +76,11 @@ export function addClusterCommand(shell: Shell): void {
     .option('--ranges', 'with --json: include the slot ranges of each member')
     .action(withClient<{ readonly ranges?: true }>(shell, cluster))
 
-  clientCommand(shell, 'explain <key>', 'print where a key is, or why it is gone; exit code 1 if it does not exist').action(
-    withClient(shell, explain),
-  )
+  clientCommand(
+    shell,
+    'explain <key>',
+    'print where a key is, or why it is gone; exit code 1 if it does not exist',
+  ).action(withClient(shell, explain))
 }
 
 /** Prints why a key is there or not. */
@@ -73,8 +92,12 @@ async function explain({ client, terminal, json, operands }: Session<unknown>): 
   else if (value === null) await terminal.write(`${absence?.text}\n`)
   else {
     const expiry = value.expiresInMs === null ? 'never' : `in ${Math.ceil(value.expiresInMs / 1000)} s`
-    await terminal.write(`type ${value.type}, ${value.bytes} bytes, ${value.memoryBytes} bytes of memory\nexpires ${expiry}\n`)
-    await terminal.write(`written ${new Date(value.writtenMs).toISOString()} by ${value.writer}\nversion ${value.version}\n`)
+    await terminal.write(
+      `type ${value.type}, ${value.bytes} bytes, ${value.memoryBytes} bytes of memory\nexpires ${expiry}\n`,
+    )
+    await terminal.write(
+      `written ${new Date(value.writtenMs).toISOString()} by ${value.writer}\nversion ${value.version}\n`,
+    )
     if (value.idleMs !== null) await terminal.write(`last access ${Math.floor(value.idleMs / 1000)} s ago\n`)
   }
   const copies = replicas.map(({ name, inSync }) => (inSync ? name : `${name} (copying)`)).join(', ') || 'none'
@@ -103,10 +126,12 @@ async function cluster({ client, terminal, json, options }: Session<{ readonly r
 function row({ name, state, leaving, zone, slots, addresses, figures }: MemberOfReport): string[] {
   const status = leaving ? `${state}, leaving` : state
   const place = [addresses.gossip, zone === '' ? UNKNOWN : zone]
-  if (figures === null) return [name, status, UNKNOWN, String(slots), ...Array.from({ length: 6 }, () => UNKNOWN), ...place]
+  if (figures === null)
+    return [name, status, UNKNOWN, String(slots), ...Array.from({ length: 6 }, () => UNKNOWN), ...place]
   const { ready, completeSlots, entries, bytes, followers } = figures
   const lagMs = Math.max(0, ...followers.map((follower) => follower.lagMs))
-  const sum = (of: (follower: (typeof followers)[number]) => number): number => followers.reduce((total, one) => total + of(one), 0)
+  const sum = (of: (follower: (typeof followers)[number]) => number): number =>
+    followers.reduce((total, one) => total + of(one), 0)
   return [
     name,
     status,

@@ -12,7 +12,10 @@ const MAX_LINE_BYTES = 300 * 1024 * 1024
  * Throws `UsageError` after the entries before a malformed line or a missing end. `nowMs` decides
  * which entries of an RDB file have expired.
  */
-export async function* readEntries(input: AsyncIterable<Buffer>, nowMs: number): AsyncGenerator<DumpEntry, void, undefined> {
+export async function* readEntries(
+  input: AsyncIterable<Buffer>,
+  nowMs: number,
+): AsyncGenerator<DumpEntry, void, undefined> {
   const { first, chunks } = await peek(decompressed(input), RDB_MAGIC_BYTES)
   if (isRdb(first)) yield* readRdb(chunks, nowMs)
   else yield* readExport(chunks)
@@ -36,5 +39,6 @@ async function* readExport(chunks: AsyncIterable<Buffer>): AsyncGenerator<DumpEn
     hasBegun = isBegin
     entries = 0
   }
-  if (hasBegun) throw new UsageError('the end of the export is missing: it was interrupted, and has only a part of the entries')
+  if (hasBegun)
+    throw new UsageError('the end of the export is missing: it was interrupted, and has only a part of the entries')
 }

@@ -26,7 +26,8 @@ export class UsageError extends Error {
 export function exitCodeOf(error: unknown): ExitCode {
   if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : EXIT.usage
   if (error instanceof AccessDeniedError) return EXIT.denied
-  if (error instanceof ServerError || error instanceof ProtocolError || error instanceof NotJsonError) return EXIT.refused
+  if (error instanceof ServerError || error instanceof ProtocolError || error instanceof NotJsonError)
+    return EXIT.refused
   if (error instanceof JackdawError) return error.code === 'VALUE_TOO_LARGE' ? EXIT.usage : EXIT.unreachable
   // The client throws a RangeError for invalid options. Errors of the file system have a code. Both
   // are errors of the input.

@@ -33,13 +33,20 @@ export async function writeWhole(path: string, lines: AsyncIterable<string>): Pr
 }
 
 /** Writes a new file to the folder, and then removes all but the newest `keep` of its exports. */
-export async function writeToFolder(folder: string, keep: number, nowMs: number, lines: AsyncIterable<string>): Promise<void> {
+export async function writeToFolder(
+  folder: string,
+  keep: number,
+  nowMs: number,
+  lines: AsyncIterable<string>,
+): Promise<void> {
   const time = new Date(nowMs).toISOString().replace(/[-:]|\.\d+/g, '')
   const name = `jackdaw-${time}.jsonl.zst`
   await writeWhole(join(folder, name), lines)
   const names = await readdir(folder)
   // A process that was killed leaves a partial file.
-  const interrupted = names.filter((each) => each.endsWith(PARTIAL) && NAME.test(each.slice(0, -PARTIAL.length)) && each < name)
+  const interrupted = names.filter(
+    (each) => each.endsWith(PARTIAL) && NAME.test(each.slice(0, -PARTIAL.length)) && each < name,
+  )
   for (const each of [...exportsIn(names).slice(keep), ...interrupted]) await rm(join(folder, each))
 }
 

@@ -29,7 +29,10 @@ const KEYS_AT_A_TIME = 64
 /** Cursors of EXPORT are positions in slots. */
 const CURSORS_PER_SLOT = 4096
 
-export async function openExport(client: JackdawClient, openClient: (changes: ClientOptions) => JackdawClient): Promise<Export> {
+export async function openExport(
+  client: JackdawClient,
+  openClient: (changes: ClientOptions) => JackdawClient,
+): Promise<Export> {
   try {
     const first = await readPage(client, '0')
     return { total: SLOT_COUNT, unit: 'slots', pages: readSlots(client, first) }
@@ -41,7 +44,11 @@ export async function openExport(client: JackdawClient, openClient: (changes: Cl
     ([name, facts]) => [Number(name.slice('db'.length)), Number(/keys=(\d+)/.exec(facts)?.[1])] as const,
   )
   const total = sizes.reduce((sum, [, keys]) => sum + keys, 0)
-  return { total, unit: 'keys', pages: readKeys(sizes.map(([database]) => ({ database, client: openClient({ database }) }))) }
+  return {
+    total,
+    unit: 'keys',
+    pages: readKeys(sizes.map(([database]) => ({ database, client: openClient({ database }) }))),
+  }
 }
 
 /** Returns the lines of an export. `onPage` is called when the lines of a page were taken. */
@@ -78,8 +85,18 @@ async function readPage(client: JackdawClient, cursor: string): Promise<SlotPage
   return {
     cursor: next.toString(),
     entries: entries.map((reply) => {
-      const [database, key, kind, value, ttlMs, ...tags] = reply as [number, Buffer, Buffer, Buffer, number, ...Buffer[]]
-      return { ...dumpEntry(key, value, kind.toString() as DumpEntry['kind'], ttlMs < 0 ? Infinity : ttlMs, database), tags }
+      const [database, key, kind, value, ttlMs, ...tags] = reply as [
+        number,
+        Buffer,
+        Buffer,
+        Buffer,
+        number,
+        ...Buffer[],
+      ]
+      return {
+        ...dumpEntry(key, value, kind.toString() as DumpEntry['kind'], ttlMs < 0 ? Infinity : ttlMs, database),
+        tags,
+      }
     }),
   }
 }

@@ -12,7 +12,9 @@ export function isUnreadableDump(error: unknown): boolean {
 
 /** The key, the value or an argument is over a limit of the server. */
 export function isTooLarge(error: unknown): boolean {
-  return error instanceof ValueTooLargeError || (error instanceof ServerError && error.message.includes('over the limit'))
+  return (
+    error instanceof ValueTooLargeError || (error instanceof ServerError && error.message.includes('over the limit'))
+  )
 }
 
 /** Reads an entry. On a Redis server, which has no JSON type here, it uses GET and PTTL. */

@@ -105,7 +105,8 @@ async function storeOne(client: JackdawClient, entry: DumpEntry, counts: ImportC
       await client.set(key, value, options)
       counts.asText++
     } else {
-      const reason = kind === 'dump' && isUnreadableDump(error) ? typeNameOf(value) : await sizeRefusal(client, entry, error)
+      const reason =
+        kind === 'dump' && isUnreadableDump(error) ? typeNameOf(value) : await sizeRefusal(client, entry, error)
       if (reason !== null) {
         counts.skipped.set(reason, (counts.skipped.get(reason) ?? 0) + 1)
         return

@@ -13,7 +13,8 @@ export function toJsonBytes(bytes: Buffer): JsonBytes {
  */
 export function fromJsonBytes(value: unknown): Buffer | null {
   if (typeof value === 'string') return value.isWellFormed() ? Buffer.from(value) : null
-  if (typeof value !== 'object' || value === null || Object.keys(value).length !== 1 || !('$base64' in value)) return null
+  if (typeof value !== 'object' || value === null || Object.keys(value).length !== 1 || !('$base64' in value))
+    return null
   const text = value.$base64
   if (typeof text !== 'string') return null
   const bytes = Buffer.from(text, 'base64')

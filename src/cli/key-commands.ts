@@ -10,7 +10,15 @@ import { lookUp } from './foreign-server.ts'
 import { toJsonBytes } from './json-bytes.ts'
 import { keyLine } from './key-line.ts'
 import { readDuration, wholeNumber } from './number-argument.ts'
-import { type AckOptions, acknowledged, ackOption, clientCommand, type Session, type Shell, withClient } from './session.ts'
+import {
+  type AckOptions,
+  acknowledged,
+  ackOption,
+  clientCommand,
+  type Session,
+  type Shell,
+  withClient,
+} from './session.ts'
 
 interface GetOptions {
   readonly raw?: true
@@ -59,7 +67,10 @@ export function addKeyCommands(shell: Shell): void {
   clientCommand(shell, 'set <key> [value]', 'set the value of a key; prints nothing')
     .option('--ttl <duration>', TTL, readDuration)
     .option('--tags <tags...>', 'tags for `invalidate`')
-    .option('--if-version <version>', 'only if the key still has this version, as `get --json` prints it; otherwise exit code 1')
+    .option(
+      '--if-version <version>',
+      'only if the key still has this version, as `get --json` prints it; otherwise exit code 1',
+    )
     .option('--if-absent', 'only if the key does not exist; otherwise exit code 1')
     .option('--if-present', 'only if the key exists; otherwise exit code 1')
     .option('--stdin', 'read the value from stdin')
@@ -73,12 +84,19 @@ export function addKeyCommands(shell: Shell): void {
     .action(withClient<DeleteOptions>(shell, remove, acknowledged))
 
   clientCommand(shell, 'incr <key>', 'add a number to the value of a key, and print the sum')
-    .option('--by <n>', 'the number to add; it can be negative', wholeNumber(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER), 1)
+    .option(
+      '--by <n>',
+      'the number to add; it can be negative',
+      wholeNumber(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER),
+      1,
+    )
     .option('--ttl <duration>', `${TTL}; only if the key has none`, readDuration)
     .addOption(ackOption())
     .action(withClient<IncrementOptions>(shell, increment, acknowledged))
 
-  clientCommand(shell, 'ttl <key>', 'print the remaining time to live, such as 4500ms, or none').action(withClient(shell, ttl))
+  clientCommand(shell, 'ttl <key>', 'print the remaining time to live, such as 4500ms, or none').action(
+    withClient(shell, ttl),
+  )
 
   clientCommand(shell, 'expire <key> <duration>', 'change the time to live of a key; `none` removes it')
     .addOption(ackOption())
@@ -97,7 +115,11 @@ export function addKeyCommands(shell: Shell): void {
       }),
     )
 
-  clientCommand(shell, 'keys [pattern]', 'print all keys, or those that match a pattern such as user:*, unsorted').action(
+  clientCommand(
+    shell,
+    'keys [pattern]',
+    'print all keys, or those that match a pattern such as user:*, unsorted',
+  ).action(
     withClient(shell, (session) => {
       const match = session.operands[0] as string | undefined
       return printKeys(session, session.client.keysBytes({ match }))
@@ -142,7 +164,14 @@ async function getJson({ client, terminal }: Session<GetOptions>, key: string): 
   else {
     const { value, json, ttlMs, version } = entry
     const kind = json ? { kind: 'json' } : {}
-    await terminal.writeJson({ key, found: true, value: toJsonBytes(value), ...kind, ...(ttlMs === Infinity ? {} : { ttlMs }), version })
+    await terminal.writeJson({
+      key,
+      found: true,
+      value: toJsonBytes(value),
+      ...kind,
+      ...(ttlMs === Infinity ? {} : { ttlMs }),
+      version,
+    })
   }
   return entry === null ? EXIT.negative : EXIT.ok
 }
@@ -153,11 +182,13 @@ async function set({ client, terminal, json, options, operands }: Session<SetOpt
   if ([ifAbsent, ifPresent, ifVersion].filter((condition) => condition !== undefined).length > 1) {
     throw new UsageError('only one of --if-absent, --if-present and --if-version can be given')
   }
-  if ((given === undefined) === (stdin === undefined)) throw new UsageError('give the value either after the key or with --stdin')
+  if ((given === undefined) === (stdin === undefined))
+    throw new UsageError('give the value either after the key or with --stdin')
   const value: Value = given ?? (await buffer(terminal.input))
   const stored = await client.set(key, value, { ttlMs: ttl, tags, ifAbsent, ifPresent, ifVersion, json: asJson })
   if (json) await terminal.writeJson({ key, stored })
-  else if (!stored) terminal.say(`\`${key}\` ${ifAbsent ? 'already exists' : ifPresent ? 'does not exist' : 'has another version'}`)
+  else if (!stored)
+    terminal.say(`\`${key}\` ${ifAbsent ? 'already exists' : ifPresent ? 'does not exist' : 'has another version'}`)
   return stored ? EXIT.ok : EXIT.negative
 }
 
@@ -192,13 +223,18 @@ async function ttl({ client, terminal, json, operands }: Session<unknown>): Prom
 async function expire({ client, terminal, json, operands }: Session<AckOptions>): Promise<ExitCode> {
   const [key, duration] = operands as [string, string]
   const changed =
-    duration === 'none' ? (await client.persist(key)) || (await client.ttl(key)) !== null : await client.expire(key, readDuration(duration))
+    duration === 'none'
+      ? (await client.persist(key)) || (await client.ttl(key)) !== null
+      : await client.expire(key, readDuration(duration))
   if (json) await terminal.writeJson({ key, changed })
   else if (!changed) terminal.say(`ERROR: no key \`${key}\` found`)
   return changed ? EXIT.ok : EXIT.negative
 }
 
-async function printEntries({ terminal, json }: Session<unknown>, entries: AsyncIterable<[string, Buffer]>): Promise<ExitCode> {
+async function printEntries(
+  { terminal, json }: Session<unknown>,
+  entries: AsyncIterable<[string, Buffer]>,
+): Promise<ExitCode> {
   let separator = '{'
   for await (const [key, value] of entries) {
     if (json) await terminal.write(`${separator}${JSON.stringify(key)}:${JSON.stringify(toJsonBytes(value))}`)

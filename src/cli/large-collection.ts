@@ -9,7 +9,14 @@ import { readLength, readString } from '../rdb/strings.ts'
 import type { DumpEntry } from './dump-line.ts'
 
 /** The types of large collections in the format of DUMP. Smaller ones have others, too. */
-const COMMANDS: Readonly<Record<number, string>> = { 1: 'RPUSH', 2: 'SADD', 4: 'HSET', 5: 'ZADD', 14: 'RPUSH', 18: 'RPUSH' }
+const COMMANDS: Readonly<Record<number, string>> = {
+  1: 'RPUSH',
+  2: 'SADD',
+  4: 'HSET',
+  5: 'ZADD',
+  14: 'RPUSH',
+  18: 'RPUSH',
+}
 const HASH = 4
 const SORTED_SET = 5
 const ZIPLISTS = 14

@@ -14,7 +14,8 @@ const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h
 export function readDuration(text: string): number {
   const match = DURATION.exec(text)
   const ms = Math.round(Number(match?.[1]) * (UNIT_MS[match?.[2] ?? 's'] as number))
-  if (!Number.isSafeInteger(ms) || ms < 1) throw new InvalidArgumentError('It must be a duration such as 500ms, 30s, 5m, 2h or 1d.')
+  if (!Number.isSafeInteger(ms) || ms < 1)
+    throw new InvalidArgumentError('It must be a duration such as 500ms, 30s, 5m, 2h or 1d.')
   return ms
 }
 
@@ -22,7 +23,8 @@ export function readDuration(text: string): number {
 export function wholeNumber(least: number, most: number): (text: string) => number {
   return (text) => {
     const number = /^-?\d{1,16}$/.test(text) ? Number(text) : Number.NaN
-    if (!(number >= least && number <= most)) throw new InvalidArgumentError(`It must be a whole number from ${least} to ${most}.`)
+    if (!(number >= least && number <= most))
+      throw new InvalidArgumentError(`It must be a whole number from ${least} to ${most}.`)
     return number
   }
 }

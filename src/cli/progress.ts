@@ -13,7 +13,9 @@ export interface Progress {
 export function startProgress(terminal: Terminal, total: number | null, unit: string): Progress {
   if (!terminal.watched) return { update: () => {}, stop: () => {} }
   const format =
-    total === null ? `{value} ${unit} | {duration_formatted}` : `{bar} {percentage}% | {value}/{total} ${unit} | {eta_formatted} left`
+    total === null
+      ? `{value} ${unit} | {duration_formatted}`
+      : `{bar} {percentage}% | {value}/{total} ${unit} | {eta_formatted} left`
   const bar = new cliProgress.SingleBar(
     { format, hideCursor: false, gracefulExit: false, stream: process.stderr },
     cliProgress.Presets.shades_classic,

@@ -74,7 +74,10 @@ export function typeNameOf(dumped: Buffer): string {
 }
 
 /** Expired entries are left out. Throws `UsageError` if the file is damaged or not complete. */
-export async function* readRdb(chunks: AsyncIterable<Buffer>, nowMs: number): AsyncGenerator<DumpEntry, void, undefined> {
+export async function* readRdb(
+  chunks: AsyncIterable<Buffer>,
+  nowMs: number,
+): AsyncGenerator<DumpEntry, void, undefined> {
   const file = new RdbFile(chunks)
   try {
     yield* file.entries(nowMs)
@@ -333,7 +336,8 @@ class Input {
 
   /** Returns false if the file has fewer bytes. */
   async #tryToHave(length: number): Promise<boolean> {
-    if (this.#at - this.#mark + length > MAX_VALUE_BYTES) throw new MalformedError('it has a value of more than 512 MiB')
+    if (this.#at - this.#mark + length > MAX_VALUE_BYTES)
+      throw new MalformedError('it has a value of more than 512 MiB')
     while (this.#end - this.#at < length) {
       const { value, done } = await this.#chunks.next()
       if (done === true) return false

@@ -74,7 +74,13 @@ async function flush({ client, terminal, json, options }: Session<{ readonly yes
   return EXIT.ok
 }
 
-async function invalidate({ client, terminal, json, options, operands }: Session<InvalidateOptions>): Promise<ExitCode> {
+async function invalidate({
+  client,
+  terminal,
+  json,
+  options,
+  operands,
+}: Session<InvalidateOptions>): Promise<ExitCode> {
   const prefix = operands[0] as string | undefined
   if ((prefix === undefined) === (options.tags === undefined)) throw new UsageError('give either a prefix or --tags')
   const group = prefix === undefined ? ['TAG', ...(options.tags ?? [])] : ['PREFIX', prefix]

@@ -4,7 +4,13 @@
  */
 import { readFileSync } from 'node:fs'
 import { type Command, Option } from 'commander'
-import { type Acknowledgement, type ClientOptions, type Credentials, JackdawClient, type TlsOptions } from '../client/index.ts'
+import {
+  type Acknowledgement,
+  type ClientOptions,
+  type Credentials,
+  JackdawClient,
+  type TlsOptions,
+} from '../client/index.ts'
 import { type ExitCode, UsageError } from './exit-code.ts'
 import { readDuration } from './number-argument.ts'
 import type { Terminal } from './terminal.ts'
@@ -58,7 +64,10 @@ export function clientCommand(shell: Shell, name: string, summary: string): Comm
           .argParser((text: string, earlier: readonly string[] = []) => [...earlier, ...listOf(text)]),
       )
       .addOption(new Option('--user <name>', 'user to log in as (default: the default user)').env('JACKDAW_USER'))
-      .option('--password-file <file>', 'file with the password (default: JACKDAW_PASSWORD, or the file JACKDAW_PASSWORD_FILE)')
+      .option(
+        '--password-file <file>',
+        'file with the password (default: JACKDAW_PASSWORD, or the file JACKDAW_PASSWORD_FILE)',
+      )
       .option('--tls', 'connect with TLS, as for an address that begins with rediss://')
       .option('--cacert <file>', 'CA certificates for TLS (default: those of Node.js)')
       .option('--cert <file>', 'client certificate for TLS')
@@ -80,11 +89,10 @@ export interface AckOptions {
 }
 
 export function ackOption(): Option {
-  return new Option('--ack <when>', 'wait until the primary, one replica, or all replicas have stored the write (default: local)').choices([
-    'local',
-    'replica',
-    'all',
-  ])
+  return new Option(
+    '--ack <when>',
+    'wait until the primary, one replica, or all replicas have stored the write (default: local)',
+  ).choices(['local', 'replica', 'all'])
 }
 
 /** Returns the client options for `--ack`. */
@@ -112,13 +120,27 @@ export function withClient<Options>(
     const openClient = (changes: ClientOptions = {}): JackdawClient => {
       const addresses = address === undefined || address.length === 0 ? {} : { addresses: address }
       const auth = credentials === null ? {} : { auth: credentials }
-      const client = new JackdawClient({ ...addresses, ...auth, ...tls, requestTimeoutMs: timeout, ...own(options), ...changes })
+      const client = new JackdawClient({
+        ...addresses,
+        ...auth,
+        ...tls,
+        requestTimeoutMs: timeout,
+        ...own(options),
+        ...changes,
+      })
       clients.push(client)
       return client
     }
     try {
       const client = openClient()
-      shell.exitCode = await body({ client, openClient, terminal: shell.terminal, json, options, operands: command.processedArgs })
+      shell.exitCode = await body({
+        client,
+        openClient,
+        terminal: shell.terminal,
+        json,
+        options,
+        operands: command.processedArgs,
+      })
     } finally {
       for (const client of clients) client.destroy()
     }
@@ -135,7 +157,8 @@ function credentialsOf({ user = '', passwordFile }: CommonOptions): Credentials 
   const file = passwordFile ?? (given === '' ? givenFile : '')
   const password = file === '' ? given : readPassword(file)
   if (password !== '') return user === '' ? { password } : { username: user, password }
-  if (user !== '') throw new UsageError(`the user \`${user}\` needs a password: set --password-file or JACKDAW_PASSWORD`)
+  if (user !== '')
+    throw new UsageError(`the user \`${user}\` needs a password: set --password-file or JACKDAW_PASSWORD`)
   return null
 }
 

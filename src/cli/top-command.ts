@@ -13,7 +13,9 @@ const RETRIES = 10
 const RETRY_MS = 500
 
 export function addTopCommand(shell: Shell): void {
-  clientCommand(shell, 'top', 'print hot and large keys, memory by prefix, clients and slow commands').action(withClient(shell, top))
+  clientCommand(shell, 'top', 'print hot and large keys, memory by prefix, clients and slow commands').action(
+    withClient(shell, top),
+  )
 }
 
 async function top({ client, terminal, json }: Session<unknown>): Promise<ExitCode> {
@@ -27,7 +29,9 @@ async function top({ client, terminal, json }: Session<unknown>): Promise<ExitCo
   if (json) await terminal.writeJson(report)
   else {
     await terminal.write(tablesOf(report).join('\n'))
-    terminal.say(`sampled ${percent(report.sampled)} of the operations, examined ${percent(report.examined)} of the keys`)
+    terminal.say(
+      `sampled ${percent(report.sampled)} of the operations, examined ${percent(report.examined)} of the keys`,
+    )
   }
   if (report.missing.length > 0) terminal.say(`not included: ${listOf(report.missing)} did not respond`)
   return EXIT.ok
@@ -39,8 +43,15 @@ function tablesOf(report: TopReport): string[] {
     percent(total / report.operations),
   ]
   return [
-    section(['HOT KEY', 'HITS', 'MISSES', 'WRITES', 'SHARE', 'MEMBER'], report.hotKeys, (row) => [key(row), ...rates(row), row.member]),
-    section(['HOT PREFIX', 'HITS', 'MISSES', 'WRITES', 'SHARE'], report.hotPrefixes, (row) => [prefix(row), ...rates(row)]),
+    section(['HOT KEY', 'HITS', 'MISSES', 'WRITES', 'SHARE', 'MEMBER'], report.hotKeys, (row) => [
+      key(row),
+      ...rates(row),
+      row.member,
+    ]),
+    section(['HOT PREFIX', 'HITS', 'MISSES', 'WRITES', 'SHARE'], report.hotPrefixes, (row) => [
+      prefix(row),
+      ...rates(row),
+    ]),
     section(['MISSED KEY', 'MISSES', 'REASON'], report.missedKeys, (row) => [key(row), rate(row.misses), row.reason]),
     section(['PREFIX', 'MEMORY', 'SHARE', 'KEYS', 'WITHOUT TTL'], report.memory, (row) => [
       prefix(row),
@@ -63,13 +74,17 @@ function tablesOf(report: TopReport): string[] {
       rate(row.requests),
       bytes(row.bufferedBytes),
     ]),
-    section(['SLOW COMMAND', 'KEY', 'UTC', 'MEMBER', 'TOOK', 'QUEUE', 'FORWARD', 'EXECUTE', 'REPLICATE'], report.slowest, (row) => [
-      row.command,
-      row.key,
-      clock(row.atMs),
-      row.member,
-      ...[row.durationMs, row.queueMs, row.forwardMs, row.executeMs, row.replicateMs].map(milliseconds),
-    ]),
+    section(
+      ['SLOW COMMAND', 'KEY', 'UTC', 'MEMBER', 'TOOK', 'QUEUE', 'FORWARD', 'EXECUTE', 'REPLICATE'],
+      report.slowest,
+      (row) => [
+        row.command,
+        row.key,
+        clock(row.atMs),
+        row.member,
+        ...[row.durationMs, row.queueMs, row.forwardMs, row.executeMs, row.replicateMs].map(milliseconds),
+      ],
+    ),
   ].filter((text) => text !== '')
 }
 

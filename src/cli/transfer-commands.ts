@@ -7,7 +7,15 @@ import { isFolder, openFile, writeToFolder, writeWhole } from './export-files.ts
 import { type ImportCounts, importEntries } from './import.ts'
 import { wholeNumber } from './number-argument.ts'
 import { startProgress } from './progress.ts'
-import { type AckOptions, acknowledged, ackOption, clientCommand, type Session, type Shell, withClient } from './session.ts'
+import {
+  type AckOptions,
+  acknowledged,
+  ackOption,
+  clientCommand,
+  type Session,
+  type Shell,
+  withClient,
+} from './session.ts'
 
 interface ExportOptions {
   readonly keep?: number
@@ -24,7 +32,14 @@ export function addTransferCommands(shell: Shell): void {
     .action(withClient<AckOptions>(shell, importAll, acknowledged))
 }
 
-async function exportAll({ client, openClient, terminal, json, options, operands }: Session<ExportOptions>): Promise<ExitCode> {
+async function exportAll({
+  client,
+  openClient,
+  terminal,
+  json,
+  options,
+  operands,
+}: Session<ExportOptions>): Promise<ExitCode> {
   const file = operands[0] as string | undefined
   const inFolder = file !== undefined && (await isFolder(file))
   if (options.keep !== undefined && !inFolder) throw new UsageError('--keep needs a folder that exists')
@@ -77,7 +92,9 @@ async function importAll({ client, openClient, terminal, json, operands }: Sessi
     } else {
       const text = asText === 0 ? '' : `, ${asText} of them as strings instead of JSON: the server has no JSON type`
       const reasons = skipped.map(([reason, count]) => `${count} x ${reason}`).join(', ')
-      terminal.say(`${imported} imported${text}${reasons === '' ? '' : `; skipped, because the server cannot store them: ${reasons}`}`)
+      terminal.say(
+        `${imported} imported${text}${reasons === '' ? '' : `; skipped, because the server cannot store them: ${reasons}`}`,
+      )
     }
   }
   return EXIT.ok

@@ -163,7 +163,14 @@ export class JackdawClient {
       const entry = await this.getEntry(key, call)
       const value = await change(entry === null ? null : parseJson<T>(key, entry.value))
       const condition = entry === null ? ['NX'] : ['IFVERSION', entry.version]
-      const command = ['SETJSON', key, toJson(value), ...(ttlMs === undefined ? ['KEEPTTL'] : expiry), ...condition, ...tagged]
+      const command = [
+        'SETJSON',
+        key,
+        toJson(value),
+        ...(ttlMs === undefined ? ['KEEPTTL'] : expiry),
+        ...condition,
+        ...tagged,
+      ]
       if ((await this.#write(key, command, 'once', call)) !== null) return value
     }
   }
@@ -174,7 +181,9 @@ export class JackdawClient {
    */
   async delete(keys: Key | readonly Key[], options: CallOptions = {}): Promise<number> {
     const list = typeof keys === 'string' || keys instanceof Uint8Array ? [keys] : keys
-    const deleted = await each(list, async (key) => numberOf(await this.#write(key, ['DEL', key], 'repeatable', options)))
+    const deleted = await each(list, async (key) =>
+      numberOf(await this.#write(key, ['DEL', key], 'repeatable', options)),
+    )
     return deleted.reduce((sum, one) => sum + one, 0)
   }
 
@@ -186,7 +195,8 @@ export class JackdawClient {
     if (checkKey(prefix).length === 0) throw new RangeError('the prefix is empty; use flush() to delete all keys')
     return this.#loads.endedBy(null, async () => {
       let deleted = 0
-      for await (const keys of search(this.#sender, { ...checkObject(options), prefix }, false)) deleted += await this.delete(keys, options)
+      for await (const keys of search(this.#sender, { ...checkObject(options), prefix }, false))
+        deleted += await this.delete(keys, options)
       return deleted
     })
   }
@@ -261,7 +271,10 @@ export class JackdawClient {
   /** Same as `getOrSet` for JSON. Every caller receives its own object. */
   async getOrSetJson<T>(key: Key, load: () => T | Promise<T>, options: JsonLoadOptions = {}): Promise<T> {
     checkLoad(load)
-    return parseJson<T>(key, await this.#loads.getOrSet(key, async () => Buffer.from(toJson(await load())), options, 'SETJSON'))
+    return parseJson<T>(
+      key,
+      await this.#loads.getOrSet(key, async () => Buffer.from(toJson(await load())), options, 'SETJSON'),
+    )
   }
 
   /**
@@ -269,7 +282,12 @@ export class JackdawClient {
    * for its value. The value is not stored if the key is written, deleted or invalidated meanwhile,
    * or if `compute` takes longer than `leaseMs` (default 10 s).
    */
-  async getOrCompute<T>(key: Key, ttlMs: number, compute: () => T | Promise<T>, options: Omit<JsonLoadOptions, 'ttlMs'> = {}): Promise<T> {
+  async getOrCompute<T>(
+    key: Key,
+    ttlMs: number,
+    compute: () => T | Promise<T>,
+    options: Omit<JsonLoadOptions, 'ttlMs'> = {},
+  ): Promise<T> {
     const { leaseMs = DEFAULT_LEASE_MS, ...others } = checkObject(options)
     return this.getOrSetJson(key, compute, { ...others, leaseMs, ttlMs: checkTtl(ttlMs) })
   }
@@ -283,7 +301,9 @@ export class JackdawClient {
     checkWhole('the increment', by, Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER)
     const { ttlMs, ...call } = checkObject(options)
     if (ttlMs === undefined) return numberOf(await this.#write(key, ['INCRBY', key, by], 'once', call))
-    const [sum] = arrayOf(await this.#write(key, ['INCREX', key, 'BYINT', by, ...expiryWords(ttlMs), 'ENX'], 'once', call))
+    const [sum] = arrayOf(
+      await this.#write(key, ['INCREX', key, 'BYINT', by, ...expiryWords(ttlMs), 'ENX'], 'once', call),
+    )
     return numberOf(sum)
   }
 
@@ -328,7 +348,9 @@ export class JackdawClient {
   }
 
   /** Same as `searchEntries` for JSON. Rejects with `NotJsonError` if a value is not JSON. */
-  async *searchJson<T = unknown>(options: SearchOptions = {}): AsyncGenerator<[key: string, value: T], void, undefined> {
+  async *searchJson<T = unknown>(
+    options: SearchOptions = {},
+  ): AsyncGenerator<[key: string, value: T], void, undefined> {
     for await (const [key, value] of this.searchEntries(options)) yield [key, parseJson<T>(key, value)]
   }
 
@@ -464,7 +486,11 @@ function checkPair<T>(pair: readonly [Key, T]): readonly [Key, T] {
 }
 
 /** Returns the results of `call` for each item, in order. Rejects with the first error. */
-async function each<T, R>(items: Iterable<T>, call: (item: T) => Promise<R>, bytesOf: (item: T) => number = () => 0): Promise<R[]> {
+async function each<T, R>(
+  items: Iterable<T>,
+  call: (item: T) => Promise<R>,
+  bytesOf: (item: T) => number = () => 0,
+): Promise<R[]> {
   const results: R[] = []
   let running: Promise<R>[] = []
   let bytes = 0

@@ -101,13 +101,21 @@ export class Connection {
   async greet(runId: string | null): Promise<void> {
     const { clock, connectTimeoutMs, auth, ack, maxStaleMs, database } = this.#settings
     const demands: string[][] = []
-    if (auth !== null) demands.push(auth.username === undefined ? ['AUTH', auth.password] : ['AUTH', auth.username, auth.password])
+    if (auth !== null)
+      demands.push(auth.username === undefined ? ['AUTH', auth.password] : ['AUTH', auth.username, auth.password])
     if (ack !== 'local') demands.push(['CLIENT', 'ACK', ack])
     if (maxStaleMs > 0) demands.push(['CLIENT', 'MAXSTALE', String(maxStaleMs)])
     if (database > 0) demands.push(['SELECT', String(database)])
     const commands = [...demands, ['INFO', 'server'], ['CONFIG', 'GET', 'proto-max-bulk-len'], NOTIFY_STOP]
     const payload = encodeCommands(commands)
-    const request = new Request({ payload, replies: commands.length, effect: 'read', clock, timeoutMs: connectTimeoutMs, background: true })
+    const request = new Request({
+      payload,
+      replies: commands.length,
+      effect: 'read',
+      clock,
+      timeoutMs: connectTimeoutMs,
+      background: true,
+    })
     this.send(request)
     try {
       const replies = await request.promise
@@ -116,7 +124,8 @@ export class Connection {
       const server = Buffer.isBuffer(info) ? parseInfo(info.toString())['server'] : undefined
       this.runId = server?.['run_id'] ?? ''
       if (Array.isArray(limit) && limit.length === 2) this.#maxValueBytes = Number(limit[1])
-      if (runId !== null && this.runId !== runId) throw new ConnectionLostError(this.address.text, 'belongs to another process')
+      if (runId !== null && this.runId !== runId)
+        throw new ConnectionLostError(this.address.text, 'belongs to another process')
       if (runId === null && server?.['redis_mode'] === 'cluster') {
         throw new ServerError(
           `MOVED ${this.address.text} is the port for clients of Redis Cluster; this client needs the plain one, 6379 by default`,

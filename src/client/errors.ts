@@ -118,14 +118,26 @@ const MAY_HAVE_RUN = 'OUTCOMEUNKNOWN'
 export class OutcomeUnknownError extends JackdawError {
   constructor(cause: unknown) {
     const why = cause instanceof Error ? cause.message : String(cause)
-    super('OutcomeUnknownError', 'OUTCOME_UNKNOWN', 'maybe', `the write may or may not have been executed: ${why}`, cause)
+    super(
+      'OutcomeUnknownError',
+      'OUTCOME_UNKNOWN',
+      'maybe',
+      `the write may or may not have been executed: ${why}`,
+      cause,
+    )
   }
 }
 
 /** The call reached its time limit. */
 export class TimeoutError extends JackdawError {
   constructor(timeoutMs: number, waitingFor: 'a connection' | 'the response', touched: Touched, cause?: unknown) {
-    super('TimeoutError', 'TIMEOUT', touched, `no result within ${timeoutMs} ms, still waiting for ${waitingFor}`, cause)
+    super(
+      'TimeoutError',
+      'TIMEOUT',
+      touched,
+      `no result within ${timeoutMs} ms, still waiting for ${waitingFor}`,
+      cause,
+    )
   }
 }
 
@@ -143,7 +155,13 @@ export class AbortError extends JackdawError {
 export class UnreachableError extends JackdawError {
   constructor(addresses: readonly string[], errors: readonly Error[]) {
     const last = errors.at(-1)?.message ?? 'nothing was tried'
-    super('UnreachableError', 'UNREACHABLE', 'no', `cannot connect to ${addresses.join(', ')}: ${last}`, new AggregateError(errors, last))
+    super(
+      'UnreachableError',
+      'UNREACHABLE',
+      'no',
+      `cannot connect to ${addresses.join(', ')}: ${last}`,
+      new AggregateError(errors, last),
+    )
   }
 }
 
@@ -164,7 +182,12 @@ export class ProtocolError extends JackdawError {
 /** The client already has `maxPending` concurrent calls. */
 export class TooManyRequestsError extends JackdawError {
   constructor(maxPending: number) {
-    super('TooManyRequestsError', 'TOO_MANY_REQUESTS', 'no', `${maxPending} calls are already running, the limit of maxPending`)
+    super(
+      'TooManyRequestsError',
+      'TOO_MANY_REQUESTS',
+      'no',
+      `${maxPending} calls are already running, the limit of maxPending`,
+    )
   }
 }
 

@@ -82,7 +82,8 @@ export class Lane {
         this.usable = true
       } catch (error) {
         // Other errors, such as a rejected password, are not temporary.
-        const mayPass = error instanceof UnreachableError && this.#outage === null && clock.now() - beganMs < PATIENCE_MS
+        const mayPass =
+          error instanceof UnreachableError && this.#outage === null && clock.now() - beganMs < PATIENCE_MS
         if (!mayPass) {
           this.#outage = { error: error as Error, untilMs: clock.now() + PAUSE_MS }
           break

@@ -85,7 +85,12 @@ export class Loads {
   }
 
   /** `name`: the command that stores the value. */
-  async getOrSet(key: Key, compute: () => Promise<Buffer>, options: JsonLoadOptions, name: 'SET' | 'SETJSON'): Promise<Buffer> {
+  async getOrSet(
+    key: Key,
+    compute: () => Promise<Buffer>,
+    options: JsonLoadOptions,
+    name: 'SET' | 'SETJSON',
+  ): Promise<Buffer> {
     const {
       ttlMs,
       tags,
@@ -106,7 +111,13 @@ export class Loads {
     const [expiry, missingExpiry] = [expiryWords(ttlMs), expiryWords(missingTtlMs)]
     const tagged = tagWords(tags)
     const isMissing = (value: Buffer): boolean => missingTtlMs !== undefined && value.equals(NULL)
-    const command = (value: Buffer): Command => [name, key, value, ...(isMissing(value) ? missingExpiry : expiry), ...tagged]
+    const command = (value: Buffer): Command => [
+      name,
+      key,
+      value,
+      ...(isMissing(value) ? missingExpiry : expiry),
+      ...tagged,
+    ]
     const load: Load = { key, compute, command, leaseMs, waitMs, timeoutMs }
     const id = idOf(key)
     const fetch = async (written: AbortSignal, seal: () => void): Promise<Buffer> => {
@@ -173,7 +184,10 @@ export class Loads {
     }
   }
 
-  async #getLease(load: Load, refreshMs: number): Promise<{ readonly value: Buffer | null; readonly token: Buffer | null }> {
+  async #getLease(
+    load: Load,
+    refreshMs: number,
+  ): Promise<{ readonly value: Buffer | null; readonly token: Buffer | null }> {
     const [value, token] = arrayOf(await this.#send(load, ['GETLEASE', load.key, load.leaseMs, 'REFRESH', refreshMs]))
     return { value: bytesOrNull(value), token: bytesOrNull(token) }
   }
@@ -184,7 +198,8 @@ export class Loads {
 
   /** Only with `whole` are the time to live and the version certainly right. */
   async #lookUp({ key, leaseMs, timeoutMs }: Load, whole: boolean): Promise<StoredEntry | null> {
-    const read = (name: string) => this.#sender.one([name, key], { key, impatient: leaseMs === 0, effect: 'read' }, { timeoutMs })
+    const read = (name: string) =>
+      this.#sender.one([name, key], { key, impatient: leaseMs === 0, effect: 'read' }, { timeoutMs })
     const readEntry = async (): Promise<StoredEntry | null> => entryOrNull(await read('GETENTRY'))
     if (this.#near?.covers(key)) return this.#near.read(key, readEntry)
     if (whole) return readEntry()
@@ -196,7 +211,10 @@ export class Loads {
    * Runs a write of `keys`, of those with some tags, or of all keys if `keys` is `null`. It ends
    * current loads, because they may return the replaced value.
    */
-  async endedBy<T>(keys: readonly Key[] | { readonly tags: readonly Key[] } | null, write: () => Promise<T>): Promise<T> {
+  async endedBy<T>(
+    keys: readonly Key[] | { readonly tags: readonly Key[] } | null,
+    write: () => Promise<T>,
+  ): Promise<T> {
     const end = (): void => {
       if (this.#near !== null) {
         // The near cache does not know the tags of its values.

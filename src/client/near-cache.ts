@@ -200,7 +200,14 @@ export class NearCache implements ConnectionOwner {
   async #ask(connection: Connection, commands: readonly (readonly string[])[]): Promise<void> {
     const { clock, connectTimeoutMs } = this.#settings
     const payload = encodeCommands(commands)
-    const request = new Request({ payload, replies: commands.length, effect: 'read', clock, timeoutMs: connectTimeoutMs, background: true })
+    const request = new Request({
+      payload,
+      replies: commands.length,
+      effect: 'read',
+      clock,
+      timeoutMs: connectTimeoutMs,
+      background: true,
+    })
     connection.send(request)
     const error = (await request.promise).find((reply) => reply instanceof ServerError)
     if (error !== undefined) throw error

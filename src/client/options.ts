@@ -138,12 +138,17 @@ export function readOptions(options: ClientOptions): Settings {
     throw new RangeError(`addresses must be a list of 1 to ${MAX_ADDRESSES} strings`)
   }
   const withScheme = addresses.filter((address) => address.startsWith(TLS_SCHEME)).length
-  if (withScheme > 0 && withScheme < addresses.length) throw new RangeError(`either all addresses begin with ${TLS_SCHEME}, or none`)
-  if (!ACKNOWLEDGEMENTS.includes(ack)) throw new RangeError(`ack is ${String(ack)}, but must be one of ${ACKNOWLEDGEMENTS.join(', ')}`)
+  if (withScheme > 0 && withScheme < addresses.length)
+    throw new RangeError(`either all addresses begin with ${TLS_SCHEME}, or none`)
+  if (!ACKNOWLEDGEMENTS.includes(ack))
+    throw new RangeError(`ack is ${String(ack)}, but must be one of ${ACKNOWLEDGEMENTS.join(', ')}`)
   if (onCall !== null && typeof onCall !== 'function') throw new TypeError('onCall must be a function')
   if (
     !Array.isArray(near) ||
-    near.some((prefix) => typeof prefix !== 'string' || prefix === '' || near.filter((other) => prefix.startsWith(other)).length > 1)
+    near.some(
+      (prefix) =>
+        typeof prefix !== 'string' || prefix === '' || near.filter((other) => prefix.startsWith(other)).length > 1,
+    )
   ) {
     throw new RangeError('near must be a list of prefixes, none of which begins with another')
   }
@@ -184,7 +189,8 @@ function describe(value: unknown): string {
  * Throws `TypeError` if `options` is not an object, such as the number in `set(key, value, 60)`.
  */
 export function checkObject<T extends object>(options: T): T {
-  if (typeof options !== 'object' || options === null) throw new TypeError(`options are an object, not ${describe(options)}`)
+  if (typeof options !== 'object' || options === null)
+    throw new TypeError(`options are an object, not ${describe(options)}`)
   return options
 }
 
@@ -196,7 +202,8 @@ export function checkKey(key: string | Uint8Array): string | Uint8Array {
 
 /** Throws `TypeError` for anything but a signal, such as its `AbortController`. */
 export function checkSignal(signal: AbortSignal | undefined): void {
-  if (signal !== undefined && typeof signal?.addEventListener !== 'function') throw new TypeError('signal must be an AbortSignal')
+  if (signal !== undefined && typeof signal?.addEventListener !== 'function')
+    throw new TypeError('signal must be an AbortSignal')
 }
 
 /**

@@ -33,7 +33,11 @@ const MAX_PAGE_SIZE = 100_000
 const MAX_SEARCH_PAGE = 10_000
 
 /** Yields the keys of each page. With `values`, each key is followed by its value. */
-export async function* search(sender: Sender, options: SearchOptions, values: boolean): AsyncGenerator<Buffer[], void, undefined> {
+export async function* search(
+  sender: Sender,
+  options: SearchOptions,
+  values: boolean,
+): AsyncGenerator<Buffer[], void, undefined> {
   const { prefix, suffix, after, limit = Number.MAX_SAFE_INTEGER, pageSize = PAGE_SIZE, ...call } = checkObject(options)
   let left = checkWhole('limit', limit, 0, Number.MAX_SAFE_INTEGER)
   const most = Math.min(checkWhole('pageSize', pageSize, 1, MAX_PAGE_SIZE), MAX_SEARCH_PAGE)

@@ -47,7 +47,9 @@ export function natureOf(commands: readonly (readonly Argument[])[], idempotent:
   const reads = names.every((name) => READS_ONE_KEY.has(name))
   const effect = reads ? 'read' : idempotent ? 'repeatable' : 'once'
   const [key, ...others] = commands.map((words) => Buffer.from(textOf(words[1])))
-  const isOneKey = names.every((name) => READS_ONE_KEY.has(name) || WRITES_ONE_KEY.has(name)) && others.every((other) => key?.equals(other))
+  const isOneKey =
+    names.every((name) => READS_ONE_KEY.has(name) || WRITES_ONE_KEY.has(name)) &&
+    others.every((other) => key?.equals(other))
   return key !== undefined && isOneKey ? { effect, key } : { effect }
 }
 

@@ -146,7 +146,8 @@ export class Request {
    */
   fail(error: Error): void {
     const saysSo =
-      error instanceof JackdawError && (error.touched === 'yes' || (error.touched === 'maybe' && !(error instanceof ServerError)))
+      error instanceof JackdawError &&
+      (error.touched === 'yes' || (error.touched === 'maybe' && !(error instanceof ServerError)))
     const doubt = this.touched === 'maybe' && !saysSo
     if (this.#settle()) this.#reject(doubt ? new OutcomeUnknownError(error) : error)
   }

@@ -149,7 +149,8 @@ export class ReplyDecoder {
     this.#filled += copied
     if (this.#filled === bulk.length) {
       const end = bulk.length - LINE_END_BYTES
-      if (bulk[end] !== CR || bulk[end + 1] !== LF) throw new ProtocolError('the server sent a longer value than announced')
+      if (bulk[end] !== CR || bulk[end + 1] !== LF)
+        throw new ProtocolError('the server sent a longer value than announced')
       this.#bulk = null
       this.#emit(bulk.subarray(0, end))
     }
@@ -230,7 +231,8 @@ export class ReplyDecoder {
 
   #count(bytes: number): void {
     this.#replyBytes += bytes
-    if (this.#replyBytes > this.#maxReplyBytes) throw new ProtocolError(`the server sent a reply of more than ${this.#maxReplyBytes} bytes`)
+    if (this.#replyBytes > this.#maxReplyBytes)
+      throw new ProtocolError(`the server sent a reply of more than ${this.#maxReplyBytes} bytes`)
   }
 }
 

@@ -17,7 +17,13 @@
  */
 import { Backoff } from './backoff.ts'
 import { Connection, type ConnectionOwner } from './connection.ts'
-import { ClientClosedError, ConnectionLostError, ServerError, TooManyRequestsError, UnreachableError } from './errors.ts'
+import {
+  ClientClosedError,
+  ConnectionLostError,
+  ServerError,
+  TooManyRequestsError,
+  UnreachableError,
+} from './errors.ts'
 import { Lane } from './lane.ts'
 import type { Settings } from './options.ts'
 import { Request } from './request.ts'
@@ -251,11 +257,20 @@ export class Router implements ConnectionOwner {
     const { clock, connectTimeoutMs } = this.#settings
     const now = clock.now()
     if (now < this.#mapDueMs) return
-    const connection = [this.#shared, ...this.#lanes.values()].map((lane) => lane.connection).find((one) => one !== null && !one.silent)
+    const connection = [this.#shared, ...this.#lanes.values()]
+      .map((lane) => lane.connection)
+      .find((one) => one !== null && !one.silent)
     if (!connection) return
     this.#mapReadMs = now
     this.#mapDueMs = now + MAP_AGE_MS
-    const request = new Request({ payload: OWNERS, replies: 1, effect: 'read', clock, timeoutMs: connectTimeoutMs, background: true })
+    const request = new Request({
+      payload: OWNERS,
+      replies: 1,
+      effect: 'read',
+      clock,
+      timeoutMs: connectTimeoutMs,
+      background: true,
+    })
     connection.send(request)
     request.promise
       .then(([reply]) => this.#useMap(readSlotMap(reply)))
@@ -277,7 +292,9 @@ export class Router implements ConnectionOwner {
     }
     for (const connection of this.#connections) {
       if (connection.silent && map?.members.get(connection.runId)?.online === false) {
-        connection.destroy(new ConnectionLostError(connection.address.text, 'belongs to a member that the others have declared dead'))
+        connection.destroy(
+          new ConnectionLostError(connection.address.text, 'belongs to a member that the others have declared dead'),
+        )
       }
     }
   }

@@ -77,7 +77,14 @@ export class Sender {
     if (commands.length === 0) return []
     checkWhole('the number of commands', commands.length, 1, MAX_COMMANDS)
     const payload = encodeCommands(commands)
-    const request = new Request({ ...nature, payload, replies: commands.length, clock: this.#settings.clock, timeoutMs, signal })
+    const request = new Request({
+      ...nature,
+      payload,
+      replies: commands.length,
+      clock: this.#settings.clock,
+      timeoutMs,
+      signal,
+    })
     this.router.submit(request)
     this.#report(String(commands[0]?.[0]), request)
     return request.promise

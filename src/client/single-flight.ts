@@ -32,7 +32,8 @@ export class SingleFlight<T> {
    */
   fly(key: string, fetch: Fetch<T>, tags: Flight<T>['tags'] = []): Promise<T> {
     const underway = this.#flights.get(key)
-    if (underway !== undefined && this.#sealed.has(underway.written)) return underway.promise.then(() => this.#join(key, fetch, tags))
+    if (underway !== undefined && this.#sealed.has(underway.written))
+      return underway.promise.then(() => this.#join(key, fetch, tags))
     return this.#join(key, fetch, tags)
   }
 

@@ -52,6 +52,7 @@ export function slotOf(key: string | Uint8Array): number {
   const close = open === -1 ? -1 : bytes.indexOf(0x7d, open + 1)
   const [start, end] = close > open + 1 ? [open + 1, close] : [0, bytes.length]
   let crc = 0
-  for (let i = start; i < end; i++) crc = ((crc << 8) & 0xffff) ^ (CRC_TABLE[(crc >> 8) ^ (bytes[i] as number)] as number)
+  for (let i = start; i < end; i++)
+    crc = ((crc << 8) & 0xffff) ^ (CRC_TABLE[(crc >> 8) ^ (bytes[i] as number)] as number)
   return crc % SLOT_COUNT
 }

@@ -79,7 +79,11 @@ export function unionOf(sources: readonly MemberSource[], aggregate: Aggregate):
  * Returns at most `limit` members. O(N K + M log M) with the size of the smallest source, the
  * number of sources, and the number of results.
  */
-export function intersectionOf(sources: readonly MemberSource[], aggregate: Aggregate, limit: number = Infinity): ScoredMember[] {
+export function intersectionOf(
+  sources: readonly MemberSource[],
+  aggregate: Aggregate,
+  limit: number = Infinity,
+): ScoredMember[] {
   const [smallest, ...others] = bySize(sources) as [MemberSource, ...MemberSource[]]
   const found: ScoredMember[] = []
   smallest.visit((buffer, start, end, score) => {

@@ -4,7 +4,12 @@ import { addFloat, addInteger } from '../model/arithmetic.ts'
 import { Entry } from '../model/entry.ts'
 import type { ErrorCode } from '../model/errors.ts'
 import { VALUE_HASH } from '../model/item.ts'
-import { EVENT_HASH_DELETE, EVENT_HASH_INCREMENT, EVENT_HASH_INCREMENT_FLOAT, EVENT_HASH_SET } from '../model/key-event.ts'
+import {
+  EVENT_HASH_DELETE,
+  EVENT_HASH_INCREMENT,
+  EVENT_HASH_INCREMENT_FLOAT,
+  EVENT_HASH_SET,
+} from '../model/key-event.ts'
 import { type Call, type CollectionCommand, MAX_RESULT_BYTES, readRow, writeRow } from './call.ts'
 import { writeString } from './item-encoding.ts'
 import { allItems, countItems, randomItems, removeItems, scanItems } from './items.ts'

@@ -71,7 +71,9 @@ export function randomItems({ args, collection, results }: Call): ErrorCode | nu
   const count = args.integer()
   if (length === 0) return null
   const indexes =
-    count < 0 ? Array.from({ length: -count }, () => randomBelow(random, length)) : distinct(random, length, Math.min(count, length))
+    count < 0
+      ? Array.from({ length: -count }, () => randomBelow(random, length))
+      : distinct(random, length, Math.min(count, length))
   let index = 0
   items.seek(index)
   const positions = indexes

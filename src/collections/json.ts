@@ -27,7 +27,12 @@ export function showAsJson(entry: Entry): Entry {
       parts.push(
         `${JSON.stringify(buffer.toString('utf8', items.keyStart, items.keyEnd))}:${text(buffer, items.valueStart, items.valueEnd)}`,
       )
-    else parts.push(kind === VALUE_SORTED_SET ? `{"member":${key},"score":${scoreText(buffer.readDoubleLE(items.valueStart))}}` : key)
+    else
+      parts.push(
+        kind === VALUE_SORTED_SET
+          ? `{"member":${key},"score":${scoreText(buffer.readDoubleLE(items.valueStart))}}`
+          : key,
+      )
   }
   entry.kind = VALUE_JSON
   return entry.setValue(Buffer.from(kind === VALUE_HASH ? `{${parts.join()}}` : `[${parts.join()}]`))

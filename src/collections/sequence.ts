@@ -13,7 +13,15 @@
  * to `Collection.buffer`.
  */
 import { compareBytes, copyBytes } from '../lib/bytes.ts'
-import { contentStart, doubleAt, putUint32, type StringReader, stringBytes, stringEnd, uint32At } from './item-encoding.ts'
+import {
+  contentStart,
+  doubleAt,
+  putUint32,
+  type StringReader,
+  stringBytes,
+  stringEnd,
+  uint32At,
+} from './item-encoding.ts'
 
 /** The usual capacity of a leaf. A change moves half of this, and a scan steps over the items. */
 export const LEAF_BYTES = 1024
@@ -91,7 +99,8 @@ export class Sequence {
     if (this.#leaf === 0) return index
     const { buffer } = this.#collection
     const end = this.#entryAt(this.#leaf)
-    for (let entry = this.#entryAt(0); entry < end; entry += DIRECTORY_ENTRY_BYTES) index += uint32At(buffer, entry + ITEMS)
+    for (let entry = this.#entryAt(0); entry < end; entry += DIRECTORY_ENTRY_BYTES)
+      index += uint32At(buffer, entry + ITEMS)
     return index
   }
 
@@ -237,7 +246,8 @@ export class Sequence {
     this.#enter(low)
     let { at } = this
     let rank = 0
-    for (; at < this.#leafEnd && isBefore(buffer, at, value, key, start, end); rank++) at = stringEnd(buffer, stringEnd(buffer, at))
+    for (; at < this.#leafEnd && isBefore(buffer, at, value, key, start, end); rank++)
+      at = stringEnd(buffer, stringEnd(buffer, at))
     this.at = at
     this.#rank = rank
     if (!this.#read()) this.#enterNext()
@@ -318,7 +328,8 @@ export class Sequence {
     this.#collection.reserve(length)
     this.#enterFor(source, start)
     // At most once each, so that `spareFor` is a limit.
-    if (!this.#fits(length) && this.#leafEnd - this.#leafStart > LEAF_BYTES / 2 && this.#splitByHash()) this.#enterFor(source, start)
+    if (!this.#fits(length) && this.#leafEnd - this.#leafStart > LEAF_BYTES / 2 && this.#splitByHash())
+      this.#enterFor(source, start)
     if (!this.#fits(length)) {
       this.#enlarge(length)
       this.#enterFor(source, start)
@@ -478,7 +489,11 @@ export class Sequence {
 
   /** Enters the leaf for the item at `source[start]`. */
   #enterFor(source: Buffer, start: number): void {
-    this.#enter(this.#collection.isLarge ? this.#leafFor(hashOf(source, contentStart(source, start), stringEnd(source, start))) : 0)
+    this.#enter(
+      this.#collection.isLarge
+        ? this.#leafFor(hashOf(source, contentStart(source, start), stringEnd(source, start)))
+        : 0,
+    )
   }
 
   #skip(items: number): void {
@@ -734,7 +749,9 @@ export class Sequence {
 function isBefore(buffer: Buffer, at: number, value: number, key: Buffer, start: number, end: number): boolean {
   const keyEnd = stringEnd(buffer, at)
   const other = doubleAt(buffer, keyEnd)
-  return other < value || (other === value && compareBytes(buffer, contentStart(buffer, at), keyEnd, key, start, end) < 0)
+  return (
+    other < value || (other === value && compareBytes(buffer, contentStart(buffer, at), keyEnd, key, start, end) < 0)
+  )
 }
 
 /** FNV-1a with the finalizer of MurmurHash3, 32 bits. Part of the format of large collections. */

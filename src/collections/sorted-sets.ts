@@ -120,7 +120,11 @@ function addMembers(call: Call): ErrorCode | null {
 
 function isRefused(options: number, exists: boolean, former: number, score: number): boolean {
   if (!exists) return (options & IF_EXISTS) !== 0
-  return (options & IF_NEW) !== 0 || ((options & IF_GREATER) !== 0 && score <= former) || ((options & IF_LESS) !== 0 && score >= former)
+  return (
+    (options & IF_NEW) !== 0 ||
+    ((options & IF_GREATER) !== 0 && score <= former) ||
+    ((options & IF_LESS) !== 0 && score >= former)
+  )
 }
 
 function getScores(call: Call): null {
@@ -273,7 +277,11 @@ function removeRange({ collection }: Call, { from, to }: Range): void {
   items.remove(to - from)
 }
 
-const REMOVE_EVENTS: readonly number[] = [EVENT_SORTED_SET_REMOVE_BY_RANK, EVENT_SORTED_SET_REMOVE_BY_SCORE, EVENT_SORTED_SET_REMOVE_BY_LEX]
+const REMOVE_EVENTS: readonly number[] = [
+  EVENT_SORTED_SET_REMOVE_BY_RANK,
+  EVENT_SORTED_SET_REMOVE_BY_SCORE,
+  EVENT_SORTED_SET_REMOVE_BY_LEX,
+]
 
 export const SORTED_SET_COMMANDS: Readonly<Record<number, CollectionCommand>> = {
   [SORTED_SET_ADD]: writeRow(VALUE_SORTED_SET, EVENT_SORTED_SET_ADD, addMembers),

@@ -37,7 +37,9 @@ export function readCpuLimit(readFile: ReadFile): number | null {
       const [quota, period] = readFile(`${folder}/cpu.max`)?.trim().split(' ') ?? []
       return share(quota, period)
     }),
-    ...foldersOf(readFile, 'cpu').map((folder) => share(readFile(`${folder}/cpu.cfs_quota_us`), readFile(`${folder}/cpu.cfs_period_us`))),
+    ...foldersOf(readFile, 'cpu').map((folder) =>
+      share(readFile(`${folder}/cpu.cfs_quota_us`), readFile(`${folder}/cpu.cfs_period_us`)),
+    ),
   ])
 }
 

@@ -17,10 +17,14 @@ export interface Renamed {
 }
 
 export function withCurrentNames(argv: readonly string[], env: Environment): Renamed {
-  const variables = Object.entries(env).map(([name, value]) => [name.replace(FORMER_VARIABLE, 'JACKDAW_MEMBER_$1'), value])
+  const variables = Object.entries(env).map(([name, value]) => [
+    name.replace(FORMER_VARIABLE, 'JACKDAW_MEMBER_$1'),
+    value,
+  ])
   return {
     argv: argv.map((argument) => argument.replace(FLAG, '--member-$1')),
     env: Object.fromEntries(variables),
-    hasFormerName: argv.some((argument) => FLAG.test(argument)) || Object.keys(env).some((name) => FORMER_VARIABLE.test(name)),
+    hasFormerName:
+      argv.some((argument) => FLAG.test(argument)) || Object.keys(env).some((name) => FORMER_VARIABLE.test(name)),
   }
 }

@@ -66,7 +66,13 @@ export interface Options {
   readonly partition: 'serve' | 'refuse'
   readonly startWaitMs: number
   readonly maxMemoryBytes: number
-  readonly evictionPolicy: 'allkeys-lru' | 'allkeys-lfu' | 'volatile-lru' | 'volatile-lfu' | 'volatile-ttl' | 'noeviction'
+  readonly evictionPolicy:
+    | 'allkeys-lru'
+    | 'allkeys-lfu'
+    | 'volatile-lru'
+    | 'volatile-lfu'
+    | 'volatile-ttl'
+    | 'noeviction'
   readonly dataDir: string | null
   readonly persistSync: 'always' | 'everysec' | 'no'
   readonly maxKeyBytes: number
@@ -129,7 +135,11 @@ const MIB = 2 ** 20
 const GIB = 2 ** 30
 
 const PORT: IntegerType = { kind: 'integer', unit: 'port', min: 0, max: 65_535 }
-const HOST: TextType = { kind: 'text', pattern: /^(?:[A-Za-z0-9._-]{1,253}|[0-9A-Fa-f:.]{2,45})$/, rule: 'an IP address or a host name' }
+const HOST: TextType = {
+  kind: 'text',
+  pattern: /^(?:[A-Za-z0-9._-]{1,253}|[0-9A-Fa-f:.]{2,45})$/,
+  rule: 'an IP address or a host name',
+}
 const LISTEN_HOST: TextType = {
   kind: 'text',
   pattern: /^(?:\*|[A-Za-z0-9._-]{1,253}|[0-9A-Fa-f:.]{2,45})$/,
@@ -180,7 +190,8 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
   advertiseHost: {
     type: HOST,
     fallback: advertised,
-    fallbackText: '`host` if it is a single address, else the first external address of the machine, IPv4 if there is one',
+    fallbackText:
+      '`host` if it is a single address, else the first external address of the machine, IPv4 if there is one',
     doc: 'Address at which the other members reach this one.',
   },
   advertiseDomain: {
@@ -243,7 +254,12 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
       'File with the certificate for clients in PEM, followed by intermediate certificates. It is read again every 2 s with the two files below. New ' +
       'connections use a valid change; an invalid one is ignored and logged.',
   },
-  tlsKeyFile: { type: FILE, fallback: null, fallbackText: 'none', doc: 'File with the private key of `tlsCertFile` in PEM.' },
+  tlsKeyFile: {
+    type: FILE,
+    fallback: null,
+    fallbackText: 'none',
+    doc: 'File with the private key of `tlsCertFile` in PEM.',
+  },
   tlsCaFile: {
     type: FILE,
     fallback: null,
@@ -301,7 +317,12 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     fallbackText: 'none',
     doc: 'Label selector of the pods.',
   },
-  kubernetesStatefulSet: { type: DNS_NAME, fallback: null, fallbackText: 'none', doc: 'Name of the StatefulSet to which the pods belong.' },
+  kubernetesStatefulSet: {
+    type: DNS_NAME,
+    fallback: null,
+    fallbackText: 'none',
+    doc: 'Name of the StatefulSet to which the pods belong.',
+  },
   podUid: {
     type: { kind: 'text', pattern: /^[A-Za-z0-9-]{1,64}$/, rule: 'a UID of 1 to 64 letters, digits and hyphens' },
     fallback: null,
@@ -347,14 +368,19 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
   maxMemoryBytes: {
     type: { kind: 'size', min: MIB, max: 1024 * GIB },
     fallback: (_, machine) =>
-      machine.memoryLimitBytes === null ? GIB : Math.max(MIB, Math.floor(machine.memoryLimitBytes * DEFAULT_MEMORY_SHARE)),
+      machine.memoryLimitBytes === null
+        ? GIB
+        : Math.max(MIB, Math.floor(machine.memoryLimitBytes * DEFAULT_MEMORY_SHARE)),
     fallbackText: '60 % of the container limit, else 1GiB',
     doc: 'Memory for entries, including their indexes.',
     higher: 'more entries fit; too close to the container limit, the kernel kills the process',
     lower: 'eviction starts earlier',
   },
   evictionPolicy: {
-    type: { kind: 'choice', values: ['allkeys-lru', 'allkeys-lfu', 'volatile-lru', 'volatile-lfu', 'volatile-ttl', 'noeviction'] },
+    type: {
+      kind: 'choice',
+      values: ['allkeys-lru', 'allkeys-lfu', 'volatile-lru', 'volatile-lfu', 'volatile-ttl', 'noeviction'],
+    },
     fallback: 'allkeys-lru',
     doc:
       'Which entries are evicted when memory is full. `allkeys` considers all keys, `volatile` only keys with a TTL. `lru` evicts the least recently used, ' +
@@ -382,7 +408,8 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     type: { kind: 'size', min: KIB, max: 256 * MIB },
     fallback: 16 * MIB,
     doc: 'Maximum size of an HTTP request body. It limits how much one request can set.',
-    higher: 'larger batches are accepted; each uses memory outside `maxMemoryBytes` and blocks the event loop while it is parsed',
+    higher:
+      'larger batches are accepted; each uses memory outside `maxMemoryBytes` and blocks the event loop while it is parsed',
     lower: 'large batches are rejected',
   },
   maxInputBytes: {
@@ -407,7 +434,8 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     type: { kind: 'size', min: 256 * KIB, max: GIB },
     fallback: 32 * MIB,
     doc: 'Memory for waiting requests and unread responses of one connection. Above it, the connection is closed. Must be at least 2 x `maxValueBytes` + 256 KiB.',
-    higher: 'slow clients and subscribers survive longer bursts; each can use this much memory outside `maxMemoryBytes`',
+    higher:
+      'slow clients and subscribers survive longer bursts; each can use this much memory outside `maxMemoryBytes`',
     lower: 'slow clients are disconnected earlier',
   },
   maxValueBytes: {

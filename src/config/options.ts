@@ -98,7 +98,11 @@ export function helpText(): string {
   ]
   for (const name of OPTION_NAMES) {
     const row: AnyOptionRow = OPTION_TABLE[name]
-    lines.push(`${flagOf(name)}, ${envOf(name)}`, `    ${row.doc}`, `    Value: ${describe(row.type)}. Default: ${defaultText(row)}.`)
+    lines.push(
+      `${flagOf(name)}, ${envOf(name)}`,
+      `    ${row.doc}`,
+      `    Value: ${describe(row.type)}. Default: ${defaultText(row)}.`,
+    )
     if (row.higher !== undefined) lines.push(`    Higher: ${row.higher}.`)
     if (row.lower !== undefined) lines.push(`    Lower: ${row.lower}.`)
     lines.push('')
@@ -133,10 +137,12 @@ function readFlags(argv: readonly string[]): ReadonlyMap<string, string> {
   const flags = new Map<string, string>()
   for (const token of tokens) {
     if (token.kind === 'option-terminator') continue
-    if (token.kind === 'positional') throw new ConfigError(`${JSON.stringify(token.value)} is not an option; --help lists the options`)
+    if (token.kind === 'positional')
+      throw new ConfigError(`${JSON.stringify(token.value)} is not an option; --help lists the options`)
     const name = nameByFlag.get(token.rawName)
     if (name === undefined) throw new ConfigError(`unknown option ${token.rawName}; --help lists the options`)
-    if (token.value === undefined) throw new ConfigError(`${token.rawName} needs a value: ${describe(OPTION_TABLE[name].type)}`)
+    if (token.value === undefined)
+      throw new ConfigError(`${token.rawName} needs a value: ${describe(OPTION_TABLE[name].type)}`)
     if (flags.has(name)) throw new ConfigError(`${token.rawName} is given twice`)
     flags.set(name, token.value)
   }
@@ -149,9 +155,12 @@ function refuseContradictions(options: Options, machine: Machine): void {
   refuseKeys(options)
   refuseTls(options)
   refuseUsers(options)
-  const { maxValueBytes, maxBodyBytes, maxInputBytes, maxMemoryBytes, outputBufferLimitBytes, drainMs, stopTimeoutMs } = options
+  const { maxValueBytes, maxBodyBytes, maxInputBytes, maxMemoryBytes, outputBufferLimitBytes, drainMs, stopTimeoutMs } =
+    options
   if (machine.memoryLimitBytes !== null && maxMemoryBytes > machine.memoryLimitBytes) {
-    throw new ConfigError(`maxMemoryBytes is ${maxMemoryBytes}, but the container may use ${machine.memoryLimitBytes} bytes in total`)
+    throw new ConfigError(
+      `maxMemoryBytes is ${maxMemoryBytes}, but the container may use ${machine.memoryLimitBytes} bytes in total`,
+    )
   }
   if (Math.ceil(maxValueBytes / 3) * 4 + BODY_MARGIN_BYTES > maxBodyBytes) {
     throw new ConfigError(
@@ -159,7 +168,9 @@ function refuseContradictions(options: Options, machine: Machine): void {
     )
   }
   if (maxInputBytes < 2 * maxBodyBytes) {
-    throw new ConfigError(`maxInputBytes is ${maxInputBytes}, but must hold two requests of maxBodyBytes, which is ${maxBodyBytes}`)
+    throw new ConfigError(
+      `maxInputBytes is ${maxInputBytes}, but must hold two requests of maxBodyBytes, which is ${maxBodyBytes}`,
+    )
   }
   if (2 * maxValueBytes + OUTPUT_MARGIN_BYTES > outputBufferLimitBytes) {
     throw new ConfigError(
@@ -172,7 +183,9 @@ function refuseContradictions(options: Options, machine: Machine): void {
     )
   }
   if (stopTimeoutMs < drainMs + LEAST_STOP_MS) {
-    throw new ConfigError(`stopTimeoutMs is ${stopTimeoutMs}, but must be ${LEAST_STOP_MS} or more above drainMs, which is ${drainMs}`)
+    throw new ConfigError(
+      `stopTimeoutMs is ${stopTimeoutMs}, but must be ${LEAST_STOP_MS} or more above drainMs, which is ${drainMs}`,
+    )
   }
 }
 
@@ -181,7 +194,9 @@ function refuseDiscovery(options: Options, machine: Machine): void {
   if (discovery === 'static' && seeds.length === 0)
     throw new ConfigError('discovery is "static", but seeds is empty: give at least one seed')
   if (discovery !== 'static' && seeds.length > 0) {
-    throw new ConfigError(`discovery is "${discovery}", but seeds has ${seeds.length}: seeds are for discovery "static"`)
+    throw new ConfigError(
+      `discovery is "${discovery}", but seeds has ${seeds.length}: seeds are for discovery "static"`,
+    )
   }
   if (discovery === 'dns' && dnsName === null) throw new ConfigError('discovery is "dns", but dnsName is not given')
   if (discovery !== 'dns' && dnsName !== null) {
@@ -195,7 +210,12 @@ function refuseDiscovery(options: Options, machine: Machine): void {
   if (EVERY_ADDRESS.has(advertiseHost)) {
     throw new ConfigError(`advertiseHost is "${advertiseHost}", but must be an address that other members can reach`)
   }
-  if (discovery === 'kubernetes' && EVERY_ADDRESS.has(host) && advertiseHost === '127.0.0.1' && machine.addresses.length === 0) {
+  if (
+    discovery === 'kubernetes' &&
+    EVERY_ADDRESS.has(host) &&
+    advertiseHost === '127.0.0.1' &&
+    machine.addresses.length === 0
+  ) {
     throw new ConfigError('advertiseHost is not given, and this machine has no address that others could reach')
   }
 }
@@ -207,13 +227,16 @@ function refuseKeys({ memberKeys, memberKeysFile, memberVerify, memberCertificat
     throw new ConfigError(`memberVerify is "${memberVerify}", but there are neither memberKeys nor memberKeysFile`)
   }
   if (memberCertificates !== null && memberKeys === null && memberKeysFile === null) {
-    throw new ConfigError('memberCertificates is given, but there are neither memberKeys nor memberKeysFile, which sign gossip')
+    throw new ConfigError(
+      'memberCertificates is given, but there are neither memberKeys nor memberKeysFile, which sign gossip',
+    )
   }
 }
 
 function refuseTls(options: Options): void {
   const { tlsCertFile, tlsKeyFile, tlsCaFile, tlsClients } = options
-  if ((tlsCertFile === null) !== (tlsKeyFile === null)) throw new ConfigError('tlsCertFile and tlsKeyFile must be given together')
+  if ((tlsCertFile === null) !== (tlsKeyFile === null))
+    throw new ConfigError('tlsCertFile and tlsKeyFile must be given together')
   for (const name of ['httpTls', 'respTls', 'clusterTls', 'textTls', 'grpcTls'] as const) {
     if (tlsCertFile === null && options[name] !== 'off')
       throw new ConfigError(`${name} is "${options[name]}", but tlsCertFile is not given`)
@@ -230,7 +253,16 @@ function refuseUsers(options: Options): void {
 
 function refuseEqualPorts(options: Options): void {
   const used = new Map<number, string>()
-  for (const name of ['httpPort', 'respPort', 'clusterPort', 'textPort', 'grpcPort', 'gossipPort', 'peerPort', 'adminPort'] as const) {
+  for (const name of [
+    'httpPort',
+    'respPort',
+    'clusterPort',
+    'textPort',
+    'grpcPort',
+    'gossipPort',
+    'peerPort',
+    'adminPort',
+  ] as const) {
     const port = options[name]
     if (port === 0) continue
     const other = used.get(port)

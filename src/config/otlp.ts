@@ -13,10 +13,12 @@ export function readOtlpProtocol(env: NodeJS.ProcessEnv): OtlpProtocol | null {
   const exporter = read('OTEL_TRACES_EXPORTER')
   if (read('OTEL_SDK_DISABLED') === 'true' || exporter === 'none') return null
   if (!exporter && !read('OTEL_EXPORTER_OTLP_TRACES_ENDPOINT') && !read('OTEL_EXPORTER_OTLP_ENDPOINT')) return null
-  if (exporter && exporter !== 'otlp') throw new ConfigError(`OTEL_TRACES_EXPORTER is ${exporter}, but it must be otlp or none`)
+  if (exporter && exporter !== 'otlp')
+    throw new ConfigError(`OTEL_TRACES_EXPORTER is ${exporter}, but it must be otlp or none`)
   const variable = ['OTEL_EXPORTER_OTLP_TRACES_PROTOCOL', 'OTEL_EXPORTER_OTLP_PROTOCOL'].find(read)
   if (variable === undefined) return 'http/protobuf'
   const protocol = PROTOCOLS.find((known) => known === read(variable))
-  if (protocol === undefined) throw new ConfigError(`${variable} is ${read(variable)}, but it must be one of ${PROTOCOLS.join(', ')}`)
+  if (protocol === undefined)
+    throw new ConfigError(`${variable} is ${read(variable)}, but it must be one of ${PROTOCOLS.join(', ')}`)
   return protocol
 }

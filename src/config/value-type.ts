@@ -159,7 +159,8 @@ function inRange(type: IntegerType | SizeType, source: string, text: string, val
 
 function parseSeeds(type: SeedsType, source: string, text: string): readonly Seed[] {
   const parts = text.split(',').map((part) => part.trim())
-  if (parts.length > type.max) throw new ConfigError(`${source} has ${parts.length} entries, but must be ${describe(type)}`)
+  if (parts.length > type.max)
+    throw new ConfigError(`${source} has ${parts.length} entries, but must be ${describe(type)}`)
   const names = new Set<string>()
   return parts.map((part) => {
     const [, name, host, port] = SEED.exec(part) ?? []

@@ -45,10 +45,14 @@ export function configWarnings(options: Options, machine: Machine, env: Environm
     )
   }
   if (cpuLimit !== null && cpuLimit < LEAST_CPUS) {
-    advice.push(`the CPU limit is ${cpuLimit}, below ${LEAST_CPUS}: the process will pause at times, and other members may suspect it`)
+    advice.push(
+      `the CPU limit is ${cpuLimit}, below ${LEAST_CPUS}: the process will pause at times, and other members may suspect it`,
+    )
   }
   if (maxClients === clientsLimit(machine)) {
-    advice.push(`maxClients is ${maxClients}: the limit of open files, which is ${openFilesLimit}, allows no more (ulimit -n)`)
+    advice.push(
+      `maxClients is ${maxClients}: the limit of open files, which is ${openFilesLimit}, allows no more (ulimit -n)`,
+    )
   }
   if (!isLoopback(options.host) && options.memberKeys === null && options.memberKeysFile === null) {
     advice.push(

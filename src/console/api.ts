@@ -31,7 +31,10 @@ export async function request(path: string, options: RequestInit = {}): Promise<
 }
 
 export async function getJson<T>(path: string, timeoutMs: number = TIMEOUT_MS): Promise<T> {
-  const response = await request(path, { headers: { accept: 'application/json' }, signal: AbortSignal.timeout(timeoutMs) })
+  const response = await request(path, {
+    headers: { accept: 'application/json' },
+    signal: AbortSignal.timeout(timeoutMs),
+  })
   return response.json() as Promise<T>
 }
 
@@ -42,7 +45,10 @@ export async function getJson<T>(path: string, timeoutMs: number = TIMEOUT_MS): 
 export function keyPath(route: '/explain' | '/v1', key: string): string {
   const path = `${route}/${encodeURIComponent(key)}`
   if (key === '.' || key === '..' || path === '/v1/ping' || path === '/v1/readiness') {
-    throw new ApiError(400, `The console cannot read this key, because ${path} is another route. Use redis-cli or the command jackdaw.`)
+    throw new ApiError(
+      400,
+      `The console cannot read this key, because ${path} is another route. Use redis-cli or the command jackdaw.`,
+    )
   }
   return path
 }

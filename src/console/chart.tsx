@@ -95,7 +95,10 @@ function optionsOf(element: HTMLElement, latest: { readonly current: ChartProps 
     cursor: { x: false, y: false, points: { show: false }, drag: { x: false, y: false, setScale: false } },
     scales: {
       x: { time: false, range: () => [latest.current.times[0] ?? 0, latest.current.times.at(-1) ?? 1] },
-      y: { distr: scale.isLogarithmic === true ? 3 : 1, range: () => [latest.current.scale.min, latest.current.scale.max] },
+      y: {
+        distr: scale.isLogarithmic === true ? 3 : 1,
+        range: () => [latest.current.scale.min, latest.current.scale.max],
+      },
     },
     axes: [
       {
@@ -131,7 +134,10 @@ function optionsOf(element: HTMLElement, latest: { readonly current: ChartProps 
     ],
     hooks: {
       draw: [(plot) => drawNames(plot, latest.current, colour), (plot) => drawMarks(plot, latest.current, colour)],
-      setCursor: [({ cursor }) => latest.current.onCursor(cursor.left === undefined || cursor.left < 0 ? null : (cursor.idx ?? null))],
+      setCursor: [
+        ({ cursor }) =>
+          latest.current.onCursor(cursor.left === undefined || cursor.left < 0 ? null : (cursor.idx ?? null)),
+      ],
     },
   }
 }
@@ -156,7 +162,8 @@ function drawNames(plot: uPlot, { lines }: ChartProps, colour: (token: string) =
   })
   names.sort((a, b) => a.y - b.y)
   const bottom = (bbox.top + bbox.height) / ratio
-  for (const [i, each] of names.entries()) each.y = Math.max(each.y, (names[i - 1]?.y ?? Number.NEGATIVE_INFINITY) + NAME_HEIGHT)
+  for (const [i, each] of names.entries())
+    each.y = Math.max(each.y, (names[i - 1]?.y ?? Number.NEGATIVE_INFINITY) + NAME_HEIGHT)
   let limit = bottom
   for (const each of names.toReversed()) {
     each.y = Math.min(each.y, limit)

@@ -38,7 +38,9 @@ const MEASURES: readonly Measure[] = [
     },
     of: (history, name) => {
       const lines = PROTOCOLS.map((protocol) => history.of(name, protocol))
-      return (lines[0] as Line).map((value, i) => (value === null ? null : lines.reduce((sum, each) => sum + (each[i] ?? 0), 0)))
+      return (lines[0] as Line).map((value, i) =>
+        value === null ? null : lines.reduce((sum, each) => sum + (each[i] ?? 0), 0),
+      )
     },
     scale: (lines) => fromZero(lines, 10),
     total: (history) => history.sum(...PROTOCOLS),
@@ -63,7 +65,10 @@ const MEASURES: readonly Measure[] = [
     title: 'Memory',
     memberTitle: 'Memory',
     format: bytes,
-    lines: (history) => [line('', history.sum('bytes')), { name: 'limit', values: history.sum('maxBytes'), isLimit: true }],
+    lines: (history) => [
+      line('', history.sum('bytes')),
+      { name: 'limit', values: history.sum('maxBytes'), isLimit: true },
+    ],
     of: (history, name) => history.of(name, 'bytes'),
     scale: (lines) => fromZero(lines, 1024, binaryUnit(lines)),
   },
@@ -135,7 +140,11 @@ export function Charts({ history, members, events, numbers, byMember, setByMembe
       <div class="charts" tabIndex={0} role="group" aria-label="Charts. Arrow keys move the time." onKeyDown={move}>
         {MEASURES.map((measure) => {
           const lines = byMember
-            ? members.map(({ name }) => ({ name: String(numbers.of(name)), values: measure.of(history, name), member: numbers.of(name) }))
+            ? members.map(({ name }) => ({
+                name: String(numbers.of(name)),
+                values: measure.of(history, name),
+                member: numbers.of(name),
+              }))
             : measure.lines(history)
           const title = byMember ? measure.memberTitle : measure.title
           const values = valuesOf(measure, lines, history, byMember, cursor)
@@ -146,7 +155,8 @@ export function Charts({ history, members, events, numbers, byMember, setByMembe
                 <span class="v">
                   {values.map(({ name, member, text }) => (
                     <span key={name} class={member === undefined ? '' : 'one'}>
-                      {member === undefined ? name !== '' && <small>{name}</small> : <MemberTag number={member} />} {text}
+                      {member === undefined ? name !== '' && <small>{name}</small> : <MemberTag number={member} />}{' '}
+                      {text}
                     </span>
                   ))}
                 </span>
@@ -176,13 +186,23 @@ interface ShownValue {
 }
 
 /** The values at the cursor, or the latest ones. */
-function valuesOf(measure: Measure, lines: readonly ChartLine[], history: History, byMember: boolean, cursor: number | null): ShownValue[] {
+function valuesOf(
+  measure: Measure,
+  lines: readonly ChartLine[],
+  history: History,
+  byMember: boolean,
+  cursor: number | null,
+): ShownValue[] {
   const at = (values: Line): string => {
     const value = cursor === null ? values.at(-1) : values[cursor]
     return value === null || value === undefined ? '–' : measure.format(value)
   }
   if (!byMember && measure.total !== undefined) return [{ name: '', text: at(measure.total(history)) }]
-  return lines.map(({ name, values, member, isLimit }) => ({ name: isLimit === true ? 'of' : name, member, text: at(values) }))
+  return lines.map(({ name, values, member, isLimit }) => ({
+    name: isLimit === true ? 'of' : name,
+    member,
+    text: at(values),
+  }))
 }
 
 function line(name: string, values: Line, dash?: readonly number[]): ChartLine {

@@ -37,7 +37,11 @@ export function DeleteAll({ prefix, found, onDeleted }: DeleteAllProps): JSX.Ele
         const parameters = new URLSearchParams({ prefix, limit: PART, ...(cursor === null ? {} : { cursor }) })
         const part: KeyList = await getJson<KeyList>(`/console/keys?${parameters}`)
         const body = JSON.stringify(part.keys.map(({ key }) => key))
-        const answer = await request('/delete', { method: 'POST', body, headers: { 'content-type': 'application/json' } })
+        const answer = await request('/delete', {
+          method: 'POST',
+          body,
+          headers: { 'content-type': 'application/json' },
+        })
         sum += ((await answer.json()) as { deleted: number }).deleted
         setDeleted(sum)
         cursor = part.cursor
@@ -73,7 +77,12 @@ export function DeleteAll({ prefix, found, onDeleted }: DeleteAllProps): JSX.Ele
         {needsTyping && (
           <label>
             Type <b class="mono">{prefix}</b> to confirm
-            <input class="field mono" autocomplete="off" value={typed} onInput={(event) => setTyped(event.currentTarget.value)} />
+            <input
+              class="field mono"
+              autocomplete="off"
+              value={typed}
+              onInput={(event) => setTyped(event.currentTarget.value)}
+            />
           </label>
         )}
         <p role="status" class={error === '' ? '' : 'bad'}>

@@ -84,7 +84,11 @@ export function ExplainView({ name, numbers, history }: Props & { readonly histo
 }
 
 function Explanation({ name, numbers }: Props): JSX.Element {
-  const { value: facts, error, heardMs } = usePolling(() => getJson<KeyExplanation>(keyPath('/explain', name)), INTERVAL_MS)
+  const {
+    value: facts,
+    error,
+    heardMs,
+  } = usePolling(() => getJson<KeyExplanation>(keyPath('/explain', name)), INTERVAL_MS)
   if (error !== null)
     return (
       <p class="empty bad" role="alert">

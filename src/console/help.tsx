@@ -27,7 +27,13 @@ export function useShortcuts(actions: Readonly<Record<string, (event: KeyboardEv
   useEffect(() => {
     const pressed = (event: KeyboardEvent): void => {
       const target = event.target as HTMLElement
-      if (event.ctrlKey || event.metaKey || event.altKey || target.closest('input, textarea, select, dialog[open]') !== null) return
+      if (
+        event.ctrlKey ||
+        event.metaKey ||
+        event.altKey ||
+        target.closest('input, textarea, select, dialog[open]') !== null
+      )
+        return
       if (areOn() || event.key === '?') latest.current[event.key]?.(event)
     }
     addEventListener('keydown', pressed)

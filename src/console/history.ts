@@ -42,7 +42,8 @@ export class History {
       }
       for (const step of known.keys()) if (step < this.#last - SAMPLES) known.delete(step)
     }
-    for (const name of this.#members.keys()) if (!members.some((member) => member.name === name)) this.#members.delete(name)
+    for (const name of this.#members.keys())
+      if (!members.some((member) => member.name === name)) this.#members.delete(name)
   }
 
   /** `figure` of one member. */
@@ -71,7 +72,9 @@ export class History {
     const columns = figures.map((figure) => this.#figures.indexOf(figure) + 1)
     const members = [...this.#members.values()]
     return this.#each((step) => {
-      const values = members.flatMap((samples) => columns.map((at) => samples.get(step)?.[at] ?? null)).filter((value) => value !== null)
+      const values = members
+        .flatMap((samples) => columns.map((at) => samples.get(step)?.[at] ?? null))
+        .filter((value) => value !== null)
       return values.length === 0 ? null : merge(values)
     })
   }

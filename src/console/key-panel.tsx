@@ -41,7 +41,8 @@ export function KeyPanel({ name, numbers, mayWrite, onBack, onDeleted }: KeyPane
       const facts = await getJson<KeyExplanation>(keyPath('/explain', wanted))
       // The facts are shown even if the value cannot be read.
       result = { name: wanted, facts, heardMs: Date.now(), value: null }
-      if (facts.value !== null) result = { ...result, value: await readStart(await request(keyPath('/v1', wanted)), facts.value.type) }
+      if (facts.value !== null)
+        result = { ...result, value: await readStart(await request(keyPath('/v1', wanted)), facts.value.type) }
     } catch (error) {
       failure = (error as ApiError).message
     }
@@ -75,7 +76,11 @@ export function KeyPanel({ name, numbers, mayWrite, onBack, onDeleted }: KeyPane
       done()
     } catch (error) {
       const { status, message: reason } = error as ApiError
-      setMessage(status === 412 ? 'Not changed: somebody else has changed this key since you opened it.' : `Not changed: ${reason}`)
+      setMessage(
+        status === 412
+          ? 'Not changed: somebody else has changed this key since you opened it.'
+          : `Not changed: ${reason}`,
+      )
     }
   }
   const reload = (): void => {
@@ -155,7 +160,10 @@ function Actions({ mayWrite, shown, draft, setDraft, change, reload, onDeleted }
     const isValid = !isJson || isJsonText(draft)
     const left = facts.value?.expiresInMs
     const save = (): void => {
-      const headers = { 'content-type': isJson ? 'application/json' : 'text/plain', ...(tags.length > 0 && { 'cache-tag': tags.join() }) }
+      const headers = {
+        'content-type': isJson ? 'application/json' : 'text/plain',
+        ...(tags.length > 0 && { 'cache-tag': tags.join() }),
+      }
       void change(
         { method: 'PUT', body: draft, headers },
         left == null ? '' : `?ttl=${Math.max(1, Math.round(heardMs + left - Date.now()))}ms`,
@@ -205,7 +213,11 @@ function Actions({ mayWrite, shown, draft, setDraft, change, reload, onDeleted }
             <button type="submit" class="btn">
               Cancel
             </button>
-            <button type="submit" class="btn danger main" onClick={() => void change({ method: 'DELETE' }, '', onDeleted)}>
+            <button
+              type="submit"
+              class="btn danger main"
+              onClick={() => void change({ method: 'DELETE' }, '', onDeleted)}
+            >
               Delete
             </button>
           </div>
@@ -261,7 +273,9 @@ export function Facts({ facts, heardMs, numbers }: FactsProps): JSX.Element {
             <dt>Expires</dt>
             <dd>
               {value.expiresInMs === null ? 'never' : `in ${span(heardMs + value.expiresInMs - nowMs)}`}
-              <small>{value.expiresInMs === null ? 'can still be evicted' : `at ${clock(heardMs + value.expiresInMs)} UTC`}</small>
+              <small>
+                {value.expiresInMs === null ? 'can still be evicted' : `at ${clock(heardMs + value.expiresInMs)} UTC`}
+              </small>
             </dd>
           </div>
           <div>

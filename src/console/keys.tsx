@@ -21,10 +21,24 @@ interface Found extends KeyList {
   readonly match: Match
 }
 
-const NOTHING: Found = { text: '', match: 'prefix', keys: [], count: 0, isComplete: false, cursor: null, mayWrite: false }
+const NOTHING: Found = {
+  text: '',
+  match: 'prefix',
+  keys: [],
+  count: 0,
+  isComplete: false,
+  cursor: null,
+  mayWrite: false,
+}
 
 /** `argument` is the text to search for at first. */
-export function KeysView({ argument, numbers }: { readonly argument: string; readonly numbers: MemberNumbers }): JSX.Element {
+export function KeysView({
+  argument,
+  numbers,
+}: {
+  readonly argument: string
+  readonly numbers: MemberNumbers
+}): JSX.Element {
   const [text, setText] = useState(argument)
   const [match, setMatch] = useState<Match>('prefix')
   const [found, setFound] = useState<Found>(NOTHING)
@@ -38,7 +52,10 @@ export function KeysView({ argument, numbers }: { readonly argument: string; rea
 
   const load = useCallback(async (wanted: string, by: Match, earlier: KeyList | null): Promise<void> => {
     const number = ++search.current
-    const parameters = new URLSearchParams({ [by]: wanted, ...(earlier?.cursor == null ? {} : { cursor: earlier.cursor }) })
+    const parameters = new URLSearchParams({
+      [by]: wanted,
+      ...(earlier?.cursor == null ? {} : { cursor: earlier.cursor }),
+    })
     try {
       const part = await getJson<KeyList>(`/console/keys?${parameters}`)
       // Responses can overtake each other.
@@ -151,7 +168,9 @@ export function KeysView({ argument, numbers }: { readonly argument: string; rea
               <div key={key} role="option" tabIndex={-1} aria-selected={key === selected} onClick={() => open(key)}>
                 <Matched name={key} text={found.text} match={found.match} />
                 <span class="dim">{TYPE_NAMES[type]}</span>
-                <span class={`num ${expiresInMs === null ? 'dim' : ''}`}>{expiresInMs === null ? 'never' : span(expiresInMs)}</span>
+                <span class={`num ${expiresInMs === null ? 'dim' : ''}`}>
+                  {expiresInMs === null ? 'never' : span(expiresInMs)}
+                </span>
               </div>
             ))}
           </div>
@@ -161,14 +180,28 @@ export function KeysView({ argument, numbers }: { readonly argument: string; rea
             </button>
           )}
         </section>
-        <KeyPanel name={selected} numbers={numbers} mayWrite={found.mayWrite} onBack={() => setIsOpen(false)} onDeleted={deleted} />
+        <KeyPanel
+          name={selected}
+          numbers={numbers}
+          mayWrite={found.mayWrite}
+          onBack={() => setIsOpen(false)}
+          onDeleted={deleted}
+        />
       </div>
     </>
   )
 }
 
 /** The name of a key, with the text that was searched for in bold. */
-function Matched({ name, text, match }: { readonly name: string; readonly text: string; readonly match: Match }): JSX.Element {
+function Matched({
+  name,
+  text,
+  match,
+}: {
+  readonly name: string
+  readonly text: string
+  readonly match: Match
+}): JSX.Element {
   const at = match === 'prefix' ? text.length : name.length - text.length
   const [before, after] = [name.slice(0, at), name.slice(at)]
   return (

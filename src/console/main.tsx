@@ -43,7 +43,10 @@ function decoded(text: string): string {
 function Console(): JSX.Element {
   const history = useRef(new History()).current
   const load = async (): Promise<Overview> => {
-    const loaded = await getJson<Overview>(`/console/overview?after=${history.knownStep}`, history.knownStep === 0 ? undefined : TIMEOUT_MS)
+    const loaded = await getJson<Overview>(
+      `/console/overview?after=${history.knownStep}`,
+      history.knownStep === 0 ? undefined : TIMEOUT_MS,
+    )
     history.add(loaded)
     return loaded
   }
@@ -90,9 +93,15 @@ function Console(): JSX.Element {
         </nav>
         <div class="end">
           {overview !== null &&
-            (error === null ? <span class="dim">Live, {clock(overview.nowMs)} UTC</span> : <span class="bad">Not live</span>)}
+            (error === null ? (
+              <span class="dim">Live, {clock(overview.nowMs)} UTC</span>
+            ) : (
+              <span class="bad">Not live</span>
+            ))}
           <span class="sr" role="status">
-            {error === null ? `${overview?.verdict.title ?? ''} ${overview?.verdict.update.title ?? ''}` : error.message}
+            {error === null
+              ? `${overview?.verdict.title ?? ''} ${overview?.verdict.update.title ?? ''}`
+              : error.message}
           </span>
           <a class="btn plain hint" href="/docs">
             HTTP API
@@ -100,14 +109,21 @@ function Console(): JSX.Element {
           <button type="button" class="btn plain" onClick={() => setTheme(nextTheme(theme))}>
             Theme: {theme}
           </button>
-          <button type="button" class="btn plain hint" aria-label="Keyboard shortcuts" onClick={() => help.current?.showModal()}>
+          <button
+            type="button"
+            class="btn plain hint"
+            aria-label="Keyboard shortcuts"
+            onClick={() => help.current?.showModal()}
+          >
             <kbd>?</kbd>
           </button>
         </div>
       </header>
       <main id="main" tabIndex={-1}>
         {/* The other views have permissions of their own. */}
-        {error !== null && (view === 'overview' || error.status !== 403) && <Problem error={error} overview={overview} heardMs={heardMs} />}
+        {error !== null && (view === 'overview' || error.status !== 403) && (
+          <Problem error={error} overview={overview} heardMs={heardMs} />
+        )}
         {overview === null && error === null ? (
           <p class="dim">Loading.</p>
         ) : view === 'keys' ? (
@@ -118,7 +134,13 @@ function Console(): JSX.Element {
           <ExplainView name={argument} numbers={numbers} history={history} />
         ) : (
           overview !== null && (
-            <OverviewView overview={overview} history={history} isStale={error !== null} byMember={byMember} setByMember={setByMember} />
+            <OverviewView
+              overview={overview}
+              history={history}
+              isStale={error !== null}
+              byMember={byMember}
+              setByMember={setByMember}
+            />
           )
         )}
       </main>
@@ -139,7 +161,13 @@ function Problem({ error, overview, heardMs }: ProblemProps): JSX.Element {
   return (
     <section class="verdict failed" aria-label="Problem">
       <Icon name="bad" />
-      <h1>{error.status === 403 ? 'Your login may not see the overview.' : isRefused ? 'This page needs a login.' : error.message}</h1>
+      <h1>
+        {error.status === 403
+          ? 'Your login may not see the overview.'
+          : isRefused
+            ? 'This page needs a login.'
+            : error.message}
+      </h1>
       <p>
         {isRefused
           ? `${error.message}. ${error.status === 403 ? 'Keys, Top and Explain have permissions of their own.' : 'Reload the page to log in.'}`

@@ -33,7 +33,14 @@ export function OverviewView({ overview, history, isStale, byMember, setByMember
       <div class={`over ${isStale ? 'stale' : ''}`}>
         <div class="stack">
           <Members members={members} numbers={numbers} seenBy={overview.seenBy} />
-          <Charts history={history} members={members} events={events} numbers={numbers} byMember={byMember} setByMember={setByMember} />
+          <Charts
+            history={history}
+            members={members}
+            events={events}
+            numbers={numbers}
+            byMember={byMember}
+            setByMember={setByMember}
+          />
           <Slots groups={slots} members={members} numbers={numbers} uncopied={overview.uncopied} />
         </div>
         <div class="stack">
@@ -184,7 +191,9 @@ function Slots({ groups, members, numbers, uncopied }: SlotsProps): JSX.Element 
           {members.map(({ name }) => {
             const own = groups.filter(({ primary }) => primary === name)
             const total = own.reduce((sum, { slots }) => sum + slots, 0)
-            const bare = hasReplicas ? own.filter(({ replicas }) => replicas.length === 0).reduce((sum, { slots }) => sum + slots, 0) : 0
+            const bare = hasReplicas
+              ? own.filter(({ replicas }) => replicas.length === 0).reduce((sum, { slots }) => sum + slots, 0)
+              : 0
             return (
               <div class="slot-row" key={name}>
                 <MemberName name={name} numbers={numbers} />
@@ -216,7 +225,9 @@ function Slots({ groups, members, numbers, uncopied }: SlotsProps): JSX.Element 
         </p>
         <dialog ref={dialog} aria-label="Slots without a replica">
           <h2>Slots without a replica</h2>
-          <p class="mono ranges">{uncopied.map(([from, to]) => (from === to ? whole(from) : `${whole(from)}–${whole(to)}`)).join('   ')}</p>
+          <p class="mono ranges">
+            {uncopied.map(([from, to]) => (from === to ? whole(from) : `${whole(from)}–${whole(to)}`)).join('   ')}
+          </p>
           <div class="actions">
             <button type="button" class="btn" onClick={() => dialog.current?.close()}>
               Close
@@ -268,7 +279,11 @@ function Copies({ copies, members, numbers }: CopiesProps): JSX.Element {
       class="early"
     >
       {copies.length === 0 && <p class="pad dim">Nothing is being copied.</p>}
-      {isWaiting && <p class="pad dim">The copies begin {durationOf(REJOIN_GRACE_MS)} after the failure, unless the member returns.</p>}
+      {isWaiting && (
+        <p class="pad dim">
+          The copies begin {durationOf(REJOIN_GRACE_MS)} after the failure, unless the member returns.
+        </p>
+      )}
       {copies.map(({ from, to, slots, done, leftMs }) => (
         <div class="move" key={`${from} ${to}`}>
           <div class="row">

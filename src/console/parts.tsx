@@ -1,7 +1,12 @@
 /** Small parts that several views use. */
 import type { ComponentChildren, JSX } from 'preact'
 
-export const PROTOCOL_NAMES: Readonly<Record<string, string>> = { resp: 'RESP', http: 'HTTP', grpc: 'gRPC', text: 'text' }
+export const PROTOCOL_NAMES: Readonly<Record<string, string>> = {
+  resp: 'RESP',
+  http: 'HTTP',
+  grpc: 'gRPC',
+  text: 'text',
+}
 
 export type IconName = 'ok' | 'warn' | 'bad' | 'gone'
 

@@ -46,7 +46,12 @@ export function Table<Row>({ rows, columns, empty }: TableProps<Row>): JSX.Eleme
 }
 
 /** The bar is relative to the largest row, and the number is the share of `total`. */
-export function shareColumn<Row>(title: string, rows: readonly Row[], size: (row: Row) => number, total: number): Column<Row> {
+export function shareColumn<Row>(
+  title: string,
+  rows: readonly Row[],
+  size: (row: Row) => number,
+  total: number,
+): Column<Row> {
   const largest = Math.max(...rows.map(size))
   const cell = (row: Row): JSX.Element => (
     <span class="share">

@@ -11,7 +11,9 @@ export function nextTheme(theme: Theme): Theme {
 }
 
 export function useTheme(): [Theme, (theme: Theme) => void] {
-  const [theme, setTheme] = useState<Theme>(() => THEMES.find((known) => known === localStorage.getItem(STORED)) ?? 'auto')
+  const [theme, setTheme] = useState<Theme>(
+    () => THEMES.find((known) => known === localStorage.getItem(STORED)) ?? 'auto',
+  )
   useLayoutEffect(() => {
     document.documentElement.dataset['theme'] = theme
     localStorage.setItem(STORED, theme)

@@ -78,11 +78,20 @@ function Hottest({ report, numbers }: Props): JSX.Element {
       title="Hottest"
       note={sampled < 1 ? `last 30 s, sampled: ${percent(sampled)}` : 'last 30 s'}
       control={
-        <Switch label="Hottest" options={{ keys: 'Keys', prefixes: 'Prefixes', misses: 'Misses' }} value={list} onChange={setList} />
+        <Switch
+          label="Hottest"
+          options={{ keys: 'Keys', prefixes: 'Prefixes', misses: 'Misses' }}
+          value={list}
+          onChange={setList}
+        />
       }
     >
-      {list === 'keys' && <Table rows={hotKeys} empty={NO_TRAFFIC} columns={[KEY, memberColumn(numbers), ...rates(hotKeys)]} />}
-      {list === 'prefixes' && <Table rows={hotPrefixes} empty={NO_TRAFFIC} columns={[PREFIX, hitRate, ...rates(hotPrefixes)]} />}
+      {list === 'keys' && (
+        <Table rows={hotKeys} empty={NO_TRAFFIC} columns={[KEY, memberColumn(numbers), ...rates(hotKeys)]} />
+      )}
+      {list === 'prefixes' && (
+        <Table rows={hotPrefixes} empty={NO_TRAFFIC} columns={[PREFIX, hitRate, ...rates(hotPrefixes)]} />
+      )}
       {list === 'misses' && (
         <Table
           rows={missedKeys}
@@ -101,12 +110,21 @@ function Hottest({ report, numbers }: Props): JSX.Element {
 function Memory({ report, numbers }: Props): JSX.Element {
   const [list, setList] = useState<'prefixes' | 'keys'>('prefixes')
   const { memory, largestKeys, examined } = report
-  const lasting = memory.find((row) => row.name !== '' && row.keysWithoutTtl === row.keys && row.bytes >= report.bytes * LARGE_SHARE)
+  const lasting = memory.find(
+    (row) => row.name !== '' && row.keysWithoutTtl === row.keys && row.bytes >= report.bytes * LARGE_SHARE,
+  )
   return (
     <Panel
       title="Memory"
       note={examined < 1 ? `sampled: ${percent(examined)} of the keys so far` : 'all keys, without replicas'}
-      control={<Switch label="Memory" options={{ prefixes: 'By prefix', keys: 'Largest keys' }} value={list} onChange={setList} />}
+      control={
+        <Switch
+          label="Memory"
+          options={{ prefixes: 'By prefix', keys: 'Largest keys' }}
+          value={list}
+          onChange={setList}
+        />
+      }
     >
       {list === 'prefixes' ? (
         <Table
@@ -118,7 +136,9 @@ function Memory({ report, numbers }: Props): JSX.Element {
             {
               title: 'Without TTL',
               class: 'num small',
-              cell: (row) => <span class={row === lasting ? 'warn' : ''}>{percent(row.keysWithoutTtl / row.keys)}</span>,
+              cell: (row) => (
+                <span class={row === lasting ? 'warn' : ''}>{percent(row.keysWithoutTtl / row.keys)}</span>
+              ),
             },
             { title: 'Memory', class: 'num', cell: (row) => bytes(row.bytes) },
             shareColumn(`Of ${bytes(report.bytes)}`, memory, (row) => row.bytes, report.bytes),
@@ -138,7 +158,8 @@ function Memory({ report, numbers }: Props): JSX.Element {
       )}
       {list === 'prefixes' && lasting !== undefined && (
         <p class="note">
-          <Icon name="warn" /> No key of <code>{lasting.name}</code> has a TTL. They stay until they are deleted or evicted.
+          <Icon name="warn" /> No key of <code>{lasting.name}</code> has a TTL. They stay until they are deleted or
+          evicted.
         </p>
       )}
     </Panel>
@@ -246,7 +267,11 @@ function NameLink({ view, name, database }: Named & { readonly view: string }): 
   return (
     <>
       <code title={name}>
-        {database === 0 && name !== '' && !/\ufffd|…$/.test(name) ? <a href={`#${view}/${encodeURIComponent(name)}`}>{name}</a> : name}
+        {database === 0 && name !== '' && !/\ufffd|…$/.test(name) ? (
+          <a href={`#${view}/${encodeURIComponent(name)}`}>{name}</a>
+        ) : (
+          name
+        )}
       </code>
       {database !== 0 && <span class="dim"> in database {database}</span>}
     </>

@@ -55,7 +55,13 @@ export async function readStart(response: Response, type: ShownType): Promise<Sh
   const read = start.subarray(0, Math.min(length, MAX_BYTES))
   const text = decode(read, isComplete)
   const isJson = type !== 'string' && isComplete && text !== null
-  return { kind: isJson ? 'json' : text === null ? 'bytes' : 'text', isComplete, text, start: read, tag: response.headers.get('etag') }
+  return {
+    kind: isJson ? 'json' : text === null ? 'bytes' : 'text',
+    isComplete,
+    text,
+    start: read,
+    tag: response.headers.get('etag'),
+  }
 }
 
 /** `null` if the bytes are not UTF-8. The last character may be incomplete in a part. */

@@ -55,7 +55,12 @@ export interface ApiSource {
    * Requests up to `limit` items, from the start (`continueToken` empty) or after the last page.
    * Calls `done` once.
    */
-  list(collection: ApiCollection, limit: number, continueToken: string, done: (result: ApiPage | ApiFailure) => void): ApiCall
+  list(
+    collection: ApiCollection,
+    limit: number,
+    continueToken: string,
+    done: (result: ApiPage | ApiFailure) => void,
+  ): ApiCall
   /** Requests the changes after `resourceVersion`, with bookmarks, for `timeoutSeconds`. */
   watch(collection: ApiCollection, resourceVersion: string, timeoutSeconds: number, handlers: WatchHandlers): ApiCall
 }

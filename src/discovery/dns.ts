@@ -119,14 +119,18 @@ export class DnsDiscovery implements Discovery {
     }
     if (this.#closed) return
     this.#options.resolver.addresses(next.name, (_error, hosts) => {
-      this.#askTargets(rest, [...found, ...hosts.slice(0, MAX_ADDRESSES).map((host) => ({ name: host, port: next.port }))])
+      this.#askTargets(rest, [
+        ...found,
+        ...hosts.slice(0, MAX_ADDRESSES).map((host) => ({ name: host, port: next.port })),
+      ])
     })
   }
 
   #failed(error: Error): void {
     if (this.#closed) return
     const { logger, dnsName } = this.#options
-    if (this.#failures === 0) logger.warn({ dnsName, error: error.message }, 'DNS lookup failed, keeping the last result')
+    if (this.#failures === 0)
+      logger.warn({ dnsName, error: error.message }, 'DNS lookup failed, keeping the last result')
     this.#askIn(Math.min(ASK_MS, MIN_RETRY_MS * 2 ** Math.min(this.#failures++, 10)))
   }
 

@@ -5,5 +5,12 @@
  * at the start. Import it only if it is used: `await import('./discovery/kubernetes.ts')`.
  */
 export type { Candidate, Discovery, DiscoveryEvents, DiscoverySnapshot } from './discovery.ts'
-export { DnsDiscovery, type DnsDiscoveryOptions, type DnsResolver, ownHosts, type Service, systemResolver } from './dns.ts'
+export {
+  DnsDiscovery,
+  type DnsDiscoveryOptions,
+  type DnsResolver,
+  ownHosts,
+  type Service,
+  systemResolver,
+} from './dns.ts'
 export { type Seed, StaticDiscovery, type StaticDiscoveryOptions } from './static.ts'

@@ -71,7 +71,10 @@ export class KubernetesDiscovery implements Discovery {
     })
     this.#statefulSet = new ListWatch({
       ...shared,
-      collection: { path: `/apis/apps/v1/namespaces/${space}/statefulsets`, fieldSelector: `metadata.name=${statefulSet}` },
+      collection: {
+        path: `/apis/apps/v1/namespaces/${space}/statefulsets`,
+        fieldSelector: `metadata.name=${statefulSet}`,
+      },
       events: {
         listed: (items) => this.#statefulSetListed(items, statefulSet),
         event: (event) => this.#tell(this.#state.statefulSetSeen(event.object)),
@@ -93,7 +96,8 @@ export class KubernetesDiscovery implements Discovery {
 
   #podsListed(items: readonly unknown[], selector: string): void {
     const change = this.#state.podsListed(items)
-    if (!change.believed) this.#logger.warn({ selector, pods: items.length }, 'ignoring a list of pods that does not contain this pod')
+    if (!change.believed)
+      this.#logger.warn({ selector, pods: items.length }, 'ignoring a list of pods that does not contain this pod')
     this.#tell(change)
   }
 
@@ -102,7 +106,8 @@ export class KubernetesDiscovery implements Discovery {
   }
 
   #statefulSetListed(items: readonly unknown[], name: string): void {
-    if (items.length === 0) this.#logger.warn({ statefulSet: name }, 'StatefulSet not found, keeping its last known size')
+    if (items.length === 0)
+      this.#logger.warn({ statefulSet: name }, 'StatefulSet not found, keeping its last known size')
     for (const item of items) this.#tell(this.#state.statefulSetSeen(item))
   }
 
@@ -115,7 +120,8 @@ export class KubernetesDiscovery implements Discovery {
     if (!change.changed) return
     const snapshot = this.#state.snapshot()
     if (!snapshot.isLoaded) return
-    if (!this.#heard) this.#logger.info({ pods: snapshot.candidates.length, wanted: snapshot.wanted.length }, 'Kubernetes state loaded')
+    if (!this.#heard)
+      this.#logger.info({ pods: snapshot.candidates.length, wanted: snapshot.wanted.length }, 'Kubernetes state loaded')
     this.#heard = true
     this.#call((events) => events.changed(snapshot))
   }
@@ -144,7 +150,8 @@ export function inClusterSource(): ApiSource {
 /** The API server of the current context. Throws if there is none, or if its address is invalid. */
 export function kubernetesSource(config: KubeConfig): ApiSource {
   const server = config.getCurrentCluster()?.server
-  if (server === undefined || !URL.canParse(server)) throw new Error('the address of the Kubernetes API is not known: is this a pod?')
+  if (server === undefined || !URL.canParse(server))
+    throw new Error('the address of the Kubernetes API is not known: is this a pod?')
   return new ClientSource(config, server)
 }
 
@@ -157,7 +164,12 @@ class ClientSource implements ApiSource {
     this.#server = server
   }
 
-  list(collection: ApiCollection, limit: number, continueToken: string, done: (result: ApiPage | ApiFailure) => void): ApiCall {
+  list(
+    collection: ApiCollection,
+    limit: number,
+    continueToken: string,
+    done: (result: ApiPage | ApiFailure) => void,
+  ): ApiCall {
     const url = this.#url(collection)
     url.searchParams.set('limit', String(limit))
     if (continueToken !== '') url.searchParams.set('continue', continueToken)
@@ -238,12 +250,18 @@ class Call<Result> implements ApiCall {
 }
 
 /** Reads the whole body. An incomplete or too long one ends the call. */
-function readBody(response: http.IncomingMessage, maxBytes: number, call: Call<ApiFailure>, done: (body: string) => void): void {
+function readBody(
+  response: http.IncomingMessage,
+  maxBytes: number,
+  call: Call<ApiFailure>,
+  done: (body: string) => void,
+): void {
   const chunks: Buffer[] = []
   let bytes = 0
   response.on('data', (chunk: Buffer) => {
     bytes += chunk.length
-    if (bytes > maxBytes) call.end({ status: response.statusCode ?? 0, message: `the answer is longer than ${maxBytes} bytes` })
+    if (bytes > maxBytes)
+      call.end({ status: response.statusCode ?? 0, message: `the answer is longer than ${maxBytes} bytes` })
     else chunks.push(chunk)
   })
   response.on('error', (error) => call.end({ status: 0, message: error.message }))
@@ -253,7 +271,11 @@ function readBody(response: http.IncomingMessage, maxBytes: number, call: Call<A
 }
 
 /** One JSON object per line. */
-function readEvents(response: http.IncomingMessage, call: Call<ApiFailure | null>, tell: (event: ApiEvent) => void): void {
+function readEvents(
+  response: http.IncomingMessage,
+  call: Call<ApiFailure | null>,
+  tell: (event: ApiEvent) => void,
+): void {
   let parts: Buffer[] = []
   let bytes = 0
   response.on('data', (chunk: Buffer) => {
@@ -298,7 +320,12 @@ function readPage(body: string): ApiPage | ApiFailure {
   const list = parse(body) as { items?: unknown; metadata?: { resourceVersion?: unknown; continue?: unknown } } | null
   const resourceVersion = list?.metadata?.resourceVersion
   const next = list?.metadata?.continue ?? ''
-  if (!Array.isArray(list?.items) || typeof resourceVersion !== 'string' || resourceVersion === '' || typeof next !== 'string') {
+  if (
+    !Array.isArray(list?.items) ||
+    typeof resourceVersion !== 'string' ||
+    resourceVersion === '' ||
+    typeof next !== 'string'
+  ) {
     return { status: 200, message: 'the answer is no list' }
   }
   return { items: list.items, resourceVersion, continueToken: next }

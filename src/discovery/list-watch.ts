@@ -146,7 +146,8 @@ export class ListWatch {
       ended: (failure) => {
         this.#drop()
         if (this.#clock.now() - startedAt >= GOOD_WATCH_MS) this.#failures = 0
-        if (failure !== null && failure.status !== 0 && failure.status !== TOO_MANY_REQUESTS) this.#resourceVersion = null
+        if (failure !== null && failure.status !== 0 && failure.status !== TOO_MANY_REQUESTS)
+          this.#resourceVersion = null
         this.#retry(failure)
       },
     })
@@ -164,7 +165,8 @@ export class ListWatch {
     }
     // The version is stored first. If the listener throws, the event is not repeated.
     this.#resourceVersion = resourceVersion
-    if (event.type === 'ADDED' || event.type === 'MODIFIED' || event.type === 'DELETED') this.#tell(() => this.#events.event(event))
+    if (event.type === 'ADDED' || event.type === 'MODIFIED' || event.type === 'DELETED')
+      this.#tell(() => this.#events.event(event))
   }
 
   /** Ends the watch and requests a list after a wait. */
@@ -179,7 +181,8 @@ export class ListWatch {
    * ended normally.
    */
   #retry(failure: ApiFailure | null): void {
-    const waitMs = Math.min(MAX_BACKOFF_MS, MIN_BACKOFF_MS * 2 ** Math.min(this.#failures, 16)) * (0.5 + 0.5 * this.#random.next())
+    const waitMs =
+      Math.min(MAX_BACKOFF_MS, MIN_BACKOFF_MS * 2 ** Math.min(this.#failures, 16)) * (0.5 + 0.5 * this.#random.next())
     this.#failures++
     if (failure !== null) this.#failed(failure, waitMs)
     this.#timer = this.#clock.after(waitMs, () => {
@@ -216,7 +219,12 @@ export class ListWatch {
 
   /** The first failure is a warning. Repetitions are logged at debug level. */
   #failed(failure: ApiFailure, waitMs: number): void {
-    const fields = { path: this.#collection.path, status: failure.status, reason: failure.message, waitMs: Math.round(waitMs) }
+    const fields = {
+      path: this.#collection.path,
+      status: failure.status,
+      reason: failure.message,
+      waitMs: Math.round(waitMs),
+    }
     if (this.#troubled || failure.status === GONE) this.#logger.debug(fields, 'Kubernetes API request failed')
     else this.#logger.warn(fields, 'Kubernetes API request failed, keeping the last known state')
     this.#troubled ||= failure.status !== GONE
@@ -230,7 +238,10 @@ export class ListWatch {
 
 function readStatus(object: unknown): ApiFailure {
   const { code, message } = (object ?? {}) as { code?: unknown; message?: unknown }
-  return { status: typeof code === 'number' ? code : 0, message: typeof message === 'string' ? message : 'an error without a message' }
+  return {
+    status: typeof code === 'number' ? code : 0,
+    message: typeof message === 'string' ? message : 'an error without a message',
+  }
 }
 
 function readResourceVersion(object: unknown): string | null {

@@ -145,7 +145,10 @@ export class StatefulSetPods {
     const known = this.#pods.get(pod.name)
     if (known !== undefined && isSame(known, pod)) return UNCHANGED
     this.#pods.set(pod.name, pod)
-    return { changed: true, gone: known === undefined || known.uid === pod.uid ? [] : [{ name: known.name, uid: known.uid }] }
+    return {
+      changed: true,
+      gone: known === undefined || known.uid === pod.uid ? [] : [{ name: known.name, uid: known.uid }],
+    }
   }
 
   /** `DELETED`. */
@@ -170,7 +173,8 @@ export class StatefulSetPods {
     const first = spec?.ordinals?.start ?? 0
     if (!isCount(replicas) || !isCount(first) || replicas > MAX_REPLICAS) return UNCHANGED
     const wanted = Array.from({ length: replicas }, (_, index) => `${this.#statefulSet}-${first + index}`)
-    if (this.#wanted !== null && this.#wanted.length === wanted.length && this.#wanted[0] === wanted[0]) return UNCHANGED
+    if (this.#wanted !== null && this.#wanted.length === wanted.length && this.#wanted[0] === wanted[0])
+      return UNCHANGED
     this.#wanted = wanted
     return { changed: true, gone: [] }
   }

@@ -17,5 +17,7 @@ export function assetPath(name: string, base: string = import.meta.url): string 
     const path = fileURLToPath(new URL(folder + name, base))
     if (existsSync(path)) return path
   }
-  throw new Error(`${name} is missing next to ${fileURLToPath(base)} and two folders above: the installation is incomplete`)
+  throw new Error(
+    `${name} is missing next to ${fileURLToPath(base)} and two folders above: the installation is incomplete`,
+  )
 }

@@ -18,10 +18,13 @@ export interface Certificate {
  */
 export function parseCertificate([cert = '', key = '', ca]: readonly string[], nowMs: number): Certificate {
   const certificate = parse('the certificate file has no certificate in PEM', () => new X509Certificate(cert))
-  const privateKey = parse('the key file has no private key in PEM, or one with a passphrase', () => createPrivateKey(key))
+  const privateKey = parse('the key file has no private key in PEM, or one with a passphrase', () =>
+    createPrivateKey(key),
+  )
   if (ca !== undefined) parse('the CA file has no certificate in PEM', () => new X509Certificate(ca))
   if (!certificate.checkPrivateKey(privateKey)) throw new Error('the key does not belong to the certificate')
-  if (certificate.validFromDate.getTime() > nowMs) throw new Error(`the certificate is not valid before ${certificate.validFrom}`)
+  if (certificate.validFromDate.getTime() > nowMs)
+    throw new Error(`the certificate is not valid before ${certificate.validFrom}`)
   const expiresMs = certificate.validToDate.getTime()
   if (expiresMs <= nowMs) throw new Error(`the certificate expired on ${certificate.validTo}`)
   return { cert, key, ca, expiresMs }

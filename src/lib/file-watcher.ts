@@ -70,7 +70,8 @@ export async function readFileBounded(path: string, isOptional: boolean = false)
   if (file === null) return ''
   try {
     const { size } = await file.stat()
-    if (size > MAX_FILE_BYTES) throw new RangeError(`${path} has ${size} bytes, but must have at most ${MAX_FILE_BYTES}`)
+    if (size > MAX_FILE_BYTES)
+      throw new RangeError(`${path} has ${size} bytes, but must have at most ${MAX_FILE_BYTES}`)
     return await file.readFile('utf8')
   } finally {
     await file.close()

@@ -33,13 +33,19 @@ export const u16: Layout<number> = { write: (writer, value) => writer.u16(value)
 export const u32: Layout<number> = { write: (writer, value) => writer.u32(value), read: (reader) => reader.u32() }
 export const u48: Layout<number> = { write: (writer, value) => writer.u48(value), read: (reader) => reader.u48() }
 export const f64: Layout<number> = { write: (writer, value) => writer.f64(value), read: (reader) => reader.f64() }
-export const bool: Layout<boolean> = { write: (writer, value) => writer.u8(value ? 1 : 0), read: (reader) => reader.u8() === 1 }
+export const bool: Layout<boolean> = {
+  write: (writer, value) => writer.u8(value ? 1 : 0),
+  read: (reader) => reader.u8() === 1,
+}
 /** See `ByteWriter.text`. */
 export const text: Layout<string> = { write: (writer, value) => writer.text(value), read: (reader) => reader.text() }
 /** Bytes after a 32-bit length. */
 export const block: Layout<Buffer> = { write: (writer, value) => writer.block(value), read: (reader) => reader.block() }
 /** All remaining bytes. */
-export const rest: Layout<Buffer> = { write: (writer, value) => writer.raw(value), read: (reader) => reader.raw(reader.remaining) }
+export const rest: Layout<Buffer> = {
+  write: (writer, value) => writer.raw(value),
+  read: (reader) => reader.raw(reader.remaining),
+}
 
 /** The fields, in the order in which they are listed. */
 export function struct<T extends object>(fields: { readonly [Name in keyof T]: Layout<T[Name]> }): Layout<Readonly<T>> {

@@ -41,14 +41,17 @@ export class SecretKeys {
    * an invalid key, but without its text.
    */
   static parse(texts: readonly string[]): SecretKeys {
-    if (texts.length === 0 || texts.length > MAX_KEYS) throw new RangeError(`there are ${texts.length} keys, but must be 1 to ${MAX_KEYS}`)
+    if (texts.length === 0 || texts.length > MAX_KEYS)
+      throw new RangeError(`there are ${texts.length} keys, but must be 1 to ${MAX_KEYS}`)
     const keys = texts.map((text, index) => {
       const key = Buffer.from(text, 'base64')
       if (!BASE64.test(text) || key.toString('base64').replace(/=+$/, '') !== text.replace(/=+$/, '')) {
         throw new RangeError(`key ${index + 1} is not base64`)
       }
       if (key.length < MIN_KEY_BYTES || key.length > MAX_KEY_BYTES) {
-        throw new RangeError(`key ${index + 1} has ${key.length} bytes, but must have ${MIN_KEY_BYTES} to ${MAX_KEY_BYTES}`)
+        throw new RangeError(
+          `key ${index + 1} has ${key.length} bytes, but must have ${MIN_KEY_BYTES} to ${MAX_KEY_BYTES}`,
+        )
       }
       if (texts.indexOf(text) !== index) throw new RangeError(`key ${index + 1} occurs twice`)
       return key

@@ -42,7 +42,12 @@ export class TimeSlice {
  * Calls `each` with the items in order until it returns false, and then `done`. Calls `done`
  * synchronously if one time slice is enough.
  */
-export function forEachInSlices<Item>(clock: Clock, items: Iterable<Item>, each: (item: Item) => boolean, done: () => void): void {
+export function forEachInSlices<Item>(
+  clock: Clock,
+  items: Iterable<Item>,
+  each: (item: Item) => boolean,
+  done: () => void,
+): void {
   const iterator = items[Symbol.iterator]()
   const slice = new TimeSlice(clock)
   const run = (): void => {

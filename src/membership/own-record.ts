@@ -72,7 +72,9 @@ export class OwnRecord {
   /** When the meta may be published: 0 for now, undefined if it is published already. */
   publishInMs(nowMs: number): number | undefined {
     if (encodeMeta(this.#wanted).equals(this.record.metaBytes)) return undefined
-    const sameElse = encodeMeta({ ...this.#wanted, tableVersion: this.record.meta.tableVersion }).equals(this.record.metaBytes)
+    const sameElse = encodeMeta({ ...this.#wanted, tableVersion: this.record.meta.tableVersion }).equals(
+      this.record.metaBytes,
+    )
     return sameElse ? Math.max(0, this.#publishedMs + TABLE_VERSION_INTERVAL_MS - nowMs) : 0
   }
 

@@ -40,7 +40,12 @@ export class PeerClocks {
   }
 
   /** Stores the clocks that a known member has sent with an ack. */
-  onAck({ name, generation }: MemberIdentity, { clockMs, wallMs, settled }: AckClock, sentMs: number, receivedMs: number): void {
+  onAck(
+    { name, generation }: MemberIdentity,
+    { clockMs, wallMs, settled }: AckClock,
+    sentMs: number,
+    receivedMs: number,
+  ): void {
     if (receivedMs - sentMs > MAX_ROUND_TRIP_MS) return
     const atMs = (sentMs + receivedMs) / 2
     this.#heard.set(name, {

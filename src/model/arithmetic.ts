@@ -89,7 +89,8 @@ export function addFloat(stored: Item | null, amount: Item): Buffer | ErrorCode 
   if (base === 'nothing' || added === 'nothing') return 'NOT_A_NUMBER'
   if (base === 'infinite' || added === 'infinite') return 'OVERFLOW'
   const exponent = Math.min(base.exponent, added.exponent)
-  const sum = (base.mantissa << BigInt(base.exponent - exponent)) + (added.mantissa << BigInt(added.exponent - exponent))
+  const sum =
+    (base.mantissa << BigInt(base.exponent - exponent)) + (added.mantissa << BigInt(added.exponent - exponent))
   const rounded = round(sum, 1n, exponent)
   return rounded === null ? 'OVERFLOW' : Buffer.from(print(rounded))
 }

@@ -46,19 +46,27 @@ export const ENTRY_OVERHEAD = 24
 const NAMES = new NameCache()
 
 /** Throws a `RangeError` if the key or the writer's name is too long for its length field. */
-export function encodeEntry(writer: ByteWriter, entry: Entry, withValue: boolean = true, withTags: boolean = withValue): void {
+export function encodeEntry(
+  writer: ByteWriter,
+  entry: Entry,
+  withValue: boolean = true,
+  withTags: boolean = withValue,
+): void {
   const { key, keyStart, keyEnd, expiresAtMs } = entry
   const name = NAMES.bytesOf(entry.writer)
   const expires = expiresAtMs !== NEVER
   const keyLength = keyEnd - keyStart
   const valueLength = withValue ? entry.valueEnd - entry.valueStart : 0
-  if (name.length > MAX_NAME_BYTES) throw new RangeError(`a name of ${name.length} bytes does not fit a field of ${MAX_NAME_BYTES}`)
-  if (keyLength > MAX_KEY_BYTES) throw new RangeError(`a key of ${keyLength} bytes does not fit a field of ${MAX_KEY_BYTES}`)
+  if (name.length > MAX_NAME_BYTES)
+    throw new RangeError(`a name of ${name.length} bytes does not fit a field of ${MAX_NAME_BYTES}`)
+  if (keyLength > MAX_KEY_BYTES)
+    throw new RangeError(`a key of ${keyLength} bytes does not fit a field of ${MAX_KEY_BYTES}`)
   let at = writer.claim(FIXED_BYTES + name.length + (expires ? EXPIRY_BYTES : 0) + keyLength + valueLength)
   const { buffer } = writer
   const hasTags = withTags && entry.tagsLength > 0
   buffer[at] =
-    (entry.kind <= VALUE_JSON ? entry.kind : (entry.kind - VALUE_JSON) << COLLECTION_SHIFT) | (entry.tombstone ? FLAG_TOMBSTONE : 0)
+    (entry.kind <= VALUE_JSON ? entry.kind : (entry.kind - VALUE_JSON) << COLLECTION_SHIFT) |
+    (entry.tombstone ? FLAG_TOMBSTONE : 0)
   if (expires) buffer[at] = (buffer[at] as number) | FLAG_EXPIRES | (entry.needsTombstone ? FLAG_NEEDS_TOMBSTONE : 0)
   if (hasTags) buffer[at] = (buffer[at] as number) | FLAG_TAGS
   putMs(buffer, at + 1, entry.ms)
@@ -94,7 +102,9 @@ export function decodeEntry(reader: ByteReader, into: Entry): Entry {
   const at = reader.skip(STAMP_BYTES + 2)
   const flags = buffer[at] as number
   into.kind =
-    (flags & COLLECTION_BITS) === 0 ? ((flags & FLAG_JSON) as ValueKind) : collectionKind((flags & COLLECTION_BITS) >>> COLLECTION_SHIFT)
+    (flags & COLLECTION_BITS) === 0
+      ? ((flags & FLAG_JSON) as ValueKind)
+      : collectionKind((flags & COLLECTION_BITS) >>> COLLECTION_SHIFT)
   into.tombstone = (flags & FLAG_TOMBSTONE) !== 0
   into.needsTombstone = (flags & FLAG_NEEDS_TOMBSTONE) !== 0
   into.ms = checkedMs(msAt(buffer, at + 1))
@@ -148,6 +158,9 @@ function putMs(buffer: Buffer, at: number, ms: number): void {
 function msAt(buffer: Buffer, at: number): number {
   const high = ((buffer[at] as number) << 8) | (buffer[at + 1] as number)
   const low =
-    ((buffer[at + 2] as number) << 24) | ((buffer[at + 3] as number) << 16) | ((buffer[at + 4] as number) << 8) | (buffer[at + 5] as number)
+    ((buffer[at + 2] as number) << 24) |
+    ((buffer[at + 3] as number) << 16) |
+    ((buffer[at + 4] as number) << 8) |
+    (buffer[at + 5] as number)
   return high * HIGH + (low >>> 0)
 }

@@ -160,5 +160,9 @@ export function keyEvent(number: number): KeyEvent {
 }
 
 function event(cause: KeyEvent['cause'], ...notifications: readonly string[]): KeyEvent {
-  return { cause, notifications: notifications.map((text) => ({ flag: text.charAt(0), name: text.slice(1) })), isNew: false }
+  return {
+    cause,
+    notifications: notifications.map((text) => ({ flag: text.charAt(0), name: text.slice(1) })),
+    isNew: false,
+  }
 }

@@ -6,7 +6,9 @@ export type DepartureReason = (typeof DEPARTURE_REASONS)[number]
 /** `unknown`: the key was never written, or its removal is forgotten. */
 export const MISS_REASONS = [...DEPARTURE_REASONS, 'unknown'] as const
 export type MissReason = (typeof MISS_REASONS)[number]
-export const NO_MISSES = Object.fromEntries(MISS_REASONS.map((reason) => [reason, 0])) as Readonly<Record<MissReason, number>>
+export const NO_MISSES = Object.fromEntries(MISS_REASONS.map((reason) => [reason, 0])) as Readonly<
+  Record<MissReason, number>
+>
 
 /** The last removal of a key. */
 export interface Departure {

@@ -40,7 +40,8 @@ export function slotOfClientKey(bytes: Bytes, start: number = 0, end: number = b
     const b = bytes[i + 1] as number
     const c = bytes[i + 2] as number
     const d = bytes[i + 3] as number
-    if (a === OPEN_BRACE || b === OPEN_BRACE || c === OPEN_BRACE || d === OPEN_BRACE) return slotOfTagged(bytes, start, end, i)
+    if (a === OPEN_BRACE || b === OPEN_BRACE || c === OPEN_BRACE || d === OPEN_BRACE)
+      return slotOfTagged(bytes, start, end, i)
     crc = (T3[(crc >> 8) ^ a] as number) ^ (T2[(crc & 0xff) ^ b] as number) ^ (T1[c] as number) ^ (T0[d] as number)
   }
   for (; i < end; i++) {

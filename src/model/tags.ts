@@ -29,7 +29,12 @@ export interface TagRule extends Stamp {
 
 /** Returns why a client cannot use these tags, or `null`. */
 export function refusalOfTags(names: readonly Buffer[]): CacheError | null {
-  if (names.length > 0 && names.length <= MAX_TAGS && names.every(({ length }) => length > 0 && length <= MAX_TAG_BYTES)) return null
+  if (
+    names.length > 0 &&
+    names.length <= MAX_TAGS &&
+    names.every(({ length }) => length > 0 && length <= MAX_TAG_BYTES)
+  )
+    return null
   return new CacheError('TAG_INVALID', `there must be 1 to ${MAX_TAGS} tags of 1 to ${MAX_TAG_BYTES} bytes each`)
 }
 

@@ -61,7 +61,15 @@ export class ClockSync {
     }
     const peers = membership.peerClocks()
     const alone = members.mayStartAlone()
-    const change = this.#time.update({ nowMs, wallMs: clock.wallMs(), peers, live, known, met: membership.joined, alone })
+    const change = this.#time.update({
+      nowMs,
+      wallMs: clock.wallMs(),
+      peers,
+      live,
+      known,
+      met: membership.joined,
+      alone,
+    })
     hybrid.settled = this.settled
     hybrid.skewMs = Math.max(this.#time.stats().spreadMs, hybrid.skewMs * SKEW_DECAY)
     const { own } = this.#time

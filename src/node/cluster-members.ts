@@ -167,7 +167,10 @@ export class ClusterMembers implements Members {
   unknown(): string[] {
     const { isLoaded, candidates } = this.#snapshot
     if (!isLoaded) return ['discovery']
-    return this.#mayRun([...candidates.map((candidate) => this.#nameOf(candidate)), ...this.#ring.names(this.#clock.now())])
+    return this.#mayRun([
+      ...candidates.map((candidate) => this.#nameOf(candidate)),
+      ...this.#ring.names(this.#clock.now()),
+    ])
   }
 
   unreachable(): string[] {

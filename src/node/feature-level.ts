@@ -75,6 +75,9 @@ export class FeatureLevel {
   warnIfUnsupported(member: Member): void {
     if (this.isSupportedBy(member)) return
     const fields = { member: member.name, supported: member.meta.maxFeatureLevel, featureLevel: this.#level }
-    this.#parts.logger.warn(fields, 'member gets no slots: its release does not support the feature level of the cluster')
+    this.#parts.logger.warn(
+      fields,
+      'member gets no slots: its release does not support the feature level of the cluster',
+    )
   }
 }

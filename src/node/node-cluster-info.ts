@@ -99,7 +99,9 @@ export class NodeClusterInfo implements ClusterInfo {
     const target = parseAddress(address)
     if (target === null) return 'malformed'
     const { membership, registeredChanged } = this.#parts
-    const met = [membership.self(), ...membership.members()].some((member) => member.address === address && isLive(member))
+    const met = [membership.self(), ...membership.members()].some(
+      (member) => member.address === address && isLive(member),
+    )
     if (met) return 'met'
     if (!this.#mayContact(target)) return 'refused'
     this.#registered.delete(address)
@@ -130,7 +132,10 @@ export class NodeClusterInfo implements ClusterInfo {
   }
 }
 
-function clusterMember({ name, generation, incarnation, state, address, meta }: Member, domain: string | null): ClusterMember {
+function clusterMember(
+  { name, generation, incarnation, state, address, meta }: Member,
+  domain: string | null,
+): ClusterMember {
   const { leaving, zone, peerAddress, protocolPorts, tableVersion } = meta
   const host = domain === null ? (parseAddress(address)?.host ?? '') : `${name}.${domain}`
   return {

@@ -6,7 +6,15 @@
  * When routes change, replication notifies the cache. The subsystems do not know each other.
  */
 
-import { type Cache, type CacheCalls, type CacheStats, ClusterCache, type ClusterInfo, Database, type Limits } from '../cache/index.ts'
+import {
+  type Cache,
+  type CacheCalls,
+  type CacheStats,
+  ClusterCache,
+  type ClusterInfo,
+  Database,
+  type Limits,
+} from '../cache/index.ts'
 import type { Discovery, DiscoverySnapshot } from '../discovery/index.ts'
 import type { Clock, Timer } from '../lib/clock.ts'
 import type { KeySampler } from '../lib/key-sampler.ts'
@@ -22,7 +30,15 @@ import { FEATURE_LEVEL, PROTOCOL_MAX, PROTOCOL_MIN } from '../model/peer-protoco
 import { slotOf } from '../model/slot.ts'
 import { databaseOf, LEASES } from '../model/stored-key.ts'
 import { type PeerIdentity, Replication, type ReplicationStats, TICK_MS } from '../replication/index.ts'
-import { absenceOf, createStore, type EvictionPolicy, Maintenance, RemovedKeys, type Store, type StoreStats } from '../store/index.ts'
+import {
+  absenceOf,
+  createStore,
+  type EvictionPolicy,
+  Maintenance,
+  RemovedKeys,
+  type Store,
+  type StoreStats,
+} from '../store/index.ts'
 import { Calls, type CallsStats } from '../transport/calls.ts'
 import { Links } from '../transport/links.ts'
 import { Relay, type RelayStats } from '../transport/relay.ts'
@@ -197,7 +213,13 @@ export class Node {
       leaving: () => this.#leaving,
       ready: () => this.#ready && !this.#leaving,
       departureOf: (key) =>
-        absenceOf(this.#store, this.#departed, key, this.#replication.lostMs(slotOf(key, 0, key.length)), this.#hybrid.physicalMs()),
+        absenceOf(
+          this.#store,
+          this.#departed,
+          key,
+          this.#replication.lostMs(slotOf(key, 0, key.length)),
+          this.#hybrid.physicalMs(),
+        ),
       decommission: () => this.leave(true),
       registeredChanged: () => this.#seed(),
     })
@@ -400,7 +422,8 @@ export class Node {
     const nowMs = this.#hybrid.physicalMs()
     const isExpired = expiresAtMs !== NEVER && expiresAtMs <= nowMs
     if (expiresAtMs === INVALIDATED) this.#departed.add(key, keyStart, keyEnd, 'invalidated', nowMs)
-    else if (!tombstone) this.#departed.add(key, keyStart, keyEnd, isExpired ? 'expired' : 'evicted', isExpired ? expiresAtMs : nowMs)
+    else if (!tombstone)
+      this.#departed.add(key, keyStart, keyEnd, isExpired ? 'expired' : 'evicted', isExpired ? expiresAtMs : nowMs)
     // Tombstones of expired entries have no writer.
     else if (writer !== '') this.#departed.add(key, keyStart, keyEnd, 'deleted', ms)
   }
@@ -496,7 +519,8 @@ export class Node {
     this.#seed()
     const { name, podUid, usesKubernetes } = this.#options
     const own = snapshot.candidates.find((candidate) => candidate.name === name && candidate.uid === podUid)
-    if (snapshot.isLoaded && usesKubernetes && own !== undefined) this.#handleOwnPod(own.stopping, snapshot.wanted.includes(name))
+    if (snapshot.isLoaded && usesKubernetes && own !== undefined)
+      this.#handleOwnPod(own.stopping, snapshot.wanted.includes(name))
     this.#viewSoon()
   }
 
@@ -554,7 +578,9 @@ export class Node {
   #mayStartFailover(): boolean {
     // A rolling update must stop at this member. It would start a second cache.
     if (!this.#ready && this.#membership.keysDiffer) return false
-    return this.#clockSync.settled && this.#reach.reachesMost && (this.#membership.joined || this.#members.mayStartAlone())
+    return (
+      this.#clockSync.settled && this.#reach.reachesMost && (this.#membership.joined || this.#members.mayStartAlone())
+    )
   }
 
   #every(ms: number, fn: () => void): void {

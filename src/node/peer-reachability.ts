@@ -62,7 +62,9 @@ export class PeerReachability {
 
   /** A description with the addresses that cannot be reached. Empty if there are none. */
   describe(): string {
-    const reported = [...this.#failures].filter(([, failure]) => failure.reported).map(([name, { address }]) => `${name} (${address})`)
+    const reported = [...this.#failures]
+      .filter(([, failure]) => failure.reported)
+      .map(([name, { address }]) => `${name} (${address})`)
     return reported.length === 0
       ? ''
       : `gossip reaches members that streams do not; check that the peer port is open: ${reported.join(', ')}`
@@ -106,7 +108,8 @@ export class PeerReachability {
     const failure = this.#failures.get(peer)
     if (failure === undefined) return
     this.#failures.delete(peer)
-    if (failure.reported) this.#parts.logger.info({ peer, address: failure.address }, 'peer port of a member reachable again')
+    if (failure.reported)
+      this.#parts.logger.info({ peer, address: failure.address }, 'peer port of a member reachable again')
   }
 
   #fails(peer: string, address: Address, nowMs: number): void {
@@ -115,7 +118,10 @@ export class PeerReachability {
     else if (!failure.reported && nowMs - failure.sinceMs >= PATIENCE_MS) {
       failure.address = address
       failure.reported = true
-      this.#parts.logger.warn({ peer, address }, 'gossip reaches a member, but its peer port does not answer: check the firewall')
+      this.#parts.logger.warn(
+        { peer, address },
+        'gossip reaches a member, but its peer port does not answer: check the firewall',
+      )
     }
   }
 }

@@ -56,8 +56,9 @@ export class AdminServer {
       ['/startupz', (response: ServerResponse) => sendVerdict(response, health.started())],
       ['/metrics', (response: ServerResponse) => this.#sendMetrics(response)],
     ])
-    this.#server = createServer({ requestTimeout: REQUEST_TIMEOUT_MS, headersTimeout: REQUEST_TIMEOUT_MS }, (request, response) =>
-      this.#answer(request, response),
+    this.#server = createServer(
+      { requestTimeout: REQUEST_TIMEOUT_MS, headersTimeout: REQUEST_TIMEOUT_MS },
+      (request, response) => this.#answer(request, response),
     )
     options.limitClients(this.#server)
   }

@@ -29,7 +29,8 @@ export class Histogram {
 
   constructor(name: string, labels: readonly string[], bounds: readonly number[]) {
     for (let i = 1; i < bounds.length; i++) {
-      if ((bounds[i] as number) <= (bounds[i - 1] as number)) throw new RangeError(`the buckets of ${name} do not ascend`)
+      if ((bounds[i] as number) <= (bounds[i - 1] as number))
+        throw new RangeError(`the buckets of ${name} do not ascend`)
     }
     this.name = name
     this.#labels = labels
@@ -82,7 +83,8 @@ export class Histogram {
     const key = labelValues.length === 1 ? (labelValues[0] as string) : labelValues.join('\n')
     const known = this.#series.get(key)
     if (known !== undefined) return known
-    if (labelValues.length !== this.#labels.length) throw new RangeError(`${this.name} has ${this.#labels.length} labels`)
+    if (labelValues.length !== this.#labels.length)
+      throw new RangeError(`${this.name} has ${this.#labels.length} labels`)
     if (this.#series.size === MAX_SERIES) throw new RangeError(`${this.name} has more than ${MAX_SERIES} series`)
     const labels = Object.fromEntries(this.#labels.map((label, i) => [label, labelValues[i] as string]))
     const series = { labels, counts: new Float64Array(this.#bounds.length + 1), sum: 0 }

@@ -25,8 +25,14 @@ export function openLog(level: Level, name: string): Log {
   // Node.js and packages write warnings to these streams, and an `error` event without a listener
   // is thrown. Accessing the streams also switches pipes to non-blocking mode.
   for (const stream of [process.stdout, process.stderr]) stream.on('error', () => {})
-  const output = new LogOutput(STDOUT, (lostLines) => logger.warn({ lostLines }, 'log lines dropped: standard output was blocked'))
-  const logger = createLogger(level, name, process.stdout.isTTY ? { write: (line) => output.write(plainText(line)) } : output)
+  const output = new LogOutput(STDOUT, (lostLines) =>
+    logger.warn({ lostLines }, 'log lines dropped: standard output was blocked'),
+  )
+  const logger = createLogger(
+    level,
+    name,
+    process.stdout.isTTY ? { write: (line) => output.write(plainText(line)) } : output,
+  )
   process.on('exit', () => output.flush())
   return { logger, lostLines: () => output.lostLinesTotal }
 }

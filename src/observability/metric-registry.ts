@@ -73,7 +73,10 @@ export class Metrics {
     const histogram = new Histogram(name, labels, bounds)
     // A registry only calls `get()` of its metrics. The histogram of prom-client would sort and
     // hash its labels for every observation.
-    const metric = { name, get: async () => ({ name, help, type: 'histogram', aggregator: 'sum', values: histogram.collect() }) }
+    const metric = {
+      name,
+      get: async () => ({ name, help, type: 'histogram', aggregator: 'sum', values: histogram.collect() }),
+    }
     this.#registry.registerMetric(metric as unknown as Metric)
     return histogram
   }
@@ -83,7 +86,11 @@ export class Metrics {
    * it once for each process, because it starts observers.
    */
   observeProcess(): void {
-    collectDefaultMetrics({ register: this.#registry, prefix: PREFIX, eventLoopMonitoringPrecision: EVENT_LOOP_PRECISION_MS })
+    collectDefaultMetrics({
+      register: this.#registry,
+      prefix: PREFIX,
+      eventLoopMonitoringPrecision: EVENT_LOOP_PRECISION_MS,
+    })
   }
 
   /** Describes all metrics, for the documentation. */

@@ -117,13 +117,19 @@ export class RequestLog {
   #writeLine(entry: Omit<SlowRequest, 'id'>, slowLogId: number | undefined, traceId: string | undefined): void {
     const { protocol, command, key, clientAddress: client, forwardedTo, durationMs, phases } = entry
     const skipped = this.#skippedLines
-    this.#logger.info({ slowLogId, traceId, protocol, command, client, forwardedTo, durationMs, ...phases, skipped }, 'slow request')
-    if (key !== null) this.#logger.debug({ slowLogId, key: Buffer.from(key, 'latin1').toString() }, 'key of the slow request')
+    this.#logger.info(
+      { slowLogId, traceId, protocol, command, client, forwardedTo, durationMs, ...phases, skipped },
+      'slow request',
+    )
+    if (key !== null)
+      this.#logger.debug({ slowLogId, key: Buffer.from(key, 'latin1').toString() }, 'key of the slow request')
     this.#skippedLines = 0
   }
 
   #update(): void {
-    this.thresholdMs = this.#isSampleDue ? 0 : Math.min(this.#slowerThanUs < 0 ? OFF : this.#slowerThanUs / 1000, this.#lineThresholdMs)
+    this.thresholdMs = this.#isSampleDue
+      ? 0
+      : Math.min(this.#slowerThanUs < 0 ? OFF : this.#slowerThanUs / 1000, this.#lineThresholdMs)
   }
 }
 
@@ -141,7 +147,12 @@ function entryOf(request: FinishedRequest, atMs: number): Omit<SlowRequest, 'id'
     clientName,
     forwardedTo,
     durationMs: rounded(durationMs),
-    phases: { queueMs: rounded(queueMs), forwardMs: rounded(forwardMs), executeMs: rounded(executeMs), replicateMs: rounded(replicateMs) },
+    phases: {
+      queueMs: rounded(queueMs),
+      forwardMs: rounded(forwardMs),
+      executeMs: rounded(executeMs),
+      replicateMs: rounded(replicateMs),
+    },
   }
 }
 

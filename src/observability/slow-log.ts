@@ -62,7 +62,8 @@ export class SlowLog {
     this.#entries.push(request)
     if (this.#entries.length > this.#maxLength) this.#entries.shift()
     const peak = this.#peaks.at(-1)
-    if (peak === undefined || Math.floor(peak.atMs / 1000) !== Math.floor(request.atMs / 1000)) this.#peaks.push(request)
+    if (peak === undefined || Math.floor(peak.atMs / 1000) !== Math.floor(request.atMs / 1000))
+      this.#peaks.push(request)
     else if (request.durationMs > peak.durationMs) this.#peaks[this.#peaks.length - 1] = request
     if (this.#peaks.length > MAX_PEAKS) this.#peaks.shift()
     return this.#nextId++

@@ -57,7 +57,11 @@ export class Tracing implements SpanRecorder {
     const warn = this.#warn
     diag.setLogger({ error: warn, warn, info: warn, debug: warn, verbose: warn }, DiagLogLevel.WARN)
     setGlobalErrorHandler(warn)
-    const own = resourceFromAttributes({ 'service.name': 'jackdaw', 'service.version': version, 'service.instance.id': member })
+    const own = resourceFromAttributes({
+      'service.name': 'jackdaw',
+      'service.version': version,
+      'service.instance.id': member,
+    })
     this.#provider = new BasicTracerProvider({
       resource: defaultResource()
         .merge(own)
@@ -75,7 +79,8 @@ export class Tracing implements SpanRecorder {
     const span = this.#tracer.startSpan(command, { kind: SpanKind.SERVER, startTime: millisToHrTime(startMs) }, parent)
     if (!span.isRecording()) return undefined
     span.setAttribute('jackdaw.protocol', protocol).setAttributes(attributesOf(request))
-    if (protocol === 'grpc' ? GRPC_SERVER_ERRORS.includes(status) : status >= 500) span.setStatus({ code: SpanStatusCode.ERROR })
+    if (protocol === 'grpc' ? GRPC_SERVER_ERRORS.includes(status) : status >= 500)
+      span.setStatus({ code: SpanStatusCode.ERROR })
     // A request that did not wait has only one phase.
     if (timing.executeMs < timing.durationMs) this.#recordPhases(span, startMs, timing)
     span.end(millisToHrTime(endMs))
@@ -91,11 +96,17 @@ export class Tracing implements SpanRecorder {
   }
 
   /** `forward` contains the work of the primary, with half of its own time on each side. */
-  #recordPhases(request: Span, startMs: number, { queueMs, forwardMs, executeMs, replicateMs, forwardedTo }: Timing): void {
+  #recordPhases(
+    request: Span,
+    startMs: number,
+    { queueMs, forwardMs, executeMs, replicateMs, forwardedTo }: Timing,
+  ): void {
     this.#child(request, 'queue', startMs, queueMs)
     const attributes = forwardedTo === '' ? {} : { 'jackdaw.forwarded_to': forwardedTo }
     const parent =
-      forwardMs === 0 ? request : this.#child(request, 'forward', startMs + queueMs, forwardMs + executeMs + replicateMs, attributes)
+      forwardMs === 0
+        ? request
+        : this.#child(request, 'forward', startMs + queueMs, forwardMs + executeMs + replicateMs, attributes)
     const arrivedMs = startMs + queueMs + forwardMs / 2
     this.#child(parent, 'execute', arrivedMs, executeMs)
     this.#child(parent, 'replicate', arrivedMs + executeMs, replicateMs)
@@ -104,7 +115,11 @@ export class Tracing implements SpanRecorder {
   /** Returns the new span. A phase without a duration gets none, and the parent is returned. */
   #child(parent: Span, name: string, startMs: number, durationMs: number, attributes: Attributes = {}): Span {
     if (durationMs === 0) return parent
-    const span = this.#tracer.startSpan(name, { startTime: millisToHrTime(startMs), attributes }, trace.setSpan(ROOT_CONTEXT, parent))
+    const span = this.#tracer.startSpan(
+      name,
+      { startTime: millisToHrTime(startMs), attributes },
+      trace.setSpan(ROOT_CONTEXT, parent),
+    )
     span.end(millisToHrTime(startMs + durationMs))
     return span
   }

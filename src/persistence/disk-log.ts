@@ -196,7 +196,9 @@ export class DiskLog implements StoreLog {
       this.#logBytes = 0
       // It is needed until the snapshot is complete.
       old?.sync(() => old.close())
-      const snapshot: Snapshot = new Snapshot(this.#parts, this, `snapshot-${number}`, (error) => this.#snapshotEnded(snapshot, error))
+      const snapshot: Snapshot = new Snapshot(this.#parts, this, `snapshot-${number}`, (error) =>
+        this.#snapshotEnded(snapshot, error),
+      )
       this.#snapshot = snapshot
     })
   }
@@ -303,7 +305,8 @@ export class DiskLog implements StoreLog {
     const { clock, sync } = this.#parts
     clock.after(SYNC_MS, () => {
       if (this.#closed !== null) return
-      if (this.#file === null && this.#snapshot === null && clock.now() >= this.#retryMs) this.#tryTo(() => this.#retry())
+      if (this.#file === null && this.#snapshot === null && clock.now() >= this.#retryMs)
+        this.#tryTo(() => this.#retry())
       if (sync === 'everysec' && this.#unsyncedSinceMs >= 0 && !this.#syncing) this.#syncFile()
       this.#scheduleTick()
     })

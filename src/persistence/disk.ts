@@ -112,7 +112,10 @@ export class FolderDisk implements Disk {
 
   get usedBytes(): number {
     const files = this.list().filter((name) => /^(log|snapshot)\b/.test(name))
-    return files.reduce((sum, name) => sum + (statSync(join(this.#path, name), { throwIfNoEntry: false })?.size ?? 0), 0)
+    return files.reduce(
+      (sum, name) => sum + (statSync(join(this.#path, name), { throwIfNoEntry: false })?.size ?? 0),
+      0,
+    )
   }
 }
 

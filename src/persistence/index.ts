@@ -37,7 +37,12 @@ export class Persistence {
    * Reads the data of the folder into the store, and logs all later changes there. Rejects if
    * another process uses the folder, or if its data belongs to another member or a later release.
    */
-  static async open(path: string, owner: Owner, sync: SyncMode, { clock, logger, store }: PersistenceParts): Promise<Persistence> {
+  static async open(
+    path: string,
+    owner: Owner,
+    sync: SyncMode,
+    { clock, logger, store }: PersistenceParts,
+  ): Promise<Persistence> {
     const disk = new FolderDisk(path)
     const lock = await FolderLock.take(path, clock)
     const startedMs = clock.now()

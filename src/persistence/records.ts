@@ -57,7 +57,8 @@ export function readFileHeader(reader: ByteReader, file: string): Owner | null {
   try {
     if (reader.raw(MAGIC.length).toString() !== MAGIC) return null
     const version = reader.u8()
-    if (version > VERSION) throw new Error(`${file} was written by a later release of Jackdaw (format ${version}, not ${VERSION})`)
+    if (version > VERSION)
+      throw new Error(`${file} was written by a later release of Jackdaw (format ${version}, not ${VERSION})`)
     return { clusterId: reader.text(), name: reader.text() }
   } catch (error) {
     if (error instanceof MalformedError) return null

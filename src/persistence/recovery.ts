@@ -250,7 +250,8 @@ export class Recovery {
     const delta = decodeDelta(reader, this.#delta)
     const found = this.#found
     const { key, keyStart, keyEnd } = entry
-    if (!this.#store.peek(key, keyStart, keyEnd, found, undefined, this.#place) || compareVersions(found, entry) >= 0) return
+    if (!this.#store.peek(key, keyStart, keyEnd, found, undefined, this.#place) || compareVersions(found, entry) >= 0)
+      return
     if (compareVersions(found, delta) !== 0 || !this.#commands.follow(delta, found)) return
     const { collection } = this.#commands
     entry.kind = collection.kind
@@ -265,8 +266,11 @@ function checkHeader(buffer: Buffer, file: string, owner: Owner): number {
   const found = readFileHeader(reader, file)
   if (found === null) return 0
   const { clusterId, name } = found
-  if (clusterId !== owner.clusterId) throw new Error(`the data belongs to the cluster '${clusterId}', not to '${owner.clusterId}'`)
+  if (clusterId !== owner.clusterId)
+    throw new Error(`the data belongs to the cluster '${clusterId}', not to '${owner.clusterId}'`)
   if (name !== owner.name && name !== '' && owner.name !== '')
-    throw new Error(`the data belongs to the member '${name}', not to '${owner.name}': set the name, or use another folder`)
+    throw new Error(
+      `the data belongs to the member '${name}', not to '${owner.name}': set the name, or use another folder`,
+    )
   return reader.at
 }

@@ -4,7 +4,11 @@ declare module 'hashring' {
     readonly 'max cache size'?: number
   }
   export default class HashRing {
-    constructor(servers: Record<string, { readonly vnodes: number }> | readonly string[], algorithm?: string, options?: RingOptions)
+    constructor(
+      servers: Record<string, { readonly vnodes: number }> | readonly string[],
+      algorithm?: string,
+      options?: RingOptions,
+    )
     /** The first `size` distinct servers clockwise from the key. Empty for an empty ring. */
     range(key: string, size: number): string[]
     /** The points of each server in ascending order, from 0 to 2^32 - 1. */

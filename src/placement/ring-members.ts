@@ -50,11 +50,13 @@ export class RingMembers {
     if (absence !== 'crashed') this.#crashed.delete(name)
     else if (wasPresent) this.#crashed.add(name)
     if (absence === 'for-good') this.#absentUntilMs.delete(name)
-    else if (wasPresent) this.#absentUntilMs.set(name, absence === 'stopped' ? nowMs + this.#graceMs : this.#crashedUntil(name, nowMs))
+    else if (wasPresent)
+      this.#absentUntilMs.set(name, absence === 'stopped' ? nowMs + this.#graceMs : this.#crashedUntil(name, nowMs))
   }
 
   #crashedUntil(name: string, nowMs: number): number {
-    for (const [other, untilMs] of this.#crashUntilMs) if (nowMs - untilMs >= this.#graceMs) this.#crashUntilMs.delete(other)
+    for (const [other, untilMs] of this.#crashUntilMs)
+      if (nowMs - untilMs >= this.#graceMs) this.#crashUntilMs.delete(other)
     const untilMs = Math.max(this.#crashUntilMs.get(name) ?? nowMs + this.#graceMs, nowMs)
     this.#crashUntilMs.set(name, untilMs)
     return untilMs
@@ -76,12 +78,14 @@ export class RingMembers {
    */
   missing(nowMs: number): string[] {
     const onRing = new Set(this.names(nowMs))
-    for (const name of this.#crashed) if (this.#unwanted(name) || this.#crashed.size > MAX_MISSING) this.#crashed.delete(name)
+    for (const name of this.#crashed)
+      if (this.#unwanted(name) || this.#crashed.size > MAX_MISSING) this.#crashed.delete(name)
     return [...this.#crashed].filter((name) => !onRing.has(name)).sort()
   }
 
   names(nowMs: number): string[] {
-    for (const [name, untilMs] of this.#absentUntilMs) if (untilMs <= nowMs || this.#unwanted(name)) this.#absentUntilMs.delete(name)
+    for (const [name, untilMs] of this.#absentUntilMs)
+      if (untilMs <= nowMs || this.#unwanted(name)) this.#absentUntilMs.delete(name)
     return [...this.#present, ...this.#absentUntilMs.keys()].sort()
   }
 }

@@ -47,7 +47,11 @@ export class Ring {
   }
 
   /** Takes about 40 ms for a new ring. `zoneOf` returns an empty string for an unknown zone. */
-  static of(names: Iterable<string>, zoneOf: (name: string) => string = () => '', placement: Placement = 'contiguous'): Ring {
+  static of(
+    names: Iterable<string>,
+    zoneOf: (name: string) => string = () => '',
+    placement: Placement = 'contiguous',
+  ): Ring {
     const sorted = [...new Set(names)].sort()
     const zones = numberZones(sorted, zoneOf)
     const id = JSON.stringify([placement, sorted, zones])

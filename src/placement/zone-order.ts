@@ -38,7 +38,12 @@ export function numberZones(names: readonly string[], zoneOf: (name: string) => 
  * Writes the order of one slot to `target` at `start`. `order` has indexes into `zones` in
  * preference order. O(n).
  */
-export function spreadOverZones(order: readonly number[], zones: readonly number[], target: Uint16Array, start: number): void {
+export function spreadOverZones(
+  order: readonly number[],
+  zones: readonly number[],
+  target: Uint16Array,
+  start: number,
+): void {
   /** `seen` counts the names of each zone. */
   const seen = new Map<number, number>()
   const rounds: number[] = []

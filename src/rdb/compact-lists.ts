@@ -69,5 +69,6 @@ export function readIntset(bytes: Buffer, each: Each): void {
   const reader = new ByteReader(bytes)
   const width = reader.buffer.readUInt32LE(reader.skip(4))
   if (width !== 2 && width !== 4 && width !== 8) throw new MalformedError(`an intset has no integers of ${width} bytes`)
-  for (let left = reader.buffer.readUInt32LE(reader.skip(4)); left > 0; left--) eachInteger(each, integer(reader, width))
+  for (let left = reader.buffer.readUInt32LE(reader.skip(4)); left > 0; left--)
+    eachInteger(each, integer(reader, width))
 }

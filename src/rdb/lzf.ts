@@ -27,7 +27,8 @@ export function decompress(bytes: Buffer, start: number, end: number, length: nu
       if (code === LONG) count += bytes[at++] as number
       from = to - 1 - (((control & 0x1f) << 8) | (bytes[at++] as number))
     }
-    if (at > end || to + count > length || (code === 0 ? at + count > end : from < 0)) throw new MalformedError('LZF data are damaged')
+    if (at > end || to + count > length || (code === 0 ? at + count > end : from < 0))
+      throw new MalformedError('LZF data are damaged')
     // Byte by byte, because the ranges may overlap.
     if (code === 0) for (; count > 0; count--) result[to++] = bytes[at++] as number
     else for (; count > 0; count--) result[to++] = result[from++] as number

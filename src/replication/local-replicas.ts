@@ -219,7 +219,8 @@ export class LocalReplicas implements ReceiverEvents {
     if (role === PRIMARY || role === MIGRATING) {
       if (outcome === 'applied') {
         this.#parts.replicas.append(entry, slot)
-        if (this.#context.changes.isObserved) this.#context.changes.report(entry, entry.tombstone ? EVENT_MERGED_DELETE : EVENT_MERGED)
+        if (this.#context.changes.isObserved)
+          this.#context.changes.report(entry, entry.tombstone ? EVENT_MERGED_DELETE : EVENT_MERGED)
       } else if (outcome === 'stale') this.conflictsTotal++
       // The sender keeps the entry and tries again.
       else if (outcome === 'full') this.refusedTotal++
@@ -239,7 +240,8 @@ export class LocalReplicas implements ReceiverEvents {
   applyMirrored(entry: Entry, slot: number): ApplyResult {
     const { hybrid, store, table } = this.#context
     const isNewer = compareStamps(entry, hybrid.current()) > 0
-    if (isNewer || store.peek(entry.key, entry.keyStart, entry.keyEnd, this.#found, slot)) return this.apply(entry, slot)
+    if (isNewer || store.peek(entry.key, entry.keyStart, entry.keyEnd, this.#found, slot))
+      return this.apply(entry, slot)
     if (table.isPrimary(slot)) this.#parts.replicas.writeDrop(entry, slot)
     return 'stale'
   }
@@ -263,7 +265,8 @@ export class LocalReplicas implements ReceiverEvents {
         } else if (!fresh && !wasCovered && table.role(slot) === NONE) table.markOutOfSync(slot)
       }
     })
-    if (others.size > 0) calls.tell(receiver.peer.name, KIND_TERMS, encodeTerms(new ByteWriter(256), table.byTerm(others)).toBuffer())
+    if (others.size > 0)
+      calls.tell(receiver.peer.name, KIND_TERMS, encodeTerms(new ByteWriter(256), table.byTerm(others)).toBuffer())
     receiver.statusChanged()
   }
 
@@ -438,7 +441,8 @@ export class LocalReplicas implements ReceiverEvents {
     for (const slot of table.inSyncSet()) {
       if (table.isPrimary(slot) || table.role(slot) === MIGRATING) continue
       const term = table.term(slot) as Term
-      if (nowMs - this.#streams.lastHeardMs(slot) <= PRIMARY_SILENCE_MS || members.isGone(term.name, term.generation)) continue
+      if (nowMs - this.#streams.lastHeardMs(slot) <= PRIMARY_SILENCE_MS || members.isGone(term.name, term.generation))
+        continue
       table.markSilent(slot)
       changed = true
     }

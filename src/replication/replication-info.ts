@@ -64,7 +64,9 @@ export class ReplicationInfo {
       }
       for (let rank = 0; rank < view.copyCount; rank++) add(view.ring.at(slot, rank))
       // Temporary replicas.
-      if (own) for (const { peer } of this.#replicas.of(slot)) if (view.ring.rank(slot, peer.name) >= view.copyCount) add(peer.name)
+      if (own)
+        for (const { peer } of this.#replicas.of(slot))
+          if (view.ring.rank(slot, peer.name) >= view.copyCount) add(peer.name)
       return copies
     }
   }
@@ -91,7 +93,8 @@ export class ReplicationInfo {
     const isInSync =
       name === self().name
         ? (slot: number): boolean => table.isInSync(slot)
-        : (slot: number, own: boolean): boolean => (own ? sender?.state(slot) === IN_SYNC : published?.has(slot) === true)
+        : (slot: number, own: boolean): boolean =>
+            own ? sender?.state(slot) === IN_SYNC : published?.has(slot) === true
     return { isInSync, complete: { name, complete: true }, partial: { name, complete: false } }
   }
 }

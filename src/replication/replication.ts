@@ -21,7 +21,14 @@ import { ClusterView, type Term } from '../placement/index.ts'
 import { ChangeStream } from './core/change-stream.ts'
 import { Checkpoints } from './core/checkpoints.ts'
 import type { Context, ReplicationOptions } from './core/context.ts'
-import { decodeSlotSet, decodeTerms, encodeDeletable, encodeTerms, KIND_MAY_DELETE_COPY, KIND_TERMS } from './core/messages.ts'
+import {
+  decodeSlotSet,
+  decodeTerms,
+  encodeDeletable,
+  encodeTerms,
+  KIND_MAY_DELETE_COPY,
+  KIND_TERMS,
+} from './core/messages.ts'
 import type { PeerIdentity, PeerLink, PeerLinkEvents } from './core/peers.ts'
 import type { ApplyResult } from './core/slot-store.ts'
 import { addToGroup, MIGRATING, NONE, PRIMARY, SlotTable } from './core/slot-table.ts'
@@ -229,7 +236,9 @@ export class Replication {
 
   /** See `LocalReplicas.staleMs`. */
   staleMs(slot: number): number {
-    return this.#fence.isFenced ? Number.POSITIVE_INFINITY : this.#localReplicas.staleMs(slot, this.#context.clock.now())
+    return this.#fence.isFenced
+      ? Number.POSITIVE_INFINITY
+      : this.#localReplicas.staleMs(slot, this.#context.clock.now())
   }
 
   get refusesWrites(): boolean {
@@ -310,7 +319,12 @@ export class Replication {
   }
 
   /** Calls `done` with the smallest number of in-sync replicas among the slots. */
-  countInSyncReplicas(slots: Iterable<number>, wanted: number, timeoutMs: number, done: (replicas: number) => void): void {
+  countInSyncReplicas(
+    slots: Iterable<number>,
+    wanted: number,
+    timeoutMs: number,
+    done: (replicas: number) => void,
+  ): void {
     this.#ackWaiters.countInSync(slots, wanted, timeoutMs, done)
   }
 
@@ -324,7 +338,8 @@ export class Replication {
     }
     if (!entry.tombstone && this.#changes.isObserved && entry.expiresAtMs !== INVALIDATED)
       this.#changes.report(entry, evicted ? EVENT_EVICTED : EVENT_EXPIRED)
-    if (entry.tombstone || evicted || !this.#expiryTombstones.onExpired(entry, slot)) this.#replicas.writeDrop(entry, slot)
+    if (entry.tombstone || evicted || !this.#expiryTombstones.onExpired(entry, slot))
+      this.#replicas.writeDrop(entry, slot)
   }
 
   /** A tag of the entry was invalidated. As for prefixes, there is no keyspace notification. */
@@ -420,7 +435,9 @@ export class Replication {
     if (this.#table.primaries + this.#table.migrating === 0 && !this.#copyMerge.isPending) return true
     const self = this.#context.self().name
     // Members that are stopping or stopped accept nothing. A crashed member may return in time.
-    return this.#view.ring.names.every((name) => name === self || this.#view.isLeaving(name) || this.#view.isConfirmedGone(name))
+    return this.#view.ring.names.every(
+      (name) => name === self || this.#view.isLeaving(name) || this.#view.isConfirmedGone(name),
+    )
   }
 
   /** Whether all copies that are assigned to this member are in sync now. */
@@ -429,7 +446,8 @@ export class Replication {
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       const role = this.#table.role(slot)
       if (role === PRIMARY || role === MIGRATING) continue
-      if (this.#table.term(slot) === null || (this.#view.isAssigned(slot, self) && !this.#table.isInSync(slot))) return false
+      if (this.#table.term(slot) === null || (this.#view.isAssigned(slot, self) && !this.#table.isInSync(slot)))
+        return false
     }
     return true
   }
@@ -452,7 +470,8 @@ export class Replication {
     const nowMs = this.#context.clock.now()
     this.#fence.tick(nowMs)
     this.#expiryTombstones.flush()
-    if (!this.#view.allPresent || !this.#replicas.allHeardFrom(nowMs, HALT_MS)) this.#writesMayWaitUntilMs = nowMs + LONGEST_WAIT_MS
+    if (!this.#view.allPresent || !this.#replicas.allHeardFrom(nowMs, HALT_MS))
+      this.#writesMayWaitUntilMs = nowMs + LONGEST_WAIT_MS
     if (nowMs - this.#lastReviewMs >= REVIEW_MS) {
       this.#lastReviewMs = nowMs
       this.#replicas.review(nowMs)
@@ -460,7 +479,8 @@ export class Replication {
       this.#localReplicas.markSilentOutOfSync(nowMs)
       this.#copyMerge.review()
       this.#watermarks.review()
-      if (!this.#fence.isFenced) this.#context.checkpoints.review(nowMs, this.#view, this.#streams, this.#context.watermarks)
+      if (!this.#fence.isFenced)
+        this.#context.checkpoints.review(nowMs, this.#view, this.#streams, this.#context.watermarks)
       this.#replaceMinorityTerms(nowMs)
     }
     this.#failover.tick(nowMs)
@@ -535,7 +555,10 @@ export class Replication {
 
   // Connections to other members.
 
-  #dialled(link: PeerLink, sender: Pick<ReplicationSender, 'opened' | 'received' | 'linkClosed'> | undefined): PeerLinkEvents {
+  #dialled(
+    link: PeerLink,
+    sender: Pick<ReplicationSender, 'opened' | 'received' | 'linkClosed'> | undefined,
+  ): PeerLinkEvents {
     sender?.opened(link)
     return closeOnMalformed(link, this.#context.logger, {
       message: (message) => sender?.received(message),
@@ -548,10 +571,14 @@ export class Replication {
       message: (message) => {
         const refused = new Set<number>()
         const apply = (entry: Entry, slot: number, isMirror: boolean): void => {
-          const outcome = isMirror ? this.#localReplicas.applyMirrored(entry, slot) : this.#localReplicas.apply(entry, slot)
+          const outcome = isMirror
+            ? this.#localReplicas.applyMirrored(entry, slot)
+            : this.#localReplicas.apply(entry, slot)
           if (outcome === 'full') refused.add(slot)
         }
-        const number = readSnapshotMessage(message, apply, (slot) => this.#localReplicas.snapshotBegins(link.peer, slot))
+        const number = readSnapshotMessage(message, apply, (slot) =>
+          this.#localReplicas.snapshotBegins(link.peer, slot),
+        )
         link.send(encodeSnapshotAck(number, refused))
       },
       closed: () => {},
@@ -565,7 +592,8 @@ export class Replication {
     const nowMs = this.#context.clock.now()
     const deletable = new SlotSet()
     for (const slot of slots) {
-      if (this.#context.table.isPrimary(slot) && this.#replicas.inSyncForMs(slot, nowMs) >= DELETE_COPY_AFTER_MS) deletable.add(slot)
+      if (this.#context.table.isPrimary(slot) && this.#replicas.inSyncForMs(slot, nowMs) >= DELETE_COPY_AFTER_MS)
+        deletable.add(slot)
     }
     const wanted = this.#view.copyCount - 1
     this.#ackWaiters.countInSync(deletable, wanted, IN_SYNC_BEFORE_DELETE_MS, (replicas) =>
@@ -589,10 +617,17 @@ export class Replication {
     const deposed = this.#deposed
     this.#deposed = new Map()
     for (const [term, slots] of deposed) {
-      this.#context.logger.warn({ owner: term.name, slots: slots.size }, 'deposed: another member is primary under a higher term')
+      this.#context.logger.warn(
+        { owner: term.name, slots: slots.size },
+        'deposed: another member is primary under a higher term',
+      )
       // The other primary may have a lower minority term by now. Without this message, each would
       // take the other for the owner.
-      this.#context.calls.tell(term.name, KIND_TERMS, encodeTerms(new ByteWriter(64), new Map([[term, slots]])).toBuffer())
+      this.#context.calls.tell(
+        term.name,
+        KIND_TERMS,
+        encodeTerms(new ByteWriter(64), new Map([[term, slots]])).toBuffer(),
+      )
       this.#copyMerge.merge(slots, term)
     }
   }

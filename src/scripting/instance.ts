@@ -74,7 +74,10 @@ export class LuaInstance {
 
   /** `redisVersion` has one byte for each part. `seed` has 32 bits. */
   constructor(module: WebAssembly.Module, maxMemoryBytes: number, redisVersion: number, seed: number) {
-    this.#memory = new WebAssembly.Memory({ initial: INITIAL_BYTES / PAGE_BYTES, maximum: Math.ceil(maxMemoryBytes / PAGE_BYTES) })
+    this.#memory = new WebAssembly.Memory({
+      initial: INITIAL_BYTES / PAGE_BYTES,
+      maximum: Math.ceil(maxMemoryBytes / PAGE_BYTES),
+    })
     this.#heap = Buffer.from(this.#memory.buffer)
     const instance = new WebAssembly.Instance(module, {
       env: {

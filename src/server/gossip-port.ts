@@ -6,7 +6,14 @@ import { parseAddress } from '../lib/address.ts'
 import type { Clock } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
 import type { Random } from '../lib/random.ts'
-import { type KeyRing, type MembershipEvents, type OwnIdentity, SignedExchanges, SignedPackets, Swim } from '../membership/index.ts'
+import {
+  type KeyRing,
+  type MembershipEvents,
+  type OwnIdentity,
+  SignedExchanges,
+  SignedPackets,
+  Swim,
+} from '../membership/index.ts'
 import { TcpExchanges } from '../transport/tcp.ts'
 import { UdpPackets } from '../transport/udp.ts'
 
@@ -33,7 +40,12 @@ export class Gossip {
   readonly #sockets: readonly [UdpPackets, TcpExchanges]
   readonly #keys: KeyRing
 
-  private constructor({ clusterId, keys }: GossipOptions, port: number, parts: GossipParts, sockets: readonly [UdpPackets, TcpExchanges]) {
+  private constructor(
+    { clusterId, keys }: GossipOptions,
+    port: number,
+    parts: GossipParts,
+    sockets: readonly [UdpPackets, TcpExchanges],
+  ) {
     this.port = port
     this.#clusterId = clusterId
     this.#keys = keys
@@ -63,7 +75,16 @@ export class Gossip {
     const exchanges = new SignedExchanges(this.#sockets[1], this.#keys, this.#parts.random, this.#parts.clock)
     const unsignedTotal = (): number => packets.unsignedTotal + exchanges.unsignedTotal
     const keysDiffer = (): boolean => exchanges.keysDiffer
-    return new Swim({ ...this.#parts, packets, exchanges, clusterId: this.#clusterId, self, events, unsignedTotal, keysDiffer })
+    return new Swim({
+      ...this.#parts,
+      packets,
+      exchanges,
+      clusterId: this.#clusterId,
+      self,
+      events,
+      unsignedTotal,
+      keysDiffer,
+    })
   }
 
   async close(): Promise<void> {

@@ -54,7 +54,8 @@ export class MemberKeys {
         name: 'member keys',
         paths: [memberKeysFile],
         isOptional: existsSync(dirname(memberKeysFile)),
-        parse: ([content = '']: readonly string[]) => (content === '' && keys === null ? null : SecretKeys.parseFile(content)),
+        parse: ([content = '']: readonly string[]) =>
+          content === '' && keys === null ? null : SecretKeys.parseFile(content),
         changed: (changed: SecretKeys | null) => {
           if (changed === null) return
           if (keys === null) clock.after(INTRODUCTION_MS, () => own.#verify(memberVerify))

@@ -62,15 +62,44 @@ export class ProtocolServers {
   readonly #grpc: GrpcServer
 
   constructor(options: Options, parts: ProtocolServersOptions) {
-    const { access, cache, clock, random, logger, version, metrics, requests, tls, ready, info, settings, snapshots, overview } = parts
+    const {
+      access,
+      cache,
+      clock,
+      random,
+      logger,
+      version,
+      metrics,
+      requests,
+      tls,
+      ready,
+      info,
+      settings,
+      snapshots,
+      overview,
+    } = parts
     const { maxClients, maxInputBytes, outputBufferLimitBytes, idleTimeoutMs, maxBodyBytes } = options
     const observe = registerProtocolMetrics(
       metrics,
       () => this.stats(),
       () => this.#outputBytes(),
     )
-    const clientMemory = new ClientMemory({ connectionBytes: outputBufferLimitBytes, totalBytes: maxInputBytes }, clock, logger)
-    const common = { access, cache, clock, logger, requests, clientMemory, maxClients, outputBufferLimitBytes, idleTimeoutMs }
+    const clientMemory = new ClientMemory(
+      { connectionBytes: outputBufferLimitBytes, totalBytes: maxInputBytes },
+      clock,
+      logger,
+    )
+    const common = {
+      access,
+      cache,
+      clock,
+      logger,
+      requests,
+      clientMemory,
+      maxClients,
+      outputBufferLimitBytes,
+      idleTimeoutMs,
+    }
     this.durations = observe.durations
     this.#access = access
     this.#options = options
@@ -157,7 +186,12 @@ export class ProtocolServers {
   }
 
   #outputBytes(): OutputBytes {
-    return { http: this.#http.outputBytes, resp: this.#resp.outputBytes, text: this.#text.outputBytes, grpc: this.#grpc.outputBytes }
+    return {
+      http: this.#http.outputBytes,
+      resp: this.#resp.outputBytes,
+      text: this.#text.outputBytes,
+      grpc: this.#grpc.outputBytes,
+    }
   }
 
   #all(): readonly { drain(drainMs: number): void; close(graceMs: number): Promise<void> }[] {

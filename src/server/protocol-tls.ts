@@ -54,7 +54,10 @@ export class ProtocolTls {
     )
     const { httpTls: http, respTls: resp, clusterTls: cluster, textTls: text, grpcTls: grpc } = options
     const ports: Partial<Record<keyof ProtocolPorts, ClientTls>> = {}
-    for (const [port, mode] of Object.entries({ http, resp, cluster, text, grpc }) as [keyof ProtocolPorts, Options['tls']][]) {
+    for (const [port, mode] of Object.entries({ http, resp, cluster, text, grpc }) as [
+      keyof ProtocolPorts,
+      Options['tls'],
+    ][]) {
       if (mode === 'off') continue
       ports[port] = new ClientTls({
         clock,

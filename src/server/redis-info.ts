@@ -129,7 +129,8 @@ export function redisSettings(node: Node, options: Options): RedisSettings {
     },
     'maxmemory-policy': {
       get: () => node.evictionPolicy,
-      refusal: (value) => (policyOf(value) === undefined ? `argument must be one of the following: ${EVICTION_POLICIES.join(', ')}` : null),
+      refusal: (value) =>
+        policyOf(value) === undefined ? `argument must be one of the following: ${EVICTION_POLICIES.join(', ')}` : null,
       set: (value) => node.setEvictionPolicy(policyOf(value) ?? node.evictionPolicy),
     },
     'proto-max-bulk-len': fixed(String(options.maxValueBytes)),

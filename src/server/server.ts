@@ -209,7 +209,12 @@ export class Server {
       ...protocolPorts,
       admin: await admin.listen(options.host, options.adminPort),
     }
-    const server = new Server(options, parts, { node, monitor, top, protocolServers, admin, sockets, persistence, tracing }, ports)
+    const server = new Server(
+      options,
+      parts,
+      { node, monitor, top, protocolServers, admin, sockets, persistence, tracing },
+      ports,
+    )
     node.start()
     monitor.start()
     top.start()
@@ -300,7 +305,10 @@ interface Sockets {
 async function openSockets(options: Options, { clock, random, logger }: ServerParts): Promise<Sockets> {
   const { host, clusterId } = options
   const keys = await MemberKeys.open(options, clock, logger)
-  const gossip = await Gossip.open({ host, port: options.gossipPort, clusterId, keys: keys.gossip }, { clock, random, logger })
+  const gossip = await Gossip.open(
+    { host, port: options.gossipPort, clusterId, keys: keys.gossip },
+    { clock, random, logger },
+  )
   const streams = new GrpcStreams(clock, keys.streams)
   const peer = await streams.listen(host, options.peerPort)
   const close = async (): Promise<void> => {
@@ -319,16 +327,19 @@ async function openPersistence(
   // The default name is the host name, which can change. Only a member of a cluster must keep it.
   const isAlone = discovery === 'static' && seeds.length === 0
   const owner = { clusterId, name: isAlone ? '' : name }
-  const persistence = await Persistence.open(path, owner, persistSync, { clock, logger, store: node.store }).catch((error: Error) => {
-    throw 'syscall' in error ? unusable(path, error) : error
-  })
+  const persistence = await Persistence.open(path, owner, persistSync, { clock, logger, store: node.store }).catch(
+    (error: Error) => {
+      throw 'syscall' in error ? unusable(path, error) : error
+    },
+  )
   node.restored()
   return persistence
 }
 
 /** A volume often belongs to another user than the process, or is read-only. */
 function unusable(path: string, { message }: Error): Error {
-  const advice = 'Give this user a writable volume there, or set JACKDAW_DATA_DIR to nothing to keep entries in memory only'
+  const advice =
+    'Give this user a writable volume there, or set JACKDAW_DATA_DIR to nothing to keep entries in memory only'
   return new Error(`user ${process.getuid?.()} cannot use the data directory ${path}: ${message}. ${advice}`)
 }
 
@@ -355,7 +366,8 @@ async function openDiscovery(options: Options, { clock, random, logger }: Server
       gossipPort: options.gossipPort,
     })
   }
-  if (options.discovery !== 'kubernetes') return new StaticDiscovery({ clock, logger, self: options.name, seeds: options.seeds })
+  if (options.discovery !== 'kubernetes')
+    return new StaticDiscovery({ clock, logger, self: options.name, seeds: options.seeds })
   const { inClusterSource, KubernetesDiscovery } = await import('../discovery/kubernetes.ts')
   return new KubernetesDiscovery({
     clock,

@@ -11,7 +11,12 @@ import { COMMANDS, commandPermissions } from '../protocols/resp/index.ts'
 
 /** Rejects if the file cannot be read or has an error. */
 export async function openAccess(
-  { aclFile, passwordFile, password, protectedMode }: Pick<Options, 'aclFile' | 'passwordFile' | 'password' | 'protectedMode'>,
+  {
+    aclFile,
+    passwordFile,
+    password,
+    protectedMode,
+  }: Pick<Options, 'aclFile' | 'passwordFile' | 'password' | 'protectedMode'>,
   clock: Clock,
   logger: Logger,
 ): Promise<AccessControl> {

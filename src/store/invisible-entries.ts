@@ -40,10 +40,17 @@ export class InvisibleEntries {
     const { forward } = this.#indexes
     const found: number[] = []
     const isInvalidated = (address: number): boolean => this.#indexes.isInvalidated(address)
-    const stoppedAt = forward.scan(prefix, this.#from ?? prefix, Math.max(steps, MIN_STEPS), false, isInvalidated, (address) => {
-      found.push(address)
-      return true
-    })
+    const stoppedAt = forward.scan(
+      prefix,
+      this.#from ?? prefix,
+      Math.max(steps, MIN_STEPS),
+      false,
+      isInvalidated,
+      (address) => {
+        found.push(address)
+        return true
+      },
+    )
     if (stoppedAt === 0) {
       invisible.shift()
       this.#from = null

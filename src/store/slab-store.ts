@@ -203,7 +203,14 @@ export class SlabStore implements Store {
     }
   }
 
-  peek(key: Buffer, start: number, end: number, into: Entry, slot: number = slotOf(key, start, end), place?: EntryHandle): boolean {
+  peek(
+    key: Buffer,
+    start: number,
+    end: number,
+    into: Entry,
+    slot: number = slotOf(key, start, end),
+    place?: EntryHandle,
+  ): boolean {
     const hash = this.#indexes.hashOf(key, start, end)
     const address = this.#forChange(this.#indexes.tables.find(slot, hash, key, start, end), hash, place)
     if (address === 0) return false
@@ -250,14 +257,18 @@ export class SlabStore implements Store {
     if (this.#indexes.rules.covers(entry.key, entry.keyStart, entry.keyEnd, entry.ms, entry.counter)) return 'stale'
     const known = place !== undefined && place.revision === this.#revision
     const hash = known ? place.hash : this.#indexes.hashOf(entry.key, entry.keyStart, entry.keyEnd)
-    const old = known ? place.address : this.#withoutInvisible(tables.find(slot, hash, entry.key, entry.keyStart, entry.keyEnd))
+    const old = known
+      ? place.address
+      : this.#withoutInvisible(tables.find(slot, hash, entry.key, entry.keyStart, entry.keyEnd))
     if (old !== 0) {
       const order = records.compareVersion(old, entry.ms, entry.counter, entry.writer)
       if (order === 0) return 'same'
       if (order > 0) return 'stale'
-      if (entry.expiresAtMs !== NEVER && !entry.needsTombstone) entry.needsTombstone = records.lastsLongerThan(old, entry.expiresAtMs)
+      if (entry.expiresAtMs !== NEVER && !entry.needsTombstone)
+        entry.needsTombstone = records.lastsLongerThan(old, entry.expiresAtMs)
     }
-    if (entry.keyEnd - entry.keyStart > MAX_KEY_BYTES || entry.valueEnd - entry.valueStart > MAX_VALUE_BYTES) return 'full'
+    if (entry.keyEnd - entry.keyStart > MAX_KEY_BYTES || entry.valueEnd - entry.valueStart > MAX_VALUE_BYTES)
+      return 'full'
     if (entry.tagsLength > 0 && this.#indexes.tagRules.covers(entry)) return this.apply(endOf(entry), nowMs, slot)
     // A value that was changed in place is not copied.
     const hasValue = old !== 0 && records.hasValue(old, entry)
@@ -275,7 +286,9 @@ export class SlabStore implements Store {
     if (writer < 0) return 'full'
     this.#evictor.begin(nowMs, old)
     const applied =
-      old === 0 ? this.#insert(source, slot, hash, writer, mark) : this.#overwrite(old, source, slot, hash, writer, mark, nowMs)
+      old === 0
+        ? this.#insert(source, slot, hash, writer, mark)
+        : this.#overwrite(old, source, slot, hash, writer, mark, nowMs)
     if (applied) {
       this.#newest.note(slot, source)
       this.log?.applied(source, delta)
@@ -305,7 +318,11 @@ export class SlabStore implements Store {
 
   drop(key: Buffer, start: number, end: number, version: Version): boolean {
     const address = this.#find(key, start, end)
-    if (address === 0 || this.#indexes.records.compareVersion(address, version.ms, version.counter, version.writer) !== 0) return false
+    if (
+      address === 0 ||
+      this.#indexes.records.compareVersion(address, version.ms, version.counter, version.writer) !== 0
+    )
+      return false
     this.#revision++
     if (this.log !== null) {
       this.#indexes.records.readInto(address, this.#scanned)
@@ -320,7 +337,12 @@ export class SlabStore implements Store {
    * O(log n) for the first entry and O(1) for each further one. With a rare suffix, O(matches) for
    * the first and O(log n) for each further one.
    */
-  search(query: SearchQuery, nowMs: number, maxSteps: number, visit: (entry: Entry, slot: number) => boolean): Buffer | null {
+  search(
+    query: SearchQuery,
+    nowMs: number,
+    maxSteps: number,
+    visit: (entry: Entry, slot: number) => boolean,
+  ): Buffer | null {
     return this.#search.search(query, nowMs, maxSteps, visit)
   }
 
@@ -491,7 +513,13 @@ export class SlabStore implements Store {
   #addressAt(run: RequestBatch, i: number): number {
     if (run.revision === this.#revision) return run.address[i] as number
     const { buffer, keyStart, keyEnd, slot, hash } = run
-    return this.#indexes.tables.find(slot[i] as number, hash[i] as number, buffer, keyStart[i] as number, keyEnd[i] as number)
+    return this.#indexes.tables.find(
+      slot[i] as number,
+      hash[i] as number,
+      buffer,
+      keyStart[i] as number,
+      keyEnd[i] as number,
+    )
   }
 
   #find(key: Buffer, start: number, end: number): number {
@@ -515,7 +543,15 @@ export class SlabStore implements Store {
     return true
   }
 
-  #overwrite(old: number, entry: Entry, slot: number, hash: number, writer: number, mark: number, nowMs: number): boolean {
+  #overwrite(
+    old: number,
+    entry: Entry,
+    slot: number,
+    hash: number,
+    writer: number,
+    mark: number,
+    nowMs: number,
+  ): boolean {
     const { arena, records } = this.#indexes
     const units = records.unitsFor(entry)
     if (!this.#evictor.fitsWithOld(units, old)) {
@@ -663,7 +699,8 @@ export class SlabStore implements Store {
    */
   #outside(entry: Entry): Entry {
     const hasTagsOutside = entry.tagsLength === 0 || this.#isOutside(entry.tags)
-    if (hasTagsOutside && this.#isOutside(entry.key) && (entry.value === entry.key || this.#isOutside(entry.value))) return entry
+    if (hasTagsOutside && this.#isOutside(entry.key) && (entry.value === entry.key || this.#isOutside(entry.value)))
+      return entry
     return entry.copy()
   }
 

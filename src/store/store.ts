@@ -45,7 +45,14 @@ export type RandomKeyOutcome = 'found' | 'none' | 'unfinished'
  * The names of Redis: which entries may be evicted (all, or those that expire), and which of them
  * first (least recently used, least frequently used, or next to expire).
  */
-export const EVICTION_POLICIES = ['allkeys-lru', 'allkeys-lfu', 'volatile-lru', 'volatile-lfu', 'volatile-ttl', 'noeviction'] as const
+export const EVICTION_POLICIES = [
+  'allkeys-lru',
+  'allkeys-lfu',
+  'volatile-lru',
+  'volatile-lfu',
+  'volatile-ttl',
+  'noeviction',
+] as const
 export type EvictionPolicy = (typeof EVICTION_POLICIES)[number]
 
 /**
@@ -210,7 +217,12 @@ export interface Store {
    * end. `visit` must not change the store. Keys that exist during the whole search are visited
    * exactly once.
    */
-  search(query: SearchQuery, nowMs: number, maxSteps: number, visit: (entry: Entry, slot: number) => boolean): Buffer | null
+  search(
+    query: SearchQuery,
+    nowMs: number,
+    maxSteps: number,
+    visit: (entry: Entry, slot: number) => boolean,
+  ): Buffer | null
 
   /**
    * Visits all entries of a slot, including tombstones and expired ones, until `visit` returns

@@ -45,7 +45,8 @@ export class TagRules {
     if (known !== undefined) known.isReplaced = true
     const added = { hash, ms, counter, number: ++this.last, learnedMs: nowMs, isReplaced: false }
     this.#byHash.set(hash, added)
-    if (this.#rules.push(added) > 2 * this.#byHash.size) this.#rules = this.#rules.filter(({ isReplaced }) => !isReplaced)
+    if (this.#rules.push(added) > 2 * this.#byHash.size)
+      this.#rules = this.#rules.filter(({ isReplaced }) => !isReplaced)
     return true
   }
 

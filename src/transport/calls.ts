@@ -116,7 +116,8 @@ export class Calls implements LinkUser {
 
   /** Best effort. Lost without a connection. */
   tell(name: string, kind: number, body: Buffer): void {
-    if (body.length > MAX_BODY_BYTES) this.#logger.warn({ peer: name, kind, bytes: body.length }, 'message to a member is too long')
+    if (body.length > MAX_BODY_BYTES)
+      this.#logger.warn({ peer: name, kind, bytes: body.length }, 'message to a member is too long')
     else this.#outboxes.get(name)?.put(kind, TELL, 0, body)
   }
 
@@ -129,7 +130,8 @@ export class Calls implements LinkUser {
     this.#outboxes.set(link.peer.name, outbox)
     for (const listener of this.#openers) listener(link.peer)
     return {
-      message: (message) => this.#read(link, message, (_kind, shape, number, body) => outbox.answered(shape, number, body)),
+      message: (message) =>
+        this.#read(link, message, (_kind, shape, number, body) => outbox.answered(shape, number, body)),
       closed: () => {
         if (this.#outboxes.get(link.peer.name) === outbox) this.#outboxes.delete(link.peer.name)
         this.#failedTotal += outbox.fail()
@@ -141,7 +143,8 @@ export class Calls implements LinkUser {
     const outbox = new Outbox(link, this.#clock, this.#logger, () => this.#messagesTotal++)
     this.#accepted.add(link)
     return {
-      message: (message) => this.#read(link, message, (kind, shape, number, body) => this.#serve(link, outbox, kind, shape, number, body)),
+      message: (message) =>
+        this.#read(link, message, (kind, shape, number, body) => this.#serve(link, outbox, kind, shape, number, body)),
       closed: () => {
         this.#accepted.delete(link)
         outbox.fail()
@@ -160,7 +163,10 @@ export class Calls implements LinkUser {
       handler(link.peer, body, shape === CALL ? (answer) => outbox.answer(kind, number, answer) : null)
     } catch (error) {
       if (!(error instanceof MalformedError)) throw error
-      this.#logger.warn({ peer: link.peer.name, kind, why: error.message }, 'connection closed: invalid request from a member')
+      this.#logger.warn(
+        { peer: link.peer.name, kind, why: error.message },
+        'connection closed: invalid request from a member',
+      )
       if (shape === CALL) fail()
     }
   }
@@ -176,7 +182,10 @@ export class Calls implements LinkUser {
       }
     } catch (error) {
       if (!(error instanceof MalformedError)) throw error
-      this.#logger.warn({ peer: link.peer.name, why: error.message }, 'connection closed: invalid message from a member')
+      this.#logger.warn(
+        { peer: link.peer.name, why: error.message },
+        'connection closed: invalid message from a member',
+      )
       link.close()
     }
   }

@@ -66,7 +66,12 @@ type Duplex = grpc.ClientDuplexStream<Buffer, Buffer> | grpc.ServerDuplexStream<
 const METHODS: Record<Channel, grpc.MethodDefinition<Buffer, Buffer>> = loadMethods()
 
 /** HTTP/2 needs about 400 bytes before the first message, and the largest handshake 700. */
-const UNTRUSTED_LIMITS: UntrustedLimits = { maxConnections: 64, maxBytes: 64 * 4096, maxBytesEach: 4096, timeoutMs: 5000 }
+const UNTRUSTED_LIMITS: UntrustedLimits = {
+  maxConnections: 64,
+  maxBytes: 64 * 4096,
+  maxBytesEach: 4096,
+  timeoutMs: 5000,
+}
 
 /** The first byte of a TLS connection: a handshake record (RFC 8446, section 5.1). */
 const TLS_HANDSHAKE = 0x16
@@ -108,10 +113,16 @@ export class GrpcStreams implements StreamTransport {
       this.#untrusted.add(socket)
       if (!security.hasKeys) injector.injectConnection(socket)
       else if (security.required) this.#tls.emit('connection', socket)
-      else whenSent(socket, (first) => (first === TLS_HANDSHAKE ? this.#tls.emit('connection', socket) : injector.injectConnection(socket)))
+      else
+        whenSent(socket, (first) =>
+          first === TLS_HANDSHAKE ? this.#tls.emit('connection', socket) : injector.injectConnection(socket),
+        )
     })
     const service: grpc.ServiceDefinition = Object.fromEntries(CHANNELS.map((channel) => [channel, METHODS[channel]]))
-    const handlers = CHANNELS.map((channel) => [channel, (call: grpc.ServerDuplexStream<Buffer, Buffer>) => this.#arrived(call, channel)])
+    const handlers = CHANNELS.map((channel) => [
+      channel,
+      (call: grpc.ServerDuplexStream<Buffer, Buffer>) => this.#arrived(call, channel),
+    ])
     this.#server.addService(service, Object.fromEntries(handlers))
   }
 
@@ -134,7 +145,12 @@ export class GrpcStreams implements StreamTransport {
     const credentials = isSecure ? this.#security.credentials() : grpc.credentials.createInsecure()
     const client = new grpc.Client(to, credentials, CONNECTION_OPTIONS)
     const method = METHODS[channel]
-    const call = client.makeBidiStreamRequest(method.path, method.requestSerialize, method.responseDeserialize, new grpc.Metadata())
+    const call = client.makeBidiStreamRequest(
+      method.path,
+      method.requestSerialize,
+      method.responseDeserialize,
+      new grpc.Metadata(),
+    )
     if (hasKeys && !required) this.#chooseNext(call, to, isSecure)
     return this.#track(
       call,
@@ -240,7 +256,12 @@ function whenSent(socket: Socket, then: (first: number) => void): void {
   })
 }
 
-function openStream(call: Duplex, handlers: MessageStreamHandlers, release: () => void, end: () => void): MessageStream {
+function openStream(
+  call: Duplex,
+  handlers: MessageStreamHandlers,
+  release: () => void,
+  end: () => void,
+): MessageStream {
   let over = false
   let queuedBytes = 0
   const memory = new MessagePool()

@@ -11,7 +11,14 @@ import type { Clock, Timer } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
 import type { Random } from '../lib/random.ts'
 import { PROTOCOL_MAX, PROTOCOL_MIN } from '../model/peer-protocol.ts'
-import { type Address, CHANNELS, type Channel, type MessageStream, type MessageStreamHandlers, type StreamTransport } from './transport.ts'
+import {
+  type Address,
+  CHANNELS,
+  type Channel,
+  type MessageStream,
+  type MessageStreamHandlers,
+  type StreamTransport,
+} from './transport.ts'
 
 export interface PeerIdentity {
   readonly name: string
@@ -127,7 +134,9 @@ export class Links {
         const user = this.#users.get(channel)
         if (peer === null || user === undefined) return
         introduced()
-        handlers = user.accepted(linkOver(stream, peer, channel, () => this.#options.clock.soon(() => ended('given up here'))))
+        handlers = user.accepted(
+          linkOver(stream, peer, channel, () => this.#options.clock.soon(() => ended('given up here'))),
+        )
       },
       closed: ended,
     }
@@ -227,7 +236,9 @@ class PeerLinks {
           established = true
           this.#handlers.set(
             channel,
-            user.dialled(linkOver(stream, this.peer, channel, () => this.#options.clock.soon(() => ended('given up here')))),
+            user.dialled(
+              linkOver(stream, this.peer, channel, () => this.#options.clock.soon(() => ended('given up here'))),
+            ),
           )
         } else {
           this.#options.logger.warn({ peer: this.peer.name, channel, why: refusal }, 'connection rejected by a member')

@@ -31,7 +31,15 @@ const MAX_TIMEOUT_MS = 60_000
 
 /** First byte of a response: the receiver's response follows, or how the call failed. */
 const ANSWERED = 0
-const FAILURES: readonly (CallFailure | null)[] = [null, 'unreachable', 'lost', 'busy', 'refused', 'too large', 'answer too large']
+const FAILURES: readonly (CallFailure | null)[] = [
+  null,
+  'unreachable',
+  'lost',
+  'busy',
+  'refused',
+  'too large',
+  'answer too large',
+]
 
 export interface RelayOptions {
   readonly calls: Calls
@@ -101,7 +109,13 @@ export class Relay {
 
   #detour(way: string, to: PeerIdentity, kind: number, body: Buffer, timeoutMs: number, done: CallDone): void {
     this.#detouredTotal++
-    const envelope = new ByteWriter(body.length + 64).text(to.name).u48(to.generation).u8(kind).u32(timeoutMs).block(body).toBuffer()
+    const envelope = new ByteWriter(body.length + 64)
+      .text(to.name)
+      .u48(to.generation)
+      .u8(kind)
+      .u32(timeoutMs)
+      .block(body)
+      .toBuffer()
     this.#calls.call(way, KIND_RELAY, envelope, timeoutMs + MARGIN_MS, (failure, answer) => {
       if (answer === null) {
         // A member without support for envelopes has not forwarded the call.

@@ -16,7 +16,14 @@
  */
 import { constants, hkdfSync } from 'node:crypto'
 import type { Socket } from 'node:net'
-import { type ConnectionOptions, checkServerIdentity, connect, createServer, type Server, type TLSSocket } from 'node:tls'
+import {
+  type ConnectionOptions,
+  checkServerIdentity,
+  connect,
+  createServer,
+  type Server,
+  type TLSSocket,
+} from 'node:tls'
 import * as grpc from '@grpc/grpc-js'
 import { NO_BYTES } from '../lib/bytes.ts'
 import type { Certificate } from '../lib/certificate.ts'
@@ -84,7 +91,8 @@ export class StreamSecurity {
       this.#keys.find((key) => key.identity === identity)?.psk ?? null
     const proof = this.#own === null ? { pskCallback } : { ...filesOf(this.#own), requestCert: true }
     this.#server = createServer({ ...TLS, handshakeTimeout: timeoutMs, ...proof }, (socket) => {
-      if (this.#own === null || checkServerIdentity(this.#own.name, socket.getPeerCertificate()) === undefined) accepted(socket)
+      if (this.#own === null || checkServerIdentity(this.#own.name, socket.getPeerCertificate()) === undefined)
+        accepted(socket)
       else socket.destroy()
     })
     return this.#server.on('tlsClientError', (_error, socket) => socket.destroy())
@@ -94,11 +102,17 @@ export class StreamSecurity {
   credentials(): grpc.ChannelCredentials {
     const own = this.#own
     if (own === null) return new MemberCredentials({ ...TLS, pskCallback: () => this.#keys[0] as PreSharedKey })
-    return new MemberCredentials({ ...TLS, ...filesOf(own), checkServerIdentity: (_host, peer) => checkServerIdentity(own.name, peer) })
+    return new MemberCredentials({
+      ...TLS,
+      ...filesOf(own),
+      checkServerIdentity: (_host, peer) => checkServerIdentity(own.name, peer),
+    })
   }
 }
 
-function filesOf({ certificate: { cert, key, ca } }: MemberCertificate): Pick<ConnectionOptions, 'cert' | 'key' | 'ca'> {
+function filesOf({
+  certificate: { cert, key, ca },
+}: MemberCertificate): Pick<ConnectionOptions, 'cert' | 'key' | 'ca'> {
   // Without a CA, Node.js would accept those of web sites.
   return { cert, key, ca: ca ?? [] }
 }

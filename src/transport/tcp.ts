@@ -68,10 +68,18 @@ export class TcpExchanges implements ExchangeTransport {
     return formatAddress(bound.address, bound.port)
   }
 
-  exchange(to: Address, message: Buffer, timeoutMs: number, done: (error: Error | null, answer: Buffer | null) => void): void {
+  exchange(
+    to: Address,
+    message: Buffer,
+    timeoutMs: number,
+    done: (error: Error | null, answer: Buffer | null) => void,
+  ): void {
     const target = parseAddress(to)
     if (target === null || message.length > MAX_MESSAGE_BYTES || this.#closed) {
-      const error = target === null ? new Error(`${to} is not a valid address`) : new RangeError(`a message of ${message.length} bytes`)
+      const error =
+        target === null
+          ? new Error(`${to} is not a valid address`)
+          : new RangeError(`a message of ${message.length} bytes`)
       this.#options.clock.soon(() => {
         if (!this.#closed) done(error, null)
       })
@@ -86,7 +94,9 @@ export class TcpExchanges implements ExchangeTransport {
       socket.destroy()
       if (!this.#closed) done(error, answer)
     }
-    const timer = this.#options.clock.after(timeoutMs, () => finish(new Error(`no answer within ${timeoutMs} ms`), null))
+    const timer = this.#options.clock.after(timeoutMs, () =>
+      finish(new Error(`no answer within ${timeoutMs} ms`), null),
+    )
     socket.on('error', (error) => finish(error, null))
     socket.on('close', () => finish(new Error('the connection ended without an answer'), null))
     readMessage(socket, (error, answer) => finish(error, answer))

@@ -35,7 +35,12 @@ export interface ExchangeTransport {
    * Sends one message and waits for the response. `done` is called exactly once, with the response
    * or an error, at the latest after `timeoutMs`.
    */
-  exchange(to: Address, message: Buffer, timeoutMs: number, done: (error: Error | null, answer: Buffer | null) => void): void
+  exchange(
+    to: Address,
+    message: Buffer,
+    timeoutMs: number,
+    done: (error: Error | null, answer: Buffer | null) => void,
+  ): void
   /**
    * Sets the single handler. It responds by calling `respond` once. Otherwise the exchange times
    * out.

@@ -38,7 +38,8 @@ export class UdpPackets implements PacketTransport {
     this.#socket = createSocket({ type: this.#isIPv6 ? 'udp6' : 'udp4' })
     this.#socket.on('message', (packet, { address, port }) => {
       // Members never send longer packets.
-      if (this.#state === 'bound' && packet.length <= MAX_PACKET_BYTES) this.#receive?.(packet, formatAddress(address, port))
+      if (this.#state === 'bound' && packet.length <= MAX_PACKET_BYTES)
+        this.#receive?.(packet, formatAddress(address, port))
     })
   }
 
@@ -63,7 +64,8 @@ export class UdpPackets implements PacketTransport {
   }
 
   send(to: Address, packet: Buffer): void {
-    if (packet.length > MAX_PACKET_BYTES) throw new RangeError(`a packet of ${packet.length} bytes is over ${MAX_PACKET_BYTES}`)
+    if (packet.length > MAX_PACKET_BYTES)
+      throw new RangeError(`a packet of ${packet.length} bytes is over ${MAX_PACKET_BYTES}`)
     const target = parseAddress(to)
     if (this.#state !== 'bound' || target === null) return
     // An IPv6 socket needs IPv4 addresses in their mapped form (RFC 4291, 2.5.5.2).

@@ -14,7 +14,8 @@ test('without configuration: any client may use all keys, and only clients on th
   const access = accessWith()
   assert.ok(access.anonymous(true)?.mayRun('config|set'))
   const stranger = access.anonymous(false)
-  for (const command of ['get', 'set', 'flushall', 'config|get', 'client|list', 'eval']) assert.ok(stranger?.mayRun(command), command)
+  for (const command of ['get', 'set', 'flushall', 'config|get', 'client|list', 'eval'])
+    assert.ok(stranger?.mayRun(command), command)
   for (const command of ['config|set', 'client|kill', 'client|pause', 'cluster|join', 'debug'])
     assert.not(stranger?.mayRun(command), command)
   assert.ok(stranger?.readsAllKeys && stranger.writesAllKeys)
@@ -75,7 +76,8 @@ test('new users take effect at once, raise the version and are announced', () =>
 })
 
 test('a client is on this machine if it uses loopback, or if both ends have one address', () => {
-  for (const address of ['127.0.0.1', '127.8.8.8', '::1', '::ffff:127.0.0.1']) assert.ok(isSameMachine(address, '0.0.0.0'), address)
+  for (const address of ['127.0.0.1', '127.8.8.8', '::1', '::ffff:127.0.0.1'])
+    assert.ok(isSameMachine(address, '0.0.0.0'), address)
   assert.ok(isSameMachine('10.0.0.1', '10.0.0.1'))
   assert.not(isSameMachine('10.0.0.2', '10.0.0.1'))
   assert.not(isSameMachine('::ffff:10.127.0.1', '::1'))

@@ -95,7 +95,10 @@ for (const [text, error] of [
   ['users a', "line 1: the line must begin with 'user' and a name"],
   ['user', "line 1: the line must begin with 'user' and a name"],
   ['user a ~* ~b', "line 1: rule 2 of user 'a': a pattern after all keys has no effect: put 'resetkeys' before it"],
-  ['user a &* &b', "line 1: rule 2 of user 'a': a channel after all channels has no effect: put 'resetchannels' before it"],
+  [
+    'user a &* &b',
+    "line 1: rule 2 of user 'a': a channel after all channels has no effect: put 'resetchannels' before it",
+  ],
   ['user a %X~b', "line 1: rule 1 of user 'a': '%X~b' must begin with %R~, %W~ or %RW~"],
   ['user a (~b +get)', "line 1: rule 1 of user 'a': selectors are not supported: define another user instead"],
   ['user a #SECRET', "line 1: rule 1 of user 'a': a password hash has 64 hexadecimal digits in lower case"],

@@ -21,7 +21,10 @@ test('warnings before the header of redis-benchmark are ignored', () => {
 test('a missing value in the output of redis-benchmark is an error', () => {
   assert.throws(() => parseRedisBenchmark(CSV, 'INCR'), /had unexpected output/)
   assert.throws(() => parseRedisBenchmark('', 'SET'), /had unexpected output/)
-  assert.throws(() => parseRedisBenchmark('"test","rps","p99_latency_ms"\n"SET","inf"\n', 'SET'), /had unexpected output/)
+  assert.throws(
+    () => parseRedisBenchmark('"test","rps","p99_latency_ms"\n"SET","inf"\n', 'SET'),
+    /had unexpected output/,
+  )
 })
 
 const wrkText = (p99: string, trouble = ''): string => `Running 5s test @ http://127.0.0.1:8080/

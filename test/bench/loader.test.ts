@@ -32,7 +32,11 @@ test.after.each(({ server }) => {
   server.close()
 })
 
-async function withLoader({ server }: Context, dialect: Dialect, run: (loader: Loader) => Promise<void>): Promise<void> {
+async function withLoader(
+  { server }: Context,
+  dialect: Dialect,
+  run: (loader: Loader) => Promise<void>,
+): Promise<void> {
   const loader = await Loader.connect((server.address() as AddressInfo).port, dialect)
   try {
     await run(loader)

@@ -7,12 +7,18 @@ const test = suite('bench/report')
 const PAGE = 'before\n\n<!-- bench: begin -->\nold\n<!-- bench: end -->\n\nafter\n'
 
 test('only the text between the markers is replaced', () => {
-  assert.is(withReport(PAGE, 'bench', 'new'), 'before\n\n<!-- bench: begin -->\n\nnew\n\n<!-- bench: end -->\n\nafter\n')
+  assert.is(
+    withReport(PAGE, 'bench', 'new'),
+    'before\n\n<!-- bench: begin -->\n\nnew\n\n<!-- bench: end -->\n\nafter\n',
+  )
 })
 
 test('each part of a page is replaced separately', () => {
   const page = `${PAGE}<!-- bench cluster: begin -->\n<!-- bench cluster: end -->\n`
-  assert.is(withReport(page, 'bench cluster', 'new'), `${PAGE}<!-- bench cluster: begin -->\n\nnew\n\n<!-- bench cluster: end -->\n`)
+  assert.is(
+    withReport(page, 'bench cluster', 'new'),
+    `${PAGE}<!-- bench cluster: begin -->\n\nnew\n\n<!-- bench cluster: end -->\n`,
+  )
 })
 
 test('a second run with the same results changes nothing', () => {

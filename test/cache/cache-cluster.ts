@@ -65,7 +65,10 @@ export class CacheCluster {
   }
 
   /** Runs `ask` until its callback was called exactly once. */
-  wait<T>(ask: (done: (error: CacheError | null, answer: T) => void) => void, limitMs: number = TIMEOUT_MS + 1000): T | string {
+  wait<T>(
+    ask: (done: (error: CacheError | null, answer: T) => void) => void,
+    limitMs: number = TIMEOUT_MS + 1000,
+  ): T | string {
     const answers: (T | string)[] = []
     ask((error, answer) => {
       answers.push(error?.code ?? answer)

@@ -108,7 +108,11 @@ test('an absolute expiry may be in the past, but not after the latest expiry', (
   for (const expiryMs of [LATEST_MS + 1, Number.NaN, Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY]) {
     const { cache, member } = setting()
     assert.is(ask(cache, setOf('k', 'v', { expiry: EXPIRY_AT, expiryMs })).state, 'TTL_INVALID', `${expiryMs}`)
-    assert.is(ask(cache, operationOf(OPERATION_EXPIRE, 'k', '', { expiry: EXPIRY_AT, expiryMs })).state, 'TTL_INVALID', `${expiryMs}`)
+    assert.is(
+      ask(cache, operationOf(OPERATION_EXPIRE, 'k', '', { expiry: EXPIRY_AT, expiryMs })).state,
+      'TTL_INVALID',
+      `${expiryMs}`,
+    )
     assert.is(member.written.length, 0)
   }
   for (const expiryMs of [LATEST_MS, EPOCH_MS, 1, 0, -1, -LATEST_MS]) {
@@ -207,7 +211,12 @@ test('pairs that are written but not acknowledged are listed separately', () => 
     keys.map((key) => ({ ...request(key), ack: ACK_REPLICA })),
     (_error, many) => {
       if (many === null) return
-      result = { set: many.set, failed: many.failed.map(String), unconfirmed: many.unconfirmed.map(String), code: many.error?.code }
+      result = {
+        set: many.set,
+        failed: many.failed.map(String),
+        unconfirmed: many.unconfirmed.map(String),
+        code: many.error?.code,
+      }
     },
   )
   assert.is(member.awaited.length, 3)
@@ -260,7 +269,8 @@ test('each operation is counted at the member that received it', () => {
     () => {},
   )
   clock.advance(10)
-  const { getsTotal, hitsTotal, setsTotal, deletesTotal, otherOperationsTotal, transactionsTotal, forwardedTotal } = cache.stats()
+  const { getsTotal, hitsTotal, setsTotal, deletesTotal, otherOperationsTotal, transactionsTotal, forwardedTotal } =
+    cache.stats()
   assert.equal(
     { getsTotal, setsTotal, deletesTotal, otherOperationsTotal, transactionsTotal, forwardedTotal },
     { getsTotal: 4, setsTotal: 3, deletesTotal: 1, otherOperationsTotal: 1, transactionsTotal: 1, forwardedTotal: 4 },
@@ -292,7 +302,10 @@ test('all pairs are validated in time slices before the first write', async () =
   const set = (some: typeof requests): Promise<[string | undefined, number | undefined]> =>
     new Promise((resolve) => cache.setMany(some, (error, result) => resolve([error?.code, result?.set])))
   const size = (): Promise<number> => new Promise((resolve) => cache.size((_error, keys) => resolve(keys)))
-  assert.equal(await set([...requests, { ...requests[0], key: Buffer.alloc(0) } as (typeof requests)[0]]), ['KEY_INVALID', undefined])
+  assert.equal(await set([...requests, { ...requests[0], key: Buffer.alloc(0) } as (typeof requests)[0]]), [
+    'KEY_INVALID',
+    undefined,
+  ])
   assert.is(await size(), 0)
   assert.equal(await set(requests), [undefined, 12_000])
   assert.is(await size(), 12_000)

@@ -3,7 +3,14 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Cache, SlotPage } from '../../src/cache/cache.ts'
-import { EXPIRY_IN, IF_ABSENT, IF_LEASE, OPERATION_COPY, OPERATION_LEASE, OPERATION_RENAME } from '../../src/cache/operation.ts'
+import {
+  EXPIRY_IN,
+  IF_ABSENT,
+  IF_LEASE,
+  OPERATION_COPY,
+  OPERATION_LEASE,
+  OPERATION_RENAME,
+} from '../../src/cache/operation.ts'
 import { slotOf, slotOfClientKey } from '../../src/model/slot.ts'
 import { clientKey, databaseOf, storedKey } from '../../src/model/stored-key.ts'
 import { tagList } from '../../src/model/tags.ts'
@@ -37,7 +44,12 @@ class Scene {
   }
 
   keys(index: number): string[] {
-    const scan = this.database(index).scan({ prefix: Buffer.alloc(0), suffix: Buffer.alloc(0), after: null, values: false })
+    const scan = this.database(index).scan({
+      prefix: Buffer.alloc(0),
+      suffix: Buffer.alloc(0),
+      after: null,
+      values: false,
+    })
     const keys: string[] = []
     for (let done = false; !done; ) {
       this.cluster.wait((answered) =>
@@ -100,7 +112,9 @@ test('scans, sizes and random keys have the keys of one database, as clients sen
     assert.is(new Set(found).size, count)
     assert.is(found.length, count)
   }
-  const random = new Set(Array.from({ length: 60 }, () => String(scene.cluster.wait((done) => scene.database(3).randomKey(done)))))
+  const random = new Set(
+    Array.from({ length: 60 }, () => String(scene.cluster.wait((done) => scene.database(3).randomKey(done)))),
+  )
   assert.ok(random.size > 2 && [...random].every((key) => KEYS.includes(key)))
   assert.is(
     scene.cluster.wait((done) => scene.database(4).randomKey(done)),
@@ -132,8 +146,10 @@ test('a flush deletes the keys of one database, or of all', () => {
 test('an invalidation concerns the keys with the prefix in one database', () => {
   const scene = new Scene()
   const prefix = Buffer.from('user:')
-  const counts = (): unknown[] => [0, 1].map((index) => scene.cluster.wait((done) => scene.database(index).count(prefix, done)))
-  for (const index of [0, 1]) for (let i = 0; i < 40; i++) scene.set(index, `${i % 2 === 0 ? 'user' : 'cart'}:${i}`, 'v')
+  const counts = (): unknown[] =>
+    [0, 1].map((index) => scene.cluster.wait((done) => scene.database(index).count(prefix, done)))
+  for (const index of [0, 1])
+    for (let i = 0; i < 40; i++) scene.set(index, `${i % 2 === 0 ? 'user' : 'cart'}:${i}`, 'v')
   assert.equal(counts(), [20, 20])
   scene.cluster.wait((done) => scene.database(1).invalidate(prefix, done))
   assert.equal(counts(), [20, 0])
@@ -147,7 +163,8 @@ test('an invalidation concerns the keys with the prefix in one database', () => 
 test('tags belong to one database, and follow a key that is renamed to another member', () => {
   const scene = new Scene()
   const tags = [Buffer.from('t')]
-  const counts = (): unknown[] => [0, 1].map((index) => scene.cluster.wait((done) => scene.database(index).count({ tags }, done)))
+  const counts = (): unknown[] =>
+    [0, 1].map((index) => scene.cluster.wait((done) => scene.database(index).count({ tags }, done)))
   for (let i = 0; i < 20; i++) {
     for (const operation of [
       setOf(`k${i}`, 'v').setTags(tagList(tags)),

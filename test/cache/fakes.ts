@@ -28,7 +28,14 @@ export class FakeMember implements SlotOwnership, CacheCalls {
   readonly routes = new Map<number, 'here' | string | null>()
   otherwise: 'here' | string | null = 'here'
   readonly adopted: { readonly term: Term; readonly slots: number[] }[] = []
-  readonly written: { key: string; tombstone: boolean; ms: number; counter: number; writer: string; expiresAtMs: number }[] = []
+  readonly written: {
+    key: string
+    tombstone: boolean
+    ms: number
+    counter: number
+    writer: string
+    expiresAtMs: number
+  }[] = []
   routeVersion = 1
   primaryVersion = 1
   ownerVersion = 0
@@ -41,7 +48,12 @@ export class FakeMember implements SlotOwnership, CacheCalls {
     this.name = name
     this.#network = network
     this.hybrid = new HybridClock(network.clock)
-    const options = { maxMemoryBytes: 64 * 1024 * 1024, evictionPolicy: 'allkeys-lru', tombstoneMs: 900_000, ...storeOptions } as const
+    const options = {
+      maxMemoryBytes: 64 * 1024 * 1024,
+      evictionPolicy: 'allkeys-lru',
+      tombstoneMs: 900_000,
+      ...storeOptions,
+    } as const
     this.store = createStore(options, new SeededRandom(1))
     network.members.set(name, this)
   }
@@ -201,7 +213,12 @@ export class FakeMember implements SlotOwnership, CacheCalls {
     this.noOps.push(slot)
   }
 
-  countInSyncReplicas(slots: Iterable<number>, _wanted: number, _timeoutMs: number, done: (replicas: number) => void): void {
+  countInSyncReplicas(
+    slots: Iterable<number>,
+    _wanted: number,
+    _timeoutMs: number,
+    done: (replicas: number) => void,
+  ): void {
     done(Math.min(...[...slots].map((slot) => this.replicas.get(slot) ?? 0)))
   }
 
@@ -216,7 +233,13 @@ export class FakeMember implements SlotOwnership, CacheCalls {
     return this.#network.tables.get(name)
   }
 
-  call(name: string, kind: number, body: Buffer, timeoutMs: number, done: (failure: string | null, body: Buffer | null) => void): void {
+  call(
+    name: string,
+    kind: number,
+    body: Buffer,
+    timeoutMs: number,
+    done: (failure: string | null, body: Buffer | null) => void,
+  ): void {
     this.#network.call(this, name, kind, body, timeoutMs, done)
   }
 
@@ -230,7 +253,10 @@ export class FakeMember implements SlotOwnership, CacheCalls {
   }
 
   put(key: string, value: string, change: (entry: Entry) => void = () => {}): void {
-    const entry = new Entry().setKey(Buffer.from(key)).setValue(Buffer.from(value)).setVersion(this.hybrid.physicalMs(), 0, this.name)
+    const entry = new Entry()
+      .setKey(Buffer.from(key))
+      .setValue(Buffer.from(value))
+      .setVersion(this.hybrid.physicalMs(), 0, this.name)
     entry.kind = VALUE_STRING
     change(entry)
     this.store.apply(entry, this.hybrid.physicalMs())
@@ -255,7 +281,10 @@ export class FakeNetwork {
    * How calls to a member fail, by its name, or by its name and the kind of call (`b 26`):
    * immediately, or with a lost response after the execution.
    */
-  readonly failing = new Map<string, 'unreachable' | 'busy' | 'lost' | 'answer lost' | 'refused' | 'too large' | 'answer too large'>()
+  readonly failing = new Map<
+    string,
+    'unreachable' | 'busy' | 'lost' | 'answer lost' | 'refused' | 'too large' | 'answer too large'
+  >()
 
   constructor(clock: FakeClock) {
     this.clock = clock

@@ -7,7 +7,13 @@ import { readOptions } from '../../src/config/options.ts'
 const test = suite('deploy.yaml')
 
 const manifest = readFileSync(new URL('../../deploy.yaml', import.meta.url), 'utf8')
-const MACHINE = { hostname: 'jackdaw-0', addresses: ['10.0.0.1'], memoryLimitBytes: 512 * 2 ** 20, cpuLimit: null, openFilesLimit: null }
+const MACHINE = {
+  hostname: 'jackdaw-0',
+  addresses: ['10.0.0.1'],
+  memoryLimitBytes: 512 * 2 ** 20,
+  cpuLimit: null,
+  openFilesLimit: null,
+}
 /** Fields that Kubernetes fills in, with their maximum length. */
 const FIELDS: Readonly<Record<string, string>> = {
   'metadata.name': 'jackdaw-0',
@@ -54,7 +60,17 @@ test('ports and stop times match the option table', () => {
   assert.is(options.stopTimeoutMs, OPTION_TABLE.stopTimeoutMs.fallback)
   const ports = [...manifest.matchAll(/containerPort: (\d+)/g)].map(([, port]) => Number(port))
   const { httpPort, respPort, clusterPort, textPort, grpcPort, gossipPort, peerPort, adminPort } = options
-  assert.equal(ports, [httpPort, respPort, clusterPort, textPort, grpcPort, gossipPort, gossipPort, peerPort, adminPort])
+  assert.equal(ports, [
+    httpPort,
+    respPort,
+    clusterPort,
+    textPort,
+    grpcPort,
+    gossipPort,
+    gossipPort,
+    peerPort,
+    adminPort,
+  ])
 })
 
 test('the manifest has no pod of helm test', () => {

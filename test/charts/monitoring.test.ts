@@ -33,13 +33,16 @@ async function sampled(): Promise<ReadonlyMap<string, Sampled>> {
   const found = new Map<string, Sampled>()
   for (const { name, kind, labels } of described.list()) {
     if (kind !== 'histogram') found.set(name, { kind, labels })
-    else for (const suffix of ['bucket', 'sum', 'count']) found.set(`${name}_${suffix}`, { kind: 'counter', labels: [...labels, 'le'] })
+    else
+      for (const suffix of ['bucket', 'sum', 'count'])
+        found.set(`${name}_${suffix}`, { kind: 'counter', labels: [...labels, 'le'] })
   }
   const node = new Metrics('0')
   node.observeProcess()
   for (const [, name = '', kind = ''] of (await node.text()).matchAll(/^# TYPE (\S+) (\S+)$/gm)) {
     const names = kind === 'histogram' ? ['bucket', 'sum', 'count'].map((suffix) => `${name}_${suffix}`) : [name]
-    for (const each of names) if (!found.has(each)) found.set(each, { kind: kind === 'gauge' ? kind : 'counter', labels: null })
+    for (const each of names)
+      if (!found.has(each)) found.set(each, { kind: kind === 'gauge' ? kind : 'counter', labels: null })
   }
   return found
 }
@@ -57,7 +60,9 @@ function uses(expressions: string): readonly { name: string; matched: readonly s
 
 function dashboardExpressions(): string {
   const dashboard = JSON.parse(text('charts/jackdaw/dashboards/jackdaw.json'))
-  const panels = dashboard.panels.flatMap(({ targets = [] }: { targets?: { expr: string }[] }) => targets.map(({ expr }) => expr))
+  const panels = dashboard.panels.flatMap(({ targets = [] }: { targets?: { expr: string }[] }) =>
+    targets.map(({ expr }) => expr),
+  )
   const variables = dashboard.templating.list.map(({ query }: { query: string | { query: string } }) =>
     typeof query === 'string' ? '' : query.query,
   )
@@ -82,7 +87,8 @@ for (const [what, expressions] of [
       assert.ok(metric !== undefined, name)
       // Prometheus adds `pod` and `namespace`.
       const labels = metric?.labels ?? matched
-      for (const label of matched) assert.ok(['pod', 'namespace', ...labels].includes(label), `${name} has no label ${label}`)
+      for (const label of matched)
+        assert.ok(['pod', 'namespace', ...labels].includes(label), `${name} has no label ${label}`)
       assert.ok(!rated || metric?.kind === 'counter', `${name} is no counter`)
     }
   })
@@ -98,7 +104,8 @@ test('every alert has a runbook, and every runbook an alert', () => {
 })
 
 test('every alert has a severity', () => {
-  for (const { name, severity } of describedAlerts()) assert.ok(['critical', 'warning', 'info'].includes(severity), name)
+  for (const { name, severity } of describedAlerts())
+    assert.ok(['critical', 'warning', 'info'].includes(severity), name)
 })
 
 test('alerts and panels select one release, because a namespace may have several', () => {
@@ -107,11 +114,13 @@ test('alerts and panels select one release, because a namespace may have several
     [...targets, ...list].map(({ expr }: { expr: string }) => expr),
   )
   assert.ok(expressions.length > 30)
-  for (const [selector] of expressions.join('\n').matchAll(/\{[^}]*\}/g)) assert.ok(selector.includes('pod=~"$release-[0-9]+"'), selector)
+  for (const [selector] of expressions.join('\n').matchAll(/\{[^}]*\}/g))
+    assert.ok(selector.includes('pod=~"$release-[0-9]+"'), selector)
   for (const [name] of expressions.join('\n').matchAll(/jackdaw_[a-z0-9_]+(?!\{|[a-z0-9_])/g))
     assert.unreachable(`${name} is asked of all releases`)
   const alerts = text('charts/jackdaw/alerts.yaml').replace(/^ {4}\w+: .*$|^#.*$/gm, '')
-  for (const [selector] of alerts.matchAll(/jackdaw_[a-z0-9_]+(?:\{[^}]*\})?/g)) assert.ok(selector.includes('<selector>'), selector)
+  for (const [selector] of alerts.matchAll(/jackdaw_[a-z0-9_]+(?:\{[^}]*\})?/g))
+    assert.ok(selector.includes('<selector>'), selector)
 })
 
 test('the panel and the alert for errors count the same responses', () => {

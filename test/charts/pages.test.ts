@@ -12,7 +12,10 @@ const root = fileURLToPath(new URL('../../', import.meta.url))
 const blocks = ['README.md', 'CONTRIBUTING.md', 'charts/*/README.md', 'docs/**/*.md']
   .flatMap((pattern) => globSync(pattern, { cwd: root }))
   .flatMap((page) =>
-    [...readFileSync(root + page, 'utf8').matchAll(/^```sh\n([\s\S]*?)^```$/gm)].map(([, commands = '']) => ({ page, commands })),
+    [...readFileSync(root + page, 'utf8').matchAll(/^```sh\n([\s\S]*?)^```$/gm)].map(([, commands = '']) => ({
+      page,
+      commands,
+    })),
   )
 
 function holds(what: string, rule: (commands: string) => boolean): void {

@@ -2,7 +2,14 @@ import { readFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { describedValues } from '../../scripts/tables/values.ts'
-import { type AnyOptionRow, envOf, flagOf, OPTION_NAMES, OPTION_TABLE, type Options } from '../../src/config/option-table.ts'
+import {
+  type AnyOptionRow,
+  envOf,
+  flagOf,
+  OPTION_NAMES,
+  OPTION_TABLE,
+  type Options,
+} from '../../src/config/option-table.ts'
 import { readOptions } from '../../src/config/options.ts'
 import { formatSize } from '../../src/config/value-type.ts'
 
@@ -21,7 +28,9 @@ interface Schema {
 const page = (name: string): string => readFileSync(new URL(`../../charts/jackdaw/${name}`, import.meta.url), 'utf8')
 /** Returns the content of a template in `_validate-server.tpl`. */
 function section(name: string): string {
-  const found = new RegExp(`define "jackdaw\\.${name}" -}}\\n([^{]*(?:\\{ [^{]*)*)\\{\\{- end`).exec(page('templates/_validate-server.tpl'))
+  const found = new RegExp(`define "jackdaw\\.${name}" -}}\\n([^{]*(?:\\{ [^{]*)*)\\{\\{- end`).exec(
+    page('templates/_validate-server.tpl'),
+  )
   return found?.[1] ?? ''
 }
 const schema: Schema = JSON.parse(page('values.schema.json'))
@@ -84,7 +93,8 @@ test('every value has a description, and every description a value', () => {
   const described = describedValues(page('values.yaml')).map(({ path }) => path)
   const all = leaves(schema, '')
   // A value may be a map without a fixed schema, such as requests and limits.
-  for (const path of described) assert.ok(schemaAt(path) !== undefined || all.some((leaf) => path.startsWith(`${leaf}.`)), path)
+  for (const path of described)
+    assert.ok(schemaAt(path) !== undefined || all.some((leaf) => path.startsWith(`${leaf}.`)), path)
   const expected = all.filter((path) => !/^(?:global|options)\./.test(path))
   const missing = expected.filter((path) => !described.some((other) => path === other || path.startsWith(`${other}.`)))
   // For maps without a fixed schema, the described defaults count.
@@ -104,7 +114,9 @@ test('the schema and the option table have the same limits', () => {
 })
 
 test('every option is set by the chart, has a value, or is omitted on purpose', () => {
-  const set = [...page('templates/_environment.tpl').matchAll(/- name: (JACKDAW_(?!ADDRESSES)[A-Z_]+)$/gm)].map(([, name]) => name)
+  const set = [...page('templates/_environment.tpl').matchAll(/- name: (JACKDAW_(?!ADDRESSES)[A-Z_]+)$/gm)].map(
+    ([, name]) => name,
+  )
   const offered = Object.keys(schemaAt('options')?.properties ?? {})
   const placed = (name: keyof Options) =>
     [set.includes(envOf(name)), offered.includes(name), LEFT_OUT.includes(name)].filter(Boolean).length
@@ -131,8 +143,12 @@ test('the limits and defaults of sizes match the option table', () => {
 })
 
 test('every argument and variable either has a value, is set by the chart, or is allowed', () => {
-  const led = new Map([...section('settings').matchAll(/^([a-z-]+): (.+)$/gm)].map(([, flag = '', value = '']) => [`--${flag}`, value]))
-  const forms = new Map([...section('freeSettings').matchAll(/^([a-z-]+): (.+)$/gm)].map(([, flag = '', form = '']) => [`--${flag}`, form]))
+  const led = new Map(
+    [...section('settings').matchAll(/^([a-z-]+): (.+)$/gm)].map(([, flag = '', value = '']) => [`--${flag}`, value]),
+  )
+  const forms = new Map(
+    [...section('freeSettings').matchAll(/^([a-z-]+): (.+)$/gm)].map(([, flag = '', form = '']) => [`--${flag}`, form]),
+  )
   const free = [...forms.keys()]
   assert.equal([...led.keys(), ...free].toSorted(), OPTION_NAMES.map(flagOf).toSorted())
   for (const name of OPTION_NAMES.filter((each) => forms.has(flagOf(each)))) {
@@ -147,8 +163,15 @@ test('every argument and variable either has a value, is set by the chart, or is
 
 test('the chart and the server accept the same stop times', () => {
   const [, afterDraining] = /\(add (\d+) \(int \$stop\.drainMs\)\)/.exec(page('templates/_validate.tpl')) ?? []
-  const machine = { hostname: 'jackdaw-0', addresses: ['10.0.0.7'], memoryLimitBytes: null, cpuLimit: null, openFilesLimit: null }
-  const stop = (stopTimeoutMs: number) => () => readOptions(['--drain-ms=20000', `--stop-timeout-ms=${stopTimeoutMs}`], {}, machine)
+  const machine = {
+    hostname: 'jackdaw-0',
+    addresses: ['10.0.0.7'],
+    memoryLimitBytes: null,
+    cpuLimit: null,
+    openFilesLimit: null,
+  }
+  const stop = (stopTimeoutMs: number) => () =>
+    readOptions(['--drain-ms=20000', `--stop-timeout-ms=${stopTimeoutMs}`], {}, machine)
   const least = 20_000 + Number(afterDraining)
   assert.is(stop(least)().stopTimeoutMs, least)
   assert.throws(stop(least - 1), /stopTimeoutMs/)

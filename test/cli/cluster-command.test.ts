@@ -41,7 +41,20 @@ test('each member is one line, and problems are shown', async () => {
   assert.equal(
     stdout.split('\n').map((line) => line.split(/ {2,}/)),
     [
-      ['member', 'state', 'ready', 'slots', 'in sync', 'entries', 'bytes', 'lag ms', 'backlog', 'out of sync', 'gossip', 'zone'],
+      [
+        'member',
+        'state',
+        'ready',
+        'slots',
+        'in sync',
+        'entries',
+        'bytes',
+        'lag ms',
+        'backlog',
+        'out of sync',
+        'gossip',
+        'zone',
+      ],
       ['a', 'alive', 'yes', '16384', '16384', '3', '1000', '3', '15', '3', 'host-a:7946', 'east'],
       ['b', 'suspect, leaving', '-', '0', '-', '-', '-', '-', '-', '-', 'host-b:7946', '-'],
       [''],
@@ -57,9 +70,15 @@ test('a single member is not reported as lacking replicas', async () => {
     members: [clusterMember('a'), gone],
     ranges: [{ from: 0, to: SLOT_COUNT - 1, owner: 'a', minorityTerm: false, copies: [] }],
   }
-  assert.is((await ask(alone, [])).stderr, 'seen by a: 16384 slots, 0 without a primary, no replicas: there is only one member\n')
+  assert.is(
+    (await ask(alone, [])).stderr,
+    'seen by a: 16384 slots, 0 without a primary, no replicas: there is only one member\n',
+  )
   const lacking: ClusterSnapshot = { ...alone, members: [clusterMember('a'), clusterMember('b')] }
-  assert.is((await ask(lacking, [])).stderr, 'seen by a: 16384 slots, 0 without a primary, 16384 without an in-sync replica\n')
+  assert.is(
+    (await ask(lacking, [])).stderr,
+    'seen by a: 16384 slots, 0 without a primary, 16384 without an in-sync replica\n',
+  )
 })
 
 test('--json prints the whole report, with ranges if requested', async () => {
@@ -70,7 +89,10 @@ test('--json prints the whole report, with ranges if requested', async () => {
 })
 
 test('the exit code is 1 if a slot has no primary', async () => {
-  const broken: ClusterSnapshot = { ...SNAPSHOT, ranges: [{ from: 0, to: SLOT_COUNT - 1, owner: null, minorityTerm: false, copies: [] }] }
+  const broken: ClusterSnapshot = {
+    ...SNAPSHOT,
+    ranges: [{ from: 0, to: SLOT_COUNT - 1, owner: null, minorityTerm: false, copies: [] }],
+  }
   const { code, stderr } = await ask(broken, [])
   assert.is(code, 1)
   assert.match(stderr, '16384 without a primary')
@@ -79,7 +101,16 @@ test('the exit code is 1 if a slot has no primary', async () => {
 test('explain prints why a key is gone, and has exit code 1 then', async () => {
   const place = { slot: 7, primary: 'a', replicas: [{ name: 'b', inSync: false }] }
   const gone = { ...place, value: null, absence: { reason: 'expired', ms: 1, text: 'It expired 5 s ago.' } }
-  const value = { type: 'json', bytes: 10, memoryBytes: 90, expiresInMs: 1500, writtenMs: 1, writer: 'a', version: '1-0-a', idleMs: 0 }
+  const value = {
+    type: 'json',
+    bytes: 10,
+    memoryBytes: 90,
+    expiresInMs: 1500,
+    writtenMs: 1,
+    writer: 'a',
+    version: '1-0-a',
+    idleMs: 0,
+  }
   const server = await ScriptedServer.start(([, key], peer) =>
     peer.send(bulk(JSON.stringify(String(key) === 'gone' ? gone : { ...place, value, absence: null }))),
   )

@@ -95,7 +95,8 @@ test('missing replicas and missing acknowledgements are errors of the server', (
       const { code, stderr } = await cli('set k v --ack replica')
       assert.equal([code, stderr], [3, 'ERROR: NOREPLICAS Not enough good replicas to write.\n'])
     },
-    ([name], peer) => peer.send(String(name) === 'CLIENT' ? '+OK\r\n' : '-NOREPLICAS Not enough good replicas to write.\r\n'),
+    ([name], peer) =>
+      peer.send(String(name) === 'CLIENT' ? '+OK\r\n' : '-NOREPLICAS Not enough good replicas to write.\r\n'),
   ))
 
 test('a value from stdin is returned unchanged with --raw', () =>
@@ -189,7 +190,10 @@ test('invalid input exits with 2 and an error message, and sends nothing', () =>
       ['get k --address a:b', 'ERROR: `a:b` is not a valid address'],
       ['set k', 'ERROR: give the value either after the key or with --stdin'],
       ['set k v --stdin', 'ERROR: give the value either'],
-      ['set k v --if-absent --if-present', 'ERROR: only one of --if-absent, --if-present and --if-version can be given'],
+      [
+        'set k v --if-absent --if-present',
+        'ERROR: only one of --if-absent, --if-present and --if-version can be given',
+      ],
       ['set k v --ttl 0', 'It must be a duration'],
       ['delete', 'ERROR: give keys either'],
       ['delete a --key b', 'ERROR: give keys either'],
@@ -254,7 +258,8 @@ test('addresses come from options or the environment, and one reachable address 
 
 test('an import of an export restores the same cache', () =>
   scene(async ({ cli, entries, folder }) => {
-    for (let i = 0; i < 200; i++) entries.set(`key-${i}`, { value: Buffer.from(`value ${i} ü\n"`), ttlMs: i % 2 === 0 ? null : 1000 + i })
+    for (let i = 0; i < 200; i++)
+      entries.set(`key-${i}`, { value: Buffer.from(`value ${i} ü\n"`), ttlMs: i % 2 === 0 ? null : 1000 + i })
     entries.set('\xff\x00', { value: Buffer.from([0, 255, 128]), ttlMs: null })
     entries.set('empty', { value: Buffer.from(''), ttlMs: null })
     entries.set('json', { value: Buffer.from('12345678901234567890'), ttlMs: 5000, json: true })
@@ -318,7 +323,11 @@ test('an import repeats entries that no replica has confirmed', () => {
   const replies = ['-NOTCONFIRMED late', '-OUTCOMEUNKNOWN lost', '-NOREPLICAS none', '-NOREPLICAS none', '+OK']
   return scene(
     async ({ cli }) => {
-      assert.equal(outcome(await cli('import --ack replica', { input: '{"key":"k","value":"v"}\n' })), [0, '', '1 imported\n'])
+      assert.equal(outcome(await cli('import --ack replica', { input: '{"key":"k","value":"v"}\n' })), [
+        0,
+        '',
+        '1 imported\n',
+      ])
       assert.equal(replies, [])
     },
     ([name], peer) => peer.send(`${String(name) === 'SET' ? replies.shift() : '+OK'}\r\n`),
@@ -345,7 +354,11 @@ test('a failed write to stdout exits with 2 and the cause', () =>
   scene(async ({ cli, entries }) => {
     put(entries, { k: 'v' })
     const full = openSync('/dev/full', 'w')
-    assert.equal(outcome(await cli('get k', { stdout: full })), [2, '', 'ERROR: ENOSPC: no space left on device, write\n'])
+    assert.equal(outcome(await cli('get k', { stdout: full })), [
+      2,
+      '',
+      'ERROR: ENOSPC: no space left on device, write\n',
+    ])
     closeSync(full)
   }))
 
@@ -376,7 +389,8 @@ test('bench counts failures by code, and exits like the first failure', () =>
       assert.is(code, 3)
       assert.match(stdout, '30 failed: OOM')
     },
-    ([name], peer) => peer.send(String(name) === 'GET' ? '-OOM full\r\n' : String(name) === 'DEL' ? ':5\r\n' : '+OK\r\n'),
+    ([name], peer) =>
+      peer.send(String(name) === 'GET' ? '-OOM full\r\n' : String(name) === 'DEL' ? ':5\r\n' : '+OK\r\n'),
   ))
 
 test('without arguments, jackdaw shows five commands and redis-cli', async () => {

@@ -36,7 +36,8 @@ test('text is readable, and entries without expiry have no TTL', () => {
 })
 
 test('the first and the last line are no entries', () => {
-  for (const mark of [{ export: 'begin' }, { export: 'end', entries: 0 }] as const) assert.equal(readDumpLine(writeDumpMark(mark)), mark)
+  for (const mark of [{ export: 'begin' }, { export: 'end', entries: 0 }] as const)
+    assert.equal(readDumpLine(writeDumpMark(mark)), mark)
 })
 
 test('the error for a malformed line does not contain the line', () => {

@@ -17,7 +17,11 @@ const ENTRIES: readonly DumpEntry[] = Array.from({ length: 2000 }, (_, i) => ({
   ttlMs: null,
   database: 0,
 }))
-const LINES = [writeDumpMark({ export: 'begin' }), ...ENTRIES.map(writeDumpLine), writeDumpMark({ export: 'end', entries: ENTRIES.length })]
+const LINES = [
+  writeDumpMark({ export: 'begin' }),
+  ...ENTRIES.map(writeDumpLine),
+  writeDumpMark({ export: 'end', entries: ENTRIES.length }),
+]
 
 async function* lines(): AsyncGenerator<string> {
   for (const line of LINES) yield line
@@ -85,7 +89,11 @@ test('a part of an export is an error, after its entries', async () => {
     assert.match((await read(chunksOf(part.join('')))).error, 'a part of the export is missing')
   }
   assert.equal((await read(chunksOf(LINES.join(''), LINES.join('')))).error, '')
-  assert.equal(await read(chunksOf(...LINES.slice(1, -1))), { entries: ENTRIES, error: '' }, 'written by another program')
+  assert.equal(
+    await read(chunksOf(...LINES.slice(1, -1))),
+    { entries: ENTRIES, error: '' },
+    'written by another program',
+  )
 })
 
 test('a failed export leaves the file as it was', () =>
@@ -99,7 +107,8 @@ test('a failed export leaves the file as it was', () =>
 test('a folder keeps its newest exports, and the last one is read', () =>
   inFolder(async (folder) => {
     const nameOf = (day: number): string => `jackdaw-2026010${day}T000000Z.jsonl.zst`
-    for (const name of [nameOf(1), nameOf(2), nameOf(3), `${nameOf(4)}.partial`, 'notes']) await writeFile(join(folder, name), '')
+    for (const name of [nameOf(1), nameOf(2), nameOf(3), `${nameOf(4)}.partial`, 'notes'])
+      await writeFile(join(folder, name), '')
     const nowMs = Date.parse('2026-01-05T00:00:00.123Z')
     assert.is(await writeToFolder(folder, 2, nowMs, failing()).catch((error: Error) => error.message), 'no connection')
     assert.is((await readdir(folder)).length, 5, 'a failed export removes nothing')

@@ -5,7 +5,16 @@ import { readDuration, readShare, wholeNumber } from '../../src/cli/number-argum
 const test = suite('cli: number argument')
 
 test('a duration has a unit or is in seconds', () => {
-  const cases = { '500ms': 500, '30': 30_000, '30s': 30_000, '1.5s': 1500, '5m': 300_000, '2h': 7_200_000, '1d': 86_400_000, '0.001': 1 }
+  const cases = {
+    '500ms': 500,
+    '30': 30_000,
+    '30s': 30_000,
+    '1.5s': 1500,
+    '5m': 300_000,
+    '2h': 7_200_000,
+    '1d': 86_400_000,
+    '0.001': 1,
+  }
   for (const [text, ms] of Object.entries(cases)) assert.is(readDuration(text), ms, text)
   for (const text of ['', '0', '-1', '1y', 's', '1 s', '1e3', '0.0001', '99999999999999999999'])
     assert.throws(() => readDuration(text), /duration/, text)

@@ -117,11 +117,17 @@ function fileOf(magic: string, value: string): Buffer {
 }
 
 test('a compressed string that declares a terabyte is damaged, and no memory is allocated for it', async () => {
-  assert.is(await read(fileOf('REDIS0011', '00c302810000010000000000' + '0041')), 'the RDB file is damaged: LZF data are too short')
+  assert.is(
+    await read(fileOf('REDIS0011', '00c302810000010000000000' + '0041')),
+    'the RDB file is damaged: LZF data are too short',
+  )
 })
 
 test('a string that declares an exabyte is damaged, and the file is not read any further', async () => {
-  assert.is(await read(fileOf('REDIS0011', '00811000000000000000')), 'the RDB file is damaged: it has a value of more than 512 MiB')
+  assert.is(
+    await read(fileOf('REDIS0011', '00811000000000000000')),
+    'the RDB file is damaged: it has a value of more than 512 MiB',
+  )
 })
 
 test('types that Jackdaw does not have are skipped and named', async () => {
@@ -146,7 +152,10 @@ test('types that Jackdaw does not have are skipped and named', async () => {
     assert.equal([entry?.key.toString(), others], ['k', []], value)
     assert.is(typeNameOf(entry?.value as Buffer), name)
   }
-  assert.match(String(await read(fileOf('REDIS0099', '63'))), 'the RDB file has version 99 and a part of the unknown type 99')
+  assert.match(
+    String(await read(fileOf('REDIS0099', '63'))),
+    'the RDB file has version 99 and a part of the unknown type 99',
+  )
 })
 
 test.run()

@@ -41,7 +41,8 @@ test('a restored backup has all types, databases and remaining TTLs', async () =
     await from.client().setJson('json', [1])
     await from.client(3).set('\0\u0001', 'bytes that begin the keys of another database')
     assert.equal(await to.load(await from.lines()), [20, {}])
-    for (const database of [0, 1, 15]) assert.is(await contentOf(to.client(database)), await contentOf(from.client(database)))
+    for (const database of [0, 1, 15])
+      assert.is(await contentOf(to.client(database)), await contentOf(from.client(database)))
     assert.equal(await to.client().getJson('json'), [1])
     assert.is((await to.client().getEntry('json'))?.json, true)
     assert.is(await to.client(3).getText('\0\u0001'), 'bytes that begin the keys of another database')
@@ -62,7 +63,10 @@ test('a collection larger than an argument is stored in parts, and a key over th
     }
     await from.client().expire('hash', 100_000)
     const lines = await from.lines()
-    assert.equal(await to.load(lines.replace('"key":"set"', `"key":"${'k'.repeat(2000)}"`)), [3, { 'key or value over the limit': 1 }])
+    assert.equal(await to.load(lines.replace('"key":"set"', `"key":"${'k'.repeat(2000)}"`)), [
+      3,
+      { 'key or value over the limit': 1 },
+    ])
     assert.equal(await to.load(lines), [4, {}])
     const withoutTime = (text: string): string => text.replace(/"ttlMs":\d+/, '')
     assert.is(withoutTime(await to.lines()) === withoutTime(lines), true)

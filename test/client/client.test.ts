@@ -72,7 +72,8 @@ test('conditions and TTLs are sent with SET', () =>
     assert.is(await client.set('k', '2', { ifAbsent: true }), false)
     assert.equal(server.heard, ['1 SET k 1 XX', '1 SET k 1 PX 5000 NX', '1 SET k 2 NX'])
     assert.match((await errorOf(client.set('k', '1', { ifAbsent: true, ifPresent: true }))).message, 'exclude')
-    for (const ttlMs of [0, -1, 1.5, Number.NaN]) assert.instance(await errorOf(client.set('k', '1', { ttlMs })), RangeError)
+    for (const ttlMs of [0, -1, 1.5, Number.NaN])
+      assert.instance(await errorOf(client.set('k', '1', { ttlMs })), RangeError)
     assert.is(server.heard.length, 3)
   }))
 
@@ -167,7 +168,10 @@ test('numbers are increased and decreased', () =>
 
 test('a counter with a TTL keeps that of its first increment', () =>
   scene(async ({ client, server }) => {
-    assert.equal([await client.increment('n', 1, { ttlMs: 900 }), await client.increment('n', 2, { ttlMs: 500 })], [1, 3])
+    assert.equal(
+      [await client.increment('n', 1, { ttlMs: 900 }), await client.increment('n', 2, { ttlMs: 500 })],
+      [1, 3],
+    )
     assert.is(await client.ttl('n'), 900)
     assert.is(server.heard[0], '1 INCREX n BYINT 1 PX 900 ENX')
   }))
@@ -200,7 +204,10 @@ test('a search reads its pages in order and stops at the limit', () =>
     await client.setMany(['ab1x', 'ab2x', 'ab3x', 'ab4x', 'ab5x', 'ab6y', 'c1x'].map((key) => [key, ''] as const))
     assert.equal(await listOf(client.search({ prefix: 'ab', suffix: 'x' })), ['ab1x', 'ab2x', 'ab3x', 'ab4x', 'ab5x'])
     const searches = (): string[] => server.heard.filter((command) => command.includes('SEARCH'))
-    assert.equal(searches(), ['1 SEARCH PREFIX ab SUFFIX x LIMIT 1000', '1 SEARCH PREFIX ab SUFFIX x LIMIT 1000 CURSOR ab3x'])
+    assert.equal(searches(), [
+      '1 SEARCH PREFIX ab SUFFIX x LIMIT 1000',
+      '1 SEARCH PREFIX ab SUFFIX x LIMIT 1000 CURSOR ab3x',
+    ])
     assert.equal(await listOf(client.search({ suffix: 'x', limit: 4 })), ['ab1x', 'ab2x', 'ab3x', 'ab4x'])
     assert.equal(searches().slice(2), ['1 SEARCH SUFFIX x LIMIT 4', '1 SEARCH SUFFIX x LIMIT 1 CURSOR ab3x'])
     assert.equal(await listOf(client.search({ prefix: 'z' })), [])
@@ -365,7 +372,8 @@ test('with refreshMs, a value that expires soon is returned and replaced in the 
     await until(() => String(entries.get('k')?.value) === 'new', 'the refresh')
     assert.is(String(await client.getOrSet('k', load, options)), 'new')
     assert.equal([loads, entries.get('k')?.ttlMs], [1, 5000])
-    for (const refreshMs of [5000, -1]) assert.instance(await errorOf(client.getOrSet('k', load, { ttlMs: 5000, refreshMs })), RangeError)
+    for (const refreshMs of [5000, -1])
+      assert.instance(await errorOf(client.getOrSet('k', load, { ttlMs: 5000, refreshMs })), RangeError)
   }))
 
 test('a write during a refresh is not replaced by its older value', () =>
@@ -615,7 +623,10 @@ test('an argument of the wrong shape is named, and fails nothing but its own cal
     const signal = new AbortController() as never
     const wrong: readonly (readonly [() => Promise<unknown>, string])[] = [
       [() => client.get('k', { signal }), 'signal must be an AbortSignal'],
-      [() => client.getOrSet('k', () => Promise.reject(new Error('loaded')), { signal }), 'signal must be an AbortSignal'],
+      [
+        () => client.getOrSet('k', () => Promise.reject(new Error('loaded')), { signal }),
+        'signal must be an AbortSignal',
+      ],
       [() => client.getOrSet('k', 'v' as never), 'load must be a function'],
       [() => client.getOrCompute('k', 1000, Promise.resolve(1) as never), 'load must be a function'],
       [() => client.setMany([['k', undefined as never]]), 'not undefined'],
@@ -665,7 +676,13 @@ test('command returns replies unchanged, and rejects commands that change the co
 test('an unexpected type of reply is a protocol error', () =>
   scene(
     async ({ client }) => {
-      for (const call of [client.get('k'), client.delete('k'), client.getMany(['k']), listOf(client.keys()), client.info()]) {
+      for (const call of [
+        client.get('k'),
+        client.delete('k'),
+        client.getMany(['k']),
+        listOf(client.keys()),
+        client.info(),
+      ]) {
         assert.instance(await errorOf(call), ProtocolError)
       }
     },

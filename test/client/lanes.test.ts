@@ -98,7 +98,8 @@ test('the same applies if members are reachable only through the configured addr
     (cluster) => {
       // Another process with the same address, such as a member of another cluster in a private
       // network.
-      for (const { cluster: port } of cluster.members.values()) port.info = 'run_id:somebody else\r\nredis_mode:cluster\r\n'
+      for (const { cluster: port } of cluster.members.values())
+        port.info = 'run_id:somebody else\r\nredis_mode:cluster\r\n'
       return {}
     },
   ))
@@ -113,7 +114,10 @@ test('a moved key is found, a request is executed once, and the next one goes di
       await client.increment('c:1')
       return member('b').cluster.heard.some((command) => command.includes('INCRBY c:1'))
     }, 'the new map to be used')
-    const executed = [...cluster.members.values()].flatMap(({ plain, cluster: { heard } }) => [...plain.heard, ...heard])
+    const executed = [...cluster.members.values()].flatMap(({ plain, cluster: { heard } }) => [
+      ...plain.heard,
+      ...heard,
+    ])
     const redirected = member('c').cluster.heard.filter((command) => command.includes('INCRBY'))
     const sent = executed.filter((command) => command.includes('INCRBY')).length - redirected.length
     assert.is(Number(await client.getText('c:1')), sent)
@@ -122,7 +126,9 @@ test('a moved key is found, a request is executed once, and the next one goes di
 test('a write that timed out during an outage does not replace a later one', () =>
   scene(async ({ client, cluster, clock }) => {
     await cluster.kill('c')
-    const first = ['c:1', 'c:2'].map((key) => client.set(key, 'first', { timeoutMs: 300 }).catch((error: Error) => error))
+    const first = ['c:1', 'c:2'].map((key) =>
+      client.set(key, 'first', { timeoutMs: 300 }).catch((error: Error) => error),
+    )
     for (const error of await passing(clock, Promise.all(first))) assert.instance(error, TimeoutError)
     const second = ['c:1', 'c:2'].map((key) => client.set(key, 'second'))
     cluster.takeOver('c', 'a')

@@ -13,7 +13,10 @@ const test = suite('client: near cache')
 test('values are read from memory until any client changes the key', async () => {
   const server = respClient({ cache: localCache().cache })
   const addresses = [`127.0.0.1:${await server.listen('127.0.0.1', 0)}`]
-  const [near, other] = [new JackdawClient({ addresses, near: ['a:', 'b:'], nearMaxBytes: 10_000 }), new JackdawClient({ addresses })]
+  const [near, other] = [
+    new JackdawClient({ addresses, near: ['a:', 'b:'], nearMaxBytes: 10_000 }),
+    new JackdawClient({ addresses }),
+  ]
   const isInMemory = async (key: string): Promise<boolean> => {
     const { nearHits } = near.counters()
     await near.get(key)
@@ -26,7 +29,10 @@ test('values are read from memory until any client changes the key', async () =>
     assert.equal([await near.get('b:1'), await isInMemory('b:1')], [null, true])
 
     await other.setMany(['a:1', 'b:1'].map((key) => [key, 'new'] as const))
-    await until(async () => (await near.getText('a:1')) === 'new' && (await near.getText('b:1')) === 'new', 'both changes')
+    await until(
+      async () => (await near.getText('a:1')) === 'new' && (await near.getText('b:1')) === 'new',
+      'both changes',
+    )
     assert.ok(await isInMemory('a:2'))
     ;(await near.get('a:2'))?.fill('x')
     assert.is(await near.getText('a:2'), 'old', 'callers receive copies')

@@ -44,7 +44,8 @@ test('an address can be a URL, and an error does not repeat its password', () =>
     for (const options of [{ addresses: [url] }, url as ClientOptions]) {
       assert.throws(
         () => readOptions(options),
-        (error: Error) => /option `auth`|options are an object/.test(error.message) && !error.message.includes('secret'),
+        (error: Error) =>
+          /option `auth`|options are an object/.test(error.message) && !error.message.includes('secret'),
       )
     }
   }

@@ -1,7 +1,13 @@
 /** The client with a real RESP server that has users. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { AccessDeniedError, type ClientOptions, type Credentials, JackdawClient, type JackdawError } from '../../src/client/index.ts'
+import {
+  AccessDeniedError,
+  type ClientOptions,
+  type Credentials,
+  JackdawClient,
+  type JackdawError,
+} from '../../src/client/index.ts'
 import { accessWith } from '../support/access.ts'
 import { localCache } from '../support/local-cache.ts'
 import { respClient } from '../support/resp-server.ts'

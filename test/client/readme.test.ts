@@ -67,7 +67,16 @@ test('CommonJS can require the package, and both kinds of modules find its types
     // @ts-expect-error
     new JackdawClient().set('k', 'v', { ttl: 5 })`
   for (const name of ['types.mts', 'types.cts']) await writeFile(join(project, name), typed)
-  const options = ['--noEmit', '--strict', '--module', 'nodenext', '--types', 'node', '--typeRoots', join(ROOT, 'node_modules/@types')]
+  const options = [
+    '--noEmit',
+    '--strict',
+    '--module',
+    'nodenext',
+    '--types',
+    'node',
+    '--typeRoots',
+    join(ROOT, 'node_modules/@types'),
+  ]
   await run(join(ROOT, 'node_modules/.bin/tsc'), [...options, 'types.mts', 'types.cts'], { cwd: project })
 })
 

@@ -419,7 +419,10 @@ test('a rejected password is an immediate error and is not retried', () =>
       for (let i = 0; i < 3; i++) {
         const error = (await errorOf(client.get('k'))) as ServerError
         assert.instance(error, AccessDeniedError)
-        assert.equal([error.name, error.code, error.replyCode, error.touched], ['AccessDeniedError', 'ACCESS_DENIED', 'WRONGPASS', 'no'])
+        assert.equal(
+          [error.name, error.code, error.replyCode, error.touched],
+          ['AccessDeniedError', 'ACCESS_DENIED', 'WRONGPASS', 'no'],
+        )
       }
       assert.equal(server.heard, ['1 AUTH wrong'])
     },
@@ -427,7 +430,10 @@ test('a rejected password is an immediate error and is not retried', () =>
   ))
 
 test('a missing login or permission is an error of its own and is not retried', async () => {
-  for (const reply of ['NOAUTH Authentication required.', "NOPERM User web has no permissions to run the 'get' command"]) {
+  for (const reply of [
+    'NOAUTH Authentication required.',
+    "NOPERM User web has no permissions to run the 'get' command",
+  ]) {
     await scene(
       (_, peer) => peer.send(`-${reply}\r\n`),
       async ({ client, server }) => {
@@ -459,7 +465,14 @@ test('the acknowledgement mode is sent on each connection, after the password an
       server.peers[0]?.socket.end()
       await until(() => client.counters().lost === 1, 'the loss to be seen')
       await client.set('k', 'v')
-      assert.equal(server.heard, ['1 AUTH secret', '1 CLIENT ACK replica', '1 GET k', '2 AUTH secret', '2 CLIENT ACK replica', '2 SET k v'])
+      assert.equal(server.heard, [
+        '1 AUTH secret',
+        '1 CLIENT ACK replica',
+        '1 GET k',
+        '2 AUTH secret',
+        '2 CLIENT ACK replica',
+        '2 SET k v',
+      ])
     },
     { auth: { password: 'secret' }, ack: 'replica' },
   ))
@@ -506,13 +519,27 @@ test('without an acknowledgement mode, nothing is sent, and a server that does n
 test('a write without replicas or acknowledgement has its own error and is not retried', async () => {
   for (const [reply, type, code, touched] of [
     ['-NOREPLICAS Not enough good replicas to write.', NoReplicasError, 'NO_REPLICAS', 'no'],
-    ['-NOREPLICAS Not enough good replicas to write. Other keys of the command were written.', NoReplicasError, 'NO_REPLICAS', 'yes'],
-    ['-NOTCONFIRMED written, but the replicas did not acknowledge it in time', NotConfirmedError, 'NOT_CONFIRMED', 'yes'],
+    [
+      '-NOREPLICAS Not enough good replicas to write. Other keys of the command were written.',
+      NoReplicasError,
+      'NO_REPLICAS',
+      'yes',
+    ],
+    [
+      '-NOTCONFIRMED written, but the replicas did not acknowledge it in time',
+      NotConfirmedError,
+      'NOT_CONFIRMED',
+      'yes',
+    ],
   ] as const) {
     await scene(
       ([name], peer) => peer.send(String(name) === 'CLIENT' ? '+OK\r\n' : `${reply}\r\n`),
       async ({ client, server }) => {
-        const calls = [() => client.set('k', 'v'), () => client.increment('k'), () => client.setMany([['k', 'v']], { ttlMs: 5 })]
+        const calls = [
+          () => client.set('k', 'v'),
+          () => client.increment('k'),
+          () => client.setMany([['k', 'v']], { ttlMs: 5 }),
+        ]
         for (const call of calls) {
           const error = (await errorOf(call())) as ServerError
           assert.instance(error, type)
@@ -561,7 +588,12 @@ test('after a timeout of the greeting, the next address is used', async () => {
   const clock = new FakeClock()
   const [silent, other] = [await ScriptedServer.start(echo), await ScriptedServer.start(echo)]
   silent.info = null
-  const client = new JackdawClient({ addresses: [silent.address, other.address], clock, random: () => 0, connectTimeoutMs: 200 })
+  const client = new JackdawClient({
+    addresses: [silent.address, other.address],
+    clock,
+    random: () => 0,
+    connectTimeoutMs: 200,
+  })
   const found = client.getText('k')
   await until(() => silent.peers.length === 1, 'the connection')
   clock.advance(200)

@@ -32,7 +32,10 @@ export class ScriptedCluster {
   static async start(names: readonly string[], keys: readonly string[]): Promise<ScriptedCluster> {
     const cluster = new ScriptedCluster(keys)
     for (const name of names) {
-      const [plain, redirecting] = [await ScriptedServer.start(cluster.#plain()), await ScriptedServer.start(cluster.#redirecting(name))]
+      const [plain, redirecting] = [
+        await ScriptedServer.start(cluster.#plain()),
+        await ScriptedServer.start(cluster.#redirecting(name)),
+      ]
       plain.info = `run_id:${name}\r\nredis_mode:standalone\r\n`
       redirecting.info = `run_id:${name}\r\nredis_mode:cluster\r\n`
       cluster.members.set(name, { name, plain, cluster: redirecting })

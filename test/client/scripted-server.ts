@@ -37,7 +37,11 @@ export class ScriptedServer {
   }
 
   /** `greet` is called for each new connection. */
-  static async start(script: Script, greet: (peer: Peer) => void = () => {}, port: number = 0): Promise<ScriptedServer> {
+  static async start(
+    script: Script,
+    greet: (peer: Peer) => void = () => {},
+    port: number = 0,
+  ): Promise<ScriptedServer> {
     const server = createServer()
     server.listen(port, '127.0.0.1')
     await once(server, 'listening')
@@ -67,7 +71,9 @@ export class ScriptedServer {
           }
           rest = rest.subarray(read.bytes)
           if (scripted.#answersItself(read.words.map(String).join(' '), peer)) continue
-          scripted.heard.push(`${peer.number} ${read.words.map((word) => (word.length > 100 ? '...' : String(word))).join(' ')}`)
+          scripted.heard.push(
+            `${peer.number} ${read.words.map((word) => (word.length > 100 ? '...' : String(word))).join(' ')}`,
+          )
           script(read.words, peer)
         }
       })
@@ -157,7 +163,13 @@ const PAGE = 3
 /** A working cache. Scans have pages of three keys, sorted by bytes. */
 export function memory(entries: Entries): Script {
   const idOf = (word: Buffer | undefined): string => (word as Buffer).toString('latin1')
-  const page = (ids: string[], from: number, end: string, values: boolean = false, next: string = String(from + PAGE)): Buffer => {
+  const page = (
+    ids: string[],
+    from: number,
+    end: string,
+    values: boolean = false,
+    next: string = String(from + PAGE),
+  ): Buffer => {
     const keys = ids.slice(from, from + PAGE).flatMap((id) => {
       const key = bulk(Buffer.from(id, 'latin1'))
       return values ? [key, bulk(entries.get(id)?.value ?? null)] : [key]
@@ -185,7 +197,12 @@ export function memory(entries: Entries): Script {
     GETENTRY: ([key]) => {
       const entry = entries.get(idOf(key))
       if (entry === undefined) return bulk(null)
-      return array([bulk(entry.json ? 'json' : 'string'), bulk(entry.value), NUMBER(entry.ttlMs ?? -1), bulk(versionOf(entry))])
+      return array([
+        bulk(entry.json ? 'json' : 'string'),
+        bulk(entry.value),
+        NUMBER(entry.ttlMs ?? -1),
+        bulk(versionOf(entry)),
+      ])
     },
     MGET: (keys) => array(keys.map((key) => bulk(entries.get(idOf(key))?.value ?? null))),
     MSET: (words) => {
@@ -251,7 +268,9 @@ export function memory(entries: Entries): Script {
         const at = words.findIndex((word) => word.toString() === name)
         return at === -1 ? '' : idOf(words[at + 1])
       }
-      const ids = [...entries.keys()].filter((id) => id.startsWith(optionOf('PREFIX')) && id.endsWith(optionOf('SUFFIX'))).sort()
+      const ids = [...entries.keys()]
+        .filter((id) => id.startsWith(optionOf('PREFIX')) && id.endsWith(optionOf('SUFFIX')))
+        .sort()
       const from = ids.findIndex((id) => id > optionOf('CURSOR'))
       const values = words.some((word) => String(word) === 'VALUES')
       // As on a real server, the cursor is the last key, so keys may be deleted between two pages.

@@ -8,7 +8,10 @@ test('concurrent callers share one fetch, and the next caller starts a new one',
   const flights = new SingleFlight<number>()
   let fetched = 0
   const fetch = async (): Promise<number> => ++fetched
-  assert.equal(await Promise.all([flights.fly('a', fetch), flights.fly('a', fetch), flights.fly('b', fetch)]), [1, 1, 2])
+  assert.equal(
+    await Promise.all([flights.fly('a', fetch), flights.fly('a', fetch), flights.fly('b', fetch)]),
+    [1, 1, 2],
+  )
   assert.is(await flights.fly('a', fetch), 3)
 })
 
@@ -52,7 +55,10 @@ test('a caller that aborts does not affect the others', async () => {
   assert.is(((error as Error).cause as Error).message, 'enough')
   resolve(5)
   assert.is(await staying, 5)
-  assert.is(((await untilAborted(promise, controller.signal).catch((caught: Error) => caught)) as Error).name, 'AbortError')
+  assert.is(
+    ((await untilAborted(promise, controller.signal).catch((caught: Error) => caught)) as Error).name,
+    'AbortError',
+  )
 })
 
 test.run()

@@ -30,7 +30,11 @@ test('a key belongs to the member at the index of its slot, or to none', () => {
   owners[slotOf('b')] = 2
   const member = (name: string, health: string) => [Buffer.from(name), Buffer.from('::1'), 6380, Buffer.from(health)]
   const map = readSlotMap([owners, [member('first', 'online'), member('second', 'failed')]])
-  assert.equal(map?.ownerOf('a'), { runId: 'first', address: { host: '::1', port: 6380, text: '[::1]:6380' }, online: true })
+  assert.equal(map?.ownerOf('a'), {
+    runId: 'first',
+    address: { host: '::1', port: 6380, text: '[::1]:6380' },
+    online: true,
+  })
   assert.is(map?.ownerOf('b')?.online, false)
   assert.is(map?.ownerOf('c'), undefined)
   assert.is(readSlotMap([owners, [member('alone', 'online')]]), null)

@@ -33,7 +33,11 @@ class Stored {
     collection.finish()
     if (collection.buffer === this.value) return
     this.copies++
-    this.value = Buffer.concat([Buffer.alloc(5, 0xee), collection.buffer.subarray(collection.start, collection.end), Buffer.alloc(5, 0xee)])
+    this.value = Buffer.concat([
+      Buffer.alloc(5, 0xee),
+      collection.buffer.subarray(collection.start, collection.end),
+      Buffer.alloc(5, 0xee),
+    ])
   }
 }
 
@@ -87,7 +91,8 @@ for (const longest of [30, 6000]) {
       assert.equal(text(collection, items.keyStart, items.keyEnd), model[i])
     }
     const backwards: string[] = []
-    for (let more = items.last(); more; more = items.previous()) backwards.push(text(collection, items.keyStart, items.keyEnd))
+    for (let more = items.last(); more; more = items.previous())
+      backwards.push(text(collection, items.keyStart, items.keyEnd))
     assert.deepEqual(backwards.reverse(), model)
   })
 

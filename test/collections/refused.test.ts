@@ -55,9 +55,12 @@ class Stored {
       if (collection.length === 0) this.#value = null
       return true
     }
-    if (former !== null && value !== null) assert.ok(former.equals(value), 'the stored value changes only if nothing is moved')
+    if (former !== null && value !== null)
+      assert.ok(former.equals(value), 'the stored value changes only if nothing is moved')
     if (refuses) this.refused++
-    else this.#value = collection.length === 0 ? null : Buffer.from(collection.buffer.subarray(collection.start, collection.end))
+    else
+      this.#value =
+        collection.length === 0 ? null : Buffer.from(collection.buffer.subarray(collection.start, collection.end))
     return !refuses
   }
 
@@ -99,7 +102,9 @@ for (const { name, kind, add, remove } of KINDS) {
         const items = Array.from({ length: count }, (_, i): [string, string | number] => {
           // The elements of the list are all different.
           const key =
-            kind === VALUE_LIST ? `${step}:${i}:${padding()}` : `${randomBelow(random, 5000)}`.padEnd(randomBelow(random, 30), 'y')
+            kind === VALUE_LIST
+              ? `${step}:${i}:${padding()}`
+              : `${randomBelow(random, 5000)}`.padEnd(randomBelow(random, 30), 'y')
           return [key, kind === VALUE_HASH ? padding() : kind === VALUE_SORTED_SET ? randomBelow(random, 1000) : '']
         })
         const args = kind === VALUE_HASH || kind === VALUE_SORTED_SET ? items.flat() : items.map(([key]) => key)
@@ -107,8 +112,12 @@ for (const { name, kind, add, remove } of KINDS) {
           for (const [key, value] of items) model.set(key, value)
         }
       } else {
-        const keys = kind === VALUE_LIST ? [...model.keys()].slice(0, count) : [...model.keys()].filter(() => random.next() < count / 100)
-        if (stored.run(command(remove, kind === VALUE_LIST ? [String(count)] : keys), refuses)) for (const key of keys) model.delete(key)
+        const keys =
+          kind === VALUE_LIST
+            ? [...model.keys()].slice(0, count)
+            : [...model.keys()].filter(() => random.next() < count / 100)
+        if (stored.run(command(remove, kind === VALUE_LIST ? [String(count)] : keys), refuses))
+          for (const key of keys) model.delete(key)
       }
       if (step % 100 === 0) assert.equal(stored.items.sort(), [...model].sort(), `step ${step}`)
     }

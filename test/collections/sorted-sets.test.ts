@@ -34,7 +34,9 @@ function contentOf(value: Buffer): { items: string[]; members: string[] } {
   const [items, members] = [collection.items, collection.members].map((sequence) => {
     const found: string[] = []
     for (let more = sequence.first(); more; more = sequence.next())
-      found.push(`${buffer.readDoubleLE(sequence.valueStart)} ${buffer.toString('latin1', sequence.keyStart, sequence.keyEnd)}`)
+      found.push(
+        `${buffer.readDoubleLE(sequence.valueStart)} ${buffer.toString('latin1', sequence.keyStart, sequence.keyEnd)}`,
+      )
     return found
   }) as [string[], string[]]
   return { items, members }

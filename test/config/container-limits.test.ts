@@ -36,7 +36,8 @@ test('without a limit, the result is null in both versions', () => {
 test('the limit of open files is the soft limit, which Node.js has raised', () => {
   const limits =
     'Limit                     Soft Limit           Hard Limit           Units     \nMax open files            1024                 4096                 files     \n'
-  const read = (text: string | null): number | null => readOpenFilesLimit((path) => (path === '/proc/self/limits' ? text : null))
+  const read = (text: string | null): number | null =>
+    readOpenFilesLimit((path) => (path === '/proc/self/limits' ? text : null))
   assert.is(read(limits), 1024)
   assert.is(read(limits.replace('1024', 'unlimited')), null)
   assert.is(read(null), null)
@@ -51,23 +52,42 @@ test('for a process in a nested group, the lowest limit of all parent groups cou
   const groups = '/proc/self/cgroup'
   const v2 = '/sys/fs/cgroup/system.slice'
   const service = `${v2}/jackdaw.service`
-  assert.is(limit({ [groups]: '0::/system.slice/jackdaw.service\n', [`${service}/memory.max`]: '536870912\n' }), 536_870_912)
   assert.is(
-    limit({ [groups]: '0::/system.slice/jackdaw.service\n', [`${v2}/memory.max`]: '1048576\n', [`${service}/memory.max`]: '2097152\n' }),
+    limit({ [groups]: '0::/system.slice/jackdaw.service\n', [`${service}/memory.max`]: '536870912\n' }),
+    536_870_912,
+  )
+  assert.is(
+    limit({
+      [groups]: '0::/system.slice/jackdaw.service\n',
+      [`${v2}/memory.max`]: '1048576\n',
+      [`${service}/memory.max`]: '2097152\n',
+    }),
     1_048_576,
   )
   assert.is(
-    limit({ [groups]: '0::/system.slice/jackdaw.service\n', [`${v2}/memory.max`]: 'max\n', [`${service}/memory.max`]: 'max\n' }),
+    limit({
+      [groups]: '0::/system.slice/jackdaw.service\n',
+      [`${v2}/memory.max`]: 'max\n',
+      [`${service}/memory.max`]: 'max\n',
+    }),
     null,
   )
   assert.is(cpuLimit({ [groups]: '0::/system.slice/jackdaw.service\n', [`${service}/cpu.max`]: '50000 100000\n' }), 0.5)
   const v1 = '5:cpu,cpuacct:/a\n4:memory:/a/b:c\n1:name=systemd:/x\n'
   assert.is(
-    limit({ [groups]: v1, [V1]: '9223372036854771712\n', '/sys/fs/cgroup/memory/a/b:c/memory.limit_in_bytes': '1048576\n' }),
+    limit({
+      [groups]: v1,
+      [V1]: '9223372036854771712\n',
+      '/sys/fs/cgroup/memory/a/b:c/memory.limit_in_bytes': '1048576\n',
+    }),
     1_048_576,
   )
   assert.is(
-    cpuLimit({ [groups]: v1, '/sys/fs/cgroup/cpu/a/cpu.cfs_quota_us': '50000\n', '/sys/fs/cgroup/cpu/a/cpu.cfs_period_us': '100000\n' }),
+    cpuLimit({
+      [groups]: v1,
+      '/sys/fs/cgroup/cpu/a/cpu.cfs_quota_us': '50000\n',
+      '/sys/fs/cgroup/cpu/a/cpu.cfs_period_us': '100000\n',
+    }),
     0.5,
   )
 })

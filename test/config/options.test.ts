@@ -109,7 +109,10 @@ test('a flag takes precedence over a variable, and an empty variable counts as n
 test('a variable that Kubernetes has set for a Service is ignored', () => {
   const ofServices = Object.fromEntries(OPTION_NAMES.map((name) => [envOf(name), 'tcp://10.96.0.7:50051']))
   assert.equal(read([], ofServices), read())
-  assert.equal(read([], { JACKDAW_GRPC_PORT: 'tcp://[fd00::7]:50051', JACKDAW_HTTP_PORT: '80' }), read(['--http-port=80']))
+  assert.equal(
+    read([], { JACKDAW_GRPC_PORT: 'tcp://[fd00::7]:50051', JACKDAW_HTTP_PORT: '80' }),
+    read(['--http-port=80']),
+  )
   // Kubernetes sets other variables for a Service, whose values are plain addresses and numbers.
   assert.equal(
     OPTION_NAMES.filter((name) => /_SERVICE_(HOST|PORT)|_PORT_/.test(envOf(name))),
@@ -136,7 +139,10 @@ test('member keys are read, and no message contains them', () => {
 
 test('keys come from one source, and memberVerify=off requires keys', () => {
   const keys = ['--member-keys', Buffer.alloc(16).toString('base64')]
-  assert.is(refusal([...keys, '--member-keys-file', '/keys']), 'memberKeys and memberKeysFile are both given: give one of them')
+  assert.is(
+    refusal([...keys, '--member-keys-file', '/keys']),
+    'memberKeys and memberKeysFile are both given: give one of them',
+  )
   assert.match(refusal(['--member-verify', 'off']), /^memberVerify is "off", but there are neither/)
   assert.is(refusal([...keys, '--member-verify', 'off']), 'taken')
   assert.is(refusal(['--member-keys-file', '/keys', '--member-verify', 'off']), 'taken')
@@ -144,7 +150,10 @@ test('keys come from one source, and memberVerify=off requires keys', () => {
 
 test('the former names of the member keys are accepted, and verify gossip only', () => {
   const key = Buffer.alloc(16).toString('base64')
-  for (const options of [read(['--gossip-keys', key]), read([], { JACKDAW_GOSSIP_KEYS: key, JACKDAW_GOSSIP_VERIFY: 'on' })]) {
+  for (const options of [
+    read(['--gossip-keys', key]),
+    read([], { JACKDAW_GOSSIP_KEYS: key, JACKDAW_GOSSIP_VERIFY: 'on' }),
+  ]) {
     assert.equal(options.memberKeys?.bytes(), [Buffer.alloc(16)])
     assert.is(options.memberVerify, 'gossip')
   }
@@ -166,8 +175,14 @@ test('TLS requires a certificate with its key, and client certificates a CA', ()
 test('dnsName requires discovery by DNS, and vice versa', () => {
   assert.is(refusal(['--discovery', 'dns']), 'discovery is "dns", but dnsName is not given')
   assert.is(refusal(['--dns-name', 'jackdaw']), 'discovery is "none", but dnsName is given: it is for discovery "dns"')
-  assert.is(refusal(['--discovery', 'dns', '--dns-name', '_gossip._udp.jackdaw-peers.default.svc.cluster.local']), 'taken')
-  assert.match(refusal(['--discovery', 'dns', '--dns-name', 'jack daw']), /^--dns-name is "jack daw", but must be a DNS name/)
+  assert.is(
+    refusal(['--discovery', 'dns', '--dns-name', '_gossip._udp.jackdaw-peers.default.svc.cluster.local']),
+    'taken',
+  )
+  assert.match(
+    refusal(['--discovery', 'dns', '--dns-name', 'jack daw']),
+    /^--dns-name is "jack daw", but must be a DNS name/,
+  )
 })
 
 test('sizes are in bytes or have a unit', () => {
@@ -182,7 +197,10 @@ test('sizes are in bytes or have a unit', () => {
   ]
   for (const [text, bytes] of cases) assert.is(read(['--max-memory-bytes', text]).maxMemoryBytes, bytes, text)
   for (const text of ['', 'x', '64M', '64 mi b', '-1', '1e9', '0x10', '1.5', '1tb']) {
-    assert.match(refusal([`--max-memory-bytes=${text}`]), `--max-memory-bytes is "${text}", but must be a size from 1MiB to 1024GiB`)
+    assert.match(
+      refusal([`--max-memory-bytes=${text}`]),
+      `--max-memory-bytes is "${text}", but must be a size from 1MiB to 1024GiB`,
+    )
   }
 })
 
@@ -214,7 +232,8 @@ test('`*` listens on IPv6 if the machine has it, and advertises IPv4 if there is
 })
 
 test('each protocol server may use a quarter of the available open files', () => {
-  const clients = (openFilesLimit: number | null, ...argv: string[]): number => read(argv, {}, { openFilesLimit }).maxClients
+  const clients = (openFilesLimit: number | null, ...argv: string[]): number =>
+    read(argv, {}, { openFilesLimit }).maxClients
   assert.is(clients(null), 10_000)
   assert.is(clients(1_048_576), 10_000)
   assert.is(clients(4096), 960)
@@ -235,7 +254,10 @@ test('seeds have names, and select static discovery', () => {
     assert.match(refusal(['--seeds', entry]), /^--seeds has the entry ".*", but must be /, entry)
   }
   assert.match(refusal(['--seeds', 'a=b:1,a=c:1']), '--seeds names the member "a" twice')
-  assert.match(refusal(['--seeds', Array.from({ length: 257 }, (_, i) => `n${i}=h:1`).join()]), '--seeds has 257 entries')
+  assert.match(
+    refusal(['--seeds', Array.from({ length: 257 }, (_, i) => `n${i}=h:1`).join()]),
+    '--seeds has 257 entries',
+  )
 })
 
 test('an invalid value is rejected with the option, the value and the limit', () => {
@@ -269,7 +291,14 @@ test('an invalid value is rejected with the option, the value and the limit', ()
 })
 
 test('contradicting options are rejected', () => {
-  const kubernetes = ['--discovery', 'kubernetes', '--kubernetes-namespace', 'n', '--kubernetes-selector', 'app=jackdaw']
+  const kubernetes = [
+    '--discovery',
+    'kubernetes',
+    '--kubernetes-namespace',
+    'n',
+    '--kubernetes-selector',
+    'app=jackdaw',
+  ]
   const cases: [argv: string[], sentence: string][] = [
     [['--discovery', 'static'], 'discovery is "static", but seeds is empty'],
     [['--discovery', 'none', '--seeds', 'a=b:1'], 'discovery is "none", but seeds has 1'],
@@ -283,18 +312,30 @@ test('contradicting options are rejected', () => {
       ['--output-buffer-limit-bytes', '2MiB', '--max-value-bytes', '1MiB'],
       'outputBufferLimitBytes is 2097152, but must be at least 2359296: twice maxValueBytes, which is 1048576, and 262144',
     ],
-    [['--max-input-bytes', '16MiB'], 'maxInputBytes is 16777216, but must hold two requests of maxBodyBytes, which is 16777216'],
+    [
+      ['--max-input-bytes', '16MiB'],
+      'maxInputBytes is 16777216, but must hold two requests of maxBodyBytes, which is 16777216',
+    ],
     [
       ['--max-memory-bytes', '3MiB', '--max-value-bytes', '1MiB'],
       'maxValueBytes is 1048576, but must not be above a quarter of maxMemoryBytes, which is 3145728',
     ],
-    [['--seeds=a=b:1', '--stop-timeout-ms', '10999'], 'stopTimeoutMs is 10999, but must be 6000 or more above drainMs, which is 5000'],
+    [
+      ['--seeds=a=b:1', '--stop-timeout-ms', '10999'],
+      'stopTimeoutMs is 10999, but must be 6000 or more above drainMs, which is 5000',
+    ],
     [['--peer-port', '8080'], 'httpPort and peerPort are both 8080'],
     [['--advertise-host', '0.0.0.0'], 'advertiseHost is "0.0.0.0"'],
   ]
   for (const [argv, sentence] of cases) assert.match(refusal(argv), sentence)
-  assert.match(refusal(['--max-memory-bytes', '2GiB'], {}, { memoryLimitBytes: GIB }), 'the container may use 1073741824 bytes')
-  assert.match(refusal([...kubernetes, '--kubernetes-stateful-set', 's', '--host=*'], {}, { addresses: [] }), 'advertiseHost is not given')
+  assert.match(
+    refusal(['--max-memory-bytes', '2GiB'], {}, { memoryLimitBytes: GIB }),
+    'the container may use 1073741824 bytes',
+  )
+  assert.match(
+    refusal([...kubernetes, '--kubernetes-stateful-set', 's', '--host=*'], {}, { addresses: [] }),
+    'advertiseHost is not given',
+  )
   assert.is(refusal([...kubernetes, '--kubernetes-stateful-set', 's']), 'taken')
   assert.is(refusal(['--http-port', '0', '--gossip-port', '0', '--peer-port', '0', '--admin-port', '0']), 'taken')
 })
@@ -318,7 +359,8 @@ test('the defaults are within the limits', () => {
       const value = typeof fallback === 'number' ? fallback : read()[name]
       assert.ok(Number(value) >= type.min && Number(value) <= type.max, name)
     }
-    if (type.kind === 'choice' && typeof fallback === 'string') assert.ok((type.values as readonly string[]).includes(fallback), name)
+    if (type.kind === 'choice' && typeof fallback === 'string')
+      assert.ok((type.values as readonly string[]).includes(fallback), name)
   }
 })
 

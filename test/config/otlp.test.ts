@@ -18,8 +18,14 @@ test('an endpoint or the exporter turns tracing on, unless it is disabled', () =
 })
 
 test('the protocol for traces comes before the general one, and unknown values are errors', () => {
-  assert.is(readOtlpProtocol({ ...ON, OTEL_EXPORTER_OTLP_PROTOCOL: 'http/json', OTEL_EXPORTER_OTLP_TRACES_PROTOCOL: 'grpc' }), 'grpc')
-  assert.throws(() => readOtlpProtocol({ ...ON, OTEL_EXPORTER_OTLP_PROTOCOL: 'udp' }), /OTEL_EXPORTER_OTLP_PROTOCOL is udp/)
+  assert.is(
+    readOtlpProtocol({ ...ON, OTEL_EXPORTER_OTLP_PROTOCOL: 'http/json', OTEL_EXPORTER_OTLP_TRACES_PROTOCOL: 'grpc' }),
+    'grpc',
+  )
+  assert.throws(
+    () => readOtlpProtocol({ ...ON, OTEL_EXPORTER_OTLP_PROTOCOL: 'udp' }),
+    /OTEL_EXPORTER_OTLP_PROTOCOL is udp/,
+  )
   assert.throws(() => readOtlpProtocol({ OTEL_TRACES_EXPORTER: 'zipkin' }), /must be otlp or none/)
 })
 

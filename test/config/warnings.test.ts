@@ -7,7 +7,11 @@ import { configWarnings } from '../../src/config/warnings.ts'
 const test = suite('warnings')
 const MIB = 2 ** 20
 
-function advice(limits: Partial<Machine>, argv: readonly string[] = [], env: Readonly<Record<string, string>> = {}): string[] {
+function advice(
+  limits: Partial<Machine>,
+  argv: readonly string[] = [],
+  env: Readonly<Record<string, string>> = {},
+): string[] {
   const machine: Machine = {
     hostname: 'jackdaw-0',
     addresses: ['10.0.0.7'],
@@ -36,7 +40,9 @@ test('a low CPU limit is a warning', () => {
 })
 
 test('a limit of open files that reduces maxClients is a warning', () => {
-  assert.equal(advice({ openFilesLimit: 300 }), ['maxClients is 11: the limit of open files, which is 300, allows no more (ulimit -n)'])
+  assert.equal(advice({ openFilesLimit: 300 }), [
+    'maxClients is 11: the limit of open files, which is 300, allows no more (ulimit -n)',
+  ])
   assert.equal(advice({ openFilesLimit: 1_048_576 }), [])
 })
 

@@ -38,7 +38,11 @@ class FakeResolver implements DnsResolver {
     this.#answer(name, this.records.get(name) ?? null, done)
   }
 
-  #answer<T>(name: string, answer: readonly T[] | null, done: (error: Error | null, found: readonly T[]) => void): void {
+  #answer<T>(
+    name: string,
+    answer: readonly T[] | null,
+    done: (error: Error | null, found: readonly T[]) => void,
+  ): void {
     this.asked.push(name)
     this.maxInFlight = Math.max(this.maxInFlight, ++this.inFlight)
     if (!this.answers) return
@@ -90,7 +94,8 @@ function scene(options: Partial<DnsDiscoveryOptions> = {}): Scene {
     discovery,
     heard,
     logged,
-    start: () => discovery.start({ changed: (snapshot) => void heard.push(snapshot), gone: () => assert.unreachable() }),
+    start: () =>
+      discovery.start({ changed: (snapshot) => void heard.push(snapshot), gone: () => assert.unreachable() }),
     addresses: () => heard.at(-1)?.candidates.map(({ address }) => address),
   }
 }
@@ -103,7 +108,11 @@ test('other members are candidates without names, and this member has its own na
   clock.advance(100)
   const one = (name: string | null, address: string) => ({ name, address, uid: '', isStopped: false, stopping: false })
   assert.equal(heard, [
-    { candidates: [one('a', '10.0.0.1:7946'), one(null, '10.0.0.2:7946'), one(null, '[fd00::2]:7946')], wanted: ['a'], isLoaded: true },
+    {
+      candidates: [one('a', '10.0.0.1:7946'), one(null, '10.0.0.2:7946'), one(null, '[fd00::2]:7946')],
+      wanted: ['a'],
+      isLoaded: true,
+    },
   ])
 })
 
@@ -212,7 +221,11 @@ test('the three seconds start again after another member was present', () => {
   resolver.hosts.set(NAME, ['10.0.0.1', '10.0.0.2'])
   clock.advance(2_000)
   resolver.hosts.set(NAME, ['10.0.0.1'])
-  clock.runUntilTrue(() => resolver.asked.at(-1) === NAME && heard.length === 1, 1_000, 'the other listener to be notified')
+  clock.runUntilTrue(
+    () => resolver.asked.at(-1) === NAME && heard.length === 1,
+    1_000,
+    'the other listener to be notified',
+  )
   // The next query starts after at least 7.5 s. Then three seconds must pass.
   const asked = resolver.asked.length
   clock.runUntilTrue(() => resolver.asked.length > asked, 15_000, 'another query')

@@ -99,7 +99,10 @@ export class FakeApiServer {
   /** Sends a bookmark with a new version to the watches. */
   bookmark(kind: Kind): void {
     this.#version++
-    this.send(kind, JSON.stringify({ type: 'BOOKMARK', object: { metadata: { resourceVersion: String(this.#version) } } }))
+    this.send(
+      kind,
+      JSON.stringify({ type: 'BOOKMARK', object: { metadata: { resourceVersion: String(this.#version) } } }),
+    )
   }
 
   /** Sends a custom line to the open watches. */
@@ -142,7 +145,13 @@ export class FakeApiServer {
     const url = new URL(request.url ?? '/', this.url)
     const kind: Kind = url.pathname.endsWith('/pods') ? 'pods' : 'statefulsets'
     const watch = url.searchParams.get('watch') === 'true'
-    const seen: SeenRequest = { kind, watch, path: url.pathname, query: url.searchParams, authorization: request.headers.authorization }
+    const seen: SeenRequest = {
+      kind,
+      watch,
+      path: url.pathname,
+      query: url.searchParams,
+      authorization: request.headers.authorization,
+    }
     this.requests.push(seen)
     if (this.intercept?.(seen, response)) return
     if (watch) this.#watch(kind, Number(url.searchParams.get('resourceVersion')), response)
@@ -161,7 +170,9 @@ export class FakeApiServer {
     }
     const items = snapshot.items.slice(Number(offset), next)
     response.setHeader('content-type', 'application/json')
-    response.end(JSON.stringify({ items, metadata: { resourceVersion: String(snapshot.version), continue: continueToken } }))
+    response.end(
+      JSON.stringify({ items, metadata: { resourceVersion: String(snapshot.version), continue: continueToken } }),
+    )
   }
 
   #watch(kind: Kind, from: number, response: ServerResponse): void {
@@ -171,7 +182,8 @@ export class FakeApiServer {
     }
     response.writeHead(200, { 'content-type': 'application/json' })
     response.flushHeaders()
-    for (const change of this.#changes) if (change.kind === kind && change.version > from) response.write(`${change.line}\n`)
+    for (const change of this.#changes)
+      if (change.kind === kind && change.version > from) response.write(`${change.line}\n`)
     this.#watches[kind].add(response)
     response.on('close', () => this.#watches[kind].delete(response))
   }
@@ -185,11 +197,18 @@ export function refuse(response: ServerResponse, status: number, message: string
 /** Returns a pod of the StatefulSet `jackdaw`. By default it is running. */
 export function podObject(name: string, uid: string, changes: { metadata?: object; status?: object } = {}): ApiObject {
   return {
-    metadata: { name, uid, ownerReferences: [{ kind: 'StatefulSet', name: 'jackdaw', controller: true }], ...changes.metadata },
+    metadata: {
+      name,
+      uid,
+      ownerReferences: [{ kind: 'StatefulSet', name: 'jackdaw', controller: true }],
+      ...changes.metadata,
+    },
     status: {
       phase: 'Running',
       podIP: '10.0.0.1',
-      containerStatuses: [{ name: 'jackdaw', restartCount: 0, state: { running: { startedAt: '2026-01-01T00:00:00Z' } } }],
+      containerStatuses: [
+        { name: 'jackdaw', restartCount: 0, state: { running: { startedAt: '2026-01-01T00:00:00Z' } } },
+      ],
       ...changes.status,
     },
   }

@@ -168,7 +168,10 @@ scenario('discovery lists all objects, reports them, and watches from their vers
   assert.equal(world.names, ['jackdaw-0/uid-0', 'jackdaw-1/uid-1'])
   assert.equal(world.snapshots[0]?.wanted, ['jackdaw-0', 'jackdaw-1', 'jackdaw-2'])
   assert.is(world.snapshots[0]?.candidates[0]?.address, '10.0.0.1:7946')
-  server.put('pods', podObject('jackdaw-2', 'uid-2', { status: { phase: 'Pending', podIP: undefined, containerStatuses: [] } }))
+  server.put(
+    'pods',
+    podObject('jackdaw-2', 'uid-2', { status: { phase: 'Pending', podIP: undefined, containerStatuses: [] } }),
+  )
   await world.until('the third pod', () => world.names?.[2] === 'jackdaw-2/uid-2')
   assert.is(world.snapshots.at(-1)?.candidates[2]?.isStopped, true)
   server.put('statefulsets', statefulSetObject(1))
@@ -188,15 +191,18 @@ watched('discovery only lists and watches its own namespace, selector and Statef
   assert.is(server.requests.length, 4)
 })
 
-watched('a deletionTimestamp is reported as stopping, and DELETED as confirmed gone before the new pod list', async (world, server) => {
-  server.put('pods', podObject('jackdaw-1', 'uid-1', { metadata: { deletionTimestamp: '2026-01-01T00:00:30Z' } }))
-  await world.until('stopping', () => world.snapshots.at(-1)?.candidates[1]?.stopping === true)
-  assert.equal(world.told, ['changed', 'changed'])
-  server.remove('pods', 'jackdaw-1')
-  await world.until('gone', () => world.told.length === 4)
-  assert.equal(world.told.slice(2), ['gone jackdaw-1/uid-1', 'changed'])
-  assert.equal(world.names, ['jackdaw-0/uid-0'])
-})
+watched(
+  'a deletionTimestamp is reported as stopping, and DELETED as confirmed gone before the new pod list',
+  async (world, server) => {
+    server.put('pods', podObject('jackdaw-1', 'uid-1', { metadata: { deletionTimestamp: '2026-01-01T00:00:30Z' } }))
+    await world.until('stopping', () => world.snapshots.at(-1)?.candidates[1]?.stopping === true)
+    assert.equal(world.told, ['changed', 'changed'])
+    server.remove('pods', 'jackdaw-1')
+    await world.until('gone', () => world.told.length === 4)
+    assert.equal(world.told.slice(2), ['gone jackdaw-1/uid-1', 'changed'])
+    assert.equal(world.names, ['jackdaw-0/uid-0'])
+  },
+)
 
 scenario('a list with several pages is reported once', async (world) => {
   for (let i = 2; i < 250; i++) world.server.put('pods', podObject(`jackdaw-${i}`, `uid-${i}`))
@@ -237,7 +243,8 @@ scenario('a list that fails after its first page reports nothing, and starts aga
 for (const [what, break410] of [
   [
     'in an ERROR event',
-    (server: FakeApiServer) => server.send('pods', JSON.stringify({ type: 'ERROR', object: { code: 410, message: 'too old' } })),
+    (server: FakeApiServer) =>
+      server.send('pods', JSON.stringify({ type: 'ERROR', object: { code: 410, message: 'too old' } })),
   ],
   ['as the answer to the next watch', (server: FakeApiServer) => server.endWatches('pods')],
 ] as const) {
@@ -273,7 +280,10 @@ for (const [what, line] of [
 }
 
 watched('an event of a type that later servers may send is skipped', async (world, server) => {
-  server.send('pods', JSON.stringify({ type: 'RENAMED', object: { metadata: { resourceVersion: String(server.version) } } }))
+  server.send(
+    'pods',
+    JSON.stringify({ type: 'RENAMED', object: { metadata: { resourceVersion: String(server.version) } } }),
+  )
   server.put('pods', podObject('jackdaw-2', 'uid-2'))
   await world.until('the event after it', () => world.names?.length === 3)
   assert.is(server.listsOf('pods').length, 1)
@@ -333,7 +343,10 @@ watched('a watch that is still silent 15 s past its own end is aborted and resum
   await world.until('a second watch', () => server.watchesOf('pods').length === 2, 10)
   await world.watching()
   assert.is(server.listsOf('pods').length, 1)
-  assert.is(server.watchesOf('pods')[1]?.query.get('resourceVersion'), server.watchesOf('pods')[0]?.query.get('resourceVersion'))
+  assert.is(
+    server.watchesOf('pods')[1]?.query.get('resourceVersion'),
+    server.watchesOf('pods')[0]?.query.get('resourceVersion'),
+  )
   server.put('pods', podObject('jackdaw-2', 'uid-2'))
   await world.until('the event', () => world.names?.length === 3)
 })
@@ -364,23 +377,26 @@ for (const [what, isAsked] of [
   })
 }
 
-watched('nothing changes while the server is unavailable, and missed changes are reported afterwards', async (world, server) => {
-  await server.down()
-  for (let i = 0; i < 40; i++) {
-    world.clock.advance(LONGEST_WAIT_MS)
-    await turn()
-    await turn()
-  }
-  assert.equal(world.told, ['changed'])
-  assert.is(world.log.filter((line) => line.startsWith('warn')).length, 2)
-  server.remove('pods', 'jackdaw-1')
-  server.put('statefulsets', statefulSetObject(2))
-  await server.up()
-  await world.watching(100)
-  assert.is(world.told.filter((line) => line === 'gone jackdaw-1/uid-1').length, 1)
-  assert.equal(world.names, ['jackdaw-0/uid-0'])
-  assert.equal(world.snapshots.at(-1)?.wanted, ['jackdaw-0', 'jackdaw-1'])
-})
+watched(
+  'nothing changes while the server is unavailable, and missed changes are reported afterwards',
+  async (world, server) => {
+    await server.down()
+    for (let i = 0; i < 40; i++) {
+      world.clock.advance(LONGEST_WAIT_MS)
+      await turn()
+      await turn()
+    }
+    assert.equal(world.told, ['changed'])
+    assert.is(world.log.filter((line) => line.startsWith('warn')).length, 2)
+    server.remove('pods', 'jackdaw-1')
+    server.put('statefulsets', statefulSetObject(2))
+    await server.up()
+    await world.watching(100)
+    assert.is(world.told.filter((line) => line === 'gone jackdaw-1/uid-1').length, 1)
+    assert.equal(world.names, ['jackdaw-0/uid-0'])
+    assert.equal(world.snapshots.at(-1)?.wanted, ['jackdaw-0', 'jackdaw-1'])
+  },
+)
 
 scenario('retries after errors are less frequent, up to every ten seconds', async (world) => {
   const { server } = world
@@ -416,19 +432,22 @@ watched('a long-lived watch resets the back-off', async (world, server) => {
 })
 
 for (const status of [429, 500]) {
-  watched(`a watch refused with ${status} is ${status === 429 ? 'asked for again' : 'preceded by a list'}`, async (world, server) => {
-    let refusals = 1
-    server.intercept = ({ kind, watch }, response) => {
-      if (kind !== 'pods' || !watch || refusals === 0) return false
-      refusals--
-      refuse(response, status, 'not now')
-      return true
-    }
-    server.endWatches('pods')
-    await world.until('the refusal', () => refusals === 0, 10)
-    await world.until('the next watch', () => server.openWatches('pods') === 1, 10)
-    assert.is(server.listsOf('pods').length, status === 429 ? 1 : 2)
-  })
+  watched(
+    `a watch refused with ${status} is ${status === 429 ? 'asked for again' : 'preceded by a list'}`,
+    async (world, server) => {
+      let refusals = 1
+      server.intercept = ({ kind, watch }, response) => {
+        if (kind !== 'pods' || !watch || refusals === 0) return false
+        refusals--
+        refuse(response, status, 'not now')
+        return true
+      }
+      server.endWatches('pods')
+      await world.until('the refusal', () => refusals === 0, 10)
+      await world.until('the next watch', () => server.openWatches('pods') === 1, 10)
+      assert.is(server.listsOf('pods').length, status === 429 ? 1 : 2)
+    },
+  )
 }
 
 watched('the list is repeated every five minutes, after the old watch is closed', async (world, server) => {
@@ -463,7 +482,14 @@ watched('the deletion of the StatefulSet leaves its last size', async (world, se
   assert.equal(world.told, ['changed'])
 })
 
-for (const body of ['{"kind":"PodList"}', '{"items":[]}', '{"items":[],"metadata":{"resourceVersion":""}}', 'null', '<html>', '']) {
+for (const body of [
+  '{"kind":"PodList"}',
+  '{"items":[]}',
+  '{"items":[],"metadata":{"resourceVersion":""}}',
+  'null',
+  '<html>',
+  '',
+]) {
   scenario(`a response that is not a list (${body || 'empty'}) counts as failed`, async (world) => {
     world.server.intercept = ({ kind, watch }, response) => {
       if (kind !== 'pods' || watch || world.server.listsOf('pods').length > 1) return false

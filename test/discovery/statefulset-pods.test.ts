@@ -56,15 +56,30 @@ for (const [what, status, address, isStopped] of [
   ['running with an IPv6 address', { podIP: 'fd00::1' }, '[fd00::1]:7946', false],
   ['not scheduled', { phase: 'Pending', podIP: undefined, containerStatuses: undefined }, null, true],
   ['scheduled, its image on the way', { phase: 'Pending', podIP: undefined, containerStatuses: [waiting] }, null, true],
-  ['in its init containers, with an address', { phase: 'Pending', containerStatuses: [waiting] }, '10.0.0.1:7946', true],
-  ['pending for a sidecar while ours runs', { phase: 'Pending', containerStatuses: [sidecar, running] }, '10.0.0.1:7946', false],
+  [
+    'in its init containers, with an address',
+    { phase: 'Pending', containerStatuses: [waiting] },
+    '10.0.0.1:7946',
+    true,
+  ],
+  [
+    'pending for a sidecar while ours runs',
+    { phase: 'Pending', containerStatuses: [sidecar, running] },
+    '10.0.0.1:7946',
+    false,
+  ],
   [
     'pending, and ours has run before',
     { phase: 'Pending', containerStatuses: [{ ...waiting, lastState: { terminated: { exitCode: 1 } } }] },
     '10.0.0.1:7946',
     false,
   ],
-  ['pending after a restart', { phase: 'Pending', containerStatuses: [{ ...waiting, restartCount: 2 }] }, '10.0.0.1:7946', false],
+  [
+    'pending after a restart',
+    { phase: 'Pending', containerStatuses: [{ ...waiting, restartCount: 2 }] },
+    '10.0.0.1:7946',
+    false,
+  ],
   ['between two crashes', { containerStatuses: [{ ...waiting, restartCount: 5 }] }, '10.0.0.1:7946', false],
   ['on a node that is lost', { phase: 'Unknown' }, '10.0.0.1:7946', false],
   ['evicted, its address free for others', { phase: 'Failed' }, null, true],
@@ -75,7 +90,13 @@ for (const [what, status, address, isStopped] of [
   test(`a pod ${what} has address ${address} and is ${isStopped ? '' : 'not '}known not to run`, () => {
     const subject = heardPicture()
     subject.podSeen(podObject('jackdaw-2', 'uid-2', { status }))
-    assert.equal(subject.snapshot().candidates[2], { name: 'jackdaw-2', address, uid: 'uid-2', isStopped, stopping: false })
+    assert.equal(subject.snapshot().candidates[2], {
+      name: 'jackdaw-2',
+      address,
+      uid: 'uid-2',
+      isStopped,
+      stopping: false,
+    })
   })
 }
 
@@ -88,7 +109,10 @@ test('a pod with a deletionTimestamp is stopping, but not confirmed gone', () =>
 
 test('irrelevant changes of a pod are not reported', () => {
   const subject = heardPicture()
-  assert.equal(subject.podSeen(podObject('jackdaw-0', 'uid-0', { metadata: { labels: { a: 'b' } } })), { changed: false, gone: [] })
+  assert.equal(subject.podSeen(podObject('jackdaw-0', 'uid-0', { metadata: { labels: { a: 'b' } } })), {
+    changed: false,
+    gone: [],
+  })
   assert.equal(subject.podsListed([SELF, OTHER]), { changed: false, gone: [], believed: true })
   assert.equal(subject.statefulSetSeen(statefulSetObject(3)), { changed: false, gone: [] })
 })
@@ -110,13 +134,20 @@ test('DELETED of an earlier pod does not affect the current one with the same na
 
 test('a new UID for a known name confirms that the earlier pod is gone', () => {
   const subject = heardPicture()
-  assert.equal(subject.podSeen(podObject('jackdaw-1', 'uid-new')), { changed: true, gone: [{ name: 'jackdaw-1', uid: 'uid-1' }] })
+  assert.equal(subject.podSeen(podObject('jackdaw-1', 'uid-new')), {
+    changed: true,
+    gone: [{ name: 'jackdaw-1', uid: 'uid-1' }],
+  })
   assert.equal(names(subject), ['jackdaw-0/uid-0', 'jackdaw-1/uid-new'])
 })
 
 test('a complete list without a known UID confirms that the pod is gone', () => {
   const subject = heardPicture()
-  assert.equal(subject.podsListed([SELF]), { changed: true, gone: [{ name: 'jackdaw-1', uid: 'uid-1' }], believed: true })
+  assert.equal(subject.podsListed([SELF]), {
+    changed: true,
+    gone: [{ name: 'jackdaw-1', uid: 'uid-1' }],
+    believed: true,
+  })
   assert.equal(names(subject), ['jackdaw-0/uid-0'])
 })
 
@@ -155,7 +186,11 @@ test('a first list without our own pod does not load the state', () => {
 
 test('another UID for our own pod in a list is ignored', () => {
   const subject = heardPicture()
-  assert.equal(subject.podsListed([podObject('jackdaw-0', 'uid-new'), OTHER]), { changed: false, gone: [], believed: false })
+  assert.equal(subject.podsListed([podObject('jackdaw-0', 'uid-new'), OTHER]), {
+    changed: false,
+    gone: [],
+    believed: false,
+  })
 })
 
 test('a list with an invalid item removes nothing', () => {
@@ -185,7 +220,10 @@ for (const [what, ownerReferences] of [
 
 test('a pod whose StatefulSet was deleted without it stays known, and can be deleted', () => {
   const subject = heardPicture()
-  const orphan = podObject('jackdaw-1', 'uid-1', { metadata: { ownerReferences: undefined }, status: { podIP: '10.0.0.2' } })
+  const orphan = podObject('jackdaw-1', 'uid-1', {
+    metadata: { ownerReferences: undefined },
+    status: { podIP: '10.0.0.2' },
+  })
   assert.equal(subject.podSeen(orphan), { changed: false, gone: [] })
   assert.equal(subject.podsListed([SELF, orphan]), { changed: false, gone: [], believed: true })
   assert.equal(subject.podDeleted(orphan).gone, [{ name: 'jackdaw-1', uid: 'uid-1' }])
@@ -208,9 +246,15 @@ for (const [what, spec, wanted] of [
 test('an invalid size, or another StatefulSet, does not change the expected names', () => {
   const subject = heardPicture()
   for (const replicas of [-1, 1.5, '5', 1e9, Number.NaN, null, undefined]) {
-    assert.equal(subject.statefulSetSeen({ metadata: { name: 'jackdaw' }, spec: { replicas } }), { changed: false, gone: [] })
+    assert.equal(subject.statefulSetSeen({ metadata: { name: 'jackdaw' }, spec: { replicas } }), {
+      changed: false,
+      gone: [],
+    })
   }
-  assert.equal(subject.statefulSetSeen({ metadata: { name: 'jackdaw' }, spec: { replicas: 5, ordinals: { start: -1 } } }).changed, false)
+  assert.equal(
+    subject.statefulSetSeen({ metadata: { name: 'jackdaw' }, spec: { replicas: 5, ordinals: { start: -1 } } }).changed,
+    false,
+  )
   assert.equal(subject.statefulSetSeen({ metadata: { name: 'raven' }, spec: { replicas: 5 } }).changed, false)
   assert.is(subject.snapshot().wanted.length, 3)
 })

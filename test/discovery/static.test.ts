@@ -13,7 +13,11 @@ const B: Seed = { name: 'b', address: '[fd00::2]:7946' }
 function record(): { heard: DiscoverySnapshot[]; gone: string[]; events: DiscoveryEvents } {
   const heard: DiscoverySnapshot[] = []
   const gone: string[] = []
-  return { heard, gone, events: { changed: (snapshot) => void heard.push(snapshot), gone: (name) => void gone.push(name) } }
+  return {
+    heard,
+    gone,
+    events: { changed: (snapshot) => void heard.push(snapshot), gone: (name) => void gone.push(name) },
+  }
 }
 
 test('the list is reported once, and not within start', () => {

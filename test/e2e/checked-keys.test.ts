@@ -7,7 +7,10 @@ const ROUNDS = 60
 const test = suite('checked keys')
 
 /** Runs some rounds with a client that works, except for `read`. */
-async function checked(read: (stored: string | null) => string | null, mayMiss: boolean = false): Promise<CheckingResult> {
+async function checked(
+  read: (stored: string | null) => string | null,
+  mayMiss: boolean = false,
+): Promise<CheckingResult> {
   const stored = new Map<string, string>()
   const client: CheckedClient = {
     write: async (key, value) => void stored.set(key, value),
@@ -15,7 +18,9 @@ async function checked(read: (stored: string | null) => string | null, mayMiss: 
   }
   const tally = new Tally()
   let rounds = 0
-  await new CheckedKeys(client, { prefix: 'key', maxKeys: 10, pauseMs: 0, mayMiss }, tally).work(() => rounds++ === ROUNDS)
+  await new CheckedKeys(client, { prefix: 'key', maxKeys: 10, pauseMs: 0, mayMiss }, tally).work(
+    () => rounds++ === ROUNDS,
+  )
   return tally.result()
 }
 

@@ -33,7 +33,12 @@ class CheckingClient {
     this.#client = new IngressClient(url, WORKERS + 1, undefined, host)
     const client = httpClient(this.#client)
     for (let worker = 0; worker < WORKERS; worker++) {
-      const options = { prefix: `checked-${worker}`, maxKeys: Math.max(1, Math.floor(maxKeys / WORKERS)), pauseMs: PAUSE_MS, mayMiss }
+      const options = {
+        prefix: `checked-${worker}`,
+        maxKeys: Math.max(1, Math.floor(maxKeys / WORKERS)),
+        pauseMs: PAUSE_MS,
+        mayMiss,
+      }
       this.#tasks.push(new CheckedKeys(client, options, this.#tally).work(() => this.#stopped))
     }
     if (listed !== null) this.#tasks.push(this.#list(listed))
@@ -62,7 +67,9 @@ class CheckingClient {
       const all = JSON.parse(body)
       const missing = Object.keys(pairs).filter((key) => JSON.stringify(all[key]) !== JSON.stringify(pairs[key]))
       if (missing.length > 0)
-        this.#tally.fail(`listing: ${missing.length} of ${Object.keys(pairs).length} pairs are missing or wrong, ${missing[0]} first`)
+        this.#tally.fail(
+          `listing: ${missing.length} of ${Object.keys(pairs).length} pairs are missing or wrong, ${missing[0]} first`,
+        )
     } catch {
       this.#tally.fail(`listing: not JSON: ${body.slice(-60)}`)
     }
@@ -87,14 +94,21 @@ function httpClient(client: IngressClient): CheckedClient {
 /** Returns a description of all failures, or an empty string. */
 export function complaints(client: string, { failures, reads, writes }: CheckingResult): readonly string[] {
   if (failures.length === 0) return []
-  return [`${client} saw ${failures.length} failures in ${reads} reads and ${writes} writes:`, ...failures.slice(0, SHOWN)]
+  return [
+    `${client} saw ${failures.length} failures in ${reads} reads and ${writes} writes:`,
+    ...failures.slice(0, SHOWN),
+  ]
 }
 
 /**
  * Runs `event` while the client checks its keys. Throws unless the event succeeded without failures
  * of the client.
  */
-export async function whileChecking(url: string, options: CheckingOptions, event: () => Promise<void>): Promise<CheckingResult> {
+export async function whileChecking(
+  url: string,
+  options: CheckingOptions,
+  event: () => Promise<void>,
+): Promise<CheckingResult> {
   const client = new CheckingClient(url, options)
   const trouble: string[] = []
   await event().catch((error: unknown) => trouble.push(String(error)))

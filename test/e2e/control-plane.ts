@@ -20,7 +20,9 @@ interface ListedObject {
  * them, and deletes them. Returns the elapsed seconds.
  */
 export async function controlPlaneAwake(kube: Kube, image: string): Promise<number> {
-  const workers = (await run('kubectl', ['get', 'nodes', '--output', 'jsonpath={.items[*].metadata.name}'])).trim().split(' ')
+  const workers = (await run('kubectl', ['get', 'nodes', '--output', 'jsonpath={.items[*].metadata.name}']))
+    .trim()
+    .split(' ')
   const startedAt = performance.now()
   const until = async (what: string, done: () => Promise<boolean>): Promise<void> => {
     while (!(await done())) {
@@ -32,18 +34,28 @@ export async function controlPlaneAwake(kube: Kube, image: string): Promise<numb
     JSON.parse(await kube.kubectl(['get', kinds, '--selector', `app=${PROBE}`, '--output', 'json'])).items
   // A new EndpointSlice has null endpoints.
   const readyPods = async (): Promise<number> =>
-    (await list('endpointslices')).flatMap(({ endpoints }) => endpoints ?? []).filter(({ conditions }) => conditions.ready).length
+    (await list('endpointslices'))
+      .flatMap(({ endpoints }) => endpoints ?? [])
+      .filter(({ conditions }) => conditions.ready).length
 
   const items = [service(), ...workers.map((worker) => pod(worker, image))]
   await kube.kubectl(['apply', '--filename', '-'], { input: JSON.stringify({ apiVersion: 'v1', kind: 'List', items }) })
   await until('no EndpointSlice lists a pod of every worker', async () => (await readyPods()) === workers.length)
   await kube.kubectl(['delete', 'pods,services', '--selector', `app=${PROBE}`, '--wait=false'])
-  await until('deleted pods, or their EndpointSlice, are there', async () => (await list('pods,endpointslices')).length === 0)
+  await until(
+    'deleted pods, or their EndpointSlice, are there',
+    async () => (await list('pods,endpointslices')).length === 0,
+  )
   return (performance.now() - startedAt) / 1000
 }
 
 function service(): object {
-  return { apiVersion: 'v1', kind: 'Service', metadata: metadata(PROBE), spec: { selector: { app: PROBE }, ports: [{ port: 80 }] } }
+  return {
+    apiVersion: 'v1',
+    kind: 'Service',
+    metadata: metadata(PROBE),
+    spec: { selector: { app: PROBE }, ports: [{ port: 80 }] },
+  }
 }
 
 /** Uses an image that all nodes have. */

@@ -40,7 +40,11 @@ export function viewsAgree(kube: Kube, members: number, withinMs: number): Promi
 export function converged(kube: Kube, members: number, withinMs: number): Promise<number> {
   return until(kube, withinMs, (all) => {
     const primaries = all.reduce((sum, one) => sum + (one.primaries ?? 0), 0)
-    return all.length === members && primaries === SLOTS && all.every(({ alive, incomplete }) => alive === members && incomplete === 0)
+    return (
+      all.length === members &&
+      primaries === SLOTS &&
+      all.every(({ alive, incomplete }) => alive === members && incomplete === 0)
+    )
   })
 }
 
@@ -51,7 +55,8 @@ async function until(kube: Kube, withinMs: number, holds: (all: readonly PodStat
     const elapsedMs = performance.now() - startedAt
     // A result after the time limit does not count.
     if (elapsedMs <= withinMs && holds(all)) return elapsedMs
-    if (elapsedMs > withinMs) throw new Error(`the members do not agree within ${Math.round(withinMs)} ms: ${JSON.stringify(all)}`)
+    if (elapsedMs > withinMs)
+      throw new Error(`the members do not agree within ${Math.round(withinMs)} ms: ${JSON.stringify(all)}`)
     await sleep(POLL_MS)
   }
 }

@@ -71,12 +71,22 @@ export interface Target {
 }
 
 /** Loads the target for `seconds`. Rejects only if fortio could not run. */
-export async function load(settings: Settings, target: Target, seconds: number, signal: AbortSignal): Promise<LoadResult> {
+export async function load(
+  settings: Settings,
+  target: Target,
+  seconds: number,
+  signal: AbortSignal,
+): Promise<LoadResult> {
   return summed(target, seconds, await loadParts(settings, target, seconds, signal))
 }
 
 /** Loads the target in rounds until `over` returns true after one of them. */
-export async function loadUntil(settings: Settings, target: Target, over: () => boolean, signal: AbortSignal): Promise<LoadResult> {
+export async function loadUntil(
+  settings: Settings,
+  target: Target,
+  over: () => boolean,
+  signal: AbortSignal,
+): Promise<LoadResult> {
   const reports: FortioReport[] = []
   let seconds = 0
   do {
@@ -96,7 +106,12 @@ export function requirePerfect(result: LoadResult): void {
   if (calls < least) throw new Error(`${calls} calls of ${name} in ${seconds} s, but at least ${least} were expected`)
 }
 
-function loadParts(settings: Settings, target: Target, seconds: number, signal: AbortSignal): Promise<readonly FortioReport[]> {
+function loadParts(
+  settings: Settings,
+  target: Target,
+  seconds: number,
+  signal: AbortSignal,
+): Promise<readonly FortioReport[]> {
   const { name, parts, host, callsPerSecond = CALLS_PER_SECOND } = target
   const share = (whole: number) => `${whole / parts.length}`
   return Promise.all(
@@ -117,15 +132,22 @@ function loadParts(settings: Settings, target: Target, seconds: number, signal: 
       if (host !== undefined) args.push('-H', `Host: ${host}`)
       if (body !== undefined) args.push('-content-type', 'application/json', '-payload', body)
       args.push(new URL(path, settings.loadUrl).href)
-      return JSON.parse(await runWords(`${settings.loadPrefix} fortio`, args, { timeoutMs: (seconds + 30) * 1000, signal })) as FortioReport
+      return JSON.parse(
+        await runWords(`${settings.loadPrefix} fortio`, args, { timeoutMs: (seconds + 30) * 1000, signal }),
+      ) as FortioReport
     }),
   )
 }
 
-function summed({ name, callsPerSecond = CALLS_PER_SECOND }: Target, seconds: number, reports: readonly FortioReport[]): LoadResult {
+function summed(
+  { name, callsPerSecond = CALLS_PER_SECOND }: Target,
+  seconds: number,
+  reports: readonly FortioReport[],
+): LoadResult {
   const sum = (of: (report: FortioReport) => number) => reports.reduce((total, report) => total + of(report), 0)
   const codes: Record<string, number> = {}
-  for (const { RetCodes } of reports) for (const [code, count] of Object.entries(RetCodes)) codes[code] = (codes[code] ?? 0) + count
+  for (const { RetCodes } of reports)
+    for (const [code, count] of Object.entries(RetCodes)) codes[code] = (codes[code] ?? 0) + count
   const buckets = reports.flatMap(({ DurationHistogram: { Data } }) => Data ?? [])
   const calls = sum(({ DurationHistogram: { Count } }) => Count)
   return {

@@ -48,7 +48,14 @@ export class Hammer {
     this.#url = url
     this.#http = new IngressClient(url, WRITERS, ATTEMPT_MS)
     this.#writers = Array.from({ length: WRITERS }, (_, i) => {
-      return { tag: `{${label}-${i}}`, written: [], attempts: 0, failures: 0, acceptedAtMs: performance.now(), longestGapMs: 0 }
+      return {
+        tag: `{${label}-${i}}`,
+        written: [],
+        attempts: 0,
+        failures: 0,
+        acceptedAtMs: performance.now(),
+        longestGapMs: 0,
+      }
     })
     this.#hammering = Promise.all(this.#writers.map((writer) => this.#hammer(writer)))
   }
@@ -68,7 +75,11 @@ export class Hammer {
 
   /** The longest gap of all writers, including a current one. */
   longestGapMs(): number {
-    return Math.max(...this.#writers.map(({ longestGapMs, acceptedAtMs }) => Math.max(longestGapMs, performance.now() - acceptedAtMs)))
+    return Math.max(
+      ...this.#writers.map(({ longestGapMs, acceptedAtMs }) =>
+        Math.max(longestGapMs, performance.now() - acceptedAtMs),
+      ),
+    )
   }
 
   failures(): number {
@@ -90,14 +101,20 @@ export class Hammer {
         for (const { key, value, atMs } of written) {
           const { status, body } = await client.getKey(key)
           if (status === 404) lost.push(atMs - eventAtMs)
-          else if (status !== 200 || body !== String(value)) throw new Error(`reading ${key}: ${status} ${body.slice(0, 120)}`)
+          else if (status !== 200 || body !== String(value))
+            throw new Error(`reading ${key}: ${status} ${body.slice(0, 120)}`)
         }
       }),
     )
     client.close()
     const acknowledged = this.#writers.reduce((sum, { written }) => sum + written.length, 0)
     if (lost.length === 0) return { acknowledged, lost: 0, firstMs: null, lastMs: null }
-    return { acknowledged, lost: lost.length, firstMs: Math.round(Math.min(...lost)), lastMs: Math.round(Math.max(...lost)) }
+    return {
+      acknowledged,
+      lost: lost.length,
+      firstMs: Math.round(Math.min(...lost)),
+      lastMs: Math.round(Math.max(...lost)),
+    }
   }
 
   async #hammer(writer: Writer): Promise<void> {

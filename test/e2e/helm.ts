@@ -75,9 +75,12 @@ export class Release {
   /** Uninstalls the release and waits until its pods are gone. */
   async uninstall(): Promise<void> {
     await this.#helm(['uninstall', this.#name, ...WAITING])
-    await this.kube.kubectl(['wait', '--for=delete', 'pod', '--selector', this.kube.selector, `--timeout=${WAIT_SECONDS}s`], {
-      timeoutMs: (WAIT_SECONDS + 10) * 1000,
-    })
+    await this.kube.kubectl(
+      ['wait', '--for=delete', 'pod', '--selector', this.kube.selector, `--timeout=${WAIT_SECONDS}s`],
+      {
+        timeoutMs: (WAIT_SECONDS + 10) * 1000,
+      },
+    )
   }
 
   /**
@@ -92,7 +95,8 @@ export class Release {
     for (;;) {
       const { status, body } = await this.client.get(`v1/${key}`)
       if (status === 200 && body === value) break
-      if (performance.now() > giveUpAt) throw new Error(`the ingress returned ${status} ${body.slice(0, 200)} for ${this.host}`)
+      if (performance.now() > giveUpAt)
+        throw new Error(`the ingress returned ${status} ${body.slice(0, 200)} for ${this.host}`)
       await sleep(250)
     }
     await this.kube.takeKey(pod, key)

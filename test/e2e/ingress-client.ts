@@ -45,7 +45,8 @@ export class IngressClient {
   #send(method: string, path: string, body: string | null): Promise<Answer> {
     return new Promise((resolve) => {
       const fail = (error: Error) => resolve({ status: 0, body: error.message })
-      const described = body === null ? {} : { 'content-type': 'application/json', 'content-length': Buffer.byteLength(body) }
+      const described =
+        body === null ? {} : { 'content-type': 'application/json', 'content-length': Buffer.byteLength(body) }
       const headers = { ...this.#headers, ...described }
       const call = request(new URL(path, this.#base), { method, headers, agent: this.#agent }, (response) => {
         const chunks: Buffer[] = []

@@ -16,6 +16,9 @@ export function ingressRivals(listed: string, namespace: string): readonly strin
   const { items }: { readonly items: readonly Ingress[] } = JSON.parse(listed)
   return items
     .filter(({ metadata }) => metadata.namespace !== namespace)
-    .filter(({ spec: { ingressClassName, rules = [] } }) => ingressClassName === undefined && rules.some(({ host = '' }) => host === ''))
+    .filter(
+      ({ spec: { ingressClassName, rules = [] } }) =>
+        ingressClassName === undefined && rules.some(({ host = '' }) => host === ''),
+    )
     .map(({ metadata }) => `${metadata.namespace}/${metadata.name}`)
 }

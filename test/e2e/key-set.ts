@@ -46,7 +46,8 @@ export async function writeKeys(client: IngressClient): Promise<void> {
   const batches = splitIntoBatches()
   await each(batches, async (pairs) => {
     const { status, body } = await client.set(pairs)
-    if (status !== 200) throw new Error(`POST /set of ${Object.keys(pairs).length} pairs: ${status} ${body.slice(0, 300)}`)
+    if (status !== 200)
+      throw new Error(`POST /set of ${Object.keys(pairs).length} pairs: ${status} ${body.slice(0, 300)}`)
   })
 }
 
@@ -60,7 +61,8 @@ async function verifyKeys(client: IngressClient): Promise<Verdict> {
       const { status, body } = await client.getKey(keyAt(i))
       if (status === 404) missing++
       else if (status !== 200) wrong.push(`${keyAt(i)}: ${status} ${body.slice(0, 100)}`)
-      else if (!isValue(body, valueAt(i))) wrong.push(`${keyAt(i)}: another value, ${body.length} characters: ${body.slice(0, 60)}`)
+      else if (!isValue(body, valueAt(i)))
+        wrong.push(`${keyAt(i)}: another value, ${body.length} characters: ${body.slice(0, 60)}`)
     },
   )
   return { checked: KEY_COUNT, missing, wrong }
@@ -70,7 +72,9 @@ async function verifyKeys(client: IngressClient): Promise<Verdict> {
 export async function requireKeys(client: IngressClient, when: string): Promise<number> {
   const { checked, missing, wrong } = await verifyKeys(client)
   if (missing + wrong.length > 0) {
-    throw new Error(`of ${checked} keys ${missing} are missing and ${wrong.length} wrong ${when}:\n${wrong.slice(0, SHOWN).join('\n')}`)
+    throw new Error(
+      `of ${checked} keys ${missing} are missing and ${wrong.length} wrong ${when}:\n${wrong.slice(0, SHOWN).join('\n')}`,
+    )
   }
   return checked
 }
@@ -78,7 +82,8 @@ export async function requireKeys(client: IngressClient, when: string): Promise<
 /** Returns the number of missing keys. Throws if a value is wrong. */
 export async function countMissingKeys(client: IngressClient, when: string): Promise<number> {
   const { checked, missing, wrong } = await verifyKeys(client)
-  if (wrong.length > 0) throw new Error(`${wrong.length} of ${checked} keys are wrong ${when}:\n${wrong.slice(0, SHOWN).join('\n')}`)
+  if (wrong.length > 0)
+    throw new Error(`${wrong.length} of ${checked} keys are wrong ${when}:\n${wrong.slice(0, SHOWN).join('\n')}`)
   return missing
 }
 
@@ -103,7 +108,8 @@ export async function requireBulk(client: IngressClient, count: number, when: st
       if (status !== 200 || !isValue(body, bulkAt(i))) wrong.push(`bulk-${i}: ${status} ${body.slice(0, 60)}`)
     },
   )
-  if (wrong.length > 0) throw new Error(`${wrong.length} of ${count} large keys are wrong ${when}:\n${wrong.slice(0, SHOWN).join('\n')}`)
+  if (wrong.length > 0)
+    throw new Error(`${wrong.length} of ${count} large keys are wrong ${when}:\n${wrong.slice(0, SHOWN).join('\n')}`)
   return count
 }
 

@@ -60,7 +60,9 @@ export class Kube {
 
   /** Waits until every pod has the newest revision and is ready. */
   async settled(seconds: number): Promise<void> {
-    await this.kubectl(['rollout', 'status', `statefulset/${this.name}`, `--timeout=${seconds}s`], { timeoutMs: (seconds + 5) * 1000 })
+    await this.kubectl(['rollout', 'status', `statefulset/${this.name}`, `--timeout=${seconds}s`], {
+      timeoutMs: (seconds + 5) * 1000,
+    })
   }
 
   async pods(): Promise<readonly string[]> {
@@ -97,7 +99,9 @@ export class Kube {
   }
 
   async restarts(pod: string): Promise<number> {
-    return Number(await this.kubectl(['get', 'pod', pod, '--output', 'jsonpath={.status.containerStatuses[0].restartCount}']))
+    return Number(
+      await this.kubectl(['get', 'pod', pod, '--output', 'jsonpath={.status.containerStatuses[0].restartCount}']),
+    )
   }
 
   /** Runs JavaScript in a pod with the Node.js of its image, and returns the output. */
@@ -107,7 +111,10 @@ export class Kube {
 
   /** Returns the metrics of a pod in Prometheus format. */
   metrics(pod: string): Promise<string> {
-    return this.evaluate(pod, `fetch('http://127.0.0.1:9090/metrics').then(async (answer) => process.stdout.write(await answer.text()))`)
+    return this.evaluate(
+      pod,
+      `fetch('http://127.0.0.1:9090/metrics').then(async (answer) => process.stdout.write(await answer.text()))`,
+    )
   }
 
   /** Returns the readiness of a pod with its reason. */
@@ -123,7 +130,9 @@ export class Kube {
    */
   async answers(keys: readonly string[]): Promise<readonly (readonly (string | null)[])[]> {
     const pods = await this.pods()
-    const hosts = (await this.kubectl(['get', 'pods', '--selector', this.selector, '--output', 'jsonpath={.items[*].status.podIP}']))
+    const hosts = (
+      await this.kubectl(['get', 'pods', '--selector', this.selector, '--output', 'jsonpath={.items[*].status.podIP}'])
+    )
       .trim()
       .split(' ')
     const script = `
@@ -140,7 +149,9 @@ export class Kube {
         process.stdout.write(JSON.stringify(values))
       }
       all()`
-    return JSON.parse(await this.evaluate(pods[0] ?? '', script, { input: JSON.stringify({ keys, hosts }), timeoutMs: 60_000 }))
+    return JSON.parse(
+      await this.evaluate(pods[0] ?? '', script, { input: JSON.stringify({ keys, hosts }), timeoutMs: 60_000 }),
+    )
   }
 
   /** Writes a value through one pod, without the ingress. */
@@ -169,7 +180,11 @@ export class Kube {
     ]
     const pods = (await attempt(['get', 'pods', '--output', 'jsonpath={.items[*].metadata.name}'])).split(' ')
     for (const pod of pods) {
-      parts.push(`--- ${pod}`, await attempt(['logs', pod, '--tail=60']), await attempt(['logs', pod, '--previous', '--tail=30']))
+      parts.push(
+        `--- ${pod}`,
+        await attempt(['logs', pod, '--tail=60']),
+        await attempt(['logs', pod, '--previous', '--tail=30']),
+      )
     }
     return parts.join('\n')
   }

@@ -25,7 +25,10 @@ const POLL_MS = 500
  * Runs `event`, which replaces every pod, while the clients check their keys. Throws unless the
  * event succeeded, every response was correct, and every client had to reconnect.
  */
-export async function whileClientsAreChecked({ kube, settings, note }: Context, event: () => Promise<void>): Promise<void> {
+export async function whileClientsAreChecked(
+  { kube, settings, note }: Context,
+  event: () => Promise<void>,
+): Promise<void> {
   await remove(kube)
   await kube.kubectl(['create', '--filename', '-'], { input: JSON.stringify(await manifest(kube, settings.image)) })
   const trouble: string[] = []
@@ -61,19 +64,27 @@ async function said(kube: Kube, beginning: string, withinMs: number): Promise<st
     const line = log.split('\n').find((one) => one.startsWith(beginning))
     if (line !== undefined) return line
     if (performance.now() > giveUpAt) {
-      throw new Error(`the clients in the pod did not print ${beginning} within ${withinMs} ms; their log:\n${log.slice(-2_000)}`)
+      throw new Error(
+        `the clients in the pod did not print ${beginning} within ${withinMs} ms; their log:\n${log.slice(-2_000)}`,
+      )
     }
     await sleep(POLL_MS)
   }
 }
 
 async function remove(kube: Kube): Promise<void> {
-  await kube.kubectl(['delete', `pod/${NAME}`, `configmap/${NAME}`, '--ignore-not-found', '--wait', '--timeout=50s'], { timeoutMs: 60_000 })
+  await kube.kubectl(['delete', `pod/${NAME}`, `configmap/${NAME}`, '--ignore-not-found', '--wait', '--timeout=50s'], {
+    timeoutMs: 60_000,
+  })
 }
 
 async function manifest(kube: Kube, image: string): Promise<object> {
   const metadata = { name: NAME }
-  const services = { E2E_RESP: `${kube.name}:6379`, E2E_TEXT: `${kube.name}:31337`, E2E_GRPC: `${kube.name}-grpc:50051` }
+  const services = {
+    E2E_RESP: `${kube.name}:6379`,
+    E2E_TEXT: `${kube.name}:31337`,
+    E2E_GRPC: `${kube.name}-grpc:50051`,
+  }
   const container = {
     name: NAME,
     image,
@@ -89,7 +100,12 @@ async function manifest(kube: Kube, image: string): Promise<object> {
     terminationGracePeriodSeconds: 5,
     automountServiceAccountToken: false,
     enableServiceLinks: false,
-    securityContext: { runAsNonRoot: true, runAsUser: 65_532, runAsGroup: 65_532, seccompProfile: { type: 'RuntimeDefault' } },
+    securityContext: {
+      runAsNonRoot: true,
+      runAsUser: 65_532,
+      runAsGroup: 65_532,
+      seccompProfile: { type: 'RuntimeDefault' },
+    },
     containers: [container],
     volumes: [{ name: 'program', configMap: { name: NAME } }],
   }

@@ -74,8 +74,11 @@ async function main(settings: Settings): Promise<void> {
   let failed = 0
   try {
     await requireTools(settings)
-    const chosen = SCENARIOS.filter(({ name, foundation }) => foundation || settings.only.some((part) => name.includes(part)))
-    if (chosen.length < SCENARIOS.length) report.leftOut(`${SCENARIOS.length - chosen.length} other scenarios`, 'not selected by E2E_ONLY')
+    const chosen = SCENARIOS.filter(
+      ({ name, foundation }) => foundation || settings.only.some((part) => name.includes(part)),
+    )
+    if (chosen.length < SCENARIOS.length)
+      report.leftOut(`${SCENARIOS.length - chosen.length} other scenarios`, 'not selected by E2E_ONLY')
     let groundless: string | null = null
     for (const scenario of chosen) {
       const reason = groundless ?? whyLeftOut(scenario, settings)

@@ -27,7 +27,10 @@ export function sideReads(name: string, host?: string): Target {
 export const WRITES: Target = {
   name: 'POST /set',
   parts: WRITTEN.map(([pairs, size], part) => {
-    const entries = Array.from({ length: pairs }, (_, i) => [`written-under-load-${part}-${i}`, `${part}${i}`.padEnd(size, 'v')])
+    const entries = Array.from({ length: pairs }, (_, i) => [
+      `written-under-load-${part}-${i}`,
+      `${part}${i}`.padEnd(size, 'v'),
+    ])
     return { path: 'set', body: JSON.stringify(Object.fromEntries(entries)) }
   }),
 }

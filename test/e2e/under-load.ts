@@ -2,7 +2,11 @@
 import { loadUntil, requirePerfect, type Target } from './fortio.ts'
 import type { Context } from './scenario.ts'
 
-export async function underLoad({ settings, signal, loaded, note }: Context, target: Target, event: () => Promise<void>): Promise<void> {
+export async function underLoad(
+  { settings, signal, loaded, note }: Context,
+  target: Target,
+  event: () => Promise<void>,
+): Promise<void> {
   let over = false
   const loading = loadUntil(settings, target, () => over, signal)
   // It is awaited below. Until then, its rejection must not count as unhandled.

@@ -26,7 +26,11 @@ assert.equal((await client.POST('/delete', { body: ['a', 'b'] })).data?.deleted,
 // An optimistic update: the second writer has an old version.
 await client.PUT('/v1/{key}', { params: { path }, body: { price: 5 }, parseAs: 'text' })
 const etag = (await client.GET('/v1/{key}', { params: { path }, parseAs: 'json' })).response.headers.get('etag') ?? ''
-const update = { params: { path, header: { 'If-Match': etag } }, body: { price: 6 }, parseAs: /** @type {const} */ ('text') }
+const update = {
+  params: { path, header: { 'If-Match': etag } },
+  body: { price: 6 },
+  parseAs: /** @type {const} */ ('text'),
+}
 assert.equal((await client.PUT('/v1/{key}', update)).response.status, 200)
 const refused = await client.PUT('/v1/{key}', update)
 assert.equal(refused.error?.error.code, 'precondition_failed')
@@ -67,7 +71,9 @@ assert.equal(report?.members[0]?.figures?.ready, true)
 
 // HEAD is GET without a body, and files are for browsers.
 const { paths } = JSON.parse((await client.GET('/openapi.json', { parseAs: 'text' })).data ?? '')
-const routes = Object.keys(paths).flatMap((route) => Object.keys(paths[route]).map((method) => `${method.toUpperCase()} ${route}`))
+const routes = Object.keys(paths).flatMap((route) =>
+  Object.keys(paths[route]).map((method) => `${method.toUpperCase()} ${route}`),
+)
 assert.deepEqual(
   routes.filter((route) => !called.has(route) && !/^HEAD|\{file\}/.test(route)),
   [],

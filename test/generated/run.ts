@@ -51,7 +51,8 @@ const CLIENTS: readonly Client[] = [
     name: 'Go',
     tool: 'go',
     lockFile: 'go.sum',
-    install: 'GOBIN="$PWD/bin" go install google.golang.org/protobuf/cmd/protoc-gen-go google.golang.org/grpc/cmd/protoc-gen-go-grpc',
+    install:
+      'GOBIN="$PWD/bin" go install google.golang.org/protobuf/cmd/protoc-gen-go google.golang.org/grpc/cmd/protoc-gen-go-grpc',
     test: `rm -rf cache
       PATH="$PWD/bin:$PATH" venv/bin/python -m grpc_tools.protoc -I "$PROTO" --go_out=. --go_opt=module=jackdaw --go-grpc_out=. --go-grpc_opt=module=jackdaw jackdaw/cache/v1/cache.proto
       go test -count=1 .`,
@@ -60,7 +61,12 @@ const CLIENTS: readonly Client[] = [
 
 mkdirSync(`${CACHE}/installed`, { recursive: true })
 const member = await startLoneMember()
-const env = { ...process.env, PROTO, URL: `http://127.0.0.1:${member.ports.http}`, GRPC: `127.0.0.1:${member.ports.grpc}` }
+const env = {
+  ...process.env,
+  PROTO,
+  URL: `http://127.0.0.1:${member.ports.http}`,
+  GRPC: `127.0.0.1:${member.ports.grpc}`,
+}
 let passed = 0
 let failed = 0
 try {
@@ -98,6 +104,11 @@ function install({ lockFile, install }: Client): string | null {
 
 /** Runs shell commands until one fails. Returns `null`, or the output after a failure. */
 function run(commands: string): string | null {
-  const { status, stdout, stderr } = spawnSync('sh', ['-ec', commands], { cwd: CACHE, env, encoding: 'utf8', timeout: TIMEOUT_MS })
+  const { status, stdout, stderr } = spawnSync('sh', ['-ec', commands], {
+    cwd: CACHE,
+    env,
+    encoding: 'utf8',
+    timeout: TIMEOUT_MS,
+  })
   return status === 0 ? null : `${stdout}${stderr}`
 }

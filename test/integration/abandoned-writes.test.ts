@@ -75,7 +75,11 @@ async function staleKeys(signal: 'SIGKILL' | 'SIGSTOP'): Promise<string[]> {
         }
         const deletes = i % 2 === 1
         expected.set(key, deletes ? undefined : 'second')
-        const answer = await call(portOf(second), `/v1/${key}`, deletes ? { method: 'DELETE' } : { method: 'PUT', body: 'second' })
+        const answer = await call(
+          portOf(second),
+          `/v1/${key}`,
+          deletes ? { method: 'DELETE' } : { method: 'PUT', body: 'second' },
+        )
         assert.is(answer.status, deletes ? 204 : 200, answer.text)
       }),
     )
@@ -84,7 +88,8 @@ async function staleKeys(signal: 'SIGKILL' | 'SIGSTOP'): Promise<string[]> {
     for (const [i, key] of keys.entries()) {
       const { status, text } = await call(portOf(second), `/v1/${key}`)
       const value = status === 404 ? undefined : text
-      if (value !== expected.get(key)) stale.push(`${key} (${WAYS[i % WAYS.length]}): ${value}, not ${expected.get(key)}`)
+      if (value !== expected.get(key))
+        stale.push(`${key} (${WAYS[i % WAYS.length]}): ${value}, not ${expected.get(key)}`)
     }
     shared.destroy()
   } finally {

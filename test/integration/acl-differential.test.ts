@@ -102,7 +102,19 @@ if (version === null || !version.includes('v=7.0')) {
       () => `&${pick(PATTERNS)}`,
       () => `${pick(['+', '-'])}${pick(known)}`,
       () => `${pick(['+', '-'])}@${pick(CATEGORIES)}`,
-      () => pick(['allkeys', 'resetkeys', 'allchannels', 'resetchannels', 'allcommands', 'nocommands', '+@all', '-@all', 'reset', 'on']),
+      () =>
+        pick([
+          'allkeys',
+          'resetkeys',
+          'allchannels',
+          'resetchannels',
+          'allcommands',
+          'nocommands',
+          '+@all',
+          '-@all',
+          'reset',
+          'on',
+        ]),
     ]
     let denied = 0
     try {
@@ -116,7 +128,9 @@ if (version === null || !version.includes('v=7.0')) {
         }
         access.replace(parseUsers(file, INDEX))
         for (let k = 0; k < COMMANDS_EACH; k++) {
-          const args = Array.from({ length: randomBelow(random, 5) }, () => pick(randomBelow(random, 4) === 0 ? WORDS : KEYS))
+          const args = Array.from({ length: randomBelow(random, 5) }, () =>
+            pick(randomBelow(random, 4) === 0 ? WORDS : KEYS),
+          )
           const line = ['ACL', 'DRYRUN', 'someone', ...pick(known).split('|'), ...args]
           const wanted = (await theirs.ask(...line)).toString('latin1')
           const got = (await ours.ask(...line)).toString('latin1')

@@ -18,7 +18,11 @@ function connect(name: string): Promise<Client> {
 }
 
 test('CONFIG SET, a subscription and a change at three members lead to one notification', async () => {
-  const [settings, subscriber, writer] = [await connect('jackdaw-0'), await connect('jackdaw-1'), await connect('jackdaw-2')]
+  const [settings, subscriber, writer] = [
+    await connect('jackdaw-0'),
+    await connect('jackdaw-1'),
+    await connect('jackdaw-2'),
+  ]
   await settings.ask('CONFIG SET notify-keyspace-events KA', '+OK\r\n')
   await subscriber.ask('PSUBSCRIBE __keyspace@0__:*', '*3\r\n$10\r\npsubscribe\r\n$16\r\n__keyspace@0__:*\r\n:1\r\n')
   for (const key of KEYS) await writer.ask(`SET ${key} 1\nDEL ${key}`, '+OK\r\n:1\r\n')

@@ -57,7 +57,9 @@ async function goOn(client: Client, processes: Processes): Promise<void> {
   const left = new Set(KEYS)
   await until(
     async () => {
-      const outcomes = await Promise.allSettled([...left].map(async (key) => client.set(key, `${key} after`).then(() => left.delete(key))))
+      const outcomes = await Promise.allSettled(
+        [...left].map(async (key) => client.set(key, `${key} after`).then(() => left.delete(key))),
+      )
       return outcomes.every(({ status }) => status === 'fulfilled')
     },
     GOES_ON_MS,
@@ -86,7 +88,9 @@ test('ioredis connects to the primaries, and continues after one is killed', () 
 
 test('node-redis connects to the primaries, and continues after one is killed', () =>
   withMembers(async (processes) => {
-    const rootNodes = [...processes.members.values()].map(({ clusterPort }) => ({ url: `redis://${HOST}:${clusterPort}` }))
+    const rootNodes = [...processes.members.values()].map(({ clusterPort }) => ({
+      url: `redis://${HOST}:${clusterPort}`,
+    }))
     const client = createCluster({ rootNodes, defaults: { socket: { reconnectStrategy: 100 } } })
     client.on('error', () => {})
     await client.connect()
@@ -104,7 +108,10 @@ test('clients that prefer replicas connect, and read what they have written', ()
       ports.map((port) => ({ host: HOST, port })),
       { scaleReads: 'slave' },
     )
-    const nodeRedis = createCluster({ rootNodes: ports.map((port) => ({ url: `redis://${HOST}:${port}` })), useReplicas: true })
+    const nodeRedis = createCluster({
+      rootNodes: ports.map((port) => ({ url: `redis://${HOST}:${port}` })),
+      useReplicas: true,
+    })
     nodeRedis.on('error', () => {})
     try {
       await nodeRedis.connect()
@@ -130,7 +137,9 @@ test('redis-cli follows redirects with -c and shows them without it, and the pla
       assert.is(await cli(first, 'clusterPort', '-c', 'GET', key), `${key} value`)
       assert.is(await cli(first, 'respPort', 'GET', key), `${key} value`)
     }
-    const answers = await Promise.all(KEYS.slice(0, 20).map(async (key) => [key, await cli(first, 'clusterPort', 'GET', key)] as const))
+    const answers = await Promise.all(
+      KEYS.slice(0, 20).map(async (key) => [key, await cli(first, 'clusterPort', 'GET', key)] as const),
+    )
     const moved = answers.filter(([, answer]) => answer.startsWith('MOVED'))
     assert.ok(moved.length > 0 && moved.length < answers.length, 'some are served by the first member, others not')
     const ports = [...processes.members.values()].map(({ clusterPort }) => clusterPort)

@@ -38,7 +38,10 @@ async function checkLayouts(browser: Browser): Promise<void> {
       await browser.evaluate(`document.documentElement.dataset.theme = '${theme}'`)
       assert.equal(await violations(browser), [], `${width} ${theme}`)
     }
-    assert.ok(await browser.evaluate('document.documentElement.scrollWidth <= innerWidth'), `${width}: the page is too wide`)
+    assert.ok(
+      await browser.evaluate('document.documentElement.scrollWidth <= innerWidth'),
+      `${width}: the page is too wide`,
+    )
   }
   await browser.resize(1280, 1600)
 }
@@ -97,7 +100,10 @@ if (installed === null) {
     assert.equal(await violations(browser), [])
   })
 
-  test('an edited value keeps its type, tags and TTL, and does not replace a newer one', async ({ browser, member }) => {
+  test('an edited value keeps its type, tags and TTL, and does not replace a newer one', async ({
+    browser,
+    member,
+  }) => {
     const { http } = member.ports
     const edit = async (text: string): Promise<void> => {
       await browser.click('.head .actions .btn')
@@ -129,7 +135,11 @@ if (installed === null) {
     await browser.until('document.querySelector(".value pre")?.innerText === "newer"')
   })
 
-  test('an edit changes neither other numbers, nor line ends, nor the time of the expiry', async ({ browser, url, member }) => {
+  test('an edit changes neither other numbers, nor line ends, nor the time of the expiry', async ({
+    browser,
+    url,
+    member,
+  }) => {
     const { http } = member.ports
     const json = '{"id":12345678901234567890,"price":1.10,"2":"a, \\"{b}","1":[]}'
     await call(http, '/set?ttl=1h', { body: `{"exact":${json},"lines":"a\\r\\nb"}` })
@@ -154,7 +164,9 @@ if (installed === null) {
     await call(member.ports.http, '/delete', { body: '["wide"]' })
     assert.ok(await browser.evaluate('document.querySelectorAll(".tree li").length <= 1000'))
     await browser.click('.tree li summary')
-    await browser.until('document.querySelectorAll(".tree details[open] details[open] > ul > li > details").length === 100')
+    await browser.until(
+      'document.querySelectorAll(".tree details[open] details[open] > ul > li > details").length === 100',
+    )
   })
 
   test('keys that are the paths of other routes are not requested, and a broken address opens the page', async ({
@@ -214,7 +226,10 @@ if (installed === null) {
     assert.match((await browser.texts('.absent')).join(), 'A client deleted it')
   })
 
-  test('Top shows which prefix fills the memory, and leads from the largest key to its member', async ({ browser, member }) => {
+  test('Top shows which prefix fills the memory, and leads from the largest key to its member', async ({
+    browser,
+    member,
+  }) => {
     const redis = await RawClient.connect({ host: '127.0.0.1', port: member.ports.resp })
     await redis.ask('CONFIG', 'SET', 'slowlog-log-slower-than', '0')
     redis.close()
@@ -233,17 +248,26 @@ if (installed === null) {
     assert.match((await browser.texts('.facts')).join(), /Last access.*ago.*Primary.*lone/s)
   })
 
-  test('Explain says why a key is gone, and how many reads have missed for this reason', async ({ browser, member }) => {
+  test('Explain says why a key is gone, and how many reads have missed for this reason', async ({
+    browser,
+    member,
+  }) => {
     await call(member.ports.http, '/invalidate?prefix=user:', { method: 'POST' })
     await call(member.ports.http, '/get/user:1')
     await browser.type('.why input', 'user:1')
     await browser.click('.why .main')
-    await browser.until('document.querySelector(".why .verdict")?.innerText.includes("user:1 does not exist. Invalidated at")')
+    await browser.until(
+      'document.querySelector(".why .verdict")?.innerText.includes("user:1 does not exist. Invalidated at")',
+    )
     await browser.until('document.querySelector(".why table")?.innerText.includes("Invalidated")')
     await checkLayouts(browser)
   })
 
-  test('the page loads nothing from other hosts, and its policy allows no inline code', async ({ browser, url, member }) => {
+  test('the page loads nothing from other hosts, and its policy allows no inline code', async ({
+    browser,
+    url,
+    member,
+  }) => {
     assert.equal(
       browser.asked.filter((asked) => !asked.startsWith(`${url}/`)),
       [],
@@ -261,7 +285,10 @@ if (installed === null) {
     const member = await startLoneMember({ options: { 'acl-file': `${folder}/users` } })
     const browser = await Browser.start(installed)
     try {
-      await call(member.ports.http, '/set', { body: '{"a":"text"}', headers: { authorization: `Basic ${btoa('default:first')}` } })
+      await call(member.ports.http, '/set', {
+        body: '{"a":"text"}',
+        headers: { authorization: `Basic ${btoa('default:first')}` },
+      })
       await browser.logIn('reader', 'second')
       await openKey(browser, `http://127.0.0.1:${member.ports.http}`, 'a')
       assert.equal(await browser.texts('.value pre'), ['text'])

@@ -12,7 +12,10 @@ test('the log names the user, the directory and what to do', async () => {
   const child = spawn(process.execPath, [MAIN, '--data-dir=/dev/null/data'], { stdio: ['ignore', 'pipe', 'inherit'] })
   const [log, [code]] = await Promise.all([text(child.stdout), once(child, 'exit')])
   const { error } = JSON.parse(log.trim().split('\n').at(-1) as string)
-  assert.match(error, /^user \d+ cannot use the data directory \/dev\/null\/data: ENOTDIR.* set JACKDAW_DATA_DIR to nothing/)
+  assert.match(
+    error,
+    /^user \d+ cannot use the data directory \/dev\/null\/data: ENOTDIR.* set JACKDAW_DATA_DIR to nothing/,
+  )
   assert.is(code, 1)
 })
 

@@ -21,13 +21,20 @@ const test = suite<Context>('integration: pages in a browser')
  * Opens an operation of the page, fills in the fields by name (`body` for the body), executes it,
  * and returns the displayed status and body.
  */
-async function execute(browser: Browser, operation: string, fields: Readonly<Record<string, string>> = {}): Promise<[string, string]> {
+async function execute(
+  browser: Browser,
+  operation: string,
+  fields: Readonly<Record<string, string>> = {},
+): Promise<[string, string]> {
   const block = `#operations-${operation}`
   await browser.click(`${block} .opblock-summary-control`)
   // The page shows the button before the operation is loaded.
   await browser.until(`document.querySelector('${block} .responses-inner .response') !== null`)
   for (const [name, text] of Object.entries(fields)) {
-    await browser.type(name === 'body' ? `${block} .body-param__text` : `${block} tr[data-param-name="${name}"] input`, text)
+    await browser.type(
+      name === 'body' ? `${block} .body-param__text` : `${block} tr[data-param-name="${name}"] input`,
+      text,
+    )
   }
   await browser.click(`${block} .execute`)
   await browser.until(`document.querySelector('${block} .live-responses-table .response') !== null`)
@@ -82,7 +89,9 @@ if (installed === null) {
   })
 
   test('the pages send no requests to other hosts', ({ browser, port }) => {
-    const elsewhere = browser.asked.filter((url) => !url.startsWith(`http://127.0.0.1:${port}/`) && !url.startsWith('data:'))
+    const elsewhere = browser.asked.filter(
+      (url) => !url.startsWith(`http://127.0.0.1:${port}/`) && !url.startsWith('data:'),
+    )
     assert.equal(elsewhere, [])
     assert.ok(browser.asked.length > 10)
   })

@@ -33,7 +33,9 @@ test('a hundred thousand expired keys are removed soon, and a random live key is
     const startedMs = Date.now()
     await client.ask('SET', 'live', '1')
     for (let i = 0; i < count; i += PIPELINE) {
-      const commands = Array.from({ length: PIPELINE }, (_, j) => encodeCommand(['SET', `session:${i + j}`, 'x', 'PX', '1']))
+      const commands = Array.from({ length: PIPELINE }, (_, j) =>
+        encodeCommand(['SET', `session:${i + j}`, 'x', 'PX', '1']),
+      )
       await client.exchange([Buffer.concat(commands)], PIPELINE)
     }
     const wroteMs = Date.now() - startedMs

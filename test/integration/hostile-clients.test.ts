@@ -61,7 +61,10 @@ class Client {
 
   async read(bytes: number): Promise<void> {
     this.socket.resume()
-    await until(() => this.receivedBytes >= bytes || this.socket.destroyed, `${bytes} bytes, of which ${this.receivedBytes} came`)
+    await until(
+      () => this.receivedBytes >= bytes || this.socket.destroyed,
+      `${bytes} bytes, of which ${this.receivedBytes} came`,
+    )
     assert.is(this.receivedBytes, bytes)
   }
 }
@@ -73,7 +76,10 @@ class OtherClient {
   readonly #done: Promise<unknown>
 
   constructor({ ports }: LoneMember) {
-    this.#done = Promise.all([this.#ask(ports.resp, 'PING\r\n'), this.#ask(ports.http, 'GET /live HTTP/1.1\r\nHost: x\r\n\r\n')])
+    this.#done = Promise.all([
+      this.#ask(ports.resp, 'PING\r\n'),
+      this.#ask(ports.http, 'GET /live HTTP/1.1\r\nHost: x\r\n\r\n'),
+    ])
   }
 
   async stop(): Promise<void> {
@@ -165,7 +171,12 @@ test('gRPC: a client that makes all calls before it reads receives all responses
     await once(session, 'remoteSettings')
     let ended = 0
     const streams = Array.from({ length: 500 }, () => {
-      const headers = { ':method': 'POST', ':path': '/jackdaw.cache.v1.Cache/Get', 'content-type': 'application/grpc', te: 'trailers' }
+      const headers = {
+        ':method': 'POST',
+        ':path': '/jackdaw.cache.v1.Cache/Get',
+        'content-type': 'application/grpc',
+        te: 'trailers',
+      }
       const stream = session.request(headers)
       stream.on('error', () => {}).on('end', () => ended++)
       stream.end(message)
@@ -180,7 +191,10 @@ test('gRPC: a client that makes all calls before it reads receives all responses
   }
 })
 
-test('other clients were served without long delays, and memory stayed within its limits', async ({ member, others }) => {
+test('other clients were served without long delays, and memory stayed within its limits', async ({
+  member,
+  others,
+}) => {
   assert.ok(others.worstMs < MAX_WAIT_MS, `another client waited for ${Math.round(others.worstMs)} ms`)
   const peakMib = peakMemoryMib(member)
   assert.ok(peakMib < 150 + MAX_GROWTH_MIB, `${Math.round(peakMib)} MiB`)

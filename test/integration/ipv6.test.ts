@@ -10,7 +10,9 @@ import { getValue, type Process, Processes, setPairs } from '../support/processe
 const test = suite('integration: IPv6')
 
 const HOST = '::1'
-const hasIPv6 = Object.values(networkInterfaces()).some((addresses) => addresses?.some(({ address }) => address === HOST))
+const hasIPv6 = Object.values(networkInterfaces()).some((addresses) =>
+  addresses?.some(({ address }) => address === HOST),
+)
 
 if (!hasIPv6) {
   test('this machine has no IPv6, so it is not tested', () => {
@@ -24,7 +26,8 @@ if (!hasIPv6) {
       const [a, b, c] = [...processes.members.values()] as [Process, Process, Process]
       const pairs = Object.fromEntries(Array.from({ length: 50 }, (_, i) => [`key-${i}`, i]))
       await setPairs(a.url, pairs)
-      for (const { url } of [b, c]) for (const key of Object.keys(pairs)) assert.is(await getValue(url, key), pairs[key])
+      for (const { url } of [b, c])
+        for (const key of Object.keys(pairs)) assert.is(await getValue(url, key), pairs[key])
       const client = new Cluster([{ host: HOST, port: a.clusterPort }], { slotsRefreshTimeout: 5000 })
       try {
         for (const key of Object.keys(pairs)) assert.is(await client.get(key), String(pairs[key]))
@@ -44,13 +47,16 @@ if (!hasIPv6) {
 
   test('a member that listens on :: is reachable with both families, for clients and members', async () => {
     const both = await startLoneMember({ options: { name: 'both', host: '::', 'advertise-host': '127.0.0.1' } })
-    const other = await startLoneMember({ options: { seeds: `both=127.0.0.1:${both.ports.gossip}` } }).catch(async (error) => {
-      await kill(both)
-      throw error
-    })
+    const other = await startLoneMember({ options: { seeds: `both=127.0.0.1:${both.ports.gossip}` } }).catch(
+      async (error) => {
+        await kill(both)
+        throw error
+      },
+    )
     try {
       await setPairs(`http://127.0.0.1:${other.ports.http}`, { key: 1 })
-      for (const host of ['127.0.0.1', '[::1]']) assert.is(await getValue(`http://${host}:${both.ports.http}`, 'key'), 1)
+      for (const host of ['127.0.0.1', '[::1]'])
+        assert.is(await getValue(`http://${host}:${both.ports.http}`, 'key'), 1)
     } finally {
       await kill(other)
       await kill(both)

@@ -26,7 +26,9 @@ class ListCommands {
       case 1:
       case 2:
       case 3:
-        return grows ? [this.#pick(['LPUSH', 'RPUSH']), key, ...this.#elements(30)] : [this.#pick(['LPOP', 'RPOP']), key, this.#number(60)]
+        return grows
+          ? [this.#pick(['LPUSH', 'RPUSH']), key, ...this.#elements(30)]
+          : [this.#pick(['LPOP', 'RPOP']), key, this.#number(60)]
       case 4:
         return [this.#pick(['LPUSH', 'RPUSH', 'LPUSHX', 'RPUSHX']), key, ...this.#elements(3)]
       case 5:
@@ -48,15 +50,29 @@ class ListCommands {
       case 14:
         return ['LREM', key, String(this.#below(7) - 3), this.#element()]
       case 15:
-        return grows ? ['LTRIM', key, this.#number(5), `-${this.#number(5)}`] : ['LTRIM', key, this.#position(), this.#position()]
+        return grows
+          ? ['LTRIM', key, this.#number(5), `-${this.#number(5)}`]
+          : ['LTRIM', key, this.#position(), this.#position()]
       case 16:
         return ['LPOS', key, this.#element(), ...this.#options()]
       case 17:
-        return this.#below(2) === 0 ? ['RPOPLPUSH', key, this.#pick(KEYS)] : ['LMOVE', key, this.#pick(KEYS), this.#side(), this.#side()]
+        return this.#below(2) === 0
+          ? ['RPOPLPUSH', key, this.#pick(KEYS)]
+          : ['LMOVE', key, this.#pick(KEYS), this.#side(), this.#side()]
       case 18:
-        return ['LMPOP', this.#pick(['1', '2', '2', '3', '0']), key, this.#pick(KEYS), this.#side(), 'COUNT', this.#number(8)]
+        return [
+          'LMPOP',
+          this.#pick(['1', '2', '2', '3', '0']),
+          key,
+          this.#pick(KEYS),
+          this.#side(),
+          'COUNT',
+          this.#number(8),
+        ]
       default:
-        return this.#below(50) === 0 ? [this.#pick(['DEL', 'SET']), key, ...this.#elements(1)] : ['LRANGE', key, '0', '-1']
+        return this.#below(50) === 0
+          ? [this.#pick(['DEL', 'SET']), key, ...this.#elements(1)]
+          : ['LRANGE', key, '0', '-1']
     }
   }
 

@@ -15,7 +15,8 @@ const test = suite('integration: logins')
 const CHANGE_MS = 10_000
 
 async function httpStatus({ url }: Process, login: string | null): Promise<number> {
-  const headers: Record<string, string> = login === null ? {} : { authorization: `Basic ${Buffer.from(login).toString('base64')}` }
+  const headers: Record<string, string> =
+    login === null ? {} : { authorization: `Basic ${Buffer.from(login).toString('base64')}` }
   const response = await fetch(`${url}/get/session:1`, { headers })
   await response.text()
   return response.status
@@ -40,7 +41,11 @@ test('all protocols have the users of the ACL file, and follow its changes', asy
     assert.is((await cli(null, 'get session:1')).code, 5)
 
     assert.equal(
-      [await httpStatus(member, 'web:a-password'), await httpStatus(member, 'web:wrong'), await httpStatus(member, null)],
+      [
+        await httpStatus(member, 'web:a-password'),
+        await httpStatus(member, 'web:wrong'),
+        await httpStatus(member, null),
+      ],
       [200, 401, 401],
     )
 

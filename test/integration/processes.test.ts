@@ -11,7 +11,9 @@ import { getValue, Processes, setPairs, until } from '../support/processes.ts'
 const test = suite('integration: processes')
 
 const NAMES = ['jackdaw-0', 'jackdaw-1', 'jackdaw-2']
-const RESTING = Object.fromEntries(Array.from({ length: 500 }, (_, i) => [`resting-${i}`, { number: i, text: 'x'.repeat(i) }]))
+const RESTING = Object.fromEntries(
+  Array.from({ length: 500 }, (_, i) => [`resting-${i}`, { number: i, text: 'x'.repeat(i) }]),
+)
 
 /** A client that writes and reads its own keys through any of `urls`. */
 class Client {
@@ -47,7 +49,10 @@ class Client {
 
 async function assertResting(processes: Processes): Promise<void> {
   for (const { url } of processes.members.values()) {
-    const all = (await (await fetch(`${url}/search?prefix=resting-&values=true&limit=1000`)).json()) as Record<string, unknown>
+    const all = (await (await fetch(`${url}/search?prefix=resting-&values=true&limit=1000`)).json()) as Record<
+      string,
+      unknown
+    >
     assert.equal(all, Object.fromEntries(Object.entries(RESTING).sort(([a], [b]) => (a < b ? -1 : 1))))
   }
 }
@@ -58,7 +63,8 @@ test('a planned stop transfers the slots: no request fails, no key is lost, and 
     await processes.startAll()
     await setPairs((processes.members.get('jackdaw-0') as { url: string }).url, RESTING)
     await assertResting(processes)
-    const others = (): string[] => [...processes.members.values()].filter(({ name }) => name !== 'jackdaw-1').map(({ url }) => url)
+    const others = (): string[] =>
+      [...processes.members.values()].filter(({ name }) => name !== 'jackdaw-1').map(({ url }) => url)
     const clients = ['a', 'b', 'c'].map((name) => new Client(name, others))
     await until(async () => clients.every(({ checks }) => checks > 50), 10_000, 'the clients to run')
     assert.is(await processes.end('jackdaw-1', 'SIGTERM'), 0)
@@ -108,7 +114,8 @@ test('after a member is killed, its replicas take over within seconds, and no ol
     processes.start('jackdaw-2')
     await processes.ready('jackdaw-2')
     await assertResting(processes)
-    for (let i = 0; i < 200; i++) assert.is(await getValue((processes.members.get('jackdaw-2') as { url: string }).url, `after-${i}`), i)
+    for (let i = 0; i < 200; i++)
+      assert.is(await getValue((processes.members.get('jackdaw-2') as { url: string }).url, `after-${i}`), i)
   } finally {
     await processes.close()
   }

@@ -37,9 +37,15 @@ test('two separate members become one cluster, and then one leaves', async () =>
     }
     assert.equal(await register(east, gossip), [200, 'member'])
     for (const member of [east, west]) {
-      await until(async () => (await getValue(member.url, 'east')) === 1 && (await getValue(member.url, 'west')) === 2, 20_000, 'both keys')
+      await until(
+        async () => (await getValue(member.url, 'east')) === 1 && (await getValue(member.url, 'west')) === 2,
+        20_000,
+        'both keys',
+      )
     }
-    for (const address of Object.values((await report(east)).members.find(({ name }) => name === 'west')?.addresses ?? {})) {
+    for (const address of Object.values(
+      (await report(east)).members.find(({ name }) => name === 'west')?.addresses ?? {},
+    )) {
       assert.match(String(address), /^127\.0\.0\.1:\d+$/)
     }
     await until(async () => (await report(east)).uncopiedSlots === 0, 30_000, 'a copy of every slot')
@@ -50,7 +56,8 @@ test('two separate members become one cluster, and then one leaves', async () =>
       30_000,
       'every slot to be transferred',
     )
-    for (const member of [east, west]) assert.equal([await getValue(member.url, 'east'), await getValue(member.url, 'west')], [1, 2])
+    for (const member of [east, west])
+      assert.equal([await getValue(member.url, 'east'), await getValue(member.url, 'west')], [1, 2])
     assert.is((await fetch(`${east.url}/register/127.0.0.1:1`, { method: 'DELETE' })).status, 404)
   } finally {
     for (const group of clusters) await group.close()

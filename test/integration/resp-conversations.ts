@@ -33,7 +33,12 @@ function bitCommands(): Argument[][] {
     // SAT of Redis 7.0 chooses the wrong limit for smaller values.
     const value = pick('0 1 -1 5 -7 100 255 -129 65535 9223372036854775807 -922337203685477580 x')
     if (randomBelow(random, 3) === 0) return ['GET', ...where]
-    return [...(randomBelow(random, 2) === 0 ? ['OVERFLOW', pick('WRAP SAT FAIL')] : []), pick('SET INCRBY'), ...where, value]
+    return [
+      ...(randomBelow(random, 2) === 0 ? ['OVERFLOW', pick('WRAP SAT FAIL')] : []),
+      pick('SET INCRBY'),
+      ...where,
+      value,
+    ]
   }
   const command = (): string[] => {
     const key = pick('a b 12')
@@ -44,7 +49,9 @@ function bitCommands(): Argument[][] {
       case 2:
         return ['GETBIT', key, below(250)]
       case 3:
-        return randomBelow(random, 3) === 0 ? ['BITCOUNT', key] : ['BITCOUNT', key, position(), position(), pick('BIT BYTE')]
+        return randomBelow(random, 3) === 0
+          ? ['BITCOUNT', key]
+          : ['BITCOUNT', key, position(), position(), pick('BIT BYTE')]
       case 4:
         return ['BITPOS', key, below(2), position(), position(), pick('BIT BYTE')].slice(0, 3 + randomBelow(random, 4))
       case 5:
@@ -57,7 +64,9 @@ function bitCommands(): Argument[][] {
           4 + randomBelow(random, 3),
         )
       default:
-        return pick('GET,SET').startsWith('G') ? ['GET', key] : ['SET', key, pick('abc 12 \xff\xff \x00\x00 \xff\xf0\x00')]
+        return pick('GET,SET').startsWith('G')
+          ? ['GET', key]
+          : ['SET', key, pick('abc 12 \xff\xff \x00\x00 \xff\xf0\x00')]
     }
   }
   return Array.from({ length: 1500 }, command)

@@ -105,7 +105,8 @@ if (installed === null) {
         const [, arity, flags, first, last, step] = splitInfo(info.toString('latin1'))
         if (!WITH_NEW_OPTION.has(row.name)) assert.is(`${row.arity}`, arity, `${row.name}: arity`)
         assert.is(row.keys.slice(0, 3).join(' '), `${first} ${last} ${step}`, `${row.name}: keys`)
-        if (['string', 'bitmap', 'generic'].includes(row.group)) assert.is([...row.flags].sort().join(' '), flags, `${row.name}: flags`)
+        if (['string', 'bitmap', 'generic'].includes(row.group))
+          assert.is([...row.flags].sort().join(' '), flags, `${row.name}: flags`)
       }
     } finally {
       close(pair)
@@ -116,7 +117,9 @@ if (installed === null) {
 /** Name, arity, sorted flags, first key, last key, step. */
 function splitInfo(reply: string): string[] {
   const [, name, arity, flags, first, last, step] =
-    /^\*1\r\n\*10\r\n\$\d+\r\n(.*)\r\n:(-?\d+)\r\n\*\d+\r\n((?:\+.*\r\n)*):(-?\d+)\r\n:(-?\d+)\r\n:(-?\d+)\r\n/.exec(reply) ?? []
+    /^\*1\r\n\*10\r\n\$\d+\r\n(.*)\r\n:(-?\d+)\r\n\*\d+\r\n((?:\+.*\r\n)*):(-?\d+)\r\n:(-?\d+)\r\n:(-?\d+)\r\n/.exec(
+      reply,
+    ) ?? []
   const sorted = (flags ?? '')
     .split('\r\n')
     .filter(Boolean)
@@ -126,8 +129,12 @@ function splitInfo(reply: string): string[] {
 }
 
 async function connect({ redis, port }: Context, protocol: number): Promise<Pair> {
-  const pair = { theirs: await RawClient.connect({ path: redis.path }), ours: await RawClient.connect({ port, host: '127.0.0.1' }) }
-  if (protocol === 3) for (const client of [pair.theirs, pair.ours]) assert.match((await client.ask('HELLO', '3')).toString(), /^%/)
+  const pair = {
+    theirs: await RawClient.connect({ path: redis.path }),
+    ours: await RawClient.connect({ port, host: '127.0.0.1' }),
+  }
+  if (protocol === 3)
+    for (const client of [pair.theirs, pair.ours]) assert.match((await client.ask('HELLO', '3')).toString(), /^%/)
   return pair
 }
 
@@ -165,7 +172,12 @@ async function randomRun(context: Context, seed: number, protocol: number): Prom
       const answered = await pair.ours.exchange(pieces, commands.length)
       for (const [i, command] of commands.entries()) {
         said.push(`${clientIndex}: ${describe(command.args)}`)
-        compare(command, wanted[i] as Buffer, answered[i] as Buffer, () => `JACKDAW_SEED=${seed}\n${said.slice(-SHOWN).join('\n')}`)
+        compare(
+          command,
+          wanted[i] as Buffer,
+          answered[i] as Buffer,
+          () => `JACKDAW_SEED=${seed}\n${said.slice(-SHOWN).join('\n')}`,
+        )
       }
       count += commands.length
     }

@@ -27,7 +27,9 @@ test('SLOWLOG EXPLAIN has the requests of all protocols with their first keys, a
     await redis.get('e')
     await redis.eval('return 1', 1, 'f')
     const entries = (await redis.call('SLOWLOG', 'EXPLAIN', 7)) as unknown[][]
-    const shown = entries.reverse().map((entry) => ['protocol', 'command', 'key'].map((name) => entry[entry.indexOf(name) + 1]))
+    const shown = entries
+      .reverse()
+      .map((entry) => ['protocol', 'command', 'key'].map((name) => entry[entry.indexOf(name) + 1]))
     assert.equal(shown, [
       ['http', 'POST /set', 'a'],
       ['http', 'GET /get/{key}', 'b'],

@@ -260,10 +260,15 @@ function randomCommands(seed: number): () => Argument[] {
   /** The length follows from the number, so that members occur again. */
   const member = (): string => {
     const number = below(4000)
-    return number % 97 === 0 ? `${number}${'x'.repeat(number * 2)}` : number % 3 === 0 ? `${number}` : `member:${number}`
+    return number % 97 === 0
+      ? `${number}${'x'.repeat(number * 2)}`
+      : number % 3 === 0
+        ? `${number}`
+        : `member:${number}`
   }
   /** With few digits, because Redis 7.0 prints 17 digits. Redis forgets the sign of -0. */
-  const score = (): string => pick([String(below(100)), String(below(8000) / 8 - 500), String(below(1e9)), pick(['inf', '-inf'])])
+  const score = (): string =>
+    pick([String(below(100)), String(below(8000) / 8 - 500), String(below(1e9)), pick(['inf', '-inf'])])
   const scoreLimit = (): string => pick(['', '', '(']) + score()
   const lexLimit = (): string => pick(['-', '+', `(${member()}`, `[${member()}`, `[${member()}`])
   const some = (most: number, make: () => string[]): string[] => Array.from({ length: 1 + below(most) }, make).flat()
@@ -290,11 +295,18 @@ function randomCommands(seed: number): () => Argument[] {
     switch (below(16)) {
       case 0:
       case 1:
-        return grows ? ['ZADD', key, ...some(30, () => [score(), member()])] : ['ZREM', key, ...some(200, () => [member()])]
+        return grows
+          ? ['ZADD', key, ...some(30, () => [score(), member()])]
+          : ['ZREM', key, ...some(200, () => [member()])]
       case 2:
         return [grows ? 'ZADD' : 'ZREM', 'lex', ...some(30, () => (grows ? ['0', member()] : [member()]))]
       case 3:
-        return ['ZADD', key, ...pick([['NX'], ['XX'], ['GT', 'CH'], ['XX', 'LT', 'CH']]), ...some(5, () => [score(), member()])]
+        return [
+          'ZADD',
+          key,
+          ...pick([['NX'], ['XX'], ['GT', 'CH'], ['XX', 'LT', 'CH']]),
+          ...some(5, () => [score(), member()]),
+        ]
       case 4:
         return ['ZADD', key, 'INCR', ...pick([[], ['XX'], ['GT']]), score(), member()]
       case 5:

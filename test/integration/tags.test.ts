@@ -32,7 +32,10 @@ async function scene(run: (scene: Scene) => Promise<void>): Promise<void> {
       client,
       cli: (...args) => jackdaw(args, { addresses }).then(({ code, stdout }) => `${code} ${stdout}`.trim()),
       post: async (path, body = '', tags) => {
-        const headers = { 'content-type': 'application/json', ...(tags && { 'cache-tag': Buffer.from(tags).toString('latin1') }) }
+        const headers = {
+          'content-type': 'application/json',
+          ...(tags && { 'cache-tag': Buffer.from(tags).toString('latin1') }),
+        }
         const response = await fetch(url + path, { method: 'POST', headers, body })
         return `${response.status} ${await response.text()}`.trim()
       },
@@ -84,7 +87,8 @@ test('a load is not stored if the client invalidates one of its tags meanwhile',
 
 test('under a lease, the same holds for an invalidation by any client', () =>
   scene(async ({ client, post, keys }) => {
-    for (const key of ['a', 'b']) await client.getOrSet(key, () => post('/invalidate?tags=a'), { tags: [key], leaseMs: 300_000 })
+    for (const key of ['a', 'b'])
+      await client.getOrSet(key, () => post('/invalidate?tags=a'), { tags: [key], leaseMs: 300_000 })
     assert.equal(await keys(), ['b'])
   }))
 

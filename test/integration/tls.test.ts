@@ -28,7 +28,9 @@ async function run(program: string, ...args: readonly string[]): Promise<string>
 
 test.before(async () => {
   const { cert, key } = ca.issue('lone.caches')
-  member = await startLoneMember({ options: { 'tls-cert-file': cert, 'tls-key-file': key, 'advertise-domain': 'caches' } })
+  member = await startLoneMember({
+    options: { 'tls-cert-file': cert, 'tls-key-file': key, 'advertise-domain': 'caches' },
+  })
 })
 
 test.after(() => kill(member))
@@ -78,7 +80,10 @@ test('a cluster client is sent to the name that the certificate has', async () =
 
 test('the client and the command line use TLS', async () => {
   const { resp } = member.ports
-  const client = new JackdawClient({ addresses: [`127.0.0.1:${resp}`], tls: { ca: readFileSync(ca.file), servername: 'lone.caches' } })
+  const client = new JackdawClient({
+    addresses: [`127.0.0.1:${resp}`],
+    tls: { ca: readFileSync(ca.file), servername: 'lone.caches' },
+  })
   await client.set('b', '2')
   assert.is(String(await client.get('b')), '2')
   client.destroy()

@@ -54,7 +54,8 @@ test('spans continue the trace of the client, through forwarding and the wait fo
   const processes = new Processes(['a', 'b'])
   /** Whether a chain of spans with these names is below the span of the client. */
   const hasPath = ([name, ...rest]: readonly string[], parent: string = PARENT): boolean =>
-    name === undefined || spans.some((span) => span.name === name && span.parentSpanId === parent && hasPath(rest, span.spanId))
+    name === undefined ||
+    spans.some((span) => span.name === name && span.parentSpanId === parent && hasPath(rest, span.spanId))
   try {
     await processes.startAll()
     const { url, grpcPort, respPort } = processes.members.get('a') as Process
@@ -66,7 +67,9 @@ test('spans continue the trace of the client, through forwarding and the wait fo
       return hasPath(['POST /set', 'forward', 'replicate']) && hasPath(['POST /set', 'replicate'])
     }
     await until(write, WAIT_MS, 'the spans of a forwarded write and of a local one')
-    assert.equal(spans.find(({ name }) => name === 'forward')?.attributes, [{ key: 'jackdaw.forwarded_to', value: { stringValue: 'b' } }])
+    assert.equal(spans.find(({ name }) => name === 'forward')?.attributes, [
+      { key: 'jackdaw.forwarded_to', value: { stringValue: 'b' } },
+    ])
 
     // More requests than samples.
     const grpc = new GrpcClient(grpcPort, CACHE, 'cache.proto')
@@ -95,7 +98,9 @@ test('the bundle exports with protobuf and gRPC, stops without its collector, an
   const folder = mkdtempSync(`${tmpdir()}/jackdaw-bundle-`)
   const main = `${folder}/dist/main.js`
   try {
-    execFileSync(process.execPath, [new URL('../../scripts/bundle.ts', import.meta.url).pathname, folder], { stdio: 'pipe' })
+    execFileSync(process.execPath, [new URL('../../scripts/bundle.ts', import.meta.url).pathname, folder], {
+      stdio: 'pipe',
+    })
     for (const [protocol, receiver] of [
       ['', createServer()],
       ['grpc', createHttp2Server()],
@@ -118,7 +123,8 @@ test('the bundle exports with protobuf and gRPC, stops without its collector, an
       try {
         await fetch(`http://127.0.0.1:${member.ports.http}/get/key`, { headers: { traceparent: traceparent(1) } })
         await until(async () => bodies.length > 0, WAIT_MS, 'an export')
-        for (const part of [Buffer.from(traceId(1), 'hex'), 'GET /get/{key}', 'shop-cache']) assert.ok(bodies[0]?.includes(part))
+        for (const part of [Buffer.from(traceId(1), 'hex'), 'GET /get/{key}', 'shop-cache'])
+          assert.ok(bodies[0]?.includes(part))
         assert.equal(await stop(member), [0, null])
       } finally {
         await kill(member)

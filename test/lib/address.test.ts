@@ -16,7 +16,19 @@ for (const [address, host, port] of [
   })
 }
 
-for (const address of ['', ':1', 'host', 'host:', 'host:0', 'host:65536', 'host:1x', 'host:-1', 'fd00::1:7946', '[]:1', 'host:123456']) {
+for (const address of [
+  '',
+  ':1',
+  'host',
+  'host:',
+  'host:0',
+  'host:65536',
+  'host:1x',
+  'host:-1',
+  'fd00::1:7946',
+  '[]:1',
+  'host:123456',
+]) {
   test(`'${address}' is not a valid address`, () => assert.is(parseAddress(address), null))
 }
 

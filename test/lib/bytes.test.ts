@@ -144,7 +144,10 @@ test('a block over its limit is malformed, even if its bytes exist', () => {
 })
 
 test('a block with a length of 4 GiB is malformed', () => {
-  assert.throws(() => new ByteReader(new ByteWriter().u32(0xffffffff).raw(Buffer.alloc(20)).toBuffer()).block(), malformed)
+  assert.throws(
+    () => new ByteReader(new ByteWriter().u32(0xffffffff).raw(Buffer.alloc(20)).toBuffer()).block(),
+    malformed,
+  )
 })
 
 test('a view is not copied, and skip returns the position of the bytes', () => {
@@ -157,7 +160,10 @@ test('a view is not copied, and skip returns the position of the bytes', () => {
 })
 
 test('numbers are big-endian', () => {
-  assert.equal(new ByteWriter().u16(0x0102).u32(0x03040506).u48(0x0708090a0b0c).toBuffer(), Buffer.from('0102030405060708090a0b0c', 'hex'))
+  assert.equal(
+    new ByteWriter().u16(0x0102).u32(0x03040506).u48(0x0708090a0b0c).toBuffer(),
+    Buffer.from('0102030405060708090a0b0c', 'hex'),
+  )
 })
 
 test('a writer grows to any size and keeps its content', () => {

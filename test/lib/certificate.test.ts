@@ -10,10 +10,10 @@ const test = suite('certificate')
 const DAY_MS = 86_400_000
 const ca = new TestCa()
 const read = (path: string): string => readFileSync(path, 'utf8')
-const [web, other] = [ca.issue('web'), ca.issue('other')].map(({ cert, key }) => ({ cert: read(cert), key: read(key) })) as [
-  { cert: string; key: string },
-  { cert: string; key: string },
-]
+const [web, other] = [ca.issue('web'), ca.issue('other')].map(({ cert, key }) => ({
+  cert: read(cert),
+  key: read(key),
+})) as [{ cert: string; key: string }, { cert: string; key: string }]
 
 function refusal(contents: readonly string[], afterDays: number = 0): string {
   try {

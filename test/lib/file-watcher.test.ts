@@ -54,7 +54,8 @@ test('a change takes effect when all files are valid together', async () => {
 })
 
 test('files that are invalid, missing or too long at the start are an error', async () => {
-  const start = (): Promise<string> => watchFiles({ name: 'letters', paths, parse, changed: () => {} }, new FakeClock(), SILENT)
+  const start = (): Promise<string> =>
+    watchFiles({ name: 'letters', paths, parse, changed: () => {} }, new FakeClock(), SILENT)
   const reason = (): Promise<string> => start().catch((error: Error) => error.message)
   write('1', '2')
   assert.is(await reason(), 'the files differ')

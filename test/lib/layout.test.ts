@@ -2,7 +2,21 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { MalformedError } from '../../src/lib/bytes.ts'
-import { appended, block, bool, checked, decode, encode, list, nullable, struct, text, u8, u16, u32 } from '../../src/lib/layout.ts'
+import {
+  appended,
+  block,
+  bool,
+  checked,
+  decode,
+  encode,
+  list,
+  nullable,
+  struct,
+  text,
+  u8,
+  u16,
+  u32,
+} from '../../src/lib/layout.ts'
 
 const test = suite('layout')
 
@@ -28,7 +42,8 @@ test('an appended field may be missing, and fields of a later release are ignore
 })
 
 test('a truncated message, a count without its items and an invalid value are malformed', () => {
-  for (let length = 0; length < bytes.length - 1; length++) assert.throws(() => decode(MESSAGE, bytes.subarray(0, length)), malformed)
+  for (let length = 0; length < bytes.length - 1; length++)
+    assert.throws(() => decode(MESSAGE, bytes.subarray(0, length)), malformed)
   assert.throws(() => decode(list(u32, u8), Buffer.from('ffffffff01', 'hex')), malformed)
   assert.throws(() => decode(MESSAGE, encode(MESSAGE, { ...message, count: 1000 })), malformed)
 })

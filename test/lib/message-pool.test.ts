@@ -13,7 +13,8 @@ function filled(memory: MessagePool, length: number, byte: number): Buffer {
 test('messages and their headroom do not overlap', () => {
   const memory = new MessagePool()
   const messages = Array.from({ length: 2000 }, (_, i) => filled(memory, 1 + ((i * 37) % 900), i % 251))
-  for (const message of messages) Buffer.from(message.buffer, message.byteOffset - MESSAGE_HEADROOM, MESSAGE_HEADROOM).fill(0xee)
+  for (const message of messages)
+    Buffer.from(message.buffer, message.byteOffset - MESSAGE_HEADROOM, MESSAGE_HEADROOM).fill(0xee)
   for (const [i, message] of messages.entries()) {
     assert.is(message.length, 1 + ((i * 37) % 900))
     assert.ok(message.every((byte) => byte === i % 251))

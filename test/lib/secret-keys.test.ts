@@ -51,7 +51,10 @@ test('printing the object does not show the keys', () => {
 })
 
 test('each line of a file has one key, and blank lines and comments are ignored', () => {
-  assert.equal(SecretKeys.parseFile(`# first\n${A}\r\n\n  ${B}  \n`).bytes(), [Buffer.alloc(32, 1), Buffer.alloc(16, 2)])
+  assert.equal(SecretKeys.parseFile(`# first\n${A}\r\n\n  ${B}  \n`).bytes(), [
+    Buffer.alloc(32, 1),
+    Buffer.alloc(16, 2),
+  ])
   assert.throws(() => SecretKeys.parseFile('\n# nothing\n'), /^there are 0 keys, but must be 1 to 8$/)
 })
 

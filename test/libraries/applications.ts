@@ -26,7 +26,12 @@ export class Programs {
   constructor(folder: string, members: readonly Process[], respPort: number) {
     this.folder = folder
     this.members = members
-    this.#env = { ...process.env, CACHE_URL: `redis://127.0.0.1:${respPort}`, SESSION_SECRET: 'test', NEXT_TELEMETRY_DISABLED: '1' }
+    this.#env = {
+      ...process.env,
+      CACHE_URL: `redis://127.0.0.1:${respPort}`,
+      SESSION_SECRET: 'test',
+      NEXT_TELEMETRY_DISABLED: '1',
+    }
     rmSync(`${folder}/examples`, { recursive: true, force: true })
     cpSync(new URL('../../examples', import.meta.url), `${folder}/examples`, { recursive: true })
   }
@@ -47,7 +52,11 @@ export class Programs {
     this.#children.push(child)
     for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (this.output += chunk))
     const url = `http://127.0.0.1:${port}`
-    await until(async () => child.exitCode !== null || (await fetch(`${url}/nothing`)).status > 0, WAIT_MS, `${args[0]} to listen`)
+    await until(
+      async () => child.exitCode !== null || (await fetch(`${url}/nothing`)).status > 0,
+      WAIT_MS,
+      `${args[0]} to listen`,
+    )
     return url
   }
 
@@ -97,7 +106,13 @@ export async function nextCacheHandler(programs: Programs): Promise<void> {
 }
 
 export async function djangoSite(programs: Programs): Promise<void> {
-  const [one, other] = await programs.serveTwice('venv/bin/python', 'examples/django_site.py', 'runserver', '--noreload', '$PORT')
+  const [one, other] = await programs.serveTwice(
+    'venv/bin/python',
+    'examples/django_site.py',
+    'runserver',
+    '--noreload',
+    '$PORT',
+  )
   const ask = browser()
   assert.deepEqual([await ask(`${one}/visits`), await ask(`${other}/visits`)], ['1', '2'])
   assert.equal(await ask(`${one}/report`), await ask(`${one}/report`))
@@ -123,7 +138,9 @@ export async function monitoring(programs: Programs): Promise<void> {
     const query = expression.replace(/\$[a-z_]+/g, (name) => variables[name] ?? '1m')
     return JSON.parse(await ask(`${url}/api/v1/query?${new URLSearchParams({ query })}`)).data.result[0]?.value[1]
   }
-  const expressions: string[] = [...readFileSync(DASHBOARD, 'utf8').matchAll(/"expr": (".*")/g)].map(([, text = '']) => JSON.parse(text))
+  const expressions: string[] = [...readFileSync(DASHBOARD, 'utf8').matchAll(/"expr": (".*")/g)].map(([, text = '']) =>
+    JSON.parse(text),
+  )
   const slots = expressions.find((expression) => expression.startsWith('sum(jackdaw_slots{role="primary"'))
   assert.ok(slots)
   await until(async () => (await resultOf(slots)) === '16384', WAIT_MS, 'the slots of all members')

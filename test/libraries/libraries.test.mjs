@@ -84,7 +84,13 @@ test('node-redis: the client-side cache drops values that others change', async 
 })
 
 test('rate-limiter-flexible with node-redis: concurrent requests do not exceed the limit', async () => {
-  const limiter = new RateLimiterRedis({ points: 10, duration: 600, keyPrefix: 'limit', storeClient: nodeRedis, useRedisPackage: true })
+  const limiter = new RateLimiterRedis({
+    points: 10,
+    duration: 600,
+    keyPrefix: 'limit',
+    storeClient: nodeRedis,
+    useRedisPackage: true,
+  })
   const results = await Promise.allSettled(NAMES.map(() => limiter.consume('client')))
   equal(results.filter(({ status }) => status === 'fulfilled').length, 10)
   equal((await limiter.get('client')).consumedPoints, NAMES.length)
@@ -103,7 +109,9 @@ test('redlock: a lock on two resources excludes others and can be extended', asy
 })
 
 test('Keyv: several keys, expiry, and clear of one namespace', async () => {
-  const [cache, other] = ['shop', 'other'].map((namespace) => new Keyv(new KeyvRedis(URL), { namespace, throwOnErrors: true }))
+  const [cache, other] = ['shop', 'other'].map(
+    (namespace) => new Keyv(new KeyvRedis(URL), { namespace, throwOnErrors: true }),
+  )
   await other.set('kept', 1)
   await cache.setMany(NAMES.map((key) => ({ key, value: { key } })))
   deepEqual(

@@ -64,7 +64,11 @@ const ECOSYSTEMS: readonly Ecosystem[] = [
     ],
     example: ['venv/bin/python', 'python.py'],
     applications: [djangoSite],
-    tests: { command: ['venv/bin/python', 'libraries_test.py'], passed: /\.\.\. ok$/gm, failed: /\.\.\. (?:FAIL|ERROR)$/gm },
+    tests: {
+      command: ['venv/bin/python', 'libraries_test.py'],
+      passed: /\.\.\. ok$/gm,
+      failed: /\.\.\. (?:FAIL|ERROR)$/gm,
+    },
   },
   {
     name: 'Node.js',
@@ -91,9 +95,24 @@ const ECOSYSTEMS: readonly Ecosystem[] = [
     install: [['mvn', '-q', '-B', 'dependency:copy-dependencies', '-DoutputDirectory=lib']],
     example: ['java', '-cp', 'lib/*', 'Java.java'],
   },
-  { name: 'curl', lockFile: 'curl-packages.txt', install: [debianPackages('curl-packages.txt')], example: ['sh', 'curl.sh'] },
-  { name: 'PHP', lockFile: 'php-packages.txt', install: [debianPackages('php-packages.txt')], example: ['php', 'php.php'] },
-  { name: 'Ruby', lockFile: 'ruby-packages.txt', install: [debianPackages('ruby-packages.txt')], example: ['ruby', 'ruby.rb'] },
+  {
+    name: 'curl',
+    lockFile: 'curl-packages.txt',
+    install: [debianPackages('curl-packages.txt')],
+    example: ['sh', 'curl.sh'],
+  },
+  {
+    name: 'PHP',
+    lockFile: 'php-packages.txt',
+    install: [debianPackages('php-packages.txt')],
+    example: ['php', 'php.php'],
+  },
+  {
+    name: 'Ruby',
+    lockFile: 'ruby-packages.txt',
+    install: [debianPackages('ruby-packages.txt')],
+    example: ['ruby', 'ruby.rb'],
+  },
   {
     name: 'Prometheus',
     lockFile: 'prometheus-packages.txt',
@@ -121,7 +140,8 @@ for (const names of [['jackdaw-0'], ['jackdaw-0', 'jackdaw-1', 'jackdaw-2']]) {
     for (const { name, example, tests, applications = [] } of ready) {
       if (example !== undefined) await testExample(name, example, members, port)
       if (tests !== undefined) await test(name, tests, names.length, port)
-      if (members.length === 3) for (const check of applications) await testApplication(check, new Programs(CACHE, members, port))
+      if (members.length === 3)
+        for (const check of applications) await testApplication(check, new Programs(CACHE, members, port))
     }
     await testPatterns(members, port)
     service.close()
@@ -172,7 +192,9 @@ async function testExample(name: string, example: Command, members: readonly Pro
   const promised = [...program.matchAll(/(?:#|\/\/) (.*)$/gm)].map(([, text]) => text).join('')
   const isRight = succeeded && printed === promised.replace(/\s/g, '')
   total[isRight ? 'passed' : 'failed']++
-  console.log(`${isRight ? 'ok   ' : 'FAIL '} example for ${name}, cluster of ${members.length}${isRight ? '' : `\n${output}`}`)
+  console.log(
+    `${isRight ? 'ok   ' : 'FAIL '} example for ${name}, cluster of ${members.length}${isRight ? '' : `\n${output}`}`,
+  )
 }
 
 async function testPatterns(members: readonly Process[], port: number): Promise<void> {
@@ -184,7 +206,9 @@ async function testPatterns(members: readonly Process[], port: number): Promise<
     'venv/bin/python',
   ])
   total[succeeded ? 'passed' : 'failed']++
-  console.log(`${succeeded ? 'ok   ' : 'FAIL '} caching patterns, cluster of ${members.length}${succeeded ? '' : `\n${output}`}`)
+  console.log(
+    `${succeeded ? 'ok   ' : 'FAIL '} caching patterns, cluster of ${members.length}${succeeded ? '' : `\n${output}`}`,
+  )
 }
 
 async function testApplication(check: Application, programs: Programs): Promise<void> {
@@ -204,7 +228,9 @@ async function testOldestNode(): Promise<void> {
   const version = `${manifest.engines.node.replace('>=', '')}.0`
   const install = await run(['npm', 'install', '--no-audit', '--no-fund', '--prefix', 'oldest', `node@${version}`])
   process.env['README_NODE'] = `${CACHE}/oldest/node_modules/node/bin/node`
-  const { succeeded, output } = install.succeeded ? await run([process.execPath, `${ROOT}/test/client/readme.test.ts`]) : install
+  const { succeeded, output } = install.succeeded
+    ? await run([process.execPath, `${ROOT}/test/client/readme.test.ts`])
+    : install
   total[succeeded ? 'passed' : 'failed']++
   console.log(`${succeeded ? 'ok   ' : 'FAIL '} client for Node.js ${version}${succeeded ? '' : `\n${output}`}`)
 }

@@ -85,7 +85,8 @@ class Chaos {
   }
 
   #start(name: string): void {
-    const generation = 100_000 + Math.floor(this.cluster.clock.now()) - randomBelow(this.#random, 2) * randomBelow(this.#random, 30_000)
+    const generation =
+      100_000 + Math.floor(this.cluster.clock.now()) - randomBelow(this.#random, 2) * randomBelow(this.#random, 30_000)
     this.processes.push(this.cluster.start(name, { generation, uid: `${name}-${this.processes.length}`, seeds: NAMES }))
   }
 }

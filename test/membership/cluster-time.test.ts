@@ -120,10 +120,13 @@ test('a new member waits for most clocks, for five, or for two seconds', () => {
 test('if no member reports its time, a member uses its own after two seconds', () => {
   const time = starting(HOUR_MS)
   assert.is(lookAt(time, { wall: HOUR_MS, met: true, live: 2 }), null)
-  assert.equal(lookAt(time, { wall: HOUR_MS, met: true, live: 2, nowMs: NOW_MS + 2_000, wallMs: RIGHT_MS + HOUR_MS + 2_000 }), {
-    kind: 'settled',
-    byMs: 0,
-  })
+  assert.equal(
+    lookAt(time, { wall: HOUR_MS, met: true, live: 2, nowMs: NOW_MS + 2_000, wallMs: RIGHT_MS + HOUR_MS + 2_000 }),
+    {
+      kind: 'settled',
+      byMs: 0,
+    },
+  )
 })
 
 test('members that start together use the clock on which most of them agree', () => {
@@ -153,7 +156,10 @@ test('two members that start together with different clocks use the earlier one 
 
 test('members that start with correct clocks settle immediately and keep them', () => {
   const time = starting(30)
-  assert.equal(lookAt(time, { wall: 30, peers: [{ settled: false, clock: -30 }], live: 2 }), { kind: 'settled', byMs: 0 })
+  assert.equal(lookAt(time, { wall: 30, peers: [{ settled: false, clock: -30 }], live: 2 }), {
+    kind: 'settled',
+    byMs: 0,
+  })
   assert.is(aheadMs(time), 30)
 })
 
@@ -177,7 +183,12 @@ for (const jump of [HOUR_MS, -HOUR_MS, 501]) {
     assert.equal(lookAt(time, situation), { kind: 'followed', byMs: jump }, 'three of five')
     assert.is(lookAt(time, situation), null)
     assert.is(aheadMs(time), jump)
-    assert.equal(time.stats(), { aheadOfWallMs: 0, spreadMs: jump > 0 ? jump : -jump, followedTotal: 1, refusedTotal: 1 })
+    assert.equal(time.stats(), {
+      aheadOfWallMs: 0,
+      spreadMs: jump > 0 ? jump : -jump,
+      followedTotal: 1,
+      refusedTotal: 1,
+    })
   })
 }
 
@@ -261,7 +272,9 @@ function settleDown(walls: readonly number[], order: readonly number[]): number[
   const times = walls.map(() => settledAmong(walls.length - 1))
   for (let round = 0; round < 4; round++) {
     for (const index of order) {
-      const peers = walls.map((wall, i) => ({ wall, clock: aheadMs(times[i] as ClusterTime) })).filter((_, i) => i !== index)
+      const peers = walls
+        .map((wall, i) => ({ wall, clock: aheadMs(times[i] as ClusterTime) }))
+        .filter((_, i) => i !== index)
       lookAt(times[index] as ClusterTime, { wall: walls[index] as number, peers })
     }
   }

@@ -14,7 +14,9 @@ const TOLD = { clockMs: 10_000, wallMs: 20_000, settled: true }
 test('the clock is assumed to be read half-way between ping and ack', () => {
   const clocks = new PeerClocks(new FakeClock())
   clocks.onAck(LIFE, TOLD, 1_000, 1_100)
-  assert.equal(clocks.of(LIVE), [{ ...LIFE, clockOffsetMs: 8_950, wallOffsetMs: 18_950, settled: true, heardMs: 1_100 }])
+  assert.equal(clocks.of(LIVE), [
+    { ...LIFE, clockOffsetMs: 8_950, wallOffsetMs: 18_950, settled: true, heardMs: 1_100 },
+  ])
 })
 
 test('a response that took more than 500 ms is ignored', () => {

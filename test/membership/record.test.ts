@@ -21,8 +21,16 @@ const OVERRULES: readonly [string, Change, Change][] = [
     { generation: 2, incarnation: 0 },
     { generation: 1, state: 'dead', confirmedGone: true },
   ],
-  ['the larger mark of one generation', { processId: 2, incarnation: 0 }, { processId: 1, incarnation: 9, state: 'left' }],
-  ['a fact over any incarnation', { state: 'dead', confirmedGone: true, incarnation: 1 }, { state: 'alive', incarnation: 99 }],
+  [
+    'the larger mark of one generation',
+    { processId: 2, incarnation: 0 },
+    { processId: 1, incarnation: 9, state: 'left' },
+  ],
+  [
+    'a fact over any incarnation',
+    { state: 'dead', confirmedGone: true, incarnation: 1 },
+    { state: 'alive', incarnation: 99 },
+  ],
   ['a higher incarnation over suspicion', { incarnation: 2 }, { incarnation: 1, state: 'suspect' }],
   ['a higher incarnation over death', { incarnation: 2 }, { incarnation: 1, state: 'dead' }],
   ['a higher incarnation over a farewell', { incarnation: 2 }, { incarnation: 1, state: 'left' }],
@@ -39,11 +47,17 @@ for (const [name, a, b] of OVERRULES) {
 }
 
 test('a record does not replace itself, whichever member raised the suspicion', () => {
-  assert.is(compareRecords(record({ state: 'suspect', suspectedBy: 'x' }), record({ state: 'suspect', suspectedBy: 'y' })), 0)
+  assert.is(
+    compareRecords(record({ state: 'suspect', suspectedBy: 'x' }), record({ state: 'suspect', suspectedBy: 'y' })),
+    0,
+  )
 })
 
 test('processes differ by generation and process id, not by address or incarnation', () => {
-  assert.is(compareGenerations(record({ address: 'x:1', incarnation: 1 }), record({ address: 'y:1', incarnation: 2 })), 0)
+  assert.is(
+    compareGenerations(record({ address: 'x:1', incarnation: 1 }), record({ address: 'y:1', incarnation: 2 })),
+    0,
+  )
   assert.ok(compareGenerations(record({ generation: 2, processId: 1 }), record({ generation: 1, processId: 2 })) > 0)
   assert.ok(isSameMember(record(), record({ incarnation: 99 })))
   assert.not(isSameMember(record(), record({ name: 'b-0' })))

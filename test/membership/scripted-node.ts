@@ -18,7 +18,10 @@ export class ScriptedNode {
   onMessages: (messages: readonly GossipMessage[]) => void = () => {}
   readonly #cluster: SwimCluster
   readonly #codec = new Codec('cluster')
-  readonly #transports: { packets: ReturnType<SwimNode['host']['packets']>; exchanges: ReturnType<SwimNode['host']['exchanges']> }
+  readonly #transports: {
+    packets: ReturnType<SwimNode['host']['packets']>
+    exchanges: ReturnType<SwimNode['host']['exchanges']>
+  }
 
   constructor(cluster: SwimCluster, name: string, uid: string = `uid-${name}`) {
     this.#cluster = cluster
@@ -54,10 +57,15 @@ export class ScriptedNode {
 
   exchange(to: SwimNode, message: ExchangeMessage): ExchangeMessage | null {
     let answered: ExchangeMessage | null = null
-    this.#transports.exchanges.exchange(`${to.host.name}:${PORT}`, this.#codec.encodeExchange(message), 1_000, (_error, answer) => {
-      const decoded = answer === null ? null : this.#codec.decodeExchange(answer)
-      answered = decoded?.ok ? decoded.value : null
-    })
+    this.#transports.exchanges.exchange(
+      `${to.host.name}:${PORT}`,
+      this.#codec.encodeExchange(message),
+      1_000,
+      (_error, answer) => {
+        const decoded = answer === null ? null : this.#codec.decodeExchange(answer)
+        answered = decoded?.ok ? decoded.value : null
+      },
+    )
     this.#cluster.clock.advance(10)
     return answered
   }
@@ -65,11 +73,14 @@ export class ScriptedNode {
   /** From now on, answers every ping as `as`. */
   ackPings(to: SwimNode, as: MemberRecord = this.record): void {
     this.onMessages = (messages) => {
-      for (const message of messages) if (message.type === 'ping') this.say(to, { type: 'ack', sequence: message.sequence, from: as })
+      for (const message of messages)
+        if (message.type === 'ping') this.say(to, { type: 'ack', sequence: message.sequence, from: as })
     }
   }
 
   heard<T extends GossipMessage['type']>(type: T): Extract<GossipMessage, { type: T }>[] {
-    return this.packets.flat().filter((message): message is Extract<GossipMessage, { type: T }> => message.type === type)
+    return this.packets
+      .flat()
+      .filter((message): message is Extract<GossipMessage, { type: T }> => message.type === type)
   }
 }

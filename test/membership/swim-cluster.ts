@@ -50,7 +50,10 @@ export class SwimCluster {
   }
 
   /** Starts a process. An earlier one with this name keeps running. */
-  start(name: string, { generation = this.#generation++, uid = `uid-${name}-${generation}`, ...rest }: StartOptions = {}): SwimNode {
+  start(
+    name: string,
+    { generation = this.#generation++, uid = `uid-${name}-${generation}`, ...rest }: StartOptions = {},
+  ): SwimNode {
     const clock = new HostClock(this.clock)
     const at = rest.host ?? name
     const host = this.network.host(at, clock)
@@ -67,7 +70,9 @@ export class SwimCluster {
       clusterId: rest.clusterId ?? 'cluster',
       events: {
         memberChanged: (member, previous) =>
-          tell(`${member.name}/${member.generation} ${previous === undefined ? 'unknown' : previous.state} -> ${member.state}`),
+          tell(
+            `${member.name}/${member.generation} ${previous === undefined ? 'unknown' : previous.state} -> ${member.state}`,
+          ),
         declaredDead: () => tell('declared dead'),
         replaced: () => tell('replaced'),
       },

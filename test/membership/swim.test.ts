@@ -59,7 +59,11 @@ for (const count of [3, 4, 5]) {
       cluster.clock.advance(1_000 + seed * 37)
       const [victim, ...others] = nodes as [SwimNode, ...SwimNode[]]
       cluster.kill(victim)
-      cluster.clock.runUntilTrue(() => cluster.allSee(others, victim.name, 'dead'), 4_000, `seed ${seed}: the crash is known`)
+      cluster.clock.runUntilTrue(
+        () => cluster.allSee(others, victim.name, 'dead'),
+        4_000,
+        `seed ${seed}: the crash is known`,
+      )
       for (const node of others) assert.is(deaths(node).length, 1, `seed ${seed}: nobody else is called dead`)
     }
   })
@@ -170,7 +174,8 @@ test('a partition declares the other side dead, and heals within 12 s of its end
     const [few, many] = [nodes.slice(0, 2), nodes.slice(2)]
     cluster.split(few, many)
     const apart = (): boolean =>
-      many.every((node) => cluster.allSee(few, node.name, 'dead')) && few.every((node) => cluster.allSee(many, node.name, 'dead'))
+      many.every((node) => cluster.allSee(few, node.name, 'dead')) &&
+      few.every((node) => cluster.allSee(many, node.name, 'dead'))
     cluster.clock.runUntilTrue(apart, 30_000, `seed ${seed}: both sides hold the other dead`)
     assert.ok(cluster.agree(few) && cluster.agree(many))
     cluster.clock.advance(60_000)
@@ -237,7 +242,8 @@ test('after a restart within 100 ms, the old process is reported as dead and the
   for (const node of [a, b]) node.events.length = 0
   const born = cluster.start('a-2', { generation: old + 5_000, seeds: ['a-0'] })
   cluster.clock.runUntilTrue(() => cluster.agree([a, b, born]), 600, 'the new instance is known')
-  for (const node of [a, b]) assert.equal(bare(node.events), [`a-2/${old} alive -> dead`, `a-2/${old + 5_000} dead -> alive`])
+  for (const node of [a, b])
+    assert.equal(bare(node.events), [`a-2/${old} alive -> dead`, `a-2/${old + 5_000} dead -> alive`])
   cluster.clock.advance(10_000)
   assert.is(a.events.length, 2)
 })
@@ -332,7 +338,11 @@ test('a deleted pod ends only the process with its UID', () => {
   assert.is(a.swim.member('a-2')?.state, 'dead', 'at once')
   assert.match(a.events.at(-1) as string, /alive -> dead$/)
   cluster.clock.runUntilTrue(() => b.swim.member('a-2')?.state === 'dead', 500, 'forwarded')
-  cluster.clock.runUntilTrue(() => c.events.some((line) => line.endsWith('replaced')), 3_000, 'the deleted member to stop')
+  cluster.clock.runUntilTrue(
+    () => c.events.some((line) => line.endsWith('replaced')),
+    3_000,
+    'the deleted member to stop',
+  )
   cluster.clock.advance(60_000)
   assert.ok(cluster.allSee([a, b], 'a-2', 'dead'), 'no member revives it')
   assert.is(deaths(a).length, 1)
@@ -352,7 +362,11 @@ test('deletion of a pod does not change a member that has left, and silently con
   a.swim.confirmGone('a-2', c.swim.self().meta.uid)
   assert.is(a.events.length, events)
   c.clock.resume()
-  cluster.clock.runUntilTrue(() => c.events.some((line) => line.endsWith('replaced')), 5_000, 'the deleted member to stop')
+  cluster.clock.runUntilTrue(
+    () => c.events.some((line) => line.endsWith('replaced')),
+    5_000,
+    'the deleted member to stop',
+  )
   assert.is(a.swim.member('a-2')?.state, 'dead')
 })
 
@@ -371,7 +385,8 @@ test('changed metadata is known to all members within 150 ms', () => {
   cluster.clock.advance(3_000)
   a.swim.updateMeta({ leaving: true })
   assert.ok(a.swim.self().meta.leaving)
-  const know = (count: number): boolean => others.filter((node) => node.swim.member('a-0')?.meta.leaving).length >= count
+  const know = (count: number): boolean =>
+    others.filter((node) => node.swim.member('a-0')?.meta.leaving).length >= count
   cluster.clock.runUntilTrue(() => know(3), 4, 'three are reported at once', 1)
   cluster.clock.runUntilTrue(() => know(4), 150, 'the change is known', 1)
   for (const node of others) assert.match(node.events.at(-1) as string, /a-0\/\d+ alive -> alive$/)

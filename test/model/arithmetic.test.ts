@@ -54,20 +54,26 @@ test('a hexadecimal fraction, which Redis accepts, is rejected', () => {
 })
 
 test('any two 64-bit integers are added correctly or overflow', () => {
-  const near = (limit: bigint): fc.Arbitrary<bigint> => fc.bigInt({ min: 0n, max: 5n }).map((n) => (limit > 0n ? limit - n : limit + n))
+  const near = (limit: bigint): fc.Arbitrary<bigint> =>
+    fc.bigInt({ min: 0n, max: 5n }).map((n) => (limit > 0n ? limit - n : limit + n))
   const numbers = fc.oneof(
     fc.bigInt({ min: MIN, max: MAX }),
     near(MAX),
     near(MIN),
     fc.bigInt({ min: -1000n, max: 1000n }),
     // Lengths around the limit of the fast path.
-    fc.constantFrom(15, 16, 18, 19).chain((digits) => fc.bigInt({ min: -(10n ** BigInt(digits - 1)), max: 10n ** BigInt(digits - 1) })),
+    fc
+      .constantFrom(15, 16, 18, 19)
+      .chain((digits) => fc.bigInt({ min: -(10n ** BigInt(digits - 1)), max: 10n ** BigInt(digits - 1) })),
     fc.bigInt({ min: BigInt(Number.MAX_SAFE_INTEGER) - 3n, max: BigInt(Number.MAX_SAFE_INTEGER) + 3n }),
   )
   fc.assert(
     fc.property(numbers, numbers, (stored, amount) => {
       const whole = stored + amount
-      assert.is(sum(addInteger, String(stored), String(amount)), whole < MIN || whole > MAX ? 'OVERFLOW' : String(whole))
+      assert.is(
+        sum(addInteger, String(stored), String(amount)),
+        whole < MIN || whole > MAX ? 'OVERFLOW' : String(whole),
+      )
     }),
     { numRuns: 3000 },
   )
@@ -110,7 +116,15 @@ test('any bytes are either a number that can be increased again, or an error', (
 
 test('an exponent of any size needs no extra time', () => {
   const startedMs = performance.now()
-  for (const text of ['1e4932', '1e-4932', '1e99999', '1e-99999', '1e999999999999999999', '-1e-999999999999999999', `1${'0'.repeat(5000)}`])
+  for (const text of [
+    '1e4932',
+    '1e-4932',
+    '1e99999',
+    '1e-99999',
+    '1e999999999999999999',
+    '-1e-999999999999999999',
+    `1${'0'.repeat(5000)}`,
+  ])
     sum(addFloat, '1', text)
   assert.ok(performance.now() - startedMs < 500)
 })

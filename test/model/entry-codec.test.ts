@@ -88,7 +88,11 @@ test('an entry without its value keeps all other fields', () => {
 })
 
 test('an entry that is truncated at any byte is malformed', () => {
-  for (const sample of [SAMPLE, { ...SAMPLE, expiresAtMs: NEVER, value: '' }, { ...SAMPLE, key: '', tombstone: true, value: '' }]) {
+  for (const sample of [
+    SAMPLE,
+    { ...SAMPLE, expiresAtMs: NEVER, value: '' },
+    { ...SAMPLE, key: '', tombstone: true, value: '' },
+  ]) {
     const whole = encode(sample)
     for (let length = 0; length < whole.length; length++) {
       const cut = (): Entry => decodeEntry(new ByteReader(whole.subarray(0, length)), new Entry())

@@ -49,7 +49,10 @@ test('stamps only increase, whatever stamps are received', () => {
   const steps = fc.array(
     fc.oneof(
       fc.record({ advance: fc.integer({ min: 0, max: 700 }) }),
-      fc.record({ observe: fc.integer({ min: -2000, max: 2000 }), counter: fc.constantFrom(0, 1, MAX_COUNTER - 1, MAX_COUNTER) }),
+      fc.record({
+        observe: fc.integer({ min: -2000, max: 2000 }),
+        counter: fc.constantFrom(0, 1, MAX_COUNTER - 1, MAX_COUNTER),
+      }),
     ),
     { maxLength: 60 },
   )

@@ -2,7 +2,14 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { compareStamps, compareVersions, formatStamp, MAX_COUNTER, type Version, ZERO_STAMP } from '../../src/model/version.ts'
+import {
+  compareStamps,
+  compareVersions,
+  formatStamp,
+  MAX_COUNTER,
+  type Version,
+  ZERO_STAMP,
+} from '../../src/model/version.ts'
 
 const test = suite('version')
 
@@ -27,7 +34,8 @@ const LADDER: readonly Version[] = [
 
 test('versions are ordered by milliseconds, counter and writer', () => {
   for (const [i, a] of LADDER.entries()) {
-    for (const [j, b] of LADDER.entries()) assert.is(Math.sign(compareVersions(a, b)), Math.sign(i - j), `${i} and ${j}`)
+    for (const [j, b] of LADDER.entries())
+      assert.is(Math.sign(compareVersions(a, b)), Math.sign(i - j), `${i} and ${j}`)
   }
 })
 
@@ -52,6 +60,7 @@ test('stamps have the same order without the writer', () => {
   assert.ok(compareStamps(ZERO_STAMP, { ms: 0, counter: 1 }) < 0)
 })
 
-test('a stamp is formatted as ms-counter', () => assert.is(formatStamp({ ms: 1_767_225_600_000, counter: 7 }), '1767225600000-7'))
+test('a stamp is formatted as ms-counter', () =>
+  assert.is(formatStamp({ ms: 1_767_225_600_000, counter: 7 }), '1767225600000-7'))
 
 test.run()

@@ -34,7 +34,8 @@ export class Arena {
     this.members = members
     this.proxy = proxy
     this.#apart = apart
-    const asked = (): string[] => members.running.filter((host) => !apart.has(host)).map((host) => network.address(host))
+    const asked = (): string[] =>
+      members.running.filter((host) => !apart.has(host)).map((host) => network.address(host))
     this.clients = new CheckingClients({ clients: CLIENTS, seed, members: asked })
   }
 

@@ -64,7 +64,8 @@ export class CheckingClients {
     for (let at = 0; at < keys.length; at += READS_PER_TURN) {
       const some = keys.slice(at, at + READS_PER_TURN)
       const replies = await line.exchange([Buffer.concat(some.map((key) => encodeCommand(['GET', key])))], some.length)
-      for (const [i, key] of some.entries()) this.#judge(history, key, replies[i] as Buffer, `after the run, through ${member}`)
+      for (const [i, key] of some.entries())
+        this.#judge(history, key, replies[i] as Buffer, `after the run, through ${member}`)
     }
   }
 
@@ -90,7 +91,14 @@ export class CheckingClients {
     for (const line of lines.values()) line.close()
   }
 
-  async #ask(line: RawClient, member: string, history: History, client: string, turn: number, random: Random): Promise<void> {
+  async #ask(
+    line: RawClient,
+    member: string,
+    history: History,
+    client: string,
+    turn: number,
+    random: Random,
+  ): Promise<void> {
     const known = history.open()
     const fresh = known.length < KEYS_OPEN
     const key = fresh ? `${client}-key-${turn}` : (known[randomBelow(random, known.length)] as string)

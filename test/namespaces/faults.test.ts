@@ -26,7 +26,10 @@ if (reason !== null) {
     const { clients } = arena
     const before = clients.writes
     await fault()
-    assert.ok(clients.writes - before > 20, `only ${clients.writes - before} writes, failed: ${JSON.stringify([...clients.failures])}`)
+    assert.ok(
+      clients.writes - before > 20,
+      `only ${clients.writes - before} writes, failed: ${JSON.stringify([...clients.failures])}`,
+    )
     assert.equal(clients.violations, [], arena.members.lastWords(40))
   }
 
@@ -41,15 +44,21 @@ if (reason !== null) {
 
   test('a disconnected member returns and receives the writes of the others', () => clean(() => arena.cut(3)))
 
-  test('a member that does not receive packets of one other loses no key, and both stay members', () => clean(() => arena.deafenTo(0, 2)))
+  test('a member that does not receive packets of one other loses no key, and both stay members', () =>
+    clean(() => arena.deafenTo(0, 2)))
 
   test('at the end, every key has its acknowledged value on every member', async () => {
     await arena.verify()
     const { clients, proxy } = arena
     assert.equal(clients.violations, [])
-    assert.ok(clients.keys > 50 && clients.reads > 200, `${clients.keys} keys, ${clients.writes} writes, ${clients.reads} reads`)
+    assert.ok(
+      clients.keys > 50 && clients.reads > 200,
+      `${clients.keys} keys, ${clients.writes} writes, ${clients.reads} reads`,
+    )
     assert.ok(proxy.passed > 1_000, 'the last member is behind the proxy')
-    console.log(`${clients.keys} keys, ${clients.writes} writes, ${clients.reads} reads; failed: ${JSON.stringify([...clients.failures])}`)
+    console.log(
+      `${clients.keys} keys, ${clients.writes} writes, ${clients.reads} reads; failed: ${JSON.stringify([...clients.failures])}`,
+    )
   })
 }
 

@@ -34,7 +34,8 @@ if (reason !== null) {
           return said.startsWith('503') && others.every((address) => said.includes(address))
         }
         await until(names, 60_000, `${host} to name the ports`)
-        const isLogged = (address: string): boolean => members.said('peer port does not answer').some((line) => line.includes(address))
+        const isLogged = (address: string): boolean =>
+          members.said('peer port does not answer').some((line) => line.includes(address))
         await until(async () => others.every(isLogged), 10_000, 'the log to name the ports')
         assert.is(await members.metric(host, 'jackdaw_members_unreached'), 2)
       }

@@ -23,7 +23,9 @@ const FAULTS: Readonly<Record<string, (arena: Arena, host: number, other: number
 }
 const LAST_WORDS = 100
 
-const { values } = parseArgs({ options: { rounds: { type: 'string', default: '20' }, seed: { type: 'string', default: '1' } } })
+const { values } = parseArgs({
+  options: { rounds: { type: 'string', default: '20' }, seed: { type: 'string', default: '1' } },
+})
 const rounds = Number(values.rounds)
 const seed = Number(values.seed)
 if (!Number.isInteger(rounds) || rounds < 1 || !Number.isInteger(seed)) {

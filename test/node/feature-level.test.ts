@@ -29,7 +29,14 @@ class Scene {
   })
 
   knows(name: string, featureLevel: number, maxFeatureLevel: number, state: MemberState = 'alive'): Member {
-    const member = { name, generation: 1, incarnation: 0, state, address: '', meta: { ...meta(name), featureLevel, maxFeatureLevel } }
+    const member = {
+      name,
+      generation: 1,
+      incarnation: 0,
+      state,
+      address: '',
+      meta: { ...meta(name), featureLevel, maxFeatureLevel },
+    }
     this.members = [...this.members.filter((other) => other.name !== name), member]
     return member
   }

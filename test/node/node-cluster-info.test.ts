@@ -39,7 +39,10 @@ function setting(
 }
 
 test('a registered address is contacted until it is removed, and an existing member counts as met', () => {
-  const { clusterInfo, changes } = setting([member('b', '10.0.0.2:7946', 'suspect'), member('c', '10.0.0.3:7946', 'dead')])
+  const { clusterInfo, changes } = setting([
+    member('b', '10.0.0.2:7946', 'suspect'),
+    member('c', '10.0.0.3:7946', 'dead'),
+  ])
   assert.is(clusterInfo.join('10.0.0.1:7946'), 'met')
   assert.is(clusterInfo.join('10.0.0.2:7946'), 'met')
   assert.equal([clusterInfo.manualSeeds, changes()], [[], 0])
@@ -56,7 +59,8 @@ test('a registered address is contacted until it is removed, and an existing mem
 
 test('other ports than the own gossip port are refused, except among loopback addresses', () => {
   const { clusterInfo, changes } = setting([member('b', '10.0.0.2:7999', 'alive')])
-  for (const address of ['10.0.0.9:80', '127.0.0.1:9090', 'metadata.example:443']) assert.is(clusterInfo.join(address), 'refused')
+  for (const address of ['10.0.0.9:80', '127.0.0.1:9090', 'metadata.example:443'])
+    assert.is(clusterInfo.join(address), 'refused')
   assert.is(clusterInfo.join('10.0.0.2:7999'), 'met')
   assert.is(changes(), 0)
   const onOneMachine = setting([], '127.0.0.1:8180').clusterInfo

@@ -107,7 +107,12 @@ test('other paths are 404, other methods 405, and HEAD has no body', async ({ po
 
 test('a port in use is an error, and close ends every connection', async ({ admin, port, metrics }) => {
   const verdict = { ok: true, reason: '' }
-  const other = new AdminServer({ metrics, health: { ready: () => verdict, started: () => verdict }, logger: SILENT, limitClients })
+  const other = new AdminServer({
+    metrics,
+    health: { ready: () => verdict, started: () => verdict },
+    logger: SILENT,
+    limitClients,
+  })
   let code: unknown
   await other.listen('127.0.0.1', port).catch((error: { code?: string }) => {
     code = error.code

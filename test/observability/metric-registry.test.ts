@@ -26,7 +26,10 @@ test('a scrape has only its own labelled samples', async () => {
   const read = () => states.map((state, i) => ({ labels: { state }, value: i + 1 }))
   metrics.gauge('jackdaw_members', 'Members.', read, ['state'])
   metrics.counter('jackdaw_changes_total', 'Changes.', read, ['state'])
-  assert.equal(await linesOf(metrics, 'jackdaw_members'), ['jackdaw_members{state="alive"} 1', 'jackdaw_members{state="dead"} 2'])
+  assert.equal(await linesOf(metrics, 'jackdaw_members'), [
+    'jackdaw_members{state="alive"} 1',
+    'jackdaw_members{state="dead"} 2',
+  ])
   states = ['dead']
   assert.equal(await linesOf(metrics, 'jackdaw_members'), ['jackdaw_members{state="dead"} 1'])
   assert.equal(await linesOf(metrics, 'jackdaw_changes'), ['jackdaw_changes_total{state="dead"} 1'])

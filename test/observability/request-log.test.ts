@@ -21,7 +21,14 @@ function scene(slowRequestMs: number) {
     timing.forward('b')
     clock.advance(ms)
     if (timing.update().durationMs < log.thresholdMs) return
-    log.add({ protocol: 'resp', command: 'set', key: Buffer.from('kéy'), args: ['SET', 'kéy', 'value'], clientAddress: 'c:1', timing })
+    log.add({
+      protocol: 'resp',
+      command: 'set',
+      key: Buffer.from('kéy'),
+      args: ['SET', 'kéy', 'value'],
+      clientAddress: 'c:1',
+      timing,
+    })
   }
   return { log, info, debug, request }
 }

@@ -138,7 +138,10 @@ test('tags and their rules survive, in the log and in a snapshot', async () => {
   for (const rewrites of [false, true]) {
     if (rewrites) process.log.rewrite()
     clock.advance(5000)
-    const { store } = await Process.start(new FakeClock(), process.disk.afterPowerCut(new FakeClock(), new SeededRandom(1)))
+    const { store } = await Process.start(
+      new FakeClock(),
+      process.disk.afterPowerCut(new FakeClock(), new SeededRandom(1)),
+    )
     const found = new Entry()
     assert.equal(
       names.map((name) => store.get(name, 0, 1, 10, found) && tagNames(found).join()),
@@ -242,7 +245,8 @@ test('close syncs the last change, also while an earlier sync is in progress', a
       isClosed = true
     })
     clock.runUntilTrue(() => isClosed, 1000, 'the log is closed', 1)
-    for (const { bytes, syncedBytes } of process.disk.files.values()) assert.is(syncedBytes, bytes.length, `after ${ms} ms`)
+    for (const { bytes, syncedBytes } of process.disk.files.values())
+      assert.is(syncedBytes, bytes.length, `after ${ms} ms`)
   }
 })
 
@@ -357,12 +361,18 @@ test('data of another member is refused', async () => {
   const clock = new FakeClock()
   const { disk } = await Process.start(clock, new FakeDisk(clock))
   clock.advance(100)
-  const store = createStore({ maxMemoryBytes: 2 ** 26, evictionPolicy: 'allkeys-lru', tombstoneMs: 1 }, new SeededRandom(1))
+  const store = createStore(
+    { maxMemoryBytes: 2 ** 26, evictionPolicy: 'allkeys-lru', tombstoneMs: 1 },
+    new SeededRandom(1),
+  )
   try {
     await new Recovery(store, clock).run(disk, { clusterId: 'c', name: 'other' })
     assert.unreachable('it was read')
   } catch (error) {
-    assert.is((error as Error).message, "the data belongs to the member 'm', not to 'other': set the name, or use another folder")
+    assert.is(
+      (error as Error).message,
+      "the data belongs to the member 'm', not to 'other': set the name, or use another folder",
+    )
   }
 })
 

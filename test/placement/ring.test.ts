@@ -70,7 +70,10 @@ for (let old = 1; old < 12; old++) {
   test(`from ${old} to ${old + 1} names a fair share moves to the new name, and almost nothing between the others`, () => {
     const { toNewName, others } = moves(Ring.of(names(old)), Ring.of(names(old + 1)), name(old))
     const share = SLOT_COUNT / (old + 1)
-    assert.ok(toNewName > share * 0.8 && toNewName < share * 1.2, `${toNewName} slots moved, a fair share is ${Math.round(share)}`)
+    assert.ok(
+      toNewName > share * 0.8 && toNewName < share * 1.2,
+      `${toNewName} slots moved, a fair share is ${Math.round(share)}`,
+    )
     assert.ok(others < SLOT_COUNT * 0.02, `${others} slots moved between old names`)
   })
 }
@@ -96,9 +99,14 @@ for (const [kind, nameOf] of Object.entries(SETS)) {
       const share = SLOT_COUNT / size
       const first = count(SLOTS.map((slot) => ring.at(slot, 0)))
       const copies = count(SLOTS.flatMap((slot) => [ring.at(slot, 0), ring.at(slot, 1)]))
-      const ranges = count(SLOTS.filter((slot) => slot === 0 || ring.at(slot - 1, 0) !== ring.at(slot, 0)).map((slot) => ring.at(slot, 0)))
+      const ranges = count(
+        SLOTS.filter((slot) => slot === 0 || ring.at(slot - 1, 0) !== ring.at(slot, 0)).map((slot) => ring.at(slot, 0)),
+      )
       assert.ok(Math.max(...first.values()) <= share * 1.1, `${size} names: ${Math.max(...first.values())} of ${share}`)
-      assert.ok(Math.max(...copies.values()) <= share * 2.2, `${size} names: ${Math.max(...copies.values())} copies of ${share * 2}`)
+      assert.ok(
+        Math.max(...copies.values()) <= share * 2.2,
+        `${size} names: ${Math.max(...copies.values())} copies of ${share * 2}`,
+      )
       assert.ok(Math.max(...ranges.values()) <= 100, `${size} names: ${Math.max(...ranges.values())} ranges`)
     }
   })

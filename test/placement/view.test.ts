@@ -100,7 +100,11 @@ test('if another name is the primary, all other assigned members are replicas', 
   for (const slot of SLOTS) {
     const [first, second, third, , last] = order(all, slot)
     assert.equal(all.replicaMembers(slot, second as string), [first, third])
-    assert.equal(all.replicaMembers(slot, last as string), [first, second, third], 'one more than R: no assigned member is left out')
+    assert.equal(
+      all.replicaMembers(slot, last as string),
+      [first, second, third],
+      'one more than R: no assigned member is left out',
+    )
   }
 })
 
@@ -120,7 +124,11 @@ test('no replacement is used if the assigned members are sufficient', () => {
   const all = view({ replicas: 1 })
   for (const slot of SLOTS) {
     const [first, second, third] = order(all, slot) as [string, string, string]
-    assert.equal(view({ replicas: 1, leaving: [first] }).replicaMembers(slot, first), [second], 'the leaving primary itself')
+    assert.equal(
+      view({ replicas: 1, leaving: [first] }).replicaMembers(slot, first),
+      [second],
+      'the leaving primary itself',
+    )
     assert.equal(view({ replicas: 1, away: [first] }).replicaMembers(slot, third), [second])
   }
 })
@@ -176,7 +184,11 @@ test('if a primary cannot reach a member, the next one becomes the replica inste
     assert.equal(all.assignedMembers(slot, new Set([second, third])), [first, fourth])
     assert.equal(all.replicaMembers(slot, first, new Set([second])), [third])
     assert.equal(all.replicaMembers(slot, third, new Set([second])), [first])
-    assert.equal(all.assignedMembers(slot, new Set(NAMES.filter((name) => name !== third))), [third], 'fewer, when nobody is left')
+    assert.equal(
+      all.assignedMembers(slot, new Set(NAMES.filter((name) => name !== third))),
+      [third],
+      'fewer, when nobody is left',
+    )
     assert.equal(all.assignedMembers(slot, new Set(['nobody'])), all.assignedMembers(slot))
   }
 })
@@ -189,7 +201,11 @@ test('a name that is not on the ring is neither a new owner nor a replica', () =
       scaled.firstAvailable(slot, (name) => name === 'z'),
       undefined,
     )
-    assert.equal(scaled.replicaMembers(slot, 'z').sort(), ['a', 'b'], 'while it still holds the slot the ring follows it')
+    assert.equal(
+      scaled.replicaMembers(slot, 'z').sort(),
+      ['a', 'b'],
+      'while it still holds the slot the ring follows it',
+    )
   }
 })
 
@@ -227,20 +243,34 @@ const SIGHTS: readonly (readonly [string, Situation, Quorum])[] = [
   ['two of three, the third missing', { ring: ['a', 'b'], missing: ['c'] }, 'most'],
   ['one of two, the other missing and known gone', { ring: ['a'], missing: ['b'], gone: ['b'] }, 'most'],
   ['a leaving member is seen as well as any other', { ring: ['a', 'b'], leaving: ['b'] }, 'most'],
-  ['members off the ring do not count', { ring: ['a', 'b', 'c', 'd'], away: ['a', 'b', 'c'], strangers: ['x', 'y', 'z'] }, 'few'],
+  [
+    'members off the ring do not count',
+    { ring: ['a', 'b', 'c', 'd'], away: ['a', 'b', 'c'], strangers: ['x', 'y', 'z'] },
+    'few',
+  ],
   ['names known gone that are not on the ring do not count', { away: ['a', 'b', 'c'], gone: ['x', 'y'] }, 'few'],
-  ['one present counts, although an earlier instance of the name is known to be gone', { away: ['a', 'b'], gone: ['c', 'd', 'e'] }, 'most'],
+  [
+    'one present counts, although an earlier instance of the name is known to be gone',
+    { away: ['a', 'b'], gone: ['c', 'd', 'e'] },
+    'most',
+  ],
 ]
 
 for (const [what, situation, sight] of SIGHTS)
   test(`visible part of the cluster: ${what}: ${sight}`, () => assert.is(view(situation).quorum(), sight))
 
 for (const [what, situation, sight] of SIGHTS) {
-  test(`minority side of a partition: ${what}: ${sight === 'few'}`, () => assert.is(view(situation).isMinority, sight === 'few'))
+  test(`minority side of a partition: ${what}: ${sight === 'few'}`, () =>
+    assert.is(view(situation).isMinority, sight === 'few'))
 }
 
 test('members that have lost their place count for majority decisions', () => {
-  const input = { ringNames: ['a', 'b'], present: [{ name: 'a', generation: 1, leaving: false }], confirmedGone: [], replicas: 1 }
+  const input = {
+    ringNames: ['a', 'b'],
+    present: [{ name: 'a', generation: 1, leaving: false }],
+    confirmedGone: [],
+    replicas: 1,
+  }
   const [near, far] = [new ClusterView(input), new ClusterView({ ...input, missing: ['c'] })]
   assert.equal([near.isMinority, near.quorum()], [false, 'half'])
   assert.equal([far.isMinority, far.quorum()], [true, 'few'])

@@ -15,7 +15,8 @@ const test = suite('zones')
 
 type Zones = Readonly<Record<string, string>>
 
-const zonesOf = (...zones: string[]): Zones => Object.fromEntries(zones.map((zone, ordinal) => [`jackdaw-${ordinal}`, zone]))
+const zonesOf = (...zones: string[]): Zones =>
+  Object.fromEntries(zones.map((zone, ordinal) => [`jackdaw-${ordinal}`, zone]))
 const ringOf = (zones: Zones): Ring => Ring.of(Object.keys(zones), (each) => zones[each] ?? '')
 const orderOf = (ring: Ring, slot: number): string[] => ring.names.map((_, rank) => ring.at(slot, rank))
 /** A member without a zone counts as its own zone. */
@@ -39,15 +40,24 @@ function spread(plain: readonly string[], zones: Zones): Spread {
 }
 
 /** Any order of up to eight members in any zones. An empty string is a member without a zone. */
-const someOrder: fc.Arbitrary<Spread> = fc.array(fc.constantFrom('', 'a', 'b', 'c'), { minLength: 2, maxLength: 8 }).chain((zones) => {
-  const names = zones.map((_, i) => `${i}`)
-  return fc.shuffledSubarray(names, { minLength: names.length }).map((plain) => spread(plain, Object.fromEntries(zones.entries())))
-})
+const someOrder: fc.Arbitrary<Spread> = fc
+  .array(fc.constantFrom('', 'a', 'b', 'c'), { minLength: 2, maxLength: 8 })
+  .chain((zones) => {
+    const names = zones.map((_, i) => `${i}`)
+    return fc
+      .shuffledSubarray(names, { minLength: names.length })
+      .map((plain) => spread(plain, Object.fromEntries(zones.entries())))
+  })
 const THOROUGH = { numRuns: 5000 }
 
 test('with no zones, one zone, or a zone for each member, the ring does not change', () => {
   const plain = Ring.of(Object.keys(zonesOf('', '', '', '', '', '')))
-  for (const zones of [['', '', '', '', '', ''], Array(6).fill('only'), ['a', 'b', 'c', 'd', 'e', 'f'], ['a', '', 'b', '', 'c', '']]) {
+  for (const zones of [
+    ['', '', '', '', '', ''],
+    Array(6).fill('only'),
+    ['a', 'b', 'c', 'd', 'e', 'f'],
+    ['a', '', 'b', '', 'c', ''],
+  ]) {
     assert.is(ringOf(zonesOf(...zones)), plain)
   }
 })
@@ -56,14 +66,18 @@ test('the ring does not depend on the names of the zones or the order of the mem
   for (const [seed, zones] of [zonesOf('a', 'b', 'a', 'b'), zonesOf('b', '', 'b', 'a', 'a')].entries()) {
     const ring = ringOf(zones)
     assert.is(ringOf(Object.fromEntries(shuffle(new SeededRandom(seed), Object.entries(zones)))), ring)
-    assert.is(ringOf(Object.fromEntries(Object.entries(zones).map(([name, zone]) => [name, zone && `other ${zone}`]))), ring)
+    assert.is(
+      ringOf(Object.fromEntries(Object.entries(zones).map(([name, zone]) => [name, zone && `other ${zone}`]))),
+      ring,
+    )
   }
 })
 
 test('the order with zones is the plain order of each slot, spread over the zones', () => {
   const zones = zonesOf('a', 'b', 'a', '', 'b', 'a')
   const [ring, plain] = [ringOf(zones), Ring.of(Object.keys(zones))]
-  for (let slot = 0; slot < SLOT_COUNT; slot += 7) assert.equal(orderOf(ring, slot), spread(orderOf(plain, slot), zones).order)
+  for (let slot = 0; slot < SLOT_COUNT; slot += 7)
+    assert.equal(orderOf(ring, slot), spread(orderOf(plain, slot), zones).order)
 })
 
 test('for any number of copies, as many zones as possible are used', () => {
@@ -75,7 +89,8 @@ test('for any number of copies, as many zones as possible are used', () => {
         const used = new Set(order.slice(0, copyCount).map((name) => zoneOf(zones, name)))
         assert.is(used.size, Math.min(copyCount, all.size))
         // If copies must share zones, they are distributed evenly.
-        const copies = (zone: string): number => order.slice(0, copyCount).filter((name) => zoneOf(zones, name) === zone).length
+        const copies = (zone: string): number =>
+          order.slice(0, copyCount).filter((name) => zoneOf(zones, name) === zone).length
         const fewest = Math.min(...order.slice(copyCount).map((name) => copies(zoneOf(zones, name))))
         for (const zone of used) assert.ok(copies(zone) <= fewest + 1, `${zone} has ${copies(zone)} of ${copyCount}`)
       }
@@ -92,7 +107,8 @@ test('zones do not change the preferred primary, nor the order within a zone or 
         const inZone = (name: string): boolean => zones[name] === zone
         assert.equal(order.filter(inZone), plain.filter(inZone))
       }
-      const isFirst = (name: string): boolean => plain.find((other) => zoneOf(zones, other) === zoneOf(zones, name)) === name
+      const isFirst = (name: string): boolean =>
+        plain.find((other) => zoneOf(zones, other) === zoneOf(zones, name)) === name
       assert.equal(order.filter(isFirst), plain.filter(isFirst))
     }),
     THOROUGH,
@@ -146,7 +162,8 @@ for (const zones of [
     for (const copyCount of [1, 2]) {
       const counts = new Map<string, number>()
       for (let slot = 0; slot < SLOT_COUNT; slot++) {
-        for (let rank = 0; rank < copyCount; rank++) counts.set(ring.at(slot, rank), (counts.get(ring.at(slot, rank)) ?? 0) + 1)
+        for (let rank = 0; rank < copyCount; rank++)
+          counts.set(ring.at(slot, rank), (counts.get(ring.at(slot, rank)) ?? 0) + 1)
       }
       const ratio = Math.max(...counts.values()) / ((SLOT_COUNT * copyCount) / zones.length)
       assert.ok(ratio <= 1.15, `${ratio} with ${copyCount} copies`)

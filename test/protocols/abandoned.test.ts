@@ -51,7 +51,8 @@ test('HTTP: the client closes the connection during a write', async () => {
   try {
     const port = await gateway.listen('127.0.0.1', 0)
     const head = 'HTTP/1.1\r\nhost: a\r\n'
-    const json = (body: string): string => `${head}content-type: application/json\r\ncontent-length: ${body.length}\r\n\r\n${body}`
+    const json = (body: string): string =>
+      `${head}content-type: application/json\r\ncontent-length: ${body.length}\r\n\r\n${body}`
     for (const request of [
       `PUT /v1/k ${head}content-length: 1\r\n\r\nv`,
       `DELETE /v1/k ${head}\r\n`,
@@ -92,7 +93,10 @@ test('RESP: commands that waited behind others count as received at the same tim
   cache.select = () => cache
   cache.executeBatch = () => 0
   cache.execute = ({ receivedMs, flags }, done) =>
-    asked.push({ late: receivedMs > 0 && performance.now() - receivedMs >= LATE_MS && (flags & MAYBE_LATER) !== 0, done })
+    asked.push({
+      late: receivedMs > 0 && performance.now() - receivedMs >= LATE_MS && (flags & MAYBE_LATER) !== 0,
+      done,
+    })
   const running = await startGateway({ cache })
   const answer = (): void => asked.at(-1)?.done(new CacheError('TRY_AGAIN', 'in vain'), null)
   try {

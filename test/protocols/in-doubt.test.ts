@@ -65,7 +65,11 @@ for (const { code, message, http, resp, grpc } of DOUBTS) {
       ] as const) {
         const answer = await call(port, path, options)
         const { error } = JSON.parse(answer.text)
-        assert.equal([answer.status, error.code ?? error, answer.text.includes(message)], [http, publicCode(code), true], path)
+        assert.equal(
+          [answer.status, error.code ?? error, answer.text.includes(message)],
+          [http, publicCode(code), true],
+          path,
+        )
       }
     } finally {
       await gateway.close(100)
@@ -77,7 +81,8 @@ for (const { code, message, http, resp, grpc } of DOUBTS) {
     const running = await startGateway({ cache: Object.assign(failing(), { subscribe: () => () => {} }) })
     try {
       const client = await running.client()
-      for (const command of ['SET k v', 'INCR k', 'APPEND k v', 'GETDEL k']) await client.ask(command, `-${resp} ${message}\r\n`)
+      for (const command of ['SET k v', 'INCR k', 'APPEND k v', 'GETDEL k'])
+        await client.ask(command, `-${resp} ${message}\r\n`)
     } finally {
       await running.close()
     }

@@ -4,7 +4,15 @@
  */
 import { once } from 'node:events'
 import { connect } from 'node:http2'
-import { type Client, credentials, type GrpcObject, loadPackageDefinition, Metadata, type ServiceError, status } from '@grpc/grpc-js'
+import {
+  type Client,
+  credentials,
+  type GrpcObject,
+  loadPackageDefinition,
+  Metadata,
+  type ServiceError,
+  status,
+} from '@grpc/grpc-js'
 import { loadSync } from '@grpc/proto-loader'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -41,7 +49,11 @@ async function withHttp(use: (http: Http) => Promise<void>): Promise<void> {
   const gateway: HttpServer = httpServer({ cache, access })
   const port = await gateway.listen('127.0.0.1', 0)
   const ask = async (path: string, login?: string, options: RequestInit = {}): Promise<string> => {
-    const headers = { connection: 'close', ...(login === undefined ? {} : { authorization: basic(login) }), ...options.headers }
+    const headers = {
+      connection: 'close',
+      ...(login === undefined ? {} : { authorization: basic(login) }),
+      ...options.headers,
+    }
     const response = await fetch(`http://127.0.0.1:${port}${path}`, { ...options, headers })
     return `${response.status} ${await response.text()}`
   }
@@ -65,7 +77,11 @@ test('every route needs a login, except probes and documentation', () =>
         const response = await fetch(`http://127.0.0.1:${port}${address}`, { method })
         const text = await response.text()
         if (response.status !== 401) open.push(`${method} ${path}`)
-        else assert.match(`${response.headers.get('www-authenticate')} ${text}`, /^Basic realm="Jackdaw".*"code":"unauthenticated"/)
+        else
+          assert.match(
+            `${response.headers.get('www-authenticate')} ${text}`,
+            /^Basic realm="Jackdaw".*"code":"unauthenticated"/,
+          )
       }
     }
     assert.equal(open.sort(), [
@@ -93,7 +109,9 @@ test('every gRPC method needs a login, except health and reflection', () =>
       for (const part of name.split('.')) found = (found as GrpcObject)[part]
       const Service = found as new (address: string, credentials: object) => Client
       const client = new Service(`127.0.0.1:${port}`, credentials.createInsecure())
-      const { service } = found as { service: Record<string, { path: string; requestSerialize: (o: object) => Buffer }> }
+      const { service } = found as {
+        service: Record<string, { path: string; requestSerialize: (o: object) => Buffer }>
+      }
       for (const { path, requestSerialize } of Object.values(service)) {
         const code = await new Promise<number>((resolve) => {
           const call = client.makeServerStreamRequest(path, requestSerialize, (bytes) => bytes, {}, new Metadata(), {
@@ -116,7 +134,12 @@ test('a gRPC client that may not send a request gets its status before the reque
   withGrpc({ access: accessWith(USERS) }, async ({ port }) => {
     const session = connect(`http://127.0.0.1:${port}`)
     const path = '/jackdaw.cache.v1.Cache/Set'
-    const stream = session.request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc', te: 'trailers' })
+    const stream = session.request({
+      ':method': 'POST',
+      ':path': path,
+      'content-type': 'application/grpc',
+      te: 'trailers',
+    })
     // The beginning of a message of 1 MiB.
     stream.write(Buffer.from([0, 0, 16, 0, 0, 1, 2, 3]))
     const [headers] = await once(stream, 'response')
@@ -143,9 +166,23 @@ test('HTTP accepts Basic and Bearer, and refuses wrong passwords, missing permis
     cache.put('other', 'theirs')
     const web = 'web:web-password'
     assert.is(await ask('/get/session:1', web), '200 "mine"')
-    assert.is(await ask('/get/session:1', undefined, { headers: { authorization: 'Bearer web-password' } }), '200 "mine"')
-    for (const authorization of [basic('web:wrong'), basic('nobody:web-password'), basic(':'), 'Bearer wrong', 'Digest x', 'x']) {
-      assert.match(await ask('/get/session:1', undefined, { headers: { authorization } }), /^401 .*"unauthenticated"/, authorization)
+    assert.is(
+      await ask('/get/session:1', undefined, { headers: { authorization: 'Bearer web-password' } }),
+      '200 "mine"',
+    )
+    for (const authorization of [
+      basic('web:wrong'),
+      basic('nobody:web-password'),
+      basic(':'),
+      'Bearer wrong',
+      'Digest x',
+      'x',
+    ]) {
+      assert.match(
+        await ask('/get/session:1', undefined, { headers: { authorization } }),
+        /^401 .*"unauthenticated"/,
+        authorization,
+      )
     }
     assert.match(await ask('/get/other', web), /^403 .*"permission_denied"/)
     assert.match(await ask('/v1/shared:1', web, { method: 'PUT', body: 'x' }), /^403/)
@@ -173,7 +210,9 @@ test('a change of the users applies to open connections', () =>
   withHttp(async ({ access, cache, port }) => {
     cache.put('session:1', 'v')
     const get = async (): Promise<number> => {
-      const response = await fetch(`http://127.0.0.1:${port}/get/session:1`, { headers: { authorization: basic('web:web-password') } })
+      const response = await fetch(`http://127.0.0.1:${port}/get/session:1`, {
+        headers: { authorization: basic('web:web-password') },
+      })
       await response.text()
       return response.status
     }
@@ -198,7 +237,10 @@ test('gRPC accepts both forms in the metadata, and has its own status codes', ()
         const lease = { key: Buffer.from('shared:1'), lease_ms: 1000, token: {} }
         assert.is((await client.call<Failure>(method, lease)).code, status.PERMISSION_DENIED, method)
       }
-      assert.match((await client.call<Failure>('Invalidate', { tags: [Buffer.from('session:1')] })).details, 'may not write all keys')
+      assert.match(
+        (await client.call<Failure>('Invalidate', { tags: [Buffer.from('session:1')] })).details,
+        'may not write all keys',
+      )
     }
     const { messages } = await client.collect<{ entries: { key: Buffer }[] }>('Search', {})
     assert.equal(
@@ -215,7 +257,9 @@ test('a text connection logs in with AUTH, and keeps its login after a failed at
   withText(
     async ({ cache, client }) => {
       cache.put('other', 'theirs')
-      client.send('AUTH web web-password\nSET session:1 v\nGET session:1\nGET other\nKEYS\nFLUSH\nAUTH ops wrong\nGET session:1\n')
+      client.send(
+        'AUTH web web-password\nSET session:1 v\nGET session:1\nGET other\nKEYS\nFLUSH\nAUTH ops wrong\nGET session:1\n',
+      )
       assert.equal(await client.lines(8), [
         'OK',
         'OK',

@@ -77,7 +77,8 @@ test("RESP: READONLY uses the member's default, CLIENT MAXSTALE sets a value, an
   const running = await startGateway({ cache, maxStaleMs: 700 })
   try {
     const client = await running.client()
-    const get = async (command: string, reply: string): Promise<void> => client.ask(`${command}\nGET k`, `${reply}$-1\r\n`)
+    const get = async (command: string, reply: string): Promise<void> =>
+      client.ask(`${command}\nGET k`, `${reply}$-1\r\n`)
     await get('CLIENT MAXSTALE', ':0\r\n')
     await get('READONLY', '+OK\r\n')
     await get('CLIENT MAXSTALE', ':700\r\n')
@@ -86,12 +87,18 @@ test("RESP: READONLY uses the member's default, CLIENT MAXSTALE sets a value, an
     await get('CLIENT MAXSTALE 86400000', '+OK\r\n')
     await get('RESET', '+RESET\r\n')
     assert.equal(heard.splice(0), ['1:0', '1:700', '1:700', '1:50', '1:0', '1:86400000', '1:0'])
-    await client.ask('READONLY\nSET k v\nGETDEL k\nMGET a b\nSTRLEN k', '+OK\r\n+OK\r\n$1\r\nv\r\n*2\r\n$-1\r\n$-1\r\n:0\r\n')
+    await client.ask(
+      'READONLY\nSET k v\nGETDEL k\nMGET a b\nSTRLEN k',
+      '+OK\r\n+OK\r\n$1\r\nv\r\n*2\r\n$-1\r\n$-1\r\n:0\r\n',
+    )
     assert.equal(heard.splice(0), ['2:0', '3:0', '1:700', '1:700', '1:700'])
     await client.ask('MULTI\nGET k\nGET l\nEXEC', '+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n$-1\r\n$-1\r\n')
     assert.equal(heard.splice(0), ['1:700', '1:700'])
     const refusal = '-ERR MAXSTALE must be a whole number of milliseconds from 0 to 86400000\r\n'
-    await client.ask('CLIENT MAXSTALE x\nCLIENT MAXSTALE -1\nCLIENT MAXSTALE 86400001\nCLIENT MAXSTALE 1 2', refusal.repeat(4))
+    await client.ask(
+      'CLIENT MAXSTALE x\nCLIENT MAXSTALE -1\nCLIENT MAXSTALE 86400001\nCLIENT MAXSTALE 1 2',
+      refusal.repeat(4),
+    )
   } finally {
     await running.close()
   }

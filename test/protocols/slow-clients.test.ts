@@ -29,7 +29,9 @@ interface Running {
 
 interface Protocol {
   readonly name: string
-  readonly start: (memory: ClientMemory) => Promise<{ port: number; executed: () => number; close: () => Promise<void> }>
+  readonly start: (
+    memory: ClientMemory,
+  ) => Promise<{ port: number; executed: () => number; close: () => Promise<void> }>
   readonly set: (key: string, value: string) => string
   readonly get: (key: string) => string
   readonly ok: string
@@ -106,7 +108,11 @@ async function until(condition: () => boolean, what: string): Promise<void> {
   }
 }
 
-async function withServer(protocol: Protocol, memory: ClientMemory, use: (running: Running) => Promise<void>): Promise<void> {
+async function withServer(
+  protocol: Protocol,
+  memory: ClientMemory,
+  use: (running: Running) => Promise<void>,
+): Promise<void> {
   const { port, executed, close } = await protocol.start(memory)
   const clients: RawClient[] = []
   const open = (): RawClient => {
@@ -164,24 +170,28 @@ for (const protocol of [RESP, TEXT]) {
   }
 
   test(`${protocol.name}: of 20 clients that stall, the largest are closed, and the others are served`, () =>
-    withServer(protocol, clientMemory({ connectionBytes: 4 * MIB, totalBytes: 16 * MIB }), async ({ connect, memory }) => {
-      let most = 0
-      const key = 'k'.repeat(1000)
-      const writer = connect()
-      await writer.write(protocol.set(key, 'x'.repeat(100_000)))
-      await writer.read(protocol.ok.length)
-      const hanging = Array.from({ length: 20 }, () => connect())
-      for (const client of hanging) void client.write(protocol.get(key).repeat(3_000))
-      await until(() => {
-        most = Math.max(most, memory.inputBytes + memory.outputBytes)
-        return memory.evictedTotal >= 1
-      }, 'some are closed')
-      const other = connect()
-      await other.write(protocol.set('a', 'b'))
-      await other.read(protocol.ok.length)
-      assert.ok(most <= 16 * MIB)
-      assert.is(other.closed, false)
-    }))
+    withServer(
+      protocol,
+      clientMemory({ connectionBytes: 4 * MIB, totalBytes: 16 * MIB }),
+      async ({ connect, memory }) => {
+        let most = 0
+        const key = 'k'.repeat(1000)
+        const writer = connect()
+        await writer.write(protocol.set(key, 'x'.repeat(100_000)))
+        await writer.read(protocol.ok.length)
+        const hanging = Array.from({ length: 20 }, () => connect())
+        for (const client of hanging) void client.write(protocol.get(key).repeat(3_000))
+        await until(() => {
+          most = Math.max(most, memory.inputBytes + memory.outputBytes)
+          return memory.evictedTotal >= 1
+        }, 'some are closed')
+        const other = connect()
+        await other.write(protocol.set('a', 'b'))
+        await other.read(protocol.ok.length)
+        assert.ok(most <= 16 * MIB)
+        assert.is(other.closed, false)
+      },
+    ))
 
   test(`${protocol.name}: 200 clients that write 500 kB each at the same time are slowed down, and none is rejected`, () => {
     // The default for `maxMemoryBytes` of 300 MiB.
@@ -189,7 +199,10 @@ for (const protocol of [RESP, TEXT]) {
     // The clock does not end pauses, so the oldest requests must release the others.
     return withServer(protocol, clientMemory({ totalBytes }, new FakeClock()), async ({ connect, memory }) => {
       const value = 'x'.repeat(500_000)
-      const workers = Array.from({ length: 200 }, (_, i) => ({ client: connect(), request: protocol.set(`page${i}`, value) }))
+      const workers = Array.from({ length: 200 }, (_, i) => ({
+        client: connect(),
+        request: protocol.set(`page${i}`, value),
+      }))
       // All requests have almost arrived before the first one ends: 90 MB.
       await Promise.all(workers.map(({ client, request }) => client.write(request.slice(0, 450_000))))
       let most = 0

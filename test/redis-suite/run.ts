@@ -41,8 +41,16 @@ const SKIPPED = [
 const PATCHES: readonly (readonly [file: string, from: string, to: string])[] = [
   ['tests/support/server.tcl', '    r function flush', '    catch {r function flush}'],
   ['tests/support/server.tcl', '        r config set $param $val', '        catch {r config set $param $val}'],
-  ['tests/support/util.tcl', 'proc config_set {param value {options {}}}', 'proc config_set {param value {options mayfail}}'],
-  ['tests/support/util.tcl', 'proc config_get_set {param value {options {}}}', 'proc config_get_set {param value {options mayfail}}'],
+  [
+    'tests/support/util.tcl',
+    'proc config_set {param value {options {}}}',
+    'proc config_set {param value {options mayfail}}',
+  ],
+  [
+    'tests/support/util.tcl',
+    'proc config_get_set {param value {options {}}}',
+    'proc config_get_set {param value {options mayfail}}',
+  ],
   ['tests/unit/type/list.tcl', 'r config set list-', 'config_set list-'],
   ['tests/unit/type/hash.tcl', 'r config set', 'config_set'],
   ['tests/unit/keyspace.tcl', 'r config set', 'config_set'],
@@ -67,7 +75,11 @@ if (source === undefined) throw new Error('usage: npm run test:redis -- FOLDER [
 const units = values.units?.split(',') ?? UNITS
 
 const folder = mkdtempSync(`${tmpdir()}/jackdaw-redis-suite-`)
-const processes = new Processes(['jackdaw-0'], { 'eviction-policy': 'noeviction', 'max-value-bytes': '8MiB', 'max-key-bytes': '65535' })
+const processes = new Processes(['jackdaw-0'], {
+  'eviction-policy': 'noeviction',
+  'max-value-bytes': '8MiB',
+  'max-key-bytes': '65535',
+})
 try {
   cpSync(`${source}/tests`, `${folder}/tests`, { recursive: true })
   for (const [file, from, to] of PATCHES) {
@@ -88,7 +100,17 @@ try {
 /** Adds `unit: test` to one of the sets for each test. A test that occurs twice must pass twice. */
 async function runUnit(unit: string, port: string, passed: Set<string>, failed: Set<string>): Promise<void> {
   const skipped = SKIPPED.flatMap((name) => ['--skiptest', name])
-  const args = ['tests/test_helper.tcl', '--host', '127.0.0.1', '--port', port, ...SUITE_FLAGS, '--tags', TAGS, ...skipped]
+  const args = [
+    'tests/test_helper.tcl',
+    '--host',
+    '127.0.0.1',
+    '--port',
+    port,
+    ...SUITE_FLAGS,
+    '--tags',
+    TAGS,
+    ...skipped,
+  ]
   const child = spawn('tclsh', [...args, '--single', `unit/${unit}`], {
     cwd: folder,
     // Without colours.
@@ -108,7 +130,9 @@ async function runUnit(unit: string, port: string, passed: Set<string>, failed: 
 }
 
 function report(passed: ReadonlySet<string>, failed: ReadonlySet<string>): void {
-  const known = new Set([...readFileSync(KNOWN_FAILURES, 'utf8').matchAll(/^- `(.*)`$/gm)].map(([, test]) => test as string))
+  const known = new Set(
+    [...readFileSync(KNOWN_FAILURES, 'utf8').matchAll(/^- `(.*)`$/gm)].map(([, test]) => test as string),
+  )
   const news = [...failed].filter((test) => !known.has(test))
   const fixed = [...known].filter((test) => passed.has(test))
   for (const test of news) console.log(`- \`${test}\``)

@@ -50,7 +50,9 @@ export const ALL_LIVE: Members = {
 }
 
 /** The context of a member in a healthy cluster. `given` replaces parts of it. */
-export function contextOf(given: Pick<Context, 'self' | 'clock' | 'calls' | 'table' | 'view'> & Partial<Context>): Context {
+export function contextOf(
+  given: Pick<Context, 'self' | 'clock' | 'calls' | 'table' | 'view'> & Partial<Context>,
+): Context {
   const context = {
     changes: new ChangeStream({ ...given, changesUntilMs: () => Number.NEGATIVE_INFINITY, acknowledge: () => {} }),
     hybrid: new HybridClock(given.clock),
@@ -141,14 +143,20 @@ export class Recorder implements ReceiverEvents {
   }
 
   entry(_session: ReplicationReceiver, read: Entry): number {
-    assert.is(this.#lookedUp.shift(), read.keyBytes().toString('latin1'), 'the entry differs from that of the batch lookup')
+    assert.is(
+      this.#lookedUp.shift(),
+      read.keyBytes().toString('latin1'),
+      'the entry differs from that of the batch lookup',
+    )
     const what = read.tombstone ? 'tombstone' : read.valueBytes().toString('latin1')
     this.events.push(`entry ${read.keyBytes().toString('latin1')}=${what} @${read.ms}-${read.counter}-${read.writer}`)
     return this.refusedSlot
   }
 
   delta(_session: ReplicationReceiver, read: Entry, { ms, counter, writer, start, end }: Delta): number {
-    this.events.push(`delta ${read.keyBytes().toString('latin1')} from ${ms}-${counter}-${writer}, ${end - start} bytes`)
+    this.events.push(
+      `delta ${read.keyBytes().toString('latin1')} from ${ms}-${counter}-${writer}, ${end - start} bytes`,
+    )
     return this.refusedSlot
   }
 
@@ -173,7 +181,9 @@ export class Recorder implements ReceiverEvents {
   }
 
   complete(_session: ReplicationReceiver, under: Term, checks: readonly DigestCheck[]): void {
-    this.events.push(`complete ${describeTerm(under)}: ${checks.map(({ slot, high, low }) => `${slot}:${high}:${low}`)}`)
+    this.events.push(
+      `complete ${describeTerm(under)}: ${checks.map(({ slot, high, low }) => `${slot}:${high}:${low}`)}`,
+    )
   }
 
   transfer(_session: ReplicationReceiver, number: number, under: Term, slots: SlotSet): void {
@@ -243,7 +253,13 @@ export class FakeCalls implements PeerCalls {
     return this.#network.members.has(name)
   }
 
-  call(name: string, kind: number, body: Buffer, timeoutMs: number, done: (failure: string | null, body: Buffer | null) => void): void {
+  call(
+    name: string,
+    kind: number,
+    body: Buffer,
+    timeoutMs: number,
+    done: (failure: string | null, body: Buffer | null) => void,
+  ): void {
     const to = this.#network.members.get(name)
     if (to === undefined) {
       done('unreachable', null)

@@ -20,7 +20,8 @@ test('writes to one key in one message are applied in order, and an older one am
   const sender = scene.of(EARLIER.name)
   for (const [i, length] of [3, 2000, 1, 4, 2].entries())
     sender.writeEntry(entry(KEY, String(i).repeat(length), EARLIER.ms + (i === 4 ? 3 : 10 + i), 0, EARLIER.name))
-  for (let i = 0; i < 40; i++) sender.writeEntry(entry(`{${KEY}}${i % 20}`, String(i), EARLIER.ms + 100 + i, 0, EARLIER.name))
+  for (let i = 0; i < 40; i++)
+    sender.writeEntry(entry(`{${KEY}}${i % 20}`, String(i), EARLIER.ms + 100 + i, 0, EARLIER.name))
   scene.pass(10)
   const found = new Entry()
   const stored = (key: string): string => {
@@ -100,7 +101,13 @@ test('a delta is applied to the version before it, and without this version the 
     const command = Buffer.alloc(1 + stringBytes(field.length) + stringBytes(value.length), HASH_SET)
     return command.subarray(
       0,
-      putString(command, putString(command, 1, Buffer.from(field), 0, field.length), Buffer.from(value), 0, value.length),
+      putString(
+        command,
+        putString(command, 1, Buffer.from(field), 0, field.length),
+        Buffer.from(value),
+        0,
+        value.length,
+      ),
     )
   }
   const first = set('a', '1'.repeat(300))

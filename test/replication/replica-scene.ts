@@ -37,7 +37,12 @@ export class Scene {
   readonly hybrid = new HybridClock(this.clock)
   readonly store = newStore()
   readonly network = new FakeNetwork(this.clock)
-  readonly table = new SlotTable({ isGone: () => false, routesChanged: () => {}, publicationChanged: () => {}, onDeposed: () => {} })
+  readonly table = new SlotTable({
+    isGone: () => false,
+    routesChanged: () => {},
+    publicationChanged: () => {},
+    onDeposed: () => {},
+  })
   readonly localReplicas: LocalReplicas
   readonly copyMerge: CopyMerge
   /** The members to which the copy was sent, each time. */
@@ -56,21 +61,38 @@ export class Scene {
       store: this.store,
       calls: this.network.join(peer('me')),
       table: this.table,
-      view: () => new ClusterView({ ringNames: this.isAssigned ? ['me', 'one'] : ['one'], present: [], confirmedGone: [], replicas: 1 }),
+      view: () =>
+        new ClusterView({
+          ringNames: this.isAssigned ? ['me', 'one'] : ['one'],
+          present: [],
+          confirmedGone: [],
+          replicas: 1,
+        }),
     })
     const replicas = new Replicas(context)
     const streams = new SlotStreams(context)
     const transfer = new OwnershipTransfer(context, replicas, streams)
     const watermarks = { onDeposed: () => {}, discardBelowWatermark: () => 0 }
     this.localReplicas = new LocalReplicas(context, { replicas, streams, transfer, watermarks })
-    this.copyMerge = new CopyMerge(context, { replicas: { snapshotSender: ({ name }) => this.#snapshotsTo(name) }, streams, watermarks })
+    this.copyMerge = new CopyMerge(context, {
+      replicas: { snapshotSender: ({ name }) => this.#snapshotsTo(name) },
+      streams,
+      watermarks,
+    })
     for (const name of ['one', 'other']) {
       const calls = this.network.join(peer(name))
       calls.handle(KIND_MAY_DELETE_COPY, (_from, _body, respond) => respond?.(encodeSlotSet(SlotSet.of([SLOT]))))
       calls.handle(KIND_SLOT_STATUS, (_from, body, respond) => {
         const owner = this.table.term(SLOT)
         const copy = owner?.name === name ? COPY_PRIMARY : COPY_NONE
-        respond?.(encodeSlotStatus(decodeSlotSet(body), () => ({ term: owner, copy, position: ZERO_STAMP, watermark: ZERO_STAMP })))
+        respond?.(
+          encodeSlotStatus(decodeSlotSet(body), () => ({
+            term: owner,
+            copy,
+            position: ZERO_STAMP,
+            watermark: ZERO_STAMP,
+          })),
+        )
       })
     }
   }

@@ -45,7 +45,10 @@ function argumentsOf(request: Buffer): Buffer[] {
 const test = suite('scripting: engine')
 
 test('a script runs without a promise, and strings keep their zero bytes', () => {
-  assert.is(run(newEngine(), "return redis.call('set', KEYS[1], ARGV[2])"), '*3\r\n$3\r\nset\r\n$2\r\nk1\r\n$3\r\na\0b\r\n')
+  assert.is(
+    run(newEngine(), "return redis.call('set', KEYS[1], ARGV[2])"),
+    '*3\r\n$3\r\nset\r\n$2\r\nk1\r\n$3\r\na\0b\r\n',
+  )
 })
 
 test('a script that runs for too long is stopped, also within pcall, coroutines and pattern matches', () => {
@@ -57,7 +60,11 @@ test('a script that runs for too long is stopped, also within pcall, coroutines 
     'while true do local ok, e = xpcall(function() while true do end end, function() while true do end end) end',
     "return string.find(string.rep('a', 5000), string.rep('.-', 50) .. 'b')",
   ]) {
-    assert.match(run(engine, endless), /^-ERR The script ran for too long and was stopped\. Its earlier writes were kept\./, endless)
+    assert.match(
+      run(engine, endless),
+      /^-ERR The script ran for too long and was stopped\. Its earlier writes were kept\./,
+      endless,
+    )
     assert.is(run(engine, 'return 1'), ':1\r\n')
   }
 })
@@ -164,7 +171,10 @@ test('a script that cannot be compiled is refused', () => {
 })
 
 test('the first line of a script has its flags', () => {
-  assert.equal(parseScript(Buffer.from('#!lua flags=no-writes,allow-oom\nreturn 1')).flags, new Set(['no-writes', 'allow-oom']))
+  assert.equal(
+    parseScript(Buffer.from('#!lua flags=no-writes,allow-oom\nreturn 1')).flags,
+    new Set(['no-writes', 'allow-oom']),
+  )
   assert.equal(parseScript(Buffer.from('#!lua\nreturn 1')).flags, new Set())
   assert.is(parseScript(Buffer.from('return 1')).flags, null)
 })
@@ -173,7 +183,9 @@ test('the first line of a script has its flags', () => {
 function inScript(reply: Buffer): Buffer {
   const text = reply.toString('latin1')
   if (text.startsWith('-ERR unknown command')) return Buffer.from('-ERR Unknown Redis command called from script\r\n')
-  return text.startsWith('-ERR wrong number') ? Buffer.from('-ERR Wrong number of args calling Redis command from script\r\n') : reply
+  return text.startsWith('-ERR wrong number')
+    ? Buffer.from('-ERR Wrong number of args calling Redis command from script\r\n')
+    : reply
 }
 
 if (redisVersion() === null) {
@@ -184,7 +196,11 @@ if (redisVersion() === null) {
   for (const protocol of [2, 3] as const) {
     test(`${SCRIPTS.length} scripts are answered as by Redis, in RESP${protocol}`, async () => {
       const redis = await RedisServer.start()
-      const [client, resp2, resp3] = [await RawClient.connect(redis), await RawClient.connect(redis), await RawClient.connect(redis)]
+      const [client, resp2, resp3] = [
+        await RawClient.connect(redis),
+        await RawClient.connect(redis),
+        await RawClient.connect(redis),
+      ]
       try {
         await client.ask('HELLO', String(protocol))
         await resp3.ask('HELLO', '3')

@@ -413,5 +413,7 @@ export const SCRIPTS: readonly string[] = [
   ...BASICS,
   ...ERRORS,
   ...LIBRARIES,
-  ...ONE_NUMBER.flatMap((script) => NUMBERS.map((number) => script.replaceAll(/%%|%/g, (found) => (found === '%%' ? '%' : `(${number})`)))),
+  ...ONE_NUMBER.flatMap((script) =>
+    NUMBERS.map((number) => script.replaceAll(/%%|%/g, (found) => (found === '%%' ? '%' : `(${number})`))),
+  ),
 ]

@@ -12,9 +12,13 @@ const BASE_PORT = 9000 + (process.pid % 1000)
 const SCRIPT = new URL('../../scripts/cluster.ts', import.meta.url).pathname
 
 test('a killed member can be started again, and closing the terminal ends all members', async () => {
-  const child = spawn(process.execPath, [SCRIPT, '--nodes=2', `--base-port=${BASE_PORT}`, '--data-dir=', '--replicas', '0'], {
-    stdio: ['ignore', 'pipe', 'pipe'],
-  })
+  const child = spawn(
+    process.execPath,
+    [SCRIPT, '--nodes=2', `--base-port=${BASE_PORT}`, '--data-dir=', '--replicas', '0'],
+    {
+      stdio: ['ignore', 'pipe', 'pipe'],
+    },
+  )
   let said = ''
   for (const output of [child.stdout, child.stderr]) {
     output.on('data', (chunk) => {

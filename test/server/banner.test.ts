@@ -29,7 +29,9 @@ test('a terminal gets commands that work, and a log without JSON', async () => {
     for (const [url] of output.matchAll(/(?<= {2})http:\S+/g)) assert.is((await fetch(url)).status, 200, url)
   } finally {
     member.child.stdin?.write('\x03')
-    await until(async () => member.child.exitCode !== null, 30_000, 'Ctrl-C to stop the member').finally(() => kill(member))
+    await until(async () => member.child.exitCode !== null, 30_000, 'Ctrl-C to stop the member').finally(() =>
+      kill(member),
+    )
   }
 })
 

@@ -28,7 +28,11 @@ interface Observer {
   readonly told: string[]
 }
 
-async function observe(name: string, seeds: readonly string[], options: Partial<GossipOptions> = {}): Promise<Observer> {
+async function observe(
+  name: string,
+  seeds: readonly string[],
+  options: Partial<GossipOptions> = {},
+): Promise<Observer> {
   const gossip = await open(options)
   const told: string[] = []
   const address = `127.0.0.1:${gossip.port}`
@@ -107,7 +111,11 @@ test('members with different keys do not join until the key file has a common ke
     write('no key at all')
     await until(async () => logged.some((text) => text.includes('cannot reload member keys')), 5_000, 'b to complain')
     write(`${KEY}\n${OTHER_KEY}\n`)
-    await until(async () => a.membership.member('b')?.state === 'alive' && b.membership.joined, 10_000, 'the two to meet')
+    await until(
+      async () => a.membership.member('b')?.state === 'alive' && b.membership.joined,
+      10_000,
+      'the two to meet',
+    )
     assert.not.ok(logged.join().includes(KEY))
   } finally {
     await close([a, b])
@@ -138,12 +146,17 @@ test('two processes on one machine report the same time, although their monotoni
   try {
     const offsetMs = clock.wallMs() - clock.now()
     for (const { membership } of [a, b]) membership.setClock({ offsetMs, settled: true })
-    await until(async () => [a, b].every(({ membership }) => membership.peerClocks().length === 1), 10_000, 'each to hear the other')
+    await until(
+      async () => [a, b].every(({ membership }) => membership.peerClocks().length === 1),
+      10_000,
+      'each to hear the other',
+    )
     for (const { membership } of [a, b]) {
       const [heard] = membership.peerClocks()
       assert.ok(heard)
       // Half of a round trip, which is at most 500 ms.
-      for (const told of [heard.clockOffsetMs, heard.wallOffsetMs]) assert.ok(Math.abs(told - offsetMs) <= 260, `${told - offsetMs} ms`)
+      for (const told of [heard.clockOffsetMs, heard.wallOffsetMs])
+        assert.ok(Math.abs(told - offsetMs) <= 260, `${told - offsetMs} ms`)
     }
   } finally {
     await close([a, b])

@@ -21,7 +21,9 @@ const strictness = ({ gossip, streams }: MemberKeys): readonly boolean[] => [gos
 test('memberVerify selects what requires a key: nothing, gossip, or gossip and streams', async () => {
   const open = async (memberVerify: MemberVerify, keys: readonly string[] = [KEY]): Promise<readonly boolean[]> => {
     const memberKeys = keys.length === 0 ? null : SecretKeys.parse(keys)
-    return strictness(await MemberKeys.open({ memberKeys, memberKeysFile: null, memberVerify, ...PLAIN }, new FakeClock(), SILENT))
+    return strictness(
+      await MemberKeys.open({ memberKeys, memberKeysFile: null, memberVerify, ...PLAIN }, new FakeClock(), SILENT),
+    )
   }
   assert.equal(await open('off'), [false, false])
   assert.equal(await open('gossip'), [true, false])

@@ -73,7 +73,8 @@ class Writers {
       get(instance, key, (error, value) => {
         open--
         if (error !== null) this.violations.push(`${key} through ${instance.name} after the run: ${error.message}`)
-        else if (!isAllowed(steps, value)) this.violations.push(`${key}: ${value} at ${instance.name} after ${describeSteps(steps)}`)
+        else if (!isAllowed(steps, value))
+          this.violations.push(`${key}: ${value} at ${instance.name} after ${describeSteps(steps)}`)
       })
     }
     this.#cluster.runUntil(() => open === 0, 10_000, 'all keys to be read')
@@ -133,7 +134,9 @@ function isAllowed(steps: readonly Step[], value: string | undefined): boolean {
   const last = steps.findLastIndex(({ status }) => status === 'acknowledged')
   if (last === -1 && value === undefined) return true
   const wasNoOp = steps[last]?.wrote === false
-  return steps.some((step, i) => step.value === value && (i >= last ? step.status !== 'refused' : wasNoOp && step.status === 'unknown'))
+  return steps.some(
+    (step, i) => step.value === value && (i >= last ? step.status !== 'refused' : wasNoOp && step.status === 'unknown'),
+  )
 }
 
 function describeSteps(steps: readonly Step[]): string {
@@ -231,7 +234,8 @@ function written(run: Cluster, instance: Instance, operation: Operation): () => 
 
 /** A key that `caller` routes to `primary`. */
 function keyServedBy(caller: Instance, primary: Instance): string {
-  for (let i = 0; ; i++) if (caller.node.internals.replication.route(slotOf(Buffer.from(`k${i}`))) === primary.name) return `k${i}`
+  for (let i = 0; ; i++)
+    if (caller.node.internals.replication.route(slotOf(Buffer.from(`k${i}`))) === primary.name) return `k${i}`
 }
 
 function readBack(run: Cluster, instance: Instance, key: string): string | undefined {
@@ -297,7 +301,12 @@ test('WAIT counts the replicas of slots on all members, and returns the current 
   run.startAll()
   run.untilReady()
   run.untilAgreed()
-  const count = (instance: Instance, slots: Iterable<number>, wanted: number, timeoutMs: number): { replicas: number; tookMs: number } => {
+  const count = (
+    instance: Instance,
+    slots: Iterable<number>,
+    wanted: number,
+    timeoutMs: number,
+  ): { replicas: number; tookMs: number } => {
     const startedMs = run.clock.now()
     let counted: number | null = null
     instance.node.cache.confirm(slots, instance.node.cache.ownerVersion, wanted, timeoutMs, (replicas) => {

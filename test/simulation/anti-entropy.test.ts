@@ -103,7 +103,8 @@ test('lost large entries are resent at the pace of the stream, and the other slo
   const replica = replicaOf(run, slot)
   const { store } = replica.node.internals
   const stored = new Entry()
-  for (const key of keys) assert.ok(store.peek(key, 0, key.length, stored, slot) && store.drop(key, 0, key.length, stored.copy(false)))
+  for (const key of keys)
+    assert.ok(store.peek(key, 0, key.length, stored, slot) && store.drop(key, 0, key.length, stored.copy(false)))
   const primary = [...run.instances.values()].find(({ node }) => node.internals.replication.isPrimary(slot)) as Instance
   let most = 0
   const healed = (): boolean => {

@@ -91,7 +91,9 @@ test('a stream that has lost messages causes a reset', () => {
   const events = observe(observer)
   run.clock.advance(300)
   const keys = Array.from({ length: 100 }, (_, i) => `key-${i}`)
-  const [lost, large] = keys.filter((key) => primary.node.internals.replication.isPrimary(slotOf(Buffer.from(key)))) as [string, string]
+  const [lost, large] = keys.filter((key) =>
+    primary.node.internals.replication.isPrimary(slotOf(Buffer.from(key))),
+  ) as [string, string]
   const value = 'v'.repeat(100_000)
   primary.clock.run(() => {
     for (let bytes = 0; bytes < 2 * MAX_BACKLOG_BYTES; bytes += value.length) {

@@ -19,7 +19,8 @@ const CLOCK_CHECK_MS = 10_000
 
 function started(seed: number, nodes: number, wallOffsetsMs: readonly number[] = []): Cluster {
   const run = cluster({ nodes, seed, network: { loss: seed % 3 === 0 ? 0.05 : 0, maxDelayMs: 1 + (seed % 5) * 4 } })
-  for (let ordinal = 0; ordinal < nodes; ordinal++) run.start(run.platform.nameOf(ordinal), { wallOffsetMs: wallOffsetsMs[ordinal] ?? 0 })
+  for (let ordinal = 0; ordinal < nodes; ordinal++)
+    run.start(run.platform.nameOf(ordinal), { wallOffsetMs: wallOffsetsMs[ordinal] ?? 0 })
   run.untilReady()
   run.untilAgreed()
   return run
@@ -126,7 +127,12 @@ for (const { seed, offsetMs } of [
     }
     run.untilReady()
     run.untilAgreed()
-    run.runUntil(() => newcomer.node.stats().replication.primarySlots > 3000, 20_000, 'the newcomer to get its share', 100)
+    run.runUntil(
+      () => newcomer.node.stats().replication.primarySlots > 3000,
+      20_000,
+      'the newcomer to get its share',
+      100,
+    )
     run.untilAgreed()
     assert.ok(Math.abs(aheadMs(newcomer)) <= 500)
     assert.ok(newestTermMs() < EPOCH_MS + run.clock.now() + 1000, 'no term is in the future')
@@ -141,7 +147,10 @@ for (const { seed, offsetMs } of [
     for (const instance of run.instances.values()) assert.ok(Math.abs(aheadMs(instance)) <= 500, instance.name)
     for (const { node } of run.instances.values()) {
       for (let slot = 0; slot < 64; slot++) {
-        assert.ok((node.internals.replication.term(slot)?.ms ?? 0) < EPOCH_MS + run.clock.now() + 1000, 'no term is in the future')
+        assert.ok(
+          (node.internals.replication.term(slot)?.ms ?? 0) < EPOCH_MS + run.clock.now() + 1000,
+          'no term is in the future',
+        )
       }
     }
     write(run, 'key', 60_000)
@@ -156,9 +165,11 @@ for (const stepMs of [HOUR_MS, -HOUR_MS]) {
     write(run, 'relative', 2 * HOUR_MS)
     const deadlineMs = EPOCH_MS + run.clock.now() + HOUR_MS / 2
     let written = false
-    run.instance('jackdaw-0').node.cache.execute(setOf('absolute', 'v', { expiry: EXPIRY_AT, expiryMs: deadlineMs }), () => {
-      written = true
-    })
+    run
+      .instance('jackdaw-0')
+      .node.cache.execute(setOf('absolute', 'v', { expiry: EXPIRY_AT, expiryMs: deadlineMs }), () => {
+        written = true
+      })
     run.runUntil(() => written, 5_000, 'the key to be written')
     const changesBefore = ownerChanges(run)
     for (const instance of run.instances.values()) {

@@ -18,7 +18,11 @@ const MEMBERS = 100_000
 function execute(run: Cluster, instance: Instance, code: number, members: readonly string[] = []): number {
   const command = new ByteWriter().u8(code)
   for (const member of members) writeString(command, Buffer.from(member))
-  const operation = operationOf(code === SET_ADD ? OPERATION_WRITE_COLLECTION : OPERATION_READ_COLLECTION, KEY, command.view())
+  const operation = operationOf(
+    code === SET_ADD ? OPERATION_WRITE_COLLECTION : OPERATION_READ_COLLECTION,
+    KEY,
+    command.view(),
+  )
   let count: number | null = null
   instance.clock.run(() =>
     instance.node.cache.execute(operation, (_error, outcome) => {

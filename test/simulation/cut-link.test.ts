@@ -60,7 +60,8 @@ class CounterClients {
         value = Number(text ?? 0)
       })
       this.#run.runUntil(() => value >= 0, 10_000, 'a counter to be read')
-      if (value < done || value > done + unknown) wrong.push(`${key} is ${value} after ${done} increments and ${unknown} possibly applied`)
+      if (value < done || value > done + unknown)
+        wrong.push(`${key} is ${value} after ${done} increments and ${unknown} possibly applied`)
     }
     return wrong
   }
@@ -260,7 +261,9 @@ test('a cut link between two members does not delay the failover of a third, and
   run.clock.advance(3000)
   const left = slots.filter((slot) => !others.some(({ node }) => node.internals.replication.executes(slot)))
   assert.is(left.length, 0)
-  const minorityTerms = slots.filter((slot) => !others.some(({ node }) => node.internals.replication.term(slot)?.hasQuorum))
+  const minorityTerms = slots.filter(
+    (slot) => !others.some(({ node }) => node.internals.replication.term(slot)?.hasQuorum),
+  )
   assert.is(minorityTerms.length, 0)
   run.close()
 })

@@ -120,7 +120,11 @@ class Scene {
   }
 }
 
-function scenario(name: string, options: Partial<ClusterOptions>, play: (scene: Scene, a: string, b: string, c: string) => void): void {
+function scenario(
+  name: string,
+  options: Partial<ClusterOptions>,
+  play: (scene: Scene, a: string, b: string, c: string) => void,
+): void {
   test(name, () => {
     for (let seed = 1; seed <= SEEDS; seed++) {
       const scene = new Scene(seed, options)
@@ -161,14 +165,18 @@ scenario('members that start late merge their entries into those of the first', 
   scene.start(c)
 })
 
-scenario('the last member that ran starts last, and also merges the slots that are not assigned to it', {}, (scene, a, b, c) => {
-  scene.kill(a, b)
-  scene.settle()
-  scene.change()
-  scene.kill(c)
-  scene.start(a, b)
-  scene.start(c)
-})
+scenario(
+  'the last member that ran starts last, and also merges the slots that are not assigned to it',
+  {},
+  (scene, a, b, c) => {
+    scene.kill(a, b)
+    scene.settle()
+    scene.change()
+    scene.kill(c)
+    scene.start(a, b)
+    scene.start(c)
+  },
+)
 
 scenario('a key that is deleted while its only copy is on a disk stays deleted', { replicas: 0 }, (scene, a, b, c) => {
   scene.kill(a, b, c)
@@ -177,13 +185,17 @@ scenario('a key that is deleted while its only copy is on a disk stays deleted',
   scene.start(c)
 })
 
-scenario('an old invalidation of other keys does not discard the entries of a late member', { replicas: 0 }, (scene, a, b, c) => {
-  scene.invalidateOthers()
-  scene.kill(a, b, c)
-  scene.run.clock.advance(LONG_MS)
-  scene.start(a, b)
-  scene.start(c)
-})
+scenario(
+  'an old invalidation of other keys does not discard the entries of a late member',
+  { replicas: 0 },
+  (scene, a, b, c) => {
+    scene.invalidateOthers()
+    scene.kill(a, b, c)
+    scene.run.clock.advance(LONG_MS)
+    scene.start(a, b)
+    scene.start(c)
+  },
+)
 
 scenario('members that restart without the third use the features that they used before', {}, (scene, a, b, c) => {
   scene.kill(a, b, c)
@@ -199,15 +211,19 @@ scenario('a member with an empty volume that starts first does not empty the cac
 })
 
 for (const isLate of [false, true]) {
-  scenario(`an old volume brings no deleted key back when it starts ${isLate ? 'after' : 'with'} all others`, {}, (scene, a, b, c) => {
-    scene.kill(a)
-    scene.settle()
-    scene.change()
-    scene.age()
-    scene.kill(b, c)
-    if (isLate) scene.start(b, c)
-    scene.start(...(isLate ? [a] : [a, b, c]))
-  })
+  scenario(
+    `an old volume brings no deleted key back when it starts ${isLate ? 'after' : 'with'} all others`,
+    {},
+    (scene, a, b, c) => {
+      scene.kill(a)
+      scene.settle()
+      scene.change()
+      scene.age()
+      scene.kill(b, c)
+      if (isLate) scene.start(b, c)
+      scene.start(...(isLate ? [a] : [a, b, c]))
+    },
+  )
 }
 
 scenario('a member that has missed two restarts of the others brings no deleted key back', {}, (scene, a, b, c) => {
@@ -219,19 +235,23 @@ scenario('a member that has missed two restarts of the others brings no deleted 
   scene.start(a, b, c)
 })
 
-scenario('a volume that is reset to an earlier state brings nothing back, also after the next power cut', {}, (scene, a, b, c) => {
-  scene.kill(a)
-  const earlier = scene.disks.volumes.get(a) as FakeDisk
-  scene.start(a)
-  scene.change()
-  scene.age()
-  scene.kill(a)
-  scene.disks.volumes.set(a, earlier)
-  scene.start(a)
-  scene.run.clock.advance(LONG_MS)
-  scene.kill(a, b, c)
-  scene.start(a, b, c)
-})
+scenario(
+  'a volume that is reset to an earlier state brings nothing back, also after the next power cut',
+  {},
+  (scene, a, b, c) => {
+    scene.kill(a)
+    const earlier = scene.disks.volumes.get(a) as FakeDisk
+    scene.start(a)
+    scene.change()
+    scene.age()
+    scene.kill(a)
+    scene.disks.volumes.set(a, earlier)
+    scene.start(a)
+    scene.run.clock.advance(LONG_MS)
+    scene.kill(a, b, c)
+    scene.start(a, b, c)
+  },
+)
 
 scenario('a value that was replaced and then evicted does not return from a disk', { node: FULL }, (scene, a, b) => {
   scene.kill(a)

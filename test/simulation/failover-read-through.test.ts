@@ -25,7 +25,8 @@ const UNREACHABLE = 'jackdaw-3'
 function failOverBehindCut(run: Cluster): string[] {
   run.startAll()
   run.untilReady()
-  for (const [i, key] of KEYS.entries()) set([...run.instances.values()][i % 5] as Instance, key, '0', (error) => assert.is(error, null))
+  for (const [i, key] of KEYS.entries())
+    set([...run.instances.values()][i % 5] as Instance, key, '0', (error) => assert.is(error, null))
   run.clock.advance(2000)
   let gone = false
   run.stop(OLD, () => {
@@ -46,9 +47,12 @@ function failOverBehindCut(run: Cluster): string[] {
   network.cut(unreachable.host, returned.host)
   run.runUntil(() => returned.node.internals.membership.joined, 5000, `${OLD} to join`, 1)
   run.clock.advance(150)
-  const slots = new Set(KEYS.map((key) => slotOf(Buffer.from(key))).filter((slot) => dying.node.internals.replication.isPrimary(slot)))
+  const slots = new Set(
+    KEYS.map((key) => slotOf(Buffer.from(key))).filter((slot) => dying.node.internals.replication.isPrimary(slot)),
+  )
   run.kill(DYING)
-  const isIncomplete = (): boolean => [...slots].some((slot) => returned.node.internals.replication.admission(slot) === 'fetch')
+  const isIncomplete = (): boolean =>
+    [...slots].some((slot) => returned.node.internals.replication.admission(slot) === 'fetch')
   run.runUntil(isIncomplete, 20_000, 'slots to fail over without a fetch')
   return KEYS.filter((key) => returned.node.internals.replication.admission(slotOf(Buffer.from(key))) === 'fetch')
 }
@@ -73,7 +77,8 @@ test('a candidate that cannot fetch reads through to the other copy, and complet
   run.untilReady()
   run.untilAgreed(90_000)
   let correct = 0
-  for (const key of KEYS) get(caller, key, (_error, value) => (value === '1' || (value === '2' && keys.includes(key))) && correct++)
+  for (const key of KEYS)
+    get(caller, key, (_error, value) => (value === '1' || (value === '2' && keys.includes(key))) && correct++)
   run.clock.advance(1000)
   assert.is(correct, KEYS.length)
   run.close()

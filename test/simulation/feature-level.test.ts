@@ -60,7 +60,11 @@ for (const seed of [1, 2]) {
     run.clock.advance(10_000)
     assert.equal(levels(run), [0, 0, 0])
     const tagged = setOf('k', 'v').setTags(tagList([Buffer.from('t')]))
-    assert.is(ask(run.instance('jackdaw-2').node.cache, tagged).state, 'TRY_AGAIN', 'the old member could not read tags')
+    assert.is(
+      ask(run.instance('jackdaw-2').node.cache, tagged).state,
+      'TRY_AGAIN',
+      'the old member could not read tags',
+    )
     assert.ok(ranges(run) > 10_000, `${ranges(run)} ranges before`)
     update(run, updated, 0)
     run.clock.advance(15_000)

@@ -105,7 +105,8 @@ for (const [by, group] of Object.entries(GROUPS)) {
     const [first, second] = [...run.instances.values()] as [Instance, Instance]
     for (const prefix of ['user:1:', 'user:2:']) write(run, prefix, 'old')
     assert.is(count(run, first, group('user:1:')), KEYS)
-    const snapshots = (): number => [...run.instances.values()].reduce((sum, { node }) => sum + node.stats().replication.differedTotal, 0)
+    const snapshots = (): number =>
+      [...run.instances.values()].reduce((sum, { node }) => sum + node.stats().replication.differedTotal, 0)
     const before = snapshots()
     for (let round = 0; round < 3; round++) {
       assert.equal(invalidate(run, second, group('user:1:')).unreached, [])
@@ -166,7 +167,8 @@ test('prefix: appends during an invalidation keep no old value', () => {
   write(run, 'k', 'old')
   for (let ms = 0; ms < 30; ms++) {
     run.clock.after(ms, () => {
-      for (let i = 0; i < KEYS; i++) instances[i % 3]?.node.cache.execute(operationOf(OPERATION_APPEND, `k${i}`, '+'), () => {})
+      for (let i = 0; i < KEYS; i++)
+        instances[i % 3]?.node.cache.execute(operationOf(OPERATION_APPEND, `k${i}`, '+'), () => {})
     })
   }
   invalidate(run, instances[0] as Instance, GROUPS.prefix('k'))

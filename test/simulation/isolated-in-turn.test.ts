@@ -40,13 +40,15 @@ for (const [seed, pauseMs] of [
         run.network.cut(victim.host, other.host)
         run.network.cut(other.host, victim.host)
       }
-      const failedOver = (): boolean => slots.every((slot) => others.some(({ node }) => node.internals.replication.isPrimary(slot)))
+      const failedOver = (): boolean =>
+        slots.every((slot) => others.some(({ node }) => node.internals.replication.isPrimary(slot)))
       run.runUntil(failedOver, FAILOVER_WITHIN_MS, `the slots of ${name} to fail over, round ${round}`, 50)
       for (const other of others) {
         run.network.join(victim.host, other.host)
         run.network.join(other.host, victim.host)
       }
-      const back = (): boolean => [...run.instances.values()].every(({ node }) => node.stats().replication.primarySlots > 0)
+      const back = (): boolean =>
+        [...run.instances.values()].every(({ node }) => node.stats().replication.primarySlots > 0)
       run.runUntil(back, 90_000, `${name} to serve again`)
       run.clock.advance(pauseMs)
     }

@@ -40,15 +40,28 @@ class Scene {
     this.run.clock.advance(10_000)
     const instances = [...this.run.instances.values()]
     for (const instance of instances) this.#reads.set(instance, new LeaseReads(instance.node.cache, instance.clock))
-    this.primary = instances.find(({ node }) => node.internals.replication.executes(slotOf(Buffer.from(KEY)))) as Instance
+    this.primary = instances.find(({ node }) =>
+      node.internals.replication.executes(slotOf(Buffer.from(KEY))),
+    ) as Instance
     this.others = instances.filter((instance) => instance !== this.primary) as [Instance, Instance]
     this.primary.node.cache.execute(setOf(KEY, 'expired').setExpiry(EXPIRY_IN, 50), () => {})
     this.run.clock.advance(100)
   }
 
   /** Starts callers, at each of the members in turn. */
-  call(callers: number, instances: readonly Instance[] = [...this.others, this.primary], onToken = (): void => {}): void {
-    const request = { database: 0, key: Buffer.from(KEY), leaseMs: LEASE_MS, waitMs: 60_000, refreshMs: 0, requester: { gone: false } }
+  call(
+    callers: number,
+    instances: readonly Instance[] = [...this.others, this.primary],
+    onToken = (): void => {},
+  ): void {
+    const request = {
+      database: 0,
+      key: Buffer.from(KEY),
+      leaseMs: LEASE_MS,
+      waitMs: 60_000,
+      refreshMs: 0,
+      requester: { gone: false },
+    }
     const done = ({ error, entry, token }: LeaseResult): void => {
       const answer = error?.code ?? String(entry?.valueBytes())
       if (token === null) this.answers[answer] = (this.answers[answer] ?? 0) + 1
@@ -119,7 +132,10 @@ scenario('a lease survives a crash right after its grant, and passes on when its
   await scene.advance(LEASE_MS - 100)
   assert.is(scene.tokens.length, 1)
   await scene.advance(500)
-  assert.equal([await scene.fill(scene.others[0], 0, 'late'), await scene.fill(scene.others[1], 1, 'new')], [false, true])
+  assert.equal(
+    [await scene.fill(scene.others[0], 0, 'late'), await scene.fill(scene.others[1], 1, 'new')],
+    [false, true],
+  )
   assert.equal([scene.tokens.length, scene.answers], [2, { new: CALLERS - 2 }])
 })
 
@@ -127,7 +143,10 @@ scenario('in a partition, each side computes once, and the later computation win
   scene.isolatePrimary()
   scene.call(CALLERS)
   await scene.advance(10_000)
-  assert.equal([await scene.fill(scene.others[0], 1, 'majority'), await scene.fill(scene.primary, 0, 'minority')], [true, true])
+  assert.equal(
+    [await scene.fill(scene.others[0], 1, 'majority'), await scene.fill(scene.primary, 0, 'minority')],
+    [true, true],
+  )
   assert.equal([scene.tokens.length, scene.answers], [2, { majority: 6666, minority: 3332 }])
   scene.run.network.joinAll()
   scene.run.untilAgreed()

@@ -79,7 +79,11 @@ function damage(bytes: Buffer, random: Random): void {
     if (how === 0) bytes[at] = randomBelow(random, 256)
     else if (how === 1) bytes[at] = EDGE_BYTES[randomBelow(random, EDGE_BYTES.length)] as number
     else if (how === 2)
-      bytes.fill(EDGE_BYTES[randomBelow(random, EDGE_BYTES.length)] as number, at, Math.min(bytes.length, at + 1 + randomBelow(random, 8)))
+      bytes.fill(
+        EDGE_BYTES[randomBelow(random, EDGE_BYTES.length)] as number,
+        at,
+        Math.min(bytes.length, at + 1 + randomBelow(random, 8)),
+      )
     else bytes.copy(bytes, at, randomBelow(random, bytes.length), bytes.length)
   }
 }
@@ -95,7 +99,10 @@ function mutated(from: readonly Buffer[], random: Random): Buffer {
   if (how === 2) return Buffer.concat([one.subarray(0, randomBelow(random, one.length + 1)), noise])
   if (how === 3) {
     const other = pick()
-    return Buffer.concat([one.subarray(0, randomBelow(random, one.length + 1)), other.subarray(randomBelow(random, other.length + 1))])
+    return Buffer.concat([
+      one.subarray(0, randomBelow(random, one.length + 1)),
+      other.subarray(randomBelow(random, other.length + 1)),
+    ])
   }
   if (how === 4) return withInvalidName(one, random)
   damage(one, random)
@@ -109,7 +116,8 @@ function mutated(from: readonly Buffer[], random: Random): Buffer {
 function withInvalidName(bytes: Buffer, random: Random): Buffer {
   for (const name of shuffle(random, [...NAMES])) {
     const at = bytes.indexOf(Buffer.of(name.length, ...Buffer.from(name)))
-    if (at >= 0) return Buffer.concat([bytes.subarray(0, at), Buffer.alloc(256, 0xff), bytes.subarray(at + 1 + name.length)])
+    if (at >= 0)
+      return Buffer.concat([bytes.subarray(0, at), Buffer.alloc(256, 0xff), bytes.subarray(at + 1 + name.length)])
   }
   return bytes
 }
@@ -124,7 +132,11 @@ function largestAllocation(action: () => void): number {
       largest = Math.max(largest, size)
       return make(size, ...rest)
     }
-  Object.assign(Buffer, { alloc: watched(alloc), allocUnsafe: watched(allocUnsafe), allocUnsafeSlow: watched(allocUnsafeSlow) })
+  Object.assign(Buffer, {
+    alloc: watched(alloc),
+    allocUnsafe: watched(allocUnsafe),
+    allocUnsafeSlow: watched(allocUnsafeSlow),
+  })
   try {
     action()
   } finally {
@@ -298,14 +310,19 @@ for (let seed = 1; seed <= 3; seed++) {
     const intruder = new Intruder(run)
     const largest = largestAllocation(() => {
       for (const [kind, known] of bodies) {
-        for (const body of known.slice(-5)) intruder.call(run.instance('jackdaw-0'), kind, withInvalidName(body, random))
+        for (const body of known.slice(-5))
+          intruder.call(run.instance('jackdaw-0'), kind, withInvalidName(body, random))
         run.clock.advance(10)
       }
       for (let step = 0; step < 4000; step++) {
         const instance = run.instances.get(`jackdaw-${randomBelow(random, 3)}`) as Instance
         const what = random.next()
         if (what < 0.05)
-          intruder.sendFirst(instance, CHANNELS[randomBelow(random, 3)] as Channel, mutated([intruder.hello(instance)], random))
+          intruder.sendFirst(
+            instance,
+            CHANNELS[randomBelow(random, 3)] as Channel,
+            mutated([intruder.hello(instance)], random),
+          )
         else if (what < 0.4) intruder.send(instance, CHANNELS[randomBelow(random, 3)] as Channel, mutated(all, random))
         else {
           const kind = step % KINDS

@@ -94,7 +94,10 @@ for (const [index, [what, before, after]] of MISTAKES.entries()) {
       }
     })
     run.clock.advance(60_000)
-    assert.equal((wrong as Instance | null)?.node.ready(), { ok: false, reason: 'another member has no member key, or other ones' })
+    assert.equal((wrong as Instance | null)?.node.ready(), {
+      ok: false,
+      reason: 'another member has no member key, or other ones',
+    })
     keyed.next = { keys: before, verifies: before.length > 0 }
     run.stop(last, () => run.start(last))
     run.clock.advance(30_000)
@@ -119,7 +122,8 @@ test('an intruder that replays all recorded packets and exchanges changes nothin
   run.clock.advance(30_000)
   run.network.tap = null
   const workload = new Workload(run, WORKLOAD)
-  const owners = (): number[] => [...run.instances.values()].map(({ node }) => node.internals.replication.stats().primarySlots)
+  const owners = (): number[] =>
+    [...run.instances.values()].map(({ node }) => node.internals.replication.stats().primarySlots)
   const before = owners()
   const intruder = run.network.host('stranger', new HostClock(run.clock))
   const [packets, exchanges] = [intruder.packets(7946), intruder.exchanges(7946)]

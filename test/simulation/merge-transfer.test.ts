@@ -50,7 +50,8 @@ test('entries that are merged into a member that has transferred the slot also r
   run.clock.advance(2000)
   assert.is(acknowledged, KEYS.length)
   const slots = new Set(KEYS.map((key) => slotOf(Buffer.from(key))))
-  const ownedBy = (name: string): boolean => [...slots].every((slot) => run.instance(name).node.internals.replication.isPrimary(slot))
+  const ownedBy = (name: string): boolean =>
+    [...slots].every((slot) => run.instance(name).node.internals.replication.isPrimary(slot))
   assert.ok(ownedBy(ALONE))
   run.runUntil(
     () => [...slots].every((slot) => run.instance(PREFERRED).node.internals.replication.isInSync(slot)),

@@ -32,7 +32,11 @@ function idleRates(nodes: number): { gossip: number; busiest: number; stream: nu
   run.close()
   const gossiped = [...bySender.values()]
   const sum = gossiped.reduce((total, count) => total + count, 0)
-  return { gossip: sum / nodes / SECONDS, busiest: Math.max(...gossiped) / SECONDS, stream: streamed / nodes / (nodes - 1) / SECONDS }
+  return {
+    gossip: sum / nodes / SECONDS,
+    busiest: Math.max(...gossiped) / SECONDS,
+    stream: streamed / nodes / (nodes - 1) / SECONDS,
+  }
 }
 
 test('the gossip rate of a member does not grow with the cluster, and each stream carries ten heartbeats and responses a second', () => {

@@ -16,21 +16,32 @@ const NEXT: readonly Rewrite[] = [
   {
     file: 'membership/wire/record-codec.ts',
     find: 'maxFeatureLevel: appended(u8, 0),',
-    replace: "maxFeatureLevel: { write: (writer, level) => writer.u8(level).text('spare'), read: appended(u8, 0).read },",
+    replace:
+      "maxFeatureLevel: { write: (writer, level) => writer.u8(level).text('spare'), read: appended(u8, 0).read },",
   },
   {
     file: 'membership/wire/record-codec.ts',
     find: 'encode(RECORD, record)',
-    replace: "encode(RECORD, { ...record, extra: record.extra.length > 0 ? record.extra : Buffer.from('from the next') })",
+    replace:
+      "encode(RECORD, { ...record, extra: record.extra.length > 0 ? record.extra : Buffer.from('from the next') })",
   },
   // A new state: a member is `fresh` until its second incarnation. This version reads it as alive.
   {
     file: 'membership/wire/record-codec.ts',
     find: 'return encode(RECORD,',
-    replace: "if (record.state === 'alive' && record.incarnation < 2) record = { ...record, state: 'fresh' }\n  return encode(RECORD,",
+    replace:
+      "if (record.state === 'alive' && record.incarnation < 2) record = { ...record, state: 'fresh' }\n  return encode(RECORD,",
   },
-  { file: 'membership/wire/record-codec.ts', find: 'STATES.indexOf(state)', replace: "[...STATES, 'fresh'].indexOf(state)" },
-  { file: 'membership/wire/record-codec.ts', find: 'STATES[reader.u8()]', replace: "[...STATES, 'alive' as const][reader.u8()]" },
+  {
+    file: 'membership/wire/record-codec.ts',
+    find: 'STATES.indexOf(state)',
+    replace: "[...STATES, 'fresh'].indexOf(state)",
+  },
+  {
+    file: 'membership/wire/record-codec.ts',
+    find: 'STATES[reader.u8()]',
+    replace: "[...STATES, 'alive' as const][reader.u8()]",
+  },
   // A new frame after every entry, and a new field at the end of two frames.
   {
     file: 'replication/stream/frames.ts',
@@ -46,13 +57,15 @@ const NEXT: readonly Rewrite[] = [
   {
     file: 'replication/stream/frames.ts',
     find: '    this.#writer.u32(number)\n    encodeTerm(this.#writer, term)\n    slots.encode(this.#writer)\n',
-    replace: '    this.#writer.u32(number)\n    encodeTerm(this.#writer, term)\n    slots.encode(this.#writer)\n    this.#writer.u32(7)\n',
+    replace:
+      '    this.#writer.u32(number)\n    encodeTerm(this.#writer, term)\n    slots.encode(this.#writer)\n    this.#writer.u32(7)\n',
   },
   // A new call with every routing table broadcast.
   {
     file: 'replication/ownership/routing-table.ts',
     find: 'this.#context.calls.tell(member.name, KIND_ROUTING_TABLE, body)',
-    replace: 'this.#context.calls.tell(member.name, 250, body), this.#context.calls.tell(member.name, KIND_ROUTING_TABLE, body)',
+    replace:
+      'this.#context.calls.tell(member.name, 250, body), this.#context.calls.tell(member.name, KIND_ROUTING_TABLE, body)',
   },
 ]
 

@@ -42,7 +42,9 @@ function overfilled(): Scenario {
     const key = `key-${i}`
     if (!large.node.internals.replication.isPrimary(slotOf(Buffer.from(key)))) continue
     keys.push(key)
-    large.node.cache.execute(setOf(key, VALUE, { ack: ACK_REPLICA }), (error) => answers.set(key, error?.code ?? 'done'))
+    large.node.cache.execute(setOf(key, VALUE, { ack: ACK_REPLICA }), (error) =>
+      answers.set(key, error?.code ?? 'done'),
+    )
     if (keys.length % 10 === 0) run.clock.advance(20)
   }
   run.clock.advance(10_000)

@@ -63,7 +63,12 @@ class CounterClients {
     this.#cluster = run
     this.#stable = new Set(stable)
     for (const kind of KINDS) {
-      const list = Array.from({ length: COUNTERS }, (_, i) => ({ key: `{${kind}-${i}}n`, acknowledged: 0, unknown: 0, answers: [] }))
+      const list = Array.from({ length: COUNTERS }, (_, i) => ({
+        key: `{${kind}-${i}}n`,
+        acknowledged: 0,
+        unknown: 0,
+        answers: [],
+      }))
       this.counters.set(kind, list)
     }
     for (let i = 0; i < CLIENTS; i++) this.#later(() => this.#act(KINDS[i % KINDS.length] as Kind))
@@ -110,7 +115,8 @@ class CounterClients {
     const counter = this.counters.get(kind)?.[randomBelow(this.#cluster.random, COUNTERS)] as Counter
     const again = (): void => this.#later(() => this.#act(kind))
     if (kind === 'increment') this.#count(counter, [operationOf(OPERATION_INCREMENT, counter.key, '1')], again)
-    else if (kind === 'append') this.#count(counter, [operationOf(OPERATION_APPEND, counter.key, `${++this.requests},`)], again)
+    else if (kind === 'append')
+      this.#count(counter, [operationOf(OPERATION_APPEND, counter.key, `${++this.requests},`)], again)
     else if (kind === 'compare') this.#compareAndSet(counter, again)
     else {
       const twin = `${counter.key}-twin`
@@ -147,7 +153,8 @@ class CounterClients {
         if (first?.entry) counter.answers.push(Number(first.entry.valueBytes()))
         if (operations.length > 1) {
           const seen = outcomes.map((outcome) => outcome.entry?.valueBytes().toString())
-          if (second === undefined || new Set(seen).size !== 1) this.violations.push(`${counter.key}: a transaction saw ${seen.join(', ')}`)
+          if (second === undefined || new Set(seen).size !== 1)
+            this.violations.push(`${counter.key}: a transaction saw ${seen.join(', ')}`)
         }
       },
       (executed) => {
@@ -172,7 +179,10 @@ class CounterClients {
           return
         }
         const { number, ...version } = read
-        const operation = setOf(counter.key, String(number + 1), { condition: number === 0 ? IF_ABSENT : IF_VERSION, ...version })
+        const operation = setOf(counter.key, String(number + 1), {
+          condition: number === 0 ? IF_ABSENT : IF_VERSION,
+          ...version,
+        })
         this.#request(
           [operation],
           ([outcome]) => {
@@ -224,8 +234,10 @@ class CounterClients {
   #checkScan(seenKeys: readonly string[]): void {
     this.scans++
     const distinct = new Set(seenKeys)
-    if (seenKeys.length !== distinct.size) this.violations.push(`a scan returned ${seenKeys.length - distinct.size} keys twice`)
-    if (distinct.size !== this.#stable.size) this.violations.push(`a scan missed ${this.#stable.size - distinct.size} keys`)
+    if (seenKeys.length !== distinct.size)
+      this.violations.push(`a scan returned ${seenKeys.length - distinct.size} keys twice`)
+    if (distinct.size !== this.#stable.size)
+      this.violations.push(`a scan missed ${this.#stable.size - distinct.size} keys`)
   }
 
   /**
@@ -359,7 +371,10 @@ for (let seed = 11; seed <= 13; seed++) {
     for (const { key, acknowledged, unknown } of allCounters(clients)) {
       const value = values.get(key) ?? 0
       const certain = (longBefore.get(key) ?? 0) + (acknowledged - (afterwards.get(key) ?? 0))
-      assert.ok(value <= acknowledged + unknown, `${key}: ${value} of ${acknowledged} acknowledged and ${unknown} unknown`)
+      assert.ok(
+        value <= acknowledged + unknown,
+        `${key}: ${value} of ${acknowledged} acknowledged and ${unknown} unknown`,
+      )
       assert.ok(value >= certain, `${key}: ${value}, although ${certain} were acknowledged long before or after`)
     }
     // A lock that only the killed member knew of may be acquired again.
@@ -390,12 +405,16 @@ for (let seed = 21; seed <= 23; seed++) {
     for (const { key, acknowledged, unknown, answers } of allCounters(clients)) {
       const value = values.get(key) ?? 0
       assert.ok(value >= acknowledged, `${key}: ${value} of ${acknowledged} acknowledged`)
-      assert.ok(value <= acknowledged + unknown, `${key}: ${value} of ${acknowledged} acknowledged and ${unknown} unknown`)
+      assert.ok(
+        value <= acknowledged + unknown,
+        `${key}: ${value} of ${acknowledged} acknowledged and ${unknown} unknown`,
+      )
       assert.is(new Set(answers).size, answers.length, `${key}: no sum is returned twice`)
       unknownOutcomes += unknown
     }
     assert.ok(unknownOutcomes > 0, 'responses were lost')
-    for (const [key, { won, unknown }] of clients.locks) assert.ok(won === 1 || (won === 0 && unknown > 0), `${key}: ${won} won`)
+    for (const [key, { won, unknown }] of clients.locks)
+      assert.ok(won === 1 || (won === 0 && unknown > 0), `${key}: ${won} won`)
     run.close()
   })
 }

@@ -30,7 +30,9 @@ function writeAll(run: Cluster, instances: readonly Instance[], value: string): 
 }
 
 function readAll(run: Cluster, instances: readonly Instance[]): Map<string, number> {
-  return askAll(run, instances, (instance, key, done) => get(instance, key, (error, value) => done(error, value ?? 'miss')))
+  return askAll(run, instances, (instance, key, done) =>
+    get(instance, key, (error, value) => done(error, value ?? 'miss')),
+  )
 }
 
 function askAll(

@@ -63,7 +63,8 @@ test('a candidate that was suspended does not take slots that have failed over t
   const run = cluster({ nodes: 5, seed: 5, replicas: 1, network: { maxDelayMs: 5 } })
   run.startAll()
   run.untilReady()
-  for (const [i, key] of KEYS.entries()) set([...run.instances.values()][i % 5] as Instance, key, '0', (error) => assert.is(error, null))
+  for (const [i, key] of KEYS.entries())
+    set([...run.instances.values()][i % 5] as Instance, key, '0', (error) => assert.is(error, null))
   run.clock.advance(2000)
   let gone = false
   run.stop('jackdaw-1', () => {
@@ -71,7 +72,8 @@ test('a candidate that was suspended does not take slots that have failed over t
   })
   run.runUntil(() => gone, 60_000, 'the end of jackdaw-1')
   // These writes go to hinted-handoff replicas, so a candidate has to fetch them.
-  for (const [i, key] of KEYS.entries()) set([...run.instances.values()][i % 4] as Instance, key, '1', (error) => assert.is(error, null))
+  for (const [i, key] of KEYS.entries())
+    set([...run.instances.values()][i % 4] as Instance, key, '1', (error) => assert.is(error, null))
   run.clock.advance(1000)
   run.start('jackdaw-1')
   const { membership } = run.instance('jackdaw-1').node.internals
@@ -90,9 +92,12 @@ test('a candidate that was suspended does not take slots that have failed over t
   const keys = KEYS.filter((key) => failedOver.has(slotOf(Buffer.from(key))))
   const confirmed = new Map<string, number>()
   for (const key of keys) {
-    ;(others[0] as Instance).node.cache.execute(operationOf(OPERATION_INCREMENT, key, '1', { ack: ACK_REPLICA }), (error, outcome) => {
-      if (error === null) confirmed.set(key, Number(outcome?.entry?.valueBytes().toString()))
-    })
+    ;(others[0] as Instance).node.cache.execute(
+      operationOf(OPERATION_INCREMENT, key, '1', { ack: ACK_REPLICA }),
+      (error, outcome) => {
+        if (error === null) confirmed.set(key, Number(outcome?.entry?.valueBytes().toString()))
+      },
+    )
   }
   run.clock.advance(2000)
   assert.ok(confirmed.size > 20, `${confirmed.size} increments confirmed`)

@@ -18,7 +18,9 @@ for (const seed of [1, 2]) {
     run.startAll()
     run.untilReady()
     run.untilAgreed()
-    const caller = new OrderedCaller(Array.from({ length: 400_000 }, () => operationOf(OPERATION_INCREMENT, 'counter', '1')))
+    const caller = new OrderedCaller(
+      Array.from({ length: 400_000 }, () => operationOf(OPERATION_INCREMENT, 'counter', '1')),
+    )
     let through: Instance | undefined
     let rolled = false
     run.roll(() => {
@@ -36,7 +38,11 @@ for (const seed of [1, 2]) {
       1,
     )
     const wrong = caller.asked.slice(0, caller.next).findIndex(({ told }, i) => told?.entry?.value !== String(i + 1))
-    assert.is(wrong, -1, `increment ${wrong + 1}: ${caller.asked[wrong]?.state}, ${caller.asked[wrong]?.told?.entry?.value}`)
+    assert.is(
+      wrong,
+      -1,
+      `increment ${wrong + 1}: ${caller.asked[wrong]?.state}, ${caller.asked[wrong]?.told?.entry?.value}`,
+    )
     assert.ok(caller.next > 10_000, `${caller.next} increments`)
     run.close()
   })

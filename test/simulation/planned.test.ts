@@ -13,7 +13,10 @@ const HOUR_MS = 3_600_000
 const WORKLOAD = { keys: 40, intervalMs: 40, oneExecutor: true }
 
 function verdict(workload: Workload): string {
-  return [...workload.violations.slice(0, 10), ...[...workload.errors].map(([reason, count]) => `${count} x ${reason}`)].join('\n')
+  return [
+    ...workload.violations.slice(0, 10),
+    ...[...workload.errors].map(([reason, count]) => `${count} x ${reason}`),
+  ].join('\n')
 }
 
 /** Runs a rolling update under load on a cluster that has just been started. */
@@ -44,7 +47,8 @@ for (let seed = 1; seed <= 6; seed++) {
 for (let ordinal = 0; ordinal < 3; ordinal++) {
   test(`a rolling update with the wall clock of member ${ordinal} an hour ahead loses nothing and fails no request`, () => {
     const run = cluster({ nodes: 3, seed: 11 + ordinal })
-    for (let other = 0; other < 3; other++) run.start(run.platform.nameOf(other), { wallOffsetMs: other === ordinal ? HOUR_MS : 0 })
+    for (let other = 0; other < 3; other++)
+      run.start(run.platform.nameOf(other), { wallOffsetMs: other === ordinal ? HOUR_MS : 0 })
     rollsWithoutLoss(run)
   })
 }
@@ -63,7 +67,12 @@ test('a member that started with a clock that was set back can transfer its slot
   }
   stop()
   run.start('jackdaw-2')
-  run.runUntil(() => run.instance('jackdaw-2').node.stats().replication.primarySlots > 0, 60_000, 'its slots to return', 100)
+  run.runUntil(
+    () => run.instance('jackdaw-2').node.stats().replication.primarySlots > 0,
+    60_000,
+    'its slots to return',
+    100,
+  )
   stop()
   run.close()
 })

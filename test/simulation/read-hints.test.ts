@@ -54,7 +54,10 @@ for (const evictionPolicy of ['allkeys-lru', 'allkeys-lfu'] as const) {
       )
     }
     const [dead, survivor] = NAMES
-    assert.ok(run.instance(survivor).node.internals.store.stats().evictedTotal > 200, 'the memory limit was never reached')
+    assert.ok(
+      run.instance(survivor).node.internals.store.stats().evictedTotal > 200,
+      'the memory limit was never reached',
+    )
     run.kill(dead)
     run.clock.advance(10_000)
     const kept = found(run.instance(survivor), run, HOT)

@@ -46,7 +46,8 @@ test('snapshot counters do not decrease when the receiver crashes', () => {
   run.kill('jackdaw-2')
   run.clock.advance(8000)
   const after = sent()
-  for (const [i, total] of before.entries()) assert.ok((after[i] as number) >= total, `${before} before, ${after} after`)
+  for (const [i, total] of before.entries())
+    assert.ok((after[i] as number) >= total, `${before} before, ${after} after`)
   run.close()
 })
 

@@ -90,7 +90,12 @@ class Checker {
   }
 }
 
-function started(seed: number, nodes: number, maxDelayMs: number, replicas: number = 1): { run: Cluster; checker: Checker } {
+function started(
+  seed: number,
+  nodes: number,
+  maxDelayMs: number,
+  replicas: number = 1,
+): { run: Cluster; checker: Checker } {
   const run = cluster({ nodes, seed, replicas, network: { maxDelayMs, loss: seed % 2 === 0 ? 0.02 : 0 } })
   run.startAll()
   run.untilReady()

@@ -78,7 +78,14 @@ test('the primary reports the phases of a function', () => {
     execute(setOf(far, 'v'))
     return request
   })
-  const request = { keys: [Buffer.from(far)], requester: null, origin: '', run: () => {}, encode: () => Buffer.of(), onResult: () => {} }
+  const request = {
+    keys: [Buffer.from(far)],
+    requester: null,
+    origin: '',
+    run: () => {},
+    encode: () => Buffer.of(),
+    onResult: () => {},
+  }
   assert.equal(
     phases((cache, timing, done) => cache.atomically({ ...request, ack, timing, done })),
     [0, 20, 0, 20],

@@ -100,7 +100,9 @@ function awayWhileKeysAreDeleted(seed: number, awayMs: number): ReturnType<typeo
 /** The keys are overwritten with a TTL of one second. The member returns after all have expired. */
 function awayWhileKeysExpire(seed: number, awayMs: number, deletedFirst: boolean): ReturnType<typeof awayAndBack> {
   const again: Send = (instance, i, done) =>
-    instance.node.cache.execute(setOf(`key-${i}`, 'brief', { expiry: EXPIRY_IN, expiryMs: 1000 }), (error) => done(error))
+    instance.node.cache.execute(setOf(`key-${i}`, 'brief', { expiry: EXPIRY_IN, expiryMs: 1000 }), (error) =>
+      done(error),
+    )
   const sends = [...(deletedFirst ? [DELETED] : []), ['keys to be written again', again] as const]
   return awayAndBack(seed, { sends, awayMs, gone: 'expiring' })
 }
@@ -110,7 +112,10 @@ test('a member that was cut off for longer than tombstones live restores no dele
   assert.equal(wrong, [])
   assert.is(kept, KEYS / 2)
   run.untilAgreed(60_000)
-  const discards = [...run.instances.values()].reduce((sum, { node }) => sum + node.stats().replication.staleEntriesDiscardedTotal, 0)
+  const discards = [...run.instances.values()].reduce(
+    (sum, { node }) => sum + node.stats().replication.staleEntriesDiscardedTotal,
+    0,
+  )
   assert.ok(discards > 0)
   run.close()
 })
@@ -151,8 +156,9 @@ test('if all members are present, keys that are overwritten with a TTL leave no 
   for (let round = 0; round < 3; round++) {
     all(run, 'the keys to be written', (i, done) => set(instances[i % 3] as Instance, `key-${i}`, 'first', done))
     all(run, 'the keys to be overwritten with a TTL', (i, done) =>
-      (instances[i % 3] as Instance).node.cache.execute(setOf(`key-${i}`, 'brief', { expiry: EXPIRY_IN, expiryMs: 300 }), (error) =>
-        done(error),
+      (instances[i % 3] as Instance).node.cache.execute(
+        setOf(`key-${i}`, 'brief', { expiry: EXPIRY_IN, expiryMs: 300 }),
+        (error) => done(error),
       ),
     )
     run.runUntil(() => instances.every(({ node }) => node.stats().store.expiring === 0), 5000, 'the keys to be swept')
@@ -172,7 +178,10 @@ test('while a member is absent, overwriting a key with the same TTL leaves no to
   }
   run.clock.advance(20_000)
   const brief = (i: number, expiryMs: number, done: (error: Error | null) => void): void =>
-    (others[i % 2] as Instance).node.cache.execute(setOf(`key-${i}`, 'brief', { expiry: EXPIRY_IN, expiryMs }), (error) => done(error))
+    (others[i % 2] as Instance).node.cache.execute(
+      setOf(`key-${i}`, 'brief', { expiry: EXPIRY_IN, expiryMs }),
+      (error) => done(error),
+    )
   for (let round = 0; round < 3; round++) all(run, 'the keys to be written', (i, done) => brief(i, 2000, done))
   all(run, 'some keys to be written to expire sooner', (i, done) => (i < 10 ? brief(i, 1000, done) : done(null)))
   run.clock.advance(5000)

@@ -122,14 +122,20 @@ test('a killed member is reported dead, its slots fail over, and clients are not
     () => {
       const state = topology.member('jackdaw-2')?.state
       if (state !== 'alive') sentThere += lost.filter((slot) => topology.ownerFor(slot) === 'jackdaw-2').length
-      return state === 'dead' && topology.snapshot().ranges.every(({ owner }) => owner === 'jackdaw-0' || owner === 'jackdaw-1')
+      return (
+        state === 'dead' &&
+        topology.snapshot().ranges.every(({ owner }) => owner === 'jackdaw-0' || owner === 'jackdaw-1')
+      )
     },
     15_000,
     'the slots to be taken over',
   )
   assert.is(sentThere, 0)
   assert.ok(topology.version > version)
-  assert.ok(report(run, instance).uncopiedSlots > lost.length / 2, 'the slots of the dead member have no replica in sync yet')
+  assert.ok(
+    report(run, instance).uncopiedSlots > lost.length / 2,
+    'the slots of the dead member have no replica in sync yet',
+  )
   const dead = report(run, instance).members.find(({ name }) => name === 'jackdaw-2')
   assert.equal([dead?.state, dead?.slots, dead?.figures], ['dead', 0, null])
   run.runUntil(() => report(run, instance).uncopiedSlots === 0, 60_000, 'a copy of every slot', 500)
@@ -151,7 +157,11 @@ test('copies of a restarted member are reported as partial during the sync, and 
   const run = running(3, 6)
   run.kill('jackdaw-2')
   const watcher = run.instance('jackdaw-0')
-  run.runUntil(() => !slotMap(watcher).some((slot) => slot.startsWith('jackdaw-2') || slot.startsWith('null')), 15_000, 'the takeover')
+  run.runUntil(
+    () => !slotMap(watcher).some((slot) => slot.startsWith('jackdaw-2') || slot.startsWith('null')),
+    15_000,
+    'the takeover',
+  )
   const back = run.start('jackdaw-2')
   const partial = { own: false, others: false }
   const completeSinceMs = new Map<number, number>()
@@ -160,7 +170,8 @@ test('copies of a restarted member are reported as partial during the sync, and 
   for (let step = 0; step < 400; step++) {
     run.clock.advance(10)
     for (const { owner, copies } of watcher.node.cache.topology.snapshot().ranges) {
-      if (copies.some(({ name, complete }) => name === 'jackdaw-2' && !complete)) partial[owner === 'jackdaw-0' ? 'own' : 'others'] = true
+      if (copies.some(({ name, complete }) => name === 'jackdaw-2' && !complete))
+        partial[owner === 'jackdaw-0' ? 'own' : 'others'] = true
     }
     for (const slot of ownCopies(back).partial) {
       if (!back.node.cache.topology.hasCopy(slot)) continue
@@ -175,7 +186,8 @@ test('copies of a restarted member are reported as partial during the sync, and 
   assert.ok(lateMs < 400, `a copy that was complete was reported as partial for ${lateMs} ms`)
   run.untilAgreed()
   run.clock.advance(1000)
-  for (const instance of run.instances.values()) for (const slot of slotMap(instance)) assert.match(slot, /^jackdaw-\d: jackdaw-\d$/)
+  for (const instance of run.instances.values())
+    for (const slot of slotMap(instance)) assert.match(slot, /^jackdaw-\d: jackdaw-\d$/)
   run.close()
 })
 
@@ -188,12 +200,20 @@ test('a decommissioned member transfers all slots, loses nothing, and keeps answ
   run.runUntil(() => written === 200, 5000, 'the writes')
   assert.is((decommission(run, caller, 'nobody') as CacheError).code, 'MEMBER_NOT_FOUND')
   assert.is(decommission(run, caller, `${leaver.host}:6380`), 'jackdaw-1')
-  run.runUntil(() => !slotMap(caller).some((slot) => slot.includes('jackdaw-1')), 30_000, 'its slots to be elsewhere, copies too')
+  run.runUntil(
+    () => !slotMap(caller).some((slot) => slot.includes('jackdaw-1')),
+    30_000,
+    'its slots to be elsewhere, copies too',
+  )
   run.runUntil(() => slotMap(caller).every((slot) => /: jackdaw-\d$/.test(slot)), 30_000, 'each slot to have a replica')
   const reported = report(run, caller).members.find(({ name }) => name === 'jackdaw-1')
-  assert.equal([reported?.state, reported?.leaving, reported?.slots, reported?.figures?.primarySlots], ['alive', true, 0, 0])
+  assert.equal(
+    [reported?.state, reported?.leaving, reported?.slots, reported?.figures?.primarySlots],
+    ['alive', true, 0, 0],
+  )
   let read = 0
-  for (let i = 0; i < 200; i++) get(leaver, `key-${i}`, (error, value) => (read += error === null && value === `value-${i}` ? 1 : 0))
+  for (let i = 0; i < 200; i++)
+    get(leaver, `key-${i}`, (error, value) => (read += error === null && value === `value-${i}` ? 1 : 0))
   run.runUntil(() => read === 200, 5000, 'every key to be read through the decommissioned member')
   assert.is(decommission(run, leaver, 'jackdaw-1'), 'jackdaw-1', 'a member can decommission itself, also a second time')
   run.close()

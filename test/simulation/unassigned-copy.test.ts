@@ -32,7 +32,8 @@ test('keys that expired while a copy could not be deleted do not return from tha
   for (const key of KEYS) set(primary, key, 'before', (error) => assert.is(error, null))
   run.clock.advance(2000)
   run.kill(REPLICA)
-  const isInSync = (name: string): boolean => SLOTS.every((slot) => run.instance(name).node.internals.replication.isInSync(slot))
+  const isInSync = (name: string): boolean =>
+    SLOTS.every((slot) => run.instance(name).node.internals.replication.isInSync(slot))
   run.runUntil(() => isInSync(THIRD), 60_000, 'the third to have copies', 100)
   run.clock.advance(3000)
   run.start(REPLICA)
@@ -42,7 +43,9 @@ test('keys that expired while a copy could not be deleted do not return from tha
   run.network.cut(third.host, primary.host)
   run.clock.advance(14_000)
   for (const key of KEYS)
-    primary.node.cache.execute(setOf(key, 'brief', { expiry: EXPIRY_IN, expiryMs: 5000 }), (error) => assert.is(error, null))
+    primary.node.cache.execute(setOf(key, 'brief', { expiry: EXPIRY_IN, expiryMs: 5000 }), (error) =>
+      assert.is(error, null),
+    )
   run.clock.advance(7000)
   assert.is(primary.node.stats().store.expiring, 0)
   assert.is(third.node.internals.store.slotEntries(SLOTS[0] as number), 1)

@@ -54,8 +54,18 @@ function assertConverged(run: Cluster, workload: Workload): void {
   assert.equal(workload.violations.slice(0, 10), [])
 }
 
-function started(seed: number, nodes: number, replicas: number, oneExecutor: boolean): { run: Cluster; workload: Workload } {
-  const run = cluster({ nodes, seed, replicas, network: { loss: seed % 3 === 0 ? 0.02 : 0, maxDelayMs: 1 + (seed % 5) } })
+function started(
+  seed: number,
+  nodes: number,
+  replicas: number,
+  oneExecutor: boolean,
+): { run: Cluster; workload: Workload } {
+  const run = cluster({
+    nodes,
+    seed,
+    replicas,
+    network: { loss: seed % 3 === 0 ? 0.02 : 0, maxDelayMs: 1 + (seed % 5) },
+  })
   run.startAll()
   run.untilReady()
   writeQuietKeys(run)

@@ -87,7 +87,12 @@ function zoneLost(
   seed: number,
   zones: readonly string[],
 ): { readonly lost: string[]; readonly acknowledged: number; readonly run: Cluster } {
-  const run = cluster({ nodes: ZONES.length, seed, zones, network: { loss: seed % 2 === 0 ? 0.02 : 0, maxDelayMs: 1 + (seed % 4) * 2 } })
+  const run = cluster({
+    nodes: ZONES.length,
+    seed,
+    zones,
+    network: { loss: seed % 2 === 0 ? 0.02 : 0, maxDelayMs: 1 + (seed % 4) * 2 },
+  })
   run.startAll()
   run.untilReady()
   run.untilAgreed()

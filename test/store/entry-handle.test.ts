@@ -14,7 +14,10 @@ function setting(): {
   put: (key: string, value: string, ms: number, place?: EntryHandle) => string
   read: (key: string) => string | undefined
 } {
-  const store = createStore({ maxMemoryBytes: 4 * 1024 * 1024, evictionPolicy: 'allkeys-lru', tombstoneMs: 1000 }, new SeededRandom(1))
+  const store = createStore(
+    { maxMemoryBytes: 4 * 1024 * 1024, evictionPolicy: 'allkeys-lru', tombstoneMs: 1000 },
+    new SeededRandom(1),
+  )
   return {
     store,
     put: (key, value, ms, place) => {
@@ -42,7 +45,10 @@ test('an existing key is overwritten through its handle, and a missing one is in
   assert.is(store.stats().entries, 1)
 })
 
-const CHANGES: readonly [what: string, change: (store: Store, put: (key: string, value: string, ms: number) => string) => void][] = [
+const CHANGES: readonly [
+  what: string,
+  change: (store: Store, put: (key: string, value: string, ms: number) => string) => void,
+][] = [
   ['the key was written', (_store, put) => put('a', 'meanwhile, and so long that it lies elsewhere', 5)],
   ['the key was dropped', (store) => store.drop(Buffer.from('a'), 0, 1, { ms: 1, counter: 0, writer: 'me' })],
   ['its slot was dropped', (store) => store.dropSlot(slotOf(Buffer.from('a')), 1)],
@@ -52,7 +58,8 @@ const CHANGES: readonly [what: string, change: (store: Store, put: (key: string,
     'others came and went',
     (store, put) => {
       for (let i = 0; i < 100; i++) put(`other-${i}`, 'x'.repeat(i * 10), 2)
-      for (let i = 0; i < 100; i++) store.drop(Buffer.from(`other-${i}`), 0, `other-${i}`.length, { ms: 2, counter: 0, writer: 'me' })
+      for (let i = 0; i < 100; i++)
+        store.drop(Buffer.from(`other-${i}`), 0, `other-${i}`.length, { ms: 2, counter: 0, writer: 'me' })
     },
   ],
 ]

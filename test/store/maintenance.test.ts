@@ -61,7 +61,11 @@ class WorkingClock implements Clock {
 }
 
 /** Runs for ten seconds with this number of expiring entries per second. */
-function run(expiringPerSecond: number): { readonly worstMs: number; readonly share: number; readonly worstBacklog: number } {
+function run(expiringPerSecond: number): {
+  readonly worstMs: number
+  readonly share: number
+  readonly worstBacklog: number
+} {
   const clock = new WorkingClock()
   let removed = 0
   const backlog = (): number => Math.floor((clock.now() / 1_000) * expiringPerSecond) - removed

@@ -97,7 +97,12 @@ export function storeSuite(name: string, make: MakeStore, limitBytes: number = 1
   test('an entry over the memory limit is rejected, and the existing one stays', () => {
     for (const evictionPolicy of ['allkeys-lru', 'noeviction'] as const) {
       let drops = 0
-      const store = make({ maxMemoryBytes: limitBytes, evictionPolicy, tombstoneMs: TOMBSTONE_MS, onDrop: () => drops++ })
+      const store = make({
+        maxMemoryBytes: limitBytes,
+        evictionPolicy,
+        tombstoneMs: TOMBSTONE_MS,
+        onDrop: () => drops++,
+      })
       assert.is(put(store, { key: 'k', value: 'old' }), 'applied')
       assert.is(put(store, { key: 'other' }), 'applied')
       const { allocatedBytes: bytes } = store.stats()
@@ -122,7 +127,8 @@ export function storeSuite(name: string, make: MakeStore, limitBytes: number = 1
     assert.ok(count > 4, `only ${count} entries fit`)
     assert.ok(store.stats().allocatedBytes > limitBytes / 2, 'full, and half empty')
     assert.equal(dropped, [])
-    for (let i = 0; i < count; i++) assert.is(put(store, { key: `k${i}`, ms: START_MS + 1, tombstone: true }), 'applied')
+    for (let i = 0; i < count; i++)
+      assert.is(put(store, { key: `k${i}`, ms: START_MS + 1, tombstone: true }), 'applied')
     for (let i = 0; i < count; i++) {
       assert.is(put(store, { key: `n${i}`, value }), 'applied', `entry ${i} of ${count} after all were deleted`)
       assert.ok(store.stats().allocatedBytes <= limitBytes)
@@ -162,7 +168,8 @@ export function storeSuite(name: string, make: MakeStore, limitBytes: number = 1
   test('expired entries and old tombstones are removed from the allowed slots, however many others live', () => {
     const due = 1_000
     const store = roomy(make)
-    for (let i = 0; i < due; i++) put(store, i % 2 === 0 ? { key: `k${i}`, expiresAtMs: START_MS + 5 } : { key: `k${i}`, tombstone: true })
+    for (let i = 0; i < due; i++)
+      put(store, i % 2 === 0 ? { key: `k${i}`, expiresAtMs: START_MS + 5 } : { key: `k${i}`, tombstone: true })
     for (let i = 0; i < due; i++) put(store, { key: `later${i}`, expiresAtMs: START_MS + 1_000 })
     for (let i = 0; i < due; i++) put(store, { key: `stays${i}` })
     const kept = slotOfKey('k7')
@@ -214,7 +221,8 @@ export function storeSuite(name: string, make: MakeStore, limitBytes: number = 1
     const expired = 60_000
     // The latest expiry in a slot is unknown at first, because earlier entries did not expire.
     for (let i = 0; i < expired; i++) put(store, { key: i % 2 === 0 ? `k${i}` : `{tag}${i}` })
-    for (let i = 0; i < expired; i++) put(store, { key: i % 2 === 0 ? `k${i}` : `{tag}${i}`, ms: START_MS + 1, expiresAtMs: START_MS + 2 })
+    for (let i = 0; i < expired; i++)
+      put(store, { key: i % 2 === 0 ? `k${i}` : `{tag}${i}`, ms: START_MS + 1, expiresAtMs: START_MS + 2 })
     const into = new Entry()
     const sample = (nowMs: number): string | null => {
       for (let calls = 0; calls < 10; calls++) {
@@ -242,7 +250,8 @@ export function storeSuite(name: string, make: MakeStore, limitBytes: number = 1
       assert.equal(store.rules.highest, { ms: 0, counter: 0 })
       const count = 1_000
       const above = Array.from({ length: count }, (_, i) => i).filter(isAbove)
-      for (let i = 0; i < count; i++) put(store, { key: `k${i}`, tombstone: i % 7 === 0, counter: 5, ms: START_MS + (isAbove(i) ? 1 : 0) })
+      for (let i = 0; i < count; i++)
+        put(store, { key: `k${i}`, tombstone: i % 7 === 0, counter: 5, ms: START_MS + (isAbove(i) ? 1 : 0) })
       flush(store, { ms: START_MS, counter: 5 }, START_MS)
       assert.equal(store.rules.highest, { ms: START_MS, counter: 5 })
       for (let i = 0; i < count; i++) {
@@ -292,8 +301,14 @@ export function storeSuite(name: string, make: MakeStore, limitBytes: number = 1
       if (i % 60 === 0) assert.not.ok(store.peek(key, 0, key.length, into), 'a write finds no older version')
       if (i % 30 === 6) assert.is(put(store, { key: keyOf(i) }), 'stale', 'older entries are not accepted')
       const slot = slotOfKey(keyOf(i))
-      if (i % 30 === 12) assert.equal(store.slotDigest(slot), other.slotDigest(slot), 'digests are those of the visible entries')
-      if (i % 30 === 18) store.scanSlot(slot, null, (found) => assert.ok(other.peek(found.key, found.keyStart, found.keyEnd, into)) ?? true)
+      if (i % 30 === 12)
+        assert.equal(store.slotDigest(slot), other.slotDigest(slot), 'digests are those of the visible entries')
+      if (i % 30 === 18)
+        store.scanSlot(
+          slot,
+          null,
+          (found) => assert.ok(other.peek(found.key, found.keyStart, found.keyEnd, into)) ?? true,
+        )
     }
     for (let i = 0; i < 100; i++) {
       assert.is(
@@ -325,7 +340,10 @@ export function storeSuite(name: string, make: MakeStore, limitBytes: number = 1
     assert.equal(searchKeys(store, START_MS), ['k7', 'k8'])
     const into = new Entry()
     assert.ok(store.peek(latin1('k8'), 0, 2, into))
-    assert.equal(read(into), heldOf({ key: 'k8', value: 'new', ms: START_MS + 1, expiresAtMs: START_MS + 90_000, kind: VALUE_JSON }))
+    assert.equal(
+      read(into),
+      heldOf({ key: 'k8', value: 'new', ms: START_MS + 1, expiresAtMs: START_MS + 90_000, kind: VALUE_JSON }),
+    )
     assert.is(store.describe(latin1('k8'), 0, 2, START_MS + 30_000)?.idleMs, 10_000)
     assert.is(store.describe(latin1('k7'), 0, 2, START_MS + 30_000)?.idleMs, 30_000)
     flush(store, { ms: START_MS + 1, counter: 0 }, START_MS)
@@ -456,13 +474,22 @@ export function storeSuite(name: string, make: MakeStore, limitBytes: number = 1
  * Returns a store with 3,000 entries, and a function that changes 40 with odd numbers. The others
  * stay.
  */
-function crowd(make: MakeStore, random: SeededRandom, keyOf: (i: number) => string): { readonly trial: Trial; readonly churn: () => void } {
+function crowd(
+  make: MakeStore,
+  random: SeededRandom,
+  keyOf: (i: number) => string,
+): { readonly trial: Trial; readonly churn: () => void } {
   const count = 3_000
   const trial = new Trial(make, { maxMemoryBytes: ROOMY_BYTES, evictionPolicy: 'allkeys-lru', tight: false })
   const entry = new Entry()
   const change = (i: number): void => {
     const held = trial.held.get(keyOf(i))
-    const next = heldOf({ key: keyOf(i), value: String(i), ms: (held?.ms ?? START_MS) + 1, tombstone: random.next() < 0.2 && i % 2 === 1 })
+    const next = heldOf({
+      key: keyOf(i),
+      value: String(i),
+      ms: (held?.ms ?? START_MS) + 1,
+      tombstone: random.next() < 0.2 && i % 2 === 1,
+    })
     assert.is(trial.store.apply(fill(entry, next), trial.now), 'applied')
     trial.held.set(next.key, next)
   }
@@ -489,7 +516,16 @@ function roomy(make: MakeStore): Store {
 }
 
 function heldOf(some: Partial<Held> & { readonly key: string }): Held {
-  return { value: '', kind: VALUE_STRING, tombstone: false, expiresAtMs: NEVER, ms: START_MS, counter: 0, writer: 'jackdaw-0', ...some }
+  return {
+    value: '',
+    kind: VALUE_STRING,
+    tombstone: false,
+    expiresAtMs: NEVER,
+    ms: START_MS,
+    counter: 0,
+    writer: 'jackdaw-0',
+    ...some,
+  }
 }
 
 function put(store: Store, some: Partial<Held> & { readonly key: string }, nowMs: number = START_MS): string {
@@ -521,16 +557,21 @@ function stepArbitrary(valueLengths: readonly number[]): fc.Arbitrary<Step> {
   const after = fc.option(fc.constantFrom(...KEYS, 'ab\x00', 'zz'), { nil: null })
 
   return fc.oneof(
-    step(20, 'apply', fc.record({ key, stamp, value, lifeMs, json: fc.boolean(), tombstone: fc.boolean() }), (trial, of) => {
-      trial.apply({
-        key: of.key,
-        value: of.tombstone ? '' : of.value.byte.repeat(of.value.length),
-        kind: of.json ? VALUE_JSON : VALUE_STRING,
-        tombstone: of.tombstone,
-        expiresAtMs: of.tombstone || of.lifeMs === null ? NEVER : trial.now + of.lifeMs,
-        ...versionAt(trial, of.stamp),
-      })
-    }),
+    step(
+      20,
+      'apply',
+      fc.record({ key, stamp, value, lifeMs, json: fc.boolean(), tombstone: fc.boolean() }),
+      (trial, of) => {
+        trial.apply({
+          key: of.key,
+          value: of.tombstone ? '' : of.value.byte.repeat(of.value.length),
+          kind: of.json ? VALUE_JSON : VALUE_STRING,
+          tombstone: of.tombstone,
+          expiresAtMs: of.tombstone || of.lifeMs === null ? NEVER : trial.now + of.lifeMs,
+          ...versionAt(trial, of.stamp),
+        })
+      },
+    ),
     // The existing version with the same or another value, or the next version.
     step(3, 'again', fc.record({ key, higher: fc.boolean(), value }), (trial, of) => {
       const held = trial.held.get(of.key)
@@ -540,8 +581,11 @@ function stepArbitrary(valueLengths: readonly number[]): fc.Arbitrary<Step> {
     step(3, 'window', fc.record({ from: key, to: key, part: fc.constantFrom('key', 'value'), stamp }), (trial, of) => {
       trial.applyWindow(of.from, of.to, of.part, versionAt(trial, of.stamp))
     }),
-    step(3, 'makeRoom', fc.record({ length: fc.constantFrom(...valueLengths), steps: fc.integer({ min: 1, max: 40 }) }), (trial, of) =>
-      trial.makeRoom(of.length, of.steps),
+    step(
+      3,
+      'makeRoom',
+      fc.record({ length: fc.constantFrom(...valueLengths), steps: fc.integer({ min: 1, max: 40 }) }),
+      (trial, of) => trial.makeRoom(of.length, of.steps),
     ),
     step(4, 'get', key, (trial, of) => trial.get(of)),
     step(2, 'peek', key, (trial, of) => trial.peek(of)),
@@ -553,15 +597,24 @@ function stepArbitrary(valueLengths: readonly number[]): fc.Arbitrary<Step> {
       trial.dropSlot(slotOfKey(of.key), of.most ?? undefined),
     ),
     step(1, 'clear', fc.constant(null), (trial) => trial.clear()),
-    step(3, 'invalidate', fc.record({ prefix: affix, stamp }), (trial, of) => trial.invalidate(of.prefix, versionAt(trial, of.stamp))),
+    step(3, 'invalidate', fc.record({ prefix: affix, stamp }), (trial, of) =>
+      trial.invalidate(of.prefix, versionAt(trial, of.stamp)),
+    ),
     // Up to the version of an existing entry, so later entries stay.
     step(2, 'invalidateTo', fc.record({ prefix: affix, key }), (trial, of) => {
       const held = trial.held.get(of.key)
       if (held !== undefined) trial.invalidate(of.prefix, held)
     }),
-    step(2, 'randomKey', fc.record({ of: fc.constantFrom('all', 'odd', 'one', 'none'), key }), (trial, { of, key: one }) => {
-      trial.randomKey((slot) => of === 'all' || (of === 'odd' && slot % 2 === 1) || (of === 'one' && slot === slotOfKey(one)))
-    }),
+    step(
+      2,
+      'randomKey',
+      fc.record({ of: fc.constantFrom('all', 'odd', 'one', 'none'), key }),
+      (trial, { of, key: one }) => {
+        trial.randomKey(
+          (slot) => of === 'all' || (of === 'odd' && slot % 2 === 1) || (of === 'one' && slot === slotOfKey(one)),
+        )
+      },
+    ),
     step(1, 'describe', key, (trial, of) => trial.describe(of)),
     step(3, 'wait', fc.integer({ min: 1, max: 30 }), (trial, of) => trial.wait(of)),
     step(3, 'sweep', fc.record({ few, drops: fc.constantFrom('all', 'even', 'none') }), (trial, of) => {
@@ -595,6 +648,9 @@ function step<T>(
   return { weight, arbitrary }
 }
 
-function versionAt(trial: Trial, stamp: { readonly offset: number; readonly counter: number; readonly writer: string }): Version {
+function versionAt(
+  trial: Trial,
+  stamp: { readonly offset: number; readonly counter: number; readonly writer: string },
+): Version {
   return { ms: trial.now + stamp.offset, counter: stamp.counter, writer: stamp.writer }
 }

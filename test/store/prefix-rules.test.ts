@@ -15,7 +15,9 @@ function rule(prefix: string, ms: number, counter: number = 0): PrefixRule {
 
 test('the latest rule for a key is found, whatever was added and removed', () => {
   const words = fc.string({ unit: fc.constantFrom('a', 'b', '\xff'), minLength: 1, maxLength: 4 })
-  const steps = fc.array(fc.record({ prefix: words, ms: fc.integer({ min: 1, max: 9 }), removes: fc.boolean() }), { maxLength: 40 })
+  const steps = fc.array(fc.record({ prefix: words, ms: fc.integer({ min: 1, max: 9 }), removes: fc.boolean() }), {
+    maxLength: 40,
+  })
   fc.assert(
     fc.property(steps, fc.array(words, { minLength: 1, maxLength: 9 }), (list, keys) => {
       const rules = new PrefixRules()
@@ -47,8 +49,12 @@ test('the latest rule for a key is found, whatever was added and removed', () =>
 test('a rule covers versions up to its stamp, in its database only', () => {
   const rules = new InvalidationRules()
   rules.raise(rule('user:', 5, 3))
-  const covers = (key: string, ms: number, counter: number): boolean => rules.covers(Buffer.from(key), 0, key.length, ms, counter)
-  assert.equal([covers('user:1', 5, 3), covers('user:1', 5, 4), covers('user:1', 4, 9), covers('user', 4, 9)], [true, false, true, false])
+  const covers = (key: string, ms: number, counter: number): boolean =>
+    rules.covers(Buffer.from(key), 0, key.length, ms, counter)
+  assert.equal(
+    [covers('user:1', 5, 3), covers('user:1', 5, 4), covers('user:1', 4, 9), covers('user', 4, 9)],
+    [true, false, true, false],
+  )
   assert.not.ok(covers('\0\x02user:1', 4, 0), 'a key of database 2')
   rules.raise({ scope: 'database', database: 2, ms: 7, counter: 0 })
   assert.equal([covers('\0\x02user:1', 7, 0), covers('user:1', 6, 0)], [true, false])

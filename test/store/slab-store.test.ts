@@ -26,7 +26,10 @@ function storeOf(maxMemoryBytes: number, evictionPolicy: EvictionPolicy): { stor
   const onDrop = (entry: Entry, _slot: number, reason: DropReason): void => {
     dropped.push({ key: entry.keyBytes().toString('latin1'), reason })
   }
-  return { store: new SlabStore({ maxMemoryBytes, evictionPolicy, tombstoneMs: TOMBSTONE_MS, onDrop }, new SeededRandom(4)), dropped }
+  return {
+    store: new SlabStore({ maxMemoryBytes, evictionPolicy, tombstoneMs: TOMBSTONE_MS, onDrop }, new SeededRandom(4)),
+    dropped,
+  }
 }
 
 interface More {
@@ -39,7 +42,9 @@ interface More {
 let ms = NOW_MS
 
 function set(store: SlabStore, key: string, more: More = {}): string {
-  const entry = new Entry().setKey(latin1(key)).setValue(Buffer.alloc(more.tombstone === true ? 0 : (more.bytes ?? 1_000), key))
+  const entry = new Entry()
+    .setKey(latin1(key))
+    .setValue(Buffer.alloc(more.tombstone === true ? 0 : (more.bytes ?? 1_000), key))
   entry.setVersion(++ms, 0, 'jackdaw-0')
   entry.expiresAtMs = more.expiresAtMs ?? 0
   entry.tombstone = more.tombstone ?? false
@@ -80,7 +85,8 @@ test('entries with 24 and 100 bytes use less than 195 bytes each, including inde
   const empty = store.stats().allocatedBytes
   const random = new SeededRandom(3)
   const count = 200_000
-  for (let i = 0; i < count; i++) set(store, `${randomBelow(random, 2 ** 32)}`.padStart(12, '0') + `${i}`.padStart(12, '.'), { bytes: 100 })
+  for (let i = 0; i < count; i++)
+    set(store, `${randomBelow(random, 2 ** 32)}`.padStart(12, '0') + `${i}`.padStart(12, '.'), { bytes: 100 })
   const each = (store.stats().allocatedBytes - empty) / count
   assert.ok(each < 195, `${each} bytes an entry`)
 })
@@ -143,7 +149,8 @@ for (const policy of ['volatile-lru', 'volatile-lfu', 'volatile-ttl'] as const) 
   test(`${policy} evicts only entries with a TTL, and is full without them`, () => {
     const { store, dropped } = storeOf(4 * MIB, policy)
     for (let i = 0; i < 500; i++) set(store, `stays${i}`)
-    for (let i = 0; i < 6_000; i++) assert.is(set(store, `expires${i}`, { expiresAtMs: NOW_MS + 10_000 + i }), 'applied')
+    for (let i = 0; i < 6_000; i++)
+      assert.is(set(store, `expires${i}`, { expiresAtMs: NOW_MS + 10_000 + i }), 'applied')
     assert.ok(dropped.length > 2_000)
     assert.is(share(dropped, 'stays'), 0)
     let outcome = 'applied'
@@ -171,7 +178,10 @@ test('expired entries are removed before others are evicted', () => {
   const expired = dropped.filter(({ reason }) => reason === 'expired')
   assert.ok(expired.length > 500)
   assert.ok(expired.every(({ key }) => key.startsWith('gone')))
-  assert.equal([store.stats().expiredTotal, store.stats().evictedTotal], [expired.length, dropped.length - expired.length])
+  assert.equal(
+    [store.stats().expiredTotal, store.stats().evictedTotal],
+    [expired.length, dropped.length - expired.length],
+  )
 })
 
 test('an entry that replaces a longer-lived one or a tombstone is marked, and so is its replacement', () => {

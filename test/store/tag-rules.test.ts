@@ -9,7 +9,10 @@ import { createStore, type Store, type StoreOptions } from '../../src/store/inde
 const test = suite('tag rules')
 
 function newStore(options: Partial<StoreOptions> = {}): Store {
-  return createStore({ maxMemoryBytes: 2 ** 21, evictionPolicy: 'allkeys-lru', tombstoneMs: 900_000, ...options }, new SeededRandom(1))
+  return createStore(
+    { maxMemoryBytes: 2 ** 21, evictionPolicy: 'allkeys-lru', tombstoneMs: 900_000, ...options },
+    new SeededRandom(1),
+  )
 }
 
 function entryOf(key: string, ms: number, tags: readonly string[], value: string = 'v'): Entry {
@@ -37,7 +40,10 @@ test('exactly the entries with an invalidated tag disappear, while entries are r
     const key = `k${below(8000)}`
     const held = model.get(key)
     assert.is(read(store, key), held && `${held.value} ${held.tags}`)
-    const written = { tags: Array.from({ length: below(4) }, anyTag), value: 'v'.repeat(below(below(100) === 0 ? 30_000 : 100)) }
+    const written = {
+      tags: Array.from({ length: below(4) }, anyTag),
+      value: 'v'.repeat(below(below(100) === 0 ? 30_000 : 100)),
+    }
     const entry = entryOf(key, ms, written.tags, written.value)
     if (below(2) === 0) entry.expiresAtMs = 2 ** 40
     assert.is(store.apply(entry, ms), 'applied')
@@ -56,10 +62,12 @@ test('exactly the entries with an invalidated tag disappear, while entries are r
 test('a covered entry that arrives late replaces an older value, and copies keep equal digests', () => {
   const [early, late, never] = [newStore(), newStore(), newStore()]
   early.invalidateTags([rule('t', 9)], 9)
-  for (const store of [early, late, never]) for (const entry of [entryOf('k', 4, []), entryOf('k', 5, ['t'])]) store.apply(entry, 9)
+  for (const store of [early, late, never])
+    for (const entry of [entryOf('k', 4, []), entryOf('k', 5, ['t'])]) store.apply(entry, 9)
   late.invalidateTags([rule('t', 9)], 9)
   const slot = slotOf(Buffer.from('k'), 0, 1)
-  for (const store of [early, late]) assert.equal([read(store, 'k'), store.slotDigest(slot)], [undefined, never.slotDigest(slot)])
+  for (const store of [early, late])
+    assert.equal([read(store, 'k'), store.slotDigest(slot)], [undefined, never.slotDigest(slot)])
 })
 
 test('a rule hides all its entries at once, and stays until it was applied to them', () => {

@@ -96,7 +96,9 @@ export class Trial {
       counter: version.counter,
       writer: version.writer,
     }
-    const entry = new Entry().setKey(target.key, target.keyStart, target.keyEnd).setVersion(version.ms, version.counter, version.writer)
+    const entry = new Entry()
+      .setKey(target.key, target.keyStart, target.keyEnd)
+      .setVersion(version.ms, version.counter, version.writer)
     if (part === 'key') entry.setValue(source.key, source.keyStart, source.keyEnd)
     else entry.setValue(source.value, source.valueStart, source.valueEnd)
     this.#apply(next, entry)
@@ -158,10 +160,17 @@ export class Trial {
   invalidate(prefix: string, { ms, counter }: Stamp): void {
     const before = this.store.rules.highest
     const isNews = !this.#rules.some((rule) => rule.prefix === prefix && compareStamps(rule, { ms, counter }) >= 0)
-    const scope = prefix === '' ? ({ scope: 'database', database: 0 } as const) : ({ scope: 'prefix', prefix: latin1(prefix) } as const)
+    const scope =
+      prefix === ''
+        ? ({ scope: 'database', database: 0 } as const)
+        : ({ scope: 'prefix', prefix: latin1(prefix) } as const)
     assert.is(this.store.invalidate({ ...scope, ms, counter }, this.now), isNews)
     this.#rules.push({ prefix, ms, counter })
-    assert.equal(this.store.rules.highest, compareStamps({ ms, counter }, before) > 0 ? { ms, counter } : before, 'it never falls')
+    assert.equal(
+      this.store.rules.highest,
+      compareStamps({ ms, counter }, before) > 0 ? { ms, counter } : before,
+      'it never falls',
+    )
     for (const [key, held] of this.held) if (this.#isInvalidated(held)) this.held.delete(key)
     this.check()
   }
@@ -177,7 +186,11 @@ export class Trial {
     const found = outcome === 'found'
     const eligible = [...this.held.values()].filter((held) => this.#isLive(held) && mayPick(slotOfKey(held.key)))
     assert.is(found, eligible.length > 0, 'a random key is found where there is one')
-    if (found) assert.ok(eligible.includes(this.held.get(read(entry).key) as Held), 'a random key is live, of a slot that may be picked')
+    if (found)
+      assert.ok(
+        eligible.includes(this.held.get(read(entry).key) as Held),
+        'a random key is live, of a slot that may be picked',
+      )
     if (found) assert.equal(read(entry), this.held.get(read(entry).key))
     else assert.equal(entry, new Entry(), 'a miss leaves the entry untouched')
   }
@@ -188,7 +201,10 @@ export class Trial {
     const facts = this.store.describe(bytes, start, end, this.now)
     assert.is(facts !== null, held !== undefined && this.#isLive(held), `describe ${JSON.stringify(key)}`)
     if (facts === null || held === undefined) return
-    assert.ok(facts.bytes > held.key.length + held.value.length, `${facts.bytes} bytes are said to be all that it takes`)
+    assert.ok(
+      facts.bytes > held.key.length + held.value.length,
+      `${facts.bytes} bytes are said to be all that it takes`,
+    )
     assert.ok(facts.bytes <= this.store.stats().allocatedBytes)
     assert.is(facts.frequency, null, 'no policy here goes by frequency')
     assert.ok(facts.idleMs !== null && facts.idleMs >= 0 && facts.idleMs <= this.now - START_MS)
@@ -207,7 +223,8 @@ export class Trial {
     assert.ok(this.#drops - before <= maxSteps, 'sweep removes no more than it may')
     const due = [...this.held.values()].some((held) => this.#isDue(held) && mayDrop(slotOfKey(held.key)))
     // An entry that must stay takes two steps: it is set aside, and reviewed.
-    if (maxSteps >= 2 * this.held.size + this.#drops - before) assert.not.ok(due, 'a sweep with enough steps removes all that is due')
+    if (maxSteps >= 2 * this.held.size + this.#drops - before)
+      assert.not.ok(due, 'a sweep with enough steps removes all that is due')
     this.check()
     return more
   }
@@ -216,7 +233,8 @@ export class Trial {
   sweepAll(maxSteps: number): void {
     while (this.sweep(maxSteps, () => true));
     for (let left = this.held.size; left > 0; left -= maxSteps) this.sweep(maxSteps, () => true)
-    for (const held of this.held.values()) assert.not.ok(this.#isDue(held), `${JSON.stringify(held.key)} is due and was not swept`)
+    for (const held of this.held.values())
+      assert.not.ok(this.#isDue(held), `${JSON.stringify(held.key)} is due and was not swept`)
   }
 
   /** Starts a search, and ends the current one. */
@@ -224,7 +242,8 @@ export class Trial {
     const stayed = new Set<string>()
     for (const held of this.held.values()) {
       const { key } = held
-      if (this.#isLive(held) && key.startsWith(prefix) && key.endsWith(suffix) && (after === null || key > after)) stayed.add(key)
+      if (this.#isLive(held) && key.startsWith(prefix) && key.endsWith(suffix) && (after === null || key > after))
+        stayed.add(key)
     }
     this.#search = { prefix, suffix, after, stayed, met: new Set() }
   }
@@ -245,7 +264,10 @@ export class Trial {
       const held = this.held.get(shown.key)
       assert.equal(shown, held, 'search shows what is held')
       assert.ok(held !== undefined && this.#isLive(held), 'search shows live entries only')
-      assert.ok(shown.key.startsWith(descend.prefix) && shown.key.endsWith(descend.suffix), 'search shows what was asked for')
+      assert.ok(
+        shown.key.startsWith(descend.prefix) && shown.key.endsWith(descend.suffix),
+        'search shows what was asked for',
+      )
       assert.ok(last === null || shown.key > last, 'search ascends')
       assert.is(slot, slotOfKey(shown.key))
       last = shown.key
@@ -256,7 +278,8 @@ export class Trial {
     assert.ok(page.length <= Math.min(take, maxSteps), 'a page is bounded by its visitor and by its steps')
     const reached = stoppedAt?.toString('latin1') ?? null
     for (const key of descend.stayed) {
-      if (reached === null || key <= reached) assert.ok(descend.met.has(key), `search passed over ${JSON.stringify(key)}`)
+      if (reached === null || key <= reached)
+        assert.ok(descend.met.has(key), `search passed over ${JSON.stringify(key)}`)
     }
     if (reached === null) {
       this.#search = null
@@ -271,7 +294,12 @@ export class Trial {
 
   /** Starts a scan of a slot, and ends the current one. */
   beginScan(slot: number): void {
-    this.#scan = { slot, position: null, stayed: new Set([...this.held.keys()].filter((key) => slotOfKey(key) === slot)), met: new Set() }
+    this.#scan = {
+      slot,
+      position: null,
+      stayed: new Set([...this.held.keys()].filter((key) => slotOfKey(key) === slot)),
+      met: new Set(),
+    }
   }
 
   /** Reads a page of the current scan. Returns false if there is none, or if it is finished. */
@@ -377,7 +405,11 @@ export class Trial {
   /** The same content in the opposite order, written over older versions, has the same digests. */
   #checkRebuilt(make: MakeStore): void {
     // A new key needs more free memory than an overwrite, so the same limit may not be enough.
-    const other = make({ maxMemoryBytes: 4 * this.#options.maxMemoryBytes, evictionPolicy: 'noeviction', tombstoneMs: TOMBSTONE_MS })
+    const other = make({
+      maxMemoryBytes: 4 * this.#options.maxMemoryBytes,
+      evictionPolicy: 'noeviction',
+      tombstoneMs: TOMBSTONE_MS,
+    })
     const entry = new Entry()
     for (const held of [...this.held.values()].reverse()) {
       other.apply(fill(entry, { ...held, ms: held.ms - 1, tombstone: !held.tombstone }), this.now)
@@ -408,7 +440,9 @@ export class Trial {
     assert.is(this.#options.evictionPolicy, 'noeviction', 'full, though others could have been evicted')
     const smaller = old !== undefined && next.value.length <= old.value.length
     assert.not.ok(smaller, 'a deletion, and a value that is not larger, always find room')
-    const expired = [...this.held.values()].some((held) => !held.tombstone && !this.#isLive(held) && held.key !== next.key)
+    const expired = [...this.held.values()].some(
+      (held) => !held.tombstone && !this.#isLive(held) && held.key !== next.key,
+    )
     assert.not.ok(expired, 'full, while expired entries take memory')
   }
 
@@ -427,7 +461,8 @@ export class Trial {
       const anyExpired = others.some((other) => !other.tombstone && !this.#isLive(other))
       assert.is(reason, !held.tombstone && !this.#isLive(held) ? 'expired' : 'evicted')
       if (reason === 'evicted') assert.not.ok(anyExpired, 'an entry is evicted while another has expired')
-      if (this.#options.evictionPolicy === 'noeviction') assert.ok(reason === 'expired' || held.tombstone, 'noeviction evicts nothing live')
+      if (this.#options.evictionPolicy === 'noeviction')
+        assert.ok(reason === 'expired' || held.tombstone, 'noeviction evicts nothing live')
     } else {
       assert.ok(this.#isDue(held), `${JSON.stringify(held.key)} was swept before its time`)
       assert.is(reason, held.tombstone ? 'tombstone-collected' : 'expired')

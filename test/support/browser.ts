@@ -7,7 +7,12 @@ import { execFileSync } from 'node:child_process'
 import { type Browser as Chromium, type KeyInput, launch, type Page } from 'puppeteer-core'
 
 const NAMES = ['chromium', 'chromium-browser', 'google-chrome']
-const FLAGS = ['--no-sandbox', '--disable-dev-shm-usage', '--no-proxy-server', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1']
+const FLAGS = [
+  '--no-sandbox',
+  '--disable-dev-shm-usage',
+  '--no-proxy-server',
+  '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1',
+]
 const WAIT_MS = 30_000
 
 /** Returns the path of the installed browser, or `null`. */
@@ -90,7 +95,9 @@ export class Browser {
 
   /** Returns the displayed text of all matching elements. */
   async texts(selector: string): Promise<string[]> {
-    return (await this.evaluate(`[...document.querySelectorAll(${JSON.stringify(selector)})].map((each) => each.innerText)`)) as string[]
+    return (await this.evaluate(
+      `[...document.querySelectorAll(${JSON.stringify(selector)})].map((each) => each.innerText)`,
+    )) as string[]
   }
 
   async close(): Promise<void> {

@@ -34,8 +34,12 @@ export class TestCa {
 
   #request(cert: string, key: string, name: string, options: readonly string[]): void {
     const algorithm = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes', '-days', '30']
-    execFileSync('openssl', ['req', '-x509', ...algorithm, '-subj', `/CN=${name}`, '-out', cert, '-keyout', key, ...options], {
-      stdio: 'pipe',
-    })
+    execFileSync(
+      'openssl',
+      ['req', '-x509', ...algorithm, '-subj', `/CN=${name}`, '-out', cert, '-keyout', key, ...options],
+      {
+        stdio: 'pipe',
+      },
+    )
   }
 }

@@ -101,7 +101,10 @@ export class Cluster {
    * Starts a new pod with a new address and UID and an empty store. Later processes with this name
    * run on the same machine, whose wall clock is `wallOffsetMs` ahead.
    */
-  start(name: string, { wallOffsetMs = this.#wallOffsetsMs.get(name) ?? 0, maxMemoryBytes, inPlaceOf }: StartOptions = {}): Instance {
+  start(
+    name: string,
+    { wallOffsetMs = this.#wallOffsetsMs.get(name) ?? 0, maxMemoryBytes, inPlaceOf }: StartOptions = {},
+  ): Instance {
     const number = ++this.#hosts
     const host = inPlaceOf?.host ?? `10.0.${number >> 8}.${number & 255}`
     const uid = inPlaceOf?.uid ?? `uid-${number}`
@@ -286,7 +289,8 @@ export class Cluster {
     if (paused !== undefined) return `${paused.name} is paused`
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       const primaries = instances.filter(({ node }) => node.internals.replication.executes(slot))
-      if (primaries.length !== 1) return `slot ${slot} is executed by ${primaries.map(({ name }) => name).join(' and ') || 'no member'}`
+      if (primaries.length !== 1)
+        return `slot ${slot} is executed by ${primaries.map(({ name }) => name).join(' and ') || 'no member'}`
       const primary = primaries[0] as Instance
       const digest = primary.node.internals.store.slotDigest(slot)
       for (const { name, node } of instances) {
@@ -296,7 +300,8 @@ export class Cluster {
           return `${name} routes slot ${slot} to ${route}, but the primary is ${primary.name}`
         if (name === primary.name || evicting || !replication.isInSync(slot)) continue
         const own = store.slotDigest(slot)
-        if (own.high !== digest.high || own.low !== digest.low) return `slot ${slot} differs between ${primary.name} and ${name}`
+        if (own.high !== digest.high || own.low !== digest.low)
+          return `slot ${slot} differs between ${primary.name} and ${name}`
       }
       const inSync = instances.filter(({ node }) => node.internals.replication.isInSync(slot)).length
       const wanted = Math.min((this.#options.replicas ?? 1) + 1, instances.length)
@@ -341,6 +346,10 @@ export function set(instance: Instance, key: string, value: string, done: (error
 }
 
 /** Reads a string. `undefined`: the key does not exist. */
-export function get(instance: Instance, key: string, done: (error: CacheError | null, value: string | undefined) => void): void {
+export function get(
+  instance: Instance,
+  key: string,
+  done: (error: CacheError | null, value: string | undefined) => void,
+): void {
   instance.node.cache.execute(getOf(key), (error, outcome) => done(error, outcome?.entry?.valueBytes().toString()))
 }

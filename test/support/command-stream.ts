@@ -37,7 +37,22 @@ const KEYS: readonly string[] = [
 ]
 
 const VALUES: readonly string[] = [
-  ...['', '0', '1', '-1', '5', '10', '42', '007', '-0', '+7', ' 12', '12 ', '9223372036854775807', '-9223372036854775808'],
+  ...[
+    '',
+    '0',
+    '1',
+    '-1',
+    '5',
+    '10',
+    '42',
+    '007',
+    '-0',
+    '+7',
+    ' 12',
+    '12 ',
+    '9223372036854775807',
+    '-9223372036854775808',
+  ],
   ...[
     '9223372036854775808',
     '123456789012345678',
@@ -69,7 +84,24 @@ const VALUES: readonly string[] = [
 ]
 
 const INTEGERS: readonly string[] = [
-  ...['0', '1', '-1', '2', '-2', '3', '5', '7', '10', '-10', '100', '-100', '299', '2147483647', '-2147483648', '4294967296'],
+  ...[
+    '0',
+    '1',
+    '-1',
+    '2',
+    '-2',
+    '3',
+    '5',
+    '7',
+    '10',
+    '-10',
+    '100',
+    '-100',
+    '299',
+    '2147483647',
+    '-2147483648',
+    '4294967296',
+  ],
   ...[
     '9007199254740993',
     '9223372036854775807',
@@ -269,7 +301,10 @@ export class CommandStream {
     const { watching, flushing } = this.#run
     const queued = this.#queued
     // A rejected EXEC also ends the transaction, and a rejected DISCARD does not.
-    if ((name === 'EXEC' && (queued !== null || length > 1)) || (name === 'DISCARD' && queued !== null && length === 1)) {
+    if (
+      (name === 'EXEC' && (queued !== null || length > 1)) ||
+      (name === 'DISCARD' && queued !== null && length === 1)
+    ) {
       this.#queued = null
       watching.delete(this)
       flushing.delete(this)
@@ -308,11 +343,15 @@ export class CommandStream {
   }
 
   milliseconds(): string {
-    return this.#random.next() < 0.8 ? `${this.#expiry()}000` : this.pick(['0', '-1', 'x', '9223372036854775807', '1.5'])
+    return this.#random.next() < 0.8
+      ? `${this.#expiry()}000`
+      : this.pick(['0', '-1', 'x', '9223372036854775807', '1.5'])
   }
 
   atSecond(): string {
-    return this.#random.next() < 0.8 ? String(this.#run.startedAt + this.#expiry()) : this.pick(['0', '-1', 'x', '9223372036854775807'])
+    return this.#random.next() < 0.8
+      ? String(this.#run.startedAt + this.#expiry())
+      : this.pick(['0', '-1', 'x', '9223372036854775807'])
   }
 
   atMillisecond(): string {
@@ -325,8 +364,13 @@ export class CommandStream {
   }
 
   getexOptions(): string[] {
-    const said = this.some(() => this.pick(['EX', 'PX', 'EXAT', 'PXAT', 'PERSIST', 'PERSIST', 'NX']), this.#random.next() < 0.8 ? 1 : 2)
-    return this.#random.next() < 0.2 ? [] : said.flatMap((word) => [this.#anyCase(word), ...this.#amountOf(word, ['1', '1700000000'])])
+    const said = this.some(
+      () => this.pick(['EX', 'PX', 'EXAT', 'PXAT', 'PERSIST', 'PERSIST', 'NX']),
+      this.#random.next() < 0.8 ? 1 : 2,
+    )
+    return this.#random.next() < 0.2
+      ? []
+      : said.flatMap((word) => [this.#anyCase(word), ...this.#amountOf(word, ['1', '1700000000'])])
   }
 
   copyOptions(): string[] {
@@ -338,7 +382,9 @@ export class CommandStream {
   /** `zeros` converts seconds to milliseconds. */
   expireOptions(zeros: string): string[] {
     const gone = this.pick(['0', '-1', '-9223372036854775808', '1000', '-100000', 'x'])
-    const words = this.maybe(0.5, () => this.some(() => this.pick(['NX', 'XX', 'GT', 'LT', 'XX', 'LT', 'ZZ']), 2)).flat()
+    const words = this.maybe(0.5, () =>
+      this.some(() => this.pick(['NX', 'XX', 'GT', 'LT', 'XX', 'LT', 'ZZ']), 2),
+    ).flat()
     // As a TTL, one is short and one long. As an absolute time, one is in the past.
     const amount = this.pick([this.#expiry(), this.#run.startedAt + this.#expiry()])
     return [this.#random.next() < 0.75 ? `${amount}${zeros}` : gone, ...words.map((word) => this.#anyCase(word))]

@@ -96,7 +96,13 @@ export class FakeCache implements Cache {
 
   put(key: string | Buffer, value: string | Buffer, kind: ValueKind = VALUE_STRING): void {
     const bytes = Buffer.from(key as string)
-    this.held.set(bytes.toString('latin1'), { key: bytes, value: Buffer.from(value as string), kind, ttlMs: null, counter: ++this.#writes })
+    this.held.set(bytes.toString('latin1'), {
+      key: bytes,
+      value: Buffer.from(value as string),
+      kind,
+      ttlMs: null,
+      counter: ++this.#writes,
+    })
   }
 
   /** Delays all answers until `release()`. */
@@ -134,8 +140,15 @@ export class FakeCache implements Cache {
     return 0
   }
 
-  setMany(requests: readonly SetRequest[], done: (error: CacheError | null, result: SetManyResult | null) => void): void {
-    const copies = requests.map((request) => ({ ...request, key: Buffer.from(request.key), value: Buffer.from(request.value) }))
+  setMany(
+    requests: readonly SetRequest[],
+    done: (error: CacheError | null, result: SetManyResult | null) => void,
+  ): void {
+    const copies = requests.map((request) => ({
+      ...request,
+      key: Buffer.from(request.key),
+      value: Buffer.from(request.value),
+    }))
     this.#answer(() => {
       if (this.failure !== null) {
         done(this.failure, null)
@@ -233,7 +246,13 @@ export class FakeCache implements Cache {
     return () => {}
   }
 
-  confirm(_slots: Iterable<number>, _since: number, _wanted: number, _timeoutMs: number, done: (replicas: number) => void): void {
+  confirm(
+    _slots: Iterable<number>,
+    _since: number,
+    _wanted: number,
+    _timeoutMs: number,
+    done: (replicas: number) => void,
+  ): void {
     done(0)
   }
 
@@ -262,7 +281,10 @@ export class FakeCache implements Cache {
             return
           }
           const from = page++ * this.pageSize
-          const answer: ScanPage = { entries: entries.slice(from, from + this.pageSize), done: from + this.pageSize >= entries.length }
+          const answer: ScanPage = {
+            entries: entries.slice(from, from + this.pageSize),
+            done: from + this.pageSize >= entries.length,
+          }
           if (answer.done) end()
           done(null, answer)
         })
@@ -290,7 +312,8 @@ export class FakeCache implements Cache {
         break
       }
       case OPERATION_EXPIRE:
-        if (old !== undefined && met) this.held.set(name, { ...old, ttlMs: operation.expiryMs || null, counter: ++this.#writes })
+        if (old !== undefined && met)
+          this.held.set(name, { ...old, ttlMs: operation.expiryMs || null, counter: ++this.#writes })
         break
       case OPERATION_INCREMENT: {
         const value = Buffer.from(String(Number(old?.value ?? 0) + Number(operation.valueBytes())))
@@ -349,7 +372,8 @@ function isMet({ condition, counter }: Operation, old: Held | undefined): boolea
 }
 
 function outcomeOf(held: Held | undefined, fields: Pick<Outcome, 'existed' | 'written' | 'entry'>): Outcome {
-  const version = held === undefined ? { ms: 0, counter: 0, writer: '' } : { ms: FAKE_MS, counter: held.counter, writer: FAKE_WRITER }
+  const version =
+    held === undefined ? { ms: 0, counter: 0, writer: '' } : { ms: FAKE_MS, counter: held.counter, writer: FAKE_WRITER }
   return { error: null, length: held?.value.length ?? 0, idleMs: -1, frequency: -1, ...version, ...fields }
 }
 

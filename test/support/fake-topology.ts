@@ -79,7 +79,8 @@ export class FakeTopology implements Topology {
   snapshot(): ClusterSnapshot {
     const { version, members, ranges } = this
     const last = this.#snapshot
-    if (last?.version !== version || last.members !== members || last.ranges !== ranges) this.#snapshot = { version, members, ranges }
+    if (last?.version !== version || last.members !== members || last.ranges !== ranges)
+      this.#snapshot = { version, members, ranges }
     return this.#snapshot as ClusterSnapshot
   }
 

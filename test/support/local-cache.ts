@@ -89,7 +89,11 @@ export function localCache(options: LocalCacheOptions = {}): LocalCache {
       primaryVersion: 1,
       peerPrimaries: () => undefined,
     },
-    calls: { call: (_name, _kind, _body, _timeoutMs, done) => done('unreachable', null), reaches: () => false, handle: () => {} },
+    calls: {
+      call: (_name, _kind, _body, _timeoutMs, done) => done('unreachable', null),
+      reaches: () => false,
+      handle: () => {},
+    },
     clusterInfo: singleMemberInfo('local'),
     name: () => 'local',
     limits: options.limits ?? { maxKeyBytes: 1024, maxValueBytes: 1024 * 1024 },

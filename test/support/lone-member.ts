@@ -29,7 +29,13 @@ export interface LoneMember {
 }
 
 /** Resolves when the member is ready. Rejects if it exits first. */
-export async function startLoneMember({ main = MAIN, stdio, env, options, before = ':' }: LoneMemberSettings = {}): Promise<LoneMember> {
+export async function startLoneMember({
+  main = MAIN,
+  stdio,
+  env,
+  options,
+  before = ':',
+}: LoneMemberSettings = {}): Promise<LoneMember> {
   const free = await freePorts(PORT_NAMES.length)
   const ports = Object.fromEntries(PORT_NAMES.map((name, i) => [name, free[i]])) as LoneMember['ports']
   const flags = {
@@ -40,7 +46,12 @@ export async function startLoneMember({ main = MAIN, stdio, env, options, before
     'stop-timeout-ms': 10_000,
     ...options,
   }
-  const argv = [process.execPath, ...NODE_FLAGS, main, ...Object.entries(flags).map(([name, value]) => `--${name}=${value}`)]
+  const argv = [
+    process.execPath,
+    ...NODE_FLAGS,
+    main,
+    ...Object.entries(flags).map(([name, value]) => `--${name}=${value}`),
+  ]
   const child = spawn('sh', ['-c', `${before}; exec "$@"`, 'sh', ...argv], {
     stdio: stdio ?? ['ignore', 'ignore', 'inherit'],
     env: { ...process.env, ...env },
@@ -57,7 +68,10 @@ export async function startLoneMember({ main = MAIN, stdio, env, options, before
 }
 
 /** Stops the member, and returns its exit code and signal. Fails after a timeout. */
-export async function stop({ child }: LoneMember, signal: NodeJS.Signals = 'SIGTERM'): Promise<[number | null, NodeJS.Signals | null]> {
+export async function stop(
+  { child }: LoneMember,
+  signal: NodeJS.Signals = 'SIGTERM',
+): Promise<[number | null, NodeJS.Signals | null]> {
   child.kill(signal)
   await until(async () => hasEnded(child), 12_000, `the member to end after ${signal}`)
   return [child.exitCode, child.signalCode]

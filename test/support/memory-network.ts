@@ -102,7 +102,8 @@ export class MemoryNetwork {
     host.clock.kill()
     this.#hosts.delete(name)
     for (const wire of [...this.#streams]) {
-      if (wire.touches(host)) this.#clock.after(silent ? STREAM_BREAKS_AFTER_MS : this.delay(), () => wire.break('reset'))
+      if (wire.touches(host))
+        this.#clock.after(silent ? STREAM_BREAKS_AFTER_MS : this.delay(), () => wire.break('reset'))
     }
   }
 
@@ -273,7 +274,13 @@ class Wire {
   readonly #early: Buffer[] = []
   readonly #stalled = { out: [] as Buffer[], back: [] as Buffer[] }
 
-  constructor(network: MemoryNetwork, clock: FakeClock, dialler: MemoryHost, channel: Channel, handlers: MessageStreamHandlers) {
+  constructor(
+    network: MemoryNetwork,
+    clock: FakeClock,
+    dialler: MemoryHost,
+    channel: Channel,
+    handlers: MessageStreamHandlers,
+  ) {
     this.#network = network
     this.#clock = clock
     this.#dialler = dialler
@@ -333,7 +340,9 @@ class Wire {
         this.#finish()
         const other = direction === 'out' ? this.#acceptor : this.#dialler
         const handlers = direction === 'out' ? this.#acceptorHandlers : this.#diallerHandlers
-        this.#clock.after(this.#network.delay(), () => other?.clock.run(() => handlers?.closed('ended by the other side')))
+        this.#clock.after(this.#network.delay(), () =>
+          other?.clock.run(() => handlers?.closed('ended by the other side')),
+        )
       },
     }
   }

@@ -85,12 +85,38 @@ export class Network {
   /** Drops all packets from `others` at `host`, but not in the other direction. */
   deafen(host: number, others: readonly number[]): void {
     for (const other of others)
-      run('ip', ['netns', 'exec', this.#host(host), 'iptables', '-w', '-A', 'INPUT', '-s', this.address(other), '-j', 'DROP'])
+      run('ip', [
+        'netns',
+        'exec',
+        this.#host(host),
+        'iptables',
+        '-w',
+        '-A',
+        'INPUT',
+        '-s',
+        this.address(other),
+        '-j',
+        'DROP',
+      ])
   }
 
   /** Drops all packets for a TCP port at the firewall of `host`. */
   block(host: number, port: number): void {
-    run('ip', ['netns', 'exec', this.#host(host), 'iptables', '-w', '-A', 'INPUT', '-p', 'tcp', '--dport', `${port}`, '-j', 'DROP'])
+    run('ip', [
+      'netns',
+      'exec',
+      this.#host(host),
+      'iptables',
+      '-w',
+      '-A',
+      'INPUT',
+      '-p',
+      'tcp',
+      '--dport',
+      `${port}`,
+      '-j',
+      'DROP',
+    ])
   }
 
   /** Ends all of these restrictions for the host. */
@@ -115,7 +141,12 @@ export class Network {
   #make(hosts: number): void {
     ip(['netns', 'add', this.#server])
     ip(['link', 'add', this.#prefix, 'type', 'veth', 'peer', 'name', 'up0', 'netns', this.#server])
-    const server = ['link add bridge type bridge', 'link set bridge up', 'link set up0 master bridge', 'link set up0 up']
+    const server = [
+      'link add bridge type bridge',
+      'link set bridge up',
+      'link set up0 master bridge',
+      'link set up0 up',
+    ]
     for (let host = 0; host < hosts; host++) {
       ip(['netns', 'add', this.#host(host)])
       server.push(
@@ -126,7 +157,10 @@ export class Network {
     }
     ip(['-n', this.#server, '-batch', '-'], server)
     for (let host = 0; host < hosts; host++)
-      ip(['-n', this.#host(host), '-batch', '-'], ['link set lo up', `addr add ${this.address(host)}/24 dev eth0`, 'link set eth0 up'])
+      ip(
+        ['-n', this.#host(host), '-batch', '-'],
+        ['link set lo up', `addr add ${this.address(host)}/24 dev eth0`, 'link set eth0 up'],
+      )
     ip(['-batch', '-'], [`addr add ${this.#subnet}.1/24 dev ${this.#prefix}`, `link set ${this.#prefix} up`])
   }
 }

@@ -70,7 +70,9 @@ export class NetworkedMembers {
     const found = (other: number): string => advertised?.(other) ?? this.network.address(other)
     const flags: Flags = {
       name: this.name(host),
-      seeds: Array.from({ length: seeds }, (_, other) => `${this.name(other)}=${found(other)}:${GOSSIP_PORT}`).join(','),
+      seeds: Array.from({ length: seeds }, (_, other) => `${this.name(other)}=${found(other)}:${GOSSIP_PORT}`).join(
+        ',',
+      ),
       host: '*',
       'protected-mode': 'off',
       'advertise-host': found(host),
@@ -79,7 +81,13 @@ export class NetworkedMembers {
       'log-level': 'info',
       ...given,
     }
-    const [command = '', ...words] = [...(wrap?.(host) ?? []), ...this.network.on(host), process.execPath, ...NODE_FLAGS, MAIN]
+    const [command = '', ...words] = [
+      ...(wrap?.(host) ?? []),
+      ...this.network.on(host),
+      process.execPath,
+      ...NODE_FLAGS,
+      MAIN,
+    ]
     const args = [...words, ...Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)]
     const child = spawn(command, args, { stdio: ['ignore', 'pipe', 'pipe'] })
     for (const pipe of [child.stdout, child.stderr]) {
@@ -114,7 +122,8 @@ export class NetworkedMembers {
           const { unservedSlots, uncopiedSlots, members } = await this.report(host)
           const live = members.filter(({ state }) => state === 'alive' || state === 'suspect')
           if (unservedSlots > 0 || (uncopiedSlots > 0 && copied)) return false
-          if (live.length !== count || live.some(({ state, figures }) => state !== 'alive' || figures === null)) return false
+          if (live.length !== count || live.some(({ state, figures }) => state !== 'alive' || figures === null))
+            return false
         }
         return true
       },

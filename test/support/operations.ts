@@ -11,11 +11,27 @@ import type { Version } from '../../src/model/version.ts'
 export type Change = Partial<
   Pick<
     Operation,
-    'flags' | 'condition' | 'expiry' | 'expiryMs' | 'ack' | 'maxStaleMs' | 'kind' | 'offset' | 'ms' | 'counter' | 'writer' | 'timing'
+    | 'flags'
+    | 'condition'
+    | 'expiry'
+    | 'expiryMs'
+    | 'ack'
+    | 'maxStaleMs'
+    | 'kind'
+    | 'offset'
+    | 'ms'
+    | 'counter'
+    | 'writer'
+    | 'timing'
   >
 >
 
-export function operationOf(code: number, key: string | Buffer, value: string | Buffer = '', change: Change = {}): Operation {
+export function operationOf(
+  code: number,
+  key: string | Buffer,
+  value: string | Buffer = '',
+  change: Change = {},
+): Operation {
   return Object.assign(new Operation().reset(code).setKey(Buffer.from(key)).setValue(Buffer.from(value)), change)
 }
 
@@ -68,7 +84,19 @@ function tell(outcome: Outcome): Told {
           expiresAtMs: entry.expiresAtMs,
           version: textOf(entry),
         }
-  return { error, existed, written, entry: told, length, idleMs, frequency, version: textOf(outcome), ms, counter, writer }
+  return {
+    error,
+    existed,
+    written,
+    entry: told,
+    length,
+    idleMs,
+    frequency,
+    version: textOf(outcome),
+    ms,
+    counter,
+    writer,
+  }
 }
 
 /** The calls of a cache, and their results so far. */

@@ -35,7 +35,11 @@ export class Processes {
   readonly #children: ChildProcess[] = []
 
   /** `flags` apply to every member. All members listen on `host`. */
-  constructor(names: readonly string[], flags: Readonly<Record<string, string | number>> = {}, host: string = '127.0.0.1') {
+  constructor(
+    names: readonly string[],
+    flags: Readonly<Record<string, string | number>> = {},
+    host: string = '127.0.0.1',
+  ) {
     this.#names = names
     this.#flags = flags
     this.#host = host
@@ -44,7 +48,8 @@ export class Processes {
 
   async startAll(): Promise<void> {
     const ports = await freePorts(this.#names.length * PORTS_EACH)
-    for (const [i, name] of this.#names.entries()) this.#ports.set(name, ports.slice(i * PORTS_EACH, (i + 1) * PORTS_EACH))
+    for (const [i, name] of this.#names.entries())
+      this.#ports.set(name, ports.slice(i * PORTS_EACH, (i + 1) * PORTS_EACH))
     for (const name of this.#names) this.start(name)
     for (const name of this.#names) await this.ready(name)
   }
@@ -52,8 +57,19 @@ export class Processes {
   /** Starts a new process for a name, on the same ports. */
   start(name: string): Process {
     const ports = this.#ports.get(name) as readonly number[]
-    const [http, gossip, peer, admin, resp, text, grpc, cluster] = ports as [number, number, number, number, number, number, number, number]
-    const seeds = this.#names.map((other) => `${other}=${this.#urlHost}:${(this.#ports.get(other) as readonly number[])[1]}`).join(',')
+    const [http, gossip, peer, admin, resp, text, grpc, cluster] = ports as [
+      number,
+      number,
+      number,
+      number,
+      number,
+      number,
+      number,
+      number,
+    ]
+    const seeds = this.#names
+      .map((other) => `${other}=${this.#urlHost}:${(this.#ports.get(other) as readonly number[])[1]}`)
+      .join(',')
     const flags = {
       name,
       seeds,
@@ -72,9 +88,13 @@ export class Processes {
       'log-level': 'warn',
       ...this.#flags,
     }
-    const child = spawn(process.execPath, [...NODE_FLAGS, MAIN, ...Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)], {
-      stdio: ['ignore', 'inherit', 'inherit'],
-    })
+    const child = spawn(
+      process.execPath,
+      [...NODE_FLAGS, MAIN, ...Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)],
+      {
+        stdio: ['ignore', 'inherit', 'inherit'],
+      },
+    )
     this.#children.push(child)
     const member = {
       name,

@@ -102,7 +102,10 @@ export class RawClient {
       this.#wanted = count
       this.#settle = { resolve, reject }
     })
-    const late = setTimeout(() => this.#fail(new Error(`${this.#replies.length} of ${count} replies came in time`)), this.#answerMs)
+    const late = setTimeout(
+      () => this.#fail(new Error(`${this.#replies.length} of ${count} replies came in time`)),
+      this.#answerMs,
+    )
     for (const chunk of chunks) {
       this.#socket.write(chunk)
       await new Promise((resolve) => setImmediate(resolve))

@@ -45,12 +45,16 @@ export class RedisTwin {
    */
   async run(commands: readonly (readonly Argument[])[], alike: Alike = alikeByName): Promise<void> {
     const input = Buffer.concat(commands.map(encodeCommand))
-    const [wanted, answered] = await Promise.all([this.theirs, this.ours].map((client) => client.exchange([input], commands.length)))
+    const [wanted, answered] = await Promise.all(
+      [this.theirs, this.ours].map((client) => client.exchange([input], commands.length)),
+    )
     for (const [i, command] of commands.entries()) {
       this.#sent.push(shown(command.join(' ')))
       const [one, other] = [wanted?.[i] as Buffer, answered?.[i] as Buffer]
       if (alike(command, one, other)) continue
-      throw new Error(`${this.#sent.slice(-SHOWN).join('\n')}\nredis-server: ${shown(one)}\njackdaw:      ${shown(other)}`)
+      throw new Error(
+        `${this.#sent.slice(-SHOWN).join('\n')}\nredis-server: ${shown(one)}\njackdaw:      ${shown(other)}`,
+      )
     }
     this.#sent.splice(0, this.#sent.length - SHOWN)
   }

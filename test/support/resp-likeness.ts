@@ -54,7 +54,8 @@ function near(one: Buffer, other: Buffer, tolerance: number): boolean {
 
 function sameSet(one: readonly Buffer[] | null, other: readonly Buffer[] | null): boolean {
   if (one === null || other === null || one.length !== other.length) return false
-  const sorted = (elements: readonly Buffer[]): string => JSON.stringify(elements.map((bytes) => bytes.toString('latin1')).sort())
+  const sorted = (elements: readonly Buffer[]): string =>
+    JSON.stringify(elements.map((bytes) => bytes.toString('latin1')).sort())
   return sorted(one) === sorted(other)
 }
 
@@ -70,7 +71,11 @@ function samePage(one: readonly Buffer[] | null, other: readonly Buffer[] | null
   return cursor.equals(otherCursor) && sameSet(elementsOf(keys), elementsOf(otherKeys))
 }
 
-function sameResults(queued: readonly Likeness[], one: readonly Buffer[] | null, other: readonly Buffer[] | null): boolean {
+function sameResults(
+  queued: readonly Likeness[],
+  one: readonly Buffer[] | null,
+  other: readonly Buffer[] | null,
+): boolean {
   if (one === null || other === null || one.length !== queued.length || other.length !== queued.length) return false
   return queued.every((likeness, i) => alike(likeness, [], one[i] as Buffer, other[i] as Buffer))
 }

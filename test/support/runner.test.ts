@@ -10,7 +10,8 @@ const test = suite('runner')
 
 const runner = fileURLToPath(new URL('./runner.ts', import.meta.url))
 const fixture = (name: string) => fileURLToPath(new URL(`./fixtures/${name}.fixture.ts`, import.meta.url))
-const run = (name: string): Promise<Outcome> => runFile(fixture(name), { fileMs: name === 'hang' ? 1_500 : 30_000, exitMs: 500 })
+const run = (name: string): Promise<Outcome> =>
+  runFile(fixture(name), { fileMs: name === 'hang' ? 1_500 : 30_000, exitMs: 500 })
 
 test('a file with successful tests passes', async () => {
   const { passed, failed, complaint } = await run('passes')

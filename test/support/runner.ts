@@ -75,7 +75,8 @@ function judge(output: string, ending: string | null): Outcome {
     return { total: Number(match[1]), passed: Number(match[2]), skipped: Number(match[3]) }
   })
   const summary = summaries[0]
-  if (summary === undefined) return { passed: 0, failed: 1, complaint: `no summary: ${ending ?? 'nothing ran'}`, output }
+  if (summary === undefined)
+    return { passed: 0, failed: 1, complaint: `no summary: ${ending ?? 'nothing ran'}`, output }
   const { total, passed, skipped } = summary
   const complaints: string[] = []
   if (summaries.length > 1) complaints.push(`${summaries.length} summaries: the suites did not run as one`)
@@ -110,7 +111,10 @@ function runProcess(args: readonly string[], deadlines: Deadlines): Promise<{ ou
       if (summed || output.search(SUMMARY) === -1) return
       summed = true
       clearTimeout(deadline)
-      deadline = setTimeout(() => expire(`still alive ${deadlines.exitMs} ms after its summary: something is left open`), deadlines.exitMs)
+      deadline = setTimeout(
+        () => expire(`still alive ${deadlines.exitMs} ms after its summary: something is left open`),
+        deadlines.exitMs,
+      )
     }
     child.stdout.setEncoding('utf8').on('data', take)
     child.stderr.setEncoding('utf8').on('data', take)

@@ -60,7 +60,8 @@ export class Workload {
       confirmed: 0,
     }))
     cluster.clock.observer = () => this.#checkExecutors()
-    for (const client of this.#clients) this.#cluster.clock.after(cluster.random.next() * options.intervalMs, () => this.#write(client))
+    for (const client of this.#clients)
+      this.#cluster.clock.after(cluster.random.next() * options.intervalMs, () => this.#write(client))
   }
 
   get errorCount(): number {
@@ -133,7 +134,8 @@ export class Workload {
         const number = Number(value ?? 0)
         const at = `${(this.#cluster.clock.now() / 1000).toFixed(3)} s: ${client.key} (slot ${client.slot}) through ${instance.name}`
         if (error === null && number > client.sent) this.violations.push(`${at}: ${number} was never written`)
-        if (error === null && this.exact && number < promised) this.violations.push(`${at}: ${number} after ${promised} was confirmed`)
+        if (error === null && this.exact && number < promised)
+          this.violations.push(`${at}: ${number} after ${promised} was confirmed`)
         if (error === null && !this.exact && number < promised) client.confirmed = number
         done(error === null ? null : error.code)
         this.#later(() => this.#write(client))
@@ -141,7 +143,11 @@ export class Workload {
     })
   }
 
-  #request(what: string, client: Client, send: (instance: Instance, done: (reason: string | null) => void) => void): void {
+  #request(
+    what: string,
+    client: Client,
+    send: (instance: Instance, done: (reason: string | null) => void) => void,
+  ): void {
     const instances = [...this.#cluster.instances.values()].filter(({ accepting }) => accepting)
     const instance = instances[Math.floor(this.#cluster.random.next() * instances.length)]
     if (instance === undefined) {

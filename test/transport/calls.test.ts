@@ -77,7 +77,13 @@ function pair(): Pair {
 }
 
 /** Makes a call and stores the result, `pending` until there is one. */
-function ask(calls: Calls, name: string, kind: number, text: string, timeoutMs: number = 1000): { outcome: string; times: number } {
+function ask(
+  calls: Calls,
+  name: string,
+  kind: number,
+  text: string,
+  timeoutMs: number = 1000,
+): { outcome: string; times: number } {
   const asked = { outcome: 'pending', times: 0 }
   calls.call(name, kind, Buffer.from(text), timeoutMs, (failure, body) => {
     asked.times++
@@ -389,7 +395,14 @@ test('calls work in both directions over real links, also after a reconnect', ()
     const host = new HostClock(clock)
     const self = { name, generation: i + 1 }
     const streams = network.host(name, host).streams(1)
-    const links = new Links({ self: () => self, clusterId: 'flock', streams, clock: host, random: new SeededRandom(i), logger: SILENT })
+    const links = new Links({
+      self: () => self,
+      clusterId: 'flock',
+      streams,
+      clock: host,
+      random: new SeededRandom(i),
+      logger: SILENT,
+    })
     const calls = new Calls(host, SILENT)
     links.use('request', calls)
     calls.handle(7, (from, body, respond) => respond?.(Buffer.from(`${name} to ${from.name}: ${body}`)))

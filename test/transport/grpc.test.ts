@@ -9,7 +9,12 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { decodePayload, encodePayload, GrpcStreams } from '../../src/transport/grpc.ts'
-import { CHANNELS, type Channel, type MessageStream, type MessageStreamHandlers } from '../../src/transport/transport.ts'
+import {
+  CHANNELS,
+  type Channel,
+  type MessageStream,
+  type MessageStreamHandlers,
+} from '../../src/transport/transport.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 
 const test = suite('grpc')
@@ -211,7 +216,10 @@ test('closing a listener breaks its streams, and the dialler can reconnect when 
   await b.listen('127.0.0.1', port)
   const second = dial(a, `127.0.0.1:${port}`, 'request')
   second.stream?.send(Buffer.from('2'))
-  await until(() => arrived.at(-1)?.messages.some((message) => String(message) === '2') === true, 'the new stream to arrive')
+  await until(
+    () => arrived.at(-1)?.messages.some((message) => String(message) === '2') === true,
+    'the new stream to arrive',
+  )
   a.close()
   b.close()
 })
@@ -340,7 +348,8 @@ for (const [what, hex] of MALFORMED) {
 
 test('a message that is truncated at any byte except the first is rejected', () => {
   const whole = encodePayload(Buffer.alloc(200, 1))
-  for (let length = 1; length < whole.length; length++) assert.throws(() => decodePayload(whole.subarray(0, length)), /peer message/)
+  for (let length = 1; length < whole.length; length++)
+    assert.throws(() => decodePayload(whole.subarray(0, length)), /peer message/)
 })
 
 test('the header is written before the message if there is space, otherwise the message is copied', () => {

@@ -44,7 +44,8 @@ class Party {
           this.dialTimes.push(base.now())
           return streams.dial(to, channel, handlers)
         },
-        onStream: (accept) => streams.onStream((stream, channel) => accept(stream, channel, () => this.introductions++)),
+        onStream: (accept) =>
+          streams.onStream((stream, channel) => accept(stream, channel, () => this.introductions++)),
       },
       clock: this.clock,
       random: new SeededRandom(generation),
@@ -90,7 +91,12 @@ interface Pair {
 function pair(clusters: { readonly a?: string; readonly b?: string } = {}): Pair {
   const clock = new FakeClock()
   const network = new MemoryNetwork(clock, new SeededRandom(1))
-  return { clock, network, a: new Party(clock, network, 'a', 11, clusters.a), b: new Party(clock, network, 'b', 22, clusters.b) }
+  return {
+    clock,
+    network,
+    a: new Party(clock, network, 'a', 11, clusters.a),
+    b: new Party(clock, network, 'b', 22, clusters.b),
+  }
 }
 
 const address = (party: Party): Address => `${party.host}:${PORT}`
@@ -107,7 +113,10 @@ function connected(): Pair {
 /** A raw stream without `Links`, which sends any data and records the responses. */
 function raw(from: Party, to: Party, first: Buffer, clock: FakeClock): { stream: MessageStream; answers: Buffer[] } {
   const answers: Buffer[] = []
-  const stream = from.streams.dial(address(to), 'replication', { message: (message) => answers.push(message), closed: () => {} })
+  const stream = from.streams.dial(address(to), 'replication', {
+    message: (message) => answers.push(message),
+    closed: () => {},
+  })
   stream.send(first)
   clock.advance(50)
   return { stream, answers }
@@ -160,8 +169,16 @@ test('messages are delivered in both directions, in order', () => {
     b.acceptedLinks[0]?.send(Buffer.from(`re ${text}`))
   }
   clock.advance(50)
-  assert.equal(a.heard.slice(1), ['dialled replication b/22: re 1', 'dialled replication b/22: re 2', 'dialled replication b/22: re 3'])
-  assert.equal(b.heard.slice(1), ['accepted replication a/11: 1', 'accepted replication a/11: 2', 'accepted replication a/11: 3'])
+  assert.equal(a.heard.slice(1), [
+    'dialled replication b/22: re 1',
+    'dialled replication b/22: re 2',
+    'dialled replication b/22: re 3',
+  ])
+  assert.equal(b.heard.slice(1), [
+    'accepted replication a/11: 1',
+    'accepted replication a/11: 2',
+    'accepted replication a/11: 3',
+  ])
 })
 
 test('keeping a peer twice has no effect', () => {
@@ -189,7 +206,12 @@ test('a rejection does not reveal the cluster, the member or its process, and th
   const { clock, a, b } = pair({ b: 'secretive' })
   b.identity = { name: 'hidden', generation: 987_654 }
   b.use('replication')
-  for (const fields of [{}, { cluster: 'secretive' }, { cluster: 'secretive', to: { name: 'hidden', generation: 1 } }, { max: 0 }]) {
+  for (const fields of [
+    {},
+    { cluster: 'secretive' },
+    { cluster: 'secretive', to: { name: 'hidden', generation: 1 } },
+    { max: 0 },
+  ]) {
     const told = verdict(raw(a, b, hello(fields), clock).answers[0]).why as string
     for (const secret of ['secretive', 'hidden', '987654']) assert.not(told.includes(secret), told)
   }

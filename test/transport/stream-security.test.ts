@@ -102,7 +102,8 @@ test('members with a common key exchange messages of any size, and the network c
   const echo = await new Echo(security([OLD, NEW])).listen()
   const { server, port, sent } = await recorder(echo.port)
   const dialler = new GrpcStreams(new SystemClock(), security([NEW, OLD]))
-  for (const length of [0, 5, 20_000, 3_000_000]) assert.is(await ask(dialler, port, Buffer.alloc(length, 'secret')), 'echo')
+  for (const length of [0, 5, 20_000, 3_000_000])
+    assert.is(await ask(dialler, port, Buffer.alloc(length, 'secret')), 'echo')
   assert.is(echo.heard.length, 4)
   assert.ok(Buffer.concat(sent).length > 3_000_000)
   assert.not.ok(Buffer.concat(sent).includes('secret'))
@@ -173,7 +174,10 @@ test('a TLS session cannot be resumed, because it would outlive its key', async 
     () => existsSync(session),
     [...ciphers, '-psk_identity', derived('identity', 8), '-psk', derived('key', 32), '-sess_out', session],
   )
-  assert.match(await output((text) => /Verify return code/.test(text), [...ciphers, '-sess_in', session]), /handshake failure/)
+  assert.match(
+    await output((text) => /Verify return code/.test(text), [...ciphers, '-sess_in', session]),
+    /handshake failure/,
+  )
   echo.streams.close()
   rmSync(dirname(session), { recursive: true })
 })
@@ -216,7 +220,8 @@ test('a stranger cannot fill the memory or block members', async () => {
   const echo = await new Echo(security([OLD])).listen()
   const strangers = Array.from({ length: 200 }, () => connect(echo.port, '127.0.0.1').on('error', () => {}))
   // The beginning of a TLS record of 16 KiB with a handshake message of 16 MiB.
-  for (const stranger of strangers) stranger.write(Buffer.concat([Buffer.from('160301400001ffffff', 'hex'), Buffer.alloc(50_000)]))
+  for (const stranger of strangers)
+    stranger.write(Buffer.concat([Buffer.from('160301400001ffffff', 'hex'), Buffer.alloc(50_000)]))
   const dialler = new GrpcStreams(new SystemClock(), security([OLD]))
   assert.is(await ask(dialler, echo.port), 'echo')
   for (const stranger of strangers) await ended(stranger)

@@ -47,7 +47,10 @@ async function closed(socket: Socket): Promise<void> {
 }
 
 /** Runs `body` with a client and a server that returns each message, and closes both. */
-async function between(body: (a: TcpExchanges, b: TcpExchanges) => Promise<void>, options: Partial<TcpOptions> = {}): Promise<void> {
+async function between(
+  body: (a: TcpExchanges, b: TcpExchanges) => Promise<void>,
+  options: Partial<TcpOptions> = {},
+): Promise<void> {
   const [a, b] = [await open(), await open(options)]
   b.onExchange((message, _from, respond) => respond(Buffer.concat([Buffer.from('re: '), message])))
   try {

@@ -47,7 +47,13 @@ export class BatchRunner {
   readonly #written = new Entry()
   readonly #handle = new EntryHandle()
 
-  constructor(context: Context, largeWrites: LargeWrites, operations: OperationRunner, check: OperationCheck, counters: Counters) {
+  constructor(
+    context: Context,
+    largeWrites: LargeWrites,
+    operations: OperationRunner,
+    check: OperationCheck,
+    counters: Counters,
+  ) {
     this.#context = context
     this.#largeWrites = largeWrites
     this.#operations = operations
@@ -62,7 +68,8 @@ export class BatchRunner {
     const ownership = this.#context.ownership
     if (ownership.fenced || ownership.hasIncompleteSlots || ownership.hasLockedSlots) return 0
     // If another member serves the first key, it usually serves the others too.
-    if (count === 0 || !ownership.isPrimary(slotOf(run.buffer, run.keyStart[0] as number, run.keyEnd[0] as number))) return 0
+    if (count === 0 || !ownership.isPrimary(slotOf(run.buffer, run.keyStart[0] as number, run.keyEnd[0] as number)))
+      return 0
     const mayWrite = !ownership.refusesWrites
     const nowMs = this.#context.hybrid.physicalMs()
     const found = this.#found

@@ -90,7 +90,15 @@ export class Executor {
     const refusal = this.#operations.refusalOf(list)
     if (this.#ownership.refusesWrites && list.some(({ code }) => operationRow(code)?.writes)) done(writesRefused())
     else if (refusal !== null) done(unchangedError(refusal))
-    else this.#confirmed(() => this.#operations.runAll(list, each), slot, strongestAck(list), confirmMs, list[0]?.timing ?? null, done)
+    else
+      this.#confirmed(
+        () => this.#operations.runAll(list, each),
+        slot,
+        strongestAck(list),
+        confirmMs,
+        list[0]?.timing ?? null,
+        done,
+      )
   }
 
   /** Runs a function of several operations without interruption. */
@@ -110,7 +118,14 @@ export class Executor {
   }
 
   /** Calls `run`, unless no replica could acknowledge its writes, and waits for them. */
-  #confirmed(run: () => Effect, slot: number, ack: AckMode, confirmMs: number, timing: Timing | null, done: Done): void {
+  #confirmed(
+    run: () => Effect,
+    slot: number,
+    ack: AckMode,
+    confirmMs: number,
+    timing: Timing | null,
+    done: Done,
+  ): void {
     if (ack !== ACK_LOCAL && !this.#ownership.hasReplica(slot)) {
       done(noReplicas())
       return
@@ -140,7 +155,10 @@ export class Executor {
 
 /** The acknowledgement of a transaction: the strongest one that its writes ask for. */
 export function strongestAck(list: readonly Operation[]): AckMode {
-  return list.reduce<AckMode>((most, { code, ack }) => (operationRow(code)?.writes && ack > most ? ack : most), ACK_LOCAL)
+  return list.reduce<AckMode>(
+    (most, { code, ack }) => (operationRow(code)?.writes && ack > most ? ack : most),
+    ACK_LOCAL,
+  )
 }
 
 /** Passes the error of an outcome as the error. */

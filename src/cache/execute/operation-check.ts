@@ -48,7 +48,8 @@ export class OperationCheck {
     const { ownership, limits } = this.#context
     const { maxKeyBytes } = limits
     const storesCollection = isCollection(operation.kind)
-    const maxValueBytes = storesCollection || code === OPERATION_READ_COLLECTION ? MAX_COLLECTION_BYTES : limits.maxValueBytes
+    const maxValueBytes =
+      storesCollection || code === OPERATION_READ_COLLECTION ? MAX_COLLECTION_BYTES : limits.maxValueBytes
     const keyBytes = keyEnd - keyStart - (operation.isStored && operation.key[keyStart] === 0 ? PREFIX_BYTES : 0)
     if (keyBytes > maxKeyBytes || keyEnd === keyStart) return keyRefusal(keyBytes, maxKeyBytes)
     if (code === OPERATION_GET) return null
@@ -64,7 +65,8 @@ export class OperationCheck {
     if (operation.tagsLength > 0 && this.#topology.featureLevel < RULES_LEVEL)
       return new CacheError('TRY_AGAIN', 'a member of an earlier version does not support tags')
     const valueBytes = valueEnd - valueStart
-    if (operationRow(code)?.twoKeys && (valueBytes > maxKeyBytes || valueBytes === 0)) return keyRefusal(valueBytes, maxKeyBytes)
+    if (operationRow(code)?.twoKeys && (valueBytes > maxKeyBytes || valueBytes === 0))
+      return keyRefusal(valueBytes, maxKeyBytes)
     if (valueBytes > maxValueBytes)
       return new CacheError('VALUE_TOO_LARGE', `the value has ${valueBytes} bytes, over the limit of ${maxValueBytes}`)
     if (expiry === EXPIRY_NONE) return null
@@ -84,7 +86,10 @@ export class OperationCheck {
     // EXPIRE with a past time deletes the key. SET with a past time is an error.
     const positive = code !== OPERATION_SET || expiry === EXPIRY_AT || expiryMs > 0
     if (positive && from + expiryMs <= MAX_EXPIRY_MS && expiryMs >= -MAX_EXPIRY_MS) return null
-    return new CacheError('TTL_INVALID', `the time to live is above 0 and at most ${MAX_EXPIRY_MS - Math.floor(from)} ms`)
+    return new CacheError(
+      'TTL_INVALID',
+      `the time to live is above 0 and at most ${MAX_EXPIRY_MS - Math.floor(from)} ms`,
+    )
   }
 }
 
@@ -95,12 +100,18 @@ function prefixRefusal({ length }: Buffer): CacheError | null {
 }
 
 function keyRefusal(bytes: number, maxKeyBytes: number): CacheError {
-  return new CacheError('KEY_INVALID', bytes === 0 ? 'the key is empty' : `the key has ${bytes} bytes, over the limit of ${maxKeyBytes}`)
+  return new CacheError(
+    'KEY_INVALID',
+    bytes === 0 ? 'the key is empty' : `the key has ${bytes} bytes, over the limit of ${maxKeyBytes}`,
+  )
 }
 
 /** The error for writes in a minority partition. */
 export function writesRefused(): CacheError {
-  return new CacheError('PARTITIONED', 'this member sees less than half of the cluster: writes are refused, nothing was written')
+  return new CacheError(
+    'PARTITIONED',
+    'this member sees less than half of the cluster: writes are refused, nothing was written',
+  )
 }
 
 /**
@@ -108,5 +119,8 @@ export function writesRefused(): CacheError {
  * up and written the key again.
  */
 export function unknownAge(): CacheError {
-  return new CacheError('TRY_AGAIN', 'this member was suspended and does not know when the request was sent: nothing was written')
+  return new CacheError(
+    'TRY_AGAIN',
+    'this member was suspended and does not know when the request was sent: nothing was written',
+  )
 }

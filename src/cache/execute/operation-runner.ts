@@ -436,9 +436,12 @@ export class OperationRunner {
     const error = commands.run(value, valueStart, valueEnd, this.#live ? found : null)
     if (error !== null) return this.#fail(error)
     const { collection, count, effect, results } = commands
-    const answer = this.#answer.setKey(operation.key, operation.keyStart, operation.keyEnd).setValue(results.buffer, 0, results.length)
+    const answer = this.#answer
+      .setKey(operation.key, operation.keyStart, operation.keyEnd)
+      .setValue(results.buffer, 0, results.length)
     // Counts the access, or the miss.
-    if (isRead) this.#store.get(operation.key, operation.keyStart, operation.keyEnd, this.#nowMs, found, slot, this.handle)
+    if (isRead)
+      this.#store.get(operation.key, operation.keyStart, operation.keyEnd, this.#nowMs, found, slot, this.handle)
     if (!commands.changed) this.#unwritten(answer)
     else if (collection.length === 0) this.#bury(operation, slot, answer)
     else if (collection.end - collection.start > MAX_COLLECTION_BYTES) return this.#fail('VALUE_TOO_LARGE')
@@ -534,7 +537,9 @@ export class OperationRunner {
     result.frequency = facts.frequency ?? -1
     const { tags, tagsStart, tagsLength } = this.found
     if ((flags & HEAD) !== 0)
-      result.entry = this.#answer.setKey(key, keyStart, keyEnd).setValue(Buffer.from(tags.subarray(tagsStart, tagsStart + tagsLength)))
+      result.entry = this.#answer
+        .setKey(key, keyStart, keyEnd)
+        .setValue(Buffer.from(tags.subarray(tagsStart, tagsStart + tagsLength)))
     return result
   }
 
@@ -629,19 +634,28 @@ export class OperationRunner {
   }
 
   /** Writes the value in `#written` under the key of the operation. */
-  #write(operation: Operation, slot: number, kind: ValueKind, expiresAtMs: number, answer: Entry | null, delta?: Delta): Outcome {
+  #write(
+    operation: Operation,
+    slot: number,
+    kind: ValueKind,
+    expiresAtMs: number,
+    answer: Entry | null,
+    delta?: Delta,
+  ): Outcome {
     const entry = this.#written
     entry.tombstone = false
     entry.needsTombstone = false
     entry.kind = kind
     entry.expiresAtMs = expiresAtMs
     entry.event =
-      (operation.code === OPERATION_WRITE_COLLECTION ? this.#commands.event : eventOf(operation)) + (this.#live ? 0 : EVENT_NEW_KEY)
+      (operation.code === OPERATION_WRITE_COLLECTION ? this.#commands.event : eventOf(operation)) +
+      (this.#live ? 0 : EVENT_NEW_KEY)
     entry.setKey(operation.key, operation.keyStart, operation.keyEnd)
     const isSet = operation.code === OPERATION_SET
     entry.tagsLength = 0
     if (isSet && operation.tagsLength > 0) this.#stampTags(entry.copyTags(operation))
-    else if (this.#live && this.found.tagsLength > 0 && (!isSet || (operation.flags & KEEP_TAGS) !== 0)) entry.copyTags(this.found)
+    else if (this.#live && this.found.tagsLength > 0 && (!isSet || (operation.flags & KEEP_TAGS) !== 0))
+      entry.copyTags(this.found)
     if (!this.#put(entry, this.#known ? this.found : null, slot, this.handle, delta)) return this.#fail('OUT_OF_MEMORY')
     const result = this.#result
     result.written = true
@@ -658,7 +672,8 @@ export class OperationRunner {
     }
     const stamp = { ms: this.#versionMs === 0 ? this.#nowMs : this.#versionMs, counter: 0 }
     const rule = this.#store.tagRules.latest(entry)
-    const isLate = rule !== null && this.#versionMs !== 0 && rule.ms > this.#versionMs + this.#hybrid.skewMs + FLUSH_MARGIN_MS
+    const isLate =
+      rule !== null && this.#versionMs !== 0 && rule.ms > this.#versionMs + this.#hybrid.skewMs + FLUSH_MARGIN_MS
     if (rule !== null && !isLate) raiseAbove(stamp, rule)
     setTagStamp(entry, stamp)
   }
@@ -723,7 +738,8 @@ function lastingUntil(expiresAtMs: number): number {
 /** An operation of another member can have any `offset`. */
 function hasValue(found: Entry, { value, valueStart, valueEnd, offset }: Operation): boolean {
   return (
-    valueStart + offset <= valueEnd && value.compare(found.value, found.valueStart, found.valueEnd, valueStart, valueStart + offset) === 0
+    valueStart + offset <= valueEnd &&
+    value.compare(found.value, found.valueStart, found.valueEnd, valueStart, valueStart + offset) === 0
   )
 }
 

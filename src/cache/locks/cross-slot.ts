@@ -67,7 +67,9 @@ export class CrossSlotTransactions {
 
   run(request: CrossSlotRequest): void {
     if (request.keys.length > MAX_LOCKED_KEYS) {
-      request.done(new CacheError('MESSAGE_TOO_LARGE', `a transaction over several slots may have ${MAX_LOCKED_KEYS} keys`))
+      request.done(
+        new CacheError('MESSAGE_TOO_LARGE', `a transaction over several slots may have ${MAX_LOCKED_KEYS} keys`),
+      )
       return
     }
     this.#attempt(request, this.#context.clock.now() + this.#context.forwardTimeoutMs)
@@ -76,7 +78,9 @@ export class CrossSlotTransactions {
   #attempt(request: CrossSlotRequest, deadlineMs: number): void {
     const { ownership, clock, forwardTimeoutMs, hybrid, limits, name, store } = this.#context
     if (clock.now() >= deadlineMs || request.requester?.gone === true) {
-      request.done(new CacheError('TRY_AGAIN', `the keys could not be locked within ${forwardTimeoutMs} ms: nothing was written`))
+      request.done(
+        new CacheError('TRY_AGAIN', `the keys could not be locked within ${forwardTimeoutMs} ms: nothing was written`),
+      )
       return
     }
     request.timing?.enter('queue')
@@ -111,7 +115,9 @@ export class CrossSlotTransactions {
   #byPrimary(keys: readonly Buffer[]): (readonly [string, Buffer[]])[] | null {
     const { ownership, name } = this.#context
     // A slot that is locked here has no route, but its primary is known.
-    const byName = Map.groupBy(keys, (key) => (ownership.isPrimary(slotOf(key)) ? name() : (ownership.route(slotOf(key)) ?? '')))
+    const byName = Map.groupBy(keys, (key) =>
+      ownership.isPrimary(slotOf(key)) ? name() : (ownership.route(slotOf(key)) ?? ''),
+    )
     return byName.has('') ? null : [...byName].sort(([a], [b]) => (a < b ? -1 : 1))
   }
 
@@ -126,7 +132,11 @@ export class CrossSlotTransactions {
     const waitMs = i === 0 ? Math.min(MAX_LOCK_WAIT_MS, attempt.deadlineMs - this.#context.clock.now()) : LOCK_MS / 2
     const locked: CallDone<LockReply> = (failure, reply) => {
       if (failure === 'refused') {
-        this.#abort(attempt, i, new CacheError('CROSS_SLOT', 'a member of an earlier version does not support keys of several slots'))
+        this.#abort(
+          attempt,
+          i,
+          new CacheError('CROSS_SLOT', 'a member of an earlier version does not support keys of several slots'),
+        )
       } else if (reply === null || reply === 'refused') {
         // The lock may have been granted although its answer was lost.
         this.#abort(attempt, i + 1, null)
@@ -164,21 +174,35 @@ export class CrossSlotTransactions {
     const commit = ([name, own]: Attempt['keys'][number], done: (results: Reply<void>[]) => void): void => {
       const slots = new Set(own.map((key) => slotOf(key)))
       const writes = written.filter(({ entry }) => slots.has(slotOf(entry.key, entry.keyStart, entry.keyEnd)))
-      this.#unlock(name, { number, ack: request.ack, ackMs, writes }, forwardTimeoutMs, (result) => done(writes.length > 0 ? [result] : []))
+      this.#unlock(name, { number, ack: request.ack, ackMs, writes }, forwardTimeoutMs, (result) =>
+        done(writes.length > 0 ? [result] : []),
+      )
     }
     gather(keys, commit, (parts) => {
       const results = parts.flat()
-      if (results.length > 0 && results.every((result) => result === 'refused')) this.#retry(request, attempt.deadlineMs)
+      if (results.length > 0 && results.every((result) => result === 'refused'))
+        this.#retry(request, attempt.deadlineMs)
       else request.done(errorOf(results))
     })
   }
 
   /** A call that has certainly not arrived counts as refused. */
-  #unlock(name: string, request: ValueOf<typeof UNLOCK.request>, timeoutMs: number, done: (result: Reply<void>) => void): void {
+  #unlock(
+    name: string,
+    request: ValueOf<typeof UNLOCK.request>,
+    timeoutMs: number,
+    done: (result: Reply<void>) => void,
+  ): void {
     const answered: CallDone<Reply<void>> = (failure, reply) => {
       if (reply !== null) done(reply)
       else if (failure === 'unreachable' || failure === 'busy') done('refused')
-      else done(new CacheError('OUTCOME_UNKNOWN', 'a connection between members broke: the transaction may have been executed'))
+      else
+        done(
+          new CacheError(
+            'OUTCOME_UNKNOWN',
+            'a connection between members broke: the transaction may have been executed',
+          ),
+        )
     }
     if (name === this.#context.name()) this.#locks.unlock(name, request, done)
     else this.#calls.call(name, UNLOCK, request, timeoutMs, answered, true)
@@ -186,14 +210,21 @@ export class CrossSlotTransactions {
 }
 
 function tooSlow(): CacheError {
-  return new CacheError('TRY_AGAIN', `keys of several slots are locked for ${LOCK_MS} ms, which was too short: nothing was written`)
+  return new CacheError(
+    'TRY_AGAIN',
+    `keys of several slots are locked for ${LOCK_MS} ms, which was too short: nothing was written`,
+  )
 }
 
 /** `null` if all parts were written. An error that denies any change must be true for all parts. */
 function errorOf(results: readonly Reply<void>[]): CacheError | null {
   const errors = results.filter((result) => result instanceof CacheError)
-  const unwritten = results.filter((result) => result === 'refused' || (result instanceof CacheError && result.row.touched === 'no')).length
+  const unwritten = results.filter(
+    (result) => result === 'refused' || (result instanceof CacheError && result.row.touched === 'no'),
+  ).length
   if (unwritten > 0 && unwritten < results.length)
-    return new CacheError('OUTCOME_UNKNOWN', 'a part of the transaction was written, and another was not', { cause: errors[0] })
+    return new CacheError('OUTCOME_UNKNOWN', 'a part of the transaction was written, and another was not', {
+      cause: errors[0],
+    })
   return errors[0] ?? null
 }

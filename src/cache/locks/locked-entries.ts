@@ -13,7 +13,9 @@ import type { SlotOwnership } from '../ownership.ts'
 const ENTRY_OVERHEAD_BYTES = 64
 
 export class LockedEntries
-  implements Pick<Store, 'get' | 'peek' | 'describe' | 'hasRoom' | 'rules' | 'tagRules'>, Pick<SlotOwnership, 'write' | 'writesMayWait'>
+  implements
+    Pick<Store, 'get' | 'peek' | 'describe' | 'hasRoom' | 'rules' | 'tagRules'>,
+    Pick<SlotOwnership, 'write' | 'writesMayWait'>
 {
   /** By key, as latin1. */
   readonly #entries = new Map<string, Entry>()
@@ -45,7 +47,8 @@ export class LockedEntries
   /** The entries and leases of a primary. They own their bytes. */
   addLocked(entries: readonly Entry[], leases: readonly Entry[]): void {
     this.#hasLeases ||= leases.length > 0
-    for (const entry of [...entries, ...leases]) this.#entries.set(entry.key.toString('latin1', entry.keyStart, entry.keyEnd), entry)
+    for (const entry of [...entries, ...leases])
+      this.#entries.set(entry.key.toString('latin1', entry.keyStart, entry.keyEnd), entry)
   }
 
   mayHaveLeases(): boolean {
@@ -65,7 +68,9 @@ export class LockedEntries
 
   describe(key: Buffer, start: number, end: number, nowMs: number): EntryInfo | null {
     const found = new Entry()
-    return this.get(key, start, end, nowMs, found) ? { bytes: found.bytes + ENTRY_OVERHEAD_BYTES, idleMs: 0, frequency: null } : null
+    return this.get(key, start, end, nowMs, found)
+      ? { bytes: found.bytes + ENTRY_OVERHEAD_BYTES, idleMs: 0, frequency: null }
+      : null
   }
 
   /** The primaries check their memory when they get the entries. */

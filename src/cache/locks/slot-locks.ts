@@ -17,7 +17,14 @@ import { leaseKey } from '../../model/stored-key.ts'
 import type { Context } from '../context.ts'
 import { notConfirmed, unchangedError } from '../execute/executor.ts'
 import { ACK_ALL, ACK_LOCAL } from '../operation.ts'
-import { LOCK_MS, LOCK_RETRY_MS, MAX_LOCK_WAIT_MS, MAX_LOCKED_BYTES, MAX_LOCKED_KEYS, MAX_WAITING_LOCKS } from '../options.ts'
+import {
+  LOCK_MS,
+  LOCK_RETRY_MS,
+  MAX_LOCK_WAIT_MS,
+  MAX_LOCKED_BYTES,
+  MAX_LOCKED_KEYS,
+  MAX_WAITING_LOCKS,
+} from '../options.ts'
 import { LOCK, type Reply, UNLOCK } from '../remote/call-table.ts'
 import { gather, MemberCalls } from '../remote/member-calls.ts'
 
@@ -59,7 +66,11 @@ export class SlotLocks {
   }
 
   /** See `LOCK`. `from` may be this member. */
-  lock(from: string, { number, waitMs, ack, keys }: ValueOf<typeof LOCK.request>, respond: (reply: LockReply) => void): void {
+  lock(
+    from: string,
+    { number, waitMs, ack, keys }: ValueOf<typeof LOCK.request>,
+    respond: (reply: LockReply) => void,
+  ): void {
     const deadlineMs = this.#context.clock.now() + Math.min(waitMs, MAX_LOCK_WAIT_MS)
     const slots = new Set(keys.map((key) => slotOf(key)))
     const request: LockRequest = { id: `${from} ${number}`, keys, slots, ack, deadlineMs, respond }
@@ -88,7 +99,8 @@ export class SlotLocks {
     const lock: Lock = { slots, timer: clock.after(FETCH_MS + LOCK_MS, () => this.#release(id)) }
     this.#locks.set(id, lock)
     const keysOf = (slot: number): Buffer[] => request.keys.filter((key) => slotOf(key) === slot)
-    const fetch = (slot: number, done: (nothing?: undefined) => void): void => ownership.fetchKeys(keysOf(slot), slot, done)
+    const fetch = (slot: number, done: (nothing?: undefined) => void): void =>
+      ownership.fetchKeys(keysOf(slot), slot, done)
     gather(incomplete, fetch, () => {
       if (this.#locks.get(id) !== lock) {
         respond('refused')
@@ -116,16 +128,26 @@ export class SlotLocks {
     if (bytes <= MAX_LOCKED_BYTES) respond({ entries, leases })
     else {
       this.#release(id)
-      respond(new CacheError('MESSAGE_TOO_LARGE', `the entries of the transaction are over the limit of ${MAX_LOCKED_BYTES} bytes`))
+      respond(
+        new CacheError(
+          'MESSAGE_TOO_LARGE',
+          `the entries of the transaction are over the limit of ${MAX_LOCKED_BYTES} bytes`,
+        ),
+      )
     }
   }
 
   /** See `UNLOCK`. `from` may be this member. */
-  unlock(from: string, { number, ack, ackMs, writes }: ValueOf<typeof UNLOCK.request>, respond: (reply: Reply<void>) => void): void {
+  unlock(
+    from: string,
+    { number, ack, ackMs, writes }: ValueOf<typeof UNLOCK.request>,
+    respond: (reply: Reply<void>) => void,
+  ): void {
     const id = `${from} ${number}`
     const lock = this.#locks.get(id)
     const { ownership } = this.#context
-    const isValid = lock !== undefined && !ownership.fenced && [...lock.slots].every((slot) => ownership.isPrimary(slot))
+    const isValid =
+      lock !== undefined && !ownership.fenced && [...lock.slots].every((slot) => ownership.isPrimary(slot))
     if (!isValid) {
       this.#release(id)
       respond('refused')
@@ -143,11 +165,15 @@ export class SlotLocks {
       else written.add(slot)
     }
     this.#release(id)
-    if (full && written.size > 0) respond(new CacheError('OUTCOME_UNKNOWN', 'the memory limit is reached: some keys were not written'))
+    if (full && written.size > 0)
+      respond(new CacheError('OUTCOME_UNKNOWN', 'the memory limit is reached: some keys were not written'))
     else if (full) respond(unchangedError('OUT_OF_MEMORY'))
     else {
-      const confirm = (slot: number, done: (confirmed: boolean) => void): void => ownership.waitForAck(slot, ack === ACK_ALL, ackMs, done)
-      gather(ack === ACK_LOCAL ? [] : [...written], confirm, (all) => respond(all.includes(false) ? notConfirmed() : undefined))
+      const confirm = (slot: number, done: (confirmed: boolean) => void): void =>
+        ownership.waitForAck(slot, ack === ACK_ALL, ackMs, done)
+      gather(ack === ACK_LOCAL ? [] : [...written], confirm, (all) =>
+        respond(all.includes(false) ? notConfirmed() : undefined),
+      )
     }
   }
 

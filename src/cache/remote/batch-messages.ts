@@ -38,7 +38,12 @@ const EXPIRES = 4
 export function writeAnswer(writer: ByteWriter, operation: Operation, outcome: Outcome): void {
   const { entry } = outcome
   // The flags of a GET change its response.
-  if (entry === null || operation.code !== OPERATION_GET || (operation.flags & ~ANY_TYPE) !== 0 || isCollection(entry.kind)) {
+  if (
+    entry === null ||
+    operation.code !== OPERATION_GET ||
+    (operation.flags & ~ANY_TYPE) !== 0 ||
+    isCollection(entry.kind)
+  ) {
     writeOutcome(writer.u8(ANSWER_DONE), outcome)
     return
   }
@@ -115,7 +120,8 @@ export function readCommandBatch(buffer: Buffer, at: number, count: number, run:
     const code = buffer[at + CODE_AT] as number
     const writes = code === OPERATION_SET
     if (!writes && code !== OPERATION_GET) break
-    const options = (buffer[at + PRESENT_AT] as number) | (buffer[at + FLAGS_AT] as number) | (buffer[at + CONDITION_AT] as number)
+    const options =
+      (buffer[at + PRESENT_AT] as number) | (buffer[at + FLAGS_AT] as number) | (buffer[at + CONDITION_AT] as number)
     if (options !== 0 || (writes && buffer[at + KIND_AT] !== VALUE_STRING)) break
     const keyEnd = keyAt + buffer.readUInt32BE(keyAt - LENGTH_BYTES)
     if (keyEnd + LENGTH_BYTES > buffer.length || buffer.readUInt16BE(at) !== slotOf(buffer, keyAt, keyEnd)) break

@@ -101,7 +101,12 @@ export class BatchSender {
   }
 
   #open(name: string, deadlineMs: number): Batch {
-    return (this.#idle.pop() ?? new Batch()).open(name, ++this.#lastNumber, deadlineMs, deadlineMs - this.#context.forwardTimeoutMs)
+    return (this.#idle.pop() ?? new Batch()).open(
+      name,
+      ++this.#lastNumber,
+      deadlineMs,
+      deadlineMs - this.#context.forwardTimeoutMs,
+    )
   }
 
   /**

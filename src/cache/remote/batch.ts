@@ -139,7 +139,10 @@ export class Batch {
 
   /** Returns a copy that owns its bytes. */
   operation(i: number): Operation {
-    const operation = readOperation(new ByteReader(this.sent, (this.#starts[i] as number) + SLOT_BYTES), new Operation())
+    const operation = readOperation(
+      new ByteReader(this.sent, (this.#starts[i] as number) + SLOT_BYTES),
+      new Operation(),
+    )
     operation.requester = this.#requesters[i] as Requester | null
     operation.timing = this.#timings[i] as Timing | null
     operation.receivedMs = this.receivedMs

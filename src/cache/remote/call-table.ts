@@ -70,7 +70,10 @@ function fanOut<Query, Answer>(kind: number, query: Layout<Query>, answer: Layou
 const stamp = { write: encodeStamp, read: decodeStamp }
 const rule = { write: encodeRule, read: decodeRule }
 const entry: Layout<Entry> = { write: encodeEntry, read: (reader) => decodeEntry(reader, new Entry()) }
-const entryWithoutTags: Layout<Entry> = { write: (writer, value) => encodeEntry(writer, value, true, false), read: entry.read }
+const entryWithoutTags: Layout<Entry> = {
+  write: (writer, value) => encodeEntry(writer, value, true, false),
+  read: entry.read,
+}
 /** The previous release has one database. */
 const database = appended(u8, 0)
 
@@ -84,7 +87,12 @@ const scanQuery: Layout<ScanQuery> = {
   },
   read: (reader) => {
     const [prefix, suffix, flags] = [reader.block(), reader.block(), reader.u8()]
-    return { prefix, suffix, values: (flags & WITH_VALUES) !== 0, after: (flags & HAS_AFTER) !== 0 ? reader.block() : null }
+    return {
+      prefix,
+      suffix,
+      values: (flags & WITH_VALUES) !== 0,
+      after: (flags & HAS_AFTER) !== 0 ? reader.block() : null,
+    }
   },
 }
 
@@ -115,7 +123,11 @@ export const CLOCK = call(26, appended(nullable(rule), null), stamp)
 export const FLUSH = call(27, struct({ stamp, database: appended(u8, DATABASES) }), nothing)
 export const INVALIDATE = call(30, rule, nothing)
 /** `latest` is the highest stamp of all members. The rules may be above it. */
-export const INVALIDATE_TAGS = call(39, struct({ latest: stamp, rules: { write: encodeTagRules, read: decodeTagRules } }), nothing)
+export const INVALIDATE_TAGS = call(
+  39,
+  struct({ latest: stamp, rules: { write: encodeTagRules, read: decodeTagRules } }),
+  nothing,
+)
 
 /** A message for the subscribers of a channel. Returns their number. */
 export const PUBLISH = call(28, struct({ channel: block, message: block }), u32)
@@ -142,7 +154,10 @@ export const UNLOCK = call(
 )
 
 const MAX_LAG_MS = 0xffffffff
-const lagMs: Layout<number> = { write: (writer, ms) => writer.u32(Math.min(Math.round(ms), MAX_LAG_MS)), read: u32.read }
+const lagMs: Layout<number> = {
+  write: (writer, ms) => writer.u32(Math.min(Math.round(ms), MAX_LAG_MS)),
+  read: u32.read,
+}
 const digest: Layout<string> = {
   write: (writer, digits) => writer.raw(Buffer.from(digits, 'hex')),
   read: (reader) => reader.raw(8).toString('hex'),
@@ -152,7 +167,16 @@ const followers = list(u16, struct({ name: text, lagMs, backlogBytes: u48, incom
 export const MEMBER_STATS = call(
   40,
   nothing,
-  struct({ ready: bool, primarySlots: u16, completeSlots: u16, entries: u48, bytes: u48, maxBytes: u48, digest, followers }),
+  struct({
+    ready: bool,
+    primarySlots: u16,
+    completeSlots: u16,
+    entries: u48,
+    bytes: u48,
+    maxBytes: u48,
+    digest,
+    followers,
+  }),
 )
 /** The receiver leaves permanently. */
 export const DECOMMISSION = call(41, nothing, nothing)

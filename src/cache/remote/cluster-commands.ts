@@ -59,8 +59,10 @@ export class ClusterCommands {
     calls.handle(PUBLISH, ({ channel, message }, respond) => respond(this.#deliver(channel, message)))
     calls.handle(WAIT, ({ wanted, timeoutMs, slots, generation }, respond) => {
       // If the slot has another primary by now, this member has no replicas of it.
-      const isAsked = (slot: number): boolean => ownership.executes(slot) && (ownership.term(slot)?.generation ?? 0) === generation
-      if (slots.every(isAsked)) ownership.countInSyncReplicas(slots, wanted, Math.min(timeoutMs, MAX_CONFIRM_MS), respond)
+      const isAsked = (slot: number): boolean =>
+        ownership.executes(slot) && (ownership.term(slot)?.generation ?? 0) === generation
+      if (slots.every(isAsked))
+        ownership.countInSyncReplicas(slots, wanted, Math.min(timeoutMs, MAX_CONFIRM_MS), respond)
       else respond(0)
     })
   }
@@ -140,7 +142,11 @@ export class ClusterCommands {
    * Asks all members for their clocks, and calls `next` with the highest one, and with the members
    * that may only be isolated. These keep their entries until they are reached again.
    */
-  #askClocks(asked: InvalidationRule | null, done: InvalidationDone, next: (latest: Stamp, unreached: readonly string[]) => void): void {
+  #askClocks(
+    asked: InvalidationRule | null,
+    done: InvalidationDone,
+    next: (latest: Stamp, unreached: readonly string[]) => void,
+  ): void {
     const { ownership } = this.#context
     if (ownership.refusesWrites) {
       done(writesRefused(), null)
@@ -175,7 +181,12 @@ export class ClusterCommands {
     return { ms: Math.max(latest.ms + 1, clockMs + FLUSH_MARGIN_MS), counter: 0 }
   }
 
-  #tellOthers<Request>(call: Call<Request, void>, request: Request, unreached: readonly string[], done: InvalidationDone): void {
+  #tellOthers<Request>(
+    call: Call<Request, void>,
+    request: Request,
+    unreached: readonly string[],
+    done: InvalidationDone,
+  ): void {
     const names = this.#context.ownership.otherMembers()
     this.#calls.callAll(names, call, request, ASK_MS, (told) => {
       done(null, { unreached: [...new Set([...unreached, ...names.filter((name) => !told.has(name))])] })
@@ -187,7 +198,8 @@ export class ClusterCommands {
     let receivers = this.#deliver(channel, message)
     const names = ownership.otherMembers()
     // The caller may reuse its bytes.
-    const request = names.length === 0 ? { channel, message } : { channel: Buffer.from(channel), message: Buffer.from(message) }
+    const request =
+      names.length === 0 ? { channel, message } : { channel: Buffer.from(channel), message: Buffer.from(message) }
     const untilMs = clock.now() + ASK_MS
     // A message is sent again only if it has certainly not been sent, so that nobody gets it twice.
     const tell = (name: string, told: (untold: string | null) => void): void => {
@@ -207,11 +219,19 @@ export class ClusterCommands {
   }
 
   /** See `Cache.confirm`. Each member counts for the slots that it serves. */
-  confirm(slots: Iterable<number>, since: number, wanted: number, timeoutMs: number, done: (replicas: number) => void): void {
+  confirm(
+    slots: Iterable<number>,
+    since: number,
+    wanted: number,
+    timeoutMs: number,
+    done: (replicas: number) => void,
+  ): void {
     const { ownership } = this.#context
     // A slot without a primary has no replicas, and a slot with another primary than before may
     // have lost the writes.
-    const byRoute = Map.groupBy(slots, (slot) => (ownership.ownerChangedAt(slot) > since ? null : ownership.route(slot)))
+    const byRoute = Map.groupBy(slots, (slot) =>
+      ownership.ownerChangedAt(slot) > since ? null : ownership.route(slot),
+    )
     const count = ([route, own]: [string | null, number[]], counted: (replicas: number) => void): void => {
       if (route === null) counted(0)
       else if (route === 'here') ownership.countInSyncReplicas(own, wanted, timeoutMs, counted)
@@ -235,7 +255,11 @@ export class ClusterCommands {
    * Chooses among the remaining members. If all keys of a member have expired, another one is
    * chosen.
    */
-  #sampleFrom(database: number, sizes: readonly MemberAnswer<Sizes>[], done: (error: CacheError | null, key: Buffer | null) => void): void {
+  #sampleFrom(
+    database: number,
+    sizes: readonly MemberAnswer<Sizes>[],
+    done: (error: CacheError | null, key: Buffer | null) => void,
+  ): void {
     const keys = sum(sizes.map(({ answer }) => answer[database] ?? 0))
     if (keys === 0) {
       done(null, null)
@@ -282,7 +306,8 @@ export class ClusterCommands {
     const { ownership, clock, hybrid, store } = this.#context
     const { prefix, hashes } = query
     const found = new Float64Array(MAX_TAGS)
-    const hasTag = (entry: Entry): boolean => found.subarray(0, hashTags(entry, found)).some((hash) => hashes.includes(hash))
+    const hasTag = (entry: Entry): boolean =>
+      found.subarray(0, hashTags(entry, found)).some((hash) => hashes.includes(hash))
     let keys = counted
     const next = store.search({ prefix, suffix: NO_BYTES, after }, hybrid.physicalMs(), COUNT_STEPS, (entry, slot) => {
       if (ownership.isPrimary(slot) && (hashes.length === 0 || hasTag(entry))) keys++
@@ -295,10 +320,13 @@ export class ClusterCommands {
   /** The number of keys in the primary slots of this member, by database. */
   keysHere(): Sizes {
     const sizes: number[] = new Array(DATABASES).fill(0)
-    const used = this.#context.store.stats().databases.flatMap(({ entries }, database) => (entries === 0 ? [] : [database]))
+    const used = this.#context.store
+      .stats()
+      .databases.flatMap(({ entries }, database) => (entries === 0 ? [] : [database]))
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (!this.#context.ownership.isPrimary(slot)) continue
-      for (const database of used) sizes[database] = (sizes[database] as number) + this.#context.store.slotLive(slot, database)
+      for (const database of used)
+        sizes[database] = (sizes[database] as number) + this.#context.store.slotLive(slot, database)
     }
     return sizes
   }
@@ -336,5 +364,8 @@ function sum(numbers: readonly number[]): number {
 
 function partlyPublished(receivers: number, untold: number): CacheError {
   const who = untold === 1 ? 'one member' : `${untold} members`
-  return new CacheError('PARTLY_PUBLISHED', `delivered to ${receivers} subscribers; ${who} did not respond and may have more`)
+  return new CacheError(
+    'PARTLY_PUBLISHED',
+    `delivered to ${receivers} subscribers; ${who} did not respond and may have more`,
+  )
 }

@@ -54,9 +54,14 @@ export class FanOut {
   }
 
   /** Answers this call of other members. Returns the question for `ask`. */
-  serve<Query, Answer>(call: FanOutCall<Query, Answer>, answer: Question<Query, Answer>['answer']): Question<Query, Answer> {
+  serve<Query, Answer>(
+    call: FanOutCall<Query, Answer>,
+    answer: Question<Query, Answer>['answer'],
+  ): Question<Query, Answer> {
     const question = { call, answer }
-    this.#calls.handle(call, ({ query, primaryVersion }, respond) => this.#answerHere(question, query, primaryVersion, respond))
+    this.#calls.handle(call, ({ query, primaryVersion }, respond) =>
+      this.#answerHere(question, query, primaryVersion, respond),
+    )
     return question
   }
 
@@ -101,8 +106,12 @@ export class FanOut {
   ): void {
     const { clock, forwardTimeoutMs } = this.#context
     const deadlineMs = clock.now() + forwardTimeoutMs
-    const askMember = ({ name, primaryVersion }: FanOutMember, asked: (answer: MemberAnswer<Answer> | null) => void): void => {
-      const replied = (answer: Reply<Answer>): void => asked(answer === 'refused' || answer instanceof CacheError ? null : { name, answer })
+    const askMember = (
+      { name, primaryVersion }: FanOutMember,
+      asked: (answer: MemberAnswer<Answer> | null) => void,
+    ): void => {
+      const replied = (answer: Reply<Answer>): void =>
+        asked(answer === 'refused' || answer instanceof CacheError ? null : { name, answer })
       if (name === null) this.#answerHere(question, query, primaryVersion, replied)
       else {
         this.#calls.call(name, question.call, { primaryVersion, query }, forwardTimeoutMs, (failure, reply) =>
@@ -117,7 +126,10 @@ export class FanOut {
     const attempt = (): void => {
       const members = this.#makePlan()?.members.filter(({ name }) => isAsked(name))
       if (members === undefined) retry()
-      else gather(members, askMember, (answers) => (answers.every((answer) => answer !== null) ? done(null, answers) : retry()))
+      else
+        gather(members, askMember, (answers) =>
+          answers.every((answer) => answer !== null) ? done(null, answers) : retry(),
+        )
     }
     attempt()
   }
@@ -129,7 +141,8 @@ export class FanOut {
     primaryVersion: number,
     done: (answer: Answer | 'refused') => void,
   ): void {
-    const isCurrent = (): boolean => primaryVersion === this.#context.ownership.primaryVersion && !this.#context.ownership.fenced
+    const isCurrent = (): boolean =>
+      primaryVersion === this.#context.ownership.primaryVersion && !this.#context.ownership.fenced
     if (isCurrent()) question.answer(query, (answer) => done(isCurrent() ? answer : 'refused'))
     else done('refused')
   }

@@ -55,7 +55,14 @@ export class FunctionCalls {
       possiblyApplied: false,
       requester,
       execute: (confirmMs) =>
-        this.#executor.runFunction((operations) => run(this.#executeWith(operations, origin)), slot, ack, confirmMs, timing, done),
+        this.#executor.runFunction(
+          (operations) => run(this.#executeWith(operations, origin)),
+          slot,
+          ack,
+          confirmMs,
+          timing,
+          done,
+        ),
       encode: (timeoutMs) => encode(REQUEST, { slot, timeoutMs, ack, keys, body: request.encode(), origin }),
       onAnswer: (reader) => {
         onResult(reader.block())
@@ -82,8 +89,15 @@ export class FunctionCalls {
       }
       this.#executor.runFunction(run, slot, ack as AckMode, confirmMs, timing, (error) => {
         if (error !== null) respond(encodeError(error, timing))
-        else if (result.length > MAX_ANSWER_BYTES) fail(new CacheError('OUTCOME_UNKNOWN', 'it was executed, but its result is too large'))
-        else respond(writeTiming(new ByteWriter(result.length + 8 + TIMING_BYTES).u8(ANSWER_DONE).block(result), timing).toBuffer())
+        else if (result.length > MAX_ANSWER_BYTES)
+          fail(new CacheError('OUTCOME_UNKNOWN', 'it was executed, but its result is too large'))
+        else
+          respond(
+            writeTiming(
+              new ByteWriter(result.length + 8 + TIMING_BYTES).u8(ANSWER_DONE).block(result),
+              timing,
+            ).toBuffer(),
+          )
       })
     }
     const fail = this.#router.refusal(slot, respond)

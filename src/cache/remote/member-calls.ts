@@ -30,14 +30,23 @@ export class MemberCalls {
 
   /** The response owns its bytes. See `CacheCalls.call`. */
   call<Q, R>(name: string, call: Call<Q, R>, request: Q, timeoutMs: number, done: CallDone<R>, now?: boolean): void {
-    const answered: CallDone<Buffer> = (failure, body) => done(failure, body === null ? null : decode(call.response, body))
+    const answered: CallDone<Buffer> = (failure, body) =>
+      done(failure, body === null ? null : decode(call.response, body))
     this.#calls.call(name, call.kind, encode(call.request, request), timeoutMs, answered, now)
   }
 
   /** Calls several members at once. `done` gets the responses of those that have answered. */
-  callAll<Q, R>(names: readonly string[], call: Call<Q, R>, request: Q, timeoutMs: number, done: (byName: Map<string, R>) => void): void {
+  callAll<Q, R>(
+    names: readonly string[],
+    call: Call<Q, R>,
+    request: Q,
+    timeoutMs: number,
+    done: (byName: Map<string, R>) => void,
+  ): void {
     const ask = (name: string, asked: (answers: [string, R][]) => void): void =>
-      this.call(name, call, request, timeoutMs, (_failure, response) => asked(response === null ? [] : [[name, response]]))
+      this.call(name, call, request, timeoutMs, (_failure, response) =>
+        asked(response === null ? [] : [[name, response]]),
+      )
     gather(names, ask, (answers) => done(new Map(answers.flat())))
   }
 }

@@ -89,18 +89,36 @@ export function decodeRequest(kind: number, body: Buffer): DecodedRequest {
   const slot = reader.u16()
   const timeoutMs = reader.u32()
   const operations: Operation[] = []
-  for (let left = kind === KIND_TRANSACTION ? reader.u32() : 1; left > 0; left--) operations.push(readOperation(reader, new Operation()))
+  for (let left = kind === KIND_TRANSACTION ? reader.u32() : 1; left > 0; left--)
+    operations.push(readOperation(reader, new Operation()))
   return { kind, slot, timeoutMs, operations, waitedMs: reader.u32(), sentMs: reader.u48() }
 }
 
 /** Other operations have no version, and their origin takes its place in messages. */
 function namesVersion(condition: number): boolean {
-  return condition === IF_VERSION || condition === UNLESS_VERSION || condition === IF_UNCHANGED || condition === IF_LEASE
+  return (
+    condition === IF_VERSION || condition === UNLESS_VERSION || condition === IF_UNCHANGED || condition === IF_LEASE
+  )
 }
 
 /** The last bytes are the key, the length of the value, and the value. */
 export function writeOperation(writer: ByteWriter, operation: Operation): void {
-  const { code, flags, condition, expiry, expiryMs, ack, kind, offset, key, keyStart, keyEnd, value, valueStart, valueEnd } = operation
+  const {
+    code,
+    flags,
+    condition,
+    expiry,
+    expiryMs,
+    ack,
+    kind,
+    offset,
+    key,
+    keyStart,
+    keyEnd,
+    value,
+    valueStart,
+    valueEnd,
+  } = operation
   const named = namesVersion(condition)
   const present =
     (expiry === EXPIRY_NONE ? 0 : HAS_EXPIRY) |
@@ -160,7 +178,8 @@ export function readOperation(reader: ByteReader, operation: Operation): Operati
   operation.condition = reader.u8()
   if ((present & HAS_EXPIRY) !== 0) {
     const mode = reader.u8()
-    if (mode !== EXPIRY_KEEP && mode !== EXPIRY_IN && mode !== EXPIRY_AT) throw new MalformedError(`there is no expiry mode ${mode}`)
+    if (mode !== EXPIRY_KEEP && mode !== EXPIRY_IN && mode !== EXPIRY_AT)
+      throw new MalformedError(`there is no expiry mode ${mode}`)
     const expiryMs = reader.f64()
     if (!(Math.abs(expiryMs) <= MAX_EXPIRY_MS)) throw new MalformedError(`${expiryMs} ms is no expiry`)
     operation.setExpiry(mode, expiryMs)
@@ -176,7 +195,9 @@ export function readOperation(reader: ByteReader, operation: Operation): Operati
   const keyStart = reader.skip(keyBytes)
   const valueBytes = reader.u32()
   const valueStart = reader.skip(valueBytes)
-  return operation.setKey(reader.buffer, keyStart, keyStart + keyBytes).setValue(reader.buffer, valueStart, valueStart + valueBytes)
+  return operation
+    .setKey(reader.buffer, keyStart, keyStart + keyBytes)
+    .setValue(reader.buffer, valueStart, valueStart + valueBytes)
 }
 
 /** Bits of an outcome. */

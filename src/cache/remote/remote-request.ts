@@ -97,8 +97,14 @@ function partsOf(kind: number, list: readonly Operation[], slot: number) {
 }
 
 /** One operation of a client of this member. */
-export function operationRequest(operation: Operation, slot: number, executor: Executor, done: OutcomeDone): RemoteRequest {
-  const finish: OutcomeDone = (error, outcome) => (request.possiblyApplied ? possiblyApplied(operation.code, done) : done)(error, outcome)
+export function operationRequest(
+  operation: Operation,
+  slot: number,
+  executor: Executor,
+  done: OutcomeDone,
+): RemoteRequest {
+  const finish: OutcomeDone = (error, outcome) =>
+    (request.possiblyApplied ? possiblyApplied(operation.code, done) : done)(error, outcome)
   const request: RemoteRequest = Object.assign(partsOf(KIND_OPERATION, [operation], slot), {
     isIdempotent: isIdempotent(operation),
     execute: (confirmMs: number) => executor.run(operation, slot, confirmMs, finish),
@@ -125,7 +131,8 @@ export function transactionRequest(
   const request: RemoteRequest = Object.assign(parts, {
     // Idempotent operations in a row are not always idempotent together: a repeated read or
     // requirement would see later writes, and a repeated DELETE finds nothing.
-    isIdempotent: !parts.writes || list.every((operation) => operation.code === OPERATION_SET && isIdempotent(operation)),
+    isIdempotent:
+      !parts.writes || list.every((operation) => operation.code === OPERATION_SET && isIdempotent(operation)),
     execute: (confirmMs: number) => executor.runAll(list, slot, confirmMs, each, finish),
     onAnswer: (reader: ByteReader) => {
       const outcomes: [number, Outcome][] = []
@@ -155,7 +162,8 @@ export function peerRequest(
       return
     }
     const answer = new ByteWriter(bytes + TIMING_BYTES).u8(ANSWER_DONE)
-    const done: Done = (error) => respond(error === null ? writeTiming(answer, parts.timing).view() : encodeError(error, parts.timing))
+    const done: Done = (error) =>
+      respond(error === null ? writeTiming(answer, parts.timing).view() : encodeError(error, parts.timing))
     if (kind === KIND_OPERATION) {
       executor.run(operations[0] as Operation, slot, confirmMs, (error, outcome) => {
         if (outcome !== null) writeOutcome(answer, outcome)
@@ -179,9 +187,17 @@ export function peerRequest(
  * The error for a request whose call to the member `name` failed, or `null` if it may be sent
  * again.
  */
-export function errorAfterFailure(failure: string | null, name: string, writes: boolean, repeatable: boolean): CacheError | null {
+export function errorAfterFailure(
+  failure: string | null,
+  name: string,
+  writes: boolean,
+  repeatable: boolean,
+): CacheError | null {
   if (failure === 'answer too large' && writes)
-    return new CacheError('OUTCOME_UNKNOWN', 'it was executed, but its response is too large for one message between members')
+    return new CacheError(
+      'OUTCOME_UNKNOWN',
+      'it was executed, but its response is too large for one message between members',
+    )
   if (failure === 'too large' || failure === 'answer too large')
     return new CacheError('MESSAGE_TOO_LARGE', 'it is too large for one message between members: nothing was written')
   if (failure !== 'lost' || repeatable) return null
@@ -208,7 +224,10 @@ export function possiblyApplied(code: number, done: OutcomeDone): OutcomeDone {
  * key.
  */
 function gone(): CacheError {
-  return new CacheError('OUTCOME_UNKNOWN', 'the key does not exist now, but it is unknown whether this request deleted it')
+  return new CacheError(
+    'OUTCOME_UNKNOWN',
+    'the key does not exist now, but it is unknown whether this request deleted it',
+  )
 }
 
 /** The answer if a later attempt failed and an earlier one may have been executed. */

@@ -148,14 +148,18 @@ export class RequestRouter {
   close(): void {
     this.#closed = true
     // A closed router fails them.
-    for (const pending of [...this.#queued].flatMap(([slot, waiting]) => this.#dequeue(slot, waiting))) this.#enqueue(pending)
+    for (const pending of [...this.#queued].flatMap(([slot, waiting]) => this.#dequeue(slot, waiting)))
+      this.#enqueue(pending)
   }
 
   #attempt(pending: Pending): void {
     const { request, remote } = pending
     // A client can close its side and still read the response, so the request may wait for a
     // moment.
-    if (remote?.requester?.gone && this.#context.clock.now() >= pending.deadlineMs - this.#context.forwardTimeoutMs + LATE_MS) {
+    if (
+      remote?.requester?.gone &&
+      this.#context.clock.now() >= pending.deadlineMs - this.#context.forwardTimeoutMs + LATE_MS
+    ) {
       request.fail(new CacheError('TRY_AGAIN', 'the client has gone, or its deadline has passed'))
       return
     }
@@ -296,7 +300,9 @@ export class RequestRouter {
 
   #timedOut(request: Request): void {
     this.#counters.timedOutTotal++
-    request.fail(new CacheError('TRY_AGAIN', `no member could answer for the key within ${this.#context.forwardTimeoutMs} ms`))
+    request.fail(
+      new CacheError('TRY_AGAIN', `no member could answer for the key within ${this.#context.forwardTimeoutMs} ms`),
+    )
   }
 
   /**

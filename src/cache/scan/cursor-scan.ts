@@ -68,7 +68,12 @@ export class CursorScan {
   }
 
   /** See `Cache.scanSlots`. */
-  page(cursor: number, count: number, database: number, done: (error: CacheError | null, page: SlotPage | null) => void): void {
+  page(
+    cursor: number,
+    count: number,
+    database: number,
+    done: (error: CacheError | null, page: SlotPage | null) => void,
+  ): void {
     // Cursors that no member has returned are limited to 32 bits.
     this.#fanOut.ask(this.#question, { cursor: Math.min(cursor, END), count, database }, (error, answers) => {
       if (error !== null) {
@@ -77,7 +82,8 @@ export class CursorScan {
       }
       const end = answers.reduce((least, { answer }) => Math.min(least, answer.end), END)
       const entries: Entry[] = []
-      for (const { answer } of answers) for (const { position, entry } of answer.found) if (position < end) entries.push(entry)
+      for (const { answer } of answers)
+        for (const { position, entry } of answer.found) if (position < end) entries.push(entry)
       done(null, { entries, cursor: end === END ? 0 : end })
     })
   }
@@ -147,7 +153,13 @@ export class CursorScan {
   }
 
   /** The current entries of keys in the scan buffer. */
-  #part(slot: number, from: number, parts: number, selection: Selection, done: (page: MemberPage | 'refused') => void): void {
+  #part(
+    slot: number,
+    from: number,
+    parts: number,
+    selection: Selection,
+    done: (page: MemberPage | 'refused') => void,
+  ): void {
     const { database, wholeSlotBytes } = selection
     this.#buffer.take(from, parts, (taken) => {
       if (taken === null) {
@@ -161,7 +173,8 @@ export class CursorScan {
       room.end = taken.end
       for (const key of taken.keys) {
         if (!isOf(key, 0, database)) continue
-        if (!this.#context.store.peek(key, 0, key.length, stored, slot) || stored.tombstone || stored.isExpired(nowMs)) continue
+        if (!this.#context.store.peek(key, 0, key.length, stored, slot) || stored.tombstone || stored.isExpired(nowMs))
+          continue
         const position = cursorOf(slot, key, 0, key.length)
         if (position < room.end) room.add({ position, entry: stored.copy(database === null) })
       }

@@ -84,7 +84,10 @@ function merge(parts: readonly MemberAnswer<PartialPage>[]): PartialPage {
   const scannedTo = ends.sort(Buffer.compare)[0] ?? null
   const entries = parts
     .flatMap(({ answer }) => answer.entries)
-    .filter(({ key, keyStart, keyEnd }) => scannedTo === null || compareBytes(key, keyStart, keyEnd, scannedTo, 0, scannedTo.length) <= 0)
+    .filter(
+      ({ key, keyStart, keyEnd }) =>
+        scannedTo === null || compareBytes(key, keyStart, keyEnd, scannedTo, 0, scannedTo.length) <= 0,
+    )
     .sort((a, b) => compareBytes(a.key, a.keyStart, a.keyEnd, b.key, b.keyStart, b.keyEnd))
   return { entries, scannedTo }
 }

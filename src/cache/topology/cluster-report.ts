@@ -7,7 +7,11 @@ import { SLOT_COUNT } from '../../model/slot.ts'
 import type { ClusterMember, ClusterReport, ClusterSnapshot, MemberReport, MemberStats } from './topology.ts'
 
 /** `figures` by name, without members that did not answer. */
-export function clusterReport(snapshot: ClusterSnapshot, figures: ReadonlyMap<string, MemberStats>, withRanges: boolean): ClusterReport {
+export function clusterReport(
+  snapshot: ClusterSnapshot,
+  figures: ReadonlyMap<string, MemberStats>,
+  withRanges: boolean,
+): ClusterReport {
   const { version, members, ranges } = snapshot
   const shares = new Map<string | null, Share>()
   let uncopiedSlots = 0
@@ -28,7 +32,9 @@ export function clusterReport(snapshot: ClusterSnapshot, figures: ReadonlyMap<st
     slots: SLOT_COUNT,
     unservedSlots: shares.get(null)?.slots ?? 0,
     uncopiedSlots,
-    members: members.map((member) => memberReport(member, shares.get(member.name), withRanges, figures.get(member.name) ?? null)),
+    members: members.map((member) =>
+      memberReport(member, shares.get(member.name), withRanges, figures.get(member.name) ?? null),
+    ),
   }
 }
 
@@ -38,8 +44,14 @@ interface Share {
   readonly ranges: [number, number][]
 }
 
-function memberReport(member: ClusterMember, share: Share | undefined, withRanges: boolean, figures: MemberStats | null): MemberReport {
-  const { name, state, leaving, zone, generation, incarnation, tableVersion, host, gossipAddress, peerAddress, ports } = member
+function memberReport(
+  member: ClusterMember,
+  share: Share | undefined,
+  withRanges: boolean,
+  figures: MemberStats | null,
+): MemberReport {
+  const { name, state, leaving, zone, generation, incarnation, tableVersion, host, gossipAddress, peerAddress, ports } =
+    member
   const address = (port: number): string | null => (port === 0 ? null : formatAddress(host, port))
   return {
     name,

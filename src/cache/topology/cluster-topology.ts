@@ -71,7 +71,10 @@ export class ClusterTopology implements Topology {
   snapshot(): ClusterSnapshot {
     const { version } = this
     const nowMs = this.#context.clock.now()
-    if (this.#snapshot === null || (this.#snapshot.version !== version && nowMs - this.#builtMs >= MAX_SNAPSHOT_AGE_MS)) {
+    if (
+      this.#snapshot === null ||
+      (this.#snapshot.version !== version && nowMs - this.#builtMs >= MAX_SNAPSHOT_AGE_MS)
+    ) {
       this.#builtMs = nowMs
       this.#snapshot = { version, members: this.#clusterInfo.members(), ranges: this.#ranges() }
     }
@@ -120,7 +123,9 @@ export class ClusterTopology implements Topology {
 
   report(withRanges: boolean, done: (report: ClusterReport) => void): void {
     const own = this.#ownStats()
-    this.#askOthers(MEMBER_STATS, undefined, (stats) => done(clusterReport(this.snapshot(), stats.set(this.self, own), withRanges)))
+    this.#askOthers(MEMBER_STATS, undefined, (stats) =>
+      done(clusterReport(this.snapshot(), stats.set(this.self, own), withRanges)),
+    )
   }
 
   departureOf(key: Buffer, done: (departure: Departure) => void): void {
@@ -151,7 +156,9 @@ export class ClusterTopology implements Topology {
 
   /** Asks the other live members. */
   #askOthers<Q, R>(call: Call<Q, R>, request: Q, done: (byName: Map<string, R>) => void): void {
-    const names = this.#clusterInfo.members().flatMap((member) => (member.name !== this.self && isLive(member) ? [member.name] : []))
+    const names = this.#clusterInfo
+      .members()
+      .flatMap((member) => (member.name !== this.self && isLive(member) ? [member.name] : []))
     this.#calls.callAll(names, call, request, MEMBER_STATS_MS, done)
   }
 
@@ -164,7 +171,13 @@ export class ClusterTopology implements Topology {
       const owner = this.#ownerOf(slot)
       const minorityTerm = this.#context.ownership.term(slot)?.hasQuorum === false
       const copies = copiesOf(slot)
-      if (begun !== null && begun.owner === owner && begun.minorityTerm === minorityTerm && areSame(begun.copies, copies)) continue
+      if (
+        begun !== null &&
+        begun.owner === owner &&
+        begun.minorityTerm === minorityTerm &&
+        areSame(begun.copies, copies)
+      )
+        continue
       if (begun !== null) ranges.push({ from, to: slot - 1, ...begun })
       from = slot
       begun = { owner, minorityTerm, copies }

@@ -46,8 +46,10 @@ export class MemberStates {
       this.#adopt(record, isLive(known) ? this.#end(known) : known)
     } else if (later === 0) {
       // The member stopped in order, and Kubernetes deleted its pod afterwards. It stays `left`.
-      const update: MemberRecord = record.confirmedGone && known.state === 'left' ? { ...known, confirmedGone: true } : record
-      if (update.state === 'dead' && !update.confirmedGone && this.#wasNotHeard(known)) this.applyUpdate({ ...update, state: 'suspect' })
+      const update: MemberRecord =
+        record.confirmedGone && known.state === 'left' ? { ...known, confirmedGone: true } : record
+      if (update.state === 'dead' && !update.confirmedGone && this.#wasNotHeard(known))
+        this.applyUpdate({ ...update, state: 'suspect' })
       else if (compareRecords(update, known) > 0) this.#adopt(update, known)
       else this.#confirm(update, known)
     }
@@ -133,5 +135,7 @@ export class MemberStates {
 
 /** Whether the difference is reported to the product. A mere refutation is not. */
 function isReported(a: MemberRecord, b: MemberRecord): boolean {
-  return a.state !== b.state || a.address !== b.address || compareGenerations(a, b) !== 0 || !a.metaBytes.equals(b.metaBytes)
+  return (
+    a.state !== b.state || a.address !== b.address || compareGenerations(a, b) !== 0 || !a.metaBytes.equals(b.metaBytes)
+  )
 }

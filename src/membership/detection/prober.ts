@@ -12,7 +12,13 @@ import type { Address } from '../../transport/transport.ts'
 import type { Context } from '../context.ts'
 import type { Exchanger } from '../gossip/exchanger.ts'
 import type { Gossiper } from '../gossip/gossiper.ts'
-import { INDIRECT_PROBES, MAX_PROBE_TIMEOUT_MS, MIN_PROBE_TIMEOUT_MS, NACK_SHARE, PROBE_INTERVAL_MS } from '../options.ts'
+import {
+  INDIRECT_PROBES,
+  MAX_PROBE_TIMEOUT_MS,
+  MIN_PROBE_TIMEOUT_MS,
+  NACK_SHARE,
+  PROBE_INTERVAL_MS,
+} from '../options.ts'
 import type { PeerClocks } from '../peer-clocks.ts'
 import { isSameMember, type MemberIdentity, type MemberRecord } from '../record.ts'
 import type { Ack, GossipMessage, PingRequest } from '../wire/codec.ts'

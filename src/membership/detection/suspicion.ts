@@ -52,6 +52,9 @@ export class Suspicion {
   }
 
   get deadlineMs(): number {
-    return Math.max(this.#notBeforeMs, this.#startMs + this.#shortestMs * (this.#isConfirmed ? 1 : SUSPICION_MAX_MULTIPLIER))
+    return Math.max(
+      this.#notBeforeMs,
+      this.#startMs + this.#shortestMs * (this.#isConfirmed ? 1 : SUSPICION_MAX_MULTIPLIER),
+    )
   }
 }

@@ -19,7 +19,12 @@ export class Exchanger {
   readonly #refused: (reason: string, from: Address) => void
 
   /** `merge` gets the records of another member, `refused` the reason why a message is invalid. */
-  constructor(context: Context, clocks: PeerClocks, merge: (state: PushPull) => void, refused: (reason: string, from: Address) => void) {
+  constructor(
+    context: Context,
+    clocks: PeerClocks,
+    merge: (state: PushPull) => void,
+    refused: (reason: string, from: Address) => void,
+  ) {
     this.#context = context
     this.#clocks = clocks
     this.#merge = merge
@@ -71,7 +76,12 @@ export class Exchanger {
     return { type: 'push-pull', source: self, records: [self, ...others] }
   }
 
-  #exchange(to: Address, message: ExchangeMessage, timeoutMs: number, done: (answer: ExchangeMessage | null) => void): void {
+  #exchange(
+    to: Address,
+    message: ExchangeMessage,
+    timeoutMs: number,
+    done: (answer: ExchangeMessage | null) => void,
+  ): void {
     const { codec, exchanges, turn } = this.#context
     exchanges.exchange(to, codec.encodeExchange(message), timeoutMs, (_error, answer) => {
       turn(() => done(answer === null ? null : this.#decode(answer, to)))

@@ -37,7 +37,10 @@ export class Seeds {
   replace(addresses: readonly Address[], nowMs: number): void {
     const seeds = new Map<Address, Seed>()
     for (const address of addresses.slice(0, MAX_SEEDS)) {
-      seeds.set(address, this.#seeds.get(address) ?? { address, attempts: 0, dueMs: nowMs, busy: false, name: undefined })
+      seeds.set(
+        address,
+        this.#seeds.get(address) ?? { address, attempts: 0, dueMs: nowMs, busy: false, name: undefined },
+      )
     }
     this.#seeds = seeds
   }

@@ -46,11 +46,19 @@ export class KeyRing {
 
   /** Compares in constant time. Computes one hash for each key until one matches. */
   accepts(purpose: Purpose, message: Buffer, code: Buffer, context: Buffer = NO_BYTES): boolean {
-    return code.length === CODE_BYTES && this.#keys.some((key) => timingSafeEqual(codeOf(key, purpose, message, context), code))
+    return (
+      code.length === CODE_BYTES &&
+      this.#keys.some((key) => timingSafeEqual(codeOf(key, purpose, message, context), code))
+    )
   }
 }
 
 function codeOf(key: Buffer, purpose: Purpose, message: Buffer, context: Buffer): Buffer {
   // The context of each purpose has a fixed length, so that different inputs cannot be equal.
-  return createHmac('sha256', key).update(`${purpose}\0`).update(context).update(message).digest().subarray(0, CODE_BYTES)
+  return createHmac('sha256', key)
+    .update(`${purpose}\0`)
+    .update(context)
+    .update(message)
+    .digest()
+    .subarray(0, CODE_BYTES)
 }

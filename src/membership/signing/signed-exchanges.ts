@@ -47,7 +47,12 @@ export class SignedExchanges implements ExchangeTransport {
     return this.#clock.now() - this.#rejectedMs < KEYS_DIFFER_MS
   }
 
-  exchange(to: Address, message: Buffer, timeoutMs: number, done: (error: Error | null, answer: Buffer | null) => void): void {
+  exchange(
+    to: Address,
+    message: Buffer,
+    timeoutMs: number,
+    done: (error: Error | null, answer: Buffer | null) => void,
+  ): void {
     const question = Buffer.concat([message, this.#nonce()])
     const code = this.#ring.sign('question', question)
     this.#inner.exchange(to, Buffer.concat([question, code]), timeoutMs, (error, signed) => {
@@ -80,7 +85,11 @@ export class SignedExchanges implements ExchangeTransport {
   }
 
   /** Returns the message, or everything if the code is not valid. */
-  #open(purpose: 'question' | 'answer', signed: Buffer, context: Buffer): { readonly content: Buffer; readonly proven: boolean } {
+  #open(
+    purpose: 'question' | 'answer',
+    signed: Buffer,
+    context: Buffer,
+  ): { readonly content: Buffer; readonly proven: boolean } {
     const end = Math.max(0, signed.length - CODE_BYTES)
     const content = signed.subarray(0, end)
     if (this.#ring.accepts(purpose, content, signed.subarray(end), context)) return { content, proven: true }

@@ -37,7 +37,9 @@ export type GossipMessage = Ping | PingRequest | Ack | Message<'nack'> | Message
 export type ExchangeMessage = PushPull | Ping | Ack
 
 export type DecodeFailure = 'malformed' | 'foreign' | 'protocol'
-export type Decoded<T> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly reason: DecodeFailure }
+export type Decoded<T> =
+  | { readonly ok: true; readonly value: T }
+  | { readonly ok: false; readonly reason: DecodeFailure }
 
 export const MAX_MESSAGES = 255
 export const MAX_PUSH_PULL_MEMBERS = 4096
@@ -74,7 +76,10 @@ const ack: Layout<Omit<Ack, 'type'>> = {
 
 /** A record in the bytes of a field. */
 function recordIn(field: Layout<Buffer>): Layout<MemberRecord> {
-  return { write: (writer, record) => field.write(writer, encodeRecord(record)), read: (reader) => decodeRecord(field.read(reader)) }
+  return {
+    write: (writer, record) => field.write(writer, encodeRecord(record)),
+    read: (reader) => decodeRecord(field.read(reader)),
+  }
 }
 
 const recordCount = checked(u32, 'the number of members', (count) => count <= MAX_PUSH_PULL_MEMBERS)

@@ -5,7 +5,20 @@
  * that members of that version get the whole record.
  */
 
-import { appended, checked, decode, encode, type Layout, rest, struct, text, u8, u16, u32, u48 } from '../../lib/layout.ts'
+import {
+  appended,
+  checked,
+  decode,
+  encode,
+  type Layout,
+  rest,
+  struct,
+  text,
+  u8,
+  u16,
+  u32,
+  u48,
+} from '../../lib/layout.ts'
 import { NO_PORTS } from '../../model/client-ports.ts'
 import type { MemberState } from '../../model/member-state.ts'
 import { MAX_META_BYTES, type MemberMeta } from '../membership.ts'
@@ -48,7 +61,10 @@ const RECORD = struct<Omit<MemberRecord, 'meta'>>({
   processId: u32,
   incarnation: ordinal,
   // An unknown state counts as alive. Ignoring the record would keep the member from joining.
-  state: { write: (writer, state) => writer.u8(STATES.indexOf(state)), read: (reader) => STATES[reader.u8()] ?? 'alive' },
+  state: {
+    write: (writer, state) => writer.u8(STATES.indexOf(state)),
+    read: (reader) => STATES[reader.u8()] ?? 'alive',
+  },
   confirmedGone: {
     write: (writer, isGone) => writer.u8(isGone ? FLAG_CONFIRMED_GONE : 0),
     read: (reader) => (reader.u8() & FLAG_CONFIRMED_GONE) !== 0,
@@ -61,8 +77,12 @@ const RECORD = struct<Omit<MemberRecord, 'meta'>>({
 
 /** Throws a `RangeError` if the meta exceeds 512 bytes. */
 export function encodeMeta(meta: MemberMeta): Buffer {
-  const bytes = encode(META, { ...meta, flags: (meta.leaving ? FLAG_LEAVING : 0) | (meta.decommissioned ? FLAG_DECOMMISSIONED : 0) })
-  if (bytes.length > MAX_META_BYTES) throw new RangeError(`a meta of ${bytes.length} bytes is over the limit of ${MAX_META_BYTES}`)
+  const bytes = encode(META, {
+    ...meta,
+    flags: (meta.leaving ? FLAG_LEAVING : 0) | (meta.decommissioned ? FLAG_DECOMMISSIONED : 0),
+  })
+  if (bytes.length > MAX_META_BYTES)
+    throw new RangeError(`a meta of ${bytes.length} bytes is over the limit of ${MAX_META_BYTES}`)
   return bytes
 }
 
@@ -74,5 +94,8 @@ export function encodeRecord(record: MemberRecord): Buffer {
 export function decodeRecord(bytes: Buffer): MemberRecord {
   const record = decode(RECORD, bytes)
   const { flags, ...meta } = decode(META, record.metaBytes)
-  return { ...record, meta: { ...meta, leaving: (flags & FLAG_LEAVING) !== 0, decommissioned: (flags & FLAG_DECOMMISSIONED) !== 0 } }
+  return {
+    ...record,
+    meta: { ...meta, leaving: (flags & FLAG_LEAVING) !== 0, decommissioned: (flags & FLAG_DECOMMISSIONED) !== 0 },
+  }
 }

@@ -87,14 +87,19 @@ export function describeEvents(records: readonly EventRecord[]): ShownEvent[] {
   for (const record of merged) {
     if (told.has(record)) continue
     const parts = [record]
-    for (const other of merged) if (other !== record && isTogether(parts.at(-1) as EventRecord, other)) parts.push(other)
+    for (const other of merged)
+      if (other !== record && isTogether(parts.at(-1) as EventRecord, other)) parts.push(other)
     for (const part of parts) told.add(part)
     shown.push({ ms: record.ms, kind: record.kind, text: sentenceOf(record, parts, merged) })
   }
   return shown.sort((a, b) => b.ms - a.ms).slice(0, SHOWN_EVENTS)
 }
 
-function sentenceOf({ kind, member, ms }: EventRecord, parts: readonly EventRecord[], all: readonly EventRecord[]): string {
+function sentenceOf(
+  { kind, member, ms }: EventRecord,
+  parts: readonly EventRecord[],
+  all: readonly EventRecord[],
+): string {
   const names = listOf([...new Set(parts.map((part) => part.member))].sort())
   const slots = countOf(
     parts.reduce((sum, part) => sum + part.slots, 0),
@@ -102,7 +107,11 @@ function sentenceOf({ kind, member, ms }: EventRecord, parts: readonly EventReco
   )
   const before = (kinds: readonly EventKind[], withinMs: number, of: string | null): EventRecord | undefined =>
     all.findLast(
-      (other) => kinds.includes(other.kind) && other.ms <= ms && ms - other.ms <= withinMs && (of === null || other.member === of),
+      (other) =>
+        kinds.includes(other.kind) &&
+        other.ms <= ms &&
+        ms - other.ms <= withinMs &&
+        (of === null || other.member === of),
     )
   switch (kind) {
     case 'started': {
@@ -114,7 +123,9 @@ function sentenceOf({ kind, member, ms }: EventRecord, parts: readonly EventReco
     case 'failed':
       return `${names} failed: the other members got no response.`
     case 'ready':
-      return parts.length === 1 ? `${member} is ready: all its slots are in sync.` : `${names} are ready: all their slots are in sync.`
+      return parts.length === 1
+        ? `${member} is ready: all its slots are in sync.`
+        : `${names} are ready: all their slots are in sync.`
     case 'took-over': {
       const failure = before(['failed'], FAILOVER_MS, null)
       if (failure === undefined) return `${names} began to serve ${slots}.`

@@ -94,7 +94,8 @@ export class Monitor {
     const { clock, calls, clusterInfo, topology } = this.#parts
     this.#gatheredMs = clock.now()
     const members = clusterInfo.members()
-    for (const name of this.#others.keys()) if (!members.some((member) => member.name === name)) this.#others.delete(name)
+    for (const name of this.#others.keys())
+      if (!members.some((member) => member.name === name)) this.#others.delete(name)
     const names = members.filter((member) => member.name !== topology.self && isLive(member)).map(({ name }) => name)
     let open = names.length
     if (open === 0) done()
@@ -104,7 +105,8 @@ export class Monitor {
       calls.call(name, KIND_MONITOR, Buffer.from(after), ASK_MS, (_failure, body) => {
         // Members of the previous release refuse the call.
         const figures = body === null ? null : (JSON.parse(body.toString()) as MemberFigures)
-        if (figures !== null) this.#others.set(name, { ...figures, samples: [...known, ...figures.samples].slice(-KEPT_SAMPLES) })
+        if (figures !== null)
+          this.#others.set(name, { ...figures, samples: [...known, ...figures.samples].slice(-KEPT_SAMPLES) })
         if (--open === 0) done()
       })
     }

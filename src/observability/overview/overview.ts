@@ -33,7 +33,8 @@ export function overviewOf({ report, respPort, ranges, figures, replicas, nowMs,
   const copies = members.flatMap(({ name, state }) =>
     state === 'down' ? [] : (figures.get(name)?.copies ?? []).map((copy) => shownCopy(name, copy)),
   )
-  const isUncopied = ({ owner, copies }: SlotRange): boolean => owner !== null && !copies.some(({ complete }) => complete)
+  const isUncopied = ({ owner, copies }: SlotRange): boolean =>
+    owner !== null && !copies.some(({ complete }) => complete)
   return {
     seenBy: report.seenBy,
     respPort,
@@ -49,7 +50,9 @@ export function overviewOf({ report, respPort, ranges, figures, replicas, nowMs,
     events: describeEvents(records),
     stepMs: STEP_MS,
     figures: FIGURES,
-    samples: Object.fromEntries(members.map(({ name }) => [name, (figures.get(name)?.samples ?? []).filter(([step]) => step > afterStep)])),
+    samples: Object.fromEntries(
+      members.map(({ name }) => [name, (figures.get(name)?.samples ?? []).filter(([step]) => step > afterStep)]),
+    ),
   }
 }
 

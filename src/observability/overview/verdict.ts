@@ -32,9 +32,20 @@ export function verdictOf({ members, slots, copies, replicas }: VerdictInput): V
     ...summaryOf({ total, unserved, uncopied, lost: keysOf(bare, members), down, unready, live, hasReplicas, copies }),
     checks: [
       check(unserved === 0, 'bad', `${(total - unserved).toLocaleString('en-US')} of ${countOf(total, 'slot')} served`),
-      check(down.length === 0, 'bad', `${live.length - unready.length} of ${countOf(members.length, 'member')} ready`, unready.length > 0),
+      check(
+        down.length === 0,
+        'bad',
+        `${live.length - unready.length} of ${countOf(members.length, 'member')} ready`,
+        unready.length > 0,
+      ),
       ...(hasReplicas
-        ? [check(uncopied === 0, 'warn', uncopied === 0 ? 'Every slot has a replica' : `${countOf(uncopied, 'slot')} without a replica`)]
+        ? [
+            check(
+              uncopied === 0,
+              'warn',
+              uncopied === 0 ? 'Every slot has a replica' : `${countOf(uncopied, 'slot')} without a replica`,
+            ),
+          ]
         : []),
     ],
   }
@@ -57,7 +68,8 @@ function summaryOf(facts: Facts): Summary {
   const { total, unserved, uncopied, lost, down, unready, live, hasReplicas, copies } = facts
   const no = (reason: string): Verdict['update'] => ({ mayStart: false, title: 'Do not start', reason })
   if (unserved === total) {
-    const text = 'The members look for each other, and then divide the slots. This takes a few seconds, or 30 s if a member is missing.'
+    const text =
+      'The members look for each other, and then divide the slots. This takes a few seconds, or 30 s if a member is missing.'
     return { level: 'warn', title: 'The cache is starting.', text, update: no('no slot is served yet') }
   }
   if (unserved > 0) {
@@ -76,13 +88,19 @@ function summaryOf(facts: Facts): Summary {
   const risk = `If another member fails before the copies are complete, up to ${countOf(lost, 'key')} are lost.`
   if (silent.length > 0) {
     const title = `${listOf(silent)} ${silent.length === 1 ? 'does' : 'do'} not respond.`
-    const text = 'Requests for the keys of a silent member wait. If it has failed, the others take over its slots within a few seconds.'
+    const text =
+      'Requests for the keys of a silent member wait. If it has failed, the others take over its slots within a few seconds.'
     return { level: down.length > 0 ? 'bad' : 'warn', title, text, update: no('not every member responds') }
   }
   if (down.length > 0) {
     const title = `Every key is served, but ${listOf(down)} ${down.length === 1 ? 'is' : 'are'} down.`
     const text = uncopied === 0 ? copied : risk
-    return { level: uncopied === 0 ? 'warn' : 'bad', title, text, update: no(down.length === 1 ? 'a member is down' : 'members are down') }
+    return {
+      level: uncopied === 0 ? 'warn' : 'bad',
+      title,
+      text,
+      update: no(down.length === 1 ? 'a member is down' : 'members are down'),
+    }
   }
   if (uncopied > 0) {
     const title = `Every key is served, but ${countOf(uncopied, 'slot')} ${uncopied === 1 ? 'has' : 'have'} no replica yet.`

@@ -10,7 +10,9 @@ const WORD = /^([a-z]+[-_.])/i
 
 /** `null` for entries that no client sees. */
 export function nameOf(key: Buffer, start: number = 0, end: number = key.length): string | null {
-  return databaseOf(key, start) < DATABASES ? key.toString('latin1', start, Math.min(end, start + MAX_NAME_BYTES)) : null
+  return databaseOf(key, start) < DATABASES
+    ? key.toString('latin1', start, Math.min(end, start + MAX_NAME_BYTES))
+    : null
 }
 
 /** `shop:` and `shop:cart:` for `shop:cart:7`. The empty prefix for a key without separators. */

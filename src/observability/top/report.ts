@@ -19,7 +19,8 @@ const MIN_NESTED_SHARE = 0.05
 
 export function reportOf(members: readonly MemberTop[], missing: readonly string[]): TopReport {
   const sum = (of: (member: MemberTop) => number): number => members.reduce((total, member) => total + of(member), 0)
-  const rows = <Field extends string>(of: (member: MemberTop) => readonly Row<Field>[]): Row<Field>[] => sumRows(members.flatMap(of))
+  const rows = <Field extends string>(of: (member: MemberTop) => readonly Row<Field>[]): Row<Field>[] =>
+    sumRows(members.flatMap(of))
   const operations = sum(({ traffic }) => traffic.operations)
   const entries = sum(({ survey }) => survey.entries)
   const bytes = sum(({ survey }) => survey.bytes)
@@ -70,9 +71,13 @@ export function slowestOf<Command extends { readonly durationMs: number }>(comma
 /** The largest prefixes, with those of two segments below their first segment. */
 function outline<Field extends string>(rows: readonly Row<Field>[], whole: number): [Prefix, Figures<Field>][] {
   const firstOf = (name: string): string | undefined => prefixesOf(name)[0]
-  const shown = rows.filter(([name, { total }]) => firstOf(name) === name || total >= whole * MIN_NESTED_SHARE).slice(0, SHOWN_ROWS)
+  const shown = rows
+    .filter(([name, { total }]) => firstOf(name) === name || total >= whole * MIN_NESTED_SHARE)
+    .slice(0, SHOWN_ROWS)
   const groups = Map.groupBy(shown, ([name]) => firstOf(name))
-  return [...groups.values()].flat().map(([name, figures]) => [{ ...shownName(name), isNested: firstOf(name) !== name }, figures])
+  return [...groups.values()]
+    .flat()
+    .map(([name, figures]) => [{ ...shownName(name), isNested: firstOf(name) !== name }, figures])
 }
 
 function ratesOf({ hits, misses, writes, total }: Rates): Rates {

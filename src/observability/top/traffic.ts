@@ -89,7 +89,8 @@ export class Traffic {
     const perSecond = 1000 / Math.max(RESTART_MS, this.#parts.clock.now() - previous.beganMs)
     const counts = <Field extends string>(of: (window: Window) => Tally<Field>): Row<Field>[] =>
       sumRows([...of(previous).largest(SENT_ROWS), ...of(current).largest(SENT_ROWS)])
-    const rates = <Field extends string>(rows: Row<Field | 'samples'>[]): Row<Field>[] => sumRows(rows.filter(isReliable), perSecond)
+    const rates = <Field extends string>(rows: Row<Field | 'samples'>[]): Row<Field>[] =>
+      sumRows(rows.filter(isReliable), perSecond)
     const open = this.#parts.clients.collect(true)
     for (const client of open) this.#countRequests(client)
     const requests = counts((window) => window.clients)
@@ -140,7 +141,11 @@ export function biggestClients(rows: readonly Row<ClientField>[], count: number)
   return rows.toSorted((a, b) => size(b) - size(a) || b[1].connections - a[1].connections).slice(0, count)
 }
 
-function addSample<Field extends string>(figures: Figures<NoInfer<Field> | 'samples'>, field: Field, count: number): void {
+function addSample<Field extends string>(
+  figures: Figures<NoInfer<Field> | 'samples'>,
+  field: Field,
+  count: number,
+): void {
   figures[field] += count
   figures.total += count
   figures.samples++

@@ -9,7 +9,14 @@
  * Without configured users, the header is ignored, because it may be meant for a proxy.
  */
 import type { Socket } from 'node:net'
-import { type AccessControl, DEFAULT_USER, isSameMachine, type LoggedClient, type ProtocolName, type User } from '../../access/index.ts'
+import {
+  type AccessControl,
+  DEFAULT_USER,
+  isSameMachine,
+  type LoggedClient,
+  type ProtocolName,
+  type User,
+} from '../../access/index.ts'
 import type { Cache } from '../../cache/cache.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { CacheError } from '../../model/errors.ts'
@@ -120,7 +127,9 @@ export class ClientLogin {
     const { access } = this.#parts
     if (!user.mayRun(permission)) {
       access.log.denied(this.#client, user.name, 'command', permission)
-      const why = access.configured ? `the user '${user.name}' may not run` : 'without configured users, other machines may not run'
+      const why = access.configured
+        ? `the user '${user.name}' may not run`
+        : 'without configured users, other machines may not run'
       return new CacheError('PERMISSION_DENIED', `${why} '${permission}'`)
     }
     if (this.#name === null && user.name === DEFAULT_USER) access.log.countAnonymous(this.#client.protocol)
@@ -165,7 +174,8 @@ export class ClientLogin {
   #use(user: User | null): void {
     const { access, cache } = this.#parts
     this.#version = access.version
-    this.#cache = user && new UserCache(cache, user, (reason, object) => access.log.denied(this.#client, user.name, reason, object))
+    this.#cache =
+      user && new UserCache(cache, user, (reason, object) => access.log.denied(this.#client, user.name, reason, object))
   }
 }
 

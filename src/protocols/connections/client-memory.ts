@@ -98,7 +98,8 @@ export class ClientMemory {
 
   /** The open connections, each with its requests since the last call. O(connections). */
   collect(withIdle: boolean): ClientGroup[] {
-    const isListed = ({ newRequests, client }: ClientAccount): boolean => (withIdle ? (client.requests ?? 0) : newRequests) > 0
+    const isListed = ({ newRequests, client }: ClientAccount): boolean =>
+      (withIdle ? (client.requests ?? 0) : newRequests) > 0
     return [...this.#open].filter(isListed).map((account) => account.collect())
   }
 

@@ -154,6 +154,11 @@ export function protectedBy(tls: ClientTls | undefined, accept: Accept): Accept 
   return tls === undefined ? accept : tls.protect(accept)
 }
 
-function contextOf({ cert, key, ca }: Certificate): { cert: string; key: string; ca: string | undefined; minVersion: 'TLSv1.2' } {
+function contextOf({ cert, key, ca }: Certificate): {
+  cert: string
+  key: string
+  ca: string | undefined
+  minVersion: 'TLSv1.2'
+} {
   return { cert, key, ca, minVersion: 'TLSv1.2' }
 }

@@ -77,7 +77,13 @@ export class CacheService {
   readonly #searchOptions: SearchStreamOptions
 
   /** `maxMessageBytes` limits the response to `GetMany`. */
-  constructor(limits: Limits, watches: KeyWatches, leases: LeaseReads, maxMessageBytes: number, search: SearchStreamOptions) {
+  constructor(
+    limits: Limits,
+    watches: KeyWatches,
+    leases: LeaseReads,
+    maxMessageBytes: number,
+    search: SearchStreamOptions,
+  ) {
     this.#limits = limits
     this.#watches = watches
     this.#leases = leases
@@ -89,16 +95,26 @@ export class CacheService {
     return {
       Get: unary<GetRequest, GetResponse>('get', (request, done, caller) => this.#get(request, done, caller)),
       Set: unary<SetRequest, SetResponse>('set', (request, done, caller) => this.#set(request, done, caller)),
-      Delete: unary<DeleteRequest, DeleteResponse>('del', (request, done, caller) => this.#delete(request, done, caller)),
-      Increment: unary<IncrementRequest, IncrementResponse>('incrby', (request, done, caller) => this.#increment(request, done, caller)),
+      Delete: unary<DeleteRequest, DeleteResponse>('del', (request, done, caller) =>
+        this.#delete(request, done, caller),
+      ),
+      Increment: unary<IncrementRequest, IncrementResponse>('incrby', (request, done, caller) =>
+        this.#increment(request, done, caller),
+      ),
       Expire: unary<ExpireRequest, object>('pexpire', (request, done, caller) => this.#expire(request, done, caller)),
-      GetLease: unary<GetLeaseRequest, GetLeaseResponse>('getlease', (request, done, caller) => this.#getLease(request, done, caller)),
+      GetLease: unary<GetLeaseRequest, GetLeaseResponse>('getlease', (request, done, caller) =>
+        this.#getLease(request, done, caller),
+      ),
       DeleteLease: unary<DeleteLeaseRequest, DeleteLeaseResponse>('dellease', (request, done, caller) =>
         this.#deleteLease(request, done, caller),
       ),
-      GetMany: unary<GetManyRequest, GetManyResponse>('get', (request, done, caller) => this.#getMany(request, done, caller)),
+      GetMany: unary<GetManyRequest, GetManyResponse>('get', (request, done, caller) =>
+        this.#getMany(request, done, caller),
+      ),
       SetMany: unary<SetManyRequest, object>('set', (request, done, caller) => this.#setMany(request, done, caller)),
-      DeleteMany: unary<DeleteManyRequest, DeleteManyResponse>('del', (request, done, caller) => this.#deleteMany(request, done, caller)),
+      DeleteMany: unary<DeleteManyRequest, DeleteManyResponse>('del', (request, done, caller) =>
+        this.#deleteMany(request, done, caller),
+      ),
       Watch: { permission: 'search', run: (call: WatchCall, cache) => this.#watch(call, cache) },
       Search: { permission: 'search', run: (call: SearchCall, cache) => this.#search(call, cache) },
       Flush: unary<object, FlushResponse>('flushall', (_request, done, { cache }) => cache.flush(done)),
@@ -131,7 +147,8 @@ export class CacheService {
     readCondition(operation, request)
     if (request.ttl_ms !== undefined) operation.setExpiry(EXPIRY_IN, readTtlMs(request.ttl_ms))
     else if (request.keep_ttl === true) operation.setExpiry(EXPIRY_KEEP)
-    if (request.keep_tags && request.tags.length > 0) throw new CacheError('BODY_INVALID', 'send either tags or keep_tags')
+    if (request.keep_tags && request.tags.length > 0)
+      throw new CacheError('BODY_INVALID', 'send either tags or keep_tags')
     if (request.keep_tags) operation.flags |= KEEP_TAGS
     // The cache rejects a value over the limit, so the value need not be parsed before.
     if (value.length <= this.#limits.maxValueBytes) operation.kind = readKind(request.kind, value)
@@ -177,19 +194,28 @@ export class CacheService {
     })
   }
 
-  #getLease({ key, lease_ms, wait_ms, refresh_ms }: GetLeaseRequest, done: Done<GetLeaseResponse>, caller: Caller): void {
+  #getLease(
+    { key, lease_ms, wait_ms, refresh_ms }: GetLeaseRequest,
+    done: Done<GetLeaseResponse>,
+    caller: Caller,
+  ): void {
     const leaseMs = readMs('lease_ms', lease_ms, 1, MAX_LEASE_MS)
     const waitMs = readMs('wait_ms', wait_ms, 0, MAX_LEASE_MS)
     const refreshMs = readMs('refresh_ms', refresh_ms, 0, MAX_REFRESH_MS)
     caller.cache.checkLease(key)
-    this.#leases.read({ database: 0, key, leaseMs, waitMs, refreshMs, requester: caller }, ({ error, entry, token }) => {
-      if (error !== null) done(error, null)
-      else done(null, { entry: entry && { ...entryMessage(entry), key }, token })
-    })
+    this.#leases.read(
+      { database: 0, key, leaseMs, waitMs, refreshMs, requester: caller },
+      ({ error, entry, token }) => {
+        if (error !== null) done(error, null)
+        else done(null, { entry: entry && { ...entryMessage(entry), key }, token })
+      },
+    )
   }
 
   #deleteLease({ key, token }: DeleteLeaseRequest, done: Done<DeleteLeaseResponse>, { cache }: Caller): void {
-    cache.execute(releaseOf(key, readVersion('token', token)), (error, outcome) => done(error, outcome && { ended: outcome.written }))
+    cache.execute(releaseOf(key, readVersion('token', token)), (error, outcome) =>
+      done(error, outcome && { ended: outcome.written }),
+    )
   }
 
   #getMany({ keys, max_stale_ms }: GetManyRequest, done: Done<GetManyResponse>, { cache }: Caller): void {
@@ -238,10 +264,17 @@ export class CacheService {
   }
 
   #deleteMany({ keys, ack }: DeleteManyRequest, done: Done<DeleteManyResponse>, caller: Caller): void {
-    deleteInParallel(caller.cache, this.#searchOptions.clock, checkCount(keys), readAck(ack), caller, (error, deleted) => {
-      if (error === null) done(null, { deleted })
-      else done(error, null)
-    })
+    deleteInParallel(
+      caller.cache,
+      this.#searchOptions.clock,
+      checkCount(keys),
+      readAck(ack),
+      caller,
+      (error, deleted) => {
+        if (error === null) done(null, { deleted })
+        else done(error, null)
+      },
+    )
   }
 
   #watch(call: WatchCall, { user }: UserCache): void {
@@ -249,7 +282,12 @@ export class CacheService {
     const stop = this.#watches.start(call.request.prefix, user, {
       write: (changes, sent) =>
         call.write(
-          { changes: changes.map(({ cause, key }) => ({ cause: `CAUSE_${cause.toUpperCase()}`, key: Buffer.from(key, 'latin1') })) },
+          {
+            changes: changes.map(({ cause, key }) => ({
+              cause: `CAUSE_${cause.toUpperCase()}`,
+              key: Buffer.from(key, 'latin1'),
+            })),
+          },
           sent,
         ),
       end: (reason) => call.emit('error', statusOf(reason)),
@@ -266,7 +304,8 @@ export class CacheService {
 
   #search(call: SearchCall, cache: UserCache): void {
     const { prefix, suffix, cursor, values } = call.request
-    if (cursor.length > this.#limits.maxKeyBytes) throw new CacheError('QUERY_INVALID', 'cursor must come from an earlier page')
+    if (cursor.length > this.#limits.maxKeyBytes)
+      throw new CacheError('QUERY_INVALID', 'cursor must come from an earlier page')
     const scan = cache.scan({ prefix, suffix, after: cursor.length === 0 ? null : cursor, values })
     new SearchStream(call, scan, this.#searchOptions).start()
   }

@@ -22,7 +22,8 @@ export class CallLogins {
   }
 
   add(service: string, methods: Methods): void {
-    for (const [name, { permission }] of Object.entries(methods)) this.#permissions.set(`/${service}/${name}`, permission)
+    for (const [name, { permission }] of Object.entries(methods))
+      this.#permissions.set(`/${service}/${name}`, permission)
   }
 
   /** `peer` is the client's address in the format of grpc-js. */

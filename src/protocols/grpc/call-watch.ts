@@ -4,7 +4,12 @@
  */
 import assert from 'node:assert/strict'
 import type { ServerHttp2Stream } from 'node:http2'
-import { ServerInterceptingCall, type ServerInterceptingCallInterface, type ServerInterceptor, status } from '@grpc/grpc-js'
+import {
+  ServerInterceptingCall,
+  type ServerInterceptingCallInterface,
+  type ServerInterceptor,
+  status,
+} from '@grpc/grpc-js'
 import type { Clock } from '../../lib/clock.ts'
 import { CacheError } from '../../model/errors.ts'
 import type { CallLogins } from './call-logins.ts'
@@ -109,7 +114,9 @@ class WatchedCall extends ServerInterceptingCall {
     const { clock, counters, requestTimeoutMs } = this.#context
     const timer = clock.after(requestTimeoutMs, () => {
       counters.timeoutsTotal++
-      this.sendStatus(statusOf(new CacheError('REQUEST_TIMEOUT', 'the client did not send the complete request in time')))
+      this.sendStatus(
+        statusOf(new CacheError('REQUEST_TIMEOUT', 'the client did not send the complete request in time')),
+      )
     })
     this.#stopWaiting = () => timer.cancel()
   }

@@ -33,7 +33,8 @@ export class ClusterService {
       Register: unary('cluster|join', ({ address }: RegisterRequest, done: Done<object>) => {
         const joining = topology.join(address)
         if (joining === 'malformed') done(new CacheError('QUERY_INVALID', 'address must be host:port'), null)
-        else if (joining === 'refused') done(new CacheError('QUERY_INVALID', 'the port must be the gossip port of this member'), null)
+        else if (joining === 'refused')
+          done(new CacheError('QUERY_INVALID', 'the port must be the gossip port of this member'), null)
         else done(null, { met: joining === 'met' })
       }),
       Unregister: unary('cluster|retire', ({ member }: UnregisterRequest, done: Done<object>) =>
@@ -58,7 +59,20 @@ function reportMessage({ seenBy, version, slots, unservedSlots, uncopiedSlots, m
 }
 
 function memberMessage(member: MemberReport): object {
-  const { name, state, leaving, zone, generation, incarnation, tableVersion, addresses, slots, weakSlots, ranges = [], figures } = member
+  const {
+    name,
+    state,
+    leaving,
+    zone,
+    generation,
+    incarnation,
+    tableVersion,
+    addresses,
+    slots,
+    weakSlots,
+    ranges = [],
+    figures,
+  } = member
   return {
     name,
     state: `MEMBER_STATE_${state.toUpperCase()}`,

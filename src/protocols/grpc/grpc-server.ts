@@ -87,7 +87,16 @@ export class GrpcServer {
   #draining = false
 
   constructor(options: GrpcServerOptions) {
-    const { cache, clock, logger, maxClients, clientMemory, tls, idleTimeoutMs, requests = new RequestLog(clock) } = options
+    const {
+      cache,
+      clock,
+      logger,
+      maxClients,
+      clientMemory,
+      tls,
+      idleTimeoutMs,
+      requests = new RequestLog(clock),
+    } = options
     const { maxKeyBytes, maxValueBytes } = cache.limits
     this.#clock = clock
     this.#counters = new GrpcCounters(options.observe)
@@ -96,11 +105,16 @@ export class GrpcServer {
     this.#connections = new Connections(options, clientMemory)
     const logins = new CallLogins(this.#connections)
     this.#server = new Server({
-      interceptors: [watchCalls({ counters: this.#counters, clock, connections: this.#connections, logins, requestTimeoutMs })],
+      interceptors: [
+        watchCalls({ counters: this.#counters, clock, connections: this.#connections, logins, requestTimeoutMs }),
+      ],
       'grpc.max_receive_message_length': maxMessageBytes,
       // Each call holds one message at a time. With this limit, the calls of a client fit into the
       // memory limit of a connection.
-      'grpc.max_concurrent_streams': Math.min(MAX_CONCURRENT_CALLS, Math.floor(clientMemory.limits.connectionBytes / maxMessageBytes)),
+      'grpc.max_concurrent_streams': Math.min(
+        MAX_CONCURRENT_CALLS,
+        Math.floor(clientMemory.limits.connectionBytes / maxMessageBytes),
+      ),
       'grpc.keepalive_time_ms': PING_MS,
       'grpc.keepalive_timeout_ms': PING_TIMEOUT_MS,
       'grpc.enable_channelz': 0,
@@ -112,7 +126,14 @@ export class GrpcServer {
       this.#connections.add(socket)
       this.#injector?.injectConnection(socket)
     }
-    this.#listener = new Listener({ clock, logger, maxClients, prefaceTimeoutMs: idleTimeoutMs || requestDeadlineMs(0), tls, connected })
+    this.#listener = new Listener({
+      clock,
+      logger,
+      maxClients,
+      prefaceTimeoutMs: idleTimeoutMs || requestDeadlineMs(0),
+      tls,
+      connected,
+    })
     this.#watches = new KeyWatches(options)
     this.#leases = new LeaseReads(cache, clock)
     const cacheService = new CacheService(cache.limits, this.#watches, this.#leases, maxMessageBytes, {

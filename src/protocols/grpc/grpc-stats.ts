@@ -3,7 +3,9 @@ import { status } from '@grpc/grpc-js'
 
 /** Status names by code. */
 const STATUS_NAMES: Readonly<Record<number, string>> = Object.fromEntries(
-  Object.entries(status).flatMap(([name, code]) => (typeof code === 'number' && code !== status.OK ? [[code, name]] : [])),
+  Object.entries(status).flatMap(([name, code]) =>
+    typeof code === 'number' && code !== status.OK ? [[code, name]] : [],
+  ),
 )
 const METHODS = [
   'get',

@@ -64,7 +64,8 @@ export class Health {
   /** Handlers by the names of the calls in the proto file. */
   implementation(): UntypedServiceImplementation {
     return {
-      Check: (call: ServerUnaryCall<HealthRequest, HealthResponse>, callback: sendUnaryData<HealthResponse>) => this.#check(call, callback),
+      Check: (call: ServerUnaryCall<HealthRequest, HealthResponse>, callback: sendUnaryData<HealthResponse>) =>
+        this.#check(call, callback),
       Watch: (call: Watch) => this.#watch(call),
     }
   }

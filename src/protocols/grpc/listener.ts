@@ -57,7 +57,9 @@ export class Listener {
       this.#server.once('error', reject)
       this.#server.listen({ host, port }, () => {
         this.#server.off('error', reject)
-        this.#server.on('error', (error) => this.#options.logger.warn({ error: error.message }, 'grpc: a connection could not be accepted'))
+        this.#server.on('error', (error) =>
+          this.#options.logger.warn({ error: error.message }, 'grpc: a connection could not be accepted'),
+        )
         resolve((this.#server.address() as AddressInfo).port)
       })
     })

@@ -211,7 +211,10 @@ export function readAck(ack: AckMessage): AckMode {
 export function readTtlMs(sent: Long): number {
   const ttlMs = Number(sent)
   if (ttlMs < 1 || ttlMs > MAX_TTL_MS) {
-    throw new CacheError('TTL_INVALID', 'ttl_ms must be at least 1 and at most ten years (315360000000); leave it out for none')
+    throw new CacheError(
+      'TTL_INVALID',
+      'ttl_ms must be at least 1 and at most ten years (315360000000); leave it out for none',
+    )
   }
   return ttlMs
 }
@@ -227,13 +230,22 @@ export function readMaxStaleMs(maxStaleMs: number): number {
 
 export function readVersion(field: string, sent: SentVersion | null | undefined): Version {
   const ms = Number(sent?.ms)
-  if (!sent || ms >= VERSION_MS_END || sent.counter >= VERSION_COUNTER_END || Buffer.byteLength(sent.writer) > MAX_WRITER_BYTES) {
+  if (
+    !sent ||
+    ms >= VERSION_MS_END ||
+    sent.counter >= VERSION_COUNTER_END ||
+    Buffer.byteLength(sent.writer) > MAX_WRITER_BYTES
+  ) {
     throw new CacheError('BODY_INVALID', `${field} must come from an earlier response`)
   }
   return { ms, counter: sent.counter, writer: sent.writer }
 }
 
-export function requireVersion(operation: Operation, field: 'if_version' | 'if_lease', sent: SentVersion | undefined): void {
+export function requireVersion(
+  operation: Operation,
+  field: 'if_version' | 'if_lease',
+  sent: SentVersion | undefined,
+): void {
   const { ms, counter, writer } = readVersion(field, sent)
   operation.setVersion(ms, counter, writer).condition = field === 'if_lease' ? IF_LEASE : IF_VERSION
 }

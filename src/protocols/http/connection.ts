@@ -309,7 +309,8 @@ export class HttpConnection extends Duplex implements MemoryClient, BodyConnecti
       return emptyLineEnd
     }
     const end = Math.min(input.length, PIECE_BYTES)
-    const last = EMPTY_LINE.slice(0, this.#matched) + input.toString('latin1', Math.max(0, end - EMPTY_LINE.length), end)
+    const last =
+      EMPTY_LINE.slice(0, this.#matched) + input.toString('latin1', Math.max(0, end - EMPTY_LINE.length), end)
     this.#matched = [3, 2, 1].find((length) => last.endsWith(EMPTY_LINE.slice(0, length))) ?? 0
     this.#headBytes = this.#response === null ? Math.min(this.#headBytes + end, MAX_HEAD_BYTES) : 0
     return end
@@ -363,7 +364,11 @@ export function loginOf(socket: Socket): ClientLogin {
  * Passes each connection that `accept` returns to `server` instead of the socket. `accept` returns
  * `null` for a rejected connection.
  */
-export function interposeConnections(server: Server, accept: (socket: Socket) => HttpConnection | null, tls?: ClientTls): void {
+export function interposeConnections(
+  server: Server,
+  accept: (socket: Socket) => HttpConnection | null,
+  tls?: ClientTls,
+): void {
   const [serve, ...others] = server.listeners('connection')
   assert(serve !== undefined && others.length === 0)
   server.removeAllListeners('connection')

@@ -35,7 +35,9 @@ export function toParseError(error: unknown): CacheError {
     return new CacheError('REQUEST_INVALID', 'the request line and headers are too long', { cause: error })
   }
   const known = toCacheError(error)
-  return known.code === 'INTERNAL' ? new CacheError('REQUEST_INVALID', 'this is not an HTTP/1.1 request', { cause: error }) : known
+  return known.code === 'INTERNAL'
+    ? new CacheError('REQUEST_INVALID', 'this is not an HTTP/1.1 request', { cause: error })
+    : known
 }
 
 /** Returns a complete HTTP response that closes its connection, for use without a server. */

@@ -90,7 +90,9 @@ export class Exchange implements Requester {
   refuseUnknownParameters(): void {
     if (!this.target.includes('?')) return
     this.#query ??= new Query(this.target)
-    const known = (this.#route?.parameters ?? []).filter((parameter) => parameter.in === 'query').map(({ name }) => name)
+    const known = (this.#route?.parameters ?? [])
+      .filter((parameter) => parameter.in === 'query')
+      .map(({ name }) => name)
     const unknown = this.#query.names.find((name) => !known.includes(name))
     if (unknown === undefined) return
     const hint = known.length === 0 ? 'this path has none' : `this path has ${known.join(', ')}`
@@ -153,7 +155,8 @@ export class Exchange implements Requester {
 
   fail(cause: unknown): void {
     const error = toCacheError(cause)
-    if (error.code === 'INTERNAL') this.context.logger.error({ err: error.cause ?? error, route: this.route }, 'request failed')
+    if (error.code === 'INTERNAL')
+      this.context.logger.error({ err: error.cause ?? error, route: this.route }, 'request failed')
     if (error.code === 'UNAUTHENTICATED') this.header('www-authenticate', CHALLENGE)
     this.send(error.row.http, JSON_TYPE, errorBody(error))
   }

@@ -200,7 +200,10 @@ export class HttpServer {
       bodyLimit: maxBodyBytes,
       return503OnClosing: false,
       exposeHeadRoutes: false,
-      routerOptions: { maxParamLength: cache.limits.maxKeyBytes * PERCENT_ENCODED_BYTES, querystringParser: () => ({}) },
+      routerOptions: {
+        maxParamLength: cache.limits.maxKeyBytes * PERCENT_ENCODED_BYTES,
+        querystringParser: () => ({}),
+      },
       clientErrorHandler: (error, socket) => this.#refuseInput(error, socket),
       frameworkErrors: (error, _request, reply) => new Exchange(this.#context, null, reply).fail(error),
     })
@@ -292,7 +295,10 @@ export class HttpServer {
     const exchange = new Exchange(this.#context, null, reply)
     const allow = this.#routes.allowAt(pathOf(exchange.target))
     const hint = `metrics and health checks are on the admin port (${this.#options.adminPort || 'see the log'}): /metrics, /livez, /readyz`
-    if (allow === null) exchange.fail(new CacheError('ROUTE_NOT_FOUND', ADMIN_PATH.test(exchange.target) ? hint : 'there is no such path'))
+    if (allow === null)
+      exchange.fail(
+        new CacheError('ROUTE_NOT_FOUND', ADMIN_PATH.test(exchange.target) ? hint : 'there is no such path'),
+      )
     else if (request.method === 'OPTIONS') exchange.header('allow', allow).sendNothing(204)
     else exchange.header('allow', allow).fail(new CacheError('METHOD_NOT_ALLOWED', `this path supports ${allow}`))
   }
@@ -372,7 +378,12 @@ function bodyOf({ body: expected }: Route, { body, headers }: FastifyRequest): B
   return isJson && BYTE_ORDER_MARK.equals(body.subarray(0, 3)) ? body.subarray(3) : body
 }
 
-function continueUnlessTooLarge(app: FastifyInstance, maxBodyBytes: number, request: IncomingMessage, response: ServerResponse): void {
+function continueUnlessTooLarge(
+  app: FastifyInstance,
+  maxBodyBytes: number,
+  request: IncomingMessage,
+  response: ServerResponse,
+): void {
   if (!(Number(request.headers['content-length']) > maxBodyBytes)) response.writeContinue()
   app.server.emit('request', request, response)
 }

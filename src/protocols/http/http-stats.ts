@@ -57,10 +57,9 @@ export interface HttpStats {
 
 export class HttpCounters {
   readonly #observe: ObserveRequest
-  readonly #requests = Object.fromEntries(HTTP_ROUTES.map((route) => [route, { '2xx': 0, '3xx': 0, '4xx': 0, '5xx': 0 }])) as Record<
-    HttpRoute,
-    Record<StatusClass, number>
-  >
+  readonly #requests = Object.fromEntries(
+    HTTP_ROUTES.map((route) => [route, { '2xx': 0, '3xx': 0, '4xx': 0, '5xx': 0 }]),
+  ) as Record<HttpRoute, Record<StatusClass, number>>
   malformedTotal = 0
   brokenStreamsTotal = 0
   connections = 0

@@ -27,11 +27,22 @@ const ZERO = 0x30
 const NINE = 0x39
 const LOWER_U = 0x75
 
-const LITERALS: ReadonlyMap<number, Buffer> = new Map(['true', 'false', 'null'].map((word) => [word.charCodeAt(0), Buffer.from(word)]))
+const LITERALS: ReadonlyMap<number, Buffer> = new Map(
+  ['true', 'false', 'null'].map((word) => [word.charCodeAt(0), Buffer.from(word)]),
+)
 
 /** The byte that a letter after a backslash stands for, or 0 if the letter is invalid. */
 const ESCAPES = new Uint8Array(256)
-for (const [letter, byte] of Object.entries({ '"': 0x22, '\\': 0x5c, '/': 0x2f, b: 0x08, f: 0x0c, n: 0x0a, r: 0x0d, t: 0x09 })) {
+for (const [letter, byte] of Object.entries({
+  '"': 0x22,
+  '\\': 0x5c,
+  '/': 0x2f,
+  b: 0x08,
+  f: 0x0c,
+  n: 0x0a,
+  r: 0x0d,
+  t: 0x09,
+})) {
   ESCAPES[letter.charCodeAt(0)] = byte
 }
 
@@ -240,7 +251,8 @@ export class JsonScanner {
         let point = unit
         if (unit >= 0xd800 && unit <= 0xdfff) {
           const low = bytes[at] === BACKSLASH && bytes[at + 1] === LOWER_U ? this.#hex(at + 2) : -1
-          if (unit > 0xdbff || low < 0xdc00 || low > 0xdfff) throw this.error('incomplete surrogate pair in a string before')
+          if (unit > 0xdbff || low < 0xdc00 || low > 0xdfff)
+            throw this.error('incomplete surrogate pair in a string before')
           point = 0x10000 + ((unit - 0xd800) << 10) + low - 0xdc00
           at += 6
         }

@@ -59,8 +59,10 @@ export class KeyWatches {
    */
   start(prefix: Buffer, user: User, output: WatchOutput): () => void {
     const { access, cache, clock } = this.#parts
-    if (prefix.length > cache.limits.maxKeyBytes) throw new CacheError('QUERY_INVALID', 'the prefix is longer than the longest key')
-    if (this.#watches.size >= MAX_WATCHES) throw new CacheError('TRY_AGAIN', `this member already has ${MAX_WATCHES} watches`)
+    if (prefix.length > cache.limits.maxKeyBytes)
+      throw new CacheError('QUERY_INVALID', 'the prefix is longer than the longest key')
+    if (this.#watches.size >= MAX_WATCHES)
+      throw new CacheError('TRY_AGAIN', `this member already has ${MAX_WATCHES} watches`)
     if (this.#closed) throw stopping()
     // A gRPC client can send its request long after its login.
     if (access.configured && access.user(user.name) !== user) throw usersChanged()

@@ -84,10 +84,13 @@ export class LeaseReads {
     const { database, key, waitMs, refreshMs } = request
     this.#cache.select(database).execute(new Operation().reset(OPERATION_GET).setKey(key), (error, outcome) => {
       const entry = outcome?.entry?.copy() ?? null
-      if (error !== null || (entry !== null && !needsRefresh(entry, refreshMs, this.#cache.nowMs))) done({ error, entry, token: null })
+      if (error !== null || (entry !== null && !needsRefresh(entry, refreshMs, this.#cache.nowMs)))
+        done({ error, entry, token: null })
       // The old value is better than an error.
       else if (entry !== null)
-        this.#ask(request, (result) => done(result.entry === null && result.token === null ? { ...NOTHING, entry } : result))
+        this.#ask(request, (result) =>
+          done(result.entry === null && result.token === null ? { ...NOTHING, entry } : result),
+        )
       else this.#ask(request, (result) => (waitMs > 0 && isPending(result) ? this.#wait(request, done) : done(result)))
     })
   }
@@ -164,7 +167,10 @@ export class LeaseReads {
 }
 
 /** Completes an `OPERATION_LEASE` that asks for the lease. */
-export function askForLease(operation: Operation, { leaseMs, refreshMs }: Pick<LeaseRequest, 'leaseMs' | 'refreshMs'>): Operation {
+export function askForLease(
+  operation: Operation,
+  { leaseMs, refreshMs }: Pick<LeaseRequest, 'leaseMs' | 'refreshMs'>,
+): Operation {
   operation.offset = refreshMs
   operation.ack = ACK_REPLICA
   return operation.setExpiry(EXPIRY_IN, leaseMs)

@@ -3,7 +3,14 @@
  * between which other clients have their turn.
  */
 import type { Cache } from '../../cache/cache.ts'
-import { type AckMode, OPERATION_DELETE, OPERATION_GET, Operation, type Outcome, type Requester } from '../../cache/operation.ts'
+import {
+  type AckMode,
+  OPERATION_DELETE,
+  OPERATION_GET,
+  Operation,
+  type Outcome,
+  type Requester,
+} from '../../cache/operation.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { TimeSlice } from '../../lib/time-slice.ts'
 import type { CacheError } from '../../model/errors.ts'
@@ -135,7 +142,12 @@ export function worse(error: CacheError, than: CacheError | null): boolean {
  * Calls `begin` for 0 to `count - 1`, as long as fewer than `SLICE` are unanswered. `begin` answers
  * false if it has to wait for an earlier one, and is called again for the same index.
  */
-function beginEach(clock: Clock, count: number, begin: (index: number, answered: () => void) => boolean, done: () => void): void {
+function beginEach(
+  clock: Clock,
+  count: number,
+  begin: (index: number, answered: () => void) => boolean,
+  done: () => void,
+): void {
   let open = 0
   let next = 0
   let starting = false

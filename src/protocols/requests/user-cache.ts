@@ -4,7 +4,16 @@
  * are returned as JSON. The RESP server checks keys itself, because its commands have several keys.
  */
 import type { User } from '../../access/index.ts'
-import type { Cache, FlushResult, KeyGroup, OutcomeDone, Scan, ScanQuery, SetManyResult, SetRequest } from '../../cache/cache.ts'
+import type {
+  Cache,
+  FlushResult,
+  KeyGroup,
+  OutcomeDone,
+  Scan,
+  ScanQuery,
+  SetManyResult,
+  SetRequest,
+} from '../../cache/cache.ts'
 import { ANY_TYPE, HEAD, OPERATION_GET, OPERATION_INCREMENT, type Operation } from '../../cache/operation.ts'
 import { showAsJson } from '../../collections/index.ts'
 import type { Bytes } from '../../lib/bytes.ts'
@@ -75,7 +84,10 @@ export class UserCache {
   }
 
   /** Writes nothing if one of the keys is not allowed. */
-  setMany(requests: readonly SetRequest[], done: (error: CacheError | null, result: SetManyResult | null) => void): void {
+  setMany(
+    requests: readonly SetRequest[],
+    done: (error: CacheError | null, result: SetManyResult | null) => void,
+  ): void {
     const refused = requests.find(({ key }) => !this.user.mayWrite(key))
     if (this.#timing !== null) this.firstKey ??= requests[0]?.key ?? null
     if (refused === undefined) this.#cache.setMany(requests, done, this.#timing)
@@ -93,7 +105,8 @@ export class UserCache {
     return {
       next: (done) =>
         scan.next((error, page) => {
-          const entries = page?.entries.filter(({ key, keyStart, keyEnd }) => this.user.mayRead(key, keyStart, keyEnd)) ?? []
+          const entries =
+            page?.entries.filter(({ key, keyStart, keyEnd }) => this.user.mayRead(key, keyStart, keyEnd)) ?? []
           if (query.values) for (const entry of entries) showAsJson(entry)
           done(error, page && { ...page, entries })
         }),
@@ -134,7 +147,10 @@ export class UserCache {
     if (!('tags' in group)) return this.user.mayWritePrefix(group) ? null : this.#refuse(group, 0, group.length)
     if (this.user.writesAllKeys) return null
     this.#denied('key', '*')
-    return new CacheError('PERMISSION_DENIED', `the user '${this.user.name}' may not write all keys, and any key can have a tag`)
+    return new CacheError(
+      'PERMISSION_DENIED',
+      `the user '${this.user.name}' may not write all keys, and any key can have a tag`,
+    )
   }
 
   #refuse(key: Bytes, start: number, end: number): CacheError {

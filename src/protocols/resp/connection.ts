@@ -173,7 +173,12 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   /** No command is in progress, incomplete or waiting, except for one that waits for its keys. */
   get quiet(): boolean {
-    return (this.#executor.idle || this.#executor.waitsForKeys) && !this.#commandWaiting && !this.source.partial && this.outputBytes === 0
+    return (
+      (this.#executor.idle || this.#executor.waitsForKeys) &&
+      !this.#commandWaiting &&
+      !this.source.partial &&
+      this.outputBytes === 0
+    )
   }
 
   unblock(error: string | null): boolean {
@@ -491,7 +496,9 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
         // The client may have given up the commands that arrived since then.
         this.session.receivedMs ||= this.#waitingSinceMs
       }
-      this.#commandWaiting = !(source.refusal === null ? executor.execute(source.args) : executor.refuse(source.refusal))
+      this.#commandWaiting = !(source.refusal === null
+        ? executor.execute(source.args)
+        : executor.refuse(source.refusal))
       if (this.#commandWaiting) {
         this.#isBehindBlocked = executor.blocked
         break
@@ -526,7 +533,10 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     const nowMs = server.clock.now()
     if (nowMs - counters.crossProtocolLoggedMs >= CROSS_PROTOCOL_LOG_MS) {
       counters.crossProtocolLoggedMs = nowMs
-      logger.warn({ client: this.session.address }, 'connection closed: HTTP request on the Redis port, possibly a cross-protocol attack')
+      logger.warn(
+        { client: this.session.address },
+        'connection closed: HTTP request on the Redis port, possibly a cross-protocol attack',
+      )
     }
     this.destroy()
   }

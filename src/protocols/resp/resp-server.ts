@@ -252,7 +252,9 @@ export class RespServer {
     const stepMs = graceMs / 2 / CLOSE_STEPS
     const share = Math.ceil(this.#connections.size / CLOSE_STEPS)
     const timers = Array.from({ length: 2 * CLOSE_STEPS }, (_, step) =>
-      clock.after(step * stepMs, () => this.#closeQuietConnections(step < CLOSE_STEPS ? share : Number.POSITIVE_INFINITY)),
+      clock.after(step * stepMs, () =>
+        this.#closeQuietConnections(step < CLOSE_STEPS ? share : Number.POSITIVE_INFINITY),
+      ),
     )
     timers.push(
       clock.after(graceMs, () => {
@@ -448,10 +450,15 @@ export class RespServer {
     if (pause === null || running === null) {
       this.#pause = pause
     } else {
-      this.#pause = { untilMs: Math.max(pause.untilMs, running.untilMs), writesOnly: pause.writesOnly && running.writesOnly }
+      this.#pause = {
+        untilMs: Math.max(pause.untilMs, running.untilMs),
+        writesOnly: pause.writesOnly && running.writesOnly,
+      }
     }
     if (this.#pause !== null) {
-      this.#pauseTimer = this.#options.clock.after(this.#pause.untilMs - this.#options.clock.now(), () => this.#setPause(null))
+      this.#pauseTimer = this.#options.clock.after(this.#pause.untilMs - this.#options.clock.now(), () =>
+        this.#setPause(null),
+      )
       return
     }
     for (const connection of this.#connections.values()) connection.wake()
@@ -465,11 +472,27 @@ export class RespServer {
     const events = this.#keyspaceEvents
     const own: Readonly<Record<string, NumberSetting>> = {
       maxclients: { min: 1, get: () => this.#maxClients, set: (value) => (this.#maxClients = value) },
-      timeout: { min: 0, get: () => Math.ceil(this.#idleTimeoutMs / 1000), set: (value) => (this.#idleTimeoutMs = value * 1000) },
-      'slowlog-log-slower-than': { min: -1, get: () => requests.slowerThanUs, set: (value) => (requests.slowerThanUs = value) },
-      'slowlog-max-len': { min: 0, get: () => requests.slowLog.maxLength, set: (value) => (requests.slowLog.maxLength = value) },
+      timeout: {
+        min: 0,
+        get: () => Math.ceil(this.#idleTimeoutMs / 1000),
+        set: (value) => (this.#idleTimeoutMs = value * 1000),
+      },
+      'slowlog-log-slower-than': {
+        min: -1,
+        get: () => requests.slowerThanUs,
+        set: (value) => (requests.slowerThanUs = value),
+      },
+      'slowlog-max-len': {
+        min: 0,
+        get: () => requests.slowLog.maxLength,
+        set: (value) => (requests.slowLog.maxLength = value),
+      },
       'tracking-table-max-keys': { min: 1, get: () => tracking.maxKeys, set: (value) => (tracking.maxKeys = value) },
-      'latency-monitor-threshold': { min: 0, get: () => trace.latencyThresholdMs, set: (value) => (trace.latencyThresholdMs = value) },
+      'latency-monitor-threshold': {
+        min: 0,
+        get: () => trace.latencyThresholdMs,
+        set: (value) => (trace.latencyThresholdMs = value),
+      },
     }
     return {
       names: () => [...Object.keys(own), CLUSTER_ENABLED, KEYSPACE_EVENTS, ...settings.names()],

@@ -114,7 +114,16 @@ function describe(facts: ServerFacts): readonly InfoSection[] {
   ]
 }
 
-function counted({ stats, reset, channels, patterns, tracking, rates, commands, errors }: ServerFacts): readonly InfoSection[] {
+function counted({
+  stats,
+  reset,
+  channels,
+  patterns,
+  tracking,
+  rates,
+  commands,
+  errors,
+}: ServerFacts): readonly InfoSection[] {
   const since = (name: Counter): number => stats[name] - (reset?.[name] ?? 0)
   return [
     {

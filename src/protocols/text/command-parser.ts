@@ -31,7 +31,17 @@ type Known = keyof typeof COMMANDS
 /** The name in metrics. `other`: the line is not a valid command. */
 export type CommandName = Lowercase<Known> | 'other'
 
-export const COMMAND_NAMES: readonly CommandName[] = ['get', 'set', 'delete', 'keys', 'flush', 'ping', 'auth', 'exit', 'other']
+export const COMMAND_NAMES: readonly CommandName[] = [
+  'get',
+  'set',
+  'delete',
+  'keys',
+  'flush',
+  'ping',
+  'auth',
+  'exit',
+  'other',
+]
 
 interface Row extends CommandRow {
   readonly name: Lowercase<Known>

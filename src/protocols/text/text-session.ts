@@ -10,7 +10,14 @@
 import type { Socket } from 'node:net'
 import { type AccessControl, DEFAULT_USER } from '../../access/index.ts'
 import type { Cache, FlushResult, Scan, ScanPage } from '../../cache/cache.ts'
-import { OPERATION_DELETE, OPERATION_GET, OPERATION_SET, Operation, type Outcome, type Requester } from '../../cache/operation.ts'
+import {
+  OPERATION_DELETE,
+  OPERATION_GET,
+  OPERATION_SET,
+  Operation,
+  type Outcome,
+  type Requester,
+} from '../../cache/operation.ts'
 import { ByteWriter, NO_BYTES } from '../../lib/bytes.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { TIME_SLICE_MS } from '../../lib/time-slice.ts'
@@ -103,7 +110,8 @@ export class TextSession implements MemoryClient, Requester {
   #sinceMs: number
   /** When a line last began, a command was last completed, or output was last sent. */
   #activeMs: number
-  readonly #outcomeDone = (error: CacheError | null, outcome: Outcome | null): void => this.#answerOutcome(error, outcome)
+  readonly #outcomeDone = (error: CacheError | null, outcome: Outcome | null): void =>
+    this.#answerOutcome(error, outcome)
   readonly #written = (error?: Error | null): void => this.#outputLeft(error)
 
   constructor(socket: Socket, context: SessionContext) {
@@ -382,7 +390,10 @@ export class TextSession implements MemoryClient, Requester {
   #answerFlush(error: CacheError | null, result: FlushResult | null): void {
     if (result === null) this.#fail(error)
     else if (result.unreached.length === 0) this.#out.raw(OK)
-    else this.#error(`Flushed, but these members did not respond, so their keys may come back: ${result.unreached.join(', ')}`)
+    else
+      this.#error(
+        `Flushed, but these members did not respond, so their keys may come back: ${result.unreached.join(', ')}`,
+      )
     this.#answered()
   }
 

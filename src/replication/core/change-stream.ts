@@ -154,7 +154,9 @@ export class ChangeStream {
   #hasAllChanges(nowMs: number): boolean {
     const { self, table, changesUntilMs } = this.#parts
     const fromMs = Math.max(this.#sinceMs, nowMs - GAP_MS)
-    return table.owners().every((owner) => owner.slots.size === 0 || sameProcess(owner, self()) || changesUntilMs(owner) >= fromMs)
+    return table
+      .owners()
+      .every((owner) => owner.slots.size === 0 || sameProcess(owner, self()) || changesUntilMs(owner) >= fromMs)
   }
 
   #begin(nowMs: number): void {

@@ -64,7 +64,8 @@ export class Checkpoints {
   restore(): void {
     const { store } = this.#options
     this.#newestRestoredMs = store.highestStamp.ms
-    for (let slot = 0; slot < SLOT_COUNT; slot++) if (store.slotEntries(slot) > 0 || this.#msOf(slot) > 0) this.#table.copyRestored(slot)
+    for (let slot = 0; slot < SLOT_COUNT; slot++)
+      if (store.slotEntries(slot) > 0 || this.#msOf(slot) > 0) this.#table.copyRestored(slot)
   }
 
   /** The checkpoint of a restored copy in ms since 1970. 0 for other copies. */
@@ -119,12 +120,18 @@ export class Checkpoints {
   }
 
   /** Runs once a second. O(slots). */
-  review(nowMs: number, view: ClusterView, streams: { position(slot: number): Stamp }, watermarks: WatermarkTable): void {
+  review(
+    nowMs: number,
+    view: ClusterView,
+    streams: { position(slot: number): Stamp },
+    watermarks: WatermarkTable,
+  ): void {
     const { hybrid, members, store } = this.#options
     const table = this.#table
     if (store.log === null) return
     if (members.isAnyAbsent()) this.#holdUntilMs = nowMs + HOLD_CHECKPOINT_MS
-    if (table.restored.size > 0 || (this.#held.size > 0 && members.isAnyAbsent())) this.#mergeUntilMs = nowMs + RESTORED_MERGE_MS
+    if (table.restored.size > 0 || (this.#held.size > 0 && members.isAnyAbsent()))
+      this.#mergeUntilMs = nowMs + RESTORED_MERGE_MS
     if (view.quorum() !== 'most') {
       for (let slot = 0; slot < SLOT_COUNT; slot++)
         if (table.wasInSync(slot) && !this.#held.has(slot)) this.#held.set(slot, this.#msOf(slot))
@@ -140,7 +147,8 @@ export class Checkpoints {
       const heldMs = this.#held.get(slot)
       // All held slots use the highest watermark, because each checkpoint needs its own failover.
       const purgedMs = watermarks.of(slot).ms > (heldMs ?? 0) ? Math.min(watermarks.highestMs, completeMs) : 0
-      store.log.checkpoints[slot] = heldMs === undefined ? Math.max(this.#msOf(slot), completeMs) : Math.max(heldMs, purgedMs)
+      store.log.checkpoints[slot] =
+        heldMs === undefined ? Math.max(this.#msOf(slot), completeMs) : Math.max(heldMs, purgedMs)
     }
     store.log.writeCheckpoints()
   }

@@ -88,7 +88,8 @@ export function decodeTable(body: Buffer): RoutingTableMessage {
   const databases = isWhole ? Math.min(reader.u8(), DATABASES) : 0
   const stamps = databases === 0 ? [first] : Array.from({ length: databases }, () => decodeStamp(reader))
   const rules: InvalidationRule[] = []
-  for (const [database, { ms, counter }] of stamps.entries()) if (ms > 0) rules.push({ scope: 'database', database, ms, counter })
+  for (const [database, { ms, counter }] of stamps.entries())
+    if (ms > 0) rules.push({ scope: 'database', database, ms, counter })
   for (let left = isWhole && reader.remaining > 0 ? reader.u32() : 0; left > 0; left--) rules.push(decodeRule(reader))
   return { version, primaryVersion, rules, complete, primaries }
 }

@@ -28,8 +28,17 @@ export interface PeerLinkEvents {
 export interface PeerCalls {
   isOpen(name: string): boolean
   /** `failure` is null if `body` is a response. */
-  call(name: string, kind: number, body: Buffer, timeoutMs: number, done: (failure: string | null, body: Buffer | null) => void): void
+  call(
+    name: string,
+    kind: number,
+    body: Buffer,
+    timeoutMs: number,
+    done: (failure: string | null, body: Buffer | null) => void,
+  ): void
   tell(name: string, kind: number, body: Buffer): void
-  handle(kind: number, handler: (from: PeerIdentity, body: Buffer, respond: ((body: Buffer) => void) | null) => void): void
+  handle(
+    kind: number,
+    handler: (from: PeerIdentity, body: Buffer, respond: ((body: Buffer) => void) | null) => void,
+  ): void
   onOpen(listener: (peer: PeerIdentity) => void): void
 }

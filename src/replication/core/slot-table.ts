@@ -191,7 +191,8 @@ export class SlotTable {
    */
   copyTransferred(slot: number, from: PeerIdentity, to: PeerIdentity, isStreamed: boolean): void {
     const into = this.#mergedInto[slot] as MergedInto
-    if (typeof into === 'object' && (sameProcess(into, from) || (isStreamed && !this.needsMerge(slot)))) this.#mergedInto[slot] = to
+    if (typeof into === 'object' && (sameProcess(into, from) || (isStreamed && !this.needsMerge(slot))))
+      this.#mergedInto[slot] = to
   }
 
   /** The copy of the slot was deleted. */
@@ -366,7 +367,8 @@ export class SlotTable {
   /** Updates the derived sets after a change of one slot. */
   #updateInSync(slot: number): void {
     const term = this.#terms[slot] as Term | null
-    if (term !== null && (this.#roles[slot] === PRIMARY || sameTerm(this.#inSyncTerm[slot] as Term | null, term))) this.#inSync.add(slot)
+    if (term !== null && (this.#roles[slot] === PRIMARY || sameTerm(this.#inSyncTerm[slot] as Term | null, term)))
+      this.#inSync.add(slot)
     else this.#inSync.delete(slot)
   }
 

@@ -117,7 +117,8 @@ export class Failover {
     if (this.#context.isFenced()) return
     if (this.#dirty || this.#unownedSlots.size > 0) this.#findUnowned(nowMs)
     if (this.#round !== null) this.#advance(nowMs)
-    else if (this.#unownedSlots.size > 0 && nowMs >= this.#notBeforeMs && this.#context.mayStartFailover()) this.#ask(nowMs)
+    else if (this.#unownedSlots.size > 0 && nowMs >= this.#notBeforeMs && this.#context.mayStartFailover())
+      this.#ask(nowMs)
   }
 
   close(): void {
@@ -141,7 +142,11 @@ export class Failover {
    * Asks all live members about `slots`. Calls `done` with their answers and the number of missing
    * answers when all have answered or failed, or after `timeoutMs`.
    */
-  query(slots: SlotSet, timeoutMs: number, done: (answers: readonly ReadonlyMap<number, SlotStatus>[], missing: number) => void): void {
+  query(
+    slots: SlotSet,
+    timeoutMs: number,
+    done: (answers: readonly ReadonlyMap<number, SlotStatus>[], missing: number) => void,
+  ): void {
     const { relayedCalls, self, view } = this.#context
     const answers: ReadonlyMap<number, SlotStatus>[] = []
     const names = [...view().present()].map((member) => member.name).filter((name) => name !== self().name)
@@ -165,9 +170,12 @@ export class Failover {
     const term = table.term(slot)
     const watermark = watermarks.of(slot)
     const role = table.role(slot)
-    if (role === PRIMARY || role === CANDIDATE) return { term, copy: COPY_PRIMARY, position: hybrid.current(), watermark }
-    if (table.isInSync(slot)) return { term, copy: COPY_IN_SYNC, position: streams.of(slot)?.position ?? (term as Term), watermark }
-    if (table.restored.has(slot)) return { term, copy: COPY_PARTIAL, position: { ms: checkpoints.restoredMs(slot), counter: 0 }, watermark }
+    if (role === PRIMARY || role === CANDIDATE)
+      return { term, copy: COPY_PRIMARY, position: hybrid.current(), watermark }
+    if (table.isInSync(slot))
+      return { term, copy: COPY_IN_SYNC, position: streams.of(slot)?.position ?? (term as Term), watermark }
+    if (table.restored.has(slot))
+      return { term, copy: COPY_PARTIAL, position: { ms: checkpoints.restoredMs(slot), counter: 0 }, watermark }
     return { term, copy: table.hasCopy(slot) ? COPY_PARTIAL : COPY_NONE, position: streams.position(slot), watermark }
   }
 
@@ -176,7 +184,8 @@ export class Failover {
     const { table, members, self } = this.#context
     const me = self()
     const unowned = table.unowned.copy()
-    for (const { name, generation, slots } of table.owners()) if (members.isGone(name, generation)) unowned.addAll(slots)
+    for (const { name, generation, slots } of table.owners())
+      if (members.isGone(name, generation)) unowned.addAll(slots)
     const unownedSlots = new SlotSet()
     for (const slot of unowned) if (table.role(slot) === NONE || table.role(slot) === MIGRATING) unownedSlots.add(slot)
     const without = unownedSlots.copy()
@@ -245,7 +254,8 @@ export class Failover {
         if (status.term === null) continue
         table.adopt(slot, status.term)
         const known = table.term(slot)
-        if (status.copy === COPY_PRIMARY && known !== null && compareTerms(known, status.term) > 0) addToGroup(replaced, known, slot)
+        if (status.copy === COPY_PRIMARY && known !== null && compareTerms(known, status.term) > 0)
+          addToGroup(replaced, known, slot)
       }
       // The member does not know that it was deposed, and the member that deposed it is gone.
       if (replaced.size > 0) calls.tell(name, KIND_TERMS, encodeTerms(new ByteWriter(64), replaced).toBuffer())
@@ -262,7 +272,8 @@ export class Failover {
       const waitedMs = nowMs - (this.#unownedSinceMs[slot] as number)
       const unowned = table.term(slot) === null
       if (unowned && unknownMembers.length > 0 && waitedMs < this.#context.startWaitMs) waits.unknown++
-      else if (!unowned && quorum === 'few' && Math.min(waitedMs, nowMs - this.#sawHalfMs) < MINORITY_WAIT_MS) waits.few++
+      else if (!unowned && quorum === 'few' && Math.min(waitedMs, nowMs - this.#sawHalfMs) < MINORITY_WAIT_MS)
+        waits.few++
       else if (this.#yieldsToBetterCopy(round, slot, Math.min(yieldedMs, waitedMs))) waits.better++
       else if ((unowned ? unknownMembers.length > 0 : quorum !== 'most') || round.silent) minoritySlots.add(slot)
       else quorumSlots.add(slot)
@@ -384,7 +395,10 @@ export class Failover {
       table.take(slot, term)
     }
     this.failedOverTotal += taken.size
-    logger.info({ slots: taken.size, lost: lostOfThese.size, quorum: hasQuorum }, 'became primary of slots that had none')
+    logger.info(
+      { slots: taken.size, lost: lostOfThese.size, quorum: hasQuorum },
+      'became primary of slots that had none',
+    )
     this.#parts.replicas.markDirty()
   }
 }

@@ -24,7 +24,11 @@ export class Fence {
   #silent = false
   #silentSinceMs = 0
 
-  constructor(context: Context, replicas: Pick<Replicas, 'lastAckMs'>, failover: Pick<Failover, 'query' | 'cancelAll'>) {
+  constructor(
+    context: Context,
+    replicas: Pick<Replicas, 'lastAckMs'>,
+    failover: Pick<Failover, 'query' | 'cancelAll'>,
+  ) {
     this.#context = context
     this.#replicas = replicas
     this.#failover = failover
@@ -57,7 +61,12 @@ export class Fence {
     if (stalledMs < STALL_MS) return
     this.#lastTickMs = nowMs
     this.#resumedMs = nowMs
-    this.#raise(nowMs, stalledMs, { stalledMs: Math.round(stalledMs) }, 'event loop was blocked: fenced until peers confirm ownership')
+    this.#raise(
+      nowMs,
+      stalledMs,
+      { stalledMs: Math.round(stalledMs) },
+      'event loop was blocked: fenced until peers confirm ownership',
+    )
   }
 
   #listen(nowMs: number): void {
@@ -73,7 +82,12 @@ export class Fence {
     const message = silent
       ? 'no acknowledgement from any peer: fenced until peers confirm ownership'
       : 'peers reachable again: fenced until they confirm ownership'
-    this.#raise(nowMs, silent ? 0 : ISOLATED_MS + nowMs - this.#silentSinceMs, { silentMs: Math.round(silentMs) }, message)
+    this.#raise(
+      nowMs,
+      silent ? 0 : ISOLATED_MS + nowMs - this.#silentSinceMs,
+      { silentMs: Math.round(silentMs) },
+      message,
+    )
   }
 
   #raise(nowMs: number, awayMs: number, fields: object, message: string): void {
@@ -97,7 +111,8 @@ export class Fence {
       }
       if (this.#untilMs !== untilMs) return
       if (missing > 0) {
-        if (clock.now() + RETRY_MS < untilMs) clock.after(RETRY_MS, () => this.#untilMs === untilMs && this.#ask(slots, untilMs))
+        if (clock.now() + RETRY_MS < untilMs)
+          clock.after(RETRY_MS, () => this.#untilMs === untilMs && this.#ask(slots, untilMs))
         return
       }
       this.#untilMs = 0

@@ -73,13 +73,19 @@ export class RoutingTableBroadcast {
 
   /** Fetches the table of a member. Calls `done` once, with true if a valid table was received. */
   fetch(peer: PeerIdentity, done: (isRead: boolean) => void): void {
-    this.#context.relayedCalls.call(peer.name, KIND_ROUTING_TABLE_REQUEST, Buffer.alloc(0), CALL_TIMEOUT_MS, (failure, body) => {
-      if (this.#closed) return
-      const isRead = failure === null && body !== null
-      // If the table is malformed, this function is called again with a failure.
-      if (isRead) this.#read(peer, body)
-      done(isRead)
-    })
+    this.#context.relayedCalls.call(
+      peer.name,
+      KIND_ROUTING_TABLE_REQUEST,
+      Buffer.alloc(0),
+      CALL_TIMEOUT_MS,
+      (failure, body) => {
+        if (this.#closed) return
+        const isRead = failure === null && body !== null
+        // If the table is malformed, this function is called again with a failure.
+        if (isRead) this.#read(peer, body)
+        done(isRead)
+      },
+    )
   }
 
   forget(name: string): void {

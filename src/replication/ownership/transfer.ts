@@ -73,8 +73,12 @@ export class OwnershipTransfer {
     this.#context = context
     this.#replicas = replicas
     this.#streams = streams
-    context.calls.handle(KIND_TRANSFER_OFFER, (from, body, respond) => respond?.(this.#onOffer(from, decodeSlotSet(body))))
-    context.calls.handle(KIND_TRANSFER_STATUS, (_from, body, respond) => respond?.(this.#confirm(new ByteReader(body).u32())))
+    context.calls.handle(KIND_TRANSFER_OFFER, (from, body, respond) =>
+      respond?.(this.#onOffer(from, decodeSlotSet(body))),
+    )
+    context.calls.handle(KIND_TRANSFER_STATUS, (_from, body, respond) =>
+      respond?.(this.#confirm(new ByteReader(body).u32())),
+    )
   }
 
   /** Offers slots to their preferred owners. */
@@ -192,7 +196,10 @@ export class OwnershipTransfer {
     if (generation === undefined) return
     const peer = { name: target, generation }
     const sender = this.#replicas.sender(peer)
-    if (sender === undefined || sender.backlogBytes > (this.#context.leaving() ? MAX_LEAVING_BACKLOG_BYTES : MAX_OFFER_BACKLOG_BYTES))
+    if (
+      sender === undefined ||
+      sender.backlogBytes > (this.#context.leaving() ? MAX_LEAVING_BACKLOG_BYTES : MAX_OFFER_BACKLOG_BYTES)
+    )
       return
     this.#offered.add(target)
     this.#context.calls.call(target, KIND_TRANSFER_OFFER, encodeSlotSet(slots), CALL_TIMEOUT_MS, (failure, body) => {
@@ -242,7 +249,8 @@ export class OwnershipTransfer {
   #unconfirmed({ slots, term }: PendingTransfer): SlotSet {
     const { table } = this.#context
     const unconfirmed = slots.copy().retainAll(table.activeSlots)
-    for (const slot of unconfirmed) if (table.role(slot) !== MIGRATING || !sameTerm(table.term(slot), term)) unconfirmed.delete(slot)
+    for (const slot of unconfirmed)
+      if (table.role(slot) !== MIGRATING || !sameTerm(table.term(slot), term)) unconfirmed.delete(slot)
     return unconfirmed
   }
 
@@ -274,7 +282,8 @@ export class OwnershipTransfer {
     const number = this.#nextNumber++
     if (accepted.size > 0) this.#awaited.set(number, accepted)
     this.#requests.set(number, { from, atMs: clock.now(), taken: null })
-    if (this.#requests.size > MAX_REMEMBERED_REQUESTS) this.#requests.delete(this.#requests.keys().next().value as number)
+    if (this.#requests.size > MAX_REMEMBERED_REQUESTS)
+      this.#requests.delete(this.#requests.keys().next().value as number)
     const writer = new ByteWriter(64).u32(number)
     accepted.encode(writer)
     return writer.toBuffer()

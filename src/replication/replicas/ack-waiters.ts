@@ -75,7 +75,11 @@ export class AckWaiters {
       over = true
       timer?.cancel()
       for (const cancel of cancels) cancel()
-      done(list.length === 0 ? 0 : list.reduce((least, slot) => Math.min(least, inSyncReplicas(slot)), Number.POSITIVE_INFINITY))
+      done(
+        list.length === 0
+          ? 0
+          : list.reduce((least, slot) => Math.min(least, inSyncReplicas(slot)), Number.POSITIVE_INFINITY),
+      )
     }
     const look = (): void => {
       if (over) return

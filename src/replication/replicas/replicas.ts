@@ -32,7 +32,15 @@ import {
   UNREACHABLE_AFTER_MS,
 } from '../options.ts'
 import type { DigestCheck } from '../stream/frames.ts'
-import { COMPARING, IN_SYNC, NOT_REPLICATED, ReplicationSender, SENDING_SNAPSHOT, SNAPSHOT_SENT, STREAMING } from '../stream/sender.ts'
+import {
+  COMPARING,
+  IN_SYNC,
+  NOT_REPLICATED,
+  ReplicationSender,
+  SENDING_SNAPSHOT,
+  SNAPSHOT_SENT,
+  STREAMING,
+} from '../stream/sender.ts'
 import { SnapshotSender, type SnapshotTotals } from '../stream/snapshot.ts'
 import { AssignmentCache } from './assignment.ts'
 
@@ -179,7 +187,8 @@ export class Replicas {
   }
 
   writeDrop(entry: Entry, slot: number): void {
-    for (const sender of this.#bySlot[slot] as readonly ReplicationSender[]) sender.write((frames) => frames.drop(entry))
+    for (const sender of this.#bySlot[slot] as readonly ReplicationSender[])
+      sender.write((frames) => frames.drop(entry))
   }
 
   /** A replica that follows another primary does not acknowledge it. */
@@ -202,7 +211,8 @@ export class Replicas {
 
   /** The first member in preference order that could take over the slot, or `undefined`. */
   #target(slot: number, nowMs: number): string | undefined {
-    for (const sender of this.#assignments.of(slot).transferTargets) if (sender.inSync(slot, nowMs)) return sender.peer.name
+    for (const sender of this.#assignments.of(slot).transferTargets)
+      if (sender.inSync(slot, nowMs)) return sender.peer.name
     return undefined
   }
 
@@ -223,14 +233,16 @@ export class Replicas {
     const since = this.#inSyncSinceMs[slot] as number
     const self = this.#context.self().name
     const assigned = this.#context.view().assignedMembers(slot)
-    return since < 0 || !assigned.every((name) => name === self || this.#senders.get(name)?.inSync(slot, nowMs) === true)
+    return since < 0 ||
+      !assigned.every((name) => name === self || this.#senders.get(name)?.inSync(slot, nowMs) === true)
       ? -1
       : nowMs - since
   }
 
   /** Whether all replicas have everything that was written to the slot until `ageMs` ago. */
   allAcknowledgedSince(slot: number, ageMs: number, nowMs: number): boolean {
-    for (const sender of this.#bySlot[slot] as readonly ReplicationSender[]) if (!sender.acknowledgedSince(ageMs, nowMs)) return false
+    for (const sender of this.#bySlot[slot] as readonly ReplicationSender[])
+      if (!sender.acknowledgedSince(ageMs, nowMs)) return false
     return true
   }
 
@@ -266,7 +278,8 @@ export class Replicas {
       this.#dirty = false
       this.#reconcile(this.#context.table.primarySet(), null)
     }
-    for (const sender of this.#senders.values()) if (sender.isOpen && sender.incompleteSlots.size > 0) this.#advance(sender, nowMs)
+    for (const sender of this.#senders.values())
+      if (sender.isOpen && sender.incompleteSlots.size > 0) this.#advance(sender, nowMs)
   }
 
   /**
@@ -298,10 +311,12 @@ export class Replicas {
 
   #findUnreachable(nowMs: number): void {
     const unreachable = new Set<string>()
-    for (const sender of this.#senders.values()) if (sender.silentMs(nowMs) > UNREACHABLE_AFTER_MS) unreachable.add(sender.peer.name)
+    for (const sender of this.#senders.values())
+      if (sender.silentMs(nowMs) > UNREACHABLE_AFTER_MS) unreachable.add(sender.peer.name)
     const { logger } = this.#context
     for (const peer of unreachable)
-      if (!this.#unreachable.has(peer)) logger.warn({ peer }, 'replica unreachable for 30 s: assigning its slots to other members')
+      if (!this.#unreachable.has(peer))
+        logger.warn({ peer }, 'replica unreachable for 30 s: assigning its slots to other members')
     for (const peer of this.#unreachable) if (!unreachable.has(peer)) logger.info({ peer }, 'replica reachable again')
     if ([...unreachable].join() === [...this.#unreachable].join()) return
     this.#unreachable = unreachable
@@ -337,7 +352,11 @@ export class Replicas {
    * Returns the replicas that receive the slot's writes from now on: the assigned ones, and
    * temporary ones that are still needed. The others are removed.
    */
-  #keep(slot: number, replicas: readonly ReplicationSender[], unfollow: Map<ReplicationSender, SlotSet>): readonly ReplicationSender[] {
+  #keep(
+    slot: number,
+    replicas: readonly ReplicationSender[],
+    unfollow: Map<ReplicationSender, SlotSet>,
+  ): readonly ReplicationSender[] {
     const view = this.#context.view()
     let kept = replicas
     for (const sender of this.#bySlot[slot] as readonly ReplicationSender[]) {
@@ -345,7 +364,8 @@ export class Replicas {
       const { name } = sender.peer
       const current = this.#senders.get(name) === sender
       const reached = view.isAvailable(name) && !this.#unreachable.has(name)
-      if (current && sender.state(slot) !== NOT_REPLICATED && reached && !this.#assignedInSync(slot)) kept = [...kept, sender]
+      if (current && sender.state(slot) !== NOT_REPLICATED && reached && !this.#assignedInSync(slot))
+        kept = [...kept, sender]
       // Also a replica that has followed another primary and may think that this one still streams
       // to it.
       else if (current) addToGroup(unfollow, sender, slot)
@@ -377,14 +397,17 @@ export class Replicas {
   compareInSync(nowMs: number): void {
     const { store, table } = this.#context
     // With hidden entries, a digest reads its whole slot. Replicas may need longer to remove them.
-    this.#skippedBeats = store.hasHiddenEntries ? Math.min(MAX_SKIPPED_BEATS, this.#skippedBeats + 1) : Math.max(0, this.#skippedBeats - 1)
+    this.#skippedBeats = store.hasHiddenEntries
+      ? Math.min(MAX_SKIPPED_BEATS, this.#skippedBeats + 1)
+      : Math.max(0, this.#skippedBeats - 1)
     if (this.#skippedBeats > 0) return
     for (const sender of this.#senders.values()) {
       if (!sender.isOpen || sender.backlogBytes > MAX_COMPARE_BACKLOG_BYTES) continue
       const slots = new SlotSet()
       for (; sender.nextCompared < SLOT_COUNT && slots.size < COMPARED_SLOTS; sender.nextCompared++) {
         const slot = sender.nextCompared
-        if (sender.state(slot) === IN_SYNC && table.isPrimary(slot) && store.slotEntries(slot) <= MAX_COMPARED_ENTRIES) slots.add(slot)
+        if (sender.state(slot) === IN_SYNC && table.isPrimary(slot) && store.slotEntries(slot) <= MAX_COMPARED_ENTRIES)
+          slots.add(slot)
       }
       this.#compare(sender, slots)
       if (sender.nextCompared < SLOT_COUNT) continue
@@ -398,7 +421,8 @@ export class Replicas {
    */
   #compare(sender: ReplicationSender, slots: SlotSet): void {
     this.#writeWatermarks(sender, slots)
-    for (const [term, compared] of this.#context.table.byTerm(slots)) sender.write((frames) => frames.check(term, this.#digests(compared)))
+    for (const [term, compared] of this.#context.table.byTerm(slots))
+      sender.write((frames) => frames.check(term, this.#digests(compared)))
   }
 
   #digests(slots: SlotSet): DigestCheck[] {
@@ -440,10 +464,12 @@ export class Replicas {
     const applied = this.#applied
     this.#applied = new Map()
     for (const [sender, slots] of applied) {
-      for (const slot of slots) if (!table.isPrimary(slot) || sender.state(slot) !== SENDING_SNAPSHOT) slots.delete(slot)
+      for (const slot of slots)
+        if (!table.isPrimary(slot) || sender.state(slot) !== SENDING_SNAPSHOT) slots.delete(slot)
       sender.setStates(slots, SNAPSHOT_SENT)
       sender.noteStateFrame(slots)
-      for (const [term, some] of table.byTerm(slots)) sender.write((frames) => frames.complete(term, this.#digests(some)))
+      for (const [term, some] of table.byTerm(slots))
+        sender.write((frames) => frames.complete(term, this.#digests(some)))
     }
   }
 
@@ -453,7 +479,11 @@ export class Replicas {
    */
   #shouldHoldCopy(slot: number, sender: ReplicationSender, nowMs: number): boolean {
     if (this.#assignments.of(slot).assignedReplicas.includes(sender)) return true
-    return this.#context.leaving() && this.#target(slot, nowMs) === undefined && this.preferredOwner(slot) === sender.peer.name
+    return (
+      this.#context.leaving() &&
+      this.#target(slot, nowMs) === undefined &&
+      this.preferredOwner(slot) === sender.peer.name
+    )
   }
 
   #assignedInSync(slot: number): boolean {

@@ -234,7 +234,13 @@ export class FrameWriter {
 
 const HEADER = new ByteWriter(MESSAGE_HEADER_BYTES)
 
-export function heartbeat(epoch: number, last: number, stamp: Stamp, echo: number, hasChanges: boolean = false): Buffer {
+export function heartbeat(
+  epoch: number,
+  last: number,
+  stamp: Stamp,
+  echo: number,
+  hasChanges: boolean = false,
+): Buffer {
   const writer = new ByteWriter(MESSAGE_HEADER_BYTES + 13).u32(epoch).u48(0).u48(last)
   return encodeProgress(encodeStamp(writer, stamp), echo, hasChanges).toBuffer()
 }

@@ -197,7 +197,17 @@ export class ReplicationReceiver {
     this.#statusDue = false
     const sentMs = Math.floor(this.#clock.now())
     const { awaited, observes } = this.#events
-    this.#link.send(encodeAck({ epoch: this.#epoch, sequence: this.#applied, sentMs, status, refused: this.#refused, awaited, observes }))
+    this.#link.send(
+      encodeAck({
+        epoch: this.#epoch,
+        sequence: this.#applied,
+        sentMs,
+        status,
+        refused: this.#refused,
+        awaited,
+        observes,
+      }),
+    )
     this.#refused = null
   }
 

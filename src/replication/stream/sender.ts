@@ -419,7 +419,10 @@ export class ReplicationSender {
 
   #onStatus(sequence: number, { complete, otherPrimary }: ReplicaStatus): void {
     // Most slots have not changed, so only the others are examined.
-    const followsOther = this.#reported(otherPrimary.copy().retainAll(this.#inSyncSlots.copy().addAll(this.incompleteSlots)), sequence)
+    const followsOther = this.#reported(
+      otherPrimary.copy().retainAll(this.#inSyncSlots.copy().addAll(this.incompleteSlots)),
+      sequence,
+    )
     const gained = this.#reported(complete.copy().retainAll(this.incompleteSlots).removeAll(followsOther), sequence)
     const lost = this.#reported(this.#inSyncSlots.copy().removeAll(complete).removeAll(followsOther), sequence)
     this.setStates(gained, IN_SYNC)

@@ -48,7 +48,11 @@ export class SlotStreams {
 
   /** Whether the stream has covered the slot without a gap under `term`, and no other is known. */
   covers(slot: number, stream: ReplicationReceiver, term: Term): boolean {
-    return this.last(slot) === stream && sameTerm(this.lastTerm(slot), term) && sameTerm(this.#context.table.term(slot), term)
+    return (
+      this.last(slot) === stream &&
+      sameTerm(this.lastTerm(slot), term) &&
+      sameTerm(this.#context.table.term(slot), term)
+    )
   }
 
   /** The stream of the slot's owner, if it covers the slot under the present term. */

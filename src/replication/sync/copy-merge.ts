@@ -128,7 +128,8 @@ export class CopyMerge {
     querySlotStatus(calls, owner.name, slots, CALL_TIMEOUT_MS, (statuses) => {
       for (const [slot, { copy, term }] of statuses ?? []) {
         const known = table.term(slot)
-        if (copy === COPY_PRIMARY && sameProcess(term, owner) && sameProcess(known, owner)) table.markMerged(slot, owner)
+        if (copy === COPY_PRIMARY && sameProcess(term, owner) && sameProcess(known, owner))
+          table.markMerged(slot, owner)
       }
     })
   }
@@ -186,7 +187,8 @@ export class CopyMerge {
   /** Whether the copy is neither assigned nor streamed to this member, and has nothing to merge. */
   #isUnassigned(slot: number): boolean {
     const { self, table, view } = this.#context
-    if (table.term(slot) === null || !table.hasCopy(slot) || table.role(slot) !== NONE || table.needsMerge(slot)) return false
+    if (table.term(slot) === null || !table.hasCopy(slot) || table.role(slot) !== NONE || table.needsMerge(slot))
+      return false
     return this.#parts.streams.of(slot) === null && !view().isAssigned(slot, self().name)
   }
 
@@ -194,6 +196,11 @@ export class CopyMerge {
   #isAwaitingSnapshot(slot: number): boolean {
     const { self, table, view } = this.#context
     const { streams } = this.#parts
-    return !table.isInSync(slot) && !streams.refused.has(slot) && view().isAssigned(slot, self().name) && streams.of(slot) !== null
+    return (
+      !table.isInSync(slot) &&
+      !streams.refused.has(slot) &&
+      view().isAssigned(slot, self().name) &&
+      streams.of(slot) !== null
+    )
   }
 }

@@ -83,7 +83,8 @@ export class FailoverFetch {
   get(slots: SlotSet, wanted: ReadonlyMap<string, FetchRequest>, take: (slots: SlotSet) => void): void {
     const { clock, logger, table, view } = this.#context
     const missing = new Map<number, Set<string>>()
-    for (const [name, request] of wanted) for (const slot of request.slots) missing.set(slot, (missing.get(slot) ?? new Set()).add(name))
+    for (const [name, request] of wanted)
+      for (const slot of request.slots) missing.set(slot, (missing.get(slot) ?? new Set()).add(name))
     const ready = slots.copy()
     for (const slot of slots) {
       const names = missing.get(slot)
@@ -102,7 +103,8 @@ export class FailoverFetch {
     if (missing.size === 0) return
     clock.after(FETCH_WAIT_MS, () => {
       const late = new SlotSet()
-      for (const [slot, names] of missing) if (this.#missing.get(slot) === names && table.role(slot) === CANDIDATE) late.add(slot)
+      for (const [slot, names] of missing)
+        if (this.#missing.get(slot) === names && table.role(slot) === CANDIDATE) late.add(slot)
       if (late.size === 0) return
       logger.warn({ slots: late.size }, 'failover: serving before all replicas sent their entries')
       take(late)
@@ -122,7 +124,8 @@ export class FailoverFetch {
         const writer = new ByteWriter(64 + key.length).u16(slot).block(key)
         encodePurgeWatermarks(writer, this.#context.watermarks.forSlots([slot]))
         this.#context.relayedCalls.call(name, KIND_FETCH_KEY, writer.toBuffer(), CALL_TIMEOUT_MS, (_failure, body) => {
-          if (body !== null && body[0] === 1) this.#parts.localReplicas.apply(decodeEntry(new ByteReader(body, 1), this.#entry), slot)
+          if (body !== null && body[0] === 1)
+            this.#parts.localReplicas.apply(decodeEntry(new ByteReader(body, 1), this.#entry), slot)
           if (--open === 0) done()
         })
       }

@@ -51,7 +51,8 @@ export class TagRuleSync {
       changes.reportReset()
     }
     this.#due = last
-    for (const peer of view().present()) if (peer.name !== self().name && this.#progressOf(peer).openCalls === 0) this.#send(peer)
+    for (const peer of view().present())
+      if (peer.name !== self().name && this.#progressOf(peer).openCalls === 0) this.#send(peer)
   }
 
   forget(name: string): void {
@@ -77,11 +78,17 @@ export class TagRuleSync {
       if (to === undefined) return
       sent = to
       progress.openCalls++
-      relayedCalls.call(peer.name, KIND_TAG_RULES, encodeTagRules(new ByteWriter(256), rules).toBuffer(), CALL_TIMEOUT_MS, (failure) => {
-        progress.openCalls--
-        if (failure !== null) hasFailed = true
-        else if (progress.confirmed === from) progress.confirmed = to
-      })
+      relayedCalls.call(
+        peer.name,
+        KIND_TAG_RULES,
+        encodeTagRules(new ByteWriter(256), rules).toBuffer(),
+        CALL_TIMEOUT_MS,
+        (failure) => {
+          progress.openCalls--
+          if (failure !== null) hasFailed = true
+          else if (progress.confirmed === from) progress.confirmed = to
+        },
+      )
     }
   }
 }

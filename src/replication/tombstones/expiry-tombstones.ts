@@ -41,7 +41,9 @@ export class ExpiryTombstones {
    */
   review(nowMs: number): void {
     const allReachable =
-      this.#context.view().allPresent && this.#replicas.allHeardFrom(nowMs) && this.#context.members.unknown().length === 0
+      this.#context.view().allPresent &&
+      this.#replicas.allHeardFrom(nowMs) &&
+      this.#context.members.unknown().length === 0
     if (!allReachable) this.#allReachableSinceMs = -1
     else if (this.#allReachableSinceMs < 0) this.#allReachableSinceMs = nowMs
   }
@@ -92,7 +94,10 @@ export class ExpiryTombstones {
     const nowMs = clock.now()
     const ageMs = hybrid.physicalMs() - ms
     const neededMs = ageMs + UNASSIGNED_COPY_MS
-    if (this.#allReachableSinceMs < 0 || nowMs - this.#allReachableSinceMs < neededMs || !view().allPresent) return false
-    return this.#replicas.inSyncForMs(slot, nowMs) >= neededMs && this.#replicas.allAcknowledgedSince(slot, ageMs, nowMs)
+    if (this.#allReachableSinceMs < 0 || nowMs - this.#allReachableSinceMs < neededMs || !view().allPresent)
+      return false
+    return (
+      this.#replicas.inSyncForMs(slot, nowMs) >= neededMs && this.#replicas.allAcknowledgedSince(slot, ageMs, nowMs)
+    )
   }
 }

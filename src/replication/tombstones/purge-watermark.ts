@@ -107,7 +107,10 @@ export class PurgeWatermarks {
    * that this member has not seen since their last contact.
    */
   onDeposed(slot: number, by: PeerIdentity): void {
-    this.#syncedMs[slot] = Math.min(this.#inSyncMs(slot), Math.max(0, (this.#contacts.get(by.name) ?? 0) - LONGEST_WAIT_MS))
+    this.#syncedMs[slot] = Math.min(
+      this.#inSyncMs(slot),
+      Math.max(0, (this.#contacts.get(by.name) ?? 0) - LONGEST_WAIT_MS),
+    )
   }
 
   /** A member was declared dead. Stores the exact time of the last contact. */
@@ -136,7 +139,8 @@ export class PurgeWatermarks {
   #forgetRules(): void {
     const { checkpoints, hybrid, store, table, view, watermarks } = this.#context
     for (let slot = 0; slot < SLOT_COUNT; slot++) if (table.term(slot) === null) return
-    const forgotten = view().quorum() === 'most' ? store.forgetRules(hybrid.physicalMs(), checkpoints.expectsMerge) : null
+    const forgotten =
+      view().quorum() === 'most' ? store.forgetRules(hybrid.physicalMs(), checkpoints.expectsMerge) : null
     if (forgotten !== null) for (let slot = 0; slot < SLOT_COUNT; slot++) watermarks.raise(slot, forgotten)
   }
 

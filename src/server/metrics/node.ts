@@ -41,12 +41,25 @@ export function registerNodeMetrics(metrics: Metrics, clock: Clock, read: () => 
     'Memory of entries and indexes. Freed blocks and buffers of connections and streams are not included.',
     ({ store }) => store.bytes,
   )
-  gauge('memory_limit_bytes', 'Memory limit of the store. Above it, entries are evicted.', ({ store }) => store.maxBytes)
+  gauge(
+    'memory_limit_bytes',
+    'Memory limit of the store. Above it, entries are evicted.',
+    ({ store }) => store.maxBytes,
+  )
   counter('evictions_total', 'Entries removed because the store was full.', ({ store }) => store.evictedTotal)
   counter('expired_total', 'Entries removed because their time to live was over.', ({ store }) => store.expiredTotal)
 
-  metrics.gauge('jackdaw_members', 'Members by state, as this member sees them. It counts itself.', () => memberSamples(node()), ['state'])
-  counter('member_changes_total', 'How often another member changed its state or restarted.', (stats) => stats.memberChangesTotal)
+  metrics.gauge(
+    'jackdaw_members',
+    'Members by state, as this member sees them. It counts itself.',
+    () => memberSamples(node()),
+    ['state'],
+  )
+  counter(
+    'member_changes_total',
+    'How often another member changed its state or restarted.',
+    (stats) => stats.memberChangesTotal,
+  )
   counter('gossip_probes_total', 'Gossip probes sent.', ({ membership }) => membership.probesTotal)
   counter(
     'gossip_probe_failures_total',
@@ -58,9 +71,17 @@ export function registerNodeMetrics(metrics: Metrics, clock: Clock, read: () => 
     'Suspicions against other members, started here or received.',
     ({ membership }) => membership.suspicionsTotal,
   )
-  counter('gossip_refutations_total', 'Suspicions against this member that it refuted.', ({ membership }) => membership.refutationsTotal)
+  counter(
+    'gossip_refutations_total',
+    'Suspicions against this member that it refuted.',
+    ({ membership }) => membership.refutationsTotal,
+  )
   counter('gossip_packets_sent_total', 'Gossip packets sent.', ({ membership }) => membership.packetsSentTotal)
-  counter('gossip_packets_received_total', 'Gossip packets received and accepted.', ({ membership }) => membership.packetsReceivedTotal)
+  counter(
+    'gossip_packets_received_total',
+    'Gossip packets received and accepted.',
+    ({ membership }) => membership.packetsReceivedTotal,
+  )
   counter(
     'gossip_packets_refused_total',
     'Gossip packets rejected because they were malformed, or of another cluster or protocol version.',
@@ -128,9 +149,21 @@ export function registerNodeMetrics(metrics: Metrics, clock: Clock, read: () => 
     'Time since the slowest replica with a backlog acknowledged anything.',
     ({ replication }) => replication.lagSeconds,
   )
-  counter('snapshot_bytes_total', 'Bytes sent in snapshots of slots.', ({ replication }) => replication.snapshotBytesTotal)
-  counter('snapshot_entries_total', 'Entries sent in snapshots of slots.', ({ replication }) => replication.snapshotEntriesTotal)
-  counter('slots_transferred_total', 'Slots transferred to another member.', ({ replication }) => replication.movedTotal)
+  counter(
+    'snapshot_bytes_total',
+    'Bytes sent in snapshots of slots.',
+    ({ replication }) => replication.snapshotBytesTotal,
+  )
+  counter(
+    'snapshot_entries_total',
+    'Entries sent in snapshots of slots.',
+    ({ replication }) => replication.snapshotEntriesTotal,
+  )
+  counter(
+    'slots_transferred_total',
+    'Slots transferred to another member.',
+    ({ replication }) => replication.movedTotal,
+  )
   counter(
     'slot_transfers_reverted_total',
     'Slots whose transfer failed, so that this member stayed primary.',
@@ -196,7 +229,11 @@ export function registerNodeMetrics(metrics: Metrics, clock: Clock, read: () => 
     'Other operations on keys requested by clients of this member, such as increments, renames and changes of the time to live.',
     ({ cache }) => cache.otherOperationsTotal,
   )
-  counter('transactions_total', 'Transactions requested by clients of this member.', ({ cache }) => cache.transactionsTotal)
+  counter(
+    'transactions_total',
+    'Transactions requested by clients of this member.',
+    ({ cache }) => cache.transactionsTotal,
+  )
   counter(
     'replica_reads_served_total',
     'Reads with a maximum staleness that a replica on this member answered.',
@@ -222,9 +259,17 @@ export function registerNodeMetrics(metrics: Metrics, clock: Clock, read: () => 
     'Forwarded requests that this member refused because it is not primary of the slot.',
     ({ cache }) => cache.refusedTotal,
   )
-  counter('forwarded_request_timeouts_total', 'Requests that no member answered in time.', ({ cache }) => cache.timedOutTotal)
+  counter(
+    'forwarded_request_timeouts_total',
+    'Requests that no member answered in time.',
+    ({ cache }) => cache.timedOutTotal,
+  )
   gauge('queued_requests', 'Requests that wait for a primary of their slot.', ({ cache }) => cache.queued)
-  counter('queued_requests_total', 'Requests that had to wait for a primary of their slot.', ({ cache }) => cache.queuedTotal)
+  counter(
+    'queued_requests_total',
+    'Requests that had to wait for a primary of their slot.',
+    ({ cache }) => cache.queuedTotal,
+  )
   counter('peer_calls_total', 'Calls to other members.', ({ calls }) => calls.sentTotal)
   counter(
     'peer_messages_total',
@@ -251,17 +296,27 @@ export function registerNodeMetrics(metrics: Metrics, clock: Clock, read: () => 
 
 /** Metrics of the process. */
 export function describeProcess(metrics: Metrics, lostLogLines: () => number): void {
-  metrics.counter('jackdaw_log_lines_lost_total', 'Log lines dropped because standard output was blocked.', lostLogLines)
+  metrics.counter(
+    'jackdaw_log_lines_lost_total',
+    'Log lines dropped because standard output was blocked.',
+    lostLogLines,
+  )
 }
 
 function memberSamples({ membership }: NodeStats): Sample[] {
   const { alive, suspect, dead, left } = membership
-  return Object.entries({ alive: alive + 1, suspect, dead, left }).map(([state, value]) => ({ labels: { state }, value }))
+  return Object.entries({ alive: alive + 1, suspect, dead, left }).map(([state, value]) => ({
+    labels: { state },
+    value,
+  }))
 }
 
 function slotSamples({ replication }: NodeStats): Sample[] {
   const { primarySlots, migratingSlots, inSyncSlots, unownedSlots } = replication
-  return Object.entries({ primary: primarySlots, migrating: migratingSlots, in_sync: inSyncSlots, unowned: unownedSlots }).map(
-    ([role, value]) => ({ labels: { role }, value }),
-  )
+  return Object.entries({
+    primary: primarySlots,
+    migrating: migratingSlots,
+    in_sync: inSyncSlots,
+    unowned: unownedSlots,
+  }).map(([role, value]) => ({ labels: { role }, value }))
 }

@@ -43,7 +43,9 @@ const OPERATING_ROUTES: readonly HttpRoute[] = [
   '/v1/ping',
   '/v1/readiness',
 ]
-const BLOCKING_COMMANDS = COMMANDS.filter(({ flags }) => flags.includes('blocking')).map(({ name }) => name.toLowerCase())
+const BLOCKING_COMMANDS = COMMANDS.filter(({ flags }) => flags.includes('blocking')).map(({ name }) =>
+  name.toLowerCase(),
+)
 /** A gRPC call of `watch` lasts as long as its client wants. */
 const UNTIMED: ReadonlySet<string> = new Set([...OPERATING_ROUTES, ...BLOCKING_COMMANDS, 'watch'])
 
@@ -65,23 +67,36 @@ export interface Observers {
 }
 
 /** Returns the functions that the protocol servers call for every request. */
-export function registerProtocolMetrics(metrics: Metrics, read: () => ProtocolStats, readOutput: () => OutputBytes): Observers {
+export function registerProtocolMetrics(
+  metrics: Metrics,
+  read: () => ProtocolStats,
+  readOutput: () => OutputBytes,
+): Observers {
   const counter = (name: string, help: string, read: () => number | Sample[], labels: string[] = []): void =>
     metrics.counter(`jackdaw_${name}`, help, read, labels)
 
   metrics.gauge('jackdaw_connections', 'Open client connections.', () => connections(read()), ['protocol'])
-  counter('connections_refused_total', 'Client connections refused because of maxClients.', () => refused(read()), ['protocol'])
+  counter('connections_refused_total', 'Client connections refused because of maxClients.', () => refused(read()), [
+    'protocol',
+  ])
   counter(
     'idle_connections_closed_total',
     'Client connections closed because they were idle, or did not complete a request in time.',
     () => {
       const { resp, text, grpc } = read()
-      return servers({ resp: resp.idleKillsTotal + resp.halfRequestKillsTotal, text: text.timeoutsTotal, grpc: grpc.timeoutsTotal })
+      return servers({
+        resp: resp.idleKillsTotal + resp.halfRequestKillsTotal,
+        text: text.timeoutsTotal,
+        grpc: grpc.timeoutsTotal,
+      })
     },
     ['protocol'],
   )
 
-  counter('logins_total', 'Logins of clients, successful (`ok`) and failed.', () => logins(read()), ['protocol', 'result'])
+  counter('logins_total', 'Logins of clients, successful (`ok`) and failed.', () => logins(read()), [
+    'protocol',
+    'result',
+  ])
   counter(
     'denied_total',
     'Requests refused because the user has no permission.',
@@ -115,8 +130,14 @@ export function registerProtocolMetrics(metrics: Metrics, read: () => ProtocolSt
     return certificateExpiresInMs === null ? [] : [{ labels: {}, value: certificateExpiresInMs / 1000 }]
   })
 
-  metrics.gauge('jackdaw_output_bytes', 'Responses that clients have not read yet.', () => servers(readOutput()), ['protocol'])
-  metrics.gauge('jackdaw_input_bytes', 'Memory of incomplete, queued and running requests.', () => read().clients.inputBytes)
+  metrics.gauge('jackdaw_output_bytes', 'Responses that clients have not read yet.', () => servers(readOutput()), [
+    'protocol',
+  ])
+  metrics.gauge(
+    'jackdaw_input_bytes',
+    'Memory of incomplete, queued and running requests.',
+    () => read().clients.inputBytes,
+  )
   counter(
     'clients_evicted_total',
     'Connections closed because they used too much memory, alone or together with others.',
@@ -124,14 +145,20 @@ export function registerProtocolMetrics(metrics: Metrics, read: () => ProtocolSt
   )
 
   counter('http_requests_total', 'HTTP requests answered.', () => httpSamples(read()), ['route', 'status'])
-  counter('http_malformed_total', 'Input that was not a valid HTTP request, or did not arrive in time.', () => read().http.malformedTotal)
+  counter(
+    'http_malformed_total',
+    'Input that was not a valid HTTP request, or did not arrive in time.',
+    () => read().http.malformedTotal,
+  )
   counter(
     'http_aborted_responses_total',
     'HTTP responses aborted after their first byte, because reading the keys failed.',
     () => read().http.brokenStreamsTotal,
   )
 
-  counter('resp_commands_total', 'Redis commands executed.', () => byLabel('command', read().resp.commandsTotal), ['command'])
+  counter('resp_commands_total', 'Redis commands executed.', () => byLabel('command', read().resp.commandsTotal), [
+    'command',
+  ])
   counter('resp_read_bytes_total', 'Bytes received from Redis clients.', () => read().resp.bytesInTotal)
   counter('resp_written_bytes_total', 'Bytes sent to Redis clients.', () => read().resp.bytesOutTotal)
   counter(
@@ -139,13 +166,24 @@ export function registerProtocolMetrics(metrics: Metrics, read: () => ProtocolSt
     'Commands of Redis Cluster clients that were redirected to the primary of the key.',
     () => read().resp.redirectsTotal,
   )
-  counter('resp_protocol_errors_total', 'Redis connections closed because their input was invalid.', () => read().resp.protocolErrorsTotal)
-  counter('resp_messages_total', 'Published messages delivered to subscribers of this member.', () => read().resp.messagesTotal)
+  counter(
+    'resp_protocol_errors_total',
+    'Redis connections closed because their input was invalid.',
+    () => read().resp.protocolErrorsTotal,
+  )
+  counter(
+    'resp_messages_total',
+    'Published messages delivered to subscribers of this member.',
+    () => read().resp.messagesTotal,
+  )
   metrics.gauge('jackdaw_resp_subscribers', 'Redis connections with a subscription.', () => read().resp.subscribers)
 
-  counter('text_commands_total', 'Commands of the text protocol answered.', () => byLabel('command', read().text.commandsTotal), [
-    'command',
-  ])
+  counter(
+    'text_commands_total',
+    'Commands of the text protocol answered.',
+    () => byLabel('command', read().text.commandsTotal),
+    ['command'],
+  )
   counter('text_errors_total', 'Commands of the text protocol that failed.', () => read().text.errorsTotal)
   counter(
     'text_aborted_listings_total',
@@ -154,7 +192,12 @@ export function registerProtocolMetrics(metrics: Metrics, read: () => ProtocolSt
   )
 
   counter('grpc_calls_total', 'gRPC calls completed.', () => byLabel('method', read().grpc.callsTotal), ['method'])
-  counter('grpc_errors_total', 'gRPC calls that did not end with OK.', () => byLabel('status', read().grpc.errorsTotal), ['status'])
+  counter(
+    'grpc_errors_total',
+    'gRPC calls that did not end with OK.',
+    () => byLabel('status', read().grpc.errorsTotal),
+    ['status'],
+  )
 
   const latency = (name: string, help: string, label: string) =>
     metrics.histogram(`jackdaw_${name}_duration_seconds`, help, [label], LATENCY_BOUNDS)
@@ -180,8 +223,14 @@ export function registerProtocolMetrics(metrics: Metrics, read: () => ProtocolSt
 }
 
 /** Requests of applications since the start. */
-export function requestsOf({ http, resp, text, grpc }: ProtocolStats): Readonly<Record<'http' | 'resp' | 'text' | 'grpc', number>> {
-  const sum = (counts: Readonly<Record<string, number>>): number => Object.values(counts).reduce((total, count) => total + count, 0)
+export function requestsOf({
+  http,
+  resp,
+  text,
+  grpc,
+}: ProtocolStats): Readonly<Record<'http' | 'resp' | 'text' | 'grpc', number>> {
+  const sum = (counts: Readonly<Record<string, number>>): number =>
+    Object.values(counts).reduce((total, count) => total + count, 0)
   const routes = Object.entries(http.requestsTotal).filter(([route]) => !UNTIMED.has(route))
   return {
     http: routes.reduce((total, [, byStatus]) => total + sum(byStatus), 0),

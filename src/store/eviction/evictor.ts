@@ -121,7 +121,9 @@ export class Evictor {
     const { arena } = this.#indexes
     if (this.#eviction.scope !== 'all' || units <= arena.sizeOf(old)) return true
     const forIndexes = 2 * arena.segmentUnits
-    return arena.chargeOf(units) + arena.chargeOf(arena.sizeOf(old)) + forIndexes + this.#reserveUnits <= arena.limitUnits
+    return (
+      arena.chargeOf(units) + arena.chargeOf(arena.sizeOf(old)) + forIndexes + this.#reserveUnits <= arena.limitUnits
+    )
   }
 
   /**
@@ -135,7 +137,11 @@ export class Evictor {
     const wanted = arena.chargeOf(units) + this.#reserveUnits
     if (this.#eviction.scope !== 'all') {
       if (arena.spareUnits < wanted) this.#release()
-      for (let expired = this.#chooseExpired(); expired !== 0 && arena.spareUnits < wanted; expired = this.#chooseExpired())
+      for (
+        let expired = this.#chooseExpired();
+        expired !== 0 && arena.spareUnits < wanted;
+        expired = this.#chooseExpired()
+      )
         this.#evict(expired)
       if (arena.spareUnits + this.#evictableUnits < wanted) return false
     }
@@ -282,7 +288,8 @@ export class Evictor {
     this.#indexes.remove(address)
     records.readInto(address, this.#dropped)
     if (reason === 'evicted') this.evictedTotal++
-    else if (reason === 'expired' && databaseOf(this.#dropped.key, this.#dropped.keyStart) !== LEASES) this.expiredTotal++
+    else if (reason === 'expired' && databaseOf(this.#dropped.key, this.#dropped.keyStart) !== LEASES)
+      this.expiredTotal++
     this.#options.onDrop?.(this.#dropped, slot, reason)
     arena.free(address)
   }

@@ -85,7 +85,8 @@ export class BulkOrder {
     const first = this.addressAt(from)
     let shared = comparator.commonPrefixLength(first, this.addressAt(to - 1))
     for (let place = from; place < to; place++) {
-      if ((place - from) % PREFETCHED === 0) this.#records.prefetch(this.#words, 2 * place, 2 * Math.min(place + PREFETCHED, to), 2)
+      if ((place - from) % PREFETCHED === 0)
+        this.#records.prefetch(this.#words, 2 * place, 2 * Math.min(place + PREFETCHED, to), 2)
       const address = this.addressAt(place)
       const common = comparator.commonPrefixLength(first, address, shared)
       if (common < shared) {

@@ -65,7 +65,10 @@ export class EntryHash {
     let at = start
     for (; at + 4 <= end; at += 4) {
       words[count++] =
-        (bytes[at] as number) | ((bytes[at + 1] as number) << 8) | ((bytes[at + 2] as number) << 16) | ((bytes[at + 3] as number) << 24)
+        (bytes[at] as number) |
+        ((bytes[at + 1] as number) << 8) |
+        ((bytes[at + 2] as number) << 16) |
+        ((bytes[at + 3] as number) << 24)
     }
     if (at < end) {
       let tail = 0

@@ -167,7 +167,8 @@ export class ExpiryWheel {
   #ringOf(dueMs: number): number {
     if (dueMs <= this.#time) return PENDING
     let level = 0
-    while (Math.floor(dueMs * (SHARES[level + 1] as number)) !== Math.floor(this.#time * (SHARES[level + 1] as number))) level++
+    while (Math.floor(dueMs * (SHARES[level + 1] as number)) !== Math.floor(this.#time * (SHARES[level + 1] as number)))
+      level++
     return level * BUCKETS + (Math.floor(dueMs * (SHARES[level] as number)) % BUCKETS)
   }
 

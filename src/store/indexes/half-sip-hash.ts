@@ -33,7 +33,10 @@ export class HalfSipHash {
       let word = 0
       if (round < words) {
         word =
-          (bytes[at] as number) | ((bytes[at + 1] as number) << 8) | ((bytes[at + 2] as number) << 16) | ((bytes[at + 3] as number) << 24)
+          (bytes[at] as number) |
+          ((bytes[at + 1] as number) << 8) |
+          ((bytes[at + 2] as number) << 16) |
+          ((bytes[at + 3] as number) << 24)
         at += 4
       } else if (round === words) {
         word = (end - start) << 24

@@ -103,7 +103,9 @@ export class Indexes {
   /** Whether clients can see the entry. */
   isVisible(address: number, nowMs: number): boolean {
     return (
-      this.records.isLive(address, nowMs) && (this.invisible.length === 0 || !this.isInvisible(address)) && !this.hasInvalidTag(address)
+      this.records.isLive(address, nowMs) &&
+      (this.invisible.length === 0 || !this.isInvisible(address)) &&
+      !this.hasInvalidTag(address)
     )
   }
 
@@ -117,7 +119,8 @@ export class Indexes {
 
   /** The same as `isInvalidated`, and faster for most entries. */
   isInvisible(address: number): boolean {
-    for (const prefix of this.invisible) if (this.records.keyBeginsWith(address, prefix)) return this.isInvalidated(address)
+    for (const prefix of this.invisible)
+      if (this.records.keyBeginsWith(address, prefix)) return this.isInvalidated(address)
     return false
   }
 

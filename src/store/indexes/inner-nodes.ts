@@ -49,8 +49,14 @@ export class InnerNodes {
 
   get bytes(): number {
     const ofLeaves =
-      this.addresses.byteLength + this.firstKeys.byteLength + this.counts.byteLength + this.sorted.byteLength + this.#heads.byteLength
-    return ofLeaves + this.#sizes.byteLength + this.#shared.byteLength + this.#places.byteLength + this.#order.byteLength
+      this.addresses.byteLength +
+      this.firstKeys.byteLength +
+      this.counts.byteLength +
+      this.sorted.byteLength +
+      this.#heads.byteLength
+    return (
+      ofLeaves + this.#sizes.byteLength + this.#shared.byteLength + this.#places.byteLength + this.#order.byteLength
+    )
   }
 
   /** The first and the last leaf. There must be one. */
@@ -122,7 +128,11 @@ export class InnerNodes {
     while (low < high) {
       const middle = (low + high + 1) >> 1
       const other = heads[middle] as number
-      if (other < head || (other === head && comparator.compare(this.firstKeys[middle] as number, key, start, end) <= 0)) low = middle
+      if (
+        other < head ||
+        (other === head && comparator.compare(this.firstKeys[middle] as number, key, start, end) <= 0)
+      )
+        low = middle
       else high = middle - 1
     }
     return low
@@ -138,7 +148,10 @@ export class InnerNodes {
     let high = this.#nodes - 1
     while (low < high) {
       const middle = (low + high + 1) >> 1
-      if (comparator.compareBeginning(this.firstKeys[(this.#order[middle] as number) << NODE_SHIFT] as number, key) <= 0) low = middle
+      if (
+        comparator.compareBeginning(this.firstKeys[(this.#order[middle] as number) << NODE_SHIFT] as number, key) <= 0
+      )
+        low = middle
       else high = middle - 1
     }
     const node = this.#order[low] as number
@@ -214,9 +227,13 @@ export class InnerNodes {
   #setHeads(node: number): void {
     const base = node << NODE_SHIFT
     const end = base + (this.#sizes[node] as number)
-    const shared = this.#comparator.commonPrefixLength(this.firstKeys[base] as number, this.firstKeys[end - 1] as number)
+    const shared = this.#comparator.commonPrefixLength(
+      this.firstKeys[base] as number,
+      this.firstKeys[end - 1] as number,
+    )
     this.#shared[node] = shared
-    for (let index = base; index < end; index++) this.#heads[index] = this.#comparator.storedHead(this.firstKeys[index] as number, shared)
+    for (let index = base; index < end; index++)
+      this.#heads[index] = this.#comparator.storedHead(this.firstKeys[index] as number, shared)
   }
 
   /** An index after this leaf with room for a new one. */

@@ -13,7 +13,9 @@ export class KeyComparator {
 
   /** Compares a stored key with another one. */
   compare(address: number, key: Bytes, start: number, end: number): number {
-    return this.reversed ? this.#records.compareReversedKey(address, key, start, end) : this.#records.compareKey(address, key, start, end)
+    return this.reversed
+      ? this.#records.compareReversedKey(address, key, start, end)
+      : this.#records.compareKey(address, key, start, end)
   }
 
   /** Compares two stored keys. */

@@ -49,8 +49,12 @@ export class KeySearch {
     if (resumes && !startsWith(after, 0, after.length, prefix)) return null
     const from = resumes ? Buffer.concat([after, Buffer.alloc(1)]) : prefix
     const passes = (address: number): boolean =>
-      this.#indexes.isVisible(address, nowMs) && records.keyEndsWith(address, suffix) && records.keyBeginsWith(address, prefix)
-    const stoppedAt = forward.scan(prefix, from, maxSteps, suffix.length > 0, passes, (address) => this.#show(address, visit))
+      this.#indexes.isVisible(address, nowMs) &&
+      records.keyEndsWith(address, suffix) &&
+      records.keyBeginsWith(address, prefix)
+    const stoppedAt = forward.scan(prefix, from, maxSteps, suffix.length > 0, passes, (address) =>
+      this.#show(address, visit),
+    )
     return stoppedAt === 0 ? null : records.keyOf(stoppedAt)
   }
 
@@ -68,7 +72,12 @@ export class KeySearch {
     backward.visitMatching(suffix, (address) => {
       if (last !== 0 && this.#compare(address, last) > 0) return true
       if (after !== null && records.compareKey(address, after, 0, after.length) <= 0) return true
-      if (records.keyBeginsWith(address, prefix) && this.#indexes.isVisible(address, nowMs) && kept.push(address) === 2 * KEPT) sort()
+      if (
+        records.keyBeginsWith(address, prefix) &&
+        this.#indexes.isVisible(address, nowMs) &&
+        kept.push(address) === 2 * KEPT
+      )
+        sort()
       return true
     })
     sort()

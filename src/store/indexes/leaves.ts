@@ -133,7 +133,8 @@ export class Leaves {
       const address = words[place] as number
       if (!passes(address)) continue
       let to = few.length
-      for (; to > 0 && this.#comparator.compareStored(few[to - 1] as number, address) > 0; to--) few[to] = few[to - 1] as number
+      for (; to > 0 && this.#comparator.compareStored(few[to - 1] as number, address) > 0; to--)
+        few[to] = few[to - 1] as number
       few[to] = address
     }
     return few

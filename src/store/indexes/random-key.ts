@@ -52,7 +52,10 @@ export class RandomKeySampler {
 
   #isLiveIn(address: number, nowMs: number, database: number): boolean {
     const { records } = this.#indexes
-    return this.#indexes.isVisible(address, nowMs) && databaseOf(records.bytesOf(address), records.keyStart(address)) === database
+    return (
+      this.#indexes.isVisible(address, nowMs) &&
+      databaseOf(records.bytesOf(address), records.keyStart(address)) === database
+    )
   }
 
   #search(nowMs: number, database: number, mayPick: (slot: number) => boolean): number {

@@ -304,7 +304,8 @@ export class SlotTables {
  */
 function lowerBound(words: Uint32Array, first: number, hash: number): number {
   const count = words[first + COUNT] as number
-  const share = (hash - (words[first + BASE] as number)) * (SHARES[(words[first + OWNER] as number) & DEPTH_BITS] as number)
+  const share =
+    (hash - (words[first + BASE] as number)) * (SHARES[(words[first + OWNER] as number) & DEPTH_BITS] as number)
   return seek(words, first + PAIRS, count, share, hash)
 }
 

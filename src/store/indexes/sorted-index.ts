@@ -90,7 +90,10 @@ export class SortedIndex {
       directory.setFirstKey(at, address)
     if (count < LEAF_REFERENCES) {
       // An entry that follows the last sorted one is sorted.
-      const follows = last && directory.sorted[at] === count && comparator.compare(leaves.reference(at, count - 1), key, start, end) < 0
+      const follows =
+        last &&
+        directory.sorted[at] === count &&
+        comparator.compare(leaves.reference(at, count - 1), key, start, end) < 0
       leaves.append(at, address)
       if (follows) directory.sorted[at] = count + 1
       return false
@@ -185,7 +188,11 @@ export class SortedIndex {
       } else {
         leaves.sort(at)
         leaves.prefetch(at)
-        for (let place = at === begin ? leaves.lowerBound(at, count, from, 0, from.length) : 0; place < count; place++) {
+        for (
+          let place = at === begin ? leaves.lowerBound(at, count, from, 0, from.length) : 0;
+          place < count;
+          place++
+        ) {
           const address = leaves.reference(at, place)
           looksLeft--
           if ((passes(address) && !visit(address)) || looksLeft <= 0) return address
@@ -253,7 +260,8 @@ export class SortedIndex {
       this.#sampledPlaces[i++] = place
     }
     // In a separate loop, so that the reads overlap.
-    for (let i = 0; i < size; i++) into[i] = this.#leaves.reference(this.#sampledLeaves[i] as number, this.#sampledPlaces[i] as number)
+    for (let i = 0; i < size; i++)
+      into[i] = this.#leaves.reference(this.#sampledLeaves[i] as number, this.#sampledPlaces[i] as number)
   }
 
   clear(): void {
@@ -270,7 +278,8 @@ export class SortedIndex {
     const directory = this.#directory
     for (const left of [at, directory.previous(at)]) {
       const right = left < 0 ? -1 : directory.next(left)
-      if (right < 0 || (directory.counts[left] as number) + (directory.counts[right] as number) > JOINED_LEAVES) continue
+      if (right < 0 || (directory.counts[left] as number) + (directory.counts[right] as number) > JOINED_LEAVES)
+        continue
       this.#leaves.moveFrom(right, 0, left)
       this.#close(right)
       return

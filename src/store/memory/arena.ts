@@ -216,7 +216,12 @@ export class Arena extends Segments {
    * frees a used block, for example by moving its entry, and returns whether it did. The cleared
    * block has the type `BLOCK_HELD` and can be extended again. O(blocks in the way).
    */
-  lengthen(start: number, cleared: number, units: number, evacuate: (address: number, type: BlockType) => boolean): number {
+  lengthen(
+    start: number,
+    cleared: number,
+    units: number,
+    evacuate: (address: number, type: BlockType) => boolean,
+  ): number {
     const segment = start >>> this.shift
     const end = segment * this.segmentUnits + ((this.words[segment] as Uint32Array).length >>> 1) - 1
     let length = cleared

@@ -159,11 +159,19 @@ export class RecordLayout {
     const { kind } = entry
     words[at + VALUE] = (valueLength << LENGTH_SHIFT) | kind
     if (expires) {
-      words[at + VALUE] = (valueLength << LENGTH_SHIFT) | kind | TEMPORARY_BIT | (entry.needsTombstone ? NEEDS_TOMBSTONE_BIT : 0)
+      words[at + VALUE] =
+        (valueLength << LENGTH_SHIFT) | kind | TEMPORARY_BIT | (entry.needsTombstone ? NEEDS_TOMBSTONE_BIT : 0)
       words[at + EXPIRY_LOW] = entry.expiresAtMs
       words[at + EXPIRY_HIGH] = Math.floor(entry.expiresAtMs / 2 ** 32)
     }
-    if (!hasValue) copyBytes(entry.value, valueStart, valueEnd, arena.bytes[address >>> arena.shift] as Buffer, 4 * at + header + keyLength)
+    if (!hasValue)
+      copyBytes(
+        entry.value,
+        valueStart,
+        valueEnd,
+        arena.bytes[address >>> arena.shift] as Buffer,
+        4 * at + header + keyLength,
+      )
     return true
   }
 

@@ -6,7 +6,13 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ClusterCache } from '../../../src/cache/cluster-cache.ts'
 import type { BatchReplies } from '../../../src/cache/execute/batch-runner.ts'
-import { EXPIRY_IN, IS_OPERATION, OPERATION_INCREMENT, type Operation, OperationBatch } from '../../../src/cache/operation.ts'
+import {
+  EXPIRY_IN,
+  IS_OPERATION,
+  OPERATION_INCREMENT,
+  type Operation,
+  OperationBatch,
+} from '../../../src/cache/operation.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { BATCH_CAPACITY, NO_VALUE } from '../../../src/model/request-batch.ts'
 import { slotOf } from '../../../src/model/slot.ts'
@@ -65,7 +71,10 @@ function runOf(requests: readonly Request[]): OperationBatch {
 }
 
 /** The number of executed requests, and their results. */
-function execute({ cache }: Setting, requests: readonly Request[]): { readonly executed: number; readonly answers: (string | null)[] } {
+function execute(
+  { cache }: Setting,
+  requests: readonly Request[],
+): { readonly executed: number; readonly answers: (string | null)[] } {
   const answers: (string | null)[] = []
   const replies: BatchReplies = {
     bulk: (bytes, start, end) => answers.push(bytes.toString('utf8', start, end)),
@@ -131,7 +140,8 @@ test('batches have the same results as single operations, with expiry, deletion 
   assert.equal(inRuns.cache.stats(), single.cache.stats())
   assert.equal(inRuns.member.store.stats(), single.member.store.stats())
   assert.equal(inRuns.member.written, single.member.written)
-  for (let slot = 0; slot < 16_384; slot++) assert.equal(inRuns.member.store.slotDigest(slot), single.member.store.slotDigest(slot))
+  for (let slot = 0; slot < 16_384; slot++)
+    assert.equal(inRuns.member.store.slotDigest(slot), single.member.store.slotDigest(slot))
 })
 
 test('a write gets a stamp above the one that it replaces, even if another clock created that', () => {

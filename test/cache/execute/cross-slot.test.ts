@@ -4,7 +4,13 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { IF_ABSENT, OPERATION_COPY, OPERATION_INCREMENT, OPERATION_RENAME, OPERATION_REQUIRE } from '../../../src/cache/operation.ts'
+import {
+  IF_ABSENT,
+  OPERATION_COPY,
+  OPERATION_INCREMENT,
+  OPERATION_RENAME,
+  OPERATION_REQUIRE,
+} from '../../../src/cache/operation.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { ask, askTransaction, getOf, operationOf, setOf } from '../../support/operations.ts'
 import { CacheCluster } from '../cache-cluster.ts'
@@ -114,7 +120,10 @@ test('a condition skips the given number of operations at most', () => {
     const asked = askTransaction(cache, [demand, getOf('{t}k'), getOf('{t}k')])
     assert.equal([...asked.told.keys()], [...wanted], `${offset}`)
     assert.is(asked.told.get(0)?.written, false)
-    const met = askTransaction(cache, [operationOf(OPERATION_REQUIRE, '{t}none', '', { condition: IF_ABSENT, offset }), getOf('{t}k')])
+    const met = askTransaction(cache, [
+      operationOf(OPERATION_REQUIRE, '{t}none', '', { condition: IF_ABSENT, offset }),
+      getOf('{t}k'),
+    ])
     assert.equal([...met.told.keys()], [0, 1])
     assert.is(met.told.get(0)?.written, true)
   }

@@ -143,7 +143,13 @@ test('a write that changes nothing sends a no-op, and fails with TRY_AGAIN if no
 
 test('a transaction waits once, for the strongest acknowledgement of its writes', () => {
   const { b } = followed()
-  const all = b.transact([setOf('k', '1'), setOf('k', '2', REPLICA), deleteOf('k', { ack: ACK_ALL }), setOf('k', '3'), getOf('k')])
+  const all = b.transact([
+    setOf('k', '1'),
+    setOf('k', '2', REPLICA),
+    deleteOf('k', { ack: ACK_ALL }),
+    setOf('k', '3'),
+    getOf('k'),
+  ])
   assert.is(all.state, 'pending')
   assert.is(b.awaited.length, 1)
   assert.is(b.awaited[0]?.all, true)
@@ -221,7 +227,10 @@ test('missing replicas and missing acknowledgements at the primary are returned,
   b.replicas.clear()
   const refused = a.run(OPERATION_SET, 'k', 'w', REPLICA)
   clock.advance(TIMEOUT_MS + 100)
-  assert.equal([...unconfirmed.map(({ outcome }) => outcome), transaction.state], ['NOT_CONFIRMED', 'NOT_AN_INTEGER', 'NOT_CONFIRMED'])
+  assert.equal(
+    [...unconfirmed.map(({ outcome }) => outcome), transaction.state],
+    ['NOT_CONFIRMED', 'NOT_AN_INTEGER', 'NOT_CONFIRMED'],
+  )
   assert.equal(refused, { outcome: 'NO_REPLICAS', times: 1 })
   assert.is(network.log.length, 4)
   assert.equal([a.counters.retriedTotal, a.counters.timedOutTotal], [0, 0])

@@ -178,7 +178,10 @@ test('other delayed writes and transactions are rejected if the key was written 
     operationOf(OPERATION_DELETE, 'k', '', { condition: IF_PRESENT }),
     operationOf(OPERATION_EXPIRE, 'k', '', { expiry: EXPIRY_IN, expiryMs: 1 }),
   ].map((operation) => scene.ask('a', operation))
-  const transaction = askTransaction(scene.cluster.cache('a'), [setOf('k', 'first'), operationOf(OPERATION_APPEND, 'k', '!')])
+  const transaction = askTransaction(scene.cluster.cache('a'), [
+    setOf('k', 'first'),
+    operationOf(OPERATION_APPEND, 'k', '!'),
+  ])
   scene.wait(GIVEN_UP_MS)
   scene.ask('b', setOf('k', 'second'))
   scene.find('a')
@@ -221,7 +224,10 @@ test('a batch that was delayed on the network replaces nothing newer', () => {
     const copy = Buffer.from(body)
     scene.cluster.clock.after(2000, () => serve?.(from, copy, respond))
   })
-  const [first, other] = [ask(scene.cluster.cache('a'), setOf('k', 'first')), ask(scene.cluster.cache('a'), setOf('{k}2', 'other'))]
+  const [first, other] = [
+    ask(scene.cluster.cache('a'), setOf('k', 'first')),
+    ask(scene.cluster.cache('a'), setOf('{k}2', 'other')),
+  ]
   scene.wait(GIVEN_UP_MS)
   scene.ask('b', setOf('k', 'second'))
   scene.wait(2000)

@@ -55,7 +55,8 @@ const STATES: Readonly<Record<string, (pair: Pair, key: string) => void>> = {
   'an empty string': (pair, key) => pair.run(setOf(key, '')),
   'a string that expires': (pair, key) => pair.run(setOf(key, '7', { expiry: EXPIRY_IN, expiryMs: 15_000 })),
   'a JSON value': (pair, key) => pair.run(setOf(key, '{"n":1}', { kind: VALUE_JSON })),
-  'a JSON number that expires': (pair, key) => pair.run(setOf(key, '12', { kind: VALUE_JSON, expiry: EXPIRY_IN, expiryMs: 15_000 })),
+  'a JSON number that expires': (pair, key) =>
+    pair.run(setOf(key, '12', { kind: VALUE_JSON, expiry: EXPIRY_IN, expiryMs: 15_000 })),
   expired: (pair, key) => pair.run(setOf(key, '5', { expiry: EXPIRY_IN, expiryMs: 5000 })),
   'a tombstone': (pair, key) => {
     pair.run(setOf(key, '5'))
@@ -107,7 +108,8 @@ function matrix(
   for (const state of Object.keys(STATES)) {
     test(`${what} on a key in the state "${state}" follows its contract under every condition`, () => {
       for (const [name, condition] of Object.entries(conditions)) {
-        const versions = condition === IF_VERSION || condition === UNLESS_VERSION ? ['its own', 'another', 'none'] : ['none']
+        const versions =
+          condition === IF_VERSION || condition === UNLESS_VERSION ? ['its own', 'another', 'none'] : ['none']
         for (const version of versions) {
           for (const [detail, operation] of make({ condition })) {
             const pair = new Pair()
@@ -132,7 +134,8 @@ matrix('get', { always: ALWAYS }, function* () {
 matrix('set', PLAIN_CONDITIONS, function* (change) {
   for (const [what, expiry, expiryMs] of EXPIRIES) {
     for (const kind of [VALUE_STRING, VALUE_JSON] as const) {
-      for (const flags of [0, WANT_OLD]) yield [`${what}, flags ${flags}`, setOf('a', '8', { ...change, expiry, expiryMs, kind, flags })]
+      for (const flags of [0, WANT_OLD])
+        yield [`${what}, flags ${flags}`, setOf('a', '8', { ...change, expiry, expiryMs, kind, flags })]
     }
   }
 })
@@ -156,17 +159,29 @@ matrix('expire', EXPIRE_CONDITIONS, function* (change) {
 })
 
 matrix('increment', PLAIN_CONDITIONS, function* (change) {
-  for (const amount of ['1', '0', '-41', '9223372036854775807', '-9223372036854775808', '9223372036854775808', '1.5', '', 'x'])
+  for (const amount of [
+    '1',
+    '0',
+    '-41',
+    '9223372036854775807',
+    '-9223372036854775808',
+    '9223372036854775808',
+    '1.5',
+    '',
+    'x',
+  ])
     yield [`by ${amount}`, operationOf(OPERATION_INCREMENT, 'a', amount, change)]
 })
 
 matrix('append', PLAIN_CONDITIONS, function* (change) {
-  for (const value of ['more', '', 'y'.repeat(MAX_VALUE_BYTES)]) yield [`of ${value}`, operationOf(OPERATION_APPEND, 'a', value, change)]
+  for (const value of ['more', '', 'y'.repeat(MAX_VALUE_BYTES)])
+    yield [`of ${value}`, operationOf(OPERATION_APPEND, 'a', value, change)]
 })
 
 matrix('set-range', PLAIN_CONDITIONS, function* (change) {
   for (const offset of [0, 2, 4, 9, MAX_VALUE_BYTES - 2, MAX_VALUE_BYTES, 2 ** 31, 2 ** 32, 2 ** 32 + 1]) {
-    for (const value of ['RA', '']) yield [`of ${value} at ${offset}`, operationOf(OPERATION_SET_RANGE, 'a', value, { ...change, offset })]
+    for (const value of ['RA', ''])
+      yield [`of ${value} at ${offset}`, operationOf(OPERATION_SET_RANGE, 'a', value, { ...change, offset })]
   }
 })
 
@@ -192,7 +207,13 @@ for (const state of Object.keys(STATES)) {
   test(`REQUIRE with an unchanged key in the state "${state}" holds until the key is written or expires`, () => {
     const demand = (pair: Pair): Operation => {
       const { existed, ms, counter, writer } = pair.run(getOf('a', { flags: HEAD })) as Told
-      return operationOf(OPERATION_REQUIRE, 'a', '', { condition: IF_UNCHANGED, flags: existed ? WAS_LIVE : 0, ms, counter, writer })
+      return operationOf(OPERATION_REQUIRE, 'a', '', {
+        condition: IF_UNCHANGED,
+        flags: existed ? WAS_LIVE : 0,
+        ms,
+        counter,
+        writer,
+      })
     }
     const met = (pair: Pair, operation: Operation, what: string): boolean => pair.run(operation, what)?.written ?? false
     const fresh = (): Pair => {
@@ -311,22 +332,29 @@ test('random operations match the model, and each write has a larger version', (
 })
 
 test('random transactions match the model, including conditions and skipped operations', () => {
-  const demands = fc.record({ offset: fc.nat(3), condition: fc.constantFrom(IF_ABSENT, IF_UNCHANGED), flags: fc.constantFrom(0, WAS_LIVE) })
+  const demands = fc.record({
+    offset: fc.nat(3),
+    condition: fc.constantFrom(IF_ABSENT, IF_UNCHANGED),
+    flags: fc.constantFrom(0, WAS_LIVE),
+  })
   const parts = fc.oneof({ weight: 4, arbitrary: steps }, { weight: 1, arbitrary: fc.tuple(steps, demands) })
   fc.assert(
-    fc.property(fc.array(fc.array(parts, { minLength: 1, maxLength: 8 }), { minLength: 1, maxLength: 6 }), (transactions) => {
-      const pair = new Pair()
-      for (const transaction of transactions) {
-        pair.clock.advance(300)
-        const list = transaction.map((part) => {
-          if (!Array.isArray(part)) return nameVersion(pair, part)
-          const [step, { offset, condition, flags }] = part
-          const demand = operationOf(OPERATION_REQUIRE, step.operation.key, '', { condition, flags, offset })
-          return nameVersion(pair, { ...step, operation: demand })
-        })
-        pair.transact(list)
-      }
-    }),
+    fc.property(
+      fc.array(fc.array(parts, { minLength: 1, maxLength: 8 }), { minLength: 1, maxLength: 6 }),
+      (transactions) => {
+        const pair = new Pair()
+        for (const transaction of transactions) {
+          pair.clock.advance(300)
+          const list = transaction.map((part) => {
+            if (!Array.isArray(part)) return nameVersion(pair, part)
+            const [step, { offset, condition, flags }] = part
+            const demand = operationOf(OPERATION_REQUIRE, step.operation.key, '', { condition, flags, offset })
+            return nameVersion(pair, { ...step, operation: demand })
+          })
+          pair.transact(list)
+        }
+      },
+    ),
     { numRuns: 300 },
   )
 })

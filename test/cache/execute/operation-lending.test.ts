@@ -35,7 +35,12 @@ const MIB = 1024 * 1024
 /** A store of 2 MiB that has reached its limit. */
 function full(evictionPolicy: EvictionPolicy): { cache: Database; clock: FakeClock; keys: string[] } {
   const clock = new FakeClock()
-  const { cache } = localCache({ clock, maxMemoryBytes: 2 * MIB, evictionPolicy, limits: { maxKeyBytes: 1024, maxValueBytes: 4 * MIB } })
+  const { cache } = localCache({
+    clock,
+    maxMemoryBytes: 2 * MIB,
+    evictionPolicy,
+    limits: { maxKeyBytes: 1024, maxValueBytes: 4 * MIB },
+  })
   const keys: string[] = []
   for (let i = 0; i < 4000; i++) {
     const key = `key-${i}`
@@ -83,10 +88,16 @@ test('a SET that returns the old value returns it completely, wherever the new o
 test('DELETE and EXPIRE return the complete old value', () => {
   const cache = fresh()
   ask(cache, setOf('k', textFor('old', 300)))
-  const kept = ask(cache, operationOf(OPERATION_EXPIRE, 'k', '', { flags: WANT_OLD, expiry: EXPIRY_IN, expiryMs: 5000 })).told
+  const kept = ask(
+    cache,
+    operationOf(OPERATION_EXPIRE, 'k', '', { flags: WANT_OLD, expiry: EXPIRY_IN, expiryMs: 5000 }),
+  ).told
   assert.equal([kept?.entry?.value, kept?.entry?.expiresAtMs, kept?.length], [textFor('old', 300), 0, 300])
   assert.is(held(cache, 'k')?.value, textFor('old', 300))
-  const expired = ask(cache, operationOf(OPERATION_EXPIRE, 'k', '', { flags: WANT_OLD, expiry: EXPIRY_IN, expiryMs: 0 })).told
+  const expired = ask(
+    cache,
+    operationOf(OPERATION_EXPIRE, 'k', '', { flags: WANT_OLD, expiry: EXPIRY_IN, expiryMs: 0 }),
+  ).told
   assert.equal([expired?.entry?.value, expired?.length, expired?.written], [textFor('old', 300), 0, true])
   ask(cache, setOf('k', textFor('old', 300)))
   assert.is(ask(cache, deleteOf('k', { flags: WANT_OLD })).told?.entry?.value, textFor('old', 300))
@@ -249,7 +260,8 @@ for (const evictionPolicy of ['noeviction', 'volatile-lru'] as const) {
       const outcome = told2.get(0)
       assert.equal([outcome?.error, outcome?.written, outcome?.entry], ['OUT_OF_MEMORY', false, null], what)
       for (const [i, key] of keys.entries()) assert.equal(held(cache, key), before[i], `${key} after ${what}`)
-      for (const key of ['new', 'another', 'copied', 'renamed']) assert.is(held(cache, key), null, `${key} after ${what}`)
+      for (const key of ['new', 'another', 'copied', 'renamed'])
+        assert.is(held(cache, key), null, `${key} after ${what}`)
     }
     assert.is(ask(cache, setOf(second, 'shorter')).state, 'done', 'a smaller value still fits')
   })
@@ -317,7 +329,10 @@ test('a copy of an operation is equal and owns its bytes', () => {
   bytes.fill(0)
   assert.equal(
     { ...copy },
-    { ...operation, ...{ key: Buffer.from('key'), keyStart: 0, keyEnd: 3, value: Buffer.from('value'), valueStart: 0, valueEnd: 5 } },
+    {
+      ...operation,
+      ...{ key: Buffer.from('key'), keyStart: 0, keyEnd: 3, value: Buffer.from('value'), valueStart: 0, valueEnd: 5 },
+    },
   )
 })
 

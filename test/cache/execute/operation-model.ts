@@ -53,7 +53,12 @@ export interface Expected {
   readonly error: ErrorCode | null
   readonly existed: boolean
   readonly written: boolean
-  readonly entry: { readonly key: string; readonly value: string; readonly kind: ValueKind; readonly expiresAtMs: number } | null
+  readonly entry: {
+    readonly key: string
+    readonly value: string
+    readonly kind: ValueKind
+    readonly expiresAtMs: number
+  } | null
   /** Version of the returned entry: the earlier one of the key, or a new one. */
   readonly entryVersion: Version | 'new' | null
   readonly length: number
@@ -129,7 +134,10 @@ export class OperationModel {
   #get({ flags }: Operation, key: string, live: Known | null, before: Version): Expected {
     const said = (flags & (HEAD | NO_TOUCH)) !== 0 || live !== null
     const entry = live === null ? null : { ...shown(key, live), ...((flags & HEAD) !== 0 ? { value: '' } : {}) }
-    return { ...unwritten(live, before, { entry, entryVersion: entry === null ? null : before }), version: said ? before : 'unsaid' }
+    return {
+      ...unwritten(live, before, { entry, entryVersion: entry === null ? null : before }),
+      version: said ? before : 'unsaid',
+    }
   }
 
   #plan(operation: Operation, key: string, live: Known | null, nowMs: number): Plan {
@@ -141,7 +149,9 @@ export class OperationModel {
     switch (code) {
       case OPERATION_SET: {
         const expiresAtMs = expiryOf(operation, live, nowMs)
-        return { store: isOver(expiresAtMs, nowMs) ? null : { value, kind: operation.kind, expiresAtMs: expiresAtMs ?? NEVER } }
+        return {
+          store: isOver(expiresAtMs, nowMs) ? null : { value, kind: operation.kind, expiresAtMs: expiresAtMs ?? NEVER },
+        }
       }
       case OPERATION_DELETE:
         return { store: null }
@@ -149,7 +159,9 @@ export class OperationModel {
         const expiresAtMs = expiryOf(operation, live, nowMs)
         if (isOver(expiresAtMs, nowMs)) return { store: null }
         if (expiresAtMs === null && live?.expiresAtMs === NEVER) return { unwritten: true }
-        return { store: { value: live?.value ?? '', kind: live?.kind ?? VALUE_STRING, expiresAtMs: expiresAtMs ?? NEVER } }
+        return {
+          store: { value: live?.value ?? '', kind: live?.kind ?? VALUE_STRING, expiresAtMs: expiresAtMs ?? NEVER },
+        }
       }
       case OPERATION_INCREMENT: {
         const stored = live?.value ?? '0'
@@ -180,7 +192,8 @@ export class OperationModel {
   #move(operation: Operation, key: string, live: Known | null, before: Version, nowMs: number): Expected {
     const other = text(operation.value, operation.valueStart, operation.valueEnd)
     if (other === key && operation.code === OPERATION_COPY) return { ...unwritten(live, before), error: 'SAME_KEY' }
-    if (live === null) return { ...unwritten(null, before), error: operation.code === OPERATION_RENAME ? 'KEY_NOT_FOUND' : null }
+    if (live === null)
+      return { ...unwritten(null, before), error: operation.code === OPERATION_RENAME ? 'KEY_NOT_FOUND' : null }
     const free = operation.condition === ALWAYS || this.live(other, nowMs) === null
     if (!free || other === key) return unwritten(live, before)
     const { value, kind, expiresAtMs } = live
@@ -220,7 +233,10 @@ export class OperationModel {
         return live !== null && live.expiresAtMs !== NEVER && newMs < oldMs
       case IF_UNCHANGED:
         // An unknown key was never written, or its tombstone was purged.
-        return (!this.known.has(key) || named(this.versionOf(key))) && (live !== null) === ((operation.flags & WAS_LIVE) !== 0)
+        return (
+          (!this.known.has(key) || named(this.versionOf(key))) &&
+          (live !== null) === ((operation.flags & WAS_LIVE) !== 0)
+        )
     }
     throw new Error(`the model has no condition ${operation.condition}`)
   }
@@ -258,7 +274,10 @@ function unwritten(live: Known | null, before: Version, change: Partial<Expected
   return { ...said, ...change }
 }
 
-function shown(key: string, { value, kind, expiresAtMs }: Omit<Known, 'version' | 'tombstone'>): NonNullable<Expected['entry']> {
+function shown(
+  key: string,
+  { value, kind, expiresAtMs }: Omit<Known, 'version' | 'tombstone'>,
+): NonNullable<Expected['entry']> {
   return { key, value, kind, expiresAtMs }
 }
 

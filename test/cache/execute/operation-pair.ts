@@ -54,7 +54,8 @@ export class Pair {
       what,
     )
     assert.equal([told.idleMs, told.frequency], [-1, -1], what)
-    if (expected.version !== 'new' && expected.version !== 'unsaid') assert.equal(plainVersion(told), plainVersion(expected.version), what)
+    if (expected.version !== 'new' && expected.version !== 'unsaid')
+      assert.equal(plainVersion(told), plainVersion(expected.version), what)
     this.#adopt(expected.changed, what)
     if (expected.version === 'new') assert.ok(compareVersions(told, ZERO) > 0, what)
     if (expected.entryVersion === 'new') assert.is(version, told.version, what)
@@ -75,7 +76,14 @@ export class Pair {
       if (operation.code === OPERATION_REQUIRE && !one.written) i += operation.offset
     }
     assert.equal(
-      told.map(([i, { error, existed, written, length, entry }]) => ({ i, error, existed, written, length, value: entry?.value ?? null })),
+      told.map(([i, { error, existed, written, length, entry }]) => ({
+        i,
+        error,
+        existed,
+        written,
+        length,
+        value: entry?.value ?? null,
+      })),
       expected.map(([i, { error, existed, written, length, entry }]) => ({
         i,
         error,
@@ -99,7 +107,11 @@ export class Pair {
       const held = told?.entry
       const { value, kind, expiresAtMs } = held ?? {}
       assert.equal(held ? { value, kind, expiresAtMs } : null, wanted, `${what}: ${key} afterwards`)
-      assert.equal(plainVersion(told as Told), plainVersion(this.model.versionOf(key)), `${what}: version of ${key} afterwards`)
+      assert.equal(
+        plainVersion(told as Told),
+        plainVersion(this.model.versionOf(key)),
+        `${what}: version of ${key} afterwards`,
+      )
     }
   }
 

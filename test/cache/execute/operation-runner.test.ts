@@ -181,7 +181,10 @@ test('an expired key counts as missing for GET, SET and DELETE', () => {
   assert.is(member.written.length, 1, 'to delete what has expired writes nothing')
   assert.equal(set('k', 'again'), { error: null, existed: false })
   assert.is(get('k'), 'again')
-  assert.ok(compareVersions(member.written[1] as never, member.written[0] as never) > 0, 'above the expired one all the same')
+  assert.ok(
+    compareVersions(member.written[1] as never, member.written[0] as never) > 0,
+    'above the expired one all the same',
+  )
 })
 
 test('SET without a TTL removes the earlier one', () => {
@@ -220,7 +223,13 @@ test('the key of a GET may be a range of a buffer', () => {
 })
 
 test('the operation table knows which operations write, have two keys, and may be repeated', () => {
-  const wanted: readonly (readonly [code: number, name: string, writes: boolean, repeatable: boolean, twoKeys: boolean])[] = [
+  const wanted: readonly (readonly [
+    code: number,
+    name: string,
+    writes: boolean,
+    repeatable: boolean,
+    twoKeys: boolean,
+  ])[] = [
     [OPERATION_GET, 'get', false, true, false],
     [OPERATION_SET, 'set', true, true, false],
     [OPERATION_DELETE, 'delete', true, true, false],
@@ -239,8 +248,14 @@ test('the operation table knows which operations write, have two keys, and may b
     [OPERATION_LEASE, 'lease', true, true, false],
   ]
   for (const [code, name, writes, repeatable, twoKeys] of wanted) {
-    const adds = [OPERATION_INCREMENT, OPERATION_INCREMENT_FLOAT, OPERATION_APPEND, OPERATION_WRITE_COLLECTION].includes(code)
-    const needsString = (adds && code !== OPERATION_WRITE_COLLECTION) || [OPERATION_SET_RANGE, OPERATION_BIT_FIELD].includes(code)
+    const adds = [
+      OPERATION_INCREMENT,
+      OPERATION_INCREMENT_FLOAT,
+      OPERATION_APPEND,
+      OPERATION_WRITE_COLLECTION,
+    ].includes(code)
+    const needsString =
+      (adds && code !== OPERATION_WRITE_COLLECTION) || [OPERATION_SET_RANGE, OPERATION_BIT_FIELD].includes(code)
     const stores = adds || [OPERATION_SET, OPERATION_SET_RANGE, OPERATION_COPY, OPERATION_BIT_FIELD].includes(code)
     const returnsEntry = /^(get|increment.*|bit-field|.*-collection)$/.test(name)
     assert.equal(operationRow(code), { name, writes, repeatable, twoKeys, adds, needsString, stores, returnsEntry })

@@ -22,7 +22,13 @@ import {
   type Operation,
   WANT_OLD,
 } from '../../../src/cache/operation.ts'
-import { ANSWER_DONE, ANSWER_ERROR, encodeRequest, KIND_TRANSACTION, readError } from '../../../src/cache/remote/operation-messages.ts'
+import {
+  ANSWER_DONE,
+  ANSWER_ERROR,
+  encodeRequest,
+  KIND_TRANSACTION,
+  readError,
+} from '../../../src/cache/remote/operation-messages.ts'
 import { MAX_ANSWER_BYTES } from '../../../src/cache/remote/remote-request.ts'
 import { ByteReader } from '../../../src/lib/bytes.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
@@ -96,7 +102,11 @@ test('the response is never longer than predicted, for 300 random transactions',
 
 test('values that the transaction itself writes count with their exact size', () => {
   const lengths = () => 10 * MIB
-  const bytes = maxReplyBytes([setOf('k', 'v'.repeat(1000)), getOf('k'), getOf('k', { flags: HEAD })], lengths, 16 * MIB)
+  const bytes = maxReplyBytes(
+    [setOf('k', 'v'.repeat(1000)), getOf('k'), getOf('k', { flags: HEAD })],
+    lengths,
+    16 * MIB,
+  )
   assert.ok(bytes >= 1000 && bytes < 2000, `${bytes}`)
   assert.ok(maxReplyBytes([setOf('k', 'v', { condition: IF_ABSENT }), getOf('k')], lengths, 16 * MIB) > 10 * MIB)
 })
@@ -105,7 +115,12 @@ test('without reads, no key is looked up', () => {
   const look = (): number => {
     throw new Error('looked')
   }
-  const list = [setOf('k', 'v'), deleteOf('k'), operationOf(OPERATION_APPEND, 'k', 'v'), operationOf(OPERATION_REQUIRE, 'k')]
+  const list = [
+    setOf('k', 'v'),
+    deleteOf('k'),
+    operationOf(OPERATION_APPEND, 'k', 'v'),
+    operationOf(OPERATION_REQUIRE, 'k'),
+  ]
   assert.ok(maxReplyBytes(list, look, MIB) < 1000)
 })
 

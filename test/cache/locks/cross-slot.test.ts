@@ -75,7 +75,8 @@ test('a requirement that is not met leaves all members unchanged', () => {
   const [one, two, three] = keysOfAll(cluster)
   ask(cluster.cache('a'), setOf(three, 'taken'))
   cluster.clock.advance(10)
-  const free = (key: string, offset: number) => operationOf(OPERATION_REQUIRE, key, '', { condition: IF_ABSENT, offset })
+  const free = (key: string, offset: number) =>
+    operationOf(OPERATION_REQUIRE, key, '', { condition: IF_ABSENT, offset })
   const asked = askTransaction(cluster.cache('a'), [free(one, 3), free(three, 2), setOf(one, 'v'), setOf(two, 'v')])
   cluster.clock.advance(50)
   assert.equal([asked.state, [...asked.told.keys()]], ['done', [0, 1]])
@@ -92,7 +93,10 @@ test('no request sees a state in between, and no update is lost', () => {
       const cache = cluster.cache(['a', 'b', 'c'][i % 3] as string)
       if (i % 2 === 0) {
         const keys = i % 4 === 0 ? [one, two] : [two, one]
-        const list = [operationOf(OPERATION_INCREMENT, keys[0] as string, '1'), operationOf(OPERATION_INCREMENT, keys[1] as string, '-1')]
+        const list = [
+          operationOf(OPERATION_INCREMENT, keys[0] as string, '1'),
+          operationOf(OPERATION_INCREMENT, keys[1] as string, '-1'),
+        ]
         cache.transact(
           list,
           () => {},

@@ -149,7 +149,8 @@ test('plain requests and others within a batch have the same results as at the p
     const kind = randomBelow(random, 12)
     if (kind < 5) return getOf(key)
     if (kind < 8) return setOf(key, 'v'.repeat(randomBelow(random, kind === 7 ? 6 * KIB : 40)))
-    if (kind === 8) return setOf(key, '{"n":1}', { kind: VALUE_JSON, expiry: EXPIRY_IN, expiryMs: 1 + randomBelow(random, 40) })
+    if (kind === 8)
+      return setOf(key, '{"n":1}', { kind: VALUE_JSON, expiry: EXPIRY_IN, expiryMs: 1 + randomBelow(random, 40) })
     if (kind === 9) return deleteOf(key)
     return kind === 10 ? operationOf(OPERATION_INCREMENT, key, '1') : getOf(key, { flags: HEAD })
   }
@@ -375,7 +376,10 @@ test('a full batch is sent immediately, and requests keep their order', () => {
 })
 
 /** A batch of two SETs that `b` has not received yet, and the handler that would execute it. */
-function intercepted({ b, cache, clock }: Three): { readonly handler: ReturnType<typeof b.handlers.get>; readonly body: Buffer } {
+function intercepted({ b, cache, clock }: Three): {
+  readonly handler: ReturnType<typeof b.handlers.get>
+  readonly body: Buffer
+} {
   let body = Buffer.alloc(0)
   const handler = b.handlers.get(KIND_BATCH)
   b.handle(KIND_BATCH, (_from, sent) => {

@@ -90,7 +90,8 @@ test('members are selected for a random key by their number of keys', () => {
   const cluster = new CacheCluster()
   const keys = numbered(600)
   // `b` owns half of the slots, `a` and `c` a quarter each.
-  for (let slot = 0; slot < SLOT_COUNT; slot++) cluster.owners[slot] = (['a', 'b', 'c', 'b'] as const)[slot % 4] as string
+  for (let slot = 0; slot < SLOT_COUNT; slot++)
+    cluster.owners[slot] = (['a', 'b', 'c', 'b'] as const)[slot % 4] as string
   cluster.settle()
   cluster.put(keys)
   const draws = 500
@@ -105,7 +106,10 @@ test('members are selected for a random key by their number of keys', () => {
   }
   for (const name of NAMES) {
     const share = keys.filter((key) => cluster.ownerOf(key).name === name).length / keys.length
-    assert.ok(Math.abs((byOwner.get(name) ?? 0) / draws - share) < 0.08, `${name}: ${byOwner.get(name)} of ${draws}, has ${share}`)
+    assert.ok(
+      Math.abs((byOwner.get(name) ?? 0) / draws - share) < 0.08,
+      `${name}: ${byOwner.get(name)} of ${draws}, has ${share}`,
+    )
   }
   assert.ok(seen.size > 250, `${seen.size} different keys`)
 })
@@ -228,7 +232,10 @@ test('after a flush with a stamp ahead of the clock, all keys can be written, de
   const cluster = new CacheCluster(['a'])
   const cache = cluster.cache('a')
   const { store, hybrid } = cluster.member('a')
-  store.invalidate({ scope: 'database', database: 0, ms: hybrid.physicalMs() + 3_600_000, counter: 7 }, hybrid.physicalMs())
+  store.invalidate(
+    { scope: 'database', database: 0, ms: hybrid.physicalMs() + 3_600_000, counter: 7 },
+    hybrid.physicalMs(),
+  )
   for (let i = 0; i < 5; i++) {
     for (const text of ['once', 'twice']) {
       for (const key of ['k', 'l']) {
@@ -369,7 +376,9 @@ test('a message reaches all subscribers once, and their number is returned', () 
   )
   const publish = (by: string): (number | string)[] => {
     const counts: (number | string)[] = []
-    cluster.cache(by).publish(Buffer.from('news'), Buffer.from('text'), (error, receivers) => counts.push(error?.message ?? receivers))
+    cluster
+      .cache(by)
+      .publish(Buffer.from('news'), Buffer.from('text'), (error, receivers) => counts.push(error?.message ?? receivers))
     cluster.clock.advance(2000)
     return counts
   }
@@ -377,7 +386,14 @@ test('a message reaches all subscribers once, and their number is returned', () 
   for (const by of NAMES) {
     heard.length = 0
     assert.equal(publish(by), [9])
-    assert.equal(heard.sort(), ['a1 news text', 'a2 news text', 'b1 news text', 'b2 news text', 'c1 news text', 'c2 news text'])
+    assert.equal(heard.sort(), [
+      'a1 news text',
+      'a2 news text',
+      'b1 news text',
+      'b2 news text',
+      'c1 news text',
+      'c2 news text',
+    ])
   }
   ends[1]?.()
   ends[2]?.()
@@ -404,7 +420,11 @@ test('a message waits for an unreachable member, and is sent to it once', () => 
   })
   const answers: string[] = []
   const publish = (): void => {
-    cluster.cache('a').publish(Buffer.from('news'), Buffer.from('text'), (error, receivers) => answers.push(error?.code ?? `${receivers}`))
+    cluster
+      .cache('a')
+      .publish(Buffer.from('news'), Buffer.from('text'), (error, receivers) =>
+        answers.push(error?.code ?? `${receivers}`),
+      )
   }
   for (const failure of ['unreachable', 'busy'] as const) {
     cluster.network.failing.set('c', failure)
@@ -431,15 +451,27 @@ test('a member that leaves while a message is sent to it does not count as missi
     cluster.network.failing.set('c', failure)
     const answers: string[] = []
     cluster.cache('b').subscribe(() => 2)
-    cluster.cache('a').publish(Buffer.from('news'), Buffer.from('text'), (error, receivers) => answers.push(error?.code ?? `${receivers}`))
+    cluster
+      .cache('a')
+      .publish(Buffer.from('news'), Buffer.from('text'), (error, receivers) =>
+        answers.push(error?.code ?? `${receivers}`),
+      )
     cluster.network.members.delete('c')
     cluster.clock.advance(2000)
     assert.equal(answers, ['2'], failure)
   }
 })
 
-function confirmed(cluster: CacheCluster, slots: readonly number[], wanted: number = 1, by: string = 'a', since: number = 0): number {
-  return cluster.wait<number>((done) => cluster.cache(by).confirm(slots, since, wanted, 500, (replicas) => done(null, replicas))) as number
+function confirmed(
+  cluster: CacheCluster,
+  slots: readonly number[],
+  wanted: number = 1,
+  by: string = 'a',
+  since: number = 0,
+): number {
+  return cluster.wait<number>((done) =>
+    cluster.cache(by).confirm(slots, since, wanted, 500, (replicas) => done(null, replicas)),
+  ) as number
 }
 
 test('replicas are counted at the primary of each slot, and the lowest number is returned', () => {

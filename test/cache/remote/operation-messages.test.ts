@@ -61,7 +61,10 @@ const operations: fc.Arbitrary<Operation> = fc
     flags: u8,
     condition: fc.oneof(fc.constantFrom(...NAMING), u8),
     expiry: fc.constantFrom(...EXPIRIES),
-    expiryMs: fc.oneof(fc.constantFrom(0, 0.5, 1, -1, 2 ** 47, -(2 ** 47)), fc.double({ min: -(2 ** 47), max: 2 ** 47, noNaN: true })),
+    expiryMs: fc.oneof(
+      fc.constantFrom(0, 0.5, 1, -1, 2 ** 47, -(2 ** 47)),
+      fc.double({ min: -(2 ** 47), max: 2 ** 47, noNaN: true }),
+    ),
     kind: fc.constantFrom(VALUE_STRING, VALUE_JSON),
     offset: fc.oneof(fc.constant(0), u32),
     ack: fc.constantFrom(ACK_LOCAL, ACK_REPLICA, ACK_ALL),
@@ -79,8 +82,25 @@ const operations: fc.Arbitrary<Operation> = fc
 
 /** Returns the fields that matter for this operation. */
 function meaning(operation: Operation): object {
-  const { code, flags, condition, expiry, expiryMs, ack, kind, offset, key, keyStart, keyEnd, value, valueStart, valueEnd } = operation
-  const version = NAMING.includes(condition) ? { ms: operation.ms, counter: operation.counter, writer: operation.writer } : null
+  const {
+    code,
+    flags,
+    condition,
+    expiry,
+    expiryMs,
+    ack,
+    kind,
+    offset,
+    key,
+    keyStart,
+    keyEnd,
+    value,
+    valueStart,
+    valueEnd,
+  } = operation
+  const version = NAMING.includes(condition)
+    ? { ms: operation.ms, counter: operation.counter, writer: operation.writer }
+    : null
   return {
     code,
     flags,
@@ -103,7 +123,10 @@ const outcomes: fc.Arbitrary<{ outcome: Outcome; entry: Held | null }> = fc
       written: fc.boolean(),
       length: u32,
       described: fc.option(
-        fc.record({ idleMs: fc.integer({ min: -1, max: 2 ** 48 }), frequency: fc.integer({ min: -1, max: 255 }) }, plain),
+        fc.record(
+          { idleMs: fc.integer({ min: -1, max: 2 ** 48 }), frequency: fc.integer({ min: -1, max: 255 }) },
+          plain,
+        ),
       ),
       ms: stampMs,
       counter: u16,
@@ -127,7 +150,11 @@ const outcomes: fc.Arbitrary<{ outcome: Outcome; entry: Held | null }> = fc
     plain,
   )
   .map(({ described, entry, ...rest }) => ({
-    outcome: { ...rest, ...(described ?? { idleMs: -1, frequency: -1 }), entry: entry === null ? null : fill(new Entry(), entry) },
+    outcome: {
+      ...rest,
+      ...(described ?? { idleMs: -1, frequency: -1 }),
+      entry: entry === null ? null : fill(new Entry(), entry),
+    },
     entry,
   }))
 
@@ -232,7 +259,11 @@ test('an unknown error code becomes INTERNAL', () => {
 test('an invalid expiry or expiry mode is malformed', () => {
   for (const expiryMs of [Number.NaN, Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY, 2 ** 47 + 1, -(2 ** 48)]) {
     const operation = new Operation().reset(OPERATION_SET).setKey(Buffer.from('k')).setExpiry(EXPIRY_AT, expiryMs)
-    assert.throws(() => decodeRequest(KIND_OPERATION, encodeRequest(KIND_OPERATION, [operation], 1, 5)), malformed, `${expiryMs}`)
+    assert.throws(
+      () => decodeRequest(KIND_OPERATION, encodeRequest(KIND_OPERATION, [operation], 1, 5)),
+      malformed,
+      `${expiryMs}`,
+    )
   }
   const operation = new Operation().reset(OPERATION_SET).setKey(Buffer.from('k')).setExpiry(EXPIRY_AT, 5)
   const body = encodeRequest(KIND_OPERATION, [operation], 1, 5)
@@ -247,21 +278,29 @@ test('an offset above 32 bits is decoded as one that is out of range', () => {
   for (const offset of [2 ** 32 - 1, 2 ** 32, 2 ** 32 + 5, 2 ** 53]) {
     const operation = new Operation().reset(OPERATION_SET).setKey(Buffer.from('k'))
     operation.offset = offset
-    assert.is(decodeRequest(KIND_OPERATION, encodeRequest(KIND_OPERATION, [operation], 1, 5)).operations[0]?.offset, 2 ** 32 - 1)
+    assert.is(
+      decodeRequest(KIND_OPERATION, encodeRequest(KIND_OPERATION, [operation], 1, 5)).operations[0]?.offset,
+      2 ** 32 - 1,
+    )
   }
 })
 
 test('a request for slots is decoded as it was encoded', () => {
   fc.assert(
     fc.property(fc.record({ cursor: u32, count: u32, database: fc.integer({ min: 0, max: 15 }) }, plain), (request) =>
-      assert.equal(decode(CURSOR_SCAN.request, encode(CURSOR_SCAN.request, { primaryVersion: 1, query: request })).query, request),
+      assert.equal(
+        decode(CURSOR_SCAN.request, encode(CURSOR_SCAN.request, { primaryVersion: 1, query: request })).query,
+        request,
+      ),
     ),
   )
 })
 
 test('a scan is decoded as it was encoded', () => {
   fc.assert(
-    fc.property(scans, (scan) => assert.equal(decode(SCAN.request, encode(SCAN.request, { primaryVersion: 1, query: scan })).query, scan)),
+    fc.property(scans, (scan) =>
+      assert.equal(decode(SCAN.request, encode(SCAN.request, { primaryVersion: 1, query: scan })).query, scan),
+    ),
   )
 })
 
@@ -291,7 +330,11 @@ test('a page is decoded as it was encoded, with or without values, and its entri
 })
 
 test('a message that is truncated at any byte is malformed', () => {
-  const operation = new Operation().reset(OPERATION_SET).setKey(Buffer.from('key')).setValue(Buffer.from('value')).setExpiry(EXPIRY_IN, 5)
+  const operation = new Operation()
+    .reset(OPERATION_SET)
+    .setKey(Buffer.from('key'))
+    .setValue(Buffer.from('value'))
+    .setExpiry(EXPIRY_IN, 5)
   operation.condition = IF_VERSION
   operation.offset = 7
   operation.setVersion(1, 2, 'writer')
@@ -326,7 +369,8 @@ test('a message that is truncated at any byte is malformed', () => {
     // The previous release does not send the last field.
     const optionalBytes = parse === cursorScan ? 1 : 0
     for (let length = 0; length < whole.length; length++)
-      if (length !== whole.length - optionalBytes) assert.throws(() => parse(whole.subarray(0, length)), malformed, `${length} bytes`)
+      if (length !== whole.length - optionalBytes)
+        assert.throws(() => parse(whole.subarray(0, length)), malformed, `${length} bytes`)
   }
 })
 

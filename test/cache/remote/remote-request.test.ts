@@ -127,7 +127,10 @@ for (const [what, code, value, change] of NOT_REPEATED) {
 }
 
 test('DELETE is repeated after a lost response, and returns what is certain', () => {
-  const removed = (failure: 'lost' | 'answer lost', meanwhile: (three: ReturnType<typeof trio>) => void = () => {}): string => {
+  const removed = (
+    failure: 'lost' | 'answer lost',
+    meanwhile: (three: ReturnType<typeof trio>) => void = () => {},
+  ): string => {
     const three = trio()
     const { a, b, clock, network } = three
     b.put('k', '1')
@@ -192,16 +195,29 @@ test('a request with the wrong slot for its keys is rejected without being execu
     [
       'a second key',
       KIND_OPERATION,
-      encodeRequest(KIND_OPERATION, [operationOf(OPERATION_RENAME, 'there', 'other')], slotOf(Buffer.from('there')), 1000),
+      encodeRequest(
+        KIND_OPERATION,
+        [operationOf(OPERATION_RENAME, 'there', 'other')],
+        slotOf(Buffer.from('there')),
+        1000,
+      ),
     ],
     ['a slot that there is not', KIND_OPERATION, encodeRequest(KIND_OPERATION, [setOf('k', 'v')], 0xffff, 1000)],
-    ['one of a transaction', KIND_TRANSACTION, encodeRequest(KIND_TRANSACTION, [setOf('k', 'v'), setOf('other', 'v')], SLOT, 1000)],
+    [
+      'one of a transaction',
+      KIND_TRANSACTION,
+      encodeRequest(KIND_TRANSACTION, [setOf('k', 'v'), setOf('other', 'v')], SLOT, 1000),
+    ],
     [
       'a second key in a transaction',
       KIND_TRANSACTION,
       encodeRequest(KIND_TRANSACTION, [operationOf(OPERATION_COPY, 'k', 'other')], SLOT, 1000),
     ],
-    ['a get in a transaction', KIND_TRANSACTION, encodeRequest(KIND_TRANSACTION, [setOf('k', 'v'), getOf('other')], SLOT, 1000)],
+    [
+      'a get in a transaction',
+      KIND_TRANSACTION,
+      encodeRequest(KIND_TRANSACTION, [setOf('k', 'v'), getOf('other')], SLOT, 1000),
+    ],
   ]
   for (const [what, kind, body] of requests) {
     const { a, b, clock } = trio()
@@ -247,7 +263,9 @@ test('a transaction is executed at the primary, and its results are in order', (
   assert.is(asked.times, 1)
   assert.equal([...asked.told.keys()], [0, 3, 4, 5, 6, 7])
   assert.equal(
-    [...asked.told.values()].map(({ error, written, entry }) => error ?? entry?.value ?? (written ? 'written' : 'nothing')),
+    [...asked.told.values()].map(
+      ({ error, written, entry }) => error ?? entry?.value ?? (written ? 'written' : 'nothing'),
+    ),
     ['nothing', '42', 'NOT_AN_INTEGER', 'written', 'v', 'nothing'],
   )
   assert.equal(network.log, [`a>b ${KIND_TRANSACTION}`])
@@ -317,7 +335,10 @@ test('a waiting transaction keeps copies of all its operations', () => {
 
 for (const [what, list] of [
   ['reads alone', () => [getOf('k'), getOf('{k}2')]],
-  ['reads under a demand', () => [operationOf(OPERATION_REQUIRE, 'k', '', { condition: IF_ABSENT, offset: 1 }), getOf('k')]],
+  [
+    'reads under a demand',
+    () => [operationOf(OPERATION_REQUIRE, 'k', '', { condition: IF_ABSENT, offset: 1 }), getOf('k')],
+  ],
   ['plain sets', () => [setOf('k', 'v'), setOf('{k}2', 'v', { expiry: EXPIRY_IN, expiryMs: 1000 }), setOf('k', 'w')]],
 ] as const) {
   test(`a transaction of ${what} is repeated after a lost response`, () => {
@@ -336,7 +357,10 @@ for (const [what, list] of [
   ['a set and a delete', () => [setOf('k', 'v'), operationOf(OPERATION_DELETE, '{k}2')]],
   ['an increment', () => [setOf('k', 'v'), operationOf(OPERATION_INCREMENT, '{k}n', '1')]],
   ['a conditional set', () => [setOf('k', 'v', { condition: IF_ABSENT })]],
-  ['a demand and a set', () => [operationOf(OPERATION_REQUIRE, 'k', '', { condition: IF_ABSENT, offset: 1 }), setOf('k', 'v')]],
+  [
+    'a demand and a set',
+    () => [operationOf(OPERATION_REQUIRE, 'k', '', { condition: IF_ABSENT, offset: 1 }), setOf('k', 'v')],
+  ],
   // The second execution would read the write of the first one.
   ['a get and a set', () => [getOf('k'), setOf('k', 'v')]],
   // The second execution would copy the new value.
@@ -344,7 +368,10 @@ for (const [what, list] of [
   // The first execution finds nothing to expire, the second one does.
   [
     'an expire and a set',
-    () => [operationOf(OPERATION_EXPIRE, 'k', '', { expiry: EXPIRY_IN, expiryMs: 9000 }), setOf('k', 'v', { expiry: EXPIRY_KEEP })],
+    () => [
+      operationOf(OPERATION_EXPIRE, 'k', '', { expiry: EXPIRY_IN, expiryMs: 9000 }),
+      setOf('k', 'v', { expiry: EXPIRY_KEEP }),
+    ],
   ],
 ] as const) {
   test(`a transaction of ${what} fails with an unknown outcome after a lost response, and is not repeated`, () => {

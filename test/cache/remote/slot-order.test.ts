@@ -66,7 +66,13 @@ test('an operation with a lost response is not repeated after a later write of t
   const all = cluster()
   all.member('b').put('{k}x', 'old')
   all.network.failing.set('b', 'answer lost')
-  const caller = new OrderedCaller([getOf('{k}x'), getOf('{k}y'), setOf('{k}x', '1'), getOf('{k}x'), setOf('{k}x', '2')])
+  const caller = new OrderedCaller([
+    getOf('{k}x'),
+    getOf('{k}y'),
+    setOf('{k}x', '1'),
+    getOf('{k}x'),
+    setOf('{k}x', '2'),
+  ])
   caller.ask(all.cache('a'), 5)
   all.clock.advance(3)
   all.network.failing.clear()

@@ -31,7 +31,9 @@ function setting(staleMs: number | undefined) {
     return asked.told?.entry?.value ?? asked.state
   }
   const counted = (): number[] => {
-    const { replicaReadsServedTotal, replicaReadsForwardedTotal } = (cluster.caches.get(copy.name) as ClusterCache).stats()
+    const { replicaReadsServedTotal, replicaReadsForwardedTotal } = (
+      cluster.caches.get(copy.name) as ClusterCache
+    ).stats()
     return [replicaReadsServedTotal, replicaReadsForwardedTotal]
   }
   return { cluster, primary, copy, cache, read, counted }

@@ -15,7 +15,8 @@ const test = suite('cache: export')
 /** Members own contiguous slots, as in a real cluster. */
 function contiguous(): CacheCluster {
   const cluster = new CacheCluster()
-  for (let slot = 0; slot < SLOT_COUNT; slot++) cluster.owners[slot] = NAMES[Math.floor(slot / 1000) % NAMES.length] as string
+  for (let slot = 0; slot < SLOT_COUNT; slot++)
+    cluster.owners[slot] = NAMES[Math.floor(slot / 1000) % NAMES.length] as string
   cluster.settle()
   return cluster
 }

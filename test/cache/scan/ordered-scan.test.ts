@@ -28,7 +28,10 @@ class ScanCluster {
   readonly members: FakeMember[]
   readonly scans = new Map<string, OrderedScan>()
   /** By slot. */
-  readonly owners: (string | null)[] = Array.from({ length: SLOT_COUNT }, (_, slot) => NAMES[slot % NAMES.length] as string)
+  readonly owners: (string | null)[] = Array.from(
+    { length: SLOT_COUNT },
+    (_, slot) => NAMES[slot % NAMES.length] as string,
+  )
 
   constructor() {
     this.members = NAMES.map((name) => new FakeMember(name, this.network))
@@ -131,7 +134,11 @@ test('without values, the values of the entries are empty', () => {
   for (const key of names(10)) cluster.put(key)
   for (const by of NAMES) {
     const page = cluster.next(cluster.scan({ values: false }, by))
-    assert.ok(typeof page !== 'string' && page.entries.length === 10 && page.entries.every((entry) => entry.valueBytes().length === 0))
+    assert.ok(
+      typeof page !== 'string' &&
+        page.entries.length === 10 &&
+        page.entries.every((entry) => entry.valueBytes().length === 0),
+    )
   }
 })
 
@@ -156,7 +163,8 @@ test('only the primary of a slot returns its keys, because replicas may be behin
     for (const member of cluster.members) member.put(key, member.name === owner ? 'present' : 'behind')
     const deleted = cluster.members.find(({ name }) => name !== owner) as FakeMember
     deleted.put(`${key}+`, 'a copy of what its owner does not have')
-    cluster.owners[slotOf(Buffer.from(`${key}+`))] = cluster.members.find(({ name }) => name !== deleted.name)?.name as string
+    cluster.owners[slotOf(Buffer.from(`${key}+`))] = cluster.members.find(({ name }) => name !== deleted.name)
+      ?.name as string
   }
   cluster.settle()
   for (const key of names(60))
@@ -196,7 +204,8 @@ test('the entries of a page stay valid', () => {
   for (const member of cluster.members) member.store.clear()
   for (const key of names(50)) cluster.put(key, 'overwritten')
   assert.ok(typeof page !== 'string')
-  if (typeof page !== 'string') for (const entry of page.entries) assert.is(entry.valueBytes().toString(), `value of ${entry.keyBytes()}`)
+  if (typeof page !== 'string')
+    for (const entry of page.entries) assert.is(entry.valueBytes().toString(), `value of ${entry.keyBytes()}`)
 })
 
 test('large values lead to small pages', () => {
@@ -241,7 +250,9 @@ test('a scan with few matches searches in time slices', () => {
   const context = { ...a.context(TIMEOUT_MS), store: { search } as unknown as Store }
   const orderedScan = new OrderedScan(context, new FanOut(context))
   const answers: string[] = []
-  orderedScan.scan(ALL).next((error, page) => answers.push(error?.code ?? `${page?.entries.length} entries, done ${page?.done}`))
+  orderedScan
+    .scan(ALL)
+    .next((error, page) => answers.push(error?.code ?? `${page?.entries.length} entries, done ${page?.done}`))
   assert.ok(searches <= 1, `${searches} in the first turn`)
   let searchesOfOthersTurn = 0
   cluster.clock.soon(() => {

@@ -29,7 +29,9 @@ function setting(clusterInfo: Partial<ClusterInfo> = {}): Setting {
   const network = new FakeNetwork(clock)
   const topologies = ['a', 'b', 'c'].map((name) => {
     const member = new FakeMember(name, network)
-    const members = ['a', 'b', 'c'].sort((one, other) => Number(other === name) - Number(one === name)).map((one) => clusterMember(one))
+    const members = ['a', 'b', 'c']
+      .sort((one, other) => Number(other === name) - Number(one === name))
+      .map((one) => clusterMember(one))
     const info = { ...singleMemberInfo(name), members: () => members }
     return new ClusterTopology(member.context(), name === 'a' ? withParts(info, clusterInfo) : info)
   })
@@ -54,7 +56,11 @@ test('a client is redirected to a live primary, and stays here while the primary
   const moving = new Set<number>([3, 4])
   const states = { b: 'alive', c: 'suspect' } as const
   const { member, topology } = setting({
-    members: () => [clusterMember('a'), clusterMember('b', { state: states.b }), clusterMember('c', { state: states.c })],
+    members: () => [
+      clusterMember('a'),
+      clusterMember('b', { state: states.b }),
+      clusterMember('c', { state: states.c }),
+    ],
     isMigrating: (slot) => moving.has(slot),
   })
   member.routes.set(1, 'b').set(2, 'c').set(3, 'b').set(4, 'here').set(5, null).set(6, 'unheard-of')
@@ -175,7 +181,15 @@ test('a member can be decommissioned by its name or by any of its addresses', ()
     return outcomes.at(-1)
   }
   assert.is(decommission('b'), 'b')
-  for (const address of ['host-b:7946', 'host-b:7947', 'host-b:8080', 'host-b:6379', 'host-b:6380', 'host-b:31337', 'host-b:50051']) {
+  for (const address of [
+    'host-b:7946',
+    'host-b:7947',
+    'host-b:8080',
+    'host-b:6379',
+    'host-b:6380',
+    'host-b:31337',
+    'host-b:50051',
+  ]) {
     assert.is(decommission(address), 'b', address)
   }
   assert.is(network.log.filter((line) => line === `a>b ${DECOMMISSION.kind}`).length, 8)

@@ -30,7 +30,8 @@ test('every protocol reads what the others have written, on one connection', asy
     for (const length of [1, 127, 128, 300, 20_000]) {
       const [key, value] = [`by-${writer}-${length}`, 'v'.repeat(length)]
       await client.write(key, value)
-      for (const [reader, other] of Object.entries(clients)) assert.is(await other.read(key), value, `${reader} reads what ${writer} wrote`)
+      for (const [reader, other] of Object.entries(clients))
+        assert.is(await other.read(key), value, `${reader} reads what ${writer} wrote`)
     }
   }
   for (const [name, client] of Object.entries(clients)) assert.is(client.connections(), 1, name)

@@ -6,7 +6,14 @@
  * uses @grpc/grpc-js without a retry policy. Only the fields for key and value are encoded and
  * decoded, so no proto files are needed.
  */
-import { type Client, connectivityState, credentials, makeGenericClientConstructor, type ServiceError, status } from '@grpc/grpc-js'
+import {
+  type Client,
+  connectivityState,
+  credentials,
+  makeGenericClientConstructor,
+  type ServiceError,
+  status,
+} from '@grpc/grpc-js'
 import type { CheckedClient } from '../checked-keys.ts'
 import { ReconnectingWire } from './reconnecting-wire.ts'
 
@@ -70,19 +77,23 @@ export function textClient(target: Target): CountingClient {
 
 export function grpcClient({ host, port }: Target): CountingClient {
   // Channels to one address would otherwise share a connection.
-  const client = new CacheClient(`${host}:${port}`, credentials.createInsecure(), { 'grpc.use_local_subchannel_pool': 1 })
+  const client = new CacheClient(`${host}:${port}`, credentials.createInsecure(), {
+    'grpc.use_local_subchannel_pool': 1,
+  })
   let connections = 0
   const channel = client.getChannel()
   const watch = (): void => {
     const state = channel.getConnectivityState(false)
     if (state === connectivityState.READY) connections++
-    if (state !== connectivityState.SHUTDOWN) channel.watchConnectivityState(state, Number.POSITIVE_INFINITY, () => watch())
+    if (state !== connectivityState.SHUTDOWN)
+      channel.watchConnectivityState(state, Number.POSITIVE_INFINITY, () => watch())
   }
   watch()
   const call = (method: 'Get' | 'Set', request: Buffer): Promise<Buffer> =>
     new Promise((resolve, reject) => {
       const path = `/jackdaw.cache.v1.Cache/${method}`
-      const done = (error: ServiceError | null, answer?: Buffer) => (error === null ? resolve(answer ?? Buffer.alloc(0)) : reject(error))
+      const done = (error: ServiceError | null, answer?: Buffer) =>
+        error === null ? resolve(answer ?? Buffer.alloc(0)) : reject(error)
       client.makeUnaryRequest(path, asIs, asIs, request, { deadline: Date.now() + DEADLINE_MS }, done)
     })
   return {
@@ -103,7 +114,9 @@ export function grpcClient({ host, port }: Target): CountingClient {
   }
 }
 
-const CacheClient = makeGenericClientConstructor({}, 'Cache') as unknown as new (...args: ConstructorParameters<typeof Client>) => Client
+const CacheClient = makeGenericClientConstructor({}, 'Cache') as unknown as new (
+  ...args: ConstructorParameters<typeof Client>
+) => Client
 
 function counting(wire: ReconnectingWire): Pick<CountingClient, 'connections' | 'repeats' | 'close'> {
   return { connections: () => wire.connections, repeats: () => wire.repeats, close: () => wire.close() }

@@ -12,7 +12,11 @@ export interface ClientResult extends CheckingResult {
   readonly repeats: number
 }
 
-const PROTOCOLS: Readonly<Record<string, (target: Target) => CountingClient>> = { resp: respClient, text: textClient, grpc: grpcClient }
+const PROTOCOLS: Readonly<Record<string, (target: Target) => CountingClient>> = {
+  resp: respClient,
+  text: textClient,
+  grpc: grpcClient,
+}
 const WORKERS = 2
 const PAUSE_MS = 50
 const MAX_KEYS = 1_000
@@ -40,7 +44,9 @@ process.exit(0)
 async function check(name: string, clients: readonly CountingClient[], tally: Tally): Promise<ClientResult> {
   const options = { maxKeys: MAX_KEYS, pauseMs: PAUSE_MS, mayMiss: false }
   await Promise.all(
-    clients.map((client, i) => new CheckedKeys(client, { ...options, prefix: `by-${name}-${i}` }, tally).work(() => stopped)),
+    clients.map((client, i) =>
+      new CheckedKeys(client, { ...options, prefix: `by-${name}-${i}` }, tally).work(() => stopped),
+    ),
   )
   const sum = (of: (client: CountingClient) => number) => clients.reduce((total, client) => total + of(client), 0)
   const result = {

@@ -17,7 +17,10 @@ interface Served {
 }
 
 /** Each line is a request or a response. `answer` receives the number of the connection, from 0. */
-async function serving(answer: (socket: Socket, connection: number) => void, event: (served: Served) => Promise<void>): Promise<void> {
+async function serving(
+  answer: (socket: Socket, connection: number) => void,
+  event: (served: Served) => Promise<void>,
+): Promise<void> {
   const sockets: Socket[] = []
   const server = createServer((socket) => {
     const connection = sockets.push(socket) - 1

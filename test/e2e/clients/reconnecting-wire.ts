@@ -67,7 +67,10 @@ export class ReconnectingWire {
     const { host, port } = this.#options
     return new Promise((resolve, reject) => {
       const socket = connect({ host, port, noDelay: true })
-      const late = setTimeout(() => socket.destroy(new Error(`no connection to ${host}:${port} within ${CONNECT_MS} ms`)), CONNECT_MS)
+      const late = setTimeout(
+        () => socket.destroy(new Error(`no connection to ${host}:${port} within ${CONNECT_MS} ms`)),
+        CONNECT_MS,
+      )
       socket.once('error', reject)
       socket.on('close', () => clearTimeout(late))
       socket.once('connect', () => {
@@ -102,7 +105,12 @@ export class ReconnectingWire {
 
   #ended(socket: Socket): void {
     const broken = this.#received.length > 0
-    this.#lose(socket, broken ? new Error('closed in the middle of an answer') : new ClosedBeforeAnswer('closed before an answer, twice'))
+    this.#lose(
+      socket,
+      broken
+        ? new Error('closed in the middle of an answer')
+        : new ClosedBeforeAnswer('closed before an answer, twice'),
+    )
   }
 
   #lose(socket: Socket, error: Error): void {

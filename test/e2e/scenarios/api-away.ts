@@ -42,7 +42,10 @@ export const apiAway: Scenario = {
         await sleep(AFTERWARDS_MS)
       }),
     )
-    note(`checked in ${settings.apiAwaySeconds} s without the API server`, `${checked.writes} writes and ${checked.reads} reads`)
+    note(
+      `checked in ${settings.apiAwaySeconds} s without the API server`,
+      `${checked.writes} writes and ${checked.reads} reads`,
+    )
     await kube.settled(60)
     const after = await witnesses(kube)
     if (JSON.stringify(after) !== JSON.stringify(before)) {

@@ -12,12 +12,19 @@ export const allDeleted: Scenario = {
   async run({ kube, client, note }) {
     const pods = await kube.pods()
     const before = await kube.uids()
-    const logs = Promise.all(pods.map((pod) => kube.kubectl(['logs', '--follow', '--tail=0', pod], { timeoutMs: 200_000 })))
+    const logs = Promise.all(
+      pods.map((pod) => kube.kubectl(['logs', '--follow', '--tail=0', pod], { timeoutMs: 200_000 })),
+    )
     logs.catch(() => undefined)
     const startedAt = performance.now()
-    await kube.kubectl(['delete', 'pod', '--selector', kube.selector, '--wait', '--timeout=150s'], { timeoutMs: 160_000 })
+    await kube.kubectl(['delete', 'pod', '--selector', kube.selector, '--wait', '--timeout=150s'], {
+      timeoutMs: 160_000,
+    })
     await kube.settled(90)
-    note('seconds until all pods were replaced after all were deleted at once', ((performance.now() - startedAt) / 1000).toFixed(1))
+    note(
+      'seconds until all pods were replaced after all were deleted at once',
+      ((performance.now() - startedAt) / 1000).toFixed(1),
+    )
     const stayed = (await kube.uids()).filter((uid) => before.includes(uid))
     if (stayed.length > 0) throw new Error(`${stayed.length} pods were not replaced`)
     const missing = await countMissingKeys(client, 'after all pods were deleted')
@@ -26,6 +33,9 @@ export const allDeleted: Scenario = {
     note('log messages of the stopping pods', said.join('; '))
     if (said.length !== pods.length) throw new Error(`${said.length} of ${pods.length} pods logged how they stopped`)
     await writeKeys(client)
-    note('keys checked after they were written again', await requireKeys(client, 'after all pods were deleted and the keys written again'))
+    note(
+      'keys checked after they were written again',
+      await requireKeys(client, 'after all pods were deleted and the keys written again'),
+    )
   },
 }

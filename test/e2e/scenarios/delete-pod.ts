@@ -67,9 +67,12 @@ function requireEarlyTransfer(pod: string, log: string): number {
   }
   const leftAt = moment(LEAVING)
   const asked = moment(SIGTERM)
-  const transfers = lines.filter(({ msg, time }) => msg === TRANSFERRING && Date.parse(time) >= leftAt && Date.parse(time) <= asked)
+  const transfers = lines.filter(
+    ({ msg, time }) => msg === TRANSFERRING && Date.parse(time) >= leftAt && Date.parse(time) <= asked,
+  )
   moment(STOPPED)
-  if (asked - leftAt < LEAST_BEFORE_SIGTERM_MS) throw new Error(`${pod} began its transfer only ${asked - leftAt} ms before SIGTERM`)
+  if (asked - leftAt < LEAST_BEFORE_SIGTERM_MS)
+    throw new Error(`${pod} began its transfer only ${asked - leftAt} ms before SIGTERM`)
   if (transfers.length === 0) throw new Error(`${pod} transferred no slots before SIGTERM:\n${log.slice(-4_000)}`)
   return asked - leftAt
 }

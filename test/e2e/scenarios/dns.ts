@@ -46,5 +46,6 @@ async function requireNoRights(kube: Kube): Promise<void> {
     '--output',
     'jsonpath={.items[*].spec.automountServiceAccountToken}',
   ])
-  if (granted.trim() !== '' || mounted !== 'false false false') throw new Error(`the pods have permissions: ${granted} ${mounted}`)
+  if (granted.trim() !== '' || mounted !== 'false false false')
+    throw new Error(`the pods have permissions: ${granted} ${mounted}`)
 }

@@ -68,7 +68,8 @@ export async function whileHammering(context: Context, { name, victim, fail, rec
   const { acknowledged, lost, firstMs, lastMs } = await hammer.losses(failedAtMs)
   const when = lost === 0 ? '' : `, acknowledged ${firstMs} to ${lastMs} ms after the command began`
   note(`writes lost by ${name}`, `${lost} of ${acknowledged} acknowledged${when}`)
-  if (firstMs !== null && firstMs < -OLDEST_LOSS_MS) throw new Error(`a write was lost ${-firstMs} ms after it was acknowledged`)
+  if (firstMs !== null && firstMs < -OLDEST_LOSS_MS)
+    throw new Error(`a write was lost ${-firstMs} ms after it was acknowledged`)
   note(`keys checked after ${name}`, await requireKeys(client, `after ${name}`))
   if (gapMs > LONGEST_GAP_MS) throw new Error(`${Math.round(gapMs)} ms without an accepted write`)
 }

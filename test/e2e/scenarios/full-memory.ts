@@ -50,18 +50,25 @@ export const memoryFilled: Scenario = {
       const checked = await whileChecking(settings.ingressUrl, options, async () => {
         await fill(context, client, before)
         const full = await requireFull(context, kube, 'when they were full')
-        if (full.some(({ changes }, i) => changes !== before[i]?.changes)) throw new Error(`the members changed: ${JSON.stringify(full)}`)
+        if (full.some(({ changes }, i) => changes !== before[i]?.changes))
+          throw new Error(`the members changed: ${JSON.stringify(full)}`)
         if ((await kube.uids()).join() !== uids.join()) throw new Error('a pod was replaced before the rolling update')
         const startedAt = performance.now()
         await kube.roll(ROLL_SECONDS)
         note('seconds of the rolling update of full pods', ((performance.now() - startedAt) / 1000).toFixed(1))
         await converged(kube, 3, 60_000)
         const rolled = await requireFull(context, kube, 'after the rolling update', false)
-        const [had, have] = [full, rolled].map((all) => all.reduce((sum, { entries }) => sum + entries, 0)) as [number, number]
+        const [had, have] = [full, rolled].map((all) => all.reduce((sum, { entries }) => sum + entries, 0)) as [
+          number,
+          number,
+        ]
         note('entries, including replicas, before and after the rolling update of full pods', `${had} and ${have}`)
         if (have < had / 2) throw new Error(`after the rolling update, ${have} of ${had} entries are left`)
       })
-      note('checked with full pods', `${checked.writes} writes and ${checked.reads} reads, ${checked.missed} of evicted keys`)
+      note(
+        'checked with full pods',
+        `${checked.writes} writes and ${checked.reads} reads, ${checked.missed} of evicted keys`,
+      )
     })
   },
 }
@@ -96,7 +103,12 @@ async function fill({ note }: Context, client: IngressClient, pods: readonly Ful
  * Throws unless every pod still runs within its limit, sees all others, and has evicted entries if
  * `evicting`.
  */
-async function requireFull({ note }: Context, kube: Kube, when: string, evicting: boolean = true): Promise<readonly Fullness[]> {
+async function requireFull(
+  { note }: Context,
+  kube: Kube,
+  when: string,
+  evicting: boolean = true,
+): Promise<readonly Fullness[]> {
   const all = await fullness(kube)
   note(
     `megabytes of the store and of the process, by pod, ${when}`,

@@ -29,7 +29,8 @@ export const grpcServed: Scenario = {
         if (!Buffer.from(value).equals(read as Buffer)) throw new Error(`gRPC reads ${read} for ${key}`)
         await call(grpc, 'Set', { key: Buffer.from(`by-grpc-${i}`), value: Buffer.from(`by gRPC, ${i}`) })
         const { status, body } = await http.getKey(`by-grpc-${i}`)
-        if (status !== 200 || body !== JSON.stringify(`by gRPC, ${i}`)) throw new Error(`HTTP reads ${status} ${body} for by-grpc-${i}`)
+        if (status !== 200 || body !== JSON.stringify(`by gRPC, ${i}`))
+          throw new Error(`HTTP reads ${status} ${body} for by-grpc-${i}`)
       }
       grpc.close()
       note('keys written over gRPC or HTTP and read over the other one', 2 * KEYS)
@@ -48,7 +49,8 @@ function connect(url: string): Client {
 function call(client: Client, method: 'Get' | 'Set', request: object): Promise<Record<string, unknown>> {
   return new Promise((resolve, reject) => {
     const deadline = Date.now() + DEADLINE_MS
-    const done = (error: ServiceError | null, answer?: Record<string, unknown>) => (error === null ? resolve(answer ?? {}) : reject(error))
+    const done = (error: ServiceError | null, answer?: Record<string, unknown>) =>
+      error === null ? resolve(answer ?? {}) : reject(error)
     // biome-ignore lint/suspicious/noExplicitAny: as above.
     ;(client as any)[method](request, { deadline }, done)
   })

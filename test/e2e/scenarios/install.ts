@@ -93,7 +93,8 @@ export const installedByHelm: Scenario = {
       const said = await release.test()
       if (!/Phase: +Succeeded/.test(said)) throw new Error(`helm test did not succeed:\n${said}`)
       await release.uninstall()
-      const kinds = 'statefulsets,services,endpointslices,poddisruptionbudgets,roles,rolebindings,ingresses,persistentvolumeclaims'
+      const kinds =
+        'statefulsets,services,endpointslices,poddisruptionbudgets,roles,rolebindings,ingresses,persistentvolumeclaims'
       const left = await release.kube.kubectl(['get', kinds, '--output', 'name'])
       if (left.trim() !== '') throw new Error(`uninstall left ${left}`)
       release.client.close()

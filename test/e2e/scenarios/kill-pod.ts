@@ -74,11 +74,17 @@ export const rolledAfterKill: Scenario = {
     const checked = await whileChecking(settings.ingressUrl, { maxKeys: 2_000, listed: null }, () =>
       underLoad(context, sideReads('GET, roll after a kill'), () => kube.settled(200)),
     )
-    note('seconds of the rolling update that began while pod 0 copied data', ((performance.now() - startedAt) / 1000).toFixed(1))
+    note(
+      'seconds of the rolling update that began while pod 0 copied data',
+      ((performance.now() - startedAt) / 1000).toFixed(1),
+    )
     note('checked meanwhile', `${checked.writes} writes and ${checked.reads} reads`)
     const stayed = (await kube.uids()).filter((uid) => before.includes(uid))
     if (stayed.length > 0) throw new Error(`${stayed.length} pods were not replaced`)
-    note('large keys checked afterwards', await requireBulk(client, BULK_KEYS, 'after a rolling update that followed a kill'))
+    note(
+      'large keys checked afterwards',
+      await requireBulk(client, BULK_KEYS, 'after a rolling update that followed a kill'),
+    )
     note('keys checked afterwards', await requireKeys(client, 'after a rolling update that followed a kill'))
   },
 }

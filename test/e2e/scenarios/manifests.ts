@@ -35,7 +35,10 @@ export const judged: Scenario = {
           const rendered = await run('helm', ['template', 'jackdaw', CHART, '--namespace', NAMESPACE, ...args])
           const unknown = defined.length > 0 ? [] : lacking.filter((kind) => rendered.includes(`kind: ${kind}\n`))
           if (unknown.length > 0) {
-            leftOut(`the chart with ${name}`, `E2E_DEFINITIONS is not set, and the cluster does not have ${unknown.join(', ')}`)
+            leftOut(
+              `the chart with ${name}`,
+              `E2E_DEFINITIONS is not set, and the cluster does not have ${unknown.join(', ')}`,
+            )
             continue
           }
           const judge = ['apply', '--dry-run=server', '--validate=strict', '--namespace', NAMESPACE, '--filename', '-']
@@ -77,6 +80,7 @@ async function lackingKinds(): Promise<readonly string[]> {
 async function defineKinds(words: string): Promise<readonly string[]> {
   const paths = (await runWords(words, [], { timeoutMs: 60_000 })).trim().split('\n')
   for (const path of paths) await run('kubectl', ['apply', '--server-side', '--filename', path])
-  for (const path of paths) await run('kubectl', ['wait', '--for=condition=Established', '--timeout=30s', '--filename', path])
+  for (const path of paths)
+    await run('kubectl', ['wait', '--for=condition=Established', '--timeout=30s', '--filename', path])
   return paths
 }

@@ -80,7 +80,8 @@ async function mounted(kube: Kube, keys: readonly string[]): Promise<void> {
     for (;;) {
       const file = await keysOf(kube, pod)
       if (file.trim() === keys.join('\n')) break
-      if (performance.now() > giveUpAt) throw new Error(`${pod} does not have the changed secret after ${MOUNTED_WITHIN_MS} ms`)
+      if (performance.now() > giveUpAt)
+        throw new Error(`${pod} does not have the changed secret after ${MOUNTED_WITHIN_MS} ms`)
       await sleep(1_000)
     }
   }

@@ -56,23 +56,35 @@ export const nodeCut: Scenario = {
     const joinedAt = performance.now()
     const byMany = (await majority).flat()
     http.close()
-    note('milliseconds from the repaired network until all members agree', Math.round(await viewsAgree(kube, 3, CONVERGED_WITHIN_MS)))
+    note(
+      'milliseconds from the repaired network until all members agree',
+      Math.round(await viewsAgree(kube, 3, CONVERGED_WITHIN_MS)),
+    )
     const split: string[] = []
     for (let round = 0; round < ROUNDS; round++) split.push(...(await splitAnswers(context)))
     note('keys with two values after the members agreed', `${split.length} of ${CONTESTED * ROUNDS} asked of all pods`)
     await converged(kube, 3, CONVERGED_WITHIN_MS - (performance.now() - joinedAt))
-    note('milliseconds from the repaired network until all replicas were in sync', Math.round(performance.now() - joinedAt))
+    note(
+      'milliseconds from the repaired network until all replicas were in sync',
+      Math.round(performance.now() - joinedAt),
+    )
     const byOne = JSON.parse(await kube.kubectl(['exec', VICTIM, '--', 'cat', SIDE_FILE])) as readonly string[]
     note(
       'writes acknowledged by the two sides during the partition',
       `${byMany.length} by two pods, ${byOne.length} by the disconnected one`,
     )
-    note('entries that newer ones replaced after the partition', (await total(kube, 'jackdaw_conflicts_total')) - conflictsBefore)
+    note(
+      'entries that newer ones replaced after the partition',
+      (await total(kube, 'jackdaw_conflicts_total')) - conflictsBefore,
+    )
     if (byOne.length === 0) throw new Error('the disconnected pod accepted no write')
     await requireWritten(client, byMany)
     await requireWritten(client, byOne)
     if (split.length > 0) throw new Error(`${split.length} keys have two values:\n${split.slice(0, SHOWN).join('\n')}`)
-    note('keys checked after the partition', await requireKeys(client, 'after a worker was disconnected and connected again'))
+    note(
+      'keys checked after the partition',
+      await requireKeys(client, 'after a worker was disconnected and connected again'),
+    )
   },
 }
 
@@ -133,5 +145,7 @@ async function requireWritten(client: IngressClient, keys: readonly string[]): P
     if (status !== 200 || body !== JSON.stringify(key)) wrong.push(`${key}: ${status} ${body.slice(0, 60)}`)
   }
   if (wrong.length > 0)
-    throw new Error(`${wrong.length} of ${keys.length} acknowledged writes are missing: ${wrong.slice(0, SHOWN).join('; ')}`)
+    throw new Error(
+      `${wrong.length} of ${keys.length} acknowledged writes are missing: ${wrong.slice(0, SHOWN).join('; ')}`,
+    )
 }

@@ -73,7 +73,10 @@ export const nodeCrashed: Scenario = {
       recover: async () => {
         await nodeCommand(context, node, 'start')
         await kube.settled(BACK_WITHIN_SECONDS)
-        context.note('milliseconds from ready pods until all members agreed after the crash', Math.round(await converged(kube, 3, 60_000)))
+        context.note(
+          'milliseconds from ready pods until all members agreed after the crash',
+          Math.round(await converged(kube, 3, 60_000)),
+        )
         await sleep(1_000)
       },
     })
@@ -84,7 +87,11 @@ export function withoutNode({ node }: Settings): string | null {
   return node === null ? 'E2E_NODE is not set: nobody here can crash or cut a worker' : null
 }
 
-export async function nodeCommand({ settings }: Context, node: string, what: 'crash' | 'start' | 'cut' | 'join'): Promise<void> {
+export async function nodeCommand(
+  { settings }: Context,
+  node: string,
+  what: 'crash' | 'start' | 'cut' | 'join',
+): Promise<void> {
   if (settings.node !== null) await runWords(settings.node, [node, what], { timeoutMs: 90_000 })
 }
 
@@ -106,8 +113,12 @@ async function podNodes(kube: Kube): Promise<readonly string[]> {
 }
 
 async function schedulableNodes(): Promise<readonly string[]> {
-  const { items } = JSON.parse(await run('kubectl', ['get', 'nodes', '--output', 'json'])) as { readonly items: readonly Node[] }
-  const free = items.filter(({ spec }) => spec.unschedulable !== true && !spec.taints?.some(({ effect }) => effect === 'NoSchedule'))
+  const { items } = JSON.parse(await run('kubectl', ['get', 'nodes', '--output', 'json'])) as {
+    readonly items: readonly Node[]
+  }
+  const free = items.filter(
+    ({ spec }) => spec.unschedulable !== true && !spec.taints?.some(({ effect }) => effect === 'NoSchedule'),
+  )
   return free.map(({ metadata }) => metadata.name)
 }
 

@@ -41,7 +41,9 @@ export const rolledOnTheList: Scenario = {
   async run(context) {
     await context.kube.remove()
     await install(context)
-    const listed = Object.fromEntries(Array.from({ length: 12 }, (_, i) => [`pair-${i}`, i % 3 === 0 ? i : `value ${i}`]))
+    const listed = Object.fromEntries(
+      Array.from({ length: 12 }, (_, i) => [`pair-${i}`, i % 3 === 0 ? i : `value ${i}`]),
+    )
     const { status, body } = await context.client.set(listed)
     if (status !== 200) throw new Error(`POST /set: ${status} ${body}`)
     await rollUnderLoad(context, LIST, { maxKeys: 8, listed })
@@ -64,7 +66,10 @@ async function rollUnderLoad(context: Context, target: Target, options: Checking
     await Promise.race([sleep(HEAD_START_MS), judged])
     await kube.kubectl(['rollout', 'restart', 'statefulset/jackdaw'])
     await kube.settled(seconds + 60)
-    note(`seconds of the rolling update under ${what}`, ((performance.now() - startedAt - HEAD_START_MS) / 1000).toFixed(1))
+    note(
+      `seconds of the rolling update under ${what}`,
+      ((performance.now() - startedAt - HEAD_START_MS) / 1000).toFixed(1),
+    )
     const rolledMs = performance.now() - startedAt
     await judged
     if (rolledMs > seconds * 1000) throw new Error(`the rolling update took longer than the load: ${rolledMs} ms`)

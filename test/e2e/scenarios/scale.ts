@@ -28,7 +28,8 @@ export async function scaleTo(kube: Kube, replicas: number): Promise<void> {
   await kube.kubectl(['scale', `statefulset/${kube.name}`, `--replicas=${replicas}`])
   await kube.settled(90)
   const removed = before.filter((pod) => Number(pod.slice(pod.lastIndexOf('-') + 1)) >= replicas)
-  for (const pod of removed) await kube.kubectl(['wait', '--for=delete', `pod/${pod}`, '--timeout=60s'], { timeoutMs: 65_000 })
+  for (const pod of removed)
+    await kube.kubectl(['wait', '--for=delete', `pod/${pod}`, '--timeout=60s'], { timeoutMs: 65_000 })
   const after = await kube.pods()
   if (after.length !== replicas) throw new Error(`there are ${after.length} pods: ${after.join(', ')}`)
 }

@@ -42,7 +42,9 @@ export const secured: Scenario = {
       await requireTls(kube, readFileSync(cert, 'utf8'))
       await requireStatus(release, 'web:wrong', 401)
 
-      const checked = await whileChecking(withLogin(settings.ingressUrl, 'web:first'), options, () => putUsers(kube, BOTH_PASSWORDS))
+      const checked = await whileChecking(withLogin(settings.ingressUrl, 'web:first'), options, () =>
+        putUsers(kube, BOTH_PASSWORDS),
+      )
       note('checked while anonymous clients were locked out', `${checked.writes} writes and ${checked.reads} reads`)
       await requireStatus(release, '', 401)
       await whileChecking(withLogin(settings.ingressUrl, 'web:second'), options, () => putUsers(kube, NEW_PASSWORD))
@@ -54,14 +56,23 @@ export const secured: Scenario = {
           release.upgrade(['auth.existingSecret=', 'tls.existingSecret=']),
         ),
       )
-      note('keys checked after users and TLS were switched off', await requireKeys(release.client, 'after users and TLS were switched off'))
+      note(
+        'keys checked after users and TLS were switched off',
+        await requireKeys(release.client, 'after users and TLS were switched off'),
+      )
     })
 
     async function requireStatus({ host }: Release, login: string, expected: number): Promise<void> {
-      const client = new IngressClient(login === '' ? settings.ingressUrl : withLogin(settings.ingressUrl, login), 1, undefined, host)
+      const client = new IngressClient(
+        login === '' ? settings.ingressUrl : withLogin(settings.ingressUrl, login),
+        1,
+        undefined,
+        host,
+      )
       const { status, body } = await client.getKey('k')
       client.close()
-      if (status !== expected) throw new Error(`a request with the login "${login}" returned ${status} ${body} instead of ${expected}`)
+      if (status !== expected)
+        throw new Error(`a request with the login "${login}" returned ${status} ${body} instead of ${expected}`)
     }
   },
 }
@@ -76,7 +87,8 @@ async function putUsers(kube: Kube, users: string): Promise<void> {
   const giveUpAt = performance.now() + MOUNTED_WITHIN_MS
   for (const pod of await kube.pods()) {
     while ((await kube.kubectl(['exec', pod, '--', 'cat', '/etc/jackdaw/auth/users.acl'])) !== users) {
-      if (performance.now() > giveUpAt) throw new Error(`${pod} does not have the changed users after ${MOUNTED_WITHIN_MS} ms`)
+      if (performance.now() > giveUpAt)
+        throw new Error(`${pod} does not have the changed users after ${MOUNTED_WITHIN_MS} ms`)
       await sleep(1_000)
     }
   }

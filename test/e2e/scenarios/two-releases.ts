@@ -24,13 +24,18 @@ export const twoReleases: Scenario = {
       }
       // A rolling update changes all addresses, so a pod may get an earlier address of the other
       // release.
-      await Promise.all(releases.map(({ kube: { name }, kube: own }) => own.kubectl(['rollout', 'restart', `statefulset/${name}`])))
+      await Promise.all(
+        releases.map(({ kube: { name }, kube: own }) => own.kubectl(['rollout', 'restart', `statefulset/${name}`])),
+      )
       for (const release of releases) {
         await release.kube.settled(120)
         await converged(release.kube, 3, 30_000)
         await requireOwn(release)
       }
-      note('keys with the same name checked in two releases after a rolling update of both', KEYS.length * releases.length)
+      note(
+        'keys with the same name checked in two releases after a rolling update of both',
+        KEYS.length * releases.length,
+      )
       for (const { client } of releases) client.close()
     })
   },
@@ -39,5 +44,6 @@ export const twoReleases: Scenario = {
 async function requireOwn({ kube, host }: Release): Promise<void> {
   const answers = (await kube.answers(KEYS)).flat()
   const wrong = answers.filter((value) => value !== JSON.stringify(host))
-  if (wrong.length > 0) throw new Error(`${wrong.length} of ${answers.length} responses for ${host} are wrong, such as ${wrong[0]}`)
+  if (wrong.length > 0)
+    throw new Error(`${wrong.length} of ${answers.length} responses for ${host} are wrong, such as ${wrong[0]}`)
 }

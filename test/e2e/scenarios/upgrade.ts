@@ -27,7 +27,11 @@ export const upgradedValues: Scenario = {
       const checked = await whileChecking(settings.ingressUrl, options, () =>
         underLoad(context, sideReads('GET, helm upgrade', release.host), async () => {
           const startedAt = performance.now()
-          await release.upgrade(['maxMemoryBytes=200MiB', 'options.evictionPolicy=allkeys-lfu', 'podAnnotations.e2e=upgraded'])
+          await release.upgrade([
+            'maxMemoryBytes=200MiB',
+            'options.evictionPolicy=allkeys-lfu',
+            'podAnnotations.e2e=upgraded',
+          ])
           note('seconds of helm upgrade with other values', ((performance.now() - startedAt) / 1000).toFixed(1))
         }),
       )
@@ -41,7 +45,8 @@ export const upgradedValues: Scenario = {
 export const upgradedVersion: Scenario = {
   name: 'helm upgrade from an earlier version, back before the last pod, and on again fails no request and loses no key',
   timeoutMs: 700_000,
-  leftOut: ({ previousImage }) => (previousImage === null ? 'E2E_PREVIOUS_IMAGE is not set: there is nothing to upgrade from' : null),
+  leftOut: ({ previousImage }) =>
+    previousImage === null ? 'E2E_PREVIOUS_IMAGE is not set: there is nothing to upgrade from' : null,
   async run(context) {
     const { settings, note } = context
     const { previousImage, previousChart } = settings
@@ -56,10 +61,16 @@ export const upgradedVersion: Scenario = {
           // A complete upgrade may have no rollback: docs/decisions/0025-feature-level.md.
           await release.upgrade([...imageTag(settings.image), 'updatePartition=1'])
           await release.rollback()
-          note('keys checked after the rollback', await requireKeys(release.client, 'after the rollback to the earlier version'))
+          note(
+            'keys checked after the rollback',
+            await requireKeys(release.client, 'after the rollback to the earlier version'),
+          )
           await release.upgrade([...imageTag(settings.image), 'updatePartition=0'])
           note('seconds of the upgrade from an earlier version', ((performance.now() - startedAt) / 1000).toFixed(1))
-          note('keys checked after the upgrade', await requireKeys(release.client, 'after the upgrade from an earlier version'))
+          note(
+            'keys checked after the upgrade',
+            await requireKeys(release.client, 'after the upgrade from an earlier version'),
+          )
         }),
       )
       note('checked during the upgrades and the rollback', `${checked.writes} writes and ${checked.reads} reads`)
@@ -78,9 +89,12 @@ export const badImage: Scenario = {
       const options = { maxKeys: 2_000, listed: null, host: release.host }
       const checked = await whileChecking(settings.ingressUrl, options, async () => {
         await release.beginUpgrade([`image.tag=${NO_SUCH_TAG}`])
-        await kube.kubectl(['wait', '--for=jsonpath={.status.readyReplicas}=2', `statefulset/${kube.name}`, '--timeout=60s'], {
-          timeoutMs: 65_000,
-        })
+        await kube.kubectl(
+          ['wait', '--for=jsonpath={.status.readyReplicas}=2', `statefulset/${kube.name}`, '--timeout=60s'],
+          {
+            timeoutMs: 65_000,
+          },
+        )
         await sleep(BROKEN_MS)
         const images = await kube.kubectl([
           'get',
@@ -92,7 +106,10 @@ export const badImage: Scenario = {
         ])
         const broken = images.split(' ').filter((image) => image.endsWith(NO_SUCH_TAG)).length
         if (broken !== 1) throw new Error(`${broken} pods have the image that does not exist: ${images}`)
-        note('keys checked while the rollout was broken', await requireKeys(release.client, 'while the rollout was broken'))
+        note(
+          'keys checked while the rollout was broken',
+          await requireKeys(release.client, 'while the rollout was broken'),
+        )
         const startedAt = performance.now()
         await release.rollback()
         note('seconds of helm rollback', ((performance.now() - startedAt) / 1000).toFixed(1))

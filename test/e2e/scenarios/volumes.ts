@@ -23,7 +23,14 @@ async function deleteAll(kube: Kube, ...options: string[]): Promise<void> {
 }
 
 async function runJob(kube: Kube, name: string, change: (job: string) => string): Promise<string> {
-  const job = await kube.kubectl(['create', 'job', name, '--from=cronjob/jackdaw-backup', '--dry-run=client', '--output=yaml'])
+  const job = await kube.kubectl([
+    'create',
+    'job',
+    name,
+    '--from=cronjob/jackdaw-backup',
+    '--dry-run=client',
+    '--output=yaml',
+  ])
   await kube.kubectl(['apply', '--filename', '-'], { input: change(job) })
   await kube.kubectl(['wait', '--for=condition=Complete', `job/${name}`, '--timeout=120s'], WAITING)
   return (await kube.kubectl(['logs', `job/${name}`])).trim()
@@ -41,8 +48,14 @@ export const allKilledWithVolumes: Scenario = {
       // In one second, a pod cannot stop in order.
       await deleteAll(release.kube, '--grace-period=1')
       await release.reachable()
-      note('seconds until all pods with volumes served after they were killed', ((performance.now() - startedAt) / 1000).toFixed(1))
-      note('keys checked after all pods with volumes were killed', await requireKeys(release.client, 'after all pods were killed'))
+      note(
+        'seconds until all pods with volumes served after they were killed',
+        ((performance.now() - startedAt) / 1000).toFixed(1),
+      )
+      note(
+        'keys checked after all pods with volumes were killed',
+        await requireKeys(release.client, 'after all pods were killed'),
+      )
     })
   },
 }
@@ -67,7 +80,10 @@ export const volumesAdded: Scenario = {
       note('keys checked after volumes were added', await requireKeys(client, 'after volumes were added'))
       await deleteAll(kube)
       await release.reachable()
-      note('keys checked after all pods with volumes were deleted', await requireKeys(client, 'after all pods were deleted'))
+      note(
+        'keys checked after all pods with volumes were deleted',
+        await requireKeys(client, 'after all pods were deleted'),
+      )
     })
   },
 }

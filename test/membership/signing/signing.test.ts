@@ -36,7 +36,12 @@ class Loop implements PacketTransport, ExchangeTransport {
     this.#receive = receive
   }
 
-  exchange(_to: Address, message: Buffer, _timeoutMs: number, done: (error: Error | null, answer: Buffer | null) => void): void {
+  exchange(
+    _to: Address,
+    message: Buffer,
+    _timeoutMs: number,
+    done: (error: Error | null, answer: Buffer | null) => void,
+  ): void {
     this.sent.push(message)
     let answered = false
     this.#handle(this.changed(message), 'a:1', (answer) => {
@@ -210,7 +215,10 @@ test('without verification, members with and without keys can exchange in both d
   const keyless = new Loop()
   const codec = new Codec('cluster')
   const push = codec.encodeExchange({ type: 'push-pull', source: record(), records: [record()] })
-  const decoded = { ok: true, value: { type: 'push-pull', source: { name: 'a-0', generation: record().generation }, records: [record()] } }
+  const decoded = {
+    ok: true,
+    value: { type: 'push-pull', source: { name: 'a-0', generation: record().generation }, records: [record()] },
+  }
   const read = (bytes: Buffer): unknown => codec.decodeExchange(bytes)
 
   // A member with keys sends a request to one without.
@@ -219,16 +227,23 @@ test('without verification, members with and without keys can exchange in both d
     respond(push)
   })
   let answer: Buffer | null = null
-  new SignedExchanges(keyless, ring([OLD], false), new SeededRandom(1), new FakeClock()).exchange('b:1', push, 100, (_error, bytes) => {
-    answer = bytes
-  })
+  new SignedExchanges(keyless, ring([OLD], false), new SeededRandom(1), new FakeClock()).exchange(
+    'b:1',
+    push,
+    100,
+    (_error, bytes) => {
+      answer = bytes
+    },
+  )
   assert.equal(answer, push)
 
   // And the other way round.
-  new SignedExchanges(keyless, ring([OLD], false), new SeededRandom(1), new FakeClock()).onExchange((message, _from, respond) => {
-    assert.equal(message, push)
-    respond(push)
-  })
+  new SignedExchanges(keyless, ring([OLD], false), new SeededRandom(1), new FakeClock()).onExchange(
+    (message, _from, respond) => {
+      assert.equal(message, push)
+      respond(push)
+    },
+  )
   let heard: unknown = null
   keyless.exchange('b:1', push, 100, (_error, bytes) => {
     heard = read(bytes as Buffer)

@@ -45,7 +45,13 @@ const MESSAGES: readonly GossipMessage[] = [
   { type: 'member', record: record() },
   { type: 'member', record: record({ state: 'suspect', suspectedBy: 'b-0' }) },
   { type: 'member', record: record({ state: 'dead', confirmedGone: true }) },
-  { type: 'member', record: record({ state: 'left', meta: { ...meta('u'), leaving: true, decommissioned: true, tableVersion: 2 ** 40 } }) },
+  {
+    type: 'member',
+    record: record({
+      state: 'left',
+      meta: { ...meta('u'), leaving: true, decommissioned: true, tableVersion: 2 ** 40 },
+    }),
+  },
 ]
 const EXCHANGES: readonly ExchangeMessage[] = [
   { type: 'ping', sequence: 0, target: identity, source: other },
@@ -57,7 +63,8 @@ const PACKET = codec.encodePacket(MESSAGES.map(encodeMessage))
 
 test('every message is decoded as it was encoded', () => {
   assert.equal(codec.decodePacket(PACKET), { ok: true, value: MESSAGES })
-  for (const message of EXCHANGES) assert.equal(codec.decodeExchange(codec.encodeExchange(message)), { ok: true, value: message })
+  for (const message of EXCHANGES)
+    assert.equal(codec.decodeExchange(codec.encodeExchange(message)), { ok: true, value: message })
 })
 
 test('a message that is truncated at any byte is malformed', () => {
@@ -67,7 +74,11 @@ test('a message that is truncated at any byte is malformed', () => {
   for (const message of EXCHANGES) {
     const whole = codec.encodeExchange(message)
     for (let length = 0; length < whole.length; length++) {
-      assert.equal(codec.decodeExchange(whole.subarray(0, length)), { ok: false, reason: 'malformed' }, `${length} bytes`)
+      assert.equal(
+        codec.decodeExchange(whole.subarray(0, length)),
+        { ok: false, reason: 'malformed' },
+        `${length} bytes`,
+      )
     }
   }
 })
@@ -110,11 +121,14 @@ test('a record of random bytes is malformed or can be forwarded', () => {
     { numRuns: 2_000 },
   )
   fc.assert(
-    fc.property(fc.array(fc.tuple(fc.nat(bytes.length - 1), fc.nat(255)), { minLength: 1, maxLength: 8 }), (changes) => {
-      const garbled = Buffer.from(bytes)
-      for (const [at, value] of changes) garbled[at] = value
-      check(garbled)
-    }),
+    fc.property(
+      fc.array(fc.tuple(fc.nat(bytes.length - 1), fc.nat(255)), { minLength: 1, maxLength: 8 }),
+      (changes) => {
+        const garbled = Buffer.from(bytes)
+        for (const [at, value] of changes) garbled[at] = value
+        check(garbled)
+      },
+    ),
     { numRuns: 5_000 },
   )
 })
@@ -193,7 +207,13 @@ test('any record is decoded as it was encoded, and fits into one packet', () => 
       fc.nat(2 ** 32 - 1),
       fc.constantFrom<MemberState>('alive', 'suspect', 'dead', 'left'),
       fc.boolean(),
-      fc.record({ peerAddress: text(200), uid: text(100), zone: text(100), leaving: fc.boolean(), decommissioned: fc.boolean() }),
+      fc.record({
+        peerAddress: text(200),
+        uid: text(100),
+        zone: text(100),
+        leaving: fc.boolean(),
+        decommissioned: fc.boolean(),
+      }),
       text(128),
       fc.uint8Array({ maxLength: 256 }),
       (name, ordinal, processId, state, confirmedGone, some, suspectedBy, extra) => {
@@ -221,7 +241,10 @@ test('unknown types of messages are skipped, and the others are read', () => {
   const nack: GossipMessage = { type: 'nack', sequence: 3 }
   const packet = codec.encodePacket([unknown, encodeMessage(nack), unknown])
   assert.equal(codec.decodePacket(packet), { ok: true, value: [nack] })
-  const exchange = Buffer.concat([PACKET.subarray(0, PACKET_HEAD_BYTES - 1), new ByteWriter().u8(99).block(unknown).toBuffer()])
+  const exchange = Buffer.concat([
+    PACKET.subarray(0, PACKET_HEAD_BYTES - 1),
+    new ByteWriter().u8(99).block(unknown).toBuffer(),
+  ])
   assert.equal(codec.decodeExchange(exchange), { ok: true, value: null })
 })
 
@@ -266,7 +289,10 @@ test('a record in an unknown state counts as a live member', () => {
 
 test('packets of another cluster are foreign, and an unknown header is malformed', () => {
   assert.equal(new Codec('another').decodePacket(PACKET), { ok: false, reason: 'foreign' })
-  assert.equal(new Codec('another').decodeExchange(codec.encodeExchange(EXCHANGES[0] as ExchangeMessage)), { ok: false, reason: 'foreign' })
+  assert.equal(new Codec('another').decodeExchange(codec.encodeExchange(EXCHANGES[0] as ExchangeMessage)), {
+    ok: false,
+    reason: 'foreign',
+  })
   assert.equal(codec.decodePacket(Buffer.from('GET / HTTP/1.1\r\n\r\n')), { ok: false, reason: 'malformed' })
 })
 

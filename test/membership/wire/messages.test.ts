@@ -39,7 +39,9 @@ test('a ping for this process is acknowledged', () => {
   const { cluster, node, scripted } = scene()
   scripted.say(node, { type: 'ping', sequence: 42, target: own(node), source: scripted.record })
   cluster.clock.advance(10)
-  assert.equal(scripted.heard('ack'), [{ type: 'ack', sequence: 42, from: { name: 'a-0', generation: own(node).generation } }])
+  assert.equal(scripted.heard('ack'), [
+    { type: 'ack', sequence: 42, from: { name: 'a-0', generation: own(node).generation } },
+  ])
 })
 
 test('a ping for another process or name is answered with the current record instead of an ack', () => {
@@ -57,7 +59,10 @@ test('a ping for another process or name is answered with the current record ins
     const answer = scripted.exchange(node, { type: 'ping', sequence: 1, target, source: scripted.record })
     assert.is(answer?.type, 'push-pull')
   }
-  assert.is(scripted.exchange(node, { type: 'ping', sequence: 1, target: own(node), source: scripted.record })?.type, 'ack')
+  assert.is(
+    scripted.exchange(node, { type: 'ping', sequence: 1, target: own(node), source: scripted.record })?.type,
+    'ack',
+  )
 })
 
 test('an ack of another process of the target does not count', () => {
@@ -80,7 +85,9 @@ test('a member that is declared dead is informed directly, once', () => {
   cluster.clock.runUntilTrue(() => node.swim.member('p-0')?.state === 'dead', 4_000, 'dead')
   cluster.clock.advance(5)
   const obituaries = scripted.packets.filter((messages) =>
-    messages.some((message) => message.type === 'member' && message.record.name === 'p-0' && message.record.state === 'dead'),
+    messages.some(
+      (message) => message.type === 'member' && message.record.name === 'p-0' && message.record.state === 'dead',
+    ),
   )
   assert.is(obituaries.length, 1)
 })
@@ -175,7 +182,11 @@ test('a member also refutes a dead state with a much earlier incarnation', () =>
   assert.is(own(node).incarnation, before.incarnation + 2)
   assert.is(node.events.filter((line) => line.endsWith('declared dead')).length, 1)
   cluster.clock.advance(200)
-  assert.ok(scripted.heard('member').some(({ record }) => record.name === 'a-0' && record.incarnation === own(node).incarnation))
+  assert.ok(
+    scripted
+      .heard('member')
+      .some(({ record }) => record.name === 'a-0' && record.incarnation === own(node).incarnation),
+  )
 })
 
 test('a leaving member does not refute', () => {
@@ -204,7 +215,9 @@ test('an earlier process with our name is informed about this one', () => {
   scripted.packets.length = 0
   scripted.tell(node, { ...own(node), generation: 1, incarnation: 99 })
   cluster.clock.advance(200)
-  assert.ok(scripted.heard('member').some(({ record }) => record.name === 'a-0' && record.generation === own(node).generation))
+  assert.ok(
+    scripted.heard('member').some(({ record }) => record.name === 'a-0' && record.generation === own(node).generation),
+  )
   assert.not(node.events.some((line) => line.endsWith('replaced')))
 })
 
@@ -212,7 +225,13 @@ test('a deletion with another UID of this generation is ignored', () => {
   const { node, scripted } = scene()
   scripted.tell(
     node,
-    record({ ...own(node), confirmedGone: true, state: 'dead', metaBytes: scripted.record.metaBytes, meta: scripted.record.meta }),
+    record({
+      ...own(node),
+      confirmedGone: true,
+      state: 'dead',
+      metaBytes: scripted.record.metaBytes,
+      meta: scripted.record.meta,
+    }),
   )
   assert.not(node.events.some((line) => line.endsWith('replaced')))
 })
@@ -290,11 +309,20 @@ test('a relay forwards the ack, or sends a nack after the timeout', () => {
     const { cluster, node, scripted } = scene()
     const target = new ScriptedNode(cluster, 't-0')
     if (answers) target.ackPings(node)
-    scripted.say(node, { type: 'ping-request', sequence: 99, target: target.record, address: target.record.address, nackAfterMs: 80 })
+    scripted.say(node, {
+      type: 'ping-request',
+      sequence: 99,
+      target: target.record,
+      address: target.record.address,
+      nackAfterMs: 80,
+    })
     cluster.clock.advance(70)
     assert.is(scripted.heard('nack').length, 0)
     cluster.clock.advance(30)
-    assert.equal(scripted.heard('ack'), answers ? [{ type: 'ack', sequence: 99, from: { name: 't-0', generation: 500 } }] : [])
+    assert.equal(
+      scripted.heard('ack'),
+      answers ? [{ type: 'ack', sequence: 99, from: { name: 't-0', generation: 500 } }] : [],
+    )
     assert.equal(scripted.heard('nack'), answers ? [] : [{ type: 'nack', sequence: 99 }])
   }
 })
@@ -343,7 +371,11 @@ test('a member that closes during an event ignores the rest of the packet', () =
     return Array.prototype.push.call(node.events, line)
   }
   const before = node.events.length
-  scripted.say(node, { type: 'member', record: record({ name: 'b-0' }) }, { type: 'member', record: record({ name: 'b-1' }) })
+  scripted.say(
+    node,
+    { type: 'member', record: record({ name: 'b-0' }) },
+    { type: 'member', record: record({ name: 'b-1' }) },
+  )
   cluster.clock.advance(5)
   assert.is(node.events.length, before + 1)
 })

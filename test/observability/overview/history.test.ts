@@ -12,7 +12,18 @@ const START_MS = STEP_MS * 1000
 
 function counters(change: Partial<Counters>): Counters {
   const requests = { http: 0, resp: 0, text: 0, grpc: 0 }
-  const none = { gets: 0, hits: 0, misses: NO_MISSES, expired: 0, evicted: 0, cpuMs: 0, keys: 0, bytes: 0, maxBytes: 0, lagMs: 0 }
+  const none = {
+    gets: 0,
+    hits: 0,
+    misses: NO_MISSES,
+    expired: 0,
+    evicted: 0,
+    cpuMs: 0,
+    keys: 0,
+    bytes: 0,
+    maxBytes: 0,
+    lagMs: 0,
+  }
   return { requests, durations: [0, 0, 0], ...none, ...change }
 }
 
@@ -22,11 +33,16 @@ test('a sample has the rates since the last one, and is taken once in each step'
   history.tick(START_MS + 4000, () => {
     throw new Error('the step has not ended')
   })
-  history.tick(START_MS + STEP_MS + 10, () => counters({ gets: 500, hits: 400, cpuMs: 1000, durations: [100, 0, 0], bytes: 123_456 }))
+  history.tick(START_MS + STEP_MS + 10, () =>
+    counters({ gets: 500, hits: 400, cpuMs: 1000, durations: [100, 0, 0], bytes: 123_456 }),
+  )
   const [sample] = history.after(0)
   const figures = Object.fromEntries(FIGURES.map((name, i) => [name, sample?.[i + 1]]))
   assert.is(sample?.[0], 1001)
-  assert.equal([figures['gets'], figures['hits'], figures['cpu'], figures['p50'], figures['bytes']], [100, 80, 0.2, 0.5, 123_456])
+  assert.equal(
+    [figures['gets'], figures['hits'], figures['cpu'], figures['p50'], figures['bytes']],
+    [100, 80, 0.2, 0.5, 123_456],
+  )
   assert.equal(history.after(1001), [])
 })
 

@@ -103,7 +103,10 @@ test('the verdict and the events follow a failure and the return of the member',
   assert.ok((failed.samples[last]?.length ?? 0) >= 2)
 
   members.clock.advance(5000)
-  assert.match(textsOf(seen(first)), new RegExp(`${names[0]} and ${names[1]} took over [\\d,]+ slots of ${last} within [\\d.]+ s`))
+  assert.match(
+    textsOf(seen(first)),
+    new RegExp(`${names[0]} and ${names[1]} took over [\\d,]+ slots of ${last} within [\\d.]+ s`),
+  )
   members.start(last)
   monitors.set(last, monitorOf(members, last))
   members.untilReady()

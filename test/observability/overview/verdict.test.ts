@@ -18,13 +18,24 @@ function group(primary: string | null, slots: number, ...replicas: readonly stri
 const BOTH = [group('a', 8192, 'b'), group('b', 8192, 'a')]
 
 function summary(input: Partial<VerdictInput>): readonly unknown[] {
-  const { level, title, update } = verdictOf({ members: [member('a'), member('b')], slots: BOTH, copies: [], replicas: 1, ...input })
+  const { level, title, update } = verdictOf({
+    members: [member('a'), member('b')],
+    slots: BOTH,
+    copies: [],
+    replicas: 1,
+    ...input,
+  })
   return [level, title, update.mayStart, update.title]
 }
 
 test('a rolling update may start only if every slot has a replica and every member is ready', () => {
   assert.equal(summary({}), ['ok', 'Every key is served and has a replica.', true, 'May start now'])
-  assert.equal(summary({ members: [member('a'), member('b', 'copying')] }), ['warn', 'b is not ready yet.', false, 'Wait'])
+  assert.equal(summary({ members: [member('a'), member('b', 'copying')] }), [
+    'warn',
+    'b is not ready yet.',
+    false,
+    'Wait',
+  ])
   const bare = [group('a', 8128, 'b'), group('a', 64), group('b', 8192, 'a')]
   const copy = { from: 'a', to: 'b', slots: 100, done: 36, forMs: 10_000, leftMs: 17_777 }
   assert.equal(summary({ slots: bare, copies: [copy] }), [
@@ -43,7 +54,10 @@ test('a rolling update may start only if every slot has a replica and every memb
 
 test('slots without a primary are worse than everything else', () => {
   const slots = [group('a', 12_288, 'b'), group(null, 4096)]
-  assert.equal(summary({ slots, members: [member('a'), member('b', 'down')] }).slice(0, 2), ['bad', '25 % of the keys are not served.'])
+  assert.equal(summary({ slots, members: [member('a'), member('b', 'down')] }).slice(0, 2), [
+    'bad',
+    '25 % of the keys are not served.',
+  ])
   assert.equal(summary({ slots: [group(null, 16_384)] }).slice(0, 2), ['warn', 'The cache is starting.'])
 })
 
@@ -62,7 +76,12 @@ test('a member that is silent or stopping is not described as one that starts', 
 
 test('with replicas=0, no verdict claims a replica', () => {
   for (const state of ['ready', 'copying', 'leaving', 'unknown', 'down'] as const) {
-    const { title, text } = verdictOf({ members: [member('a'), member('b', state)], slots: [group('a', 16_384)], copies: [], replicas: 0 })
+    const { title, text } = verdictOf({
+      members: [member('a'), member('b', state)],
+      slots: [group('a', 16_384)],
+      copies: [],
+      replicas: 0,
+    })
     assert.not.match(title + text, 'has a replica', state)
   }
 })
@@ -70,7 +89,12 @@ test('with replicas=0, no verdict claims a replica', () => {
 test('without replicas, a rolling update needs a second member that takes the keys', () => {
   const alone = summary({ members: [member('a')], slots: [group('a', 16_384)] })
   assert.equal(alone, ['ok', 'Every key is served.', false, 'Not without a gap'])
-  assert.equal(summary({ slots: [group('a', 8192), group('b', 8192)], replicas: 0 }), ['ok', 'Every key is served.', true, 'May start now'])
+  assert.equal(summary({ slots: [group('a', 8192), group('b', 8192)], replicas: 0 }), [
+    'ok',
+    'Every key is served.',
+    true,
+    'May start now',
+  ])
 })
 
 test.run()

@@ -83,7 +83,9 @@ test('every miss is counted once, with its reason', () => {
   run(1, () => new Operation().reset(OPERATION_LEASE).setKey(Buffer.from('never')).setExpiry(EXPIRY_IN, 1000))
   run(5000, () => getOf('short'))
   members.clock.advance(1000)
-  const sums = (['deleted', 'unknown', 'expired'] as const).map((reason) => all.reduce((sum, { top }) => sum + top.misses[reason], 0))
+  const sums = (['deleted', 'unknown', 'expired'] as const).map((reason) =>
+    all.reduce((sum, { top }) => sum + top.misses[reason], 0),
+  )
   assert.equal(sums, [1, 3, 5000])
   assert.equal(
     report().missedKeys.map(({ name, reason }) => `${name} ${reason}`),
@@ -103,7 +105,9 @@ test('memory by prefix is estimated at once and complete later, without replicas
   members.clock.advance(500)
   const { examined, memory, largestKeys } = report()
   assert.is(examined, 1)
-  const rows = memory.map(({ name, isNested, keys, keysWithoutTtl }) => `${isNested ? '- ' : ''}${name} ${keys} ${keysWithoutTtl}`)
+  const rows = memory.map(
+    ({ name, isNested, keys, keysWithoutTtl }) => `${isNested ? '- ' : ''}${name} ${keys} ${keysWithoutTtl}`,
+  )
   assert.equal(rows, ['user: 9000 0', 'shop: 3 3', '- shop:export: 3 3'])
   assert.equal([largestKeys[0]?.name, largestKeys[0]?.bytes, largestKeys[1]?.bytes], ['shop:export:2', 20_002, 20_001])
   members.clock.advance(10_000)
@@ -122,7 +126,10 @@ test('clients are grouped over all members, with the requests of closed connecti
   members.clock.advance(10_000)
   report()
   const [stuck, web] = report().clients
-  assert.equal([stuck?.name, stuck?.bufferedBytes, web?.name, web?.host, web?.connections], ['stuck', 2 ** 20, 'web', '::1', 2])
+  assert.equal(
+    [stuck?.name, stuck?.bufferedBytes, web?.name, web?.host, web?.connections],
+    ['stuck', 2 ** 20, 'web', '::1', 2],
+  )
   isNear(web?.requests, 30)
   members.close()
 })

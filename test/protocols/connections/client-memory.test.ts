@@ -5,7 +5,11 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SystemClock } from '../../../src/lib/clock.ts'
 import { SILENT } from '../../../src/lib/logger.ts'
-import { type ClientAccount, ClientMemory, type MemoryClient } from '../../../src/protocols/connections/client-memory.ts'
+import {
+  type ClientAccount,
+  ClientMemory,
+  type MemoryClient,
+} from '../../../src/protocols/connections/client-memory.ts'
 import { GrpcServer } from '../../../src/protocols/grpc/index.ts'
 import { TextServer } from '../../../src/protocols/text/index.ts'
 import { accessWith } from '../../support/access.ts'
@@ -72,7 +76,10 @@ test('input and output count together, and the largest connections are closed, t
 
 test('a connection over its own limit is closed, even if the total is below its limit', () => {
   const lines: string[] = []
-  const logger = { ...SILENT, warn: (fields: object, message: string) => lines.push(`${JSON.stringify(fields)} ${message}`) }
+  const logger = {
+    ...SILENT,
+    warn: (fields: object, message: string) => lines.push(`${JSON.stringify(fields)} ${message}`),
+  }
   const memory = new ClientMemory({ connectionBytes: 50, totalBytes: 100 }, new SystemClock(), logger)
   const evicted: string[] = []
   const { account } = new FakeClient('resp 10.0.0.7:1', memory, evicted)
@@ -173,7 +180,10 @@ async function flood(
     for (const { socket } of clients) for (const piece of half) socket.write(piece)
     await until(() => {
       most = Math.max(most, memory.inputBytes)
-      return memory.evictedTotal >= CLIENTS - LIMIT / HALF.length - 1 && clients.filter(refused).length === memory.evictedTotal
+      return (
+        memory.evictedTotal >= CLIENTS - LIMIT / HALF.length - 1 &&
+        clients.filter(refused).length === memory.evictedTotal
+      )
     }, 'those over the budget are refused')
     assert.ok(most <= LIMIT, `${most} bytes held`)
     assert.ok(memory.inputBytes > LIMIT / 4, 'the others are still there')
@@ -208,7 +218,11 @@ test('RESP: commands queued by MULTI count, and are released after the transacti
   const gateway = respClient({ cache: localCache().cache, clientMemory: memory })
   open.push(gateway)
   const port = await gateway.listen('127.0.0.1', 0)
-  const value = Buffer.concat([Buffer.from(`*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$${HALF.length}\r\n`), HALF, Buffer.from('\r\n')])
+  const value = Buffer.concat([
+    Buffer.from(`*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$${HALF.length}\r\n`),
+    HALF,
+    Buffer.from('\r\n'),
+  ])
   await flood(
     port,
     memory,
@@ -264,7 +278,14 @@ test('text: clients with incomplete lines receive an error and are closed', asyn
   })
   open.push(gateway)
   const port = await gateway.listen('127.0.0.1', 0)
-  await flood(port, memory, ['SET k ', HALF], ({ received }) => /^ERROR: All clients use more than/.test(received), 'SET a b\n', /^OK\n$/)
+  await flood(
+    port,
+    memory,
+    ['SET k ', HALF],
+    ({ received }) => /^ERROR: All clients use more than/.test(received),
+    'SET a b\n',
+    /^OK\n$/,
+  )
 })
 
 test('gRPC: connections with incomplete messages are closed', async () => {
@@ -292,7 +313,10 @@ test('gRPC: connections with incomplete messages are closed', async () => {
     stream.write(Buffer.from([0, 0, 0x10, 0, 0]))
     stream.write(HALF)
   }
-  await until(() => sessions.filter(({ destroyed }) => destroyed).length >= CLIENTS - LIMIT / HALF.length - 1, 'those over it are closed')
+  await until(
+    () => sessions.filter(({ destroyed }) => destroyed).length >= CLIENTS - LIMIT / HALF.length - 1,
+    'those over it are closed',
+  )
   await until(() => memory.inputBytes <= LIMIT, 'the budget holds')
   assert.ok(sessions.some(({ destroyed }) => !destroyed))
   for (const session of sessions) session.destroy()

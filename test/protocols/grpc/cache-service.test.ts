@@ -8,7 +8,12 @@ import { SILENT } from '../../../src/lib/logger.ts'
 import { VALUE_JSON } from '../../../src/model/entry.ts'
 import { CacheError, ERRORS, type ErrorCode, publicCode } from '../../../src/model/errors.ts'
 import { GrpcServer } from '../../../src/protocols/grpc/index.ts'
-import type { GetLeaseResponse, GetResponse, SearchResponse, SetResponse } from '../../../src/protocols/grpc/messages.ts'
+import type {
+  GetLeaseResponse,
+  GetResponse,
+  SearchResponse,
+  SetResponse,
+} from '../../../src/protocols/grpc/messages.ts'
 import { accessWith } from '../../support/access.ts'
 import { clientMemory } from '../../support/client-memory.ts'
 import { FAKE_MS, FAKE_WRITER } from '../../support/fake-cache.ts'
@@ -32,7 +37,10 @@ test('Get returns the bytes, the type and the version that Set has stored', () =
     assert.equal(await client.call<SetResponse>('Set', { key, value }), { existed: false, version: version(1) })
     const found = await client.call<GetResponse>('Get', { key })
     assert.equal(found, { value, kind: 'KIND_STRING', version: version(1), expires_at_ms: 0 })
-    assert.equal(await client.call('Set', { key, value: Buffer.from('2'), kind: 'KIND_JSON' }), { existed: true, version: version(2) })
+    assert.equal(await client.call('Set', { key, value: Buffer.from('2'), kind: 'KIND_JSON' }), {
+      existed: true,
+      version: version(2),
+    })
     assert.is((await client.call<GetResponse>('Get', { key })).kind, 'KIND_JSON')
     await until(() => observed.length === 4)
     assert.equal(observed, ['set', 'get', 'set', 'get'])
@@ -72,7 +80,10 @@ test('a condition that is not met is FAILED_PRECONDITION without a write, and fa
     await refused('Set', { if_version: version(2) })
     await refused('Delete', { if_version: version(2) })
     assert.equal(await client.call('Set', { key: k, value, if_absent: false }), { existed: true, version: version(2) })
-    assert.equal(await client.call('Set', { key: k, value, if_version: version(2) }), { existed: true, version: version(3) })
+    assert.equal(await client.call('Set', { key: k, value, if_version: version(2) }), {
+      existed: true,
+      version: version(3),
+    })
     assert.equal(await client.call('Set', { key: k, value, if_present: true }), { existed: true, version: version(4) })
     assert.equal(await client.call('Delete', { key: k, if_version: version(4) }), { existed: true })
   }))
@@ -98,7 +109,8 @@ test('a counter has all digits of a 64-bit integer, and keeps its first TTL', ()
 test('Expire sets and removes the time to live', () =>
   withLocalGateway(async ({ client }) => {
     const k = Buffer.from('k')
-    const expiresAtMs = async (): Promise<number> => Number((await client.call<GetResponse>('Get', { key: k })).expires_at_ms)
+    const expiresAtMs = async (): Promise<number> =>
+      Number((await client.call<GetResponse>('Get', { key: k })).expires_at_ms)
     assert.is((await client.call<Failure>('Expire', { key: k, ttl_ms: 5 })).name, 'key_not_found')
     await client.call('Set', { key: k, value })
     assert.equal(await client.call('Expire', { key: k, ttl_ms: 5000 }), {})
@@ -125,10 +137,12 @@ test('Set can keep the TTL and the tags of the old value', () =>
 test('one client gets the lease, and waiting ones get its value or the end of the server', () => {
   const { cache, stats } = localCache({ clock: new FakeClock() })
   return withGateway({ cache }, async ({ client, gateway }) => {
-    const lease = (request = {}) => client.call<GetLeaseResponse & Failure>('GetLease', { key, lease_ms: 1000, ...request })
+    const lease = (request = {}) =>
+      client.call<GetLeaseResponse & Failure>('GetLease', { key, lease_ms: 1000, ...request })
     const { token: released } = await lease()
     assert.equal(await lease(), { entry: null, token: null })
-    for (const ended of [true, false]) assert.equal(await client.call('DeleteLease', { key, token: released }), { ended })
+    for (const ended of [true, false])
+      assert.equal(await client.call('DeleteLease', { key, token: released }), { ended })
     assert.is((await client.call<Failure>('Set', { key, value, if_lease: released })).name, 'precondition_failed')
     const { token } = await lease()
     const waiting = lease({ wait_ms: 60_000 })
@@ -137,7 +151,8 @@ test('one client gets the lease, and waiting ones get its value or the end of th
     assert.equal([(await waiting).entry?.value, (await waiting).token], [value, null])
     const early = await lease({ refresh_ms: 6000 })
     assert.ok(early.entry !== null && early.token !== null)
-    for (const wrong of [{ lease_ms: 0 }, { lease_ms: 300_001 }, { wait_ms: 300_001 }]) assert.is((await lease(wrong)).name, 'body_invalid')
+    for (const wrong of [{ lease_ms: 0 }, { lease_ms: 300_001 }, { wait_ms: 300_001 }])
+      assert.is((await lease(wrong)).name, 'body_invalid')
     assert.is((await client.call<Failure>('DeleteLease', { key })).name, 'body_invalid')
     assert.is((await client.call<Failure>('Set', { key, if_lease: { writer: 'a'.repeat(256) } })).name, 'body_invalid')
     const other = { key: value, wait_ms: 60_000 }
@@ -167,13 +182,19 @@ test('several keys are set, read and deleted in one call', () =>
       ],
     )
     assert.equal(await client.call('DeleteMany', { keys: [a, none, b] }), { deleted: 2 })
-    assert.is((await client.call<Failure>('SetMany', { pairs: [pairs[1], { ...pairs[0], value: Buffer.from('x') }] })).name, 'body_invalid')
+    assert.is(
+      (await client.call<Failure>('SetMany', { pairs: [pairs[1], { ...pairs[0], value: Buffer.from('x') }] })).name,
+      'body_invalid',
+    )
     assert.equal(await client.call('GetMany', { keys: [a, b] }), { entries: [] })
     const large = { key: a, value: Buffer.alloc(1024 * 1024) }
     await client.call('Set', large)
     await client.call('Set', { ...large, key: b })
     assert.is((await client.call<Failure>('GetMany', { keys: [a, b] })).name, 'message_too_large')
-    assert.is((await client.call<Failure>('DeleteMany', { keys: Array.from({ length: 10_001 }, () => a) })).name, 'body_too_large')
+    assert.is(
+      (await client.call<Failure>('DeleteMany', { keys: Array.from({ length: 10_001 }, () => a) })).name,
+      'body_too_large',
+    )
   }))
 
 test('the acknowledgement mode is passed with each write', () =>
@@ -240,7 +261,11 @@ test('JSON is validated and stored unchanged', () =>
     assert.is(cache.held.get('k')?.value.toString(), text)
     assert.is(cache.held.get('k')?.kind, VALUE_JSON)
     for (const wrong of [Buffer.from('{'), Buffer.from(''), Buffer.from('1 2'), Buffer.from([0x22, 0xff, 0x22])]) {
-      const { code, name } = await client.call<Failure>('Set', { key: Buffer.from('k'), value: wrong, kind: 'KIND_JSON' })
+      const { code, name } = await client.call<Failure>('Set', {
+        key: Buffer.from('k'),
+        value: wrong,
+        kind: 'KIND_JSON',
+      })
       assert.equal({ code, name }, { code: status.INVALID_ARGUMENT, name: 'body_invalid' })
     }
     const { name } = await client.call<Failure>('Set', { key: Buffer.from('k'), value, kind: 7 })
@@ -355,8 +380,15 @@ test('the service works with a real cache, including limits and expiry', async (
   assert.ok(Math.abs(found.expires_at_ms - cache.nowMs - 60_000) < 5000)
   assert.is((await client.call<Failure>('Set', { key: Buffer.alloc(9, 'x'), value })).name, 'key_invalid')
   assert.is((await client.call<Failure>('Set', { key: Buffer.alloc(0), value })).name, 'key_invalid')
-  assert.is((await client.call<Failure>('Set', { key: k, value: Buffer.alloc(101), kind: 'KIND_JSON' })).name, 'value_too_large')
-  const stale = await client.call<Failure>('Set', { key: k, value, if_version: { ...found.version, counter: found.version.counter + 1 } })
+  assert.is(
+    (await client.call<Failure>('Set', { key: k, value: Buffer.alloc(101), kind: 'KIND_JSON' })).name,
+    'value_too_large',
+  )
+  const stale = await client.call<Failure>('Set', {
+    key: k,
+    value,
+    if_version: { ...found.version, counter: found.version.counter + 1 },
+  })
   assert.is(stale.name, 'precondition_failed')
   assert.is((await client.call<SetResponse>('Set', { key: k, value, if_version: found.version })).existed, true)
   assert.equal(keysOf((await client.collect<SearchResponse>('Search', {})).messages), ['12345678'])

@@ -29,7 +29,13 @@ test('Describe returns the same report as GET /cluster', () =>
     const client = connect(CLUSTER, 'cluster.proto')
     const told = await client.call<{ members: Record<string, unknown>[] }>('Describe', { ranges: true })
     const { members, ...rest } = told
-    assert.equal(rest, { seen_by: 'fake', version: 1, slots: SLOT_COUNT, unserved_slots: SLOT_COUNT - 10, uncopied_slots: SLOT_COUNT })
+    assert.equal(rest, {
+      seen_by: 'fake',
+      version: 1,
+      slots: SLOT_COUNT,
+      unserved_slots: SLOT_COUNT - 10,
+      uncopied_slots: SLOT_COUNT,
+    })
     const [own, other] = members
     assert.equal(
       [own?.['state'], own?.['slots'], own?.['weak_slots'], own?.['ranges']],

@@ -45,12 +45,16 @@ export class GrpcClient {
    * `ca`, the client uses TLS.
    */
   constructor(port: number, service: string, file: string, options: object = {}, ca: Buffer | null = null) {
-    const definition = loadSync(file.startsWith('/') ? file : `${root}proto/jackdaw/${file.replace('.proto', '')}/v1/${file}`, OPTIONS)
+    const definition = loadSync(
+      file.startsWith('/') ? file : `${root}proto/jackdaw/${file.replace('.proto', '')}/v1/${file}`,
+      OPTIONS,
+    )
     let found: unknown = loadPackageDefinition(definition)
     for (const name of service.split('.')) found = (found as GrpcObject)[name]
     const local = { 'grpc.use_local_subchannel_pool': 1, ...options }
     // TLS has no IP addresses as server names.
-    const [host, transport] = ca === null ? ['127.0.0.1', credentials.createInsecure()] : ['localhost', credentials.createSsl(ca)]
+    const [host, transport] =
+      ca === null ? ['127.0.0.1', credentials.createInsecure()] : ['localhost', credentials.createSsl(ca)]
     this.#client = new (found as ServiceClientConstructor)(`${host}:${port}`, transport, local)
   }
 
@@ -68,12 +72,18 @@ export class GrpcClient {
     const call = (this.#client as unknown as Record<string, (...args: unknown[]) => Stream>)[method]
     const settings = { deadline: Date.now() + 5000, ...options }
     return (
-      request === undefined ? call?.call(this.#client, settings) : call?.call(this.#client, request, this.metadata, settings)
+      request === undefined
+        ? call?.call(this.#client, settings)
+        : call?.call(this.#client, request, this.metadata, settings)
     ) as Stream
   }
 
   /** Returns all messages of a stream and its error, which is `null` for OK. */
-  collect<T>(method: string, request: object, options: object = {}): Promise<{ messages: T[]; failure: Failure | null }> {
+  collect<T>(
+    method: string,
+    request: object,
+    options: object = {},
+  ): Promise<{ messages: T[]; failure: Failure | null }> {
     const messages: T[] = []
     const stream = this.stream(method, request, options)
     stream.on('data', (message: T) => messages.push(message))

@@ -40,7 +40,9 @@ const MAP_ENTRY = Buffer.from([0x3a, 2, 0x38, 1])
 
 /** The message `FileDescriptorSet` of descriptor.proto, whose field 1 has the files. */
 function descriptorSet(files: readonly Buffer[]): Buffer {
-  return Buffer.concat(files.flatMap((file) => [Buffer.from([0x0a, (file.length & 0x7f) | 0x80, file.length >> 7]), file]))
+  return Buffer.concat(
+    files.flatMap((file) => [Buffer.from([0x0a, (file.length & 0x7f) | 0x80, file.length >> 7]), file]),
+  )
 }
 
 function health({ connect }: Running): GrpcClient {
@@ -125,7 +127,10 @@ for (const version of ['v1', 'v1alpha']) {
 test('a message over the limit is rejected, and the connection continues', () =>
   withGateway({}, async ({ client, cache }) => {
     const value = Buffer.alloc(1024 * 1024)
-    assert.is((await client.call<Failure>('Set', { key, value: Buffer.alloc(value.length + 4096) })).code, status.RESOURCE_EXHAUSTED)
+    assert.is(
+      (await client.call<Failure>('Set', { key, value: Buffer.alloc(value.length + 4096) })).code,
+      status.RESOURCE_EXHAUSTED,
+    )
     assert.is(cache.executed, 0)
     assert.is((await client.call<{ existed: boolean }>('Set', { key, value })).existed, false)
   }))
@@ -138,7 +143,9 @@ test('connections over maxClients receive GOAWAY, and the others are served', ()
     assert.is(refused.code, status.UNAVAILABLE)
     const session = connectHttp2(`http://127.0.0.1:${port}`)
     session.on('error', () => {})
-    const [code, , word] = await new Promise<[number, number, Buffer]>((resolve) => session.on('goaway', (...all) => resolve(all as never)))
+    const [code, , word] = await new Promise<[number, number, Buffer]>((resolve) =>
+      session.on('goaway', (...all) => resolve(all as never)),
+    )
     assert.is(code, 0xb)
     assert.is(Buffer.from(word).toString(), 'too many clients')
     session.destroy()
@@ -154,13 +161,17 @@ test('an incomplete request fails after the timeout, and others on the connectio
     const head = { ':method': 'POST', ':path': path, 'content-type': 'application/grpc', te: 'trailers' }
     const half = session.request(head)
     half.write(Buffer.from([0, 0, 0, 0, 100, 1, 2]))
-    const headers = await new Promise<Record<string, string>>((resolve) => half.on('response', (got) => resolve(got as never)))
+    const headers = await new Promise<Record<string, string>>((resolve) =>
+      half.on('response', (got) => resolve(got as never)),
+    )
     assert.is(Number(headers['grpc-status']), status.INVALID_ARGUMENT)
     assert.is(headers['jackdaw-code'], 'request_timeout')
     assert.is(gateway.stats().timeoutsTotal, 1)
     const whole = session.request(head)
     whole.end(Buffer.from([0, 0, 0, 0, 3, 0x0a, 1, 0x6b]))
-    const answer = await new Promise<Record<string, string>>((resolve) => whole.on('response', (got) => resolve(got as never)))
+    const answer = await new Promise<Record<string, string>>((resolve) =>
+      whole.on('response', (got) => resolve(got as never)),
+    )
     assert.is(Number(answer['grpc-status']), status.NOT_FOUND)
     session.destroy()
   }))
@@ -170,9 +181,16 @@ test('incomplete requests and silent connections end even without an idle timeou
   await withGateway({ clock }, async ({ gateway, port }) => {
     const silent = connectTcp(port, '127.0.0.1')
     const session = connectHttp2(`http://127.0.0.1:${port}`)
-    const half = session.request({ ':method': 'POST', ':path': `/${CACHE}/Get`, 'content-type': 'application/grpc', te: 'trailers' })
+    const half = session.request({
+      ':method': 'POST',
+      ':path': `/${CACHE}/Get`,
+      'content-type': 'application/grpc',
+      te: 'trailers',
+    })
     half.write(Buffer.from([0, 0, 0, 0, 100, 1, 2]))
-    const answered = new Promise<Record<string, string>>((resolve) => half.on('response', (got) => resolve(got as never)))
+    const answered = new Promise<Record<string, string>>((resolve) =>
+      half.on('response', (got) => resolve(got as never)),
+    )
     // One timer of each connection, one of the request.
     await until(() => clock.pending === 3)
     clock.advance(31_000)
@@ -201,7 +219,12 @@ test('a search pauses while its client does not read, and fails after the idle t
     cache.pageSize = 1
     // The client of grpc-js buffers all messages, so the test uses plain HTTP/2.
     const session = connectHttp2(`http://127.0.0.1:${port}`)
-    const stream = session.request({ ':method': 'POST', ':path': `/${CACHE}/Search`, 'content-type': 'application/grpc', te: 'trailers' })
+    const stream = session.request({
+      ':method': 'POST',
+      ':path': `/${CACHE}/Search`,
+      'content-type': 'application/grpc',
+      te: 'trailers',
+    })
     stream.end(Buffer.from([0, 0, 0, 0, 2, 0x28, 1]))
     await until(() => cache.pagesServed > 0)
     let before = -1
@@ -275,9 +298,16 @@ test('a search that is cancelled or reaches its deadline ends the scan', () =>
 test('an unknown call is UNIMPLEMENTED', () =>
   withGateway({}, async ({ port }) => {
     const session = connectHttp2(`http://127.0.0.1:${port}`)
-    const call = session.request({ ':method': 'POST', ':path': `/${CACHE}/Nothing`, 'content-type': 'application/grpc', te: 'trailers' })
+    const call = session.request({
+      ':method': 'POST',
+      ':path': `/${CACHE}/Nothing`,
+      'content-type': 'application/grpc',
+      te: 'trailers',
+    })
     call.end()
-    const headers = await new Promise<Record<string, string>>((resolve) => call.on('response', (got) => resolve(got as never)))
+    const headers = await new Promise<Record<string, string>>((resolve) =>
+      call.on('response', (got) => resolve(got as never)),
+    )
     assert.is(Number(headers['grpc-status']), status.UNIMPLEMENTED)
     session.destroy()
   }))

@@ -19,7 +19,12 @@ function message(payload: Buffer): Buffer {
 const GET_K = message(Buffer.from([0x0a, 1, 0x6b]))
 
 function begin(session: ClientHttp2Session, path: string): ClientHttp2Stream {
-  const stream = session.request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc', te: 'trailers' })
+  const stream = session.request({
+    ':method': 'POST',
+    ':path': path,
+    'content-type': 'application/grpc',
+    te: 'trailers',
+  })
   stream.on('error', () => {})
   return stream.pause()
 }
@@ -103,7 +108,9 @@ test('if all clients together leave too much unread, the largest connection is c
       sessions.push(session)
       begin(session, `/${CACHE}/Get`).end(GET_K)
     }
-    await until(() => memory.evictedTotal >= 4 && sessions.filter(({ destroyed }) => destroyed).length === memory.evictedTotal)
+    await until(
+      () => memory.evictedTotal >= 4 && sessions.filter(({ destroyed }) => destroyed).length === memory.evictedTotal,
+    )
     assert.ok(memory.outputBytes <= 5 * MIB)
     assert.is((await client.call<{ value: Buffer }>('Get', { key })).value.length, MIB)
     for (const session of sessions) session.destroy()

@@ -20,7 +20,10 @@ export interface Running {
   readonly connect: (service: string, file: string, options?: object) => GrpcClient
 }
 
-export async function withGateway(options: Partial<GrpcServerOptions>, use: (running: Running) => Promise<void>): Promise<void> {
+export async function withGateway(
+  options: Partial<GrpcServerOptions>,
+  use: (running: Running) => Promise<void>,
+): Promise<void> {
   const cache = new FakeCache({ maxKeyBytes: 64, maxValueBytes: 1024 * 1024 })
   const observed: string[] = []
   const observe = (method: string, seconds: number): void => {

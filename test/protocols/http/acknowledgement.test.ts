@@ -74,7 +74,11 @@ test('a conditional write also uses the mode', async ({ port, cache }) => {
 test('an invalid mode is rejected without a write', async ({ port, cache }) => {
   for (const [method, path, body] of WRITES) {
     for (const ack of ['', 'ALL', 'one', '1']) {
-      assert.is(code(await send(port, method, path, `ack=${ack}`, body)), '400 query_invalid', `${method} ${path}?ack=${ack}`)
+      assert.is(
+        code(await send(port, method, path, `ack=${ack}`, body)),
+        '400 query_invalid',
+        `${method} ${path}?ack=${ack}`,
+      )
     }
   }
   assert.is(cache.executed + cache.held.size, 0)
@@ -105,9 +109,9 @@ test('pairs that were written but not acknowledged are listed separately', async
 test('the OpenAPI document has the parameter on exactly these routes', async ({ port }) => {
   const { paths } = JSON.parse((await call(port, '/openapi.json')).text)
   const told: string[] = []
-  for (const [path, methods] of Object.entries<Record<string, { parameters?: { name: string; schema: unknown }[]; responses: object }>>(
-    paths,
-  )) {
+  for (const [path, methods] of Object.entries<
+    Record<string, { parameters?: { name: string; schema: unknown }[]; responses: object }>
+  >(paths)) {
     for (const [method, { parameters = [], responses }] of Object.entries(methods)) {
       const ack = parameters.find(({ name }) => name === 'ack')
       if (ack === undefined) continue

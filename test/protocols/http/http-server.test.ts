@@ -71,7 +71,22 @@ test('GET /get returns JSON exactly as it was set', async ({ port, cache }) => {
 })
 
 test('the key is the rest of the path, decoded once, with slashes', async ({ port, cache }) => {
-  const keys = ['a', 'a/b/c', '/', '//x/', 'a b', 'ü', '%41', 'a+b', 'a?b=c#d', '../x', '\0', '\u{1f600}', 'x'.repeat(64), '%'.repeat(64)]
+  const keys = [
+    'a',
+    'a/b/c',
+    '/',
+    '//x/',
+    'a b',
+    'ü',
+    '%41',
+    'a+b',
+    'a?b=c#d',
+    '../x',
+    '\0',
+    '\u{1f600}',
+    'x'.repeat(64),
+    '%'.repeat(64),
+  ]
   for (const key of keys) {
     cache.put(key, `value of ${key}`)
     const got = await call(port, `/get/${encodeURIComponent(key)}`, { headers: { accept: 'text/plain' } })
@@ -81,7 +96,10 @@ test('the key is the rest of the path, decoded once, with slashes', async ({ por
   assert.match((await call(port, '/get/a/b/c?x=1')).text, /there is no parameter \\"x\\": this path has max-stale/)
   assert.is((await call(port, '/get//')).text, '"value of /"')
   assert.is((await call(port, '/get/a+b')).text, '"value of a+b"')
-  assert.match(await raw(port, `GET http://any.host/get/a HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n`), /"value of a"$/)
+  assert.match(
+    await raw(port, `GET http://any.host/get/a HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n`),
+    /"value of a"$/,
+  )
 })
 
 test('a condition, a lease, tags or a body that a route would ignore are rejected', async ({ port, cache }) => {
@@ -102,7 +120,15 @@ test('a condition, a lease, tags or a body that a route would ignore are rejecte
 })
 
 test('invalid keys are rejected', async ({ port }) => {
-  for (const path of ['/get/', '/get/%', '/get/%zz', '/get/%ff', '/get/%c0%80', '/get/%ed%a0%80', `/get/${'x'.repeat(65)}`]) {
+  for (const path of [
+    '/get/',
+    '/get/%',
+    '/get/%zz',
+    '/get/%ff',
+    '/get/%c0%80',
+    '/get/%ed%a0%80',
+    `/get/${'x'.repeat(65)}`,
+  ]) {
     assert.is(errorOf(await call(port, path)), '400 key_invalid', path)
   }
   assert.is(errorOf(await call(port, `/get/${'%C3%BC'.repeat(33)}`)), '400 key_invalid')
@@ -167,13 +193,20 @@ test('JSON bodies are accepted with the common content types only', async ({ por
   ]
   for (const type of types) {
     cache.held.clear()
-    const set = await call(port, '/set', { body: '{"a":1}', headers: type === undefined ? {} : { 'content-type': type } })
+    const set = await call(port, '/set', {
+      body: '{"a":1}',
+      headers: type === undefined ? {} : { 'content-type': type },
+    })
     assert.is(`${set.status} ${set.text}`, '200 {"set":1}', type)
     assert.is(cache.held.size, 1)
   }
   cache.held.clear()
   for (const type of ['application/xml', 'multipart/form-data; boundary=x', 'nonsense', 'application/jsonp']) {
-    assert.is(errorOf(await call(port, '/set', { body: '{"a":1}', headers: { 'content-type': type } })), '415 media_type_unsupported', type)
+    assert.is(
+      errorOf(await call(port, '/set', { body: '{"a":1}', headers: { 'content-type': type } })),
+      '415 media_type_unsupported',
+      type,
+    )
   }
   assert.is(cache.held.size, 0)
 })
@@ -223,7 +256,8 @@ test('a rejected body has set no key, wherever its error is', async ({ port, cac
     [`{"a":1,"${'k'.repeat(65)}":2}`, '400 key_invalid'],
     [`{"a":1,"b":"${'v'.repeat(4097)}"}`, '413 value_too_large'],
   ]
-  for (const [body, answer] of refused) assert.is(errorOf(await call(port, '/set', { body })), answer, body.slice(0, 40))
+  for (const [body, answer] of refused)
+    assert.is(errorOf(await call(port, '/set', { body })), answer, body.slice(0, 40))
   assert.is(cache.held.size, 0)
   assert.is((await call(port, '/set', { body: '{}' })).text, '{"set":0}')
 })
@@ -285,9 +319,16 @@ test('unknown paths are 404, and known ones list their methods', async ({ port }
 })
 
 test('invalid HTTP is answered with JSON, and the connection is closed', async ({ port, gateway }) => {
-  for (const input of ['hello\r\n\r\n', 'GET /get/ü HTTP/1.1\r\n\r\n', `GET /get/a HTTP/1.1\r\nX: ${'x'.repeat(20_000)}\r\n\r\n`]) {
+  for (const input of [
+    'hello\r\n\r\n',
+    'GET /get/ü HTTP/1.1\r\n\r\n',
+    `GET /get/a HTTP/1.1\r\nX: ${'x'.repeat(20_000)}\r\n\r\n`,
+  ]) {
     const answer = await raw(port, Buffer.from(input))
-    assert.match(answer, /^HTTP\/1.1 400 Bad Request\r\n.*Connection: close\r\n.*{"error":{"code":"request_invalid","message":"[^"]+"}}$/s)
+    assert.match(
+      answer,
+      /^HTTP\/1.1 400 Bad Request\r\n.*Connection: close\r\n.*{"error":{"code":"request_invalid","message":"[^"]+"}}$/s,
+    )
   }
   assert.is(gateway.stats().malformedTotal, 3)
 })
@@ -298,7 +339,9 @@ test('the paths of the admin port say where they are', async ({ port }) => {
 })
 
 test('/ redirects browsers to the console and returns the pairs to other clients', async ({ port }) => {
-  const page = await call(port, '/', { headers: { accept: 'text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8' } })
+  const page = await call(port, '/', {
+    headers: { accept: 'text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8' },
+  })
   assert.equal([page.status, page.headers.location, page.headers.vary], [302, '/console', 'accept'])
   for (const accept of ['*/*', 'application/json', 'application/json, text/plain, */*']) {
     assert.is((await call(port, '/', { headers: { accept } })).text, '{}')

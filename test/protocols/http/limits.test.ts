@@ -13,7 +13,9 @@ const HOST = 'Host: x\r\n'
 const GET = `GET /get/k HTTP/1.1\r\n${HOST}\r\n`
 const LIVE = `GET /live HTTP/1.1\r\n${HOST}\r\n`
 
-async function start(options: Partial<HttpServerOptions>): Promise<{ cache: FakeCache; gateway: HttpServer; port: number }> {
+async function start(
+  options: Partial<HttpServerOptions>,
+): Promise<{ cache: FakeCache; gateway: HttpServer; port: number }> {
   const cache = new FakeCache()
   cache.put('k', 'v')
   const gateway = httpServer({ cache, ...options })
@@ -135,7 +137,10 @@ test('a scan is streamed in parts of outputBufferLimitBytes, which also limits a
 
 test('an incomplete request is answered with 408 after the timeout', async () => {
   const { gateway, port } = await start({ idleTimeoutMs: 200 })
-  assert.match(await raw(port, 'GET /get/k HTTP/1.1\r\nHost'), /^HTTP\/1.1 408 Request Timeout\r\n.*"code":"request_timeout"/s)
+  assert.match(
+    await raw(port, 'GET /get/k HTTP/1.1\r\nHost'),
+    /^HTTP\/1.1 408 Request Timeout\r\n.*"code":"request_timeout"/s,
+  )
   assert.match(
     await raw(port, `POST /set HTTP/1.1\r\n${HOST}Content-Length: 7\r\n\r\n{"a"`),
     /^HTTP\/1.1 408 Request Timeout\r\n.*"code":"request_timeout"/s,

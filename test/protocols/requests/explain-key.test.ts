@@ -37,7 +37,9 @@ test('every member knows why a key is gone, also after its primary has failed', 
   members.clock.advance(5000)
 
   const reasons = (name: string): unknown[] =>
-    ['kept', 'deleted', 'short', 'never written'].map((key) => explain(name, key).absence).map((absence) => absence?.reason ?? null)
+    ['kept', 'deleted', 'short', 'never written']
+      .map((key) => explain(name, key).absence)
+      .map((absence) => absence?.reason ?? null)
   for (const name of names) assert.equal(reasons(name), [null, 'deleted', 'expired', null], name)
   assert.is(explain(names[0] as string, 'kept').value?.bytes, 5)
   assert.match(explain(names[0] as string, 'short').absence?.text ?? '', /^It expired \d\.\d s ago/)
@@ -91,7 +93,8 @@ test('a key is lost in a failover only if its slot had no replica', () => {
     const { primary } = explain(names[0] as string, 'key')
     members.kill(primary as string)
     members.clock.advance(10_000)
-    for (const name of names) if (name !== primary) assert.is(explain(name, 'key').absence?.reason, replicas === 0 ? 'lost' : null)
+    for (const name of names)
+      if (name !== primary) assert.is(explain(name, 'key').absence?.reason, replicas === 0 ? 'lost' : null)
     members.close()
   }
 })

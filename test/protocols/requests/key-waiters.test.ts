@@ -25,7 +25,11 @@ class Workers {
     ({ cause }) => cause === 'set',
   )
 
-  wait(name: string, keys: readonly Buffer[] = [KEY], attempt: () => Attempt = () => this.#take(name)): () => Promise<boolean> {
+  wait(
+    name: string,
+    keys: readonly Buffer[] = [KEY],
+    attempt: () => Attempt = () => this.#take(name),
+  ): () => Promise<boolean> {
     return this.waiters.wait({ database: 0, keys, attempt: async () => attempt() })
   }
 

@@ -139,7 +139,10 @@ test('gRPC: a watch ends with its client, and with UNAVAILABLE at a stop', () =>
     for (const key of ['b', 'aä']) cache.execute(setOf(key, 'v'), ignore)
     await until(() => told.length === 2, 'the change')
     const [[error]] = await Promise.all([once(stream, 'error'), gateway.close(60_000)])
-    assert.equal([told, error.code, error.details], [['CAUSE_RESET ', 'CAUSE_SET aä'], status.UNAVAILABLE, 'this member is stopping'])
+    assert.equal(
+      [told, error.code, error.details],
+      [['CAUSE_RESET ', 'CAUSE_SET aä'], status.UNAVAILABLE, 'this member is stopping'],
+    )
   })
 })
 

@@ -34,7 +34,10 @@ function scene(name: string, body: (scene: Scene) => Promise<void>): void {
   test(name, async () => {
     const clock = new FakeClock()
     const local = localCache({ clock })
-    const [resp, web] = [respClient({ cache: local.cache }), httpServer({ cache: local.cache, access: accessWith(USERS) })]
+    const [resp, web] = [
+      respClient({ cache: local.cache }),
+      httpServer({ cache: local.cache, access: accessWith(USERS) }),
+    ]
     const addresses = [`127.0.0.1:${await resp.listen('127.0.0.1', 0)}`]
     const url = `http://127.0.0.1:${await web.listen('127.0.0.1', 0)}/v1/k`
     const clients: JackdawClient[] = []
@@ -45,7 +48,8 @@ function scene(name: string, body: (scene: Scene) => Promise<void>): void {
     }
     const first = open()
     const ask: Scene['ask'] = (...words) => first.command(words).then(String, String)
-    const lease: Scene['lease'] = async (...options) => (await ask('GETLEASE', 'k', 1000, ...options)).split(',')[1] as string
+    const lease: Scene['lease'] = async (...options) =>
+      (await ask('GETLEASE', 'k', 1000, ...options)).split(',')[1] as string
     try {
       await body({
         ...local,
@@ -83,16 +87,19 @@ for (const words of ['DEL k', 'UNLINK j k', 'SET k v', 'SET k v PX 1', 'INVALIDA
   })
 }
 
-scene('a deletion that arrives after the fill, but was received before it, wins', async ({ ask, lease, clock, cache }) => {
-  const token = await lease()
-  clock.advance(10)
-  const deletion = deleteOf('k')
-  deletion.receivedMs = clock.now()
-  clock.advance(900)
-  assert.is(await ask('SET', 'k', 'outdated', 'IFLEASE', token), 'OK')
-  cache.execute(deletion, () => {})
-  assert.is(await ask('GET', 'k'), 'null')
-})
+scene(
+  'a deletion that arrives after the fill, but was received before it, wins',
+  async ({ ask, lease, clock, cache }) => {
+    const token = await lease()
+    clock.advance(10)
+    const deletion = deleteOf('k')
+    deletion.receivedMs = clock.now()
+    clock.advance(900)
+    assert.is(await ask('SET', 'k', 'outdated', 'IFLEASE', token), 'OK')
+    cache.execute(deletion, () => {})
+    assert.is(await ask('GET', 'k'), 'null')
+  },
+)
 
 scene('a lease ends after its time or with DELLEASE', async ({ ask, lease, clock }) => {
   const late = await lease()
@@ -113,17 +120,23 @@ scene('with REFRESH, all get the old value and one gets the lease', async ({ ask
   assert.is(await ask('SET', 'k', 'new', 'IFLEASE', token), 'OK', 'the expiry of the old value does not end the lease')
 })
 
-scene('leases are invisible, belong to one database, and leave nothing behind', async ({ ask, lease, open, store, clock }) => {
-  const token = await lease()
-  assert.equal([await ask('DBSIZE'), await ask('SCAN', 0), await ask('RANDOMKEY'), await ask('EXISTS', 'k')], ['0', '0,', 'null', '0'])
-  await open(1).delete('k')
-  await ask('INVALIDATE', 'PREFIX', 'other')
-  assert.is(await ask('SET', 'k', 'v', 'IFLEASE', token), 'OK')
-  clock.advance(500)
-  store.sweep(clock.wallMs(), 10_000, () => true)
-  const { entries, tombstones, expiredTotal } = store.stats()
-  assert.equal([entries, tombstones, expiredTotal], [1, 0, 0])
-})
+scene(
+  'leases are invisible, belong to one database, and leave nothing behind',
+  async ({ ask, lease, open, store, clock }) => {
+    const token = await lease()
+    assert.equal(
+      [await ask('DBSIZE'), await ask('SCAN', 0), await ask('RANDOMKEY'), await ask('EXISTS', 'k')],
+      ['0', '0,', 'null', '0'],
+    )
+    await open(1).delete('k')
+    await ask('INVALIDATE', 'PREFIX', 'other')
+    assert.is(await ask('SET', 'k', 'v', 'IFLEASE', token), 'OK')
+    clock.advance(500)
+    store.sweep(clock.wallMs(), 10_000, () => true)
+    const { entries, tombstones, expiredTotal } = store.stats()
+    assert.equal([entries, tombstones, expiredTotal], [1, 0, 0])
+  },
+)
 
 scene('wrong arguments are refused', async ({ ask }) => {
   assert.match(await ask('GETLEASE', 'k', 0), 'the lease must be from 1 to 300000 ms')
@@ -137,8 +150,13 @@ scene('wrong arguments are refused', async ({ ask }) => {
 
 test('the leases of one connection wait for their replicas at the same time', async () => {
   const confirmations: ((confirmed: boolean) => void)[] = []
-  const server = respClient({ cache: localCache({ confirm: (_slot, _all, _ms, done) => confirmations.push(done) }).cache })
-  const client = new JackdawClient({ addresses: [`127.0.0.1:${await server.listen('127.0.0.1', 0)}`], connectTimeoutMs: 60_000 })
+  const server = respClient({
+    cache: localCache({ confirm: (_slot, _all, _ms, done) => confirmations.push(done) }).cache,
+  })
+  const client = new JackdawClient({
+    addresses: [`127.0.0.1:${await server.listen('127.0.0.1', 0)}`],
+    connectTimeoutMs: 60_000,
+  })
   try {
     const replies = client.pipeline(['a', 'b', 'c'].map((key) => ['GETLEASE', key, 1000]))
     await until(() => confirmations.length === 3, 'three leases')
@@ -157,7 +175,15 @@ test('waiters share their attempts, and end with their time, their client or the
   const told = new Set<string>()
   const read = (name: string, request: Partial<LeaseRequest> = {}): void =>
     reads.read(
-      { database: 0, key: Buffer.from('k'), leaseMs: 1000, waitMs: 5000, refreshMs: 0, requester: { gone: false }, ...request },
+      {
+        database: 0,
+        key: Buffer.from('k'),
+        leaseMs: 1000,
+        waitMs: 5000,
+        refreshMs: 0,
+        requester: { gone: false },
+        ...request,
+      },
       ({ error, token }) => told.add(`${name}: ${error?.code ?? (token === null ? 'nothing' : 'token')}`),
     )
   read('first')
@@ -212,13 +238,16 @@ scene('getOrCompute: one process computes, and the next one after its error', as
   assert.equal(results.sort(), [2, 2, 2, 'Error: failed'])
 })
 
-scene('getOrCompute: a value is returned but not stored after a deletion, or without the lease', async ({ open, ask, lease }) => {
-  const client = open()
-  assert.is(await client.getOrCompute('k', 5000, () => ask('DEL', 'k')), '0')
-  assert.ok(await lease())
-  assert.is(await client.getOrCompute('k', 5000, () => 'own', { waitMs: 1 }), 'own')
-  assert.equal([await client.get('k'), client.counters().unstored], [null, 2])
-})
+scene(
+  'getOrCompute: a value is returned but not stored after a deletion, or without the lease',
+  async ({ open, ask, lease }) => {
+    const client = open()
+    assert.is(await client.getOrCompute('k', 5000, () => ask('DEL', 'k')), '0')
+    assert.ok(await lease())
+    assert.is(await client.getOrCompute('k', 5000, () => 'own', { waitMs: 1 }), 'own')
+    assert.equal([await client.get('k'), client.counters().unstored], [null, 2])
+  },
+)
 
 scene('getOrCompute: null has its own TTL, and one process refreshes early', async ({ open, clock, stats }) => {
   const client = open()
@@ -247,7 +276,8 @@ for (const [words, expected] of Object.entries({ 'INVALIDATE TAG y': 2, 'DEL k':
     const client = open()
     const source = Promise.withResolvers<number>()
     let computations = 0
-    const call = () => client.getOrCompute('k', 5000, () => (++computations === 1 ? source.promise : computations), { tags: ['y'] })
+    const call = () =>
+      client.getOrCompute('k', 5000, () => (++computations === 1 ? source.promise : computations), { tags: ['y'] })
     const first = call()
     await until(() => computations === 1, 'the computation')
     await ask(...words.split(' '))

@@ -29,7 +29,10 @@ test('CLIENT ACK returns and sets the level of one connection, and RESET restore
   const other = await server.client()
   await other.ask('CLIENT ACK', '$5\r\nlocal\r\n')
   await client.ask('RESET\nCLIENT ACK', '+RESET\r\n$5\r\nlocal\r\n')
-  await client.ask('CLIENT ACK some\nCLIENT ACK all all\nCLIENT ACK', '-ERR syntax error\r\n-ERR syntax error\r\n$5\r\nlocal\r\n')
+  await client.ask(
+    'CLIENT ACK some\nCLIENT ACK all all\nCLIENT ACK',
+    '-ERR syntax error\r\n-ERR syntax error\r\n$5\r\nlocal\r\n',
+  )
 })
 
 test('without replicas, all kinds of writes are refused, and reads are not', async () => {
@@ -69,14 +72,20 @@ test('each command uses the level of its connection, and a transaction waits onc
   })
   const client = await server.client()
   const [a, b] = ['a', 'b'].map((key) => slotOf(Buffer.from(key)))
-  await client.ask('SET a 1\nCLIENT ACK replica\nSET a 1\nGET a\nMSET a 1 b 2', '+OK\r\n+OK\r\n+OK\r\n$1\r\n1\r\n+OK\r\n')
+  await client.ask(
+    'SET a 1\nCLIENT ACK replica\nSET a 1\nGET a\nMSET a 1 b 2',
+    '+OK\r\n+OK\r\n+OK\r\n$1\r\n1\r\n+OK\r\n',
+  )
   assert.equal(asked.splice(0), [`${a} replica`, `${a} replica`, `${b} replica`])
   await client.ask(
     'CLIENT ACK all\nMULTI\nSET a 1\nINCR a\nGET a\nEXEC',
     '+OK\r\n+OK\r\n+QUEUED\r\n+QUEUED\r\n+QUEUED\r\n*3\r\n+OK\r\n:2\r\n$1\r\n2\r\n',
   )
   assert.equal(asked.splice(0), [`${a} all`])
-  await client.ask('CLIENT ACK local\nSET a 1\nMSET a 1\nMULTI\nSET a 1\nEXEC', '+OK\r\n+OK\r\n+OK\r\n+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n')
+  await client.ask(
+    'CLIENT ACK local\nSET a 1\nMSET a 1\nMULTI\nSET a 1\nEXEC',
+    '+OK\r\n+OK\r\n+OK\r\n+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n',
+  )
   assert.equal(asked, [])
 })
 
@@ -103,7 +112,10 @@ test('the reply to a command on several keys reports the greatest effect that it
     'CLIENT ACK replica\nMSET none 1 fine 2\nMGET none fine',
     `+OK\r\n${NO_REPLICAS.replace('\r\n', ' Other keys of the command were written.\r\n')}*2\r\n$-1\r\n$1\r\n2\r\n`,
   )
-  await client.ask('MSET none 1 late 2 fine 3\nMGET none late fine', `${NOT_CONFIRMED}*3\r\n$-1\r\n$1\r\n2\r\n$1\r\n3\r\n`)
+  await client.ask(
+    'MSET none 1 late 2 fine 3\nMGET none late fine',
+    `${NOT_CONFIRMED}*3\r\n$-1\r\n$1\r\n2\r\n$1\r\n3\r\n`,
+  )
   await client.ask('DEL none', NO_REPLICAS)
 })
 

@@ -27,7 +27,10 @@ async function waiting(server: Running, command: string): Promise<Client> {
 test('BLPOP takes what is there, waits for what is not, and gives up after its time', async () => {
   const server = await start()
   const client = await server.client()
-  await client.ask('RPUSH b 1 2\nBLPOP a b 0\nBRPOP a b 0', ':2\r\n*2\r\n$1\r\nb\r\n$1\r\n1\r\n*2\r\n$1\r\nb\r\n$1\r\n2\r\n')
+  await client.ask(
+    'RPUSH b 1 2\nBLPOP a b 0\nBRPOP a b 0',
+    ':2\r\n*2\r\n$1\r\nb\r\n$1\r\n1\r\n*2\r\n$1\r\nb\r\n$1\r\n2\r\n',
+  )
   await client.ask('BLPOP a b 0.001', NOTHING)
   const worker = await waiting(server, 'BLPOP a b 0\r\nPING')
   await client.ask('RPUSH b 3 4', ':2\r\n')

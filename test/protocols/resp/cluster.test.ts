@@ -98,7 +98,10 @@ test('keys of several slots are refused, even where one member serves them all',
 test('a redirect between MULTI and EXEC ends the transaction', async () => {
   const { cluster } = await start(divided(['far']))
   const aborted = '-EXECABORT Transaction discarded because of previous errors.\r\n'
-  await cluster.ask('MULTI\nSET near 1\nSET far 1\nEXEC\nGET near', `+OK\r\n+QUEUED\r\n${moved('far')}${aborted}$-1\r\n`)
+  await cluster.ask(
+    'MULTI\nSET near 1\nSET far 1\nEXEC\nGET near',
+    `+OK\r\n+QUEUED\r\n${moved('far')}${aborted}$-1\r\n`,
+  )
 })
 
 test('a request for a slot without a known primary is not redirected, and waits in the cache', async () => {
@@ -206,12 +209,22 @@ test('CLUSTER NODES, SHARDS and INFO list live and missing members, but not thos
   assert.not.match(nodes, idOf('gone'))
   cluster.send('CLUSTER INFO\r\nPING\r\n')
   const info = await cluster.readTo('+PONG\r\n')
-  for (const line of ['state:fail', 'slots_assigned:16284', 'slots_ok:16283', 'slots_pfail:1', 'known_nodes:3', 'size:2']) {
+  for (const line of [
+    'state:fail',
+    'slots_assigned:16284',
+    'slots_ok:16283',
+    'slots_pfail:1',
+    'known_nodes:3',
+    'size:2',
+  ]) {
     assert.match(info, `cluster_${line}\r\n`)
   }
   cluster.send('CLUSTER SHARDS\r\nPING\r\n')
   const shards = await cluster.readTo('+PONG\r\n')
-  assert.match(shards, '*3\r\n*4\r\n$5\r\nslots\r\n*4\r\n:0\r\n:99\r\n:201\r\n:16383\r\n$5\r\nnodes\r\n*1\r\n*14\r\n$2\r\nid\r\n')
+  assert.match(
+    shards,
+    '*3\r\n*4\r\n$5\r\nslots\r\n*4\r\n:0\r\n:99\r\n:201\r\n:16383\r\n$5\r\nnodes\r\n*1\r\n*14\r\n$2\r\nid\r\n',
+  )
   assert.match(shards, '$4\r\nrole\r\n$6\r\nmaster\r\n')
   assert.match(shards, '$6\r\nhealth\r\n$6\r\nfailed\r\n')
   assert.not.match(shards, 'availability-zone')
@@ -236,7 +249,11 @@ test('CLUSTER OWNERS returns one byte for the owner of each slot, and the member
     const head = `*2\r\n$${SLOT_COUNT}\r\n`
     assert.is(text.slice(0, head.length), head)
     const slots = text.slice(head.length, head.length + SLOT_COUNT)
-    return { slots, members: text.slice(head.length + SLOT_COUNT), runId: /\r\nrun_id:([0-9a-f]{40})\r\n/.exec(text)?.[1] }
+    return {
+      slots,
+      members: text.slice(head.length + SLOT_COUNT),
+      runId: /\r\nrun_id:([0-9a-f]{40})\r\n/.exec(text)?.[1],
+    }
   }
   const { slots, members, runId } = await owners()
   assert.is(slots, `${'\x01'.repeat(100)}\x02${'\x00'.repeat(100)}${'\x01'.repeat(SLOT_COUNT - 201)}`)
@@ -266,7 +283,10 @@ test('commands about one slot or one member: KEYSLOT, COUNTKEYSINSLOT, GETKEYSIN
   const { cluster } = await start(topology)
   await cluster.ask('CLUSTER KEYSLOT foo\nCLUSTER KEYSLOT a{foo}b', ':12182\r\n:12182\r\n')
   await cluster.ask('CLUSTER COUNTKEYSINSLOT 7\nCLUSTER COUNTKEYSINSLOT 8', ':2\r\n:0\r\n')
-  await cluster.ask('CLUSTER GETKEYSINSLOT 7 1\nCLUSTER GETKEYSINSLOT 7 9', '*1\r\n$1\r\na\r\n*2\r\n$1\r\na\r\n$1\r\nb\r\n')
+  await cluster.ask(
+    'CLUSTER GETKEYSINSLOT 7 1\nCLUSTER GETKEYSINSLOT 7 9',
+    '*1\r\n$1\r\na\r\n*2\r\n$1\r\na\r\n$1\r\nb\r\n',
+  )
   await cluster.ask(
     'CLUSTER COUNTKEYSINSLOT 16384\nCLUSTER COUNTKEYSINSLOT x',
     '-ERR Invalid slot\r\n-ERR value is not an integer or out of range\r\n',

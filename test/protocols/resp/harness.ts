@@ -175,7 +175,8 @@ export class Client {
   async until(done: () => boolean, what: string): Promise<void> {
     const deadline = Date.now() + PATIENCE_MS
     while (!done()) {
-      if (this.#closed && !done()) throw new Error(`closed while waiting for ${brief(what)}; got ${brief(this.#received)}`)
+      if (this.#closed && !done())
+        throw new Error(`closed while waiting for ${brief(what)}; got ${brief(this.#received)}`)
       const left = deadline - Date.now()
       if (left <= 0) throw new Error(`no ${brief(what)} in time; got ${brief(this.#received)}`)
       await new Promise<void>((resolve) => {
@@ -204,7 +205,8 @@ export function fullCache(): Cache {
   cache.execute(setOf('n', '1'), () => {})
   for (const value of ['v'.repeat(10_000), 'v']) {
     let isFull = false
-    for (let i = 0; !isFull; i++) cache.execute(setOf(`${value.length}:${i}`, value), (error) => (isFull = error !== null))
+    for (let i = 0; !isFull; i++)
+      cache.execute(setOf(`${value.length}:${i}`, value), (error) => (isFull = error !== null))
   }
   return cache
 }

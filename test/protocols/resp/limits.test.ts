@@ -165,7 +165,9 @@ test('a reply that grows over the limit is an error, and the connection stays op
 })
 
 test('more keys than fit into the output limit are refused before memory is allocated', async () => {
-  const client = await (await start({ clientMemory: clientMemory({ connectionBytes: 1024 * 1024 }), maxRequestBytes: 400_000 })).client()
+  const client = await (
+    await start({ clientMemory: clientMemory({ connectionBytes: 1024 * 1024 }), maxRequestBytes: 400_000 })
+  ).client()
   await client.ask(`EXISTS${' k'.repeat(2621)}`, ':0\r\n')
   await client.ask(`MGET${' k'.repeat(2622)}`, "-ERR too many keys for 'mget': the limit is 2621\r\n")
   await client.ask(`MSET${' k 1'.repeat(1311)}\nEXISTS k`, "-ERR too many keys for 'mset': the limit is 1310\r\n:0\r\n")
@@ -184,7 +186,10 @@ test('more keys than fit into the output limit are refused before memory is allo
 test('the arguments of single commands are limited', async () => {
   const client = await (await start()).client()
   const long = 'n'.repeat(1025)
-  await client.ask(`CLIENT SETNAME ${long}\nCLIENT SETINFO LIB-VER ${long}`, '-ERR a name may have 1024 bytes\r\n'.repeat(2))
+  await client.ask(
+    `CLIENT SETNAME ${long}\nCLIENT SETINFO LIB-VER ${long}`,
+    '-ERR a name may have 1024 bytes\r\n'.repeat(2),
+  )
   await client.ask(`HELLO 2 SETNAME ${long}\nCLIENT GETNAME`, '-ERR a name may have 1024 bytes\r\n$-1\r\n')
   await client.ask(`WATCH${' k'.repeat(10_001)}`, '-ERR a client may watch 10000 keys\r\n')
   await client.ask(
@@ -281,7 +286,10 @@ test('without a timeout, idle clients stay connected', async () => {
   await idle.ask('PING', '+PONG\r\n')
   clock.leapMs += 1_000_000
   await new Promise((resolve) => setTimeout(resolve, 1_100))
-  await idle.ask('PING\nCONFIG SET timeout 60\nCONFIG GET timeout', '+PONG\r\n+OK\r\n*2\r\n$7\r\ntimeout\r\n$2\r\n60\r\n')
+  await idle.ask(
+    'PING\nCONFIG SET timeout 60\nCONFIG GET timeout',
+    '+PONG\r\n+OK\r\n*2\r\n$7\r\ntimeout\r\n$2\r\n60\r\n',
+  )
 })
 
 const LATE = '-ERR Protocol error: the client did not send the complete command in time\r\n'
@@ -350,7 +358,9 @@ test('a command over a limit is refused alone, and the others on its connection 
   client.send(`*2\r\n$3\r\nGET\r\n${bulk(value)}*3\r\n$4\r\nMSET\r\n$1\r\na\r\n${bulk(value)}PING\r\n`)
   await client.expect(`${refused}${refused}+PONG\r\n`)
   const large = bulk('v'.repeat(1024 * 1024))
-  client.send(`*${1 + 2 * 9}\r\n$4\r\nMSET\r\n${Array.from({ length: 9 }, (_, i) => `${bulk(`k${i}`)}${large}`).join('')}EXISTS k0\r\n`)
+  client.send(
+    `*${1 + 2 * 9}\r\n$4\r\nMSET\r\n${Array.from({ length: 9 }, (_, i) => `${bulk(`k${i}`)}${large}`).join('')}EXISTS k0\r\n`,
+  )
   await client.expect('-ERR the command is over 8388608 bytes (maxBodyBytes)\r\n:0\r\n')
   assert.is(server.gateway.stats().protocolErrorsTotal, 0)
 })
@@ -367,7 +377,9 @@ test('a command over a limit breaks its transaction, and is answered in its turn
   held.release('slow')
   await client.expect(`$-1\r\n${refused}+PONG\r\n`)
   client.send(`MULTI\r\n${large}SET b 1\r\nEXEC\r\nEXISTS b\r\n`)
-  await client.expect(`+OK\r\n${refused}+QUEUED\r\n-EXECABORT Transaction discarded because of previous errors.\r\n:0\r\n`)
+  await client.expect(
+    `+OK\r\n${refused}+QUEUED\r\n-EXECABORT Transaction discarded because of previous errors.\r\n:0\r\n`,
+  )
   client.send(`CLIENT REPLY SKIP\r\n${large}PING\r\n`)
   await client.expect('+PONG\r\n')
 })

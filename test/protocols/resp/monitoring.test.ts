@@ -33,7 +33,13 @@ test('MONITOR streams the commands of all clients before their execution, also p
   await client.ask('SET a 1\nGET a\nINCR a\nMGET a b', '+OK\r\n$1\r\n1\r\n:2\r\n*2\r\n$1\r\n2\r\n$-1\r\n')
   client.send('*3\r\n$3\r\nSET\r\n$1\r\nb\r\n$3\r\n\x00"\n\r\n')
   await client.expect('+OK\r\n')
-  assert.equal(await monitor.lines(5), ['"SET" "a" "1"', '"GET" "a"', '"INCR" "a"', '"MGET" "a" "b"', '"SET" "b" "\\x00\\"\\n"'])
+  assert.equal(await monitor.lines(5), [
+    '"SET" "a" "1"',
+    '"GET" "a"',
+    '"INCR" "a"',
+    '"MGET" "a" "b"',
+    '"SET" "b" "\\x00\\"\\n"',
+  ])
 })
 
 test('MONITOR shows a transaction in the order of its execution', async () => {
@@ -48,7 +54,9 @@ test('MONITOR shows neither credentials nor administrative commands', async () =
   const server = await start()
   const client = await server.client()
   const monitor = await monitorOf(server)
-  client.send('AUTH secret\r\nAUTH default secret\r\nHELLO 2 AUTH default secret SETNAME me\r\nCONFIG GET save\r\nPING\r\n')
+  client.send(
+    'AUTH secret\r\nAUTH default secret\r\nHELLO 2 AUTH default secret SETNAME me\r\nCONFIG GET save\r\nPING\r\n',
+  )
   await client.readTo('+PONG\r\n')
   assert.equal(await monitor.lines(4), [
     '"AUTH" "(redacted)"',
@@ -72,9 +80,15 @@ test('MONITOR ends with RESET and with the connection', async () => {
 test('SLOWLOG has the newest commands over the threshold, with at most 32 arguments of 128 bytes', async () => {
   const server = await start()
   const client = await server.client()
-  await client.ask('CLIENT SETNAME me\nCONFIG SET slowlog-log-slower-than 0 slowlog-max-len 3\nSLOWLOG RESET', '+OK\r\n+OK\r\n+OK\r\n')
+  await client.ask(
+    'CLIENT SETNAME me\nCONFIG SET slowlog-log-slower-than 0 slowlog-max-len 3\nSLOWLOG RESET',
+    '+OK\r\n+OK\r\n+OK\r\n',
+  )
   const long = 'x'.repeat(130)
-  await client.ask(`SET a ${long}\nGET b\nMGET ${'k '.repeat(40)}\nAUTH secret`, `+OK\r\n$-1\r\n*40\r\n${'$-1\r\n'.repeat(40)}-ERR`)
+  await client.ask(
+    `SET a ${long}\nGET b\nMGET ${'k '.repeat(40)}\nAUTH secret`,
+    `+OK\r\n$-1\r\n*40\r\n${'$-1\r\n'.repeat(40)}-ERR`,
+  )
   await client.readTo('\r\n')
   client.send('SLOWLOG GET 2\r\nPING\r\n')
   const text = await client.readTo('+PONG\r\n')
@@ -121,7 +135,10 @@ test('LATENCY HISTOGRAM counts calls by duration, cumulatively, since CONFIG RES
   await client.ask('SET a 1\nSET a 2\nGET a', '+OK\r\n+OK\r\n$1\r\n2\r\n')
   client.send('LATENCY HISTOGRAM set nope\r\nPING\r\n')
   const text = await client.readTo('+PONG\r\n')
-  assert.match(text, /^\*2\r\n\$3\r\nset\r\n\*4\r\n\$5\r\ncalls\r\n:2\r\n\$14\r\nhistogram_usec\r\n\*[24]\r\n(:\d+\r\n)+\+PONG/)
+  assert.match(
+    text,
+    /^\*2\r\n\$3\r\nset\r\n\*4\r\n\$5\r\ncalls\r\n:2\r\n\$14\r\nhistogram_usec\r\n\*[24]\r\n(:\d+\r\n)+\+PONG/,
+  )
   assert.match(text, /:2\r\n\+PONG\r\n$/)
   await client.ask('CONFIG RESETSTAT\nLATENCY HISTOGRAM set', '+OK\r\n*0\r\n')
 })
@@ -133,12 +150,22 @@ test('INFO has the rates of the last second', async () => {
   await client.ask('SET a 1\nGET a\nGET a\nGET a', '+OK\r\n$1\r\n1\r\n$1\r\n1\r\n$1\r\n1\r\n')
   clock.advance(1000)
   client.send('INFO stats\r\n')
-  assert.match(await client.readTo('pubsub_patterns'), /instantaneous_ops_per_sec:4\r\n[\s\S]*instantaneous_input_kbps:0\.03\r\n/)
+  assert.match(
+    await client.readTo('pubsub_patterns'),
+    /instantaneous_ops_per_sec:4\r\n[\s\S]*instantaneous_input_kbps:0\.03\r\n/,
+  )
 })
 
 test('MEMORY STATS and DOCTOR agree with INFO', async () => {
   const info = (used: number) => () => [
-    { name: 'Memory', fields: [['used_memory', used] as const, ['maxmemory', 1000] as const, ['maxmemory_policy', 'noeviction'] as const] },
+    {
+      name: 'Memory',
+      fields: [
+        ['used_memory', used] as const,
+        ['maxmemory', 1000] as const,
+        ['maxmemory_policy', 'noeviction'] as const,
+      ],
+    },
     { name: 'Keyspace', fields: [['db0', 'keys=3,expires=0'] as const, ['db9', 'keys=1,expires=0'] as const] },
   ]
   const server = await start({ info: info(400) })

@@ -49,7 +49,9 @@ test('a client that has to log in may only do that', async () => {
 })
 
 test('TOP shows keys, so it is only for users who may read all of them', async () => {
-  const { client } = await start({ access: accessWith('user default on nopass ~a* +top\nuser ops on >secret %R~* +top') })
+  const { client } = await start({
+    access: accessWith('user default on nopass ~a* +top\nuser ops on >secret %R~* +top'),
+  })
   const one = await client()
   await one.ask('TOP', '-NOPERM TOP needs the permission to read all keys\r\n')
   await one.ask('AUTH ops secret', '+OK\r\n')
@@ -111,7 +113,10 @@ test('keys: every path of execution refuses them', async () => {
   await one.ask('SORT bl STORE a', NO_KEY)
   await one.ask('SORT bl BY nosort STORE b2', ':0\r\n')
   for (const option of ['BY b*', 'GET b*', 'GET #']) await one.ask(`SORT bl ${option}`, NO_KEY)
-  await one.ask('MULTI\nSET a 1\nEXEC', `+OK\r\n${NO_KEY}-EXECABORT Transaction discarded because of previous errors.\r\n`)
+  await one.ask(
+    'MULTI\nSET a 1\nEXEC',
+    `+OK\r\n${NO_KEY}-EXECABORT Transaction discarded because of previous errors.\r\n`,
+  )
   await one.ask('EVAL "return 1" 1 a', NO_KEY)
   await one.ask('WATCH a', NO_KEY)
 })
@@ -157,7 +162,9 @@ test('SEARCH with VALUES needs the permission for GET', async () => {
 })
 
 test('lists show only keys that the user may read', async () => {
-  const { client } = await start({ access: accessWith('user default on nopass ~* +@all\nuser web on >secret ~a* %W~c* +@all') })
+  const { client } = await start({
+    access: accessWith('user default on nopass ~* +@all\nuser web on >secret ~a* %W~c* +@all'),
+  })
   const one = await client()
   await one.ask('MSET a1 1 a2 1 b1 1 c1 1', '+OK\r\n')
   await one.ask('KEYS *', '*4\r\n$2\r\na1\r\n$2\r\na2\r\n$2\r\nb1\r\n$2\r\nc1\r\n')

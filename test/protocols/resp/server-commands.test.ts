@@ -41,7 +41,9 @@ test('INFO returns all sections in order, or the requested ones', async () => {
 test('INFO counts the errors that clients get, also late ones and those of scripts and transactions', async () => {
   const server = await start()
   const client = await server.client()
-  client.send('GET\r\nDEBUG SLEEP\r\nMULTI\r\nSET a x\r\nINCR a\r\nEXEC\r\nEVAL "return redis.error_reply(\'MINE it is\')" 0\r\n')
+  client.send(
+    'GET\r\nDEBUG SLEEP\r\nMULTI\r\nSET a x\r\nINCR a\r\nEXEC\r\nEVAL "return redis.error_reply(\'MINE it is\')" 0\r\n',
+  )
   client.send("EVAL \"return redis.pcall('INCR', 'a').err\" 0\r\nINFO errorstats stats\r\nPING\r\n")
   const text = await client.readTo('+PONG\r\n')
   assert.match(text, /total_error_replies:4\r\n/)
@@ -108,7 +110,10 @@ test('COMMAND returns the command table', async () => {
       '-ERR Invalid number of arguments specified for command\r\n*2\r\n$1\r\nx\r\n$1\r\ny\r\n',
     ].join(''),
   )
-  await client.ask('COMMAND INFO nope get', '*2\r\n*-1\r\n*10\r\n$3\r\nget\r\n:2\r\n*2\r\n+readonly\r\n+fast\r\n:1\r\n:1\r\n:1\r\n')
+  await client.ask(
+    'COMMAND INFO nope get',
+    '*2\r\n*-1\r\n*10\r\n$3\r\nget\r\n:2\r\n*2\r\n+readonly\r\n+fast\r\n:1\r\n:1\r\n:1\r\n',
+  )
   await client.readTo('$5\r\nlimit\r\n:0\r\n*0\r\n')
   await client.ask('COMMAND LIST FILTERBY PATTERN MGE*', '*1\r\n$4\r\nmget\r\n')
   client.send('COMMAND DOCS client|id\r\n')
@@ -170,7 +175,10 @@ test('WAIT asks for all slots at first, then for those the client has written to
     done(wanted)
   })
   const client = await (await start({ cache })).client()
-  await client.ask('SET a 1\nWAIT 2 50\nSET b 1\nGET c\nMSET d 1 b 2\nWAIT 1 50', '+OK\r\n:2\r\n+OK\r\n$-1\r\n+OK\r\n:1\r\n')
+  await client.ask(
+    'SET a 1\nWAIT 2 50\nSET b 1\nGET c\nMSET d 1 b 2\nWAIT 1 50',
+    '+OK\r\n:2\r\n+OK\r\n$-1\r\n+OK\r\n:1\r\n',
+  )
   assert.is(asked[0]?.length, SLOT_COUNT)
   assert.equal(asked[1], [slotOf(Buffer.from('b')), slotOf(Buffer.from('d'))])
   await client.ask('MULTI\nSET e 1\nEXEC\nWAIT 0 50', '+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n:0\r\n')

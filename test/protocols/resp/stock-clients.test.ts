@@ -69,7 +69,11 @@ for (const protocol of [2, 3] as const) {
   })
 
   test(`node-redis speaks RESP${protocol}`, async () => {
-    const client = createClient({ socket: { host: '127.0.0.1', port: port(), reconnectStrategy: false }, RESP: protocol, name: 'bird' })
+    const client = createClient({
+      socket: { host: '127.0.0.1', port: port(), reconnectStrategy: false },
+      RESP: protocol,
+      name: 'bird',
+    })
     const subscriber = client.duplicate()
     try {
       await Promise.all([client.connect(), subscriber.connect()])
@@ -137,7 +141,9 @@ test('ioredis, node-redis and redis-cli log in, and report wrong and missing pas
     },
     'redis-cli': (login) =>
       new Promise((resolve) => {
-        execFile('redis-cli', ['-u', url(login), '--no-auth-warning', 'PING'], (_error, stdout, stderr) => resolve(`${stdout}${stderr}`))
+        execFile('redis-cli', ['-u', url(login), '--no-auth-warning', 'PING'], (_error, stdout, stderr) =>
+          resolve(`${stdout}${stderr}`),
+        )
       }),
   }
   try {

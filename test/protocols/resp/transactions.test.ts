@@ -78,7 +78,10 @@ test('EXEC does nothing if a watched key has changed, and executes otherwise', a
   await client.ask('SET a 1\nWATCH a b\nMULTI\nSET a 2', '+OK\r\n+OK\r\n+OK\r\n+QUEUED\r\n')
   await other.ask('SET b 1', '+OK\r\n')
   await client.ask('EXEC\nGET a', '*-1\r\n$1\r\n1\r\n')
-  await client.ask('WATCH a b\nGET a\nMULTI\nSET a 3\nEXEC\nGET a', '+OK\r\n$1\r\n1\r\n+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n$1\r\n3\r\n')
+  await client.ask(
+    'WATCH a b\nGET a\nMULTI\nSET a 3\nEXEC\nGET a',
+    '+OK\r\n$1\r\n1\r\n+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n$1\r\n3\r\n',
+  )
   await client.ask('HELLO 3', '%7\r\n')
   await client.readTo('modules\r\n*0\r\n')
   await client.ask('WATCH a', '+OK\r\n')
@@ -122,7 +125,10 @@ test('a watched key that was deleted and created again has changed, and UNWATCH,
     client.send('WATCH a\r\n')
     await client.expect('+OK\r\n')
     await other.ask('INCR a', `:${forget === 'UNWATCH' ? 2 : 3}\r\n`)
-    await client.ask(`${forget}\nMULTI\nPING\nEXEC`, `${'+OK\r\n'.repeat(forget.split('\n').length + 1)}+QUEUED\r\n*1\r\n+PONG\r\n`)
+    await client.ask(
+      `${forget}\nMULTI\nPING\nEXEC`,
+      `${'+OK\r\n'.repeat(forget.split('\n').length + 1)}+QUEUED\r\n*1\r\n+PONG\r\n`,
+    )
   }
 })
 

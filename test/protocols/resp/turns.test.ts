@@ -77,7 +77,9 @@ test('a transaction of commands that are not cache operations yields to other cl
 test('operations are started in slices of 500', () => {
   const { cache } = localCache()
   const clock = new SteppedClock()
-  const operations = Array.from({ length: 1200 }, (_, i) => new Operation().reset(OPERATION_GET).setKey(Buffer.from(`k${i}`)))
+  const operations = Array.from({ length: 1200 }, (_, i) =>
+    new Operation().reset(OPERATION_GET).setKey(Buffer.from(`k${i}`)),
+  )
   const answered: number[] = []
   let done = 0
   executeInParallel(
@@ -104,7 +106,9 @@ test('operations are started in slices of 500', () => {
 test('slow operations are started in time slices of two milliseconds', () => {
   const { cache } = localCache()
   const clock = new SteppedClock()
-  const operations = Array.from({ length: 5 }, (_, i) => new Operation().reset(OPERATION_GET).setKey(Buffer.from(`k${i}`)))
+  const operations = Array.from({ length: 5 }, (_, i) =>
+    new Operation().reset(OPERATION_GET).setKey(Buffer.from(`k${i}`)),
+  )
   const answered: number[] = []
   let done = 0
   const each = (index: number): void => {
@@ -122,7 +126,9 @@ test('slow operations are started in time slices of two milliseconds', () => {
 test('a small number of operations is executed synchronously', () => {
   const { cache } = localCache()
   const clock = new SteppedClock()
-  const operations = Array.from({ length: 500 }, (_, i) => new Operation().reset(OPERATION_GET).setKey(Buffer.from(`k${i}`)))
+  const operations = Array.from({ length: 500 }, (_, i) =>
+    new Operation().reset(OPERATION_GET).setKey(Buffer.from(`k${i}`)),
+  )
   let done = 0
   executeInParallel(
     cache,

@@ -19,7 +19,10 @@ interface Running {
   readonly client: () => LineClient
 }
 
-async function withGateway(options: Partial<TextServerOptions>, use: (running: Running) => Promise<void>): Promise<void> {
+async function withGateway(
+  options: Partial<TextServerOptions>,
+  use: (running: Running) => Promise<void>,
+): Promise<void> {
   const cache = new FakeCache({ maxKeyBytes: 64, maxValueBytes: 4 * 1024 * 1024 })
   const defaults = { maxClients: 10, clientMemory: clientMemory(), idleTimeoutMs: 0 }
   const gateway = new TextServer({
@@ -74,7 +77,11 @@ test('an HTTP client is disconnected after its first line', () =>
       assert.is(await client().send(`${line}\r\nSET a 1\r\n`).rest(), 'ERROR: This is not an HTTP server\n')
     }
     const plain = client()
-    assert.equal(await plain.send('GET a\nSET a is HTTP/1.1\nGET a\n').lines(3), ['ERROR: Key not found', 'OK', 'is HTTP/1.1'])
+    assert.equal(await plain.send('GET a\nSET a is HTTP/1.1\nGET a\n').lines(3), [
+      'ERROR: Key not found',
+      'OK',
+      'is HTTP/1.1',
+    ])
   }))
 
 test('a line over the limit is rejected once, and the next one is served', () =>

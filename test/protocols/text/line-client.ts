@@ -69,7 +69,9 @@ export class LineClient {
     }
     clearTimeout(timer)
     if (!condition())
-      throw new Error(`the connection ended (${this.ended}) before what was waited for; received: ${this.text.slice(0, 200)}`)
+      throw new Error(
+        `the connection ended (${this.ended}) before what was waited for; received: ${this.text.slice(0, 200)}`,
+      )
   }
 
   close(): void {

@@ -51,7 +51,8 @@ for (const [input, lines, partial] of TABLE) {
     const bytes = Buffer.from(input, 'latin1')
     assert.equal(readAll([bytes]), { lines, partial })
     assert.equal(readAll([...bytes].map((byte) => Buffer.from([byte]))), { lines, partial })
-    for (let at = 1; at < bytes.length; at++) assert.equal(readAll([bytes.subarray(0, at), bytes.subarray(at)]), { lines, partial })
+    for (let at = 1; at < bytes.length; at++)
+      assert.equal(readAll([bytes.subarray(0, at), bytes.subarray(at)]), { lines, partial })
   })
 }
 

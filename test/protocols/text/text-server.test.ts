@@ -205,7 +205,9 @@ test('the server works with a real cache, including limits of keys and values', 
     idleTimeoutMs: 0,
   })
   const client = new LineClient(await gateway.listen('127.0.0.1', 0))
-  client.send(`SET 123456789 v\nSET 12345678 ${'v'.repeat(17)}\nKEYS\nSET 12345678 ${'\\n'.repeat(16)}\nGET 12345678\nKEYS\nFLUSH\nKEYS\n`)
+  client.send(
+    `SET 123456789 v\nSET 12345678 ${'v'.repeat(17)}\nKEYS\nSET 12345678 ${'\\n'.repeat(16)}\nGET 12345678\nKEYS\nFLUSH\nKEYS\n`,
+  )
   const lines = await client.lines(8)
   assert.match(lines[0] ?? '', /^ERROR: /)
   assert.match(lines[1] ?? '', /^ERROR: /)

@@ -85,7 +85,9 @@ test('a change is reported here and to each observer, with its database and even
   scene.owners = []
   const sent: string[] = []
   assert.not(scene.changes.isObserved)
-  scene.changes.setObservers([{ writeChange: (changed: Entry | null, event) => sent.push(`${changed?.keyBytes()} ${event}`) }])
+  scene.changes.setObservers([
+    { writeChange: (changed: Entry | null, event) => sent.push(`${changed?.keyBytes()} ${event}`) },
+  ])
   assert.ok(scene.changes.isObserved)
   scene.changes.report(entry('a', 'v', 1), EVENT_APPEND)
   scene.listen()
@@ -125,7 +127,9 @@ test('an invalidated prefix is reported with its database, here and to each obse
   scene.listen()
   scene.pass(50)
   const sent: string[] = []
-  scene.changes.setObservers([{ writeChange: (changed: Entry | null, event) => sent.push(`${changed?.keyBytes()} ${event}`) }])
+  scene.changes.setObservers([
+    { writeChange: (changed: Entry | null, event) => sent.push(`${changed?.keyBytes()} ${event}`) },
+  ])
   const prefix = storedKey(2, Buffer.from('user:'))
   scene.changes.reportInvalidation({ scope: 'prefix', prefix, ms: 1, counter: 0 })
   assert.equal(sent, [`${prefix} ${EVENT_INVALIDATED}`])
@@ -139,7 +143,8 @@ test('an owner change, a flush or a gap causes a reset', () => {
   scene.pass(50)
   scene.table.ownerVersion++
   assert.equal(scene.pass(200), ['reset'])
-  for (let database = 0; database < 16; database++) scene.changes.reportInvalidation({ scope: 'database', database, ms: 1, counter: 0 })
+  for (let database = 0; database < 16; database++)
+    scene.changes.reportInvalidation({ scope: 'database', database, ms: 1, counter: 0 })
   assert.equal(scene.pass(200), ['reset'], 'once in a turn')
   scene.receive('', 0)
   assert.equal(scene.pass(200), ['reset'])

@@ -29,7 +29,9 @@ const test = suite('replication messages')
 
 const malformed = (error: Error): boolean => error instanceof MalformedError
 
-const slotSets = fc.uniqueArray(fc.integer({ min: 0, max: SLOT_COUNT - 1 }), { maxLength: 40 }).map((slots) => SlotSet.of(slots))
+const slotSets = fc
+  .uniqueArray(fc.integer({ min: 0, max: SLOT_COUNT - 1 }), { maxLength: 40 })
+  .map((slots) => SlotSet.of(slots))
 
 const terms: fc.Arbitrary<Term> = fc.record(
   {
@@ -93,7 +95,9 @@ test('a routing table survives a round trip', () => {
 
 test('a routing table with a separate term for every slot survives a round trip', () => {
   const primaries = new Map(Array.from({ length: SLOT_COUNT }, (_, slot) => [term('me', slot), SlotSet.of([slot])]))
-  const back = decodeTable(encodeTable({ version: 1, primaryVersion: 2, rules: [], complete: SlotSet.all(), primaries }))
+  const back = decodeTable(
+    encodeTable({ version: 1, primaryVersion: 2, rules: [], complete: SlotSet.all(), primaries }),
+  )
   assert.is(back.primaries.size, SLOT_COUNT)
   assert.is(back.complete.size, SLOT_COUNT)
   assert.equal(plain(back.primaries), plain(primaries))
@@ -136,7 +140,12 @@ test('slot statuses survive a round trip, however they are grouped', () => {
 })
 
 test('statuses that differ in only one field are not grouped', () => {
-  const base: SlotStatus = { term: term('a', 5), copy: COPY_IN_SYNC, position: { ms: 9, counter: 1 }, watermark: ZERO_STAMP }
+  const base: SlotStatus = {
+    term: term('a', 5),
+    copy: COPY_IN_SYNC,
+    position: { ms: 9, counter: 1 },
+    watermark: ZERO_STAMP,
+  }
   const few: readonly SlotStatus[] = [
     base,
     { ...base, copy: COPY_PARTIAL },
@@ -157,7 +166,12 @@ test('statuses that differ in only one field are not grouped', () => {
 })
 
 test('slots with equal statuses form one group', () => {
-  const status: SlotStatus = { term: term('a', 5), copy: COPY_IN_SYNC, position: { ms: 9, counter: 1 }, watermark: ZERO_STAMP }
+  const status: SlotStatus = {
+    term: term('a', 5),
+    copy: COPY_IN_SYNC,
+    position: { ms: 9, counter: 1 },
+    watermark: ZERO_STAMP,
+  }
   const body = encodeSlotStatus(SlotSet.all(), () => ({ ...status }))
   assert.ok(body.length < 2200, `${body.length} bytes`)
   assert.is(decodeSlotStatus(body).size, SLOT_COUNT)
@@ -179,7 +193,12 @@ test('bytes that a later version appends are ignored', () => {
 })
 
 test('a message that is truncated at any byte is malformed', () => {
-  const status: SlotStatus = { term: term('a', 5), copy: COPY_IN_SYNC, position: { ms: 9, counter: 1 }, watermark: ZERO_STAMP }
+  const status: SlotStatus = {
+    term: term('a', 5),
+    copy: COPY_IN_SYNC,
+    position: { ms: 9, counter: 1 },
+    watermark: ZERO_STAMP,
+  }
   const slots = SlotSet.of([1, 2, 3])
   const table = encodeTable({
     version: 1,
@@ -196,7 +215,8 @@ test('a message that is truncated at any byte is malformed', () => {
   ]
   for (const [encoded, decode, ...earlier] of cases) {
     for (let length = 0; length < encoded.length; length++)
-      if (!earlier.includes(length)) assert.throws(() => decode(encoded.subarray(0, length)), malformed, `${length} bytes`)
+      if (!earlier.includes(length))
+        assert.throws(() => decode(encoded.subarray(0, length)), malformed, `${length} bytes`)
     for (const length of earlier) assert.not.throws(() => decode(encoded.subarray(0, length)))
   }
 })

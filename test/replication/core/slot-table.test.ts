@@ -116,7 +116,13 @@ test('only a higher term is adopted', () => {
 
 /** Name, known term, new term, processes that have ended, whether the new term is adopted. */
 const GONE: readonly (readonly [string, Term, Term, readonly string[], boolean])[] = [
-  ['the minority term of a live member replaces the quorum term of a dead one', term('a', 10), term('b', 15, false), ['a/1'], true],
+  [
+    'the minority term of a live member replaces the quorum term of a dead one',
+    term('a', 10),
+    term('b', 15, false),
+    ['a/1'],
+    true,
+  ],
   [
     'an earlier term of a live member does not replace a later term of a dead one, whose writes it lacks',
     term('a', 10),
@@ -124,7 +130,13 @@ const GONE: readonly (readonly [string, Term, Term, readonly string[], boolean])
     ['a/1'],
     false,
   ],
-  ['the quorum term of a live member replaces a later minority term of a dead one', term('a', 10, false), term('b', 5), ['a/1'], true],
+  [
+    'the quorum term of a live member replaces a later minority term of a dead one',
+    term('a', 10, false),
+    term('b', 5),
+    ['a/1'],
+    true,
+  ],
   ['a higher term of a dead member does not depose a live one', term('a', 10), term('b', 20), ['b/1'], false],
   [
     'the quorum term of a dead member does not replace the minority term of a live one',
@@ -135,8 +147,20 @@ const GONE: readonly (readonly [string, Term, Term, readonly string[], boolean])
   ],
   ['between two dead members, a higher term is adopted', term('a', 10), term('b', 20), ['a/1', 'b/1'], true],
   ['between two dead members, a lower term is not adopted', term('a', 10), term('b', 5), ['a/1', 'b/1'], false],
-  ['an owner is not dead because an earlier process with its name has ended', term('a', 10, true, 2), term('b', 5), ['a/1'], false],
-  ['a restarted member replaces the term of its earlier process', term('a', 10, true, 1), term('a', 15, false, 2), ['a/1'], true],
+  [
+    'an owner is not dead because an earlier process with its name has ended',
+    term('a', 10, true, 2),
+    term('b', 5),
+    ['a/1'],
+    false,
+  ],
+  [
+    'a restarted member replaces the term of its earlier process',
+    term('a', 10, true, 1),
+    term('a', 15, false, 2),
+    ['a/1'],
+    true,
+  ],
   ['the same term of a dead member changes nothing', term('a', 10), term('a', 10), ['a/1'], false],
 ]
 

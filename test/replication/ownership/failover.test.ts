@@ -115,7 +115,9 @@ function later(): { readonly ms: number; readonly counter: number } {
   return { ms: 9, counter: 0 }
 }
 
-function present(...names: string[]): { readonly name: string; readonly generation: number; readonly leaving: boolean }[] {
+function present(
+  ...names: string[]
+): { readonly name: string; readonly generation: number; readonly leaving: boolean }[] {
   return names.map((name) => ({ ...peer(name), leaving: false }))
 }
 

@@ -10,7 +10,12 @@ import { peer, term } from '../fakes.ts'
 const test = suite('lost slots')
 
 test('slots are found once, and only when the same process of their last owner is back', () => {
-  const table = new SlotTable({ isGone: () => false, routesChanged: () => {}, publicationChanged: () => {}, onDeposed: () => {} })
+  const table = new SlotTable({
+    isGone: () => false,
+    routesChanged: () => {},
+    publicationChanged: () => {},
+    onDeposed: () => {},
+  })
   const slots = new LostSlots({ logger: SILENT, table })
   table.adopt(1, term('one', 1))
   table.adopt(2, term('one', 2))

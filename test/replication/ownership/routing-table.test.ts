@@ -54,9 +54,19 @@ class Scene {
       },
       routesChangedSoon: () => {},
       tablePublished: () => {},
-      table: new SlotTable({ isGone: () => false, routesChanged: () => {}, publicationChanged: () => {}, onDeposed: () => {} }),
+      table: new SlotTable({
+        isGone: () => false,
+        routesChanged: () => {},
+        publicationChanged: () => {},
+        onDeposed: () => {},
+      }),
       view: () =>
-        new ClusterView({ ringNames: [], present: this.present ? [{ ...OTHER, leaving: false }] : [], confirmedGone: [], replicas: 1 }),
+        new ClusterView({
+          ringNames: [],
+          present: this.present ? [{ ...OTHER, leaving: false }] : [],
+          confirmedGone: [],
+          replicas: 1,
+        }),
     }
     this.broadcast = new RoutingTableBroadcast(context as unknown as Context, { onOwnerHeard: () => {} })
   }

@@ -50,7 +50,12 @@ class Member {
   readonly hybrid: HybridClock
   readonly replicas: Replicas
   readonly transfer: OwnershipTransfer
-  readonly table = new SlotTable({ isGone: () => false, routesChanged: () => {}, publicationChanged: () => {}, onDeposed: () => {} })
+  readonly table = new SlotTable({
+    isGone: () => false,
+    routesChanged: () => {},
+    publicationChanged: () => {},
+    onDeposed: () => {},
+  })
   view = new ClusterView({ ringNames: ['a', 'b'], present: [], confirmedGone: [], replicas: 1 })
   leaving = false
   /** The slots that the member took in a transfer, as it would publish them. */
@@ -128,7 +133,8 @@ class Member {
         session.statusChanged()
       },
       transfer: (session, number, under, slots) => {
-        const taken = under.name === this.name ? this.transfer.acceptTransfer(session.peer, number, this.#clock.now()) : null
+        const taken =
+          under.name === this.name ? this.transfer.acceptTransfer(session.peer, number, this.#clock.now()) : null
         for (const slot of slots) {
           if (!this.#covered.has(slot) || !table.adopt(slot, under)) continue
           if (taken === null) table.markInSync(slot, under)
@@ -204,7 +210,8 @@ class Scene {
 
   announce(): void {
     if (!this.announces) return
-    for (const { slot, under } of this.b.announced.slice(this.#announced)) this.a.transfer.onTaken(SlotSet.of([slot]), under)
+    for (const { slot, under } of this.b.announced.slice(this.#announced))
+      this.a.transfer.onTaken(SlotSet.of([slot]), under)
     this.#announced = this.b.announced.length
   }
 
@@ -212,7 +219,12 @@ class Scene {
   owning(slots: readonly number[], under: Term = term('a', this.a.hybrid.next().ms)): this {
     for (const slot of slots) this.a.table.take(slot, under)
     this.a.replicas.markDirty()
-    this.clock.runUntilTrue(() => slots.every((slot) => this.sender.inSync(slot, this.clock.now())), 3000, 'b to be in sync', 1)
+    this.clock.runUntilTrue(
+      () => slots.every((slot) => this.sender.inSync(slot, this.clock.now())),
+      3000,
+      'b to be in sync',
+      1,
+    )
     return this
   }
 
@@ -475,7 +487,11 @@ test('a transfer record is accepted only within a second of the offer', () => {
     const scene = new Scene().owning(OF_A)
     const askedMs = scene.clock.now()
     const { number } = offer(scene, SlotSet.of(OF_A))
-    assert.is(scene.b.transfer.acceptTransfer(peer('a'), number, askedMs + afterMs + 2) !== null, accepted, `after ${afterMs} ms`)
+    assert.is(
+      scene.b.transfer.acceptTransfer(peer('a'), number, askedMs + afterMs + 2) !== null,
+      accepted,
+      `after ${afterMs} ms`,
+    )
   }
 })
 

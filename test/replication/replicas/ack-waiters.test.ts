@@ -8,7 +8,13 @@ import { HybridClock } from '../../../src/model/hybrid-clock.ts'
 import { SlotSet } from '../../../src/model/slot-set.ts'
 import { AckWaiters } from '../../../src/replication/replicas/ack-waiters.ts'
 import { ReplicationReceiver } from '../../../src/replication/stream/receiver.ts'
-import { IN_SYNC, NOT_REPLICATED, type ReplicaState, ReplicationSender, STREAMING } from '../../../src/replication/stream/sender.ts'
+import {
+  IN_SYNC,
+  NOT_REPLICATED,
+  type ReplicaState,
+  ReplicationSender,
+  STREAMING,
+} from '../../../src/replication/stream/sender.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { entry, FakeLink, peer, Recorder } from '../fakes.ts'
 
@@ -242,7 +248,11 @@ test('when the last replica leaves, the waiters fail immediately', () => {
   const all = primary.await(true)
   for (const { sender } of primary.replicas) sender.close()
   assert.equal([one.results, all.results], [[false], [false]])
-  assert.equal([primary.await(false).results, primary.await(true).results], [[false], [false]], 'later waiters fail too')
+  assert.equal(
+    [primary.await(false).results, primary.await(true).results],
+    [[false], [false]],
+    'later waiters fail too',
+  )
 })
 
 test('if the stream of a replica is reset, `all` fails, and another replica can still confirm', () => {

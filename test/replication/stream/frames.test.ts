@@ -82,8 +82,13 @@ for (const [expected, write] of FRAMES) {
       if (length === MESSAGE_HEADER_BYTES || length === encoded.length - PROGRESS_BYTES) continue
       const recorder = new Recorder()
       const session = new ReplicationReceiver(peer('p'), new FakeClock(), recorder)
-      assert.throws(() => session.received(encoded.subarray(0, length)), malformed, `${length} of ${encoded.length} bytes`)
-      if (length < encoded.length - PROGRESS_BYTES) assert.equal(recorder.events, length < MESSAGE_HEADER_BYTES ? [] : ['gap'])
+      assert.throws(
+        () => session.received(encoded.subarray(0, length)),
+        malformed,
+        `${length} of ${encoded.length} bytes`,
+      )
+      if (length < encoded.length - PROGRESS_BYTES)
+        assert.equal(recorder.events, length < MESSAGE_HEADER_BYTES ? [] : ['gap'])
       else assert.is(recorder.events.at(-1), 'gap')
     }
   })
@@ -199,7 +204,9 @@ test('finish gives the message and leaves an empty writer', () => {
 })
 
 test('an acknowledgement survives a round trip, with or without a status', () => {
-  const slotSets = fc.uniqueArray(fc.integer({ min: 0, max: 16_383 }), { maxLength: 50 }).map((slots) => SlotSet.of(slots))
+  const slotSets = fc
+    .uniqueArray(fc.integer({ min: 0, max: 16_383 }), { maxLength: 50 })
+    .map((slots) => SlotSet.of(slots))
   const acks: fc.Arbitrary<StreamAck> = fc.record(
     {
       epoch: fc.integer({ min: 0, max: 0xffffffff }),

@@ -9,9 +9,22 @@ import { SeededRandom } from '../../../src/lib/random.ts'
 import { HybridClock } from '../../../src/model/hybrid-clock.ts'
 import { SlotSet } from '../../../src/model/slot-set.ts'
 import { compareStamps } from '../../../src/model/version.ts'
-import { decodeAck, encodeAck, FrameWriter, heartbeat, MESSAGE_HEADER_BYTES } from '../../../src/replication/stream/frames.ts'
+import {
+  decodeAck,
+  encodeAck,
+  FrameWriter,
+  heartbeat,
+  MESSAGE_HEADER_BYTES,
+} from '../../../src/replication/stream/frames.ts'
 import { ReplicationReceiver } from '../../../src/replication/stream/receiver.ts'
-import { COMPARING, IN_SYNC, NOT_REPLICATED, ReplicationSender, SNAPSHOT_SENT, STREAMING } from '../../../src/replication/stream/sender.ts'
+import {
+  COMPARING,
+  IN_SYNC,
+  NOT_REPLICATED,
+  ReplicationSender,
+  SNAPSHOT_SENT,
+  STREAMING,
+} from '../../../src/replication/stream/sender.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { DELAY_MS, entry, FakeLink, peer, Recorder, term } from '../fakes.ts'
 
@@ -69,7 +82,9 @@ class Session {
 
   /** The keys of the entries that arrived. */
   get keys(): string[] {
-    return this.recorder.events.filter((line) => line.startsWith('entry')).map((line) => /^entry (.*?)=/.exec(line)?.[1] as string)
+    return this.recorder.events
+      .filter((line) => line.startsWith('entry'))
+      .map((line) => /^entry (.*?)=/.exec(line)?.[1] as string)
   }
 }
 
@@ -153,7 +168,9 @@ test('nothing is sent on a link until the replica has reported its position', ()
   session.clock.advance(100)
   assert.not(session.sender.isOpen)
   assert.is(session.out.sent.length, 0)
-  session.sender.received(encodeAck({ epoch: 0, sequence: 0, sentMs: 0, status: { complete: new SlotSet(), otherPrimary: new SlotSet() } }))
+  session.sender.received(
+    encodeAck({ epoch: 0, sequence: 0, sentMs: 0, status: { complete: new SlotSet(), otherPrimary: new SlotSet() } }),
+  )
   assert.ok(session.sender.isOpen)
   assert.is(session.out.sent.length, 2)
 })
@@ -331,7 +348,12 @@ test('the status of an earlier epoch is ignored', () => {
   session.sender.noteStateFrame(SlotSet.of([5]))
   session.sender.opened(new FakeLink(session.clock, peer('replica')))
   session.sender.received(
-    encodeAck({ epoch: 1, sequence: 1000, sentMs: 0, status: { complete: SlotSet.of([5]), otherPrimary: new SlotSet() } }),
+    encodeAck({
+      epoch: 1,
+      sequence: 1000,
+      sentMs: 0,
+      status: { complete: SlotSet.of([5]), otherPrimary: new SlotSet() },
+    }),
   )
   assert.is(session.sender.state(5), STREAMING)
   assert.not(session.sender.hasReadStateFrame(5))
@@ -409,7 +431,10 @@ test('a heartbeat first sends the frames of the turn, because its stamp covers t
   session.sender.sendHeartbeat()
   assert.is(link.sent.length, sentBefore + 2)
   session.receivers.received(link.sent.at(-1) as Buffer)
-  assert.ok(compareStamps(session.receivers.position, { ms, counter }) < 0, 'the heartbeat alone does not advance the position')
+  assert.ok(
+    compareStamps(session.receivers.position, { ms, counter }) < 0,
+    'the heartbeat alone does not advance the position',
+  )
   link.release()
   session.clock.advance(10)
   assert.equal(session.keys, ['a', 'b'])

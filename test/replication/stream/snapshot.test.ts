@@ -157,7 +157,8 @@ test('entries that change during the snapshot of their slot are sent at least on
   copying.send(slot)
   copying.clock.advance(0.5)
   for (let i = 0; i < 2000; i += 2) copying.from.apply(entry(`{x}${i}`, 'new', 10_000), 0)
-  for (let i = 1; i < 200; i += 2) copying.from.drop(Buffer.from(`{x}${i}`), 0, `{x}${i}`.length, { ms: i + 1, counter: 0, writer: 'a' })
+  for (let i = 1; i < 200; i += 2)
+    copying.from.drop(Buffer.from(`{x}${i}`), 0, `{x}${i}`.length, { ms: i + 1, counter: 0, writer: 'a' })
   copying.clock.advance(100)
   assert.equal(copying.done, [`${slot} true`])
   const keys = new Set(copying.arrived.map((line) => line.split(' ')[1]))
@@ -301,7 +302,11 @@ test('a refusal for lack of memory is reported only to the job of that slot, aft
   copying.sender.opened(link)
   const results: string[] = []
   const request = (slot: number): void =>
-    copying.sender.send({ slot, since: ZERO_STAMP, done: (delivered, refused) => results.push(`${slot} ${delivered} ${refused}`) })
+    copying.sender.send({
+      slot,
+      since: ZERO_STAMP,
+      done: (delivered, refused) => results.push(`${slot} ${delivered} ${refused}`),
+    })
   const [long, short] = [copying.fill('long', 600, KIB), copying.fill('short', 1)]
   request(long)
   request(short)
@@ -359,7 +364,9 @@ test('unknown bytes at the end of an entry are ignored, and the next entry is re
   const keys: string[] = []
   const longer = Buffer.concat([encoded(entry('one', 'v', 1)), Buffer.from('from tomorrow')])
   assert.is(
-    readSnapshotMessage(message(longer, encoded(entry('two', 'v', 2))), (read, slot) => keys.push(`${slot} ${read.keyBytes()}`)),
+    readSnapshotMessage(message(longer, encoded(entry('two', 'v', 2))), (read, slot) =>
+      keys.push(`${slot} ${read.keyBytes()}`),
+    ),
     9,
   )
   assert.equal(keys, ['5 one', '5 two'])

@@ -18,7 +18,12 @@ const NAMES = ['me', 'other']
 class Scene {
   readonly clock = new FakeClock()
   readonly network = new FakeNetwork(this.clock)
-  readonly table = new SlotTable({ isGone: () => false, routesChanged: () => {}, publicationChanged: () => {}, onDeposed: () => {} })
+  readonly table = new SlotTable({
+    isGone: () => false,
+    routesChanged: () => {},
+    publicationChanged: () => {},
+    onDeposed: () => {},
+  })
   readonly failoverFetch: FailoverFetch
   /** The slots in the order in which they were sent. */
   readonly sent: number[] = []
@@ -91,7 +96,12 @@ test('a fetch that takes longer than the call timeout completes, and few slots a
 test('a fetch completes even if a single slot takes longer than the call timeout', () => {
   const scene = new Scene((slot) => (slot === 3 ? 35_000 : 1))
   scene.takeOver(slotsTo(10))
-  scene.clock.runUntilTrue(() => !scene.failoverFetch.isFetching && scene.table.isPrimary(3), 600_000, 'the fetch to complete', 1000)
+  scene.clock.runUntilTrue(
+    () => !scene.failoverFetch.isFetching && scene.table.isPrimary(3),
+    600_000,
+    'the fetch to complete',
+    1000,
+  )
   assert.ok(scene.sent.length < 100, `${scene.sent.length} slots sent`)
 })
 

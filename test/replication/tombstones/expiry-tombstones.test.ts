@@ -31,9 +31,21 @@ class Scene {
       confirmedGone: [],
       replicas: 1,
     })
-    const table = new SlotTable({ isGone: () => false, routesChanged: () => {}, publicationChanged: () => {}, onDeposed: () => {} })
+    const table = new SlotTable({
+      isGone: () => false,
+      routesChanged: () => {},
+      publicationChanged: () => {},
+      onDeposed: () => {},
+    })
     table.take(SLOT, term('me', 1))
-    const context = contextOf({ self: () => peer('me'), clock: this.clock, hybrid: this.hybrid, calls, table, view: () => view })
+    const context = contextOf({
+      self: () => peer('me'),
+      clock: this.clock,
+      hybrid: this.hybrid,
+      calls,
+      table,
+      view: () => view,
+    })
     const replicas = {
       inSyncForMs: () => this.clock.now(),
       allAcknowledgedSince: () => true,
@@ -50,7 +62,8 @@ class Scene {
 
   /** Advances the time, with one review a second. */
   pass(ms: number): void {
-    for (let end = this.clock.now() + ms; this.clock.now() < end; this.clock.advance(1000)) this.expiryTombstones.review(this.clock.now())
+    for (let end = this.clock.now() + ms; this.clock.now() < end; this.clock.advance(1000))
+      this.expiryTombstones.review(this.clock.now())
   }
 
   /**

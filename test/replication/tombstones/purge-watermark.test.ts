@@ -25,7 +25,12 @@ class Scene {
   readonly clock = new FakeClock()
   readonly hybrid = new HybridClock(this.clock)
   readonly store = newStore()
-  readonly table = new SlotTable({ isGone: () => false, routesChanged: () => {}, publicationChanged: () => {}, onDeposed: () => {} })
+  readonly table = new SlotTable({
+    isGone: () => false,
+    routesChanged: () => {},
+    publicationChanged: () => {},
+    onDeposed: () => {},
+  })
   readonly known = new WatermarkTable()
   readonly watermarks: PurgeWatermarks
   /** The replica, and the time of its last acknowledgement. */
@@ -186,7 +191,10 @@ test('an old invalidation rule becomes the purge watermark of all slots, where t
   assert.is([...scene.store.rules].length, 1, 'most members may not have it')
   scene.present = ['me', 'other']
   scene.review(1, true)
-  assert.equal([[...scene.store.rules], scene.known.of(SLOT), scene.known.of(0)], [[], { ms, counter: 0 }, { ms, counter: 0 }])
+  assert.equal(
+    [[...scene.store.rules], scene.known.of(SLOT), scene.known.of(0)],
+    [[], { ms, counter: 0 }, { ms, counter: 0 }],
+  )
 })
 
 test('an old rule from the disk does not make a member discard the other entries from there', () => {

@@ -115,7 +115,8 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
   faults.begin()
   run.clock.advance(plan.chaosMs)
   faults.heal()
-  if (!within(MOVES_MS, () => faults.settled, 100)) verdict.broken('members converge', `a planned change does not end\n${run.describe()}`)
+  if (!within(MOVES_MS, () => faults.settled, 100))
+    verdict.broken('members converge', `a planned change does not end\n${run.describe()}`)
   run.clock.advance(AFTER_HEAL_MS)
   clients.stop()
   fleeting.stop()
@@ -128,7 +129,8 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
   const evicting = plan.kind === 'pressure'
   // All members may agree during a transfer: the target has taken the slots, and the former owner
   // does not know yet (seed 79).
-  const moving = (): boolean => [...run.instances.values()].some(({ node }) => node.stats().replication.migratingSlots > 0)
+  const moving = (): boolean =>
+    [...run.instances.values()].some(({ node }) => node.stats().replication.migratingSlots > 0)
   const agreed = (): boolean =>
     clients.underWay === 0 &&
     transfers.idle &&
@@ -193,7 +195,8 @@ function minoritySlots(instances: Instances): number {
   let count = 0
   for (const { node } of instances) {
     const { replication } = node.internals
-    for (let slot = 0; slot < SLOT_COUNT; slot++) if (replication.isPrimary(slot) && replication.term(slot)?.hasQuorum === false) count++
+    for (let slot = 0; slot < SLOT_COUNT; slot++)
+      if (replication.isPrimary(slot) && replication.term(slot)?.hasQuorum === false) count++
   }
   return count
 }

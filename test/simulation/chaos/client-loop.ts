@@ -56,7 +56,8 @@ export class ClientLoop {
   ): void {
     const { clock, instances, network } = this.#cluster
     const candidates = [...instances.values()].filter(({ accepting, node }) => accepting && node.ready().ok)
-    const instance = candidates.find((one) => one === preferred) ?? candidates[Math.floor(this.#random.next() * candidates.length)]
+    const instance =
+      candidates.find((one) => one === preferred) ?? candidates[Math.floor(this.#random.next() * candidates.length)]
     if (instance === undefined) {
       this.later()
       done(null, null)

@@ -7,7 +7,14 @@
  * writes ascending numbers and sometimes deletes it. A doomed key is written and then deleted, both
  * with `ack=replica`. Counters are incremented by all clients.
  */
-import { ACK_ALL, ACK_LOCAL, ACK_REPLICA, type AckMode, OPERATION_INCREMENT, type Operation } from '../../../src/cache/operation.ts'
+import {
+  ACK_ALL,
+  ACK_LOCAL,
+  ACK_REPLICA,
+  type AckMode,
+  OPERATION_INCREMENT,
+  type Operation,
+} from '../../../src/cache/operation.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { sameTerm } from '../../../src/placement/index.ts'
 import type { Cluster, Instance } from '../../support/cluster.ts'
@@ -85,7 +92,11 @@ export class Clients {
   readonly #plan: Plan
   readonly #trace: Trace
   readonly #verdict: Verdict
-  readonly #counters: Counter[] = Array.from({ length: COUNTERS }, (_, i) => ({ key: `counter-${i}`, acknowledged: 0, possible: 0 }))
+  readonly #counters: Counter[] = Array.from({ length: COUNTERS }, (_, i) => ({
+    key: `counter-${i}`,
+    acknowledged: 0,
+    possible: 0,
+  }))
   #writing = false
 
   constructor(cluster: Cluster, plan: Plan, trace: Trace, verdict: Verdict) {
@@ -143,7 +154,8 @@ export class Clients {
     const ack = flawless && random.next() < 0.5 ? ACK_LOCAL : ACK_REPLICA
     if (this.#plan.kind === 'pressure' && draw < 0.5)
       this.#write(this.#history(`filler-${this.histories.length}`, 'filler'), FILLER, ACK_LOCAL, next)
-    else if (draw < 0.25) this.#write(this.#history(`once-${this.histories.length}`, 'once'), `${random.next()}`, ack, next)
+    else if (draw < 0.25)
+      this.#write(this.#history(`once-${this.histories.length}`, 'once'), `${random.next()}`, ack, next)
     else if (draw < 0.5) this.#writeRegister(register, next)
     else if (draw < 0.65) this.#increment(next)
     else if (draw < 0.8) this.#doom(next)
@@ -193,11 +205,16 @@ export class Clients {
   #increment(next: () => void): void {
     const counter = this.#counters[Math.floor(this.#cluster.random.next() * COUNTERS)] as Counter
     counter.possible++
-    this.#ask('increment', operationOf(OPERATION_INCREMENT, counter.key, '1', { ack: ACK_REPLICA }), null, ({ fate }) => {
-      if (fate === 'acknowledged') counter.acknowledged++
-      if (fate === 'refused') counter.possible--
-      next()
-    })
+    this.#ask(
+      'increment',
+      operationOf(OPERATION_INCREMENT, counter.key, '1', { ack: ACK_REPLICA }),
+      null,
+      ({ fate }) => {
+        if (fate === 'acknowledged') counter.acknowledged++
+        if (fate === 'refused') counter.possible--
+        next()
+      },
+    )
   }
 
   #read(next: () => void): void {
@@ -211,7 +228,10 @@ export class Clients {
       }
       if (!this.#plan.strict.flawless || promised === -1) return
       if (!history.steps.slice(promised).some((step) => step.value === value)) {
-        this.#verdict.broken('planned changes lose nothing', `a read of ${history.key} answers ${value}: ${storyOf(history)}`)
+        this.#verdict.broken(
+          'planned changes lose nothing',
+          `a read of ${history.key} answers ${value}: ${storyOf(history)}`,
+        )
       }
     })
   }
@@ -229,7 +249,9 @@ export class Clients {
     const last = steps.findLastIndex((step) => step.fate === 'acknowledged' && step.ack >= durable)
     if (last === -1) return
     // A write without a response may be executed at any later time.
-    const fine = steps.some((step, i) => step.value === value && (i >= last ? step.fate !== 'refused' : step.fate === 'unknown'))
+    const fine = steps.some(
+      (step, i) => step.value === value && (i >= last ? step.fate !== 'refused' : step.fate === 'unknown'),
+    )
     if (fine) return
     if (flawless) {
       this.#verdict.broken('planned changes lose nothing', `${key} has ${story()}`)
@@ -240,7 +262,8 @@ export class Clients {
     else if (value !== undefined && steps[last]?.idle)
       this.#verdict.broken('deletions of missing keys are confirmed', `${key} has ${story()}`)
     else if (history.shaken) this.#verdict.broken('ack=replica survives partition and crash', `${key} has ${story()}`)
-    else if (value !== undefined && kind === 'doomed') this.#verdict.broken('deleted stays deleted', `${key} has ${story()}`)
+    else if (value !== undefined && kind === 'doomed')
+      this.#verdict.broken('deleted stays deleted', `${key} has ${story()}`)
     else this.#verdict.broken('ack=replica survives', `${key} has ${story()}`)
   }
 
@@ -281,7 +304,9 @@ export class Clients {
       timer.cancel()
       this.underWay--
       this.answers.set(said, (this.answers.get(said) ?? 0) + 1)
-      this.#trace.effect(`${instance.name} answers ${what} of ${operation.keyBytes()} with ${said} ${answer.value?.slice(0, 20) ?? ''}`)
+      this.#trace.effect(
+        `${instance.name} answers ${what} of ${operation.keyBytes()} with ${said} ${answer.value?.slice(0, 20) ?? ''}`,
+      )
       if (answer.fate !== 'acknowledged' && this.#plan.strict.flawless && !(said === 'NO_REPLICAS' && this.#isAlone()))
         this.#verdict.broken(
           said === 'NOT_CONFIRMED' ? 'planned changes keep replicas' : 'planned changes lose nothing',
@@ -324,7 +349,10 @@ export class Clients {
       if (term === null || !replication.isPrimary(slot)) return false
       // A primary with a minority term counts until it learns that it is deposed. Its replicas may
       // have acknowledged writes and then learned it first.
-      return !term.hasQuorum || instances.some((other) => other !== instance && sameTerm(other.node.internals.replication.term(slot), term))
+      return (
+        !term.hasQuorum ||
+        instances.some((other) => other !== instance && sameTerm(other.node.internals.replication.term(slot), term))
+      )
     })
     return sides.length > 1
   }
@@ -336,8 +364,9 @@ export class Clients {
 
   #executors(slot: number): number {
     // A call to a paused member would make it notice the pause too early.
-    return [...this.#cluster.instances.values()].filter(({ clock, node }) => !clock.paused && node.internals.replication.executes(slot))
-      .length
+    return [...this.#cluster.instances.values()].filter(
+      ({ clock, node }) => !clock.paused && node.internals.replication.executes(slot),
+    ).length
   }
 
   /**
@@ -345,7 +374,9 @@ export class Clients {
    * answered after it.
    */
   #haveMet(slot: number): boolean {
-    const [first, ...others] = [...this.#cluster.instances.values()].map(({ node }) => node.internals.replication.term(slot))
+    const [first, ...others] = [...this.#cluster.instances.values()].map(({ node }) =>
+      node.internals.replication.term(slot),
+    )
     return others.every((term) => sameTerm(term, first ?? null))
   }
 

@@ -95,13 +95,19 @@ export class Collections {
       const numbers = [...this.#runs.keys()].filter((number) => this.#runs[number]?.key === key)
       const fields = numbers.map((number) => Buffer.from(String(number)))
       this.#read(key, HASH_GET, fields, (found) => {
-        for (const [i, number] of numbers.entries()) this.#judgeRun(number, this.#runs[number] as Run, found[i] === null ? 0 : 1)
+        for (const [i, number] of numbers.entries())
+          this.#judgeRun(number, this.#runs[number] as Run, found[i] === null ? 0 : 1)
       })
     }
     this.#cluster.runUntil(() => this.idle, 2 * TIMEOUT_MS, 'the collections to be read')
   }
 
-  #read(key: string, code: number, strings: readonly Buffer[], judge: (found: readonly (string | null)[]) => void): void {
+  #read(
+    key: string,
+    code: number,
+    strings: readonly Buffer[],
+    judge: (found: readonly (string | null)[]) => void,
+  ): void {
     this.#ask(OPERATION_READ_COLLECTION, key, code, strings, (answer) => {
       if (answer === null || answer.error !== null)
         this.#parts.verdict.broken('members converge', `${key} cannot be read at rest: ${answer?.error?.message}`)
@@ -115,11 +121,16 @@ export class Collections {
     const isLost = count === 0 && fate === 'acknowledged' && deleted === null && !mayBeLost
     const isBack = count > 0 && deleted === 'acknowledged' && !mayBeLost
     if (count > 1 || (count > 0 && fate === 'refused') || isLost || isBack)
-      this.#parts.verdict.broken('collections keep changes', `${fate} run ${number} (deletion ${deleted}) is ${count} times in ${key}`)
+      this.#parts.verdict.broken(
+        'collections keep changes',
+        `${fate} run ${number} (deletion ${deleted}) is ${count} times in ${key}`,
+      )
   }
 
   #next(): void {
-    const own = this.#runs.findIndex(({ key, fate, deleted }) => HASHES.includes(key) && fate === 'acknowledged' && deleted === null)
+    const own = this.#runs.findIndex(
+      ({ key, fate, deleted }) => HASHES.includes(key) && fate === 'acknowledged' && deleted === null,
+    )
     if (own >= 0 && this.#random.next() < 0.2) {
       const run = this.#runs[own] as Run
       run.deleted = 'unknown'
@@ -129,7 +140,11 @@ export class Collections {
       return
     }
     const keys = [...LISTS, ...HASHES]
-    const run: Run = { key: keys[Math.floor(this.#random.next() * keys.length)] as string, fate: 'unknown', deleted: null }
+    const run: Run = {
+      key: keys[Math.floor(this.#random.next() * keys.length)] as string,
+      fate: 'unknown',
+      deleted: null,
+    }
     const number = Buffer.from(String(this.#runs.push(run) - 1))
     const isList = LISTS.includes(run.key)
     this.#write(run.key, isList ? LIST_PUSH_RIGHT : HASH_SET, isList ? [number] : [number, VALUE], (fate) => {
@@ -143,12 +158,21 @@ export class Collections {
       const fate = error === null ? 'acknowledged' : error?.row.touched === 'no' ? 'refused' : 'unknown'
       done(fate)
       if (this.#plan.strict.flawless && fate !== 'acknowledged' && error?.code !== 'NO_REPLICAS')
-        this.#parts.verdict.broken('planned changes lose nothing', `${strings[0]} in ${key}: ${error?.message ?? 'no response'}`)
+        this.#parts.verdict.broken(
+          'planned changes lose nothing',
+          `${strings[0]} in ${key}: ${error?.message ?? 'no response'}`,
+        )
     })
   }
 
   /** `done` gets `null` if no response arrived in time. */
-  #ask(operationCode: number, key: string, code: number, strings: readonly Buffer[], done: (answer: Answer | null) => void): void {
+  #ask(
+    operationCode: number,
+    key: string,
+    code: number,
+    strings: readonly Buffer[],
+    done: (answer: Answer | null) => void,
+  ): void {
     const command = Buffer.alloc(1 + strings.reduce((sum, { length }) => sum + stringBytes(length), 0), code)
     let at = 1
     for (const string of strings) at = putString(command, at, string, 0, string.length)
@@ -156,10 +180,14 @@ export class Collections {
       (instance, respond) => {
         const operation = new Operation().reset(operationCode).setKey(Buffer.from(key)).setValue(command)
         if (operationCode === OPERATION_WRITE_COLLECTION) operation.ack = ACK_REPLICA
-        instance.node.cache.execute(operation, (error, outcome) => respond({ error, strings: outcome === null ? [] : stringsOf(outcome) }))
+        instance.node.cache.execute(operation, (error, outcome) =>
+          respond({ error, strings: outcome === null ? [] : stringsOf(outcome) }),
+        )
       },
       (instance, answer) => {
-        this.#parts.trace.effect(`${instance?.name} answers ${strings[0]} in ${key} with ${answer?.error?.code ?? answer?.strings.length}`)
+        this.#parts.trace.effect(
+          `${instance?.name} answers ${strings[0]} in ${key} with ${answer?.error?.code ?? answer?.strings.length}`,
+        )
         // Nothing was sent if no member is ready.
         if (instance !== null) done(answer)
       },

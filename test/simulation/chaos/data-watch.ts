@@ -151,10 +151,13 @@ export class DataWatch {
         const waits = `${cache.queued} requests, ${replication.backlogBytes} bytes and ${replication.migratingSlots} slots`
         this.#verdict.broken('queues are bounded', `at rest ${waits} wait at ${name}`)
       }
-      if (node.internals.replication.hasLockedSlots) this.#verdict.broken('queues are bounded', `${name} has locked slots at rest`)
+      if (node.internals.replication.hasLockedSlots)
+        this.#verdict.broken('queues are bounded', `${name} has locked slots at rest`)
     }
-    if (network.stalledBytes > 0) this.#verdict.broken('queues are bounded', `at rest ${network.stalledBytes} bytes wait on streams`)
-    if (clock.pending > MAX_TIMERS * instances.size) this.#verdict.broken('queues are bounded', `${clock.pending} timers at rest`)
+    if (network.stalledBytes > 0)
+      this.#verdict.broken('queues are bounded', `at rest ${network.stalledBytes} bytes wait on streams`)
+    if (clock.pending > MAX_TIMERS * instances.size)
+      this.#verdict.broken('queues are bounded', `${clock.pending} timers at rest`)
     this.#compareContents()
   }
 
@@ -162,12 +165,14 @@ export class DataWatch {
     const { instances } = this.#cluster
     for (const instance of instances.values()) {
       const { cache, replication } = instance.node.stats()
-      if (cache.queued > MAX_QUEUED) this.#verdict.broken('queues are bounded', `${cache.queued} requests wait at ${instance.name}`)
+      if (cache.queued > MAX_QUEUED)
+        this.#verdict.broken('queues are bounded', `${cache.queued} requests wait at ${instance.name}`)
       if (replication.backlogBytes > MAX_BACKLOG_BYTES) {
         this.#verdict.broken('queues are bounded', `${replication.backlogBytes} bytes wait at ${instance.name}`)
       }
       const ready = instance.node.ready().ok
-      if (!ready && this.#ready.has(instance)) this.#verdict.broken('readiness is stable', `${instance.name} was ready, and is not`)
+      if (!ready && this.#ready.has(instance))
+        this.#verdict.broken('readiness is stable', `${instance.name} was ready, and is not`)
       if (ready) this.#ready.add(instance)
     }
     this.#agreed = this.#cluster.disagreement(this.#plan.kind === 'pressure') === null
@@ -194,7 +199,8 @@ export class DataWatch {
         const id = `${instance.host} ${slot} ${gap.keyBytes()} ${gap.ms} ${gap.counter}`
         const sinceMs = this.#lacking.get(id) ?? clock.now()
         lacking.set(id, sinceMs)
-        if (clock.now() - sinceMs < SILENCE_MS || !isBelieved(instance, primary) || !isBelieved(primary, instance)) continue
+        if (clock.now() - sinceMs < SILENCE_MS || !isBelieved(instance, primary) || !isBelieved(primary, instance))
+          continue
         const lack = `lacks ${gap.keyBytes()}, which ${primary.name} has had for ${Math.round(clock.now() - sinceMs)} ms`
         this.#verdict.broken('in-sync copies are current', `slot ${slot} at ${instance.name} is in sync and ${lack}`)
       }
@@ -263,7 +269,9 @@ export class DataWatch {
   /** Compares in-sync copies entry by entry, without digests. */
   #compareContents(): void {
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const instances = [...this.#cluster.instances.values()].filter(({ node }) => node.internals.replication.isInSync(slot))
+      const instances = [...this.#cluster.instances.values()].filter(({ node }) =>
+        node.internals.replication.isInSync(slot),
+      )
       const primary = instances.find(({ node }) => node.internals.replication.isPrimary(slot))
       if (primary === undefined) continue
       const wanted = contentsOf(primary, slot)

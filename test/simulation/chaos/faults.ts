@@ -45,7 +45,9 @@ export class Faults {
       this.#cutFor(dividedMs, (from, to) => side(from) !== side(to))
     }
     for (let ordinal = 0; ordinal < nodes; ordinal++) {
-      this.#cluster.clock.after(ordinal * staggerMs, () => this.#start(this.#cluster.platform.nameOf(ordinal), wallOffsetsMs[ordinal]))
+      this.#cluster.clock.after(ordinal * staggerMs, () =>
+        this.#start(this.#cluster.platform.nameOf(ordinal), wallOffsetsMs[ordinal]),
+      )
     }
     this.#cluster.clock.advance(nodes * staggerMs)
   }
@@ -168,7 +170,8 @@ export class Faults {
         this.#cutFor(fault.forMs, (from, to) => [from, to].includes(victim.name) && [from, to].includes(other.name))
         break
       case 'reset':
-        for (const instance of this.#cluster.instances.values()) if (victim !== undefined) network.reset(victim.host, instance.host)
+        for (const instance of this.#cluster.instances.values())
+          if (victim !== undefined) network.reset(victim.host, instance.host)
         break
       case 'storm': {
         const worst = this.#plan.strict.flawless ? 0.1 : 1
@@ -177,7 +180,8 @@ export class Faults {
         break
       }
       case 'jump':
-        if (victim !== undefined) this.#cluster.setWallOffset(victim.name, Math.floor((fault.secondDraw - 0.5) * 2 * HOUR_MS))
+        if (victim !== undefined)
+          this.#cluster.setWallOffset(victim.name, Math.floor((fault.secondDraw - 0.5) * 2 * HOUR_MS))
         break
       case 'platform-away':
         platform.away = true
@@ -267,7 +271,11 @@ export class Faults {
     const look = (): void => {
       const all = Array.from({ length: platform.replicas }, (_, ordinal) => instances.get(platform.nameOf(ordinal)))
       const ready = all.every(
-        (instance) => instance !== undefined && !this.#cluster.isStopping(instance) && !instance.clock.paused && instance.node.ready().ok,
+        (instance) =>
+          instance !== undefined &&
+          !this.#cluster.isStopping(instance) &&
+          !instance.clock.paused &&
+          instance.node.ready().ok,
       )
       if (ready || clock.now() > untilMs) then()
       else clock.after(LOOK_MS, look)
@@ -279,7 +287,12 @@ export class Faults {
   #stop(name: string, again: boolean, done: () => void): void {
     this.#whenReady(() => {
       const instance = this.#cluster.instances.get(name)
-      if (instance === undefined || this.#cluster.isStopping(instance) || instance.clock.paused || this.#cluster.instances.size < 2) {
+      if (
+        instance === undefined ||
+        this.#cluster.isStopping(instance) ||
+        instance.clock.paused ||
+        this.#cluster.instances.size < 2
+      ) {
         done()
         return
       }

@@ -110,7 +110,8 @@ export class Fillers {
     for (const row of this.#rows.values()) {
       this.#execute(leaseOf(row), (told, { sentMs }) => {
         if (told?.entry) this.#judgeValue(row, told.entry.value, sentMs)
-        else if (told?.written !== true) this.#parts.verdict.broken('leases end', `${row.key} has no value and no free lease at rest`)
+        else if (told?.written !== true)
+          this.#parts.verdict.broken('leases end', `${row.key} has no value and no free lease at rest`)
       })
     }
     this.#cluster.runUntil(() => this.idle, 2 * TIMEOUT_MS, 'the keys of fillers to be read')
@@ -153,7 +154,12 @@ export class Fillers {
 
   #change(row: Row): void {
     const { clock, instances } = this.#cluster
-    const change = { sentMs: clock.now(), answeredMs: Number.POSITIVE_INFINITY, version: row.changes.length + 1, isConfirmed: false }
+    const change = {
+      sentMs: clock.now(),
+      answeredMs: Number.POSITIVE_INFINITY,
+      version: row.changes.length + 1,
+      isConfirmed: false,
+    }
     row.changes.push(change)
     const name = Buffer.from(row.key)
     const by = ['key', 'prefix', 'tag'][Math.floor(3 * this.#random.next())]
@@ -162,10 +168,14 @@ export class Fillers {
         const knowsAll = node.internals.replication.otherMembers().length + 1 === instances.size
         if (by === 'key') node.cache.execute(deleteOf(name, { ack: ACK_REPLICA }), (error) => respond(error === null))
         else
-          node.cache.invalidate(by === 'tag' ? { tags: [name] } : name, (_, result) => respond(knowsAll && result?.unreached.length === 0))
+          node.cache.invalidate(by === 'tag' ? { tags: [name] } : name, (_, result) =>
+            respond(knowsAll && result?.unreached.length === 0),
+          )
       },
       (instance, isConfirmed) => {
-        this.#parts.trace.effect(`${instance?.name} answers change ${change.version} of ${row.key} by ${by} with ${isConfirmed}`)
+        this.#parts.trace.effect(
+          `${instance?.name} answers change ${change.version} of ${row.key} by ${by} with ${isConfirmed}`,
+        )
         if (isConfirmed) Object.assign(change, { isConfirmed, answeredMs: clock.now() })
       },
     )
@@ -179,14 +189,22 @@ export class Fillers {
     if (!ordered || this.#parts.clients.memoryLost || toMs - fromMs > LEASE_MS - CLOCK_DOUBT_MS) return
     if (!oneExecutor && (one.grantor === undefined || one.grantor !== other.grantor)) return
     if ([...row.changes, ...row.fills].some(({ answeredMs }) => answeredMs + CLOCK_DOUBT_MS >= fromMs)) return
-    this.#parts.verdict.broken('one lease at a time', `${row.key} has the leases ${one.token.version} and ${other.token.version}`)
+    this.#parts.verdict.broken(
+      'one lease at a time',
+      `${row.key} has the leases ${one.token.version} and ${other.token.version}`,
+    )
   }
 
   #judgeValue(row: Row, value: string, sentMs: number): void {
     if (!this.#plan.strict.ordered || this.#parts.clients.memoryLost) return
-    const missed = row.changes.find(({ version, isConfirmed, answeredMs }) => isConfirmed && version > Number(value) && answeredMs < sentMs)
+    const missed = row.changes.find(
+      ({ version, isConfirmed, answeredMs }) => isConfirmed && version > Number(value) && answeredMs < sentMs,
+    )
     if (missed !== undefined)
-      this.#parts.verdict.broken('fills are current', `${row.key} has version ${value} of its record after change ${missed.version}`)
+      this.#parts.verdict.broken(
+        'fills are current',
+        `${row.key} has version ${value} of its record after change ${missed.version}`,
+      )
   }
 
   /** `done` gets `null` after an error and without a response. */
@@ -207,7 +225,9 @@ export class Fillers {
       (instance, told) => {
         if (told !== null) span.answeredMs = clock.now()
         const what = `${operation.code === OPERATION_LEASE ? 'read' : 'fill'} of ${operation.keyBytes()}`
-        this.#parts.trace.effect(`${instance?.name} answers ${what} with ${asked.state} ${told?.written} ${told?.version}`)
+        this.#parts.trace.effect(
+          `${instance?.name} answers ${what} with ${asked.state} ${told?.written} ${told?.version}`,
+        )
         done(told, span, instance)
       },
       through,

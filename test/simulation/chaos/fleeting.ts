@@ -126,13 +126,18 @@ export class Fleeting {
     const tag = TAGS[this.#written.size % TAGS.length] as string
     const written: Written = { key, tag, sentMs: clock.now(), ttlMs, acknowledgedMs: Number.POSITIVE_INFINITY }
     this.#written.set(value, written)
-    const operation = setOf(nameOf(key), value, { ack: ACK_REPLICA, ...(ttlMs === 0 ? {} : { expiry: EXPIRY_IN, expiryMs: ttlMs }) })
+    const operation = setOf(nameOf(key), value, {
+      ack: ACK_REPLICA,
+      ...(ttlMs === 0 ? {} : { expiry: EXPIRY_IN, expiryMs: ttlMs }),
+    })
     if (tag !== '') operation.setTags(tagList([Buffer.from(tag)]))
     this.#send((instance, done) =>
       instance.node.cache.execute(operation, (error) => {
         done()
         if (error === null) written.acknowledgedMs = clock.now()
-        this.#parts.trace.effect(`${instance.name} answers set of ${nameOf(key)} for ${ttlMs} ms with ${error?.code ?? 'ok'} ${value}`)
+        this.#parts.trace.effect(
+          `${instance.name} answers set of ${nameOf(key)} for ${ttlMs} ms with ${error?.code ?? 'ok'} ${value}`,
+        )
       }),
     )
   }
@@ -143,7 +148,8 @@ export class Fleeting {
       instance.node.cache.execute(getOf(nameOf(key)), (_error, outcome) => {
         done()
         const value = outcome?.entry?.valueBytes().toString()
-        if (value !== undefined) this.#check(nameOf(key), `read through ${instance.name}, has "${value}"`, value, sentMs, isFinal)
+        if (value !== undefined)
+          this.#check(nameOf(key), `read through ${instance.name}, has "${value}"`, value, sentMs, isFinal)
       }),
     )
   }
@@ -160,18 +166,26 @@ export class Fleeting {
     if (!this.#plan.strict.ordered || !Number.isFinite(acknowledgedMs)) return
     const expiredForMs = sentMs - acknowledgedMs - ttlMs
     if (ttlMs > 0 && expiredForMs > CLOCK_SKEW_MS) {
-      verdict.broken('expired stays expired', `${what}, with a TTL of ${ttlMs} ms, ${Math.round(expiredForMs)} ms after it expired`)
+      verdict.broken(
+        'expired stays expired',
+        `${what}, with a TTL of ${ttlMs} ms, ${Math.round(expiredForMs)} ms after it expired`,
+      )
     }
     const removals = this.#removals.filter(
-      ({ prefix, tag, beganMs }) => name.startsWith(prefix) && (tag === '' || tag === written.tag) && beganMs > acknowledgedMs,
+      ({ prefix, tag, beganMs }) =>
+        name.startsWith(prefix) && (tag === '' || tag === written.tag) && beganMs > acknowledgedMs,
     )
     // If it did not reach all members, it can be lost with the member that executed it.
     const before = removals.find(({ answeredMs, instance, reachedAll }) =>
       isFinal ? reachedAll || !instance.clock.dead : reachedAll && answeredMs <= sentMs,
     )
     if (before !== undefined) {
-      const kind = before.prefix + before.tag === '' ? 'a flush' : `the invalidation of ${before.tag || `${before.prefix}*`}`
-      verdict.broken('flushed stays flushed', `${what}, acknowledged ${Math.round(before.beganMs - acknowledgedMs)} ms before ${kind}`)
+      const kind =
+        before.prefix + before.tag === '' ? 'a flush' : `the invalidation of ${before.tag || `${before.prefix}*`}`
+      verdict.broken(
+        'flushed stays flushed',
+        `${what}, acknowledged ${Math.round(before.beganMs - acknowledgedMs)} ms before ${kind}`,
+      )
     }
   }
 

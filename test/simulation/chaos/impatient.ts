@@ -130,7 +130,12 @@ export class Impatient {
       return
     }
     const steps = this.#steps.get(key) as Step[]
-    const step: Step = { sentMs: clock.now(), deletes: this.#random.next() < DELETE_SHARE, version: '', status: 'under way' }
+    const step: Step = {
+      sentMs: clock.now(),
+      deletes: this.#random.next() < DELETE_SHARE,
+      version: '',
+      status: 'under way',
+    }
     const value = String(steps.length)
     steps.push(step)
     const operation = operationOf(step.deletes ? OPERATION_DELETE : OPERATION_SET, key, step.deletes ? '' : value)

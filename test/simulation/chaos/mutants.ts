@@ -87,9 +87,17 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   'in-sync-after-declared-dead': {
     consequence: 'a member that was declared dead reports its copies as in sync, although it has missed writes',
     rewrites: [
-      { file: 'node/node.ts', find: 'declaredDead: () => this.#replication.onDeclaredDead()', replace: 'declaredDead: () => {}' },
+      {
+        file: 'node/node.ts',
+        find: 'declaredDead: () => this.#replication.onDeclaredDead()',
+        replace: 'declaredDead: () => {}',
+      },
       // The check for silent primaries would hide the fault.
-      { file: 'replication/replication.ts', find: '    this.#localReplicas.markSilentOutOfSync(this.#context.clock.now())\n', replace: '' },
+      {
+        file: 'replication/replication.ts',
+        find: '    this.#localReplicas.markSilentOutOfSync(this.#context.clock.now())\n',
+        replace: '',
+      },
     ],
     seed: 24,
   },
@@ -146,13 +154,20 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'nowMs >= 0',
       },
       // The replicas confirm that they are in sync, which alone would hide it.
-      { file: 'replication/replication.ts', find: 'done(replicas >= wanted ? deletable : new SlotSet())', replace: 'done(deletable)' },
+      {
+        file: 'replication/replication.ts',
+        find: 'done(replicas >= wanted ? deletable : new SlotSet())',
+        replace: 'done(deletable)',
+      },
     ],
     seed: 32,
   },
   'merge-taken-for-mirror': {
-    consequence: 'entries that only a deposed primary or the replica of a dead one has count as removed by the new owner, and are lost',
-    rewrites: [{ file: 'replication/sync/copy-merge.ts', find: 'isMirror: !table.needsMerge(slot)', replace: 'isMirror: true' }],
+    consequence:
+      'entries that only a deposed primary or the replica of a dead one has count as removed by the new owner, and are lost',
+    rewrites: [
+      { file: 'replication/sync/copy-merge.ts', find: 'isMirror: !table.needsMerge(slot)', replace: 'isMirror: true' },
+    ],
     seed: 39,
   },
   'merge-not-confirmed': {
@@ -189,9 +204,14 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     seed: 5,
   },
   'minority-term-stays': {
-    consequence: 'a primary keeps its minority term after the partition, and any returning member with a quorum term deposes it',
+    consequence:
+      'a primary keeps its minority term after the partition, and any returning member with a quorum term deposes it',
     rewrites: [
-      { file: 'replication/replication.ts', find: 'if (minority.size > 0) this.#transfer.takeNewTerm(minority, true)', replace: '' },
+      {
+        file: 'replication/replication.ts',
+        find: 'if (minority.size > 0) this.#transfer.takeNewTerm(minority, true)',
+        replace: '',
+      },
     ],
     seed: 19,
   },
@@ -208,12 +228,20 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'late-writes-replace': {
     consequence: 'a write that waited, and that its client gave up, replaces what was acknowledged meanwhile',
-    rewrites: [{ file: 'cache/execute/operation-runner.ts', find: 'if (this.isSuperseded(operation))', replace: 'if (false)' }],
+    rewrites: [
+      { file: 'cache/execute/operation-runner.ts', find: 'if (this.isSuperseded(operation))', replace: 'if (false)' },
+    ],
     seed: 39,
   },
   'old-input-executed': {
     consequence: 'a member that was suspended executes writes whose clients have written the keys again since',
-    rewrites: [{ file: 'cache/execute/operation-check.ts', find: 'if (writes && ownership.wasPaused) return unknownAge()', replace: '' }],
+    rewrites: [
+      {
+        file: 'cache/execute/operation-check.ts',
+        find: 'if (writes && ownership.wasPaused) return unknownAge()',
+        replace: '',
+      },
+    ],
     seed: 7,
   },
   'slots-not-locked': {
@@ -235,13 +263,19 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'if (!isKnown || ',
       },
       // New copies usually get whole entries, so other versions are rare.
-      { file: 'replication/stream/sender.ts', find: 'if (this.states[slot] === IN_SYNC) return true', replace: 'return true' },
+      {
+        file: 'replication/stream/sender.ts',
+        find: 'if (this.states[slot] === IN_SYNC) return true',
+        replace: 'return true',
+      },
     ],
     seed: 178,
   },
   'invalidation-not-repeated': {
     consequence: 'a client keeps an old value permanently if the report of its change overtakes the reply that has it',
-    rewrites: [{ file: 'protocols/resp/session/tracked-client.ts', find: 'if (read.changed.size > 0)', replace: 'if (false)' }],
+    rewrites: [
+      { file: 'protocols/resp/session/tracked-client.ts', find: 'if (read.changed.size > 0)', replace: 'if (false)' },
+    ],
     seed: 8,
   },
   'invalidation-answered-early': {
@@ -263,7 +297,8 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     seed: 131,
   },
   'checkpoint-ignored': {
-    consequence: 'after all members have restarted, the new owner fetches the entries of an old volume, and deleted keys return',
+    consequence:
+      'after all members have restarted, the new owner fetches the entries of an old volume, and deleted keys return',
     rewrites: [{ file: 'replication/ownership/failover.ts', find: ' || table.restored.has(slot) ?', replace: ' ?' }],
     seed: 176,
   },
@@ -296,7 +331,13 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'watch-without-prefix-rules': {
     consequence: 'clients that watch keys keep their copies after an invalidation by prefix',
-    rewrites: [{ file: 'protocols/requests/key-watches.ts', find: "this.#add({ cause: 'invalidate', key: prefix })", replace: 'return' }],
+    rewrites: [
+      {
+        file: 'protocols/requests/key-watches.ts',
+        find: "this.#add({ cause: 'invalidate', key: prefix })",
+        replace: 'return',
+      },
+    ],
     seed: 241,
   },
   'silence-ignored': {
@@ -318,7 +359,9 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   },
   'new-owner-without-reset': {
     consequence: 'clients keep values that the new owner of a slot does not have',
-    rewrites: [{ file: 'replication/core/change-stream.ts', find: ' || ownerVersion !== this.#ownerVersion', replace: '' }],
+    rewrites: [
+      { file: 'replication/core/change-stream.ts', find: ' || ownerVersion !== this.#ownerVersion', replace: '' },
+    ],
     file: 'changes.test.ts',
     test: 'a stopped and a crashed member cause resets',
   },

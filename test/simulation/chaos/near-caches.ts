@@ -85,7 +85,15 @@ class Server {
 
   connect(control: SessionControl, output: Output): Dispatcher {
     const { cache } = this.instance.node
-    const session = new Session({ id: ++this.#sessions, address: '', localAddress: '', local: true, server: this.#server, control, cache })
+    const session = new Session({
+      id: ++this.#sessions,
+      address: '',
+      localAddress: '',
+      local: true,
+      server: this.#server,
+      control,
+      cache,
+    })
     session.protocol = 3
     return new Dispatcher(session, output, this.#context)
   }
@@ -107,8 +115,15 @@ class Client {
   constructor(server: Server) {
     this.server = server
     this.#writer = new ReplyWriter({ take: (bytes, end) => this.#take(bytes, end) }, 4096)
-    const control = { ended: false, send: (write: (reply: ReplyWriter) => void) => write(this.#reply()) } as unknown as SessionControl
-    this.#executor = server.connect(control, { reply: () => this.#reply(), source: this.#source, proceed: () => this.#execute() })
+    const control = {
+      ended: false,
+      send: (write: (reply: ReplyWriter) => void) => write(this.#reply()),
+    } as unknown as SessionControl
+    this.#executor = server.connect(control, {
+      reply: () => this.#reply(),
+      source: this.#source,
+      proceed: () => this.#execute(),
+    })
     this.#send(null, 'CLIENT', 'TRACKING', 'ON')
   }
 
@@ -154,7 +169,11 @@ class Client {
 
   #take(bytes: Buffer, end: number): boolean {
     this.#received = Buffer.concat([this.#received, bytes.subarray(0, end)])
-    for (let length = endOfReply(this.#received, 0); length > 0; length = this.#received.length === 0 ? 0 : endOfReply(this.#received, 0)) {
+    for (
+      let length = endOfReply(this.#received, 0);
+      length > 0;
+      length = this.#received.length === 0 ? 0 : endOfReply(this.#received, 0)
+    ) {
       this.#handle(this.#received.subarray(0, length))
       this.#received = this.#received.subarray(length)
     }
@@ -221,7 +240,8 @@ export class NearCaches {
     this.#cluster.clock.advance(BOUND_MS)
     for (const client of this.#clients) {
       for (const [key, { wrongSinceMs }] of client?.kept ?? [])
-        if (wrongSinceMs >= 0) this.#parts.verdict.broken('near caches are current', `a client keeps an old value of ${key} at rest`)
+        if (wrongSinceMs >= 0)
+          this.#parts.verdict.broken('near caches are current', `a client keeps an old value of ${key} at rest`)
     }
     this.#active = false
   }
@@ -253,7 +273,10 @@ export class NearCaches {
   #connect(): Client | null {
     const instances = [...this.#cluster.instances.values()].filter(
       (instance) =>
-        instance.accepting && !instance.clock.paused && instance.node.ready().ok && !this.#parts.faults.startsPrevious(instance.name),
+        instance.accepting &&
+        !instance.clock.paused &&
+        instance.node.ready().ok &&
+        !this.#parts.faults.startsPrevious(instance.name),
     )
     const instance = instances[Math.floor(this.#random.next() * instances.length)]
     if (instance === undefined) return null
@@ -274,7 +297,12 @@ export class NearCaches {
 }
 
 /** Compares the copies of a client with what its member would read. Call it in `LOOK_EVERY_MS`. */
-export function findOutdated(cluster: Cluster, instance: Instance, copies: ReadonlyMap<string, Kept>, verdict: Verdict): void {
+export function findOutdated(
+  cluster: Cluster,
+  instance: Instance,
+  copies: ReadonlyMap<string, Kept>,
+  verdict: Verdict,
+): void {
   const nowMs = cluster.clock.now()
   for (const [key, kept] of copies) {
     const reply = replyOf(cluster, instance, key)
@@ -297,6 +325,11 @@ export function replyOf({ instances }: Cluster, { name, node, clock }: Instance,
   const owner = route === null ? undefined : instances.get(route === 'here' ? name : route)
   if (owner === undefined || owner.clock.paused || !owner.node.internals.replication.executes(slot)) return null
   const entry = new Entry()
-  if (!owner.node.internals.store.peek(key, 0, key.length, entry) || entry.tombstone || entry.expiresAtMs === INVALIDATED) return NONE
+  if (
+    !owner.node.internals.store.peek(key, 0, key.length, entry) ||
+    entry.tombstone ||
+    entry.expiresAtMs === INVALIDATED
+  )
+    return NONE
   return `$${entry.valueEnd - entry.valueStart}\r\n${entry.valueBytes()}\r\n`
 }

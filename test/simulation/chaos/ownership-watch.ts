@@ -109,12 +109,21 @@ export class OwnershipWatch {
       this.#verdict.broken('deposed primaries stop', `${at} executes under the term of ${term?.name ?? 'nobody'}`)
       return
     }
-    if (before !== null && !sameTerm(before, term) && compareTerms(before, term) > 0 && this.#knowsAlive(instance, before)) {
-      this.#verdict.broken('deposed primaries stop', `${at} takes a term below that of ${before.name}, which it sees as live`)
+    if (
+      before !== null &&
+      !sameTerm(before, term) &&
+      compareTerms(before, term) > 0 &&
+      this.#knowsAlive(instance, before)
+    ) {
+      this.#verdict.broken(
+        'deposed primaries stop',
+        `${at} takes a term below that of ${before.name}, which it sees as live`,
+      )
     }
     if (!wasPrimary && before !== null) this.#checkMinorityWait(watched, slot, before)
     watched.unownedSinceMs[slot] = Number.POSITIVE_INFINITY
-    if (!wasPrimary) for (const other of this.#watched.values()) if (other !== watched) this.#compare(watched, other, slot, before)
+    if (!wasPrimary)
+      for (const other of this.#watched.values()) if (other !== watched) this.#compare(watched, other, slot, before)
   }
 
   /** Finds the slots without a live owner in the member's view. */
@@ -148,7 +157,10 @@ export class OwnershipWatch {
     const { isHalf, seen, running } = this.#seen(watched)
     if (isHalf) return
     const waited = `had no owner for ${Math.round(unownedMs)} ms, and it has seen so few for ${Math.round(fewMs)} ms`
-    this.#verdict.broken('minorities wait', `slot ${slot}: ${instance.name} sees ${seen} of ${running}, and takes it when it has ${waited}`)
+    this.#verdict.broken(
+      'minorities wait',
+      `slot ${slot}: ${instance.name} sees ${seen} of ${running}, and takes it when it has ${waited}`,
+    )
   }
 
   /** How many of the others that it has met the member sees. */
@@ -197,13 +209,20 @@ export class OwnershipWatch {
     // that took over.
     const isTransfer = before !== null && sameTerm(watched.transferred[slot] ?? null, before)
     if (isTransfer && sameTerm(before, replication.term(slot)) && this.#knowsAlive(instance, before)) {
-      this.#verdict.broken('transfers keep one primary', `${both}, although it had transferred the slot to that member and sees it as live`)
+      this.#verdict.broken(
+        'transfers keep one primary',
+        `${both}, although it had transferred the slot to that member and sees it as live`,
+      )
     }
     const unmet = instance.node.internals.membership.member(other.instance.name) === undefined
     const young = clock.now() - watched.startedMs < START_WAIT_MS
     if (before === null && unmet && young) {
-      const cut = this.#faults.isCut(instance.name, other.instance.name) || this.#faults.isCut(other.instance.name, instance.name)
-      this.#verdict.broken('new members ask first', `${both}, which it has not met${cut ? ' because of a partition' : ''}`)
+      const cut =
+        this.#faults.isCut(instance.name, other.instance.name) || this.#faults.isCut(other.instance.name, instance.name)
+      this.#verdict.broken(
+        'new members ask first',
+        `${both}, which it has not met${cut ? ' because of a partition' : ''}`,
+      )
     }
   }
 

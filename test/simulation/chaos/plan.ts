@@ -164,7 +164,15 @@ export function planOf(seed: number): Plan {
     if (!skewed) return 0
     return Math.floor(often(0.3) ? between(-HOUR_MS, HOUR_MS) : between(-400, 400))
   })
-  const known = exile ? BESIDE_EXILE : blackout ? BESIDE_BLACKOUT : kind === 'planned' ? PLANNED : kind === 'crashes' ? CRASHES : ALL
+  const known = exile
+    ? BESIDE_EXILE
+    : blackout
+      ? BESIDE_BLACKOUT
+      : kind === 'planned'
+        ? PLANNED
+        : kind === 'crashes'
+          ? CRASHES
+          : ALL
   // Each run has only some kinds of faults, because one kind can hide the effect of another.
   const kinds = known.filter(() => often(0.45))
   if (kinds.length === 0) kinds.push(known[whole(0, known.length - 1)] as FaultKind)
@@ -236,8 +244,13 @@ export function planOf(seed: number): Plan {
 export function describePlan(plan: Plan): string {
   const { seed, kind, nodes, replicas, loss, duplication, maxDelayMs, wallOffsetsMs, staggerMs, dividedMs } = plan
   const offsets = wallOffsetsMs.some((offset) => offset !== 0) ? `, clocks off by ${wallOffsetsMs.join(', ')} ms` : ''
-  const lines = plan.faults.map((fault) => `  ${(fault.atMs / 1000).toFixed(3)} s ${fault.kind} for ${(fault.forMs / 1000).toFixed(3)} s`)
+  const lines = plan.faults.map(
+    (fault) => `  ${(fault.atMs / 1000).toFixed(3)} s ${fault.kind} for ${(fault.forMs / 1000).toFixed(3)} s`,
+  )
   const network = `loss ${loss.toFixed(3)}, doubled ${duplication.toFixed(3)}, delay up to ${maxDelayMs.toFixed(1)} ms`
   const start = `started ${staggerMs.toFixed(0)} ms apart${dividedMs > 0 ? `, divided for ${dividedMs.toFixed(0)} ms` : ''}`
-  return [`seed ${seed}: ${kind}, ${nodes} members, ${replicas} replicas, ${network}${offsets}, ${start}`, ...lines].join('\n')
+  return [
+    `seed ${seed}: ${kind}, ${nodes} members, ${replicas} replicas, ${network}${offsets}, ${start}`,
+    ...lines,
+  ].join('\n')
 }

@@ -70,7 +70,8 @@ export function rewrite(rewrites: readonly Rewrite[], program: 'this' | 'other' 
     resolve(specifier, context, nextResolve) {
       const resolved = nextResolve(specifier, context)
       // Another call of `rewrite` may have added the suffix.
-      if (!context.parentURL?.endsWith(OTHER) || !resolved.url.startsWith(SOURCE) || resolved.url.endsWith(OTHER)) return resolved
+      if (!context.parentURL?.endsWith(OTHER) || !resolved.url.startsWith(SOURCE) || resolved.url.endsWith(OTHER))
+        return resolved
       return { ...resolved, url: `${resolved.url}${OTHER}` }
     },
     load(url, context, nextLoad) {

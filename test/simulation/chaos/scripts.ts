@@ -71,7 +71,12 @@ export class Scripts {
     this.#parts = parts
     this.#random = new SeededRandom(plan.seed ^ 0x5c21)
     this.#loop = new ClientLoop(cluster, this.#random, () => this.#next())
-    this.#engine = new ScriptEngine({ clock: cluster.clock, random: this.#random, redisVersion: '7.0.15', log: () => {} })
+    this.#engine = new ScriptEngine({
+      clock: cluster.clock,
+      random: this.#random,
+      redisVersion: '7.0.15',
+      log: () => {},
+    })
   }
 
   /** Lets a member run scripts. */
@@ -117,8 +122,10 @@ export class Scripts {
     for (const group of GROUPS)
       this.#ask(group, null, (reply) => {
         const values = valuesOf(reply)
-        if (values === null) this.#parts.verdict.broken('members converge', `${group} cannot be read after the run: ${reply}`)
-        else for (const [number, run] of this.#runs.entries()) if (run.group === group) this.#judgeRun(number, run, values)
+        if (values === null)
+          this.#parts.verdict.broken('members converge', `${group} cannot be read after the run: ${reply}`)
+        else
+          for (const [number, run] of this.#runs.entries()) if (run.group === group) this.#judgeRun(number, run, values)
       })
     this.#cluster.runUntil(() => this.idle, 2 * TIMEOUT_MS, 'the keys of scripts to be read')
   }
@@ -159,10 +166,15 @@ export class Scripts {
     const args = number === null ? [] : [Buffer.from(String(number))]
     this.#loop.ask<string>(
       (instance, respond) => {
-        const { runner, session: newSession } = this.#members.get(instance) as { runner: ScriptRunner; session: () => Session }
+        const { runner, session: newSession } = this.#members.get(instance) as {
+          runner: ScriptRunner
+          session: () => Session
+        }
         const session = newSession()
         session.ack = ACK_REPLICA
-        runner.run({ session, script: SCRIPT, isSha: false, keys, args, readOnly: false }, (reply) => respond(reply.toString()))
+        runner.run({ session, script: SCRIPT, isSha: false, keys, args, readOnly: false }, (reply) =>
+          respond(reply.toString()),
+        )
       },
       (instance, response) => {
         const reply = instance === null ? '-TRYAGAIN no member is ready' : (response ?? '')

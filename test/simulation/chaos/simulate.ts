@@ -83,19 +83,24 @@ async function runAll(from: number, count: number): Promise<void> {
   const children = new Set<ChildProcess>()
   const startedAt = performance.now()
   const processes = Math.min(count, availableParallelism())
-  await Promise.all(Array.from({ length: processes }, (_, i) => runSome(from + i, from + count - 1, processes, tally, children)))
+  await Promise.all(
+    Array.from({ length: processes }, (_, i) => runSome(from + i, from + count - 1, processes, tally, children)),
+  )
   const seconds = (performance.now() - startedAt) / 1000
   console.log(
     `${tally.through} seeds, ${(tally.virtualMs / 3_600_000).toFixed(1)} h of virtual time in ${seconds.toFixed(0)} s: ${tally.failed.length} failed`,
   )
   if (tally.failed.length > 0) console.log(`failed: ${tally.failed.sort((a, b) => a - b).join(', ')}`)
   const found = tally.failed.length > 0
-  if (values.mutant !== undefined) console.log(found ? `${values.mutant} is found by seed ${tally.failed[0]}` : `${values.mutant} survived`)
+  if (values.mutant !== undefined)
+    console.log(found ? `${values.mutant} is found by seed ${tally.failed[0]}` : `${values.mutant} survived`)
   if (found === (values.mutant === undefined)) process.exitCode = 1
 }
 
 function help(): void {
-  console.log('npm run simulate -- [--seeds N] [--from K] [--seed S] [--mutant NAME] [--slots N] [--trace]\n\nInvariants:')
+  console.log(
+    'npm run simulate -- [--seeds N] [--from K] [--seed S] [--mutant NAME] [--slots N] [--trace]\n\nInvariants:',
+  )
   for (const [name, meaning] of Object.entries(INVARIANTS)) console.log(`  ${name}: ${meaning}`)
   console.log('\nMutants:')
   for (const [name, mutant] of Object.entries(MUTANTS))

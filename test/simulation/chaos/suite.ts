@@ -16,17 +16,32 @@ const ONCE: ReadonlyMap<number, string> = new Map([
   [762, 'the last write of a suspended member arrived late in its stream, and a deleted key returned'],
   [794, 'a copy without a stream counted as in sync after its isolated member had taken over the slot'],
   [808, 'a deposed primary accepted the acknowledgement of a replica that followed the new primary'],
-  [866, 'a member that was deposed during a pause became the owner again when its successor was declared dead, without the newer writes'],
+  [
+    866,
+    'a member that was deposed during a pause became the owner again when its successor was declared dead, without the newer writes',
+  ],
   [1196, 'a temporary replica was not told that its stream had ended, and reported its copy as in sync permanently'],
   [1895, 'a member executed a deletion after a pause with the time at which the pause began, and the key returned'],
   [501512, 'a member that had just become isolated took slots as soon as their owner had been silent for five seconds'],
   [600296, 'the same, after a pause'],
-  [610386, 'a candidate called its copy in sync although the primary was alive and had not been heard for eight seconds'],
+  [
+    610386,
+    'a candidate called its copy in sync although the primary was alive and had not been heard for eight seconds',
+  ],
   [740302, 'the new primary confirmed a deletion of a deposed one, which it discarded'],
-  [960000, 'a member took over the slots of an unreachable one and transferred them, which the check took for a failed transfer'],
+  [
+    960000,
+    'a member took over the slots of an unreachable one and transferred them, which the check took for a failed transfer',
+  ],
   [1100955, 'members that started together used two placements for some ms, and two took the same slots'],
-  [1101327, 'a member that was suspended gave a new write the time at which the pause began, and an older one replaced it'],
-  [2040, 'a transferred minority term lost against an earlier quorum term of the sender, and each member took the other for the owner'],
+  [
+    1101327,
+    'a member that was suspended gave a new write the time at which the pause began, and an older one replaced it',
+  ],
+  [
+    2040,
+    'a transferred minority term lost against an earlier quorum term of the sender, and each member took the other for the owner',
+  ],
 ])
 
 /** One test for each seed. */

@@ -35,7 +35,11 @@ export class Transfers {
   readonly #plan: Plan
   readonly #parts: TransfersParts
   readonly #random: SeededRandom
-  readonly #accounts: Account[] = Array.from({ length: ACCOUNTS }, (_, i) => ({ key: `account-${i}`, acknowledged: 0, possiblyApplied: 0 }))
+  readonly #accounts: Account[] = Array.from({ length: ACCOUNTS }, (_, i) => ({
+    key: `account-${i}`,
+    acknowledged: 0,
+    possiblyApplied: 0,
+  }))
   readonly #loop: ClientLoop
 
   constructor(cluster: Cluster, plan: Plan, parts: TransfersParts) {
@@ -114,7 +118,12 @@ export class Transfers {
     this.#ask('read of all accounts', list, (error) => (error === null ? done(values) : undefined), values)
   }
 
-  #ask(what: string, list: readonly ReturnType<typeof getOf>[], done: (error: string | null) => void, values: number[] = []): void {
+  #ask(
+    what: string,
+    list: readonly ReturnType<typeof getOf>[],
+    done: (error: string | null) => void,
+    values: number[] = [],
+  ): void {
     this.#loop.ask<{ readonly error: string | null }>(
       ({ node }, respond) =>
         node.cache.transact(

@@ -24,7 +24,11 @@ export class Volumes {
   readonly #name: string
   readonly #images: FakeDisk[] = []
 
-  constructor({ clock, platform }: Cluster, { seed }: Plan, { trace, verdict }: { readonly trace: Trace; readonly verdict: Verdict }) {
+  constructor(
+    { clock, platform }: Cluster,
+    { seed }: Plan,
+    { trace, verdict }: { readonly trace: Trace; readonly verdict: Verdict },
+  ) {
     this.#disks = new Disks(seed)
     this.#random = new SeededRandom(seed)
     this.#trace = trace

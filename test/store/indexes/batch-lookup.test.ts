@@ -19,7 +19,10 @@ const NOW_MS = 1000
 const OF_ONE_SLOT = 3000
 
 function filled(): Store {
-  const store = createStore({ maxMemoryBytes: 8 * 1024 * 1024, evictionPolicy: 'allkeys-lru', tombstoneMs: 1000 }, new SeededRandom(3))
+  const store = createStore(
+    { maxMemoryBytes: 8 * 1024 * 1024, evictionPolicy: 'allkeys-lru', tombstoneMs: 1000 },
+    new SeededRandom(3),
+  )
   for (let i = 0; i < OF_ONE_SLOT; i++) put(store, `{one}-${i}`, `value of one ${i}`)
   for (let i = 0; i < 2000; i++) put(store, `key-${i}`, `value ${i}`)
   return store
@@ -45,7 +48,9 @@ function reads(keys: readonly string[]): RequestBatch {
 
 function valuesAt(store: Store, run: RequestBatch): (string | null)[] {
   const into = new Entry()
-  return Array.from({ length: run.count }, (_, i) => (store.getAt(run, i, NOW_MS, into) ? into.valueBytes().toString() : null))
+  return Array.from({ length: run.count }, (_, i) =>
+    store.getAt(run, i, NOW_MS, into) ? into.valueBytes().toString() : null,
+  )
 }
 
 function valueUnder(store: Store, key: string): string | null {
@@ -104,7 +109,10 @@ test('a handle has the stamp of the entry, live or not, and can be used for a wr
 })
 
 test('a read in a batch counts as an access for eviction', () => {
-  const store = createStore({ maxMemoryBytes: 8 * 1024 * 1024, evictionPolicy: 'allkeys-lfu', tombstoneMs: 1000 }, new SeededRandom(3))
+  const store = createStore(
+    { maxMemoryBytes: 8 * 1024 * 1024, evictionPolicy: 'allkeys-lfu', tombstoneMs: 1000 },
+    new SeededRandom(3),
+  )
   put(store, 'k', 'v')
   const run = reads(['k'])
   const frequency = (): number => store.describe(Buffer.from('k'), 0, 1, NOW_MS)?.frequency ?? 0

@@ -33,7 +33,8 @@ test('the previously hashed writer has no effect', () => {
   const hash = new EntryHash()
   const key = Buffer.from('key')
   const other = { ...VERSION, writer: 'jackdaw-1' }
-  for (const version of [VERSION, other, other, VERSION]) assert.is(hex(hash.take(key, 0, 3, version, false)), hashOf('key', version))
+  for (const version of [VERSION, other, other, VERSION])
+    assert.is(hex(hash.take(key, 0, 3, version, false)), hashOf('key', version))
 })
 
 test('every part of key, version and tombstone has an effect', () => {
@@ -90,7 +91,8 @@ test('one changed bit of the key changes each bit of the hash with a probability
     }
   }
   // 0.056 are five standard deviations.
-  for (const [bit, count] of flips.entries()) assert.ok(Math.abs(count / rounds - 0.5) < 0.056, `bit ${bit}: ${count / rounds}`)
+  for (const [bit, count] of flips.entries())
+    assert.ok(Math.abs(count / rounds - 0.5) < 0.056, `bit ${bit}: ${count / rounds}`)
 })
 
 test('the digest of a slot does not depend on the order of entries, and is zero for an empty slot', () => {

@@ -130,14 +130,30 @@ for (const reversed of [false, true]) {
     }
     assert.ok(bench.held.size > 128 * 254, 'enough for more than one node')
     bench.check()
-    for (const part of ['', 'user:', 'user:z', 'user:zz', '{a-long', '\xff', '\xff\xff', ':name', 'e', 'e:name', '\x00', 'nothing']) {
+    for (const part of [
+      '',
+      'user:',
+      'user:z',
+      'user:zz',
+      '{a-long',
+      '\xff',
+      '\xff\xff',
+      ':name',
+      'e',
+      'e:name',
+      '\x00',
+      'nothing',
+    ]) {
       const beginning = latin1(part)
       const expected = bench.sorted().filter((key) => (reversed ? key.endsWith(part) : key.startsWith(part)))
       const unordered: string[] = []
       bench.order.visitMatching(beginning, (address) => unordered.push(bench.keyOf(address)) > 0)
       assert.equal(unordered.sort(), expected.toSorted(), `all with ${JSON.stringify(part)}`)
       const estimate = bench.order.estimate(beginning)
-      assert.ok(Math.abs(estimate - expected.length) <= 0.3 * expected.length + 2 * 254, `${estimate} for ${expected.length}`)
+      assert.ok(
+        Math.abs(estimate - expected.length) <= 0.3 * expected.length + 2 * 254,
+        `${estimate} for ${expected.length}`,
+      )
       assert.is(estimate === 0, expected.length === 0)
     }
     // Removes random keys until few are left.
@@ -176,7 +192,10 @@ for (const reversed of [false, true]) {
     for (const key of keys) bench.add(key)
     bench.check()
     const full = (4 * 256) / 254
-    assert.ok(bench.order.bytes - bench.order.directoryBytes < full * keys.length + 1_024, 'leaves filled in order are full')
+    assert.ok(
+      bench.order.bytes - bench.order.directoryBytes < full * keys.length + 1_024,
+      'leaves filled in order are full',
+    )
     for (const [i, key] of keys.entries()) {
       bench.remove(key)
       if (i % 24_999 === 0) bench.check()
@@ -219,7 +238,12 @@ test('a search returns matches in order from any key on, and stops on request', 
     }
     const last = bench.keyOf(stoppedAt)
     if (met.length === take) assert.is(last, met[take - 1])
-    else assert.is(sorted.filter((key) => key >= from && key <= last).length, looks, 'it looks at no more than it may, and no less')
+    else
+      assert.is(
+        sorted.filter((key) => key >= from && key <= last).length,
+        looks,
+        'it looks at no more than it may, and no less',
+      )
     assert.equal(
       met,
       wanted.filter((key) => key <= last),

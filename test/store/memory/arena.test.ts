@@ -65,7 +65,8 @@ test('blocks never overlap after any allocations, releases and changes of size, 
         }
       }
       assert.ok(arena.takenBytes <= LIMIT_BYTES)
-      if (step % 500 === 0) for (const [block, pattern] of held) assert.ok(isMarked(arena, block, pattern), 'no two blocks overlap')
+      if (step % 500 === 0)
+        for (const [block, pattern] of held) assert.ok(isMarked(arena, block, pattern), 'no two blocks overlap')
     }
     assert.ok(refused > 0, 'the limit was reached')
     for (const block of held.keys()) arena.free(block)

@@ -11,7 +11,16 @@ import type { Limits, SetRequest } from '../../../cache/cache.ts'
 import { ACK_LOCAL, type AckMode, type Requester } from '../../../cache/operation.ts'
 import { VALUE_JSON, VALUE_STRING, type ValueKind } from '../../../model/entry.ts'
 import { CacheError } from '../../../model/errors.ts'
-import { CLOSE_BRACE, CLOSE_BRACKET, COLON, COMMA, JsonScanner, OPEN_BRACE, OPEN_BRACKET, QUOTE } from '../../requests/json-scanner.ts'
+import {
+  CLOSE_BRACE,
+  CLOSE_BRACKET,
+  COLON,
+  COMMA,
+  JsonScanner,
+  OPEN_BRACE,
+  OPEN_BRACKET,
+  QUOTE,
+} from '../../requests/json-scanner.ts'
 
 /**
  * Maximum number of pairs in a body. Each pair uses a few hundred bytes while the request runs,
@@ -49,7 +58,13 @@ export class PairReader {
    * `ttlMs`, `ack` and `requester` apply to each pair. Throws `CacheError` if the body is not
    * UTF-8.
    */
-  constructor(body: Buffer, ttlMs: number | null, limits: Limits, ack: AckMode = ACK_LOCAL, requester: Requester | null = null) {
+  constructor(
+    body: Buffer,
+    ttlMs: number | null,
+    limits: Limits,
+    ack: AckMode = ACK_LOCAL,
+    requester: Requester | null = null,
+  ) {
     if (!isUtf8(body)) throw new CacheError('BODY_INVALID', 'the body is not valid UTF-8')
     this.#body = body
     this.#ttlMs = ttlMs
@@ -110,7 +125,12 @@ export function readKey(scanner: JsonScanner, maxKeyBytes: number): Buffer {
 }
 
 /** Returns a value of any kind in the form that is stored. `key` is for error messages. */
-export function readValue(scanner: JsonScanner, body: Buffer, maxValueBytes: number, key: Buffer): { value: Buffer; kind: ValueKind } {
+export function readValue(
+  scanner: JsonScanner,
+  body: Buffer,
+  maxValueBytes: number,
+  key: Buffer,
+): { value: Buffer; kind: ValueKind } {
   const first = scanner.peek()
   const start = scanner.at
   let value: Buffer

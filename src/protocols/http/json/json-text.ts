@@ -16,7 +16,9 @@ const BASE64_CLOSE = Buffer.from('"}')
 
 /** The escape sequence of each byte inside a string. Undefined if the byte needs none. */
 const ESCAPED: readonly (Buffer | undefined)[] = Array.from({ length: 256 }, (_, byte) =>
-  byte < 0x20 || byte === QUOTE || byte === BACKSLASH ? Buffer.from(JSON.stringify(String.fromCharCode(byte)).slice(1, -1)) : undefined,
+  byte < 0x20 || byte === QUOTE || byte === BACKSLASH
+    ? Buffer.from(JSON.stringify(String.fromCharCode(byte)).slice(1, -1))
+    : undefined,
 )
 
 /** Appends valid UTF-8 as a JSON string. */

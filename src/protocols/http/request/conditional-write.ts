@@ -39,13 +39,24 @@ export type WriteDone = (error: CacheError | null, tag: string | null) => void
 export function writeIf(cache: UserCache, operation: Operation, preconditions: Preconditions, done: WriteDone): void {
   const isUnconditional = preconditions.ifMatch === null && preconditions.ifNoneMatch === null
   if (operation.condition === IF_LEASE) {
-    if (isUnconditional) write(cache, operation, done, () => done(new CacheError('PRECONDITION_FAILED', 'the lease has ended'), null))
-    else done(new CacheError('REQUEST_INVALID', 'Cache-Lease-Token cannot be combined with If-Match or If-None-Match'), null)
+    if (isUnconditional)
+      write(cache, operation, done, () => done(new CacheError('PRECONDITION_FAILED', 'the lease has ended'), null))
+    else
+      done(
+        new CacheError('REQUEST_INVALID', 'Cache-Lease-Token cannot be combined with If-Match or If-None-Match'),
+        null,
+      )
   } else if (isUnconditional) write(cache, operation, done, () => done(null, null))
   else attempt(cache, operation, preconditions, MAX_ATTEMPTS, done)
 }
 
-function attempt(cache: UserCache, operation: Operation, preconditions: Preconditions, attempts: number, done: WriteDone): void {
+function attempt(
+  cache: UserCache,
+  operation: Operation,
+  preconditions: Preconditions,
+  attempts: number,
+  done: WriteDone,
+): void {
   const get = new Operation().setKey(operation.key, operation.keyStart, operation.keyEnd)
   get.flags = HEAD | NO_TOUCH
   get.code = OPERATION_GET

@@ -33,7 +33,10 @@ export function parseEntityTags(header: string, text: string): EntityTags {
   while (end === ',') {
     const match = ONE_TAG.exec(text)
     if (match === null)
-      throw new CacheError('REQUEST_INVALID', `${header} must be * or a list of entity tags such as "1732176000000-0-node"`)
+      throw new CacheError(
+        'REQUEST_INVALID',
+        `${header} must be * or a list of entity tags such as "1732176000000-0-node"`,
+      )
     const set = match[1] === undefined ? strong : weak
     set.add(match[2] as string)
     end = match[3] as string

@@ -18,7 +18,8 @@ export const LEASE: Parameter<Pick<LeaseRequest, 'leaseMs' | 'waitMs' | 'refresh
   error: 'REQUEST_INVALID',
   parse: (text) => {
     const [, lease, wait = '0', refresh = '0'] = LEASE_FORMAT.exec(text) ?? []
-    if (lease === undefined) throw new CacheError('REQUEST_INVALID', 'Cache-Lease must have the form 10s[; wait=5s][; refresh=30s]')
+    if (lease === undefined)
+      throw new CacheError('REQUEST_INVALID', 'Cache-Lease must have the form 10s[; wait=5s][; refresh=30s]')
     return {
       leaseMs: milliseconds(lease, 'the lease', 1, MAX_LEASE_MS),
       waitMs: milliseconds(wait, 'wait', 0, MAX_LEASE_MS),
@@ -30,12 +31,14 @@ export const LEASE: Parameter<Pick<LeaseRequest, 'leaseMs' | 'waitMs' | 'refresh
 export const LEASE_TOKEN: Parameter<Version> = {
   name: 'Cache-Lease-Token',
   in: 'header',
-  description: 'Execute only if this lease is still valid, and end it. `DELETE` ends only the lease, and keeps the value.',
+  description:
+    'Execute only if this lease is still valid, and end it. `DELETE` ends only the lease, and keeps the value.',
   schema: { type: 'string' },
   error: 'REQUEST_INVALID',
   parse: (text) => {
     const token = parseVersion(text)
-    if (token === null) throw new CacheError('REQUEST_INVALID', 'Cache-Lease-Token must come from a GET with Cache-Lease')
+    if (token === null)
+      throw new CacheError('REQUEST_INVALID', 'Cache-Lease-Token must come from a GET with Cache-Lease')
     return token
   },
 }

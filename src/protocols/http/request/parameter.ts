@@ -102,7 +102,10 @@ export const MAX_STALE: Parameter<number> = {
   parse: (text) => {
     const ms = parseDurationMs(text)
     if (ms === null || ms > MAX_STALE_MS) {
-      throw new CacheError('QUERY_INVALID', 'max-stale must be a number of seconds, or a number with ms, s, m or h, of at most a day')
+      throw new CacheError(
+        'QUERY_INVALID',
+        'max-stale must be a number of seconds, or a number with ms, s, m or h, of at most a day',
+      )
     }
     return ms
   },
@@ -129,7 +132,8 @@ const KEPT = ['ttl', 'tags', 'ttl,tags']
 export const KEEP: Parameter<string[]> = {
   name: 'keep',
   in: 'query',
-  description: 'The new value keeps the remaining time to live of the old one, its tags, or both. Default: it has those of the request.',
+  description:
+    'The new value keeps the remaining time to live of the old one, its tags, or both. Default: it has those of the request.',
   schema: { type: 'string', enum: KEPT },
   error: 'QUERY_INVALID',
   parse: (text) => {
@@ -147,7 +151,10 @@ export const TAGS: Parameter<Buffer[]> = {
   parse: (text) => splitTags(text, 'utf8'),
 }
 
-export const VALUES = booleanParameter('values', '`true` returns an object of keys and values instead of an array of keys.')
+export const VALUES = booleanParameter(
+  'values',
+  '`true` returns an object of keys and values instead of an array of keys.',
+)
 export const DRY_RUN = booleanParameter(
   'dryrun',
   '`true` counts the keys and deletes nothing. This reads all of them, and can take seconds.',
@@ -178,7 +185,10 @@ export function cursorParameter(maxKeyBytes: number): Parameter<Buffer> {
   }
 }
 
-export const IF_MATCH = tagsParameter('If-Match', 'Execute only if the key has one of these versions. `*`: only if the key exists.')
+export const IF_MATCH = tagsParameter(
+  'If-Match',
+  'Execute only if the key has one of these versions. `*`: only if the key exists.',
+)
 export const IF_NONE_MATCH = tagsParameter(
   'If-None-Match',
   'Execute only if the key has none of these versions. `*`: only if the key does not exist.',
@@ -225,7 +235,12 @@ export function keyParameter(maxKeyBytes: number, slash: string = 'A slash may b
   }
 }
 
-export function integerParameter(name: string, description: string, minimum: number, maximum: number): Parameter<number> {
+export function integerParameter(
+  name: string,
+  description: string,
+  minimum: number,
+  maximum: number,
+): Parameter<number> {
   return {
     name,
     in: 'query',
@@ -257,7 +272,14 @@ function booleanParameter(name: string, description: string): Parameter<boolean>
 }
 
 function bytesParameter(name: string, description: string): Parameter<Bytes> {
-  return { name, in: 'query', description, schema: { type: 'string' }, error: 'QUERY_INVALID', parse: (text) => Buffer.from(text) }
+  return {
+    name,
+    in: 'query',
+    description,
+    schema: { type: 'string' },
+    error: 'QUERY_INVALID',
+    parse: (text) => Buffer.from(text),
+  }
 }
 
 function tagsParameter(name: string, description: string): Parameter<EntityTags> {

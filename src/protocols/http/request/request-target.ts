@@ -34,7 +34,8 @@ export function prefixOf(documented: string): string {
 export function keyOf(target: string, prefix: string, maxKeyBytes: number): Buffer {
   const path = pathOf(target)
   // The router decodes a path before it compares it, so it accepts `/ge%74/x` for `/get/x`.
-  if (!path.startsWith(prefix)) throw new CacheError('ROUTE_NOT_FOUND', `there is no such path: do not percent-encode ${prefix}`)
+  if (!path.startsWith(prefix))
+    throw new CacheError('ROUTE_NOT_FOUND', `there is no such path: do not percent-encode ${prefix}`)
   const encoded = path.slice(prefix.length)
   const key = encoded.includes('%') ? decodeKey(encoded) : Buffer.from(encoded, 'latin1')
   if (key.length === 0) throw new CacheError('KEY_INVALID', 'the key is empty')
@@ -62,7 +63,8 @@ export class Query {
     for (const pair of target.slice(question + 1).split('&')) {
       const equals = pair.indexOf('=')
       const name = decodeParameter(equals === -1 ? pair : pair.slice(0, equals))
-      if (this.#parameters.has(name)) throw new CacheError('QUERY_INVALID', `the parameter ${JSON.stringify(name)} is given twice`)
+      if (this.#parameters.has(name))
+        throw new CacheError('QUERY_INVALID', `the parameter ${JSON.stringify(name)} is given twice`)
       this.#parameters.set(name, equals === -1 ? '' : decodeParameter(pair.slice(equals + 1)))
     }
   }

@@ -25,8 +25,12 @@ export function parseDurationMs(text: string): number | null {
 export function parseTtlMs(text: string): number {
   const ms = parseDurationMs(text)
   if (ms === null) {
-    throw new CacheError('TTL_INVALID', 'ttl must be a number of seconds, or a number with ms, s, m, h or d, such as 500ms or 5m')
+    throw new CacheError(
+      'TTL_INVALID',
+      'ttl must be a number of seconds, or a number with ms, s, m, h or d, such as 500ms or 5m',
+    )
   }
-  if (ms < 1 || ms > MAX_TTL_MS) throw new CacheError('TTL_INVALID', 'ttl must be at least 1 ms and at most 10 years (3650d)')
+  if (ms < 1 || ms > MAX_TTL_MS)
+    throw new CacheError('TTL_INVALID', 'ttl must be at least 1 ms and at most 10 years (3650d)')
   return ms
 }

@@ -101,15 +101,25 @@ function getPairs({ cache, outputBufferLimitBytes }: RouteParts, exchange: Excha
     (error) => {
       if (error !== null) exchange.fail(error)
       else if (fits) exchange.send(200, JSON_TYPE, out.u8(CLOSE_BRACE).toBuffer())
-      else exchange.fail(new CacheError('MESSAGE_TOO_LARGE', `the values are over outputBufferLimitBytes (${outputBufferLimitBytes})`))
+      else
+        exchange.fail(
+          new CacheError('MESSAGE_TOO_LARGE', `the values are over outputBufferLimitBytes (${outputBufferLimitBytes})`),
+        )
     },
   )
 }
 
 function deleteKeys(maxKeyBytes: number, exchange: Exchange, body: Buffer): void {
   const ack = exchange.parameter(ACK) ?? ACK_LOCAL
-  deleteInParallel(exchange.cache, exchange.context.clock, readKeys(body, maxKeyBytes), ack, exchange, (error, deleted) => {
-    if (error !== null) exchange.fail(error)
-    else exchange.send(200, JSON_TYPE, `{"deleted":${deleted}}`)
-  })
+  deleteInParallel(
+    exchange.cache,
+    exchange.context.clock,
+    readKeys(body, maxKeyBytes),
+    ack,
+    exchange,
+    (error, deleted) => {
+      if (error !== null) exchange.fail(error)
+      else exchange.send(200, JSON_TYPE, `{"deleted":${deleted}}`)
+    },
+  )
 }

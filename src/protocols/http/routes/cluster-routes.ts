@@ -180,7 +180,11 @@ export function clusterRoutes(parts: RouteParts): Route[] {
         'Each live member reports its own `figures`. They are `null` if a member does not respond within a second. `unservedSlots` is the number of slots without a primary, `uncopiedSlots` the number of slots without an in-sync replica. `lost` is deprecated and always 0.',
       parameters: [RANGES],
       answers: [
-        { status: 200, description: 'The members.', contents: [{ type: JSON_FORM, schema: REPORT_SCHEMA, example: REPORT_EXAMPLE }] },
+        {
+          status: 200,
+          description: 'The members.',
+          contents: [{ type: JSON_FORM, schema: REPORT_SCHEMA, example: REPORT_EXAMPLE }],
+        },
       ],
       errors: [],
       handle: (exchange) => sendReport(parts, exchange),
@@ -196,7 +200,8 @@ export function clusterRoutes(parts: RouteParts): Route[] {
         'This member contacts the address until a member responds there or the address is removed. A restart of this member forgets the address.',
       parameters: [],
       body: {
-        description: '`host:port` of any member. The port must be the gossip port of this member, unless both have a loopback address.',
+        description:
+          '`host:port` of any member. The port must be the gossip port of this member, unless both have a loopback address.',
         required: true,
         types: [JSON_FORM],
         contents: [{ type: JSON_FORM, schema: ADDRESS_BODY, example: { address: ADDRESS_EXAMPLE } }],
@@ -205,12 +210,16 @@ export function clusterRoutes(parts: RouteParts): Route[] {
         {
           status: 200,
           description: 'A member with this address is already in the cluster.',
-          contents: [{ type: JSON_FORM, schema: JOINING_SCHEMA, example: { address: ADDRESS_EXAMPLE, state: 'member' } }],
+          contents: [
+            { type: JSON_FORM, schema: JOINING_SCHEMA, example: { address: ADDRESS_EXAMPLE, state: 'member' } },
+          ],
         },
         {
           status: 202,
           description: 'This member contacts the address.',
-          contents: [{ type: JSON_FORM, schema: JOINING_SCHEMA, example: { address: ADDRESS_EXAMPLE, state: 'asked' } }],
+          contents: [
+            { type: JSON_FORM, schema: JOINING_SCHEMA, example: { address: ADDRESS_EXAMPLE, state: 'asked' } },
+          ],
         },
       ],
       errors: BODY_ERRORS,
@@ -229,7 +238,8 @@ export function clusterRoutes(parts: RouteParts): Route[] {
       answers: [
         {
           status: 202,
-          description: 'The member is leaving. `member` is `null` if only an address from `POST /register` was removed.',
+          description:
+            'The member is leaving. `member` is `null` if only an address from `POST /register` was removed.',
           contents: [{ type: JSON_FORM, schema: LEAVING_SCHEMA, example: { member: 'jackdaw-2', state: 'leaving' } }],
         },
       ],
@@ -241,7 +251,10 @@ export function clusterRoutes(parts: RouteParts): Route[] {
 
 function sendReport({ cache }: RouteParts, exchange: Exchange): void {
   cache.topology.report(exchange.parameter(RANGES) ?? false, (report) => {
-    const members = report.members.map((member) => ({ ...member, figures: member.figures && { ...member.figures, lost: LOST } }))
+    const members = report.members.map((member) => ({
+      ...member,
+      figures: member.figures && { ...member.figures, lost: LOST },
+    }))
     exchange.send(200, JSON_TYPE, JSON.stringify({ ...report, members }))
   })
 }

@@ -10,7 +10,15 @@ import { CacheError } from '../../../model/errors.ts'
 import { DEPARTURE_REASONS } from '../../../model/removal-reason.ts'
 import type { Exchange } from '../exchange.ts'
 import { HTML_TYPE, JSON_FORM, JSON_TYPE } from '../request/media-type.ts'
-import { cursorParameter, integerParameter, keyParameter, LIMIT, type Parameter, PREFIX, SUFFIX } from '../request/parameter.ts'
+import {
+  cursorParameter,
+  integerParameter,
+  keyParameter,
+  LIMIT,
+  type Parameter,
+  PREFIX,
+  SUFFIX,
+} from '../request/parameter.ts'
 import { pathOf, prefixOf } from '../request/request-target.ts'
 import { sendKeyList } from './key-list.ts'
 import { CACHE_ERRORS, type Route, type RouteParts } from './route.ts'
@@ -58,7 +66,13 @@ const FILE: Parameter<never> = {
 }
 
 const DEFAULT_LIMIT = 200
-const LIST_EXAMPLE = { keys: [{ key: 'abc-1', type: 'json', expiresInMs: null }], count: 1, isComplete: true, cursor: null, mayWrite: true }
+const LIST_EXAMPLE = {
+  keys: [{ key: 'abc-1', type: 'json', expiresInMs: null }],
+  count: 1,
+  isComplete: true,
+  cursor: null,
+  mayWrite: true,
+}
 
 const EXPLANATION_EXAMPLE = {
   slot: 4418,
@@ -85,7 +99,11 @@ const EXPLANATION_SCHEMA = {
     primary: { type: ['string', 'null'] },
     replicas: {
       type: 'array',
-      items: { type: 'object', required: ['name', 'inSync'], properties: { name: { type: 'string' }, inSync: { type: 'boolean' } } },
+      items: {
+        type: 'object',
+        required: ['name', 'inSync'],
+        properties: { name: { type: 'string' }, inSync: { type: 'boolean' } },
+      },
     },
     value: {
       type: ['object', 'null'],
@@ -114,10 +132,18 @@ const EXPLANATION_SCHEMA = {
   },
 }
 
-const TOP_EXAMPLE = { examined: 1, memory: [{ name: 'cart:', database: 0, isNested: false, keys: 120, keysWithoutTtl: 0, bytes: 48_000 }] }
+const TOP_EXAMPLE = {
+  examined: 1,
+  memory: [{ name: 'cart:', database: 0, isNested: false, keys: 120, keysWithoutTtl: 0, bytes: 48_000 }],
+}
 
 /** Steps are counted since 1970. */
-const AFTER = integerParameter('after', 'Return only samples after this step. Default: those of the last 15 minutes.', 0, 999_999_999)
+const AFTER = integerParameter(
+  'after',
+  'Return only samples after this step. Default: those of the last 15 minutes.',
+  0,
+  999_999_999,
+)
 
 export function consoleRoutes(parts: RouteParts): Route[] {
   const folder = assetFolder()
@@ -141,7 +167,10 @@ export function consoleRoutes(parts: RouteParts): Route[] {
       ],
       errors: [],
       handle: (exchange) =>
-        exchange.header('content-security-policy', POLICY).header('cache-control', 'no-cache').send(200, HTML_TYPE, PAGE),
+        exchange
+          .header('content-security-policy', POLICY)
+          .header('cache-control', 'no-cache')
+          .send(200, HTML_TYPE, PAGE),
     },
     {
       method: 'GET',
@@ -168,7 +197,9 @@ export function consoleRoutes(parts: RouteParts): Route[] {
       ],
       errors: [],
       handle: (exchange) =>
-        parts.overview(exchange.parameter(AFTER) ?? 0, (overview) => exchange.send(200, JSON_TYPE, JSON.stringify(overview))),
+        parts.overview(exchange.parameter(AFTER) ?? 0, (overview) =>
+          exchange.send(200, JSON_TYPE, JSON.stringify(overview)),
+        ),
     },
     {
       method: 'GET',
@@ -189,7 +220,11 @@ export function consoleRoutes(parts: RouteParts): Route[] {
       errors: CACHE_ERRORS,
       handle: (exchange) => {
         const after = exchange.parameter(cursor)
-        const query = { prefix: exchange.parameter(PREFIX) ?? NO_BYTES, suffix: exchange.parameter(SUFFIX) ?? NO_BYTES, after }
+        const query = {
+          prefix: exchange.parameter(PREFIX) ?? NO_BYTES,
+          suffix: exchange.parameter(SUFFIX) ?? NO_BYTES,
+          after,
+        }
         sendKeyList(exchange, query, exchange.parameter(LIMIT) ?? DEFAULT_LIMIT, parts.cache.nowMs)
       },
     },
@@ -223,12 +258,14 @@ export function consoleRoutes(parts: RouteParts): Route[] {
       operationId: 'top',
       tag: 'cluster',
       summary: 'Returns hot and large keys, memory by prefix, clients and slow commands of the cluster',
-      description: 'Only for users who may read all keys. Rates are per second. The fields can change with each release.',
+      description:
+        'Only for users who may read all keys. Rates are per second. The fields can change with each release.',
       parameters: [],
       answers: [
         {
           status: 200,
-          description: 'The report. While `examined` is below 1, memory and largest keys come from a part of the keys: ask again.',
+          description:
+            'The report. While `examined` is below 1, memory and largest keys come from a part of the keys: ask again.',
           contents: [{ type: JSON_FORM, schema: { type: 'object' }, example: TOP_EXAMPLE }],
         },
       ],

@@ -124,7 +124,11 @@ export function docsRoutes(routes: readonly Route[], version: string): Route[] {
       summary: 'Returns a file of the page at `/docs`',
       parameters: [FILE],
       answers: [
-        { status: 200, description: 'The file.', contents: [{ type: 'text/javascript', schema: { type: 'string' }, example: START }] },
+        {
+          status: 200,
+          description: 'The file.',
+          contents: [{ type: 'text/javascript', schema: { type: 'string' }, example: START }],
+        },
         { status: 308, description: 'Redirects `/docs/` to `/docs`.', contents: [], headers: { Location: '`/docs`.' } },
       ],
       errors: ['INTERNAL'],

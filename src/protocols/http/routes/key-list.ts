@@ -25,7 +25,11 @@ export function sendKeyList(exchange: Exchange, query: Omit<ScanQuery, 'values'>
     // JSON has no bytes that are not UTF-8.
     if (shown.length === limit || !isUtf8(key)) return
     const { kind, expiresAtMs } = entry
-    shown.push({ key: key.toString(), type: shownType(kind), expiresInMs: expiresAtMs === NEVER ? null : expiresAtMs - nowMs })
+    shown.push({
+      key: key.toString(),
+      type: shownType(kind),
+      expiresInMs: expiresAtMs === NEVER ? null : expiresAtMs - nowMs,
+    })
     last = Buffer.from(key)
   }
   const received = (error: CacheError | null, page: ScanPage | null): void => {

@@ -4,7 +4,15 @@
  */
 
 import type { Limits } from '../../../cache/cache.ts'
-import { ACK_LOCAL, EXPIRY_IN, OPERATION_DELETE, OPERATION_GET, OPERATION_SET, Operation, type Outcome } from '../../../cache/operation.ts'
+import {
+  ACK_LOCAL,
+  EXPIRY_IN,
+  OPERATION_DELETE,
+  OPERATION_GET,
+  OPERATION_SET,
+  Operation,
+  type Outcome,
+} from '../../../cache/operation.ts'
 import { ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
 import { Entry, VALUE_STRING, type ValueKind } from '../../../model/entry.ts'
 import type { JsonScanner } from '../../requests/json-scanner.ts'
@@ -36,7 +44,9 @@ export function keysRoutes(parts: RouteParts): Route[] {
   const base64: ObjectSchema = {
     type: 'object',
     required: ['value'],
-    properties: { value: { type: 'string', contentEncoding: 'base64', maxLength: Math.ceil(limits.maxValueBytes / 3) * 4 } },
+    properties: {
+      value: { type: 'string', contentEncoding: 'base64', maxLength: Math.ceil(limits.maxValueBytes / 3) * 4 },
+    },
     additionalProperties: false,
   }
   const recordContents = [{ type: JSON_FORM, schema: record, example: RECORD }] as const
@@ -51,9 +61,19 @@ export function keysRoutes(parts: RouteParts): Route[] {
       tag: 'keys',
       summary: 'Sets a key to a JSON value',
       parameters: [TTL, CACHE_TAG, ACK],
-      body: { description: 'The key and any JSON value.', required: true, types: [JSON_FORM], contents: recordContents },
+      body: {
+        description: 'The key and any JSON value.',
+        required: true,
+        types: [JSON_FORM],
+        contents: recordContents,
+      },
       answers: [
-        { status: 201, description: 'The key and the value.', contents: recordContents, headers: { Location: 'The path of the key.' } },
+        {
+          status: 201,
+          description: 'The key and the value.',
+          contents: recordContents,
+          headers: { Location: 'The path of the key.' },
+        },
       ],
       errors: writeErrors,
       handle: (exchange, sent) => create(limits, record, exchange, sent),
@@ -90,7 +110,12 @@ export function keysRoutes(parts: RouteParts): Route[] {
       tag: 'base64',
       summary: 'Sets a key to bytes, given in base64',
       parameters: [key, TTL, CACHE_TAG, ACK],
-      body: { description: 'The value in base64, with padding.', required: true, types: [JSON_FORM], contents: base64Contents },
+      body: {
+        description: 'The value in base64, with padding.',
+        required: true,
+        types: [JSON_FORM],
+        contents: base64Contents,
+      },
       answers: [
         {
           status: 200,
@@ -141,7 +166,8 @@ export function keysRoutes(parts: RouteParts): Route[] {
         },
       ],
       errors: WRITE_ERRORS,
-      handle: (exchange) => remove(limits, exchange, ({ existed }) => exchange.send(200, JSON_TYPE, `{"deleted":${existed}}`)),
+      handle: (exchange) =>
+        remove(limits, exchange, ({ existed }) => exchange.send(200, JSON_TYPE, `{"deleted":${existed}}`)),
     },
   ]
 }

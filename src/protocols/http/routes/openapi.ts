@@ -30,7 +30,11 @@ const EVERY_CHANGE: readonly ErrorCode[] = [...EVERY_ROUTE, 'FORBIDDEN', 'BODY_I
 const CACHE_ROUTE_ERRORS: readonly ErrorCode[] = ['UNAUTHENTICATED', 'PERMISSION_DENIED', 'QUERY_INVALID']
 
 const SECURITY_SCHEMES = {
-  basic: { type: 'http', scheme: 'basic', description: 'User and password. Without a user name, the user is `default`.' },
+  basic: {
+    type: 'http',
+    scheme: 'basic',
+    description: 'User and password. Without a user name, the user is `default`.',
+  },
   bearer: { type: 'http', scheme: 'bearer', description: 'A password that only one user has.' },
 }
 
@@ -39,7 +43,11 @@ const SCHEMAS: Readonly<Record<string, Schema>> = {
     description: 'Any JSON value. An object with only the member `$base64` is a string of bytes.',
     examples: [1, 'three', { a: [1, 2] }, { $base64: '/wD+' }],
   },
-  Pairs: { type: 'object', description: 'Keys and values.', additionalProperties: { $ref: '#/components/schemas/Json' } },
+  Pairs: {
+    type: 'object',
+    description: 'Keys and values.',
+    additionalProperties: { $ref: '#/components/schemas/Json' },
+  },
   Error: {
     type: 'object',
     required: ['error'],
@@ -61,7 +69,8 @@ const SCHEMAS: Readonly<Record<string, Schema>> = {
       unconfirmed: {
         type: 'array',
         items: { type: 'string' },
-        description: '`POST /set` only: the keys in `failed` that were stored but not acknowledged in time. Absent if there are none.',
+        description:
+          '`POST /set` only: the keys in `failed` that were stored but not acknowledged in time. Absent if there are none.',
       },
     },
   },
@@ -118,12 +127,22 @@ function headOf(route: Route): Record<string, unknown> {
     operationId: `${route.operationId}Head`,
     summary: `Returns the headers of \`GET ${route.path}\``,
     responses: Object.fromEntries(
-      responses.map(([status, { description, headers }]) => [status, headers === undefined ? { description } : { description, headers }]),
+      responses.map(([status, { description, headers }]) => [
+        status,
+        headers === undefined ? { description } : { description, headers },
+      ]),
     ),
   }
 }
 
-function parameterOf({ name, in: place, required, description, schema, example }: Parameter<unknown>): Record<string, unknown> {
+function parameterOf({
+  name,
+  in: place,
+  required,
+  description,
+  schema,
+  example,
+}: Parameter<unknown>): Record<string, unknown> {
   const shown = example === undefined ? {} : { example }
   return { name, in: place, required: required ?? place === 'path', description, schema, ...shown }
 }
@@ -143,7 +162,9 @@ function responsesOf(route: Route): Record<string, unknown> {
 function answerOf({ description, contents, headers }: RouteAnswer): Record<string, unknown> {
   return {
     description,
-    ...(contents.length === 0 ? {} : { content: Object.fromEntries(contents.map((content) => [content.type, contentOf(content)])) }),
+    ...(contents.length === 0
+      ? {}
+      : { content: Object.fromEntries(contents.map((content) => [content.type, contentOf(content)])) }),
     ...(headers === undefined
       ? {}
       : {
@@ -174,6 +195,9 @@ function errorsOf(route: Route): Map<number, ErrorCode[]> {
 }
 
 function errorContentOf(codes: readonly ErrorCode[]): Record<string, unknown> {
-  const examples = codes.map((code) => [publicCode(code), { value: { error: { code: publicCode(code), message: ERRORS[code].meaning } } }])
+  const examples = codes.map((code) => [
+    publicCode(code),
+    { value: { error: { code: publicCode(code), message: ERRORS[code].meaning } } },
+  ])
   return { schema: { $ref: '#/components/schemas/Error' }, examples: Object.fromEntries(examples) }
 }

@@ -4,7 +4,14 @@
  */
 
 import type { SetManyResult } from '../../../cache/cache.ts'
-import { ACK_LOCAL, EXPIRY_IN, KEEP_OLD_EXPIRY, OPERATION_GET, OPERATION_INCREMENT, Operation } from '../../../cache/operation.ts'
+import {
+  ACK_LOCAL,
+  EXPIRY_IN,
+  KEEP_OLD_EXPIRY,
+  OPERATION_GET,
+  OPERATION_INCREMENT,
+  Operation,
+} from '../../../cache/operation.ts'
 import { ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
 import type { Entry } from '../../../model/entry.ts'
 import { CacheError } from '../../../model/errors.ts'
@@ -31,7 +38,17 @@ import {
   TTL,
   VALUES,
 } from '../request/parameter.ts'
-import { ANY_JSON, BINARY, BODY_ERRORS, CACHE_ERRORS, type Content, PAIRS, type Route, type RouteParts, WRITE_ERRORS } from './route.ts'
+import {
+  ANY_JSON,
+  BINARY,
+  BODY_ERRORS,
+  CACHE_ERRORS,
+  type Content,
+  PAIRS,
+  type Route,
+  type RouteParts,
+  WRITE_ERRORS,
+} from './route.ts'
 import { ScanResponse, SKIPPED_KEYS_HEADER } from './scan-response.ts'
 
 const PAGE_FORMS = [JSON_FORM, 'text/html'] as const
@@ -41,7 +58,8 @@ const KEYS: Schema = { type: 'array', items: { type: 'string' } }
 const FOUND: Content = { type: JSON_FORM, schema: { oneOf: [KEYS, PAIRS] }, example: ['abc-1', 'abc-2'] }
 const ALL: Content = { type: JSON_FORM, schema: PAIRS, example: EXAMPLE }
 const SKIPPED = {
-  [SKIPPED_KEYS_HEADER]: 'Number of omitted keys that are not UTF-8. Absent if there are none. A trailer if the response is streamed.',
+  [SKIPPED_KEYS_HEADER]:
+    'Number of omitted keys that are not UTF-8. Absent if there are none. A trailer if the response is streamed.',
 }
 
 export function pairsRoutes(parts: RouteParts): Route[] {
@@ -147,7 +165,8 @@ export function pairsRoutes(parts: RouteParts): Route[] {
       operationId: 'getAll',
       tag: 'pairs',
       summary: 'Returns all keys and values as one JSON object',
-      description: 'The response is streamed. With `Accept: text/html`, as browsers send it, the response redirects to the web console.',
+      description:
+        'The response is streamed. With `Accept: text/html`, as browsers send it, the response redirects to the web console.',
       parameters: [],
       answers: [
         {
@@ -156,7 +175,12 @@ export function pairsRoutes(parts: RouteParts): Route[] {
           contents: [ALL],
           headers: SKIPPED,
         },
-        { status: 302, description: 'Redirects browsers to the console.', contents: [], headers: { Location: '`/console`.' } },
+        {
+          status: 302,
+          description: 'Redirects browsers to the console.',
+          contents: [],
+          headers: { Location: '`/console`.' },
+        },
       ],
       errors: CACHE_ERRORS,
       handle: (exchange) => all(parts, exchange),
@@ -201,7 +225,10 @@ function set({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
 
 function increment({ cache }: RouteParts, exchange: Exchange): void {
   const by = Buffer.from(exchange.parameter(BY) ?? '1')
-  const operation = new Operation().reset(OPERATION_INCREMENT).setKey(exchange.key(cache.limits.maxKeyBytes)).setValue(by)
+  const operation = new Operation()
+    .reset(OPERATION_INCREMENT)
+    .setKey(exchange.key(cache.limits.maxKeyBytes))
+    .setValue(by)
   const ttlMs = exchange.parameter(TTL)
   if (ttlMs !== null) operation.setExpiry(EXPIRY_IN, ttlMs).flags = KEEP_OLD_EXPIRY
   operation.ack = exchange.parameter(ACK) ?? ACK_LOCAL
@@ -230,7 +257,12 @@ function all({ outputBufferLimitBytes }: RouteParts, exchange: Exchange): void {
     return
   }
   const scan = exchange.cache.scan({ prefix: NO_BYTES, suffix: NO_BYTES, after: null, values: true })
-  new ScanResponse(exchange, scan, { values: true, limit: null, linkAfter: () => '', maxBytes: outputBufferLimitBytes }).start()
+  new ScanResponse(exchange, scan, {
+    values: true,
+    limit: null,
+    linkAfter: () => '',
+    maxBytes: outputBufferLimitBytes,
+  }).start()
 }
 
 /** The entry is valid only during the call, so its bytes are copied. */

@@ -28,7 +28,11 @@ export function probeRoutes({ ready }: RouteParts): Route[] {
     summary: 'Checks whether this member is ready',
     parameters: [],
     answers: [
-      { status: 200, description: 'All assigned slots are in sync, and the member is not stopping.', contents: [text('OK')] },
+      {
+        status: 200,
+        description: 'All assigned slots are in sync, and the member is not stopping.',
+        contents: [text('OK')],
+      },
       {
         status: 503,
         description: 'The member is not ready. The body has the reason.',
@@ -38,7 +42,12 @@ export function probeRoutes({ ready }: RouteParts): Route[] {
     errors: [],
     handle: (exchange) => sendReadiness(exchange, ready),
   })
-  return [alive('/live', 'live'), alive('/v1/ping', 'ping'), readiness('/ready', 'ready'), readiness('/v1/readiness', 'readiness')]
+  return [
+    alive('/live', 'live'),
+    alive('/v1/ping', 'ping'),
+    readiness('/ready', 'ready'),
+    readiness('/v1/readiness', 'readiness'),
+  ]
 }
 
 function sendReadiness(exchange: Exchange, ready: RouteParts['ready']): void {

@@ -103,7 +103,11 @@ export function textRoutes(parts: RouteParts): Route[] {
         contents: [
           {
             type: 'application/json',
-            schema: { type: 'object', required: ['unreached'], properties: { unreached: { type: 'array', items: { type: 'string' } } } },
+            schema: {
+              type: 'object',
+              required: ['unreached'],
+              properties: { unreached: { type: 'array', items: { type: 'string' } } },
+            },
             example: { unreached: ['jackdaw-2'] },
           },
         ],
@@ -142,7 +146,11 @@ export function textRoutes(parts: RouteParts): Route[] {
       errors: ['KEY_NOT_FOUND', 'PRECONDITION_FAILED', 'WRONG_TYPE', 'OUT_OF_MEMORY', ...CHANGE_ERRORS],
       handle: (exchange) => get(parts, exchange),
     },
-    write('PUT', 'putValue', 'Sets a key to JSON or bytes', { type: JSON_FORM, schema: ANY_JSON, example: { price: 6 } }),
+    write('PUT', 'putValue', 'Sets a key to JSON or bytes', {
+      type: JSON_FORM,
+      schema: ANY_JSON,
+      example: { price: 6 },
+    }),
     write('POST', 'postBytes', 'Same as `PUT`', { type: OCTETS_TYPE, schema: BINARY }),
     {
       ...shared,
@@ -196,7 +204,8 @@ function get({ cache, leases }: RouteParts, exchange: Exchange): void {
 function sendEntry(cache: RouteParts['cache'], exchange: Exchange, entry: Entry, preconditions: Preconditions): void {
   const tag = formatEntityTag(entry)
   exchange.header('etag', tag)
-  if (entry.expiresAtMs !== NEVER) exchange.header(TTL_HEADER, String(Math.max(1, Math.ceil(entry.expiresAtMs - cache.nowMs))))
+  if (entry.expiresAtMs !== NEVER)
+    exchange.header(TTL_HEADER, String(Math.max(1, Math.ceil(entry.expiresAtMs - cache.nowMs))))
   if (!meetsIfMatch(preconditions, tag)) {
     exchange.fail(new CacheError('PRECONDITION_FAILED', `the value has the version ${tag}`))
   } else if (!meetsIfNoneMatch(preconditions, tag)) {

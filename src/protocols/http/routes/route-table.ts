@@ -74,7 +74,11 @@ function byPath(routes: readonly Route[]): RoutePath[] {
     const methods = paths.get(route.path) ?? new Map<Method, Route>()
     paths.set(route.path, methods.set(route.method, route))
   }
-  return [...paths].map(([path, methods]) => ({ path, methods, others: METHODS.filter((method) => !has(methods, method)) }))
+  return [...paths].map(([path, methods]) => ({
+    path,
+    methods,
+    others: METHODS.filter((method) => !has(methods, method)),
+  }))
 }
 
 function has(methods: ReadonlyMap<Method, Route>, method: string): boolean {

@@ -96,7 +96,12 @@ export const CHANGE_ERRORS: readonly ErrorCode[] = [...CACHE_ERRORS, 'OUTCOME_UN
 /** Errors of every route that writes keys and supports `ack`. */
 export const WRITE_ERRORS: readonly ErrorCode[] = [...CHANGE_ERRORS, 'NO_REPLICAS', 'NOT_CONFIRMED']
 /** Additional errors of every route with a body. */
-export const BODY_ERRORS: readonly ErrorCode[] = ['BODY_INVALID', 'BODY_TOO_LARGE', 'MEDIA_TYPE_UNSUPPORTED', 'REQUEST_TIMEOUT']
+export const BODY_ERRORS: readonly ErrorCode[] = [
+  'BODY_INVALID',
+  'BODY_TOO_LARGE',
+  'MEDIA_TYPE_UNSUPPORTED',
+  'REQUEST_TIMEOUT',
+]
 
 /** References to schemas that openapi.ts defines. */
 export const ANY_JSON: Schema = { $ref: '#/components/schemas/Json' }

@@ -26,7 +26,9 @@ export function watchRoutes(parts: RouteParts): Route[] {
         {
           status: 200,
           description: 'The events. Read them as a stream.',
-          contents: [{ type: EVENT_STREAM, schema: { type: 'string' }, example: eventOf({ cause: 'set', key: 'user:7' }) }],
+          contents: [
+            { type: EVENT_STREAM, schema: { type: 'string' }, example: eventOf({ cause: 'set', key: 'user:7' }) },
+          ],
         },
       ],
       errors: ['TRY_AGAIN'],
@@ -43,7 +45,11 @@ function watch({ watches }: RouteParts, exchange: Exchange): void {
   })
   raw.on('close', stop)
   // The next request should reach another member. nginx would otherwise buffer the events.
-  exchange.header('connection', 'close').header('x-accel-buffering', 'no').header('cache-control', 'no-store').beginStream(EVENT_STREAM)
+  exchange
+    .header('connection', 'close')
+    .header('x-accel-buffering', 'no')
+    .header('cache-control', 'no-store')
+    .beginStream(EVENT_STREAM)
   if (!exchange.isHead && !raw.destroyed) return
   stop()
   raw.end()
@@ -54,5 +60,7 @@ function eventOf({ cause, key }: Change): string {
   const bytes = Buffer.from(key, 'latin1')
   const isText = isUtf8(bytes)
   if (cause === 'reset' || (cause === 'invalidate' && !isText)) return 'data: {"cause":"reset"}\n\n'
-  return isText ? `data: ${JSON.stringify({ cause, [cause === 'invalidate' ? 'prefix' : 'key']: bytes.toString() })}\n\n` : ''
+  return isText
+    ? `data: ${JSON.stringify({ cause, [cause === 'invalidate' ? 'prefix' : 'key']: bytes.toString() })}\n\n`
+    : ''
 }

@@ -65,7 +65,18 @@ export function directRows(
 ) => CommandRow {
   return (name, arity, flags, summary, syntax, since, run) => {
     const complexity = complexityOf(name, flags)
-    return { name, arity, flags, keys: NO_KEY, group, summary, since, complexity, syntax, action: { kind: 'direct', run } }
+    return {
+      name,
+      arity,
+      flags,
+      keys: NO_KEY,
+      group,
+      summary,
+      since,
+      complexity,
+      syntax,
+      action: { kind: 'direct', run },
+    }
   }
 }
 
@@ -132,7 +143,12 @@ export function containerRow(
 }
 
 /** The subcommand HELP. `lines` describe the other subcommands in the format of Redis. */
-export function helpRow(container: string, group: CommandRow['group'], since: string, lines: readonly string[]): CommandRow {
+export function helpRow(
+  container: string,
+  group: CommandRow['group'],
+  since: string,
+  lines: readonly string[],
+): CommandRow {
   return {
     name: 'HELP',
     arity: 2,
@@ -148,7 +164,12 @@ export function helpRow(container: string, group: CommandRow['group'], since: st
 }
 
 export function writeHelp(reply: ReplyWriter, container: string, lines: readonly string[]): void {
-  const all = [`${container} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`, ...lines, 'HELP', '    Prints this help.']
+  const all = [
+    `${container} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:`,
+    ...lines,
+    'HELP',
+    '    Prints this help.',
+  ]
   reply.array(all.length)
   for (const line of all) reply.simple(line)
 }

@@ -3,7 +3,12 @@
  *
  * The text depends on the operation too: `OVERFLOW` has different texts for INCR and INCRBYFLOAT.
  */
-import { OPERATION_APPEND, OPERATION_BIT_FIELD, OPERATION_INCREMENT_FLOAT, OPERATION_SET_RANGE } from '../../../cache/operation.ts'
+import {
+  OPERATION_APPEND,
+  OPERATION_BIT_FIELD,
+  OPERATION_INCREMENT_FLOAT,
+  OPERATION_SET_RANGE,
+} from '../../../cache/operation.ts'
 import { ERRORS, type ErrorCode } from '../../../model/errors.ts'
 import { NO_SUCH_KEY, NOT_A_FLOAT, NOT_AN_INTEGER } from '../wire/reply-error.ts'
 import type { ReplyWriter } from '../wire/reply-writer.ts'
@@ -52,7 +57,11 @@ export function failureText(error: ErrorCode, operation: number): string {
  * Writes an error reply if one of the outcomes failed, and returns whether it did. `operation` is
  * the code of the operations that can fail.
  */
-export function answeredFailure(reply: ReplyWriter, outcomes: readonly (SavedOutcome | null)[], operation: number): boolean {
+export function answeredFailure(
+  reply: ReplyWriter,
+  outcomes: readonly (SavedOutcome | null)[],
+  operation: number,
+): boolean {
   for (const outcome of outcomes) {
     if (outcome === null || outcome.error === null) continue
     reply.error(failureText(outcome.error, operation))

@@ -9,7 +9,11 @@ type Keys = Pick<CommandRow, 'keys' | 'keyCountAt' | 'writesFirst' | 'sorts'>
  * The next argument after `i` that is a key, or 0 after the last one. `i` is 0 for the first key.
  * O(1).
  */
-export function keyAfter({ keys: [first, lastKey, step], keyCountAt, writesFirst, sorts }: Keys, args: Arguments, i: number): number {
+export function keyAfter(
+  { keys: [first, lastKey, step], keyCountAt, writesFirst, sorts }: Keys,
+  args: Arguments,
+  i: number,
+): number {
   if (sorts && i > 0) return i === 1 ? sortOption(args, 'STORE') : 0
   if (keyCountAt === undefined) {
     const next = i === 0 ? first : i + step

@@ -155,7 +155,8 @@ export function executeCommand(
     const operation = new Operation()
     action.prepare(args, operation)
     const outcome = execute(operation)
-    if (outcome.error !== null) reply.error(errorText(new CacheError(outcome.error, ERRORS[outcome.error].meaning), operation.code))
+    if (outcome.error !== null)
+      reply.error(errorText(new CacheError(outcome.error, ERRORS[outcome.error].meaning), operation.code))
     else action.answer(reply, outcome, args, action.needsTime === true ? cache.nowMs : 0)
   } else if (action.kind === 'many') {
     const operations = action.prepare(args, cache.limits)

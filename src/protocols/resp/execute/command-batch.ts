@@ -128,7 +128,8 @@ export class CommandBatch extends OperationBatch implements OperationParser {
       const end = keyEnd[i] as number
       const at = valueStart[i] as number
       if (at === IS_OPERATION) continue
-      const isPermitted = at === NO_VALUE ? reads && user.mayRead(buffer, start, end) : writes && user.mayWrite(buffer, start, end)
+      const isPermitted =
+        at === NO_VALUE ? reads && user.mayRead(buffer, start, end) : writes && user.mayWrite(buffer, start, end)
       if (!isPermitted) return i
     }
     return count

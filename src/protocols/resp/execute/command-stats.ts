@@ -151,7 +151,8 @@ export class CommandStats {
   /** Calls by command name since the start. Commands without calls are absent. */
   calls(): Record<string, number> {
     const calls: Record<string, number> = {}
-    for (const { id, name } of this.#commands) if ((this.#calls[id] as number) > 0) calls[name] = this.#calls[id] as number
+    for (const { id, name } of this.#commands)
+      if ((this.#calls[id] as number) > 0) calls[name] = this.#calls[id] as number
     return calls
   }
 }

@@ -15,7 +15,13 @@ import type { Call, DeferredReply, ManyOperations, OneOperation, SavedOutcome } 
 import { type CommandTable, type ResolvedCommand, resolveCommand } from '../commands/command-table.ts'
 import { failureText } from '../commands/failure-reply.ts'
 import { keyAfter } from '../commands/key-positions.ts'
-import { errorText, OPERATION_OVERHEAD_BYTES, outcomeBytes, replyTooLarge, writeCacheError } from '../commands/outcome-reply.ts'
+import {
+  errorText,
+  OPERATION_OVERHEAD_BYTES,
+  outcomeBytes,
+  replyTooLarge,
+  writeCacheError,
+} from '../commands/outcome-reply.ts'
 import { denialOf, NO_PERMISSION } from '../commands/permissions.ts'
 import type { CommandTrace } from '../session/command-trace.ts'
 import type { Session } from '../session/session.ts'
@@ -67,7 +73,15 @@ const NOT_QUEUED: ReadonlySet<string> = new Set(['multi', 'exec', 'discard', 'wa
  * Commands that a RESP2 client may send while it is subscribed. Other replies could be confused
  * with messages.
  */
-const FOR_SUBSCRIBERS: ReadonlySet<string> = new Set(['subscribe', 'psubscribe', 'unsubscribe', 'punsubscribe', 'ping', 'quit', 'reset'])
+const FOR_SUBSCRIBERS: ReadonlySet<string> = new Set([
+  'subscribe',
+  'psubscribe',
+  'unsubscribe',
+  'punsubscribe',
+  'ping',
+  'quit',
+  'reset',
+])
 
 export class Dispatcher {
   readonly #session: Session
@@ -268,7 +282,12 @@ export class Dispatcher {
     const reply = this.#output.reply()
     const executed = this.#cache.executeBatch(batch, reply, (i, outcome) => {
       const { action } = batch.commandOf(i)
-      ;(action as OneOperation).answer(reply, outcome, NO_ARGUMENTS, (action as OneOperation).needsTime === true ? this.#cache.nowMs : 0)
+      ;(action as OneOperation).answer(
+        reply,
+        outcome,
+        NO_ARGUMENTS,
+        (action as OneOperation).needsTime === true ? this.#cache.nowMs : 0,
+      )
     })
     let writes = false
     for (let i = 0; i < executed; ) {
@@ -313,7 +332,11 @@ export class Dispatcher {
     const queue = this.#queue ?? []
     const { user, watches } = this.#session
     this.discard()
-    if (user !== null && user !== this.#queueUser && queue.some(({ command, args }) => denialOf(user, command, args) !== null)) {
+    if (
+      user !== null &&
+      user !== this.#queueUser &&
+      queue.some(({ command, args }) => denialOf(user, command, args) !== null)
+    ) {
       throw new ReplyError('EXECABORT Transaction discarded because the permissions of the user have changed.')
     }
     if (this.#aborted) throw new ReplyError('EXECABORT Transaction discarded because of previous errors.')
@@ -347,7 +370,13 @@ export class Dispatcher {
     const session = this.#session
     const { server } = session
     const { pause } = server
-    if (pause !== null && found !== undefined && found.row.name !== 'CLIENT' && (!pause.writesOnly || this.#mayWrite(found))) return false
+    if (
+      pause !== null &&
+      found !== undefined &&
+      found.row.name !== 'CLIENT' &&
+      (!pause.writesOnly || this.#mayWrite(found))
+    )
+      return false
     session.commands++
     const silent = this.#repliesOff()
     let admitted = false
@@ -380,7 +409,8 @@ export class Dispatcher {
     if (session.replyMode === 'skip') session.replyMode = 'on'
     else if (session.replyMode === 'skipping') session.replyMode = 'skip'
     // CLIENT CACHING is valid for the next command, or for all of a transaction.
-    if (session.tracking !== null && this.#queue === null && !session.lastCommand.startsWith('client|')) session.tracking.caching = false
+    if (session.tracking !== null && this.#queue === null && !session.lastCommand.startsWith('client|'))
+      session.tracking.caching = false
     this.refresh()
   }
 
@@ -388,7 +418,10 @@ export class Dispatcher {
   #abortExec(error: unknown): unknown {
     this.discard()
     if (!(error instanceof ReplyError)) return error
-    return new ReplyError(`EXECABORT Transaction discarded because of: ${error.message.replace(/^ERR /, '')}`, error.encoding)
+    return new ReplyError(
+      `EXECABORT Transaction discarded because of: ${error.message.replace(/^ERR /, '')}`,
+      error.encoding,
+    )
   }
 
   /** Call this after a change of the state that `#unrestricted` depends on. */
@@ -442,7 +475,13 @@ export class Dispatcher {
     }
     const denial = denialOf(user, command, args)
     if (denial === null) return
-    server.access.log.denied(client, user.name, denial.reason, denial.object, this.#queue === null ? 'toplevel' : 'multi')
+    server.access.log.denied(
+      client,
+      user.name,
+      denial.reason,
+      denial.object,
+      this.#queue === null ? 'toplevel' : 'multi',
+    )
     throw new ReplyError(NO_PERMISSION[denial.reason](denial.object))
   }
 
@@ -557,7 +596,8 @@ export class Dispatcher {
       else reply.error(errorText(error, operation, partly))
       later?.finish()
     }
-    if (action.atomic) this.#cache.transact(operations, save, (error) => finish(error, operations[0]?.code ?? OPERATION_GET, false))
+    if (action.atomic)
+      this.#cache.transact(operations, save, (error) => finish(error, operations[0]?.code ?? OPERATION_GET, false))
     else executeInParallel(this.#cache, this.#session.server.clock, operations, save, finish)
     if (!finished) later = this.#later(silent, args)
   }
@@ -637,5 +677,6 @@ export class Dispatcher {
 }
 
 function refuseTooMany(args: Arguments): void {
-  if (args.count > MAX_DIRECT_ARGUMENTS) throw new ReplyError(`ERR too many arguments: the limit is ${MAX_DIRECT_ARGUMENTS}`)
+  if (args.count > MAX_DIRECT_ARGUMENTS)
+    throw new ReplyError(`ERR too many arguments: the limit is ${MAX_DIRECT_ARGUMENTS}`)
 }

@@ -174,7 +174,8 @@ export class Pipeline implements RequestOwner {
       rememberKeys(this.#session, command, args)
     }
     // An operation on a collection can take long without waiting.
-    const isTimed = this.#trace.every || operation.code === OPERATION_READ_COLLECTION || operation.code === OPERATION_WRITE_COLLECTION
+    const isTimed =
+      this.#trace.every || operation.code === OPERATION_READ_COLLECTION || operation.code === OPERATION_WRITE_COLLECTION
     const timing = isTimed ? request.timing.start() : request.timing.start(this.#commandStats.startedMs)
     operation.timing = timing
     this.#cache.execute(operation, request.done)

@@ -150,21 +150,24 @@ export class TransactionRun {
     this.#at += commands.length
     const { session, watches } = this.#options
     const reply = this.#reply
-    this.#options.atomic.run({ session, protocol: reply.protocol, commands, watches: first ? watches : [] }, (error, replies) => {
-      if (first && error !== null) {
-        reply.error(errorText(error, OPERATION_GET))
-        next(false)
-      } else if (error === null && replies === null) {
-        reply.nilArray()
-        next(false)
-      } else {
-        if (first) reply.array(this.#queue.length)
-        if (replies === null) for (const _ of commands) reply.error(errorText(error as CacheError, OPERATION_GET))
-        else reply.raw(replies)
-        this.#held += replies?.length ?? 0
-        next(true)
-      }
-    })
+    this.#options.atomic.run(
+      { session, protocol: reply.protocol, commands, watches: first ? watches : [] },
+      (error, replies) => {
+        if (first && error !== null) {
+          reply.error(errorText(error, OPERATION_GET))
+          next(false)
+        } else if (error === null && replies === null) {
+          reply.nilArray()
+          next(false)
+        } else {
+          if (first) reply.array(this.#queue.length)
+          if (replies === null) for (const _ of commands) reply.error(errorText(error as CacheError, OPERATION_GET))
+          else reply.raw(replies)
+          this.#held += replies?.length ?? 0
+          next(true)
+        }
+      },
+    )
   }
 
   #direct(queued: Queued, next: (goOn: boolean) => void): void {
@@ -284,7 +287,8 @@ function isAnyOf(indices: ReadonlySet<number>, from: number, to: number): boolea
 function isOnOneSlot(operations: readonly Operation[]): boolean {
   const { slot } = operations[0] as Operation
   return operations.every(
-    (operation) => operation.slot === slot && (operationRow(operation.code)?.twoKeys !== true || operation.secondSlot === slot),
+    (operation) =>
+      operation.slot === slot && (operationRow(operation.code)?.twoKeys !== true || operation.secondSlot === slot),
   )
 }
 

@@ -83,7 +83,8 @@ export class ScriptCache {
       this.#add(body, type === LOAD && this.hasRoom(body))
     } else if (type === WANTED) {
       const stored = this.#scripts.get(body.toString('latin1'))
-      if (stored !== undefined) this.#cache.publish(MEMBER_CHANNEL, message(stored.loaded ? LOAD : KEEP, stored.script.body), () => {})
+      if (stored !== undefined)
+        this.#cache.publish(MEMBER_CHANNEL, message(stored.loaded ? LOAD : KEEP, stored.script.body), () => {})
     } else if (type === FLUSH) {
       this.#scripts.clear()
       this.#bytes = 0

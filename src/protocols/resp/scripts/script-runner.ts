@@ -11,7 +11,13 @@ import { OPERATION_GET } from '../../../cache/operation.ts'
 import { ByteReader, ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
 import type { Logger } from '../../../lib/logger.ts'
 import { slotOfClientKey } from '../../../model/slot.ts'
-import { type Protocol, parseScript, type Script, type ScriptEngine, type ScriptInput } from '../../../scripting/index.ts'
+import {
+  type Protocol,
+  parseScript,
+  type Script,
+  type ScriptEngine,
+  type ScriptInput,
+} from '../../../scripting/index.ts'
 import { type CommandTable, type ResolvedCommand, resolveCommand } from '../commands/command-table.ts'
 import { keyAfter } from '../commands/key-positions.ts'
 import { errorText, writeCacheError } from '../commands/outcome-reply.ts'
@@ -96,7 +102,8 @@ export class ScriptRunner implements Scripts {
   load(body: Buffer, done: (sha: string) => void): void {
     const { scripts } = this.#options
     const { sha } = this.#compiled(body)
-    if (!scripts.hasRoom(body)) throw new ReplyError('ERR there is no room for a further script: SCRIPT FLUSH removes all')
+    if (!scripts.hasRoom(body))
+      throw new ReplyError('ERR there is no room for a further script: SCRIPT FLUSH removes all')
     scripts.load(body, () => done(sha))
   }
 
@@ -159,7 +166,12 @@ export class ScriptRunner implements Scripts {
       const context = { session, readOnly, atomic: null }
       const later = (request: Buffer, protocol: Protocol): Promise<Buffer> =>
         new Promise((resolve) =>
-          this.#command(context, argumentsOf(request, 0, request.length, new Arguments()), new CommandReply(protocol), resolve),
+          this.#command(
+            context,
+            argumentsOf(request, 0, request.length, new Arguments()),
+            new CommandReply(protocol),
+            resolve,
+          ),
         )
       engine.start(input, later).then(done, (error: unknown) => done(this.#failure(error)))
       return
@@ -198,7 +210,10 @@ export class ScriptRunner implements Scripts {
     // A member of version 0.1 sends no user.
     const session = this.#options.session(reader.remaining > 0 ? reader.text() : DEFAULT_USER)
     session.select(database)
-    return this.#runAtomically({ script, keys, args, protocol }, { session, readOnly, atomic: { execute, mayUse: this.#usable(keys) } })
+    return this.#runAtomically(
+      { script, keys, args, protocol },
+      { session, readOnly, atomic: { execute, mayUse: this.#usable(keys) } },
+    )
   }
 
   #runAtomically(input: ScriptInput, context: Context): Buffer {
@@ -238,7 +253,12 @@ export class ScriptRunner implements Scripts {
   }
 
   /** Executes a command. `done` gets its reply, during this call or later. */
-  #command({ session, readOnly, atomic }: Context, args: Arguments, reply: CommandReply, done: (reply: Buffer) => void): void {
+  #command(
+    { session, readOnly, atomic }: Context,
+    args: Arguments,
+    reply: CommandReply,
+    done: (reply: Buffer) => void,
+  ): void {
     const { logger, table, maxReplyBytes } = this.#options
     const { cache } = session
     const { writer } = reply
@@ -276,7 +296,8 @@ export class ScriptRunner implements Scripts {
           },
         }).run()
       } else {
-        if (!mayUseKeys(atomic, command, args)) throw new ReplyError('ERR Script attempted to access a non local key in a cluster node')
+        if (!mayUseKeys(atomic, command, args))
+          throw new ReplyError('ERR Script attempted to access a non local key in a cluster node')
         executeCommand(command, args, atomic.execute, writer, cache)
         finish()
       }
@@ -324,14 +345,16 @@ const DENIED: Readonly<Record<Denial['reason'], string>> = {
 }
 
 function refuseDenied({ user, server, client }: Session, command: ResolvedCommand, args: Arguments): void {
-  const denial: Denial | null = user === null ? { reason: 'command', object: command.name } : denialOf(user, command, args)
+  const denial: Denial | null =
+    user === null ? { reason: 'command', object: command.name } : denialOf(user, command, args)
   if (denial === null) return
   server.access.log.denied(client, user?.name ?? '', denial.reason, denial.object, 'lua')
   throw new ReplyError(DENIED[denial.reason])
 }
 
 function mayUseKeys({ mayUse }: Atomic, command: ResolvedCommand, args: Arguments): boolean {
-  for (let i = keyAfter(command.row, args, 0); i > 0; i = keyAfter(command.row, args, i)) if (!mayUse(args, i)) return false
+  for (let i = keyAfter(command.row, args, 0); i > 0; i = keyAfter(command.row, args, i))
+    if (!mayUse(args, i)) return false
   return true
 }
 

@@ -27,7 +27,15 @@ const NO_CONNECTION: SessionControl = {
 
 /** `user` is the name of the user who runs the script. */
 export function scriptSession(server: RespServerState, cache: Cache, user: string): Session {
-  const session = new Session({ id: 0, address: '', localAddress: '', local: true, server, control: NO_CONNECTION, cache })
+  const session = new Session({
+    id: 0,
+    address: '',
+    localAddress: '',
+    local: true,
+    server,
+    control: NO_CONNECTION,
+    cache,
+  })
   session.user = server.access.user(user)
   return session
 }

@@ -116,7 +116,10 @@ function visibleArguments(command: TracedCommand, args: Arguments, count: number
     const bytes = args.length(i)
     if (isCredential(command, args, i)) words.push('(redacted)')
     else if (bytes <= maxBytes) words.push(args.text(i, 'latin1'))
-    else words.push(`${args.buffer.toString('latin1', args.start(i), args.start(i) + maxBytes)}... (${bytes - maxBytes} more bytes)`)
+    else
+      words.push(
+        `${args.buffer.toString('latin1', args.start(i), args.start(i) + maxBytes)}... (${bytes - maxBytes} more bytes)`,
+      )
   }
   return words
 }
@@ -140,6 +143,9 @@ const ESCAPES: Readonly<Record<string, string>> = {
 
 /** Quotes a latin1 string as Redis does (`sdscatrepr`). */
 function quoted(text: string): string {
-  const escaped = text.replace(/[^ !#-[\]-~]/g, (char) => ESCAPES[char] ?? `\\x${char.charCodeAt(0).toString(16).padStart(2, '0')}`)
+  const escaped = text.replace(
+    /[^ !#-[\]-~]/g,
+    (char) => ESCAPES[char] ?? `\\x${char.charCodeAt(0).toString(16).padStart(2, '0')}`,
+  )
   return `"${escaped}"`
 }

@@ -132,7 +132,8 @@ export class KeyTracking implements ChangeListener {
     const readers = this.#readers.get(key)
     if (readers !== undefined) {
       readers.add(client.session.id)
-      if (readers.size > 2 * this.#clients.size) for (const id of readers) if (!this.#clients.has(id)) readers.delete(id)
+      if (readers.size > 2 * this.#clients.size)
+        for (const id of readers) if (!this.#clients.has(id)) readers.delete(id)
       return
     }
     this.#readers.set(key, new Set([client.session.id]))
@@ -214,7 +215,8 @@ export class KeyTracking implements ChangeListener {
       if (changed.size === 0) continue
       for (const client of clients) {
         const { user } = client.session
-        const mayKnow = (key: string): boolean => user?.readsAllKeys === true || user?.mayRead(Buffer.from(key, 'latin1')) === true
+        const mayKnow = (key: string): boolean =>
+          user?.readsAllKeys === true || user?.mayRead(Buffer.from(key, 'latin1')) === true
         const keys = [...changed].filter(([key, origin]) => !isOwn(client, origin) && mayKnow(key)).map(([key]) => key)
         if (keys.length > 0) client.invalidate(keys)
       }
@@ -226,7 +228,8 @@ export class KeyTracking implements ChangeListener {
 /** FNV-1a. */
 function bucketOf(key: string): number {
   let hash = 0x811c9dc5
-  for (let i = Math.max(0, key.length - HASHED_LENGTH); i < key.length; i++) hash = Math.imul(hash ^ key.charCodeAt(i), 0x01000193)
+  for (let i = Math.max(0, key.length - HASHED_LENGTH); i < key.length; i++)
+    hash = Math.imul(hash ^ key.charCodeAt(i), 0x01000193)
   return (hash ^ (hash >>> 16)) & (FILTER_BUCKETS - 1)
 }
 

@@ -122,7 +122,9 @@ export class KeyspaceEvents implements ChangeListener {
 /** Returns why CONFIG SET refuses the flags, or `null`. */
 export function refusalOfFlags(flags: string): string | null {
   if (flags.includes('m')) return 'key miss events (m) are not supported'
-  return [...flags].every((flag) => flag === 'A' || FLAGS.includes(flag)) ? null : "Invalid event class character. Use 'Ag$lshzxeKEtmdn'."
+  return [...flags].every((flag) => flag === 'A' || FLAGS.includes(flag))
+    ? null
+    : "Invalid event class character. Use 'Ag$lshzxeKEtmdn'."
 }
 
 function parse(flags: string): ReadonlySet<string> {

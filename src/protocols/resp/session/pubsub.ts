@@ -144,7 +144,14 @@ export class PubSub {
       return listening.size
     }
     const receivers = [...listening]
-    this.#waiting.push({ pattern, channel: Buffer.from(channel), message: Buffer.from(message), receivers, listening, next: 0 })
+    this.#waiting.push({
+      pattern,
+      channel: Buffer.from(channel),
+      message: Buffer.from(message),
+      receivers,
+      listening,
+      next: 0,
+    })
     this.#waitingBytes += message.length + receivers.length * RECEIVER_BYTES
     if (this.#waiting.length === 1) this.#handOut()
     else if (this.#waitingBytes > MAX_WAITING_BYTES) this.#handOutOldest()

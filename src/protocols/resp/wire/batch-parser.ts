@@ -105,7 +105,15 @@ function kindOf(buffer: Buffer, at: number): number {
  * Records the position of the bulk string at `at`. Returns the offset behind it, or -1 if it is
  * incomplete, has an unusual length line or is longer than `most`.
  */
-export function argument(buffer: Buffer, at: number, to: number, most: number, starts: Int32Array, ends: Int32Array, i: number): number {
+export function argument(
+  buffer: Buffer,
+  at: number,
+  to: number,
+  most: number,
+  starts: Int32Array,
+  ends: Int32Array,
+  i: number,
+): number {
   if (at + LEAST_ARGUMENT_BYTES > to || buffer[at] !== DOLLAR) return -1
   const first = at + 1
   const last = Math.min(to, first + MAX_DIGITS)

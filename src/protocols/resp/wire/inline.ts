@@ -50,7 +50,8 @@ export function splitWords(line: Buffer, start: number, end: number, args: Argum
         at++
         break
       } else if (quote === DOUBLE_QUOTE && byte === BACKSLASH && at + 1 < end) {
-        const hex = line[at + 1] === LETTER_X && at + 3 < end ? hexByte(line[at + 2] as number, line[at + 3] as number) : -1
+        const hex =
+          line[at + 1] === LETTER_X && at + 3 < end ? hexByte(line[at + 2] as number, line[at + 3] as number) : -1
         words[used++] = hex >= 0 ? hex : (ESCAPES.get(line[at + 1] as number) ?? (line[at + 1] as number))
         at += hex >= 0 ? 4 : 2
       } else if (quote === SINGLE_QUOTE && byte === BACKSLASH && line[at + 1] === SINGLE_QUOTE && at + 1 < end) {

@@ -120,7 +120,9 @@ export class Parser {
 
   /** Memory that the unread input occupies. */
   get heldBytes(): number {
-    return this.#isCarried && this.#unreadStart < this.#unreadEnd ? this.#input.length : this.#unreadEnd - this.#unreadStart
+    return this.#isCarried && this.#unreadStart < this.#unreadEnd
+      ? this.#input.length
+      : this.#unreadEnd - this.#unreadStart
   }
 
   /**
@@ -257,7 +259,8 @@ export class Parser {
     if (length < 0) return this.#fail('invalid bulk length')
     if (this.refusal === null) {
       const { maxBulkBytes, maxRequestBytes } = this.#limits
-      if (length > maxBulkBytes) this.#refuse(`an argument has ${length} bytes, over the limit of ${maxBulkBytes} (maxValueBytes)`)
+      if (length > maxBulkBytes)
+        this.#refuse(`an argument has ${length} bytes, over the limit of ${maxBulkBytes} (maxValueBytes)`)
       else if (this.#position - this.#unreadStart + length > maxRequestBytes)
         this.#refuse(`the command is over ${maxRequestBytes} bytes (maxBodyBytes)`)
     }

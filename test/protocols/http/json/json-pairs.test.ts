@@ -29,7 +29,10 @@ test('many pairs and long values are read in slices', () => {
     [0, 0, 1],
   ] as const) {
     const pairs = Array.from({ length: count }, (_, i) => `"key-${i}":"${'x'.repeat(bytes)}"`)
-    const reader = new PairReader(Buffer.from(`{${pairs.join(',')}}`), null, { maxKeyBytes: 64, maxValueBytes: 2 ** 20 })
+    const reader = new PairReader(Buffer.from(`{${pairs.join(',')}}`), null, {
+      maxKeyBytes: 64,
+      maxValueBytes: 2 ** 20,
+    })
     let reads = 1
     while (!reader.read()) reads++
     assert.equal([reads, reader.requests.length], [slices, count])
@@ -217,9 +220,13 @@ test('too many pairs are rejected, and a duplicate key counts once', () => {
 })
 
 test('any output of JSON.stringify is read as the same values', () => {
-  const pairs = fc.dictionary(fc.string({ minLength: 1, maxLength: 20, unit: 'grapheme' }), fc.jsonValue({ stringUnit: 'grapheme' }), {
-    maxKeys: 10,
-  })
+  const pairs = fc.dictionary(
+    fc.string({ minLength: 1, maxLength: 20, unit: 'grapheme' }),
+    fc.jsonValue({ stringUnit: 'grapheme' }),
+    {
+      maxKeys: 10,
+    },
+  )
   void fc.assert(
     fc.property(pairs, fc.constantFrom(undefined, 1, '\t'), (object, space) => {
       const requests = readAll(Buffer.from(JSON.stringify(object, null, space)), 7, LIMITS)
@@ -228,7 +235,10 @@ test('any output of JSON.stringify is read as the same values', () => {
         const expected = object[key.toString()]
         assert.is(ttlMs, 7)
         assert.is(kind, typeof expected === 'string' ? VALUE_STRING : VALUE_JSON)
-        assert.equal(kind === VALUE_STRING ? value.toString() : JSON.parse(value.toString()), JSON.parse(JSON.stringify(expected)))
+        assert.equal(
+          kind === VALUE_STRING ? value.toString() : JSON.parse(value.toString()),
+          JSON.parse(JSON.stringify(expected)),
+        )
       }
     }),
   )
@@ -241,10 +251,12 @@ test('a modified text is accepted exactly if JSON.parse returns an object', () =
   void fc.assert(
     fc.property(value, edits, (json, changes) => {
       let text = `{"k":${json},"z":"\\u00e9"}`
-      for (const [at, removed, added] of changes) text = text.slice(0, at % text.length) + added + text.slice((at % text.length) + removed)
+      for (const [at, removed, added] of changes)
+        text = text.slice(0, at % text.length) + added + text.slice((at % text.length) + removed)
       const parsed = parseOrUndefined(text)
       const isObject = typeof parsed === 'object' && parsed !== null && !Array.isArray(parsed)
-      const storable = isObject && Object.entries(parsed).every(([key, one]) => key !== '' && isStorable(key) && isStorable(one))
+      const storable =
+        isObject && Object.entries(parsed).every(([key, one]) => key !== '' && isStorable(key) && isStorable(one))
       assert.is(codeOf(text) === 'taken', storable, text)
       if (storable) assert.is(read(text).length, Object.keys(parsed).length, text)
     }),

@@ -63,7 +63,9 @@ test('a web page of another origin cannot write, on any route', async ({ port, c
   assert.is((await call(port, '/get/k')).text, '"v"')
 })
 
-test('a web page of the same origin, and other clients, can write, with or without the default port', async ({ port }) => {
+test('a web page of the same origin, and other clients, can write, with or without the default port', async ({
+  port,
+}) => {
   const here = `127.0.0.1:${port}`
   const own = [
     {},
@@ -74,7 +76,10 @@ test('a web page of the same origin, and other clients, can write, with or witho
     { host: 'cache.example.com', origin: 'https://cache.example.com' },
   ]
   for (const headers of own) {
-    const answer = await call(port, '/set', { headers: { ...headers, 'content-type': 'application/json' }, body: '{"k":1}' })
+    const answer = await call(port, '/set', {
+      headers: { ...headers, 'content-type': 'application/json' },
+      body: '{"k":1}',
+    })
     assert.is(verdictOf(answer), '200', JSON.stringify(headers))
   }
 })
@@ -82,7 +87,9 @@ test('a web page of the same origin, and other clients, can write, with or witho
 test('reads are allowed, because browsers hide their responses from other origins', async ({ port, cache }) => {
   cache.put('k', 'v')
   for (const path of ['/get/k', '/search', '/v1/k']) {
-    const answer = await call(port, path, { headers: { 'sec-fetch-site': 'cross-site', origin: 'https://example.com' } })
+    const answer = await call(port, path, {
+      headers: { 'sec-fetch-site': 'cross-site', origin: 'https://example.com' },
+    })
     assert.is(answer.status, 200)
     assert.is(answer.headers['access-control-allow-origin'], undefined)
   }
@@ -92,10 +99,16 @@ test('HTTP/1.1 without a host and unknown expectations are rejected', async ({ p
   const refused = /^HTTP\/1.1 400 Bad Request\r\n.*\{"error":\{"code":"request_invalid","message":"[^"]+"\}\}$/s
   assert.match(await raw(port, 'GET /live HTTP/1.1\r\nConnection: close\r\n\r\n'), refused)
   assert.match(await raw(port, 'GET /live HTTP/1.1\r\nHost: x\r\nConnection: close\r\nExpect: foo\r\n\r\n'), refused)
-  assert.match(await raw(port, 'POST /set HTTP/1.1\r\nHost: x\r\nConnection: close\r\nExpect: foo\r\nContent-Length: 2\r\n\r\n{}'), refused)
+  assert.match(
+    await raw(port, 'POST /set HTTP/1.1\r\nHost: x\r\nConnection: close\r\nExpect: foo\r\nContent-Length: 2\r\n\r\n{}'),
+    refused,
+  )
   assert.match(await raw(port, 'GET /live HTTP/1.0\r\n\r\n'), /^HTTP\/1.1 200 OK/)
   assert.match(
-    await raw(port, 'POST /set HTTP/1.1\r\nHost: x\r\nConnection: close\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n{}'),
+    await raw(
+      port,
+      'POST /set HTTP/1.1\r\nHost: x\r\nConnection: close\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n{}',
+    ),
     /^HTTP\/1.1 100 Continue\r\n\r\nHTTP\/1.1 200 OK/,
   )
 })
@@ -123,7 +136,11 @@ test('an ambiguous request is rejected, and nothing after it is read', async ({ 
   for (const request of ambiguous) {
     for (const before of ['', plain, `HEAD /live HTTP/1.1\r\nHost: x\r\n\r\n`]) {
       const answer = await raw(port, before + request + behind)
-      assert.match(answer, /HTTP\/1.1 400 Bad Request\r\n(?!.*HTTP\/1.1 \d).*\{"error":\{"code":"request_invalid"/s, request)
+      assert.match(
+        answer,
+        /HTTP\/1.1 400 Bad Request\r\n(?!.*HTTP\/1.1 \d).*\{"error":\{"code":"request_invalid"/s,
+        request,
+      )
       assert.is(answer.match(/HTTP\/1.1 200 OK/g)?.length ?? 0, before === '' ? 0 : 1)
     }
   }
@@ -154,7 +171,8 @@ test('in protected mode, a web page cannot reach the cache under its own name', 
     (await call(port, path, { headers: { host } })).status
   for (const host of ['evil.example', 'evil.example:8080', '127.0.0.1.evil.example', 'localhost.evil.example'])
     assert.is(await statusFor(host), 403, host)
-  for (const host of ['localhost:8080', '127.0.0.1', '[::1]:8080', 'jackdaw', 'app.localhost']) assert.is(await statusFor(host), 200, host)
+  for (const host of ['localhost:8080', '127.0.0.1', '[::1]:8080', 'jackdaw', 'app.localhost'])
+    assert.is(await statusFor(host), 200, host)
   assert.is(await statusFor('evil.example', '/live'), 200)
   access.replace([userWith('on nopass ~* +@all')])
   assert.is(await statusFor('evil.example'), 401)

@@ -64,7 +64,16 @@ test('max-age may be quoted, must be a number, and other directives are ignored'
     assert.is(CACHE_CONTROL.parse(text), 20_000, text)
   }
   assert.is(CACHE_CONTROL.parse('no-cache, s-maxage=5'), null)
-  for (const text of ['max-age=abc', 'max-age=', 'max-age', 'max-age="20', 'max-age=20"', 'max-age=1.5', 'max-age=0', 'max-age=5m']) {
+  for (const text of [
+    'max-age=abc',
+    'max-age=',
+    'max-age',
+    'max-age="20',
+    'max-age=20"',
+    'max-age=1.5',
+    'max-age=0',
+    'max-age=5m',
+  ]) {
     assert.throws(
       () => CACHE_CONTROL.parse(text),
       (error: CacheError) => error.code === 'TTL_INVALID',

@@ -27,9 +27,15 @@ test.after.each(async ({ gateway }) => {
   await gateway.close(0)
 })
 
-test('the report has members, addresses, slots and the statistics of members that responded', async ({ cache, port }) => {
+test('the report has members, addresses, slots and the statistics of members that responded', async ({
+  cache,
+  port,
+}) => {
   const { topology } = cache
-  topology.members = [clusterMember('fake', { zone: 'z' }), clusterMember('six', { host: 'fd00::6', state: 'suspect', leaving: true })]
+  topology.members = [
+    clusterMember('fake', { zone: 'z' }),
+    clusterMember('six', { host: 'fd00::6', state: 'suspect', leaving: true }),
+  ]
   topology.ranges = [
     { from: 0, to: 9, owner: 'fake', minorityTerm: false, copies: [{ name: 'six', complete: true }] },
     { from: 10, to: 19, owner: 'fake', minorityTerm: true, copies: [{ name: 'six', complete: false }] },
@@ -42,8 +48,14 @@ test('the report has members, addresses, slots and the statistics of members tha
   const report = JSON.parse(answer.text)
   const { members, ...rest } = report
   assert.equal(rest, { seenBy: 'fake', version: 1, slots: SLOT_COUNT, unservedSlots: 0, uncopiedSlots: 10 })
-  assert.equal(members[0].figures, { ...figures, lost: { conflict: 0, stop: 0, discarded: 0, atLeast: 0, atMost: 0, windowMs: 0 } })
-  assert.equal([members[0].slots, members[0].weakSlots, members[0].zone, members[0].addresses.cluster], [20, 10, 'z', 'host-fake:6380'])
+  assert.equal(members[0].figures, {
+    ...figures,
+    lost: { conflict: 0, stop: 0, discarded: 0, atLeast: 0, atMost: 0, windowMs: 0 },
+  })
+  assert.equal(
+    [members[0].slots, members[0].weakSlots, members[0].zone, members[0].addresses.cluster],
+    [20, 10, 'z', 'host-fake:6380'],
+  )
   assert.equal([members[1].state, members[1].leaving, members[1].figures], ['suspect', true, null])
   assert.is(members[1].addresses.http, '[fd00::6]:8080')
   const detailed = JSON.parse((await call(port, '/cluster?ranges=true')).text)
@@ -54,7 +66,8 @@ test('the report has members, addresses, slots and the statistics of members tha
 
 test('an address is registered, already known, or rejected', async ({ cache, port }) => {
   const { topology } = cache
-  const register = (body: string): Promise<string> => call(port, '/register', { body }).then(({ status, text }) => `${status} ${text}`)
+  const register = (body: string): Promise<string> =>
+    call(port, '/register', { body }).then(({ status, text }) => `${status} ${text}`)
   assert.is(await register('{"address":"10.0.0.8:7946"}'), '202 {"address":"10.0.0.8:7946","state":"asked"}')
   topology.joining = 'met'
   assert.is(await register('{"address":"10.0.0.8:7946"}'), '200 {"address":"10.0.0.8:7946","state":"member"}')

@@ -70,14 +70,26 @@ test('a body without a key and a value is rejected, and nothing is set', async (
     [`{"key":"a","value":"${'v'.repeat(MAX_VALUE_BYTES + 1)}"}`, '413 value_too_large'],
     [`{"key":"a","value":"${'v'.repeat(2 * MAX_VALUE_BYTES)}"}`, '413 body_too_large'],
   ]
-  for (const [body, answer] of refused) assert.is(code(await call(port, '/keys', { body, method: 'POST' })), answer, body.slice(0, 60))
-  assert.is(code(await call(port, '/keys', { body: Buffer.from('{"key":"\xff","value":1}', 'latin1') })), '400 body_invalid')
-  assert.is(code(await call(port, '/keys', { body: '{}', headers: { 'content-type': 'text/html' } })), '415 media_type_unsupported')
+  for (const [body, answer] of refused)
+    assert.is(code(await call(port, '/keys', { body, method: 'POST' })), answer, body.slice(0, 60))
+  assert.is(
+    code(await call(port, '/keys', { body: Buffer.from('{"key":"\xff","value":1}', 'latin1') })),
+    '400 body_invalid',
+  )
+  assert.is(
+    code(await call(port, '/keys', { body: '{}', headers: { 'content-type': 'text/html' } })),
+    '415 media_type_unsupported',
+  )
   assert.is(cache.executed, 0)
 })
 
 test('values are exchanged as base64, also large ones', async ({ port }) => {
-  for (const bytes of [Buffer.from('three'), Buffer.from([0, 0xff]), Buffer.alloc(0), Buffer.alloc(MAX_VALUE_BYTES, 0xfe)]) {
+  for (const bytes of [
+    Buffer.from('three'),
+    Buffer.from([0, 0xff]),
+    Buffer.alloc(0),
+    Buffer.alloc(MAX_VALUE_BYTES, 0xfe),
+  ]) {
     const body = JSON.stringify({ value: bytes.toString('base64') })
     const set = await call(port, '/v1/keys/a/b/c', { body, headers: { 'content-type': 'application/json' } })
     assert.is(`${set.status} ${set.text}`, '200 {"set":1}')

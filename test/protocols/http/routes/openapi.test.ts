@@ -17,7 +17,13 @@ interface Operation {
   readonly operationId: string
   readonly summary: string
   readonly tags: readonly string[]
-  readonly parameters?: readonly { name: string; in: string; required: boolean; schema: Record<string, unknown>; description: string }[]
+  readonly parameters?: readonly {
+    name: string
+    in: string
+    required: boolean
+    schema: Record<string, unknown>
+    description: string
+  }[]
   readonly requestBody?: { content: Record<string, { schema: Record<string, unknown>; example: unknown }> }
   readonly responses: Record<
     string,
@@ -138,7 +144,11 @@ test('every operation has a unique id, a summary, a tag, errors and examples', (
       Object.keys(operation.responses).some((status) => Number(status) >= 400),
       where,
     )
-    assert.is(path.includes('{'), operation.parameters?.some((parameter) => parameter.in === 'path' && parameter.required) ?? false, where)
+    assert.is(
+      path.includes('{'),
+      operation.parameters?.some((parameter) => parameter.in === 'path' && parameter.required) ?? false,
+      where,
+    )
     for (const parameter of operation.parameters ?? []) {
       assert.ok(parameter.description.length > 5 && typeof parameter.schema === 'object', `${where} ${parameter.name}`)
       assert.not(['accept', 'content-type', 'authorization'].includes(parameter.name.toLowerCase()))
@@ -148,7 +158,10 @@ test('every operation has a unique id, a summary, a tag, errors and examples', (
       assert.ok(description.length > 0, where)
       assert.is(method === 'head' && Object.keys(content).length > 0, false)
       for (const [type, shown] of Object.entries(content)) {
-        assert.ok(type === 'application/octet-stream' || 'example' in shown || 'examples' in shown, `${where} ${status} ${type}`)
+        assert.ok(
+          type === 'application/octet-stream' || 'example' in shown || 'examples' in shown,
+          `${where} ${status} ${type}`,
+        )
       }
     }
     for (const [type, { example }] of Object.entries(operation.requestBody?.content ?? {}))
@@ -163,7 +176,8 @@ test('references are valid, and errors are from the error table', ({ document })
   for (const name of names) assert.ok(name in document.components.schemas, name)
   const known = new Set(Object.values(ERRORS).map(({ http }) => String(http)))
   for (const [path, method, { responses }] of operations(document)) {
-    for (const status of Object.keys(responses)) assert.ok(Number(status) < 400 || known.has(status), `${method} ${path} ${status}`)
+    for (const status of Object.keys(responses))
+      assert.ok(Number(status) < 400 || known.has(status), `${method} ${path} ${status}`)
   }
 })
 
@@ -171,7 +185,11 @@ test('every example is accepted by the server', async ({ port, document }) => {
   for (const [path, method, { requestBody }] of operations(document)) {
     for (const [type, { example = 'bytes' }] of Object.entries(requestBody?.content ?? {})) {
       const body = typeof example === 'string' ? example : JSON.stringify(example)
-      const answer = await call(port, path.replace('{key}', 'k'), { method: method.toUpperCase(), body, headers: { 'content-type': type } })
+      const answer = await call(port, path.replace('{key}', 'k'), {
+        method: method.toUpperCase(),
+        body,
+        headers: { 'content-type': type },
+      })
       assert.ok(answer.status >= 200 && answer.status < 300, `${method} ${path} ${type}: ${answer.text}`)
     }
   }
@@ -215,11 +233,14 @@ test('responses have the documented status, type and schema', async ({ document 
   const pointerTo = (...names: string[]): string =>
     `document#/${names.map((name) => encodeURIComponent(name.replaceAll('~', '~0').replaceAll('/', '~1'))).join('/')}`
   for (const [path, method, { operationId, responses }] of operations(document)) {
-    const hasJson = Object.entries(responses).some(([status, { content = {} }]) => status < '300' && 'application/json' in content)
+    const hasJson = Object.entries(responses).some(
+      ([status, { content = {} }]) => status < '300' && 'application/json' in content,
+    )
     if (hasJson) assert.ok(operationId in REQUESTS, `no request for ${method} ${path}`)
   }
   for (const [operationId, [url, options]] of Object.entries(REQUESTS)) {
-    const [path = '', method = ''] = operations(document).find(([, , operation]) => operation.operationId === operationId) ?? []
+    const [path = '', method = ''] =
+      operations(document).find(([, , operation]) => operation.operationId === operationId) ?? []
     const { status, text, headers } = await call(port, url, options)
     assert.ok(status < 300, `${operationId}: ${text}`)
     const documented = document.paths[path]?.[method]?.responses[status]

@@ -40,10 +40,17 @@ test('a value is set, read and deleted as text', async ({ port, cache }) => {
   for (const later of [false, true]) {
     cache.later = later
     for (const method of ['PUT', 'POST']) {
-      const put = await call(port, '/v1/a/b', { method, body: `by ${method}`, headers: { 'content-type': 'text/plain' } })
+      const put = await call(port, '/v1/a/b', {
+        method,
+        body: `by ${method}`,
+        headers: { 'content-type': 'text/plain' },
+      })
       assert.is(`${put.status} ${put.text} ${put.headers['content-type']}`, '200 OK text/plain; charset=utf-8')
       const got = await call(port, '/v1/a%2Fb')
-      assert.is(`${got.status} ${got.text} ${got.headers['content-type']}`, `200 by ${method} text/plain; charset=utf-8`)
+      assert.is(
+        `${got.status} ${got.text} ${got.headers['content-type']}`,
+        `200 by ${method} text/plain; charset=utf-8`,
+      )
       assert.is(got.headers.etag, put.headers.etag)
       const head = await call(port, '/v1/a/b', { method: 'HEAD' })
       assert.is(`${head.status} ${head.text} ${head.headers['content-length']}`, `200  ${got.text.length}`)
@@ -69,14 +76,22 @@ test('any bytes are a value, and JSON is returned as its text', async ({ port, c
   assert.is((await call(port, '/v1/j')).text, '{"a" : 1.0}')
 })
 
-test('a wrong content type is 415, a large value 413, an invalid key 400, and nothing is written', async ({ port, cache }) => {
+test('a wrong content type is 415, a large value 413, an invalid key 400, and nothing is written', async ({
+  port,
+  cache,
+}) => {
   for (const type of ['application/xml', 'image/png', 'nonsense', 'text/plainer']) {
-    assert.is(code(await call(port, '/v1/k', { body: '1', headers: { 'content-type': type } })), '415 media_type_unsupported', type)
+    assert.is(
+      code(await call(port, '/v1/k', { body: '1', headers: { 'content-type': type } })),
+      '415 media_type_unsupported',
+      type,
+    )
   }
   assert.is(code(await call(port, '/v1/k', { body: 'x'.repeat(4097) })), '413 value_too_large')
   assert.is(code(await call(port, '/v1/k', { body: 'x'.repeat(17_000) })), '413 body_too_large')
   for (const key of ['', '%ff', 'x'.repeat(65)]) {
-    for (const method of ['GET', 'PUT', 'DELETE']) assert.is(code(await call(port, `/v1/${key}`, { method })), '400 key_invalid')
+    for (const method of ['GET', 'PUT', 'DELETE'])
+      assert.is(code(await call(port, `/v1/${key}`, { method })), '400 key_invalid')
   }
   assert.is(cache.executed, 0)
   cache.failure = new CacheError('OUT_OF_MEMORY', 'full')
@@ -118,7 +133,9 @@ test('JSON is stored as JSON, and is updated under a condition', async ({ port, 
   assert.is((await put('\ufeff {"price":5} ')).status, 200)
   const read = await call(port, '/v1/p')
   assert.is(`${read.headers['content-type']} ${read.text}`, 'application/json; charset=utf-8 {"price":5}')
-  const [first, second] = await Promise.all(['{"price":6}', '{"price":7}'].map((body) => put(body, { 'if-match': read.headers.etag })))
+  const [first, second] = await Promise.all(
+    ['{"price":6}', '{"price":7}'].map((body) => put(body, { 'if-match': read.headers.etag })),
+  )
   assert.equal([first?.status, second?.status], [200, 412])
   assert.is((await call(port, '/get/p')).text, '{"price":6}')
   // As in POST /set, strings and bytes are no JSON for other protocols.
@@ -135,7 +152,8 @@ test('the TTL of a value is returned, changed and removed', async () => {
   const clock = new FakeClock()
   const gateway = httpServer({ cache: localCache({ clock }).cache })
   const port = await gateway.listen('127.0.0.1', 0)
-  const patch = (query: string, headers = {}): Promise<Answer> => call(port, `/v1/k${query}`, { method: 'PATCH', headers })
+  const patch = (query: string, headers = {}): Promise<Answer> =>
+    call(port, `/v1/k${query}`, { method: 'PATCH', headers })
   const left = async (): Promise<unknown> => (await call(port, '/v1/k', { method: 'HEAD' })).headers['x-jackdaw-ttl-ms']
   assert.is(code(await patch('?ttl=5')), '404 key_not_found')
   assert.is(code(await patch('?ttl=5', { 'if-none-match': '"a"' })), '404 key_not_found')
@@ -159,7 +177,8 @@ test('a write can keep the TTL and the tags of the old value', async () => {
   const clock = new FakeClock()
   const gateway = httpServer({ cache: localCache({ clock }).cache })
   const port = await gateway.listen('127.0.0.1', 0)
-  const put = (query: string, headers = {}): Promise<Answer> => call(port, `/v1/k?${query}`, { method: 'PUT', body: 'v', headers })
+  const put = (query: string, headers = {}): Promise<Answer> =>
+    call(port, `/v1/k?${query}`, { method: 'PUT', body: 'v', headers })
   for (const [query, ttlMs, keys] of [
     ['keep=ttl,tags', '4000', 1],
     ['keep=ttl', '4000', 0],
@@ -170,7 +189,11 @@ test('a write can keep the TTL and the tags of the old value', async () => {
     clock.advance(1000)
     assert.is((await put(query, { 'if-match': etag })).status, 200)
     assert.is((await call(port, '/v1/k')).headers['x-jackdaw-ttl-ms'], ttlMs, query)
-    assert.is((await call(port, '/invalidate?tags=t&dryrun=true', { method: 'POST' })).text, JSON.stringify({ keys }), query)
+    assert.is(
+      (await call(port, '/invalidate?tags=t&dryrun=true', { method: 'POST' })).text,
+      JSON.stringify({ keys }),
+      query,
+    )
   }
   for (const query of ['keep=', 'keep=all', 'keep=ttl&ttl=5', 'keep=tags'])
     assert.is(code(await put(query, { 'cache-tag': 't' })), '400 query_invalid', query)
@@ -272,11 +295,17 @@ test('the condition is checked again if another client writes in between', async
   assert.is(cache.held.get('k')?.value.toString(), 'mine')
   others = 1000
   cache.executed = 0
-  assert.is(code(await call(port, '/v1/k', { method: 'PUT', body: 'mine', headers: { 'if-match': '*' } })), '503 try_again')
+  assert.is(
+    code(await call(port, '/v1/k', { method: 'PUT', body: 'mine', headers: { 'if-match': '*' } })),
+    '503 try_again',
+  )
   assert.is(cache.executed, 20)
 })
 
-test('the read before a conditional write returns no value and does not count as an access', async ({ port, cache }) => {
+test('the read before a conditional write returns no value and does not count as an access', async ({
+  port,
+  cache,
+}) => {
   cache.put('k', 'old')
   const flags: number[] = []
   cache.before = (operation) => flags.push(operation.flags)

@@ -13,11 +13,54 @@ const WORDS = ['1', '2', '-3', 'x', 'longer than the others', '', 'v'.repeat(300
 
 /** Commands that batches contain, and others between them. */
 const COMMANDS: readonly string[] = [
-  ...['GET k', 'SET k w', 'INCR k', 'APPEND k w', 'STRLEN k', 'EXISTS k', 'DEL k', 'SETNX k w', 'EXPIRE k 100', 'TTL k', 'PERSIST k'],
-  ...['HSET k w w', 'HSET k w w w w', 'HSET k w', 'HGET k w', 'HDEL k w', 'HLEN k', 'HINCRBY k w w', 'HGETALL k', 'HEXISTS k w'],
+  ...[
+    'GET k',
+    'SET k w',
+    'INCR k',
+    'APPEND k w',
+    'STRLEN k',
+    'EXISTS k',
+    'DEL k',
+    'SETNX k w',
+    'EXPIRE k 100',
+    'TTL k',
+    'PERSIST k',
+  ],
+  ...[
+    'HSET k w w',
+    'HSET k w w w w',
+    'HSET k w',
+    'HGET k w',
+    'HDEL k w',
+    'HLEN k',
+    'HINCRBY k w w',
+    'HGETALL k',
+    'HEXISTS k w',
+  ],
   ...['SADD k w', 'SADD k w w w', 'SREM k w', 'SISMEMBER k w', 'SCARD k'],
-  ...['ZADD k 1 w', 'ZADD k w w', 'ZADD k NX 2 w', 'ZADD k INCR 2 w', 'ZSCORE k w', 'ZINCRBY k 3 w', 'ZREM k w', 'ZRANK k w', 'ZCARD k'],
-  ...['LPUSH k w', 'RPUSH k w w', 'LPUSHX k w', 'LPOP k', 'RPOP k 2', 'LLEN k', 'LRANGE k 0 -1', 'TYPE k', 'PING', 'NOCOMMAND k'],
+  ...[
+    'ZADD k 1 w',
+    'ZADD k w w',
+    'ZADD k NX 2 w',
+    'ZADD k INCR 2 w',
+    'ZSCORE k w',
+    'ZINCRBY k 3 w',
+    'ZREM k w',
+    'ZRANK k w',
+    'ZCARD k',
+  ],
+  ...[
+    'LPUSH k w',
+    'RPUSH k w w',
+    'LPUSHX k w',
+    'LPOP k',
+    'RPOP k 2',
+    'LLEN k',
+    'LRANGE k 0 -1',
+    'TYPE k',
+    'PING',
+    'NOCOMMAND k',
+  ],
 ]
 
 test('pipelined commands have the same results as commands without batches', async () => {
@@ -48,7 +91,10 @@ test('pipelined commands have the same results as commands without batches', asy
 
 test('a key of another database is not taken for one of database 0', async () => {
   const client = await (await start()).client()
-  await client.ask('HSET k f 0\nSELECT 1\nHSET k f 1\nHGET k f\nSELECT 0\nHGET k f', ':1\r\n+OK\r\n:1\r\n$1\r\n1\r\n+OK\r\n$1\r\n0\r\n')
+  await client.ask(
+    'HSET k f 0\nSELECT 1\nHSET k f 1\nHGET k f\nSELECT 0\nHGET k f',
+    ':1\r\n+OK\r\n:1\r\n$1\r\n1\r\n+OK\r\n$1\r\n0\r\n',
+  )
   client.send(`${bulks('SELECT', '1')}${bulks('HGET', 'k', 'f')}${bulks('SELECT', '0')}${bulks('HGET', 'k', 'f')}`)
   await client.expect('+OK\r\n$1\r\n1\r\n+OK\r\n$1\r\n0\r\n')
 })
@@ -56,7 +102,9 @@ test('a key of another database is not taken for one of database 0', async () =>
 test('a batch ends before a command that the user may not execute', async () => {
   const { client } = await start({ access: accessWith('user default on nopass ~a* +@all -sadd') })
   const one = await client()
-  one.send([bulks('HSET', 'a', 'f', '1'), bulks('HSET', 'b', 'f', '1'), bulks('SADD', 'as', '1'), bulks('HLEN', 'a')].join(''))
+  one.send(
+    [bulks('HSET', 'a', 'f', '1'), bulks('HSET', 'b', 'f', '1'), bulks('SADD', 'as', '1'), bulks('HLEN', 'a')].join(''),
+  )
   await one.expect(
     [
       ':1',

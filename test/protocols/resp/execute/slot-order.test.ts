@@ -28,11 +28,18 @@ test('a pipeline of 100 requests for one slot travels in one call, whatever they
   const all = cluster()
   const server = await start({ cache: all.cache('a'), clock: all.clock })
   const client = await server.client()
-  const commands = Array.from({ length: 25 }, (_, i) => [`SET {k}${i} ${i}`, `GET {k}${i}`, 'INCR {k}n', `EXPIRE {k}${i} 100`]).flat()
+  const commands = Array.from({ length: 25 }, (_, i) => [
+    `SET {k}${i} ${i}`,
+    `GET {k}${i}`,
+    'INCR {k}n',
+    `EXPIRE {k}${i} 100`,
+  ]).flat()
   client.send(commands.map((command) => encodeCommand(command.split(' ')).toString('latin1')).join(''))
   await until(() => all.caches.get('a')?.stats().getsTotal === 25, 'the requests to arrive')
   all.clock.advance(3)
-  await client.expect(Array.from({ length: 25 }, (_, i) => `+OK\r\n$${String(i).length}\r\n${i}\r\n:${i + 1}\r\n:1\r\n`).join(''))
+  await client.expect(
+    Array.from({ length: 25 }, (_, i) => `+OK\r\n$${String(i).length}\r\n${i}\r\n:${i + 1}\r\n:1\r\n`).join(''),
+  )
   assert.equal(all.network.log, [`a>b ${KIND_BATCH}`])
 })
 

@@ -22,7 +22,9 @@ async function connectClient(port: number): Promise<{ ask: Ask; client: RawClien
   return { client, ask: async (...args) => (await client.ask(...args)).toString('latin1') }
 }
 
-async function conversation(lines: readonly (readonly [args: readonly Argument[], reply: string | RegExp])[]): Promise<void> {
+async function conversation(
+  lines: readonly (readonly [args: readonly Argument[], reply: string | RegExp])[],
+): Promise<void> {
   const { port } = await start()
   const { ask, client } = await connectClient(port)
   try {
@@ -72,8 +74,18 @@ test('scripts use all commands on keys, and errors keep what was written before'
       /^-ERR value is not an integer or out of range script: /,
     ],
     [['MGET', 'a', 'b', 'c', 'new'], '*4\r\n$-1\r\n$1\r\nx\r\n$1\r\n1\r\n$-1\r\n'],
-    [['EVAL', "redis.call('set', KEYS[1], 'x', 'PX', 5000) return redis.call('pttl', KEYS[1]) > 4000", '1', 'b'], ':1\r\n'],
-    [['EVAL', "for _, key in ipairs(redis.call('keys', '*')) do redis.call('del', key) end return redis.call('dbsize')", '0'], ':0\r\n'],
+    [
+      ['EVAL', "redis.call('set', KEYS[1], 'x', 'PX', 5000) return redis.call('pttl', KEYS[1]) > 4000", '1', 'b'],
+      ':1\r\n',
+    ],
+    [
+      [
+        'EVAL',
+        "for _, key in ipairs(redis.call('keys', '*')) do redis.call('del', key) end return redis.call('dbsize')",
+        '0',
+      ],
+      ':0\r\n',
+    ],
     [['EVAL', "return redis.call('get', KEYS[1])", '1', 'x'.repeat(100_000)], /^-/],
   ]))
 
@@ -81,7 +93,8 @@ test('without memory, a script that declares its flags runs only with allow-oom 
   const { port } = await start({ cache: fullCache() })
   const { ask, client } = await connectClient(port)
   assert.match(await ask('EVAL', '#!lua\nreturn 1', '0'), /^-OOM allow-oom flag is not set on the script/)
-  for (const flag of ['allow-oom', 'no-writes']) assert.is(await ask('EVAL', `#!lua flags=${flag}\nreturn 1`, '0'), ':1\r\n')
+  for (const flag of ['allow-oom', 'no-writes'])
+    assert.is(await ask('EVAL', `#!lua flags=${flag}\nreturn 1`, '0'), ':1\r\n')
   assert.is(await ask('EVAL', 'return 1', '0'), ':1\r\n')
   client.close()
 })
@@ -97,7 +110,10 @@ test('refusals have the texts of Redis', () =>
     [['EVAL', "return redis.pcall('multi')", '0'], '-ERR This Redis command is not allowed from script\r\n'],
     [['EVAL', "return redis.pcall('select', 1)", '0'], '-ERR This Redis command is not allowed from script\r\n'],
     [['EVAL', "return redis.pcall('client', 'nosuch')", '0'], '-ERR Unknown Redis command called from script\r\n'],
-    [['EVAL_RO', "return redis.pcall('set', 'a', 1)", '0'], '-ERR Write commands are not allowed from read-only scripts.\r\n'],
+    [
+      ['EVAL_RO', "return redis.pcall('set', 'a', 1)", '0'],
+      '-ERR Write commands are not allowed from read-only scripts.\r\n',
+    ],
     [
       ['EVAL', "#!lua flags=no-writes\nreturn redis.pcall('set', KEYS[1], 1)", '1', 'a'],
       '-ERR Write commands are not allowed from read-only scripts.\r\n',
@@ -116,7 +132,10 @@ test('a script in a transaction runs in its turn', () =>
   ]))
 
 /** Three members with a gateway each. `users` is their ACL file. */
-async function withMembers(run: (asks: readonly Ask[], cluster: CacheCluster) => Promise<void>, users?: string): Promise<void> {
+async function withMembers(
+  run: (asks: readonly Ask[], cluster: CacheCluster) => Promise<void>,
+  users?: string,
+): Promise<void> {
   const cluster = new CacheCluster()
   const gateways: RespServer[] = []
   const clients: RawClient[] = []
@@ -151,9 +170,11 @@ test('members: a script runs on keys of any slots, wherever the client is connec
   withMembers(async (asks) => {
     const keys = Array.from({ length: 12 }, (_, i) => `key-${i}`)
     for (const [i, ask] of asks.entries()) {
-      const source = "local sum = 0 for _, key in ipairs(KEYS) do sum = sum + redis.call('incrby', key, ARGV[1]) end return sum"
+      const source =
+        "local sum = 0 for _, key in ipairs(KEYS) do sum = sum + redis.call('incrby', key, ARGV[1]) end return sum"
       assert.is(await ask('EVAL', source, '12', ...keys, '1'), `:${12 * (i + 1)}\r\n`)
-      for (const key of keys) assert.is(await ask('EVAL', "return redis.call('get', KEYS[1])", '1', key), `$1\r\n${i + 1}\r\n`)
+      for (const key of keys)
+        assert.is(await ask('EVAL', "return redis.call('get', KEYS[1])", '1', key), `$1\r\n${i + 1}\r\n`)
     }
   }))
 
@@ -185,7 +206,8 @@ test('members: a script uses the selected database', () =>
 
 test('members: scripts of several clients on one key lose no update', () =>
   withMembers(async (asks) => {
-    const source = "local n = tonumber(redis.call('get', KEYS[1]) or 0) redis.call('set', KEYS[1], n + 1) redis.call('time') return n"
+    const source =
+      "local n = tonumber(redis.call('get', KEYS[1]) or 0) redis.call('set', KEYS[1], n + 1) redis.call('time') return n"
     for (let i = 0; i < 5; i++) await Promise.all(asks.map((ask) => ask('EVAL', source, '1', 'counter')))
     assert.is(await asks[0]?.('GET', 'counter'), '$2\r\n15\r\n')
   }))
@@ -194,7 +216,8 @@ test('members: a script without keys calls commands on all members', () =>
   withMembers(async (asks) => {
     const [ask] = asks as [Ask]
     for (let i = 0; i < 9; i++) await ask('SET', `key-${i}`, 'x')
-    const source = "local n = 0 for _, key in ipairs(redis.call('keys', 'key-*')) do n = n + redis.call('del', key) end return n"
+    const source =
+      "local n = 0 for _, key in ipairs(redis.call('keys', 'key-*')) do n = n + redis.call('del', key) end return n"
     assert.is(await ask('EVAL', source, '0'), ':9\r\n')
     assert.is(await ask('DBSIZE'), ':0\r\n')
   }))

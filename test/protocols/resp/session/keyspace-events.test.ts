@@ -11,12 +11,17 @@ const test = suite('protocols/resp/keyspace-events')
 const start = gatewaysOf(test)
 
 /** Runs the commands, and returns `key: event` for each notification before that for `end`. */
-async function eventsOf(server: Running, commands: readonly (readonly [command: string, reply: string])[]): Promise<string[]> {
+async function eventsOf(
+  server: Running,
+  commands: readonly (readonly [command: string, reply: string])[],
+): Promise<string[]> {
   const [subscriber, writer] = [await server.client(), await server.client()]
   await subscriber.ask('PSUBSCRIBE __keyspace@*', '*3\r\n$10\r\npsubscribe\r\n$12\r\n__keyspace@*\r\n:1\r\n')
   for (const [command, reply] of [...commands, ['SET end 1', '+OK\r\n'] as const]) await writer.ask(command, reply)
   const text = await subscriber.readTo('__keyspace@0__:end\r\n$3\r\nset\r\n')
-  return [...text.matchAll(/__keyspace@(\d+)__:(\S+)\r\n\$\d+\r\n(\S+)\r\n/g)].map(([, , key, event]) => `${key}: ${event}`).slice(0, -1)
+  return [...text.matchAll(/__keyspace@(\d+)__:(\S+)\r\n\$\d+\r\n(\S+)\r\n/g)]
+    .map(([, , key, event]) => `${key}: ${event}`)
+    .slice(0, -1)
 }
 
 test('operations have the events of Redis', async () => {
@@ -41,7 +46,16 @@ test('operations have the events of Redis', async () => {
   const a = ['set', 'set', 'expire', 'incrby', 'incrbyfloat', 'append', 'setrange', 'setbit', 'expire', 'persist'].map(
     (name) => `a: ${name}`,
   )
-  assert.equal(events, [...a, 'b: copy_to', 'c: rename_to', 'b: rename_from', 'c: move_to', 'c: move_from', 'a: set', 'a: del'])
+  assert.equal(events, [
+    ...a,
+    'b: copy_to',
+    'c: rename_to',
+    'b: rename_from',
+    'c: move_to',
+    'c: move_from',
+    'a: set',
+    'a: del',
+  ])
 })
 
 test('commands that store a collection have events of their own', async () => {
@@ -57,7 +71,9 @@ test('commands that store a collection have events of their own', async () => {
     ['SORT s STORE b', ':1\r\n'],
     ['SDIFFSTORE a s s', ':0\r\n'],
   ])
-  const a = ['sunionstore', 'sinterstore', 'sdiffstore', 'zunionstore', 'zinterstore', 'zdiffstore'].map((name) => `a: ${name}`)
+  const a = ['sunionstore', 'sinterstore', 'sdiffstore', 'zunionstore', 'zinterstore', 'zdiffstore'].map(
+    (name) => `a: ${name}`,
+  )
   assert.equal(events, ['s: sadd', ...a, 'b: zrangestore', 'b: sortstore', 'a: del'])
 })
 
@@ -65,7 +81,10 @@ test('CONFIG SET selects the events', async () => {
   const server = await start()
   const client = await server.client()
   const get = async (expected: string): Promise<void> =>
-    client.ask('CONFIG GET notify-keyspace-events', `*2\r\n$22\r\nnotify-keyspace-events\r\n$${expected.length}\r\n${expected}\r\n`)
+    client.ask(
+      'CONFIG GET notify-keyspace-events',
+      `*2\r\n$22\r\nnotify-keyspace-events\r\n$${expected.length}\r\n${expected}\r\n`,
+    )
   await get('')
   const set = 'CONFIG SET notify-keyspace-events'
   await client.ask(
@@ -108,7 +127,10 @@ test('changes are observed only while a client may hear of them', () => {
   }
   const events = new KeyspaceEvents(cache, pubsub, 'KA')
   const told: string[] = []
-  const receiver: Receiver = { message: () => {}, patternMessage: (_pattern, channel, message) => told.push(`${channel} ${message}`) }
+  const receiver: Receiver = {
+    message: () => {},
+    patternMessage: (_pattern, channel, message) => told.push(`${channel} ${message}`),
+  }
   const change = (): void => events.changed('k', 2, keyEvent(EVENT_SET))
   pubsub.subscribe('news', receiver)
   pubsub.subscribePattern('n*', receiver)

@@ -54,7 +54,10 @@ test('a RESP3 subscriber gets pushes and may send any command', async () => {
 
 test('unsubscribing from nothing is answered too', async () => {
   const client = await (await start()).client()
-  await client.ask('UNSUBSCRIBE\nPUNSUBSCRIBE x', '*3\r\n$11\r\nunsubscribe\r\n$-1\r\n:0\r\n*3\r\n$12\r\npunsubscribe\r\n$1\r\nx\r\n:0\r\n')
+  await client.ask(
+    'UNSUBSCRIBE\nPUNSUBSCRIBE x',
+    '*3\r\n$11\r\nunsubscribe\r\n$-1\r\n:0\r\n*3\r\n$12\r\npunsubscribe\r\n$1\r\nx\r\n:0\r\n',
+  )
 })
 
 test('PUBSUB reports the subscriptions', async () => {
@@ -98,7 +101,14 @@ test('a pattern or a channel may be at most twice as long as a key', async () =>
   const client = await (await start()).client()
   const pattern = 'a'.repeat(2049)
   const long = 'a'.repeat(1025)
-  for (const command of ['PSUBSCRIBE', 'PUBSUB CHANNELS', 'KEYS', 'SCAN 0 MATCH', 'CONFIG GET', 'COMMAND LIST FILTERBY PATTERN']) {
+  for (const command of [
+    'PSUBSCRIBE',
+    'PUBSUB CHANNELS',
+    'KEYS',
+    'SCAN 0 MATCH',
+    'CONFIG GET',
+    'COMMAND LIST FILTERBY PATTERN',
+  ]) {
     await client.ask(`${command} ${pattern}`, '-ERR pattern is too long, the limit is 2048 bytes\r\n')
   }
   for (const command of [`SUBSCRIBE b ${long}`, `PUBLISH ${long} x`]) {
@@ -120,7 +130,8 @@ test('messages that EXEC publishes reach the client itself, after the reply and 
 
 test('a message that did not reach every member gets its own error, alone and in a transaction', async () => {
   const real = localCache().cache
-  const publish: Cache['publish'] = (_channel, _message, done) => done(new CacheError('PARTLY_PUBLISHED', 'delivered to 3'), 3)
+  const publish: Cache['publish'] = (_channel, _message, done) =>
+    done(new CacheError('PARTLY_PUBLISHED', 'delivered to 3'), 3)
   const cache = withMethod(real, 'publish', publish)
   const client = await (await start({ cache })).client()
   await client.ask(

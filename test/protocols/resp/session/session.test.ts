@@ -60,7 +60,9 @@ test('a late reply keeps only the parts of its command that it needs', async () 
   const { held, server } = await startHeld((key) => key.startsWith('far'))
   const client = await server.client()
   const other = await server.client()
-  client.send('SET near x\r\nSET far1 0123456789\r\nGETRANGE far2 0 1\r\nSET far3 v XX\r\nGETEX far4 PX 10\r\nGET far5\r\nSTRLEN far6\r\n')
+  client.send(
+    'SET near x\r\nSET far1 0123456789\r\nGETRANGE far2 0 1\r\nSET far3 v XX\r\nGETEX far4 PX 10\r\nGET far5\r\nSTRLEN far6\r\n',
+  )
   await until(() => held.keys().length === 6, 'all are asked for')
   await other.ask(`PING ${'!'.repeat(200)}`, `$200\r\n${'!'.repeat(200)}\r\n`)
   for (const key of ['far6', 'far5', 'far4', 'far3', 'far2', 'far1']) held.release(key)
@@ -249,12 +251,27 @@ test('CLIENT returns and sets the properties of a connection', async () => {
   const client = await server.client()
   await client.ask(
     'CLIENT ID\nCLIENT GETNAME\nCLIENT SETNAME bird\nCLIENT GETNAME\nCLIENT SETNAME "a b"',
-    [':1\r\n$-1\r\n+OK\r\n$4\r\nbird\r\n', '-ERR Client names cannot contain spaces, newlines or special characters.\r\n'].join(''),
+    [
+      ':1\r\n$-1\r\n+OK\r\n$4\r\nbird\r\n',
+      '-ERR Client names cannot contain spaces, newlines or special characters.\r\n',
+    ].join(''),
   )
-  await client.ask('CLIENT SETINFO LIB-NAME x\nCLIENT SETINFO lib-ver 1\nCLIENT NO-EVICT on\nCLIENT NO-TOUCH on', '+OK\r\n'.repeat(4))
+  await client.ask(
+    'CLIENT SETINFO LIB-NAME x\nCLIENT SETINFO lib-ver 1\nCLIENT NO-EVICT on\nCLIENT NO-TOUCH on',
+    '+OK\r\n'.repeat(4),
+  )
   client.send('CLIENT INFO\r\n')
   const line = await client.readTo('\n\r\n')
-  for (const field of ['id=1 ', 'name=bird ', 'flags=eT ', 'cmd=client|info ', 'resp=2 ', 'lib-name=x ', 'lib-ver=1 ', 'multi=-1 ']) {
+  for (const field of [
+    'id=1 ',
+    'name=bird ',
+    'flags=eT ',
+    'cmd=client|info ',
+    'resp=2 ',
+    'lib-name=x ',
+    'lib-ver=1 ',
+    'multi=-1 ',
+  ]) {
     assert.ok(line.includes(field), `${field} in ${line}`)
   }
 })
@@ -266,7 +283,10 @@ test('CLIENT KILL closes other connections immediately, and its own after the re
   await second.ask('PING', '+PONG\r\n')
   await first.ask('CLIENT KILL ID 2', ':1\r\n')
   await second.closed()
-  await first.ask('CLIENT KILL ID 1\nCLIENT KILL 1.2.3.4:5\nCLIENT KILL SKIPME no ID 1', ':0\r\n-ERR No such client\r\n:1\r\n')
+  await first.ask(
+    'CLIENT KILL ID 1\nCLIENT KILL 1.2.3.4:5\nCLIENT KILL SKIPME no ID 1',
+    ':0\r\n-ERR No such client\r\n:1\r\n',
+  )
   await first.closed()
 })
 

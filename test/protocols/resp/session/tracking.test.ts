@@ -37,7 +37,10 @@ test('a client is notified once when a key that it has read changes', async () =
 test('a change by the client itself is reported after its reply, and not at all with NOLOOP', async () => {
   const client = await resp3(await start())
   await client.ask('CLIENT TRACKING ON\nSET a 1\nGET a\nINCR a', `+OK\r\n+OK\r\n$1\r\n1\r\n:2\r\n${invalidate('a')}`)
-  await client.ask('CLIENT TRACKING ON NOLOOP\nGET a\nINCR a\nSET a 5\nPING', '+OK\r\n$1\r\n2\r\n:3\r\n+OK\r\n+PONG\r\n')
+  await client.ask(
+    'CLIENT TRACKING ON NOLOOP\nGET a\nINCR a\nSET a 5\nPING',
+    '+OK\r\n$1\r\n2\r\n:3\r\n+OK\r\n+PONG\r\n',
+  )
   await client.ask('GET a\nMULTI\nINCR a\nEXEC\nPING', '$1\r\n5\r\n+OK\r\n+QUEUED\r\n*1\r\n:6\r\n+PONG\r\n')
 })
 

@@ -18,7 +18,11 @@ function bulks(...words: readonly string[]): string {
 }
 
 /** The requests recognised at the start of the input, as lists of words, and their end offset. */
-function read(bytes: Buffer, from: number = 0, to: number = bytes.length): { readonly requests: string[][]; readonly end: number } {
+function read(
+  bytes: Buffer,
+  from: number = 0,
+  to: number = bytes.length,
+): { readonly requests: string[][]; readonly end: number } {
   const run = new RequestBatch()
   parseBatch(bytes, from, to, LIMITS, run)
   const requests = Array.from({ length: run.count }, (_, i) => {
@@ -34,7 +38,8 @@ function recognised(text: string): string[][] {
 }
 
 test('GET and SET are read, whatever the case of their names and the bytes in keys and values', () => {
-  const text = bulks('GET', 'k') + bulks('gEt', '\r\n\0\xff') + bulks('SET', 'key', '') + bulks('set', 'a b', '*2\r\n$3\r\nGET')
+  const text =
+    bulks('GET', 'k') + bulks('gEt', '\r\n\0\xff') + bulks('SET', 'key', '') + bulks('set', 'a b', '*2\r\n$3\r\nGET')
   assert.equal(recognised(text), [
     ['get', 'k'],
     ['get', '\r\n\0\xff'],
@@ -102,7 +107,8 @@ test('if the input is cut at any byte, only complete requests are read, even if 
 test('the general parser reads the same requests, and continues where the batch ended', () => {
   const random = new SeededRandom(7)
   const below = (limit: number): number => Math.floor(random.next() * limit)
-  const word = (most: number): string => Array.from({ length: below(most) }, () => '\r\n$*3GETsk\xff'[below(11)]).join('')
+  const word = (most: number): string =>
+    Array.from({ length: below(most) }, () => '\r\n$*3GETsk\xff'[below(11)]).join('')
   for (let round = 0; round < 500; round++) {
     const requests = Array.from({ length: 1 + below(6) }, () => {
       const kind = below(5)
@@ -120,9 +126,12 @@ test('the general parser reads the same requests, and continues where the batch 
       // If only a part of a batch is executed, the rest is read again.
       const taken = below(count + 1)
       for (let i = 0; i < taken; i++) {
-        const text = (start: number | undefined, end: number | undefined): string => bytes.toString('latin1', start, end)
+        const text = (start: number | undefined, end: number | undefined): string =>
+          bytes.toString('latin1', start, end)
         const key = text(run.keyStart[i], run.keyEnd[i])
-        seen.push(run.valueStart[i] === NO_VALUE ? ['GET', key] : ['SET', key, text(run.valueStart[i], run.valueEnd[i])])
+        seen.push(
+          run.valueStart[i] === NO_VALUE ? ['GET', key] : ['SET', key, text(run.valueStart[i], run.valueEnd[i])],
+        )
       }
       if (taken > 0) parser.passed(run.end[taken - 1] as number)
       if (parser.next() !== COMMAND) break

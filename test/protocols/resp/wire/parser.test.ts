@@ -64,7 +64,8 @@ test('the same stream is read byte by byte', () => {
 })
 
 test('the same stream is read when it is split at any place', () => {
-  for (let at = 0; at <= STREAM.length; at++) assert.equal(parse([STREAM.subarray(0, at), STREAM.subarray(at)]), COMMANDS, `at ${at}`)
+  for (let at = 0; at <= STREAM.length; at++)
+    assert.equal(parse([STREAM.subarray(0, at), STREAM.subarray(at)]), COMMANDS, `at ${at}`)
 })
 
 test('the same stream is read when it is split at any two places', () => {
@@ -87,7 +88,9 @@ test('arguments stay readable while more is pushed and carried', () => {
 })
 
 test('the shared buffer may be overwritten after arguments, later commands and partial commands were copied', () => {
-  const input = Buffer.from(bulks('GET', 'first') + bulks('GET', 'second') + bulks('GET', 'third') + bulks('GET', 'fourth').slice(0, 9))
+  const input = Buffer.from(
+    bulks('GET', 'first') + bulks('GET', 'second') + bulks('GET', 'third') + bulks('GET', 'fourth').slice(0, 9),
+  )
   for (let owned = 1; owned <= 4; owned++) {
     const parser = new Parser(LIMITS)
     const shared = Buffer.from(input)
@@ -108,7 +111,11 @@ test('the shared buffer may be overwritten after arguments, later commands and p
 test('a large value in many pieces is moved a bounded number of times', () => {
   const value = Buffer.alloc(4 * 1024 * 1024, 'x')
   const limits = { maxBulkBytes: value.length, maxRequestBytes: value.length + 1000 }
-  const input = Buffer.concat([Buffer.from(`*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$${value.length}\r\n`), value, Buffer.from('\r\n')])
+  const input = Buffer.concat([
+    Buffer.from(`*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$${value.length}\r\n`),
+    value,
+    Buffer.from('\r\n'),
+  ])
   const parser = new Parser(limits)
   const buffers = new Set<ArrayBufferLike>()
   for (let at = 0; at < input.length; at += 1024) {
@@ -133,7 +140,9 @@ test('limits apply to the announced length, before the bytes arrive', () => {
 test('a command over a limit is refused alone, however it is split, and none of it is buffered', () => {
   const large = bulks('SET', 'k', 'v'.repeat(1001), 'EX', '10')
   const many = bulks('MSET', ...Array.from({ length: 8 }, () => 'v'.repeat(900)))
-  const stream = Buffer.from(`${bulks('GET', 'a')}${large}${bulks('GET', 'b')}${bulks('y'.repeat(2000))}${many}PING\r\n`)
+  const stream = Buffer.from(
+    `${bulks('GET', 'a')}${large}${bulks('GET', 'b')}${bulks('y'.repeat(2000))}${many}PING\r\n`,
+  )
   const expected = [
     ['GET', 'a'],
     ['ERR an argument has 1001 bytes, over the limit of 1000 (maxValueBytes)'],
@@ -147,7 +156,8 @@ test('a command over a limit is refused alone, however it is split, and none of 
     for (let at = 0; at < stream.length; at += length) pieces.push(stream.subarray(at, at + length))
     assert.equal(parse(pieces), expected, `pieces of ${length}`)
   }
-  for (let at = 0; at < 2200; at++) assert.equal(parse([stream.subarray(0, at), stream.subarray(at)]), expected, `at ${at}`)
+  for (let at = 0; at < 2200; at++)
+    assert.equal(parse([stream.subarray(0, at), stream.subarray(at)]), expected, `at ${at}`)
   const parser = new Parser(LIMITS)
   parser.push(Buffer.from(`*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$500000\r\n${'v'.repeat(4000)}`))
   assert.equal([parser.next(), parser.heldBytes, parser.partial, parser.arrivedBytes], [NEEDS_MORE, 0, true, 4000])
@@ -169,7 +179,8 @@ test('malformed input gets the error message of Redis', () => {
     'set "a"b\r\n': 'unbalanced quotes in request',
     "set 'a\r\n": 'unbalanced quotes in request',
   }
-  for (const [input, error] of Object.entries(cases)) assert.is(failure(input), `!Protocol error: ${error}`, JSON.stringify(input))
+  for (const [input, error] of Object.entries(cases))
+    assert.is(failure(input), `!Protocol error: ${error}`, JSON.stringify(input))
 })
 
 test('malformed input is detected wherever the stream is split', () => {

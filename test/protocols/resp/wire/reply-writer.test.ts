@@ -52,7 +52,21 @@ for (const [name, write, resp2, resp3] of CASES) {
 }
 
 test('integers of every length are exact', () => {
-  for (const value of [0, 9, 10, 99, 100, 12_345, 999_999_999, 2 ** 31 - 2, 2 ** 31 - 1, 2 ** 31, 2 ** 53 - 1, -1, -(2 ** 31)]) {
+  for (const value of [
+    0,
+    9,
+    10,
+    99,
+    100,
+    12_345,
+    999_999_999,
+    2 ** 31 - 2,
+    2 ** 31 - 1,
+    2 ** 31,
+    2 ** 53 - 1,
+    -1,
+    -(2 ** 31),
+  ]) {
     assert.is(
       written(2, (r) => r.integer(value)),
       `:${value}\r\n`,

@@ -50,13 +50,24 @@ export function setExpiry(operation: Operation, args: Arguments, i: number, unit
 }
 
 /** For EXPIRE and its variants: an expiry in the past is valid and deletes the key. */
-export function setAnyExpiry(operation: Operation, args: Arguments, i: number, unit: ExpiryUnit, command: string): void {
+export function setAnyExpiry(
+  operation: Operation,
+  args: Arguments,
+  i: number,
+  unit: ExpiryUnit,
+  command: string,
+): void {
   const amount = integerArgument(args, i)
   if (unit.unitMs === 1000 && amount < MIN_SECONDS) throw new ReplyError(invalidExpireTime(command))
   giveExpiry(operation, amount, unit, command)
 }
 
-function giveExpiry(operation: Operation, amount: number | bigint, { mode, unitMs }: ExpiryUnit, command: string): void {
+function giveExpiry(
+  operation: Operation,
+  amount: number | bigint,
+  { mode, unitMs }: ExpiryUnit,
+  command: string,
+): void {
   const ms = Number(amount) * unitMs
   const maxMs = mode === EXPIRY_AT ? MAX_EXPIRY_MS : MAX_LIFE_MS
   if (ms > maxMs && BigInt(amount) * BigInt(unitMs) > (mode === EXPIRY_AT ? MAX_REDIS_MS : MAX_REDIS_LIFE_MS)) {

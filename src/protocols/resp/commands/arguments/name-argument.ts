@@ -8,7 +8,8 @@ import { ReplyError } from '../../wire/reply-error.ts'
 
 /** Returns a view of the pattern in argument `i`. It has room for a key with escaped characters. */
 export function patternArgument(args: Arguments, i: number, { maxKeyBytes }: Pick<Limits, 'maxKeyBytes'>): Buffer {
-  if (args.length(i) > 2 * maxKeyBytes) throw new ReplyError(`ERR pattern is too long, the limit is ${2 * maxKeyBytes} bytes`)
+  if (args.length(i) > 2 * maxKeyBytes)
+    throw new ReplyError(`ERR pattern is too long, the limit is ${2 * maxKeyBytes} bytes`)
   return args.bytes(i)
 }
 

@@ -56,7 +56,12 @@ export function applySetOptions(args: Arguments, operation: Operation, command: 
       requireVersion(operation, args, ++i)
     } else if (args.is(i, 'IFLEASE') && condition === ALWAYS && i + 1 < args.count) {
       requireLease(operation, args, ++i)
-    } else if (args.is(i, 'TAGS') && operation.tagsLength === 0 && (operation.flags & KEEP_TAGS) === 0 && i + 1 < args.count) {
+    } else if (
+      args.is(i, 'TAGS') &&
+      operation.tagsLength === 0 &&
+      (operation.flags & KEEP_TAGS) === 0 &&
+      i + 1 < args.count
+    ) {
       const count = Number(integerArgument(args, ++i))
       if (count !== 0) operation.setTags(tagList(tagArguments(args, i + 1, count)))
       i += count

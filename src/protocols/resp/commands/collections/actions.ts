@@ -13,7 +13,13 @@ import {
   Operation,
   type Outcome,
 } from '../../../../cache/operation.ts'
-import { createCollection, MemberSource, StringReader, stringBytes, writesCollection } from '../../../../collections/index.ts'
+import {
+  createCollection,
+  MemberSource,
+  StringReader,
+  stringBytes,
+  writesCollection,
+} from '../../../../collections/index.ts'
 import type { Entry, ValueKind } from '../../../../model/entry.ts'
 import { CacheError, ERRORS } from '../../../../model/errors.ts'
 import type { Arguments } from '../../wire/arguments.ts'
@@ -82,7 +88,14 @@ export function sourceAt(args: Arguments, execute: Execute, i: number, kinds: re
  * an atomic command. Without items, deletes the key. Returns the number of items. `event` is a
  * number of `model/key-event.ts`.
  */
-export function storeCollection(execute: Execute, args: Arguments, i: number, code: number, strings: Buffer, event: number): number {
+export function storeCollection(
+  execute: Execute,
+  args: Arguments,
+  i: number,
+  code: number,
+  strings: Buffer,
+  event: number,
+): number {
   const { buffer, start, end, kind, length } = createCollection(code, strings)
   const operation = on(new Operation(), length === 0 ? OPERATION_DELETE : OPERATION_SET, args, i)
   if (length > 0) {
@@ -98,7 +111,11 @@ function codeOf(command: number): number {
 }
 
 /** A command that passes its arguments on unchanged. `check` throws `ReplyError`. */
-export function collectionAction(code: number, answer: OneOperation['answer'], check?: (args: Arguments) => void): OneOperation {
+export function collectionAction(
+  code: number,
+  answer: OneOperation['answer'],
+  check?: (args: Arguments) => void,
+): OneOperation {
   return {
     kind: 'one',
     prepare: (args, operation) => {
@@ -186,7 +203,8 @@ export function blocks(run: AtomicCommand['run'], timeoutAt: 1 | -1): AtomicComm
 function timeoutArgument(args: Arguments, i: number): number {
   const text = args.text(i, 'latin1')
   const ms = Math.ceil(1000 * Number(text))
-  if (!/^(0x[\da-f]+|[+-]?(\d+\.?\d*|\.\d+)(e[+-]?\d+)?)$/i.test(text)) throw new ReplyError('ERR timeout is not a float or out of range')
+  if (!/^(0x[\da-f]+|[+-]?(\d+\.?\d*|\.\d+)(e[+-]?\d+)?)$/i.test(text))
+    throw new ReplyError('ERR timeout is not a float or out of range')
   if (ms < 0) throw new ReplyError('ERR timeout is negative')
   if (ms >= MAX_TIMEOUT_MS) throw new ReplyError('ERR timeout is out of range')
   return ms

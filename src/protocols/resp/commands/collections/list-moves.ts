@@ -37,14 +37,16 @@ function move(args: Arguments, execute: Execute, reply: ReplyWriter, fromLeft: b
   reply.bulk(element)
 }
 
-const runMove: AtomicCommand['run'] = (args, execute, reply) => move(args, execute, reply, isLeft(args, 3), isLeft(args, 4))
+const runMove: AtomicCommand['run'] = (args, execute, reply) =>
+  move(args, execute, reply, isLeft(args, 3), isLeft(args, 4))
 const runRightToLeft: AtomicCommand['run'] = (args, execute, reply) => move(args, execute, reply, false, true)
 
 /** LMPOP: takes elements from the first list that has any. `countAt`: the number of keys. */
 function popsSeveral(countAt: number): AtomicCommand['run'] {
   return (args, execute, reply) => {
     const { keysEnd, isSecond, count } = popOptions(args, countAt, ['LEFT', 'RIGHT'])
-    const pop = (i: number): StringReader => runCommand(execute, args, i, isSecond ? LIST_POP_RIGHT : LIST_POP_LEFT, count)
+    const pop = (i: number): StringReader =>
+      runCommand(execute, args, i, isSecond ? LIST_POP_RIGHT : LIST_POP_LEFT, count)
     popFirst(args, reply, [countAt + 1, keysEnd], 2, pop, (elements) => writeStrings(reply, elements))
   }
 }

@@ -70,7 +70,8 @@ const POSITIONS: OneOperation = {
       if (i + 1 === args.count) throw new ReplyError(SYNTAX_ERROR)
       if (args.is(i, 'RANK')) {
         rank = integerArgument(args, i + 1)
-        if (rank === MIN_INTEGER) throw new ReplyError(`ERR value is out of range, value must between ${-MAX_INTEGER} and ${MAX_INTEGER}`)
+        if (rank === MIN_INTEGER)
+          throw new ReplyError(`ERR value is out of range, value must between ${-MAX_INTEGER} and ${MAX_INTEGER}`)
         if (rank === 0) throw new ReplyError(RANK_ZERO)
       } else if (args.is(i, 'COUNT')) {
         count = countArgument(args, i + 1, "ERR COUNT can't be negative")

@@ -16,7 +16,8 @@ const random = new SystemRandom()
 
 function countOf(args: Arguments): number {
   const count = integerArgument(args, COUNT_AT)
-  if (count < -MAX_REPETITIONS) throw new ReplyError(`ERR value is out of range, value must between ${-MAX_REPETITIONS} and ${MAX_INTEGER}`)
+  if (count < -MAX_REPETITIONS)
+    throw new ReplyError(`ERR value is out of range, value must between ${-MAX_REPETITIONS} and ${MAX_INTEGER}`)
   return Number(count)
 }
 

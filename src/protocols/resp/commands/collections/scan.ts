@@ -13,7 +13,10 @@ const MAX_COUNT = 1000
 const MAX_PATTERN_BYTES = 64 * 1024
 
 /** `code` is a command like `HASH_SCAN`. `write` replies with its results. */
-export function scanAction(code: number, write: (reply: ReplyWriter, results: StringReader) => void = writeStrings): OneOperation {
+export function scanAction(
+  code: number,
+  write: (reply: ReplyWriter, results: StringReader) => void = writeStrings,
+): OneOperation {
   return {
     kind: 'one',
     prepare: (args: Arguments, operation: Operation) => {

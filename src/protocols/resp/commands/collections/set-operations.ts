@@ -42,7 +42,8 @@ function replies(combine: Combine): AtomicCommand['run'] {
 function stores(combine: Combine, event: number): AtomicCommand['run'] {
   return (args, execute, reply) => {
     const strings = new ByteWriter()
-    for (const { member } of combine(setsAt(args, execute, 2, args.count - 1))) writeString(strings, Buffer.from(member, 'latin1'))
+    for (const { member } of combine(setsAt(args, execute, 2, args.count - 1)))
+      writeString(strings, Buffer.from(member, 'latin1'))
     reply.integer(storeCollection(execute, args, 1, SET_ADD, strings.view(), event))
   }
 }
@@ -68,7 +69,14 @@ const move: AtomicCommand['run'] = (args, execute, reply) => {
   reply.integer(isMember ? 1 : 0)
 }
 
-const READ = { arity: -2, flags: ['readonly'], keys: reads(ALL_KEYS), group: 'set', since: '1.0.0', syntax: 'key [key ...]' } as const
+const READ = {
+  arity: -2,
+  flags: ['readonly'],
+  keys: reads(ALL_KEYS),
+  group: 'set',
+  since: '1.0.0',
+  syntax: 'key [key ...]',
+} as const
 const STORE = {
   arity: -3,
   flags: ['write', 'denyoom'],

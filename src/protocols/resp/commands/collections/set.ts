@@ -1,5 +1,14 @@
 /** Commands on sets. */
-import { SET_ADD, SET_ALL, SET_HAS, SET_LENGTH, SET_POP, SET_RANDOM, SET_REMOVE, SET_SCAN } from '../../../../collections/index.ts'
+import {
+  SET_ADD,
+  SET_ALL,
+  SET_HAS,
+  SET_LENGTH,
+  SET_POP,
+  SET_RANDOM,
+  SET_REMOVE,
+  SET_SCAN,
+} from '../../../../collections/index.ts'
 import { countArgument } from '../arguments/integer-argument.ts'
 import { ONE_KEY, probes, reads, updates, writes } from '../builders.ts'
 import type { CommandRow, OneOperation } from '../command.ts'
@@ -123,7 +132,8 @@ export const SET_COMMANDS: readonly CommandRow[] = [
     flags: ['readonly'],
     keys: reads(ONE_KEY),
     group: 'set',
-    summary: 'Returns a page of members and the next cursor. A member that exists during the whole scan is returned at least once.',
+    summary:
+      'Returns a page of members and the next cursor. A member that exists during the whole scan is returned at least once.',
     since: '2.8.0',
     complexity: 'O(1) for a call, O(N) for all.',
     syntax: 'key cursor [MATCH pattern] [COUNT count]',

@@ -20,7 +20,8 @@ import { ONE_KEY, on, reads } from '../builders.ts'
 import type { AtomicCommand, CommandRow } from '../command.ts'
 import { prepareStrings, resultsOf, storeCollection } from './actions.ts'
 
-const OTHER_SLOT = 'ERR BY and GET options of SORT denied in cluster mode when keys formed by the pattern may be in different slots.'
+const OTHER_SLOT =
+  'ERR BY and GET options of SORT denied in cluster mode when keys formed by the pattern may be in different slots.'
 const NOT_A_NUMBER = "ERR One or more scores can't be converted into double"
 
 const SORTED_KINDS: readonly ValueKind[] = [VALUE_LIST, VALUE_SET, VALUE_SORTED_SET]
@@ -93,7 +94,8 @@ function elementsOf(args: Arguments, execute: Execute): { elements: string[]; is
   if (!SORTED_KINDS.includes(entry.kind)) throw new CacheError('WRONG_TYPE', ERRORS.WRONG_TYPE.meaning)
   const { buffer, items, kind } = collection.open(entry.value, entry.valueStart, entry.valueEnd)
   const elements: string[] = []
-  for (let more = items.first(); more; more = items.next()) elements.push(buffer.toString('latin1', items.keyStart, items.keyEnd))
+  for (let more = items.first(); more; more = items.next())
+    elements.push(buffer.toString('latin1', items.keyStart, items.keyEnd))
   return { elements, isOrdered: kind !== VALUE_SET }
 }
 
@@ -170,7 +172,8 @@ export const SORT_COMMANDS: readonly CommandRow[] = [
     sorts: true,
     group: 'generic',
     categories: ['set', 'sortedset', 'list', 'dangerous'],
-    summary: 'Returns or stores the elements of a list, set or sorted set in order: by their value, or by that of other keys.',
+    summary:
+      'Returns or stores the elements of a list, set or sorted set in order: by their value, or by that of other keys.',
     since: '1.0.0',
     complexity: 'O(N log N) with the number of elements.',
     syntax: `${SYNTAX} [STORE destination]`,

@@ -49,7 +49,9 @@ function sourcesAt(args: Arguments, execute: Execute, countAt: number, command: 
   const count = integerArgument(args, countAt)
   if (count < 1) throw new ReplyError(`ERR at least 1 input key is needed for '${command}' command`)
   if (count > args.count - countAt - 1) throw new ReplyError(SYNTAX_ERROR)
-  return Array.from({ length: Number(count) }, (_, i) => sourceAt(args, execute, countAt + 1 + i, [VALUE_SET, VALUE_SORTED_SET]))
+  return Array.from({ length: Number(count) }, (_, i) =>
+    sourceAt(args, execute, countAt + 1 + i, [VALUE_SET, VALUE_SORTED_SET]),
+  )
 }
 
 type Combine = (sources: readonly MemberSource[], aggregate: Aggregate) => ScoredMember[]
@@ -60,7 +62,13 @@ interface Combination {
 }
 
 /** `countAt`: the number of sources. It is 2 for a command that stores the result. */
-function combinationOf(args: Arguments, execute: Execute, countAt: number, combine: Combine, command: string): Combination {
+function combinationOf(
+  args: Arguments,
+  execute: Execute,
+  countAt: number,
+  combine: Combine,
+  command: string,
+): Combination {
   const sources = sourcesAt(args, execute, countAt, command)
   const hasAggregate = combine !== differenceOf
   let aggregate = AGGREGATES['SUM'] as Aggregate
@@ -131,7 +139,8 @@ function popsSeveral(countAt: number): AtomicCommand['run'] {
 /** BZPOPMIN and BZPOPMAX: removes a member of the first sorted set that has any. */
 function popsFirst(options: number): AtomicCommand['run'] {
   return (args, execute, reply) => {
-    const pop = (i: number): StringReader => runCommand(execute, args, i, SORTED_SET_POP, BY_RANK | WITH_SCORES | options, 0, 0)
+    const pop = (i: number): StringReader =>
+      runCommand(execute, args, i, SORTED_SET_POP, BY_RANK | WITH_SCORES | options, 0, 0)
     popFirst(args, reply, [1, args.count - 1], 3, pop, (members) => {
       answerNext(reply, members)
       writeScore(reply, members)
@@ -266,7 +275,8 @@ export const SORTED_SET_COMBINATION_COMMANDS: readonly CommandRow[] = [
     flags: ['write', 'fast', 'blocking'],
     keys: updates(KEYS_BEFORE_LAST),
     group: 'sortedset',
-    summary: 'Removes and returns the member with the lowest score of the first sorted set that is not empty. Waits for one.',
+    summary:
+      'Removes and returns the member with the lowest score of the first sorted set that is not empty. Waits for one.',
     since: '5.0.0',
     complexity: 'O(log N) with the number of members.',
     syntax: 'key [key ...] timeout',
@@ -278,7 +288,8 @@ export const SORTED_SET_COMBINATION_COMMANDS: readonly CommandRow[] = [
     flags: ['write', 'fast', 'blocking'],
     keys: updates(KEYS_BEFORE_LAST),
     group: 'sortedset',
-    summary: 'Removes and returns the member with the highest score of the first sorted set that is not empty. Waits for one.',
+    summary:
+      'Removes and returns the member with the highest score of the first sorted set that is not empty. Waits for one.',
     since: '5.0.0',
     complexity: 'O(log N) with the number of members.',
     syntax: 'key [key ...] timeout',

@@ -61,7 +61,12 @@ interface Form {
  * Reads a range and its options, as arguments of `SORTED_SET_RANGE`. The minimum is argument
  * `minAt`. The order of the checks is that of Redis. ZRANGESTORE allows no WITHSCORES.
  */
-export function rangeArguments(args: Arguments, minAt: number, form: Form = {}, mayHaveScores: boolean = true): Argument[] {
+export function rangeArguments(
+  args: Arguments,
+  minAt: number,
+  form: Form = {},
+  mayHaveScores: boolean = true,
+): Argument[] {
   let { by, isReversed } = form
   let hasScores = false
   let skipped: number | bigint = 0
@@ -79,7 +84,8 @@ export function rangeArguments(args: Arguments, minAt: number, form: Form = {}, 
   by ??= BY_RANK
   if (count !== -1 && by === BY_RANK)
     throw new ReplyError('ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX')
-  if (hasScores && by === BY_LEX) throw new ReplyError('ERR syntax error, WITHSCORES not supported in combination with BYLEX')
+  if (hasScores && by === BY_LEX)
+    throw new ReplyError('ERR syntax error, WITHSCORES not supported in combination with BYLEX')
   const isSwapped = isReversed === true && by !== BY_RANK
   const [options, min, max] = limitsOf(args, by, isSwapped ? minAt + 1 : minAt, isSwapped ? minAt : minAt + 1)
   const range = [options | (isReversed === true ? REVERSED : 0) | (hasScores ? WITH_SCORES : 0), min, max]
@@ -89,7 +95,8 @@ export function rangeArguments(args: Arguments, minAt: number, form: Form = {}, 
 function rangeAction(form?: Form): OneOperation {
   return {
     kind: 'one',
-    prepare: (args, operation) => void prepareStrings(args, operation, KEY_AT, SORTED_SET_RANGE, ...rangeArguments(args, MIN_AT, form)),
+    prepare: (args, operation) =>
+      void prepareStrings(args, operation, KEY_AT, SORTED_SET_RANGE, ...rangeArguments(args, MIN_AT, form)),
     answer: (reply, outcome) => {
       const hasScores = resultsOf(outcome).count() > outcome.length
       if (hasScores) answerScored(reply, outcome)
@@ -102,7 +109,8 @@ function rangeAction(form?: Form): OneOperation {
 function countAction(code: number, by: By): OneOperation {
   return {
     kind: 'one',
-    prepare: (args, operation) => prepareStrings(args, operation, KEY_AT, code, ...limitsOf(args, by, MIN_AT, MIN_AT + 1)),
+    prepare: (args, operation) =>
+      prepareStrings(args, operation, KEY_AT, code, ...limitsOf(args, by, MIN_AT, MIN_AT + 1)),
     answer: answerCount,
   }
 }

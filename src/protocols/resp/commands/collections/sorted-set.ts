@@ -154,11 +154,13 @@ function popAction(options: number): OneOperation {
     kind: 'one',
     prepare: (args, operation) => {
       if (args.count > OPTIONS_AT + 1) throw new ReplyError(SYNTAX_ERROR)
-      const count = args.count > OPTIONS_AT ? countArgument(args, OPTIONS_AT, 'ERR value is out of range, must be positive') : 1
+      const count =
+        args.count > OPTIONS_AT ? countArgument(args, OPTIONS_AT, 'ERR value is out of range, must be positive') : 1
       prepareStrings(args, operation, KEY_AT, SORTED_SET_POP, BY_RANK | WITH_SCORES | options, 0, -1, 0, count)
     },
     needsArguments: ({ count }) => count > OPTIONS_AT,
-    answer: (reply, outcome, args) => writeScored(reply, resultsOf(outcome), reply.protocol === 2 || args.count <= OPTIONS_AT),
+    answer: (reply, outcome, args) =>
+      writeScored(reply, resultsOf(outcome), reply.protocol === 2 || args.count <= OPTIONS_AT),
   }
 }
 
@@ -185,7 +187,11 @@ export const SORTED_SET_COMMANDS: readonly CommandRow[] = [
     since: '1.2.0',
     complexity: 'O(log N) with the number of members.',
     syntax: 'key increment member',
-    action: { kind: 'one', prepare: (args, operation) => prepareAdd(args, operation, INCREMENT, OPTIONS_AT), answer: answerScore },
+    action: {
+      kind: 'one',
+      prepare: (args, operation) => prepareAdd(args, operation, INCREMENT, OPTIONS_AT),
+      answer: answerScore,
+    },
   },
   {
     name: 'ZREM',

@@ -1,5 +1,14 @@
 /** DUMP and RESTORE, in the format of Redis: see `rdb-value.ts`. */
-import { ANY_TYPE, EXPIRY_AT, EXPIRY_IN, HEAD, NO_TOUCH, OPERATION_GET, OPERATION_SET, Operation } from '../../../../cache/operation.ts'
+import {
+  ANY_TYPE,
+  EXPIRY_AT,
+  EXPIRY_IN,
+  HEAD,
+  NO_TOUCH,
+  OPERATION_GET,
+  OPERATION_SET,
+  Operation,
+} from '../../../../cache/operation.ts'
 import { MalformedError } from '../../../../lib/bytes.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
@@ -49,7 +58,8 @@ function load(payload: Buffer): LoadedValue {
 /** The value has no effect, as in Redis with another eviction policy. */
 function checkRange(args: Arguments, i: number, name: string, max: number): void {
   const value = integerArgument(args, i)
-  if (value < 0 || value > max) throw new ReplyError(`ERR Invalid ${name} value, must be >= 0${max === MAX_FREQUENCY ? ' and <= 255' : ''}`)
+  if (value < 0 || value > max)
+    throw new ReplyError(`ERR Invalid ${name} value, must be >= 0${max === MAX_FREQUENCY ? ' and <= 255' : ''}`)
 }
 
 export const DUMP_COMMANDS: readonly CommandRow[] = [
@@ -81,7 +91,8 @@ export const DUMP_COMMANDS: readonly CommandRow[] = [
     keys: writes(ONE_KEY),
     group: 'generic',
     categories: ['dangerous'],
-    summary: 'Stores a value that DUMP returned, also that of a Redis server. A `ttl` of 0 is none. IDLETIME and FREQ have no effect.',
+    summary:
+      'Stores a value that DUMP returned, also that of a Redis server. A `ttl` of 0 is none. IDLETIME and FREQ have no effect.',
     since: '2.6.0',
     complexity: 'O(N) with the size of the value.',
     syntax: 'key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]',

@@ -53,7 +53,14 @@ const PLAIN_NODE = 1
 const LENGTH_14 = 1
 const LENGTH_LONG = 2
 
-const WRITTEN_TYPES: Readonly<Record<ValueKind, number>> = [TYPE_STRING, TYPE_STRING, TYPE_LIST, TYPE_SET, TYPE_HASH, TYPE_SORTED_SET]
+const WRITTEN_TYPES: Readonly<Record<ValueKind, number>> = [
+  TYPE_STRING,
+  TYPE_STRING,
+  TYPE_LIST,
+  TYPE_SET,
+  TYPE_HASH,
+  TYPE_SORTED_SET,
+]
 
 const collection = new Collection()
 
@@ -102,7 +109,8 @@ export interface LoadedValue {
 export function loadValue(payload: Buffer): LoadedValue {
   const loader = new ValueLoader(new ByteReader(payload, 0, payload.length - FOOTER_BYTES))
   const type = loader.reader.u8()
-  const loaded: LoadedValue = type === TYPE_STRING ? { kind: VALUE_STRING, value: loader.string() } : loader.collection(type)
+  const loaded: LoadedValue =
+    type === TYPE_STRING ? { kind: VALUE_STRING, value: loader.string() } : loader.collection(type)
   if (loader.reader.remaining > 0) throw new MalformedError('bytes after the value')
   return loaded
 }

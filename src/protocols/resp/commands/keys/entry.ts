@@ -8,7 +8,13 @@
  * GETENTRY also returns the version, which is the entity tag of HTTP. `SET ... IFVERSION` and
  * DELIFVERSION write only if the entry still has it.
  */
-import { OPERATION_DELETE, OPERATION_GET, OPERATION_SET, type Operation, type Outcome } from '../../../../cache/operation.ts'
+import {
+  OPERATION_DELETE,
+  OPERATION_GET,
+  OPERATION_SET,
+  type Operation,
+  type Outcome,
+} from '../../../../cache/operation.ts'
 import { NEVER, VALUE_JSON } from '../../../../model/entry.ts'
 import { formatVersion } from '../../../../model/version.ts'
 import { isJson, MAX_DEPTH } from '../../../requests/json-scanner.ts'

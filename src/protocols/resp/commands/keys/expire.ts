@@ -46,7 +46,8 @@ function conditionOf(args: Arguments): number {
     else if (args.is(i, 'LT')) lt = true
     else throw new ReplyError(`ERR Unsupported option ${args.text(i)}`)
   }
-  if (nx && (xx || gt || lt)) throw new ReplyError('ERR NX and XX, GT or LT options at the same time are not compatible')
+  if (nx && (xx || gt || lt))
+    throw new ReplyError('ERR NX and XX, GT or LT options at the same time are not compatible')
   if (gt && lt) throw new ReplyError('ERR GT and LT options at the same time are not compatible')
   if (nx) return IF_PERSISTENT
   if (gt) return IF_LATER
@@ -182,7 +183,8 @@ export const EXPIRE_COMMANDS: readonly CommandRow[] = [
     flags: ['readonly', 'fast'],
     keys: reads(ONE_KEY),
     group: 'generic',
-    summary: 'Returns the expiry time of a key as a Unix time in milliseconds. -1: no expiry; -2: the key does not exist.',
+    summary:
+      'Returns the expiry time of a key as a Unix time in milliseconds. -1: no expiry; -2: the key does not exist.',
     since: '7.0.0',
     complexity: 'O(1)',
     syntax: 'key',

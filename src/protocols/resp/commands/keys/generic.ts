@@ -16,7 +16,17 @@ import { DATABASES } from '../../../../model/stored-key.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
-import { answerOk, answerWritten, COPIED_KEYS, MOVED_KEYS, ONE_KEY, on, probes, updates, withValue } from '../builders.ts'
+import {
+  answerOk,
+  answerWritten,
+  COPIED_KEYS,
+  MOVED_KEYS,
+  ONE_KEY,
+  on,
+  probes,
+  updates,
+  withValue,
+} from '../builders.ts'
 import type { CommandRow } from '../command.ts'
 import { MULTIPLE_GENERIC_COMMANDS } from '../strings/multiple.ts'
 import { EXPIRE_COMMANDS } from './expire.ts'

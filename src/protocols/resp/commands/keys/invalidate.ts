@@ -13,7 +13,8 @@ function groupArguments({ args, session: { user } }: Call, at: number): KeyGroup
   if (args.is(at, 'TAG')) {
     if (user?.writesAllKeys !== true) throw new ReplyError(NO_PERMISSION.key('*'))
     // Read as a tag, the misplaced option would delete the keys that the client wants to count.
-    if (args.count > at + 2 && args.is(args.count - 1, 'DRYRUN')) throw new ReplyError('ERR DRYRUN must come before TAG')
+    if (args.count > at + 2 && args.is(args.count - 1, 'DRYRUN'))
+      throw new ReplyError('ERR DRYRUN must come before TAG')
     return { tags: tagArguments(args, at + 1, args.count - at - 1) }
   }
   if (args.count !== at + 2 || !args.is(at, 'PREFIX')) throw new ReplyError(SYNTAX_ERROR)
@@ -55,7 +56,8 @@ export const INVALIDATE: CommandRow = {
   flags: ['write'],
   keys: NO_KEY,
   group: 'generic',
-  summary: 'Deletes all keys with a prefix, or with any of the tags, in the selected database. With DRYRUN, returns their number instead.',
+  summary:
+    'Deletes all keys with a prefix, or with any of the tags, in the selected database. With DRYRUN, returns their number instead.',
   since: '0.1.0',
   complexity: 'O(1); memory is released in small steps. O(N) with DRYRUN.',
   syntax: '[DRYRUN] <PREFIX prefix | TAG tag [tag ...]>',

@@ -56,7 +56,8 @@ function runKeys(call: Call): void {
     },
     (error, keys) => {
       if (error !== null) return finishWithError(later, error)
-      if (keys.more) later.reply.error('ERR KEYS answers at most 16 MiB of keys; SCAN and SEARCH answer them page by page')
+      if (keys.more)
+        later.reply.error('ERR KEYS answers at most 16 MiB of keys; SCAN and SEARCH answer them page by page')
       else keys.write(later.reply)
       later.finish()
     },
@@ -134,7 +135,9 @@ function runRandomKey(call: Call): void {
 /** Finds the first key that the user may read. */
 function findKey(call: Call, done: (error: CacheError | null, key: Buffer | null) => void): void {
   const query = { prefix: NO_BYTES, suffix: NO_BYTES, after: null, values: false }
-  listKeys(call, { query, matches: () => true, maxKeys: 1, maxBytes: MAX_KEYS_BYTES }, (error, keys) => done(error, keys.last))
+  listKeys(call, { query, matches: () => true, maxKeys: 1, maxBytes: MAX_KEYS_BYTES }, (error, keys) =>
+    done(error, keys.last),
+  )
 }
 
 /**
@@ -145,7 +148,8 @@ const flush = (all: boolean): SessionCommand => ({
   kind: 'direct',
   run: (call) => {
     const { args } = call
-    if (args.count > 2 || (args.count === 2 && !args.is(1, 'ASYNC') && !args.is(1, 'SYNC'))) throw new ReplyError(SYNTAX_ERROR)
+    if (args.count > 2 || (args.count === 2 && !args.is(1, 'ASYNC') && !args.is(1, 'SYNC')))
+      throw new ReplyError(SYNTAX_ERROR)
     const later = call.later()
     call.cache[all ? 'flushAll' : 'flush']((error, result) => {
       if (error !== null) return finishWithError(later, error)
@@ -167,7 +171,8 @@ export const KEYSPACE_COMMANDS: readonly CommandRow[] = [
     categories: ['dangerous'],
     summary: 'Returns all keys that match a pattern, or an error if they exceed 16 MiB.',
     since: '1.0.0',
-    complexity: 'O(N) with the number of keys that begin, and of those that end, as the pattern does; others have their turn meanwhile.',
+    complexity:
+      'O(N) with the number of keys that begin, and of those that end, as the pattern does; others have their turn meanwhile.',
     syntax: 'pattern',
     action: { kind: 'direct', run: runKeys },
   },
@@ -177,7 +182,8 @@ export const KEYSPACE_COMMANDS: readonly CommandRow[] = [
     flags: ['readonly'],
     keys: NO_KEY,
     group: 'generic',
-    summary: 'Returns a page of keys and the next cursor. A key that exists during the whole scan is returned exactly once.',
+    summary:
+      'Returns a page of keys and the next cursor. A key that exists during the whole scan is returned exactly once.',
     since: '2.8.0',
     complexity: 'O(1) for a call, O(N) for all.',
     syntax: 'cursor [MATCH pattern] [COUNT count] [TYPE type]',

@@ -19,7 +19,9 @@ const MEMORY_SUBCOMMANDS: readonly CommandRow[] = [
   row('DOCTOR', 2, [], 'Reports memory problems of this member.', '', '4.0.0', ({ session, reply }) => {
     reply.verbatim('txt', `${problemsOf(memoryOf(session)).join('\n') || 'No problems found.'}\n`)
   }),
-  row('PURGE', 2, [], 'Accepted for compatibility: free memory is released automatically.', '', '4.0.0', ({ reply }) => reply.ok()),
+  row('PURGE', 2, [], 'Accepted for compatibility: free memory is released automatically.', '', '4.0.0', ({ reply }) =>
+    reply.ok(),
+  ),
   row('MALLOC-STATS', 2, [], 'Accepted for compatibility.', '', '4.0.0', ({ reply }) => {
     reply.verbatim('txt', 'Stats not supported for the current allocator')
   }),
@@ -97,7 +99,9 @@ function problemsOf({ usedBytes, limitBytes, policy, clientBytes }: Memory): str
     problems.push(`* The memory limit is reached: ${effect}. Raise maxmemory or add members.`)
   }
   if (clientBytes > limitBytes * CLIENTS_SHARE) {
-    problems.push(`* Clients use ${clientBytes} bytes for unread replies and queued commands. CLIENT LIST shows them (tot-mem).`)
+    problems.push(
+      `* Clients use ${clientBytes} bytes for unread replies and queued commands. CLIENT LIST shows them (tot-mem).`,
+    )
   }
   return problems
 }

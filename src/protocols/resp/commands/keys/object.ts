@@ -4,7 +4,14 @@
  * ENCODING returns what Redis would use by default, for tools that ask. Jackdaw stores all values
  * of a type in the same way.
  */
-import { ANY_TYPE, NO_TOUCH, OPERATION_GET, OPERATION_OBJECT, type Operation, type Outcome } from '../../../../cache/operation.ts'
+import {
+  ANY_TYPE,
+  NO_TOUCH,
+  OPERATION_GET,
+  OPERATION_OBJECT,
+  type Operation,
+  type Outcome,
+} from '../../../../cache/operation.ts'
 import { Collection } from '../../../../collections/index.ts'
 import { type Entry, isCollection } from '../../../../model/entry.ts'
 import { VALUE_HASH, VALUE_LIST, VALUE_SET, VALUE_SORTED_SET } from '../../../../model/item.ts'
@@ -26,7 +33,8 @@ const COMPACT_BYTES = 64
 const KEY_AT = 2
 const USAGE_OPTIONS_AT = 3
 
-const TAKES_TIME = 'Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.'
+const TAKES_TIME =
+  'Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust.'
 const NO_FREQUENCY = `ERR An LFU maxmemory policy is not selected, access frequency not tracked. ${TAKES_TIME}`
 const NO_IDLE_TIME = `ERR An LFU maxmemory policy is selected, idle time not tracked. ${TAKES_TIME}`
 
@@ -39,7 +47,8 @@ function describe(args: Arguments, operation: Operation): void {
 function prepareUsage(args: Arguments, operation: Operation): void {
   describe(args, operation)
   for (let i = USAGE_OPTIONS_AT; i < args.count; i++) {
-    if (!args.is(i, 'SAMPLES') || i + 1 === args.count || integerArgument(args, ++i) < 0) throw new ReplyError(SYNTAX_ERROR)
+    if (!args.is(i, 'SAMPLES') || i + 1 === args.count || integerArgument(args, ++i) < 0)
+      throw new ReplyError(SYNTAX_ERROR)
   }
 }
 
@@ -65,7 +74,8 @@ function collectionEncoding({ buffer, items, kind, length }: Collection): string
   for (let more = isCompact && items.first(); more && isCompact; more = items.next()) {
     const { keyStart, keyEnd, valueStart, valueEnd } = items
     if (kind === VALUE_SET) isCompact = parseInteger(buffer, keyStart, keyEnd) !== null
-    else isCompact = keyEnd - keyStart <= COMPACT_BYTES && (kind !== VALUE_HASH || valueEnd - valueStart <= COMPACT_BYTES)
+    else
+      isCompact = keyEnd - keyStart <= COMPACT_BYTES && (kind !== VALUE_HASH || valueEnd - valueStart <= COMPACT_BYTES)
   }
   if (kind === VALUE_SET) return isCompact ? 'intset' : 'hashtable'
   if (isCompact) return 'listpack'

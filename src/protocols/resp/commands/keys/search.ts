@@ -67,7 +67,8 @@ function cursorArgument(args: Arguments, i: number, maxKeyBytes: number): Buffer
 
 function runSearch(call: Call): void {
   const { maxKeyBytes } = call.cache.limits
-  if (searchOf(call.args, maxKeyBytes).values && !call.session.user?.mayRun('get')) throw new ReplyError(NO_PERMISSION.command('get'))
+  if (searchOf(call.args, maxKeyBytes).values && !call.session.user?.mayRun('get'))
+    throw new ReplyError(NO_PERMISSION.command('get'))
   const later = call.later()
   const { prefix, suffix, limit, after, values } = searchOf(later.args, maxKeyBytes)
   listKeys(
@@ -92,7 +93,8 @@ export const SEARCH: CommandRow = {
   summary:
     'Returns a cursor for the next page (empty at the end) and the keys with a prefix and a suffix, in byte order. With VALUES, each key is followed by its value.',
   since: '0.1.0',
-  complexity: 'O(N) with the number of keys that have the prefix or, if they are fewer, the suffix; others have their turn meanwhile.',
+  complexity:
+    'O(N) with the number of keys that have the prefix or, if they are fewer, the suffix; others have their turn meanwhile.',
   syntax: '[PREFIX prefix] [SUFFIX suffix] [LIMIT count] [CURSOR cursor] [VALUES]',
   action: { kind: 'direct', run: runSearch },
 }

@@ -43,14 +43,24 @@ const HELP = [
   '    Return the current connection username.',
 ]
 
-const row = directRows('server', (name) => (name === 'GENPASS' || name === 'WHOAMI' ? 'O(1)' : 'O(N) with N users, commands or entries.'))
+const row = directRows('server', (name) =>
+  name === 'GENPASS' || name === 'WHOAMI' ? 'O(1)' : 'O(N) with N users, commands or entries.',
+)
 
 /** `rows` returns all commands, including this one. */
 export function aclCommand(rows: () => readonly CommandRow[]): CommandRow {
   let table: CommandTable | undefined
   return containerRow('ACL', 'server', '6.0.0', 'Container for commands about users and permissions.', [
     row('CAT', -2, PLAIN, 'Returns the categories, or the commands in one.', '[category]', '6.0.0', categories),
-    row('DELUSER', -3, ADMIN, 'Always fails: the users are in the ACL file.', 'username [username ...]', '6.0.0', refuseChange),
+    row(
+      'DELUSER',
+      -3,
+      ADMIN,
+      'Always fails: the users are in the ACL file.',
+      'username [username ...]',
+      '6.0.0',
+      refuseChange,
+    ),
     row(
       'DRYRUN',
       -4,
@@ -69,9 +79,25 @@ export function aclCommand(rows: () => readonly CommandRow[]): CommandRow {
       writeTexts(reply, session.server.access.users.map(describe))
     }),
     row('LOAD', 2, ADMIN, 'Reads the ACL file of this member now, instead of within two seconds.', '', '6.0.0', load),
-    row('LOG', -2, ADMIN, 'Returns the last failed logins and refused commands of this member.', '[count | RESET]', '6.0.0', log),
+    row(
+      'LOG',
+      -2,
+      ADMIN,
+      'Returns the last failed logins and refused commands of this member.',
+      '[count | RESET]',
+      '6.0.0',
+      log,
+    ),
     row('SAVE', 2, ADMIN, 'Always fails: the users are in the ACL file.', '', '6.0.0', refuseChange),
-    row('SETUSER', -3, ADMIN, 'Always fails: the users are in the ACL file.', 'username [rule [rule ...]]', '6.0.0', refuseChange),
+    row(
+      'SETUSER',
+      -3,
+      ADMIN,
+      'Always fails: the users are in the ACL file.',
+      'username [rule [rule ...]]',
+      '6.0.0',
+      refuseChange,
+    ),
     row('USERS', 2, ADMIN, 'Returns the names of all users.', '', '6.0.0', ({ session, reply }) => {
       writeTexts(
         reply,
@@ -95,7 +121,8 @@ function refuseChange(): void {
 }
 
 function categories({ args, session, reply }: Call): void {
-  if (args.count > 3) throw new ReplyError("ERR unknown subcommand or wrong number of arguments for 'cat'. Try ACL HELP.")
+  if (args.count > 3)
+    throw new ReplyError("ERR unknown subcommand or wrong number of arguments for 'cat'. Try ACL HELP.")
   if (args.count === 2) {
     writeTexts(reply, CATEGORIES)
     return
@@ -108,7 +135,9 @@ function categories({ args, session, reply }: Call): void {
 function generatePassword({ args, reply }: Call): void {
   const bits = args.count === 2 ? DEFAULT_BITS : Number(integerArgument(args, 2))
   if (args.count > 3 || bits < 1 || bits > MAX_BITS)
-    throw new ReplyError(`ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to ${MAX_BITS}`)
+    throw new ReplyError(
+      `ERR ACL GENPASS argument must be the number of bits for the output password, a positive number up to ${MAX_BITS}`,
+    )
   const digits = Math.ceil(bits / 4)
   reply.text(
     randomBytes(Math.ceil(digits / 2))
@@ -216,7 +245,8 @@ function load(call: Call): void {
 
 function log({ args, session, reply }: Call): void {
   const { access, clock } = session.server
-  if (args.count > 3) throw new ReplyError("ERR unknown subcommand or wrong number of arguments for 'log'. Try ACL HELP.")
+  if (args.count > 3)
+    throw new ReplyError("ERR unknown subcommand or wrong number of arguments for 'log'. Try ACL HELP.")
   if (args.count === 3 && args.is(2, 'RESET')) {
     access.log.clear()
     reply.ok()

@@ -36,9 +36,23 @@ export const TRACKING_COMMANDS: readonly CommandRow[] = [
     '6.0.0',
     track,
   ),
-  row('CACHING', 3, FLAGS, 'Selects whether the keys of the next command are tracked.', 'YES | NO', '6.0.0', selectCaching),
-  row('GETREDIR', 2, FLAGS, 'Returns the ID of the client that gets the invalidation messages.', '', '6.0.0', ({ session, reply }) =>
-    reply.integer(session.tracking?.options.redirect ?? -1),
+  row(
+    'CACHING',
+    3,
+    FLAGS,
+    'Selects whether the keys of the next command are tracked.',
+    'YES | NO',
+    '6.0.0',
+    selectCaching,
+  ),
+  row(
+    'GETREDIR',
+    2,
+    FLAGS,
+    'Returns the ID of the client that gets the invalidation messages.',
+    '',
+    '6.0.0',
+    ({ session, reply }) => reply.integer(session.tracking?.options.redirect ?? -1),
   ),
   row('TRACKINGINFO', 2, FLAGS, 'Returns the tracking options of the connection.', '', '6.2.0', describe),
 ]
@@ -65,7 +79,8 @@ function readOptions({ args, session }: Call): TrackingOptions & { readonly pref
     if (args.is(i, 'REDIRECT') && hasNext) {
       if (redirect !== 0) throw new ReplyError('ERR A client can only redirect to a single other client')
       redirect = Number(integerArgument(args, ++i))
-      if (!session.server.sessions.has(redirect)) throw new ReplyError('ERR The client ID you want redirect to does not exist')
+      if (!session.server.sessions.has(redirect))
+        throw new ReplyError('ERR The client ID you want redirect to does not exist')
     } else if (args.is(i, 'PREFIX') && hasNext) {
       prefixes.push(args.text(++i, 'latin1'))
     } else {
@@ -75,16 +90,28 @@ function readOptions({ args, session }: Call): TrackingOptions & { readonly pref
     }
   }
   const has = (word: string): boolean => words.has(word)
-  return { redirect, broadcast: has('BCAST'), optIn: has('OPTIN'), optOut: has('OPTOUT'), noLoop: has('NOLOOP'), prefixes }
+  return {
+    redirect,
+    broadcast: has('BCAST'),
+    optIn: has('OPTIN'),
+    optOut: has('OPTOUT'),
+    noLoop: has('NOLOOP'),
+    prefixes,
+  }
 }
 
 /** Throws `ReplyError` for options that exclude each other, or the present ones. */
-function refuse({ broadcast, optIn, optOut }: TrackingOptions, prefixes: readonly string[], client: TrackedClient | null): void {
+function refuse(
+  { broadcast, optIn, optOut }: TrackingOptions,
+  prefixes: readonly string[],
+  client: TrackedClient | null,
+): void {
   if (!broadcast && prefixes.length > 0) throw new ReplyError('ERR PREFIX option requires BCAST mode to be enabled')
   if (client !== null && client.options.broadcast !== broadcast) throw new ReplyError(switched('BCAST mode on/off'))
   if (broadcast && (optIn || optOut)) throw new ReplyError('ERR OPTIN and OPTOUT are not compatible with BCAST')
   if (optIn && optOut) throw new ReplyError("ERR You can't specify both OPTIN mode and OPTOUT mode")
-  if ((optIn && client?.options.optOut) || (optOut && client?.options.optIn)) throw new ReplyError(switched('OPTIN/OPTOUT mode'))
+  if ((optIn && client?.options.optOut) || (optOut && client?.options.optIn))
+    throw new ReplyError(switched('OPTIN/OPTOUT mode'))
   const overlap = (a: string, b: string): boolean => a.startsWith(b) || b.startsWith(a)
   const known = [...(client?.prefixes ?? [])]
   for (const [i, prefix] of prefixes.entries()) {
@@ -106,7 +133,9 @@ function switched(what: string): string {
 function selectCaching({ args, session, reply }: Call): void {
   const { tracking } = session
   if (tracking === null) {
-    throw new ReplyError('ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled')
+    throw new ReplyError(
+      'ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled',
+    )
   }
   const isYes = args.is(2, 'YES')
   if (!isYes && !args.is(2, 'NO')) throw new ReplyError(SYNTAX_ERROR)

@@ -19,7 +19,11 @@ const MAX_PAUSE_MS = 60_000
 const PLAIN: readonly CommandFlag[] = ['noscript', 'loading', 'stale']
 const ADMIN: readonly CommandFlag[] = ['admin', 'noscript', 'loading', 'stale']
 
-const ACK_WORDS: Readonly<Record<AckMode, string>> = { [ACK_LOCAL]: 'local', [ACK_REPLICA]: 'replica', [ACK_ALL]: 'all' }
+const ACK_WORDS: Readonly<Record<AckMode, string>> = {
+  [ACK_LOCAL]: 'local',
+  [ACK_REPLICA]: 'replica',
+  [ACK_ALL]: 'all',
+}
 
 const HELP = [
   'ACK [LOCAL|REPLICA|ALL]',
@@ -61,7 +65,9 @@ const HELP = [
   ...TRACKING_HELP,
 ]
 
-const row = directRows('connection', (name) => (name === 'LIST' || name === 'KILL' ? 'O(N) with N connections.' : 'O(1)'))
+const row = directRows('connection', (name) =>
+  name === 'LIST' || name === 'KILL' ? 'O(N) with N connections.' : 'O(1)',
+)
 
 export const CLIENT_COMMAND: CommandRow = containerRow(
   'CLIENT',
@@ -78,21 +84,49 @@ export const CLIENT_COMMAND: CommandRow = containerRow(
       '0.1.0',
       acknowledge,
     ),
-    row('CAPA', -3, PLAIN, 'Accepted for compatibility.', 'capability [capability ...]', '8.0.0', ({ reply }) => reply.ok()),
-    row('ID', 2, PLAIN, 'Returns the ID of this connection.', '', '5.0.0', ({ session, reply }) => reply.integer(session.id)),
+    row('CAPA', -3, PLAIN, 'Accepted for compatibility.', 'capability [capability ...]', '8.0.0', ({ reply }) =>
+      reply.ok(),
+    ),
+    row('ID', 2, PLAIN, 'Returns the ID of this connection.', '', '5.0.0', ({ session, reply }) =>
+      reply.integer(session.id),
+    ),
     row('INFO', 2, PLAIN, 'Returns information about this connection.', '', '6.2.0', ({ session, reply }) =>
       reply.verbatim('txt', `${clientLine(session)}\n`),
     ),
-    row('LIST', -2, ADMIN, 'Returns information about all connections of this member.', '[TYPE type] [ID id [id ...]]', '2.4.0', list),
+    row(
+      'LIST',
+      -2,
+      ADMIN,
+      'Returns information about all connections of this member.',
+      '[TYPE type] [ID id [id ...]]',
+      '2.4.0',
+      list,
+    ),
     row('GETNAME', 2, PLAIN, 'Returns the name of this connection.', '', '2.6.9', ({ session, reply }) => {
       if (session.name === '') reply.nil()
       else reply.text(session.name)
     }),
-    row('SETNAME', 3, PLAIN, 'Sets the name of this connection.', 'connection-name', '2.6.9', ({ args, session, reply }) => {
-      session.name = nameOf(args, 2)
-      reply.ok()
-    }),
-    row('SETINFO', 4, PLAIN, 'Sets the name or version of the client library.', 'LIB-NAME libname | LIB-VER libver', '7.2.0', setInfo),
+    row(
+      'SETNAME',
+      3,
+      PLAIN,
+      'Sets the name of this connection.',
+      'connection-name',
+      '2.6.9',
+      ({ args, session, reply }) => {
+        session.name = nameOf(args, 2)
+        reply.ok()
+      },
+    ),
+    row(
+      'SETINFO',
+      4,
+      PLAIN,
+      'Sets the name or version of the client library.',
+      'LIB-NAME libname | LIB-VER libver',
+      '7.2.0',
+      setInfo,
+    ),
     row(
       'MAINT_NOTIFICATIONS',
       -3,
@@ -127,7 +161,15 @@ export const CLIENT_COMMAND: CommandRow = containerRow(
         reply.ok()
       },
     ),
-    row('REPLY', 3, PLAIN, 'Turns replies to this connection on or off, or skips the next one.', 'ON | OFF | SKIP', '3.2.0', setReply),
+    row(
+      'REPLY',
+      3,
+      PLAIN,
+      'Turns replies to this connection on or off, or skips the next one.',
+      'ON | OFF | SKIP',
+      '3.2.0',
+      setReply,
+    ),
     row('KILL', -3, ADMIN, 'Closes connections.', 'ip:port | option value [option value ...]', '2.4.0', kill),
     row(
       'PAUSE',
@@ -138,7 +180,15 @@ export const CLIENT_COMMAND: CommandRow = containerRow(
       '3.0.0',
       pause,
     ),
-    row('UNBLOCK', -3, ADMIN, 'Ends a command that waits for its keys.', 'client-id [TIMEOUT | ERROR]', '5.0.0', unblock),
+    row(
+      'UNBLOCK',
+      -3,
+      ADMIN,
+      'Ends a command that waits for its keys.',
+      'client-id [TIMEOUT | ERROR]',
+      '5.0.0',
+      unblock,
+    ),
     row('UNPAUSE', 2, ADMIN, 'Resumes clients after `CLIENT PAUSE`.', '', '6.2.0', ({ session, reply }) => {
       session.server.setPause(null)
       reply.ok()
@@ -174,7 +224,9 @@ function acknowledge({ args, session, reply }: Call): void {
     return
   }
   const ack =
-    args.count === 3 ? ([ACK_LOCAL, ACK_REPLICA, ACK_ALL] as const).find((mode) => args.is(2, ACK_WORDS[mode].toUpperCase())) : undefined
+    args.count === 3
+      ? ([ACK_LOCAL, ACK_REPLICA, ACK_ALL] as const).find((mode) => args.is(2, ACK_WORDS[mode].toUpperCase()))
+      : undefined
   if (ack === undefined) throw new ReplyError(SYNTAX_ERROR)
   session.ack = ack
   reply.ok()
@@ -186,7 +238,8 @@ function maxStale({ args, session, reply }: Call): void {
     return
   }
   const ms = args.count === 3 && args.length(2) <= 8 && /^\d+$/.test(args.text(2)) ? Number(args.text(2)) : Number.NaN
-  if (!(ms <= MAX_STALE_MS)) throw new ReplyError(`ERR MAXSTALE must be a whole number of milliseconds from 0 to ${MAX_STALE_MS}`)
+  if (!(ms <= MAX_STALE_MS))
+    throw new ReplyError(`ERR MAXSTALE must be a whole number of milliseconds from 0 to ${MAX_STALE_MS}`)
   session.maxStaleMs = ms
   reply.ok()
 }
@@ -198,7 +251,8 @@ function maxStale({ args, session, reply }: Call): void {
 function hearMoves({ args, session, reply }: Call): void {
   const hears = readSwitch(args, 2)
   if (args.count !== 3 && !(args.count === 5 && args.is(3, 'MOVING-ENDPOINT-TYPE'))) throw new ReplyError(SYNTAX_ERROR)
-  if (args.count === 5 && !args.is(4, 'NONE')) throw new ReplyError('ERR the only supported MOVING-ENDPOINT-TYPE is NONE')
+  if (args.count === 5 && !args.is(4, 'NONE'))
+    throw new ReplyError('ERR the only supported MOVING-ENDPOINT-TYPE is NONE')
   session.hearsMoves = hears
   reply.ok()
   session.tellOfStop()
@@ -209,7 +263,9 @@ function setInfo({ args, session, reply }: Call): void {
   if (!isName && !args.is(2, 'LIB-VER')) throw new ReplyError(`ERR Unrecognized option '${args.text(2)}'`)
   const text = printable(args, 3)
   if (text === null) {
-    throw new ReplyError(`ERR ${isName ? 'lib-name' : 'lib-ver'} cannot contain spaces, newlines or special characters.`)
+    throw new ReplyError(
+      `ERR ${isName ? 'lib-name' : 'lib-ver'} cannot contain spaces, newlines or special characters.`,
+    )
   }
   if (isName) session.libName = text
   else session.libVersion = text
@@ -313,15 +369,19 @@ function cut(session: Session, self: Session): void {
 function unblock({ args, session, reply }: Call): void {
   const isError = args.count === 4 && args.is(3, 'ERROR')
   if (args.count > 4) throw new ReplyError(SYNTAX_ERROR)
-  if (args.count === 4 && !isError && !args.is(3, 'TIMEOUT')) throw new ReplyError('ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR')
+  if (args.count === 4 && !isError && !args.is(3, 'TIMEOUT'))
+    throw new ReplyError('ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR')
   const client = session.server.sessions.get(Number(integerArgument(args, 2)))
-  reply.integer(client?.control.unblock(isError ? 'UNBLOCKED client unblocked via CLIENT UNBLOCK' : null) === true ? 1 : 0)
+  reply.integer(
+    client?.control.unblock(isError ? 'UNBLOCKED client unblocked via CLIENT UNBLOCK' : null) === true ? 1 : 0,
+  )
 }
 
 function pause({ args, session, reply }: Call): void {
   if (args.count > 4) throw new ReplyError(SYNTAX_ERROR)
   const writesOnly = args.count === 4 && args.is(3, 'WRITE')
-  if (args.count === 4 && !writesOnly && !args.is(3, 'ALL')) throw new ReplyError('ERR CLIENT PAUSE mode must be WRITE or ALL')
+  if (args.count === 4 && !writesOnly && !args.is(3, 'ALL'))
+    throw new ReplyError('ERR CLIENT PAUSE mode must be WRITE or ALL')
   const word = args.text(2)
   if (!/^-?[0-9]{1,15}$/.test(word)) throw new ReplyError('ERR timeout is not an integer or out of range')
   if (Number(word) < 0) throw new ReplyError('ERR timeout is negative')

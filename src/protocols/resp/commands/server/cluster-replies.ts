@@ -14,8 +14,18 @@ import { SLOT_COUNT } from '../../../../model/slot.ts'
 import { type Protocol, ReplyWriter } from '../../wire/reply-writer.ts'
 
 const SLAB_BYTES = 64 * 1024
-const HEALTH: Readonly<Record<ClusterMember['state'], string>> = { alive: 'online', suspect: 'online', dead: 'failed', left: 'failed' }
-const FLAGS: Readonly<Record<ClusterMember['state'], string>> = { alive: '', suspect: ',fail?', dead: ',fail', left: ',fail' }
+const HEALTH: Readonly<Record<ClusterMember['state'], string>> = {
+  alive: 'online',
+  suspect: 'online',
+  dead: 'failed',
+  left: 'failed',
+}
+const FLAGS: Readonly<Record<ClusterMember['state'], string>> = {
+  alive: '',
+  suspect: ',fail?',
+  dead: ',fail',
+  left: ',fail',
+}
 
 /** 40 hexadecimal digits that stand for a member, whatever its life and address. */
 export function nodeId(name: string): string {
@@ -188,7 +198,9 @@ function isReachable(member: ClusterMember): boolean {
 function renderNode(protocol: Protocol, { name, host, ports }: ClusterMember): Buffer {
   const hostBytes = Buffer.byteLength(host)
   const noMetadata = protocol === 3 ? '%0' : '*0'
-  return Buffer.from(`*4\r\n$${hostBytes}\r\n${host}\r\n:${ports.cluster}\r\n$40\r\n${nodeId(name)}\r\n${noMetadata}\r\n`)
+  return Buffer.from(
+    `*4\r\n$${hostBytes}\r\n${host}\r\n:${ports.cluster}\r\n$40\r\n${nodeId(name)}\r\n${noMetadata}\r\n`,
+  )
 }
 
 interface OwnedRange {

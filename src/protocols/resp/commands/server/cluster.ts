@@ -50,7 +50,15 @@ export const CLUSTER_COMMANDS: readonly CommandRow[] = [
     row('SHARDS', 2, PLAIN, 'Returns the slots of each member.', '', '7.0.0', rendered(SHARDS)),
     row('NODES', 2, PLAIN, 'Returns the members and their slots, one per line.', '', '3.0.0', rendered(NODES)),
     row('OWNERS', 2, PLAIN, 'Returns the primary of each slot, one byte per slot.', '', '0.1.0', rendered(OWNERS)),
-    row('INFO', 2, PLAIN, 'Returns the state of the cluster: whether each slot has a primary.', '', '3.0.0', rendered(INFO)),
+    row(
+      'INFO',
+      2,
+      PLAIN,
+      'Returns the state of the cluster: whether each slot has a primary.',
+      '',
+      '3.0.0',
+      rendered(INFO),
+    ),
     row('REPORT', -2, PLAIN, 'Returns the same JSON as `GET /cluster`.', '[RANGES]', '0.1.0', report),
     row('MYID', 2, PLAIN, 'Returns the ID of this member: the SHA-1 of its name.', '', '3.0.0', ({ cache, reply }) =>
       reply.text(nodeId(cache.topology.self)),
@@ -67,7 +75,15 @@ export const CLUSTER_COMMANDS: readonly CommandRow[] = [
       '3.0.0',
       ({ args, cache, reply }) => reply.integer(cache.topology.keysHere(slotArgument(args, 'ERR Invalid slot'))),
     ),
-    row('GETKEYSINSLOT', 4, PLAIN, 'Returns keys in a slot that this member stores, at most 10,000.', 'slot count', '3.0.0', keysInSlot),
+    row(
+      'GETKEYSINSLOT',
+      4,
+      PLAIN,
+      'Returns keys in a slot that this member stores, at most 10,000.',
+      'slot count',
+      '3.0.0',
+      keysInSlot,
+    ),
     helpRow('CLUSTER', 'cluster', '5.0.0', HELP),
   ]),
   {
@@ -86,10 +102,18 @@ export const CLUSTER_COMMANDS: readonly CommandRow[] = [
     categories: ['connection'],
   },
   {
-    ...row('READONLY', 1, FAST, 'Allows this connection to read from replicas that are at most `maxStaleMs` old.', '', '3.0.0', (call) => {
-      call.session.maxStaleMs = call.session.server.maxStaleMs
-      ok(call)
-    }),
+    ...row(
+      'READONLY',
+      1,
+      FAST,
+      'Allows this connection to read from replicas that are at most `maxStaleMs` old.',
+      '',
+      '3.0.0',
+      (call) => {
+        call.session.maxStaleMs = call.session.server.maxStaleMs
+        ok(call)
+      },
+    ),
     categories: ['connection'],
   },
   {

@@ -46,21 +46,42 @@ export function commandCommand(rows: () => readonly CommandRow[]): CommandRow {
       bare: ({ reply }) => writeAll(reply, rows(), writeInfo),
       subcommands: [
         row('COUNT', 2, 'Returns the number of commands.', '', '2.8.13', ({ reply }) => reply.integer(rows().length)),
-        row('DOCS', -2, 'Returns the documentation of commands.', '[command-name [command-name ...]]', '7.0.0', (call) =>
-          docs(call, rows()),
+        row(
+          'DOCS',
+          -2,
+          'Returns the documentation of commands.',
+          '[command-name [command-name ...]]',
+          '7.0.0',
+          (call) => docs(call, rows()),
         ),
-        row('INFO', -2, 'Returns details about commands.', '[command-name [command-name ...]]', '2.8.13', (call) => info(call, rows())),
-        row('LIST', -2, 'Returns the names of commands.', '[FILTERBY MODULE name | ACLCAT category | PATTERN pattern]', '7.0.0', (call) =>
-          list(call, rows()),
+        row('INFO', -2, 'Returns details about commands.', '[command-name [command-name ...]]', '2.8.13', (call) =>
+          info(call, rows()),
         ),
-        row('GETKEYS', -3, 'Returns the keys in a full command.', 'command [arg [arg ...]]', '2.8.13', (call) => getKeys(call, rows())),
+        row(
+          'LIST',
+          -2,
+          'Returns the names of commands.',
+          '[FILTERBY MODULE name | ACLCAT category | PATTERN pattern]',
+          '7.0.0',
+          (call) => list(call, rows()),
+        ),
+        row('GETKEYS', -3, 'Returns the keys in a full command.', 'command [arg [arg ...]]', '2.8.13', (call) =>
+          getKeys(call, rows()),
+        ),
         { ...helpRow('COMMAND', 'server', '5.0.0', HELP), categories: ['connection'] },
       ],
     },
   }
 }
 
-function row(name: string, arity: number, summary: string, syntax: string, since: string, run: SessionCommand['run']): CommandRow {
+function row(
+  name: string,
+  arity: number,
+  summary: string,
+  syntax: string,
+  since: string,
+  run: SessionCommand['run'],
+): CommandRow {
   return {
     name,
     arity,
@@ -200,8 +221,10 @@ function list({ args, reply, cache }: Call, rows: readonly CommandRow[]): void {
   if (args.count === 5 && args.is(2, 'FILTERBY')) {
     const filter = patternArgument(args, 4, cache.limits)
     const text = args.text(4).toLowerCase()
-    if (args.is(3, 'PATTERN')) found = rows.filter((each) => matchesGlob(filter, Buffer.from(each.name), 0, each.name.length, true))
-    else if (args.is(3, 'ACLCAT')) found = rows.filter((each) => categoriesOf(each).some((category) => category === text))
+    if (args.is(3, 'PATTERN'))
+      found = rows.filter((each) => matchesGlob(filter, Buffer.from(each.name), 0, each.name.length, true))
+    else if (args.is(3, 'ACLCAT'))
+      found = rows.filter((each) => categoriesOf(each).some((category) => category === text))
     else if (args.is(3, 'MODULE')) found = []
     else throw new ReplyError(SYNTAX_ERROR)
   } else if (args.count > 2) {

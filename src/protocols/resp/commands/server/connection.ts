@@ -135,7 +135,8 @@ export const CONNECTION_COMMANDS: readonly CommandRow[] = [
       run: ({ args, reply }) => {
         const first = readIndex(args.text(1), 'ERR invalid first DB index')
         const second = readIndex(args.text(2), 'ERR invalid second DB index')
-        if (Math.min(first, second) < 0 || Math.max(first, second) >= DATABASES) throw new ReplyError('ERR DB index is out of range')
+        if (Math.min(first, second) < 0 || Math.max(first, second) >= DATABASES)
+          throw new ReplyError('ERR DB index is out of range')
         if (first !== second) throw new ReplyError('ERR SWAPDB is not supported')
         reply.ok()
       },

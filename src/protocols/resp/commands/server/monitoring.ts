@@ -13,7 +13,9 @@ import type { Call, CommandFlag, CommandRow } from '../command.ts'
 const ADMIN: readonly CommandFlag[] = ['admin', 'noscript', 'loading', 'stale']
 const DEFAULT_COUNT = 10
 
-const row = directRows('server', (name) => (name === 'GET' || name === 'HISTORY' ? 'O(N) with N entries returned.' : 'O(1)'))
+const row = directRows('server', (name) =>
+  name === 'GET' || name === 'HISTORY' ? 'O(N) with N entries returned.' : 'O(1)',
+)
 
 export const MONITORING_COMMANDS: readonly CommandRow[] = [
   {
@@ -33,12 +35,28 @@ export const MONITORING_COMMANDS: readonly CommandRow[] = [
     ),
     categories: ['admin', 'dangerous'],
   },
-  row('MONITOR', 1, ADMIN, 'Streams all commands of this member, without credentials.', '', '1.0.0', ({ session, reply }) => {
-    session.server.trace.addMonitor(session)
-    reply.ok()
-  }),
+  row(
+    'MONITOR',
+    1,
+    ADMIN,
+    'Streams all commands of this member, without credentials.',
+    '',
+    '1.0.0',
+    ({ session, reply }) => {
+      session.server.trace.addMonitor(session)
+      reply.ok()
+    },
+  ),
   {
-    ...row('TOP', 1, ADMIN, 'Returns the same JSON as `GET /top`. Only for users who may read all keys.', '', '0.1.0', top),
+    ...row(
+      'TOP',
+      1,
+      ADMIN,
+      'Returns the same JSON as `GET /top`. Only for users who may read all keys.',
+      '',
+      '0.1.0',
+      top,
+    ),
     complexity: 'O(N) with N connections. Starts a scan of all keys in the background.',
   },
   containerRow('SLOWLOG', 'server', '2.2.12', 'Container for commands about slow commands.', [
@@ -74,7 +92,15 @@ export const MONITORING_COMMANDS: readonly CommandRow[] = [
     row('LATEST', 2, ADMIN, 'Returns the latest latency spike of each event.', '', '2.8.13', latest),
     row('HISTORY', 3, ADMIN, 'Returns the latency spikes of an event.', 'event', '2.8.13', history),
     row('RESET', -2, ADMIN, 'Removes events, or all. Returns their number.', '[event [event ...]]', '2.8.13', reset),
-    row('HISTOGRAM', -2, ADMIN, 'Returns the distribution of command durations.', '[command [command ...]]', '7.0.0', histogram),
+    row(
+      'HISTOGRAM',
+      -2,
+      ADMIN,
+      'Returns the distribution of command durations.',
+      '[command [command ...]]',
+      '7.0.0',
+      histogram,
+    ),
     helpRow('LATENCY', 'server', '6.2.0', [
       'LATEST',
       '    Return the latest spike of each event: name, Unix time, latest and highest latency in milliseconds.',

@@ -183,9 +183,11 @@ function subscribe(call: Call, word: string, kind: Kind): void {
   const { args, session, cache } = call
   for (let i = 1; i < args.count; i++) kind.check(args, i, cache.limits)
   let bytes = 0
-  for (const { names } of [CHANNELS, PATTERNS]) for (const name of names(session)) bytes += name.length + NAME_OVERHEAD_BYTES
+  for (const { names } of [CHANNELS, PATTERNS])
+    for (const name of names(session)) bytes += name.length + NAME_OVERHEAD_BYTES
   for (let i = 1; i < args.count; i++) bytes += args.length(i) + NAME_OVERHEAD_BYTES
-  if (bytes > MAX_NAME_BYTES) throw new ReplyError(`ERR the names that a client listens to are limited to ${MAX_NAME_BYTES} bytes in all`)
+  if (bytes > MAX_NAME_BYTES)
+    throw new ReplyError(`ERR the names that a client listens to are limited to ${MAX_NAME_BYTES} bytes in all`)
   const names = kind.names(session)
   const confirmations: [name: string, subscriptions: number][] = []
   for (let i = 1; i < args.count; i++) {
@@ -198,7 +200,8 @@ function subscribe(call: Call, word: string, kind: Kind): void {
   }
   const begin = (ready: () => void): void => session.server.keyspaceEvents.subscribed(ready)
   replyWhen(call, begin, (reply) => {
-    for (const [name, subscriptions] of confirmations) confirm(reply, session, word, Buffer.from(name, 'latin1'), subscriptions)
+    for (const [name, subscriptions] of confirmations)
+      confirm(reply, session, word, Buffer.from(name, 'latin1'), subscriptions)
   })
 }
 

@@ -30,7 +30,15 @@ export const SCRIPTING_COMMANDS: readonly CommandRow[] = [
   evalRow('EVAL_RO', false, true, 'Runs a Lua script that cannot write.', '7.0.0'),
   evalRow('EVALSHA_RO', true, true, 'Runs a Lua script that cannot write by its SHA-1.', '7.0.0'),
   containerRow('SCRIPT', 'scripting', '2.6.0', 'Container for commands about stored scripts.', [
-    row('LOAD', 3, ['noscript', 'stale'], 'Stores a script at all members and returns its SHA-1.', 'script', '2.6.0', load),
+    row(
+      'LOAD',
+      3,
+      ['noscript', 'stale'],
+      'Stores a script at all members and returns its SHA-1.',
+      'script',
+      '2.6.0',
+      load,
+    ),
     row('EXISTS', -3, ['noscript'], 'Returns whether each script is stored.', 'sha1 [sha1 ...]', '2.6.0', exists),
     row('FLUSH', -2, ['noscript'], 'Removes all stored scripts.', '[ASYNC | SYNC]', '2.6.0', flush),
     row('KILL', 2, ['noscript', 'allow_busy'], 'Always fails: a script ends by itself in time.', '', '2.6.0', () => {
@@ -105,7 +113,11 @@ function flush(call: Call): void {
 }
 
 /** Writes the result of `start`, which comes during the call or later. */
-function answerLater<T>(call: Call, start: (done: (result: T) => void) => void, write: (reply: Call['reply'], result: T) => void): void {
+function answerLater<T>(
+  call: Call,
+  start: (done: (result: T) => void) => void,
+  write: (reply: Call['reply'], result: T) => void,
+): void {
   let later: ReturnType<Call['later']> | null = null
   let answered = false
   start((result) => {

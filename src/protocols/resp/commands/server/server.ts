@@ -71,7 +71,15 @@ export const SERVER_COMMANDS: readonly CommandRow[] = [
     ),
     categories: ['dangerous'],
   },
-  row('TIME', 1, ['loading', 'stale', 'fast'], 'Returns the cluster time: Unix time in seconds, and microseconds.', '', '2.6.0', time),
+  row(
+    'TIME',
+    1,
+    ['loading', 'stale', 'fast'],
+    'Returns the cluster time: Unix time in seconds, and microseconds.',
+    '',
+    '2.6.0',
+    time,
+  ),
   row('LOLWUT', -1, ['readonly', 'fast'], 'Returns a bird and the version.', '[VERSION version]', '5.0.0', lolwut),
   {
     ...row(
@@ -87,7 +95,15 @@ export const SERVER_COMMANDS: readonly CommandRow[] = [
   },
   containerRow('CONFIG', 'server', '2.0.0', 'Container for configuration commands.', [
     row('GET', -3, ADMIN, 'Returns parameters by name or pattern.', 'parameter [parameter ...]', '2.0.0', configGet),
-    row('SET', -4, ADMIN, 'Sets parameters of this member until it restarts.', 'parameter value [parameter value ...]', '2.0.0', configSet),
+    row(
+      'SET',
+      -4,
+      ADMIN,
+      'Sets parameters of this member until it restarts.',
+      'parameter value [parameter value ...]',
+      '2.0.0',
+      configSet,
+    ),
     row('RESETSTAT', 2, ADMIN, 'Resets the statistics of INFO.', '', '2.0.0', ({ session, reply }) => {
       session.server.resetStats()
       reply.ok()
@@ -101,12 +117,28 @@ export const SERVER_COMMANDS: readonly CommandRow[] = [
   row('BGSAVE', -1, ADMIN, 'Writes a snapshot to the data directory, in the background.', '[SCHEDULE]', '1.0.0', save),
   row('BGREWRITEAOF', 1, ADMIN, 'Same as BGSAVE: the snapshot replaces the log.', '', '1.0.0', save),
   {
-    ...row('LASTSAVE', 1, ['loading', 'stale', 'fast'], 'Returns the Unix time of the last snapshot, in seconds.', '', '1.0.0', lastSave),
+    ...row(
+      'LASTSAVE',
+      1,
+      ['loading', 'stale', 'fast'],
+      'Returns the Unix time of the last snapshot, in seconds.',
+      '',
+      '1.0.0',
+      lastSave,
+    ),
     categories: ['admin', 'dangerous'],
   },
   failing('SHUTDOWN', -1, '[NOSAVE | SAVE] [NOW] [FORCE] [ABORT]', '1.0.0', 'stop the process or delete its pod'),
   failing('REPLICAOF', 3, 'host port', '5.0.0', 'members replicate by themselves'),
-  row('DEBUG', -2, ADMIN, 'For tests of clients. Needs the option `debugCommands`.', 'subcommand [argument ...]', '1.0.0', debug),
+  row(
+    'DEBUG',
+    -2,
+    ADMIN,
+    'For tests of clients. Needs the option `debugCommands`.',
+    'subcommand [argument ...]',
+    '1.0.0',
+    debug,
+  ),
 ]
 
 function save({ args, session, reply }: Call): void {
@@ -158,13 +190,19 @@ function wait(call: Call): void {
   let later: DeferredReply | null = null
   let answered = false
   const limitMs = timeoutMs === 0 ? MAX_WAIT_MS : Math.min(timeoutMs, MAX_WAIT_MS)
-  cache.confirm(slots, since < 0 ? cache.ownerVersion : since, Math.min(Math.max(wanted, 0), MAX_REPLICAS), limitMs, (replicas) => {
-    answered = true
-    if (replicas > 0) session.askedSince = -1
-    const reply = later === null ? call.reply : later.reply
-    reply.integer(replicas)
-    later?.finish()
-  })
+  cache.confirm(
+    slots,
+    since < 0 ? cache.ownerVersion : since,
+    Math.min(Math.max(wanted, 0), MAX_REPLICAS),
+    limitMs,
+    (replicas) => {
+      answered = true
+      if (replicas > 0) session.askedSince = -1
+      const reply = later === null ? call.reply : later.reply
+      reply.integer(replicas)
+      later?.finish()
+    },
+  )
   if (!answered) later = call.later()
 }
 
@@ -189,7 +227,8 @@ function configGet({ args, session, reply, cache }: Call): void {
   const found = new Set<string>()
   for (let i = 2; i < args.count; i++) {
     const pattern = patternArgument(args, i, cache.limits)
-    for (const name of settings.names()) if (matchesGlob(pattern, Buffer.from(name), 0, name.length, true)) found.add(name)
+    for (const name of settings.names())
+      if (matchesGlob(pattern, Buffer.from(name), 0, name.length, true)) found.add(name)
   }
   reply.map(found.size)
   for (const name of found) {
@@ -204,14 +243,16 @@ function configSet({ args, session, reply }: Call): void {
   if (args.count % 2 !== 0) throw new ReplyError(SYNTAX_ERROR)
   for (let i = 2; i < args.count; i += 2) {
     const name = args.text(i)
-    if (!known.has(name.toLowerCase())) throw new ReplyError(`ERR Unknown option or number of arguments for CONFIG SET - '${name}'`)
+    if (!known.has(name.toLowerCase()))
+      throw new ReplyError(`ERR Unknown option or number of arguments for CONFIG SET - '${name}'`)
   }
   const wanted = new Map<string, string>()
   for (let i = 2; i < args.count; i += 2) {
     const name = args.text(i).toLowerCase()
     const value = args.text(i + 1)
     const refusal = wanted.has(name) ? 'duplicate parameter' : settings.refusal(name, value)
-    if (refusal !== null) throw new ReplyError(`ERR CONFIG SET failed (possibly related to argument '${name}') - ${refusal}`)
+    if (refusal !== null)
+      throw new ReplyError(`ERR CONFIG SET failed (possibly related to argument '${name}') - ${refusal}`)
     wanted.set(name, value)
   }
   // All parameters are set, or none, as in Redis 7.0.

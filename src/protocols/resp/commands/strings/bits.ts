@@ -48,7 +48,8 @@ const BITS_OF = Uint8Array.from({ length: 256 }, (_, byte) => byte.toString(2).r
 /** For `#offset`, `width` is the unit. */
 function offsetArgument(args: Arguments, i: number, width: number = 0): number {
   const isCounted = width > 0 && args.buffer[args.start(i)] === HASH
-  const offset = Number(parseInteger(args.buffer, args.start(i) + (isCounted ? 1 : 0), args.end(i)) ?? -1) * (isCounted ? width : 1)
+  const offset =
+    Number(parseInteger(args.buffer, args.start(i) + (isCounted ? 1 : 0), args.end(i)) ?? -1) * (isCounted ? width : 1)
   if (offset < 0 || offset >= OFFSET_END) throw new ReplyError(INVALID_OFFSET)
   return offset
 }
@@ -99,7 +100,13 @@ function fieldAccesses(args: Arguments): FieldAccess[] {
       i += 2
       continue
     }
-    const action = args.is(i, 'GET') ? READ_FIELD : args.is(i, 'SET') ? SET_FIELD : args.is(i, 'INCRBY') ? ADD_TO_FIELD : null
+    const action = args.is(i, 'GET')
+      ? READ_FIELD
+      : args.is(i, 'SET')
+        ? SET_FIELD
+        : args.is(i, 'INCRBY')
+          ? ADD_TO_FIELD
+          : null
     const words = action === READ_FIELD ? 2 : 3
     if (action === null || following < words) throw new ReplyError(SYNTAX_ERROR)
     const { signed, width } = typeArgument(args, i + 1)
@@ -230,7 +237,8 @@ function runBitOp(args: Arguments, execute: Execute, reply: ReplyWriter): void {
   const isNot = args.is(1, 'NOT')
   const combine = args.is(1, 'AND') ? and : args.is(1, 'OR') ? or : args.is(1, 'XOR') ? xor : null
   if (combine === null && !isNot) throw new ReplyError(SYNTAX_ERROR)
-  if (isNot && args.count > SOURCES_AT + 1) throw new ReplyError('ERR BITOP NOT must be called with a single source key.')
+  if (isNot && args.count > SOURCES_AT + 1)
+    throw new ReplyError('ERR BITOP NOT must be called with a single source key.')
   const values: Buffer[] = []
   for (let i = SOURCES_AT; i < args.count; i++) {
     values.push(Buffer.from(bytesOf(execute(on(new Operation(), OPERATION_GET, args, i)))))
@@ -351,7 +359,10 @@ export const BIT_COMMANDS: readonly CommandRow[] = [
       prepare: prepareReadOnlyBitField,
       needsArguments: () => true,
       answer: (reply, outcome, args) => {
-        writeResults(reply, Buffer.from(accessFields(encodeFieldAccesses(fieldAccesses(args)), bytesOf(outcome)).results))
+        writeResults(
+          reply,
+          Buffer.from(accessFields(encodeFieldAccesses(fieldAccesses(args)), bytesOf(outcome)).results),
+        )
       },
     },
   },

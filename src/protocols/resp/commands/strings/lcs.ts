@@ -41,7 +41,8 @@ function optionsOf(args: Arguments): Options {
     if (args.is(i, 'IDX')) options.ranges = true
     else if (args.is(i, 'LEN')) options.lengthOnly = true
     else if (args.is(i, 'WITHMATCHLEN')) options.withMatchLength = true
-    else if (args.is(i, 'MINMATCHLEN') && i + 1 < args.count) options.minMatchLength = Number(integerArgument(args, ++i))
+    else if (args.is(i, 'MINMATCHLEN') && i + 1 < args.count)
+      options.minMatchLength = Number(integerArgument(args, ++i))
     else throw new ReplyError(SYNTAX_ERROR)
   }
   if (options.ranges && options.lengthOnly) {

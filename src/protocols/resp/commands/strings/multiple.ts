@@ -53,7 +53,8 @@ function onEach(args: Arguments, code: number, flags: number): Operation[] {
 function pairs(args: Arguments, command: string): Operation[] {
   if (args.count % 2 === 0) throw new ReplyError(wrongNumberOfArguments(command))
   const operations: Operation[] = []
-  for (let i = 1; i < args.count; i += 2) operations.push(withValue(on(new Operation(), OPERATION_SET, args, i), args, i + 1))
+  for (let i = 1; i < args.count; i += 2)
+    operations.push(withValue(on(new Operation(), OPERATION_SET, args, i), args, i + 1))
   return operations
 }
 
@@ -61,7 +62,8 @@ function prepareMset(args: Arguments, { maxKeyBytes, maxValueBytes }: Limits): O
   const operations = pairs(args, 'mset')
   for (const { keyStart, keyEnd, valueStart, valueEnd } of operations) {
     if (keyEnd === keyStart) throw new ReplyError('ERR the key is empty')
-    if (keyEnd - keyStart > maxKeyBytes) throw new ReplyError(`ERR a key has ${keyEnd - keyStart} bytes, over the limit of ${maxKeyBytes}`)
+    if (keyEnd - keyStart > maxKeyBytes)
+      throw new ReplyError(`ERR a key has ${keyEnd - keyStart} bytes, over the limit of ${maxKeyBytes}`)
     if (valueEnd - valueStart > maxValueBytes) {
       throw new ReplyError(`ERR a value has ${valueEnd - valueStart} bytes, over the limit of ${maxValueBytes}`)
     }

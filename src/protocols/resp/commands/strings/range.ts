@@ -1,7 +1,13 @@
 /**
  * Commands on a part of a value.
  */
-import { OPERATION_APPEND, OPERATION_GET, OPERATION_SET_RANGE, type Operation, type Outcome } from '../../../../cache/operation.ts'
+import {
+  OPERATION_APPEND,
+  OPERATION_GET,
+  OPERATION_SET_RANGE,
+  type Operation,
+  type Outcome,
+} from '../../../../cache/operation.ts'
 import { NO_BYTES } from '../../../../lib/bytes.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError } from '../../wire/reply-error.ts'

@@ -216,7 +216,8 @@ const SINGLE: readonly CommandRow[] = [
         on(operation, OPERATION_GET, args, 1).flags = HEAD
       },
       answer: (reply, outcome) => {
-        if (outcome.entry !== null && isCollection(outcome.entry.kind)) reply.error(failureText('WRONG_TYPE', OPERATION_GET))
+        if (outcome.entry !== null && isCollection(outcome.entry.kind))
+          reply.error(failureText('WRONG_TYPE', OPERATION_GET))
         else answerLength(reply, outcome)
       },
     },

@@ -11,13 +11,18 @@ function parse(text: string): number | null {
 
 test('a decimal number of any length is rounded to the nearest double', () => {
   const random = new SeededRandom(1)
-  const digits = (most: number): string => Array.from({ length: 1 + randomBelow(random, most) }, () => randomBelow(random, 10)).join('')
-  const texts = Array.from({ length: 5000 }, (_, i) => `${i % 2 === 0 ? '' : '-'}${digits(12)}${i % 3 === 0 ? '' : `.${digits(12)}`}`)
+  const digits = (most: number): string =>
+    Array.from({ length: 1 + randomBelow(random, most) }, () => randomBelow(random, 10)).join('')
+  const texts = Array.from(
+    { length: 5000 },
+    (_, i) => `${i % 2 === 0 ? '' : '-'}${digits(12)}${i % 3 === 0 ? '' : `.${digits(12)}`}`,
+  )
   for (const text of [...texts, '-0', '1.', '.5', '+1', '1e3']) assert.ok(Object.is(parse(text), Number(text)), text)
 })
 
 test('other texts are no numbers', () => {
-  for (const text of ['', '-', '.', '-.', '1.2.3', '1-', '--1', ' 1', '1/', '1:', 'nan', '1e999']) assert.is(parse(text), null, text)
+  for (const text of ['', '-', '.', '-.', '1.2.3', '1-', '--1', ' 1', '1/', '1:', 'nan', '1e999'])
+    assert.is(parse(text), null, text)
 })
 
 test.run()

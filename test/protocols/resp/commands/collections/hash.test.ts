@@ -89,7 +89,8 @@ async function randomRun(twin: RedisTwin, seed: number): Promise<void> {
   const pick = <T>(items: readonly T[]): T => items[randomBelow(random, items.length)] as T
   const field = (): string => `field:${randomBelow(random, 2000)}`
   const value = (): string => 'v'.repeat(randomBelow(random, pick([2, 20, 20, 20, 300, 300, 10_000])))
-  const many = (most: number, make: () => readonly string[]): string[] => Array.from({ length: 1 + randomBelow(random, most) }, make).flat()
+  const many = (most: number, make: () => readonly string[]): string[] =>
+    Array.from({ length: 1 + randomBelow(random, most) }, make).flat()
   for (let round = 0; round < 120; round++) {
     const grows = round % 60 < 40
     const commands = Array.from({ length: 30 }, (): string[] => {
@@ -98,7 +99,9 @@ async function randomRun(twin: RedisTwin, seed: number): Promise<void> {
         case 0:
         case 1:
         case 2:
-          return grows ? ['HSET', key, ...many(10, () => [field(), value()])] : ['HDEL', key, ...many(200, () => [field()])]
+          return grows
+            ? ['HSET', key, ...many(10, () => [field(), value()])]
+            : ['HDEL', key, ...many(200, () => [field()])]
         case 3:
           return ['HSETNX', key, field(), value()]
         case 4:

@@ -19,7 +19,10 @@ function scanAll(speaker: Speaker, args: readonly string[], between: (page: numb
   let cursor = '0'
   let page = 0
   do {
-    const [next, members] = elementsOf(Buffer.from(speaker.say('SSCAN', 'k', cursor, ...args), 'latin1')) as [Buffer, Buffer]
+    const [next, members] = elementsOf(Buffer.from(speaker.say('SSCAN', 'k', cursor, ...args), 'latin1')) as [
+      Buffer,
+      Buffer,
+    ]
     cursor = next.toString().split('\r\n')[1] as string
     found.push(...membersOf(members))
     between(page++)
@@ -225,7 +228,11 @@ async function randomRun(twin: RedisTwin, seed: number): Promise<void> {
   /** The length follows from the number, so that members occur again. */
   function member(): string {
     const number = randomBelow(random, 4000)
-    return number % 97 === 0 ? `${number}${'x'.repeat(number * 2)}` : number % 3 === 0 ? `${number}` : `member:${number}`
+    return number % 97 === 0
+      ? `${number}${'x'.repeat(number * 2)}`
+      : number % 3 === 0
+        ? `${number}`
+        : `member:${number}`
   }
   for (let round = 0; round < 120; round++) {
     const grows = round % 60 < 30

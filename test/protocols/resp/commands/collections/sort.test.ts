@@ -14,7 +14,8 @@ test('with several members, patterns reach only keys in the slot of the sorted k
   assert.is(say('SORT {a}list GET b*'), '*1\r\n$5\r\nother\r\n')
   speaker.alone = false
   assert.is(say('SORT {a}list BY {a}* ALPHA GET {a}*'), '*1\r\n$3\r\none\r\n')
-  for (const options of ['GET b*', 'BY b*', 'GET {a}* STORE b']) assert.match(say(`SORT {a}list ${options}`), /^-ERR BY and GET/)
+  for (const options of ['GET b*', 'BY b*', 'GET {a}* STORE b'])
+    assert.match(say(`SORT {a}list ${options}`), /^-ERR BY and GET/)
 })
 
 test('a value that is looked up many times cannot take more memory than the limit', () => {

@@ -17,7 +17,8 @@ const OLD_VALUES = {
   'sorted set':
     '030c026262023230026363023330036262620332303004626262620a353030303030303030300363636303333030046363636309313233343536373839016101310261610231300162013203616161033130300163013304616161610431303030',
   hash: '040b0162c002026161c00a0163c00303616161c064026262c014026363c01e03626262c1c80003636363c12c0103646464c19001036565650a353030303030303030300161c001',
-  'ziplist of a list': '0a303000000025000000080000c0010004c0020004c0030004016103016203016303d0a086010006e000bca06501000000ff',
+  'ziplist of a list':
+    '0a303000000025000000080000c0010004c0020004c0030004016103016203016303d0a086010006e000bca06501000000ff',
   'intset of 16 bits': '0b1002000000040000000100020003000400',
   'intset of 32 bits': '0b180400000004000000a0860100400d0300e0930400801a0600',
   'intset of 64 bits':
@@ -52,7 +53,10 @@ test('RESTORE refuses damaged values', () => {
       )
       // A wrong byte may also give another valid value.
       const wrong = `${hex.slice(0, length)}ff${hex.slice(length + 2)}`
-      assert.match(speaker.say('RESTORE', 'k', 0, payloadOf(wrong).toString('latin1'), 'REPLACE'), /^(\+OK|-ERR Bad data format)\r\n$/)
+      assert.match(
+        speaker.say('RESTORE', 'k', 0, payloadOf(wrong).toString('latin1'), 'REPLACE'),
+        /^(\+OK|-ERR Bad data format)\r\n$/,
+      )
       speaker.say('DEL', 'k')
     }
   }
@@ -60,7 +64,10 @@ test('RESTORE refuses damaged values', () => {
 
 test('compressed strings cannot take more memory than the limit', () => {
   const speaker = new Speaker()
-  assert.is(speaker.say('RESTORE', 'k', 0, payloadOf('00c30380ffffffff000000').toString('latin1')), '-ERR Bad data format\r\n')
+  assert.is(
+    speaker.say('RESTORE', 'k', 0, payloadOf('00c30380ffffffff000000').toString('latin1')),
+    '-ERR Bad data format\r\n',
+  )
 })
 
 /** Commands that create values of all types and of all encodings. */
@@ -71,7 +78,17 @@ function* values(): Generator<Argument[]> {
   yield ['SET', 'long', 'abc'.repeat(10_000)]
   for (const size of [1, 100, 3000]) {
     const numbers = Array.from({ length: size }, (_, i) => i)
-    const texts = [-70_000, -1, 127, 5000, 2 ** 40, 'x'.repeat(70), 'y'.repeat(5000), '', ...numbers.map((i) => `item:${i}`)].map(String)
+    const texts = [
+      -70_000,
+      -1,
+      127,
+      5000,
+      2 ** 40,
+      'x'.repeat(70),
+      'y'.repeat(5000),
+      '',
+      ...numbers.map((i) => `item:${i}`),
+    ].map(String)
     yield ['RPUSH', `list:${size}`, ...texts]
     yield ['SADD', `set:${size}`, ...texts]
     yield ['SADD', `integers:${size}`, ...numbers.map((i) => String(i * size))]

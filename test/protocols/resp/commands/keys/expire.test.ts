@@ -25,7 +25,8 @@ test('the four ways to say when come to the same', () => {
   assert.is(speaker.say('PTTL', 'k'), ':1\r\n')
   assert.is(speaker.say('TTL', 'k'), ':0\r\n')
   speaker.clock.advance(1)
-  for (const command of ['TTL', 'PTTL', 'EXPIRETIME', 'PEXPIRETIME']) assert.is(speaker.say(command, 'k'), ':-2\r\n', command)
+  for (const command of ['TTL', 'PTTL', 'EXPIRETIME', 'PEXPIRETIME'])
+    assert.is(speaker.say(command, 'k'), ':-2\r\n', command)
 })
 
 test('NX, XX, GT and LT compare with what is there, and none is later than any', () => {

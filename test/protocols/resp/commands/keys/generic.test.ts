@@ -48,7 +48,10 @@ test('OBJECT tells idle time or frequency, whichever the policy keeps, and why n
   lru.say('SET', 'k', 'v')
   lru.clock.advance(60_000)
   assert.match(lru.say('OBJECT', 'IDLETIME', 'k'), /^:(5\d|6\d)\r\n$/)
-  assert.match(lru.say('OBJECT', 'FREQ', 'k'), /^-ERR An LFU maxmemory policy is not selected, access frequency not tracked\./)
+  assert.match(
+    lru.say('OBJECT', 'FREQ', 'k'),
+    /^-ERR An LFU maxmemory policy is not selected, access frequency not tracked\./,
+  )
   const lfu = new Speaker({ evictionPolicy: 'allkeys-lfu' })
   lfu.say('SET', 'k', 'v')
   assert.match(lfu.say('OBJECT', 'FREQ', 'k'), /^:\d+\r\n$/)

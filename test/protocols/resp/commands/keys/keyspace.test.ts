@@ -53,7 +53,10 @@ test('KEYS fails if there are too many keys, and SCAN still returns them', () =>
   const speaker = new Speaker()
   const tail = 'x'.repeat(1000)
   for (let i = 0; i < 17_000; i++) speaker.say('SET', `${i}${tail}`, '')
-  assert.is(speaker.say('KEYS', '*'), '-ERR KEYS answers at most 16 MiB of keys; SCAN and SEARCH answer them page by page\r\n')
+  assert.is(
+    speaker.say('KEYS', '*'),
+    '-ERR KEYS answers at most 16 MiB of keys; SCAN and SEARCH answer them page by page\r\n',
+  )
   assert.is(speaker.say('KEYS', '123x*'), array(`123${tail}`))
   assert.match(speaker.say('SCAN', 0), /^\*2\r\n\$\d+\r\n[1-9]/)
 })
@@ -104,7 +107,8 @@ test('INVALIDATE deletes the keys with a prefix, and counts them with DRYRUN', (
   assert.is(speaker.say('GET', 'user:1:a'), '$1\r\n2\r\n')
   for (const words of [['PREFIX'], ['SUFFIX', 'a'], ['PREFIX', 'a', 'DRYRUN'], ['DRYRUN', 'PREFIX']])
     assert.match(speaker.say('INVALIDATE', ...words), /^-ERR (syntax error|wrong number)/)
-  for (const prefix of ['', 'x'.repeat(255)]) assert.match(speaker.say('INVALIDATE', 'PREFIX', prefix), /^-ERR the prefix/)
+  for (const prefix of ['', 'x'.repeat(255)])
+    assert.match(speaker.say('INVALIDATE', 'PREFIX', prefix), /^-ERR the prefix/)
 })
 
 test('INVALIDATE TAG deletes the keys with any of the tags', () => {
@@ -121,13 +125,31 @@ test('INVALIDATE TAG deletes the keys with any of the tags', () => {
     assert.is(say('GET a'), '$1\r\n2\r\n', 'in the same millisecond')
     say('INVALIDATE TAG x')
   }
-  for (const tags of ['', ' 2 x', ' -1', ' x', ' 1 ', ` 1 ${'x'.repeat(256)}`, ` 65${' x'.repeat(65)}`, ' 1 x TAGS 1 y'])
+  for (const tags of [
+    '',
+    ' 2 x',
+    ' -1',
+    ' x',
+    ' 1 ',
+    ` 1 ${'x'.repeat(256)}`,
+    ` 65${' x'.repeat(65)}`,
+    ' 1 x TAGS 1 y',
+  ])
     assert.match(say(`SET e 1 TAGS${tags}`), /^-ERR /, tags)
   assert.match(say('INVALIDATE DRYRUN TAG'), /^-ERR there must be 1 to 64 tags/)
 })
 
 test('commands that change a value keep its tags, and commands that replace it remove them', () => {
-  const keep = ['EXPIRE k 9', 'GETEX k EX 9', 'INCR k', 'APPEND k 12345', 'SETRANGE k 9 a', 'SETBIT k 0 1', 'RENAME k l', 'COPY k l']
+  const keep = [
+    'EXPIRE k 9',
+    'GETEX k EX 9',
+    'INCR k',
+    'APPEND k 12345',
+    'SETRANGE k 9 a',
+    'SETBIT k 0 1',
+    'RENAME k l',
+    'COPY k l',
+  ]
   for (const line of [...keep, 'SET k 2', 'SET k 2 KEEPTTL', 'GETSET k 2', 'MSET k 2', 'SET k 2 TAGS 1 u']) {
     const speaker = new Speaker()
     speaker.say('SET', 'k', '1', 'TAGS', '1', 't')
@@ -163,16 +185,21 @@ test('SEARCH VALUES returns each key with its value, and collections as JSON', (
   speaker.say('RPUSH', 'a:2', 'x')
   speaker.say('SET', 'b', 'other')
   assert.is(speaker.say('SEARCH', 'VALUES', 'PREFIX', 'a:'), page('', 'a:1', 'one', 'a:2', '["x"]'))
-  assert.is(speaker.say('SEARCH', 'PREFIX', 'a:', 'LIMIT', 1, 'VALUES'), page(Buffer.from('a:1').toString('base64url'), 'a:1', 'one'))
+  assert.is(
+    speaker.say('SEARCH', 'PREFIX', 'a:', 'LIMIT', 1, 'VALUES'),
+    page(Buffer.from('a:1').toString('base64url'), 'a:1', 'one'),
+  )
 })
 
 test('SEARCH refuses invalid limits and cursors', () => {
   const speaker = new Speaker()
-  for (const limit of ['0', '-1', '10001']) assert.is(speaker.say('SEARCH', 'LIMIT', limit), '-ERR LIMIT must be between 1 and 10000\r\n')
+  for (const limit of ['0', '-1', '10001'])
+    assert.is(speaker.say('SEARCH', 'LIMIT', limit), '-ERR LIMIT must be between 1 and 10000\r\n')
   assert.is(speaker.say('SEARCH', 'LIMIT', 'x'), '-ERR value is not an integer or out of range\r\n')
   assert.is(speaker.say('SEARCH', 'LIMIT'), '-ERR syntax error\r\n')
   assert.is(speaker.say('SEARCH', 'WHAT', 'x'), '-ERR syntax error\r\n')
-  for (const cursor of ['!', 'YQ==', 'a', 'x'.repeat(3000)]) assert.is(speaker.say('SEARCH', 'CURSOR', cursor), '-ERR invalid cursor\r\n')
+  for (const cursor of ['!', 'YQ==', 'a', 'x'.repeat(3000)])
+    assert.is(speaker.say('SEARCH', 'CURSOR', cursor), '-ERR invalid cursor\r\n')
 })
 
 test('a scan ends when its client has gone', () => {

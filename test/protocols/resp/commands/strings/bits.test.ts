@@ -51,7 +51,10 @@ test('bits: BITCOUNT and BITPOS take ranges of bytes or bits', () => {
 test('bits: BITFIELD executes its parts in order and applies the last OVERFLOW', () => {
   conversation([
     ['BITFIELD k INCRBY u2 100 1 GET u4 0', '*2\r\n:1\r\n:0'],
-    [`BITFIELD k SET u8 #1 250 INCRBY u8 8 10 OVERFLOW SAT INCRBY u8 8 255 OVERFLOW FAIL INCRBY u8 8 1`, '*4\r\n:0\r\n:4\r\n:255\r\n$-1'],
+    [
+      `BITFIELD k SET u8 #1 250 INCRBY u8 8 10 OVERFLOW SAT INCRBY u8 8 255 OVERFLOW FAIL INCRBY u8 8 1`,
+      '*4\r\n:0\r\n:4\r\n:255\r\n$-1',
+    ],
     ['BITFIELD_RO k GET i8 8', '*1\r\n:-1'],
     ['BITFIELD_RO k SET i8 8 1', '-ERR BITFIELD_RO only supports the GET subcommand'],
     ['BITFIELD missing GET u8 0', '*1\r\n:0'],

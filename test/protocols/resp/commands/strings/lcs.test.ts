@@ -24,7 +24,10 @@ test('values that would block the event loop are refused, and the largest allowe
   const speaker = new Speaker()
   speaker.say('MSET', 'a', 'x'.repeat(1024), 'b', 'x'.repeat(1024), 'c', 'x'.repeat(1025), 'none', '')
   assert.is(speaker.say('LCS', 'a', 'b', 'LEN'), ':1024\r\n')
-  assert.is(speaker.say('LCS', 'a', 'c', 'LEN'), '-ERR LCS is limited to values whose lengths have a product of 1048576 or less\r\n')
+  assert.is(
+    speaker.say('LCS', 'a', 'c', 'LEN'),
+    '-ERR LCS is limited to values whose lengths have a product of 1048576 or less\r\n',
+  )
   speaker.say('SET', 'big', 'x'.repeat(1024 * 1024))
   assert.match(speaker.say('LCS', 'big', 'big'), /^-ERR LCS is limited/)
   assert.is(speaker.say('LCS', 'big', 'none'), '$0\r\n\r\n')
@@ -32,7 +35,10 @@ test('values that would block the event loop are refused, and the largest allowe
 
 test('contradictory or unknown options are refused before anything is compared', () => {
   const speaker = new Speaker()
-  assert.is(speaker.say('LCS', 'a', 'b', 'IDX', 'LEN'), '-ERR If you want both the length and indexes, please just use IDX.\r\n')
+  assert.is(
+    speaker.say('LCS', 'a', 'b', 'IDX', 'LEN'),
+    '-ERR If you want both the length and indexes, please just use IDX.\r\n',
+  )
   assert.is(speaker.say('LCS', 'a', 'b', 'MINMATCHLEN'), '-ERR syntax error\r\n')
   assert.is(speaker.say('LCS', 'a', 'b', 'MINMATCHLEN', 'x'), '-ERR value is not an integer or out of range\r\n')
 })

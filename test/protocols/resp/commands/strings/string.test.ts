@@ -38,7 +38,12 @@ test('INCR stores a JSON number, and APPEND, SETRANGE and SET store a string', (
   const speaker = new Speaker()
   const kindOf = (): number | undefined => {
     let kind: number | undefined
-    const scan = speaker.local.cache.scan({ prefix: Buffer.from('k'), suffix: Buffer.alloc(0), after: null, values: true })
+    const scan = speaker.local.cache.scan({
+      prefix: Buffer.from('k'),
+      suffix: Buffer.alloc(0),
+      after: null,
+      values: true,
+    })
     scan.next((_error, page) => (kind = page?.entries[0]?.kind))
     while (kind === undefined) speaker.clock.advance(0)
     scan.close()
@@ -107,10 +112,19 @@ test('SET IFEQ and DELIFEQ write only if the key has this value', () => {
 test('INCREX sets a TTL, with ENX only if the key has none', () => {
   const speaker = new Speaker()
   const lines = (...pairs: (readonly [string, string])[]): void => conversation(speaker, pairs)
-  lines(['INCREX n', '*2\r\n:1\r\n:1\r\n'], ['TTL n', ':-1\r\n'], ['INCREX n BYINT -3 ENX PX 5000', '*2\r\n:-2\r\n:-3\r\n'])
+  lines(
+    ['INCREX n', '*2\r\n:1\r\n:1\r\n'],
+    ['TTL n', ':-1\r\n'],
+    ['INCREX n BYINT -3 ENX PX 5000', '*2\r\n:-2\r\n:-3\r\n'],
+  )
   speaker.clock.advance(1000)
   lines(['INCREX n EX 5 ENX', '*2\r\n:-1\r\n:1\r\n'], ['PTTL n', ':4000\r\n'])
-  lines(['INCREX n EX 7', '*2\r\n:0\r\n:1\r\n'], ['PTTL n', ':7000\r\n'], ['INCREX n', '*2\r\n:1\r\n:1\r\n'], ['PTTL n', ':7000\r\n'])
+  lines(
+    ['INCREX n EX 7', '*2\r\n:0\r\n:1\r\n'],
+    ['PTTL n', ':7000\r\n'],
+    ['INCREX n', '*2\r\n:1\r\n:1\r\n'],
+    ['PTTL n', ':7000\r\n'],
+  )
   for (const options of ['ENX', 'EX', 'BYINT', 'EXAT 5', 'EX 5 PX 5', 'EX 5 ENX ENX', 'BYINT 1 BYINT 1'])
     lines([`INCREX n ${options}`, SYNTAX])
   lines(['INCREX n EX 0', "-ERR invalid expire time in 'increx' command\r\n"], ['GET n', bulk('1')])
