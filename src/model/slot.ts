@@ -7,7 +7,11 @@
 import type { Bytes } from '../lib/bytes.ts'
 import { LEASE_PREFIX_BYTES, LEASES, PREFIX_BYTES } from './stored-key.ts'
 
-export const SLOT_COUNT = 16_384
+/**
+ * A power of two. Only simulations set another number, before they load this module: see
+ * `test/support/few-slots.ts`.
+ */
+export const SLOT_COUNT: number = (globalThis as { simulatedSlotCount?: number }).simulatedSlotCount ?? 16_384
 
 const OPEN_BRACE = 0x7b
 const CLOSE_BRACE = 0x7d

@@ -3,6 +3,7 @@
  * on a lossy network, often after its last messages were dropped. Afterwards, each key has its
  * acknowledged value or a later one. A refused write is never stored.
  */
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ACK_ALL, ACK_REPLICA, type Operation } from '../../src/cache/operation.ts'

@@ -3,6 +3,7 @@
  * repair that cannot succeed is not repeated constantly. The tests corrupt the store of a replica
  * directly, bypassing replication.
  */
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Entry } from '../../src/model/entry.ts'

@@ -2,6 +2,7 @@
  * Key changes: each member is notified of each change once, regardless of which member is the
  * primary and which one the client uses.
  */
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { OPERATION_INCREMENT } from '../../src/cache/operation.ts'

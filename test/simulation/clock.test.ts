@@ -3,6 +3,7 @@
  * expires early, and no slot changes its primary. If the clocks of all machines jump, cluster time
  * follows.
  */
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { EXPIRY_AT, EXPIRY_IN } from '../../src/cache/operation.ts'

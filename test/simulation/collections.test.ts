@@ -1,4 +1,5 @@
 /** Collections in a cluster: replicas get the changes, and not the whole values. */
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { OPERATION_READ_COLLECTION, OPERATION_WRITE_COLLECTION } from '../../src/cache/operation.ts'

@@ -2,14 +2,12 @@
  * Copies while members join and leave. A planned stop transfers all slots for any value of
  * `replicas`. The place that is kept for an absent member does not leave slots without a copy.
  */
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Cluster } from '../support/cluster.ts'
-import { FEW_SLOTS, fewerSlots, rewrite } from './chaos/rewrites.ts'
-
-rewrite([fewerSlots(FEW_SLOTS)])
-const { cluster, get, set } = await import('../support/cluster.ts')
-const { Workload } = await import('../support/workload.ts')
+import { cluster, get, set } from '../support/cluster.ts'
+import { Workload } from '../support/workload.ts'
 
 const test = suite('simulation: copies')
 

@@ -2,6 +2,7 @@
  * Cluster-wide commands on a member whose link to another member is cut. They depend on routing
  * tables, which a third member relays like calls.
  */
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { CacheError } from '../../src/model/errors.ts'

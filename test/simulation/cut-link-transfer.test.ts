@@ -3,6 +3,7 @@
  * primary learns through a third member that the target has not read the record, and takes the
  * slots back. They are therefore available before the link heals.
  */
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Replicas } from '../../src/replication/replicas/replicas.ts'

@@ -3,6 +3,7 @@
  * and a third member relays their requests. No request is executed twice, however often links
  * break.
  */
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { OPERATION_INCREMENT } from '../../src/cache/operation.ts'

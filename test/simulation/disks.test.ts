@@ -3,16 +3,14 @@
  * volumes. No synced write is lost, and no deleted or replaced value returns. `SEEDS=100` runs more
  * seeds than usual.
  */
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { FakeDisk } from '../persistence/fake-disk.ts'
 import type { ClusterOptions, Instance } from '../support/cluster.ts'
-import { FEW_SLOTS, fewerSlots, rewrite } from './chaos/rewrites.ts'
-
-rewrite([fewerSlots(FEW_SLOTS)])
-const { cluster, get } = await import('../support/cluster.ts')
-const { Disks } = await import('../support/disks.ts')
-const { deleteOf, setOf } = await import('../support/operations.ts')
+import { cluster, get } from '../support/cluster.ts'
+import { Disks } from '../support/disks.ts'
+import { deleteOf, setOf } from '../support/operations.ts'
 
 const test = suite('simulation: disks')
 

@@ -3,6 +3,7 @@
  * slots anyway, before waiting requests time out. For each requested key, it first reads through to
  * the copy, relayed by a third member. So reads and increments find the acknowledged values.
  */
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ACK_REPLICA, OPERATION_INCREMENT } from '../../src/cache/operation.ts'

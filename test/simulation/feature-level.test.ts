@@ -2,7 +2,7 @@
  * An update from the previous release under load. Members keep the old placement until the last one
  * is replaced, and then move the slots. An old member that joins afterwards does no harm.
  */
-
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { FEATURE_LEVEL } from '../../src/model/peer-protocol.ts'
@@ -11,10 +11,11 @@ import { tagList } from '../../src/model/tags.ts'
 import type { Cluster } from '../support/cluster.ts'
 import { previousRelease } from './chaos/rewrites.ts'
 
-const previous = await previousRelease(SLOT_COUNT)
-const { cluster, get, set } = await import('../support/cluster.ts')
-const { Workload } = await import('../support/workload.ts')
-const { ask, setOf } = await import('../support/operations.ts')
+const previous = await previousRelease()
+
+import { cluster, get, set } from '../support/cluster.ts'
+import { ask, setOf } from '../support/operations.ts'
+import { Workload } from '../support/workload.ts'
 
 const test = suite('simulation: feature level')
 

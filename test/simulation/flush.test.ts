@@ -2,7 +2,7 @@
  * FLUSHALL: earlier writes are removed on every member and never return, despite absent members and
  * messages in flight. Later writes are kept.
  */
-// npm test: few slots
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { FlushResult } from '../../src/cache/cache.ts'

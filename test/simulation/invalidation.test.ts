@@ -2,7 +2,7 @@
  * INVALIDATE in a cluster: when it is answered, no member serves an older value of the keys. A
  * member that it did not reach follows when it is back, however long that takes.
  */
-// npm test: few slots
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { FlushResult, KeyGroup } from '../../src/cache/cache.ts'

@@ -2,7 +2,7 @@
  * Members become unreachable one after the other. Each failure is detected as fast as the first,
  * although the detecting members were unreachable themselves a moment ago.
  */
-// npm test: few slots
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SLOT_COUNT } from '../../src/model/slot.ts'

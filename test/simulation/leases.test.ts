@@ -1,5 +1,5 @@
 /** Leases in a cluster: one computation for 10,000 callers, also if members or links fail. */
-// npm test: few slots
+import '../support/few-slots.ts'
 import { setImmediate } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

@@ -6,26 +6,25 @@
  * An unreadable message closes its link or fails its call. No handler or later turn throws, and no
  * message causes a disproportionate allocation.
  */
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { OPERATION_APPEND, OPERATION_COPY, OPERATION_INCREMENT } from '../../src/cache/operation.ts'
+import { ByteReader, ByteWriter, NO_BYTES } from '../../src/lib/bytes.ts'
 import type { Random } from '../../src/lib/random.ts'
+import { randomBelow, SeededRandom, shuffle } from '../../src/lib/random.ts'
+import { PROTOCOL_MAX, PROTOCOL_MIN } from '../../src/model/peer-protocol.ts'
+import { SlotSet } from '../../src/model/slot-set.ts'
+import { ZERO_STAMP } from '../../src/model/version.ts'
+import { encodePurgeWatermarks } from '../../src/replication/core/watermark-table.ts'
 import type { Channel, MessageStream } from '../../src/transport/transport.ts'
+import { CHANNELS } from '../../src/transport/transport.ts'
 import type { Cluster, Instance } from '../support/cluster.ts'
-import { FEW_SLOTS, fewerSlots, rewrite } from './chaos/rewrites.ts'
+import { cluster } from '../support/cluster.ts'
+import { HostClock } from '../support/fake-clock.ts'
+import { deleteOf, getOf, operationOf, setOf } from '../support/operations.ts'
 
-rewrite([fewerSlots(FEW_SLOTS)])
-const { OPERATION_APPEND, OPERATION_COPY, OPERATION_INCREMENT } = await import('../../src/cache/operation.ts')
-const { ByteReader, ByteWriter, NO_BYTES } = await import('../../src/lib/bytes.ts')
-const { PROTOCOL_MAX, PROTOCOL_MIN } = await import('../../src/model/peer-protocol.ts')
-const { randomBelow, SeededRandom, shuffle } = await import('../../src/lib/random.ts')
-const { CHANNELS } = await import('../../src/transport/transport.ts')
-const { SlotSet } = await import('../../src/model/slot-set.ts')
-const { ZERO_STAMP } = await import('../../src/model/version.ts')
-const { encodePurgeWatermarks } = await import('../../src/replication/core/watermark-table.ts')
 const messages = await import('../../src/replication/core/messages.ts')
-const { cluster } = await import('../support/cluster.ts')
-const { HostClock } = await import('../support/fake-clock.ts')
-const { deleteOf, getOf, operationOf, setOf } = await import('../support/operations.ts')
 
 const test = suite('simulation: malformed messages')
 

@@ -2,6 +2,7 @@
  * Member keys: the first key for a running cluster, a key rotation, members that miss a step, and
  * an intruder that replays recorded traffic.
  */
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SecretKeys } from '../../src/lib/secret-keys.ts'

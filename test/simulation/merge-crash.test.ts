@@ -3,6 +3,7 @@
  * replicated the entries. The deposed primary still has its copy, and merges it into the next
  * owner.
  */
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { slotOf } from '../../src/model/slot.ts'

@@ -3,7 +3,7 @@
  * meanwhile. The new owner still receives the entries, because the copy needs a merge until an
  * owner has them.
  */
-// npm test: few slots
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { slotOf } from '../../src/model/slot.ts'

@@ -2,12 +2,10 @@
  * Message rates of an idle cluster. The gossip rate of a member does not depend on the cluster
  * size, and the stream rate is the same for each pair of members.
  */
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { FEW_SLOTS, fewerSlots, rewrite } from './chaos/rewrites.ts'
-
-rewrite([fewerSlots(FEW_SLOTS)])
-const { cluster } = await import('../support/cluster.ts')
+import { cluster } from '../support/cluster.ts'
 
 const test = suite('simulation: message rates')
 

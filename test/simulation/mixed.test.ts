@@ -5,10 +5,13 @@
  * downgraded one by one under load. No request fails, nothing is lost, and this version passes the
  * additions on to members of the next.
  */
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Cluster } from '../support/cluster.ts'
-import { FEW_SLOTS, fewerSlots, otherProgram, type Rewrite, rewrite } from './chaos/rewrites.ts'
+import { cluster } from '../support/cluster.ts'
+import { Workload } from '../support/workload.ts'
+import { otherProgram, type Rewrite, rewrite } from './chaos/rewrites.ts'
 
 const NEXT: readonly Rewrite[] = [
   { file: 'model/peer-protocol.ts', find: 'PROTOCOL_MAX = 1', replace: 'PROTOCOL_MAX = 2' },
@@ -69,10 +72,8 @@ const NEXT: readonly Rewrite[] = [
   },
 ]
 
-rewrite([fewerSlots(FEW_SLOTS)])
-rewrite([fewerSlots(FEW_SLOTS), ...NEXT], 'other')
-const { cluster } = await import('../support/cluster.ts')
-const { Workload } = await import('../support/workload.ts')
+rewrite(NEXT, 'other')
+
 const next = await otherProgram()
 
 const test = suite('simulation: this version and the next')

@@ -3,7 +3,7 @@
  * store, and is not in sync. It receives snapshots with a back-off, and catches up when it has
  * memory again. If a full primary cannot store an entry of a merge, the sender keeps it.
  */
-// npm test: few slots
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ACK_REPLICA } from '../../src/cache/operation.ts'

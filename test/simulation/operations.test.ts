@@ -4,7 +4,7 @@
  * planned transfers, every count is exact. A crash may lose recently acknowledged operations, but
  * never adds one.
  */
-// npm test: few slots
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import {

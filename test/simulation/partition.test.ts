@@ -2,7 +2,7 @@
  * `partition=refuse`: the minority side of a partition refuses all writes for as long as the
  * partition lasts, but still serves reads. The majority side accepts writes, and they survive.
  */
-// npm test: few slots
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { CacheError } from '../../src/model/errors.ts'

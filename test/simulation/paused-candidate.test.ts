@@ -3,6 +3,7 @@
  * resumes, it must abandon the failover. Otherwise it would take a newer term and depose the new
  * primaries, and the writes that they accepted would be lost.
  */
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ACK_REPLICA, OPERATION_INCREMENT } from '../../src/cache/operation.ts'

@@ -2,6 +2,7 @@
  * A client pipelines increments of one counter during a rolling update. It moves to another member
  * when its member stops.
  */
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { OPERATION_INCREMENT } from '../../src/cache/operation.ts'

@@ -2,6 +2,7 @@
  * Planned changes: rolling updates, scaling, an unavailable API server. No request may fail,
  * nothing may be lost, and no slot may have two primaries.
  */
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Cluster, cluster } from '../support/cluster.ts'

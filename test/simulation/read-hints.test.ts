@@ -2,6 +2,7 @@
  * Read hints: replicas do not evict keys that clients read at the primary. Two members at their
  * memory limit have many cold keys and a few hot ones. Then one member crashes.
  */
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Cluster, cluster, type Instance } from '../support/cluster.ts'

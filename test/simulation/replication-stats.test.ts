@@ -1,4 +1,5 @@
 /** Replication statistics stay correct while members join, leave or are unreachable. */
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { cluster, get, set } from '../support/cluster.ts'

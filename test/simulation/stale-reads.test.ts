@@ -3,6 +3,7 @@
  * stall and break and members pause, stop and restart. Most reads that allow one second are served
  * by the member that receives them.
  */
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Cluster, cluster, type Instance, set } from '../support/cluster.ts'

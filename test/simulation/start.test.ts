@@ -3,13 +3,12 @@
  * by gossip never serve separate caches, even if their streams fail. A member whose peers do not
  * run serves alone.
  */
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { SLOT_COUNT } from '../../src/model/slot.ts'
 import type { Cluster, Instance } from '../support/cluster.ts'
-import { FEW_SLOTS, fewerSlots, rewrite } from './chaos/rewrites.ts'
-
-rewrite([fewerSlots(FEW_SLOTS)])
-const { cluster, get, set } = await import('../support/cluster.ts')
+import { cluster, get, set } from '../support/cluster.ts'
 
 const test = suite('simulation: starts')
 
@@ -72,7 +71,7 @@ for (const [direction, [out, back]] of Object.entries(BROKEN)) {
     assert.is(alone, 0)
     assert.is(
       otherCounts.reduce((sum, slots) => sum + slots, 0),
-      FEW_SLOTS,
+      SLOT_COUNT,
     )
     assert.not.ok(run.instance('jackdaw-0').node.ready().ok)
     assertRoundTrip(run, healthy[0], healthy[1])
@@ -127,7 +126,7 @@ test('one of three expected members serves alone after 30 s, with minority terms
   assertRoundTrip(run, alone, alone)
   run.clock.advance(60_000)
   const { replication } = alone.node.internals
-  for (let slot = 0; slot < FEW_SLOTS; slot++) assert.is(replication.term(slot)?.hasQuorum, false)
+  for (let slot = 0; slot < SLOT_COUNT; slot++) assert.is(replication.term(slot)?.hasQuorum, false)
   run.start('jackdaw-0')
   run.start('jackdaw-2')
   run.untilReady(30_000)

@@ -1,4 +1,5 @@
 /** Where the time of a request goes, on a network on which each message takes 10 ms. */
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Cache } from '../../src/cache/cache.ts'

@@ -3,6 +3,7 @@
  * a replica or a primary of the minority side. A control test shows that the keys return without
  * purge watermarks.
  */
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { EXPIRY_IN } from '../../src/cache/operation.ts'

@@ -1,4 +1,5 @@
 /** The topology that members report while members join, crash and are decommissioned. */
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { ClusterReport } from '../../src/cache/cache.ts'

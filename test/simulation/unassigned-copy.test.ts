@@ -3,6 +3,7 @@
  * values of keys that are overwritten and expire meanwhile. The primary therefore keeps expiry
  * tombstones, which remove these values when the member becomes a replica again.
  */
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { EXPIRY_IN } from '../../src/cache/operation.ts'

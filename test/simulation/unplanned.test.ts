@@ -3,6 +3,7 @@
  * entry, and no read returns a value that was not written. Afterwards, all members agree on the
  * primaries and all copies are equal.
  */
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Replicas } from '../../src/replication/replicas/replicas.ts'

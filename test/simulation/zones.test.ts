@@ -3,6 +3,7 @@
  * that was acknowledged with `ack=replica` survives, because no slot has both copies in one zone. A
  * member may return in another zone.
  */
+import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ACK_REPLICA } from '../../src/cache/operation.ts'

@@ -8,9 +8,6 @@
  * summary with Total > 0, Passed = Total and Skipped = 0, and exits with 0 in time: within 15
  * minutes, and within 5 s after the summary. Afterwards its whole process group is killed.
  *
- * A simulation with the line `// npm test: few slots` runs with 256 slots, which is several times
- * faster. Started directly with `node`, it has all 16,384.
- *
  * `npm test -- ring` runs the files whose path contains `ring`. The last line is `N passed, N
  * failed`. A file that fails outside its tests counts as one failure. Two files run at a time.
  */
@@ -45,8 +42,6 @@ const AT_A_TIME = 2
 const DEADLINES: Deadlines = { fileMs: 900_000, exitMs: 5_000 }
 /** Tests start hundreds of processes. With the cache, a server loads in less than half the time. */
 const COMPILE_CACHE = `${ROOT}node_modules/.cache/node`
-const FEW_SLOTS_LINE = /^\/\/ npm test: few slots$/m
-const FEW_SLOTS = ['--import', `${ROOT}test/support/few-slots.ts`]
 const SUMMARY = /^ {2}Total: +(\d+)\n {2}Passed: +(\d+)\n {2}Skipped: +(\d+)\n/gm
 
 /** Running process groups, which end with this process. */
@@ -57,7 +52,7 @@ export async function runFile(path: string, deadlines: Deadlines): Promise<Outco
   const source = readFileSync(path, 'utf8')
   const missingRun = complaintAboutSource(source)
   if (missingRun !== null) return { passed: 0, failed: 1, complaint: missingRun, output: '' }
-  const { output, ending } = await runProcess([...(FEW_SLOTS_LINE.test(source) ? FEW_SLOTS : []), path], deadlines)
+  const { output, ending } = await runProcess([path], deadlines)
   return judge(output, ending)
 }
 

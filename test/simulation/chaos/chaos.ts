@@ -39,7 +39,7 @@ export interface Outcome {
   readonly answers: Readonly<Record<string, number>>
 }
 
-const previous = await previousRelease(SLOT_COUNT)
+const previous = await previousRelease()
 
 const QUIET_MS = 1500
 const AFTER_HEAL_MS = 2000

@@ -21,17 +21,6 @@ export interface Rewrite {
 const SOURCE = new URL('../../../src/', import.meta.url).href
 const OTHER = '?version=other'
 
-/** Enough slots for all members, and few enough for a fast run. */
-export const FEW_SLOTS = 256
-
-/**
- * Reduces the number of slots. A simulated member spends most of its time in loops over all slots,
- * and makes the same decisions with fewer.
- */
-export function fewerSlots(slots: number): Rewrite {
-  return { file: 'model/slot.ts', find: 'SLOT_COUNT = 16_384', replace: `SLOT_COUNT = ${slots}` }
-}
-
 /** The previous release: it gossips no feature level, and scatters the slots. */
 const PREVIOUS: readonly Rewrite[] = [
   { file: 'model/peer-protocol.ts', find: 'FEATURE_LEVEL = 3', replace: 'FEATURE_LEVEL = 0' },
@@ -43,8 +32,8 @@ const PREVIOUS: readonly Rewrite[] = [
 ]
 
 /** Loads the previous release as the second program. */
-export async function previousRelease(slots: number): Promise<NodeCode> {
-  rewrite([...(slots === 16_384 ? [] : [fewerSlots(slots)]), ...PREVIOUS], 'other')
+export async function previousRelease(): Promise<NodeCode> {
+  rewrite(PREVIOUS, 'other')
   return await otherProgram()
 }
 

@@ -4,25 +4,26 @@
  *
  *     node test/simulation/chaos/seeds.ts FROM TO STEP [--mutant NAME] [--slots N] [--trace] [--stop]
  */
+import '../../support/few-slots.ts'
 import { parseArgs } from 'node:util'
 import { MUTANTS } from './mutants.ts'
-import { FEW_SLOTS, fewerSlots, rewrite } from './rewrites.ts'
+import { rewrite } from './rewrites.ts'
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     mutant: { type: 'string' },
-    slots: { type: 'string', default: String(FEW_SLOTS) },
+    slots: { type: 'string' },
     trace: { type: 'boolean', default: false },
     stop: { type: 'boolean', default: false },
   },
 })
 const [from = 1, to = 1, step = 1] = positionals.map(Number)
-const slots = Number(values.slots)
+if (values.slots !== undefined) Object.assign(globalThis, { simulatedSlotCount: Number(values.slots) })
 const mutant = values.mutant === undefined ? undefined : MUTANTS[values.mutant]
 if (values.mutant !== undefined && mutant === undefined)
   throw new Error(`no mutant ${values.mutant}; there are ${Object.keys(MUTANTS).join(', ')}`)
-rewrite([...(slots === 16_384 ? [] : [fewerSlots(slots)]), ...(mutant?.rewrites ?? [])])
+rewrite(mutant?.rewrites ?? [])
 const { chaos } = await import('./chaos.ts')
 
 for (let seed = from; seed <= to; seed += step) {

@@ -1,12 +1,10 @@
 /**
  * The seeds of `npm test`, as suites. Several test files share them, so that they run in parallel.
  */
+import '../../support/few-slots.ts'
 import { suite, type Test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { FEW_SLOTS, fewerSlots, rewrite } from './rewrites.ts'
-
-rewrite([fewerSlots(FEW_SLOTS)])
-const { chaos } = await import('./chaos.ts')
+import { chaos } from './chaos.ts'
 
 /** Seeds above 200 that once violated an invariant, with the cause. */
 const ONCE: ReadonlyMap<number, string> = new Map([
