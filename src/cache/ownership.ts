@@ -1,4 +1,6 @@
 /** What the cache needs of replication and of the connections to other members. */
+
+import type { CallKind } from '../model/call-kind.ts'
 import type { Delta } from '../model/delta.ts'
 import type { Entry } from '../model/entry.ts'
 import type { EntryHandle } from '../model/entry-handle.ts'
@@ -111,7 +113,7 @@ export interface CacheCalls {
    */
   call(
     name: string,
-    kind: number,
+    kind: CallKind,
     body: Buffer,
     timeoutMs: number,
     done: (failure: string | null, body: Buffer | null) => void,
@@ -121,7 +123,7 @@ export interface CacheCalls {
   reaches(name: string): boolean
   /** `respond` copies its argument. */
   handle(
-    kind: number,
+    kind: CallKind,
     handler: (from: { readonly name: string }, body: Buffer, respond: ((body: Buffer) => void) | null) => void,
   ): void
 }

@@ -13,6 +13,7 @@
  */
 import { CommandRunner } from '../collections/index.ts'
 import { ByteWriter } from '../lib/bytes.ts'
+import { CallKind } from '../model/call-kind.ts'
 import type { Delta } from '../model/delta.ts'
 import { Entry } from '../model/entry.ts'
 import { EntryHandle } from '../model/entry-handle.ts'
@@ -23,7 +24,7 @@ import { SlotSet } from '../model/slot-set.ts'
 import { compareStamps, compareVersions, type Stamp } from '../model/version.ts'
 import { sameTerm, type Term } from '../placement/index.ts'
 import type { Context } from './core/context.ts'
-import { encodeTerms, KIND_RESEND_ENTRY, KIND_TERMS } from './core/messages.ts'
+import { encodeTerms } from './core/messages.ts'
 import { type PeerIdentity, type PeerLink, type PeerLinkEvents, sameProcess } from './core/peers.ts'
 import type { ApplyResult } from './core/slot-store.ts'
 import { MIGRATING, NONE, PRIMARY } from './core/slot-table.ts'
@@ -137,7 +138,7 @@ export class LocalReplicas implements ReceiverEvents {
     const name = key.toString('latin1')
     if (this.#requested.has(name)) return
     this.#requested.set(name, { receiver, slot, atMs: this.#context.clock.now() })
-    this.#context.calls.tell(receiver.peer.name, KIND_RESEND_ENTRY, key)
+    this.#context.calls.tell(receiver.peer.name, CallKind.ResendEntry, key)
   }
 
   #answered({ key, keyStart, keyEnd }: Entry): void {
@@ -266,7 +267,7 @@ export class LocalReplicas implements ReceiverEvents {
       }
     })
     if (others.size > 0)
-      calls.tell(receiver.peer.name, KIND_TERMS, encodeTerms(new ByteWriter(256), table.byTerm(others)).toBuffer())
+      calls.tell(receiver.peer.name, CallKind.Terms, encodeTerms(new ByteWriter(256), table.byTerm(others)).toBuffer())
     receiver.statusChanged()
   }
 

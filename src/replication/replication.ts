@@ -10,6 +10,7 @@
 import { ByteReader, ByteWriter } from '../lib/bytes.ts'
 import { coalesced } from '../lib/clock.ts'
 import { KeySampler } from '../lib/key-sampler.ts'
+import { CallKind } from '../model/call-kind.ts'
 import type { Delta } from '../model/delta.ts'
 import { type Entry, INVALIDATED } from '../model/entry.ts'
 import type { EntryHandle } from '../model/entry-handle.ts'
@@ -21,14 +22,7 @@ import { ClusterView, type Term } from '../placement/index.ts'
 import { ChangeStream } from './core/change-stream.ts'
 import { Checkpoints } from './core/checkpoints.ts'
 import type { Context, ReplicationOptions } from './core/context.ts'
-import {
-  decodeSlotSet,
-  decodeTerms,
-  encodeDeletable,
-  encodeTerms,
-  KIND_MAY_DELETE_COPY,
-  KIND_TERMS,
-} from './core/messages.ts'
+import { decodeSlotSet, decodeTerms, encodeDeletable, encodeTerms } from './core/messages.ts'
 import type { PeerIdentity, PeerLink, PeerLinkEvents } from './core/peers.ts'
 import type { ApplyResult } from './core/slot-store.ts'
 import { addToGroup, MIGRATING, NONE, PRIMARY, SlotTable } from './core/slot-table.ts'
@@ -166,8 +160,8 @@ export class Replication {
     store.sampleReads(READ_HINT_INTERVAL, (entry, slot) => {
       if (this.#table.isPrimary(slot)) this.#replicas.writeReadHint(entry, slot)
     })
-    calls.handle(KIND_TERMS, (_from, body) => this.adoptTerms(decodeTerms(new ByteReader(body))))
-    calls.handle(KIND_MAY_DELETE_COPY, (_from, body, respond) => {
+    calls.handle(CallKind.Terms, (_from, body) => this.adoptTerms(decodeTerms(new ByteReader(body))))
+    calls.handle(CallKind.MayDeleteCopy, (_from, body, respond) => {
       const offered = decodeSlotSet(body)
       const held = this.#context.checkpoints.heldOf(offered)
       this.#chooseDeletable(offered, (slots) => respond?.(encodeDeletable(slots, held)))
@@ -625,7 +619,7 @@ export class Replication {
       // take the other for the owner.
       this.#context.calls.tell(
         term.name,
-        KIND_TERMS,
+        CallKind.Terms,
         encodeTerms(new ByteWriter(64), new Map([[term, slots]])).toBuffer(),
       )
       this.#copyMerge.merge(slots, term)

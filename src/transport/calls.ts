@@ -10,6 +10,8 @@
  * `too large` before it is sent, and a response with `answer too large` after the request was
  * executed. Other calls on the connection are not affected.
  */
+
+import assert from 'node:assert/strict'
 import { ByteReader, ByteWriter, MalformedError, NO_BYTES } from '../lib/bytes.ts'
 import type { Clock, Timer } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
@@ -28,12 +30,10 @@ export type CallDone = (failure: CallFailure | null, body: Buffer | null) => voi
  */
 export type CallHandler = (from: PeerIdentity, body: Buffer, respond: ((body: Buffer) => void) | null) => void
 
-const TELL = 0
-const CALL = 1
-const ANSWER = 2
-const FAILURE = 3
-/** Earlier versions treat it as a refused call. */
-const OVERLONG = 4
+/** What an item of a message is. */
+const Shape = { Notification: 0, Call: 1, Response: 2, Refused: 3, ResponseTooLarge: 4 } as const
+type Shape = (typeof Shape)[keyof typeof Shape]
+
 const HEADER_BYTES = 10
 const MAX_BODY_BYTES = MAX_MESSAGE_BYTES - HEADER_BYTES
 
@@ -73,7 +73,9 @@ export class Calls implements LinkUser {
     this.#logger = logger
   }
 
+  /** `kind` is a `CallKind` that has no handler yet. */
   handle(kind: number, handler: CallHandler): void {
+    assert(!this.#handlers.has(kind), `call kind ${kind} has a handler already`)
     this.#handlers.set(kind, handler)
   }
 
@@ -118,7 +120,7 @@ export class Calls implements LinkUser {
   tell(name: string, kind: number, body: Buffer): void {
     if (body.length > MAX_BODY_BYTES)
       this.#logger.warn({ peer: name, kind, bytes: body.length }, 'message to a member is too long')
-    else this.#outboxes.get(name)?.put(kind, TELL, 0, body)
+    else this.#outboxes.get(name)?.put(kind, Shape.Notification, 0, body)
   }
 
   stats(): CallsStats {
@@ -154,20 +156,20 @@ export class Calls implements LinkUser {
 
   #serve(link: Link, outbox: Outbox, kind: number, shape: number, number: number, body: Buffer): void {
     const handler = this.#handlers.get(kind)
-    const fail = (): void => outbox.put(kind, FAILURE, number, NO_BYTES)
+    const fail = (): void => outbox.put(kind, Shape.Refused, number, NO_BYTES)
     if (handler === undefined) {
-      if (shape === CALL) fail()
+      if (shape === Shape.Call) fail()
       return
     }
     try {
-      handler(link.peer, body, shape === CALL ? (answer) => outbox.answer(kind, number, answer) : null)
+      handler(link.peer, body, shape === Shape.Call ? (answer) => outbox.answer(kind, number, answer) : null)
     } catch (error) {
       if (!(error instanceof MalformedError)) throw error
       this.#logger.warn(
         { peer: link.peer.name, kind, why: error.message },
         'connection closed: invalid request from a member',
       )
-      if (shape === CALL) fail()
+      if (shape === Shape.Call) fail()
     }
   }
 
@@ -231,20 +233,20 @@ class Outbox {
       if (this.#pending.delete(number)) done('lost', null)
     })
     this.#pending.set(number, { done, timer })
-    this.put(kind, CALL, number, body)
+    this.put(kind, Shape.Call, number, body)
   }
 
   answer(kind: number, number: number, body: Buffer): void {
     if (body.length <= MAX_BODY_BYTES) {
-      this.put(kind, ANSWER, number, body)
+      this.put(kind, Shape.Response, number, body)
       return
     }
     this.#logger.warn({ peer: this.peer.name, kind, bytes: body.length }, 'response to a member is too long')
-    this.put(kind, OVERLONG, number, NO_BYTES)
+    this.put(kind, Shape.ResponseTooLarge, number, NO_BYTES)
   }
 
   /** The body must fit into a message. */
-  put(kind: number, shape: number, number: number, body: Buffer): void {
+  put(kind: number, shape: Shape, number: number, body: Buffer): void {
     if (this.#closed) return
     if (this.#writer.length > 0 && this.#writer.length + HEADER_BYTES + body.length > FLUSH_BYTES) this.flush()
     this.#writer.u8(kind).u8(shape).u32(number).block(body)
@@ -261,8 +263,8 @@ class Outbox {
     if (pending === undefined) return
     this.#pending.delete(number)
     pending.timer.cancel()
-    if (shape !== ANSWER) {
-      pending.done(shape === OVERLONG ? 'answer too large' : 'refused', null)
+    if (shape !== Shape.Response) {
+      pending.done(shape === Shape.ResponseTooLarge ? 'answer too large' : 'refused', null)
       return
     }
     try {

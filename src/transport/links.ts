@@ -64,8 +64,8 @@ export interface LinksOptions {
 }
 
 const MAGIC = Buffer.from('JKDW')
-const ACCEPTED = 0
-const REFUSED = 1
+/** The first byte of the response to a hello, after `MAGIC`. */
+const Handshake = { Accepted: 0, Refused: 1 } as const
 /** Sent to a rejected peer. It contains nothing about this member, because anybody may connect. */
 type Refusal = 'another cluster' | 'another protocol' | 'another member, or another generation of it' | 'no hello'
 const FIRST_RETRY_MS = 50
@@ -168,7 +168,7 @@ export class Links {
         refusal = 'another member, or another generation of it'
         why = `${self.name} of generation ${self.generation}, not ${to.name} of ${to.generation}`
       } else {
-        stream.send(new ByteWriter(16).raw(MAGIC).u8(ACCEPTED).u8(Math.min(max, PROTOCOL_MAX)).toBuffer())
+        stream.send(new ByteWriter(16).raw(MAGIC).u8(Handshake.Accepted).u8(Math.min(max, PROTOCOL_MAX)).toBuffer())
         return from
       }
     } catch (error) {
@@ -177,7 +177,7 @@ export class Links {
       why = error.message
     }
     this.#options.logger.warn({ why }, 'connection of a member rejected')
-    stream.send(new ByteWriter(64).raw(MAGIC).u8(REFUSED).text(refusal).toBuffer())
+    stream.send(new ByteWriter(64).raw(MAGIC).u8(Handshake.Refused).text(refusal).toBuffer())
     return null
   }
 }
@@ -296,7 +296,7 @@ function readWelcome(message: Buffer): string | null {
   try {
     const reader = new ByteReader(message)
     if (!reader.raw(MAGIC.length).equals(MAGIC)) return 'it does not speak our protocol'
-    return reader.u8() === ACCEPTED ? null : reader.text()
+    return reader.u8() === Handshake.Accepted ? null : reader.text()
   } catch {
     return 'its welcome is malformed'
   }

@@ -14,11 +14,9 @@
 import { ByteReader, ByteWriter, MalformedError } from '../lib/bytes.ts'
 import type { Clock } from '../lib/clock.ts'
 import type { Random } from '../lib/random.ts'
+import { CallKind } from '../model/call-kind.ts'
 import type { CallDone, CallFailure, CallHandler, Calls } from './calls.ts'
 import type { PeerIdentity } from './links.ts'
-
-/** Call: forwards the contained call. */
-export const KIND_RELAY = 60
 
 const SHUN_MS = 500
 const MAX_SHUNNED = 4096
@@ -73,7 +71,7 @@ export class Relay {
     this.#clock = clock
     this.#random = random
     this.#others = others
-    calls.handle(KIND_RELAY, (_from, body, respond) => {
+    calls.handle(CallKind.Relay, (_from, body, respond) => {
       if (respond !== null) this.#pass(body, respond)
     })
   }
@@ -116,7 +114,7 @@ export class Relay {
       .u32(timeoutMs)
       .block(body)
       .toBuffer()
-    this.#calls.call(way, KIND_RELAY, envelope, timeoutMs + MARGIN_MS, (failure, answer) => {
+    this.#calls.call(way, CallKind.Relay, envelope, timeoutMs + MARGIN_MS, (failure, answer) => {
       if (answer === null) {
         // A member without support for envelopes has not forwarded the call.
         done(failure === 'refused' ? 'unreachable' : failure, null)
@@ -167,7 +165,7 @@ export class Relay {
     const body = reader.block()
     // Another process than the expected one lacks the state that the call refers to.
     const well = [...this.#others()].some((other) => other.name === name && other.generation === generation)
-    if (kind === KIND_RELAY || !well || this.#calls.identityOf(name) !== generation) {
+    if (kind === CallKind.Relay || !well || this.#calls.identityOf(name) !== generation) {
       respond(encodeFailure('unreachable'))
       return
     }

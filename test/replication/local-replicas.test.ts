@@ -3,12 +3,13 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { CommandRunner, HASH_GET, HASH_SET, putString, stringBytes } from '../../src/collections/index.ts'
 import { ByteReader } from '../../src/lib/bytes.ts'
+import { CallKind } from '../../src/model/call-kind.ts'
 import { Delta } from '../../src/model/delta.ts'
 import { Entry } from '../../src/model/entry.ts'
 import { VALUE_HASH } from '../../src/model/item.ts'
 import { SlotSet } from '../../src/model/slot-set.ts'
 import { sameTerm } from '../../src/placement/index.ts'
-import { encodeSlotSet, KIND_RESEND_ENTRY, KIND_TRANSFER_OFFER } from '../../src/replication/core/messages.ts'
+import { encodeSlotSet } from '../../src/replication/core/messages.ts'
 import { NOT_REPLICATED, STREAMING } from '../../src/replication/stream/sender.ts'
 import { entry, peer, term } from './fakes.ts'
 import { EARLIER, KEY, LATER, Scene, SLOT } from './replica-scene.ts'
@@ -96,7 +97,7 @@ test('a delta is applied to the version before it, and without this version the 
   const sender = scene.of(EARLIER.name)
   const commands = new CommandRunner()
   const requested: string[] = []
-  scene.network.join(peer(EARLIER.name)).handle(KIND_RESEND_ENTRY, (_from, key) => requested.push(key.toString()))
+  scene.network.join(peer(EARLIER.name)).handle(CallKind.ResendEntry, (_from, key) => requested.push(key.toString()))
   const set = (field: string, value: string): Buffer => {
     const command = Buffer.alloc(1 + stringBytes(field.length) + stringBytes(value.length), HASH_SET)
     return command.subarray(
@@ -172,7 +173,7 @@ test('a member that takes a slot over first waits for the entries that it has re
     const slots = SlotSet.of([SLOT])
     let number = 0
     const calls = scene.network.join(peer(EARLIER.name))
-    calls.call('me', KIND_TRANSFER_OFFER, encodeSlotSet(slots), 100, (_failure, body) => {
+    calls.call('me', CallKind.TransferOffer, encodeSlotSet(slots), 100, (_failure, body) => {
       number = new ByteReader(body as Buffer).u32()
     })
     scene.pass(10)

@@ -2,20 +2,14 @@
  * A member with a copy of one slot, and two others, `one` and `other`, that stream the slot to it
  * and receive its copy, over links on which a message takes a millisecond.
  */
+
+import { CallKind } from '../../src/model/call-kind.ts'
 import { HybridClock } from '../../src/model/hybrid-clock.ts'
 import { slotOf } from '../../src/model/slot.ts'
 import { SlotSet } from '../../src/model/slot-set.ts'
 import { ZERO_STAMP } from '../../src/model/version.ts'
 import { ClusterView, type Term } from '../../src/placement/index.ts'
-import {
-  COPY_NONE,
-  COPY_PRIMARY,
-  decodeSlotSet,
-  encodeSlotSet,
-  encodeSlotStatus,
-  KIND_MAY_DELETE_COPY,
-  KIND_SLOT_STATUS,
-} from '../../src/replication/core/messages.ts'
+import { CopyState, decodeSlotSet, encodeSlotSet, encodeSlotStatus } from '../../src/replication/core/messages.ts'
 import { SlotTable } from '../../src/replication/core/slot-table.ts'
 import { LocalReplicas } from '../../src/replication/local-replicas.ts'
 import { OwnershipTransfer } from '../../src/replication/ownership/transfer.ts'
@@ -81,10 +75,10 @@ export class Scene {
     })
     for (const name of ['one', 'other']) {
       const calls = this.network.join(peer(name))
-      calls.handle(KIND_MAY_DELETE_COPY, (_from, _body, respond) => respond?.(encodeSlotSet(SlotSet.of([SLOT]))))
-      calls.handle(KIND_SLOT_STATUS, (_from, body, respond) => {
+      calls.handle(CallKind.MayDeleteCopy, (_from, _body, respond) => respond?.(encodeSlotSet(SlotSet.of([SLOT]))))
+      calls.handle(CallKind.SlotStatus, (_from, body, respond) => {
         const owner = this.table.term(SLOT)
-        const copy = owner?.name === name ? COPY_PRIMARY : COPY_NONE
+        const copy = owner?.name === name ? CopyState.Primary : CopyState.None
         respond?.(
           encodeSlotStatus(decodeSlotSet(body), () => ({
             term: owner,

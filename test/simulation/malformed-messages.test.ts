@@ -13,6 +13,7 @@ import { OPERATION_APPEND, OPERATION_COPY, OPERATION_INCREMENT } from '../../src
 import { ByteReader, ByteWriter, NO_BYTES } from '../../src/lib/bytes.ts'
 import type { Random } from '../../src/lib/random.ts'
 import { randomBelow, SeededRandom, shuffle } from '../../src/lib/random.ts'
+import { CallKind } from '../../src/model/call-kind.ts'
 import { PROTOCOL_MAX, PROTOCOL_MIN } from '../../src/model/peer-protocol.ts'
 import { SlotSet } from '../../src/model/slot-set.ts'
 import { ZERO_STAMP } from '../../src/model/version.ts'
@@ -186,11 +187,11 @@ function rareMessages(instance: Instance): [number, Buffer][] {
   slots.encode(fetchRequest)
   encodePurgeWatermarks(fetchRequest, new Map([[1, stamp]]))
   return [
-    [messages.KIND_TRANSFER_OFFER, messages.encodeSlotSet(slots)],
-    [messages.KIND_TRANSFER_STATUS, Buffer.from([0, 0, 0, 1])],
-    [messages.KIND_FETCH_SLOTS, fetchRequest.toBuffer()],
-    [messages.KIND_MAY_DELETE_COPY, messages.encodeSlotSet(slots)],
-    [messages.KIND_TERMS, messages.encodeTerms(new ByteWriter(), new Map([[term, slots]])).toBuffer()],
+    [CallKind.TransferOffer, messages.encodeSlotSet(slots)],
+    [CallKind.TransferStatus, Buffer.from([0, 0, 0, 1])],
+    [CallKind.FetchSlots, fetchRequest.toBuffer()],
+    [CallKind.MayDeleteCopy, messages.encodeSlotSet(slots)],
+    [CallKind.Terms, messages.encodeTerms(new ByteWriter(), new Map([[term, slots]])).toBuffer()],
   ]
 }
 

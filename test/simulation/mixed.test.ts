@@ -66,9 +66,9 @@ const NEXT: readonly Rewrite[] = [
   // A new call with every routing table broadcast.
   {
     file: 'replication/ownership/routing-table.ts',
-    find: 'this.#context.calls.tell(member.name, KIND_ROUTING_TABLE, body)',
+    find: 'this.#context.calls.tell(member.name, CallKind.RoutingTable, body)',
     replace:
-      'this.#context.calls.tell(member.name, 250, body), this.#context.calls.tell(member.name, KIND_ROUTING_TABLE, body)',
+      'this.#context.calls.tell(member.name, 250, body), this.#context.calls.tell(member.name, CallKind.RoutingTable, body)',
   },
 ]
 

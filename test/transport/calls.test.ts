@@ -105,6 +105,15 @@ test('a call is answered, and the handler knows the caller', () => {
   assert.equal(asked, { outcome: 'a said hello', times: 1 })
 })
 
+test('a kind has one handler: a second one is refused, and the first stays', () => {
+  const { clock, a, b } = pair()
+  b.handle(7, (_from, _body, respond) => respond?.(Buffer.from('first')))
+  assert.throws(() => b.handle(7, () => {}), /call kind 7 has a handler already/)
+  const asked = ask(a, 'b', 7, '')
+  clock.advance(10)
+  assert.is(asked.outcome, 'first')
+})
+
 test('a body may be empty', () => {
   const { clock, a, b } = pair()
   b.handle(7, (_from, body, respond) => respond?.(Buffer.alloc(body.length)))

@@ -23,9 +23,6 @@ import type { BatchReplies } from '../execute/batch-runner.ts'
 import { ANY_TYPE, OPERATION_GET, OPERATION_SET, type Operation, type Outcome, type Result } from '../operation.ts'
 import { ANSWER_DONE, EXISTED, readVersion, WRITTEN, writeOutcome } from './operation-messages.ts'
 
-/** Call: executes these operations at the primary of their slots, independently and in order. */
-export const KIND_BATCH = 31
-
 /** Limit for one call. */
 export const MAX_BATCH_OPERATIONS = 2048
 

@@ -14,6 +14,7 @@
 
 import { ByteReader, MalformedError } from '../../lib/bytes.ts'
 import { coalesced } from '../../lib/clock.ts'
+import { CallKind } from '../../model/call-kind.ts'
 import { Entry } from '../../model/entry.ts'
 import type { OutcomeDone } from '../cache.ts'
 import type { Context } from '../context.ts'
@@ -22,7 +23,7 @@ import { reportOutcome } from '../execute/executor.ts'
 import { ACK_LOCAL, isIdempotent, type Operation, operationRow, Result } from '../operation.ts'
 import { MAX_BATCHED_BYTES, MAX_HELD_MS, MAX_UNDER_WAY } from '../options.ts'
 import { Batch, type SlotRetry, type Unexecuted } from './batch.ts'
-import { ANSWER_RETRY_SINGLE, ANSWER_VALUE, KIND_BATCH, readValue } from './batch-messages.ts'
+import { ANSWER_RETRY_SINGLE, ANSWER_VALUE, readValue } from './batch-messages.ts'
 import { ANSWER_DONE, ANSWER_ERROR, ANSWER_REFUSED, KNOWN_TERM, readError, readOutcome } from './operation-messages.ts'
 import { errorAfterFailure, possiblyApplied, type RemoteRequest } from './remote-request.ts'
 import type { RequestRouter } from './request-router.ts'
@@ -131,7 +132,7 @@ export class BatchSender {
     this.#underWay.set(name, (this.#underWay.get(name) ?? 0) + 1)
     this.#context.calls.call(
       name,
-      KIND_BATCH,
+      CallKind.Batch,
       batch.body(this.#context.clock.turn(), this.#context.hybrid.sentMs()),
       batch.deadlineMs - this.#context.clock.turn(),
       (failure, body) => {

@@ -9,6 +9,7 @@
  */
 
 import { ByteReader, ByteWriter, MalformedError } from '../../lib/bytes.ts'
+import { CallKind } from '../../model/call-kind.ts'
 import type { OutcomeDone } from '../cache.ts'
 import type { Context } from '../context.ts'
 import type { Counters } from '../counters.ts'
@@ -16,7 +17,7 @@ import type { BatchRunner } from '../execute/batch-runner.ts'
 import type { Executor } from '../execute/executor.ts'
 import { ACK_LOCAL, errorOfForwarded, LATE_MS, Operation, OperationBatch } from '../operation.ts'
 import { MAX_BATCH_ANSWER_BYTES } from '../options.ts'
-import { ANSWER_RETRY_SINGLE, KIND_BATCH, PeerBatchReplies, readCommandBatch, writeAnswer } from './batch-messages.ts'
+import { ANSWER_RETRY_SINGLE, PeerBatchReplies, readCommandBatch, writeAnswer } from './batch-messages.ts'
 import { ANSWER_REFUSED, KNOWN_TERM, readOperation, writeError } from './operation-messages.ts'
 
 const KEPT_BYTES = 1024 * 1024
@@ -49,7 +50,7 @@ export class BatchServer {
     this.#runs = runs
     this.#context = context
     this.#executor = executor
-    context.calls.handle(KIND_BATCH, (_from, body, respond) => {
+    context.calls.handle(CallKind.Batch, (_from, body, respond) => {
       if (respond !== null) this.#serve(body, respond)
     })
   }

@@ -1,10 +1,10 @@
 /**
  * Call table: the calls of the cache to other members, with the layouts of request and response.
- * The calls that forward operations (20, 22, 31 and 34) are in `operation-messages.ts`,
+ * The calls that forward operations are in `operation-messages.ts`,
  * `batch-messages.ts` and `function-calls.ts`.
  *
- * Members of two releases run together during an update. So a number is never reused, and a layout
- * only gets further fields at its end.
+ * Members of two releases run together during an update. So a layout only gets further fields at
+ * its end.
  */
 
 import {
@@ -24,6 +24,7 @@ import {
   u32,
   u48,
 } from '../../lib/layout.ts'
+import { CallKind } from '../../model/call-kind.ts'
 import { Entry } from '../../model/entry.ts'
 import { decodeEntry, encodeEntry } from '../../model/entry-codec.ts'
 import { CacheError } from '../../model/errors.ts'
@@ -36,7 +37,7 @@ import type { ScanQuery } from '../cache.ts'
 import type { Call } from './member-calls.ts'
 import { ANSWER_DONE, ANSWER_ERROR, ANSWER_REFUSED, readError, writeError } from './operation-messages.ts'
 
-function call<Q, R>(kind: number, request: Layout<Q>, response: Layout<R>): Call<Q, R> {
+function call<Q, R>(kind: CallKind, request: Layout<Q>, response: Layout<R>): Call<Q, R> {
   return { kind, request, response }
 }
 
@@ -63,7 +64,11 @@ function reply<T>(layout: Layout<T>): Layout<Reply<T>> {
  */
 export type FanOutCall<Query, Answer> = Call<{ readonly primaryVersion: number; readonly query: Query }, Reply<Answer>>
 
-function fanOut<Query, Answer>(kind: number, query: Layout<Query>, answer: Layout<Answer>): FanOutCall<Query, Answer> {
+function fanOut<Query, Answer>(
+  kind: CallKind,
+  query: Layout<Query>,
+  answer: Layout<Answer>,
+): FanOutCall<Query, Answer> {
   return call(kind, struct({ primaryVersion: u48, query }), reply(answer))
 }
 
@@ -97,49 +102,57 @@ const scanQuery: Layout<ScanQuery> = {
 }
 
 /** Entries above `after` in byte order, and the last key that was examined, or `null` for all. */
-export const SCAN = fanOut(21, scanQuery, struct({ scannedTo: nullable(block), entries: list(u32, entryWithoutTags) }))
+export const SCAN = fanOut(
+  CallKind.Scan,
+  scanQuery,
+  struct({ scannedTo: nullable(block), entries: list(u32, entryWithoutTags) }),
+)
 
 /** The entries below the cursor `end`. */
 const cursorPage = struct({ end: u32, found: list(u32, struct({ position: u32, entry })) })
 /** Keys from a cursor on. */
-export const CURSOR_SCAN = fanOut(23, struct({ cursor: u32, count: u32, database }), cursorPage)
+export const CURSOR_SCAN = fanOut(CallKind.CursorScan, struct({ cursor: u32, count: u32, database }), cursorPage)
 /** Entries of all databases from a cursor on, in slots that follow each other. */
-export const EXPORT = fanOut(35, u32, cursorPage)
+export const EXPORT = fanOut(CallKind.Export, u32, cursorPage)
 
 /** The number of keys by database. The previous release has one. */
-export const SIZE = fanOut<void, readonly number[]>(24, nothing, {
+export const SIZE = fanOut<void, readonly number[]>(CallKind.Size, nothing, {
   write: (writer, sizes) => {
     for (const keys of sizes) writer.f64(keys)
   },
   read: (reader) => Array.from({ length: Math.min(DATABASES, reader.remaining / 8) }, () => reader.f64()),
 })
-export const RANDOM_KEY = fanOut(25, database, nullable(block))
+export const RANDOM_KEY = fanOut(CallKind.RandomKey, database, nullable(block))
 /** The number of keys with a stored prefix. If there are hashes of tags, with one of the tags. */
-export const COUNT = fanOut(36, struct({ prefix: block, hashes: list(u8, f64) }), f64)
+export const COUNT = fanOut(CallKind.Count, struct({ prefix: block, hashes: list(u8, f64) }), f64)
 
 /** The highest stamp that the receiver knows. It applies a rule in the request with this stamp. */
-export const CLOCK = call(26, appended(nullable(rule), null), stamp)
+export const CLOCK = call(CallKind.Clock, appended(nullable(rule), null), stamp)
 /** Deletes everything up to a stamp. `DATABASES` means all, as the previous release does. */
-export const FLUSH = call(27, struct({ stamp, database: appended(u8, DATABASES) }), nothing)
-export const INVALIDATE = call(30, rule, nothing)
+export const FLUSH = call(CallKind.Flush, struct({ stamp, database: appended(u8, DATABASES) }), nothing)
+export const INVALIDATE = call(CallKind.Invalidate, rule, nothing)
 /** `latest` is the highest stamp of all members. The rules may be above it. */
 export const INVALIDATE_TAGS = call(
-  39,
+  CallKind.InvalidateTags,
   struct({ latest: stamp, rules: { write: encodeTagRules, read: decodeTagRules } }),
   nothing,
 )
 
 /** A message for the subscribers of a channel. Returns their number. */
-export const PUBLISH = call(28, struct({ channel: block, message: block }), u32)
+export const PUBLISH = call(CallKind.Publish, struct({ channel: block, message: block }), u32)
 /** The number of replicas that have everything that this generation has written to the slots. */
-export const WAIT = call(29, struct({ wanted: u32, timeoutMs: u32, slots: list(u32, u16), generation: u48 }), u32)
+export const WAIT = call(
+  CallKind.Wait,
+  struct({ wanted: u32, timeoutMs: u32, slots: list(u32, u16), generation: u48 }),
+  u32,
+)
 
 /**
  * Locks the slots of keys for the transaction `number`, and returns the entries and leases that
  * exist. Refused if the caller must find the primaries again.
  */
 export const LOCK = call(
-  32,
+  CallKind.Lock,
   struct({ number: u48, waitMs: u32, ack: u8, keys: list(u32, block) }),
   reply(struct({ entries: list(u32, entry), leases: list(u32, entry) })),
 )
@@ -148,7 +161,7 @@ export const LOCK = call(
  * write, if the locks have ended.
  */
 export const UNLOCK = call(
-  33,
+  CallKind.Unlock,
   struct({ number: u48, ack: u8, ackMs: u32, writes: list(u32, struct({ entry, event: u8, origin: text })) }),
   reply(nothing),
 )
@@ -165,7 +178,7 @@ const digest: Layout<string> = {
 const followers = list(u16, struct({ name: text, lagMs, backlogBytes: u48, incompleteSlots: u16 }))
 
 export const MEMBER_STATS = call(
-  40,
+  CallKind.MemberStats,
   nothing,
   struct({
     ready: bool,
@@ -179,9 +192,9 @@ export const MEMBER_STATS = call(
   }),
 )
 /** The receiver leaves permanently. */
-export const DECOMMISSION = call(41, nothing, nothing)
+export const DECOMMISSION = call(CallKind.Decommission, nothing, nothing)
 /** When and why the receiver has removed a stored key, as JSON. */
-export const DEPARTURE = call<Buffer, Departure>(42, rest, {
+export const DEPARTURE = call<Buffer, Departure>(CallKind.Departure, rest, {
   write: (writer, departure) => writer.raw(Buffer.from(JSON.stringify(departure))),
   read: (reader) => JSON.parse(rest.read(reader).toString()),
 })

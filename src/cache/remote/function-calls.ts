@@ -8,6 +8,7 @@
 import { ByteWriter } from '../../lib/bytes.ts'
 import { block, decode, encode, list, struct, text, u8, u16, u32 } from '../../lib/layout.ts'
 import { Timing } from '../../lib/timing.ts'
+import { CallKind } from '../../model/call-kind.ts'
 import { CacheError } from '../../model/errors.ts'
 import { databaseOf } from '../../model/stored-key.ts'
 import type { AtomicHandler, AtomicRequest } from '../cache.ts'
@@ -19,8 +20,6 @@ import { ANSWER_DONE, encodeError, readTiming, TIMING_BYTES, writeTiming } from 
 import { MAX_ANSWER_BYTES } from './remote-request.ts'
 import type { RequestRouter } from './request-router.ts'
 
-/** Call: executes an atomic request at the primary of its slot. */
-const KIND_FUNCTION = 34
 const REQUEST = struct({ slot: u16, timeoutMs: u32, ack: u8, keys: list(u32, block), body: block, origin: text })
 
 export type ExecuteWith = (operations: OperationRunner, origin: string) => (operation: Operation) => Outcome
@@ -36,7 +35,7 @@ export class FunctionCalls {
     this.#router = router
     this.#executor = executor
     this.#executeWith = executeWith
-    calls.handle(KIND_FUNCTION, (_from, body, respond) => {
+    calls.handle(CallKind.Function, (_from, body, respond) => {
       if (respond !== null) this.#serve(body, new Timing(clock).start(), respond)
     })
   }
@@ -45,7 +44,7 @@ export class FunctionCalls {
   run(request: AtomicRequest, slot: number): void {
     const { keys, ack, requester, timing = null, origin, run, onResult, done } = request
     this.#router.run({
-      kind: KIND_FUNCTION,
+      kind: CallKind.Function,
       slot,
       keys: () => keys,
       bytes: bytesOf(keys),

@@ -3,10 +3,11 @@
  * them.
  */
 import { decode, encode, type Layout } from '../../lib/layout.ts'
+import type { CallKind } from '../../model/call-kind.ts'
 import type { CacheCalls } from '../ownership.ts'
 
 export interface Call<Request, Response> {
-  readonly kind: number
+  readonly kind: CallKind
   readonly request: Layout<Request>
   readonly response: Layout<Response>
 }

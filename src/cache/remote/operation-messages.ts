@@ -7,6 +7,7 @@ import { ByteReader, ByteWriter, copyBytes, MalformedError } from '../../lib/byt
 import { type Layout, nullable } from '../../lib/layout.ts'
 import { NameCache } from '../../lib/name-cache.ts'
 import type { Timing } from '../../lib/timing.ts'
+import { CallKind } from '../../model/call-kind.ts'
 import { Entry, type ValueKind } from '../../model/entry.ts'
 import { decodeEntry, encodeEntry } from '../../model/entry-codec.ts'
 import { CacheError, ERRORS, type ErrorCode } from '../../model/errors.ts'
@@ -32,11 +33,6 @@ import {
   UNLESS_VERSION,
 } from '../operation.ts'
 
-/** Call: executes an operation at the primary of its slot. */
-export const KIND_OPERATION = 20
-/** Call: executes a transaction at the primary of its slot. */
-export const KIND_TRANSACTION = 22
-
 const HAS_EXPIRY = 1
 const HAS_VERSION = 2
 const HAS_OFFSET = 4
@@ -51,20 +47,20 @@ const HAS_TAGS = 16
 const PLAIN_BYTES = 13
 
 /**
- * A call of kind `KIND_OPERATION` or `KIND_TRANSACTION`:
+ * A call of kind `CallKind.Operation` or `CallKind.Transaction`:
  *
  *     u16 slot | u32 ms to wait | [u32 n, for a transaction] | n x operation |
  *     u32 ms that it has waited | u48 time of sending, in ms since 1970
  */
 export function encodeRequest(
-  kind: number,
+  kind: CallKind,
   operations: readonly Operation[],
   slot: number,
   patienceMs: number,
   { waitedMs, sentMs }: Waited = { waitedMs: 0, sentMs: 0 },
 ): Buffer {
   const writer = new ByteWriter(256).u16(slot).u32(Math.max(0, patienceMs))
-  if (kind === KIND_TRANSACTION) writer.u32(operations.length)
+  if (kind === CallKind.Transaction) writer.u32(operations.length)
   for (const operation of operations) writeOperation(writer, operation)
   return writer.u32(waitedMs).u48(sentMs).toBuffer()
 }
@@ -76,7 +72,7 @@ export interface Waited {
 }
 
 export interface DecodedRequest extends Waited {
-  readonly kind: number
+  readonly kind: CallKind
   readonly slot: number
   /** After this time, the request must not be started. */
   readonly timeoutMs: number
@@ -84,12 +80,12 @@ export interface DecodedRequest extends Waited {
   readonly operations: readonly Operation[]
 }
 
-export function decodeRequest(kind: number, body: Buffer): DecodedRequest {
+export function decodeRequest(kind: CallKind, body: Buffer): DecodedRequest {
   const reader = new ByteReader(body)
   const slot = reader.u16()
   const timeoutMs = reader.u32()
   const operations: Operation[] = []
-  for (let left = kind === KIND_TRANSACTION ? reader.u32() : 1; left > 0; left--)
+  for (let left = kind === CallKind.Transaction ? reader.u32() : 1; left > 0; left--)
     operations.push(readOperation(reader, new Operation()))
   return { kind, slot, timeoutMs, operations, waitedMs: reader.u32(), sentMs: reader.u48() }
 }

@@ -6,6 +6,7 @@
 
 import { type ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import type { Timing } from '../../lib/timing.ts'
+import { CallKind } from '../../model/call-kind.ts'
 import { CacheError } from '../../model/errors.ts'
 import { leaseKey } from '../../model/stored-key.ts'
 import type { OutcomeDone } from '../cache.ts'
@@ -26,8 +27,6 @@ import {
   type DecodedRequest,
   encodeError,
   encodeRequest,
-  KIND_OPERATION,
-  KIND_TRANSACTION,
   readOutcome,
   readTiming,
   TIMING_BYTES,
@@ -63,7 +62,7 @@ export interface Request {
 /** A request of a client of this member, which other members can execute too. */
 export interface RemoteRequest extends Request {
   /** The kind of the call to another member. */
-  readonly kind: number
+  readonly kind: CallKind
   readonly writes: boolean
   /** May be sent again if its response was lost. */
   readonly isIdempotent: boolean
@@ -80,7 +79,7 @@ export interface RemoteRequest extends Request {
 }
 
 /** What all requests with operations on one slot have. The operations own their bytes. */
-function partsOf(kind: number, list: readonly Operation[], slot: number) {
+function partsOf(kind: CallKind, list: readonly Operation[], slot: number) {
   const [first] = list
   return {
     kind,
@@ -105,7 +104,7 @@ export function operationRequest(
 ): RemoteRequest {
   const finish: OutcomeDone = (error, outcome) =>
     (request.possiblyApplied ? possiblyApplied(operation.code, done) : done)(error, outcome)
-  const request: RemoteRequest = Object.assign(partsOf(KIND_OPERATION, [operation], slot), {
+  const request: RemoteRequest = Object.assign(partsOf(CallKind.Operation, [operation], slot), {
     isIdempotent: isIdempotent(operation),
     execute: (confirmMs: number) => executor.run(operation, slot, confirmMs, finish),
     onAnswer: (reader: ByteReader) => {
@@ -126,7 +125,7 @@ export function transactionRequest(
   each: OnOutcome,
   done: Done,
 ): RemoteRequest {
-  const parts = partsOf(KIND_TRANSACTION, list, slot)
+  const parts = partsOf(CallKind.Transaction, list, slot)
   const finish: Done = (error) => done(error !== null && request.possiblyApplied ? doubted(error) : error)
   const request: RemoteRequest = Object.assign(parts, {
     // Idempotent operations in a row are not always idempotent together: a repeated read or
@@ -156,7 +155,7 @@ export function peerRequest(
   const parts = partsOf(kind, operations, slot)
   const execute = (confirmMs: number): void => {
     const bytes = executor.answerBytes(operations)
-    if (kind === KIND_TRANSACTION && bytes > MAX_ANSWER_BYTES) {
+    if (kind === CallKind.Transaction && bytes > MAX_ANSWER_BYTES) {
       const why = `the transaction may answer ${bytes} bytes, over the limit of ${MAX_ANSWER_BYTES} at another member: nothing was executed`
       fail(new CacheError('MESSAGE_TOO_LARGE', why))
       return
@@ -164,7 +163,7 @@ export function peerRequest(
     const answer = new ByteWriter(bytes + TIMING_BYTES).u8(ANSWER_DONE)
     const done: Done = (error) =>
       respond(error === null ? writeTiming(answer, parts.timing).view() : encodeError(error, parts.timing))
-    if (kind === KIND_OPERATION) {
+    if (kind === CallKind.Operation) {
       executor.run(operations[0] as Operation, slot, confirmMs, (error, outcome) => {
         if (outcome !== null) writeOutcome(answer, outcome)
         done(error)

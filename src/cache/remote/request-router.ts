@@ -14,6 +14,7 @@
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { coalesced } from '../../lib/clock.ts'
 import { Timing } from '../../lib/timing.ts'
+import { CallKind } from '../../model/call-kind.ts'
 import { CacheError } from '../../model/errors.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import type { Term } from '../../placement/index.ts'
@@ -31,8 +32,6 @@ import {
   type DecodedRequest,
   decodeRequest,
   encodeError,
-  KIND_OPERATION,
-  KIND_TRANSACTION,
   KNOWN_TERM,
   readError,
   readTiming,
@@ -82,7 +81,7 @@ export class RequestRouter {
     this.#largeWrites = largeWrites
     this.#counters = counters
     this.#wakeLater = coalesced(context.clock, QUEUE_RETRY_MS, () => this.retryQueued())
-    for (const kind of [KIND_OPERATION, KIND_TRANSACTION]) {
+    for (const kind of [CallKind.Operation, CallKind.Transaction]) {
       context.calls.handle(kind, (_from, body, respond) => {
         if (respond !== null) this.#serve(decodeRequest(kind, Buffer.from(body)), respond)
       })

@@ -29,7 +29,7 @@ export interface Ack {
   readonly clock?: AckClock
 }
 
-type Message<Type extends keyof typeof BODIES> = { readonly type: Type } & ValueOf<(typeof BODIES)[Type]>
+type Message<Type extends MessageType> = { readonly type: Type } & ValueOf<(typeof BODIES)[Type]>
 export type Ping = Message<'ping'>
 export type PingRequest = Message<'ping-request'>
 export type PushPull = Message<'push-pull'>
@@ -84,7 +84,14 @@ function recordIn(field: Layout<Buffer>): Layout<MemberRecord> {
 
 const recordCount = checked(u32, 'the number of members', (count) => count <= MAX_PUSH_PULL_MEMBERS)
 
-/** By type. Types are numbered from 1 in this order, so new ones must be added at the end. */
+/** The number of each type of message on the wire. */
+const MessageType = { ping: 1, 'ping-request': 2, ack: 3, nack: 4, member: 5, 'push-pull': 6 } as const
+type MessageType = keyof typeof MessageType
+
+const TYPE_BY_NUMBER = new Map<number, MessageType>(
+  Object.entries(MessageType).map(([type, number]) => [number, type as MessageType]),
+)
+
 const BODIES = {
   /** Only the process `target` answers with an ack. */
   ping: struct({ sequence: u32, target: identity, source: identity }),
@@ -94,8 +101,7 @@ const BODIES = {
   nack: struct({ sequence: u32 }),
   member: struct({ record: recordIn(rest) }),
   'push-pull': struct({ source: identity, records: list(recordCount, recordIn(shortBlock)) }),
-}
-const TYPES = Object.keys(BODIES) as (keyof typeof BODIES)[]
+} satisfies Record<MessageType, unknown>
 
 export class Codec {
   readonly #cluster: Buffer
@@ -125,7 +131,7 @@ export class Codec {
   /** A push/pull leaves out its last records above 4096 records or 4 MiB. */
   encodeExchange(message: ExchangeMessage): Buffer {
     const body = encodeBody(message.type === 'push-pull' ? withinLimits(message) : message)
-    return this.#head().u8(numberOf(message)).block(body).toBuffer()
+    return this.#head().u8(MessageType[message.type]).block(body).toBuffer()
   }
 
   /** The value is null for an exchange of an unknown type. */
@@ -161,14 +167,10 @@ export class Codec {
 /** One message with its type and length, for a packet. */
 export function encodeMessage(message: GossipMessage): Buffer {
   const body = encodeBody(message)
-  return new ByteWriter(body.length + 3).u8(numberOf(message)).u16(body.length).raw(body).view()
+  return new ByteWriter(body.length + 3).u8(MessageType[message.type]).u16(body.length).raw(body).view()
 }
 
 type AnyMessage = GossipMessage | ExchangeMessage
-
-function numberOf({ type }: AnyMessage): number {
-  return TYPES.indexOf(type) + 1
-}
 
 function encodeBody(message: AnyMessage): Buffer {
   return encode(BODIES[message.type] as Layout<unknown>, message)
@@ -176,7 +178,7 @@ function encodeBody(message: AnyMessage): Buffer {
 
 /** Null for unknown types. */
 function decodeBody(number: number, body: Buffer): AnyMessage | null {
-  const type = TYPES[number - 1]
+  const type = TYPE_BY_NUMBER.get(number)
   return type === undefined ? null : ({ type, ...BODIES[type].read(new ByteReader(body)) } as AnyMessage)
 }
 

@@ -5,6 +5,7 @@
 
 import type { CacheCalls, ClusterInfo, Topology } from '../../cache/index.ts'
 import type { Clock, Timer } from '../../lib/clock.ts'
+import { CallKind } from '../../model/call-kind.ts'
 import { isLive } from '../../model/member-state.ts'
 import { CopyProgress } from './copy-progress.ts'
 import { EventLog, NOTICE_MS } from './events.ts'
@@ -12,8 +13,6 @@ import { type Counters, History, KEPT_SAMPLES, STEP_MS } from './history.ts'
 import { overviewOf } from './overview.ts'
 import type { MemberFigures, Overview } from './overview-types.ts'
 
-/** Call: figures, events and copies of the receiver. Request and response are JSON. */
-const KIND_MONITOR = 45
 /** The others are asked this often, so that the figures of a member outlive it. */
 const GATHER_MS = STEP_MS
 const ASK_MS = 1000
@@ -63,7 +62,7 @@ export class Monitor {
   constructor(parts: MonitorParts) {
     this.#parts = parts
     this.#history = new History(parts.bounds)
-    parts.calls.handle(KIND_MONITOR, (_from, body, respond) => {
+    parts.calls.handle(CallKind.Monitor, (_from, body, respond) => {
       respond?.(Buffer.from(JSON.stringify(this.#ownFigures(Number(body.toString())))))
     })
   }
@@ -102,7 +101,7 @@ export class Monitor {
     for (const name of names) {
       const known = this.#others.get(name)?.samples ?? []
       const after = String(known.at(-1)?.[0] ?? 0)
-      calls.call(name, KIND_MONITOR, Buffer.from(after), ASK_MS, (_failure, body) => {
+      calls.call(name, CallKind.Monitor, Buffer.from(after), ASK_MS, (_failure, body) => {
         // Members of the previous release refuse the call.
         const figures = body === null ? null : (JSON.parse(body.toString()) as MemberFigures)
         if (figures !== null)

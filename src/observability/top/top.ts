@@ -5,6 +5,7 @@
 
 import type { CacheCalls, ClusterInfo } from '../../cache/index.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
+import { CallKind } from '../../model/call-kind.ts'
 import { isLive } from '../../model/member-state.ts'
 import type { MissReason } from '../../model/removal-reason.ts'
 import type { SlowLog } from '../slow-log.ts'
@@ -13,8 +14,6 @@ import { Survey, type SurveyParts } from './survey.ts'
 import type { SlowCommand, TopReport } from './top-report.ts'
 import { Traffic, type TrafficParts } from './traffic.ts'
 
-/** Call: the `MemberTop` of the receiver, as JSON. Members of the previous release refuse it. */
-const KIND_TOP = 46
 const ASK_MS = 2000
 const SLOW_AGE_MS = 15 * 60_000
 
@@ -34,7 +33,9 @@ export class Top {
     this.#parts = parts
     this.#traffic = new Traffic(parts)
     this.#survey = new Survey(parts)
-    parts.calls.handle(KIND_TOP, (_from, _body, respond) => respond?.(Buffer.from(JSON.stringify(this.#ownFigures()))))
+    parts.calls.handle(CallKind.Top, (_from, _body, respond) =>
+      respond?.(Buffer.from(JSON.stringify(this.#ownFigures()))),
+    )
   }
 
   /** See `Traffic.misses`. */
@@ -56,7 +57,7 @@ export class Top {
     }
     finish()
     for (const { name } of others) {
-      calls.call(name, KIND_TOP, NO_BYTES, ASK_MS, (_failure, body) => {
+      calls.call(name, CallKind.Top, NO_BYTES, ASK_MS, (_failure, body) => {
         if (body === null) missing.push(name)
         else heard.push(JSON.parse(body.toString()) as MemberTop)
         finish()

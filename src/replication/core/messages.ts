@@ -13,40 +13,6 @@ import { type Stamp, ZERO_STAMP } from '../../model/version.ts'
 import { decodeTerm, encodeTerm, type Term } from '../../placement/index.ts'
 import { decodePurgeWatermarks, encodePurgeWatermarks } from './watermark-table.ts'
 
-/** Notification: the routing table of the sender. */
-export const KIND_ROUTING_TABLE = 1
-/** Call: returns the routing table of the receiver. */
-export const KIND_ROUTING_TABLE_REQUEST = 2
-/** Call: returns the term, copy and position of the receiver for the given slots. */
-export const KIND_SLOT_STATUS = 3
-/** Call: offers slots to the receiver. */
-export const KIND_TRANSFER_OFFER = 4
-/**
- * Call: returns the slots that the receiver accepted in the transfer with this number. It will not
- * accept the others later.
- */
-export const KIND_TRANSFER_STATUS = 5
-/**
- * Call: the receiver sends its entries of these slots from this stamp on as a snapshot, and answers
- * when they have arrived.
- */
-export const KIND_FETCH_SLOTS = 6
-/** Call: returns which copies of the caller may be deleted. See `encodeDeletable`. */
-export const KIND_MAY_DELETE_COPY = 7
-/** Notification: terms that are higher than those the receiver acts on. */
-export const KIND_TERMS = 8
-/**
- * Call: returns the receiver's entry of one key. The previous release also sends kinds 9 and 10.
- */
-export const KIND_FETCH_KEY = 11
-/**
- * Notification: the caller lacks the previous version of an entry. The receiver writes the whole
- * entry into the replication stream.
- */
-export const KIND_RESEND_ENTRY = 12
-/** Call: rules for tags that the receiver may have missed. */
-export const KIND_TAG_RULES = 13
-
 /**
  * The routing table of a member: its slots that are in sync, and the slots it is primary of, by
  * term.
@@ -139,14 +105,17 @@ export function decodeDeletable(body: Buffer): { slots: SlotSet; held: ReadonlyM
 }
 
 /** How complete a member's copy of a slot is, in ascending order. */
-export const COPY_NONE = 0
-export const COPY_PARTIAL = 1
-export const COPY_IN_SYNC = 2
-/** The member is primary, or about to become it. */
-export const COPY_PRIMARY = 3
+export const CopyState = {
+  None: 0,
+  Partial: 1,
+  InSync: 2,
+  /** The member is primary, or about to become it. */
+  Primary: 3,
+} as const
 
 export interface SlotStatus {
   readonly term: Term | null
+  /** A `CopyState`. A value from the network may be higher than all known ones. */
   readonly copy: number
   /** The copy has every entry below this stamp. */
   readonly position: Stamp

@@ -2,6 +2,7 @@
  * What replication needs of the connections between members. `node.ts` passes `Links` and `Calls`,
  * tests pass fakes.
  */
+import type { CallKind } from '../../model/call-kind.ts'
 export interface PeerIdentity {
   readonly name: string
   readonly generation: number
@@ -30,14 +31,14 @@ export interface PeerCalls {
   /** `failure` is null if `body` is a response. */
   call(
     name: string,
-    kind: number,
+    kind: CallKind,
     body: Buffer,
     timeoutMs: number,
     done: (failure: string | null, body: Buffer | null) => void,
   ): void
-  tell(name: string, kind: number, body: Buffer): void
+  tell(name: string, kind: CallKind, body: Buffer): void
   handle(
-    kind: number,
+    kind: CallKind,
     handler: (from: PeerIdentity, body: Buffer, respond: ((body: Buffer) => void) | null) => void,
   ): void
   onOpen(listener: (peer: PeerIdentity) => void): void

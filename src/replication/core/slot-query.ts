@@ -1,6 +1,8 @@
 /** Asks one member for its term, copy, position and purge watermark of some slots. */
+
+import { CallKind } from '../../model/call-kind.ts'
 import type { SlotSet } from '../../model/slot-set.ts'
-import { decodeSlotStatus, encodeSlotSet, KIND_SLOT_STATUS, type SlotStatus } from './messages.ts'
+import { decodeSlotStatus, encodeSlotSet, type SlotStatus } from './messages.ts'
 import type { PeerCalls } from './peers.ts'
 
 /** Calls `done` once, with `null` if there is no response within `timeoutMs`. */
@@ -11,7 +13,7 @@ export function querySlotStatus(
   timeoutMs: number,
   done: (statuses: ReadonlyMap<number, SlotStatus> | null) => void,
 ): void {
-  calls.call(name, KIND_SLOT_STATUS, encodeSlotSet(slots), timeoutMs, (failure, body) => {
+  calls.call(name, CallKind.SlotStatus, encodeSlotSet(slots), timeoutMs, (failure, body) => {
     done(failure === null && body !== null ? decodeSlotStatus(body) : null)
   })
 }

@@ -20,22 +20,13 @@
  * because other members may have taken the slots meanwhile.
  */
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
+import { CallKind } from '../../model/call-kind.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { compareStamps, type Stamp, ZERO_STAMP } from '../../model/version.ts'
 import { compareTerms, sameTerm, type Term } from '../../placement/index.ts'
 import type { Context } from '../core/context.ts'
-import {
-  COPY_IN_SYNC,
-  COPY_NONE,
-  COPY_PARTIAL,
-  COPY_PRIMARY,
-  encodeSlotStatus,
-  encodeTerms,
-  KIND_SLOT_STATUS,
-  KIND_TERMS,
-  type SlotStatus,
-} from '../core/messages.ts'
+import { CopyState, encodeSlotStatus, encodeTerms, type SlotStatus } from '../core/messages.ts'
 import { sameProcess } from '../core/peers.ts'
 import { querySlotStatus } from '../core/slot-query.ts'
 import { addToGroup, CANDIDATE, MIGRATING, NONE, PRIMARY } from '../core/slot-table.ts'
@@ -97,7 +88,7 @@ export class Failover {
   constructor(context: Context, parts: FailoverParts) {
     this.#context = context
     this.#parts = parts
-    context.calls.handle(KIND_SLOT_STATUS, (_from, body, respond) => {
+    context.calls.handle(CallKind.SlotStatus, (_from, body, respond) => {
       const slots = SlotSet.decode(new ByteReader(body))
       respond?.(encodeSlotStatus(slots, (slot) => this.#status(slot)))
     })
@@ -171,12 +162,17 @@ export class Failover {
     const watermark = watermarks.of(slot)
     const role = table.role(slot)
     if (role === PRIMARY || role === CANDIDATE)
-      return { term, copy: COPY_PRIMARY, position: hybrid.current(), watermark }
+      return { term, copy: CopyState.Primary, position: hybrid.current(), watermark }
     if (table.isInSync(slot))
-      return { term, copy: COPY_IN_SYNC, position: streams.of(slot)?.position ?? (term as Term), watermark }
+      return { term, copy: CopyState.InSync, position: streams.of(slot)?.position ?? (term as Term), watermark }
     if (table.restored.has(slot))
-      return { term, copy: COPY_PARTIAL, position: { ms: checkpoints.restoredMs(slot), counter: 0 }, watermark }
-    return { term, copy: table.hasCopy(slot) ? COPY_PARTIAL : COPY_NONE, position: streams.position(slot), watermark }
+      return { term, copy: CopyState.Partial, position: { ms: checkpoints.restoredMs(slot), counter: 0 }, watermark }
+    return {
+      term,
+      copy: table.hasCopy(slot) ? CopyState.Partial : CopyState.None,
+      position: streams.position(slot),
+      watermark,
+    }
   }
 
   #findUnowned(nowMs: number): void {
@@ -254,11 +250,11 @@ export class Failover {
         if (status.term === null) continue
         table.adopt(slot, status.term)
         const known = table.term(slot)
-        if (status.copy === COPY_PRIMARY && known !== null && compareTerms(known, status.term) > 0)
+        if (status.copy === CopyState.Primary && known !== null && compareTerms(known, status.term) > 0)
           addToGroup(replaced, known, slot)
       }
       // The member does not know that it was deposed, and the member that deposed it is gone.
-      if (replaced.size > 0) calls.tell(name, KIND_TERMS, encodeTerms(new ByteWriter(64), replaced).toBuffer())
+      if (replaced.size > 0) calls.tell(name, CallKind.Terms, encodeTerms(new ByteWriter(64), replaced).toBuffer())
     }
     this.#findUnowned(nowMs)
     const quorum = present.quorum()
@@ -320,7 +316,7 @@ export class Failover {
     const rank = rankOf(status, known)
     const bestRank = rankOf(best, known)
     if (rank !== bestRank) return rank > bestRank
-    const further = rank === COPY_NONE ? 0 : compareStamps(status.position, best.position)
+    const further = rank === CopyState.None ? 0 : compareStamps(status.position, best.position)
     if (further !== 0) return further > 0
     const view = this.#context.view()
     const available = view.isAvailable(name)
@@ -335,12 +331,12 @@ export class Failover {
     const lost = new SlotSet()
     for (const slot of slots) {
       const mine = this.#status(slot)
-      const isInSync = rankOf(mine, table.term(slot)) >= COPY_IN_SYNC
+      const isInSync = rankOf(mine, table.term(slot)) >= CopyState.InSync
       let anyInSync = isInSync || table.wasInSync(slot)
       for (const [name, answer] of round.answers) {
         const theirs = answer.get(slot)
-        if (theirs === undefined || theirs.copy === COPY_NONE) continue
-        anyInSync ||= rankOf(theirs, table.term(slot)) >= COPY_IN_SYNC
+        if (theirs === undefined || theirs.copy === CopyState.None) continue
+        anyInSync ||= rankOf(theirs, table.term(slot)) >= CopyState.InSync
         if (isInSync && compareStamps(theirs.position, mine.position) <= 0) continue
         const since = isInSync || table.restored.has(slot) ? mine.position : ZERO_STAMP
         const fetch = failoverFetch.get(name)
@@ -405,6 +401,6 @@ export class Failover {
 
 /** A copy that is in sync under an older term counts as incomplete. */
 function rankOf(status: SlotStatus, known: Term | null): number {
-  if (status.copy === COPY_IN_SYNC && !sameTerm(status.term, known)) return COPY_PARTIAL
-  return Math.min(status.copy, COPY_PRIMARY)
+  if (status.copy === CopyState.InSync && !sameTerm(status.term, known)) return CopyState.Partial
+  return Math.min(status.copy, CopyState.Primary)
 }

@@ -6,11 +6,12 @@
  * table also has the invalidation rules, for members that FLUSHALL or INVALIDATE did not reach.
  */
 import { coalesced } from '../../lib/clock.ts'
+import { CallKind } from '../../model/call-kind.ts'
 import { type InvalidationRule, MIN_RULE_MS } from '../../model/invalidation-rule.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import type { Term } from '../../placement/index.ts'
 import type { Context } from '../core/context.ts'
-import { decodeTable, encodeTable, KIND_ROUTING_TABLE, KIND_ROUTING_TABLE_REQUEST } from '../core/messages.ts'
+import { decodeTable, encodeTable } from '../core/messages.ts'
 import type { PeerIdentity } from '../core/peers.ts'
 import { CALL_TIMEOUT_MS, PUBLISH_MS, TABLE_FETCH_AFTER_MS, TABLE_RETRY_MS } from '../options.ts'
 import type { OwnershipTransfer } from './transfer.ts'
@@ -41,9 +42,9 @@ export class RoutingTableBroadcast {
     this.#transfer = transfer
     this.#publishLater = coalesced(context.clock, PUBLISH_MS, () => this.#publish())
     const { calls } = context
-    calls.onOpen((peer) => calls.tell(peer.name, KIND_ROUTING_TABLE, this.#encoded()))
-    calls.handle(KIND_ROUTING_TABLE, (from, body) => this.#read(from, body))
-    calls.handle(KIND_ROUTING_TABLE_REQUEST, (_from, _body, respond) => respond?.(this.#encoded()))
+    calls.onOpen((peer) => calls.tell(peer.name, CallKind.RoutingTable, this.#encoded()))
+    calls.handle(CallKind.RoutingTable, (from, body) => this.#read(from, body))
+    calls.handle(CallKind.RoutingTableRequest, (_from, _body, respond) => respond?.(this.#encoded()))
   }
 
   /** The last table of this process of a member. */
@@ -75,7 +76,7 @@ export class RoutingTableBroadcast {
   fetch(peer: PeerIdentity, done: (isRead: boolean) => void): void {
     this.#context.relayedCalls.call(
       peer.name,
-      KIND_ROUTING_TABLE_REQUEST,
+      CallKind.RoutingTableRequest,
       Buffer.alloc(0),
       CALL_TIMEOUT_MS,
       (failure, body) => {
@@ -124,7 +125,8 @@ export class RoutingTableBroadcast {
     this.#dueNow = false
     this.version++
     const body = this.#encoded()
-    for (const member of this.#context.view().present()) this.#context.calls.tell(member.name, KIND_ROUTING_TABLE, body)
+    for (const member of this.#context.view().present())
+      this.#context.calls.tell(member.name, CallKind.RoutingTable, body)
     this.#context.tablePublished(this.version)
   }
 

@@ -16,11 +16,12 @@
  * never has two primaries.
  */
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
+import { CallKind } from '../../model/call-kind.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { compareStamps, type Stamp, ZERO_STAMP } from '../../model/version.ts'
 import { sameTerm, type Term } from '../../placement/index.ts'
 import type { Context } from '../core/context.ts'
-import { decodeSlotSet, encodeSlotSet, KIND_TRANSFER_OFFER, KIND_TRANSFER_STATUS } from '../core/messages.ts'
+import { decodeSlotSet, encodeSlotSet } from '../core/messages.ts'
 import { type PeerIdentity, sameProcess } from '../core/peers.ts'
 import { addToGroup, MIGRATING } from '../core/slot-table.ts'
 import {
@@ -73,10 +74,10 @@ export class OwnershipTransfer {
     this.#context = context
     this.#replicas = replicas
     this.#streams = streams
-    context.calls.handle(KIND_TRANSFER_OFFER, (from, body, respond) =>
+    context.calls.handle(CallKind.TransferOffer, (from, body, respond) =>
       respond?.(this.#onOffer(from, decodeSlotSet(body))),
     )
-    context.calls.handle(KIND_TRANSFER_STATUS, (_from, body, respond) =>
+    context.calls.handle(CallKind.TransferStatus, (_from, body, respond) =>
       respond?.(this.#confirm(new ByteReader(body).u32())),
     )
   }
@@ -202,7 +203,7 @@ export class OwnershipTransfer {
     )
       return
     this.#offered.add(target)
-    this.#context.calls.call(target, KIND_TRANSFER_OFFER, encodeSlotSet(slots), CALL_TIMEOUT_MS, (failure, body) => {
+    this.#context.calls.call(target, CallKind.TransferOffer, encodeSlotSet(slots), CALL_TIMEOUT_MS, (failure, body) => {
       this.#offered.delete(target)
       if (failure !== null || body === null) return
       const reader = new ByteReader(body)
@@ -259,7 +260,7 @@ export class OwnershipTransfer {
     transfer.asking = true
     const { relayedCalls, logger } = this.#context
     const body = new ByteWriter(4).u32(transfer.number).toBuffer()
-    relayedCalls.call(transfer.target.name, KIND_TRANSFER_STATUS, body, CALL_TIMEOUT_MS, (failure, answer) => {
+    relayedCalls.call(transfer.target.name, CallKind.TransferStatus, body, CALL_TIMEOUT_MS, (failure, answer) => {
       transfer.asking = false
       if (failure !== null || answer === null) return
       this.onTaken(decodeSlotSet(answer), transfer.term)

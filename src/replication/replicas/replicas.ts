@@ -10,6 +10,8 @@
  * If this member cannot stream to a live member for `UNREACHABLE_AFTER_MS`, it assigns its slots to
  * the next members in preference order. Only the primary decides this.
  */
+
+import { CallKind } from '../../model/call-kind.ts'
 import { type Delta, MIN_DELTA_BYTES } from '../../model/delta.ts'
 import { Entry } from '../../model/entry.ts'
 import type { EntryHandle } from '../../model/entry-handle.ts'
@@ -18,7 +20,6 @@ import { SlotSet } from '../../model/slot-set.ts'
 import { ZERO_STAMP } from '../../model/version.ts'
 import { sameTerm, type Term } from '../../placement/index.ts'
 import type { Context } from '../core/context.ts'
-import { KIND_RESEND_ENTRY } from '../core/messages.ts'
 import type { PeerIdentity } from '../core/peers.ts'
 import type { ApplyResult } from '../core/slot-store.ts'
 import { addToGroup } from '../core/slot-table.ts'
@@ -70,7 +71,7 @@ export class Replicas {
   constructor(context: Context) {
     this.#context = context
     this.#assignments = new AssignmentCache(context, this.#senders)
-    context.calls.handle(KIND_RESEND_ENTRY, (from, key) => this.#resend(from, key))
+    context.calls.handle(CallKind.ResendEntry, (from, key) => this.#resend(from, key))
   }
 
   markDirty(): void {

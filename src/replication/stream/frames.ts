@@ -14,20 +14,23 @@ import { encodeTerm, type Term } from '../../placement/index.ts'
 import { encodePurgeWatermarks, type PurgeWatermarksBySlot } from '../core/watermark-table.ts'
 import { MAX_READ_HINT_BYTES } from '../options.ts'
 
-export const FRAME_ENTRY = 1
-export const FRAME_DROP = 2
-export const FRAME_FOLLOW = 3
-export const FRAME_UNFOLLOW = 4
-export const FRAME_COMPARE = 5
-export const FRAME_IN_SYNC = 6
-export const FRAME_TRANSFER = 7
-export const FRAME_PURGE_WATERMARKS = 8
-export const FRAME_PROGRESS = 11
-export const FRAME_READ_HINT = 12
-const FRAME_NO_OP = 13
-export const FRAME_CHANGES = 14
-export const FRAME_DELTA = 15
-export const FRAME_HELD_CHECKPOINTS = 16
+export const FrameType = {
+  Entry: 1,
+  Drop: 2,
+  Follow: 3,
+  Unfollow: 4,
+  Compare: 5,
+  InSync: 6,
+  Transfer: 7,
+  PurgeWatermarks: 8,
+  Progress: 11,
+  ReadHint: 12,
+  NoOp: 13,
+  Changes: 14,
+  Delta: 15,
+  HeldCheckpoints: 16,
+} as const
+export type FrameType = (typeof FrameType)[keyof typeof FrameType]
 
 /** The header of a message: epoch, sequence, last sequence, stamp. */
 export const MESSAGE_HEADER_BYTES = 4 + 6 + 6 + 8
@@ -105,21 +108,21 @@ export class FrameWriter {
   }
 
   entry(entry: Entry): void {
-    const at = this.#begin(FRAME_ENTRY)
+    const at = this.#begin(FrameType.Entry)
     encodeEntry(this.#writer, entry)
     this.#end(at)
   }
 
   /** The entry without its value, the version before it, and the command that changed the value. */
   delta(entry: Entry, delta: Delta): void {
-    const at = this.#begin(FRAME_DELTA)
+    const at = this.#begin(FrameType.Delta)
     encodeEntry(this.#writer, entry, false)
     encodeDelta(this.#writer, delta)
     this.#end(at)
   }
 
   drop(entry: Entry): void {
-    const at = this.#begin(FRAME_DROP)
+    const at = this.#begin(FrameType.Drop)
     encodeStamp(this.#writer, entry).text(entry.writer)
     this.#writer.u16(entry.keyEnd - entry.keyStart).raw(entry.key, entry.keyStart, entry.keyEnd)
     this.#end(at)
@@ -127,12 +130,12 @@ export class FrameWriter {
 
   /** Has no effect. Its acknowledgement confirms that the replica follows this primary. */
   noOp(): void {
-    this.#end(this.#begin(FRAME_NO_OP))
+    this.#end(this.#begin(FrameType.NoOp))
   }
 
   /** `fresh`: nothing has been written under this term yet, so in-sync replicas stay in sync. */
   follow(term: Term, slots: SlotSet, fresh: boolean): void {
-    const at = this.#begin(FRAME_FOLLOW)
+    const at = this.#begin(FrameType.Follow)
     encodeTerm(this.#writer, term)
     this.#writer.u8(fresh ? 1 : 0)
     slots.encode(this.#writer)
@@ -140,21 +143,21 @@ export class FrameWriter {
   }
 
   unfollow(slots: SlotSet): void {
-    const at = this.#begin(FRAME_UNFOLLOW)
+    const at = this.#begin(FrameType.Unfollow)
     slots.encode(this.#writer)
     this.#end(at)
   }
 
   check(term: Term, checks: readonly DigestCheck[]): void {
-    this.#termAndChecks(FRAME_COMPARE, term, checks)
+    this.#termAndChecks(FrameType.Compare, term, checks)
   }
 
   complete(term: Term, checks: readonly DigestCheck[]): void {
-    this.#termAndChecks(FRAME_IN_SYNC, term, checks)
+    this.#termAndChecks(FrameType.InSync, term, checks)
   }
 
   transfer(number: number, term: Term, slots: SlotSet): void {
-    const at = this.#begin(FRAME_TRANSFER)
+    const at = this.#begin(FrameType.Transfer)
     this.#writer.u32(number)
     encodeTerm(this.#writer, term)
     slots.encode(this.#writer)
@@ -162,13 +165,13 @@ export class FrameWriter {
   }
 
   watermarks(watermarks: PurgeWatermarksBySlot): void {
-    const at = this.#begin(FRAME_PURGE_WATERMARKS)
+    const at = this.#begin(FrameType.PurgeWatermarks)
     encodePurgeWatermarks(this.#writer, watermarks)
     this.#end(at)
   }
 
   heldCheckpoints(held: ReadonlyMap<number, Stamp>): void {
-    const at = this.#begin(FRAME_HELD_CHECKPOINTS)
+    const at = this.#begin(FrameType.HeldCheckpoints)
     encodePurgeWatermarks(this.#writer, held)
     this.#end(at)
   }
@@ -183,11 +186,11 @@ export class FrameWriter {
     hasChanges: boolean = false,
   ): Buffer {
     if (this.hasTouches) {
-      this.#writer.u8(FRAME_READ_HINT).block(this.#touches.view())
+      this.#writer.u8(FrameType.ReadHint).block(this.#touches.view())
       this.#touches.reset()
     }
-    if (this.#changes.length > 0) this.#writer.u8(FRAME_CHANGES).block(this.#changes.view())
-    const at = this.#begin(FRAME_PROGRESS)
+    if (this.#changes.length > 0) this.#writer.u8(FrameType.Changes).block(this.#changes.view())
+    const at = this.#begin(FrameType.Progress)
     encodeProgress(this.#writer, echo, hasChanges)
     this.#end(at)
     HEADER.reset()
@@ -207,7 +210,7 @@ export class FrameWriter {
     this.#writer.claim(MESSAGE_HEADER_BYTES)
   }
 
-  #termAndChecks(type: number, term: Term, checks: readonly DigestCheck[]): void {
+  #termAndChecks(type: FrameType, term: Term, checks: readonly DigestCheck[]): void {
     const at = this.#begin(type)
     encodeTerm(this.#writer, term)
     this.#writer.u16(checks.length)
@@ -216,7 +219,7 @@ export class FrameWriter {
   }
 
   /** Returns the position of the frame's body. */
-  #begin(type: number): number {
+  #begin(type: FrameType): number {
     const at = this.#writer.claim(FRAME_HEADER_BYTES)
     this.#writer.buffer[at] = type
     return at + FRAME_HEADER_BYTES

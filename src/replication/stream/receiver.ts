@@ -29,20 +29,8 @@ import {
   type DigestCheck,
   decodeProgress,
   encodeAck,
-  FRAME_CHANGES,
-  FRAME_COMPARE,
-  FRAME_DELTA,
-  FRAME_DROP,
-  FRAME_ENTRY,
-  FRAME_FOLLOW,
   FRAME_HEADER_BYTES,
-  FRAME_HELD_CHECKPOINTS,
-  FRAME_IN_SYNC,
-  FRAME_PROGRESS,
-  FRAME_PURGE_WATERMARKS,
-  FRAME_READ_HINT,
-  FRAME_TRANSFER,
-  FRAME_UNFOLLOW,
+  FrameType,
   NO_PROGRESS,
   type Progress,
   type ReplicaStatus,
@@ -233,43 +221,43 @@ export class ReplicationReceiver {
 
   #frame(type: number, body: ByteReader): void {
     switch (type) {
-      case FRAME_ENTRY:
+      case FrameType.Entry:
         // A complete entry would have been part of the batch.
         throw new MalformedError('an entry that ends too early')
-      case FRAME_DELTA: {
+      case FrameType.Delta: {
         const entry = decodeEntry(body, this.#entry)
         this.refuse(this.#events.delta(this, entry, decodeDelta(body, this.#delta)))
         break
       }
-      case FRAME_DROP: {
+      case FrameType.Drop: {
         this.#entry.setVersion(body.u48(), body.u16(), body.text())
         const length = body.u16()
         const start = body.skip(length)
         this.#events.dropped(this.#entry.setKey(body.buffer, start, start + length))
         break
       }
-      case FRAME_FOLLOW: {
+      case FrameType.Follow: {
         const term = decodeTerm(body)
         const fresh = body.u8() === 1
         this.#events.follow(this, term, SlotSet.decode(body), fresh)
         break
       }
-      case FRAME_UNFOLLOW:
+      case FrameType.Unfollow:
         this.#events.unfollow(this, SlotSet.decode(body))
         break
-      case FRAME_COMPARE:
+      case FrameType.Compare:
         this.#events.check(this, decodeTerm(body), decodeChecks(body))
         break
-      case FRAME_IN_SYNC:
+      case FrameType.InSync:
         this.#events.complete(this, decodeTerm(body), decodeChecks(body))
         break
-      case FRAME_TRANSFER:
+      case FrameType.Transfer:
         this.#events.transfer(this, body.u32(), decodeTerm(body), SlotSet.decode(body))
         break
-      case FRAME_PROGRESS:
+      case FrameType.Progress:
         this.#progress = decodeProgress(body)
         break
-      case FRAME_CHANGES:
+      case FrameType.Changes:
         while (body.remaining > 0) {
           const event = body.u8()
           const length = body.u16()
@@ -277,17 +265,17 @@ export class ReplicationReceiver {
           this.#events.changed(body.buffer, start, start + length, event, body.text())
         }
         break
-      case FRAME_READ_HINT:
+      case FrameType.ReadHint:
         while (body.remaining > 0) {
           const length = body.u16()
           const start = body.skip(length)
           this.#events.touched(this.#entry.setKey(body.buffer, start, start + length))
         }
         break
-      case FRAME_PURGE_WATERMARKS:
+      case FrameType.PurgeWatermarks:
         this.#events.watermarks(decodePurgeWatermarks(body))
         break
-      case FRAME_HELD_CHECKPOINTS:
+      case FrameType.HeldCheckpoints:
         this.#events.heldCheckpoints(decodePurgeWatermarks(body))
         break
       default:
@@ -301,7 +289,7 @@ export class ReplicationReceiver {
 function readAhead({ buffer, at, remaining }: ByteReader, run: RequestBatch): number {
   const end = at + remaining
   let i = 0
-  while (i < BATCH_CAPACITY && end - at >= FRAME_HEADER_BYTES && buffer[at] === FRAME_ENTRY) {
+  while (i < BATCH_CAPACITY && end - at >= FRAME_HEADER_BYTES && buffer[at] === FrameType.Entry) {
     const start = at + FRAME_HEADER_BYTES
     const next = start + buffer.readUInt32BE(at + 1)
     const key = next <= end ? keyStartAt(buffer, start, next) : -1

@@ -15,10 +15,12 @@
  * agrees. It counts as deleted at once. Its entries are removed a few at a time, because a slot may
  * have millions.
  */
+
+import { CallKind } from '../../model/call-kind.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { ZERO_STAMP } from '../../model/version.ts'
 import type { Context } from '../core/context.ts'
-import { COPY_PRIMARY, decodeDeletable, encodeSlotSet, KIND_MAY_DELETE_COPY } from '../core/messages.ts'
+import { CopyState, decodeDeletable, encodeSlotSet } from '../core/messages.ts'
 import { type PeerIdentity, sameProcess } from '../core/peers.ts'
 import { querySlotStatus } from '../core/slot-query.ts'
 import { NONE } from '../core/slot-table.ts'
@@ -128,7 +130,7 @@ export class CopyMerge {
     querySlotStatus(calls, owner.name, slots, CALL_TIMEOUT_MS, (statuses) => {
       for (const [slot, { copy, term }] of statuses ?? []) {
         const known = table.term(slot)
-        if (copy === COPY_PRIMARY && sameProcess(term, owner) && sameProcess(known, owner))
+        if (copy === CopyState.Primary && sameProcess(term, owner) && sameProcess(known, owner))
           table.markMerged(slot, owner)
       }
     })
@@ -138,7 +140,7 @@ export class CopyMerge {
   #offer(slots: SlotSet, owner: string): void {
     if (slots.size === 0) return
     const { calls, checkpoints, logger, table } = this.#context
-    calls.call(owner, KIND_MAY_DELETE_COPY, encodeSlotSet(slots), CALL_TIMEOUT_MS, (failure, body) => {
+    calls.call(owner, CallKind.MayDeleteCopy, encodeSlotSet(slots), CALL_TIMEOUT_MS, (failure, body) => {
       if (failure !== null || body === null || this.#closed) return
       const { slots: deletable, held } = decodeDeletable(body)
       checkpoints.hold(held)

@@ -8,6 +8,7 @@
  * used. Such calls go around a broken link, which snapshots do not.
  */
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
+import { CallKind } from '../../model/call-kind.ts'
 import { Entry } from '../../model/entry.ts'
 import { decodeEntry, encodeEntry } from '../../model/entry-codec.ts'
 import { SLOT_COUNT, slotOf } from '../../model/slot.ts'
@@ -15,7 +16,6 @@ import { SlotSet } from '../../model/slot-set.ts'
 import { decodeStamp, encodeStamp } from '../../model/stamp-codec.ts'
 import type { Stamp } from '../../model/version.ts'
 import type { Context } from '../core/context.ts'
-import { KIND_FETCH_KEY, KIND_FETCH_SLOTS } from '../core/messages.ts'
 import type { PeerIdentity } from '../core/peers.ts'
 import { CANDIDATE, NONE, PRIMARY } from '../core/slot-table.ts'
 import { decodePurgeWatermarks, encodePurgeWatermarks } from '../core/watermark-table.ts'
@@ -56,10 +56,10 @@ export class FailoverFetch {
   constructor(context: Context, parts: FailoverFetchParts) {
     this.#context = context
     this.#parts = parts
-    context.calls.handle(KIND_FETCH_SLOTS, (from, body, respond) => {
+    context.calls.handle(CallKind.FetchSlots, (from, body, respond) => {
       if (respond !== null) this.#serveFetch(from, new ByteReader(body), respond)
     })
-    context.calls.handle(KIND_FETCH_KEY, (_from, body, respond) => respond?.(this.#serveEntry(new ByteReader(body))))
+    context.calls.handle(CallKind.FetchKey, (_from, body, respond) => respond?.(this.#serveEntry(new ByteReader(body))))
   }
 
   /** Whether entries of any slot are being fetched. O(1), except after slots were lost again. */
@@ -123,11 +123,17 @@ export class FailoverFetch {
       for (const key of keys) {
         const writer = new ByteWriter(64 + key.length).u16(slot).block(key)
         encodePurgeWatermarks(writer, this.#context.watermarks.forSlots([slot]))
-        this.#context.relayedCalls.call(name, KIND_FETCH_KEY, writer.toBuffer(), CALL_TIMEOUT_MS, (_failure, body) => {
-          if (body !== null && body[0] === 1)
-            this.#parts.localReplicas.apply(decodeEntry(new ByteReader(body, 1), this.#entry), slot)
-          if (--open === 0) done()
-        })
+        this.#context.relayedCalls.call(
+          name,
+          CallKind.FetchKey,
+          writer.toBuffer(),
+          CALL_TIMEOUT_MS,
+          (_failure, body) => {
+            if (body !== null && body[0] === 1)
+              this.#parts.localReplicas.apply(decodeEntry(new ByteReader(body, 1), this.#entry), slot)
+            if (--open === 0) done()
+          },
+        )
       }
     }
   }
@@ -140,7 +146,7 @@ export class FailoverFetch {
     const writer = encodeStamp(new ByteWriter(64), since)
     needed.encode(writer)
     encodePurgeWatermarks(writer, watermarks.forSlots(needed))
-    calls.call(name, KIND_FETCH_SLOTS, writer.toBuffer(), FETCH_TIMEOUT_MS, (failure, answer) => {
+    calls.call(name, CallKind.FetchSlots, writer.toBuffer(), FETCH_TIMEOUT_MS, (failure, answer) => {
       const isGone = generation === undefined || view().generationOf(name) !== generation
       if (isGone || (failure === null && answer?.[0] === 1)) this.#arrived(fetch, needed)
       else clock.after(RETRY_MS, () => this.#fetch(fetch, needed))

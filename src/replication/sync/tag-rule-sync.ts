@@ -9,9 +9,9 @@
  * longer than `TAG_RULES_MS` for that, they get a reset.
  */
 import { ByteReader, ByteWriter, NO_BYTES } from '../../lib/bytes.ts'
+import { CallKind } from '../../model/call-kind.ts'
 import { decodeTagRules, encodeTagRules } from '../../model/tags.ts'
 import type { Context } from '../core/context.ts'
-import { KIND_TAG_RULES } from '../core/messages.ts'
 import type { PeerIdentity } from '../core/peers.ts'
 import { CALL_TIMEOUT_MS, TAG_RULES_MS, TAG_RULES_PER_CALL } from '../options.ts'
 
@@ -35,7 +35,7 @@ export class TagRuleSync {
     this.#context = context
     const { calls, hybrid, store } = context
     calls.onOpen((peer) => this.#send(peer))
-    calls.handle(KIND_TAG_RULES, (_from, body, respond) => {
+    calls.handle(CallKind.TagRules, (_from, body, respond) => {
       store.invalidateTags(decodeTagRules(new ByteReader(body)), hybrid.physicalMs())
       respond?.(NO_BYTES)
     })
@@ -80,7 +80,7 @@ export class TagRuleSync {
       progress.openCalls++
       relayedCalls.call(
         peer.name,
-        KIND_TAG_RULES,
+        CallKind.TagRules,
         encodeTagRules(new ByteWriter(256), rules).toBuffer(),
         CALL_TIMEOUT_MS,
         (failure) => {

@@ -11,7 +11,7 @@ import {
   OPERATION_SET,
   type Operation,
 } from '../../../src/cache/operation.ts'
-import { KIND_BATCH } from '../../../src/cache/remote/batch-messages.ts'
+import { CallKind } from '../../../src/model/call-kind.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { type Asked, ask, askTransaction, deleteOf, getOf, operationOf, setOf } from '../../support/operations.ts'
 import { CacheCluster, NAMES } from '../cache-cluster.ts'
@@ -219,8 +219,8 @@ test('a batch that was delayed on the network replaces nothing newer', () => {
   const scene = new Scene()
   scene.find('a')
   const { handlers } = scene.cluster.member('b')
-  const serve = handlers.get(KIND_BATCH)
-  handlers.set(KIND_BATCH, (from, body, respond) => {
+  const serve = handlers.get(CallKind.Batch)
+  handlers.set(CallKind.Batch, (from, body, respond) => {
     const copy = Buffer.from(body)
     scene.cluster.clock.after(2000, () => serve?.(from, copy, respond))
   })

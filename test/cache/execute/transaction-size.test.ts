@@ -22,17 +22,12 @@ import {
   type Operation,
   WANT_OLD,
 } from '../../../src/cache/operation.ts'
-import {
-  ANSWER_DONE,
-  ANSWER_ERROR,
-  encodeRequest,
-  KIND_TRANSACTION,
-  readError,
-} from '../../../src/cache/remote/operation-messages.ts'
+import { ANSWER_DONE, ANSWER_ERROR, encodeRequest, readError } from '../../../src/cache/remote/operation-messages.ts'
 import { MAX_ANSWER_BYTES } from '../../../src/cache/remote/remote-request.ts'
 import { ByteReader } from '../../../src/lib/bytes.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { ADD_TO_FIELD, encodeFieldAccesses, type FieldAccess, SATURATE } from '../../../src/model/bit-field.ts'
+import { CallKind } from '../../../src/model/call-kind.ts'
 import { deleteOf, getOf, operationOf, setOf } from '../../support/operations.ts'
 import { MIB, SLOT, trio } from '../trio.ts'
 
@@ -76,7 +71,7 @@ function randomOperation(random: SeededRandom): Operation {
 /** Returns the response of `b` to operations that `a` forwards. */
 function answerOf({ a, clock }: ReturnType<typeof trio>, list: readonly Operation[]): Buffer {
   let answer: Buffer | null = null
-  a.call('b', KIND_TRANSACTION, encodeRequest(KIND_TRANSACTION, list, SLOT, 1000), 1000, (_failure, body) => {
+  a.call('b', CallKind.Transaction, encodeRequest(CallKind.Transaction, list, SLOT, 1000), 1000, (_failure, body) => {
     answer = body
   })
   clock.advance(10)
@@ -146,7 +141,7 @@ test('a transaction that is too large fails once, and is not retried', () => {
   const asked = three.a.transact(Array.from({ length: 70 }, () => getOf('k')))
   three.clock.advance(10_000)
   assert.equal([asked.state, asked.times, asked.told.size], ['MESSAGE_TOO_LARGE', 1, 0])
-  assert.equal(three.network.log, [`a>b ${KIND_TRANSACTION}`])
+  assert.equal(three.network.log, [`a>b ${CallKind.Transaction}`])
 })
 
 test.run()

@@ -17,10 +17,10 @@ import {
   type Operation,
   WANT_OLD,
 } from '../../../src/cache/operation.ts'
-import { KIND_BATCH } from '../../../src/cache/remote/batch-messages.ts'
-import { ANSWER_DONE, KIND_OPERATION } from '../../../src/cache/remote/operation-messages.ts'
+import { ANSWER_DONE } from '../../../src/cache/remote/operation-messages.ts'
 import { ByteReader, MalformedError } from '../../../src/lib/bytes.ts'
 import { randomBelow, SeededRandom } from '../../../src/lib/random.ts'
+import { CallKind } from '../../../src/model/call-kind.ts'
 import { NEVER, VALUE_JSON } from '../../../src/model/entry.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
@@ -121,7 +121,7 @@ test('all requests of a turn for one member travel in one call, and get the same
   const asked = list.map((operation) => ask(cache, operation))
   assert.ok(asked.every(({ times }) => times === 0))
   clock.advance(10)
-  assert.equal(network.log, [`a>b ${KIND_BATCH}`])
+  assert.equal(network.log, [`a>b ${CallKind.Batch}`])
   assert.equal(states(asked), [...Array(9).fill('done'), 'NOT_AN_INTEGER', 'KEY_NOT_FOUND'])
   assert.is(served.stats().forwardedTotal, 0)
   assert.is(cache.stats().forwardedTotal, list.length)
@@ -163,7 +163,7 @@ test('plain requests and others within a batch have the same results as at the p
     serving.clock.advance(5)
     assert.equal(plainly(forwarded), plainly(direct))
   }
-  assert.ok(callsOf(asking.network, KIND_BATCH).length >= 60)
+  assert.ok(callsOf(asking.network, CallKind.Batch).length >= 60)
   assert.is(asking.cache.stats().hitsTotal, serving.served.stats().hitsTotal)
   assert.is(asking.served.stats().getsTotal, 0)
 })
@@ -187,7 +187,10 @@ test('each turn and each member has its own call', () => {
   clock.advance(10)
   ask(cache, getOf('other'))
   clock.advance(10)
-  assert.equal(network.log.slice(0, 3).sort(), [`a>b ${KIND_BATCH}`, `a>b ${KIND_BATCH}`, `a>c ${KIND_BATCH}`].sort())
+  assert.equal(
+    network.log.slice(0, 3).sort(),
+    [`a>b ${CallKind.Batch}`, `a>b ${CallKind.Batch}`, `a>c ${CallKind.Batch}`].sort(),
+  )
 })
 
 test('while two batches are in flight, the next one collects requests until one is answered', () => {
@@ -198,9 +201,9 @@ test('while two batches are in flight, the next one collects requests until one 
     asked.push(ask(cache, operationOf(OPERATION_INCREMENT, 'n', '1')))
     turn()
   }
-  assert.is(callsOf(network, KIND_BATCH).length, 2)
+  assert.is(callsOf(network, CallKind.Batch).length, 2)
   clock.advance(2)
-  assert.is(callsOf(network, KIND_BATCH).length, 3)
+  assert.is(callsOf(network, CallKind.Batch).length, 3)
   clock.advance(10)
   assert.equal(
     asked.map(({ told }) => told?.entry?.value),
@@ -210,14 +213,14 @@ test('while two batches are in flight, the next one collects requests until one 
 
 test('a batch waits for the responses of a silent member for at most 20 ms', () => {
   const { b, cache, clock, network } = three()
-  b.handlers.delete(KIND_BATCH)
+  b.handlers.delete(CallKind.Batch)
   for (let i = 0; i < 3; i++) {
     ask(cache, getOf('k'))
     clock.advance(1)
   }
-  assert.is(callsOf(network, KIND_BATCH).length, 2)
+  assert.is(callsOf(network, CallKind.Batch).length, 2)
   clock.advance(45)
-  assert.is(callsOf(network, KIND_BATCH).length, 3)
+  assert.is(callsOf(network, CallKind.Batch).length, 3)
 })
 
 test('requests that wait behind a broken link were not sent, and are all retried', () => {
@@ -249,8 +252,8 @@ test('after a rejection with a higher term, the requests are sent to the new pri
   ].map((operation) => ask(cache, operation))
   clock.advance(100)
   assert.equal(states(asked), ['done', 'done', 'done', 'done'])
-  assert.equal(callsOf(network, KIND_BATCH), [`a>b ${KIND_BATCH}`])
-  assert.equal(callsOf(network, KIND_OPERATION), Array(3).fill(`a>c ${KIND_OPERATION}`))
+  assert.equal(callsOf(network, CallKind.Batch), [`a>b ${CallKind.Batch}`])
+  assert.equal(callsOf(network, CallKind.Operation), Array(3).fill(`a>c ${CallKind.Operation}`))
   const read = ask(cache, getOf('k'))
   clock.advance(10)
   assert.is(read.told?.entry?.value, '123')
@@ -268,7 +271,7 @@ test('a request for a slot that is being transferred is sent alone, and waits at
   const [early, other] = [ask(cache, setOf('k', 'v')), ask(cache, setOf('other', 'v'))]
   clock.advance(200)
   assert.equal(states([early, other]), ['pending', 'done'])
-  assert.equal(network.log, [`a>b ${KIND_BATCH}`, `a>b ${KIND_OPERATION}`])
+  assert.equal(network.log, [`a>b ${CallKind.Batch}`, `a>b ${CallKind.Operation}`])
   assert.equal(a.adopted, [])
   b.routes.set(SLOT, 'here')
   b.importing.delete(SLOT)
@@ -283,7 +286,7 @@ test('a request for a slot with a doubtful primary is sent alone, and waits ther
   const [doubted, other] = [ask(cache, setOf('k', 'v')), ask(cache, setOf('other', 'v'))]
   clock.advance(10)
   assert.equal(states([doubted, other]), ['pending', 'done'])
-  assert.equal(network.log, [`a>b ${KIND_BATCH}`, `a>b ${KIND_OPERATION}`])
+  assert.equal(network.log, [`a>b ${CallKind.Batch}`, `a>b ${CallKind.Operation}`])
   b.routes.set(SLOT, 'here')
   served.routesChanged()
   clock.advance(10)
@@ -308,15 +311,15 @@ test('after a lost response, only requests that may be executed twice are repeat
     assert.equal(states(asked), ['pending', 'OUTCOME_UNKNOWN', 'pending', 'OUTCOME_UNKNOWN', 'OUTCOME_UNKNOWN'])
     clock.advance(100)
     assert.equal(states(asked), ['done', 'OUTCOME_UNKNOWN', 'done', 'OUTCOME_UNKNOWN', 'OUTCOME_UNKNOWN'])
-    assert.is(callsOf(network, KIND_OPERATION).length, 2)
+    assert.is(callsOf(network, CallKind.Operation).length, 2)
     assert.is(b.written.filter(({ key }) => key === 'n').length, failure === 'lost' ? 0 : 1)
   }
 })
 
 test('a write that may have been executed never fails as not executed', () => {
   const { cache, clock, network } = three()
-  network.failing.set(`b ${KIND_BATCH}`, 'answer lost')
-  network.failing.set(`b ${KIND_OPERATION}`, 'unreachable')
+  network.failing.set(`b ${CallKind.Batch}`, 'answer lost')
+  network.failing.set(`b ${CallKind.Operation}`, 'unreachable')
   const asked = [ask(cache, setOf('k', 'v')), ask(cache, getOf('k'))]
   clock.advance(TIMEOUT_MS + 100)
   assert.equal(states(asked), ['OUTCOME_UNKNOWN', 'TRY_AGAIN'])
@@ -341,7 +344,7 @@ test('large operations, and writes that wait for replicas, travel alone', () => 
   ask(cache, setOf('large', 'v'.repeat(20 * KIB)))
   ask(cache, setOf('k', 'v', { ack: ACK_REPLICA }))
   clock.advance(10)
-  assert.equal(network.log, [`a>b ${KIND_OPERATION}`, `a>b ${KIND_OPERATION}`])
+  assert.equal(network.log, [`a>b ${CallKind.Operation}`, `a>b ${CallKind.Operation}`])
 })
 
 test('the size of a response is limited: requests after a large result are retried alone, and not executed twice', () => {
@@ -350,8 +353,8 @@ test('the size of a response is limited: requests after a large result are retri
   for (const key of keys) b.put(key, key.padEnd(40 * KIB, '..'))
   b.put('n', '0')
   let longest = 0
-  const handler = b.handlers.get(KIND_BATCH)
-  b.handle(KIND_BATCH, (from, body, respond) =>
+  const handler = b.handlers.get(CallKind.Batch)
+  b.handle(CallKind.Batch, (from, body, respond) =>
     handler?.(from, body, (answer) => {
       longest = Math.max(longest, answer.length)
       respond?.(answer)
@@ -363,15 +366,15 @@ test('the size of a response is limited: requests after a large result are retri
   assert.ok(asked.every(({ told }, i) => told?.entry?.value.startsWith(keys[i] as string)))
   assert.is(counted.told?.entry?.value, '1')
   assert.ok(longest < 600 * KIB, `${longest} bytes`)
-  assert.is(callsOf(network, KIND_BATCH).length, 1)
-  assert.ok(callsOf(network, KIND_OPERATION).length > 20)
+  assert.is(callsOf(network, CallKind.Batch).length, 1)
+  assert.ok(callsOf(network, CallKind.Operation).length > 20)
 })
 
 test('a full batch is sent immediately, and requests keep their order', () => {
   const { cache, clock, network } = three()
   const asked = Array.from({ length: 5000 }, () => ask(cache, operationOf(OPERATION_INCREMENT, 'n', '1')))
   clock.advance(10)
-  assert.is(callsOf(network, KIND_BATCH).length, 3)
+  assert.is(callsOf(network, CallKind.Batch).length, 3)
   assert.ok(asked.every(({ told }, i) => told?.entry?.value === String(i + 1)))
 })
 
@@ -381,8 +384,8 @@ function intercepted({ b, cache, clock }: Three): {
   readonly body: Buffer
 } {
   let body = Buffer.alloc(0)
-  const handler = b.handlers.get(KIND_BATCH)
-  b.handle(KIND_BATCH, (_from, sent) => {
+  const handler = b.handlers.get(CallKind.Batch)
+  b.handle(CallKind.Batch, (_from, sent) => {
     body = Buffer.from(sent)
   })
   ask(cache, setOf('k', 'v'))
@@ -430,7 +433,7 @@ test('a truncated batch is executed up to the end of its data', () => {
 test('results after a malformed one count as lost', () => {
   const { a, b, cache, clock } = three()
   a.call = (_name, _kind, body, _timeoutMs, done) => {
-    b.handlers.get(KIND_BATCH)?.({ name: 'a' }, Buffer.from(body), (answer) => {
+    b.handlers.get(CallKind.Batch)?.({ name: 'a' }, Buffer.from(body), (answer) => {
       const cut = Buffer.from(answer.subarray(0, answer.length - 1))
       clock.after(1, () => {
         assert.throws(

@@ -25,14 +25,13 @@ import {
   decodeRequest,
   encodeError,
   encodeRequest,
-  KIND_OPERATION,
-  KIND_TRANSACTION,
   readError,
   readOutcome,
   writeOutcome,
 } from '../../../src/cache/remote/operation-messages.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../../src/lib/bytes.ts'
 import { decode, encode } from '../../../src/lib/layout.ts'
+import { CallKind } from '../../../src/model/call-kind.ts'
 import { Entry, VALUE_JSON, VALUE_STRING } from '../../../src/model/entry.ts'
 import { CacheError, ERRORS, type ErrorCode } from '../../../src/model/errors.ts'
 import { fill, type Held, read } from '../../store/held.ts'
@@ -201,10 +200,13 @@ const waits = fc.record({ waitedMs: fc.nat(), sentMs: fc.nat() }, { noNullProtot
 test('an operation is decoded as it was encoded', () => {
   fc.assert(
     fc.property(operations, u16, fc.nat(), waits, (operation, slot, timeoutMs, waited) => {
-      const asked = decodeRequest(KIND_OPERATION, encodeRequest(KIND_OPERATION, [operation], slot, timeoutMs, waited))
+      const asked = decodeRequest(
+        CallKind.Operation,
+        encodeRequest(CallKind.Operation, [operation], slot, timeoutMs, waited),
+      )
       assert.equal(
         { ...asked, operations: asked.operations.map(meaning) },
-        { kind: KIND_OPERATION, slot, timeoutMs, ...waited, operations: [meaning(operation)] },
+        { kind: CallKind.Operation, slot, timeoutMs, ...waited, operations: [meaning(operation)] },
       )
     }),
   )
@@ -213,10 +215,13 @@ test('an operation is decoded as it was encoded', () => {
 test('a transaction is decoded as it was encoded, in the same order', () => {
   fc.assert(
     fc.property(fc.array(operations, { maxLength: 8 }), u16, fc.nat(), waits, (list, slot, timeoutMs, waited) => {
-      const asked = decodeRequest(KIND_TRANSACTION, encodeRequest(KIND_TRANSACTION, list, slot, timeoutMs, waited))
+      const asked = decodeRequest(
+        CallKind.Transaction,
+        encodeRequest(CallKind.Transaction, list, slot, timeoutMs, waited),
+      )
       assert.equal(
         { ...asked, operations: asked.operations.map(meaning) },
-        { kind: KIND_TRANSACTION, slot, timeoutMs, ...waited, operations: list.map(meaning) },
+        { kind: CallKind.Transaction, slot, timeoutMs, ...waited, operations: list.map(meaning) },
       )
     }),
   )
@@ -228,8 +233,11 @@ test('a passed time limit becomes 0, and fractions are rounded down', () => {
     [0, 0],
     [4.9, 4],
   ] as const) {
-    assert.is(decodeRequest(KIND_OPERATION, encodeRequest(KIND_OPERATION, [new Operation()], 0, given)).timeoutMs, read)
-    assert.is(decodeRequest(KIND_TRANSACTION, encodeRequest(KIND_TRANSACTION, [], 0, given)).timeoutMs, read)
+    assert.is(
+      decodeRequest(CallKind.Operation, encodeRequest(CallKind.Operation, [new Operation()], 0, given)).timeoutMs,
+      read,
+    )
+    assert.is(decodeRequest(CallKind.Transaction, encodeRequest(CallKind.Transaction, [], 0, given)).timeoutMs, read)
   }
 })
 
@@ -260,17 +268,17 @@ test('an invalid expiry or expiry mode is malformed', () => {
   for (const expiryMs of [Number.NaN, Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY, 2 ** 47 + 1, -(2 ** 48)]) {
     const operation = new Operation().reset(OPERATION_SET).setKey(Buffer.from('k')).setExpiry(EXPIRY_AT, expiryMs)
     assert.throws(
-      () => decodeRequest(KIND_OPERATION, encodeRequest(KIND_OPERATION, [operation], 1, 5)),
+      () => decodeRequest(CallKind.Operation, encodeRequest(CallKind.Operation, [operation], 1, 5)),
       malformed,
       `${expiryMs}`,
     )
   }
   const operation = new Operation().reset(OPERATION_SET).setKey(Buffer.from('k')).setExpiry(EXPIRY_AT, 5)
-  const body = encodeRequest(KIND_OPERATION, [operation], 1, 5)
+  const body = encodeRequest(CallKind.Operation, [operation], 1, 5)
   const at = body.indexOf(EXPIRY_AT, 11)
   for (const mode of [EXPIRY_NONE, 4, 255]) {
     body[at] = mode
-    assert.throws(() => decodeRequest(KIND_OPERATION, body), malformed, `mode ${mode}`)
+    assert.throws(() => decodeRequest(CallKind.Operation, body), malformed, `mode ${mode}`)
   }
 })
 
@@ -279,7 +287,7 @@ test('an offset above 32 bits is decoded as one that is out of range', () => {
     const operation = new Operation().reset(OPERATION_SET).setKey(Buffer.from('k'))
     operation.offset = offset
     assert.is(
-      decodeRequest(KIND_OPERATION, encodeRequest(KIND_OPERATION, [operation], 1, 5)).operations[0]?.offset,
+      decodeRequest(CallKind.Operation, encodeRequest(CallKind.Operation, [operation], 1, 5)).operations[0]?.offset,
       2 ** 32 - 1,
     )
   }
@@ -357,8 +365,11 @@ test('a message that is truncated at any byte is malformed', () => {
   const page = { entries: [fill(new Entry(), held('a', 'one'))], scannedTo: Buffer.from('b') }
   const cursorScan = (body: Buffer): unknown => decode(CURSOR_SCAN.request, body)
   const cases: readonly (readonly [Buffer, (body: Buffer) => unknown])[] = [
-    [encodeRequest(KIND_OPERATION, [operation], 9, 5000), (body) => decodeRequest(KIND_OPERATION, body)],
-    [encodeRequest(KIND_TRANSACTION, [operation, operation], 9, 5000), (body) => decodeRequest(KIND_TRANSACTION, body)],
+    [encodeRequest(CallKind.Operation, [operation], 9, 5000), (body) => decodeRequest(CallKind.Operation, body)],
+    [
+      encodeRequest(CallKind.Transaction, [operation, operation], 9, 5000),
+      (body) => decodeRequest(CallKind.Transaction, body),
+    ],
     [told.toBuffer(), (body) => readOutcome(new ByteReader(body))],
     [encode(CURSOR_SCAN.request, { primaryVersion: 1, query: { cursor: 2, count: 3, database: 0 } }), cursorScan],
     [encode(SCAN.request, { primaryVersion: 1, query: scan }), (body) => decode(SCAN.request, body)],
@@ -380,13 +391,13 @@ test('a page with a count of four billion entries ends with its data', () => {
 
 test('a length never exceeds the received data', () => {
   const operation = new Operation().reset(OPERATION_SET).setKey(Buffer.from('key')).setValue(Buffer.from('value'))
-  const single = encodeRequest(KIND_OPERATION, [operation], 9, 5000)
-  const many = encodeRequest(KIND_TRANSACTION, [operation], 9, 5000)
+  const single = encodeRequest(CallKind.Operation, [operation], 9, 5000)
+  const many = encodeRequest(CallKind.Transaction, [operation], 9, 5000)
   const outcome = new ByteWriter()
   writeOutcome(outcome, { ...new NoOutcome(), entry: fill(new Entry(), held('a', 'one')) })
   const cases: readonly (readonly [Buffer, (body: Buffer) => unknown])[] = [
-    [single, (body) => decodeRequest(KIND_OPERATION, body)],
-    [many, (body) => decodeRequest(KIND_TRANSACTION, body)],
+    [single, (body) => decodeRequest(CallKind.Operation, body)],
+    [many, (body) => decodeRequest(CallKind.Transaction, body)],
     [outcome.toBuffer(), (body) => readOutcome(new ByteReader(body))],
   ]
   for (const [whole, parse] of cases) {

@@ -29,13 +29,12 @@ import {
   ANSWER_DONE,
   ANSWER_ERROR,
   encodeRequest,
-  KIND_OPERATION,
-  KIND_TRANSACTION,
   readError,
   writeOutcome,
 } from '../../../src/cache/remote/operation-messages.ts'
 import { transactionRequest } from '../../../src/cache/remote/remote-request.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../../src/lib/bytes.ts'
+import { CallKind } from '../../../src/model/call-kind.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { type Change, getOf, operationOf, setOf } from '../../support/operations.ts'
 import type { FakeNetwork } from '../fakes.ts'
@@ -88,7 +87,7 @@ for (const [what, code, value, change] of REPEATED) {
     network.failing.clear()
     clock.advance(100)
     assert.is(asked.times, 1)
-    assert.ok(callsOf(network, KIND_OPERATION) >= 2)
+    assert.ok(callsOf(network, CallKind.Operation) >= 2)
     assert.ok(/^(hit|existed|new)/.test(asked.outcome), asked.outcome)
   })
 }
@@ -105,7 +104,7 @@ for (const [what, code, value, change] of NOT_REPEATED) {
       network.failing.clear()
       clock.advance(TIMEOUT_MS * 2)
       assert.is(asked.times, 1)
-      assert.is(callsOf(network, KIND_OPERATION), 1)
+      assert.is(callsOf(network, CallKind.Operation), 1)
     }
   })
 
@@ -180,7 +179,7 @@ test('an operation that is too large for a message fails immediately, with the m
     network.failing.set('b', failure)
     const asked = a.run(code, 'k', '1')
     clock.advance(TIMEOUT_MS * 2)
-    assert.equal([asked.times, callsOf(network, KIND_OPERATION)], [1, 1])
+    assert.equal([asked.times, callsOf(network, CallKind.Operation)], [1, 1])
     return asked.outcome
   }
   assert.is(told('too large', OPERATION_SET), 'MESSAGE_TOO_LARGE')
@@ -191,32 +190,36 @@ test('an operation that is too large for a message fails immediately, with the m
 test('a request with the wrong slot for its keys is rejected without being executed', () => {
   const wrong = (SLOT + 1) % 16_384
   const requests: readonly (readonly [what: string, kind: number, body: Buffer])[] = [
-    ['an operation', KIND_OPERATION, encodeRequest(KIND_OPERATION, [setOf('k', 'v')], wrong, 1000)],
+    ['an operation', CallKind.Operation, encodeRequest(CallKind.Operation, [setOf('k', 'v')], wrong, 1000)],
     [
       'a second key',
-      KIND_OPERATION,
+      CallKind.Operation,
       encodeRequest(
-        KIND_OPERATION,
+        CallKind.Operation,
         [operationOf(OPERATION_RENAME, 'there', 'other')],
         slotOf(Buffer.from('there')),
         1000,
       ),
     ],
-    ['a slot that there is not', KIND_OPERATION, encodeRequest(KIND_OPERATION, [setOf('k', 'v')], 0xffff, 1000)],
+    [
+      'a slot that there is not',
+      CallKind.Operation,
+      encodeRequest(CallKind.Operation, [setOf('k', 'v')], 0xffff, 1000),
+    ],
     [
       'one of a transaction',
-      KIND_TRANSACTION,
-      encodeRequest(KIND_TRANSACTION, [setOf('k', 'v'), setOf('other', 'v')], SLOT, 1000),
+      CallKind.Transaction,
+      encodeRequest(CallKind.Transaction, [setOf('k', 'v'), setOf('other', 'v')], SLOT, 1000),
     ],
     [
       'a second key in a transaction',
-      KIND_TRANSACTION,
-      encodeRequest(KIND_TRANSACTION, [operationOf(OPERATION_COPY, 'k', 'other')], SLOT, 1000),
+      CallKind.Transaction,
+      encodeRequest(CallKind.Transaction, [operationOf(OPERATION_COPY, 'k', 'other')], SLOT, 1000),
     ],
     [
       'a get in a transaction',
-      KIND_TRANSACTION,
-      encodeRequest(KIND_TRANSACTION, [setOf('k', 'v'), getOf('other')], SLOT, 1000),
+      CallKind.Transaction,
+      encodeRequest(CallKind.Transaction, [setOf('k', 'v'), getOf('other')], SLOT, 1000),
     ],
   ]
   for (const [what, kind, body] of requests) {
@@ -268,7 +271,7 @@ test('a transaction is executed at the primary, and its results are in order', (
     ),
     ['nothing', '42', 'NOT_AN_INTEGER', 'written', 'v', 'nothing'],
   )
-  assert.equal(network.log, [`a>b ${KIND_TRANSACTION}`])
+  assert.equal(network.log, [`a>b ${CallKind.Transaction}`])
   assert.equal(
     b.written.map(({ key }) => key),
     ['k', '{k}2'],
@@ -304,7 +307,7 @@ test('a transaction follows a new primary, waits while there is none, and fails 
   const refused = a.transact([setOf('k', 'v'), getOf('k')])
   clock.advance(100)
   assert.is(refused.state, 'done')
-  assert.equal(network.log, [`a>b ${KIND_TRANSACTION}`, `a>c ${KIND_TRANSACTION}`])
+  assert.equal(network.log, [`a>b ${CallKind.Transaction}`, `a>c ${CallKind.Transaction}`])
   assert.is(b.store.stats().entries, 0)
   assert.is(c.store.stats().entries, 1)
 
@@ -382,7 +385,7 @@ for (const [what, list] of [
     assert.equal([asked.state, asked.times, asked.told.size], ['OUTCOME_UNKNOWN', 1, 0])
     network.failing.clear()
     clock.advance(TIMEOUT_MS * 2)
-    assert.equal([asked.times, callsOf(network, KIND_TRANSACTION)], [1, 1])
+    assert.equal([asked.times, callsOf(network, CallKind.Transaction)], [1, 1])
   })
 }
 

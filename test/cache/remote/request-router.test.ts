@@ -5,8 +5,9 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { EXPIRY_IN, OPERATION_DELETE, OPERATION_SET } from '../../../src/cache/operation.ts'
-import { ANSWER_REFUSED, encodeRequest, KIND_OPERATION } from '../../../src/cache/remote/operation-messages.ts'
+import { ANSWER_REFUSED, encodeRequest } from '../../../src/cache/remote/operation-messages.ts'
 import { ByteReader } from '../../../src/lib/bytes.ts'
+import { CallKind } from '../../../src/model/call-kind.ts'
 import { Entry, VALUE_JSON } from '../../../src/model/entry.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { decodeTerm } from '../../../src/placement/index.ts'
@@ -40,7 +41,7 @@ test('an operation for another primary is executed there', () => {
   assert.equal([removed.outcome, gone.outcome], ['existed', 'new'])
   assert.is(a.store.stats().entries, 0)
   assert.is(b.store.stats().tombstones, 1)
-  assert.ok(network.log.every((line) => line === `a>b ${KIND_OPERATION}`))
+  assert.ok(network.log.every((line) => line === `a>b ${CallKind.Operation}`))
   assert.is(a.counters.forwardedTotal, 6)
 })
 
@@ -79,7 +80,7 @@ test('after a rejection with a higher term, the operation is sent to the new pri
   clock.advance(100)
   assert.equal(set, { outcome: 'new', times: 1 })
   assert.equal(a.adopted, [{ term: term('c', 50), slots: [SLOT] }])
-  assert.equal(network.log, [`a>b ${KIND_OPERATION}`, `a>c ${KIND_OPERATION}`])
+  assert.equal(network.log, [`a>b ${CallKind.Operation}`, `a>c ${CallKind.Operation}`])
   assert.is(b.counters.refusedTotal, 1)
   assert.is(b.store.stats().entries, 0)
   assert.is(c.store.stats().entries, 1)
@@ -97,8 +98,8 @@ test('a rejection has the known term, or none', () => {
   const { a, b, clock } = trio()
   const answers: Buffer[] = []
   const ask = (key: string): void => {
-    const body = encodeRequest(KIND_OPERATION, [getOf(key)], slotOf(Buffer.from(key)), 1000)
-    a.call('b', KIND_OPERATION, body, 1000, (_failure, answer) => answers.push(answer as Buffer))
+    const body = encodeRequest(CallKind.Operation, [getOf(key)], slotOf(Buffer.from(key)), 1000)
+    a.call('b', CallKind.Operation, body, 1000, (_failure, answer) => answers.push(answer as Buffer))
     clock.advance(10)
   }
   b.otherwise = 'c'
@@ -119,7 +120,7 @@ test('an operation at the new owner waits for the transfer record, and is reject
   const [served, refused] = [a.set('k', '1'), a.set('k', '2')]
   clock.advance(200)
   assert.equal([served.outcome, refused.outcome], ['pending', 'pending'])
-  assert.equal(network.log, [`a>b ${KIND_OPERATION}`, `a>b ${KIND_OPERATION}`], 'the request is not sent again')
+  assert.equal(network.log, [`a>b ${CallKind.Operation}`, `a>b ${CallKind.Operation}`], 'the request is not sent again')
   assert.is(b.counters.refusedTotal, 0)
   b.importing.delete(SLOT)
   clock.advance(50)
@@ -162,7 +163,7 @@ test('an operation for a slot without a primary waits, and continues when routes
   network.log.length = 0
   a.routes.set(SLOT, 'b')
   a.router.retryQueued()
-  assert.equal(network.log, [`a>b ${KIND_OPERATION}`], 'at once')
+  assert.equal(network.log, [`a>b ${CallKind.Operation}`], 'at once')
   clock.advance(10)
   assert.equal(set, { outcome: 'new', times: 1 })
   assert.is(a.counters.queued, 0)

@@ -5,8 +5,8 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ACK_REPLICA, OPERATION_APPEND, type Operation, operationRow } from '../../../src/cache/operation.ts'
-import { KIND_BATCH } from '../../../src/cache/remote/batch-messages.ts'
 import { randomBelow, SeededRandom } from '../../../src/lib/random.ts'
+import { CallKind } from '../../../src/model/call-kind.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { type Asked, type Change, getOf, operationOf, setOf } from '../../support/operations.ts'
 import { OrderedCaller } from '../../support/ordered-caller.ts'
@@ -47,7 +47,7 @@ test('400 operations for one remote slot travel in one call', () => {
   caller.ask(all.cache('a'), 400)
   all.clock.advance(3)
   assert.ok(caller.done && caller.asked.every(({ state }) => state === 'done'))
-  assert.equal(all.network.log, [`a>b ${KIND_BATCH}`])
+  assert.equal(all.network.log, [`a>b ${CallKind.Batch}`])
 })
 
 test('writes to one slot that wait for replicas do not wait for each other at the primary', () => {

@@ -9,10 +9,7 @@ import { SlotSet } from '../../../src/model/slot-set.ts'
 import { ZERO_STAMP } from '../../../src/model/version.ts'
 import type { Term } from '../../../src/placement/index.ts'
 import {
-  COPY_IN_SYNC,
-  COPY_NONE,
-  COPY_PARTIAL,
-  COPY_PRIMARY,
+  CopyState,
   decodeSlotSet,
   decodeSlotStatus,
   decodeTable,
@@ -47,7 +44,7 @@ const terms: fc.Arbitrary<Term> = fc.record(
 const statuses: fc.Arbitrary<SlotStatus> = fc.record(
   {
     term: fc.option(terms),
-    copy: fc.constantFrom(COPY_NONE, COPY_PARTIAL, COPY_IN_SYNC, COPY_PRIMARY),
+    copy: fc.constantFrom(CopyState.None, CopyState.Partial, CopyState.InSync, CopyState.Primary),
     position: fc.record(
       { ms: fc.integer({ min: 0, max: 2 ** 47 }), counter: fc.integer({ min: 0, max: 0xffff }) },
       { noNullPrototype: true },
@@ -142,13 +139,13 @@ test('slot statuses survive a round trip, however they are grouped', () => {
 test('statuses that differ in only one field are not grouped', () => {
   const base: SlotStatus = {
     term: term('a', 5),
-    copy: COPY_IN_SYNC,
+    copy: CopyState.InSync,
     position: { ms: 9, counter: 1 },
     watermark: ZERO_STAMP,
   }
   const few: readonly SlotStatus[] = [
     base,
-    { ...base, copy: COPY_PARTIAL },
+    { ...base, copy: CopyState.Partial },
     { ...base, position: { ms: 9, counter: 2 } },
     { ...base, position: { ms: 10, counter: 1 } },
     { ...base, watermark: { ms: 1, counter: 0 } },
@@ -168,7 +165,7 @@ test('statuses that differ in only one field are not grouped', () => {
 test('slots with equal statuses form one group', () => {
   const status: SlotStatus = {
     term: term('a', 5),
-    copy: COPY_IN_SYNC,
+    copy: CopyState.InSync,
     position: { ms: 9, counter: 1 },
     watermark: ZERO_STAMP,
   }
@@ -188,14 +185,19 @@ test('bytes that a later version appends are ignored', () => {
   }
   assert.is(decodeTable(Buffer.concat([encodeTable(table), more])).primaries.size, 1)
   assert.is(decodeSlotSet(Buffer.concat([encodeSlotSet(SlotSet.of([4, 5])), more])).size, 2)
-  const status: SlotStatus = { term: null, copy: COPY_NONE, position: { ms: 0, counter: 0 }, watermark: ZERO_STAMP }
+  const status: SlotStatus = {
+    term: null,
+    copy: CopyState.None,
+    position: { ms: 0, counter: 0 },
+    watermark: ZERO_STAMP,
+  }
   assert.is(decodeSlotStatus(Buffer.concat([encodeSlotStatus(SlotSet.of([4]), () => status), more])).size, 1)
 })
 
 test('a message that is truncated at any byte is malformed', () => {
   const status: SlotStatus = {
     term: term('a', 5),
-    copy: COPY_IN_SYNC,
+    copy: CopyState.InSync,
     position: { ms: 9, counter: 1 },
     watermark: ZERO_STAMP,
   }

@@ -5,20 +5,13 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ByteWriter } from '../../../src/lib/bytes.ts'
+import { CallKind } from '../../../src/model/call-kind.ts'
 import type { Entry } from '../../../src/model/entry.ts'
 import { encodeEntry } from '../../../src/model/entry-codec.ts'
 import { SLOT_COUNT } from '../../../src/model/slot.ts'
 import { ZERO_STAMP } from '../../../src/model/version.ts'
 import { ClusterView, sameTerm, type Term } from '../../../src/placement/index.ts'
-import {
-  COPY_NONE,
-  COPY_PARTIAL,
-  decodeSlotSet,
-  encodeSlotStatus,
-  KIND_FETCH_KEY,
-  KIND_FETCH_SLOTS,
-  KIND_SLOT_STATUS,
-} from '../../../src/replication/core/messages.ts'
+import { CopyState, decodeSlotSet, encodeSlotStatus } from '../../../src/replication/core/messages.ts'
 import { CANDIDATE, NONE, PRIMARY, SlotTable } from '../../../src/replication/core/slot-table.ts'
 import { Failover } from '../../../src/replication/ownership/failover.ts'
 import { Replicas } from '../../../src/replication/replicas/replicas.ts'
@@ -60,17 +53,17 @@ class Scene {
   constructor(thirdTerm: Term | null = null) {
     const network = new FakeNetwork(this.clock)
     const third = network.join(peer('third'))
-    third.handle(KIND_SLOT_STATUS, (_from, body, respond) => {
+    third.handle(CallKind.SlotStatus, (_from, body, respond) => {
       respond?.(
         encodeSlotStatus(decodeSlotSet(body), (slot) => ({
           term: thirdTerm ?? this.table.term(SLOT),
-          copy: slot === SLOT ? COPY_PARTIAL : COPY_NONE,
+          copy: slot === SLOT ? CopyState.Partial : CopyState.None,
           position: later(),
           watermark: ZERO_STAMP,
         })),
       )
     })
-    third.handle(KIND_FETCH_SLOTS, (_from, _body, respond) => {
+    third.handle(CallKind.FetchSlots, (_from, _body, respond) => {
       this.onFetched = () => respond?.(Buffer.from([1]))
     })
     const calls = network.join(peer('me'))
@@ -83,7 +76,7 @@ class Scene {
       members: { ...ALL_LIVE, isGone: (name) => name === 'owner' && this.ownerIsGone },
     })
     const replicas = new Replicas(context)
-    third.handle(KIND_FETCH_KEY, (_from, _body, respond) => {
+    third.handle(CallKind.FetchKey, (_from, _body, respond) => {
       const writer = new ByteWriter(64).u8(1)
       encodeEntry(writer, entry('k', 'beyond', 9))
       respond?.(writer.toBuffer())

@@ -6,17 +6,12 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ByteReader, ByteWriter } from '../../../src/lib/bytes.ts'
+import { CallKind } from '../../../src/model/call-kind.ts'
 import { HybridClock } from '../../../src/model/hybrid-clock.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { SlotSet } from '../../../src/model/slot-set.ts'
 import { ClusterView, compareTerms, type Term } from '../../../src/placement/index.ts'
-import {
-  decodeSlotSet,
-  encodeSlotSet,
-  KIND_RESEND_ENTRY,
-  KIND_TRANSFER_OFFER,
-  KIND_TRANSFER_STATUS,
-} from '../../../src/replication/core/messages.ts'
+import { decodeSlotSet, encodeSlotSet } from '../../../src/replication/core/messages.ts'
 import { MIGRATING, NONE, PRIMARY, SlotTable } from '../../../src/replication/core/slot-table.ts'
 import { OwnershipTransfer } from '../../../src/replication/ownership/transfer.ts'
 import { Replicas } from '../../../src/replication/replicas/replicas.ts'
@@ -239,7 +234,7 @@ class Scene {
     this.leave()
     this.clock.runUntilTrue(
       () => {
-        if (this.network.log.some((line) => line === `a>b ${KIND_TRANSFER_OFFER}`)) this.out.hold()
+        if (this.network.log.some((line) => line === `a>b ${CallKind.TransferOffer}`)) this.out.hold()
         return slots.every((slot) => this.a.table.role(slot) === MIGRATING)
       },
       500,
@@ -262,7 +257,7 @@ class Scene {
 function offer(scene: Scene, slots: SlotSet, from: 'a' | 'b' = 'a'): { number: number; accepted: number[] } {
   let answer: { number: number; accepted: number[] } | null = null
   const [caller, callee] = from === 'a' ? [scene.a, 'b'] : [scene.b, 'a']
-  caller.calls.call(callee, KIND_TRANSFER_OFFER, encodeSlotSet(slots), 1000, (failure, body) => {
+  caller.calls.call(callee, CallKind.TransferOffer, encodeSlotSet(slots), 1000, (failure, body) => {
     assert.is(failure, null)
     const reader = new ByteReader(body as Buffer)
     answer = { number: reader.u32(), accepted: [...SlotSet.decode(reader)] }
@@ -273,7 +268,7 @@ function offer(scene: Scene, slots: SlotSet, from: 'a' | 'b' = 'a'): { number: n
 
 function confirm(scene: Scene, number: number): number[] {
   let taken: number[] | null = null
-  scene.a.calls.call('b', KIND_TRANSFER_STATUS, new ByteWriter(4).u32(number).toBuffer(), 1000, (_failure, body) => {
+  scene.a.calls.call('b', CallKind.TransferStatus, new ByteWriter(4).u32(number).toBuffer(), 1000, (_failure, body) => {
     taken = [...decodeSlotSet(body as Buffer)]
   })
   scene.clock.advance(3)
@@ -353,7 +348,7 @@ test('the slots for one target move as one batch', () => {
   const scene = new Scene().owning([...OF_A, ...OF_B])
   scene.leave()
   scene.clock.advance(500)
-  assert.is(scene.count(KIND_TRANSFER_OFFER), 1)
+  assert.is(scene.count(CallKind.TransferOffer), 1)
   assert.is(new Set(scene.b.announced.map(({ under }) => under.ms * 65_536 + under.counter)).size, 1)
 })
 
@@ -398,7 +393,7 @@ test('the former owner of a slot still sends an entry that the new one has reque
     scene.leave()
     scene.clock.advance(200)
     assert.is(scene.a.table.role(slot), role)
-    scene.b.calls.tell('a', KIND_RESEND_ENTRY, key)
+    scene.b.calls.tell('a', CallKind.ResendEntry, key)
     scene.clock.advance(10)
     assert.ok(scene.b.store.peek(key, 0, key.length, found))
     scene.b.store.drop(key, 0, key.length, found)
@@ -410,7 +405,7 @@ test('the preferred primary gets only its own slots back, after 5 s in sync', ()
   const scene = new Scene().owning([...OF_A, ...OF_B])
   const completeAt = scene.clock.now()
   scene.clock.advance(4900)
-  assert.is(scene.count(KIND_TRANSFER_OFFER), 0)
+  assert.is(scene.count(CallKind.TransferOffer), 0)
   scene.clock.runUntilTrue(() => scene.b.table.isPrimary(OF_B[0] as number), 1000, 'a return')
   assert.ok(scene.clock.now() - completeAt >= 4950)
   scene.clock.advance(3000)
@@ -423,17 +418,17 @@ test('nothing is offered to a member that leaves, or that is not in sync', () =>
   const scene = new Scene().owning(OF_B)
   scene.see(['b'])
   scene.clock.advance(8000)
-  assert.is(scene.count(KIND_TRANSFER_OFFER), 0)
+  assert.is(scene.count(CallKind.TransferOffer), 0)
   scene.a.leaving = true
   scene.see(['a', 'b'])
   scene.clock.advance(2000)
-  assert.is(scene.count(KIND_TRANSFER_OFFER), 0)
+  assert.is(scene.count(CallKind.TransferOffer), 0)
   scene.see(['a'])
   scene.back.hold()
   scene.clock.advance(1100)
-  const before = scene.count(KIND_TRANSFER_OFFER)
+  const before = scene.count(CallKind.TransferOffer)
   scene.clock.advance(2000)
-  assert.is(scene.count(KIND_TRANSFER_OFFER), before, 'its acknowledgements do not arrive')
+  assert.is(scene.count(CallKind.TransferOffer), before, 'its acknowledgements do not arrive')
 })
 
 test('nothing is offered while the stream has a large backlog', () => {
@@ -442,7 +437,7 @@ test('nothing is offered while the stream has a large backlog', () => {
   scene.sender.write((frames) => frames.entry(entry('k', 'v'.repeat(17 * 1024 * 1024), 1)))
   scene.leave()
   scene.clock.advance(500)
-  assert.is(scene.count(KIND_TRANSFER_OFFER), 0)
+  assert.is(scene.count(CallKind.TransferOffer), 0)
   scene.out.release()
   scene.clock.advance(200)
   assert.equal(scene.roles(scene.b, OF_A), [PRIMARY])
@@ -525,9 +520,9 @@ test('a late transfer record is rejected, and the old primary takes the slots ba
   scene.see(['b'])
   scene.clock.advance(800)
   assert.equal(scene.roles(scene.a, OF_A), [MIGRATING], 'not before 2 s')
-  assert.is(scene.count(KIND_TRANSFER_STATUS), 0)
+  assert.is(scene.count(CallKind.TransferStatus), 0)
   scene.clock.advance(300)
-  assert.is(scene.count(KIND_TRANSFER_STATUS), 1)
+  assert.is(scene.count(CallKind.TransferStatus), 1)
   assert.equal(scene.roles(scene.a, OF_A), [PRIMARY])
   const now = scene.a.table.term(OF_A[0] as number)
   assert.is(now?.name, 'a')
@@ -559,7 +554,7 @@ test('no slot is taken back for as long as the target is unreachable', () => {
   scene.clock.advance(20_000)
   assert.equal(scene.roles(scene.a, OF_A), [MIGRATING])
   assert.is(scene.a.transfer.revertedTotal, 0)
-  assert.ok(scene.count(KIND_TRANSFER_STATUS) >= 10, 'the old primary keeps asking')
+  assert.ok(scene.count(CallKind.TransferStatus) >= 10, 'the old primary keeps asking')
   scene.network.cut.delete('a>b')
   scene.a.leaving = false
   scene.see(['b'])
@@ -610,7 +605,7 @@ test('if the target took a part of a batch, only the rest is taken back', () => 
 test('a slot that is lost before the target answers is not transferred', () => {
   const scene = new Scene().owning(OF_A)
   scene.leave()
-  scene.clock.runUntilTrue(() => scene.count(KIND_TRANSFER_OFFER) === 1, 500, 'an offer', 0.25)
+  scene.clock.runUntilTrue(() => scene.count(CallKind.TransferOffer) === 1, 500, 'an offer', 0.25)
   const [deposed, ...rest] = OF_A as [number, ...number[]]
   const rival = term('c', scene.a.hybrid.current().ms + 1_000_000)
   scene.a.table.adopt(deposed, rival)
@@ -624,7 +619,7 @@ test('a slot that is lost before the target answers is not transferred', () => {
 test('nothing is transferred to a target that has restarted since the offer', () => {
   const scene = new Scene().owning(OF_A)
   scene.leave()
-  scene.clock.runUntilTrue(() => scene.count(KIND_TRANSFER_OFFER) === 1, 500, 'an offer', 0.25)
+  scene.clock.runUntilTrue(() => scene.count(CallKind.TransferOffer) === 1, 500, 'an offer', 0.25)
   const present = [
     { name: 'a', generation: 1, leaving: true },
     { name: 'b', generation: 2, leaving: false },
@@ -637,7 +632,7 @@ test('nothing is transferred to a target that has restarted since the offer', ()
 test('nothing is transferred to a target that has begun to leave since the offer', () => {
   const scene = new Scene().owning(OF_A)
   scene.leave()
-  scene.clock.runUntilTrue(() => scene.count(KIND_TRANSFER_OFFER) === 1, 500, 'an offer', 0.25)
+  scene.clock.runUntilTrue(() => scene.count(CallKind.TransferOffer) === 1, 500, 'an offer', 0.25)
   scene.see(['a', 'b'])
   scene.clock.advance(100)
   assert.equal(scene.roles(scene.a, OF_A), [PRIMARY])

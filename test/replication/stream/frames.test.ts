@@ -12,7 +12,7 @@ import {
   decodeAck,
   decodeProgress,
   encodeAck,
-  FRAME_ENTRY,
+  FrameType,
   FrameWriter,
   heartbeat,
   MESSAGE_HEADER_BYTES,
@@ -149,7 +149,7 @@ test('unknown bytes at the end of a frame are ignored', () => {
   const message = frames.finish(1, 1, STAMP, 0)
   const body = message.subarray(MESSAGE_HEADER_BYTES + 5)
   const longer = new ByteWriter()
-    .u8(FRAME_ENTRY)
+    .u8(FrameType.Entry)
     .block(Buffer.concat([body, Buffer.from('appended')]))
     .toBuffer()
   assert.equal(eventsOf(Buffer.concat([message.subarray(0, MESSAGE_HEADER_BYTES), longer])), ['entry k=v @1-0-a'])

@@ -376,7 +376,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'replication/local-replicas.ts',
-        find: 'this.#context.calls.tell(receiver.peer.name, KIND_RESEND_ENTRY, key)',
+        find: 'this.#context.calls.tell(receiver.peer.name, CallKind.ResendEntry, key)',
         replace: '',
       },
     ],

@@ -1,0 +1,83 @@
+/**
+ * Call kinds: the number of every call and notification between members. The number is one byte on
+ * the wire and selects the handler of the receiver. Members of two releases run together during an
+ * update, so a released number is never reused.
+ */
+export const CallKind = {
+  // Replication. Most bodies are in `replication/core/messages.ts`.
+
+  /** Notification: the routing table of the sender. */
+  RoutingTable: 1,
+  /** Returns the routing table of the receiver. */
+  RoutingTableRequest: 2,
+  /** Returns the term, copy and position of the receiver for the given slots. */
+  SlotStatus: 3,
+  /** Offers slots to the receiver. */
+  TransferOffer: 4,
+  /**
+   * Returns the slots that the receiver accepted in a transfer. It will not accept others later.
+   */
+  TransferStatus: 5,
+  /**
+   * The receiver sends its entries of these slots from a stamp on as a snapshot, and responds when
+   * they have arrived.
+   */
+  FetchSlots: 6,
+  /** Returns which copies of the caller may be deleted. */
+  MayDeleteCopy: 7,
+  /** Notification: terms that are higher than those the receiver acts on. */
+  Terms: 8,
+  /** Returns the receiver's entry of one key. */
+  FetchKey: 11,
+  /**
+   * Notification: the sender lacks the previous version of an entry. The receiver writes the whole
+   * entry into the replication stream.
+   */
+  ResendEntry: 12,
+  /** Rules for tags that the receiver may have missed. */
+  TagRules: 13,
+
+  // Requests that are forwarded to the primary of their slot, by `cache/remote/`.
+
+  /** Executes one operation. */
+  Operation: 20,
+  /** Executes a transaction. */
+  Transaction: 22,
+  /** Executes several operations, independently and in order. */
+  Batch: 31,
+  /** Executes an atomic request, such as a script. */
+  Function: 34,
+
+  // Other calls of the cache. `cache/remote/call-table.ts` describes each, with its layouts.
+
+  Scan: 21,
+  CursorScan: 23,
+  Size: 24,
+  RandomKey: 25,
+  Clock: 26,
+  Flush: 27,
+  Publish: 28,
+  Wait: 29,
+  Invalidate: 30,
+  Lock: 32,
+  Unlock: 33,
+  Export: 35,
+  Count: 36,
+  InvalidateTags: 39,
+  MemberStats: 40,
+  Decommission: 41,
+  Departure: 42,
+
+  // Observability. The bodies are JSON.
+
+  /** Returns the figures, events and copies of the receiver. */
+  Monitor: 45,
+  /** Returns the `MemberTop` of the receiver. */
+  Top: 46,
+
+  // Transport.
+
+  /** The receiver forwards the contained call to a third member. */
+  Relay: 60,
+} as const
+export type CallKind = (typeof CallKind)[keyof typeof CallKind]
