@@ -1,10 +1,11 @@
 /**
- * `npm run bench`: measures all results of docs/benchmarks.md. Servers run on one core and their
- * load on the other. Each server is started on a free port and ended afterwards.
+ * `npm run bench`: measures the results of docs/concepts/benchmarks.md and
+ * docs/internals/part-benchmarks.md. Servers run on one core and their load on the other. Each
+ * server is started on a free port and ended afterwards.
  *
  * `--rounds N` sets the number of rounds (5). `--only` selects parts: a comma-separated list of
  * resp, http, memory, store, persistence, wait, placement, cluster and patience. `--quick` runs one
- * short round, to test the benchmarks. Tables go to stdout, messages to stderr. A section of the
+ * short round, to test the benchmarks. Tables go to stdout, messages to stderr. A section of a
  * page is written only by a run that has measured all of it.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -33,7 +34,8 @@ import type { Plan } from './rounds.ts'
 import { goServer, jackdaw, memcached, nginx, redisServer } from './servers.ts'
 import { measureStore } from './store-figures.ts'
 
-const PAGE = new URL('../docs/benchmarks.md', import.meta.url)
+const MAIN_PAGE = 'docs/concepts/benchmarks.md'
+const PARTS_PAGE = 'docs/internals/part-benchmarks.md'
 const DEFAULT_ROUNDS = 5
 const MOST_ROUNDS = 100
 
@@ -93,12 +95,12 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | readonl
 }
 
 /** The benchmarks of each section of the page. */
-const PARTS: Readonly<Record<string, readonly string[]>> = {
-  bench: ['resp', 'http', 'memory', 'store'],
-  'bench wait': ['wait'],
-  'bench persistence': ['persistence'],
-  'bench placement': ['placement'],
-  'bench cluster': ['cluster', 'patience'],
+const PARTS: Readonly<Record<string, { page: string; names: readonly string[] }>> = {
+  bench: { page: MAIN_PAGE, names: ['resp', 'http', 'memory', 'store'] },
+  'bench wait': { page: PARTS_PAGE, names: ['wait'] },
+  'bench persistence': { page: PARTS_PAGE, names: ['persistence'] },
+  'bench placement': { page: PARTS_PAGE, names: ['placement'] },
+  'bench cluster': { page: MAIN_PAGE, names: ['cluster', 'patience'] },
 }
 
 const { values: options } = parseArgs({
@@ -135,14 +137,15 @@ async function run(): Promise<void> {
       console.error(`${name}: ${(error as Error).message}`)
     }
   }
-  for (const [part, names] of Object.entries(PARTS)) {
+  for (const [part, { page, names }] of Object.entries(PARTS)) {
     if (!names.some((name) => chosen.includes(name))) continue
     const texts = names.flatMap((name) => sections.get(name) ?? [])
     if (options.quick || texts.length < names.length)
-      console.error(`docs/benchmarks.md, ${part}: unchanged, because not all of it was measured in full`)
+      console.error(`${page}, ${part}: unchanged, because not all of it was measured in full`)
     else {
-      writeFileSync(PAGE, withReport(readFileSync(PAGE, 'utf8'), part, [circumstances(part), ...texts].join('\n\n')))
-      console.error(`docs/benchmarks.md, ${part}: written`)
+      const file = new URL(`../${page}`, import.meta.url)
+      writeFileSync(file, withReport(readFileSync(file, 'utf8'), part, [circumstances(part), ...texts].join('\n\n')))
+      console.error(`${page}, ${part}: written`)
     }
   }
 }

@@ -4,18 +4,12 @@
  * `examples/`. Each is between `<!-- table: name -->` and `<!-- end -->`. `--check` writes nothing,
  * and fails if a table is outdated.
  */
-import { readFileSync, writeFileSync } from 'node:fs'
+import { globSync, readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { tables } from './tables/index.ts'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
-const FILES = [
-  'docs/operations.md',
-  'docs/protocol.md',
-  'docs/use-it-from.md',
-  'docs/caching-patterns.md',
-  'charts/jackdaw/README.md',
-] as const
+const FILES = globSync(['docs/**/*.md', 'charts/*/README.md'], { cwd: root })
 const TABLE = /(<!-- table: ([a-z-]+) -->\n)[\s\S]*?(<!-- end -->)/g
 
 const check = process.argv[2] === '--check'

@@ -1,7 +1,7 @@
 # The alerts of templates/prometheusrule.yaml. The template replaces `<selector>` by the labels of
 # this release's pods, `<wanted>` by the expected number of pods, and `<memoryLimitBytes>` by the
-# memory limit of a pod. Each alert has a page in docs/runbooks: `JackdawMemberMissing` has
-# member-missing.md. `npm run tables` writes the list of alerts in docs/operations.md.
+# memory limit of a pod. Each alert has a page in docs/operating/runbooks: `JackdawMemberMissing`
+# has member-missing.md. `npm run tables` writes the list of alerts in docs/operating/alerts.md.
 - alert: JackdawAbsent
   expr: absent(jackdaw_build_info{<selector>})
   for: 5m

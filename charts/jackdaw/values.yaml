@@ -39,8 +39,8 @@ options: { protectedMode: "off" }
 # but members learn of changes only through gossip.
 discovery: kubernetes
 
-# Data on disk. A StatefulSet cannot get volumes later: docs/operations.md has the steps for an
-# installed release.
+# Data on disk. A StatefulSet cannot get volumes later: docs/guides/data-on-disk.md has the steps
+# for an installed release.
 persistence:
   # -- Gives each pod a volume, so that its entries survive a restart, also if all pods stop at the
   # same time. Without it, they are in memory only. A pod uses an existing claim named `data-POD`.
@@ -296,7 +296,7 @@ podDisruptionBudget:
 autoscaling:
   # -- Create a HorizontalPodAutoscaler, which then replaces `replicaCount`. **Warning:** with
   # `helm template`, `kubectl apply` or Argo CD, first follow "Turn autoscaling on or off" in
-  # docs/operations.md, or all pods but one stop.
+  # docs/guides/scale.md, or all pods but one stop.
   enabled: false
   # -- Minimum number of pods.
   minReplicas: 3
@@ -351,9 +351,9 @@ metrics:
     labels: {}
     # -- Alerts to leave out, such as `[JackdawHitRatioLow]`. Unknown names are rejected.
     disabled: []
-    # -- URL of the folder docs/runbooks, for the links in the alerts. The default is only a path:
-    # set the URL under which you publish the folder.
-    runbookBaseUrl: docs/runbooks
+    # -- URL of the folder docs/operating/runbooks, for the links in the alerts. The default is
+    # only a path: set the URL under which you publish the folder.
+    runbookBaseUrl: docs/operating/runbooks
     # -- URL of the dashboard, such as `https://grafana.example.com/d/jackdaw`, for the links in the
     # alerts. Empty: no link.
     dashboardUrl: ""

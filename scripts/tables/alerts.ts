@@ -11,7 +11,7 @@ export interface Alert {
   /** Duration of the condition, such as `5m`. */
   readonly lasting: string
   readonly summary: string
-  /** File name of the runbook in docs/runbooks. */
+  /** File name of the runbook in docs/operating/runbooks. */
   readonly page: string
 }
 

@@ -131,7 +131,7 @@ const COMMAND_GROUPS: Readonly<Record<CommandRow['group'], string>> = {
 function commands(): string {
   const sections = Object.entries(COMMAND_GROUPS).map(([group, title]) => {
     const rows = COMMANDS.filter((row) => row.group === group).flatMap(commandRows)
-    return `\n### ${title}\n\n${table(['command', 'what it does'], rows)}`
+    return `\n## ${title}\n\n${table(['command', 'what it does'], rows)}`
   })
   return `${sections.join('')}\n`
 }

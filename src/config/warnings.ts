@@ -10,7 +10,7 @@ import { clientsLimit, type Environment, URL_OF_SERVICE } from './options.ts'
 
 /**
  * Memory in addition to the entries: about 140 MiB for the runtime, plus buffers.
- * docs/operations.md uses the same number.
+ * docs/operating/sizing.md uses the same number.
  */
 const RUNTIME_BYTES = 200 * 2 ** 20
 /**
@@ -61,7 +61,7 @@ export function configWarnings(options: Options, machine: Machine, env: Environm
   }
   if (!isLoopback(options.host) && isOpen(options)) {
     advice.push(
-      'no password is set and protected mode is off: anybody who reaches the ports for clients can read and change all keys. docs/security.md says how to create users',
+      'no password is set and protected mode is off: anybody who reaches the ports for clients can read and change all keys. docs/guides/users.md says how to create users',
     )
   }
   if (isLoopback(options.advertiseHost) && expectsOtherMachines(options)) {

@@ -12,7 +12,7 @@ const test = suite('alerts and dashboard')
 
 const root = new URL('../../', import.meta.url)
 const text = (path: string): string => readFileSync(new URL(path, root), 'utf8')
-const RUNBOOKS = 'docs/runbooks/'
+const RUNBOOKS = 'docs/operating/runbooks/'
 
 interface Sampled {
   readonly kind: string

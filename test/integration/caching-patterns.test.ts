@@ -1,7 +1,7 @@
 /**
- * Runs all programs of `examples/patterns`, which docs/caching-patterns.md shows. Each prints what
- * the comments at the ends of its lines say. `npm run test:libraries` repeats this with real
- * members and redis-py: `caching-patterns.test.ts URL REDIS_PORT PYTHON`.
+ * Runs all programs of `examples/patterns`, which docs/guides/caching-patterns.md shows. Each
+ * prints what the comments at the ends of its lines say. `npm run test:libraries` repeats this with
+ * real members and redis-py: `caching-patterns.test.ts URL REDIS_PORT PYTHON`.
  */
 import { execFile, spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'

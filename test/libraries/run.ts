@@ -3,7 +3,7 @@
  * member and against three. Each new connection goes to the next member, as with a Kubernetes
  * Service.
  *
- * Most ecosystems have an example, which docs/use-it-from.md shows. It prints what its comments
+ * Most ecosystems have an example, which docs/start/clients.md shows. It prints what its comments
  * say. Some ecosystems also have a test program, for their usual test framework. All run in
  * `~/.cache/jackdaw-libraries`. An ecosystem whose tool is missing is skipped.
  *

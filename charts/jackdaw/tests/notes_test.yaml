@@ -61,7 +61,7 @@ tests:
     set:
       metrics.prometheusRule.enabled: true
     asserts:
-      - matchRegexRaw: { pattern: 'runbookBaseUrl is docs/runbooks, which is not a URL' }
+      - matchRegexRaw: { pattern: 'runbookBaseUrl is docs/operating/runbooks, which is not a URL' }
   - it: lists the permissions to grant with rbac.create=false
     set:
       rbac.create: false

@@ -1,4 +1,4 @@
-/** Pods with volumes, and the procedures of docs/operations.md for volumes and backups. */
+/** Pods with volumes, and the procedures of docs/guides for volumes and backups. */
 import { withRelease } from '../helm.ts'
 import { countMissingKeys, KEY_COUNT, requireKeys, writeKeys } from '../key-set.ts'
 import type { Kube } from '../kube.ts'

@@ -187,7 +187,7 @@ export function planOf(seed: number): Plan {
     // meanwhile.
     const forMs = impatient && fault === 'pause' ? Math.max(lastsMs, 1100) : lastsMs
     const drawn = { kind: fault, atMs, forMs, draw: random.next(), secondDraw: random.next() }
-    // A long partition into three parts is a known limit (docs/architecture.md).
+    // A long partition into three parts is a known limit (docs/concepts/consistency.md).
     if (!exile || nodes > 3 || fault !== 'pair') faults.push(drawn)
   }
   if (exile)

@@ -84,7 +84,7 @@ export interface CommandRow {
   readonly categories?: readonly Category[]
   /** In lower case: the command whose permission this one needs. */
   readonly aliasOf?: string
-  /** One sentence for COMMAND DOCS and docs/protocol.md. */
+  /** One sentence for COMMAND DOCS and docs/reference/redis-commands.md. */
   readonly summary: string
   /**
    * The Redis version that introduced the command. For commands that Redis does not have: the

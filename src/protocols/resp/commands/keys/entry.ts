@@ -1,9 +1,10 @@
 /**
  * GETENTRY, SETJSON and DELIFVERSION, commands of Jackdaw.
  *
- * A value is a string or JSON (see docs/protocol.md). The commands of Redis return the bytes of
- * both kinds and write strings. To copy entries between caches, or to share JSON with HTTP clients,
- * the kind is needed too: GETENTRY returns an entry with its kind, and SETJSON writes JSON.
+ * A value is a string or JSON (see docs/reference/data.md). The commands of Redis return the bytes
+ * of both kinds and write strings. To copy entries between caches, or to share JSON with HTTP
+ * clients, the kind is needed too: GETENTRY returns an entry with its kind, and SETJSON writes
+ * JSON.
  *
  * GETENTRY also returns the version, which is the entity tag of HTTP. `SET ... IFVERSION` and
  * DELIFVERSION write only if the entry still has it.
