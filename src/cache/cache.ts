@@ -18,7 +18,7 @@
 import type { Bytes } from '../lib/bytes.ts'
 import type { Timing } from '../lib/timing.ts'
 import type { Entry, ValueKind } from '../model/entry.ts'
-import type { CacheError } from '../model/errors.ts'
+import type { CacheError, Done } from '../model/errors.ts'
 import type { ChangeListener } from '../model/key-event.ts'
 import type { Limits } from './context.ts'
 import type { BatchReplies } from './execute/batch-runner.ts'
@@ -36,9 +36,6 @@ export type {
   SlotRange,
   Topology,
 } from './topology/topology.ts'
-
-/** Exactly one of the two is `null`. The `error` of an outcome becomes the error. */
-export type OutcomeDone = (error: CacheError | null, outcome: Outcome | null) => void
 
 export interface SetRequest {
   readonly key: Buffer
@@ -96,8 +93,6 @@ export interface SetManyResult {
   readonly error: CacheError | null
 }
 
-export type SetManyDone = (error: CacheError | null, result: SetManyResult | null) => void
-
 export interface ScanQuery {
   readonly prefix: Bytes
   readonly suffix: Bytes
@@ -120,7 +115,7 @@ export interface ScanPage {
  */
 export interface Scan {
   /** Returns the next page. Must not be called again before `done`. */
-  next(done: (error: CacheError | null, page: ScanPage | null) => void): void
+  next(done: Done<ScanPage>): void
   /** Ends the scan. A running `next` is not answered. */
   close(): void
 }
@@ -166,7 +161,8 @@ export interface Cache {
   /** Increases whenever a slot changes its owner, as far as known here. */
   readonly ownerVersion: number
 
-  execute(operation: Operation, done: OutcomeDone): void
+  /** The `error` of an outcome becomes the error of `done`. */
+  execute(operation: Operation, done: Done<Outcome>): void
 
   /**
    * Whether `execute` would now execute the operation after all unanswered ones of the same caller
@@ -201,7 +197,7 @@ export interface Cache {
   handleAtomic(handler: AtomicHandler): void
 
   /** Checks all requests before it writes any. Each key is then written independently. */
-  setMany(requests: readonly SetRequest[], done: SetManyDone, timing?: Timing | null): void
+  setMany(requests: readonly SetRequest[], done: Done<SetManyResult>, timing?: Timing | null): void
 
   scan(query: ScanQuery): Scan
 
@@ -210,7 +206,7 @@ export interface Cache {
    * result of an earlier page from any member. Keys that exist from the first to the last page are
    * returned exactly once, also while slots move. Cursors are integers below 2^48.
    */
-  scanSlots(cursor: number, count: number, done: (error: CacheError | null, page: SlotPage | null) => void): void
+  scanSlots(cursor: number, count: number, done: Done<SlotPage>): void
 
   /**
    * Returns a page of the entries of all databases, with values and stored keys (see
@@ -218,38 +214,38 @@ export interface Cache {
    * one slot are those of one moment, up to 10,000 entries and 8 MiB. Larger slots have several
    * pages.
    */
-  exportSlots(cursor: number, done: (error: CacheError | null, page: SlotPage | null) => void): void
+  exportSlots(cursor: number, done: Done<SlotPage>): void
 
   /** The number of keys, including expired ones that were not removed yet. */
-  size(done: (error: CacheError | null, keys: number) => void): void
+  size(done: Done<number>): void
 
   /** A random key, or `null` if there is none. */
-  randomKey(done: (error: CacheError | null, key: Buffer | null) => void): void
+  randomKey(done: Done<Buffer | null>): void
 
   /** Another database of the same cache, from 0 to 15. */
   select(database: number): Cache
 
   /** Deletes all keys of all databases. See `flush`. */
-  flushAll(done: (error: CacheError | null, result: FlushResult | null) => void): void
+  flushAll(done: Done<FlushResult>): void
 
   /** Deletes all keys that were written before. After an error, nothing was deleted. */
-  flush(done: (error: CacheError | null, result: FlushResult | null) => void): void
+  flush(done: Done<FlushResult>): void
 
   /**
    * Makes all keys of a group invisible that were written before, and removes them soon. After an
    * error, nothing was invalidated.
    */
-  invalidate(group: KeyGroup, done: (error: CacheError | null, result: FlushResult | null) => void): void
+  invalidate(group: KeyGroup, done: Done<FlushResult>): void
 
   /** The number of keys of a group. Reads all keys with the prefix, and for tags all keys. */
-  count(group: KeyGroup, done: (error: CacheError | null, keys: number) => void): void
+  count(group: KeyGroup, done: Done<number>): void
 
   /**
    * Delivers a message to the subscribers on all members, at most once, and returns their number.
    * `PARTLY_PUBLISHED` if a member did not confirm the message. The text of the error says how many
    * received it.
    */
-  publish(channel: Buffer, message: Buffer, done: (error: CacheError | null, receivers: number) => void): void
+  publish(channel: Buffer, message: Buffer, done: Done<number>): void
 
   /**
    * Waits until `wanted` replicas have everything that was written to these slots, or until

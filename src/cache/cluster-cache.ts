@@ -1,6 +1,6 @@
-import type { CacheError } from '../model/errors.ts'
+import type { CacheError, Done } from '../model/errors.ts'
 import { slotOf } from '../model/slot.ts'
-import type { AtomicHandler, AtomicRequest, Execute, OutcomeDone } from './cache.ts'
+import type { AtomicHandler, AtomicRequest, Execute } from './cache.ts'
 import type { Context } from './context.ts'
 import { type CacheStats, Counters } from './counters.ts'
 import { type BatchReplies, BatchRunner } from './execute/batch-runner.ts'
@@ -92,7 +92,7 @@ export class ClusterCache {
     this.commands = new ClusterCommands(context, fanOut)
   }
 
-  execute(operation: Operation, done: OutcomeDone): void {
+  execute(operation: Operation, done: Done<Outcome>): void {
     const refusal = this.check.refusalOf(operation)
     if (refusal !== null) {
       done(refusal, null)
@@ -123,14 +123,14 @@ export class ClusterCache {
   }
 
   /** RENAME and COPY between two slots. */
-  #executeAcross(operation: Operation, done: OutcomeDone): void {
+  #executeAcross(operation: Operation, done: Done<Outcome>): void {
     operation.batch = 0
-    let result: Outcome | null = null
+    let result: Outcome
     const save: OnOutcome = (_index, outcome) => {
       result = outcome
     }
     this.transact([operation], save, (error) => {
-      if (error === null) reportOutcome(result as unknown as Outcome, done)
+      if (error === null) reportOutcome(result, done)
       else done(error, null)
     })
   }
@@ -258,7 +258,7 @@ export class ClusterCache {
     return { ...this.#counters }
   }
 
-  #forward(operation: Operation, slot: number, done: OutcomeDone): void {
+  #forward(operation: Operation, slot: number, done: Done<Outcome>): void {
     const route = this.#ownership.route(slot)
     if (
       route !== null &&

@@ -10,7 +10,7 @@ import { type Bytes, NO_BYTES } from '../lib/bytes.ts'
 import { forEachInSlices } from '../lib/time-slice.ts'
 import type { Timing } from '../lib/timing.ts'
 import type { Entry } from '../model/entry.ts'
-import type { CacheError } from '../model/errors.ts'
+import { type CacheError, type Done, mapDone } from '../model/errors.ts'
 import type { ChangeListener } from '../model/key-event.ts'
 import { BELOW_DATABASE_0, clientKey, DATABASES, PREFIX_BYTES, storedKey } from '../model/stored-key.ts'
 import { hashTag } from '../model/tags.ts'
@@ -22,10 +22,10 @@ import type {
   FlushResult,
   KeyGroup,
   Limits,
-  OutcomeDone,
   Scan,
+  ScanPage,
   ScanQuery,
-  SetManyDone,
+  SetManyResult,
   SetRequest,
   SlotPage,
   Subscriber,
@@ -41,6 +41,7 @@ import {
   OPERATION_SET,
   Operation,
   type OperationBatch,
+  type Outcome,
 } from './operation.ts'
 import type { Topology } from './topology/topology.ts'
 
@@ -89,7 +90,7 @@ export class Database implements Cache {
     return this.#selected[database]
   }
 
-  execute(operation: Operation, done: OutcomeDone): void {
+  execute(operation: Operation, done: Done<Outcome>): void {
     this.#storeKeys(operation)
     this.#cache.execute(operation, done)
   }
@@ -137,7 +138,7 @@ export class Database implements Cache {
     }
   }
 
-  setMany(requests: readonly SetRequest[], done: SetManyDone, timing: Timing | null = null): void {
+  setMany(requests: readonly SetRequest[], done: Done<SetManyResult>, timing: Timing | null = null): void {
     const scratch = new Operation()
     let refusal: CacheError | null = null
     const check = (request: SetRequest): boolean => {
@@ -151,7 +152,7 @@ export class Database implements Cache {
     })
   }
 
-  #setChecked(requests: readonly SetRequest[], done: SetManyDone, timing: Timing | null): void {
+  #setChecked(requests: readonly SetRequest[], done: Done<SetManyResult>, timing: Timing | null): void {
     let open = requests.length
     let firstError: CacheError | null = null
     const errors: (CacheError | null)[] = []
@@ -165,7 +166,7 @@ export class Database implements Cache {
     const execute = ([i, request]: [number, SetRequest]): boolean => {
       const operation = setOf(new Operation(), request)
       operation.timing = timing
-      this.execute(operation, (error) => {
+      this.execute(operation, (error, _) => {
         errors[i] = error
         firstError ??= error
         open--
@@ -185,52 +186,48 @@ export class Database implements Cache {
       values,
     })
     return {
-      next: (done) =>
-        scan.next((error, page) => {
-          if (page !== null) for (const entry of page.entries) restoreKey(entry)
-          done(error, page)
-        }),
+      next: (done) => scan.next(mapDone(done, restoreKeys)),
       close: () => scan.close(),
     }
   }
 
-  scanSlots(cursor: number, count: number, done: (error: CacheError | null, page: SlotPage | null) => void): void {
-    this.#cache.cursorScan.page(cursor, count, this.#index, (error, page) => {
-      if (page !== null) for (const entry of page.entries) restoreKey(entry)
-      done(error, page)
-    })
+  scanSlots(cursor: number, count: number, done: Done<SlotPage>): void {
+    this.#cache.cursorScan.page(cursor, count, this.#index, mapDone(done, restoreKeys))
   }
 
-  exportSlots(cursor: number, done: (error: CacheError | null, page: SlotPage | null) => void): void {
+  exportSlots(cursor: number, done: Done<SlotPage>): void {
     this.#cache.cursorScan.exportPage(cursor, done)
   }
 
-  size(done: (error: CacheError | null, keys: number) => void): void {
-    this.#cache.commands.sizes((error, sizes) => done(error, sizes[this.#index] ?? 0))
+  size(done: Done<number>): void {
+    this.#cache.commands.sizes(mapDone(done, (sizes) => sizes[this.#index] ?? 0))
   }
 
-  randomKey(done: (error: CacheError | null, key: Buffer | null) => void): void {
-    this.#cache.commands.randomKey(this.#index, (error, key) => done(error, key === null ? null : clientKey(key)))
+  randomKey(done: Done<Buffer | null>): void {
+    this.#cache.commands.randomKey(
+      this.#index,
+      mapDone(done, (key) => (key === null ? null : clientKey(key))),
+    )
   }
 
-  flush(done: (error: CacheError | null, result: FlushResult | null) => void): void {
+  flush(done: Done<FlushResult>): void {
     this.#cache.commands.flush(this.#index, done)
   }
 
-  flushAll(done: (error: CacheError | null, result: FlushResult | null) => void): void {
+  flushAll(done: Done<FlushResult>): void {
     this.#cache.commands.flush(DATABASES, done)
   }
 
-  invalidate(group: KeyGroup, done: (error: CacheError | null, result: FlushResult | null) => void): void {
+  invalidate(group: KeyGroup, done: Done<FlushResult>): void {
     const refusal = this.#cache.check.refusalOfGroup(group)
     if (refusal !== null) done(refusal, null)
     else if ('tags' in group) this.#cache.commands.invalidateTags(this.#hashes(group.tags), done)
     else this.#cache.commands.invalidate(storedKey(this.#index, group), done)
   }
 
-  count(group: KeyGroup, done: (error: CacheError | null, keys: number) => void): void {
+  count(group: KeyGroup, done: Done<number>): void {
     const refusal = this.#cache.check.refusalOfGroup(group)
-    if (refusal !== null) done(refusal, 0)
+    if (refusal !== null) done(refusal, null)
     else if ('tags' in group) this.#cache.commands.count({ prefix: NO_BYTES, hashes: this.#hashes(group.tags) }, done)
     else this.#cache.commands.count({ prefix: storedKey(this.#index, group), hashes: [] }, done)
   }
@@ -239,7 +236,7 @@ export class Database implements Cache {
     return tags.map((tag) => hashTag(this.#index, tag))
   }
 
-  publish(channel: Buffer, message: Buffer, done: (error: CacheError | null, receivers: number) => void): void {
+  publish(channel: Buffer, message: Buffer, done: Done<number>): void {
     this.#cache.commands.publish(channel, message, done)
   }
 
@@ -280,6 +277,11 @@ export class Database implements Cache {
   #bytes(key: Bytes): Buffer {
     return storedKey(this.#index, Buffer.from(key))
   }
+}
+
+function restoreKeys<Page extends ScanPage | SlotPage>(page: Page): Page {
+  for (const entry of page.entries) restoreKey(entry)
+  return page
 }
 
 function setOf(

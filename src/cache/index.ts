@@ -3,7 +3,6 @@ export type {
   Cache,
   FlushResult,
   Limits,
-  OutcomeDone,
   Scan,
   ScanPage,
   ScanQuery,

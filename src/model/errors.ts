@@ -225,6 +225,20 @@ export class CacheError extends Error {
   }
 }
 
+/**
+ * A callback that gets an error or a value. After a test of `error`, the compiler knows the type of
+ * `value`. The callback must name both parameters, as in `(error, _) => ...`. Do not write it with
+ * a rest parameter on a hot path: that allocates an array.
+ */
+export type Done<T, E extends Error = CacheError> = (
+  ...result: [error: E, value: null] | [error: null, value: T]
+) => void
+
+/** Returns a callback that passes an error on to `done`, and a value after `convert`. */
+export function mapDone<A, B>(done: Done<B>, convert: (value: A) => B): Done<A> {
+  return (error, value) => (error === null ? done(null, convert(value)) : done(error, null))
+}
+
 /** The code in HTTP bodies: `key_not_found`. */
 export function publicCode(code: ErrorCode): string {
   return code.toLowerCase()

@@ -17,13 +17,13 @@ import {
 import { open, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 
-export type Done = (error: Error | null) => void
+export type DiskDone = (error: Error | null) => void
 
 export interface DiskFile {
   /** Appends the bytes, which must not change before `done`. One write at a time. */
-  write(bytes: Buffer, done: Done): void
+  write(bytes: Buffer, done: DiskDone): void
   /** Makes sure that all written bytes survive a power cut. */
-  sync(done: Done): void
+  sync(done: DiskDone): void
   /** The same, while nothing else runs. They throw on failure. */
   writeNow(bytes: Buffer): void
   syncNow(): void
@@ -38,7 +38,7 @@ export interface Disk {
   /** The content of a file, in parts of up to 4 MiB. */
   readParts(name: string): Iterable<Buffer>
   /** The new name survives a power cut. */
-  rename(from: string, to: string, done: Done): void
+  rename(from: string, to: string, done: DiskDone): void
   remove(name: string): void
   /** In the background, because a large file takes long. Errors are ignored. */
   removeSoon(name: string): void
@@ -88,7 +88,7 @@ export class FolderDisk implements Disk {
     }
   }
 
-  rename(from: string, to: string, done: Done): void {
+  rename(from: string, to: string, done: DiskDone): void {
     rename(join(this.#path, from), join(this.#path, to))
       .then(async () => {
         const folder = await open(this.#path)
@@ -129,7 +129,7 @@ class OpenFile implements DiskFile {
     this.#file = file
   }
 
-  write(bytes: Buffer, done: Done): void {
+  write(bytes: Buffer, done: DiskDone): void {
     this.#open++
     write(this.#file, bytes, (error, written) => {
       if (error === null && written < bytes.length) this.write(bytes.subarray(written), done)
@@ -138,7 +138,7 @@ class OpenFile implements DiskFile {
     })
   }
 
-  sync(done: Done): void {
+  sync(done: DiskDone): void {
     this.#open++
     fdatasync(this.#file, (error) => {
       done(error)

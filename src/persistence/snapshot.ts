@@ -11,7 +11,7 @@ import type { Entry } from '../model/entry.ts'
 import type { InvalidationRule } from '../model/invalidation-rule.ts'
 import { SLOT_COUNT } from '../model/slot.ts'
 import type { TagRule } from '../model/tags.ts'
-import type { Disk, DiskFile, Done } from './disk.ts'
+import type { Disk, DiskDone, DiskFile } from './disk.ts'
 import { BATCH_BYTES, BatchWriter, fileHeader, type Owner } from './records.ts'
 
 /** A snapshot that is not complete. */
@@ -51,7 +51,7 @@ export class Snapshot {
   readonly #parts: SnapshotParts
   readonly #log: Log
   readonly #name: string
-  readonly #done: Done
+  readonly #done: DiskDone
   readonly #file: DiskFile
   #batch = new BatchWriter()
   #spare = new BatchWriter()
@@ -64,7 +64,7 @@ export class Snapshot {
   #hasEnded = false
 
   /** Throws if the file cannot be created. Otherwise calls `done` later, unless it is cancelled. */
-  constructor(parts: SnapshotParts, log: Log, name: string, done: Done) {
+  constructor(parts: SnapshotParts, log: Log, name: string, done: DiskDone) {
     const { clock, disk, owner, store } = parts
     this.#parts = parts
     this.#log = log
@@ -132,7 +132,7 @@ export class Snapshot {
   }
 
   /** Continues after an operation of the disk, unless it has failed. */
-  #then(next: () => void): Done {
+  #then(next: () => void): DiskDone {
     return (error) => {
       if (this.#hasEnded) return
       if (error === null) next()

@@ -6,11 +6,13 @@
  * The length is checked when it arrives, and memory is allocated as bytes arrive. Incoming
  * connections are limited as untrusted ones. `from` has an ephemeral port and identifies nobody.
  */
+
 import { once } from 'node:events'
 import { createConnection, createServer, type Server, type Socket } from 'node:net'
 import { formatAddress, parseAddress } from '../lib/address.ts'
 import { ByteWriter } from '../lib/bytes.ts'
 import type { Clock } from '../lib/clock.ts'
+import type { Done } from '../model/errors.ts'
 import type { Address, ExchangeTransport } from './transport.ts'
 import { UntrustedConnections } from './untrusted-connections.ts'
 
@@ -68,12 +70,7 @@ export class TcpExchanges implements ExchangeTransport {
     return formatAddress(bound.address, bound.port)
   }
 
-  exchange(
-    to: Address,
-    message: Buffer,
-    timeoutMs: number,
-    done: (error: Error | null, answer: Buffer | null) => void,
-  ): void {
+  exchange(to: Address, message: Buffer, timeoutMs: number, done: Done<Buffer, Error>): void {
     const target = parseAddress(to)
     if (target === null || message.length > MAX_MESSAGE_BYTES || this.#closed) {
       const error =
@@ -87,19 +84,19 @@ export class TcpExchanges implements ExchangeTransport {
     }
     const socket = this.#keep(createConnection({ host: target.host, port: target.port, noDelay: true }))
     let ended = false
-    const finish = (error: Error | null, answer: Buffer | null): void => {
+    const finish: Done<Buffer, Error> = (...result) => {
       if (ended) return
       ended = true
       timer.cancel()
       socket.destroy()
-      if (!this.#closed) done(error, answer)
+      if (!this.#closed) done(...result)
     }
     const timer = this.#options.clock.after(timeoutMs, () =>
       finish(new Error(`no answer within ${timeoutMs} ms`), null),
     )
     socket.on('error', (error) => finish(error, null))
     socket.on('close', () => finish(new Error('the connection ended without an answer'), null))
-    readMessage(socket, (error, answer) => finish(error, answer))
+    readMessage(socket, finish)
     writeMessage(socket, message)
   }
 
@@ -122,7 +119,7 @@ export class TcpExchanges implements ExchangeTransport {
     socket.on('data', () => this.#inbound.check())
     const from = formatAddress(socket.remoteAddress ?? '', socket.remotePort ?? 0)
     readMessage(socket, (error, message) => {
-      if (message === null || error !== null || this.#closed) {
+      if (error !== null || this.#closed) {
         socket.destroy()
         return
       }
@@ -151,7 +148,7 @@ export class TcpExchanges implements ExchangeTransport {
  * Calls `done` once: with the message, or with an error if its length exceeds the limit. Does not
  * call it if the connection ends early.
  */
-function readMessage(socket: Socket, done: (error: Error | null, message: Buffer | null) => void): void {
+function readMessage(socket: Socket, done: Done<Buffer, Error>): void {
   const received = new ByteWriter()
   let expected = Number.POSITIVE_INFINITY
   const receive = (chunk: Buffer): void => {

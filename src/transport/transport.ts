@@ -8,6 +8,7 @@
  *
  * Callbacks come in a later turn of the event loop, and never after `close`.
  */
+import type { Done } from '../model/errors.ts'
 
 /**
  * Limit for a message of a stream. It can have one entry with the largest value, or many small
@@ -35,12 +36,7 @@ export interface ExchangeTransport {
    * Sends one message and waits for the response. `done` is called exactly once, with the response
    * or an error, at the latest after `timeoutMs`.
    */
-  exchange(
-    to: Address,
-    message: Buffer,
-    timeoutMs: number,
-    done: (error: Error | null, answer: Buffer | null) => void,
-  ): void
+  exchange(to: Address, message: Buffer, timeoutMs: number, done: Done<Buffer, Error>): void
   /**
    * Sets the single handler. It responds by calling `respond` once. Otherwise the exchange times
    * out.

@@ -4,7 +4,7 @@ import type { SlotPage } from '../../src/cache/cache.ts'
 import { ClusterCache } from '../../src/cache/cluster-cache.ts'
 import { Database } from '../../src/cache/databases.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
-import type { CacheError } from '../../src/model/errors.ts'
+import type { Done } from '../../src/model/errors.ts'
 import { SLOT_COUNT, slotOf } from '../../src/model/slot.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { singleMemberInfo } from '../support/fake-topology.ts'
@@ -65,13 +65,10 @@ export class CacheCluster {
   }
 
   /** Runs `ask` until its callback was called exactly once. */
-  wait<T>(
-    ask: (done: (error: CacheError | null, answer: T) => void) => void,
-    limitMs: number = TIMEOUT_MS + 1000,
-  ): T | string {
+  wait<T>(ask: (done: Done<T>) => void, limitMs: number = TIMEOUT_MS + 1000): T | string {
     const answers: (T | string)[] = []
     ask((error, answer) => {
-      answers.push(error?.code ?? answer)
+      answers.push(error === null ? answer : error.code)
     })
     this.clock.runUntilTrue(() => answers.length > 0, limitMs, 'an answer', 1)
     this.clock.advance(20)

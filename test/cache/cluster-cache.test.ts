@@ -152,7 +152,7 @@ test('a key may be a range of a buffer', () => {
 test('many pairs are all validated before the first write', () => {
   const { cache, member } = setting()
   let error: CacheError | null = null
-  new Database(cache).setMany([request('a'), request('b', 'v'.repeat(17)), request('c')], (failure) => {
+  new Database(cache).setMany([request('a'), request('b', 'v'.repeat(17)), request('c')], (failure, _) => {
     error = failure
   })
   assert.is((error as CacheError | null)?.code, 'VALUE_TOO_LARGE')
@@ -301,7 +301,8 @@ test('all pairs are validated in time slices before the first write', async () =
   }))
   const set = (some: typeof requests): Promise<[string | undefined, number | undefined]> =>
     new Promise((resolve) => cache.setMany(some, (error, result) => resolve([error?.code, result?.set])))
-  const size = (): Promise<number> => new Promise((resolve) => cache.size((_error, keys) => resolve(keys)))
+  const size = (): Promise<number> =>
+    new Promise((resolve, reject) => cache.size((error, keys) => (error === null ? resolve(keys) : reject(error))))
   assert.equal(await set([...requests, { ...requests[0], key: Buffer.alloc(0) } as (typeof requests)[0]]), [
     'KEY_INVALID',
     undefined,

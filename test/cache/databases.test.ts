@@ -184,7 +184,7 @@ test('an invalidated tag does not cover a lease that follows in the same millise
   const { cache } = localCache({ clock: new FakeClock() })
   const tags = [Buffer.from('t')]
   const fill = setOf('k', 'v', { condition: IF_LEASE }).setTags(tagList(tags))
-  cache.invalidate({ tags }, (error) => assert.is(error, null))
+  cache.invalidate({ tags }, (error, _) => assert.is(error, null))
   cache.execute(operationOf(OPERATION_LEASE, 'k').setExpiry(EXPIRY_IN, 1000), (_error, token) => {
     if (token !== null) fill.setVersion(token.ms, token.counter, token.writer)
   })

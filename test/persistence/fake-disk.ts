@@ -1,7 +1,7 @@
 /** A disk in memory, whose files lose what was not synced in a power cut. */
 import type { Clock } from '../../src/lib/clock.ts'
 import { type Random, randomBelow } from '../../src/lib/random.ts'
-import type { Disk, DiskFile, Done } from '../../src/persistence/disk.ts'
+import type { Disk, DiskDone, DiskFile } from '../../src/persistence/disk.ts'
 
 interface Content {
   bytes: Buffer
@@ -50,7 +50,7 @@ export class FakeDisk implements Disk {
     }
     append(header)
     this.files.set(name, content)
-    const later = (act: () => void, done: Done, bytes = 0): void => {
+    const later = (act: () => void, done: DiskDone, bytes = 0): void => {
       this.#clock.after(DELAY_MS + bytes / this.bytesPerMs, () => {
         if (this.#isOff) return
         try {
@@ -92,7 +92,7 @@ export class FakeDisk implements Disk {
     return this.files.values().reduce((sum, { bytes }) => sum + bytes.length, 0)
   }
 
-  rename(from: string, to: string, done: Done): void {
+  rename(from: string, to: string, done: DiskDone): void {
     this.#clock.after(DELAY_MS, () => {
       const content = this.files.get(from)
       if (this.#isOff || content === undefined) return

@@ -2,9 +2,9 @@
 import { connect } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { OutcomeDone, SetRequest } from '../../src/cache/cache.ts'
-import { LATE_MS, MAYBE_LATER, type Operation, type Requester } from '../../src/cache/operation.ts'
-import { CacheError } from '../../src/model/errors.ts'
+import type { SetRequest } from '../../src/cache/cache.ts'
+import { LATE_MS, MAYBE_LATER, type Operation, type Outcome, type Requester } from '../../src/cache/operation.ts'
+import { CacheError, type Done } from '../../src/model/errors.ts'
 import { FakeCache } from '../support/fake-cache.ts'
 import { localCache } from '../support/local-cache.ts'
 import { withGateway as withGrpc } from './grpc/running.ts'
@@ -17,9 +17,9 @@ const test = suite('abandoned requests')
 /** A cache that does not answer until the end, and records the requesters. */
 class DeafCache extends FakeCache {
   readonly requesters: (Requester | null)[] = []
-  readonly #dones: OutcomeDone[] = []
+  readonly #dones: Done<never>[] = []
 
-  override execute({ requester }: Operation, done: OutcomeDone): void {
+  override execute({ requester }: Operation, done: Done<Outcome>): void {
     this.requesters.push(requester)
     this.#dones.push(done)
   }
@@ -30,7 +30,7 @@ class DeafCache extends FakeCache {
 
   override setMany(requests: readonly SetRequest[], done: Parameters<FakeCache['setMany']>[1]): void {
     this.requesters.push(requests[0]?.requester ?? null)
-    this.#dones.push((error) => done(error, null))
+    this.#dones.push(done)
   }
 }
 
@@ -89,7 +89,7 @@ test('RESP: the client closes the connection during several commands', async () 
 
 test('RESP: commands that waited behind others count as received at the same time', async () => {
   const { cache } = localCache()
-  const asked: { readonly late: boolean; readonly done: OutcomeDone }[] = []
+  const asked: { readonly late: boolean; readonly done: Done<Outcome> }[] = []
   cache.select = () => cache
   cache.executeBatch = () => 0
   cache.execute = ({ receivedMs, flags }, done) =>

@@ -224,7 +224,7 @@ for (const seed of [300, 319]) {
 
 function written(run: Cluster, instance: Instance, operation: Operation): () => string {
   let answer = 'pending'
-  instance.node.cache.execute(operation, (error) => {
+  instance.node.cache.execute(operation, (error, _) => {
     answer = error?.code ?? 'ok'
   })
   return () => {

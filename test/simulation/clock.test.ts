@@ -37,7 +37,7 @@ function write(run: Cluster, prefix: string, ttlMs: number): void {
   let open = KEYS
   for (let i = 0; i < KEYS; i++) {
     const instance = instances[i % instances.length] as Instance
-    instance.node.cache.execute(setOf(`${prefix}-${i}`, `${i}`, { expiry: EXPIRY_IN, expiryMs: ttlMs }), (error) => {
+    instance.node.cache.execute(setOf(`${prefix}-${i}`, `${i}`, { expiry: EXPIRY_IN, expiryMs: ttlMs }), (error, _) => {
       assert.is(error, null)
       open--
     })

@@ -72,7 +72,7 @@ class CounterClients {
     const begunMs = this.#run.clock.now()
     const counts = this.#counts.get(key) as { done: number; unknown: number }
     this.#open++
-    this.#at.node.cache.execute(operationOf(OPERATION_INCREMENT, key, '1'), (error) => {
+    this.#at.node.cache.execute(operationOf(OPERATION_INCREMENT, key, '1'), (error, _) => {
       this.#open--
       const answer = error?.code ?? 'ok'
       this.answers.set(answer, (this.answers.get(answer) ?? 0) + 1)
@@ -283,7 +283,7 @@ test('commands on all keys are relayed around the cut too', () => {
   let size = -1
   a.node.cache.size((error, count) => {
     assert.is(error, null)
-    size = count
+    size = count ?? size
   })
   const scan = a.node.cache.scan({ prefix: Buffer.from('key-'), suffix: Buffer.alloc(0), after: null, values: false })
   const found = new Set<string>()

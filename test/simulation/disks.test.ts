@@ -53,7 +53,7 @@ class Scene {
   /** Invalidates a prefix that no key has. */
   invalidateOthers(): void {
     let isDone = false
-    this.#member().node.cache.invalidate(Buffer.from('other:'), (error) => {
+    this.#member().node.cache.invalidate(Buffer.from('other:'), (error, _) => {
       assert.is(error, null)
       isDone = true
     })
@@ -105,7 +105,7 @@ class Scene {
 
   #write(key: string, value: string | undefined): void {
     let isDone = false
-    this.#member().node.cache.execute(value === undefined ? deleteOf(key) : setOf(key, value), (error) => {
+    this.#member().node.cache.execute(value === undefined ? deleteOf(key) : setOf(key, value), (error, _) => {
       assert.is(error, null)
       isDone = true
     })

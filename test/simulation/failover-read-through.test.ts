@@ -37,7 +37,7 @@ function failOverBehindCut(run: Cluster): string[] {
   let confirmed = 0
   for (const [i, key] of KEYS.entries()) {
     const instance = [...run.instances.values()][i % 4] as Instance
-    instance.node.cache.execute(setOf(key, '1', { ack: ACK_REPLICA }), (error) => error === null && confirmed++)
+    instance.node.cache.execute(setOf(key, '1', { ack: ACK_REPLICA }), (error, _) => error === null && confirmed++)
   }
   run.clock.advance(1000)
   assert.is(confirmed, KEYS.length)

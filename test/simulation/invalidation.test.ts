@@ -29,7 +29,7 @@ function write(run: Cluster, prefix: string, value: string, options: WriteOption
   for (let i = 0; i < keys; i++) {
     const operation = setOf(`${prefix}${i}`, value).setTags(tagList([Buffer.from(tag)]))
     operation.code = code ?? operation.code
-    instances[i % instances.length]?.node.cache.execute(operation, (error) => {
+    instances[i % instances.length]?.node.cache.execute(operation, (error, _) => {
       assert.is(error, null)
       open--
     })
@@ -69,7 +69,7 @@ function count(run: Cluster, instance: Instance, group: KeyGroup): number {
   let keys = -1
   instance.node.cache.count(group, (error, answer) => {
     assert.is(error, null)
-    keys = answer
+    keys = answer ?? keys
   })
   run.runUntil(() => keys >= 0, 5000, 'the keys to be counted')
   return keys
@@ -235,7 +235,7 @@ test('tag: a write that has waited since before the invalidation is covered by i
   late.receivedMs = instance.clock.now()
   run.clock.advance(2000)
   invalidate(run, instance, GROUPS.tag('k'))
-  instance.node.cache.execute(late, (error) => assert.is(error, null))
+  instance.node.cache.execute(late, (error, _) => assert.is(error, null))
   run.clock.advance(100)
   assert.equal(read(run, 'k'), ['nothing'])
   run.close()

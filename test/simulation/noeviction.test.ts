@@ -42,7 +42,7 @@ function overfilled(): Scenario {
     const key = `key-${i}`
     if (!large.node.internals.replication.isPrimary(slotOf(Buffer.from(key)))) continue
     keys.push(key)
-    large.node.cache.execute(setOf(key, VALUE, { ack: ACK_REPLICA }), (error) =>
+    large.node.cache.execute(setOf(key, VALUE, { ack: ACK_REPLICA }), (error, _) =>
       answers.set(key, error?.code ?? 'done'),
     )
     if (keys.length % 10 === 0) run.clock.advance(20)
@@ -104,7 +104,7 @@ function healedIntoFull(
   run.clock.advance(15_000)
   const acknowledged = new Map<string, string>()
   for (let i = 0; i < 60; i++) {
-    smaller[i % 2]?.node.cache.execute(setOf(`small-${i}`, `v${i}`, { ack: ACK_REPLICA }), (error) => {
+    smaller[i % 2]?.node.cache.execute(setOf(`small-${i}`, `v${i}`, { ack: ACK_REPLICA }), (error, _) => {
       if (error === null) acknowledged.set(`small-${i}`, `v${i}`)
     })
     run.clock.advance(20)

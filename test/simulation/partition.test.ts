@@ -98,7 +98,7 @@ test('the minority side refuses a flush', () => {
   partitionOff(run, [alone])
   run.clock.advance(SETTLED_MS)
   const answers: (string | undefined)[] = []
-  alone.node.cache.flush((error) => answers.push(error?.code))
+  alone.node.cache.flush((error, _) => answers.push(error?.code))
   run.clock.advance(6000)
   assert.equal(answers, ['PARTITIONED'])
   run.close()

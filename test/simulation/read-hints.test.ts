@@ -20,7 +20,7 @@ const BETWEEN = 20
 function write(run: Cluster, keys: readonly string[]): void {
   let written = 0
   for (const [i, key] of keys.entries()) {
-    run.instance(NAMES[i % 2] as string).node.cache.execute(setOf(key, VALUE), (error) => {
+    run.instance(NAMES[i % 2] as string).node.cache.execute(setOf(key, VALUE), (error, _) => {
       assert.is(error, null)
       written++
     })

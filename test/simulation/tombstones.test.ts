@@ -90,7 +90,7 @@ function awayAndBack(seed: number, { sends, awayMs, gone }: Absence): { run: Clu
 const DELETED = [
   'keys to be deleted',
   (instance: Instance, i: number, done: (error: Error | null) => void) =>
-    instance.node.cache.execute(deleteOf(`key-${i}`), (error) => done(error)),
+    instance.node.cache.execute(deleteOf(`key-${i}`), (error, _) => done(error)),
 ] as const
 
 /** The member returns after all tombstones were purged. */
@@ -101,7 +101,7 @@ function awayWhileKeysAreDeleted(seed: number, awayMs: number): ReturnType<typeo
 /** The keys are overwritten with a TTL of one second. The member returns after all have expired. */
 function awayWhileKeysExpire(seed: number, awayMs: number, deletedFirst: boolean): ReturnType<typeof awayAndBack> {
   const again: Send = (instance, i, done) =>
-    instance.node.cache.execute(setOf(`key-${i}`, 'brief', { expiry: EXPIRY_IN, expiryMs: 1000 }), (error) =>
+    instance.node.cache.execute(setOf(`key-${i}`, 'brief', { expiry: EXPIRY_IN, expiryMs: 1000 }), (error, _) =>
       done(error),
     )
   const sends = [...(deletedFirst ? [DELETED] : []), ['keys to be written again', again] as const]
@@ -159,7 +159,7 @@ test('if all members are present, keys that are overwritten with a TTL leave no 
     all(run, 'the keys to be overwritten with a TTL', (i, done) =>
       (instances[i % 3] as Instance).node.cache.execute(
         setOf(`key-${i}`, 'brief', { expiry: EXPIRY_IN, expiryMs: 300 }),
-        (error) => done(error),
+        (error, _) => done(error),
       ),
     )
     run.runUntil(() => instances.every(({ node }) => node.stats().store.expiring === 0), 5000, 'the keys to be swept')
@@ -181,7 +181,7 @@ test('while a member is absent, overwriting a key with the same TTL leaves no to
   const brief = (i: number, expiryMs: number, done: (error: Error | null) => void): void =>
     (others[i % 2] as Instance).node.cache.execute(
       setOf(`key-${i}`, 'brief', { expiry: EXPIRY_IN, expiryMs }),
-      (error) => done(error),
+      (error, _) => done(error),
     )
   for (let round = 0; round < 3; round++) all(run, 'the keys to be written', (i, done) => brief(i, 2000, done))
   all(run, 'some keys to be written to expire sooner', (i, done) => (i < 10 ? brief(i, 1000, done) : done(null)))

@@ -44,7 +44,7 @@ test('keys that expired while a copy could not be deleted do not return from tha
   run.network.cut(third.host, primary.host)
   run.clock.advance(14_000)
   for (const key of KEYS)
-    primary.node.cache.execute(setOf(key, 'brief', { expiry: EXPIRY_IN, expiryMs: 5000 }), (error) =>
+    primary.node.cache.execute(setOf(key, 'brief', { expiry: EXPIRY_IN, expiryMs: 5000 }), (error, _) =>
       assert.is(error, null),
     )
   run.clock.advance(7000)

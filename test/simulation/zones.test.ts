@@ -52,7 +52,7 @@ class Writers {
       clock.after(20 * (0.5 + random.next()), () => this.#write())
     }
     const timer = clock.after(RESPONSE_TIMEOUT_MS, next)
-    instance.node.cache.execute(setOf(key, key, { ack: ACK_REPLICA }), (error) => {
+    instance.node.cache.execute(setOf(key, key, { ack: ACK_REPLICA }), (error, _) => {
       // A killed member sends no response.
       if (instances.get(instance.name) !== instance) return
       if (error === null) this.acknowledged.add(key)

@@ -342,7 +342,7 @@ export function cluster(options: ClusterOptions): Cluster {
 
 /** Stores a string. `done` receives the error or null. */
 export function set(instance: Instance, key: string, value: string, done: (error: CacheError | null) => void): void {
-  instance.node.cache.execute(setOf(key, value), (error) => done(error))
+  instance.node.cache.execute(setOf(key, value), (error, _) => done(error))
 }
 
 /** Reads a string. `undefined`: the key does not exist. */

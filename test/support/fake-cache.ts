@@ -9,7 +9,6 @@ import type {
   FlushResult,
   KeyGroup,
   Limits,
-  OutcomeDone,
   Scan,
   ScanPage,
   ScanQuery,
@@ -37,7 +36,7 @@ import {
 } from '../../src/cache/operation.ts'
 import { compareBytes, endsWith, NO_BYTES, startsWith } from '../../src/lib/bytes.ts'
 import { Entry, VALUE_JSON, VALUE_STRING, type ValueKind } from '../../src/model/entry.ts'
-import { CacheError } from '../../src/model/errors.ts'
+import { CacheError, type Done } from '../../src/model/errors.ts'
 import { FakeTopology } from './fake-topology.ts'
 
 interface Held {
@@ -120,7 +119,7 @@ export class FakeCache implements Cache {
     return this.#held?.length ?? 0
   }
 
-  execute(operation: Operation, done: OutcomeDone): void {
+  execute(operation: Operation, done: Done<Outcome>): void {
     const copy = operation.copy()
     this.#answer(() => {
       this.before(copy)
@@ -140,10 +139,7 @@ export class FakeCache implements Cache {
     return 0
   }
 
-  setMany(
-    requests: readonly SetRequest[],
-    done: (error: CacheError | null, result: SetManyResult | null) => void,
-  ): void {
+  setMany(requests: readonly SetRequest[], done: Done<SetManyResult>): void {
     const copies = requests.map((request) => ({
       ...request,
       key: Buffer.from(request.key),
@@ -173,7 +169,7 @@ export class FakeCache implements Cache {
     })
   }
 
-  flush(done: (error: CacheError | null, result: FlushResult | null) => void): void {
+  flush(done: Done<FlushResult>): void {
     this.#answer(() => {
       if (this.failure !== null) {
         done(this.failure, null)
@@ -195,8 +191,8 @@ export class FakeCache implements Cache {
     })
   }
 
-  count(group: KeyGroup, done: (error: CacheError | null, keys: number) => void): void {
-    this.#answer(() => done(this.failure, this.#keysWith(group).length))
+  count(group: KeyGroup, done: Done<number>): void {
+    this.#answer(() => (this.failure === null ? done(null, this.#keysWith(group).length) : done(this.failure, null)))
   }
 
   #keysWith(prefix: KeyGroup): readonly string[] {
@@ -293,7 +289,7 @@ export class FakeCache implements Cache {
     }
   }
 
-  #execute(operation: Operation, done: OutcomeDone): void {
+  #execute(operation: Operation, done: Done<Outcome>): void {
     const key = Buffer.from(operation.key.subarray(operation.keyStart, operation.keyEnd))
     const name = key.toString('latin1')
     const old = this.held.get(name)

@@ -14,7 +14,7 @@ import type {
   SlotRange,
   Topology,
 } from '../../src/cache/topology/topology.ts'
-import type { CacheError } from '../../src/model/errors.ts'
+import type { CacheError, Done } from '../../src/model/errors.ts'
 import { FEATURE_LEVEL } from '../../src/model/peer-protocol.ts'
 import { SLOT_COUNT } from '../../src/model/slot.ts'
 
@@ -118,9 +118,10 @@ export class FakeTopology implements Topology {
     return this.joining
   }
 
-  decommission(member: string, done: (error: CacheError | null, name: string | null) => void): void {
+  decommission(member: string, done: Done<string | null>): void {
     this.decommissioned.push(member)
-    done(this.refusal, this.refusal === null ? this.decommissionedName : null)
+    if (this.refusal === null) done(null, this.decommissionedName)
+    else done(this.refusal, null)
   }
 }
 

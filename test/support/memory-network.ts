@@ -5,7 +5,9 @@
  *
  * A host is the part of an address before its last colon.
  */
+
 import type { Random } from '../../src/lib/random.ts'
+import type { Done } from '../../src/model/errors.ts'
 import type {
   AcceptStream,
   Address,
@@ -213,11 +215,11 @@ export class MemoryHost {
     return {
       exchange: (to, message, timeoutMs, done) => {
         let answered = false
-        const finish = (error: Error | null, answer: Buffer | null): void => {
+        const finish: Done<Buffer, Error> = (...result) => {
           if (answered) return
           answered = true
           timer.cancel()
-          done(error, answer)
+          done(...result)
         }
         const timer = this.clock.after(timeoutMs, () => finish(new Error('timeout'), null))
         this.#network.deliver(this.name, hostOf(to), (host) => {

@@ -114,7 +114,7 @@ test('a missing response is an error, and a late one is ignored', () =>
     let calls = 0
     await new Promise<void>((resolve) => {
       const hold = setTimeout(() => {}, 2_000)
-      a.exchange(b.address(), Buffer.from('x'), 50, (error) => {
+      a.exchange(b.address(), Buffer.from('x'), 50, (error, _) => {
         calls++
         clearTimeout(hold)
         assert.match(error?.message as string, /no answer within 50 ms/)

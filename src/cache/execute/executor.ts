@@ -6,8 +6,7 @@
  */
 
 import type { Timing } from '../../lib/timing.ts'
-import { CacheError, ERRORS, type ErrorCode } from '../../model/errors.ts'
-import type { OutcomeDone } from '../cache.ts'
+import { CacheError, type Done, ERRORS, type ErrorCode } from '../../model/errors.ts'
 import {
   ACK_ALL,
   ACK_LOCAL,
@@ -23,7 +22,7 @@ import type { SlotOwnership } from '../ownership.ts'
 import { writesRefused } from './operation-check.ts'
 import type { Effect, OperationRunner } from './operation-runner.ts'
 
-export type Done = (error: CacheError | null) => void
+export type Finished = (error: CacheError | null) => void
 
 /** The wait for a replica uses up the time of a lease, so it is short. */
 const LEASE_CONFIRM_MS = 500
@@ -38,7 +37,7 @@ export class Executor {
   }
 
   /** Calls `done` immediately, or after the acknowledgement, at the latest after `confirmMs`. */
-  run(operation: Operation, slot: number, confirmMs: number, done: OutcomeDone): void {
+  run(operation: Operation, slot: number, confirmMs: number, done: Done<Outcome>): void {
     const writes = operationRow(operation.code)?.writes === true
     if (writes && this.#ownership.refusesWrites) {
       done(writesRefused(), null)
@@ -52,13 +51,13 @@ export class Executor {
       this.#lease(operation, slot, confirmMs, done)
       return
     }
-    let saved: Outcome | null = null
+    let saved: Outcome
     const run = (): Effect => {
       saved = copyOutcome(this.#operations.run(operation, slot))
       return { asked: saved.error === null, wrote: saved.written }
     }
     this.#confirmed(run, slot, operation.ack, confirmMs, operation.timing, (error) => {
-      if (error === null) reportOutcome(saved as unknown as Outcome, done)
+      if (error === null) reportOutcome(saved, done)
       else done(error, null)
     })
   }
@@ -67,7 +66,7 @@ export class Executor {
    * Waits until a replica has a new lease, so that a failover does not grant a second one. Without
    * a confirmation, the client still gets the token: nobody else could compute the value.
    */
-  #lease(operation: Operation, slot: number, confirmMs: number, done: OutcomeDone): void {
+  #lease(operation: Operation, slot: number, confirmMs: number, done: Done<Outcome>): void {
     const outcome = this.#operations.run(operation, slot)
     if (!outcome.written || !this.#ownership.hasReplica(slot)) {
       reportOutcome(outcome, done)
@@ -86,7 +85,7 @@ export class Executor {
    * Runs all operations in order and without interruption. Operations whose requirement is not met
    * are skipped.
    */
-  runAll(list: readonly Operation[], slot: number, confirmMs: number, each: OnOutcome, done: Done): void {
+  runAll(list: readonly Operation[], slot: number, confirmMs: number, each: OnOutcome, done: Finished): void {
     const refusal = this.#operations.refusalOf(list)
     if (this.#ownership.refusesWrites && list.some(({ code }) => operationRow(code)?.writes)) done(writesRefused())
     else if (refusal !== null) done(unchangedError(refusal))
@@ -108,7 +107,7 @@ export class Executor {
     ack: AckMode,
     confirmMs: number,
     timing: Timing | null,
-    done: Done,
+    done: Finished,
   ): void {
     const runWithOperations = (): Effect => {
       run(this.#operations)
@@ -124,7 +123,7 @@ export class Executor {
     ack: AckMode,
     confirmMs: number,
     timing: Timing | null,
-    done: Done,
+    done: Finished,
   ): void {
     if (ack !== ACK_LOCAL && !this.#ownership.hasReplica(slot)) {
       done(noReplicas())
@@ -144,7 +143,7 @@ export class Executor {
    * may depend on an earlier write, or this member may have been deposed. The acknowledgement of a
    * no-op confirms both.
    */
-  #confirm(slot: number, ack: AckMode, wrote: boolean, confirmMs: number, done: Done): void {
+  #confirm(slot: number, ack: AckMode, wrote: boolean, confirmMs: number, done: Finished): void {
     if (!wrote) this.#ownership.writeNoOp(slot)
     this.#ownership.waitForAck(slot, ack === ACK_ALL, confirmMs, (confirmed) => {
       if (confirmed) done(null)
@@ -162,7 +161,7 @@ export function strongestAck(list: readonly Operation[]): AckMode {
 }
 
 /** Passes the error of an outcome as the error. */
-export function reportOutcome(outcome: Outcome, done: OutcomeDone): void {
+export function reportOutcome(outcome: Outcome, done: Done<Outcome>): void {
   if (outcome.error === null) done(null, outcome)
   else done(unchangedError(outcome.error), null)
 }

@@ -16,11 +16,11 @@ import { ByteReader, MalformedError } from '../../lib/bytes.ts'
 import { coalesced } from '../../lib/clock.ts'
 import { CallKind } from '../../model/call-kind.ts'
 import { Entry } from '../../model/entry.ts'
-import type { OutcomeDone } from '../cache.ts'
+import type { Done } from '../../model/errors.ts'
 import type { Context } from '../context.ts'
 import type { Counters } from '../counters.ts'
 import { reportOutcome } from '../execute/executor.ts'
-import { ACK_LOCAL, isIdempotent, type Operation, operationRow, Result } from '../operation.ts'
+import { ACK_LOCAL, isIdempotent, type Operation, type Outcome, operationRow, Result } from '../operation.ts'
 import { MAX_BATCHED_BYTES, MAX_HELD_MS, MAX_UNDER_WAY } from '../options.ts'
 import { Batch, type SlotRetry, type Unexecuted } from './batch.ts'
 import { ANSWER_RETRY_SINGLE, ANSWER_VALUE, readValue } from './batch-messages.ts'
@@ -60,7 +60,7 @@ export class BatchSender {
    * Adds the operation to the batch for a member and copies its bytes. Returns false, without any
    * effect, if it must be sent alone.
    */
-  send(operation: Operation, slot: number, name: string, done: OutcomeDone): boolean {
+  send(operation: Operation, slot: number, name: string, done: Done<Outcome>): boolean {
     if (!mayTravel(operation)) return false
     let batch = this.#collectingFor(name)
     if (batch?.isFull) {
@@ -212,7 +212,7 @@ export class BatchSender {
    * Retries the next operation that was not executed: alone with `begin`, or after its predecessors
    * of the same caller and slot.
    */
-  #retry(batch: Batch, done: OutcomeDone, begin: (request: RemoteRequest) => void): void {
+  #retry(batch: Batch, done: Done<Outcome>, begin: (request: RemoteRequest) => void): void {
     const i = batch.answered++
     const slot = batch.slot(i)
     const operation = batch.operation(i)
@@ -230,7 +230,8 @@ export class BatchSender {
     retry.inFlight++
     const request = this.#router.requestFor(operation, retry.slot, (error, outcome) => {
       retry.inFlight--
-      done(error, outcome)
+      if (error === null) done(null, outcome)
+      else done(error, null)
       // In a later turn, because the rest of the answer may add to the queue.
       if (retry.inFlight === 0) this.#context.clock.soon(() => this.#retryQueue(retry))
     })

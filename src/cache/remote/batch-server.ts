@@ -10,12 +10,12 @@
 
 import { ByteReader, ByteWriter, MalformedError } from '../../lib/bytes.ts'
 import { CallKind } from '../../model/call-kind.ts'
-import type { OutcomeDone } from '../cache.ts'
+import type { Done } from '../../model/errors.ts'
 import type { Context } from '../context.ts'
 import type { Counters } from '../counters.ts'
 import type { BatchRunner } from '../execute/batch-runner.ts'
 import type { Executor } from '../execute/executor.ts'
-import { ACK_LOCAL, errorOfForwarded, LATE_MS, Operation, OperationBatch } from '../operation.ts'
+import { ACK_LOCAL, errorOfForwarded, LATE_MS, Operation, OperationBatch, type Outcome } from '../operation.ts'
 import { MAX_BATCH_ANSWER_BYTES } from '../options.ts'
 import { ANSWER_RETRY_SINGLE, PeerBatchReplies, readCommandBatch, writeAnswer } from './batch-messages.ts'
 import { ANSWER_REFUSED, KNOWN_TERM, readOperation, writeError } from './operation-messages.ts'
@@ -36,7 +36,7 @@ export class BatchServer {
   /** Number of the next operations to execute one by one. */
   #single = 0
   readonly #counters: Counters
-  readonly #done: OutcomeDone = (error, outcome) => {
+  readonly #done: Done<Outcome> = (error, outcome) => {
     if (error !== null) writeError(this.#answer, error)
     else if (outcome !== null) writeAnswer(this.#answer, this.#operation, outcome)
   }

@@ -5,8 +5,8 @@
 
 import { ByteReader, ByteWriter, NO_BYTES } from '../../lib/bytes.ts'
 import type { Timing } from '../../lib/timing.ts'
-import type { OutcomeDone } from '../cache.ts'
-import { Operation, operationRow, type Requester } from '../operation.ts'
+import type { Done } from '../../model/errors.ts'
+import { Operation, type Outcome, operationRow, type Requester } from '../operation.ts'
 import { FULL_BATCH_BYTES } from '../options.ts'
 import { MAX_BATCH_OPERATIONS } from './batch-messages.ts'
 import { readOperation, writeOperation } from './operation-messages.ts'
@@ -15,12 +15,12 @@ const SLOT_BYTES = 2
 const LENGTH_BYTES = 4
 /** If a member does not answer, there may be as many batches as waiting clients. */
 const CAPACITY = 512
-const NOBODY: OutcomeDone = () => {}
+const NOBODY: Done<Outcome> = () => {}
 
 /** An operation that was not executed. It owns its bytes. */
 export interface Unexecuted {
   readonly operation: Operation
-  readonly done: OutcomeDone
+  readonly done: Done<Outcome>
 }
 
 /** The operations on one slot that were not executed. */
@@ -46,7 +46,7 @@ export class Batch {
   readonly #writer = new ByteWriter(CAPACITY)
   count = 0
   sent: Buffer = NO_BYTES
-  readonly #dones: OutcomeDone[] = []
+  readonly #dones: Done<Outcome>[] = []
   readonly #starts: number[] = []
   readonly #keyStarts: number[] = []
   readonly #keyEnds: number[] = []
@@ -89,7 +89,7 @@ export class Batch {
     return this.count === MAX_BATCH_OPERATIONS || this.#writer.length >= FULL_BATCH_BYTES
   }
 
-  add(operation: Operation, slot: number, done: OutcomeDone): void {
+  add(operation: Operation, slot: number, done: Done<Outcome>): void {
     const i = this.count++
     const writer = this.#writer
     this.#starts[i] = writer.length
@@ -117,8 +117,8 @@ export class Batch {
     return body
   }
 
-  done(i: number): OutcomeDone {
-    return this.#dones[i] as OutcomeDone
+  done(i: number): Done<Outcome> {
+    return this.#dones[i] as Done<Outcome>
   }
 
   code(i: number): number {

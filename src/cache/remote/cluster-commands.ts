@@ -5,7 +5,7 @@
 
 import { NO_BYTES } from '../../lib/bytes.ts'
 import { Entry } from '../../model/entry.ts'
-import { CacheError } from '../../model/errors.ts'
+import { CacheError, type Done, mapDone } from '../../model/errors.ts'
 import type { InvalidationRule } from '../../model/invalidation-rule.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { DATABASES } from '../../model/stored-key.ts'
@@ -22,8 +22,6 @@ import { type Call, gather, MemberCalls } from './member-calls.ts'
 
 /** Limit for the time that another member may let this one wait for replicas. */
 const MAX_CONFIRM_MS = 3_600_000
-
-type InvalidationDone = (error: CacheError | null, result: FlushResult | null) => void
 
 /** The keys with a stored prefix. If there are hashes of tags, only those with one of the tags. */
 interface CountQuery {
@@ -68,15 +66,12 @@ export class ClusterCommands {
   }
 
   /** The number of keys by database. */
-  sizes(done: (error: CacheError | null, sizes: readonly number[]) => void): void {
-    this.#fanOut.ask(this.#sizes, undefined, (error, answers) => {
-      const database = (_: unknown, index: number): number => sum(answers.map(({ answer }) => answer[index] ?? 0))
-      done(error, Array.from({ length: DATABASES }, database))
-    })
+  sizes(done: Done<readonly number[]>): void {
+    this.#fanOut.ask(this.#sizes, undefined, mapDone(done, totalSizes))
   }
 
   /** Chooses a member by its number of keys, then one of its keys. */
-  randomKey(database: number, done: (error: CacheError | null, key: Buffer | null) => void): void {
+  randomKey(database: number, done: Done<Buffer | null>): void {
     this.#fanOut.ask(this.#sizes, undefined, (error, answers) => {
       if (error !== null) done(error, null)
       else this.#sampleFrom(database, answers, done)
@@ -84,7 +79,7 @@ export class ClusterCommands {
   }
 
   /** Flushes a database, or all for `DATABASES`. See `Cache.flush`. */
-  flush(database: number, done: InvalidationDone): void {
+  flush(database: number, done: Done<FlushResult>): void {
     this.#askClocks(null, done, (latest, unreached) => {
       const stamp = this.#withMargin(latest)
       this.#flushHere(stamp, database)
@@ -93,7 +88,7 @@ export class ClusterCommands {
   }
 
   /** Invalidates the keys with a stored prefix. See `Cache.invalidate`. */
-  invalidate(prefix: Buffer, done: InvalidationDone): void {
+  invalidate(prefix: Buffer, done: Done<FlushResult>): void {
     if (this.#context.store.rules.isFull) {
       done(new CacheError('TRY_AGAIN', 'too many different prefixes were invalidated in the last seconds'), null)
       return
@@ -110,7 +105,7 @@ export class ClusterCommands {
   }
 
   /** Invalidates the tags with these hashes. See `Cache.invalidate`. */
-  invalidateTags(hashes: readonly number[], done: InvalidationDone): void {
+  invalidateTags(hashes: readonly number[], done: Done<FlushResult>): void {
     const { hybrid, store } = this.#context
     if (store.tagRules.isFull) {
       done(new CacheError('TRY_AGAIN', 'too many different tags were invalidated in the last seconds'), null)
@@ -134,8 +129,12 @@ export class ClusterCommands {
   }
 
   /** Reads all keys with the prefix. */
-  count(query: CountQuery, done: (error: CacheError | null, keys: number) => void): void {
-    this.#fanOut.ask(this.#countOf, query, (error, answers) => done(error, sum(answers.map(({ answer }) => answer))))
+  count(query: CountQuery, done: Done<number>): void {
+    this.#fanOut.ask(
+      this.#countOf,
+      query,
+      mapDone(done, (answers) => sum(answers.map(({ answer }) => answer))),
+    )
   }
 
   /**
@@ -144,7 +143,7 @@ export class ClusterCommands {
    */
   #askClocks(
     asked: InvalidationRule | null,
-    done: InvalidationDone,
+    done: Done<FlushResult>,
     next: (latest: Stamp, unreached: readonly string[]) => void,
   ): void {
     const { ownership } = this.#context
@@ -185,7 +184,7 @@ export class ClusterCommands {
     call: Call<Request, void>,
     request: Request,
     unreached: readonly string[],
-    done: InvalidationDone,
+    done: Done<FlushResult>,
   ): void {
     const names = this.#context.ownership.otherMembers()
     this.#calls.callAll(names, call, request, ASK_MS, (told) => {
@@ -193,7 +192,7 @@ export class ClusterCommands {
     })
   }
 
-  publish(channel: Buffer, message: Buffer, done: (error: CacheError | null, receivers: number) => void): void {
+  publish(channel: Buffer, message: Buffer, done: Done<number>): void {
     const { ownership, clock } = this.#context
     let receivers = this.#deliver(channel, message)
     const names = ownership.otherMembers()
@@ -214,7 +213,8 @@ export class ClusterCommands {
     gather(names, tell, (untold) => {
       // Members that have left have no subscribers.
       const left = ownership.otherMembers().filter((name) => untold.includes(name)).length
-      done(left === 0 ? null : partlyPublished(receivers, left), receivers)
+      if (left === 0) done(null, receivers)
+      else done(partlyPublished(receivers, left), null)
     })
   }
 
@@ -255,22 +255,18 @@ export class ClusterCommands {
    * Chooses among the remaining members. If all keys of a member have expired, another one is
    * chosen.
    */
-  #sampleFrom(
-    database: number,
-    sizes: readonly MemberAnswer<Sizes>[],
-    done: (error: CacheError | null, key: Buffer | null) => void,
-  ): void {
+  #sampleFrom(database: number, sizes: readonly MemberAnswer<Sizes>[], done: Done<Buffer | null>): void {
     const keys = sum(sizes.map(({ answer }) => answer[database] ?? 0))
     if (keys === 0) {
       done(null, null)
       return
     }
     const sampled = sample(sizes, database, this.#context.random.next() * keys)
-    const answered = (error: CacheError | null, [answer]: readonly MemberAnswer<Buffer | null>[]): void => {
+    const answered: Done<readonly MemberAnswer<Buffer | null>[]> = (error, answers) => {
       if (error !== null) done(error, null)
       // The member is no longer part of the plan.
-      else if (answer === undefined) this.randomKey(database, done)
-      else if (answer.answer !== null) done(null, answer.answer)
+      else if (answers[0] === undefined) this.randomKey(database, done)
+      else if (answers[0].answer !== null) done(null, answers[0].answer)
       else {
         const others = sizes.filter(({ name }) => name !== sampled)
         this.#sampleFrom(database, others, done)
@@ -356,6 +352,10 @@ function sample(sizes: readonly MemberAnswer<Sizes>[], database: number, index: 
     if (index < below) return name
   }
   return null
+}
+
+function totalSizes(sizes: readonly MemberAnswer<Sizes>[]): Sizes {
+  return Array.from({ length: DATABASES }, (_, database) => sum(sizes.map(({ answer }) => answer[database] ?? 0)))
 }
 
 function sum(numbers: readonly number[]): number {

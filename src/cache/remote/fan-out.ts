@@ -7,7 +7,7 @@
  * no plan.
  */
 
-import { CacheError } from '../../model/errors.ts'
+import { CacheError, type Done } from '../../model/errors.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import type { Context } from '../context.ts'
 import { FAN_OUT_RETRY_MS, REPLAN_MS } from '../options.ts'
@@ -37,9 +37,6 @@ export interface MemberAnswer<Answer> {
   readonly name: string | null
   readonly answer: Answer
 }
-
-/** After an error, there are no answers. */
-type Asked<Answer> = (error: CacheError | null, answers: readonly MemberAnswer<Answer>[]) => void
 
 export class FanOut {
   readonly #context: Context
@@ -101,7 +98,7 @@ export class FanOut {
   ask<Query, Answer>(
     question: Question<Query, Answer>,
     query: Query,
-    done: Asked<Answer>,
+    done: Done<readonly MemberAnswer<Answer>[]>,
     isAsked: (name: string | null) => boolean = () => true,
   ): void {
     const { clock, forwardTimeoutMs } = this.#context
@@ -121,7 +118,8 @@ export class FanOut {
     }
     const retry = (): void => {
       if (clock.now() < deadlineMs) clock.after(FAN_OUT_RETRY_MS, attempt)
-      else done(new CacheError('TRY_AGAIN', `not every slot was served by a member within ${forwardTimeoutMs} ms`), [])
+      else
+        done(new CacheError('TRY_AGAIN', `not every slot was served by a member within ${forwardTimeoutMs} ms`), null)
     }
     const attempt = (): void => {
       const members = this.#makePlan()?.members.filter(({ name }) => isAsked(name))

@@ -7,10 +7,9 @@
 import { type ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import type { Timing } from '../../lib/timing.ts'
 import { CallKind } from '../../model/call-kind.ts'
-import { CacheError } from '../../model/errors.ts'
+import { CacheError, type Done } from '../../model/errors.ts'
 import { leaseKey } from '../../model/stored-key.ts'
-import type { OutcomeDone } from '../cache.ts'
-import { type Done, type Executor, reportOutcome } from '../execute/executor.ts'
+import { type Executor, type Finished, reportOutcome } from '../execute/executor.ts'
 import {
   isIdempotent,
   type OnOutcome,
@@ -100,10 +99,13 @@ export function operationRequest(
   operation: Operation,
   slot: number,
   executor: Executor,
-  done: OutcomeDone,
+  done: Done<Outcome>,
 ): RemoteRequest {
-  const finish: OutcomeDone = (error, outcome) =>
-    (request.possiblyApplied ? possiblyApplied(operation.code, done) : done)(error, outcome)
+  const finish: Done<Outcome> = (error, outcome) => {
+    const report = request.possiblyApplied ? possiblyApplied(operation.code, done) : done
+    if (error === null) report(null, outcome)
+    else report(error, null)
+  }
   const request: RemoteRequest = Object.assign(partsOf(CallKind.Operation, [operation], slot), {
     isIdempotent: isIdempotent(operation),
     execute: (confirmMs: number) => executor.run(operation, slot, confirmMs, finish),
@@ -123,10 +125,10 @@ export function transactionRequest(
   slot: number,
   executor: Executor,
   each: OnOutcome,
-  done: Done,
+  done: Finished,
 ): RemoteRequest {
   const parts = partsOf(CallKind.Transaction, list, slot)
-  const finish: Done = (error) => done(error !== null && request.possiblyApplied ? doubted(error) : error)
+  const finish: Finished = (error) => done(error !== null && request.possiblyApplied ? doubted(error) : error)
   const request: RemoteRequest = Object.assign(parts, {
     // Idempotent operations in a row are not always idempotent together: a repeated read or
     // requirement would see later writes, and a repeated DELETE finds nothing.
@@ -161,7 +163,7 @@ export function peerRequest(
       return
     }
     const answer = new ByteWriter(bytes + TIMING_BYTES).u8(ANSWER_DONE)
-    const done: Done = (error) =>
+    const done: Finished = (error) =>
       respond(error === null ? writeTiming(answer, parts.timing).view() : encodeError(error, parts.timing))
     if (kind === CallKind.Operation) {
       executor.run(operations[0] as Operation, slot, confirmMs, (error, outcome) => {
@@ -210,10 +212,10 @@ export function errorAfterFailure(
  * Wraps `done` of an operation that is sent again after its response was lost. The operation may
  * have been executed the first time, and no later error may deny that.
  */
-export function possiblyApplied(code: number, done: OutcomeDone): OutcomeDone {
+export function possiblyApplied(code: number, done: Done<Outcome>): Done<Outcome> {
   return (error, outcome) => {
     if (error !== null) done(doubted(error), null)
-    else if (code === OPERATION_DELETE && outcome?.existed === false) done(gone(), null)
+    else if (code === OPERATION_DELETE && !outcome.existed) done(gone(), null)
     else done(null, outcome)
   }
 }

@@ -15,15 +15,14 @@ import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { coalesced } from '../../lib/clock.ts'
 import { Timing } from '../../lib/timing.ts'
 import { CallKind } from '../../model/call-kind.ts'
-import { CacheError } from '../../model/errors.ts'
+import { CacheError, type Done } from '../../model/errors.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import type { Term } from '../../placement/index.ts'
-import type { OutcomeDone } from '../cache.ts'
 import type { Context } from '../context.ts'
 import type { Counters } from '../counters.ts'
 import type { Executor } from '../execute/executor.ts'
 import type { LargeWrites } from '../execute/large-writes.ts'
-import { errorOfForwarded, LATE_MS, type Operation } from '../operation.ts'
+import { errorOfForwarded, LATE_MS, type Operation, type Outcome } from '../operation.ts'
 import { CONFIRM_SHARE, MAX_FETCHING, MAX_QUEUED, MAX_QUEUED_BYTES, QUEUE_RETRY_MS } from '../options.ts'
 import {
   ANSWER_DONE,
@@ -89,10 +88,11 @@ export class RequestRouter {
   }
 
   /** The request for one operation, which must own its bytes. */
-  requestFor(operation: Operation, slot: number, done: OutcomeDone): RemoteRequest {
+  requestFor(operation: Operation, slot: number, done: Done<Outcome>): RemoteRequest {
     return operationRequest(operation, slot, this.#executor, (error, outcome) => {
       this.#counters.countHit(operation.code, outcome)
-      done(error, outcome)
+      if (error === null) done(null, outcome)
+      else done(error, null)
     })
   }
 

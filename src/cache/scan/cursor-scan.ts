@@ -13,7 +13,7 @@
  */
 
 import { Entry } from '../../model/entry.ts'
-import { CacheError } from '../../model/errors.ts'
+import { CacheError, type Done } from '../../model/errors.ts'
 import { DATABASES, databaseOf } from '../../model/stored-key.ts'
 import type { SlotPage } from '../cache.ts'
 import type { Context } from '../context.ts'
@@ -68,12 +68,7 @@ export class CursorScan {
   }
 
   /** See `Cache.scanSlots`. */
-  page(
-    cursor: number,
-    count: number,
-    database: number,
-    done: (error: CacheError | null, page: SlotPage | null) => void,
-  ): void {
+  page(cursor: number, count: number, database: number, done: Done<SlotPage>): void {
     // Cursors that no member has returned are limited to 32 bits.
     this.#fanOut.ask(this.#question, { cursor: Math.min(cursor, END), count, database }, (error, answers) => {
       if (error !== null) {
@@ -89,18 +84,18 @@ export class CursorScan {
   }
 
   /** See `Cache.exportSlots`. */
-  exportPage(cursor: number, done: (error: CacheError | null, page: SlotPage | null) => void): void {
+  exportPage(cursor: number, done: Done<SlotPage>): void {
     const from = Math.min(cursor, END - 1)
     const { ownership } = this.#context
     const isOwner = (name: string | null): boolean => ownership.route(slotOfCursor(from)) === (name ?? 'here')
     this.#fanOut.ask(
       this.#export,
       from,
-      (error, [first]) => {
+      (error, answers) => {
         if (error !== null) done(error, null)
-        else if (first === undefined) done(new CacheError('TRY_AGAIN', 'the slot has just moved'), null)
+        else if (answers[0] === undefined) done(new CacheError('TRY_AGAIN', 'the slot has just moved'), null)
         else {
-          const { found, end } = first.answer
+          const { found, end } = answers[0].answer
           done(null, { entries: found.map(({ entry }) => entry), cursor: end === END ? 0 : end })
         }
       },

@@ -4,7 +4,7 @@
  */
 
 import { formatAddress } from '../../lib/address.ts'
-import { CacheError } from '../../model/errors.ts'
+import { CacheError, type Done } from '../../model/errors.ts'
 import { isLive } from '../../model/member-state.ts'
 import { laterDeparture } from '../../model/removal-reason.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
@@ -137,7 +137,7 @@ export class ClusterTopology implements Topology {
     return this.#clusterInfo.join(address)
   }
 
-  decommission(member: string, done: (error: CacheError | null, name: string | null) => void): void {
+  decommission(member: string, done: Done<string | null>): void {
     const forgotten = this.#clusterInfo.removeSeed(member)
     const found = this.#clusterInfo.members().find((candidate) => isLive(candidate) && isCalled(candidate, member))
     if (found === undefined) {

@@ -8,7 +8,7 @@
  */
 
 import type { ProtocolPorts } from '../../model/client-ports.ts'
-import type { CacheError } from '../../model/errors.ts'
+import type { Done } from '../../model/errors.ts'
 import type { MemberState } from '../../model/member-state.ts'
 import type { Departure } from '../../model/removal-reason.ts'
 
@@ -191,5 +191,5 @@ export interface Topology {
    * name, or `null` if only a registered address was removed. Errors: `MEMBER_NOT_FOUND`,
    * `TRY_AGAIN`.
    */
-  decommission(member: string, done: (error: CacheError | null, name: string | null) => void): void
+  decommission(member: string, done: Done<string | null>): void
 }

@@ -9,9 +9,11 @@
  * nothing that the attacker could not read on the network. The answer to a question without a valid
  * code is empty. An answer without one counts as a failed exchange.
  */
+
 import { NO_BYTES } from '../../lib/bytes.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { type Random, randomBelow } from '../../lib/random.ts'
+import type { Done } from '../../model/errors.ts'
 import type { Address, ExchangeTransport } from '../../transport/transport.ts'
 import { CODE_BYTES, type KeyRing } from './key-ring.ts'
 
@@ -47,16 +49,11 @@ export class SignedExchanges implements ExchangeTransport {
     return this.#clock.now() - this.#rejectedMs < KEYS_DIFFER_MS
   }
 
-  exchange(
-    to: Address,
-    message: Buffer,
-    timeoutMs: number,
-    done: (error: Error | null, answer: Buffer | null) => void,
-  ): void {
+  exchange(to: Address, message: Buffer, timeoutMs: number, done: Done<Buffer, Error>): void {
     const question = Buffer.concat([message, this.#nonce()])
     const code = this.#ring.sign('question', question)
     this.#inner.exchange(to, Buffer.concat([question, code]), timeoutMs, (error, signed) => {
-      if (signed === null) {
+      if (error !== null) {
         done(error, null)
         return
       }

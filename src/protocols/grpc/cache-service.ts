@@ -18,7 +18,7 @@ import {
   OPERATION_SET,
   Operation,
 } from '../../cache/operation.ts'
-import { CacheError } from '../../model/errors.ts'
+import { CacheError, type Done, mapDone } from '../../model/errors.ts'
 import { tagList } from '../../model/tags.ts'
 import type { KeyWatches } from '../requests/key-watches.ts'
 import { type LeaseReads, MAX_LEASE_MS, releaseOf } from '../requests/lease-reads.ts'
@@ -60,7 +60,7 @@ import {
   type WatchRequest,
   type WatchResponse,
 } from './messages.ts'
-import { type Caller, type Done, type Methods, unary } from './method.ts'
+import { type Caller, type Methods, unary } from './method.ts'
 import { type SearchCall, SearchStream, type SearchStreamOptions } from './search-stream.ts'
 import { statusOf } from './status.ts'
 
@@ -128,7 +128,7 @@ export class CacheService {
     const operation = new Operation().reset(OPERATION_GET).setKey(key)
     operation.maxStaleMs = readMaxStaleMs(max_stale_ms)
     cache.execute(operation, (error, outcome) => {
-      if (outcome === null) {
+      if (error !== null) {
         done(error, null)
       } else if (outcome.entry === null) {
         done(keyNotFound(), null)
@@ -153,7 +153,7 @@ export class CacheService {
     // The cache rejects a value over the limit, so the value need not be parsed before.
     if (value.length <= this.#limits.maxValueBytes) operation.kind = readKind(request.kind, value)
     caller.cache.execute(operation, (error, outcome) => {
-      if (outcome === null) done(error, null)
+      if (error !== null) done(error, null)
       else if (!outcome.written && operation.condition !== ALWAYS) done(notMet(), null)
       else done(null, { existed: outcome.existed, version: versionMessage(outcome) })
     })
@@ -165,7 +165,7 @@ export class CacheService {
     operation.requester = caller
     if (if_version !== null) requireVersion(operation, 'if_version', if_version)
     caller.cache.execute(operation, (error, outcome) => {
-      if (outcome === null) done(error, null)
+      if (error !== null) done(error, null)
       else if (!outcome.written && operation.condition !== ALWAYS) done(notMet(), null)
       else done(null, { existed: outcome.existed })
     })
@@ -177,8 +177,8 @@ export class CacheService {
     operation.ack = readAck(ack)
     operation.requester = caller
     caller.cache.execute(operation, (error, outcome) => {
-      if (outcome === null || outcome.entry === null) done(error, null)
-      else done(null, { value: outcome.entry.valueBytes().toString() })
+      if (error !== null) done(error, null)
+      else done(null, { value: String(outcome.entry?.valueBytes()) })
     })
   }
 
@@ -188,7 +188,7 @@ export class CacheService {
     operation.ack = readAck(ack)
     operation.requester = caller
     caller.cache.execute(operation, (error, outcome) => {
-      if (outcome === null) done(error, null)
+      if (error !== null) done(error, null)
       else if (outcome.existed) done(null, {})
       else done(keyNotFound(), null)
     })
@@ -213,8 +213,9 @@ export class CacheService {
   }
 
   #deleteLease({ key, token }: DeleteLeaseRequest, done: Done<DeleteLeaseResponse>, { cache }: Caller): void {
-    cache.execute(releaseOf(key, readVersion('token', token)), (error, outcome) =>
-      done(error, outcome && { ended: outcome.written }),
+    cache.execute(
+      releaseOf(key, readVersion('token', token)),
+      mapDone(done, ({ written }) => ({ ended: written })),
     )
   }
 
@@ -257,7 +258,7 @@ export class CacheService {
       requester: caller,
     }))
     caller.cache.setMany(requests, (error, result) => {
-      const failure = error ?? result?.error ?? null
+      const failure = error === null ? result.error : error
       if (failure === null) done(null, {})
       else done(failure, null)
     })
@@ -298,7 +299,11 @@ export class CacheService {
   #invalidate({ prefix, tags, dry_run }: InvalidateRequest, done: Done<InvalidateResponse>, { cache }: Caller): void {
     if (prefix.length > 0 === tags.length > 0) throw new CacheError('QUERY_INVALID', 'send either prefix or tags')
     const group = tags.length > 0 ? { tags } : prefix
-    if (dry_run) cache.count(group, (error, keys) => done(error, error === null ? { keys } : null))
+    if (dry_run)
+      cache.count(
+        group,
+        mapDone(done, (keys) => ({ keys })),
+      )
     else cache.invalidate(group, done)
   }
 

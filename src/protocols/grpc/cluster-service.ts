@@ -2,8 +2,8 @@
  * Cluster service: the calls of cluster.proto.
  */
 import type { ClusterReport, MemberReport, Topology } from '../../cache/cache.ts'
-import { CacheError } from '../../model/errors.ts'
-import { type Done, type Methods, unary } from './method.ts'
+import { CacheError, type Done } from '../../model/errors.ts'
+import { type Methods, unary } from './method.ts'
 
 interface DescribeRequest {
   readonly ranges: boolean

@@ -13,14 +13,11 @@ import type { Requester } from '../../cache/operation.ts'
 import type { Clock } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
 import { Timing } from '../../lib/timing.ts'
-import { CacheError } from '../../model/errors.ts'
+import { CacheError, type Done } from '../../model/errors.ts'
 import type { RequestLog } from '../../observability/request-log.ts'
 import type { Permission } from '../connections/client-login.ts'
 import type { UserCache } from '../requests/user-cache.ts'
 import { statusOf } from './status.ts'
-
-/** Exactly one of the arguments is `null`. */
-export type Done<Response> = (error: CacheError | null, response: Response | null) => void
 
 /** `gone` is true if the call was cancelled or its deadline has passed. */
 export interface Caller extends Requester {
@@ -56,7 +53,7 @@ export function unary<Request, Response>(
       handle(
         call.request,
         (error, response) => {
-          if (response === null) callback?.(statusOf(error))
+          if (error !== null) callback?.(statusOf(error))
           else callback?.(null, response)
         },
         caller,

@@ -60,7 +60,7 @@ export class SearchStream {
     if (this.#over) return
     this.#scan.next((error, page) => {
       if (this.#over) return
-      if (page === null) this.#fail(error)
+      if (error !== null) this.#fail(error)
       else this.#take(page, 0)
     })
   }
@@ -120,7 +120,7 @@ export class SearchStream {
     })
   }
 
-  #fail(error: CacheError | null): void {
+  #fail(error: CacheError): void {
     this.#end()
     this.#call.emit('error', statusOf(error))
   }

@@ -6,7 +6,7 @@ import type { Cache, Departure, Topology } from '../../cache/cache.ts'
 import { ANY_TYPE, HEAD, NO_TOUCH, OPERATION_GET, OPERATION_OBJECT, Operation } from '../../cache/operation.ts'
 import { durationOf } from '../../lib/words.ts'
 import { Entry, NEVER, type ValueKind } from '../../model/entry.ts'
-import type { CacheError } from '../../model/errors.ts'
+import type { Done } from '../../model/errors.ts'
 import { slotOfClientKey } from '../../model/slot.ts'
 import { storedKey } from '../../model/stored-key.ts'
 import { tagNames } from '../../model/tags.ts'
@@ -24,14 +24,14 @@ export function explainKey(
   cache: Pick<Cache, 'execute' | 'topology' | 'nowMs'>,
   database: number,
   key: Buffer,
-  done: (error: CacheError | null, explanation: KeyExplanation | null) => void,
+  done: Done<KeyExplanation>,
 ): void {
   const place = placeOf(cache.topology, slotOfClientKey(key, 0, key.length))
   const read = new Operation().reset(OPERATION_GET).setKey(key)
   read.flags = HEAD | NO_TOUCH | ANY_TYPE
   cache.execute(read, (error, outcome) => {
     const entry = outcome?.entry ?? null
-    if (error !== null || outcome === null) {
+    if (error !== null) {
       done(error, null)
       return
     }
@@ -53,7 +53,7 @@ export function explainKey(
     const describe = new Operation().reset(OPERATION_OBJECT).setKey(key)
     describe.flags = HEAD
     cache.execute(describe, (failure, object) => {
-      if (failure !== null || object === null) done(failure, null)
+      if (failure !== null) done(failure, null)
       else
         done(null, {
           ...place,

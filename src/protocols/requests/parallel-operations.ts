@@ -13,7 +13,7 @@ import {
 } from '../../cache/operation.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { TimeSlice } from '../../lib/time-slice.ts'
-import type { CacheError } from '../../model/errors.ts'
+import type { CacheError, Done } from '../../model/errors.ts'
 
 /**
  * Operations that may be unanswered at a time, and that are begun in one turn of the event loop.
@@ -78,7 +78,7 @@ export function deleteInParallel(
   keys: readonly Buffer[],
   ack: AckMode,
   requester: Requester,
-  done: (error: CacheError | null, deleted: number) => void,
+  done: Done<number>,
 ): void {
   const operations = keys.map((key) => {
     const operation = new Operation().reset(OPERATION_DELETE).setKey(key)
@@ -90,7 +90,9 @@ export function deleteInParallel(
   const count = (_index: number, { existed }: Outcome): void => {
     if (existed) deleted++
   }
-  executeInParallel(cache, clock, operations, count, (error) => done(error, deleted))
+  executeInParallel(cache, clock, operations, count, (error) =>
+    error === null ? done(null, deleted) : done(error, null),
+  )
 }
 
 /**

@@ -8,17 +8,24 @@ import type {
   Cache,
   FlushResult,
   KeyGroup,
-  OutcomeDone,
   Scan,
+  ScanPage,
   ScanQuery,
   SetManyResult,
   SetRequest,
 } from '../../cache/cache.ts'
-import { ANY_TYPE, HEAD, OPERATION_GET, OPERATION_INCREMENT, type Operation } from '../../cache/operation.ts'
+import {
+  ANY_TYPE,
+  HEAD,
+  OPERATION_GET,
+  OPERATION_INCREMENT,
+  type Operation,
+  type Outcome,
+} from '../../cache/operation.ts'
 import { showAsJson } from '../../collections/index.ts'
 import type { Bytes } from '../../lib/bytes.ts'
 import type { Timing } from '../../lib/timing.ts'
-import { CacheError } from '../../model/errors.ts'
+import { CacheError, type Done, mapDone } from '../../model/errors.ts'
 import { explainKey } from './explain-key.ts'
 import type { KeyExplanation } from './key-facts.ts'
 
@@ -44,7 +51,7 @@ export class UserCache {
     return cache
   }
 
-  execute(operation: Operation, done: OutcomeDone): void {
+  execute(operation: Operation, done: Done<Outcome>): void {
     const { code, key, keyStart, keyEnd } = operation
     if (this.#timing !== null) {
       operation.timing = this.#timing
@@ -74,20 +81,18 @@ export class UserCache {
     return this.#cache.keepsOrder(operation)
   }
 
-  #get(operation: Operation, done: OutcomeDone): void {
+  #get(operation: Operation, done: Done<Outcome>): void {
     operation.flags |= ANY_TYPE
     const hasValue = (operation.flags & HEAD) === 0
     this.#cache.execute(operation, (error, outcome) => {
-      if (hasValue && outcome !== null && outcome.entry !== null) showAsJson(outcome.entry)
-      done(error, outcome)
+      if (error !== null) return done(error, null)
+      if (hasValue && outcome.entry !== null) showAsJson(outcome.entry)
+      done(null, outcome)
     })
   }
 
   /** Writes nothing if one of the keys is not allowed. */
-  setMany(
-    requests: readonly SetRequest[],
-    done: (error: CacheError | null, result: SetManyResult | null) => void,
-  ): void {
+  setMany(requests: readonly SetRequest[], done: Done<SetManyResult>): void {
     const refused = requests.find(({ key }) => !this.user.mayWrite(key))
     if (this.#timing !== null) this.firstKey ??= requests[0]?.key ?? null
     if (refused === undefined) this.#cache.setMany(requests, done, this.#timing)
@@ -102,19 +107,15 @@ export class UserCache {
     }
     const scan = this.#cache.scan(query)
     if (this.user.readsAllKeys && !query.values) return scan
-    return {
-      next: (done) =>
-        scan.next((error, page) => {
-          const entries =
-            page?.entries.filter(({ key, keyStart, keyEnd }) => this.user.mayRead(key, keyStart, keyEnd)) ?? []
-          if (query.values) for (const entry of entries) showAsJson(entry)
-          done(error, page && { ...page, entries })
-        }),
-      close: () => scan.close(),
+    const visible = (page: ScanPage): ScanPage => {
+      const entries = page.entries.filter(({ key, keyStart, keyEnd }) => this.user.mayRead(key, keyStart, keyEnd))
+      if (query.values) for (const entry of entries) showAsJson(entry)
+      return { ...page, entries }
     }
+    return { next: (done) => scan.next(mapDone(done, visible)), close: () => scan.close() }
   }
 
-  explain(key: Buffer, done: (error: CacheError | null, explanation: KeyExplanation | null) => void): void {
+  explain(key: Buffer, done: Done<KeyExplanation>): void {
     if (this.user.mayRead(key)) explainKey(this.#cache, 0, key, done)
     else done(this.#refuse(key, 0, key.length), null)
   }
@@ -126,20 +127,20 @@ export class UserCache {
     throw new CacheError('PERMISSION_DENIED', `the user '${this.user.name}' may not read all keys`)
   }
 
-  flush(done: (error: CacheError | null, result: FlushResult | null) => void): void {
+  flush(done: Done<FlushResult>): void {
     this.#cache.flush(done)
   }
 
-  invalidate(group: KeyGroup, done: (error: CacheError | null, result: FlushResult | null) => void): void {
+  invalidate(group: KeyGroup, done: Done<FlushResult>): void {
     const refusal = this.#refusalOf(group)
     if (refusal === null) this.#cache.invalidate(group, done)
     else done(refusal, null)
   }
 
-  count(group: KeyGroup, done: (error: CacheError | null, keys: number) => void): void {
+  count(group: KeyGroup, done: Done<number>): void {
     const refusal = this.#refusalOf(group)
     if (refusal === null) this.#cache.count(group, done)
-    else done(refusal, 0)
+    else done(refusal, null)
   }
 
   /** The user must be allowed to write all keys with the prefix. Any key can have a tag. */

@@ -9,7 +9,7 @@
  */
 import type { Socket } from 'node:net'
 import { type AccessControl, DEFAULT_USER } from '../../access/index.ts'
-import type { Cache, FlushResult, Scan, ScanPage } from '../../cache/cache.ts'
+import type { Cache, Scan, ScanPage } from '../../cache/cache.ts'
 import {
   OPERATION_DELETE,
   OPERATION_GET,
@@ -23,7 +23,7 @@ import type { Clock } from '../../lib/clock.ts'
 import { TIME_SLICE_MS } from '../../lib/time-slice.ts'
 import { Timing } from '../../lib/timing.ts'
 import { VALUE_JSON } from '../../model/entry.ts'
-import type { CacheError } from '../../model/errors.ts'
+import type { CacheError, Done } from '../../model/errors.ts'
 import { clientKey } from '../../model/stored-key.ts'
 import type { RequestLog } from '../../observability/request-log.ts'
 import { ClientLogin } from '../connections/client-login.ts'
@@ -110,8 +110,11 @@ export class TextSession implements MemoryClient, Requester {
   #sinceMs: number
   /** When a line last began, a command was last completed, or output was last sent. */
   #activeMs: number
-  readonly #outcomeDone = (error: CacheError | null, outcome: Outcome | null): void =>
-    this.#answerOutcome(error, outcome)
+  readonly #outcomeDone: Done<Outcome> = (error, outcome) => {
+    if (error !== null) this.#fail(error)
+    else this.#writeOutcome(outcome)
+    this.#answered()
+  }
   readonly #written = (error?: Error | null): void => this.#outputLeft(error)
 
   constructor(socket: Socket, context: SessionContext) {
@@ -332,8 +335,7 @@ export class TextSession implements MemoryClient, Requester {
         this.#list()
         break
       case 'flush':
-        this.#waiting = true
-        this.#login.cache.flush((error, result) => this.#answerFlush(error, result))
+        this.#flushCache()
         break
       case 'ping':
         this.#answer(PONG)
@@ -369,12 +371,10 @@ export class TextSession implements MemoryClient, Requester {
     })
   }
 
-  #answerOutcome(error: CacheError | null, outcome: Outcome | null): void {
-    if (outcome === null) this.#fail(error)
-    else if (this.#command.name === 'get') this.#writeValue(outcome)
+  #writeOutcome(outcome: Outcome): void {
+    if (this.#command.name === 'get') this.#writeValue(outcome)
     else if (this.#command.name === 'delete' && !outcome.existed) this.#error(NOT_FOUND)
     else this.#out.raw(OK)
-    this.#answered()
   }
 
   #writeValue({ entry }: Outcome): void {
@@ -387,14 +387,17 @@ export class TextSession implements MemoryClient, Requester {
     this.#out.u8(LINE_FEED)
   }
 
-  #answerFlush(error: CacheError | null, result: FlushResult | null): void {
-    if (result === null) this.#fail(error)
-    else if (result.unreached.length === 0) this.#out.raw(OK)
-    else
-      this.#error(
-        `Flushed, but these members did not respond, so their keys may come back: ${result.unreached.join(', ')}`,
-      )
-    this.#answered()
+  #flushCache(): void {
+    this.#waiting = true
+    this.#login.cache.flush((error, result) => {
+      if (error !== null) this.#fail(error)
+      else if (result.unreached.length === 0) this.#out.raw(OK)
+      else
+        this.#error(
+          `Flushed, but these members did not respond, so their keys may come back: ${result.unreached.join(', ')}`,
+        )
+      this.#answered()
+    })
   }
 
   #refuseLine(): void {
@@ -413,7 +416,7 @@ export class TextSession implements MemoryClient, Requester {
   #nextPage(): void {
     this.#scan?.next((error, page) => {
       if (this.#scan === null) return
-      if (page === null) this.#failListing(error)
+      if (error !== null) this.#failListing(error)
       else this.#writePage(page)
     })
   }
@@ -439,7 +442,7 @@ export class TextSession implements MemoryClient, Requester {
     else this.#context.clock.soon(() => this.#nextPage())
   }
 
-  #failListing(error: CacheError | null): void {
+  #failListing(error: CacheError): void {
     this.#scan = null
     this.#fail(error)
     if (this.#listed > 0) {
@@ -454,8 +457,7 @@ export class TextSession implements MemoryClient, Requester {
     this.#answered()
   }
 
-  #fail(error: CacheError | null): void {
-    const message = error?.message ?? 'internal error'
+  #fail({ message }: CacheError): void {
     this.#error(message.charAt(0).toUpperCase() + message.slice(1))
   }
 

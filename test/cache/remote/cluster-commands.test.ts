@@ -287,7 +287,7 @@ test('writes during a flush are either removed everywhere or stay, and no later 
       cluster.clock.after(i * 0.4, () => {
         const key = keys[i] as string
         const wasFlushed = flushed
-        cluster.cache(NAMES[i % 3] as string).execute(setOf(key, 'during'), (error) => {
+        cluster.cache(NAMES[i % 3] as string).execute(setOf(key, 'during'), (error, _) => {
           if (error === null && wasFlushed) after.add(key)
         })
       })
@@ -378,7 +378,9 @@ test('a message reaches all subscribers once, and their number is returned', () 
     const counts: (number | string)[] = []
     cluster
       .cache(by)
-      .publish(Buffer.from('news'), Buffer.from('text'), (error, receivers) => counts.push(error?.message ?? receivers))
+      .publish(Buffer.from('news'), Buffer.from('text'), (error, receivers) =>
+        counts.push(error === null ? receivers : error.message),
+      )
     cluster.clock.advance(2000)
     return counts
   }
@@ -540,13 +542,17 @@ test('only the process that is known as the primary can count replicas', () => {
 test('without subscribers, a message reaches nobody, immediately on a single member', () => {
   const alone = new CacheCluster(['a'])
   const counts: number[] = []
-  alone.cache('a').publish(Buffer.from('c'), Buffer.alloc(0), (_error, receivers) => counts.push(receivers))
+  alone
+    .cache('a')
+    .publish(Buffer.from('c'), Buffer.alloc(0), (error, receivers) => counts.push(error === null ? receivers : -1))
   assert.equal(counts, [0])
   alone.cache('a').subscribe((channel, message) => {
     assert.equal([channel.toString(), message.length], ['c', 0])
     return 1
   })
-  alone.cache('a').publish(Buffer.from('c'), Buffer.alloc(0), (_error, receivers) => counts.push(receivers))
+  alone
+    .cache('a')
+    .publish(Buffer.from('c'), Buffer.alloc(0), (error, receivers) => counts.push(error === null ? receivers : -1))
   assert.equal(counts, [0, 1])
 })
 

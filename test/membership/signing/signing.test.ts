@@ -1,4 +1,5 @@
 /** Signed packets and exchanges, and the replacement of keys in a running cluster. */
+
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -8,6 +9,7 @@ import { CODE_BYTES, KeyRing } from '../../../src/membership/signing/key-ring.ts
 import { SignedExchanges } from '../../../src/membership/signing/signed-exchanges.ts'
 import { SignedPackets } from '../../../src/membership/signing/signed-packets.ts'
 import { Codec, encodeMessage } from '../../../src/membership/wire/codec.ts'
+import type { Done } from '../../../src/model/errors.ts'
 import type { Address, ExchangeTransport, PacketTransport } from '../../../src/transport/transport.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { record } from '../samples.ts'
@@ -36,12 +38,7 @@ class Loop implements PacketTransport, ExchangeTransport {
     this.#receive = receive
   }
 
-  exchange(
-    _to: Address,
-    message: Buffer,
-    _timeoutMs: number,
-    done: (error: Error | null, answer: Buffer | null) => void,
-  ): void {
+  exchange(_to: Address, message: Buffer, _timeoutMs: number, done: Done<Buffer, Error>): void {
     this.sent.push(message)
     let answered = false
     this.#handle(this.changed(message), 'a:1', (answer) => {

@@ -6,10 +6,11 @@
 import { connect, type Socket } from 'node:net'
 import type { Test } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { Cache, OutcomeDone } from '../../../src/cache/cache.ts'
-import type { Operation } from '../../../src/cache/operation.ts'
+import type { Cache } from '../../../src/cache/cache.ts'
+import type { Operation, Outcome } from '../../../src/cache/operation.ts'
 import { SILENT } from '../../../src/lib/logger.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
+import type { Done } from '../../../src/model/errors.ts'
 import { RespServer, type RespServerOptions } from '../../../src/protocols/resp/index.ts'
 import { accessWith } from '../../support/access.ts'
 import { clientMemory } from '../../support/client-memory.ts'
@@ -206,7 +207,7 @@ export function fullCache(): Cache {
   for (const value of ['v'.repeat(10_000), 'v']) {
     let isFull = false
     for (let i = 0; !isFull; i++)
-      cache.execute(setOf(`${value.length}:${i}`, value), (error) => (isFull = error !== null))
+      cache.execute(setOf(`${value.length}:${i}`, value), (error, _) => (isFull = error !== null))
   }
   return cache
 }
@@ -232,7 +233,7 @@ export function withMethod<Name extends 'alone' | 'execute' | 'confirm' | 'publi
 interface Held {
   readonly key: string
   readonly operation: Operation
-  readonly done: OutcomeDone
+  readonly done: Done<Outcome>
 }
 
 /** Executes operations on keys that `holds` names only when the test says so; all else at once. */

@@ -166,7 +166,8 @@ export class Fillers {
     this.#loop.ask<boolean>(
       ({ node }, respond) => {
         const knowsAll = node.internals.replication.otherMembers().length + 1 === instances.size
-        if (by === 'key') node.cache.execute(deleteOf(name, { ack: ACK_REPLICA }), (error) => respond(error === null))
+        if (by === 'key')
+          node.cache.execute(deleteOf(name, { ack: ACK_REPLICA }), (error, _) => respond(error === null))
         else
           node.cache.invalidate(by === 'tag' ? { tags: [name] } : name, (_, result) =>
             respond(knowsAll && result?.unreached.length === 0),

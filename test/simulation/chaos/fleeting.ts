@@ -132,7 +132,7 @@ export class Fleeting {
     })
     if (tag !== '') operation.setTags(tagList([Buffer.from(tag)]))
     this.#send((instance, done) =>
-      instance.node.cache.execute(operation, (error) => {
+      instance.node.cache.execute(operation, (error, _) => {
         done()
         if (error === null) written.acknowledgedMs = clock.now()
         this.#parts.trace.effect(

@@ -250,7 +250,7 @@ export class NearCaches {
     const key = KEYS[Math.floor(this.#random.next() * KEYS.length)] as Buffer
     const operation = this.#random.next() < 0.2 ? deleteOf(key) : setOf(key, String(++this.#writes))
     this.#writers.ask<string>(
-      (instance, respond) => instance.node.cache.execute(operation, (error) => respond(error?.code ?? 'done')),
+      (instance, respond) => instance.node.cache.execute(operation, (error, _) => respond(error?.code ?? 'done')),
       () => {},
     )
   }

@@ -19,7 +19,7 @@ import {
   Operation,
   type Outcome,
 } from '../../../cache/operation.ts'
-import { CacheError } from '../../../model/errors.ts'
+import { CacheError, type Done } from '../../../model/errors.ts'
 import { keyNotFound, type UserCache } from '../../requests/user-cache.ts'
 import { formatEntityTag, meetsIfMatch, meetsIfNoneMatch, type Preconditions } from './entity-tag.ts'
 
@@ -30,7 +30,7 @@ import { formatEntityTag, meetsIfMatch, meetsIfNoneMatch, type Preconditions } f
 const MAX_ATTEMPTS = 10
 
 /** `tag` is the entity tag of the new value, or `null` if there is none. */
-export type WriteDone = (error: CacheError | null, tag: string | null) => void
+export type WriteDone = Done<string | null>
 
 /**
  * `operation` is a SET, DELETE or EXPIRE without a condition, or has `IF_LEASE`. Its buffers must
@@ -61,7 +61,7 @@ function attempt(
   get.flags = HEAD | NO_TOUCH
   get.code = OPERATION_GET
   cache.execute(get, (error, found) => {
-    if (error !== null || found === null) {
+    if (error !== null) {
       done(error, null)
       return
     }
@@ -95,7 +95,7 @@ function attempt(
 
 function write(cache: UserCache, operation: Operation, done: WriteDone, unwritten: () => void): void {
   cache.execute(operation, (error, outcome) => {
-    if (error !== null || outcome === null) done(error, null)
+    if (error !== null) done(error, null)
     else if (operation.code === OPERATION_EXPIRE && !outcome.existed) done(keyNotFound(), null)
     else if (outcome.written || keepsExpiry(operation, outcome))
       done(null, operation.code === OPERATION_DELETE ? null : formatEntityTag(outcome))

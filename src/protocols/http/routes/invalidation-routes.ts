@@ -47,7 +47,7 @@ function invalidate(exchange: Exchange): void {
     return
   }
   exchange.cache.invalidate(group, (error, result) => {
-    if (error !== null || result === null) exchange.fail(error)
+    if (error !== null) exchange.fail(error)
     else if (result.unreached.length === 0) exchange.sendNothing(204)
     else exchange.send(200, JSON_TYPE, JSON.stringify({ unreached: result.unreached }))
   })

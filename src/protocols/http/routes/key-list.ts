@@ -5,7 +5,7 @@
 import { isUtf8 } from 'node:buffer'
 import type { ScanPage, ScanQuery } from '../../../cache/cache.ts'
 import { type Entry, NEVER } from '../../../model/entry.ts'
-import type { CacheError } from '../../../model/errors.ts'
+import type { Done } from '../../../model/errors.ts'
 import { shownType } from '../../requests/explain-key.ts'
 import type { KeyList, ListedKey } from '../../requests/key-facts.ts'
 import type { Exchange } from '../exchange.ts'
@@ -32,8 +32,8 @@ export function sendKeyList(exchange: Exchange, query: Omit<ScanQuery, 'values'>
     })
     last = Buffer.from(key)
   }
-  const received = (error: CacheError | null, page: ScanPage | null): void => {
-    if (error !== null || page === null) {
+  const received: Done<ScanPage> = (error, page) => {
+    if (error !== null) {
       scan.close()
       exchange.fail(error)
       return

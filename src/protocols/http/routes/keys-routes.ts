@@ -199,7 +199,7 @@ function store(exchange: Exchange, key: Buffer, value: Buffer, kind: ValueKind, 
   if (ttlMs !== null) operation.setExpiry(EXPIRY_IN, ttlMs)
   operation.ack = exchange.parameter(ACK) ?? ACK_LOCAL
   operation.requester = exchange
-  exchange.cache.execute(operation, (error) => {
+  exchange.cache.execute(operation, (error, _) => {
     if (error !== null) exchange.fail(error)
     else done()
   })
@@ -211,7 +211,7 @@ function read(limits: Limits, exchange: Exchange, format: (key: Buffer, entry: E
   operation.maxStaleMs = exchange.parameter(MAX_STALE) ?? 0
   exchange.cache.execute(operation, (error, outcome) => {
     if (error !== null) exchange.fail(error)
-    else if (outcome?.entry == null) exchange.fail(keyNotFound())
+    else if (outcome.entry === null) exchange.fail(keyNotFound())
     else exchange.send(200, JSON_TYPE, format(key, outcome.entry))
   })
 }
@@ -221,7 +221,7 @@ function remove(limits: Limits, exchange: Exchange, done: (outcome: Outcome) => 
   operation.ack = exchange.parameter(ACK) ?? ACK_LOCAL
   operation.requester = exchange
   exchange.cache.execute(operation, (error, outcome) => {
-    if (error !== null || outcome === null) exchange.fail(error)
+    if (error !== null) exchange.fail(error)
     else done(outcome)
   })
 }

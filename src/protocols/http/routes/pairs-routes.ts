@@ -194,7 +194,7 @@ function get({ cache }: RouteParts, exchange: Exchange): void {
   exchange.header('vary', 'accept')
   exchange.cache.execute(operation, (error, outcome) => {
     if (error !== null) exchange.fail(error)
-    else if (outcome?.entry == null) exchange.fail(keyNotFound())
+    else if (outcome.entry === null) exchange.fail(keyNotFound())
     else sendValue(exchange, outcome.entry)
   })
 }
@@ -212,7 +212,7 @@ function set({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
         exchange.cache.setMany(
           tags === null ? reader.requests : reader.requests.map((request) => ({ ...request, tags })),
           (error, result) => {
-            if (error !== null || result === null) exchange.fail(error)
+            if (error !== null) exchange.fail(error)
             else sendResult(exchange, result)
           },
         )
@@ -234,7 +234,7 @@ function increment({ cache }: RouteParts, exchange: Exchange): void {
   operation.ack = exchange.parameter(ACK) ?? ACK_LOCAL
   operation.requester = exchange
   exchange.cache.execute(operation, (error, outcome) => {
-    if (error !== null || outcome === null || outcome.entry === null) exchange.fail(error)
+    if (error !== null || outcome.entry === null) exchange.fail(error)
     else exchange.send(200, JSON_TYPE, outcome.entry.valueBytes().toString())
   })
 }

@@ -6,7 +6,6 @@
  */
 
 import { isUtf8 } from 'node:buffer'
-import type { FlushResult } from '../../../cache/cache.ts'
 import {
   ACK_LOCAL,
   EXPIRY_IN,
@@ -188,7 +187,8 @@ function get({ cache, leases }: RouteParts, exchange: Exchange): void {
     const operation = new Operation().reset(OPERATION_GET).setKey(key)
     operation.maxStaleMs = maxStaleMs
     exchange.cache.execute(operation, (error, outcome) => {
-      if (outcome?.entry == null) exchange.fail(error ?? keyNotFound())
+      if (error !== null) exchange.fail(error)
+      else if (outcome.entry === null) exchange.fail(keyNotFound())
       else sendEntry(cache, exchange, outcome.entry, preconditions)
     })
     return
@@ -268,15 +268,15 @@ function remove({ cache }: RouteParts, exchange: Exchange): void {
   operation.ack = exchange.parameter(ACK) ?? ACK_LOCAL
   operation.requester = exchange
   operation.receivedMs = exchange.context.clock.now()
-  writeIf(exchange.cache, operation, preconditionsOf(exchange), (error) => {
+  writeIf(exchange.cache, operation, preconditionsOf(exchange), (error, _) => {
     if (error !== null) exchange.fail(error)
     else exchange.sendNothing(204)
   })
 }
 
 function flush(exchange: Exchange): void {
-  exchange.cache.flush((error, result: FlushResult | null) => {
-    if (error !== null || result === null) exchange.fail(error)
+  exchange.cache.flush((error, result) => {
+    if (error !== null) exchange.fail(error)
     else if (result.unreached.length === 0) exchange.sendNothing(204)
     else exchange.send(200, JSON_TYPE, JSON.stringify({ unreached: result.unreached }))
   })

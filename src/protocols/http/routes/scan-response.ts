@@ -72,7 +72,7 @@ export class ScanResponse {
     if (this.#over) return
     this.#scan.next((error, page) => {
       if (this.#over) return
-      if (error !== null || page === null) this.#fail(error)
+      if (error !== null) this.#fail(error)
       else if (!this.#appendAll(page.entries)) this.#finish(true)
       else if (page.done) this.#finish(false)
       else this.#flush()
@@ -149,11 +149,11 @@ export class ScanResponse {
     return this.#exchange.reply.request.raw.httpVersion === '1.1' && !this.#exchange.isHead
   }
 
-  #fail(error: CacheError | null): void {
+  #fail(error: CacheError): void {
     const { reply, context } = this.#exchange
     if (this.#streaming) {
       context.counters.brokenStreamsTotal++
-      context.logger.warn({ code: error?.code, route: this.#exchange.route }, 'response aborted: scan failed')
+      context.logger.warn({ code: error.code, route: this.#exchange.route }, 'response aborted: scan failed')
       reply.raw.socket?.resetAndDestroy()
     } else {
       this.#exchange.fail(error)

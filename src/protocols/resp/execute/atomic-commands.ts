@@ -11,7 +11,7 @@ import type { Cache, Execute } from '../../../cache/cache.ts'
 import { copyOutcome, IF_UNCHANGED, OPERATION_REQUIRE, Operation, WAS_LIVE } from '../../../cache/operation.ts'
 import { type ByteReader, ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
 import type { Logger } from '../../../lib/logger.ts'
-import { CacheError, ERRORS } from '../../../model/errors.ts'
+import { CacheError, type Done, ERRORS } from '../../../model/errors.ts'
 import { clientKey } from '../../../model/stored-key.ts'
 import type { SavedOutcome } from '../commands/command.ts'
 import { type CommandTable, type ResolvedCommand, resolveCommand } from '../commands/command-table.ts'
@@ -41,7 +41,7 @@ interface Request {
 }
 
 /** `replies` has one reply for each command. It is `null` if a watched key has changed. */
-export type AtomicDone = (error: CacheError | null, replies: Buffer | null) => void
+export type AtomicDone = Done<Buffer | null>
 
 export class AtomicCommands {
   readonly #table: CommandTable

@@ -49,7 +49,8 @@ export class BlockedCommand {
             resolve(part === undefined ? found : 'unfit')
             return
           }
-          atomic.run(part, (error, replies) => {
+          atomic.run(part, (...result) => {
+            const [error, replies] = result
             if (replies !== null && NULL_REPLIES.some((reply) => reply.equals(replies))) tryNext(found)
             else if (wasBlocked && waitsForType && isWrongType(replies)) tryNext('unfit')
             else if (wasBlocked && error?.code === 'TRY_AGAIN')
@@ -57,7 +58,7 @@ export class BlockedCommand {
             else {
               this.#timer?.cancel()
               resolve('done')
-              done(error, replies)
+              done(...result)
             }
           })
         }

@@ -609,8 +609,9 @@ export class Dispatcher {
     const call: AtomicCall = { session, protocol: session.protocol, commands: [{ command, args }], watches: [] }
     const done: AtomicDone = (error, replies) => {
       this.#blocked = null
-      if (replies === null) reply.error(errorText(error as CacheError, OPERATION_GET))
-      else reply.raw(replies)
+      if (error !== null) reply.error(errorText(error, OPERATION_GET))
+      // `replies` is null only for a call with watched keys.
+      else if (replies !== null) reply.raw(replies)
       finish()
     }
     if (timeoutMs === undefined) this.#context.atomic.run(call, done)

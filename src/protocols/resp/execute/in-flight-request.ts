@@ -8,7 +8,7 @@ import { Operation, type Outcome } from '../../../cache/operation.ts'
 import { copyBytes, NO_BYTES } from '../../../lib/bytes.ts'
 import type { Clock } from '../../../lib/clock.ts'
 import { Timing } from '../../../lib/timing.ts'
-import type { CacheError } from '../../../model/errors.ts'
+import type { CacheError, Done } from '../../../model/errors.ts'
 import { clientKey, PREFIX_BYTES } from '../../../model/stored-key.ts'
 import { MAX_LOGGED_BYTES } from '../../../observability/slow-log.ts'
 import type { ResolvedCommand } from '../commands/command-table.ts'
@@ -27,12 +27,12 @@ type RequestState = 'idle' | 'running' | 'late' | 'answered'
 
 /** Receives the result of the operation. */
 export interface RequestOwner {
-  arrived(request: InFlightRequest, error: CacheError | null, outcome: Outcome | null): void
+  arrived(request: InFlightRequest, result: Outcome | CacheError): void
 }
 
 export class InFlightRequest {
   operation: Operation = new Operation()
-  readonly done: (error: CacheError | null, outcome: Outcome | null) => void
+  readonly done: Done<Outcome>
   owner: RequestOwner | null = null
   state: RequestState = 'idle'
   command: ResolvedCommand | null = null
@@ -53,7 +53,7 @@ export class InFlightRequest {
   constructor(errors: ErrorCounter, clock: Clock) {
     this.timing = new Timing(clock)
     this.held = new BufferedReply(errors)
-    this.done = (error, outcome) => this.owner?.arrived(this, error, outcome)
+    this.done = (error, outcome) => this.owner?.arrived(this, error === null ? outcome : error)
   }
 
   /** The start of the client's key at the last `keepKey`. */

@@ -22,7 +22,7 @@ import {
   operationRow,
 } from '../../../cache/operation.ts'
 import type { Logger } from '../../../lib/logger.ts'
-import type { CacheError } from '../../../model/errors.ts'
+import { CacheError } from '../../../model/errors.ts'
 import { NO_VALUE } from '../../../model/request-batch.ts'
 import { clientKey } from '../../../model/stored-key.ts'
 import type { OneOperation } from '../commands/command.ts'
@@ -246,7 +246,7 @@ export class Pipeline implements RequestOwner {
     this.#tail = request
   }
 
-  arrived(request: InFlightRequest, error: CacheError | null, outcome: Outcome | null): void {
+  arrived(request: InFlightRequest, result: Outcome | CacheError): void {
     const late = request.state === 'late'
     request.state = 'answered'
     if (this.#closed) return
@@ -260,10 +260,10 @@ export class Pipeline implements RequestOwner {
       }
     }
     if (late ? request === this.#head : this.#head === null) {
-      this.#answer(request, request.silent ? this.#context.nowhere : this.#output.reply(), error, outcome)
+      this.#answer(request, request.silent ? this.#context.nowhere : this.#output.reply(), result)
     } else {
       const held = request.held.open(this.#session.protocol)
-      this.#answer(request, request.silent ? this.#context.nowhere : held.reply, error, outcome)
+      this.#answer(request, request.silent ? this.#context.nowhere : held.reply, result)
       request.isHeld = true
       this.#heldReplyBytes += held.bytes
     }
@@ -272,13 +272,13 @@ export class Pipeline implements RequestOwner {
     this.#output.proceed()
   }
 
-  #answer(request: InFlightRequest, reply: ReplyWriter, error: CacheError | null, outcome: Outcome | null): void {
-    if (error !== null) {
-      reply.error(errorText(error, request.operation.code))
+  #answer(request: InFlightRequest, reply: ReplyWriter, result: Outcome | CacheError): void {
+    if (result instanceof CacheError) {
+      reply.error(errorText(result, request.operation.code))
       return
     }
     const action = (request.command as ResolvedCommand).action as OneOperation
-    action.answer(reply, outcome as Outcome, request.args, action.needsTime === true ? this.#cache.nowMs : 0)
+    action.answer(reply, result, request.args, action.needsTime === true ? this.#cache.nowMs : 0)
   }
 
   /** The reply of the request was written. */

@@ -161,8 +161,8 @@ export class TransactionRun {
           next(false)
         } else {
           if (first) reply.array(this.#queue.length)
-          if (replies === null) for (const _ of commands) reply.error(errorText(error as CacheError, OPERATION_GET))
-          else reply.raw(replies)
+          if (error !== null) for (const _ of commands) reply.error(errorText(error, OPERATION_GET))
+          else if (replies !== null) reply.raw(replies)
           this.#held += replies?.length ?? 0
           next(true)
         }

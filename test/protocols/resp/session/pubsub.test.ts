@@ -131,7 +131,7 @@ test('messages that EXEC publishes reach the client itself, after the reply and 
 test('a message that did not reach every member gets its own error, alone and in a transaction', async () => {
   const real = localCache().cache
   const publish: Cache['publish'] = (_channel, _message, done) =>
-    done(new CacheError('PARTLY_PUBLISHED', 'delivered to 3'), 3)
+    done(new CacheError('PARTLY_PUBLISHED', 'delivered to 3'), null)
   const cache = withMethod(real, 'publish', publish)
   const client = await (await start({ cache })).client()
   await client.ask(

@@ -1,6 +1,5 @@
 /** EXPORT, a command of Jackdaw for backups: the entries of all databases, page by page. */
 
-import type { SlotPage } from '../../../../cache/cache.ts'
 import { forEachInSlices } from '../../../../lib/time-slice.ts'
 import { type Entry, isCollection, NEVER, VALUE_JSON } from '../../../../model/entry.ts'
 import { clientKey, databaseOf } from '../../../../model/stored-key.ts'
@@ -24,7 +23,7 @@ function runExport(call: Call): void {
   const later = call.later()
   cache.exportSlots(cursor, (error, page) => {
     if (error !== null) return finishWithError(later, error)
-    const { entries, cursor: next } = page as SlotPage
+    const { entries, cursor: next } = page
     later.reply.array(2)
     later.reply.text(String(next))
     later.reply.array(entries.length)

@@ -1,7 +1,7 @@
 /** INVALIDATE: throws away all entries that belong together. A command of Jackdaw. */
 
 import type { FlushResult, KeyGroup } from '../../../../cache/cache.ts'
-import type { CacheError } from '../../../../model/errors.ts'
+import type { Done } from '../../../../model/errors.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
 import { tagArguments } from '../arguments/tag-arguments.ts'
 import { finishWithError, NO_KEY } from '../builders.ts'
@@ -27,7 +27,7 @@ function runInvalidate(call: Call): void {
   const isDryRun = call.args.is(1, 'DRYRUN')
   const group = groupArguments(call, isDryRun ? 2 : 1)
   const later = call.later()
-  const counted = (error: CacheError | null, keys: number): void => {
+  const counted: Done<number> = (error, keys) => {
     if (error !== null) {
       finishWithError(later, error)
       return
@@ -35,12 +35,12 @@ function runInvalidate(call: Call): void {
     later.reply.integer(keys)
     later.finish()
   }
-  const invalidated = (error: CacheError | null, result: FlushResult | null): void => {
+  const invalidated: Done<FlushResult> = (error, result) => {
     if (error !== null) {
       finishWithError(later, error)
       return
     }
-    const unreached = result?.unreached ?? []
+    const { unreached } = result
     // Clients recognize the error by its text.
     if (unreached.length === 0) later.reply.ok()
     else later.reply.error(`ERR invalidated, but ${unreached.join(', ')} did not respond and will follow later`)

@@ -11,7 +11,7 @@ import { showAsJson } from '../../../../collections/index.ts'
 import { type Bytes, ByteWriter } from '../../../../lib/bytes.ts'
 import { forEachInSlices } from '../../../../lib/time-slice.ts'
 import type { Entry } from '../../../../model/entry.ts'
-import type { CacheError } from '../../../../model/errors.ts'
+import type { CacheError, Done } from '../../../../model/errors.ts'
 import type { ReplyWriter } from '../../wire/reply-writer.ts'
 import type { Call } from '../command.ts'
 
@@ -78,7 +78,7 @@ export function readableBy(user: User | null): (entry: Pick<Entry, 'key' | 'keyS
 export function listKeys(
   { cache, session }: Pick<Call, 'cache' | 'session'>,
   { query, matches, maxKeys, maxBytes }: KeyWalkOptions,
-  done: (error: CacheError | null, keys: KeyList) => void,
+  done: Done<KeyList>,
 ): void {
   const { clock, sessions } = session.server
   const mayRead = readableBy(session.user)
@@ -94,7 +94,8 @@ export function listKeys(
 
   function end(error: CacheError | null): void {
     scan.close()
-    done(error, keys)
+    if (error === null) done(null, keys)
+    else done(error, null)
   }
 
   function next(): void {
@@ -103,7 +104,7 @@ export function listKeys(
       return
     }
     scan.next((error, page) => {
-      if (page === null) {
+      if (error !== null) {
         end(error)
         return
       }

@@ -2,12 +2,12 @@
  * Commands on all keys. KEYS reads them in byte order from the literal prefix of its pattern, and
  * returns all of them or an error. SCAN reads them in the order of slots, page by page.
  */
-import type { Limits, SlotPage } from '../../../../cache/cache.ts'
+import type { Limits } from '../../../../cache/cache.ts'
 import { NO_BYTES } from '../../../../lib/bytes.ts'
 import { matchesGlob } from '../../../../lib/glob.ts'
 import { forEachInSlices } from '../../../../lib/time-slice.ts'
 import type { Entry } from '../../../../model/entry.ts'
-import type { CacheError } from '../../../../model/errors.ts'
+import { type Done, mapDone } from '../../../../model/errors.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
 import { patternArgument } from '../arguments/name-argument.ts'
 import { type ScanOptions, scanOptions } from '../arguments/scan-options.ts'
@@ -83,7 +83,7 @@ function runScan(call: Call): void {
     (type === null || type === typeName(kind)) && (pattern === null || matchesGlob(pattern, key, keyStart, keyEnd))
   call.cache.scanSlots(cursor, count, (error, page) => {
     if (error !== null) return finishWithError(later, error)
-    const { entries, cursor: next } = page as SlotPage
+    const { entries, cursor: next } = page
     const found: Entry[] = []
     const mayRead = readableBy(call.session.user)
     const judge = (entry: Entry): boolean => {
@@ -113,7 +113,7 @@ function runDbsize(call: Call): void {
 function runRandomKey(call: Call): void {
   const later = call.later()
   const { user } = call.session
-  const finish = (error: CacheError | null, key: Buffer | null): void => {
+  const finish: Done<Buffer | null> = (error, key) => {
     if (error !== null) {
       finishWithError(later, error)
       return
@@ -124,7 +124,8 @@ function runRandomKey(call: Call): void {
   }
   const draw = (triesLeft: number): void => {
     call.cache.randomKey((error, key) => {
-      if (key === null || user?.mayRead(key) === true) finish(error, key)
+      if (error !== null) finish(error, null)
+      else if (key === null || user?.mayRead(key) === true) finish(null, key)
       else if (triesLeft > 0) draw(triesLeft - 1)
       else findKey(call, finish)
     })
@@ -133,10 +134,12 @@ function runRandomKey(call: Call): void {
 }
 
 /** Finds the first key that the user may read. */
-function findKey(call: Call, done: (error: CacheError | null, key: Buffer | null) => void): void {
+function findKey(call: Call, done: Done<Buffer | null>): void {
   const query = { prefix: NO_BYTES, suffix: NO_BYTES, after: null, values: false }
-  listKeys(call, { query, matches: () => true, maxKeys: 1, maxBytes: MAX_KEYS_BYTES }, (error, keys) =>
-    done(error, keys.last),
+  listKeys(
+    call,
+    { query, matches: () => true, maxKeys: 1, maxBytes: MAX_KEYS_BYTES },
+    mapDone(done, (keys) => keys.last),
   )
 }
 
@@ -153,7 +156,7 @@ const flush = (all: boolean): SessionCommand => ({
     const later = call.later()
     call.cache[all ? 'flushAll' : 'flush']((error, result) => {
       if (error !== null) return finishWithError(later, error)
-      const unreached = result?.unreached ?? []
+      const { unreached } = result
       if (unreached.length === 0) later.reply.ok()
       else later.reply.error(`ERR flushed, but ${unreached.join(', ')} did not answer: what they hold may come back`)
       later.finish()
