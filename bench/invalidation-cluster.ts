@@ -7,8 +7,9 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { Processes, until } from '../test/support/processes.ts'
+import { Processes } from '../test/support/processes.ts'
 import { encodeCommand, RawClient } from '../test/support/raw-resp.ts'
+import { until } from '../test/support/until.ts'
 
 const BATCH = 1000
 const CALLERS = 50
@@ -107,7 +108,7 @@ try {
     for (const client = await connect(member); next < entries; ) await send(client, nextBatch())
   }
   await Promise.all([0, 1, 2].map(fill))
-  await until(async () => (await total('entries')) === 2 * entries, 120_000, 'two copies of each entry')
+  await until(async () => (await total('entries')) === 2 * entries, 'two copies of each entry', 120_000)
   console.table({
     tag: await measure(['INVALIDATE', 'TAG', 'product:881']),
     prefix: await measure(['INVALIDATE', 'PREFIX', 'user:1:']),

@@ -6,7 +6,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Network } from '../../test/support/namespaces.ts'
 import type { NetworkedMembers } from '../../test/support/networked-members.ts'
-import { until } from '../../test/support/processes.ts'
+import { until } from '../../test/support/until.ts'
 import { type Figure, milliseconds, quantile } from './figure.ts'
 import { keysOf, lineTo, slotsOf, withMembers } from './members.ts'
 
@@ -65,8 +65,8 @@ async function outages(members: NetworkedMembers, times: number, fault: Fault): 
     const through = (victim + 1) % HOSTS
     await until(
       async () => (await slotsOf(members, victim, through)) > 0,
-      RETURN_MS,
       `${members.name(victim)} to serve slots again`,
+      RETURN_MS,
     )
     const keys = await keysOf(members, victim, through, SLOTS, `failover-${i}-`)
     const survivors = keys.map((_, n) => (victim + 1 + (n % (HOSTS - 1))) % HOSTS)

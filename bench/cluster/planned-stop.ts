@@ -4,8 +4,8 @@
  * writes, and lost writes.
  */
 import type { NetworkedMembers } from '../../test/support/networked-members.ts'
-import { until } from '../../test/support/processes.ts'
 import type { RawClient } from '../../test/support/raw-resp.ts'
+import { until } from '../../test/support/until.ts'
 import { type Figure, milliseconds } from './figure.ts'
 import { keysOf, lineTo, slotsOf, withMembers } from './members.ts'
 
@@ -57,15 +57,15 @@ async function stopOne(members: NetworkedMembers, host: number, round: number): 
   const through = others[0] as number
   await until(
     async () => (await slotsOf(members, host, through)) > 0,
-    RETURN_MS,
     `${members.name(host)} to serve slots again`,
+    RETURN_MS,
   )
   const keys = await keysOf(members, host, through, CLIENTS, `stop-${round}-`)
   const clients = await Promise.all(
     keys.map(async (key, i) => new Writer(await lineTo(members, others[i % others.length] as number), key)),
   )
   try {
-    await until(async () => clients.every(({ writes }) => writes > WARM_WRITES), RETURN_MS, 'the writers to run')
+    await until(() => clients.every(({ writes }) => writes > WARM_WRITES), 'the writers to run', RETURN_MS)
     for (const client of clients) client.longestMs = 0
     members.signal(host, 'SIGTERM')
     const code = await members.ended(host)

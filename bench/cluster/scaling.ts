@@ -6,8 +6,8 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
 import type { NetworkedMembers } from '../../test/support/networked-members.ts'
-import { until } from '../../test/support/processes.ts'
 import { encodeCommand } from '../../test/support/raw-resp.ts'
+import { until } from '../../test/support/until.ts'
 import { type Figure, milliseconds } from './figure.ts'
 import { fillMembers } from './loading.ts'
 import { lineTo, slotsOf, withMembers } from './members.ts'
@@ -42,8 +42,8 @@ export async function measureScaling(quick: boolean): Promise<Figure[]> {
           for (let host = FEW; host < MANY; host++)
             await until(
               async () => (await slotsOf(members, host, 0)) > SHARE,
-              MOVE_MS,
               `${members.name(host)} to serve its share`,
+              MOVE_MS,
             )
           await members.settled(MOVE_MS)
         }),
@@ -52,8 +52,8 @@ export async function measureScaling(quick: boolean): Promise<Figure[]> {
       // down would copy less than usual.
       await until(
         async () => (await entries(members)) <= 2 * (keys + OWN_KEYS * READERS),
-        MOVE_MS,
         'unassigned copies to be deleted',
+        MOVE_MS,
       )
       moves.push(
         await timed(members, async () => {
@@ -61,11 +61,11 @@ export async function measureScaling(quick: boolean): Promise<Figure[]> {
           for (let host = FEW; host < MANY; host++) {
             await until(
               async () => (await slotsOf(members, host, 0)) === 0,
-              MOVE_MS,
               `${members.name(host)} to transfer all slots`,
+              MOVE_MS,
             )
           }
-          await until(async () => (await members.report(0)).uncopiedSlots === 0, MOVE_MS, 'a copy of every slot')
+          await until(async () => (await members.report(0)).uncopiedSlots === 0, 'a copy of every slot', MOVE_MS)
           for (let host = FEW; host < MANY; host++) {
             members.signal(host, 'SIGTERM')
             await members.ended(host)

@@ -1,6 +1,7 @@
 /** Runs `jackdaw` as a process without a terminal. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { PATIENCE_MS } from '../support/until.ts'
 
 const MAIN = new URL('../../src/cli/main.ts', import.meta.url).pathname
 
@@ -33,7 +34,7 @@ export async function jackdaw(
   const child = spawn(process.execPath, [MAIN, ...args], {
     env: { ...inherited, ...env, ...(addresses === undefined ? {} : { JACKDAW_ADDRESSES: addresses }) },
     stdio: ['pipe', stdout ?? 'pipe', 'pipe'],
-    timeout: 30_000,
+    timeout: PATIENCE_MS,
   })
   const chunks: Buffer[] = []
   let stderr = ''

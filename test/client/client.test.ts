@@ -14,7 +14,7 @@ import {
   ValueTooLargeError,
 } from '../../src/client/index.ts'
 import { FakeClock } from '../support/fake-clock.ts'
-import { until } from './patience.ts'
+import { until } from '../support/until.ts'
 import { bulk, deadAddress, type Entries, memory, type Script, ScriptedServer } from './scripted-server.ts'
 
 const test = suite('client: methods')

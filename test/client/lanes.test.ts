@@ -6,7 +6,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type ClientOptions, JackdawClient, TimeoutError } from '../../src/client/index.ts'
 import { FakeClock } from '../support/fake-clock.ts'
-import { passing, until } from './patience.ts'
+import { until } from '../support/until.ts'
+import { passing } from './patience.ts'
 import { ScriptedCluster, type ScriptedMember } from './scripted-cluster.ts'
 
 const test = suite('client: lanes')

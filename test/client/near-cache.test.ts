@@ -5,7 +5,7 @@ import { JackdawClient } from '../../src/client/index.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { localCache } from '../support/local-cache.ts'
 import { respClient } from '../support/resp-server.ts'
-import { until } from './patience.ts'
+import { until } from '../support/until.ts'
 import { array, bulk, type Peer, ScriptedServer } from './scripted-server.ts'
 
 const test = suite('client: near cache')

@@ -1,14 +1,6 @@
 /** Waits for sockets in tests with virtual time. */
 import type { FakeClock } from '../support/fake-clock.ts'
-
-/** Polls in real time, with a limit. */
-export async function until(done: () => boolean | Promise<boolean>, what: string): Promise<void> {
-  const end = performance.now() + 5000
-  while (!(await done())) {
-    if (performance.now() > end) throw new Error(`${what}: not so after 5 s`)
-    await new Promise((resolve) => setImmediate(resolve))
-  }
-}
+import { until } from '../support/until.ts'
 
 /**
  * Returns the result of the promise. Virtual time runs ten times as fast as real time meanwhile, so

@@ -21,7 +21,8 @@ import {
   UnreachableError,
 } from '../../src/client/index.ts'
 import { FakeClock } from '../support/fake-clock.ts'
-import { passing, until } from './patience.ts'
+import { until } from '../support/until.ts'
+import { passing } from './patience.ts'
 import { bulk, deadAddress, memory, type Peer, type Script, ScriptedServer } from './scripted-server.ts'
 
 const test = suite('client: router')

@@ -12,6 +12,7 @@ import * as assert from 'uvu/assert'
 import { httpServer } from '../protocols/http/harness.ts'
 import { localCache } from '../support/local-cache.ts'
 import { respClient } from '../support/resp-server.ts'
+import { PATIENCE_MS } from '../support/until.ts'
 
 const test = suite('integration: caching patterns')
 
@@ -48,7 +49,7 @@ for (const { extension, tool, flags, probe } of LANGUAGES) {
         .replaceAll('localhost:8080', new URL(url).host)
         .replace('jackdaw-client', CLIENT.href)
         .replaceAll('addresses:', 'connectTimeoutMs: 30_000, requestTimeoutMs: 30_000, addresses:')
-      const { stdout } = await promisify(execFile)(tool, [...flags, program], { timeout: 60_000 })
+      const { stdout } = await promisify(execFile)(tool, [...flags, program], { timeout: PATIENCE_MS })
       const promised = [...source.matchAll(/\S +(?:#|\/\/) (.*)$/gm)].map(([, text]) => text).join('')
       assert.is(stdout.replace(/\s/g, ''), promised.replace(/\s/g, ''))
     })

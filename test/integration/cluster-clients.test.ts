@@ -9,15 +9,14 @@ import { createCluster } from 'redis'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { slotOf } from '../../src/model/slot.ts'
-import { type Process, Processes, until } from '../support/processes.ts'
+import { type Process, Processes } from '../support/processes.ts'
+import { PATIENCE_MS, until } from '../support/until.ts'
 
 const test = suite('integration: cluster clients')
 
 const NAMES = ['jackdaw-0', 'jackdaw-1', 'jackdaw-2']
 const HOST = '127.0.0.1'
 const KEYS = Array.from({ length: 200 }, (_, i) => `key-${i}`)
-/** Much longer than detection, failover and the reaction of the clients take. */
-const GOES_ON_MS = 15_000
 
 async function withMembers(body: (processes: Processes) => Promise<void>): Promise<void> {
   const processes = new Processes(NAMES)
@@ -55,23 +54,19 @@ async function goOn(client: Client, processes: Processes): Promise<void> {
   assert.is(await redirects(processes), before, 'a client that has the map is not redirected')
   await processes.end('jackdaw-1', 'SIGKILL')
   const left = new Set(KEYS)
-  await until(
-    async () => {
-      const outcomes = await Promise.allSettled(
-        [...left].map(async (key) => client.set(key, `${key} after`).then(() => left.delete(key))),
-      )
-      return outcomes.every(({ status }) => status === 'fulfilled')
-    },
-    GOES_ON_MS,
-    'every key to be written again',
-  )
+  await until(async () => {
+    const outcomes = await Promise.allSettled(
+      [...left].map(async (key) => client.set(key, `${key} after`).then(() => left.delete(key))),
+    )
+    return outcomes.every(({ status }) => status === 'fulfilled')
+  }, 'every key to be written again')
   for (const key of KEYS) assert.is(await client.get(key), `${key} after`)
 }
 
 test('ioredis connects to the primaries, and continues after one is killed', () =>
   withMembers(async (processes) => {
     const nodes = [...processes.members.values()].map(({ clusterPort }) => ({ host: HOST, port: clusterPort }))
-    const client = new Cluster(nodes, { slotsRefreshTimeout: 5000, clusterRetryStrategy: () => 100 })
+    const client = new Cluster(nodes, { slotsRefreshTimeout: PATIENCE_MS, clusterRetryStrategy: () => 100 })
     client.on('error', () => {})
     try {
       await goOn(client, processes)

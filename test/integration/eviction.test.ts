@@ -4,13 +4,13 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Processes, until } from '../support/processes.ts'
+import { Processes } from '../support/processes.ts'
 import { encodeCommand, RawClient } from '../support/raw-resp.ts'
+import { until } from '../support/until.ts'
 
 const test = suite('integration: eviction')
 
 const NAME = 'jackdaw-0'
-const ANSWER_MS = 60_000
 const PIPELINE = 1_000
 
 async function withMember(run: (client: RawClient, connect: () => Promise<RawClient>) => Promise<void>): Promise<void> {
@@ -18,7 +18,7 @@ async function withMember(run: (client: RawClient, connect: () => Promise<RawCli
   try {
     await processes.startAll()
     const port = processes.members.get(NAME)?.respPort as number
-    const connect = (): Promise<RawClient> => RawClient.connect({ port, host: '127.0.0.1' }, ANSWER_MS)
+    const connect = (): Promise<RawClient> => RawClient.connect({ port, host: '127.0.0.1' })
     const client = await connect()
     await run(client, connect)
     client.close()
@@ -30,7 +30,6 @@ async function withMember(run: (client: RawClient, connect: () => Promise<RawCli
 test('a hundred thousand expired keys are removed soon, and a random live key is always found', async () => {
   await withMember(async (client) => {
     const count = 100_000
-    const startedMs = Date.now()
     await client.ask('SET', 'live', '1')
     for (let i = 0; i < count; i += PIPELINE) {
       const commands = Array.from({ length: PIPELINE }, (_, j) =>
@@ -38,11 +37,9 @@ test('a hundred thousand expired keys are removed soon, and a random live key is
       )
       await client.exchange([Buffer.concat(commands)], PIPELINE)
     }
-    const wroteMs = Date.now() - startedMs
     assert.is(String(await client.ask('RANDOMKEY')), '$4\r\nlive\r\n')
-    // A busy machine needs more time.
     const left = async (): Promise<string> => String(await client.ask('INFO', 'keyspace'))
-    await until(async () => (await left()).includes('keys=1,'), 2_000 + wroteMs, 'all expired keys to be removed')
+    await until(async () => (await left()).includes('keys=1,'), 'all expired keys to be removed')
     assert.is(String(await client.ask('DBSIZE')), ':1\r\n')
   })
 })

@@ -10,6 +10,7 @@ import { connect, type Socket } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { kill, type LoneMember, startLoneMember } from '../support/lone-member.ts'
+import { until } from '../support/until.ts'
 
 interface Context {
   member: LoneMember
@@ -24,7 +25,6 @@ const VALUE = 'v'.repeat(3000)
 const REQUESTS = 15_000
 /** Much shorter than these faults would take, and long enough for a busy machine. */
 const MAX_WAIT_MS = 10_000
-const PATIENCE_MS = 30_000
 const MAX_GROWTH_MIB = 200
 
 /** A small request for each protocol server and for the admin port. */
@@ -98,14 +98,6 @@ class OtherClient {
       this.worstMs = Math.max(this.worstMs, performance.now() - startedMs)
     }
     client.socket.destroy()
-  }
-}
-
-async function until(condition: () => boolean, what: string): Promise<void> {
-  const deadlineMs = performance.now() + PATIENCE_MS
-  while (!condition()) {
-    assert.ok(performance.now() < deadlineMs, `not in time: ${what}`)
-    await new Promise((resolve) => setTimeout(resolve, 10))
   }
 }
 

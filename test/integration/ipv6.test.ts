@@ -6,6 +6,7 @@ import * as assert from 'uvu/assert'
 import type { ClusterReport } from '../../src/cache/cache.ts'
 import { kill, startLoneMember } from '../support/lone-member.ts'
 import { getValue, type Process, Processes, setPairs } from '../support/processes.ts'
+import { PATIENCE_MS } from '../support/until.ts'
 
 const test = suite('integration: IPv6')
 
@@ -28,7 +29,7 @@ if (!hasIPv6) {
       await setPairs(a.url, pairs)
       for (const { url } of [b, c])
         for (const key of Object.keys(pairs)) assert.is(await getValue(url, key), pairs[key])
-      const client = new Cluster([{ host: HOST, port: a.clusterPort }], { slotsRefreshTimeout: 5000 })
+      const client = new Cluster([{ host: HOST, port: a.clusterPort }], { slotsRefreshTimeout: PATIENCE_MS })
       try {
         for (const key of Object.keys(pairs)) assert.is(await client.get(key), String(pairs[key]))
         assert.is(client.nodes('master').length, 3)

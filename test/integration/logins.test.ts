@@ -8,11 +8,10 @@ import * as assert from 'uvu/assert'
 import { jackdaw } from '../cli/command-line.ts'
 import { type Failure, GrpcClient } from '../protocols/grpc/grpc-client.ts'
 import { LineClient } from '../protocols/text/line-client.ts'
-import { type Process, Processes, until } from '../support/processes.ts'
+import { type Process, Processes } from '../support/processes.ts'
+import { until } from '../support/until.ts'
 
 const test = suite('integration: logins')
-
-const CHANGE_MS = 10_000
 
 async function httpStatus({ url }: Process, login: string | null): Promise<number> {
   const headers: Record<string, string> =
@@ -61,7 +60,7 @@ test('all protocols have the users of the ACL file, and follow its changes', asy
     assert.equal(await text.lines(3), ['ERROR: A login is required', 'OK', 'v'])
 
     await writeFile(file, 'user default off\nuser other on >a-password ~* +@all\n')
-    await until(async () => (await httpStatus(member, 'web:a-password')) === 401, CHANGE_MS, 'the new users')
+    await until(async () => (await httpStatus(member, 'web:a-password')) === 401, 'the new users')
     text.send('GET session:1\n')
     assert.equal(await text.lines(1), ['ERROR: A login is required'])
     text.close()

@@ -3,7 +3,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { JackdawClient } from '../../src/client/index.ts'
 import { readSlotMap } from '../../src/client/slot-map.ts'
-import { Processes, until } from '../support/processes.ts'
+import { Processes } from '../support/processes.ts'
+import { until } from '../support/until.ts'
 
 const test = suite('integration: client for Node.js')
 
@@ -18,14 +19,10 @@ test('when a member is killed, only reads of its keys wait for the failover', as
   const client = new JackdawClient({ addresses: ports.slice(0, 2).map((port) => `127.0.0.1:${port}`) })
   try {
     await client.setMany(KEYS.map((key) => [key, key] as const))
-    await until(
-      async () => {
-        await client.getMany(KEYS)
-        return client.counters().connections === 4
-      },
-      10_000,
-      'a connection to each member',
-    )
+    await until(async () => {
+      await client.getMany(KEYS)
+      return client.counters().connections === 4
+    }, 'a connection to each member')
     const map = readSlotMap(await client.command(['CLUSTER', 'OWNERS']))
     const slowestMs = new Map<string, number>()
     let ended = false

@@ -6,7 +6,7 @@ import { connect, type Socket } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { kill, startLoneMember } from '../support/lone-member.ts'
-import { until } from '../support/processes.ts'
+import { PATIENCE_MS, until } from '../support/until.ts'
 
 const test = suite('integration: open files')
 
@@ -25,7 +25,7 @@ test('clients leave file descriptors for health checks and metrics, and further 
       await once(client.socket, 'connect')
     }
     for (const url of [`${http}/live`, `${http}/ready`, `${admin}/livez`, `${admin}/metrics`]) {
-      assert.is((await fetch(`http://127.0.0.1:${url}`, { signal: AbortSignal.timeout(5_000) })).status, 200, url)
+      assert.is((await fetch(`http://127.0.0.1:${url}`, { signal: AbortSignal.timeout(PATIENCE_MS) })).status, 200, url)
     }
     const refused = (): number => clients.filter(({ said }) => said === '-ERR max number of clients reached\r\n').length
     const figure = async (name: string): Promise<number> => {
@@ -34,10 +34,10 @@ test('clients leave file descriptors for health checks and metrics, and further 
     }
     const allCounted = async (): Promise<boolean> =>
       (await figure('jackdaw_connections')) + (await figure('jackdaw_connections_refused_total')) === CLIENTS
-    await until(allCounted, 5_000, 'all clients to be open or refused')
+    await until(allCounted, 'all clients to be open or refused')
     assert.ok((await figure('jackdaw_connections')) > 0)
     const counted = await figure('jackdaw_connections_refused_total')
-    await until(async () => refused() === counted, 5_000, 'all clients that are too many to be told')
+    await until(() => refused() === counted, 'all clients that are too many to be told')
   } finally {
     for (const { socket } of clients) socket.destroy()
     await kill(member)

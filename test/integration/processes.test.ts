@@ -6,7 +6,8 @@ import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { getValue, Processes, setPairs, until } from '../support/processes.ts'
+import { getValue, Processes, setPairs } from '../support/processes.ts'
+import { until } from '../support/until.ts'
 
 const test = suite('integration: processes')
 
@@ -66,7 +67,7 @@ test('a planned stop transfers the slots: no request fails, no key is lost, and 
     const others = (): string[] =>
       [...processes.members.values()].filter(({ name }) => name !== 'jackdaw-1').map(({ url }) => url)
     const clients = ['a', 'b', 'c'].map((name) => new Client(name, others))
-    await until(async () => clients.every(({ checks }) => checks > 50), 10_000, 'the clients to run')
+    await until(() => clients.every(({ checks }) => checks > 50), 'the clients to run')
     assert.is(await processes.end('jackdaw-1', 'SIGTERM'), 0)
     await assertResting(processes)
     processes.start('jackdaw-1')
@@ -99,17 +100,13 @@ test('after a member is killed, its replicas take over within seconds, and no ol
     await processes.startAll()
     const [first, second] = [...processes.members.values()].map(({ url }) => url) as [string, string]
     await setPairs(first, RESTING)
-    await until(async () => (await getValue(second, 'resting-499')) !== undefined, 2000, 'the keys to arrive')
+    await until(async () => (await getValue(second, 'resting-499')) !== undefined, 'the keys to arrive')
     await new Promise((resolve) => setTimeout(resolve, 500))
     await processes.end('jackdaw-2', 'SIGKILL')
-    await until(
-      async () => {
-        await setPairs(first, Object.fromEntries(Array.from({ length: 200 }, (_, i) => [`after-${i}`, i])))
-        return true
-      },
-      10_000,
-      'every slot to accept a write',
-    )
+    await until(async () => {
+      await setPairs(first, Object.fromEntries(Array.from({ length: 200 }, (_, i) => [`after-${i}`, i])))
+      return true
+    }, 'every slot to accept a write')
     await assertResting(processes)
     processes.start('jackdaw-2')
     await processes.ready('jackdaw-2')

@@ -5,7 +5,8 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { ClusterReport } from '../../src/cache/cache.ts'
-import { getValue, type Process, Processes, setPairs, until } from '../support/processes.ts'
+import { getValue, type Process, Processes, setPairs } from '../support/processes.ts'
+import { until } from '../support/until.ts'
 
 const test = suite('integration: register')
 
@@ -33,13 +34,12 @@ test('two separate members become one cluster, and then one leaves', async () =>
         .sort()
         .join()
     for (const member of [east, west]) {
-      await until(async () => (await names(member)) === 'east alive,west alive', 10_000, 'the two to meet')
+      await until(async () => (await names(member)) === 'east alive,west alive', 'the two to meet')
     }
     assert.equal(await register(east, gossip), [200, 'member'])
     for (const member of [east, west]) {
       await until(
         async () => (await getValue(member.url, 'east')) === 1 && (await getValue(member.url, 'west')) === 2,
-        20_000,
         'both keys',
       )
     }
@@ -48,12 +48,11 @@ test('two separate members become one cluster, and then one leaves', async () =>
     )) {
       assert.match(String(address), /^127\.0\.0\.1:\d+$/)
     }
-    await until(async () => (await report(east)).uncopiedSlots === 0, 30_000, 'a copy of every slot')
+    await until(async () => (await report(east)).uncopiedSlots === 0, 'a copy of every slot')
     const left = await fetch(`${east.url}/register/${gossip}`, { method: 'DELETE' })
     assert.equal([left.status, await left.json()], [202, { member: 'west', state: 'leaving' }])
     await until(
       async () => (await report(east)).members.find(({ name }) => name === 'east')?.slots === 16_384,
-      30_000,
       'every slot to be transferred',
     )
     for (const member of [east, west])

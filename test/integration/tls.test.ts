@@ -13,7 +13,7 @@ import { jackdaw } from '../cli/command-line.ts'
 import { GrpcClient } from '../protocols/grpc/grpc-client.ts'
 import { TestCa } from '../support/certificates.ts'
 import { kill, type LoneMember, startLoneMember, stop } from '../support/lone-member.ts'
-import { until } from '../support/processes.ts'
+import { PATIENCE_MS, until } from '../support/until.ts'
 
 const test = suite('integration/tls')
 
@@ -22,7 +22,7 @@ let member: LoneMember
 
 /** Returns what a program prints, also if it fails. */
 async function run(program: string, ...args: readonly string[]): Promise<string> {
-  const { stdout, stderr } = await promisify(execFile)(program, args, { timeout: 10_000 }).catch((error) => error)
+  const { stdout, stderr } = await promisify(execFile)(program, args, { timeout: PATIENCE_MS }).catch((error) => error)
   return `${stdout}${stderr}`.trim()
 }
 
@@ -112,7 +112,7 @@ test('a renewed certificate is used without a restart, and open connections cont
   try {
     const before = await serialNumber()
     ca.issue('lone.caches')
-    await until(async () => (await serialNumber()) !== before, 20_000, 'the new certificate')
+    await until(async () => (await serialNumber()) !== before, 'the new certificate')
     assert.is(await open.ping(), 'PONG')
   } finally {
     open.disconnect()

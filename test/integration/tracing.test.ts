@@ -13,11 +13,11 @@ import * as assert from 'uvu/assert'
 import { GrpcClient } from '../protocols/grpc/grpc-client.ts'
 import { CACHE } from '../protocols/grpc/running.ts'
 import { kill, startLoneMember, stop } from '../support/lone-member.ts'
-import { type Process, Processes, until } from '../support/processes.ts'
+import { type Process, Processes } from '../support/processes.ts'
+import { until } from '../support/until.ts'
 
 const test = suite('integration: tracing')
 const PARENT = 'b7ad6b7169203331'
-const WAIT_MS = 60_000
 
 interface Span {
   readonly name: string
@@ -66,7 +66,7 @@ test('spans continue the trace of the client, through forwarding and the wait fo
       await fetch(`${url}/set?ack=replica`, { method: 'POST', headers, body: `{"secret${number}":"secret"}` })
       return hasPath(['POST /set', 'forward', 'replicate']) && hasPath(['POST /set', 'replicate'])
     }
-    await until(write, WAIT_MS, 'the spans of a forwarded write and of a local one')
+    await until(write, 'the spans of a forwarded write and of a local one')
     assert.equal(spans.find(({ name }) => name === 'forward')?.attributes, [
       { key: 'jackdaw.forwarded_to', value: { stringValue: 'b' } },
     ])
@@ -80,11 +80,11 @@ test('spans continue the trace of the client, through forwarding and the wait fo
     }
     grpc.close()
     const isRequest = (span: Span): boolean => span.traceId === traceId(1) && span.parentSpanId === PARENT
-    await until(async () => spans.filter(isRequest).length === 40, WAIT_MS, 'a span for each request')
+    await until(() => spans.filter(isRequest).length === 40, 'a span for each request')
 
     const redis = new Redis(respPort, '127.0.0.1')
     const read = (): Promise<boolean> => redis.get('secret').then(() => spans.some(({ name }) => name === 'get'))
-    await until(read, WAIT_MS, 'a sample of RESP').finally(() => redis.disconnect())
+    await until(read, 'a sample of RESP').finally(() => redis.disconnect())
     assert.not.match(JSON.stringify(spans), traceId(0), 'the client did not sample this trace')
     assert.not.match(JSON.stringify(spans), 'secret')
   } finally {
@@ -122,7 +122,7 @@ test('the bundle exports with protobuf and gRPC, stops without its collector, an
       const member = await startLoneMember({ main, env })
       try {
         await fetch(`http://127.0.0.1:${member.ports.http}/get/key`, { headers: { traceparent: traceparent(1) } })
-        await until(async () => bodies.length > 0, WAIT_MS, 'an export')
+        await until(() => bodies.length > 0, 'an export')
         for (const part of [Buffer.from(traceId(1), 'hex'), 'GET /get/{key}', 'shop-cache'])
           assert.ok(bodies[0]?.includes(part))
         assert.equal(await stop(member), [0, null])

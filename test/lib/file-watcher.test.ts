@@ -7,7 +7,7 @@ import * as assert from 'uvu/assert'
 import { watchFiles } from '../../src/lib/file-watcher.ts'
 import { SILENT } from '../../src/lib/logger.ts'
 import { FakeClock } from '../support/fake-clock.ts'
-import { until } from '../support/processes.ts'
+import { until } from '../support/until.ts'
 
 const test = suite('file watcher')
 
@@ -33,7 +33,7 @@ test('a change takes effect when all files are valid together', async () => {
   /** Lets one check run, and waits until it has scheduled the next one. */
   const check = async (): Promise<void> => {
     clock.advance(2_000)
-    await until(async () => clock.pending === 1, 5_000, 'the check to end')
+    await until(() => clock.pending === 1, 'the check to end')
   }
   write('1', '1')
   const files = { name: 'letters', paths, parse, changed: (value: string): void => void values.push(value) }

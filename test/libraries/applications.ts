@@ -8,7 +8,8 @@ import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { promisify } from 'node:util'
 import { freePorts } from '../support/free-ports.ts'
 import { kill } from '../support/lone-member.ts'
-import { type Process, until } from '../support/processes.ts'
+import { type Process } from '../support/processes.ts'
+import { until } from '../support/until.ts'
 
 const WAIT_MS = 120_000
 const NEXT = 'node_modules/next/dist/bin/next'
@@ -54,7 +55,6 @@ export class Programs {
     const url = `http://127.0.0.1:${port}`
     await until(
       async () => child.exitCode !== null || (await fetch(`${url}/nothing`)).status > 0,
-      WAIT_MS,
       `${args[0]} to listen`,
     )
     return url
@@ -99,10 +99,10 @@ export async function nextCacheHandler(programs: Programs): Promise<void> {
   const [one, other] = await programs.serveTwice(process.execPath, NEXT, 'start', 'examples/nextjs')
   const ask = browser()
   // Next.js writes entries and tags after its response.
-  await until(async () => (await ask(`${one}/price`)) === (await ask(`${other}/price`)), WAIT_MS, 'a shared price')
+  await until(async () => (await ask(`${one}/price`)) === (await ask(`${other}/price`)), 'a shared price')
   const price = await ask(`${other}/price`)
   await ask(`${one}/price`, 'POST')
-  await until(async () => (await ask(`${other}/price`)) !== price, WAIT_MS, 'a new price')
+  await until(async () => (await ask(`${other}/price`)) !== price, 'a new price')
 }
 
 export async function djangoSite(programs: Programs): Promise<void> {
@@ -143,6 +143,6 @@ export async function monitoring(programs: Programs): Promise<void> {
   )
   const slots = expressions.find((expression) => expression.startsWith('sum(jackdaw_slots{role="primary"'))
   assert.ok(slots)
-  await until(async () => (await resultOf(slots)) === '16384', WAIT_MS, 'the slots of all members')
+  await until(async () => (await resultOf(slots)) === '16384', 'the slots of all members')
   for (const expression of expressions) await resultOf(expression)
 }

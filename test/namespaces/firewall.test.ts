@@ -6,7 +6,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Network, whyNoNetwork } from '../support/namespaces.ts'
 import { NetworkedMembers } from '../support/networked-members.ts'
-import { until } from '../support/processes.ts'
+import { until } from '../support/until.ts'
 
 const test = suite('firewalls')
 
@@ -33,10 +33,10 @@ if (reason !== null) {
           const said = await readiness(host)
           return said.startsWith('503') && others.every((address) => said.includes(address))
         }
-        await until(names, 60_000, `${host} to name the ports`)
+        await until(names, `${host} to name the ports`)
         const isLogged = (address: string): boolean =>
           members.said('peer port does not answer').some((line) => line.includes(address))
-        await until(async () => others.every(isLogged), 10_000, 'the log to name the ports')
+        await until(() => others.every(isLogged), 'the log to name the ports')
         assert.is(await members.metric(host, 'jackdaw_members_unreached'), 2)
       }
       for (const host of HOSTS) assert.is(await members.metric(host, 'jackdaw_slots{role="primary"}'), 0)

@@ -3,7 +3,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { LogOutput } from '../../src/observability/log-output.ts'
 import { FullPipe } from '../support/full-pipe.ts'
-import { until } from '../support/processes.ts'
+import { until } from '../support/until.ts'
 
 const test = suite('log output')
 
@@ -17,14 +17,10 @@ test('lines that do not fit into memory are counted, and reported after the othe
   assert.ok(lost > 0 && lost < lines.length)
   assert.equal(reports, [])
   let written = ''
-  await until(
-    async () => {
-      written += pipe.read()
-      return reports.length > 0
-    },
-    20_000,
-    'the lines to be written',
-  )
+  await until(() => {
+    written += pipe.read()
+    return reports.length > 0
+  }, 'the lines to be written')
   written += pipe.read()
   assert.equal(reports, [lost])
   assert.is(written.trimStart(), lines.slice(0, lines.length - lost).join(''))

@@ -7,8 +7,9 @@ import { LATE_MS, MAYBE_LATER, type Operation, type Outcome, type Requester } fr
 import { CacheError, type Done } from '../../src/model/errors.ts'
 import { FakeCache } from '../support/fake-cache.ts'
 import { localCache } from '../support/local-cache.ts'
+import { until } from '../support/until.ts'
 import { withGateway as withGrpc } from './grpc/running.ts'
-import { httpServer, until } from './http/harness.ts'
+import { httpServer } from './http/harness.ts'
 import { startGateway } from './resp/harness.ts'
 import { withGateway as withText } from './text/running.ts'
 

@@ -21,6 +21,7 @@ import { parseUsers } from '../../src/access/index.ts'
 import { type HttpServer, routeTable } from '../../src/protocols/http/index.ts'
 import { accessWith, INDEX } from '../support/access.ts'
 import { FakeCache } from '../support/fake-cache.ts'
+import { PATIENCE_MS } from '../support/until.ts'
 import type { Failure } from './grpc/grpc-client.ts'
 import { withGateway as withGrpc } from './grpc/running.ts'
 import { httpServer } from './http/harness.ts'
@@ -115,7 +116,7 @@ test('every gRPC method needs a login, except health and reflection', () =>
       for (const { path, requestSerialize } of Object.values(service)) {
         const code = await new Promise<number>((resolve) => {
           const call = client.makeServerStreamRequest(path, requestSerialize, (bytes) => bytes, {}, new Metadata(), {
-            deadline: Date.now() + 5000,
+            deadline: Date.now() + PATIENCE_MS,
           })
           call.on('data', () => {
             resolve(status.OK)

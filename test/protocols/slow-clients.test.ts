@@ -14,11 +14,11 @@ import { clientMemory } from '../support/client-memory.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { localCache } from '../support/local-cache.ts'
 import { respClient } from '../support/resp-server.ts'
+import { until } from '../support/until.ts'
 
 const test = suite('slow clients')
 
 const MIB = 1024 * 1024
-const PATIENCE_MS = 20_000
 
 interface Running {
   readonly memory: ClientMemory
@@ -97,14 +97,6 @@ class RawClient {
     this.socket.resume()
     await until(() => this.receivedBytes >= bytes || this.closed, `${bytes} bytes`)
     assert.is(this.receivedBytes, bytes)
-  }
-}
-
-async function until(condition: () => boolean, what: string): Promise<void> {
-  const deadline = Date.now() + PATIENCE_MS
-  while (!condition()) {
-    if (Date.now() > deadline) throw new Error(`${what}: not in time`)
-    await new Promise((resolve) => setTimeout(resolve, 2))
   }
 }
 

@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { until } from '../support/processes.ts'
+import { until } from '../support/until.ts'
 
 const test = suite('npm run cluster')
 
@@ -27,7 +27,7 @@ test('a killed member can be started again, and closing the terminal ends all me
   }
   const exit = once(child, 'exit')
   try {
-    await until(async () => said.includes('are ready'), 40_000, 'the node to be ready')
+    await until(() => said.includes('are ready'), 'the node to be ready')
     const url = /Metrics: (http:\S+)\./.exec(said)?.[1] as string
     const responds = (): Promise<boolean> =>
       fetch(url).then(
@@ -36,9 +36,9 @@ test('a killed member can be started again, and closing the terminal ends all me
       )
     assert.ok((await fetch(url)).ok)
     process.kill(Number(/jackdaw-0 (\d+),/.exec(said)?.[1]), 'SIGKILL')
-    await until(async () => said.includes(`kill -USR2 ${child.pid}`), 10_000, 'the advice')
+    await until(() => said.includes(`kill -USR2 ${child.pid}`), 'the advice')
     child.kill('SIGUSR2')
-    await until(responds, 40_000, 'the node to be back')
+    await until(responds, 'the node to be back')
     child.kill('SIGHUP')
     await exit
     assert.not.ok(await responds())

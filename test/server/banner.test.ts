@@ -3,7 +3,7 @@ import { execSync, spawnSync } from 'node:child_process'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { kill, startLoneMember } from '../support/lone-member.ts'
-import { until } from '../support/processes.ts'
+import { until } from '../support/until.ts'
 
 const test = suite('start lines')
 
@@ -20,8 +20,7 @@ test('a terminal gets commands that work, and a log without JSON', async () => {
       output += chunk
     })
     await until(
-      async () => output.includes('GET greeting') && /^\d\d:\d\d:\d\d info +listening .*http=\d+/m.test(output),
-      60_000,
+      () => output.includes('GET greeting') && /^\d\d:\d\d:\d\d info +listening .*http=\d+/m.test(output),
       'the lines',
     )
     const printed = output.match(/curl .*/g)?.map((command) => execSync(command, { stdio: 'pipe' }).toString().trim())
@@ -29,9 +28,7 @@ test('a terminal gets commands that work, and a log without JSON', async () => {
     for (const [url] of output.matchAll(/(?<= {2})http:\S+/g)) assert.is((await fetch(url)).status, 200, url)
   } finally {
     member.child.stdin?.write('\x03')
-    await until(async () => member.child.exitCode !== null, 30_000, 'Ctrl-C to stop the member').finally(() =>
-      kill(member),
-    )
+    await until(async () => member.child.exitCode !== null, 'Ctrl-C to stop the member').finally(() => kill(member))
   }
 })
 

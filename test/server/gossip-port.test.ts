@@ -14,7 +14,7 @@ import { KeyRing, type Swim } from '../../src/membership/index.ts'
 import { NO_PORTS } from '../../src/model/client-ports.ts'
 import { Gossip, type GossipOptions } from '../../src/server/gossip-port.ts'
 import { MemberKeys } from '../../src/server/member-keys.ts'
-import { until } from '../support/processes.ts'
+import { until } from '../support/until.ts'
 
 const test = suite('gossip')
 
@@ -106,16 +106,12 @@ test('members with different keys do not join until the key file has a common ke
   )
   const b = await observe('b', [a.address], { keys: own.gossip })
   try {
-    await until(async () => a.membership.stats().packetsUnsignedTotal > 0, 5_000, 'a to refuse what b has signed')
+    await until(() => a.membership.stats().packetsUnsignedTotal > 0, 'a to refuse what b has signed')
     assert.is(b.membership.joined, false)
     write('no key at all')
-    await until(async () => logged.some((text) => text.includes('cannot reload member keys')), 5_000, 'b to complain')
+    await until(() => logged.some((text) => text.includes('cannot reload member keys')), 'b to complain')
     write(`${KEY}\n${OTHER_KEY}\n`)
-    await until(
-      async () => a.membership.member('b')?.state === 'alive' && b.membership.joined,
-      10_000,
-      'the two to meet',
-    )
+    await until(() => a.membership.member('b')?.state === 'alive' && b.membership.joined, 'the two to meet')
     assert.not.ok(logged.join().includes(KEY))
   } finally {
     await close([a, b])
@@ -146,11 +142,7 @@ test('two processes on one machine report the same time, although their monotoni
   try {
     const offsetMs = clock.wallMs() - clock.now()
     for (const { membership } of [a, b]) membership.setClock({ offsetMs, settled: true })
-    await until(
-      async () => [a, b].every(({ membership }) => membership.peerClocks().length === 1),
-      10_000,
-      'each to hear the other',
-    )
+    await until(() => [a, b].every(({ membership }) => membership.peerClocks().length === 1), 'each to hear the other')
     for (const { membership } of [a, b]) {
       const [heard] = membership.peerClocks()
       assert.ok(heard)

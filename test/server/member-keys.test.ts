@@ -8,7 +8,7 @@ import { SILENT } from '../../src/lib/logger.ts'
 import { SecretKeys } from '../../src/lib/secret-keys.ts'
 import { MemberKeys, type MemberVerify } from '../../src/server/member-keys.ts'
 import { FakeClock } from '../support/fake-clock.ts'
-import { until } from '../support/processes.ts'
+import { until } from '../support/until.ts'
 
 const test = suite('member keys')
 
@@ -41,7 +41,7 @@ test('keys that appear while the member runs are used at once, and required five
   const check = async (): Promise<void> => {
     const pending = clock.pending
     clock.advance(2_000)
-    await until(async () => clock.pending >= pending, 5_000, 'the file to be read')
+    await until(() => clock.pending >= pending, 'the file to be read')
   }
   assert.match(warnings.join(), /^there is no member key.*kubectl create secret generic jackdaw-members/)
   await check()

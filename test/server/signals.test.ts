@@ -7,7 +7,7 @@ import { once } from 'node:events'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { kill, startLoneMember, stop } from '../support/lone-member.ts'
-import { until } from '../support/processes.ts'
+import { until } from '../support/until.ts'
 
 const test = suite('stop signals')
 
@@ -40,7 +40,7 @@ for (const [moment, saying, listens] of [
     const { child, said } = startAlone()
     try {
       const exit = once(child, 'exit')
-      await until(async () => said().includes(saying), 20_000, `a member ${moment}`)
+      await until(() => said().includes(saying), `a member ${moment}`)
       child.kill('SIGTERM')
       // Without a handler, the exit status contains the signal. Process 1 would continue to run.
       assert.equal(await exit, [0, null])

@@ -9,7 +9,7 @@ import { SILENT } from '../../src/lib/logger.ts'
 import { Password } from '../../src/lib/secret-keys.ts'
 import { openAccess } from '../../src/server/users.ts'
 import { FakeClock } from '../support/fake-clock.ts'
-import { until } from '../support/processes.ts'
+import { until } from '../support/until.ts'
 
 const test = suite('users')
 
@@ -26,7 +26,7 @@ async function passTime(clock: FakeClock, done: () => boolean): Promise<void> {
     clock.advance(2000)
     return done()
   }
-  await until(step, 10_000, 'the file to be read')
+  await until(step, 'the file to be read')
 }
 
 test('an ACL file is followed, and a bad line keeps the users and is logged with its number', async () => {

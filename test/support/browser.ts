@@ -5,6 +5,7 @@
  */
 import { execFileSync } from 'node:child_process'
 import { type Browser as Chromium, type KeyInput, launch, type Page } from 'puppeteer-core'
+import { PATIENCE_MS } from './until.ts'
 
 const NAMES = ['chromium', 'chromium-browser', 'google-chrome']
 const FLAGS = [
@@ -13,7 +14,6 @@ const FLAGS = [
   '--no-proxy-server',
   '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1',
 ]
-const WAIT_MS = 30_000
 
 /** Returns the path of the installed browser, or `null`. */
 export function browserPath(): string | null {
@@ -38,7 +38,7 @@ export class Browser {
   private constructor(chromium: Chromium, page: Page) {
     this.#chromium = chromium
     this.#page = page
-    page.setDefaultTimeout(WAIT_MS)
+    page.setDefaultTimeout(PATIENCE_MS)
     page.on('request', (request) => this.asked.push(request.url()))
     page.on('requestfailed', (request) => this.complaints.push(`${request.url()}: ${request.failure()?.errorText}`))
     page.on('pageerror', (error) => this.complaints.push(String(error)))

@@ -6,7 +6,7 @@ import { type ChildProcess, type StdioOptions, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { NODE_FLAGS } from '../../scripts/node-flags.ts'
 import { freePorts } from './free-ports.ts'
-import { until } from './processes.ts'
+import { PATIENCE_MS, until } from './until.ts'
 
 const MAIN = new URL('../../src/main.ts', import.meta.url).pathname
 
@@ -43,7 +43,7 @@ export async function startLoneMember({
     host: '127.0.0.1',
     ...Object.fromEntries(PORT_NAMES.map((name) => [`${name}-port`, ports[name]])),
     'drain-ms': 0,
-    'stop-timeout-ms': 10_000,
+    'stop-timeout-ms': 60_000,
     ...options,
   }
   const argv = [
@@ -58,7 +58,7 @@ export async function startLoneMember({
   })
   const member = { child, ports }
   try {
-    await until(async () => hasEnded(child) || (await isReady(member)), 60_000, 'the member to be ready')
+    await until(async () => hasEnded(child) || (await isReady(member)), 'the member to be ready')
     if (hasEnded(child)) throw new Error(`the member has ended: ${child.signalCode ?? child.exitCode}`)
     return member
   } catch (error) {
@@ -73,7 +73,7 @@ export async function stop(
   signal: NodeJS.Signals = 'SIGTERM',
 ): Promise<[number | null, NodeJS.Signals | null]> {
   child.kill(signal)
-  await until(async () => hasEnded(child), 12_000, `the member to end after ${signal}`)
+  await until(() => hasEnded(child), `the member to end after ${signal}`)
   return [child.exitCode, child.signalCode]
 }
 
@@ -90,5 +90,5 @@ function hasEnded(child: ChildProcess): boolean {
 }
 
 async function isReady({ ports }: LoneMember): Promise<boolean> {
-  return (await fetch(`http://127.0.0.1:${ports.admin}/readyz`, { signal: AbortSignal.timeout(2000) })).ok
+  return (await fetch(`http://127.0.0.1:${ports.admin}/readyz`, { signal: AbortSignal.timeout(PATIENCE_MS) })).ok
 }

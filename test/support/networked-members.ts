@@ -7,10 +7,9 @@ import { once } from 'node:events'
 import { NODE_FLAGS } from '../../scripts/node-flags.ts'
 import type { ClusterReport } from '../../src/cache/cache.ts'
 import type { Network } from './namespaces.ts'
-import { until } from './processes.ts'
+import { PATIENCE_MS, until } from './until.ts'
 
 const MAIN = new URL('../../src/main.ts', import.meta.url).pathname
-const READY_MS = 150_000
 /** A suspended member does not respond, so requests need a short timeout. */
 const ASK_MS = 2_000
 
@@ -106,14 +105,14 @@ export class NetworkedMembers {
 
   async ready(host: number): Promise<void> {
     const url = `http://${this.network.address(host)}:${ADMIN_PORT}/readyz`
-    await until(async () => (await ask(url)).ok, READY_MS, `${this.name(host)} to be ready`)
+    await until(async () => (await ask(url)).ok, `${this.name(host)} to be ready`)
   }
 
   /**
    * Waits until all running members see each other, and every slot has a primary and in-sync
    * replicas.
    */
-  async settled(limitMs = READY_MS): Promise<void> {
+  async settled(limitMs = PATIENCE_MS): Promise<void> {
     const count = this.running.length
     const copied = count > 1 && this.#options.flags?.['replicas'] !== 0
     await until(
@@ -127,8 +126,8 @@ export class NetworkedMembers {
         }
         return true
       },
-      limitMs,
       `${count} members to be one cluster with every copy`,
+      limitMs,
     )
   }
 

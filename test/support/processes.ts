@@ -6,12 +6,11 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { NODE_FLAGS } from '../../scripts/node-flags.ts'
 import { freePorts } from './free-ports.ts'
+import { until } from './until.ts'
 
 const MAIN = new URL('../../src/main.ts', import.meta.url).pathname
 /** `http`, `gossip`, `peer`, `admin`, `resp`, `text`, `grpc` and `cluster` of one member. */
 const PORTS_EACH = 8
-/** For a busy machine. */
-const READY_MS = 120_000
 
 export interface Process {
   readonly name: string
@@ -84,7 +83,7 @@ export class Processes {
       'text-port': text,
       'grpc-port': grpc,
       'drain-ms': 500,
-      'stop-timeout-ms': 15_000,
+      'stop-timeout-ms': 60_000,
       'log-level': 'warn',
       ...this.#flags,
     }
@@ -112,7 +111,7 @@ export class Processes {
 
   async ready(name: string): Promise<void> {
     const { adminUrl } = this.members.get(name) as Process
-    await until(async () => (await fetch(`${adminUrl}/readyz`)).ok, READY_MS, `${name} to be ready`)
+    await until(async () => (await fetch(`${adminUrl}/readyz`)).ok, `${name} to be ready`)
   }
 
   /** Sends a signal and returns the exit code, or `null` if the signal ended the process. */
@@ -132,16 +131,6 @@ export class Processes {
       child.kill('SIGKILL')
       await exit
     }
-  }
-}
-
-/** Polls until `done` returns true. A rejection counts as false. */
-export async function until(done: () => Promise<boolean>, limitMs: number, what: string): Promise<void> {
-  const deadline = Date.now() + limitMs
-  for (;;) {
-    if (await done().catch(() => false)) return
-    if (Date.now() > deadline) throw new Error(`waited ${limitMs} ms for ${what}`)
-    await new Promise((resolve) => setTimeout(resolve, 20))
   }
 }
 

@@ -3,10 +3,9 @@
  * replies.
  */
 import { connect, type NetConnectOpts, type Socket } from 'node:net'
+import { PATIENCE_MS } from './until.ts'
 
 export type Argument = string | Buffer
-
-const ANSWER_MS = 10_000
 
 /** Encodes a command. Text has one byte for each character. */
 export function encodeCommand(args: readonly Argument[]): Buffer {
@@ -78,7 +77,7 @@ export class RawClient {
    * Rejects if the connection is refused or takes longer than `answerMs`, which also limits the
    * time of each reply.
    */
-  static connect(target: NetConnectOpts, answerMs: number = ANSWER_MS): Promise<RawClient> {
+  static connect(target: NetConnectOpts, answerMs: number = PATIENCE_MS): Promise<RawClient> {
     return new Promise((resolve, reject) => {
       const socket = connect(target)
       const late = setTimeout(() => socket.destroy(new Error('nobody answered the connection in time')), answerMs)

@@ -5,8 +5,8 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { PATIENCE_MS } from './until.ts'
 
-const START_MS = 10_000
 const ASK_AGAIN_MS = 20
 
 /** Returns the output of `redis-server --version`, or `null` if it is not installed. */
@@ -43,7 +43,7 @@ export class RedisServer {
 
   static async start(): Promise<RedisServer> {
     const server = new RedisServer(mkdtempSync(join(tmpdir(), 'jackdaw-redis-')))
-    const deadline = performance.now() + START_MS
+    const deadline = performance.now() + PATIENCE_MS
     while (!(await answers(server.path))) {
       if (performance.now() > deadline || server.#process.exitCode !== null) {
         await server.close()

@@ -3,8 +3,8 @@ import { existsSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { until } from './processes.ts'
 import { type Outcome, runFile } from './runner.ts'
+import { until } from './until.ts'
 
 const test = suite('runner')
 
@@ -51,7 +51,7 @@ test('processes that a test file has started end with it', async () => {
   // A killed process needs a moment to end, and may remain as a zombie.
   const isGone = async (): Promise<boolean> =>
     !existsSync(`/proc/${pid}/stat`) || readFileSync(`/proc/${pid}/stat`, 'utf8').includes(') Z ')
-  await until(isGone, 5_000, 'the child to end')
+  await until(isGone, 'the child to end')
 })
 
 test('a filter without matches is a failure', () => {

@@ -16,10 +16,9 @@ import {
   type MessageStreamHandlers,
 } from '../../src/transport/transport.ts'
 import { FakeClock } from '../support/fake-clock.ts'
+import { PATIENCE_MS, until } from '../support/until.ts'
 
 const test = suite('grpc')
-
-const DEADLINE_MS = 3000
 
 /** One end of a stream, with its events. */
 class End implements MessageStreamHandlers {
@@ -33,14 +32,6 @@ class End implements MessageStreamHandlers {
 
   closed(reason: string): void {
     this.closings.push(reason)
-  }
-}
-
-async function until(done: () => boolean, what: string): Promise<void> {
-  const end = performance.now() + DEADLINE_MS
-  while (!done()) {
-    if (performance.now() > end) throw new Error(`${what}: not so after ${DEADLINE_MS} ms`)
-    await new Promise((resolve) => setTimeout(resolve, 5))
   }
 }
 
@@ -288,7 +279,7 @@ test('a process can exit when its transports are closed', async () => {
     var answers = 0
   `
   const { error, stdout } = await new Promise<{ error: Error | null; stdout: string }>((resolve) => {
-    execFile(process.execPath, ['--input-type=module', '-e', script], { timeout: DEADLINE_MS }, (failure, output) => {
+    execFile(process.execPath, ['--input-type=module', '-e', script], { timeout: PATIENCE_MS }, (failure, output) => {
       resolve({ error: failure, stdout: output })
     })
   })

@@ -15,13 +15,12 @@ import { GrpcStreams } from '../../src/transport/grpc.ts'
 import { StreamSecurity } from '../../src/transport/stream-security.ts'
 import type { MessageStream } from '../../src/transport/transport.ts'
 import { TestCa } from '../support/certificates.ts'
-import { until } from '../support/processes.ts'
+import { until } from '../support/until.ts'
 
 const test = suite('stream-security')
 
 const OLD = Buffer.alloc(32, 1).toString('base64')
 const NEW = Buffer.alloc(32, 2).toString('base64')
-const DEADLINE_MS = 3_000
 
 function security(keys: readonly string[], required: boolean = true): StreamSecurity {
   return new StreamSecurity(keys.length === 0 ? null : SecretKeys.parse(keys), required)
@@ -95,7 +94,7 @@ async function recorder(target: number): Promise<{ server: Server; port: number;
 
 async function ended(socket: Socket): Promise<void> {
   socket.on('error', () => {}).resume()
-  await until(async () => socket.closed, DEADLINE_MS, 'the connection to be closed')
+  await until(() => socket.closed, 'the connection to be closed')
 }
 
 test('members with a common key exchange messages of any size, and the network carries no plaintext', async () => {
@@ -165,7 +164,7 @@ test('a TLS session cannot be resumed, because it would outlive its key', async 
     let text = ''
     for (const stream of [client.stdout, client.stderr]) stream.on('data', (bytes: Buffer) => (text += bytes))
     client.stdin.on('error', () => {})
-    await until(async () => done(text), 10_000, 'openssl to connect')
+    await until(() => done(text), 'openssl to connect')
     client.kill()
     return text
   }

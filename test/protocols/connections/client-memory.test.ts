@@ -17,6 +17,7 @@ import { clientMemory } from '../../support/client-memory.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { localCache } from '../../support/local-cache.ts'
 import { respClient } from '../../support/resp-server.ts'
+import { until } from '../../support/until.ts'
 import { httpServer } from '../http/harness.ts'
 
 const test = suite('client memory')
@@ -155,11 +156,6 @@ class Client {
       this.closed = true
     })
   }
-}
-
-async function until(condition: () => boolean, what: string): Promise<void> {
-  for (let turn = 0; turn < 2000 && !condition(); turn++) await new Promise((resolve) => setTimeout(resolve, 5))
-  assert.ok(condition(), what)
 }
 
 /**

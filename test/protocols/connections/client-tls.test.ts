@@ -16,8 +16,8 @@ import { TestCa } from '../../support/certificates.ts'
 import { clientMemory } from '../../support/client-memory.ts'
 import { FakeCache } from '../../support/fake-cache.ts'
 import { localCache } from '../../support/local-cache.ts'
-import { until } from '../../support/processes.ts'
 import { respClient } from '../../support/resp-server.ts'
+import { until } from '../../support/until.ts'
 
 const test = suite('protocols/client-tls')
 
@@ -107,7 +107,7 @@ test('a port that allows TLS serves both kinds and counts the plain ones', async
     assert.is(await ping(plain), 'PONG', 'also later')
     assert.equal([tls.plainConnections, tls.plainConnectionsTotal], [1, 1])
     plain.destroy()
-    await until(async () => tls.plainConnections === 0, 5_000, 'the connection to end')
+    await until(() => tls.plainConnections === 0, 'the connection to end')
   })
 })
 
@@ -120,12 +120,12 @@ test('a client that sends nothing at first is a plain one, or is closed if TLS i
   }
   await withPort({ allowsPlain: true, clock: new FastClock() }, async (port, tls) => {
     const quiet = connectPlain(port, '127.0.0.1')
-    await until(async () => tls.plainConnections === 1, 5_000, 'the client to be accepted')
+    await until(() => tls.plainConnections === 1, 'the client to be accepted')
     assert.is(await pingOnce(quiet), 'PONG')
   })
   await withPort({ clock: new FastClock() }, async (port) => {
     const quiet = connectPlain(port, '127.0.0.1').on('error', () => {})
-    await until(async () => quiet.closed, 5_000, 'the client to be closed')
+    await until(() => quiet.closed, 'the client to be closed')
   })
 })
 
@@ -200,7 +200,7 @@ test('a protocol server can abort a connection', async () => {
   const server = createServer(protectedBy(tlsWith({}), (socket) => socket.resetAndDestroy())).listen(0, '127.0.0.1')
   await once(server, 'listening')
   const client = secure((server.address() as AddressInfo).port).on('error', () => {})
-  await until(async () => client.closed, 5_000, 'the connection to end')
+  await until(() => client.closed, 'the connection to end')
   server.close()
 })
 

@@ -19,8 +19,9 @@ import { clientMemory } from '../../support/client-memory.ts'
 import { FAKE_MS, FAKE_WRITER } from '../../support/fake-cache.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { localCache } from '../../support/local-cache.ts'
+import { until } from '../../support/until.ts'
 import { type Failure, GrpcClient } from './grpc-client.ts'
-import { CACHE, failuresOf, until, withGateway } from './running.ts'
+import { CACHE, failuresOf, withGateway } from './running.ts'
 
 const test = suite('grpc cache service')
 

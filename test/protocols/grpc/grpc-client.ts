@@ -9,6 +9,7 @@ import {
   type ServiceError,
 } from '@grpc/grpc-js'
 import { loadSync } from '@grpc/proto-loader'
+import { PATIENCE_MS } from '../../support/until.ts'
 
 const root = new URL('../../../', import.meta.url).pathname
 const OPTIONS = { keepCase: true, longs: Number, enums: String, defaults: true, oneofs: true }
@@ -62,15 +63,21 @@ export class GrpcClient {
   call<T>(method: string, request: object = {}, options: object = {}): Promise<T> {
     return new Promise((resolve) => {
       const call = (this.#client as unknown as Record<string, Method>)[method] as Method
-      call.call(this.#client, request, this.metadata, { deadline: Date.now() + 5000, ...options }, (error, answer) => {
-        resolve((error === null ? answer : failureOf(error)) as T)
-      })
+      call.call(
+        this.#client,
+        request,
+        this.metadata,
+        { deadline: Date.now() + PATIENCE_MS, ...options },
+        (error, answer) => {
+          resolve((error === null ? answer : failureOf(error)) as T)
+        },
+      )
     })
   }
 
   stream(method: string, request?: object, options: object = {}): Stream {
     const call = (this.#client as unknown as Record<string, (...args: unknown[]) => Stream>)[method]
-    const settings = { deadline: Date.now() + 5000, ...options }
+    const settings = { deadline: Date.now() + PATIENCE_MS, ...options }
     return (
       request === undefined
         ? call?.call(this.#client, settings)

@@ -16,8 +16,9 @@ import { accessWith } from '../../support/access.ts'
 import { clientMemory } from '../../support/client-memory.ts'
 import { FakeCache } from '../../support/fake-cache.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
+import { until } from '../../support/until.ts'
 import { type Failure, failureOf, type GrpcClient } from './grpc-client.ts'
-import { CACHE, failuresOf, type Running, until, withGateway } from './running.ts'
+import { CACHE, failuresOf, type Running, withGateway } from './running.ts'
 
 const test = suite('grpc gateway')
 

@@ -3,7 +3,8 @@ import { type ClientHttp2Session, type ClientHttp2Stream, connect } from 'node:h
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { clientMemory } from '../../support/client-memory.ts'
-import { CACHE, type Running, until, withGateway } from './running.ts'
+import { until } from '../../support/until.ts'
+import { CACHE, type Running, withGateway } from './running.ts'
 
 const test = suite('grpc limits')
 

@@ -56,11 +56,6 @@ export async function withGateway(
   }
 }
 
-export async function until(condition: () => boolean): Promise<void> {
-  for (let turn = 0; turn < 2000 && !condition(); turn++) await new Promise((resolve) => setTimeout(resolve, 5))
-  if (!condition()) throw new Error('did not come about within three seconds')
-}
-
 /** Number of failed calls by status. */
 export function failuresOf({ errorsTotal }: GrpcStats): Record<string, number> {
   return Object.fromEntries(Object.entries(errorsTotal).filter(([, count]) => count > 0))

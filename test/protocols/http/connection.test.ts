@@ -8,6 +8,7 @@ import type { HttpServer, HttpServerOptions } from '../../../src/protocols/http/
 import { clientMemory } from '../../support/client-memory.ts'
 import { FakeCache } from '../../support/fake-cache.ts'
 import { call, raw } from '../../support/http-client.ts'
+import { until } from '../../support/until.ts'
 import { httpServer } from './harness.ts'
 
 const test = suite('http connection')
@@ -38,11 +39,6 @@ function open(port: number): Socket {
   socket.on('error', () => {})
   sockets.push(socket)
   return socket
-}
-
-async function until(condition: () => boolean, what: string): Promise<void> {
-  for (let turn = 0; turn < 5000 && !condition(); turn++) await new Promise((resolve) => setTimeout(resolve, 2))
-  assert.ok(condition(), what)
 }
 
 /** Memory of this process after a garbage collection. */

@@ -6,7 +6,8 @@ import * as assert from 'uvu/assert'
 import type { HttpServer } from '../../../src/protocols/http/index.ts'
 import { FakeCache } from '../../support/fake-cache.ts'
 import { call, raw } from '../../support/http-client.ts'
-import { httpServer, until } from './harness.ts'
+import { until } from '../../support/until.ts'
+import { httpServer } from './harness.ts'
 
 const test = suite('drain')
 

@@ -25,9 +25,3 @@ export function httpServer(options: Pick<HttpServerOptions, 'cache'> & Partial<H
     ...options,
   })
 }
-
-/** Waits for up to one second. */
-export async function until(condition: () => boolean): Promise<void> {
-  for (let turn = 0; turn < 5000 && !condition(); turn++) await new Promise((resolve) => setTimeout(resolve, 2))
-  if (!condition()) throw new Error('the condition was not met in time')
-}

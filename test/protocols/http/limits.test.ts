@@ -5,7 +5,8 @@ import * as assert from 'uvu/assert'
 import type { HttpServer, HttpServerOptions } from '../../../src/protocols/http/index.ts'
 import { FakeCache } from '../../support/fake-cache.ts'
 import { call, raw } from '../../support/http-client.ts'
-import { httpServer, until } from './harness.ts'
+import { until } from '../../support/until.ts'
+import { httpServer } from './harness.ts'
 
 const test = suite('limits')
 

@@ -3,12 +3,12 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Argument, JackdawClient } from '../../../src/client/index.ts'
 import { LeaseReads, type LeaseRequest } from '../../../src/protocols/requests/lease-reads.ts'
-import { until } from '../../client/patience.ts'
 import { accessWith } from '../../support/access.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { type LocalCache, localCache } from '../../support/local-cache.ts'
 import { deleteOf } from '../../support/operations.ts'
 import { respClient } from '../../support/resp-server.ts'
+import { until } from '../../support/until.ts'
 import { httpServer } from '../http/harness.ts'
 
 const test = suite('gateway: lease reads')

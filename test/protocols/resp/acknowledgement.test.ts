@@ -6,7 +6,8 @@ import * as assert from 'uvu/assert'
 import type { SlotOwnership } from '../../../src/cache/ownership.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { localCache } from '../../support/local-cache.ts'
-import { gatewaysOf, type Running, until } from './harness.ts'
+import { until } from '../../support/until.ts'
+import { gatewaysOf, type Running } from './harness.ts'
 
 const test = suite('protocols/resp/acknowledgement')
 

@@ -6,7 +6,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { localCache } from '../../support/local-cache.ts'
 import { encodeCommand } from '../../support/raw-resp.ts'
-import { type Client, gatewaysOf, HeldCache, type Running, until } from './harness.ts'
+import { until } from '../../support/until.ts'
+import { type Client, gatewaysOf, HeldCache, type Running } from './harness.ts'
 
 const test = suite('protocols/resp/forwarded-runs')
 const start = gatewaysOf(test)

@@ -16,8 +16,7 @@ import { accessWith } from '../../support/access.ts'
 import { clientMemory } from '../../support/client-memory.ts'
 import { localCache } from '../../support/local-cache.ts'
 import { setOf } from '../../support/operations.ts'
-
-const PATIENCE_MS = 5_000
+import { PATIENCE_MS } from '../../support/until.ts'
 
 export interface Running {
   readonly gateway: RespServer
@@ -188,15 +187,6 @@ export class Client {
         }
       })
     }
-  }
-}
-
-/** Waits until `done`, looking often. */
-export async function until(done: () => boolean, what: string): Promise<void> {
-  const deadline = Date.now() + PATIENCE_MS
-  while (!done()) {
-    if (Date.now() > deadline) throw new Error(`${what}: not in time`)
-    await new Promise((resolve) => setTimeout(resolve, 2))
   }
 }
 

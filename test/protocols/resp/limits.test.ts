@@ -5,7 +5,8 @@ import { SILENT } from '../../../src/lib/logger.ts'
 import { clientMemory } from '../../support/client-memory.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { localCache } from '../../support/local-cache.ts'
-import { gatewaysOf, HeldCache, until } from './harness.ts'
+import { until } from '../../support/until.ts'
+import { gatewaysOf, HeldCache } from './harness.ts'
 
 const test = suite('protocols/resp/limits')
 

@@ -2,7 +2,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { localCache } from '../../support/local-cache.ts'
-import { type Client, gatewaysOf, HeldCache, type Running, until } from './harness.ts'
+import { until } from '../../support/until.ts'
+import { type Client, gatewaysOf, HeldCache, type Running } from './harness.ts'
 
 const test = suite('protocols/resp/monitoring')
 

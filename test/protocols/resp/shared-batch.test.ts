@@ -1,7 +1,8 @@
 /** All connections parse their commands into one batch object. */
 import { suite } from 'uvu'
 import { localCache } from '../../support/local-cache.ts'
-import { bulks, gatewaysOf, HeldCache, until } from './harness.ts'
+import { until } from '../../support/until.ts'
+import { bulks, gatewaysOf, HeldCache } from './harness.ts'
 
 const test = suite('protocols/resp/shared batch')
 const start = gatewaysOf(test)

@@ -3,7 +3,8 @@ import * as assert from 'uvu/assert'
 import type { Cache } from '../../../src/cache/cache.ts'
 import { CacheError } from '../../../src/model/errors.ts'
 import { localCache } from '../../support/local-cache.ts'
-import { fullCache, gatewaysOf, HeldCache, until, withMethod } from './harness.ts'
+import { until } from '../../support/until.ts'
+import { fullCache, gatewaysOf, HeldCache, withMethod } from './harness.ts'
 
 const test = suite('protocols/resp/transactions')
 

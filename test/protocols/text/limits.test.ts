@@ -9,6 +9,7 @@ import { accessWith } from '../../support/access.ts'
 import { clientMemory } from '../../support/client-memory.ts'
 import { FakeCache } from '../../support/fake-cache.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
+import { until } from '../../support/until.ts'
 import { LineClient } from './line-client.ts'
 
 const test = suite('text gateway limits')
@@ -47,11 +48,6 @@ async function withGateway(
     for (const made of clients) made.close()
     await gateway.close(100)
   }
-}
-
-async function until(condition: () => boolean): Promise<void> {
-  for (let turn = 0; turn < 1000 && !condition(); turn++) await new Promise((resolve) => setTimeout(resolve, 5))
-  assert.ok(condition())
 }
 
 test('clients over maxClients receive an error, and a free place can be used again', () =>

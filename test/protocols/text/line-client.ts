@@ -1,7 +1,6 @@
 /** A client of the text protocol. All waits have a time limit. */
 import { connect, type Socket } from 'node:net'
-
-const WAIT_MS = 5000
+import { PATIENCE_MS } from '../../support/until.ts'
 
 export class LineClient {
   readonly socket: Socket
@@ -61,7 +60,7 @@ export class LineClient {
     const timer = setTimeout(() => {
       this.socket.destroy(new Error('waited too long'))
       this.#wake()
-    }, WAIT_MS)
+    }, PATIENCE_MS)
     while (!condition() && this.ended === null) {
       await new Promise<void>((resolve) => {
         this.#wake = resolve

@@ -8,7 +8,8 @@ import { VALUE_JSON } from '../../../../src/model/entry.ts'
 import type { HttpServer } from '../../../../src/protocols/http/index.ts'
 import { FakeCache } from '../../../support/fake-cache.ts'
 import { type Answer, call, raw } from '../../../support/http-client.ts'
-import { httpServer, until } from '../harness.ts'
+import { until } from '../../../support/until.ts'
+import { httpServer } from '../harness.ts'
 
 interface Context {
   cache: FakeCache

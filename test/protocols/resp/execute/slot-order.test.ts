@@ -11,7 +11,8 @@ import { CacheCluster } from '../../../cache/cache-cluster.ts'
 import { localCache } from '../../../support/local-cache.ts'
 import { operationOf } from '../../../support/operations.ts'
 import { encodeCommand } from '../../../support/raw-resp.ts'
-import { gatewaysOf, HeldCache, until } from '../harness.ts'
+import { until } from '../../../support/until.ts'
+import { gatewaysOf, HeldCache } from '../harness.ts'
 
 const test = suite('protocols/resp/execute/slot-order')
 const start = gatewaysOf(test)

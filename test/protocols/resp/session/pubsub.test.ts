@@ -3,7 +3,8 @@ import * as assert from 'uvu/assert'
 import type { Cache } from '../../../../src/cache/cache.ts'
 import { CacheError } from '../../../../src/model/errors.ts'
 import { localCache } from '../../../support/local-cache.ts'
-import { gatewaysOf, until, withMethod } from '../harness.ts'
+import { until } from '../../../support/until.ts'
+import { gatewaysOf, withMethod } from '../harness.ts'
 
 const test = suite('protocols/resp/pubsub')
 
