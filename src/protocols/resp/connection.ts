@@ -1,5 +1,5 @@
 /**
- * Connection: one client's socket. The parser turns input into commands, the executor executes
+ * Connection: one client's socket. The parser turns input into commands, the dispatcher executes
  * them, and all replies to one read leave in one write.
  *
  * If a client does not read its replies, the execution of its requests stops, and further input
@@ -18,7 +18,7 @@ import type { ClientAccount, ClientMemory, MemoryClient } from '../connections/c
 import { certificateName } from '../connections/client-tls.ts'
 import { requestDeadlineMs } from '../connections/request-timeout.ts'
 import { WaitingInput } from '../connections/waiting-input.ts'
-import { Dispatcher, type ExecutorContext } from './execute/dispatcher.ts'
+import { Dispatcher, type DispatcherContext } from './execute/dispatcher.ts'
 import type { Output } from './execute/pipeline.ts'
 import type { BufferUser, ReplyBufferPool } from './reply-buffer-pool.ts'
 import type { Receiver } from './session/pubsub.ts'
@@ -38,7 +38,7 @@ export interface RespCounters {
   crossProtocolLoggedMs: number
 }
 
-export interface ConnectionContext extends ExecutorContext {
+export interface ConnectionContext extends DispatcherContext {
   readonly server: RespServerState
   readonly reader: SocketReader
   readonly writers: ReplyBufferPool
@@ -77,7 +77,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   readonly #socket: Socket
   readonly #encrypted: boolean
   readonly #context: ConnectionContext
-  readonly #executor: Dispatcher
+  readonly #dispatcher: Dispatcher
   /** Borrowed from the pool while there is something to write. */
   #writer: ReplyWriter | null = null
   #working = false
@@ -137,7 +137,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     })
     const user = this.#encrypted ? context.server.access.certified(certificateName(socket)) : null
     if (user !== null) this.session.logIn(user)
-    this.#executor = new Dispatcher(this.session, this, context)
+    this.#dispatcher = new Dispatcher(this.session, this, context)
     this.#account = context.clientMemory.open(this)
     socket.setNoDelay(true)
     socket.on('drain', () => this.#onDrain())
@@ -148,7 +148,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   get inTransaction(): boolean {
-    return this.#executor.inTransaction
+    return this.#dispatcher.inTransaction
   }
 
   get ended(): boolean {
@@ -156,11 +156,11 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   get queued(): number {
-    return this.#executor.queued
+    return this.#dispatcher.queued
   }
 
   get blocked(): boolean {
-    return this.#executor.blocked
+    return this.#dispatcher.blocked
   }
 
   get outputBytes(): number {
@@ -174,7 +174,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   /** No command is in progress, incomplete or waiting, except for one that waits for its keys. */
   get quiet(): boolean {
     return (
-      (this.#executor.idle || this.#executor.waitsForKeys) &&
+      (this.#dispatcher.idle || this.#dispatcher.waitsForKeys) &&
       !this.#commandWaiting &&
       !this.source.partial &&
       this.outputBytes === 0
@@ -182,19 +182,19 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   unblock(error: string | null): boolean {
-    return this.#executor.unblock(error)
+    return this.#dispatcher.unblock(error)
   }
 
   multi(): void {
-    this.#executor.multi()
+    this.#dispatcher.multi()
   }
 
   exec(): void {
-    this.#executor.exec()
+    this.#dispatcher.exec()
   }
 
   discard(): void {
-    this.#executor.discard()
+    this.#dispatcher.discard()
   }
 
   reply(): ReplyWriter {
@@ -218,7 +218,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   end(): void {
     if (this.#endedMs >= 0 || this.#closed) return
-    this.#executor.unblock(FORCED)
+    this.#dispatcher.unblock(FORCED)
     this.#endedMs = this.#context.server.clock.now()
     this.#context.server.tracking.turnOff(this.session)
     this.#dropInput()
@@ -227,7 +227,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   destroy(): void {
     this.#closed = true
-    this.#executor.close()
+    this.#dispatcher.close()
     this.#socket.destroy()
   }
 
@@ -280,7 +280,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   evict(reason: string): void {
     if (this.#closed) return
     // A client that does not read its replies would not read this one either.
-    if (this.#socket.writableLength > 0 || !this.#executor.idle) this.destroy()
+    if (this.#socket.writableLength > 0 || !this.#dispatcher.idle) this.destroy()
     else this.#refuse(`ERR ${reason}`)
   }
 
@@ -291,7 +291,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   /** Applies a change of the users. */
   renewUser(): void {
-    if (this.session.renewUser()) this.#executor.refresh()
+    if (this.session.renewUser()) this.#dispatcher.refresh()
     else this.end()
   }
 
@@ -360,7 +360,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   /** Discards unexecuted input and closes the connection with an error. */
   #refuse(words: string): void {
     this.#dropInput()
-    this.#executor.discard()
+    this.#dispatcher.discard()
     this.#finalError = words
     this.#reportMemory()
     this.#schedule()
@@ -396,7 +396,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   #onEnd(): void {
     this.#inputEnded = true
     this.session.gone = true
-    if (this.#executor.waitsForKeys) this.destroy()
+    if (this.#dispatcher.waitsForKeys) this.destroy()
     this.#work()
   }
 
@@ -451,18 +451,18 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   #reportMemory(): void {
     if (this.#closed) this.#account.close()
     else {
-      const inputBytes = this.source.heldBytes + this.#waitingInput.heldBytes + this.#executor.heldBytes
-      this.#account.update(inputBytes, this.#unsentBytes + this.#executor.heldReplyBytes)
+      const inputBytes = this.source.heldBytes + this.#waitingInput.heldBytes + this.#dispatcher.heldBytes
+      this.#account.update(inputBytes, this.#unsentBytes + this.#dispatcher.heldReplyBytes)
     }
   }
 
   #execute(): void {
     const { source } = this
-    const executor = this.#executor
+    const dispatcher = this.#dispatcher
     const turn = this.#timeSlice
     const { commandStats } = this.#context
     while (!this.#throttled && !this.#yielded && this.#endedMs < 0 && this.#finalError === null && !this.#closed) {
-      if (this.#heldMessages.length > 0 && executor.idle) this.#sendHeldMessages()
+      if (this.#heldMessages.length > 0 && dispatcher.idle) this.#sendHeldMessages()
       if (!this.#commandWaiting && this.#executeBatch()) {
         if (source.pendingBytes > 0 && turn.overNow()) this.#yield()
         continue
@@ -497,20 +497,20 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
         this.session.receivedMs ||= this.#waitingSinceMs
       }
       this.#commandWaiting = !(source.refusal === null
-        ? executor.execute(source.args)
-        : executor.refuse(source.refusal))
+        ? dispatcher.execute(source.args)
+        : dispatcher.refuse(source.refusal))
       if (this.#commandWaiting) {
-        this.#isBehindBlocked = executor.blocked
+        this.#isBehindBlocked = dispatcher.blocked
         break
       }
-      if (source.pendingBytes > 0 && (executor.plain ? turn.over() : turn.overNow())) this.#yield()
+      if (source.pendingBytes > 0 && (dispatcher.plain ? turn.over() : turn.overNow())) this.#yield()
     }
-    if (source.pendingBytes === 0 && executor.idle) executor.release()
+    if (source.pendingBytes === 0 && dispatcher.idle) dispatcher.release()
   }
 
   /** Returns false if the next command does not belong in a batch or has to wait. */
   #executeBatch(): boolean {
-    const end = this.#executor.executeBatch(this.source)
+    const end = this.#dispatcher.executeBatch(this.source)
     if (end >= 0) this.source.passed(end)
     return end >= 0
   }
@@ -543,7 +543,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   /** Sends the final error or closes the connection, once no command is in progress. */
   #closeIfDone(): void {
-    if (!this.#executor.idle || this.#endedMs >= 0) return
+    if (!this.#dispatcher.idle || this.#endedMs >= 0) return
     if (this.#finalError !== null) {
       this.reply().error(this.#finalError)
       this.end()
@@ -554,7 +554,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   #flush(): void {
     this.giveBack()
-    if (this.#endedMs >= 0 && this.#executor.idle && !this.#socket.writableEnded) this.#socket.end()
+    if (this.#endedMs >= 0 && this.#dispatcher.idle && !this.#socket.writableEnded) this.#socket.end()
   }
 
   /**
@@ -580,7 +580,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   #hasPartialCommand(): boolean {
     const stopped = this.#commandWaiting || this.#throttled || this.#yielded || this.#inputHeld
-    return this.source.partial && !stopped && this.#executor.idle
+    return this.source.partial && !stopped && this.#dispatcher.idle
   }
 
   /** Whether the incomplete command takes longer than `requestDeadlineMs` allows for its size. */
@@ -594,13 +594,13 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   #mayBeIdle(): boolean {
-    return this.session.subscriptions === 0 && this.#executor.idle && !this.#commandWaiting
+    return this.session.subscriptions === 0 && this.#dispatcher.idle && !this.#commandWaiting
   }
 
   #onClose(): void {
     this.#closed = true
     this.session.gone = true
-    this.#executor.close()
+    this.#dispatcher.close()
     this.#dropInput()
     this.#reportMemory()
     this.giveBack()

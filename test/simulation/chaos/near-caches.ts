@@ -11,7 +11,7 @@ import { slotOf } from '../../../src/model/slot.ts'
 import { COMMANDS } from '../../../src/protocols/resp/commands/command-list.ts'
 import { CommandTable } from '../../../src/protocols/resp/commands/command-table.ts'
 import { CommandStats } from '../../../src/protocols/resp/execute/command-stats.ts'
-import { Dispatcher, type ExecutorContext } from '../../../src/protocols/resp/execute/dispatcher.ts'
+import { Dispatcher, type DispatcherContext } from '../../../src/protocols/resp/execute/dispatcher.ts'
 import { InFlightRequestPool } from '../../../src/protocols/resp/execute/in-flight-request.ts'
 import type { Output } from '../../../src/protocols/resp/execute/pipeline.ts'
 import { CommandTrace } from '../../../src/protocols/resp/session/command-trace.ts'
@@ -50,7 +50,7 @@ export interface Kept {
 /** The RESP server of a member without sockets. */
 class Server {
   readonly instance: Instance
-  readonly #context: ExecutorContext
+  readonly #context: DispatcherContext
   readonly #server: RespServerState
   #sessions = 0
 
@@ -80,7 +80,7 @@ class Server {
       maxTransactionBytes: 2 ** 20,
       maxReplyBytes: 2 ** 20,
       redirects: null,
-    } as unknown as ExecutorContext
+    } as unknown as DispatcherContext
   }
 
   connect(control: SessionControl, output: Output): Dispatcher {
@@ -103,7 +103,7 @@ class Server {
 class Client {
   readonly server: Server
   readonly kept = new Map<string, Kept>()
-  readonly #executor: Dispatcher
+  readonly #dispatcher: Dispatcher
   readonly #source = { args: new Arguments(), own: (): void => {} }
   readonly #waiting: Buffer[][] = []
   /** The keys of the reads without a reply, and `null` for other commands. */
@@ -119,7 +119,7 @@ class Client {
       ended: false,
       send: (write: (reply: ReplyWriter) => void) => write(this.#reply()),
     } as unknown as SessionControl
-    this.#executor = server.connect(control, {
+    this.#dispatcher = server.connect(control, {
       reply: () => this.#reply(),
       source: this.#source,
       proceed: () => this.#execute(),
@@ -150,7 +150,7 @@ class Client {
         args.add(at, at + length)
         at += length
       }
-      if (!this.#executor.execute(args)) return
+      if (!this.#dispatcher.execute(args)) return
       this.#waiting.shift()
     }
   }

@@ -4,7 +4,13 @@
  * A command that consists of one operation goes to the pipeline at once, unless the connection is
  * in a special state such as MULTI. Any other command waits until no command is in progress, and
  * the next one waits for its reply. So such commands can read and change any state.
+ *
+ * `admission.ts` decides whether a client may send a command. `MultiQueue` holds the commands
+ * between MULTI and EXEC.
  */
+import { MultiQueue, NOT_QUEUED, execAbortOf } from './multi-queue.ts'
+import { checkAllowed, checkArgumentCount, checkKeyCount } from './admission.ts'
+import assert from 'node:assert'
 import type { User } from '../../../access/index.ts'
 import type { Cache } from '../../../cache/cache.ts'
 import { ACK_LOCAL, copyOutcome, OPERATION_GET, type Outcome } from '../../../cache/operation.ts'
@@ -13,16 +19,9 @@ import type { KeyWaiters } from '../../requests/key-waiters.ts'
 import { executeInParallel } from '../../requests/parallel-operations.ts'
 import type { Call, DeferredReply, ManyOperations, OneOperation, SavedOutcome } from '../commands/command.ts'
 import { type CommandTable, type ResolvedCommand, resolveCommand } from '../commands/command-table.ts'
-import { failureText } from '../commands/failure-reply.ts'
 import { keyAfter } from '../commands/key-positions.ts'
-import {
-  errorText,
-  OPERATION_OVERHEAD_BYTES,
-  outcomeBytes,
-  replyTooLarge,
-  writeCacheError,
-} from '../commands/outcome-reply.ts'
-import { denialOf, NO_PERMISSION } from '../commands/permissions.ts'
+import { errorText, outcomeBytes, replyTooLarge, writeCacheError } from '../commands/outcome-reply.ts'
+import { denialOf } from '../commands/permissions.ts'
 import type { CommandTrace } from '../session/command-trace.ts'
 import type { Session } from '../session/session.ts'
 import type { TrackedRead } from '../session/tracked-client.ts'
@@ -41,7 +40,7 @@ import { adaptTo, type Output, Pipeline, type PipelineContext, rememberKeys } fr
 import type { ClusterRedirects } from './redirects.ts'
 import { type Queued, TransactionRun } from './transaction.ts'
 
-export interface ExecutorContext extends PipelineContext {
+export interface DispatcherContext extends PipelineContext {
   readonly table: CommandTable
   /** Shared by all connections: it is filled and executed within one call. */
   readonly batch: CommandBatch
@@ -59,34 +58,13 @@ export interface ExecutorContext extends PipelineContext {
   readonly redirects: ClusterRedirects | null
 }
 
-/** Memory that a queued command uses in addition to its arguments. */
-const QUEUED_OVERHEAD_BYTES = 400
-/** Limit for the arguments of a command without operations on keys. */
-const MAX_DIRECT_ARGUMENTS = 16_384
-
 /** The time slice is checked after a reply of this length. */
 const LONG_BYTES = 4096
-
-/** Commands that MULTI does not queue. */
-const NOT_QUEUED: ReadonlySet<string> = new Set(['multi', 'exec', 'discard', 'watch', 'quit', 'reset'])
-/**
- * Commands that a RESP2 client may send while it is subscribed. Other replies could be confused
- * with messages.
- */
-const FOR_SUBSCRIBERS: ReadonlySet<string> = new Set([
-  'subscribe',
-  'psubscribe',
-  'unsubscribe',
-  'punsubscribe',
-  'ping',
-  'quit',
-  'reset',
-])
 
 export class Dispatcher {
   readonly #session: Session
   readonly #output: Output
-  readonly #context: ExecutorContext
+  readonly #context: DispatcherContext
   readonly #table: CommandTable
   readonly #commandStats: CommandStats
   readonly #trace: CommandTrace
@@ -112,16 +90,12 @@ export class Dispatcher {
   #limitedUser: User | null = null
   /** A command that waits for a change of its keys. */
   #blocked: BlockedCommand | null = null
-  #queue: Queued[] | null = null
-  /** The user who queued the commands. */
-  #queueUser: User | null = null
-  #queuedBytes = 0
+  /** `null` outside MULTI. */
+  #queue: MultiQueue | null = null
   #lastWasSingle = false
-  /** A command was refused after MULTI, so EXEC fails. */
-  #aborted = false
   #closed = false
 
-  constructor(session: Session, output: Output, context: ExecutorContext) {
+  constructor(session: Session, output: Output, context: DispatcherContext) {
     this.#session = session
     this.#output = output
     this.#context = context
@@ -169,12 +143,12 @@ export class Dispatcher {
   }
 
   get queued(): number {
-    return this.#queue?.length ?? 0
+    return this.#queue?.commands.length ?? 0
   }
 
   /** Bytes of queued commands and of the arguments of a command in progress. */
   get heldBytes(): number {
-    return (this.#queue === null ? 0 : this.#queuedBytes) + (this.#deferred === null ? 0 : this.#deferredBytes)
+    return (this.#queue?.bytes ?? 0) + (this.#deferred === null ? 0 : this.#deferredBytes)
   }
 
   /** Bytes of replies that wait for earlier ones. */
@@ -231,7 +205,7 @@ export class Dispatcher {
   refuse(error: string): boolean {
     if (!this.idle) return false
     this.#lastWasSingle = false
-    this.#aborted = true
+    this.#queue?.abort()
     this.#writerFor(this.#repliesOff()).error(error)
     this.#commandEnded()
     return true
@@ -316,10 +290,7 @@ export class Dispatcher {
   }
 
   multi(): void {
-    this.#queue = []
-    this.#queuedBytes = 0
-    this.#queueUser = this.#session.user
-    this.#aborted = false
+    this.#queue = new MultiQueue(this.#session.user, this.#context.maxTransactionBytes)
   }
 
   discard(): void {
@@ -329,27 +300,21 @@ export class Dispatcher {
 
   /** Executes the queued commands and writes the reply of EXEC. */
   exec(): void {
-    const queue = this.#queue ?? []
+    const queue = this.#queue
+    assert.ok(queue !== null, 'EXEC without MULTI')
     const { user, watches } = this.#session
     this.discard()
-    if (
-      user !== null &&
-      user !== this.#queueUser &&
-      queue.some(({ command, args }) => denialOf(user, command, args) !== null)
-    ) {
-      throw new ReplyError('EXECABORT Transaction discarded because the permissions of the user have changed.')
-    }
-    if (this.#aborted) throw new ReplyError('EXECABORT Transaction discarded because of previous errors.')
-    for (const { command, args } of queue) rememberKeys(this.#session, command, args)
+    queue.checkExec(user)
+    for (const { command, args } of queue.commands) rememberKeys(this.#session, command, args)
     const later = this.#later(this.#repliesOff(), new Arguments())
-    this.#deferredBytes = this.#queuedBytes
+    this.#deferredBytes = queue.bytes
     // The slots that a transaction writes to are not tracked. The next WAIT covers all slots.
-    if (queue.some(({ command }) => command.writes)) {
+    if (queue.writes) {
       this.#session.writes(this.#cache)
       this.#session.writtenSlots = null
     }
     new TransactionRun({
-      queue,
+      queue: queue.commands,
       watches,
       session: this.#session,
       reply: later.reply,
@@ -382,23 +347,27 @@ export class Dispatcher {
     let admitted = false
     try {
       const command = resolveCommand(found, args)
-      this.#refuse(command, args)
+      checkAllowed(session, command, args, this.#queue !== null)
+      const elsewhere = this.#redirects?.redirectFor(command, args, session) ?? null
+      session.asking = false
+      if (elsewhere !== null) throw new ReplyError(elsewhere)
       session.lastCommand = command.name
       admitted = this.#queue === null || NOT_QUEUED.has(command.name)
       if (command.dangerous && session.user !== null && server.access.administrates(command.name)) {
         server.access.log.administered(session.client, session.user.name, command.name)
       }
       if (admitted) this.#runTraced(command, args, silent)
-      else this.#enqueue(command, args, silent)
+      else {
+ this.#queue?.add(command, args, this.#cache)
+ this.#writerFor(silent).simple('QUEUED')
+ }
     } catch (error) {
       // A command that cannot be queued aborts the transaction. A command that fails in EXEC does
       // not.
-      if (!admitted) this.#aborted = true
-      writeCacheError(
-        this.#writerFor(silent),
-        !admitted && found?.row.name === 'EXEC' ? this.#abortExec(error) : error,
-        this.#context.logger,
-      )
+      if (!admitted) this.#queue?.abort()
+      const isRefusedExec = !admitted && found?.row.name === 'EXEC'
+      if (isRefusedExec) this.discard()
+      writeCacheError(this.#writerFor(silent), isRefusedExec ? execAbortOf(error) : error, this.#context.logger)
     }
     this.#commandEnded()
     return true
@@ -412,16 +381,6 @@ export class Dispatcher {
     if (session.tracking !== null && this.#queue === null && !session.lastCommand.startsWith('client|'))
       session.tracking.caching = false
     this.refresh()
-  }
-
-  /** An EXEC with wrong arguments discards the transaction. */
-  #abortExec(error: unknown): unknown {
-    this.discard()
-    if (!(error instanceof ReplyError)) return error
-    return new ReplyError(
-      `EXECABORT Transaction discarded because of: ${error.message.replace(/^ERR /, '')}`,
-      error.encoding,
-    )
   }
 
   /** Call this after a change of the state that `#unrestricted` depends on. */
@@ -443,7 +402,7 @@ export class Dispatcher {
   }
 
   #mayWrite(command: ResolvedCommand): boolean {
-    if (command.name === 'exec') return this.#queue?.some((queued) => queued.command.writes) ?? false
+    if (command.name === 'exec') return this.#queue?.writes ?? false
     return command.writes || command.name === 'publish'
   }
 
@@ -451,60 +410,10 @@ export class Dispatcher {
     return this.#session.replyMode !== 'on'
   }
 
-  #refuse(command: ResolvedCommand, args: Arguments): void {
-    const session = this.#session
-    this.#refuseDenied(command, args)
-    if (session.protocol === 2 && session.subscriptions > 0 && !FOR_SUBSCRIBERS.has(command.name)) {
-      const allowed = '(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET'
-      throw new ReplyError(`ERR Can't execute '${command.name}': only ${allowed} are allowed in this context`)
-    }
-    if (this.#queue !== null && command.row.flags.includes('no_multi')) {
-      throw new ReplyError('ERR Command not allowed inside a transaction')
-    }
-    const elsewhere = this.#redirects?.redirectFor(command, args, session) ?? null
-    session.asking = false
-    if (elsewhere !== null) throw new ReplyError(elsewhere)
-  }
-
-  #refuseDenied(command: ResolvedCommand, args: Arguments): void {
-    const { user, server, client } = this.#session
-    if (user === null) {
-      if (!server.access.configured) throw new ReplyError(`DENIED ${server.access.whyLoginIsRequired}`)
-      if (command.row.flags.includes('no_auth')) return
-      throw new ReplyError('NOAUTH Authentication required.')
-    }
-    const denial = denialOf(user, command, args)
-    if (denial === null) return
-    server.access.log.denied(
-      client,
-      user.name,
-      denial.reason,
-      denial.object,
-      this.#queue === null ? 'toplevel' : 'multi',
-    )
-    throw new ReplyError(NO_PERMISSION[denial.reason](denial.object))
-  }
-
-  #enqueue(command: ResolvedCommand, args: Arguments, silent: boolean): void {
-    // With several members, another one may have the key and memory for it. EXEC finds out.
-    if (command.row.flags.includes('denyoom') && this.#cache.alone && !this.#cache.hasRoom) {
-      throw new ReplyError(failureText('OUT_OF_MEMORY', OPERATION_GET))
-    }
-    const operations = command.action.kind === 'many' ? args.count - 1 : 0
-    if (command.action.kind !== 'many') refuseTooMany(args)
-    const copy = args.copyAll()
-    this.#queuedBytes += copy.buffer.length + QUEUED_OVERHEAD_BYTES + operations * OPERATION_OVERHEAD_BYTES
-    if (this.#queuedBytes > this.#context.maxTransactionBytes) {
-      throw new ReplyError(`ERR the transaction is over the limit of ${this.#context.maxTransactionBytes} bytes`)
-    }
-    this.#queue?.push({ command, args: copy })
-    this.#writerFor(silent).simple('QUEUED')
-  }
-
   #runTraced(command: ResolvedCommand, args: Arguments, silent: boolean): void {
     const session = this.#session
-    if (command.name === 'exec' && !this.#aborted) {
-      for (const queued of this.#queue ?? []) this.#trace.started(session, queued.command, queued.args)
+    if (command.name === 'exec' && this.#queue?.aborted === false) {
+      for (const queued of this.#queue.commands) this.#trace.started(session, queued.command, queued.args)
     }
     this.#trace.started(session, command, args)
     // The pipeline reports single operations.
@@ -544,29 +453,19 @@ export class Dispatcher {
       this.#pipeline.begin(command, args, silent)
     } else if (action.kind === 'many') {
       this.#commandStats.count(command.id)
-      this.#refuseTooManyKeys(command, action, args)
+      const { maxReplyBytes, maxTransactionBytes } = this.#context
+      // An atomic command runs without a pause, so the limit for transactions applies too.
+      checkKeyCount(command, args, action.atomic ? Math.min(maxReplyBytes, maxTransactionBytes) : maxReplyBytes)
       this.#many(action, command.writes, args, silent)
     } else if (action.kind === 'atomic') {
-      refuseTooMany(args)
+      checkArgumentCount(args)
       this.#commandStats.count(command.id)
       this.#executeAtomically(command, action.timeoutMs?.(args), args, silent)
     } else {
-      refuseTooMany(args)
+      checkArgumentCount(args)
       this.#commandStats.count(command.id)
       runOf(action)(this.#call(args, silent))
     }
-  }
-
-  /**
-   * Checked before memory is allocated for the operations. An atomic command runs without a pause,
-   * so the limit for transactions applies too.
-   */
-  #refuseTooManyKeys(command: ResolvedCommand, { atomic }: ManyOperations, args: Arguments): void {
-    const { maxReplyBytes, maxTransactionBytes } = this.#context
-    const limitBytes = atomic ? Math.min(maxReplyBytes, maxTransactionBytes) : maxReplyBytes
-    if ((args.count - 1) * OPERATION_OVERHEAD_BYTES <= limitBytes) return
-    const keys = Math.floor(limitBytes / OPERATION_OVERHEAD_BYTES / Math.max(1, command.row.keys[2]))
-    throw new ReplyError(`ERR too many keys for '${command.name}': the limit is ${keys}`)
   }
 
   /**
@@ -675,9 +574,4 @@ export class Dispatcher {
   #writerFor(silent: boolean): ReplyWriter {
     return silent ? this.#context.nowhere : this.#output.reply()
   }
-}
-
-function refuseTooMany(args: Arguments): void {
-  if (args.count > MAX_DIRECT_ARGUMENTS)
-    throw new ReplyError(`ERR too many arguments: the limit is ${MAX_DIRECT_ARGUMENTS}`)
 }
