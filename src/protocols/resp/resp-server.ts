@@ -11,6 +11,8 @@
  * commands, a few at a time, so that the clients do not all reconnect at the same moment.
  */
 
+import { ClientPause } from './client-pause.ts'
+import { configParameters, type ClientLimits } from './config-parameters.ts'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import type { AccessControl } from '../../access/index.ts'
 import type { Cache, ClusterMember } from '../../cache/cache.ts'
@@ -41,13 +43,13 @@ import type { RespStats } from './resp-stats.ts'
 import { ScriptCache } from './scripts/script-cache.ts'
 import { ScriptRunner } from './scripts/script-runner.ts'
 import { scriptSession } from './scripts/script-session.ts'
-import { infoSections, type Rates, type ServerFacts } from './server-info.ts'
+import { infoSections, type ServerFacts, RateMeter } from './server-info.ts'
 import { CommandTrace } from './session/command-trace.ts'
 import { ErrorStats } from './session/error-stats.ts'
 import { KeyTracking } from './session/key-tracking.ts'
-import { KeyspaceEvents, refusalOfFlags } from './session/keyspace-events.ts'
+import { KeyspaceEvents } from './session/keyspace-events.ts'
 import { MEMBER_CHANNEL, PubSub } from './session/pubsub.ts'
-import type { InfoSection, Pause, RedisSettings, RespServerState, Session, Snapshots } from './session/session.ts'
+import type { InfoSection, RedisSettings, RespServerState, Session, Snapshots } from './session/session.ts'
 import { EVENT_READER, SharedReadBuffer } from './shared-read-buffer.ts'
 import { ReplyWriter } from './wire/reply-writer.ts'
 
@@ -101,8 +103,8 @@ const REQUEST_OVERHEAD_BYTES = 4096
 const CLOSE_STEPS = 10
 /** Initial size of the buffer for replies that are discarded. */
 const NOWHERE_BYTES = 64 * 1024
-/** Of a message of `redis.log`. */
-const MAX_LOGGED = 1024
+/** A longer message of `redis.log` is cut. */
+const MAX_SCRIPT_LOG_CHARS = 1024
 const BACKLOG = 511
 const SOCKET_OPTIONS = {
   allowHalfOpen: true,
@@ -110,17 +112,6 @@ const SOCKET_OPTIONS = {
   noDelay: true,
   keepAlive: true,
   keepAliveInitialDelay: KEEP_ALIVE_DELAY_MS,
-}
-const CLUSTER_ENABLED = 'cluster-enabled'
-const KEYSPACE_EVENTS = 'notify-keyspace-events'
-
-/** Upper limit for parameters of CONFIG that are numbers. */
-const MAX_SETTING = 999_999_999
-
-interface NumberSetting {
-  readonly min: number
-  readonly get: () => number
-  readonly set: (value: number) => void
 }
 
 export class RespServer {
@@ -157,26 +148,24 @@ export class RespServer {
   readonly #requestPool: InFlightRequestPool
   readonly #unsubscribe: () => void
   readonly #startedMs: number
-  #maxClients: number
-  #idleTimeoutMs: number
+  readonly #limits: ClientLimits
+  readonly #pause: ClientPause
+  readonly #rateMeter = new RateMeter()
   #lastId = 0
   #accepted = 0
   #rejected = 0
-  #pause: Pause | null = null
-  #pauseTimer: Timer | null = null
   #checkTimer: Timer | null = null
   #closesAtMs: number | null = null
   #closing = false
   #statsBaseline: RespStats | null = null
-  #rates: Rates = { commandsPerSecond: 0, inputBytesPerSecond: 0, outputBytesPerSecond: 0 }
-  /** At the last check. */
-  #counted = { ms: 0, commands: 0, bytesIn: 0, bytesOut: 0 }
 
   constructor(options: RespServerOptions) {
     this.#options = options
     this.#refused = new RefusedConnections(options.clock, TOO_MANY_CLIENTS)
-    this.#maxClients = options.maxClients
-    this.#idleTimeoutMs = options.idleTimeoutMs
+    this.#limits = { maxClients: options.maxClients, idleTimeoutMs: options.idleTimeoutMs }
+    this.#pause = new ClientPause(options.clock, () => {
+      for (const connection of this.#connections.values()) connection.wake()
+    })
     this.#startedMs = options.clock.now()
     const table = new CommandTable(COMMANDS)
     this.#pubsub = new PubSub(options.clock)
@@ -245,7 +234,7 @@ export class RespServer {
     this.#closing = true
     this.#leases.close()
     this.#checkTimer?.cancel()
-    this.#setPause(null)
+    this.#pause.end()
     const closed = Promise.all(
       [this.#server, this.#clusterServer].map((server) => new Promise<void>((done) => stopListening(server, done))),
     )
@@ -316,7 +305,7 @@ export class RespServer {
   #buildEngine(): ScriptEngine {
     const { clock, random, logger } = this.#options
     const log = (level: number, message: string): void => {
-      const line = `script: ${message.slice(0, MAX_LOGGED)}`
+      const line = `script: ${message.slice(0, MAX_SCRIPT_LOG_CHARS)}`
       if (level <= 1) logger.debug({}, line)
       else if (level === 2) logger.info({}, line)
       else logger.warn({}, line)
@@ -341,7 +330,7 @@ export class RespServer {
       nowhere: new ReplyWriter(NOWHERE, NOWHERE_BYTES),
       maxTransactionBytes: maxRequestBytes,
       redirects: cluster ? this.#redirects : null,
-      server: this.#buildHub(cluster),
+      server: this.#buildState(cluster),
       reader: tls === undefined ? this.#readBuffer : EVENT_READER,
       writers: new ReplyBufferPool(this.#errorStats),
       batch: new CommandBatch(table, cache.limits),
@@ -350,7 +339,7 @@ export class RespServer {
         maxBulkBytes: Math.max(maxValueBytes, maxKeyBytes),
         maxRequestBytes: Math.max(maxRequestBytes, maxValueBytes + maxKeyBytes + REQUEST_OVERHEAD_BYTES),
       },
-      idleTimeoutMs: () => this.#idleTimeoutMs,
+      idleTimeoutMs: () => this.#limits.idleTimeoutMs,
       left: (connection) => {
         this.#connections.delete(connection.session.id)
         this.#sessions.delete(connection.session.id)
@@ -358,9 +347,9 @@ export class RespServer {
     }
   }
 
-  #buildHub(cluster: boolean): RespServerState {
+  #buildState(cluster: boolean): RespServerState {
     const { access, clock, version, debugCommands, maxStaleMs } = this.#options
-    const gateway = this
+    const server = this
     return {
       access,
       clock,
@@ -375,16 +364,16 @@ export class RespServer {
       trace: this.#trace,
       scripts: this.#scriptRunner,
       sessions: this.#sessions,
-      settings: this.#settings(cluster),
+      settings: configParameters({ limits: this.#limits, trace: this.#trace, tracking: this.#tracking, events: this.#keyspaceEvents, cluster }, this.#options.settings),
       snapshots: this.#options.snapshots ?? null,
       top: this.#options.top ?? ((done) => done({})),
       get pause() {
-        return gateway.#pause
+        return server.#pause.current
       },
       get closesAtMs() {
-        return gateway.#closesAtMs
+        return server.#closesAtMs
       },
-      setPause: (pause) => this.#setPause(pause),
+      setPause: (pause) => (pause === null ? this.#pause.end() : this.#pause.begin(pause)),
       info: () => this.#info(cluster),
       commandTimes: () => this.#commandStats.times(),
       resetStats: () => {
@@ -396,7 +385,7 @@ export class RespServer {
   }
 
   #accept(socket: Socket, context: ConnectionContext): void {
-    if (this.#connections.size >= this.#maxClients) {
+    if (this.#connections.size >= this.#limits.maxClients) {
       this.#rejected++
       this.#refused.add(socket)
       return
@@ -413,22 +402,9 @@ export class RespServer {
     this.#checkTimer = clock.after(CHECK_MS, () => {
       const nowMs = clock.now()
       for (const connection of this.#connections.values()) connection.check(nowMs)
-      this.#updateRates(nowMs)
+      this.#rateMeter.sample(nowMs, this.#commandStats.callsTotal, this.#counters.bytesIn, this.#counters.bytesOut)
       if (!this.#closing) this.#scheduleCheck()
     })
-  }
-
-  #updateRates(nowMs: number): void {
-    const last = this.#counted
-    const { bytesIn, bytesOut } = this.#counters
-    const commands = this.#commandStats.callsTotal
-    const seconds = (nowMs - last.ms) / 1000
-    this.#rates = {
-      commandsPerSecond: (commands - last.commands) / seconds,
-      inputBytesPerSecond: (bytesIn - last.bytesIn) / seconds,
-      outputBytesPerSecond: (bytesOut - last.bytesOut) / seconds,
-    }
-    this.#counted = { ms: nowMs, commands, bytesIn, bytesOut }
   }
 
   /** Closes up to `count` connections that have no command in progress. */
@@ -442,82 +418,6 @@ export class RespServer {
     }
   }
 
-  /** If two pauses overlap, the later end and the stricter mode apply, as in Redis. */
-  #setPause(pause: Pause | null): void {
-    this.#pauseTimer?.cancel()
-    this.#pauseTimer = null
-    const running = this.#pause
-    if (pause === null || running === null) {
-      this.#pause = pause
-    } else {
-      this.#pause = {
-        untilMs: Math.max(pause.untilMs, running.untilMs),
-        writesOnly: pause.writesOnly && running.writesOnly,
-      }
-    }
-    if (this.#pause !== null) {
-      this.#pauseTimer = this.#options.clock.after(this.#pause.untilMs - this.#options.clock.now(), () =>
-        this.#setPause(null),
-      )
-      return
-    }
-    for (const connection of this.#connections.values()) connection.wake()
-  }
-
-  #settings(cluster: boolean): RedisSettings {
-    const { settings } = this.#options
-    const trace = this.#trace
-    const { requests } = trace
-    const tracking = this.#tracking
-    const events = this.#keyspaceEvents
-    const own: Readonly<Record<string, NumberSetting>> = {
-      maxclients: { min: 1, get: () => this.#maxClients, set: (value) => (this.#maxClients = value) },
-      timeout: {
-        min: 0,
-        get: () => Math.ceil(this.#idleTimeoutMs / 1000),
-        set: (value) => (this.#idleTimeoutMs = value * 1000),
-      },
-      'slowlog-log-slower-than': {
-        min: -1,
-        get: () => requests.slowerThanUs,
-        set: (value) => (requests.slowerThanUs = value),
-      },
-      'slowlog-max-len': {
-        min: 0,
-        get: () => requests.slowLog.maxLength,
-        set: (value) => (requests.slowLog.maxLength = value),
-      },
-      'tracking-table-max-keys': { min: 1, get: () => tracking.maxKeys, set: (value) => (tracking.maxKeys = value) },
-      'latency-monitor-threshold': {
-        min: 0,
-        get: () => trace.latencyThresholdMs,
-        set: (value) => (trace.latencyThresholdMs = value),
-      },
-    }
-    return {
-      names: () => [...Object.keys(own), CLUSTER_ENABLED, KEYSPACE_EVENTS, ...settings.names()],
-      get: (name) => {
-        if (name === CLUSTER_ENABLED) return cluster ? 'yes' : 'no'
-        if (name === KEYSPACE_EVENTS) return events.flags
-        return own[name] === undefined ? settings.get(name) : String(own[name].get())
-      },
-      refusal: (name, value) => {
-        if (name === CLUSTER_ENABLED) return "can't set immutable config"
-        if (name === KEYSPACE_EVENTS) return refusalOfFlags(value)
-        const setting = own[name]
-        if (setting === undefined) return settings.refusal(name, value)
-        if (!/^-?[0-9]{1,15}$/.test(value)) return "argument couldn't be parsed into an integer"
-        const fits = Number(value) >= setting.min && Number(value) <= MAX_SETTING
-        return fits ? null : `argument must be between ${setting.min} and ${MAX_SETTING} inclusive`
-      },
-      set: (name, value) => {
-        if (name === KEYSPACE_EVENTS) events.flags = value
-        else if (own[name] === undefined) settings.set(name, value)
-        else own[name].set(Number(value))
-      },
-    }
-  }
-
   #info(cluster: boolean): readonly InfoSection[] {
     const { cache, clock, version, info } = this.#options
     const sessions = [...this.#sessions.values()]
@@ -528,7 +428,7 @@ export class RespServer {
       port: portOf(cluster ? this.#clusterServer : this.#server),
       cluster,
       uptimeMs: clock.now() - this.#startedMs,
-      maxClients: this.#maxClients,
+      maxClients: this.#limits.maxClients,
       channels: this.#pubsub.channelCount,
       patterns: this.#pubsub.patternCount,
       tracking: this.#tracking,
@@ -536,7 +436,7 @@ export class RespServer {
       watchingClients: watching.length,
       watchedKeys: watching.reduce((sum, { watches }) => sum + watches.length, 0),
       clientBytes: sessions.reduce((sum, { control }) => sum + control.inputBytes + control.outputBytes, 0),
-      rates: this.#rates,
+      rates: this.#rateMeter.rates,
       commands: this.#commandStats.times(),
       errors: this.#errorStats,
       scripts: this.#scripts.count,

@@ -45,6 +45,23 @@ export interface Rates {
   readonly outputBytesPerSecond: number
 }
 
+/** Computes the rates of INFO from totals that are sampled at intervals. */
+export class RateMeter {
+  rates: Rates = { commandsPerSecond: 0, inputBytesPerSecond: 0, outputBytesPerSecond: 0 }
+  #last = { nowMs: 0, commands: 0, bytesIn: 0, bytesOut: 0 }
+
+  sample(nowMs: number, commands: number, bytesIn: number, bytesOut: number): void {
+    const last = this.#last
+    const seconds = (nowMs - last.nowMs) / 1000
+    this.rates = {
+      commandsPerSecond: (commands - last.commands) / seconds,
+      inputBytesPerSecond: (bytesIn - last.bytesIn) / seconds,
+      outputBytesPerSecond: (bytesOut - last.bytesOut) / seconds,
+    }
+    this.#last = { nowMs, commands, bytesIn, bytesOut }
+  }
+}
+
 type Counter = 'acceptedTotal' | 'rejectedTotal' | 'bytesInTotal' | 'bytesOutTotal' | 'evictedTotal'
 
 /** The order of Redis. Other sections follow. */
