@@ -153,12 +153,12 @@ function beginEach(
   let open = 0
   let next = 0
   let starting = false
-  let resting = false
+  let yielded = false
   let finished = false
   const turn = new TimeSlice(clock)
   const answered = (): void => {
     open--
-    if (!starting && !resting) start()
+    if (!starting && !yielded) start()
   }
   const start = (): void => {
     starting = true
@@ -166,7 +166,7 @@ function beginEach(
     const sliceEnd = next + SLICE
     while (next < count && open < SLICE) {
       if (next === sliceEnd || turn.overNow()) {
-        resting = true
+        yielded = true
         clock.soon(goOn)
         break
       }
@@ -183,7 +183,7 @@ function beginEach(
     done()
   }
   const goOn = (): void => {
-    resting = false
+    yielded = false
     start()
   }
   start()

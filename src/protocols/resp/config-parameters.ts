@@ -33,53 +33,55 @@ interface Configurable {
 }
 
 /** Returns the parameters of the server, followed by `settings`, those of the rest of the member. */
-export function configParameters({ limits, trace, tracking, events, cluster }: Configurable, settings: RedisSettings): RedisSettings {
+export function configParameters(
+  { limits, trace, tracking, events, cluster }: Configurable,
+  settings: RedisSettings,
+): RedisSettings {
   const { requests } = trace
-    const own: Readonly<Record<string, NumberSetting>> = {
-      maxclients: { min: 1, get: () => limits.maxClients, set: (value) => (limits.maxClients = value) },
-      timeout: {
-        min: 0,
-        get: () => Math.ceil(limits.idleTimeoutMs / 1000),
-        set: (value) => (limits.idleTimeoutMs = value * 1000),
-      },
-      'slowlog-log-slower-than': {
-        min: -1,
-        get: () => requests.slowerThanUs,
-        set: (value) => (requests.slowerThanUs = value),
-      },
-      'slowlog-max-len': {
-        min: 0,
-        get: () => requests.slowLog.maxLength,
-        set: (value) => (requests.slowLog.maxLength = value),
-      },
-      'tracking-table-max-keys': { min: 1, get: () => tracking.maxKeys, set: (value) => (tracking.maxKeys = value) },
-      'latency-monitor-threshold': {
-        min: 0,
-        get: () => trace.latencyThresholdMs,
-        set: (value) => (trace.latencyThresholdMs = value),
-      },
-    }
-    return {
-      names: () => [...Object.keys(own), CLUSTER_ENABLED, KEYSPACE_EVENTS, ...settings.names()],
-      get: (name) => {
-        if (name === CLUSTER_ENABLED) return cluster ? 'yes' : 'no'
-        if (name === KEYSPACE_EVENTS) return events.flags
-        return own[name] === undefined ? settings.get(name) : String(own[name].get())
-      },
-      refusal: (name, value) => {
-        if (name === CLUSTER_ENABLED) return "can't set immutable config"
-        if (name === KEYSPACE_EVENTS) return refusalOfFlags(value)
-        const setting = own[name]
-        if (setting === undefined) return settings.refusal(name, value)
-        if (!/^-?[0-9]{1,15}$/.test(value)) return "argument couldn't be parsed into an integer"
-        const fits = Number(value) >= setting.min && Number(value) <= MAX_SETTING
-        return fits ? null : `argument must be between ${setting.min} and ${MAX_SETTING} inclusive`
-      },
-      set: (name, value) => {
-        if (name === KEYSPACE_EVENTS) events.flags = value
-        else if (own[name] === undefined) settings.set(name, value)
-        else own[name].set(Number(value))
-      },
-    }
+  const own: Readonly<Record<string, NumberSetting>> = {
+    maxclients: { min: 1, get: () => limits.maxClients, set: (value) => (limits.maxClients = value) },
+    timeout: {
+      min: 0,
+      get: () => Math.ceil(limits.idleTimeoutMs / 1000),
+      set: (value) => (limits.idleTimeoutMs = value * 1000),
+    },
+    'slowlog-log-slower-than': {
+      min: -1,
+      get: () => requests.slowerThanUs,
+      set: (value) => (requests.slowerThanUs = value),
+    },
+    'slowlog-max-len': {
+      min: 0,
+      get: () => requests.slowLog.maxLength,
+      set: (value) => (requests.slowLog.maxLength = value),
+    },
+    'tracking-table-max-keys': { min: 1, get: () => tracking.maxKeys, set: (value) => (tracking.maxKeys = value) },
+    'latency-monitor-threshold': {
+      min: 0,
+      get: () => trace.latencyThresholdMs,
+      set: (value) => (trace.latencyThresholdMs = value),
+    },
   }
-
+  return {
+    names: () => [...Object.keys(own), CLUSTER_ENABLED, KEYSPACE_EVENTS, ...settings.names()],
+    get: (name) => {
+      if (name === CLUSTER_ENABLED) return cluster ? 'yes' : 'no'
+      if (name === KEYSPACE_EVENTS) return events.flags
+      return own[name] === undefined ? settings.get(name) : String(own[name].get())
+    },
+    refusal: (name, value) => {
+      if (name === CLUSTER_ENABLED) return "can't set immutable config"
+      if (name === KEYSPACE_EVENTS) return refusalOfFlags(value)
+      const setting = own[name]
+      if (setting === undefined) return settings.refusal(name, value)
+      if (!/^-?[0-9]{1,15}$/.test(value)) return "argument couldn't be parsed into an integer"
+      const fits = Number(value) >= setting.min && Number(value) <= MAX_SETTING
+      return fits ? null : `argument must be between ${setting.min} and ${MAX_SETTING} inclusive`
+    },
+    set: (name, value) => {
+      if (name === KEYSPACE_EVENTS) events.flags = value
+      else if (own[name] === undefined) settings.set(name, value)
+      else own[name].set(Number(value))
+    },
+  }
+}

@@ -69,6 +69,13 @@ const MESSAGE_OVERHEAD_BYTES = 200
 /** Minimum interval between two log messages about clients that send HTTP. */
 const CROSS_PROTOCOL_LOG_MS = 60_000
 
+/**
+ * - `ending`: executes no more commands. `#finalError` follows the replies of those in progress.
+ * - `ended`: the server closes its side after the pending replies, and waits for the client's.
+ * - `closed`: the socket is destroyed.
+ */
+type State = 'open' | 'ending' | 'ended' | 'closed'
+
 export class Connection implements SessionControl, Receiver, ReplySink, Output, MemoryClient, BufferUser {
   readonly session: Session
   readonly source: Parser
@@ -80,6 +87,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   readonly #dispatcher: Dispatcher
   /** Borrowed from the pool while there is something to write. */
   #writer: ReplyWriter | null = null
+  #state: State = 'open'
   #working = false
   #scheduled = false
   /** A parsed command waits for replies to earlier commands. */
@@ -103,17 +111,16 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   /** Reading is paused because the input of all clients exceeds its memory limit. */
   #inputHeld = false
   #inputEnded = false
-  /** An error that is sent as the last reply, after the commands in progress. */
-  #finalError: string | null = null
-  /** Time when the server closed its side, by `Clock.now`; -1 while it is open. */
-  #endedMs = -1
-  #closed = false
+  /** The last reply of a connection that is `ending`. */
+  #finalError = ''
+  /** When the state became `ended`, by `Clock.now`. */
+  #endedMs = 0
   readonly #account: ClientAccount
   /**
    * Number of the incomplete command at the last check (`Parser.ended`), and the time when it was
    * first seen.
    */
-  #partialCommand = -1
+  #partialCommand: number | null = null
   #partialSinceMs = 0
   /** Bytes sent at the last check, to see whether the client reads. */
   #sentBytes = 0
@@ -152,7 +159,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   get ended(): boolean {
-    return this.#endedMs >= 0
+    return this.#state === 'ended' || this.#state === 'closed'
   }
 
   get queued(): number {
@@ -209,7 +216,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   send(write: (reply: ReplyWriter) => void): void {
-    if (!this.#closed && this.#endedMs < 0) write(this.reply())
+    if (!this.ended) write(this.reply())
   }
 
   proceed(): void {
@@ -217,8 +224,9 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   end(): void {
-    if (this.#endedMs >= 0 || this.#closed) return
+    if (this.ended) return
     this.#dispatcher.unblock(FORCED)
+    this.#state = 'ended'
     this.#endedMs = this.#context.server.clock.now()
     this.#context.server.tracking.turnOff(this.session)
     this.#dropInput()
@@ -226,7 +234,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   destroy(): void {
-    this.#closed = true
+    this.#state = 'closed'
     this.#dispatcher.close()
     this.#socket.destroy()
   }
@@ -278,7 +286,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   evict(reason: string): void {
-    if (this.#closed) return
+    if (this.#state === 'closed') return
     // A client that does not read its replies would not read this one either.
     if (this.#socket.writableLength > 0 || !this.#dispatcher.idle) this.destroy()
     else this.#refuse(`ERR ${reason}`)
@@ -304,12 +312,12 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
    * Closes the connection if it is idle, sends an incomplete command, or does not close its side.
    */
   check(nowMs: number): void {
-    if (this.#closed) return
+    if (this.#state === 'closed') return
     const { counters } = this.#context
     const idleTimeoutMs = this.#context.idleTimeoutMs()
     this.#recordOutputProgress(nowMs)
     const silentMs = nowMs - this.session.lastActiveMs
-    if (this.#endedMs >= 0) {
+    if (this.#state === 'ended') {
       if (nowMs - this.#endedMs >= LINGER_MS) this.destroy()
     } else if (
       this.#hasPartialCommand() &&
@@ -339,7 +347,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   take(buffer: Buffer, end: number): boolean {
     const socket = this.#socket
-    if (this.#closed || socket.destroyed) return true
+    if (this.#state === 'closed' || socket.destroyed) return true
     this.#context.server.snapshots?.commitDeferred()
     this.#context.counters.bytesOut += end
     // A write that has to wait is copied, so that a client that does not read occupies at most one
@@ -361,14 +369,20 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   #refuse(words: string): void {
     this.#dropInput()
     this.#dispatcher.discard()
-    this.#finalError = words
+    this.#endWith(words)
     this.#reportMemory()
     this.#schedule()
   }
 
+  #endWith(error: string): void {
+    if (this.ended) return
+    this.#state = 'ending'
+    this.#finalError = error
+  }
+
   #onData(shared: Buffer, length: number, isFull: boolean): void {
     this.#context.counters.bytesIn += length
-    if (this.#endedMs >= 0 || this.#closed || this.#finalError !== null) return
+    if (this.#state !== 'open') return
     if (this.#throttled || this.#commandWaiting || this.#yielded) {
       this.session.lastActiveMs = this.#context.server.clock.now()
       this.#waitingInput.push(shared, 0, length)
@@ -418,7 +432,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
    * input or read its replies. `continues`: continues the time slice of the previous call.
    */
   #work(byClient: boolean = false, continues: boolean = false): void {
-    if (this.#working || this.#closed) return
+    if (this.#working || this.#state === 'closed') return
     this.#working = true
     const { commandStats, server, writers } = this.#context
     if (this.#writer !== null) writers.keep(this)
@@ -449,7 +463,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   #reportMemory(): void {
-    if (this.#closed) this.#account.close()
+    if (this.#state === 'closed') this.#account.close()
     else {
       const inputBytes = this.source.heldBytes + this.#waitingInput.heldBytes + this.#dispatcher.heldBytes
       this.#account.update(inputBytes, this.#unsentBytes + this.#dispatcher.heldReplyBytes)
@@ -461,7 +475,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     const dispatcher = this.#dispatcher
     const turn = this.#timeSlice
     const { commandStats } = this.#context
-    while (!this.#throttled && !this.#yielded && this.#endedMs < 0 && this.#finalError === null && !this.#closed) {
+    while (!this.#throttled && !this.#yielded && this.#state === 'open') {
       if (this.#heldMessages.length > 0 && dispatcher.idle) this.#sendHeldMessages()
       if (!this.#commandWaiting && this.#executeBatch()) {
         if (source.pendingBytes > 0 && turn.overNow()) this.#yield()
@@ -484,7 +498,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
         }
         if (found !== COMMAND) {
           this.#context.counters.protocolErrors++
-          this.#finalError = `ERR ${source.error}`
+          this.#endWith(`ERR ${source.error}`)
           break
         }
         this.#waitingSinceMs = commandStats.startedMs
@@ -543,8 +557,8 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   /** Sends the final error or closes the connection, once no command is in progress. */
   #closeIfDone(): void {
-    if (!this.#dispatcher.idle || this.#endedMs >= 0) return
-    if (this.#finalError !== null) {
+    if (!this.#dispatcher.idle || this.ended) return
+    if (this.#state === 'ending') {
       this.reply().error(this.#finalError)
       this.end()
     } else if (this.#inputEnded && !this.#commandWaiting && !this.#throttled && !this.#yielded) {
@@ -554,7 +568,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   #flush(): void {
     this.giveBack()
-    if (this.#endedMs >= 0 && this.#dispatcher.idle && !this.#socket.writableEnded) this.#socket.end()
+    if (this.#state === 'ended' && this.#dispatcher.idle && !this.#socket.writableEnded) this.#socket.end()
   }
 
   /**
@@ -563,7 +577,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
    */
   #updateReading(): void {
     const behind = this.#yielded || (this.#commandWaiting && this.inputBytes > MAX_WAITING_INPUT_BYTES)
-    if ((this.#inputHeld || (behind && !this.#throttled)) && this.#endedMs < 0) this.#socket.pause()
+    if ((this.#inputHeld || (behind && !this.#throttled)) && !this.ended) this.#socket.pause()
     else if (this.#socket.isPaused()) this.#socket.resume()
   }
 
@@ -573,7 +587,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     // Runs after all input that is available now, so that the replies leave in one write.
     process.nextTick(() => {
       this.#scheduled = false
-      if (this.#closed) this.giveBack()
+      if (this.#state === 'closed') this.giveBack()
       else this.#work()
     })
   }
@@ -598,7 +612,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   #onClose(): void {
-    this.#closed = true
+    this.#state = 'closed'
     this.session.gone = true
     this.#dispatcher.close()
     this.#dropInput()

@@ -11,8 +11,6 @@
  * commands, a few at a time, so that the clients do not all reconnect at the same moment.
  */
 
-import { ClientPause } from './client-pause.ts'
-import { configParameters, type ClientLimits } from './config-parameters.ts'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import type { AccessControl } from '../../access/index.ts'
 import type { Cache, ClusterMember } from '../../cache/cache.ts'
@@ -27,10 +25,12 @@ import { RefusedConnections } from '../connections/refused-connections.ts'
 import { stopListening } from '../connections/stop-listening.ts'
 import { KeyWaiters } from '../requests/key-waiters.ts'
 import { LeaseReads } from '../requests/lease-reads.ts'
+import { ClientPause } from './client-pause.ts'
 import { COMMANDS } from './commands/command-list.ts'
 import { CommandTable } from './commands/command-table.ts'
 import { runId } from './commands/server/cluster-replies.ts'
 import { REDIS_VERSION } from './commands/server/connection.ts'
+import { type ClientLimits, configParameters } from './config-parameters.ts'
 import { Connection, type ConnectionContext, type RespCounters } from './connection.ts'
 import { AtomicCommands } from './execute/atomic-commands.ts'
 import { NOWHERE } from './execute/buffered-reply.ts'
@@ -43,7 +43,7 @@ import type { RespStats } from './resp-stats.ts'
 import { ScriptCache } from './scripts/script-cache.ts'
 import { ScriptRunner } from './scripts/script-runner.ts'
 import { scriptSession } from './scripts/script-session.ts'
-import { infoSections, type ServerFacts, RateMeter } from './server-info.ts'
+import { infoSections, RateMeter, type ServerFacts } from './server-info.ts'
 import { CommandTrace } from './session/command-trace.ts'
 import { ErrorStats } from './session/error-stats.ts'
 import { KeyTracking } from './session/key-tracking.ts'
@@ -364,7 +364,10 @@ export class RespServer {
       trace: this.#trace,
       scripts: this.#scriptRunner,
       sessions: this.#sessions,
-      settings: configParameters({ limits: this.#limits, trace: this.#trace, tracking: this.#tracking, events: this.#keyspaceEvents, cluster }, this.#options.settings),
+      settings: configParameters(
+        { limits: this.#limits, trace: this.#trace, tracking: this.#tracking, events: this.#keyspaceEvents, cluster },
+        this.#options.settings,
+      ),
       snapshots: this.#options.snapshots ?? null,
       top: this.#options.top ?? ((done) => done({})),
       get pause() {

@@ -69,10 +69,11 @@ const VERSION_LENGTH = ' HTTP/1.1'.length
 const LINE_FEED = 0x0a
 
 /**
- * `ending`: executes no more commands and closes after the current one. `ended`: the own side is
- * closed.
+ * - `ending`: executes no more commands, and ends after the one in progress.
+ * - `ended`: the server has closed its side, and waits for the client's.
+ * - `closed`: the socket is destroyed.
  */
-type State = 'open' | 'ending' | 'ended'
+type State = 'open' | 'ending' | 'ended' | 'closed'
 
 export class TextSession implements MemoryClient, Requester {
   readonly #socket: Socket
@@ -87,21 +88,20 @@ export class TextSession implements MemoryClient, Requester {
   readonly #pauseBytes: number
   #out = new ByteWriter()
   #state: State = 'open'
-  /** A command is being executed. */
-  #waiting = false
-  #running = false
+  #commandInProgress = false
+  #working = false
   /** The client has closed its side. */
-  #inputOver = false
+  #inputEnded = false
   /** The client has too much unread output. */
-  #slow = false
+  #throttled = false
   /** The time slice ended before the input. The session continues after other connections. */
-  #resting = false
+  #yielded = false
   /** `ClientMemory` has paused this connection. */
   #inputHeld = false
   /** By `Clock.now`. */
   #sliceEndMs = 0
   /** The last chunk had the maximum size. */
-  #full = false
+  #lastReadFull = false
   #scan: Scan | null = null
   #listed = 0
   readonly #account: ClientAccount
@@ -126,14 +126,14 @@ export class TextSession implements MemoryClient, Requester {
     this.#account = context.clientMemory.open(this)
     this.#pauseBytes = Math.min(PAUSE_BYTES, context.clientMemory.limits.connectionBytes / 2)
     this.#sinceMs = this.#activeMs = context.clock.now()
-    socket.on('data', (chunk: Buffer) => this.#received(chunk))
-    socket.on('end', () => this.#inputEnded())
-    socket.on('close', () => this.#closed())
+    socket.on('data', (chunk: Buffer) => this.#onData(chunk))
+    socket.on('end', () => this.#onEnd())
+    socket.on('close', () => this.#onClose())
   }
 
   /** Whether the client has closed its side. */
   get gone(): boolean {
-    return this.#inputOver
+    return this.#inputEnded
   }
 
   /** Size of the responses that the client has not read. */
@@ -145,7 +145,7 @@ export class TextSession implements MemoryClient, Requester {
   end(): void {
     if (this.#state !== 'open') return
     this.#state = 'ending'
-    if (!this.#running && !this.#waiting) this.#finish()
+    if (!this.#working && !this.#commandInProgress) this.#finish()
   }
 
   /**
@@ -158,15 +158,15 @@ export class TextSession implements MemoryClient, Requester {
   }
 
   /**
-   * Closes the connection after `timeoutMs` without activity. With `restingOnly`, a connection with
+   * Closes the connection after `timeoutMs` without activity. With `quietOnly`, a connection with
    * an incomplete line or unread output stays open.
    */
-  endIfIdle(nowMs: number, timeoutMs: number, restingOnly: boolean): void {
+  endIfIdle(nowMs: number, timeoutMs: number, quietOnly: boolean): void {
     if (nowMs - this.#activeMs < timeoutMs) return
-    const stuck = this.#slow || this.#socket.writableLength > 0
+    const stuck = this.#throttled || this.#socket.writableLength > 0
     // The cache has its own timeout, and so has a client that must still close its side.
-    if (!stuck && (this.#waiting || this.#state === 'ended')) return
-    if (restingOnly) {
+    if (!stuck && (this.#commandInProgress || this.#ended)) return
+    if (quietOnly) {
       if (!stuck && !this.#reader.partial) this.end()
       return
     }
@@ -192,7 +192,7 @@ export class TextSession implements MemoryClient, Requester {
     this.end()
   }
 
-  #received(chunk: Buffer): void {
+  #onData(chunk: Buffer): void {
     this.#context.counters.readBytesTotal += chunk.length
     if (this.#state !== 'open') return
     if (this.#stopped) {
@@ -202,11 +202,11 @@ export class TextSession implements MemoryClient, Requester {
       return
     }
     // Chunks that are read in one turn of the event loop share one time slice.
-    const continues = this.#full
-    this.#full = chunk.length === READ_BYTES
+    const continues = this.#lastReadFull
+    this.#lastReadFull = chunk.length === READ_BYTES
     const began = !this.#reader.partial
     this.#reader.push(chunk)
-    this.#run(continues)
+    this.#work(continues)
     if (this.#reader.partialBytes > MAX_STRANGER_LINE_BYTES && this.#login.isRequired && this.#state === 'open') {
       this.#error('The line is too long for a client that has not logged in')
       this.end()
@@ -215,9 +215,13 @@ export class TextSession implements MemoryClient, Requester {
     this.#reportMemory()
   }
 
+  get #ended(): boolean {
+    return this.#state === 'ended' || this.#state === 'closed'
+  }
+
   /** Whether new input must wait. */
   get #stopped(): boolean {
-    return this.#waiting || this.#slow || this.#resting
+    return this.#commandInProgress || this.#throttled || this.#yielded
   }
 
   get description(): string {
@@ -228,7 +232,7 @@ export class TextSession implements MemoryClient, Requester {
     this.#reader.drop()
     this.#waitingInput.clear()
     // The client could mistake a truncated response for a complete one.
-    if (this.#state !== 'open' || this.#waiting || this.outputBytes > 0) {
+    if (this.#state !== 'open' || this.#commandInProgress || this.outputBytes > 0) {
       this.#socket.resetAndDestroy()
       return
     }
@@ -238,7 +242,7 @@ export class TextSession implements MemoryClient, Requester {
 
   holdInput(held: boolean): void {
     this.#inputHeld = held
-    this.#regulate()
+    this.#updateReading()
   }
 
   #reportMemory(): void {
@@ -247,8 +251,8 @@ export class TextSession implements MemoryClient, Requester {
   }
 
   /** The client sends nothing more but still receives all responses. */
-  #inputEnded(): void {
-    this.#inputOver = true
+  #onEnd(): void {
+    this.#inputEnded = true
     if (!this.#stopped) this.end()
   }
 
@@ -256,9 +260,9 @@ export class TextSession implements MemoryClient, Requester {
    * Executes commands until the input is used up, a command must wait, or the time slice is over.
    * `continues`: the time slice has already begun.
    */
-  #run(continues: boolean = false): void {
-    if (this.#running) return
-    this.#running = true
+  #work(continues: boolean = false): void {
+    if (this.#working) return
+    this.#working = true
     this.#sinceMs = this.#context.clock.now()
     if (!continues) this.#sliceEndMs = this.#sinceMs + TIME_SLICE_MS
     let more = false
@@ -273,23 +277,23 @@ export class TextSession implements MemoryClient, Requester {
       if (result === 'line') this.#execute()
       else this.#refuseLine()
       if (this.#out.length >= WRITE_BYTES) this.#flush()
-      if (this.#sinceMs >= this.#sliceEndMs) this.#rest()
+      if (this.#sinceMs >= this.#sliceEndMs) this.#yield()
     }
-    this.#running = false
-    if (more && this.#inputOver && this.#state === 'open') this.#state = 'ending'
-    if (this.#state === 'ending' && !this.#waiting) {
+    this.#working = false
+    if (more && this.#inputEnded && this.#state === 'open') this.#state = 'ending'
+    if (this.#state === 'ending' && !this.#commandInProgress) {
       this.#finish()
       return
     }
     this.#flush()
-    this.#regulate()
+    this.#updateReading()
   }
 
-  #rest(): void {
-    this.#resting = true
+  #yield(): void {
+    this.#yielded = true
     this.#context.clock.soon(() => {
-      this.#resting = false
-      if (!this.#stopped) this.#run()
+      this.#yielded = false
+      if (!this.#stopped) this.#work()
     })
   }
 
@@ -297,8 +301,8 @@ export class TextSession implements MemoryClient, Requester {
    * Reading pauses only while this member executes a command. It does not pause because of unread
    * responses: a client that writes before it reads would then wait forever.
    */
-  #regulate(): void {
-    const behind = (this.#waiting || this.#resting) && !this.#slow
+  #updateReading(): void {
+    const behind = (this.#commandInProgress || this.#yielded) && !this.#throttled
     if ((this.#inputHeld || behind) && this.#state === 'open') this.#socket.pause()
     else this.#socket.resume()
   }
@@ -356,14 +360,14 @@ export class TextSession implements MemoryClient, Requester {
     if (code === OPERATION_SET) operation.setValue(bytes, valueStart, valueEnd)
     operation.requester = this
     operation.timing = this.#timing.start(this.#sinceMs)
-    this.#waiting = true
+    this.#commandInProgress = true
     this.#login.cache.execute(operation, this.#outcomeDone)
   }
 
   #logIn(bytes: Buffer): void {
     const { keyStart, keyEnd, valueStart, valueEnd } = this.#command
     const name = bytes.toString('utf8', keyStart, keyEnd) || DEFAULT_USER
-    this.#waiting = true
+    this.#commandInProgress = true
     this.#login.login(name, bytes.subarray(valueStart, valueEnd), (error) => {
       if (error === null) this.#out.raw(OK)
       else this.#fail(error)
@@ -388,7 +392,7 @@ export class TextSession implements MemoryClient, Requester {
   }
 
   #flushCache(): void {
-    this.#waiting = true
+    this.#commandInProgress = true
     this.#login.cache.flush((error, result) => {
       if (error !== null) this.#fail(error)
       else if (result.unreached.length === 0) this.#out.raw(OK)
@@ -407,7 +411,7 @@ export class TextSession implements MemoryClient, Requester {
   }
 
   #list(): void {
-    this.#waiting = true
+    this.#commandInProgress = true
     this.#listed = 0
     this.#scan = this.#login.cache.scan({ prefix: NO_BYTES, suffix: NO_BYTES, after: null, values: false })
     this.#nextPage()
@@ -438,7 +442,7 @@ export class TextSession implements MemoryClient, Requester {
       return
     }
     this.#flush()
-    if (this.#slow) this.#regulate()
+    if (this.#throttled) this.#updateReading()
     else this.#context.clock.soon(() => this.#nextPage())
   }
 
@@ -475,8 +479,8 @@ export class TextSession implements MemoryClient, Requester {
     if (now - this.#sinceMs >= requests.thresholdMs) this.#report(now)
     this.#operation.timing = null
     this.#sinceMs = this.#activeMs = now
-    this.#waiting = false
-    this.#run()
+    this.#commandInProgress = false
+    this.#work()
   }
 
   #report(nowMs: number): void {
@@ -497,7 +501,7 @@ export class TextSession implements MemoryClient, Requester {
     this.#socket.write(out.toBuffer(), this.#written)
     if (out.length > WRITE_BYTES) this.#out = new ByteWriter()
     else out.reset()
-    if (this.#socket.writableLength >= this.#pauseBytes) this.#slow = true
+    if (this.#socket.writableLength >= this.#pauseBytes) this.#throttled = true
     this.#reportMemory()
   }
 
@@ -509,26 +513,26 @@ export class TextSession implements MemoryClient, Requester {
     if (error != null || this.#socket.destroyed) return
     this.#activeMs = this.#context.clock.now()
     this.#reportMemory()
-    if (!this.#slow || this.#socket.writableLength >= this.#pauseBytes) return
-    this.#slow = false
+    if (!this.#throttled || this.#socket.writableLength >= this.#pauseBytes) return
+    this.#throttled = false
     if (this.#scan !== null) {
-      this.#regulate()
+      this.#updateReading()
       this.#nextPage()
     } else if (!this.#stopped) {
-      this.#run()
+      this.#work()
     }
   }
 
   #finish(): void {
-    if (this.#state === 'ended') return
+    if (this.#ended) return
     this.#flush()
     this.#state = 'ended'
     endGently(this.#socket, this.#context.clock)
   }
 
-  #closed(): void {
-    this.#inputOver = true
-    this.#state = 'ended'
+  #onClose(): void {
+    this.#inputEnded = true
+    this.#state = 'closed'
     this.#reader.drop()
     this.#waitingInput.clear()
     this.#account.close()

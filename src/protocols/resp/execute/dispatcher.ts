@@ -8,9 +8,8 @@
  * `admission.ts` decides whether a client may send a command. `MultiQueue` holds the commands
  * between MULTI and EXEC.
  */
-import { MultiQueue, NOT_QUEUED, execAbortOf } from './multi-queue.ts'
-import { checkAllowed, checkArgumentCount, checkKeyCount } from './admission.ts'
-import assert from 'node:assert'
+
+import assert from 'node:assert/strict'
 import type { User } from '../../../access/index.ts'
 import type { Cache } from '../../../cache/cache.ts'
 import { ACK_LOCAL, copyOutcome, OPERATION_GET, type Outcome } from '../../../cache/operation.ts'
@@ -29,6 +28,7 @@ import { Arguments } from '../wire/arguments.ts'
 import type { Parser } from '../wire/parser.ts'
 import { ReplyError } from '../wire/reply-error.ts'
 import type { ReplyWriter } from '../wire/reply-writer.ts'
+import { checkAllowed, checkArgumentCount, checkKeyCount } from './admission.ts'
 import type { AtomicCall, AtomicCommands, AtomicDone } from './atomic-commands.ts'
 import { BlockedCommand } from './blocked-command.ts'
 import { BufferedReply } from './buffered-reply.ts'
@@ -36,6 +36,7 @@ import type { CommandBatch } from './command-batch.ts'
 import type { CommandStats } from './command-stats.ts'
 import { runDirect, runOf } from './direct-command.ts'
 import { NO_ARGUMENTS } from './in-flight-request.ts'
+import { execAbortOf, MultiQueue, NOT_QUEUED } from './multi-queue.ts'
 import { adaptTo, type Output, Pipeline, type PipelineContext, rememberKeys } from './pipeline.ts'
 import type { ClusterRedirects } from './redirects.ts'
 import { type Queued, TransactionRun } from './transaction.ts'
@@ -358,9 +359,9 @@ export class Dispatcher {
       }
       if (admitted) this.#runTraced(command, args, silent)
       else {
- this.#queue?.add(command, args, this.#cache)
- this.#writerFor(silent).simple('QUEUED')
- }
+        this.#queue?.add(command, args, this.#cache)
+        this.#writerFor(silent).simple('QUEUED')
+      }
     } catch (error) {
       // A command that cannot be queued aborts the transaction. A command that fails in EXEC does
       // not.
