@@ -45,7 +45,7 @@ export interface SetRequest {
   readonly ttlMs: number | null
   /** The result of `tagList`. Default: no tags. */
   readonly tags?: Buffer
-  /** Default: `ACK_LOCAL`. */
+  /** Default: `AckMode.Local`. */
   readonly ack?: AckMode
   readonly requester?: Requester | null
 }
@@ -180,7 +180,7 @@ export interface Cache {
 
   /**
    * Executes operations in order and without interruption, on keys of any slots. An operation that
-   * fails (see `Outcome.error`) does not stop the others. `OPERATION_REQUIRE` skips operations that
+   * fails (see `Outcome.error`) does not stop the others. `Op.Require` skips operations that
    * depend on it. `each` is called in order for every operation that was not skipped, before
    * `done`. After an error, nothing was executed, except for `OUTCOME_UNKNOWN` and `NOT_CONFIRMED`.
    * The strongest requested acknowledgement applies to all.

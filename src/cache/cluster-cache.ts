@@ -11,14 +11,12 @@ import { OperationRunner } from './execute/operation-runner.ts'
 import { CrossSlotTransactions } from './locks/cross-slot.ts'
 import { SlotLocks } from './locks/slot-locks.ts'
 import {
-  ACK_LOCAL,
+  AckMode,
   copyOutcome,
   EXECUTED,
   LATE_MS,
   type OnOutcome,
-  OPERATION_GET,
-  OPERATION_OBJECT,
-  OPERATION_READ_COLLECTION,
+  Op,
   type Operation,
   type OperationBatch,
   type Outcome,
@@ -40,7 +38,7 @@ import { ClusterTopology } from './topology/cluster-topology.ts'
 import type { Topology } from './topology/topology.ts'
 
 /** Operations that a replica may execute for a client that accepts stale values. */
-const REPLICA_READS: readonly number[] = [OPERATION_GET, OPERATION_OBJECT, OPERATION_READ_COLLECTION]
+const REPLICA_READS: readonly Op[] = [Op.Get, Op.Describe, Op.ReadCollection]
 
 export interface ClusterCacheOptions extends Context {
   readonly clusterInfo: ClusterInfo
@@ -112,7 +110,7 @@ export class ClusterCache {
       this.#forward(operation, slot, done)
       return
     }
-    if (operation.ack !== ACK_LOCAL) {
+    if (operation.ack !== AckMode.Local) {
       operation.batch = EXECUTED
       this.#executor.run(operation, slot, this.#confirmMs, done)
       return
@@ -167,13 +165,13 @@ export class ClusterCache {
     this.#counters.transactionsTotal++
     for (const operation of operations) this.#counters.count(operation.code)
     const counted: OnOutcome = (index, outcome) => {
-      this.#counters.countHit(operations[index]?.code ?? 0, outcome)
+      this.#counters.countHit((operations[index] as Operation).code, outcome)
       each(index, outcome)
     }
     const mayRunHere =
       slots.size === 1
         ? this.#isWhollyHere(slot) || operations.every((operation) => this.#mayReadHere(operation, slot))
-        : strongestAck(operations) === ACK_LOCAL && [...slots].every((other) => this.#isWhollyHere(other))
+        : strongestAck(operations) === AckMode.Local && [...slots].every((other) => this.#isWhollyHere(other))
     if (mayRunHere && operations.every(({ bytes }) => this.#largeWrites.mayBegin(bytes))) {
       this.#executor.runAll(operations, slot, this.#confirmMs, counted, done)
       return
@@ -211,7 +209,7 @@ export class ClusterCache {
       done(unknownAge())
       return
     }
-    if (ack === ACK_LOCAL && keys.every((key) => this.#isWhollyHere(slotOf(key, 0, key.length)))) {
+    if (ack === AckMode.Local && keys.every((key) => this.#isWhollyHere(slotOf(key, 0, key.length)))) {
       run(this.#executeWith(this.#operations, origin))
       done(null)
       return

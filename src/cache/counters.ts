@@ -1,5 +1,5 @@
 /** The counters of the cache. An operation counts at the member that has received it. */
-import { OPERATION_DELETE, OPERATION_GET, OPERATION_SET, type Outcome } from './operation.ts'
+import { Op, type Outcome } from './operation.ts'
 
 export type CacheStats = Readonly<Omit<Counters, 'count' | 'countHit'>>
 
@@ -26,14 +26,14 @@ export class Counters {
   retriedTotal = 0
   timedOutTotal = 0
 
-  count(code: number): void {
-    if (code === OPERATION_GET) this.getsTotal++
-    else if (code === OPERATION_SET) this.setsTotal++
-    else if (code === OPERATION_DELETE) this.deletesTotal++
+  count(code: Op): void {
+    if (code === Op.Get) this.getsTotal++
+    else if (code === Op.Set) this.setsTotal++
+    else if (code === Op.Delete) this.deletesTotal++
     else this.otherOperationsTotal++
   }
 
-  countHit(code: number, outcome: Outcome | null): void {
-    if (code === OPERATION_GET && outcome?.existed) this.hitsTotal++
+  countHit(code: Op, outcome: Outcome | null): void {
+    if (code === Op.Get && outcome?.existed) this.hitsTotal++
   }
 }

@@ -32,17 +32,7 @@ import type {
 } from './cache.ts'
 import type { ClusterCache } from './cluster-cache.ts'
 import type { BatchReplies } from './execute/batch-runner.ts'
-import {
-  ACK_LOCAL,
-  EXPIRY_IN,
-  type OnOutcome,
-  OPERATION_COPY,
-  OPERATION_RENAME,
-  OPERATION_SET,
-  Operation,
-  type OperationBatch,
-  type Outcome,
-} from './operation.ts'
+import { AckMode, ExpiryMode, type OnOutcome, Op, Operation, type OperationBatch, type Outcome } from './operation.ts'
 import type { Topology } from './topology/topology.ts'
 
 /** The client's key of an entry, in place. */
@@ -261,7 +251,7 @@ export class Database implements Cache {
   /** Sets the stored keys of an operation. Has no effect on an operation that has them. */
   #storeKeys(operation: Operation): void {
     const { code, key, keyStart, keyEnd } = operation
-    const hasTwoKeys = code === OPERATION_RENAME || code === OPERATION_COPY
+    const hasTwoKeys = code === Op.Rename || code === Op.Copy
     const isPlain = this.#index === 0 && !hasTwoKeys && key[keyStart] !== 0 && keyEnd > keyStart
     if (isPlain || operation.isStored) return
     operation.setKey(this.#stored(this.#index, key.subarray(keyStart, keyEnd)))
@@ -286,11 +276,11 @@ function restoreKeys<Page extends ScanPage | SlotPage>(page: Page): Page {
 
 function setOf(
   operation: Operation,
-  { key, value, kind, ttlMs, tags = NO_BYTES, ack = ACK_LOCAL, requester = null }: SetRequest,
+  { key, value, kind, ttlMs, tags = NO_BYTES, ack = AckMode.Local, requester = null }: SetRequest,
 ): Operation {
-  operation.reset(OPERATION_SET).setKey(key).setValue(value).setTags(tags)
+  operation.reset(Op.Set).setKey(key).setValue(value).setTags(tags)
   operation.kind = kind
   operation.ack = ack
   operation.requester = requester
-  return ttlMs === null ? operation : operation.setExpiry(EXPIRY_IN, ttlMs)
+  return ttlMs === null ? operation : operation.setExpiry(ExpiryMode.In, ttlMs)
 }

@@ -8,82 +8,86 @@
  */
 
 import { NO_BYTES } from '../lib/bytes.ts'
+import { type BitsOf, type CodeOf, codes, flags, tableOf } from '../lib/codes.ts'
 import type { Timing } from '../lib/timing.ts'
 import { type Entry, NEVER } from '../model/entry.ts'
 import { CacheError, type ErrorCode } from '../model/errors.ts'
-import { Item, VALUE_STRING } from '../model/item.ts'
+import { Item, ValueKind } from '../model/item.ts'
 import { BATCH_CAPACITY, RequestBatch } from '../model/request-batch.ts'
 import { slotOf, slotOfClientKey } from '../model/slot.ts'
 import type { Version } from '../model/version.ts'
 
-/** Returns the entry and counts as an access for eviction. See `HEAD` and `NO_TOUCH`. */
-export const OPERATION_GET = 1
-/**
- * Stores `value` as `kind`, with the given expiry and condition. `WANT_OLD` returns the replaced
- * entry. For a collection, `offset` can be a number of `model/key-event.ts` instead of `EVENT_SET`.
- * `tags` replace those of the entry, except with `KEEP_TAGS`. All other operations keep them.
- * OBJECT with the flag `HEAD` returns the list of tags as its value.
- */
-export const OPERATION_SET = 2
-/** `WANT_OLD` returns the deleted entry. Deleting a missing key changes nothing. */
-export const OPERATION_DELETE = 3
-/**
- * Changes or removes (`EXPIRY_NONE`) the expiry. A past time deletes the key. `WANT_OLD` returns
- * the entry as it was.
- */
-export const OPERATION_EXPIRE = 4
-/**
- * Adds the decimal integer in `value` to the stored one (default 0), both with 64 bits. The result
- * is a JSON number, and is returned. `EXPIRY_NONE` keeps the expiry. With `KEEP_OLD_EXPIRY`, a new
- * expiry applies only if there is none.
- */
-export const OPERATION_INCREMENT = 5
-/** The same for fractions, with the 80-bit arithmetic of Redis. */
-export const OPERATION_INCREMENT_FLOAT = 6
-/** Appends `value`. The result is a string with the same expiry. */
-export const OPERATION_APPEND = 7
-/**
- * Overwrites the value from byte `offset` on and fills a gap with zeros. The result is a string
- * with the same expiry. An empty `value` changes nothing.
- */
-export const OPERATION_SET_RANGE = 8
-/**
- * Moves the entry with its expiry to the key in `value`. `IF_ABSENT` requires that this key is
- * free. `KEY_NOT_FOUND` if there is no entry.
- */
-export const OPERATION_RENAME = 9
-/** Like RENAME, but the entry stays, and a missing entry is no error. */
-export const OPERATION_COPY = 10
-/**
- * For transactions: requires that the key is free (`IF_ABSENT`) or has not changed
- * (`IF_UNCHANGED`). Otherwise `written` is false, and the next `offset` operations are skipped.
- */
-export const OPERATION_REQUIRE = 11
-/**
- * Information about the entry: `length` is its memory, with `idleMs` and `frequency`. Does not
- * count as an access.
- */
-export const OPERATION_OBJECT = 12
-/**
- * Reads and changes integers at bit positions of the value. `value` is a list of
- * `encodeFieldAccesses`, and the entry of the outcome has the results. The new value is a string
- * with the same expiry.
- */
-export const OPERATION_BIT_FIELD = 13
+export const Op = codes('Op', {
+  /** Returns the entry and counts as an access for eviction. See `Flag.NoValue` and `Flag.NoTouch`. */
+  Get: 1,
+  /**
+   * Stores `value` as `kind`, with the given expiry and condition. `Flag.WantOld` returns the replaced
+   * entry. For a collection, `offset` can be a number of `model/key-event.ts` instead of `EVENT_SET`.
+   * `tags` replace those of the entry, except with `Flag.KeepTags`. All other operations keep them.
+   * OBJECT with the flag `Flag.NoValue` returns the list of tags as its value.
+   */
+  Set: 2,
+  /** `Flag.WantOld` returns the deleted entry. Deleting a missing key changes nothing. */
+  Delete: 3,
+  /**
+   * Changes or removes (`ExpiryMode.None`) the expiry. A past time deletes the key. `Flag.WantOld` returns
+   * the entry as it was.
+   */
+  Expire: 4,
+  /**
+   * Adds the decimal integer in `value` to the stored one (default 0), both with 64 bits. The result
+   * is a JSON number, and is returned. `ExpiryMode.None` keeps the expiry. With `Flag.KeepOldExpiry`, a new
+   * expiry applies only if there is none.
+   */
+  Increment: 5,
+  /** The same for fractions, with the 80-bit arithmetic of Redis. */
+  IncrementFloat: 6,
+  /** Appends `value`. The result is a string with the same expiry. */
+  Append: 7,
+  /**
+   * Overwrites the value from byte `offset` on and fills a gap with zeros. The result is a string
+   * with the same expiry. An empty `value` changes nothing.
+   */
+  SetRange: 8,
+  /**
+   * Moves the entry with its expiry to the key in `value`. `Condition.IfAbsent` requires that this key is
+   * free. `KEY_NOT_FOUND` if there is no entry.
+   */
+  Rename: 9,
+  /** Like RENAME, but the entry stays, and a missing entry is no error. */
+  Copy: 10,
+  /**
+   * For transactions: requires that the key is free (`Condition.IfAbsent`) or has not changed
+   * (`Condition.IfUnchanged`). Otherwise `written` is false, and the next `offset` operations are skipped.
+   */
+  Require: 11,
+  /**
+   * Information about the entry: `length` is its memory, with `idleMs` and `frequency`. Does not
+   * count as an access.
+   */
+  Describe: 12,
+  /**
+   * Reads and changes integers at bit positions of the value. `value` is a list of
+   * `encodeFieldAccesses`, and the entry of the outcome has the results. The new value is a string
+   * with the same expiry.
+   */
+  BitField: 13,
+  /**
+   * Executes a command that reads or writes a collection: `value` is the command (see
+   * `collections/runner.ts`). The outcome has its number in `length` and its strings in the value of
+   * `entry`.
+   */
+  ReadCollection: 14,
+  WriteCollection: 15,
+  /**
+   * Returns the entry. If it is missing or expires within `offset` ms, and nobody has the lease of
+   * the key, grants the lease until the given expiry: `written` is true, and the version of the
+   * outcome is the token. With `Condition.IfLease`, ends the lease instead.
+   */
+  Lease: 16,
+})
+export type Op = CodeOf<typeof Op>
 
-/**
- * Executes a command that reads or writes a collection: `value` is the command (see
- * `collections/runner.ts`). The outcome has its number in `length` and its strings in the value of
- * `entry`.
- */
-export const OPERATION_READ_COLLECTION = 14
-export const OPERATION_WRITE_COLLECTION = 15
-/**
- * Returns the entry. If it is missing or expires within `offset` ms, and nobody has the lease of
- * the key, grants the lease until the given expiry: `written` is true, and the version of the
- * outcome is the token. With `IF_LEASE`, ends the lease instead.
- */
-export const OPERATION_LEASE = 16
 /** Limit for the `offset` of LEASE: 30 days. */
 export const MAX_REFRESH_MS = 2_592_000_000
 
@@ -93,83 +97,92 @@ export function needsRefresh({ expiresAtMs }: Entry, refreshMs: number, nowMs: n
 }
 
 /** What happens to the expiry. */
-export const EXPIRY_NONE = 0
-/** Keeps the expiry. None for a new key. */
-export const EXPIRY_KEEP = 1
-/** `expiryMs` from now, by the clock of the primary. */
-export const EXPIRY_IN = 2
-/** At `expiryMs`, in ms since 1970. */
-export const EXPIRY_AT = 3
+export const ExpiryMode = codes('ExpiryMode', {
+  None: 0,
+  /** Keeps the expiry. None for a new key. */
+  Keep: 1,
+  /** `expiryMs` from now, by the clock of the primary. */
+  In: 2,
+  /** At `expiryMs`, in ms since 1970. */
+  At: 3,
+})
+export type ExpiryMode = CodeOf<typeof ExpiryMode>
+
 /**
  * The latest expiry in ms since 1970. Times have 48 bits in the store and in messages, and half of
  * that is the year 6429.
  */
 export const MAX_EXPIRY_MS = 2 ** 47
-export type ExpiryMode = typeof EXPIRY_NONE | typeof EXPIRY_KEEP | typeof EXPIRY_IN | typeof EXPIRY_AT
 
 /**
  * The condition of a write. If it is not met, nothing is written, and the outcome says so without
  * an error.
  */
-export const ALWAYS = 0
-export const IF_ABSENT = 1
-export const IF_PRESENT = 2
-/** The entry has exactly the version in `ms`, `counter` and `writer`. */
-export const IF_VERSION = 3
-/** There is no entry, or it has another version. */
-export const UNLESS_VERSION = 4
-/**
- * For EXPIRE: there is no expiry; there is one; the new one is later; the new one is earlier. No
- * expiry counts as infinitely late.
- */
-export const IF_PERSISTENT = 5
-export const IF_VOLATILE = 6
-export const IF_LATER = 7
-export const IF_EARLIER = 8
-/** There is an expiry, and the new one is earlier. */
-export const IF_VOLATILE_AND_EARLIER = 9
-/**
- * For REQUIRE: a read would return the version in `ms`, `counter` and `writer`, and a live entry if
- * and only if the flag `WAS_LIVE` is set. The version of a deleted entry may have been forgotten
- * since.
- */
-export const IF_UNCHANGED = 10
+export const Condition = codes('Condition', {
+  Always: 0,
+  IfAbsent: 1,
+  IfPresent: 2,
+  /** The entry has exactly the version in `ms`, `counter` and `writer`. */
+  IfVersion: 3,
+  /** There is no entry, or it has another version. */
+  UnlessVersion: 4,
+  /**
+   * For EXPIRE: there is no expiry; there is one; the new one is later; the new one is earlier. No
+   * expiry counts as infinitely late.
+   */
+  IfPersistent: 5,
+  IfVolatile: 6,
+  IfLater: 7,
+  IfEarlier: 8,
+  /** There is an expiry, and the new one is earlier. */
+  IfVolatileAndEarlier: 9,
+  /**
+   * For REQUIRE: a read would return the version in `ms`, `counter` and `writer`, and a live entry if
+   * and only if the flag `Flag.WasLive` is set. The version of a deleted entry may have been forgotten
+   * since.
+   */
+  IfUnchanged: 10,
+  /**
+   * For SET and DELETE: the value equals the first `offset` bytes of `value`. SET stores the other
+   * bytes.
+   */
+  IfEqual: 11,
+  /** For SET and LEASE: `ms`, `counter` and `writer` are the token of the key's valid lease. */
+  IfLease: 12,
+})
+export type Condition = CodeOf<typeof Condition>
 
-/**
- * For SET and DELETE: the value equals the first `offset` bytes of `value`. SET stores the other
- * bytes.
- */
-export const IF_EQUAL = 11
-/** For SET and LEASE: `ms`, `counter` and `writer` are the token of the key's valid lease. */
-export const IF_LEASE = 12
-
-/** Flags. */
-export const WANT_OLD = 1
-/** Returns the entry without its value. `length` is the size of the value. */
-export const HEAD = 2
-/** Does not count as an access for eviction. */
-export const NO_TOUCH = 4
-export const WAS_LIVE = 8
-/** The operation was received at `receivedMs` or later. */
-export const MAYBE_LATER = 16
-/** Also returns collections, as they are stored. Without it, they are a `WRONG_TYPE`. */
-export const ANY_TYPE = 64
-/** For RENAME: a missing entry is no error, but the same key is (MOVE of Redis). */
-export const MAY_BE_MISSING = 32
-
-/** For INCREMENT. */
-export const KEEP_OLD_EXPIRY = 128
-/** For SET. Flags have 8 bits, so operations share this one. */
-export const KEEP_TAGS = 128
+/** Options of an operation. */
+export const Flag = flags('Flag', {
+  WantOld: 1,
+  /** Returns the entry without its value. `length` is the size of the value. */
+  NoValue: 2,
+  /** Does not count as an access for eviction. */
+  NoTouch: 4,
+  WasLive: 8,
+  /** The operation was received at `receivedMs` or later. */
+  MaybeLater: 16,
+  /** Also returns collections, as they are stored. Without it, they are a `WRONG_TYPE`. */
+  AnyType: 64,
+  /** For RENAME: a missing entry is no error, but the same key is (MOVE of Redis). */
+  MayBeMissing: 32,
+  /** For INCREMENT: the new expiry applies only if the entry has none. */
+  KeepOldExpiry: 128,
+  /** For SET: the entry keeps its tags. */
+  KeepTags: 256,
+})
+export type Flags = BitsOf<'Flag'>
 
 /** The largest collection. It must fit into one message between members, with some room. */
 export const MAX_COLLECTION_BYTES: number = 48 * 1024 * 1024
 
 /** When a write is acknowledged: after the primary, one replica, or all live replicas have it. */
-export const ACK_LOCAL = 0
-export const ACK_REPLICA = 1
-export const ACK_ALL = 2
-export type AckMode = typeof ACK_LOCAL | typeof ACK_REPLICA | typeof ACK_ALL
+export const AckMode = codes('AckMode', {
+  Local: 0,
+  Replica: 1,
+  All: 2,
+})
+export type AckMode = CodeOf<typeof AckMode>
 
 /** `Operation.batch`: this member has executed the operation and waits for its acknowledgement. */
 export const EXECUTED = -1
@@ -201,12 +214,12 @@ export interface Requester {
 
 /** The inherited version is the one that a condition refers to. */
 export class Operation extends Item {
-  code = OPERATION_GET
-  flags = 0
-  condition = ALWAYS
-  expiry: ExpiryMode = EXPIRY_NONE
+  code: Op = Op.Get
+  flags: Flags = 0
+  condition: Condition = Condition.Always
+  expiry: ExpiryMode = ExpiryMode.None
   expiryMs = 0
-  ack: AckMode = ACK_LOCAL
+  ack: AckMode = AckMode.Local
   offset = 0
   /** For reads: a replica may answer if its copy is at most so old. 0: only the primary. */
   maxStaleMs = 0
@@ -241,14 +254,14 @@ export class Operation extends Item {
   }
 
   /** Sets everything except the code to its default. */
-  reset(code: number): this {
+  reset(code: Op): this {
     this.code = code
     this.flags = 0
-    this.condition = ALWAYS
-    this.expiry = EXPIRY_NONE
+    this.condition = Condition.Always
+    this.expiry = ExpiryMode.None
     this.expiryMs = 0
-    this.ack = ACK_LOCAL
-    this.kind = VALUE_STRING
+    this.ack = AckMode.Local
+    this.kind = ValueKind.String
     this.offset = 0
     this.maxStaleMs = 0
     this.batch = 0
@@ -325,8 +338,8 @@ export interface Outcome {
   readonly frequency: number
   /**
    * The version of the key after the operation, also of a deleted one. `ms` is 0 if it is unknown.
-   * With `existed`, it shows whether a key has changed: see `IF_UNCHANGED`. A GET sets it only with
-   * the flag `HEAD` or `NO_TOUCH`, or if it found an entry.
+   * With `existed`, it shows whether a key has changed: see `Condition.IfUnchanged`. A GET sets it only with
+   * the flag `Flag.NoValue` or `Flag.NoTouch`, or if it found an entry.
    */
   readonly ms: number
   readonly counter: number
@@ -417,38 +430,37 @@ export interface OperationRow {
   readonly needsString: boolean
   /** May store a new value, which needs memory. */
   readonly stores: boolean
-  /** The outcome may have an entry also without `WANT_OLD`. */
+  /** The outcome may have an entry also without `Flag.WantOld`. */
   readonly returnsEntry: boolean
 }
 
-const ROWS: readonly (OperationRow | undefined)[] = [
-  undefined,
-  row('get', { writes: false, repeatable: true, returnsEntry: true }),
-  row('set', { repeatable: true, stores: true }),
-  row('delete', { repeatable: true }),
-  row('expire', {}),
-  row('increment', { adds: true, needsString: true, stores: true, returnsEntry: true }),
-  row('increment-float', { adds: true, needsString: true, stores: true, returnsEntry: true }),
-  row('append', { adds: true, needsString: true, stores: true }),
-  row('set-range', { needsString: true, stores: true }),
-  row('rename', { twoKeys: true }),
-  row('copy', { twoKeys: true, stores: true }),
-  row('require', { writes: false, repeatable: true }),
-  row('describe', { writes: false, repeatable: true }),
-  row('bit-field', { needsString: true, stores: true, returnsEntry: true }),
-  row('read-collection', { writes: false, repeatable: true, returnsEntry: true }),
-  row('write-collection', { adds: true, stores: true, returnsEntry: true }),
+const ROWS = tableOf(Op, {
+  Get: row('get', { writes: false, repeatable: true, returnsEntry: true }),
+  Set: row('set', { repeatable: true, stores: true }),
+  Delete: row('delete', { repeatable: true }),
+  Expire: row('expire', {}),
+  Increment: row('increment', { adds: true, needsString: true, stores: true, returnsEntry: true }),
+  IncrementFloat: row('increment-float', { adds: true, needsString: true, stores: true, returnsEntry: true }),
+  Append: row('append', { adds: true, needsString: true, stores: true }),
+  SetRange: row('set-range', { needsString: true, stores: true }),
+  Rename: row('rename', { twoKeys: true }),
+  Copy: row('copy', { twoKeys: true, stores: true }),
+  Require: row('require', { writes: false, repeatable: true }),
+  Describe: row('describe', { writes: false, repeatable: true }),
+  BitField: row('bit-field', { needsString: true, stores: true, returnsEntry: true }),
+  ReadCollection: row('read-collection', { writes: false, repeatable: true, returnsEntry: true }),
+  WriteCollection: row('write-collection', { adds: true, stores: true, returnsEntry: true }),
   // If the first attempt was granted, nobody has its token, and the lease expires.
-  row('lease', { repeatable: true }),
-]
+  Lease: row('lease', { repeatable: true }),
+})
 
 /** Whether the result depends on the lease of the key. */
 export function usesLease({ code, condition }: Operation): boolean {
-  return code === OPERATION_LEASE || condition === IF_LEASE
+  return code === Op.Lease || condition === Condition.IfLease
 }
 
 /** `undefined` for an unknown code. */
-export function operationRow(code: number): OperationRow | undefined {
+export function operationRow(code: Op): OperationRow | undefined {
   return ROWS[code]
 }
 
@@ -460,8 +472,8 @@ export function operationRow(code: number): OperationRow | undefined {
 export function isIdempotent(operation: Operation): boolean {
   const known = ROWS[operation.code]
   if (known === undefined || !known.writes) return true
-  if (operation.expiry === EXPIRY_KEEP) return false
-  return known.repeatable && operation.condition === ALWAYS && (operation.flags & WANT_OLD) === 0
+  if (operation.expiry === ExpiryMode.Keep) return false
+  return known.repeatable && operation.condition === Condition.Always && (operation.flags & Flag.WantOld) === 0
 }
 
 function row(name: string, properties: Partial<OperationRow>): OperationRow {

@@ -6,9 +6,11 @@
  * collection. One that chooses items at random gets random numbers as arguments, and sets `effect`
  * to a command that names the chosen items.
  */
+
 import { ByteWriter } from '../lib/bytes.ts'
 import type { ErrorCode } from '../model/errors.ts'
 import type { CollectionKind } from '../model/item.ts'
+import { EventCode } from '../model/key-event.ts'
 import { Collection } from './collection.ts'
 import { StringReader, writeNull, writeString } from './item-encoding.ts'
 
@@ -21,7 +23,7 @@ export const MAX_RESULT_BYTES = 48 * 1024 * 1024
 export interface CollectionCommand {
   readonly kind: CollectionKind
   /** What observers are told of a change: see `model/key-event.ts`. `null` for a read. */
-  readonly event: number | null
+  readonly event: EventCode | null
   /**
    * Runs the command on `call.collection`, which is empty if there is no key. Must not change
    * anything if it returns an error. Throws `MalformedError` for arguments that the protocol
@@ -41,7 +43,7 @@ export class Call {
   /** Whether the collection has changed. */
   changed = false
   /** The event of the command. */
-  event = 0
+  event: EventCode = EventCode.Merged
   /** The command that replicas execute instead, or `null`. */
   effect: Buffer | null = null
   /** For new items. */
@@ -61,6 +63,6 @@ export function readRow(kind: CollectionKind, run: CollectionCommand['run']): Co
   return { kind, event: null, run }
 }
 
-export function writeRow(kind: CollectionKind, event: number, run: CollectionCommand['run']): CollectionCommand {
+export function writeRow(kind: CollectionKind, event: EventCode, run: CollectionCommand['run']): CollectionCommand {
   return { kind, event, run }
 }

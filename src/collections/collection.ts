@@ -24,7 +24,7 @@
  * few thousand.
  */
 import { copyBytes, NO_BYTES } from '../lib/bytes.ts'
-import { type CollectionKind, VALUE_HASH, VALUE_LIST, VALUE_SET, VALUE_SORTED_SET } from '../model/item.ts'
+import { type CollectionKind, ValueKind } from '../model/item.ts'
 import { putUint32, uint32At } from './item-encoding.ts'
 import { DIRECTORY_FIELDS_BYTES, LEAF_BYTES, Sequence } from './sequence.ts'
 
@@ -49,7 +49,7 @@ const LARGE_HEADER_BYTES = DIRECTORIES_AT + 2 * DIRECTORY_FIELDS_BYTES
 const MAX_KEPT_BYTES = 64 * 1024
 
 export class Collection {
-  kind: CollectionKind = VALUE_LIST
+  kind: CollectionKind = ValueKind.List
   isLarge = false
   /** The value is `buffer[start, end)`. Its first `used` bytes are in use. */
   buffer: Buffer = NO_BYTES
@@ -137,7 +137,7 @@ export class Collection {
     if (this.#isEdited) return
     this.#isEdited = true
     if (this.isLarge && !this.#isCopied && !this.#isSparse) {
-      const twice = this.kind === VALUE_SORTED_SET ? this.members.spareFor(items, bytes, longest) : 0
+      const twice = this.kind === ValueKind.SortedSet ? this.members.spareFor(items, bytes, longest) : 0
       if (this.used + this.items.spareFor(items, bytes, longest) + twice <= this.end - this.start) return
     }
     if (!this.#isCopied) this.#moveToCopy(bytes)
@@ -201,8 +201,8 @@ export class Collection {
 
   #setKind(kind: CollectionKind): void {
     this.kind = kind
-    this.items.isHashed = kind === VALUE_SET || kind === VALUE_HASH
-    this.items.hasValues = kind === VALUE_HASH || kind === VALUE_SORTED_SET
+    this.items.isHashed = kind === ValueKind.Set || kind === ValueKind.Hash
+    this.items.hasValues = kind === ValueKind.Hash || kind === ValueKind.SortedSet
   }
 
   #ensure(bytes: number): void {
@@ -236,7 +236,7 @@ export class Collection {
     this.#use(Buffer.allocUnsafeSlow(live + (live >>> 1) + bytes + 4 * LEAF_BYTES))
     this.#clear()
     this.items.copyFrom(buffer, start)
-    if (this.kind === VALUE_SORTED_SET) this.members.copyFrom(buffer, start)
+    if (this.kind === ValueKind.SortedSet) this.members.copyFrom(buffer, start)
   }
 
   #clear(): void {
@@ -254,7 +254,7 @@ export class Collection {
     this.isLarge = true
     this.#clear()
     this.items.create(small, 0, small.length, items)
-    if (this.kind !== VALUE_SORTED_SET) return
+    if (this.kind !== ValueKind.SortedSet) return
     this.members.create(NO_BYTES, 0, 0, 0)
     for (let more = this.items.first(); more; more = this.items.next()) {
       const { at, itemBytes } = this.items

@@ -3,7 +3,7 @@
  * score 1. The results are those of Redis, also for infinite scores.
  */
 import type { Entry } from '../model/entry.ts'
-import { VALUE_SET } from '../model/item.ts'
+import { ValueKind } from '../model/item.ts'
 import { Collection } from './collection.ts'
 import type { Sequence } from './sequence.ts'
 
@@ -17,7 +17,7 @@ export interface ScoredMember {
 }
 
 /** An empty set. */
-const NO_MEMBERS = Buffer.of(VALUE_SET, 0, 0)
+const NO_MEMBERS = Buffer.of(ValueKind.Set, 0, 0)
 
 /** The members of an entry, as long as it is unchanged. */
 export class MemberSource {
@@ -31,7 +31,7 @@ export class MemberSource {
     const collection = this.#collection
     if (entry === null) collection.open(NO_MEMBERS, 0, NO_MEMBERS.length)
     else collection.open(entry.value, entry.valueStart, entry.valueEnd)
-    this.#sequence = collection.kind === VALUE_SET ? collection.items : collection.members
+    this.#sequence = collection.kind === ValueKind.Set ? collection.items : collection.members
   }
 
   get length(): number {

@@ -1,38 +1,37 @@
 /** Commands on hashes. Items are fields with their values. */
 
+import { type CodeOf, codes, tableOf } from '../lib/codes.ts'
 import { addFloat, addInteger } from '../model/arithmetic.ts'
 import { Entry } from '../model/entry.ts'
 import type { ErrorCode } from '../model/errors.ts'
-import { VALUE_HASH } from '../model/item.ts'
-import {
-  EVENT_HASH_DELETE,
-  EVENT_HASH_INCREMENT,
-  EVENT_HASH_INCREMENT_FLOAT,
-  EVENT_HASH_SET,
-} from '../model/key-event.ts'
+import { ValueKind } from '../model/item.ts'
+import { EventCode } from '../model/key-event.ts'
 import { type Call, type CollectionCommand, MAX_RESULT_BYTES, readRow, writeRow } from './call.ts'
 import { writeString } from './item-encoding.ts'
 import { allItems, countItems, randomItems, removeItems, scanItems } from './items.ts'
 
-/** Sets fields: n x (field, value). `count`: new fields. */
-export const HASH_SET = 1
-/** Sets a field that does not exist: field, value. `count`: 1 if it was set. */
-export const HASH_SET_NEW = 2
-/** Returns the values of fields, null for missing ones. */
-export const HASH_GET = 3
-/** Deletes fields. `count`: deleted fields. */
-export const HASH_DELETE = 4
-/** `count`: number of fields. */
-export const HASH_LENGTH = 5
-/** Returns all fields and values. */
-export const HASH_ALL = 6
-/** Adds an integer to a field, or a fraction: field, amount. Returns the sum. */
-export const HASH_INCREMENT = 7
-export const HASH_INCREMENT_FLOAT = 8
-/** See `scanItems`. */
-export const HASH_SCAN = 9
-/** See `randomItems`. */
-export const HASH_RANDOM = 10
+export const HashCommand = codes('HashCommand', {
+  /** Sets fields: n x (field, value). `count`: new fields. */
+  Set: 1,
+  /** Sets a field that does not exist: field, value. `count`: 1 if it was set. */
+  SetNew: 2,
+  /** Returns the values of fields, null for missing ones. */
+  Get: 3,
+  /** Deletes fields. `count`: deleted fields. */
+  Delete: 4,
+  /** `count`: number of fields. */
+  Length: 5,
+  /** Returns all fields and values. */
+  All: 6,
+  /** Adds an integer to a field, or a fraction: field, amount. Returns the sum. */
+  Increment: 7,
+  IncrementFloat: 8,
+  /** See `scanItems`. */
+  Scan: 9,
+  /** See `randomItems`. */
+  Random: 10,
+})
+export type HashCommand = CodeOf<typeof HashCommand>
 
 function setFields(call: Call): null {
   const { args, collection } = call
@@ -99,15 +98,15 @@ function increment(sum: typeof addInteger, invalid: ErrorCode): CollectionComman
   }
 }
 
-export const HASH_COMMANDS: Readonly<Record<number, CollectionCommand>> = {
-  [HASH_SET]: writeRow(VALUE_HASH, EVENT_HASH_SET, setFields),
-  [HASH_SET_NEW]: writeRow(VALUE_HASH, EVENT_HASH_SET, setNewField),
-  [HASH_GET]: readRow(VALUE_HASH, getFields),
-  [HASH_DELETE]: writeRow(VALUE_HASH, EVENT_HASH_DELETE, removeItems),
-  [HASH_LENGTH]: readRow(VALUE_HASH, countItems),
-  [HASH_ALL]: readRow(VALUE_HASH, allItems),
-  [HASH_INCREMENT]: writeRow(VALUE_HASH, EVENT_HASH_INCREMENT, increment(addInteger, 'HASH_NOT_INTEGER')),
-  [HASH_INCREMENT_FLOAT]: writeRow(VALUE_HASH, EVENT_HASH_INCREMENT_FLOAT, increment(addFloat, 'HASH_NOT_NUMBER')),
-  [HASH_SCAN]: readRow(VALUE_HASH, scanItems),
-  [HASH_RANDOM]: readRow(VALUE_HASH, randomItems),
-}
+export const HASH_COMMANDS = tableOf(HashCommand, {
+  Set: writeRow(ValueKind.Hash, EventCode.HashSet, setFields),
+  SetNew: writeRow(ValueKind.Hash, EventCode.HashSet, setNewField),
+  Get: readRow(ValueKind.Hash, getFields),
+  Delete: writeRow(ValueKind.Hash, EventCode.HashDelete, removeItems),
+  Length: readRow(ValueKind.Hash, countItems),
+  All: readRow(ValueKind.Hash, allItems),
+  Increment: writeRow(ValueKind.Hash, EventCode.HashIncrement, increment(addInteger, 'HASH_NOT_INTEGER')),
+  IncrementFloat: writeRow(ValueKind.Hash, EventCode.HashIncrementFloat, increment(addFloat, 'HASH_NOT_NUMBER')),
+  Scan: readRow(ValueKind.Hash, scanItems),
+  Random: readRow(ValueKind.Hash, randomItems),
+})

@@ -1,16 +1,19 @@
 /** Commands that sets, hashes and sorted sets have in common. */
 
+import { flags } from '../lib/codes.ts'
 import { matchesGlob } from '../lib/glob.ts'
 import { randomBelow, SeededRandom, shuffle } from '../lib/random.ts'
 import type { ErrorCode } from '../model/errors.ts'
-import { VALUE_SORTED_SET } from '../model/item.ts'
+import { ValueKind } from '../model/item.ts'
 import { type Call, MAX_RESULT_BYTES } from './call.ts'
 import { stringEnd } from './item-encoding.ts'
 import type { Sequence } from './sequence.ts'
 
 /** Which parts of an item a command returns. Members of sets are keys, and scores are values. */
-export const KEYS = 1
-export const VALUES = 2
+export const ItemPart = flags('ItemPart', {
+  Keys: 1,
+  Values: 2,
+})
 
 /** `count`: number of items. */
 export function countItems(call: Call): null {
@@ -47,7 +50,7 @@ export function removeItems(call: Call): null {
 export function scanItems(call: Call): null {
   const { args, collection, results } = call
   const { buffer, isLarge, kind } = collection
-  const sequence: Sequence = isLarge && kind === VALUE_SORTED_SET ? collection.members : collection.items
+  const sequence: Sequence = isLarge && kind === ValueKind.SortedSet ? collection.members : collection.items
   const parts = args.integer()
   const cursor = args.integer()
   const count = args.integer()
@@ -55,7 +58,11 @@ export function scanItems(call: Call): null {
   call.count = sequence.scan(cursor, count, () => {
     const { at, itemBytes, keyStart, keyEnd } = sequence
     if (pattern !== null && !matchesGlob(pattern, buffer, keyStart, keyEnd)) return
-    results.raw(buffer, (parts & KEYS) === 0 ? keyEnd : at, (parts & VALUES) === 0 ? keyEnd : at + itemBytes)
+    results.raw(
+      buffer,
+      (parts & ItemPart.Keys) === 0 ? keyEnd : at,
+      (parts & ItemPart.Values) === 0 ? keyEnd : at + itemBytes,
+    )
   })
   return null
 }
@@ -85,7 +92,7 @@ export function randomItems({ args, collection, results }: Call): ErrorCode | nu
     })
   for (const at of shuffle(random, positions)) {
     const keyEnd = stringEnd(buffer, at)
-    results.raw(buffer, at, (parts & VALUES) === 0 ? keyEnd : stringEnd(buffer, keyEnd))
+    results.raw(buffer, at, (parts & ItemPart.Values) === 0 ? keyEnd : stringEnd(buffer, keyEnd))
     if (results.length > MAX_RESULT_BYTES) return 'MESSAGE_TOO_LARGE'
   }
   return null

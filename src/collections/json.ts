@@ -9,8 +9,7 @@
  * names of fields, invalid bytes become U+FFFD. Infinite scores are "inf" and "-inf".
  */
 import { isUtf8 } from 'node:buffer'
-import { type Entry, isCollection, VALUE_JSON } from '../model/entry.ts'
-import { VALUE_HASH, VALUE_SORTED_SET } from '../model/item.ts'
+import { type Entry, isCollection, ValueKind } from '../model/entry.ts'
 import { Collection } from './collection.ts'
 
 const collection = new Collection()
@@ -23,19 +22,19 @@ export function showAsJson(entry: Entry): Entry {
   const parts: string[] = []
   for (let more = items.first(); more; more = items.next()) {
     const key = text(buffer, items.keyStart, items.keyEnd)
-    if (kind === VALUE_HASH)
+    if (kind === ValueKind.Hash)
       parts.push(
         `${JSON.stringify(buffer.toString('utf8', items.keyStart, items.keyEnd))}:${text(buffer, items.valueStart, items.valueEnd)}`,
       )
     else
       parts.push(
-        kind === VALUE_SORTED_SET
+        kind === ValueKind.SortedSet
           ? `{"member":${key},"score":${scoreText(buffer.readDoubleLE(items.valueStart))}}`
           : key,
       )
   }
-  entry.kind = VALUE_JSON
-  return entry.setValue(Buffer.from(kind === VALUE_HASH ? `{${parts.join()}}` : `[${parts.join()}]`))
+  entry.kind = ValueKind.Json
+  return entry.setValue(Buffer.from(kind === ValueKind.Hash ? `{${parts.join()}}` : `[${parts.join()}]`))
 }
 
 function text(buffer: Buffer, start: number, end: number): string {

@@ -2,51 +2,46 @@
  * Commands on lists. Items are elements. Numbers are decimal integers, and negative positions count
  * from the end: -1 is the last element.
  */
-import { VALUE_LIST } from '../model/item.ts'
-import {
-  EVENT_LIST_INSERT,
-  EVENT_LIST_POP_LEFT,
-  EVENT_LIST_POP_RIGHT,
-  EVENT_LIST_PUSH_LEFT,
-  EVENT_LIST_PUSH_RIGHT,
-  EVENT_LIST_REMOVE,
-  EVENT_LIST_SET,
-  EVENT_LIST_TRIM,
-} from '../model/key-event.ts'
+import { type CodeOf, codes, tableOf } from '../lib/codes.ts'
+import { ValueKind } from '../model/item.ts'
+import { EventCode } from '../model/key-event.ts'
 import { type Call, type CollectionCommand, readRow, writeRow } from './call.ts'
 import { stringEnd, writeString } from './item-encoding.ts'
 import { LEAF_BYTES } from './sequence.ts'
 
-/** Adds elements at the start or at the end, one after the other. `count`: the new length. */
-export const LIST_PUSH_LEFT = 50
-export const LIST_PUSH_RIGHT = 51
-/** The same, only if the list exists. `count`: the length. */
-export const LIST_EXTEND_LEFT = 52
-export const LIST_EXTEND_RIGHT = 53
-/** Removes and returns elements from the start or the end: the number of them, default 1. */
-export const LIST_POP_LEFT = 54
-export const LIST_POP_RIGHT = 55
-/** `count`: the length. */
-export const LIST_LENGTH = 56
-/** Returns elements: position of the first and of the last one. */
-export const LIST_RANGE = 57
-/** Removes all other elements: position of the first and of the last one that stay. */
-export const LIST_TRIM = 58
-/** Replaces an element: position, element. */
-export const LIST_SET = 59
-/** Inserts an element: `before` or `after`, the element there, the new one. `count`: the length. */
-export const LIST_INSERT = 60
-/**
- * Removes equal elements: how many at most, and the element. A negative number of them begins at
- * the end, and 0 removes all. `count`: removed elements.
- */
-export const LIST_REMOVE = 61
-/**
- * Returns positions of an element: the element, the number of the first wanted occurrence, how many
- * positions at most, how many elements to examine at most. A negative occurrence counts from the
- * end, and 0 is no limit.
- */
-export const LIST_POSITIONS = 62
+export const ListCommand = codes('ListCommand', {
+  /** Adds elements at the start or at the end, one after the other. `count`: the new length. */
+  PushLeft: 50,
+  PushRight: 51,
+  /** The same, only if the list exists. `count`: the length. */
+  ExtendLeft: 52,
+  ExtendRight: 53,
+  /** Removes and returns elements from the start or the end: the number of them, default 1. */
+  PopLeft: 54,
+  PopRight: 55,
+  /** `count`: the length. */
+  Length: 56,
+  /** Returns elements: position of the first and of the last one. */
+  Range: 57,
+  /** Removes all other elements: position of the first and of the last one that stay. */
+  Trim: 58,
+  /** Replaces an element: position, element. */
+  Set: 59,
+  /** Inserts an element: `before` or `after`, the element there, the new one. `count`: the length. */
+  Insert: 60,
+  /**
+   * Removes equal elements: how many at most, and the element. A negative number of them begins at
+   * the end, and 0 removes all. `count`: removed elements.
+   */
+  Remove: 61,
+  /**
+   * Returns positions of an element: the element, the number of the first wanted occurrence, how many
+   * positions at most, how many elements to examine at most. A negative occurrence counts from the
+   * end, and 0 is no limit.
+   */
+  Positions: 62,
+})
+export type ListCommand = CodeOf<typeof ListCommand>
 
 const LETTER_B = 0x62
 const LOWER_CASE = 0x20
@@ -229,21 +224,21 @@ function positions(call: Call): null {
   return null
 }
 
-export const LIST_COMMANDS: Readonly<Record<number, CollectionCommand>> = {
-  [LIST_PUSH_LEFT]: writeRow(VALUE_LIST, EVENT_LIST_PUSH_LEFT, push(true)),
-  [LIST_PUSH_RIGHT]: writeRow(VALUE_LIST, EVENT_LIST_PUSH_RIGHT, push(false)),
-  [LIST_EXTEND_LEFT]: writeRow(VALUE_LIST, EVENT_LIST_PUSH_LEFT, extend(true)),
-  [LIST_EXTEND_RIGHT]: writeRow(VALUE_LIST, EVENT_LIST_PUSH_RIGHT, extend(false)),
-  [LIST_POP_LEFT]: writeRow(VALUE_LIST, EVENT_LIST_POP_LEFT, popLeft),
-  [LIST_POP_RIGHT]: writeRow(VALUE_LIST, EVENT_LIST_POP_RIGHT, popRight),
-  [LIST_LENGTH]: readRow(VALUE_LIST, (call) => {
+export const LIST_COMMANDS = tableOf(ListCommand, {
+  PushLeft: writeRow(ValueKind.List, EventCode.ListPushLeft, push(true)),
+  PushRight: writeRow(ValueKind.List, EventCode.ListPushRight, push(false)),
+  ExtendLeft: writeRow(ValueKind.List, EventCode.ListPushLeft, extend(true)),
+  ExtendRight: writeRow(ValueKind.List, EventCode.ListPushRight, extend(false)),
+  PopLeft: writeRow(ValueKind.List, EventCode.ListPopLeft, popLeft),
+  PopRight: writeRow(ValueKind.List, EventCode.ListPopRight, popRight),
+  Length: readRow(ValueKind.List, (call) => {
     call.count = call.collection.length
     return null
   }),
-  [LIST_RANGE]: readRow(VALUE_LIST, range),
-  [LIST_TRIM]: writeRow(VALUE_LIST, EVENT_LIST_TRIM, trim),
-  [LIST_SET]: writeRow(VALUE_LIST, EVENT_LIST_SET, set),
-  [LIST_INSERT]: writeRow(VALUE_LIST, EVENT_LIST_INSERT, insert),
-  [LIST_REMOVE]: writeRow(VALUE_LIST, EVENT_LIST_REMOVE, remove),
-  [LIST_POSITIONS]: readRow(VALUE_LIST, positions),
-}
+  Range: readRow(ValueKind.List, range),
+  Trim: writeRow(ValueKind.List, EventCode.ListTrim, trim),
+  Set: writeRow(ValueKind.List, EventCode.ListSet, set),
+  Insert: writeRow(ValueKind.List, EventCode.ListInsert, insert),
+  Remove: writeRow(ValueKind.List, EventCode.ListRemove, remove),
+  Positions: readRow(ValueKind.List, positions),
+})

@@ -3,23 +3,25 @@
  *
  *     command   u8 code | arguments, as strings
  */
+
 import { MalformedError } from '../lib/bytes.ts'
 import type { Delta } from '../model/delta.ts'
 import { type Entry, isCollection } from '../model/entry.ts'
 import type { ErrorCode } from '../model/errors.ts'
+import { EventCode } from '../model/key-event.ts'
 import { Call, type CollectionCommand } from './call.ts'
 import type { Collection } from './collection.ts'
-import { HASH_COMMANDS } from './hashes.ts'
-import { LIST_COMMANDS } from './lists.ts'
-import { SET_COMMANDS } from './sets.ts'
-import { SORTED_SET_COMMANDS } from './sorted-sets.ts'
+import { HASH_COMMANDS, type HashCommand } from './hashes.ts'
+import { LIST_COMMANDS, type ListCommand } from './lists.ts'
+import { SET_COMMANDS, type SetCommand } from './sets.ts'
+import { SORTED_SET_COMMANDS, type SortedSetCommand } from './sorted-sets.ts'
 
-const COMMANDS: readonly (CollectionCommand | undefined)[] = Object.assign(
-  [],
-  HASH_COMMANDS,
-  SET_COMMANDS,
-  LIST_COMMANDS,
-  SORTED_SET_COMMANDS,
+/** The first byte of a command. The four groups have no value in common. */
+export type CommandCode = HashCommand | SetCommand | ListCommand | SortedSetCommand
+
+const COMMANDS: readonly (CollectionCommand | undefined)[] = Array.from(
+  { length: 256 },
+  (_, code) => HASH_COMMANDS[code] ?? SET_COMMANDS[code] ?? LIST_COMMANDS[code] ?? SORTED_SET_COMMANDS[code],
 )
 
 /** Whether the command with this code can change a collection. */
@@ -43,7 +45,7 @@ export class CommandRunner extends Call {
     this.results.reset()
     this.count = 0
     this.changed = false
-    this.event = row.event ?? 0
+    this.event = row.event ?? EventCode.Merged
     this.effect = null
     try {
       const error = row.run(this)
@@ -72,7 +74,7 @@ const creator = new CommandRunner()
  * Executes a command with encoded arguments on an empty collection, and returns the collection. It
  * is valid until the next call. Throws `MalformedError` if the command fails.
  */
-export function createCollection(code: number, strings: Buffer): Collection {
+export function createCollection(code: CommandCode, strings: Buffer): Collection {
   const command = Buffer.concat([Buffer.of(code), strings])
   const error = creator.run(command, 0, command.length, null)
   if (error !== null) throw new MalformedError(error)

@@ -1,27 +1,32 @@
 /** Commands on sets. Items are the members. */
+
 import { NO_BYTES } from '../lib/bytes.ts'
+import { type CodeOf, codes, tableOf } from '../lib/codes.ts'
 import type { ErrorCode } from '../model/errors.ts'
-import { VALUE_SET } from '../model/item.ts'
-import { EVENT_SET_ADD, EVENT_SET_POP, EVENT_SET_REMOVE } from '../model/key-event.ts'
-import { type Call, type CollectionCommand, readRow, writeRow } from './call.ts'
+import { ValueKind } from '../model/item.ts'
+import { EventCode } from '../model/key-event.ts'
+import { type Call, readRow, writeRow } from './call.ts'
 import { allItems, countItems, randomItems, removeItems, scanItems } from './items.ts'
 
-/** Adds members. `count`: new members. */
-export const SET_ADD = 30
-/** Removes members. `count`: removed members. */
-export const SET_REMOVE = 31
-/** Returns an empty string for each existing member, null for others. */
-export const SET_HAS = 32
-/** `count`: number of members. */
-export const SET_LENGTH = 33
-/** Returns all members. */
-export const SET_ALL = 34
-/** See `scanItems`. */
-export const SET_SCAN = 35
-/** See `randomItems`. */
-export const SET_RANDOM = 36
-/** Removes and returns members, with the arguments of `SET_RANDOM`. */
-export const SET_POP = 37
+export const SetCommand = codes('SetCommand', {
+  /** Adds members. `count`: new members. */
+  Add: 30,
+  /** Removes members. `count`: removed members. */
+  Remove: 31,
+  /** Returns an empty string for each existing member, null for others. */
+  Has: 32,
+  /** `count`: number of members. */
+  Length: 33,
+  /** Returns all members. */
+  All: 34,
+  /** See `scanItems`. */
+  Scan: 35,
+  /** See `randomItems`. */
+  Random: 36,
+  /** Removes and returns members, with the arguments of `SetCommand.Random`. */
+  Pop: 37,
+})
+export type SetCommand = CodeOf<typeof SetCommand>
 
 function addMembers(call: Call): null {
   const { args, collection } = call
@@ -55,19 +60,19 @@ function hasMembers(call: Call): null {
 function popMembers(call: Call): ErrorCode | null {
   const error = randomItems(call)
   if (error !== null || call.results.length === 0) return error
-  const effect = Buffer.concat([Buffer.of(SET_REMOVE), call.results.view()])
+  const effect = Buffer.concat([Buffer.of(SetCommand.Remove), call.results.view()])
   call.args.over(effect, 1, effect.length)
   call.effect = effect
   return removeItems(call)
 }
 
-export const SET_COMMANDS: Readonly<Record<number, CollectionCommand>> = {
-  [SET_ADD]: writeRow(VALUE_SET, EVENT_SET_ADD, addMembers),
-  [SET_REMOVE]: writeRow(VALUE_SET, EVENT_SET_REMOVE, removeItems),
-  [SET_HAS]: readRow(VALUE_SET, hasMembers),
-  [SET_LENGTH]: readRow(VALUE_SET, countItems),
-  [SET_ALL]: readRow(VALUE_SET, allItems),
-  [SET_SCAN]: readRow(VALUE_SET, scanItems),
-  [SET_RANDOM]: readRow(VALUE_SET, randomItems),
-  [SET_POP]: writeRow(VALUE_SET, EVENT_SET_POP, popMembers),
-}
+export const SET_COMMANDS = tableOf(SetCommand, {
+  Add: writeRow(ValueKind.Set, EventCode.SetAdd, addMembers),
+  Remove: writeRow(ValueKind.Set, EventCode.SetRemove, removeItems),
+  Has: readRow(ValueKind.Set, hasMembers),
+  Length: readRow(ValueKind.Set, countItems),
+  All: readRow(ValueKind.Set, allItems),
+  Scan: readRow(ValueKind.Set, scanItems),
+  Random: readRow(ValueKind.Set, randomItems),
+  Pop: writeRow(ValueKind.Set, EventCode.SetPop, popMembers),
+})

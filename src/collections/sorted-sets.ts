@@ -5,71 +5,74 @@
  * `collection.items` has this order. `collection.members` finds a member, also in a small sorted
  * set, where both are the same leaf. A large one has its items twice, so a change concerns both.
  */
+
 import { compareBytes } from '../lib/bytes.ts'
+import { type CodeOf, codes, flags, tableOf } from '../lib/codes.ts'
 import type { ErrorCode } from '../model/errors.ts'
-import { VALUE_SORTED_SET } from '../model/item.ts'
-import {
-  EVENT_SORTED_SET_ADD,
-  EVENT_SORTED_SET_INCREMENT,
-  EVENT_SORTED_SET_POP_MAX,
-  EVENT_SORTED_SET_POP_MIN,
-  EVENT_SORTED_SET_REMOVE,
-  EVENT_SORTED_SET_REMOVE_BY_LEX,
-  EVENT_SORTED_SET_REMOVE_BY_RANK,
-  EVENT_SORTED_SET_REMOVE_BY_SCORE,
-} from '../model/key-event.ts'
-import { type Call, type CollectionCommand, readRow, writeRow } from './call.ts'
+import { ValueKind } from '../model/item.ts'
+import { EventCode } from '../model/key-event.ts'
+import { type Call, readRow, writeRow } from './call.ts'
 import { doubleAt, stringEnd, writeDouble } from './item-encoding.ts'
 import { randomItems, scanItems } from './items.ts'
 
-/**
- * Adds members or changes their scores: options, n x (member, score). `count`: new members. With
- * `INCREMENT`, adds to the score of the only member, and returns the sum or null.
- */
-export const SORTED_SET_ADD = 80
-/** Returns the scores of members, null for missing ones. */
-export const SORTED_SET_SCORES = 81
-/** Removes members. `count`: removed members. */
-export const SORTED_SET_REMOVE = 82
-/** Returns the score of a member, or null: options, member. `count`: its rank, from 0. */
-export const SORTED_SET_RANK = 83
-/** Returns the members in a range (see `rangeOf`). `count`: their number. */
-export const SORTED_SET_RANGE = 84
-/** `count`: number of members in a range. */
-export const SORTED_SET_COUNT = 85
-/** Removes a range. `count`: removed members. */
-export const SORTED_SET_REMOVE_RANGE = 86
-/** Removes a range and returns its members. */
-export const SORTED_SET_POP = 87
-/** See `scanItems`. */
-export const SORTED_SET_SCAN = 88
-/** See `randomItems`. */
-export const SORTED_SET_RANDOM = 89
+export const SortedSetCommand = codes('SortedSetCommand', {
+  /**
+   * Adds members or changes their scores: options, n x (member, score). `count`: new members. With
+   * `AddOption.Increment`, adds to the score of the only member, and returns the sum or null.
+   */
+  Add: 80,
+  /** Returns the scores of members, null for missing ones. */
+  Scores: 81,
+  /** Removes members. `count`: removed members. */
+  Remove: 82,
+  /** Returns the score of a member, or null: options, member. `count`: its rank, from 0. */
+  Rank: 83,
+  /** Returns the members in a range (see `rangeOf`). `count`: their number. */
+  Range: 84,
+  /** `count`: number of members in a range. */
+  Count: 85,
+  /** Removes a range. `count`: removed members. */
+  RemoveRange: 86,
+  /** Removes a range and returns its members. */
+  Pop: 87,
+  /** See `scanItems`. */
+  Scan: 88,
+  /** See `randomItems`. */
+  Random: 89,
+})
+export type SortedSetCommand = CodeOf<typeof SortedSetCommand>
 
-/** Options of `SORTED_SET_ADD`. */
-export const IF_NEW = 1
-export const IF_EXISTS = 2
-export const IF_GREATER = 4
-export const IF_LESS = 8
-export const INCREMENT = 16
-/** `count` includes members whose score has changed. */
-export const COUNT_CHANGES = 32
-/** The members are new, and in the order of a sorted set after all others. */
-export const IN_ORDER = 64
+/** Options of `SortedSetCommand.Add`. */
+export const AddOption = flags('AddOption', {
+  IfNew: 1,
+  IfExists: 2,
+  IfGreater: 4,
+  IfLess: 8,
+  Increment: 16,
+  /** `count` includes members whose score has changed. */
+  CountChanges: 32,
+  /** The members are new, and in the order of a sorted set after all others. */
+  InOrder: 64,
+})
 
 /** Options of ranges. */
-export const BY_RANK = 0
-export const BY_SCORE = 1
-export const BY_LEX = 2
-const BY = 3
-/** Ranks and the order of the results begin at the highest score. */
-export const REVERSED = 4
-export const WITH_SCORES = 8
-/** The range does not include its minimum, or its maximum. For `BY_SCORE`. */
-export const ABOVE_MIN = 16
-export const BELOW_MAX = 32
+export const RangeBy = codes('RangeBy', {
+  Rank: 0,
+  Score: 1,
+  Lex: 2,
+})
 
-/** The first byte of a limit for `BY_LEX`: `-`, `+`, or `[` before a member. Else it is `(`. */
+const BY = 3
+export const RangeOption = flags('RangeOption', {
+  /** Ranks and the order of the results begin at the highest score. */
+  Reversed: 4,
+  WithScores: 8,
+  /** The range does not include its minimum, or its maximum. For `RangeBy.Score`. */
+  AboveMin: 16,
+  BelowMax: 32,
+})
+
+/** The first byte of a limit for `RangeBy.Lex`: `-`, `+`, or `[` before a member. Else it is `(`. */
 const BELOW_ALL = 0x2d
 const ABOVE_ALL = 0x2b
 const INCLUSIVE = 0x5b
@@ -79,14 +82,14 @@ function addMembers(call: Call): ErrorCode | null {
   const { items, members } = collection
   const { buffer } = args
   const options = args.integer()
-  if ((options & INCREMENT) !== 0) call.event = EVENT_SORTED_SET_INCREMENT
+  if ((options & AddOption.Increment) !== 0) call.event = EventCode.SortedSetIncrement
   while (args.hasMore) {
     const { at, start, end } = args.next()
     let score = args.double()
-    const isAppended = (options & IN_ORDER) !== 0
+    const isAppended = (options & AddOption.InOrder) !== 0
     const exists = !isAppended && members.find(buffer, start, end)
     const former = exists ? doubleAt(collection.buffer, members.keyEnd) : 0
-    if ((options & INCREMENT) !== 0) {
+    if ((options & AddOption.Increment) !== 0) {
       if (exists) score += former
       if (Number.isNaN(score)) return 'SCORE_NOT_A_NUMBER'
       if (isRefused(options, exists, former, score)) call.addNull()
@@ -112,18 +115,18 @@ function addMembers(call: Call): ErrorCode | null {
       if (exists) collection.buffer.writeDoubleLE(score, members.valueStart)
       else members.add(item.buffer, 0, item.length)
     }
-    if (!exists || (options & COUNT_CHANGES) !== 0) call.count++
+    if (!exists || (options & AddOption.CountChanges) !== 0) call.count++
     call.changed = true
   }
   return null
 }
 
 function isRefused(options: number, exists: boolean, former: number, score: number): boolean {
-  if (!exists) return (options & IF_EXISTS) !== 0
+  if (!exists) return (options & AddOption.IfExists) !== 0
   return (
-    (options & IF_NEW) !== 0 ||
-    ((options & IF_GREATER) !== 0 && score <= former) ||
-    ((options & IF_LESS) !== 0 && score >= former)
+    (options & AddOption.IfNew) !== 0 ||
+    ((options & AddOption.IfGreater) !== 0 && score <= former) ||
+    ((options & AddOption.IfLess) !== 0 && score >= former)
   )
 }
 
@@ -166,7 +169,7 @@ function findRank(call: Call): null {
   const { valueStart, valueEnd } = members
   call.add(collection.buffer, valueStart, valueEnd)
   items.seekInOrder(doubleAt(collection.buffer, members.keyEnd), args.buffer, start, end)
-  call.count = (options & REVERSED) === 0 ? items.index : items.length - 1 - items.index
+  call.count = (options & RangeOption.Reversed) === 0 ? items.index : items.length - 1 - items.index
   return null
 }
 
@@ -179,7 +182,7 @@ interface Range {
 
 /**
  * Reads a range: options, minimum, maximum, and optionally the number of members to skip and the
- * maximum number of members. Ranks can be negative: they count from the end. With `BY_LEX`, all
+ * maximum number of members. Ranks can be negative: they count from the end. With `RangeBy.Lex`, all
  * members should have the same score, and the limits have the form of ZRANGEBYLEX. O(leaves + items
  * of a leaf).
  */
@@ -187,19 +190,19 @@ function rangeOf(call: Call): Range {
   const { args } = call
   const { length } = call.collection
   const options = args.integer()
-  const isReversed = (options & REVERSED) !== 0
+  const isReversed = (options & RangeOption.Reversed) !== 0
   let from = 0
   let to = 0
-  if ((options & BY) === BY_RANK) {
+  if ((options & BY) === RangeBy.Rank) {
     const first = args.integer()
     const last = args.integer()
     from = Math.max(0, first < 0 ? length + first : first)
     to = Math.min(length, 1 + (last < 0 ? length + last : last))
     if (isReversed) [from, to] = [length - to, length - from]
   } else {
-    const isByScore = (options & BY) === BY_SCORE
-    from = isByScore ? indexOfScore(call, (options & ABOVE_MIN) !== 0) : indexOfMember(call, false)
-    to = isByScore ? indexOfScore(call, (options & BELOW_MAX) === 0) : indexOfMember(call, true)
+    const isByScore = (options & BY) === RangeBy.Score
+    from = isByScore ? indexOfScore(call, (options & RangeOption.AboveMin) !== 0) : indexOfMember(call, false)
+    to = isByScore ? indexOfScore(call, (options & RangeOption.BelowMax) === 0) : indexOfMember(call, true)
   }
   if (args.hasMore) {
     const skipped = args.integer()
@@ -251,10 +254,10 @@ function returnRange(call: Call, { options, from, to }: Range): void {
   const positions: number[] = []
   items.seek(from)
   for (let left = to - from; left > 0; left--, items.next()) positions.push(items.at)
-  if ((options & REVERSED) !== 0) positions.reverse()
+  if ((options & RangeOption.Reversed) !== 0) positions.reverse()
   for (const at of positions) {
     const memberEnd = stringEnd(buffer, at)
-    results.raw(buffer, at, (options & WITH_SCORES) === 0 ? memberEnd : stringEnd(buffer, memberEnd))
+    results.raw(buffer, at, (options & RangeOption.WithScores) === 0 ? memberEnd : stringEnd(buffer, memberEnd))
   }
   call.count = to - from
 }
@@ -262,7 +265,7 @@ function returnRange(call: Call, { options, from, to }: Range): void {
 function removeRange({ collection }: Call, { from, to }: Range): void {
   const { items, members } = collection
   if (to - from === items.length) {
-    collection.create(VALUE_SORTED_SET)
+    collection.create(ValueKind.SortedSet)
     return
   }
   collection.edit(0, 0)
@@ -278,38 +281,38 @@ function removeRange({ collection }: Call, { from, to }: Range): void {
 }
 
 const REMOVE_EVENTS: readonly number[] = [
-  EVENT_SORTED_SET_REMOVE_BY_RANK,
-  EVENT_SORTED_SET_REMOVE_BY_SCORE,
-  EVENT_SORTED_SET_REMOVE_BY_LEX,
+  EventCode.SortedSetRemoveByRank,
+  EventCode.SortedSetRemoveByScore,
+  EventCode.SortedSetRemoveByLex,
 ]
 
-export const SORTED_SET_COMMANDS: Readonly<Record<number, CollectionCommand>> = {
-  [SORTED_SET_ADD]: writeRow(VALUE_SORTED_SET, EVENT_SORTED_SET_ADD, addMembers),
-  [SORTED_SET_SCORES]: readRow(VALUE_SORTED_SET, getScores),
-  [SORTED_SET_REMOVE]: writeRow(VALUE_SORTED_SET, EVENT_SORTED_SET_REMOVE, removeMembers),
-  [SORTED_SET_RANK]: readRow(VALUE_SORTED_SET, findRank),
-  [SORTED_SET_RANGE]: readRow(VALUE_SORTED_SET, getRange),
-  [SORTED_SET_COUNT]: readRow(VALUE_SORTED_SET, (call) => {
+export const SORTED_SET_COMMANDS = tableOf(SortedSetCommand, {
+  Add: writeRow(ValueKind.SortedSet, EventCode.SortedSetAdd, addMembers),
+  Scores: readRow(ValueKind.SortedSet, getScores),
+  Remove: writeRow(ValueKind.SortedSet, EventCode.SortedSetRemove, removeMembers),
+  Rank: readRow(ValueKind.SortedSet, findRank),
+  Range: readRow(ValueKind.SortedSet, getRange),
+  Count: readRow(ValueKind.SortedSet, (call) => {
     const { from, to } = rangeOf(call)
     call.count = to - from
     return null
   }),
-  [SORTED_SET_REMOVE_RANGE]: writeRow(VALUE_SORTED_SET, EVENT_SORTED_SET_REMOVE_BY_RANK, (call) => {
+  RemoveRange: writeRow(ValueKind.SortedSet, EventCode.SortedSetRemoveByRank, (call) => {
     const range = rangeOf(call)
-    call.event = REMOVE_EVENTS[range.options & BY] as number
+    call.event = REMOVE_EVENTS[range.options & BY] as EventCode
     call.count = range.to - range.from
     call.changed = call.count > 0
     if (call.changed) removeRange(call, range)
     return null
   }),
-  [SORTED_SET_POP]: writeRow(VALUE_SORTED_SET, EVENT_SORTED_SET_POP_MIN, (call) => {
+  Pop: writeRow(ValueKind.SortedSet, EventCode.SortedSetPopMin, (call) => {
     const range = rangeOf(call)
-    if ((range.options & REVERSED) !== 0) call.event = EVENT_SORTED_SET_POP_MAX
+    if ((range.options & RangeOption.Reversed) !== 0) call.event = EventCode.SortedSetPopMax
     returnRange(call, range)
     call.changed = call.count > 0
     if (call.changed) removeRange(call, range)
     return null
   }),
-  [SORTED_SET_SCAN]: readRow(VALUE_SORTED_SET, scanItems),
-  [SORTED_SET_RANDOM]: readRow(VALUE_SORTED_SET, randomItems),
-}
+  Scan: readRow(ValueKind.SortedSet, scanItems),
+  Random: readRow(ValueKind.SortedSet, randomItems),
+})

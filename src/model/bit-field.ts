@@ -4,22 +4,30 @@
  * Bit 0 is the highest bit of the first byte. Bits after the end of the value are 0. The functions
  * use an encoded list of accesses, so that the primary of the key can execute it as one operation.
  */
-import { ByteReader, ByteWriter } from '../lib/bytes.ts'
 
-export const READ_FIELD = 0
-/** Stores `value` and returns the old integer. */
-export const SET_FIELD = 1
-/** Adds `value` and returns the new integer. */
-export const ADD_TO_FIELD = 2
+import { ByteReader, ByteWriter } from '../lib/bytes.ts'
+import { type CodeOf, codes } from '../lib/codes.ts'
+
+export const FieldAction = codes('FieldAction', {
+  Read: 0,
+  /** Stores `value` and returns the old integer. */
+  Set: 1,
+  /** Adds `value` and returns the new integer. */
+  Add: 2,
+})
+export type FieldAction = CodeOf<typeof FieldAction>
 
 /** What happens to a result that has too many bits. */
-export const WRAP = 0
-export const SATURATE = 1
-/** Writes nothing and returns nothing. */
-export const FAIL = 2
+export const Overflow = codes('Overflow', {
+  Wrap: 0,
+  Saturate: 1,
+  /** Writes nothing and returns nothing. */
+  Fail: 2,
+})
+export type Overflow = CodeOf<typeof Overflow>
 
 export interface FieldAccess {
-  readonly action: typeof READ_FIELD | typeof SET_FIELD | typeof ADD_TO_FIELD
+  readonly action: FieldAction
   readonly signed: boolean
   /** Number of bits. 1 to 64. */
   readonly width: number
@@ -27,7 +35,7 @@ export interface FieldAccess {
   readonly offset: number
   /** 64 bits, signed. */
   readonly value: bigint
-  readonly overflow: typeof WRAP | typeof SATURATE | typeof FAIL
+  readonly overflow: Overflow
 }
 
 const ENCODED_BYTES = 16
@@ -50,8 +58,8 @@ export function encodeFieldAccesses(accesses: readonly FieldAccess[]): Buffer {
 function* decode(encoded: Buffer): Generator<FieldAccess> {
   const reader = new ByteReader(encoded)
   while (reader.remaining >= ENCODED_BYTES) {
-    const action = reader.u8() as FieldAccess['action']
-    const overflow = reader.u8() as FieldAccess['overflow']
+    const action = reader.u8() as FieldAction
+    const overflow = reader.u8() as Overflow
     const type = reader.u16()
     const offset = reader.u32()
     const value = reader.buffer.readBigInt64BE(reader.skip(8))
@@ -68,7 +76,7 @@ export function maxFieldResultBytes(encodedBytes: number): number {
 export function writtenFieldsEnd(encoded: Buffer): number {
   let end = 0
   for (const { action, offset, width } of decode(encoded)) {
-    if (action !== READ_FIELD) end = Math.max(end, Math.ceil((offset + width) / 8))
+    if (action !== FieldAction.Read) end = Math.max(end, Math.ceil((offset + width) / 8))
   }
   return end
 }
@@ -83,19 +91,19 @@ export function accessFields(encoded: Buffer, bytes: Buffer): { results: string;
   for (const { action, signed, width, offset, value, overflow } of decode(encoded)) {
     const cut = signed ? BigInt.asIntN : BigInt.asUintN
     const old = cut(width, readBits(bytes, offset, width))
-    if (action === READ_FIELD) {
+    if (action === FieldAction.Read) {
       results += `${old},`
       continue
     }
-    const given = signed || action === ADD_TO_FIELD ? value : BigInt.asUintN(64, value)
-    const wanted = action === ADD_TO_FIELD ? old + given : given
+    const given = signed || action === FieldAction.Add ? value : BigInt.asUintN(64, value)
+    const wanted = action === FieldAction.Add ? old + given : given
     const fits = cut(width, wanted) === wanted
-    if (!fits && overflow === FAIL) {
+    if (!fits && overflow === Overflow.Fail) {
       results += ','
       continue
     }
-    const stored = fits || overflow === WRAP ? cut(width, wanted) : limitOf(signed, width, wanted > 0n)
-    results += `${action === ADD_TO_FIELD ? stored : old},`
+    const stored = fits || overflow === Overflow.Wrap ? cut(width, wanted) : limitOf(signed, width, wanted > 0n)
+    results += `${action === FieldAction.Add ? stored : old},`
     if (stored === old) continue
     writeBits(bytes, offset, width, BigInt.asUintN(width, stored))
     changed = true

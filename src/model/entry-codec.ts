@@ -9,8 +9,7 @@
 
 import { type ByteReader, type ByteWriter, copyBytes } from '../lib/bytes.ts'
 import { NameCache } from '../lib/name-cache.ts'
-import { type Entry, NEVER, VALUE_JSON, type ValueKind } from './entry.ts'
-import { VALUE_SORTED_SET } from './item.ts'
+import { type Entry, NEVER, ValueKind } from './entry.ts'
 import { checkedMs } from './stamp-codec.ts'
 import { decodeTags, encodeTags } from './tags.ts'
 
@@ -65,7 +64,7 @@ export function encodeEntry(
   const { buffer } = writer
   const hasTags = withTags && entry.tagsLength > 0
   buffer[at] =
-    (entry.kind <= VALUE_JSON ? entry.kind : (entry.kind - VALUE_JSON) << COLLECTION_SHIFT) |
+    (entry.kind <= ValueKind.Json ? entry.kind : (entry.kind - ValueKind.Json) << COLLECTION_SHIFT) |
     (entry.tombstone ? FLAG_TOMBSTONE : 0)
   if (expires) buffer[at] = (buffer[at] as number) | FLAG_EXPIRES | (entry.needsTombstone ? FLAG_NEEDS_TOMBSTONE : 0)
   if (hasTags) buffer[at] = (buffer[at] as number) | FLAG_TAGS
@@ -141,7 +140,7 @@ export function keyEndAt(buffer: Buffer, keyStart: number): number {
 }
 
 function collectionKind(number: number): ValueKind {
-  return Math.min(VALUE_JSON + number, VALUE_SORTED_SET) as ValueKind
+  return Math.min(ValueKind.Json + number, ValueKind.SortedSet) as ValueKind
 }
 
 function putMs(buffer: Buffer, at: number, ms: number): void {

@@ -5,8 +5,9 @@
  */
 import { copyBytes } from '../lib/bytes.ts'
 import { Item } from './item.ts'
+import type { EventBits } from './key-event.ts'
 
-export { isCollection, VALUE_JSON, VALUE_STRING, type ValueKind } from './item.ts'
+export { isCollection, ValueKind } from './item.ts'
 
 /** `expiresAtMs` of an entry without expiry. */
 export const NEVER = 0
@@ -25,9 +26,9 @@ export class Entry extends Item {
    */
   needsTombstone = false
   /**
-   * What observers are told of this write: a number of `key-event.ts`. Neither stored nor encoded.
+   * What observers are told of this write. Neither stored nor encoded.
    */
-  event = 0
+  event: EventBits = 0
   /** The client that has written it, if that client does not want to be told. Not stored either. */
   origin = ''
 

@@ -2,21 +2,30 @@
  * Item: a key, a value and a version, the common part of `Entry` and `Operation`. It refers to
  * bytes that somebody else owns, and is reused.
  */
+
 import { NO_BYTES } from '../lib/bytes.ts'
+import { type CodeOf, codes } from '../lib/codes.ts'
 
 /** The type of the value. */
-export const VALUE_STRING = 0
-export const VALUE_JSON = 1
-/** Collections. `collections/collection.ts` describes their values. */
-export const VALUE_LIST = 2
-export const VALUE_SET = 3
-export const VALUE_HASH = 4
-export const VALUE_SORTED_SET = 5
-export type CollectionKind = typeof VALUE_LIST | typeof VALUE_SET | typeof VALUE_HASH | typeof VALUE_SORTED_SET
-export type ValueKind = typeof VALUE_STRING | typeof VALUE_JSON | CollectionKind
+export const ValueKind = codes('ValueKind', {
+  String: 0,
+  Json: 1,
+  /** Collections. `collections/collection.ts` describes their values. */
+  List: 2,
+  Set: 3,
+  Hash: 4,
+  SortedSet: 5,
+})
+export type ValueKind = CodeOf<typeof ValueKind>
+
+export type CollectionKind =
+  | typeof ValueKind.List
+  | typeof ValueKind.Set
+  | typeof ValueKind.Hash
+  | typeof ValueKind.SortedSet
 
 export function isCollection(kind: ValueKind): kind is CollectionKind {
-  return kind >= VALUE_LIST
+  return kind >= ValueKind.List
 }
 
 export abstract class Item {
@@ -26,7 +35,7 @@ export abstract class Item {
   value: Buffer = NO_BYTES
   valueStart = 0
   valueEnd = 0
-  kind: ValueKind = VALUE_STRING
+  kind: ValueKind = ValueKind.String
   /** The version (see `version.ts`). An `Item` is a `Version`. */
   ms = 0
   counter = 0

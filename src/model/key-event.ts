@@ -2,9 +2,10 @@
  * Key events: what happened to a key, as its clients are told. The names and classes are those of
  * Redis' keyspace notifications.
  *
- * An operation names its event with `Entry.event` when it writes. To add an event, append a row and
- * a constant. Members send each other the number of the row, so rows are never moved.
+ * An operation names its event with `Entry.event` when it writes. To add an event, add a code and a
+ * row. Members send each other the codes, so their values never change.
  */
+import { type BitsOf, type CodeOf, codes, tableOf } from '../lib/codes.ts'
 
 export interface KeyEvent {
   /** `expire`: the time to live has ended. `evict`: the entry was removed to free memory. */
@@ -41,122 +42,128 @@ export interface ChangeListener {
   reset(): void
 }
 
-/** The entry comes from another copy, whose clients were told when it was written. */
-export const EVENT_MERGED = 0
-export const EVENT_MERGED_DELETE = 1
-export const EVENT_SET = 2
-export const EVENT_SET_WITH_EXPIRY = 3
-export const EVENT_DELETE = 4
-export const EVENT_EXPIRED = 5
-export const EVENT_EVICTED = 6
-export const EVENT_EXPIRE = 7
-export const EVENT_PERSIST = 8
-export const EVENT_INCREMENT = 9
-export const EVENT_INCREMENT_FLOAT = 10
-export const EVENT_APPEND = 11
-export const EVENT_SET_RANGE = 12
-export const EVENT_SET_BITS = 13
-export const EVENT_RENAME_FROM = 14
-export const EVENT_RENAME_TO = 15
-export const EVENT_MOVE_FROM = 16
-export const EVENT_MOVE_TO = 17
-export const EVENT_COPY_TO = 18
-export const EVENT_HASH_SET = 19
-export const EVENT_HASH_DELETE = 20
-export const EVENT_HASH_INCREMENT = 21
-export const EVENT_HASH_INCREMENT_FLOAT = 22
-export const EVENT_LIST_PUSH_LEFT = 23
-export const EVENT_LIST_PUSH_RIGHT = 24
-export const EVENT_LIST_POP_LEFT = 25
-export const EVENT_LIST_POP_RIGHT = 26
-export const EVENT_LIST_INSERT = 27
-export const EVENT_LIST_SET = 28
-export const EVENT_LIST_REMOVE = 29
-export const EVENT_LIST_TRIM = 30
-export const EVENT_SORTED_SET_ADD = 31
-export const EVENT_SORTED_SET_INCREMENT = 32
-export const EVENT_SORTED_SET_REMOVE = 33
-export const EVENT_SORTED_SET_REMOVE_BY_RANK = 34
-export const EVENT_SORTED_SET_REMOVE_BY_SCORE = 35
-export const EVENT_SORTED_SET_REMOVE_BY_LEX = 36
-export const EVENT_SORTED_SET_POP_MIN = 37
-export const EVENT_SORTED_SET_POP_MAX = 38
-export const EVENT_SET_ADD = 39
-export const EVENT_SET_REMOVE = 40
-export const EVENT_SET_POP = 41
-export const EVENT_SORT_STORE = 42
-export const EVENT_SET_INTERSECTION = 43
-export const EVENT_SET_UNION = 44
-export const EVENT_SET_DIFFERENCE = 45
-export const EVENT_SORTED_SET_RANGE = 46
-export const EVENT_SORTED_SET_INTERSECTION = 47
-export const EVENT_SORTED_SET_UNION = 48
-export const EVENT_SORTED_SET_DIFFERENCE = 49
-/** The key is a prefix, and older entries of all keys with it were removed. */
-export const EVENT_INVALIDATED = 127
+export const EventCode = codes('EventCode', {
+  /** The entry comes from another copy, whose clients were told when it was written. */
+  Merged: 0,
+  MergedDelete: 1,
+  Set: 2,
+  SetWithExpiry: 3,
+  Delete: 4,
+  Expired: 5,
+  Evicted: 6,
+  Expire: 7,
+  Persist: 8,
+  Increment: 9,
+  IncrementFloat: 10,
+  Append: 11,
+  SetRange: 12,
+  SetBits: 13,
+  RenameFrom: 14,
+  RenameTo: 15,
+  MoveFrom: 16,
+  MoveTo: 17,
+  CopyTo: 18,
+  HashSet: 19,
+  HashDelete: 20,
+  HashIncrement: 21,
+  HashIncrementFloat: 22,
+  ListPushLeft: 23,
+  ListPushRight: 24,
+  ListPopLeft: 25,
+  ListPopRight: 26,
+  ListInsert: 27,
+  ListSet: 28,
+  ListRemove: 29,
+  ListTrim: 30,
+  SortedSetAdd: 31,
+  SortedSetIncrement: 32,
+  SortedSetRemove: 33,
+  SortedSetRemoveByRank: 34,
+  SortedSetRemoveByScore: 35,
+  SortedSetRemoveByLex: 36,
+  SortedSetPopMin: 37,
+  SortedSetPopMax: 38,
+  SetAdd: 39,
+  SetRemove: 40,
+  SetPop: 41,
+  SortStore: 42,
+  SetIntersection: 43,
+  SetUnion: 44,
+  SetDifference: 45,
+  SortedSetRange: 46,
+  SortedSetIntersection: 47,
+  SortedSetUnion: 48,
+  SortedSetDifference: 49,
+  /** The key is a prefix, and older entries of all keys with it were removed. */
+  Invalidated: 127,
+})
+export type EventCode = CodeOf<typeof EventCode>
 
 /** Added to the number of an event whose key did not exist before. */
 export const EVENT_NEW_KEY = 0x80
+/** An `EventCode`, with or without `EVENT_NEW_KEY`. */
+export type EventBits = BitsOf<'EventCode'>
 
-/** By number. A notification is a flag and a name. */
-const EVENTS: readonly KeyEvent[] = [
-  event('set'),
-  event('delete'),
-  event('set', '$set'),
-  event('set', '$set', 'gexpire'),
-  event('delete', 'gdel'),
-  event('expire', 'xexpired'),
-  event('evict', 'eevicted'),
-  event('set', 'gexpire'),
-  event('set', 'gpersist'),
-  event('set', '$incrby'),
-  event('set', '$incrbyfloat'),
-  event('set', '$append'),
-  event('set', '$setrange'),
-  event('set', '$setbit'),
-  event('delete', 'grename_from'),
-  event('set', 'grename_to'),
-  event('delete', 'gmove_from'),
-  event('set', 'gmove_to'),
-  event('set', 'gcopy_to'),
-  event('set', 'hhset'),
-  event('set', 'hhdel'),
-  event('set', 'hhincrby'),
-  event('set', 'hhincrbyfloat'),
-  event('set', 'llpush'),
-  event('set', 'lrpush'),
-  event('set', 'llpop'),
-  event('set', 'lrpop'),
-  event('set', 'llinsert'),
-  event('set', 'llset'),
-  event('set', 'llrem'),
-  event('set', 'lltrim'),
-  event('set', 'zzadd'),
-  event('set', 'zzincr'),
-  event('set', 'zzrem'),
-  event('set', 'zzremrangebyrank'),
-  event('set', 'zzremrangebyscore'),
-  event('set', 'zzremrangebylex'),
-  event('set', 'zzpopmin'),
-  event('set', 'zzpopmax'),
-  event('set', 'ssadd'),
-  event('set', 'ssrem'),
-  event('set', 'sspop'),
-  event('set', 'lsortstore'),
-  event('set', 'ssinterstore'),
-  event('set', 'ssunionstore'),
-  event('set', 'ssdiffstore'),
-  event('set', 'zzrangestore'),
-  event('set', 'zzinterstore'),
-  event('set', 'zzunionstore'),
-  event('set', 'zzdiffstore'),
-]
-const NEW_KEY_EVENTS: readonly KeyEvent[] = EVENTS.map((known) => ({ ...known, isNew: true }))
+/** A notification is a flag and a name. */
+const EVENTS = tableOf(EventCode, {
+  Merged: event('set'),
+  MergedDelete: event('delete'),
+  Set: event('set', '$set'),
+  SetWithExpiry: event('set', '$set', 'gexpire'),
+  Delete: event('delete', 'gdel'),
+  Expired: event('expire', 'xexpired'),
+  Evicted: event('evict', 'eevicted'),
+  Expire: event('set', 'gexpire'),
+  Persist: event('set', 'gpersist'),
+  Increment: event('set', '$incrby'),
+  IncrementFloat: event('set', '$incrbyfloat'),
+  Append: event('set', '$append'),
+  SetRange: event('set', '$setrange'),
+  SetBits: event('set', '$setbit'),
+  RenameFrom: event('delete', 'grename_from'),
+  RenameTo: event('set', 'grename_to'),
+  MoveFrom: event('delete', 'gmove_from'),
+  MoveTo: event('set', 'gmove_to'),
+  CopyTo: event('set', 'gcopy_to'),
+  HashSet: event('set', 'hhset'),
+  HashDelete: event('set', 'hhdel'),
+  HashIncrement: event('set', 'hhincrby'),
+  HashIncrementFloat: event('set', 'hhincrbyfloat'),
+  ListPushLeft: event('set', 'llpush'),
+  ListPushRight: event('set', 'lrpush'),
+  ListPopLeft: event('set', 'llpop'),
+  ListPopRight: event('set', 'lrpop'),
+  ListInsert: event('set', 'llinsert'),
+  ListSet: event('set', 'llset'),
+  ListRemove: event('set', 'llrem'),
+  ListTrim: event('set', 'lltrim'),
+  SortedSetAdd: event('set', 'zzadd'),
+  SortedSetIncrement: event('set', 'zzincr'),
+  SortedSetRemove: event('set', 'zzrem'),
+  SortedSetRemoveByRank: event('set', 'zzremrangebyrank'),
+  SortedSetRemoveByScore: event('set', 'zzremrangebyscore'),
+  SortedSetRemoveByLex: event('set', 'zzremrangebylex'),
+  SortedSetPopMin: event('set', 'zzpopmin'),
+  SortedSetPopMax: event('set', 'zzpopmax'),
+  SetAdd: event('set', 'ssadd'),
+  SetRemove: event('set', 'ssrem'),
+  SetPop: event('set', 'sspop'),
+  SortStore: event('set', 'lsortstore'),
+  SetIntersection: event('set', 'ssinterstore'),
+  SetUnion: event('set', 'ssunionstore'),
+  SetDifference: event('set', 'ssdiffstore'),
+  SortedSetRange: event('set', 'zzrangestore'),
+  SortedSetIntersection: event('set', 'zzinterstore'),
+  SortedSetUnion: event('set', 'zzunionstore'),
+  SortedSetDifference: event('set', 'zzdiffstore'),
+  Invalidated: undefined,
+})
+const NEW_KEY_EVENTS = EVENTS.map((known) => known && { ...known, isNew: true })
 
-/** An event of a later release counts as `EVENT_MERGED`. */
-export function keyEvent(number: number): KeyEvent {
+/** An event of a later release counts as `EventCode.Merged`. */
+export function keyEvent(number: EventBits): KeyEvent {
   const events = number < EVENT_NEW_KEY ? EVENTS : NEW_KEY_EVENTS
-  return events[number & (EVENT_NEW_KEY - 1)] ?? (events[EVENT_MERGED] as KeyEvent)
+  return events[number & (EVENT_NEW_KEY - 1)] ?? (events[EventCode.Merged] as KeyEvent)
 }
 
 function event(cause: KeyEvent['cause'], ...notifications: readonly string[]): KeyEvent {

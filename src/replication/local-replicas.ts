@@ -17,7 +17,7 @@ import { CallKind } from '../model/call-kind.ts'
 import type { Delta } from '../model/delta.ts'
 import { Entry } from '../model/entry.ts'
 import { EntryHandle } from '../model/entry-handle.ts'
-import { EVENT_MERGED, EVENT_MERGED_DELETE } from '../model/key-event.ts'
+import { EventCode } from '../model/key-event.ts'
 import type { RequestBatch } from '../model/request-batch.ts'
 import { SLOT_COUNT, slotOf } from '../model/slot.ts'
 import { SlotSet } from '../model/slot-set.ts'
@@ -221,7 +221,7 @@ export class LocalReplicas implements ReceiverEvents {
       if (outcome === 'applied') {
         this.#parts.replicas.append(entry, slot)
         if (this.#context.changes.isObserved)
-          this.#context.changes.report(entry, entry.tombstone ? EVENT_MERGED_DELETE : EVENT_MERGED)
+          this.#context.changes.report(entry, entry.tombstone ? EventCode.MergedDelete : EventCode.Merged)
       } else if (outcome === 'stale') this.conflictsTotal++
       // The sender keeps the entry and tries again.
       else if (outcome === 'full') this.refusedTotal++

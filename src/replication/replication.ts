@@ -15,7 +15,7 @@ import type { Delta } from '../model/delta.ts'
 import { type Entry, INVALIDATED } from '../model/entry.ts'
 import type { EntryHandle } from '../model/entry-handle.ts'
 import type { InvalidationRule } from '../model/invalidation-rule.ts'
-import { type ChangeListener, EVENT_EVICTED, EVENT_EXPIRED, EVENT_MERGED_DELETE } from '../model/key-event.ts'
+import { type ChangeListener, EventCode } from '../model/key-event.ts'
 import { SLOT_COUNT } from '../model/slot.ts'
 import { SlotSet } from '../model/slot-set.ts'
 import { ClusterView, type Term } from '../placement/index.ts'
@@ -331,7 +331,7 @@ export class Replication {
       return
     }
     if (!entry.tombstone && this.#changes.isObserved && entry.expiresAtMs !== INVALIDATED)
-      this.#changes.report(entry, evicted ? EVENT_EVICTED : EVENT_EXPIRED)
+      this.#changes.report(entry, evicted ? EventCode.Evicted : EventCode.Expired)
     if (entry.tombstone || evicted || !this.#expiryTombstones.onExpired(entry, slot))
       this.#replicas.writeDrop(entry, slot)
   }
@@ -339,7 +339,7 @@ export class Replication {
   /** A tag of the entry was invalidated. As for prefixes, there is no keyspace notification. */
   onEntryInvalidated(entry: Entry, slot: number): void {
     // A transfer can be reverted without a reset.
-    if (this.#changes.isObserved && this.#table.role(slot) !== NONE) this.#changes.report(entry, EVENT_MERGED_DELETE)
+    if (this.#changes.isObserved && this.#table.role(slot) !== NONE) this.#changes.report(entry, EventCode.MergedDelete)
   }
 
   /** Only the primary removes expired entries, and tombstones once all replicas have them. */

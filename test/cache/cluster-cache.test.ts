@@ -5,9 +5,9 @@ import * as assert from 'uvu/assert'
 import type { SetRequest } from '../../src/cache/cache.ts'
 import { ClusterCache } from '../../src/cache/cluster-cache.ts'
 import { Database } from '../../src/cache/databases.ts'
-import { ACK_REPLICA, EXPIRY_AT, EXPIRY_IN, EXPIRY_KEEP, OPERATION_EXPIRE } from '../../src/cache/operation.ts'
+import { AckMode, ExpiryMode, Op } from '../../src/cache/operation.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
-import { VALUE_STRING } from '../../src/model/entry.ts'
+import { ValueKind } from '../../src/model/entry.ts'
 import type { CacheError } from '../../src/model/errors.ts'
 import { slotOf } from '../../src/model/slot.ts'
 import { BusyClock } from '../support/busy-clock.ts'
@@ -53,7 +53,7 @@ function setting(clock: FakeClock = new FakeClock()): {
 const LATEST_MS = 2 ** 47
 
 function request(key: string, value: string = 'v', ttlMs: number | null = null): SetRequest {
-  return { key: Buffer.from(key), value: Buffer.from(value), kind: VALUE_STRING, ttlMs }
+  return { key: Buffer.from(key), value: Buffer.from(value), kind: ValueKind.String, ttlMs }
 }
 
 test('in a minority partition, writes fail immediately instead of waiting for a primary', () => {
@@ -86,7 +86,7 @@ test('a TTL is accepted up to the latest expiry, and invalid ones are rejected w
   const { cache, member } = setting()
   const longestMs = LATEST_MS - EPOCH_MS
   for (const ttlMs of [0, -0, -1, Number.NaN, longestMs + 1, Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY]) {
-    const { state, times, told } = ask(cache, setOf('k', 'v', { expiry: EXPIRY_IN, expiryMs: ttlMs }))
+    const { state, times, told } = ask(cache, setOf('k', 'v', { expiry: ExpiryMode.In, expiryMs: ttlMs }))
     assert.equal({ state, times, told }, { state: 'TTL_INVALID', times: 1, told: null }, `${ttlMs} ms`)
     const codes: (string | undefined)[] = []
     new Database(cache).setMany([request('a'), request('k', 'v', ttlMs)], (error, result) =>
@@ -96,7 +96,7 @@ test('a TTL is accepted up to the latest expiry, and invalid ones are rejected w
     assert.is(member.written.length, 0)
   }
   for (const ttlMs of [1, 10 * 365 * 86_400_000, longestMs])
-    assert.is(ask(cache, setOf('k', 'v', { expiry: EXPIRY_IN, expiryMs: ttlMs })).state, 'done')
+    assert.is(ask(cache, setOf('k', 'v', { expiry: ExpiryMode.In, expiryMs: ttlMs })).state, 'done')
   assert.is(ask(cache, setOf('k', 'v')).state, 'done')
   assert.equal(
     member.written.map(({ expiresAtMs }) => expiresAtMs),
@@ -107,9 +107,9 @@ test('a TTL is accepted up to the latest expiry, and invalid ones are rejected w
 test('an absolute expiry may be in the past, but not after the latest expiry', () => {
   for (const expiryMs of [LATEST_MS + 1, Number.NaN, Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY]) {
     const { cache, member } = setting()
-    assert.is(ask(cache, setOf('k', 'v', { expiry: EXPIRY_AT, expiryMs })).state, 'TTL_INVALID', `${expiryMs}`)
+    assert.is(ask(cache, setOf('k', 'v', { expiry: ExpiryMode.At, expiryMs })).state, 'TTL_INVALID', `${expiryMs}`)
     assert.is(
-      ask(cache, operationOf(OPERATION_EXPIRE, 'k', '', { expiry: EXPIRY_AT, expiryMs })).state,
+      ask(cache, operationOf(Op.Expire, 'k', '', { expiry: ExpiryMode.At, expiryMs })).state,
       'TTL_INVALID',
       `${expiryMs}`,
     )
@@ -117,7 +117,7 @@ test('an absolute expiry may be in the past, but not after the latest expiry', (
   }
   for (const expiryMs of [LATEST_MS, EPOCH_MS, 1, 0, -1, -LATEST_MS]) {
     const { cache } = setting()
-    assert.is(ask(cache, setOf('k', 'v', { expiry: EXPIRY_AT, expiryMs })).state, 'done', `${expiryMs}`)
+    assert.is(ask(cache, setOf('k', 'v', { expiry: ExpiryMode.At, expiryMs })).state, 'done', `${expiryMs}`)
     const held = ask(cache, getOf('k')).told?.entry
     assert.is(held?.expiresAtMs, expiryMs === LATEST_MS ? LATEST_MS : undefined, `${expiryMs}`)
   }
@@ -127,14 +127,14 @@ test('an expiry of now or before deletes the key', () => {
   for (const expiryMs of [0, -1, -LATEST_MS]) {
     const { cache } = setting()
     ask(cache, setOf('k', 'v'))
-    assert.is(ask(cache, operationOf(OPERATION_EXPIRE, 'k', '', { expiry: EXPIRY_IN, expiryMs })).state, 'done')
+    assert.is(ask(cache, operationOf(Op.Expire, 'k', '', { expiry: ExpiryMode.In, expiryMs })).state, 'done')
     assert.is(ask(cache, getOf('k')).told?.existed, false)
   }
 })
 
 test('KEEPTTL needs no expiry', () => {
   const { cache } = setting()
-  assert.is(ask(cache, setOf('k', 'v', { expiry: EXPIRY_KEEP, expiryMs: -7 })).state, 'done')
+  assert.is(ask(cache, setOf('k', 'v', { expiry: ExpiryMode.Keep, expiryMs: -7 })).state, 'done')
 })
 
 test('a key may be a range of a buffer', () => {
@@ -208,7 +208,7 @@ test('pairs that are written but not acknowledged are listed separately', () => 
   for (const key of ['a', 'b', 'd']) member.replicas.set(slotOf(Buffer.from(key)), 1)
   let result: { set: number; failed: string[]; unconfirmed: string[]; code: string | undefined } | null = null
   new Database(cache).setMany(
-    keys.map((key) => ({ ...request(key), ack: ACK_REPLICA })),
+    keys.map((key) => ({ ...request(key), ack: AckMode.Replica })),
     (_error, many) => {
       if (many === null) return
       result = {
@@ -241,7 +241,7 @@ test("a forwarded request does not depend on the client's buffer", () => {
   member.otherwise = null
   const stored = ask(cache, set)
   bytes.fill(0)
-  set.reset(0)
+  set.reset(Op.Get)
   member.otherwise = 'other'
   cache.routesChanged()
   clock.advance(10)
@@ -262,7 +262,7 @@ test('each operation is counted at the member that received it', () => {
   clock.advance(10)
   ask(cache, getOf('k'))
   clock.advance(10)
-  ask(cache, operationOf(OPERATION_EXPIRE, 'k'))
+  ask(cache, operationOf(Op.Expire, 'k'))
   cache.transact(
     [setOf('k', 'v'), getOf('k')],
     () => {},
@@ -296,7 +296,7 @@ test('all pairs are validated in time slices before the first write', async () =
   const requests = Array.from({ length: 12_000 }, (_, i) => ({
     key: Buffer.from(`key-${i}`),
     value: Buffer.from('v'),
-    kind: VALUE_STRING as typeof VALUE_STRING,
+    kind: ValueKind.String as typeof ValueKind.String,
     ttlMs: null,
   }))
   const set = (some: typeof requests): Promise<[string | undefined, number | undefined]> =>

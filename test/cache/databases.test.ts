@@ -3,14 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Cache, SlotPage } from '../../src/cache/cache.ts'
-import {
-  EXPIRY_IN,
-  IF_ABSENT,
-  IF_LEASE,
-  OPERATION_COPY,
-  OPERATION_LEASE,
-  OPERATION_RENAME,
-} from '../../src/cache/operation.ts'
+import { AckMode, Condition, ExpiryMode, Op } from '../../src/cache/operation.ts'
 import { slotOf, slotOfClientKey } from '../../src/model/slot.ts'
 import { clientKey, databaseOf, storedKey } from '../../src/model/stored-key.ts'
 import { tagList } from '../../src/model/tags.ts'
@@ -168,7 +161,7 @@ test('tags belong to one database, and follow a key that is renamed to another m
   for (let i = 0; i < 20; i++) {
     for (const operation of [
       setOf(`k${i}`, 'v').setTags(tagList(tags)),
-      operationOf(OPERATION_RENAME, `k${i}`).setValue(Buffer.from(`new${i}`)),
+      operationOf(Op.Rename, `k${i}`).setValue(Buffer.from(`new${i}`)),
     ]) {
       const asked = ask(scene.database(i % 2), operation)
       scene.cluster.clock.advance(100)
@@ -183,9 +176,9 @@ test('tags belong to one database, and follow a key that is renamed to another m
 test('an invalidated tag does not cover a lease that follows in the same millisecond', () => {
   const { cache } = localCache({ clock: new FakeClock() })
   const tags = [Buffer.from('t')]
-  const fill = setOf('k', 'v', { condition: IF_LEASE }).setTags(tagList(tags))
+  const fill = setOf('k', 'v', { condition: Condition.IfLease }).setTags(tagList(tags))
   cache.invalidate({ tags }, (error, _) => assert.is(error, null))
-  cache.execute(operationOf(OPERATION_LEASE, 'k').setExpiry(EXPIRY_IN, 1000), (_error, token) => {
+  cache.execute(operationOf(Op.Lease, 'k').setExpiry(ExpiryMode.In, 1000), (_error, token) => {
     if (token !== null) fill.setVersion(token.ms, token.counter, token.writer)
   })
   ask(cache, fill)
@@ -195,14 +188,14 @@ test('an invalidated tag does not cover a lease that follows in the same millise
 test('a key is moved and copied to another database', () => {
   const scene = new Scene()
   scene.set(0, 'k', 'v')
-  const run = (code: number, targetDatabase: number): unknown => {
-    const operation = operationOf(code, 'k', 'k', { condition: IF_ABSENT })
+  const run = (code: Op, targetDatabase: number): unknown => {
+    const operation = operationOf(code, 'k', 'k', { condition: Condition.IfAbsent })
     operation.targetDatabase = targetDatabase
     const asked = ask(scene.database(0), operation)
     scene.cluster.clock.advance(20)
     return asked.told?.written
   }
-  assert.equal([run(OPERATION_COPY, 1), run(OPERATION_COPY, 1), run(OPERATION_RENAME, 2)], [true, false, true])
+  assert.equal([run(Op.Copy, 1), run(Op.Copy, 1), run(Op.Rename, 2)], [true, false, true])
   assert.equal([scene.get(0, 'k'), scene.get(1, 'k'), scene.get(2, 'k')], [undefined, 'v', 'v'])
 })
 
@@ -215,7 +208,7 @@ test('a transaction and a function use the selected database', () => {
   scene.cluster.wait((done) =>
     scene.database(6).atomically({
       keys: [Buffer.from('a'), Buffer.from('b')],
-      ack: 0,
+      ack: AckMode.Local,
       requester: null,
       origin: '',
       run: (execute) => {

@@ -6,7 +6,7 @@
 import type { Context } from '../../src/cache/context.ts'
 import type { Admission, CacheCalls, SlotOwnership } from '../../src/cache/ownership.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
-import { Entry, VALUE_STRING } from '../../src/model/entry.ts'
+import { Entry, ValueKind } from '../../src/model/entry.ts'
 import type { EntryHandle } from '../../src/model/entry-handle.ts'
 import { HybridClock } from '../../src/model/hybrid-clock.ts'
 import type { InvalidationRule } from '../../src/model/invalidation-rule.ts'
@@ -257,7 +257,7 @@ export class FakeMember implements SlotOwnership, CacheCalls {
       .setKey(Buffer.from(key))
       .setValue(Buffer.from(value))
       .setVersion(this.hybrid.physicalMs(), 0, this.name)
-    entry.kind = VALUE_STRING
+    entry.kind = ValueKind.String
     change(entry)
     this.store.apply(entry, this.hybrid.physicalMs())
   }

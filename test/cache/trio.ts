@@ -4,7 +4,7 @@ import { Counters } from '../../src/cache/counters.ts'
 import { Executor } from '../../src/cache/execute/executor.ts'
 import { LargeWrites } from '../../src/cache/execute/large-writes.ts'
 import { OperationRunner } from '../../src/cache/execute/operation-runner.ts'
-import { OPERATION_GET, OPERATION_SET, type Operation } from '../../src/cache/operation.ts'
+import { Op, type Operation } from '../../src/cache/operation.ts'
 import { operationRequest, transactionRequest } from '../../src/cache/remote/remote-request.ts'
 import { RequestRouter } from '../../src/cache/remote/request-router.ts'
 import { slotOf } from '../../src/model/slot.ts'
@@ -35,14 +35,14 @@ export class Member extends FakeMember {
     this.router = new RequestRouter(this.context(TIMEOUT_MS), this.#executor, largeWrites, this.counters)
   }
 
-  run(code: number, key: string, value: string = '', change: Change = {}): Asked {
+  run(code: Op, key: string, value: string = '', change: Change = {}): Asked {
     const asked = { outcome: 'pending', times: 0 }
     const operation = operationOf(code, key, value, change)
     const request = operationRequest(operation, slotOf(operation.key), this.#executor, (error, outcome) => {
       asked.times++
       if (error !== null) asked.outcome = error.code
       else if (outcome?.entry) asked.outcome = `hit ${outcome.entry.valueBytes()}`
-      else if (code === OPERATION_GET) asked.outcome = 'miss'
+      else if (code === Op.Get) asked.outcome = 'miss'
       else asked.outcome = outcome?.existed ? 'existed' : 'new'
     })
     this.router.run(request)
@@ -58,11 +58,11 @@ export class Member extends FakeMember {
   }
 
   get(key: string): Asked {
-    return this.run(OPERATION_GET, key)
+    return this.run(Op.Get, key)
   }
 
   set(key: string, value: string): Asked {
-    return this.run(OPERATION_SET, key, value)
+    return this.run(Op.Set, key, value)
   }
 }
 

@@ -4,7 +4,7 @@ import { Collection } from '../../src/collections/collection.ts'
 import { writeString } from '../../src/collections/item-encoding.ts'
 import { ByteWriter } from '../../src/lib/bytes.ts'
 import { type Random, randomBelow, SeededRandom } from '../../src/lib/random.ts'
-import { type CollectionKind, VALUE_HASH, VALUE_LIST, VALUE_SET, VALUE_SORTED_SET } from '../../src/model/item.ts'
+import { type CollectionKind, ValueKind } from '../../src/model/item.ts'
 
 const test = suite('collection')
 
@@ -67,7 +67,7 @@ for (const longest of [30, 6000]) {
       const at = randomBelow(random, 3) === 0 ? 0 : randomBelow(random, model.length + (grows ? 1 : 0))
       const value = randomText(random, longest)
       const bytes = item(value)
-      stored.change(VALUE_LIST, 1, bytes.length, ({ items }) => {
+      stored.change(ValueKind.List, 1, bytes.length, ({ items }) => {
         items.seek(at)
         if (grows) {
           items.insert(bytes, 0, bytes.length)
@@ -105,7 +105,7 @@ for (const longest of [30, 6000]) {
       const value = randomText(random, longest)
       const bytes = item(key, value)
       const removes = random.next() < (step < 15_000 ? 0.2 : 0.95)
-      stored.change(VALUE_HASH, 1, bytes.length, ({ items }) => {
+      stored.change(ValueKind.Hash, 1, bytes.length, ({ items }) => {
         const found = items.find(Buffer.from(key), 0, key.length)
         assert.equal(found, model.has(key))
         if (removes) {
@@ -139,7 +139,7 @@ test('a sorted sequence stays in order', () => {
   for (let step = 0; step < 5000; step++) {
     const value = randomText(random, 20).slice(-6)
     const bytes = item(value, 'v')
-    stored.change(VALUE_SORTED_SET, 1, bytes.length, (collection) => {
+    stored.change(ValueKind.SortedSet, 1, bytes.length, (collection) => {
       const { items, members } = collection
       items.seekFirst(() => text(collection, items.keyStart, items.keyEnd) < value)
       items.insert(bytes, 0, bytes.length)
@@ -154,7 +154,7 @@ test('a change of a large set moves few bytes', () => {
   const stored = new Stored()
   for (let i = 0; i < 20_000; i++) {
     const bytes = item(`member:${i}`)
-    stored.change(VALUE_SET, 1, bytes.length, ({ items }) => items.add(bytes, 0, bytes.length))
+    stored.change(ValueKind.Set, 1, bytes.length, ({ items }) => items.add(bytes, 0, bytes.length))
   }
   assert.equal(stored.collection.length, 20_000)
   // Each copy allows a quarter more items.

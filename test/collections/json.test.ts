@@ -1,8 +1,8 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { CommandRunner, HASH_SET, putString, showAsJson, stringBytes } from '../../src/collections/index.ts'
+import { CommandRunner, HashCommand, putString, showAsJson, stringBytes } from '../../src/collections/index.ts'
 import { Entry } from '../../src/model/entry.ts'
-import { VALUE_HASH, VALUE_JSON } from '../../src/model/item.ts'
+import { ValueKind } from '../../src/model/item.ts'
 
 const test = suite('collections as JSON')
 
@@ -15,13 +15,13 @@ function command(code: number, ...strings: readonly Buffer[]): Buffer {
 
 test('a hash becomes an object, with binary values in base64', () => {
   const commands = new CommandRunner()
-  const set = command(HASH_SET, Buffer.from('a"b'), Buffer.from('1'), Buffer.from('é'), Buffer.of(0xff, 0))
+  const set = command(HashCommand.Set, Buffer.from('a"b'), Buffer.from('1'), Buffer.from('é'), Buffer.of(0xff, 0))
   assert.is(commands.run(set, 0, set.length, null), null)
   const { buffer, start, end } = commands.collection
   const entry = new Entry().setValue(buffer, start, end)
-  entry.kind = VALUE_HASH
+  entry.kind = ValueKind.Hash
   showAsJson(entry)
-  assert.is(entry.kind, VALUE_JSON)
+  assert.is(entry.kind, ValueKind.Json)
   assert.is(entry.valueBytes().toString(), '{"a\\"b":"1","é":{"$base64":"/wA="}}')
 })
 

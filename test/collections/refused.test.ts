@@ -3,21 +3,17 @@ import * as assert from 'uvu/assert'
 import {
   Collection,
   CommandRunner,
-  HASH_DELETE,
-  HASH_SET,
-  LIST_POP_LEFT,
-  LIST_PUSH_RIGHT,
-  SET_ADD,
-  SET_REMOVE,
-  SORTED_SET_ADD,
-  SORTED_SET_REMOVE,
+  HashCommand,
+  ListCommand,
+  SetCommand,
+  SortedSetCommand,
   writeDouble,
   writeString,
 } from '../../src/collections/index.ts'
 import { ByteWriter } from '../../src/lib/bytes.ts'
 import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
 import { Entry } from '../../src/model/entry.ts'
-import { type CollectionKind, VALUE_HASH, VALUE_LIST, VALUE_SET, VALUE_SORTED_SET } from '../../src/model/item.ts'
+import { type CollectionKind, ValueKind } from '../../src/model/item.ts'
 
 const test = suite('refused changes')
 
@@ -75,7 +71,7 @@ class Stored {
     const found: [string, string | number][] = []
     for (let more = items.first(); more; more = items.next()) {
       const key = buffer.toString('latin1', items.keyStart, items.keyEnd)
-      if (kind === VALUE_SORTED_SET) found.push([key, buffer.readDoubleLE(items.valueStart)])
+      if (kind === ValueKind.SortedSet) found.push([key, buffer.readDoubleLE(items.valueStart)])
       else found.push([key, items.hasValues ? buffer.toString('latin1', items.valueStart, items.valueEnd) : ''])
     }
     return found
@@ -83,10 +79,10 @@ class Stored {
 }
 
 const KINDS: { name: string; kind: CollectionKind; add: number; remove: number }[] = [
-  { name: 'list', kind: VALUE_LIST, add: LIST_PUSH_RIGHT, remove: LIST_POP_LEFT },
-  { name: 'set', kind: VALUE_SET, add: SET_ADD, remove: SET_REMOVE },
-  { name: 'hash', kind: VALUE_HASH, add: HASH_SET, remove: HASH_DELETE },
-  { name: 'sorted set', kind: VALUE_SORTED_SET, add: SORTED_SET_ADD, remove: SORTED_SET_REMOVE },
+  { name: 'list', kind: ValueKind.List, add: ListCommand.PushRight, remove: ListCommand.PopLeft },
+  { name: 'set', kind: ValueKind.Set, add: SetCommand.Add, remove: SetCommand.Remove },
+  { name: 'hash', kind: ValueKind.Hash, add: HashCommand.Set, remove: HashCommand.Delete },
+  { name: 'sorted set', kind: ValueKind.SortedSet, add: SortedSetCommand.Add, remove: SortedSetCommand.Remove },
 ]
 
 for (const { name, kind, add, remove } of KINDS) {
@@ -102,21 +98,24 @@ for (const { name, kind, add, remove } of KINDS) {
         const items = Array.from({ length: count }, (_, i): [string, string | number] => {
           // The elements of the list are all different.
           const key =
-            kind === VALUE_LIST
+            kind === ValueKind.List
               ? `${step}:${i}:${padding()}`
               : `${randomBelow(random, 5000)}`.padEnd(randomBelow(random, 30), 'y')
-          return [key, kind === VALUE_HASH ? padding() : kind === VALUE_SORTED_SET ? randomBelow(random, 1000) : '']
+          return [
+            key,
+            kind === ValueKind.Hash ? padding() : kind === ValueKind.SortedSet ? randomBelow(random, 1000) : '',
+          ]
         })
-        const args = kind === VALUE_HASH || kind === VALUE_SORTED_SET ? items.flat() : items.map(([key]) => key)
-        if (stored.run(command(add, kind === VALUE_SORTED_SET ? ['0', ...args] : args), refuses)) {
+        const args = kind === ValueKind.Hash || kind === ValueKind.SortedSet ? items.flat() : items.map(([key]) => key)
+        if (stored.run(command(add, kind === ValueKind.SortedSet ? ['0', ...args] : args), refuses)) {
           for (const [key, value] of items) model.set(key, value)
         }
       } else {
         const keys =
-          kind === VALUE_LIST
+          kind === ValueKind.List
             ? [...model.keys()].slice(0, count)
             : [...model.keys()].filter(() => random.next() < count / 100)
-        if (stored.run(command(remove, kind === VALUE_LIST ? [String(count)] : keys), refuses))
+        if (stored.run(command(remove, kind === ValueKind.List ? [String(count)] : keys), refuses))
           for (const key of keys) model.delete(key)
       }
       if (step % 100 === 0) assert.equal(stored.items.sort(), [...model].sort(), `step ${step}`)
@@ -126,10 +125,10 @@ for (const { name, kind, add, remove } of KINDS) {
   })
 }
 
-for (const { name, kind, add } of KINDS.filter(({ kind }) => kind === VALUE_SET || kind === VALUE_HASH)) {
+for (const { name, kind, add } of KINDS.filter(({ kind }) => kind === ValueKind.Set || kind === ValueKind.Hash)) {
   test(`most commands that add 100 items to a ${name} of 10,000 do not copy it`, () => {
     const stored = new Stored(kind)
-    const item = (i: number): string[] => (kind === VALUE_HASH ? [`field:${i}`, 'v'] : [`member:${i}`])
+    const item = (i: number): string[] => (kind === ValueKind.Hash ? [`field:${i}`, 'v'] : [`member:${i}`])
     const addItems = (from: number, length: number): boolean =>
       stored.run(command(add, Array.from({ length }, (_, i) => item(from + i)).flat()), false)
     addItems(0, 10_000)
@@ -167,9 +166,9 @@ function equalHashes(parts: number): string[] {
 }
 
 test('members with equal hashes are seldom copied', () => {
-  const stored = new Stored(VALUE_SET)
+  const stored = new Stored(ValueKind.Set)
   const members = equalHashes(11)
-  for (let i = 0; i < members.length; i += 4) stored.run(command(SET_ADD, members.slice(i, i + 4)), false)
+  for (let i = 0; i < members.length; i += 4) stored.run(command(SetCommand.Add, members.slice(i, i + 4)), false)
   assert.is(stored.items.length, members.length)
   assert.ok(stored.bytes < 8 * members.join('').length, `${stored.bytes} bytes`)
 })

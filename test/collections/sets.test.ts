@@ -1,9 +1,9 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { CommandRunner, KEYS, SET_ADD, SET_ALL, SET_POP, writeString } from '../../src/collections/index.ts'
+import { CommandRunner, ItemPart, SetCommand, writeString } from '../../src/collections/index.ts'
 import { ByteWriter } from '../../src/lib/bytes.ts'
 import { Entry } from '../../src/model/entry.ts'
-import { VALUE_SET } from '../../src/model/item.ts'
+import { ValueKind } from '../../src/model/item.ts'
 
 const test = suite('sets')
 
@@ -23,7 +23,7 @@ class Copy {
     assert.is(this.#commands.run(bytes, 0, bytes.length, this.#entry), null)
     const { buffer, start, end } = this.#commands.collection
     if (this.#commands.changed) this.#entry = new Entry().setValue(Buffer.from(buffer.subarray(start, end)))
-    if (this.#entry !== null) this.#entry.kind = VALUE_SET
+    if (this.#entry !== null) this.#entry.kind = ValueKind.Set
     return { results: this.#commands.results.toBuffer(), effect: this.#commands.effect ?? bytes }
   }
 }
@@ -31,12 +31,12 @@ class Copy {
 test('a replica removes the members that SPOP has chosen', () => {
   const [primary, replica] = [new Copy(), new Copy()]
   const members = Array.from({ length: 3000 }, (_, i) => `member:${i}`)
-  for (const copy of [primary, replica]) copy.run(command(SET_ADD, ...members))
+  for (const copy of [primary, replica]) copy.run(command(SetCommand.Add, ...members))
   for (const count of [1, 7, 500, 2000]) {
-    const { results, effect } = primary.run(command(SET_POP, KEYS, 12345, count))
+    const { results, effect } = primary.run(command(SetCommand.Pop, ItemPart.Keys, 12345, count))
     assert.ok(results.length > 8 * count)
     replica.run(effect)
-    assert.equal(replica.run(command(SET_ALL)).results, primary.run(command(SET_ALL)).results)
+    assert.equal(replica.run(command(SetCommand.All)).results, primary.run(command(SetCommand.All)).results)
   }
 })
 

@@ -1,19 +1,11 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Collection } from '../../src/collections/collection.ts'
-import {
-  BY_SCORE,
-  CommandRunner,
-  SORTED_SET_ADD,
-  SORTED_SET_REMOVE,
-  SORTED_SET_REMOVE_RANGE,
-  writeDouble,
-  writeString,
-} from '../../src/collections/index.ts'
+import { CommandRunner, RangeBy, SortedSetCommand, writeDouble, writeString } from '../../src/collections/index.ts'
 import { ByteWriter } from '../../src/lib/bytes.ts'
 import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
 import { Entry } from '../../src/model/entry.ts'
-import { VALUE_SORTED_SET } from '../../src/model/item.ts'
+import { ValueKind } from '../../src/model/item.ts'
 
 const test = suite('sorted sets')
 
@@ -46,7 +38,7 @@ test('both copies of the members are equal after random changes', () => {
   const random = new SeededRandom(7)
   const runner = new CommandRunner()
   const entry = new Entry()
-  entry.kind = VALUE_SORTED_SET
+  entry.kind = ValueKind.SortedSet
   let value: Buffer | null = null
   const model = new Map<string, number>()
   const member = (): string => {
@@ -60,14 +52,14 @@ test('both copies of the members are equal after random changes', () => {
     if (chance < (grows ? 0.9 : 0.1)) {
       const pairs = Array.from({ length: 3 }, () => [member(), randomBelow(random, 100)] as const)
       for (const [name, score] of pairs) model.set(name, score)
-      bytes = command(SORTED_SET_ADD, '0', ...pairs.flat())
+      bytes = command(SortedSetCommand.Add, '0', ...pairs.flat())
     } else if (chance < 0.95) {
       const names = [member(), member()]
       for (const name of names) model.delete(name)
-      bytes = command(SORTED_SET_REMOVE, ...names)
+      bytes = command(SortedSetCommand.Remove, ...names)
     } else {
       const first = randomBelow(random, 100)
-      bytes = command(SORTED_SET_REMOVE_RANGE, String(BY_SCORE), first, first)
+      bytes = command(SortedSetCommand.RemoveRange, String(RangeBy.Score), first, first)
       for (const [name, score] of model) if (score === first) model.delete(name)
     }
     assert.is(runner.run(bytes, 0, bytes.length, value === null ? null : entry.setValue(value)), null)

@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ByteReader, ByteWriter, MalformedError } from '../../src/lib/bytes.ts'
-import { Entry, NEVER, VALUE_JSON, VALUE_STRING } from '../../src/model/entry.ts'
+import { Entry, NEVER, ValueKind } from '../../src/model/entry.ts'
 import { decodeEntry, ENTRY_OVERHEAD, encodeEntry } from '../../src/model/entry-codec.ts'
 import { decodeStamp, encodeStamp } from '../../src/model/stamp-codec.ts'
 import { MAX_STAMP_MS } from '../../src/model/version.ts'
@@ -18,7 +18,7 @@ const held: fc.Arbitrary<Held> = fc.record<Held>(
   {
     key: latin1(40),
     value: latin1(200),
-    kind: fc.constantFrom(VALUE_STRING, VALUE_JSON),
+    kind: fc.constantFrom(ValueKind.String, ValueKind.Json),
     tombstone: fc.boolean(),
     expiresAtMs: fc.oneof(fc.constant(NEVER), fc.integer({ min: 1, max: 2 ** 48 - 1 })),
     ms: fc.integer({ min: 0, max: 2 ** 47 }),
@@ -31,7 +31,7 @@ const held: fc.Arbitrary<Held> = fc.record<Held>(
 const SAMPLE: Held = {
   key: 'key',
   value: '{"n":1}',
-  kind: VALUE_JSON,
+  kind: ValueKind.Json,
   tombstone: false,
   expiresAtMs: 1_767_225_600_000,
   ms: 1_767_225_500_000,
@@ -114,7 +114,7 @@ test('the layout matches proto/jackdaw/peer/v1/peer.proto', () => {
     .block(Buffer.from(SAMPLE.value))
     .toBuffer()
   assert.equal(encode(SAMPLE), expected)
-  const tombstone = encode({ ...SAMPLE, kind: VALUE_STRING, value: '', tombstone: true, expiresAtMs: NEVER })
+  const tombstone = encode({ ...SAMPLE, kind: ValueKind.String, value: '', tombstone: true, expiresAtMs: NEVER })
   assert.is(tombstone[0], 2)
 })
 

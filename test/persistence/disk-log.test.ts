@@ -4,7 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SILENT } from '../../src/lib/logger.ts'
 import { type Random, randomBelow, SeededRandom } from '../../src/lib/random.ts'
-import { Entry, VALUE_STRING } from '../../src/model/entry.ts'
+import { Entry, ValueKind } from '../../src/model/entry.ts'
 import { hashTag, tagList, tagNames } from '../../src/model/tags.ts'
 import { DiskLog, type SyncMode } from '../../src/persistence/disk-log.ts'
 import { type Recovered, Recovery } from '../../src/persistence/recovery.ts'
@@ -46,7 +46,7 @@ class Process {
 
   write(key: string, value: string | null, ms: number): void {
     const entry = new Entry().setKey(Buffer.from(key)).setVersion(ms, 0, 'm')
-    entry.kind = VALUE_STRING
+    entry.kind = ValueKind.String
     entry.tombstone = value === null
     if (value !== null) entry.setValue(Buffer.from(value))
     assert.is(this.store.apply(entry, 1), 'applied')

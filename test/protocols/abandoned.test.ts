@@ -3,7 +3,7 @@ import { connect } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { SetRequest } from '../../src/cache/cache.ts'
-import { LATE_MS, MAYBE_LATER, type Operation, type Outcome, type Requester } from '../../src/cache/operation.ts'
+import { Flag, LATE_MS, type Operation, type Outcome, type Requester } from '../../src/cache/operation.ts'
 import { CacheError, type Done } from '../../src/model/errors.ts'
 import { FakeCache } from '../support/fake-cache.ts'
 import { localCache } from '../support/local-cache.ts'
@@ -95,7 +95,7 @@ test('RESP: commands that waited behind others count as received at the same tim
   cache.executeBatch = () => 0
   cache.execute = ({ receivedMs, flags }, done) =>
     asked.push({
-      late: receivedMs > 0 && performance.now() - receivedMs >= LATE_MS && (flags & MAYBE_LATER) !== 0,
+      late: receivedMs > 0 && performance.now() - receivedMs >= LATE_MS && (flags & Flag.MaybeLater) !== 0,
       done,
     })
   const running = await startGateway({ cache })

@@ -6,7 +6,7 @@ import * as assert from 'uvu/assert'
 import { SILENT } from '../../src/lib/logger.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import type { Delta } from '../../src/model/delta.ts'
-import { Entry, VALUE_STRING } from '../../src/model/entry.ts'
+import { Entry, ValueKind } from '../../src/model/entry.ts'
 import { HybridClock } from '../../src/model/hybrid-clock.ts'
 import type { RequestBatch } from '../../src/model/request-batch.ts'
 import { SlotSet } from '../../src/model/slot-set.ts'
@@ -33,7 +33,7 @@ export function term(name: string, ms: number, hasQuorum: boolean = true, genera
 
 export function entry(key: string, value: string, ms: number, counter: number = 0, writer: string = 'a'): Entry {
   const made = new Entry().setKey(Buffer.from(key)).setValue(Buffer.from(value)).setVersion(ms, counter, writer)
-  made.kind = VALUE_STRING
+  made.kind = ValueKind.String
   return made
 }
 

@@ -1,12 +1,12 @@
 /** Local replicas: entries of a stream, and when a copy is in sync. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { CommandRunner, HASH_GET, HASH_SET, putString, stringBytes } from '../../src/collections/index.ts'
+import { CommandRunner, HashCommand, putString, stringBytes } from '../../src/collections/index.ts'
 import { ByteReader } from '../../src/lib/bytes.ts'
 import { CallKind } from '../../src/model/call-kind.ts'
 import { Delta } from '../../src/model/delta.ts'
 import { Entry } from '../../src/model/entry.ts'
-import { VALUE_HASH } from '../../src/model/item.ts'
+import { ValueKind } from '../../src/model/item.ts'
 import { SlotSet } from '../../src/model/slot-set.ts'
 import { sameTerm } from '../../src/placement/index.ts'
 import { encodeSlotSet } from '../../src/replication/core/messages.ts'
@@ -99,7 +99,7 @@ test('a delta is applied to the version before it, and without this version the 
   const requested: string[] = []
   scene.network.join(peer(EARLIER.name)).handle(CallKind.ResendEntry, (_from, key) => requested.push(key.toString()))
   const set = (field: string, value: string): Buffer => {
-    const command = Buffer.alloc(1 + stringBytes(field.length) + stringBytes(value.length), HASH_SET)
+    const command = Buffer.alloc(1 + stringBytes(field.length) + stringBytes(value.length), HashCommand.Set)
     return command.subarray(
       0,
       putString(
@@ -115,7 +115,7 @@ test('a delta is applied to the version before it, and without this version the 
   assert.is(commands.run(first, 0, first.length, null), null)
   const { buffer, start, end } = commands.collection
   const hash = entry(KEY, '', EARLIER.ms + 10, 0, EARLIER.name).setValue(buffer, start, end)
-  hash.kind = VALUE_HASH
+  hash.kind = ValueKind.Hash
   sender.writeEntry(hash)
   const change = (ms: number, from: number): void => {
     const command = set('b', String(ms))
@@ -128,8 +128,8 @@ test('a delta is applied to the version before it, and without this version the 
   const found = new Entry()
   assert.ok(scene.store.peek(Buffer.from(KEY), 0, KEY.length, found))
   assert.is(found.ms, EARLIER.ms + 20)
-  assert.is(found.kind, VALUE_HASH)
-  const read = Buffer.of(HASH_GET, 1, 0x62)
+  assert.is(found.kind, ValueKind.Hash)
+  const read = Buffer.of(HashCommand.Get, 1, 0x62)
   assert.is(commands.run(read, 0, read.length, found), null)
   assert.is(commands.results.view().toString('latin1'), '\x0220')
   change(40, 30)

@@ -6,7 +6,7 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ACK_ALL, ACK_REPLICA, type Operation } from '../../src/cache/operation.ts'
+import { AckMode, type Operation } from '../../src/cache/operation.ts'
 import { shuffle } from '../../src/lib/random.ts'
 import { SLOT_COUNT, slotOf } from '../../src/model/slot.ts'
 import { type Cluster, cluster, get, type Instance } from '../support/cluster.ts'
@@ -110,7 +110,7 @@ class Writers {
       this.#later(() => this.#write(writer, [...latest.slice(-LATEST), key]))
     }
     const timer = clock.after(CLIENT_TIMEOUT_MS, () => finish('unknown', 'none'))
-    const ack = writer % 4 === 0 ? ACK_ALL : ACK_REPLICA
+    const ack = writer % 4 === 0 ? AckMode.All : AckMode.Replica
     const operation = step.value === undefined ? deleteOf(key, { ack }) : setOf(key, step.value, { ack })
     instance.node.cache.execute(operation, (error, outcome) => {
       // A killed member sends no response.
@@ -255,12 +255,12 @@ test('while the only replica is down, writes with ack=replica or ack=all are ref
   run.untilAgreed()
   const instance = run.instance('jackdaw-1')
   const keys = Array.from({ length: 50 }, (_, i) => `key-${i}`)
-  for (const key of keys) assert.is(written(run, instance, setOf(key, 'old', { ack: ACK_ALL }))(), 'ok')
+  for (const key of keys) assert.is(written(run, instance, setOf(key, 'old', { ack: AckMode.All }))(), 'ok')
   run.kill('jackdaw-0')
   run.clock.advance(10_000)
   for (const key of keys) {
-    assert.is(written(run, instance, setOf(key, 'new', { ack: ACK_REPLICA }))(), 'NO_REPLICAS')
-    assert.is(written(run, instance, deleteOf(key, { ack: ACK_ALL }))(), 'NO_REPLICAS')
+    assert.is(written(run, instance, setOf(key, 'new', { ack: AckMode.Replica }))(), 'NO_REPLICAS')
+    assert.is(written(run, instance, deleteOf(key, { ack: AckMode.All }))(), 'NO_REPLICAS')
     assert.is(readBack(run, instance, key), 'old')
   }
   assert.is(written(run, instance, setOf('local', 'v'))(), 'ok')
@@ -269,7 +269,7 @@ test('while the only replica is down, writes with ack=replica or ack=all are ref
   run.untilAgreed()
   for (const key of keys) {
     assert.is(readBack(run, run.instance('jackdaw-0'), key), 'old')
-    assert.is(written(run, instance, setOf(key, 'new', { ack: ACK_REPLICA }))(), 'ok')
+    assert.is(written(run, instance, setOf(key, 'new', { ack: AckMode.Replica }))(), 'ok')
   }
   run.close()
 })
@@ -284,9 +284,9 @@ test('a write that does not reach the replica is readable but not acknowledged, 
     one.node.internals.replication.executes(slotOf(Buffer.from(name))),
   )
   assert.ok(key)
-  assert.is(written(run, one, setOf(key, 'confirmed', { ack: ACK_REPLICA }))(), 'ok')
+  assert.is(written(run, one, setOf(key, 'confirmed', { ack: AckMode.Replica }))(), 'ok')
   run.network.cut(one.host, two.host)
-  const answer = written(run, one, setOf(key, 'unconfirmed', { ack: ACK_REPLICA }))
+  const answer = written(run, one, setOf(key, 'unconfirmed', { ack: AckMode.Replica }))
   assert.is(readBack(run, one, key), 'unconfirmed')
   run.clock.advance(1000)
   run.kill(one.name)

@@ -5,7 +5,7 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { OPERATION_INCREMENT } from '../../src/cache/operation.ts'
+import { Op } from '../../src/cache/operation.ts'
 import { slotOf } from '../../src/model/slot.ts'
 import { MAX_BACKLOG_BYTES } from '../../src/replication/options.ts'
 import { type Cluster, cluster, type Instance, set } from '../support/cluster.ts'
@@ -46,7 +46,7 @@ test('each member is notified of each change once', () => {
   for (let i = 0; i < 60; i++) {
     const { cache } = (instances[i % 3] as Instance).node
     cache.execute(setOf(`key-${i}`, '1'), () => {})
-    cache.execute(operationOf(OPERATION_INCREMENT, `key-${i}`, '1'), () => {})
+    cache.execute(operationOf(Op.Increment, `key-${i}`, '1'), () => {})
     expected.push(`key-${i} set`, `key-${i} incrby`)
   }
   run.clock.advance(500)

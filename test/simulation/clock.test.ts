@@ -6,7 +6,7 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { EXPIRY_AT, EXPIRY_IN } from '../../src/cache/operation.ts'
+import { ExpiryMode } from '../../src/cache/operation.ts'
 import { type Cluster, cluster, get, type Instance } from '../support/cluster.ts'
 import { EPOCH_MS } from '../support/fake-clock.ts'
 import { setOf } from '../support/operations.ts'
@@ -37,10 +37,13 @@ function write(run: Cluster, prefix: string, ttlMs: number): void {
   let open = KEYS
   for (let i = 0; i < KEYS; i++) {
     const instance = instances[i % instances.length] as Instance
-    instance.node.cache.execute(setOf(`${prefix}-${i}`, `${i}`, { expiry: EXPIRY_IN, expiryMs: ttlMs }), (error, _) => {
-      assert.is(error, null)
-      open--
-    })
+    instance.node.cache.execute(
+      setOf(`${prefix}-${i}`, `${i}`, { expiry: ExpiryMode.In, expiryMs: ttlMs }),
+      (error, _) => {
+        assert.is(error, null)
+        open--
+      },
+    )
   }
   run.runUntil(() => open === 0, 10_000, 'the keys to be written')
 }
@@ -168,7 +171,7 @@ for (const stepMs of [HOUR_MS, -HOUR_MS]) {
     let written = false
     run
       .instance('jackdaw-0')
-      .node.cache.execute(setOf('absolute', 'v', { expiry: EXPIRY_AT, expiryMs: deadlineMs }), () => {
+      .node.cache.execute(setOf('absolute', 'v', { expiry: ExpiryMode.At, expiryMs: deadlineMs }), () => {
         written = true
       })
     run.runUntil(() => written, 5_000, 'the key to be written')

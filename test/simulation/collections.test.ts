@@ -2,8 +2,8 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { OPERATION_READ_COLLECTION, OPERATION_WRITE_COLLECTION } from '../../src/cache/operation.ts'
-import { SET_ADD, SET_LENGTH, writeString } from '../../src/collections/index.ts'
+import { Op } from '../../src/cache/operation.ts'
+import { SetCommand, writeString } from '../../src/collections/index.ts'
 import { ByteWriter } from '../../src/lib/bytes.ts'
 import { Entry } from '../../src/model/entry.ts'
 import { slotOf } from '../../src/model/slot.ts'
@@ -19,11 +19,7 @@ const MEMBERS = 100_000
 function execute(run: Cluster, instance: Instance, code: number, members: readonly string[] = []): number {
   const command = new ByteWriter().u8(code)
   for (const member of members) writeString(command, Buffer.from(member))
-  const operation = operationOf(
-    code === SET_ADD ? OPERATION_WRITE_COLLECTION : OPERATION_READ_COLLECTION,
-    KEY,
-    command.view(),
-  )
+  const operation = operationOf(code === SetCommand.Add ? Op.WriteCollection : Op.ReadCollection, KEY, command.view())
   let count: number | null = null
   instance.clock.run(() =>
     instance.node.cache.execute(operation, (_error, outcome) => {
@@ -44,7 +40,7 @@ function withSet(count: number): { run: Cluster; primary: Instance; replica: Ins
   const primary = [...run.instances.values()].find(isPrimary) as Instance
   const replica = [...run.instances.values()].find((instance) => instance !== primary) as Instance
   const members = Array.from({ length: count }, (_, i) => `member:${i}`)
-  for (let i = 0; i < count; i += 10_000) execute(run, primary, SET_ADD, members.slice(i, i + 10_000))
+  for (let i = 0; i < count; i += 10_000) execute(run, primary, SetCommand.Add, members.slice(i, i + 10_000))
   run.clock.advance(1000)
   return { run, primary, replica }
 }
@@ -55,13 +51,13 @@ test('one SADD to a set of 100,000 members sends less than 200 bytes, and the re
   run.network.tap = (kind, from, _to, bytes) => {
     if (kind === 'message' && from === primary.host && bytes.includes(KEY)) sent.push(bytes)
   }
-  assert.is(execute(run, primary, SET_ADD, ['member:new']), 1)
+  assert.is(execute(run, primary, SetCommand.Add, ['member:new']), 1)
   run.clock.advance(1000)
   const { length } = Buffer.concat(sent)
   assert.ok(length > 0 && length < 200, `${length} bytes`)
 
   run.kill(primary.name)
-  assert.is(execute(run, replica, SET_LENGTH), MEMBERS + 1)
+  assert.is(execute(run, replica, SetCommand.Length), MEMBERS + 1)
   run.close()
 })
 
@@ -70,11 +66,11 @@ test('a replica without the previous version gets the whole value', () => {
   const { store } = replica.node.internals
   const [key, stored] = [Buffer.from(KEY), new Entry()]
   assert.ok(store.peek(key, 0, key.length, stored) && store.drop(key, 0, key.length, stored))
-  assert.is(execute(run, primary, SET_ADD, ['member:new']), 1)
+  assert.is(execute(run, primary, SetCommand.Add, ['member:new']), 1)
   // Too short for the comparison of copies.
   run.clock.advance(50)
   run.kill(primary.name)
-  assert.is(execute(run, replica, SET_LENGTH), 1001)
+  assert.is(execute(run, replica, SetCommand.Length), 1001)
   run.close()
 })
 

@@ -6,7 +6,7 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { OPERATION_INCREMENT } from '../../src/cache/operation.ts'
+import { Op } from '../../src/cache/operation.ts'
 import { SLOT_COUNT, slotOf } from '../../src/model/slot.ts'
 import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
 import { operationOf } from '../support/operations.ts'
@@ -72,7 +72,7 @@ class CounterClients {
     const begunMs = this.#run.clock.now()
     const counts = this.#counts.get(key) as { done: number; unknown: number }
     this.#open++
-    this.#at.node.cache.execute(operationOf(OPERATION_INCREMENT, key, '1'), (error, _) => {
+    this.#at.node.cache.execute(operationOf(Op.Increment, key, '1'), (error, _) => {
       this.#open--
       const answer = error?.code ?? 'ok'
       this.answers.set(answer, (this.answers.get(answer) ?? 0) + 1)

@@ -6,7 +6,7 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ACK_REPLICA, OPERATION_INCREMENT } from '../../src/cache/operation.ts'
+import { AckMode, Op } from '../../src/cache/operation.ts'
 import { slotOf } from '../../src/model/slot.ts'
 import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
 import { operationOf, setOf } from '../support/operations.ts'
@@ -37,7 +37,7 @@ function failOverBehindCut(run: Cluster): string[] {
   let confirmed = 0
   for (const [i, key] of KEYS.entries()) {
     const instance = [...run.instances.values()][i % 4] as Instance
-    instance.node.cache.execute(setOf(key, '1', { ack: ACK_REPLICA }), (error, _) => error === null && confirmed++)
+    instance.node.cache.execute(setOf(key, '1', { ack: AckMode.Replica }), (error, _) => error === null && confirmed++)
   }
   run.clock.advance(1000)
   assert.is(confirmed, KEYS.length)
@@ -67,7 +67,7 @@ test('a candidate that cannot fetch reads through to the other copy, and complet
   for (const [i, key] of keys.entries()) {
     if (i % 2 === 0) get(caller, key, (error, value) => answers.push(`${error?.code ?? value}`))
     else
-      caller.node.cache.execute(operationOf(OPERATION_INCREMENT, key, '1'), (error, outcome) =>
+      caller.node.cache.execute(operationOf(Op.Increment, key, '1'), (error, outcome) =>
         answers.push(`${error?.code ?? outcome?.entry?.valueBytes().toString()}`),
       )
   }

@@ -6,7 +6,7 @@ import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { FlushResult, KeyGroup } from '../../src/cache/cache.ts'
-import { OPERATION_APPEND } from '../../src/cache/operation.ts'
+import { Op } from '../../src/cache/operation.ts'
 import { tagList } from '../../src/model/tags.ts'
 import { type Cluster, cluster, get, type Instance } from '../support/cluster.ts'
 import { operationOf, setOf } from '../support/operations.ts'
@@ -19,7 +19,7 @@ interface WriteOptions {
   readonly instances?: readonly Instance[]
   /** Default: the prefix. */
   readonly tag?: string
-  readonly code?: number
+  readonly code?: Op
   readonly keys?: number
 }
 
@@ -168,7 +168,7 @@ test('prefix: appends during an invalidation keep no old value', () => {
   for (let ms = 0; ms < 30; ms++) {
     run.clock.after(ms, () => {
       for (let i = 0; i < KEYS; i++)
-        instances[i % 3]?.node.cache.execute(operationOf(OPERATION_APPEND, `k${i}`, '+'), () => {})
+        instances[i % 3]?.node.cache.execute(operationOf(Op.Append, `k${i}`, '+'), () => {})
     })
   }
   invalidate(run, instances[0] as Instance, GROUPS.prefix('k'))
@@ -221,7 +221,7 @@ test('tag: a rule of the smaller side also covers values that the other side has
   run.clock.advance(10_000)
   invalidate(run, alone, GROUPS.tag('k'))
   run.clock.advance(2000)
-  write(run, 'k', '+', { instances, code: OPERATION_APPEND })
+  write(run, 'k', '+', { instances, code: Op.Append })
   run.network.joinAll()
   run.untilAgreed(90_000)
   assert.equal(read(run, 'k'), ['nothing'])

@@ -3,7 +3,7 @@ import '../support/few-slots.ts'
 import { setImmediate } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { EXPIRY_IN, IF_LEASE, type Operation } from '../../src/cache/operation.ts'
+import { Condition, ExpiryMode, type Operation } from '../../src/cache/operation.ts'
 import { slotOf } from '../../src/model/slot.ts'
 import type { Version } from '../../src/model/version.ts'
 import { LeaseReads, type LeaseResult } from '../../src/protocols/requests/lease-reads.ts'
@@ -18,7 +18,7 @@ const LEASE_MS = 15_000
 
 function fillOf({ ms, counter, writer }: Version, value: string): Operation {
   const operation = setOf(KEY, value).setVersion(ms, counter, writer)
-  operation.condition = IF_LEASE
+  operation.condition = Condition.IfLease
   return operation
 }
 
@@ -44,7 +44,7 @@ class Scene {
       node.internals.replication.executes(slotOf(Buffer.from(KEY))),
     ) as Instance
     this.others = instances.filter((instance) => instance !== this.primary) as [Instance, Instance]
-    this.primary.node.cache.execute(setOf(KEY, 'expired').setExpiry(EXPIRY_IN, 50), () => {})
+    this.primary.node.cache.execute(setOf(KEY, 'expired').setExpiry(ExpiryMode.In, 50), () => {})
     this.run.clock.advance(100)
   }
 

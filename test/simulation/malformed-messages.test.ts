@@ -9,7 +9,7 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { OPERATION_APPEND, OPERATION_COPY, OPERATION_INCREMENT } from '../../src/cache/operation.ts'
+import { AckMode, Op } from '../../src/cache/operation.ts'
 import { ByteReader, ByteWriter, NO_BYTES } from '../../src/lib/bytes.ts'
 import type { Random } from '../../src/lib/random.ts'
 import { randomBelow, SeededRandom, shuffle } from '../../src/lib/random.ts'
@@ -49,12 +49,12 @@ function sendRandomRequest(run: Cluster, random: Random): void {
   const key = `key-${randomBelow(random, 200)}`
   const requests: readonly (() => void)[] = [
     () => cache.execute(setOf(key, 'v'.repeat(randomBelow(random, 300))), ignore),
-    () => cache.execute(setOf(key, 'v', { ack: 1 }), ignore),
+    () => cache.execute(setOf(key, 'v', { ack: AckMode.Replica }), ignore),
     () => cache.execute(getOf(key), ignore),
     () => cache.execute(deleteOf(key), ignore),
-    () => cache.execute(operationOf(OPERATION_INCREMENT, 'counter', '1'), ignore),
-    () => cache.execute(operationOf(OPERATION_APPEND, key, 'more'), ignore),
-    () => cache.transact([setOf(key, '1'), operationOf(OPERATION_COPY, key, key), getOf(key)], ignore, ignore),
+    () => cache.execute(operationOf(Op.Increment, 'counter', '1'), ignore),
+    () => cache.execute(operationOf(Op.Append, key, 'more'), ignore),
+    () => cache.transact([setOf(key, '1'), operationOf(Op.Copy, key, key), getOf(key)], ignore, ignore),
     () => cache.scan({ prefix: Buffer.from('key'), suffix: NO_BYTES, after: null, values: true }).next(ignore),
     () => cache.scanSlots(0, 20, ignore),
     () => cache.exportSlots(0, ignore),

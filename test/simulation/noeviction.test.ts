@@ -6,7 +6,7 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ACK_REPLICA } from '../../src/cache/operation.ts'
+import { AckMode } from '../../src/cache/operation.ts'
 import { Entry } from '../../src/model/entry.ts'
 import { slotOf } from '../../src/model/slot.ts'
 import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
@@ -42,7 +42,7 @@ function overfilled(): Scenario {
     const key = `key-${i}`
     if (!large.node.internals.replication.isPrimary(slotOf(Buffer.from(key)))) continue
     keys.push(key)
-    large.node.cache.execute(setOf(key, VALUE, { ack: ACK_REPLICA }), (error, _) =>
+    large.node.cache.execute(setOf(key, VALUE, { ack: AckMode.Replica }), (error, _) =>
       answers.set(key, error?.code ?? 'done'),
     )
     if (keys.length % 10 === 0) run.clock.advance(20)
@@ -104,7 +104,7 @@ function healedIntoFull(
   run.clock.advance(15_000)
   const acknowledged = new Map<string, string>()
   for (let i = 0; i < 60; i++) {
-    smaller[i % 2]?.node.cache.execute(setOf(`small-${i}`, `v${i}`, { ack: ACK_REPLICA }), (error, _) => {
+    smaller[i % 2]?.node.cache.execute(setOf(`small-${i}`, `v${i}`, { ack: AckMode.Replica }), (error, _) => {
       if (error === null) acknowledged.set(`small-${i}`, `v${i}`)
     })
     run.clock.advance(20)

@@ -7,15 +7,7 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import {
-  IF_ABSENT,
-  IF_VERSION,
-  OPERATION_APPEND,
-  OPERATION_INCREMENT,
-  type Operation,
-  type Outcome,
-  WANT_OLD,
-} from '../../src/cache/operation.ts'
+import { Condition, Flag, Op, type Operation, type Outcome } from '../../src/cache/operation.ts'
 import { randomBelow } from '../../src/lib/random.ts'
 import type { CacheError } from '../../src/model/errors.ts'
 import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
@@ -114,13 +106,13 @@ class CounterClients {
     if (this.#stopped) return
     const counter = this.counters.get(kind)?.[randomBelow(this.#cluster.random, COUNTERS)] as Counter
     const again = (): void => this.#later(() => this.#act(kind))
-    if (kind === 'increment') this.#count(counter, [operationOf(OPERATION_INCREMENT, counter.key, '1')], again)
+    if (kind === 'increment') this.#count(counter, [operationOf(Op.Increment, counter.key, '1')], again)
     else if (kind === 'append')
-      this.#count(counter, [operationOf(OPERATION_APPEND, counter.key, `${++this.requests},`)], again)
+      this.#count(counter, [operationOf(Op.Append, counter.key, `${++this.requests},`)], again)
     else if (kind === 'compare') this.#compareAndSet(counter, again)
     else {
       const twin = `${counter.key}-twin`
-      const both = [counter.key, twin].map((key) => operationOf(OPERATION_INCREMENT, key, '1'))
+      const both = [counter.key, twin].map((key) => operationOf(Op.Increment, key, '1'))
       this.#count(counter, [...both, getOf(twin), getOf(counter.key)], again)
     }
     if (kind === 'increment') this.#race()
@@ -133,7 +125,7 @@ class CounterClients {
     this.locks.set(key, lock)
     for (let i = 0; i < 2; i++) {
       this.#request(
-        [setOf(key, `${i}`, { condition: IF_ABSENT, flags: WANT_OLD })],
+        [setOf(key, `${i}`, { condition: Condition.IfAbsent, flags: Flag.WantOld })],
         ([outcome]) => {
           if (outcome?.written) lock.won++
         },
@@ -180,7 +172,7 @@ class CounterClients {
         }
         const { number, ...version } = read
         const operation = setOf(counter.key, String(number + 1), {
-          condition: number === 0 ? IF_ABSENT : IF_VERSION,
+          condition: number === 0 ? Condition.IfAbsent : Condition.IfVersion,
           ...version,
         })
         this.#request(

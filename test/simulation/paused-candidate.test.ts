@@ -6,7 +6,7 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ACK_REPLICA, OPERATION_INCREMENT } from '../../src/cache/operation.ts'
+import { AckMode, Op } from '../../src/cache/operation.ts'
 import { slotOf } from '../../src/model/slot.ts'
 import { CANDIDATE, SlotTable } from '../../src/replication/core/slot-table.ts'
 import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
@@ -94,7 +94,7 @@ test('a candidate that was suspended does not take slots that have failed over t
   const confirmed = new Map<string, number>()
   for (const key of keys) {
     ;(others[0] as Instance).node.cache.execute(
-      operationOf(OPERATION_INCREMENT, key, '1', { ack: ACK_REPLICA }),
+      operationOf(Op.Increment, key, '1', { ack: AckMode.Replica }),
       (error, outcome) => {
         if (error === null) confirmed.set(key, Number(outcome?.entry?.valueBytes().toString()))
       },

@@ -5,7 +5,7 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { OPERATION_INCREMENT } from '../../src/cache/operation.ts'
+import { Op } from '../../src/cache/operation.ts'
 import { randomBelow } from '../../src/lib/random.ts'
 import { cluster, type Instance } from '../support/cluster.ts'
 import { operationOf } from '../support/operations.ts'
@@ -19,9 +19,7 @@ for (const seed of [1, 2]) {
     run.startAll()
     run.untilReady()
     run.untilAgreed()
-    const caller = new OrderedCaller(
-      Array.from({ length: 400_000 }, () => operationOf(OPERATION_INCREMENT, 'counter', '1')),
-    )
+    const caller = new OrderedCaller(Array.from({ length: 400_000 }, () => operationOf(Op.Increment, 'counter', '1')))
     let through: Instance | undefined
     let rolled = false
     run.roll(() => {

@@ -3,15 +3,15 @@ import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Cache } from '../../src/cache/cache.ts'
-import { ACK_REPLICA } from '../../src/cache/operation.ts'
+import { AckMode } from '../../src/cache/operation.ts'
 import { Timing } from '../../src/lib/timing.ts'
-import { VALUE_STRING } from '../../src/model/entry.ts'
+import { ValueKind } from '../../src/model/entry.ts'
 import { cluster } from '../support/cluster.ts'
 import { getOf, setOf } from '../support/operations.ts'
 
 const test = suite('simulation: timing')
 const run = cluster({ nodes: 3, seed: 1, network: { minDelayMs: 10, maxDelayMs: 10, loss: 0 } })
-const ack = ACK_REPLICA
+const ack = AckMode.Replica
 let near = ''
 let far = ''
 
@@ -94,7 +94,7 @@ test('the primary reports the phases of a function', () => {
 })
 
 test('the reports of parallel writes overlap, and count once', () => {
-  const writes = Array(5).fill({ key: Buffer.from(far), value: Buffer.of(1), kind: VALUE_STRING, ttlMs: null, ack })
+  const writes = Array(5).fill({ key: Buffer.from(far), value: Buffer.of(1), kind: ValueKind.String, ttlMs: null, ack })
   assert.equal(
     phases((cache, timing, done) => cache.setMany(writes, done, timing)),
     [0, 20, 0, 20],

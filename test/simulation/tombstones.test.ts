@@ -6,7 +6,7 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { EXPIRY_IN } from '../../src/cache/operation.ts'
+import { ExpiryMode } from '../../src/cache/operation.ts'
 import { PurgeWatermarks } from '../../src/replication/tombstones/purge-watermark.ts'
 import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
 import { deleteOf, setOf } from '../support/operations.ts'
@@ -101,7 +101,7 @@ function awayWhileKeysAreDeleted(seed: number, awayMs: number): ReturnType<typeo
 /** The keys are overwritten with a TTL of one second. The member returns after all have expired. */
 function awayWhileKeysExpire(seed: number, awayMs: number, deletedFirst: boolean): ReturnType<typeof awayAndBack> {
   const again: Send = (instance, i, done) =>
-    instance.node.cache.execute(setOf(`key-${i}`, 'brief', { expiry: EXPIRY_IN, expiryMs: 1000 }), (error, _) =>
+    instance.node.cache.execute(setOf(`key-${i}`, 'brief', { expiry: ExpiryMode.In, expiryMs: 1000 }), (error, _) =>
       done(error),
     )
   const sends = [...(deletedFirst ? [DELETED] : []), ['keys to be written again', again] as const]
@@ -158,7 +158,7 @@ test('if all members are present, keys that are overwritten with a TTL leave no 
     all(run, 'the keys to be written', (i, done) => set(instances[i % 3] as Instance, `key-${i}`, 'first', done))
     all(run, 'the keys to be overwritten with a TTL', (i, done) =>
       (instances[i % 3] as Instance).node.cache.execute(
-        setOf(`key-${i}`, 'brief', { expiry: EXPIRY_IN, expiryMs: 300 }),
+        setOf(`key-${i}`, 'brief', { expiry: ExpiryMode.In, expiryMs: 300 }),
         (error, _) => done(error),
       ),
     )
@@ -180,7 +180,7 @@ test('while a member is absent, overwriting a key with the same TTL leaves no to
   run.clock.advance(20_000)
   const brief = (i: number, expiryMs: number, done: (error: Error | null) => void): void =>
     (others[i % 2] as Instance).node.cache.execute(
-      setOf(`key-${i}`, 'brief', { expiry: EXPIRY_IN, expiryMs }),
+      setOf(`key-${i}`, 'brief', { expiry: ExpiryMode.In, expiryMs }),
       (error, _) => done(error),
     )
   for (let round = 0; round < 3; round++) all(run, 'the keys to be written', (i, done) => brief(i, 2000, done))

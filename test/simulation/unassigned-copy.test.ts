@@ -6,7 +6,7 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { EXPIRY_IN } from '../../src/cache/operation.ts'
+import { ExpiryMode } from '../../src/cache/operation.ts'
 import { slotOf } from '../../src/model/slot.ts'
 import { Ring } from '../../src/placement/ring.ts'
 import { cluster, get, set } from '../support/cluster.ts'
@@ -44,7 +44,7 @@ test('keys that expired while a copy could not be deleted do not return from tha
   run.network.cut(third.host, primary.host)
   run.clock.advance(14_000)
   for (const key of KEYS)
-    primary.node.cache.execute(setOf(key, 'brief', { expiry: EXPIRY_IN, expiryMs: 5000 }), (error, _) =>
+    primary.node.cache.execute(setOf(key, 'brief', { expiry: ExpiryMode.In, expiryMs: 5000 }), (error, _) =>
       assert.is(error, null),
     )
   run.clock.advance(7000)

@@ -6,7 +6,7 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ACK_REPLICA } from '../../src/cache/operation.ts'
+import { AckMode } from '../../src/cache/operation.ts'
 import { SLOT_COUNT } from '../../src/model/slot.ts'
 import { type Cluster, cluster, get, type Instance } from '../support/cluster.ts'
 import { setOf } from '../support/operations.ts'
@@ -52,7 +52,7 @@ class Writers {
       clock.after(20 * (0.5 + random.next()), () => this.#write())
     }
     const timer = clock.after(RESPONSE_TIMEOUT_MS, next)
-    instance.node.cache.execute(setOf(key, key, { ack: ACK_REPLICA }), (error, _) => {
+    instance.node.cache.execute(setOf(key, key, { ack: AckMode.Replica }), (error, _) => {
       // A killed member sends no response.
       if (instances.get(instance.name) !== instance) return
       if (error === null) this.acknowledged.add(key)

@@ -8,7 +8,7 @@ import fc from 'fast-check'
 import { suite, type Test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
-import { Entry, NEVER, VALUE_JSON, VALUE_STRING } from '../../src/model/entry.ts'
+import { Entry, NEVER, ValueKind } from '../../src/model/entry.ts'
 import type { Stamp, Version } from '../../src/model/version.ts'
 import type { DropReason, EvictionPolicy, Store } from '../../src/store/store.ts'
 import { fill, type Held, latin1, read, slotOfKey } from './held.ts'
@@ -334,7 +334,7 @@ export function storeSuite(name: string, make: MakeStore, limitBytes: number = 1
     for (let i = 0; i < 100; i++) put(store, { key: `k${i}`, value: 'old' })
     // The same length, so that the value may be overwritten in place.
     put(store, { key: 'k7', value: 'new', ms: START_MS + 2 })
-    put(store, { key: 'k8', value: 'new', ms: START_MS + 1, expiresAtMs: START_MS + 90_000, kind: VALUE_JSON })
+    put(store, { key: 'k8', value: 'new', ms: START_MS + 1, expiresAtMs: START_MS + 90_000, kind: ValueKind.Json })
     store.get(latin1('k8'), 0, 2, START_MS + 20_000, new Entry())
     flush(store, { ms: START_MS, counter: 0xffff }, START_MS + 30_000)
     assert.equal(searchKeys(store, START_MS), ['k7', 'k8'])
@@ -342,7 +342,7 @@ export function storeSuite(name: string, make: MakeStore, limitBytes: number = 1
     assert.ok(store.peek(latin1('k8'), 0, 2, into))
     assert.equal(
       read(into),
-      heldOf({ key: 'k8', value: 'new', ms: START_MS + 1, expiresAtMs: START_MS + 90_000, kind: VALUE_JSON }),
+      heldOf({ key: 'k8', value: 'new', ms: START_MS + 1, expiresAtMs: START_MS + 90_000, kind: ValueKind.Json }),
     )
     assert.is(store.describe(latin1('k8'), 0, 2, START_MS + 30_000)?.idleMs, 10_000)
     assert.is(store.describe(latin1('k7'), 0, 2, START_MS + 30_000)?.idleMs, 30_000)
@@ -518,7 +518,7 @@ function roomy(make: MakeStore): Store {
 function heldOf(some: Partial<Held> & { readonly key: string }): Held {
   return {
     value: '',
-    kind: VALUE_STRING,
+    kind: ValueKind.String,
     tombstone: false,
     expiresAtMs: NEVER,
     ms: START_MS,
@@ -565,7 +565,7 @@ function stepArbitrary(valueLengths: readonly number[]): fc.Arbitrary<Step> {
         trial.apply({
           key: of.key,
           value: of.tombstone ? '' : of.value.byte.repeat(of.value.length),
-          kind: of.json ? VALUE_JSON : VALUE_STRING,
+          kind: of.json ? ValueKind.Json : ValueKind.String,
           tombstone: of.tombstone,
           expiresAtMs: of.tombstone || of.lifeMs === null ? NEVER : trial.now + of.lifeMs,
           ...versionAt(trial, of.stamp),

@@ -6,7 +6,7 @@
  * while the content changes. They must return all keys that have stayed since their start.
  */
 import * as assert from 'uvu/assert'
-import { Entry, NEVER } from '../../src/model/entry.ts'
+import { Entry, NEVER, ValueKind } from '../../src/model/entry.ts'
 import { compareStamps, compareVersions, type Stamp, type Version } from '../../src/model/version.ts'
 import type { DropReason, EvictionPolicy, Store, StoreOptions } from '../../src/store/store.ts'
 import { embedded, fill, type Held, latin1, read, slotOfKey } from './held.ts'
@@ -89,7 +89,7 @@ export class Trial {
     const next: Held = {
       key: to,
       value: (part === 'key' ? source.keyBytes() : source.valueBytes()).toString('latin1'),
-      kind: 0,
+      kind: ValueKind.String,
       tombstone: false,
       expiresAtMs: NEVER,
       ms: version.ms,

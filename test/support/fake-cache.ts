@@ -16,26 +16,17 @@ import type {
   SetRequest,
 } from '../../src/cache/cache.ts'
 import {
-  ACK_LOCAL,
-  type AckMode,
-  ALWAYS,
-  EXPIRY_IN,
-  HEAD,
-  IF_ABSENT,
-  IF_PRESENT,
-  IF_VERSION,
-  OPERATION_DELETE,
-  OPERATION_EXPIRE,
-  OPERATION_GET,
-  OPERATION_INCREMENT,
-  OPERATION_SET,
+  AckMode,
+  Condition,
+  ExpiryMode,
+  Flag,
+  Op,
   type Operation,
   type Outcome,
   operationRow,
-  UNLESS_VERSION,
 } from '../../src/cache/operation.ts'
 import { compareBytes, endsWith, NO_BYTES, startsWith } from '../../src/lib/bytes.ts'
-import { Entry, VALUE_JSON, VALUE_STRING, type ValueKind } from '../../src/model/entry.ts'
+import { Entry, ValueKind } from '../../src/model/entry.ts'
 import { CacheError, type Done } from '../../src/model/errors.ts'
 import { FakeTopology } from './fake-topology.ts'
 
@@ -93,7 +84,7 @@ export class FakeCache implements Cache {
     this.limits = limits
   }
 
-  put(key: string | Buffer, value: string | Buffer, kind: ValueKind = VALUE_STRING): void {
+  put(key: string | Buffer, value: string | Buffer, kind: ValueKind = ValueKind.String): void {
     const bytes = Buffer.from(key as string)
     this.held.set(bytes.toString('latin1'), {
       key: bytes,
@@ -154,7 +145,7 @@ export class FakeCache implements Cache {
       const unconfirmed: Buffer[] = []
       let error: CacheError | null = null
       for (const copy of copies) {
-        this.acks.push(copy.ack ?? ACK_LOCAL)
+        this.acks.push(copy.ack ?? AckMode.Local)
         const name = copy.key.toString()
         if (this.broken.has(name)) error ??= new CacheError('TRY_AGAIN', 'no member could answer')
         else {
@@ -295,30 +286,30 @@ export class FakeCache implements Cache {
     const old = this.held.get(name)
     const met = isMet(operation, old)
     switch (operation.code) {
-      case OPERATION_GET: {
-        const wantsValue = (operation.flags & HEAD) === 0
+      case Op.Get: {
+        const wantsValue = (operation.flags & Flag.NoValue) === 0
         if (old === undefined) done(null, outcomeOf(undefined, { existed: false, written: false, entry: null }))
         else lend(old, wantsValue, (entry) => done(null, outcomeOf(old, { existed: true, written: false, entry })))
         return
       }
-      case OPERATION_SET: {
-        const ttlMs = operation.expiry === EXPIRY_IN ? operation.expiryMs : null
+      case Op.Set: {
+        const ttlMs = operation.expiry === ExpiryMode.In ? operation.expiryMs : null
         const value = Buffer.from(operation.value.subarray(operation.valueStart, operation.valueEnd))
         if (met) this.held.set(name, { key, value, kind: operation.kind, ttlMs, counter: ++this.#writes })
         break
       }
-      case OPERATION_EXPIRE:
+      case Op.Expire:
         if (old !== undefined && met)
           this.held.set(name, { ...old, ttlMs: operation.expiryMs || null, counter: ++this.#writes })
         break
-      case OPERATION_INCREMENT: {
+      case Op.Increment: {
         const value = Buffer.from(String(Number(old?.value ?? 0) + Number(operation.valueBytes())))
-        const sum: Held = { key, value, kind: VALUE_JSON, ttlMs: old?.ttlMs ?? null, counter: ++this.#writes }
+        const sum: Held = { key, value, kind: ValueKind.Json, ttlMs: old?.ttlMs ?? null, counter: ++this.#writes }
         this.held.set(name, sum)
         lend(sum, true, (entry) => done(null, outcomeOf(sum, { existed: old !== undefined, written: true, entry })))
         return
       }
-      case OPERATION_DELETE:
+      case Op.Delete:
         if (met) this.held.delete(name)
         break
       default:
@@ -352,15 +343,15 @@ function entryOf(held: Held, value: Buffer): Entry {
 
 function isMet({ condition, counter }: Operation, old: Held | undefined): boolean {
   switch (condition) {
-    case ALWAYS:
+    case Condition.Always:
       return true
-    case IF_ABSENT:
+    case Condition.IfAbsent:
       return old === undefined
-    case IF_PRESENT:
+    case Condition.IfPresent:
       return old !== undefined
-    case IF_VERSION:
+    case Condition.IfVersion:
       return old?.counter === counter
-    case UNLESS_VERSION:
+    case Condition.UnlessVersion:
       return old?.counter !== counter
     default:
       assert.fail(`the condition ${condition} is not faked`)

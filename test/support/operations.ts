@@ -3,7 +3,7 @@
  * values are UTF-8 text in operations, and strings with one character for each byte in results.
  */
 import type { Cache } from '../../src/cache/cache.ts'
-import { OPERATION_DELETE, OPERATION_GET, OPERATION_SET, Operation, type Outcome } from '../../src/cache/operation.ts'
+import { Op, Operation, type Outcome } from '../../src/cache/operation.ts'
 import type { ValueKind } from '../../src/model/entry.ts'
 import type { CacheError, ErrorCode } from '../../src/model/errors.ts'
 import type { Version } from '../../src/model/version.ts'
@@ -27,7 +27,7 @@ export type Change = Partial<
 >
 
 export function operationOf(
-  code: number,
+  code: Op,
   key: string | Buffer,
   value: string | Buffer = '',
   change: Change = {},
@@ -36,15 +36,15 @@ export function operationOf(
 }
 
 export function setOf(key: string | Buffer, value: string | Buffer, change: Change = {}): Operation {
-  return operationOf(OPERATION_SET, key, value, change)
+  return operationOf(Op.Set, key, value, change)
 }
 
 export function getOf(key: string | Buffer, change: Change = {}): Operation {
-  return operationOf(OPERATION_GET, key, '', change)
+  return operationOf(Op.Get, key, '', change)
 }
 
 export function deleteOf(key: string | Buffer, change: Change = {}): Operation {
-  return operationOf(OPERATION_DELETE, key, '', change)
+  return operationOf(Op.Delete, key, '', change)
 }
 
 /** A copy of a returned entry. */

@@ -7,13 +7,13 @@
  * at the first request that cannot be answered immediately and without an error. The caller
  * executes that one in the normal way.
  */
-import { Entry, isCollection, VALUE_STRING } from '../../model/entry.ts'
+import { Entry, isCollection, ValueKind } from '../../model/entry.ts'
 import { EntryHandle } from '../../model/entry-handle.ts'
-import { EVENT_NEW_KEY, EVENT_SET } from '../../model/key-event.ts'
+import { EVENT_NEW_KEY, EventCode } from '../../model/key-event.ts'
 import { slotOf } from '../../model/slot.ts'
 import type { Context } from '../context.ts'
 import type { Counters } from '../counters.ts'
-import { IS_OPERATION, type OnOutcome, OPERATION_GET, type Operation, type OperationBatch } from '../operation.ts'
+import { IS_OPERATION, type OnOutcome, Op, type Operation, type OperationBatch } from '../operation.ts'
 import type { LargeWrites } from './large-writes.ts'
 import type { OperationCheck } from './operation-check.ts'
 import type { OperationRunner } from './operation-runner.ts'
@@ -59,7 +59,7 @@ export class BatchRunner {
     this.#operations = operations
     this.#check = check
     this.#counters = counters
-    this.#written.kind = VALUE_STRING
+    this.#written.kind = ValueKind.String
   }
 
   /** Returns the number of executed requests. `each` gets the outcomes of operations. */
@@ -117,7 +117,7 @@ export class BatchRunner {
     const held = this.#context.store.handleAt(run, i, nowMs, handle)
     entry.setKey(buffer, run.keyStart[i] as number, run.keyEnd[i] as number)
     entry.setValue(buffer, run.valueStart[i] as number, run.valueEnd[i] as number)
-    entry.event = handle.live ? EVENT_SET : EVENT_SET + EVENT_NEW_KEY
+    entry.event = handle.live ? EventCode.Set : EventCode.Set + EVENT_NEW_KEY
     this.#context.hybrid.stamp(entry, this.#context.store.rules.highest, held ? handle : null)
     return this.#context.ownership.write(entry, run.slot[i] as number, handle) !== 'full'
   }
@@ -130,7 +130,7 @@ export class BatchRunner {
     const operations = this.#operations
     const slot = run.slot[i] as number
     const outcome =
-      code === OPERATION_GET
+      code === Op.Get
         ? operations.run(operation, slot)
         : operations.runFound(operation, slot, this.#context.store.peekAt(run, i, operations.found, operations.handle))
     if (outcome.error !== null) return -1

@@ -7,17 +7,7 @@
 
 import type { Timing } from '../../lib/timing.ts'
 import { CacheError, type Done, ERRORS, type ErrorCode } from '../../model/errors.ts'
-import {
-  ACK_ALL,
-  ACK_LOCAL,
-  type AckMode,
-  copyOutcome,
-  type OnOutcome,
-  OPERATION_LEASE,
-  type Operation,
-  type Outcome,
-  operationRow,
-} from '../operation.ts'
+import { AckMode, copyOutcome, type OnOutcome, Op, type Operation, type Outcome, operationRow } from '../operation.ts'
 import type { SlotOwnership } from '../ownership.ts'
 import { writesRefused } from './operation-check.ts'
 import type { Effect, OperationRunner } from './operation-runner.ts'
@@ -43,11 +33,11 @@ export class Executor {
       done(writesRefused(), null)
       return
     }
-    if (operation.ack === ACK_LOCAL || !writes) {
+    if (operation.ack === AckMode.Local || !writes) {
       reportOutcome(this.#operations.run(operation, slot), done)
       return
     }
-    if (operation.code === OPERATION_LEASE) {
+    if (operation.code === Op.Lease) {
       this.#lease(operation, slot, confirmMs, done)
       return
     }
@@ -125,12 +115,12 @@ export class Executor {
     timing: Timing | null,
     done: Finished,
   ): void {
-    if (ack !== ACK_LOCAL && !this.#ownership.hasReplica(slot)) {
+    if (ack !== AckMode.Local && !this.#ownership.hasReplica(slot)) {
       done(noReplicas())
       return
     }
     const { asked, wrote } = run()
-    if (ack === ACK_LOCAL || !asked) {
+    if (ack === AckMode.Local || !asked) {
       done(null)
       return
     }
@@ -145,7 +135,7 @@ export class Executor {
    */
   #confirm(slot: number, ack: AckMode, wrote: boolean, confirmMs: number, done: Finished): void {
     if (!wrote) this.#ownership.writeNoOp(slot)
-    this.#ownership.waitForAck(slot, ack === ACK_ALL, confirmMs, (confirmed) => {
+    this.#ownership.waitForAck(slot, ack === AckMode.All, confirmMs, (confirmed) => {
       if (confirmed) done(null)
       else done(wrote ? notConfirmed() : leadershipNotConfirmed())
     })
@@ -156,7 +146,7 @@ export class Executor {
 export function strongestAck(list: readonly Operation[]): AckMode {
   return list.reduce<AckMode>(
     (most, { code, ack }) => (operationRow(code)?.writes && ack > most ? ack : most),
-    ACK_LOCAL,
+    AckMode.Local,
   )
 }
 

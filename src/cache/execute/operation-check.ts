@@ -10,16 +10,11 @@ import { PREFIX_BYTES } from '../../model/stored-key.ts'
 import { refusalOfTags } from '../../model/tags.ts'
 import type { Context } from '../context.ts'
 import {
-  EXPIRY_AT,
-  EXPIRY_IN,
-  EXPIRY_NONE,
+  ExpiryMode,
   type KeyGroup,
   MAX_COLLECTION_BYTES,
   MAX_EXPIRY_MS,
-  OPERATION_GET,
-  OPERATION_READ_COLLECTION,
-  OPERATION_SET,
-  OPERATION_WRITE_COLLECTION,
+  Op,
   type Operation,
   operationRow,
   usesLease,
@@ -48,17 +43,16 @@ export class OperationCheck {
     const { ownership, limits } = this.#context
     const { maxKeyBytes } = limits
     const storesCollection = isCollection(operation.kind)
-    const maxValueBytes =
-      storesCollection || code === OPERATION_READ_COLLECTION ? MAX_COLLECTION_BYTES : limits.maxValueBytes
+    const maxValueBytes = storesCollection || code === Op.ReadCollection ? MAX_COLLECTION_BYTES : limits.maxValueBytes
     const keyBytes = keyEnd - keyStart - (operation.isStored && operation.key[keyStart] === 0 ? PREFIX_BYTES : 0)
     if (keyBytes > maxKeyBytes || keyEnd === keyStart) return keyRefusal(keyBytes, maxKeyBytes)
-    if (code === OPERATION_GET) return null
+    if (code === Op.Get) return null
     // Checked here, because the primary may be on the other side of the partition, and the write
     // would wait for it.
     const writes = operationRow(code)?.writes === true
     if (writes && ownership.refusesWrites) return writesRefused()
     if (writes && ownership.wasPaused) return unknownAge()
-    if ((storesCollection || code === OPERATION_WRITE_COLLECTION) && this.#topology.featureLevel < COLLECTIONS_LEVEL)
+    if ((storesCollection || code === Op.WriteCollection) && this.#topology.featureLevel < COLLECTIONS_LEVEL)
       return new CacheError('TRY_AGAIN', 'a member of an earlier version does not support collections')
     if (usesLease(operation) && this.#topology.featureLevel < LEASES_LEVEL)
       return new CacheError('TRY_AGAIN', 'a member of an earlier version does not support leases')
@@ -69,7 +63,7 @@ export class OperationCheck {
       return keyRefusal(valueBytes, maxKeyBytes)
     if (valueBytes > maxValueBytes)
       return new CacheError('VALUE_TOO_LARGE', `the value has ${valueBytes} bytes, over the limit of ${maxValueBytes}`)
-    if (expiry === EXPIRY_NONE) return null
+    if (expiry === ExpiryMode.None) return null
     return this.#checkExpiry(operation)
   }
 
@@ -81,10 +75,10 @@ export class OperationCheck {
   }
 
   #checkExpiry({ code, expiry, expiryMs }: Operation): CacheError | null {
-    if (expiry !== EXPIRY_IN && expiry !== EXPIRY_AT) return null
-    const from = expiry === EXPIRY_IN ? this.#context.hybrid.physicalMs() : 0
+    if (expiry !== ExpiryMode.In && expiry !== ExpiryMode.At) return null
+    const from = expiry === ExpiryMode.In ? this.#context.hybrid.physicalMs() : 0
     // EXPIRE with a past time deletes the key. SET with a past time is an error.
-    const positive = code !== OPERATION_SET || expiry === EXPIRY_AT || expiryMs > 0
+    const positive = code !== Op.Set || expiry === ExpiryMode.At || expiryMs > 0
     if (positive && from + expiryMs <= MAX_EXPIRY_MS && expiryMs >= -MAX_EXPIRY_MS) return null
     return new CacheError(
       'TTL_INVALID',

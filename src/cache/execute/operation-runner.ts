@@ -22,84 +22,29 @@ import { NO_BYTES } from '../../lib/bytes.ts'
 import { addFloat, addInteger } from '../../model/arithmetic.ts'
 import { accessFields, writtenFieldsEnd } from '../../model/bit-field.ts'
 import { Delta, MIN_DELTA_BYTES } from '../../model/delta.ts'
-import { Entry, isCollection, NEVER, VALUE_JSON, VALUE_STRING, type ValueKind } from '../../model/entry.ts'
+import { Entry, isCollection, NEVER, ValueKind } from '../../model/entry.ts'
 import { EntryHandle } from '../../model/entry-handle.ts'
 import type { ErrorCode } from '../../model/errors.ts'
 import { type HybridClock, MAX_LEAD_MS, raiseAbove } from '../../model/hybrid-clock.ts'
-import {
-  EVENT_APPEND,
-  EVENT_COPY_TO,
-  EVENT_DELETE,
-  EVENT_EXPIRE,
-  EVENT_INCREMENT,
-  EVENT_INCREMENT_FLOAT,
-  EVENT_MOVE_FROM,
-  EVENT_MOVE_TO,
-  EVENT_NEW_KEY,
-  EVENT_PERSIST,
-  EVENT_RENAME_FROM,
-  EVENT_RENAME_TO,
-  EVENT_SET,
-  EVENT_SET_BITS,
-  EVENT_SET_RANGE,
-  EVENT_SET_WITH_EXPIRY,
-} from '../../model/key-event.ts'
+import { EVENT_NEW_KEY, EventCode } from '../../model/key-event.ts'
 import { slotOf } from '../../model/slot.ts'
 import { setTagStamp } from '../../model/tags.ts'
 import { laterStamp, type Stamp, type Version } from '../../model/version.ts'
 import type { Store } from '../../store/index.ts'
 import {
-  ALWAYS,
-  ANY_TYPE,
-  EXPIRY_AT,
-  EXPIRY_IN,
-  EXPIRY_KEEP,
-  EXPIRY_NONE,
+  Condition,
+  ExpiryMode,
   FLUSH_MARGIN_MS,
-  HEAD,
-  IF_ABSENT,
-  IF_EARLIER,
-  IF_EQUAL,
-  IF_LATER,
-  IF_LEASE,
-  IF_PERSISTENT,
-  IF_PRESENT,
-  IF_UNCHANGED,
-  IF_VERSION,
-  IF_VOLATILE,
-  IF_VOLATILE_AND_EARLIER,
+  Flag,
   isIdempotent,
-  KEEP_OLD_EXPIRY,
-  KEEP_TAGS,
   LATE_MS,
   MAX_COLLECTION_BYTES,
-  MAY_BE_MISSING,
-  MAYBE_LATER,
-  NO_TOUCH,
   needsRefresh,
-  OPERATION_APPEND,
-  OPERATION_BIT_FIELD,
-  OPERATION_COPY,
-  OPERATION_DELETE,
-  OPERATION_EXPIRE,
-  OPERATION_GET,
-  OPERATION_INCREMENT,
-  OPERATION_INCREMENT_FLOAT,
-  OPERATION_LEASE,
-  OPERATION_OBJECT,
-  OPERATION_READ_COLLECTION,
-  OPERATION_RENAME,
-  OPERATION_REQUIRE,
-  OPERATION_SET,
-  OPERATION_SET_RANGE,
-  OPERATION_WRITE_COLLECTION,
+  Op,
   type Operation,
   type Outcome,
   operationRow,
   Result,
-  UNLESS_VERSION,
-  WANT_OLD,
-  WAS_LIVE,
 } from '../operation.ts'
 import type { SlotOwnership } from '../ownership.ts'
 import { LeaseEntries } from './lease-entries.ts'
@@ -178,7 +123,7 @@ export class OperationRunner {
    * have been checked.
    */
   run(operation: Operation, slot: number): Outcome {
-    if (operation.code === OPERATION_GET) return this.#read(operation, slot)
+    if (operation.code === Op.Get) return this.#read(operation, slot)
     const { key, keyStart, keyEnd } = operation
     return this.runFound(operation, slot, this.#store.peek(key, keyStart, keyEnd, this.found, slot, this.handle))
   }
@@ -190,37 +135,37 @@ export class OperationRunner {
   runFound(operation: Operation, slot: number, known: boolean): Outcome {
     this.#result.clear()
     this.#describeFound(known)
-    if (operation.code === OPERATION_LEASE) return this.#lease(operation, slot)
-    this.#token = operation.condition === IF_LEASE ? operation : null
+    if (operation.code === Op.Lease) return this.#lease(operation, slot)
+    this.#token = operation.condition === Condition.IfLease ? operation : null
     this.#written.origin = operation.origin
     this.#versionMs = this.#versionMsOf(operation)
     if (this.isSuperseded(operation)) return this.#superseded(operation)
     if (this.#live && isCollection(this.found.kind) && needsString(operation)) return this.#fail('WRONG_TYPE')
     switch (operation.code) {
-      case OPERATION_SET:
+      case Op.Set:
         return this.#set(operation, slot)
-      case OPERATION_DELETE:
+      case Op.Delete:
         return this.#delete(operation, slot)
-      case OPERATION_EXPIRE:
+      case Op.Expire:
         return this.#expire(operation, slot)
-      case OPERATION_INCREMENT:
-      case OPERATION_INCREMENT_FLOAT:
+      case Op.Increment:
+      case Op.IncrementFloat:
         return this.#increment(operation, slot)
-      case OPERATION_APPEND:
+      case Op.Append:
         return this.#append(operation, slot)
-      case OPERATION_SET_RANGE:
+      case Op.SetRange:
         return this.#setRange(operation, slot)
-      case OPERATION_BIT_FIELD:
+      case Op.BitField:
         return this.#bitField(operation, slot)
-      case OPERATION_RENAME:
-      case OPERATION_COPY:
+      case Op.Rename:
+      case Op.Copy:
         return this.#transfer(operation, slot)
-      case OPERATION_READ_COLLECTION:
-      case OPERATION_WRITE_COLLECTION:
+      case Op.ReadCollection:
+      case Op.WriteCollection:
         return this.#runCommand(operation, slot)
-      case OPERATION_REQUIRE:
+      case Op.Require:
         return this.#require(operation)
-      case OPERATION_OBJECT:
+      case Op.Describe:
         return this.#describe(operation)
       default:
         return this.#fail('INTERNAL')
@@ -252,7 +197,7 @@ export class OperationRunner {
     for (let i = 0; i < list.length; i++) {
       const operation = list[i] as Operation
       const outcome = this.run(operation, slotOf(operation.key, operation.keyStart, operation.keyEnd))
-      const skipped = operation.code === OPERATION_REQUIRE && !outcome.written ? operation.offset : 0
+      const skipped = operation.code === Op.Require && !outcome.written ? operation.offset : 0
       if (operationRow(operation.code)?.writes && outcome.error === null) {
         asked = true
         wrote ||= outcome.written
@@ -275,7 +220,7 @@ export class OperationRunner {
   }
 
   #versionMsOf({ receivedMs, condition }: Operation): number {
-    if (receivedMs === 0 || condition === IF_LEASE) return 0
+    if (receivedMs === 0 || condition === Condition.IfLease) return 0
     const versionMs = this.#hybrid.physicalAt(receivedMs) + LATE_MS
     return versionMs < this.#hybrid.physicalMs() ? versionMs : 0
   }
@@ -292,9 +237,9 @@ export class OperationRunner {
   }
 
   #superseded(operation: Operation): Outcome {
-    if (!isIdempotent(operation) || (operation.flags & MAYBE_LATER) !== 0) return this.#fail('TRY_AGAIN')
+    if (!isIdempotent(operation) || (operation.flags & Flag.MaybeLater) !== 0) return this.#fail('TRY_AGAIN')
     const result = this.#result
-    const sets = operation.code === OPERATION_SET
+    const sets = operation.code === Op.Set
     result.written = sets || this.#live
     result.length = sets ? operation.valueEnd - operation.valueStart : 0
     // The client must not take the newer value for its own.
@@ -331,32 +276,37 @@ export class OperationRunner {
 
   #read(operation: Operation, slot: number): Outcome {
     const { flags, key, keyStart, keyEnd } = operation
-    if ((flags & (HEAD | NO_TOUCH)) === 0) return this.get(key, keyStart, keyEnd, slot, (flags & ANY_TYPE) !== 0)
+    if ((flags & (Flag.NoValue | Flag.NoTouch)) === 0)
+      return this.get(key, keyStart, keyEnd, slot, (flags & Flag.AnyType) !== 0)
     const result = this.#result.clear()
     this.#look(key, keyStart, keyEnd, slot)
     const found = this.found
     if (!this.#live) return result
-    if ((flags & NO_TOUCH) === 0) this.#store.get(key, keyStart, keyEnd, this.#nowMs, found)
-    if (isCollection(found.kind) && (flags & (HEAD | ANY_TYPE)) === 0) return this.#fail('WRONG_TYPE')
+    if ((flags & Flag.NoTouch) === 0) this.#store.get(key, keyStart, keyEnd, this.#nowMs, found)
+    if (isCollection(found.kind) && (flags & (Flag.NoValue | Flag.AnyType)) === 0) return this.#fail('WRONG_TYPE')
     result.entry = found
-    if ((flags & HEAD) !== 0) found.setValue(NO_BYTES)
+    if ((flags & Flag.NoValue) !== 0) found.setValue(NO_BYTES)
     return result
   }
 
   #set(operation: Operation, slot: number): Outcome {
     const { value, valueStart, valueEnd } = operation
     const old = this.#oldFor(operation)
-    if (operation.condition !== ALWAYS && !this.#holds(operation, NEVER)) return this.#unwritten(old)
+    if (operation.condition !== Condition.Always && !this.#holds(operation, NEVER)) return this.#unwritten(old)
     const expiresAtMs = this.#expiryOf(operation)
     if (this.#isPast(expiresAtMs)) return this.#bury(operation, slot, old)
     const entry = this.#written
-    entry.setValue(value, operation.condition === IF_EQUAL ? valueStart + operation.offset : valueStart, valueEnd)
+    entry.setValue(
+      value,
+      operation.condition === Condition.IfEqual ? valueStart + operation.offset : valueStart,
+      valueEnd,
+    )
     return this.#write(operation, slot, operation.kind, expiresAtMs, old)
   }
 
   #delete(operation: Operation, slot: number): Outcome {
     const old = this.#oldFor(operation)
-    if (operation.condition !== ALWAYS && !this.#holds(operation, NEVER)) return this.#unwritten(old)
+    if (operation.condition !== Condition.Always && !this.#holds(operation, NEVER)) return this.#unwritten(old)
     return this.#bury(operation, slot, old)
   }
 
@@ -366,7 +316,7 @@ export class OperationRunner {
     const old = this.#oldFor(operation)
     const expiresAtMs = this.#expiryOf(operation)
     if (expiresAtMs === found.expiresAtMs && expiresAtMs === NEVER) return this.#unwritten(old)
-    if (operation.condition !== ALWAYS && !this.#holds(operation, expiresAtMs)) return this.#unwritten(old)
+    if (operation.condition !== Condition.Always && !this.#holds(operation, expiresAtMs)) return this.#unwritten(old)
     if (this.#isPast(expiresAtMs)) return this.#bury(operation, slot, old)
     const { kind, value, valueStart, valueEnd } = found
     if (isCollection(kind) && valueEnd - valueStart > MIN_DELTA_BYTES) {
@@ -379,29 +329,30 @@ export class OperationRunner {
   }
 
   #increment(operation: Operation, slot: number): Outcome {
-    if (operation.condition !== ALWAYS && !this.#holds(operation, NEVER)) return this.#unwritten(null)
-    const add = operation.code === OPERATION_INCREMENT ? addInteger : addFloat
+    if (operation.condition !== Condition.Always && !this.#holds(operation, NEVER)) return this.#unwritten(null)
+    const add = operation.code === Op.Increment ? addInteger : addFloat
     const sum = add(this.#live ? this.found : null, operation)
     if (!Buffer.isBuffer(sum)) return this.#fail(sum)
     this.#written.setValue(sum)
     const keptMs = this.#expiryKept()
-    const keeps = operation.expiry === EXPIRY_NONE || (keptMs !== NEVER && (operation.flags & KEEP_OLD_EXPIRY) !== 0)
-    return this.#write(operation, slot, VALUE_JSON, keeps ? keptMs : this.#expiryOf(operation), this.#written)
+    const keeps =
+      operation.expiry === ExpiryMode.None || (keptMs !== NEVER && (operation.flags & Flag.KeepOldExpiry) !== 0)
+    return this.#write(operation, slot, ValueKind.Json, keeps ? keptMs : this.#expiryOf(operation), this.#written)
   }
 
   #append(operation: Operation, slot: number): Outcome {
-    if (operation.condition !== ALWAYS && !this.#holds(operation, NEVER)) return this.#unwritten(null)
+    if (operation.condition !== Condition.Always && !this.#holds(operation, NEVER)) return this.#unwritten(null)
     const { value, valueStart, valueEnd } = operation
     const stored = this.#live ? this.found.valueBytes() : NO_BYTES
     if (stored.length + valueEnd - valueStart > this.#maxValueBytes) return this.#fail('VALUE_TOO_LARGE')
     this.#written.setValue(Buffer.concat([stored, value.subarray(valueStart, valueEnd)]))
-    return this.#write(operation, slot, VALUE_STRING, this.#expiryKept(), null)
+    return this.#write(operation, slot, ValueKind.String, this.#expiryKept(), null)
   }
 
   #setRange(operation: Operation, slot: number): Outcome {
     const { value, valueStart, valueEnd, offset } = operation
     if (valueEnd === valueStart) return this.#unwritten(null)
-    if (operation.condition !== ALWAYS && !this.#holds(operation, NEVER)) return this.#unwritten(null)
+    if (operation.condition !== Condition.Always && !this.#holds(operation, NEVER)) return this.#unwritten(null)
     const end = offset + valueEnd - valueStart
     if (end > this.#maxValueBytes) return this.#fail('VALUE_TOO_LARGE')
     const stored = this.#live ? this.found.valueBytes() : NO_BYTES
@@ -409,11 +360,11 @@ export class OperationRunner {
     stored.copy(result)
     value.copy(result, offset, valueStart, valueEnd)
     this.#written.setValue(result)
-    return this.#write(operation, slot, VALUE_STRING, this.#expiryKept(), null)
+    return this.#write(operation, slot, ValueKind.String, this.#expiryKept(), null)
   }
 
   #bitField(operation: Operation, slot: number): Outcome {
-    if (operation.condition !== ALWAYS && !this.#holds(operation, NEVER)) return this.#unwritten(null)
+    if (operation.condition !== Condition.Always && !this.#holds(operation, NEVER)) return this.#unwritten(null)
     const accesses = operation.valueBytes()
     const end = writtenFieldsEnd(accesses)
     if (end > this.#maxValueBytes) return this.#fail('VALUE_TOO_LARGE')
@@ -424,12 +375,12 @@ export class OperationRunner {
     const answer = new Entry().setKey(operation.keyBytes()).setValue(Buffer.from(results))
     if (!changed && value.length === stored.length) return this.#unwritten(answer)
     this.#written.setValue(value)
-    return this.#write(operation, slot, VALUE_STRING, this.#expiryKept(), answer)
+    return this.#write(operation, slot, ValueKind.String, this.#expiryKept(), answer)
   }
 
   #runCommand(operation: Operation, slot: number): Outcome {
     const { value, valueStart, valueEnd } = operation
-    const isRead = operation.code === OPERATION_READ_COLLECTION
+    const isRead = operation.code === Op.ReadCollection
     if (isRead === writesCollection(value[valueStart] as number)) return this.#fail('INTERNAL')
     const commands = this.#commands
     const found = this.found
@@ -465,31 +416,32 @@ export class OperationRunner {
     const { value, valueStart, valueEnd, key, keyStart, keyEnd, condition } = operation
     const target = Buffer.from(value.subarray(valueStart, valueEnd))
     const isSame = target.equals(key.subarray(keyStart, keyEnd))
-    const isRename = operation.code === OPERATION_RENAME && (operation.flags & MAY_BE_MISSING) === 0
+    const isRename = operation.code === Op.Rename && (operation.flags & Flag.MayBeMissing) === 0
     if (isSame && !isRename) return this.#fail('SAME_KEY')
     if (!this.#live) return isRename ? this.#fail('KEY_NOT_FOUND') : this.#unwritten(null)
     const other = this.#other
     const known = this.#store.peek(target, 0, target.length, other)
     const taken = known && !other.tombstone && !other.isExpired(this.#nowMs)
-    if ((condition === IF_ABSENT && taken) || isSame) return this.#unwritten(null)
+    if ((condition === Condition.IfAbsent && taken) || isSame) return this.#unwritten(null)
     const source = this.found.copy()
     const entry = this.#written
     entry.tombstone = false
     entry.needsTombstone = false
     entry.kind = source.kind
     entry.expiresAtMs = source.expiresAtMs
-    const isMove = (operation.flags & MAY_BE_MISSING) !== 0
-    entry.event = (isRename ? EVENT_RENAME_TO : isMove ? EVENT_MOVE_TO : EVENT_COPY_TO) + (taken ? 0 : EVENT_NEW_KEY)
+    const isMove = (operation.flags & Flag.MayBeMissing) !== 0
+    entry.event =
+      (isRename ? EventCode.RenameTo : isMove ? EventCode.MoveTo : EventCode.CopyTo) + (taken ? 0 : EVENT_NEW_KEY)
     entry.setKey(target).setValue(source.value).copyTags(source)
     // The caller has checked that both keys are in one slot, or that all slots are here.
     if (!this.#put(entry, known ? other : null, slotOf(target, 0, target.length))) return this.#fail('OUT_OF_MEMORY')
-    if (operation.code === OPERATION_COPY) {
+    if (operation.code === Op.Copy) {
       this.#result.written = true
       return this.#result
     }
     // The write may have evicted the source.
     this.#look(key, keyStart, keyEnd, slot)
-    const outcome = this.#bury(operation, slot, null, isMove ? EVENT_MOVE_FROM : EVENT_RENAME_FROM)
+    const outcome = this.#bury(operation, slot, null, isMove ? EventCode.MoveFrom : EventCode.RenameFrom)
     this.#result.existed = true
     this.#result.written = true
     return outcome
@@ -499,7 +451,7 @@ export class OperationRunner {
     const { found } = this
     const result = this.#result
     const key = operation.keyBytes()
-    if (operation.condition === IF_LEASE) {
+    if (operation.condition === Condition.IfLease) {
       result.written = this.#hasLease(operation)
       if (result.written) this.#leases.end(key, slot)
       return result
@@ -536,7 +488,7 @@ export class OperationRunner {
     result.idleMs = facts.idleMs ?? -1
     result.frequency = facts.frequency ?? -1
     const { tags, tagsStart, tagsLength } = this.found
-    if ((flags & HEAD) !== 0)
+    if ((flags & Flag.NoValue) !== 0)
       result.entry = this.#answer
         .setKey(key, keyStart, keyEnd)
         .setValue(Buffer.from(tags.subarray(tagsStart, tagsStart + tagsLength)))
@@ -551,32 +503,32 @@ export class OperationRunner {
     const oldMs = lastingUntil(live ? found.expiresAtMs : NEVER)
     const newMs = lastingUntil(expiresAtMs)
     switch (condition) {
-      case ALWAYS:
+      case Condition.Always:
         return true
-      case IF_ABSENT:
+      case Condition.IfAbsent:
         return !live
-      case IF_PRESENT:
+      case Condition.IfPresent:
         return live
-      case IF_VERSION:
+      case Condition.IfVersion:
         return live && isVersion(found, operation)
-      case UNLESS_VERSION:
+      case Condition.UnlessVersion:
         return !live || !isVersion(found, operation)
-      case IF_EQUAL:
+      case Condition.IfEqual:
         return live && hasValue(found, operation)
-      case IF_LEASE:
+      case Condition.IfLease:
         return this.#hasLease(operation)
-      case IF_PERSISTENT:
+      case Condition.IfPersistent:
         return live && found.expiresAtMs === NEVER
-      case IF_VOLATILE:
+      case Condition.IfVolatile:
         return live && found.expiresAtMs !== NEVER
-      case IF_LATER:
+      case Condition.IfLater:
         return live && newMs > oldMs
-      case IF_EARLIER:
+      case Condition.IfEarlier:
         return live && newMs < oldMs
-      case IF_VOLATILE_AND_EARLIER:
+      case Condition.IfVolatileAndEarlier:
         return live && found.expiresAtMs !== NEVER && newMs < oldMs
-      case IF_UNCHANGED:
-        if (live !== ((flags & WAS_LIVE) !== 0)) return false
+      case Condition.IfUnchanged:
+        if (live !== ((flags & Flag.WasLive) !== 0)) return false
         return !this.#known || isVersion(found, operation)
       default:
         return false
@@ -588,7 +540,7 @@ export class OperationRunner {
    * Valid until the next operation.
    */
   #oldFor({ flags }: Operation): Entry | null {
-    if ((flags & WANT_OLD) === 0 || !this.#live) return null
+    if ((flags & Flag.WantOld) === 0 || !this.#live) return null
     const found = this.found
     return found.bytes > OLD_BYTES ? found.copy() : found.copyTo(this.#old, this.#oldBytes)
   }
@@ -598,10 +550,10 @@ export class OperationRunner {
   }
 
   #expiryOf({ expiry, expiryMs }: Operation): number {
-    if (expiry === EXPIRY_NONE) return NEVER
-    if (expiry === EXPIRY_KEEP) return this.#expiryKept()
+    if (expiry === ExpiryMode.None) return NEVER
+    if (expiry === ExpiryMode.Keep) return this.#expiryKept()
     // 0 would mean no expiry.
-    return Math.max(1, Math.ceil(expiry === EXPIRY_IN ? this.#nowMs + expiryMs : expiryMs))
+    return Math.max(1, Math.ceil(expiry === ExpiryMode.In ? this.#nowMs + expiryMs : expiryMs))
   }
 
   #isPast(expiresAtMs: number): boolean {
@@ -612,7 +564,7 @@ export class OperationRunner {
    * Replaces a live entry by a tombstone. Without a live entry, writes a tombstone only if older
    * writes may be waiting at another member.
    */
-  #bury(operation: Operation, slot: number, old: Entry | null, event: number = EVENT_DELETE): Outcome {
+  #bury(operation: Operation, slot: number, old: Entry | null, event: EventCode = EventCode.Delete): Outcome {
     const result = this.#result
     result.length = 0
     if (!this.#live && !this.#ownership.writesMayWait) {
@@ -623,7 +575,7 @@ export class OperationRunner {
     const entry = this.#written
     entry.tombstone = true
     entry.tagsLength = 0
-    entry.kind = VALUE_STRING
+    entry.kind = ValueKind.String
     entry.expiresAtMs = NEVER
     entry.event = event
     entry.setKey(operation.key, operation.keyStart, operation.keyEnd).setValue(NO_BYTES)
@@ -648,13 +600,13 @@ export class OperationRunner {
     entry.kind = kind
     entry.expiresAtMs = expiresAtMs
     entry.event =
-      (operation.code === OPERATION_WRITE_COLLECTION ? this.#commands.event : eventOf(operation)) +
+      (operation.code === Op.WriteCollection ? this.#commands.event : eventOf(operation)) +
       (this.#live ? 0 : EVENT_NEW_KEY)
     entry.setKey(operation.key, operation.keyStart, operation.keyEnd)
-    const isSet = operation.code === OPERATION_SET
+    const isSet = operation.code === Op.Set
     entry.tagsLength = 0
     if (isSet && operation.tagsLength > 0) this.#stampTags(entry.copyTags(operation))
-    else if (this.#live && this.found.tagsLength > 0 && (!isSet || (operation.flags & KEEP_TAGS) !== 0))
+    else if (this.#live && this.found.tagsLength > 0 && (!isSet || (operation.flags & Flag.KeepTags) !== 0))
       entry.copyTags(this.found)
     if (!this.#put(entry, this.#known ? this.found : null, slot, this.handle, delta)) return this.#fail('OUT_OF_MEMORY')
     const result = this.#result
@@ -707,28 +659,28 @@ export class OperationRunner {
 /** What observers are told of a write that has stored a value. */
 function eventOf({ code, expiry, kind, offset }: Operation): number {
   switch (code) {
-    case OPERATION_EXPIRE:
-      return expiry === EXPIRY_NONE ? EVENT_PERSIST : EVENT_EXPIRE
-    case OPERATION_INCREMENT:
-      return EVENT_INCREMENT
-    case OPERATION_INCREMENT_FLOAT:
-      return EVENT_INCREMENT_FLOAT
-    case OPERATION_APPEND:
-      return EVENT_APPEND
-    case OPERATION_SET_RANGE:
-      return EVENT_SET_RANGE
-    case OPERATION_BIT_FIELD:
-      return EVENT_SET_BITS
+    case Op.Expire:
+      return expiry === ExpiryMode.None ? EventCode.Persist : EventCode.Expire
+    case Op.Increment:
+      return EventCode.Increment
+    case Op.IncrementFloat:
+      return EventCode.IncrementFloat
+    case Op.Append:
+      return EventCode.Append
+    case Op.SetRange:
+      return EventCode.SetRange
+    case Op.BitField:
+      return EventCode.SetBits
     default:
       if (isCollection(kind) && offset !== 0) return offset
-      return expiry === EXPIRY_IN || expiry === EXPIRY_AT ? EVENT_SET_WITH_EXPIRY : EVENT_SET
+      return expiry === ExpiryMode.In || expiry === ExpiryMode.At ? EventCode.SetWithExpiry : EventCode.Set
   }
 }
 
 /** Whether the operation fails if its value is a collection. */
 function needsString({ code, condition, flags }: Operation): boolean {
-  if ((flags & ANY_TYPE) !== 0) return false
-  return operationRow(code)?.needsString === true || condition === IF_EQUAL || (flags & WANT_OLD) !== 0
+  if ((flags & Flag.AnyType) !== 0) return false
+  return operationRow(code)?.needsString === true || condition === Condition.IfEqual || (flags & Flag.WantOld) !== 0
 }
 
 function lastingUntil(expiresAtMs: number): number {

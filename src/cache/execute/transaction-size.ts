@@ -6,27 +6,7 @@
  * may give it. Costs one lookup for each key that is read.
  */
 import { maxFieldResultBytes, writtenFieldsEnd } from '../../model/bit-field.ts'
-import {
-  ALWAYS,
-  EXPIRY_NONE,
-  HEAD,
-  OPERATION_APPEND,
-  OPERATION_BIT_FIELD,
-  OPERATION_COPY,
-  OPERATION_DELETE,
-  OPERATION_EXPIRE,
-  OPERATION_GET,
-  OPERATION_INCREMENT,
-  OPERATION_INCREMENT_FLOAT,
-  OPERATION_RENAME,
-  OPERATION_REQUIRE,
-  OPERATION_SET,
-  OPERATION_SET_RANGE,
-  OPERATION_WRITE_COLLECTION,
-  type Operation,
-  operationRow,
-  WANT_OLD,
-} from '../operation.ts'
+import { Condition, ExpiryMode, Flag, Op, type Operation, operationRow } from '../operation.ts'
 
 /** An outcome and the fixed part of its entry, with member names of usual length. */
 const OUTCOME_BYTES = 192
@@ -45,17 +25,17 @@ export function maxReplyBytes(list: readonly Operation[], lengthOf: ValueLength,
   for (const operation of list) {
     const { code, flags, key, keyStart, keyEnd, value, valueStart, valueEnd, condition, expiry, offset } = operation
     const given = valueEnd - valueStart
-    if (code === OPERATION_REQUIRE) {
+    if (code === Op.Require) {
       certain &&= operation.offset === 0
       continue
     }
-    if (code === OPERATION_INCREMENT || code === OPERATION_INCREMENT_FLOAT) {
-      const sum = code === OPERATION_INCREMENT ? INTEGER_BYTES : FRACTION_BYTES
+    if (code === Op.Increment || code === Op.IncrementFloat) {
+      const sum = code === Op.Increment ? INTEGER_BYTES : FRACTION_BYTES
       bytes += keyEnd - keyStart + sum
       sizes.grow(key, keyStart, keyEnd, sum)
       continue
     }
-    if (code === OPERATION_BIT_FIELD) {
+    if (code === Op.BitField) {
       const end = writtenFieldsEnd(operation.valueBytes())
       bytes += keyEnd - keyStart + maxFieldResultBytes(given)
       if (end <= maxValueBytes) sizes.grow(key, keyStart, keyEnd, end)
@@ -63,26 +43,27 @@ export function maxReplyBytes(list: readonly Operation[], lengthOf: ValueLength,
     }
     if (returnsEntry(operation)) {
       bytes += keyEnd - keyStart
-      if (code !== OPERATION_GET || (flags & HEAD) === 0) bytes += sizes.of(key, keyStart, keyEnd)
+      if (code !== Op.Get || (flags & Flag.NoValue) === 0) bytes += sizes.of(key, keyStart, keyEnd)
     }
     switch (code) {
-      case OPERATION_SET:
-        if (certain && condition === ALWAYS && expiry === EXPIRY_NONE) sizes.put(key, keyStart, keyEnd, given)
+      case Op.Set:
+        if (certain && condition === Condition.Always && expiry === ExpiryMode.None)
+          sizes.put(key, keyStart, keyEnd, given)
         else sizes.grow(key, keyStart, keyEnd, given)
         break
-      case OPERATION_APPEND: {
+      case Op.Append: {
         const sum = sizes.of(key, keyStart, keyEnd) + given
         sizes.grow(key, keyStart, keyEnd, Math.min(sum, maxValueBytes))
         break
       }
-      case OPERATION_WRITE_COLLECTION:
+      case Op.WriteCollection:
         sizes.grow(key, keyStart, keyEnd, sizes.of(key, keyStart, keyEnd) + given)
         break
-      case OPERATION_SET_RANGE:
+      case Op.SetRange:
         if (given > 0 && offset + given <= maxValueBytes) sizes.grow(key, keyStart, keyEnd, offset + given)
         break
-      case OPERATION_RENAME:
-      case OPERATION_COPY:
+      case Op.Rename:
+      case Op.Copy:
         sizes.grow(value, valueStart, valueEnd, sizes.of(key, keyStart, keyEnd))
         break
       default:
@@ -94,7 +75,7 @@ export function maxReplyBytes(list: readonly Operation[], lengthOf: ValueLength,
 /** Whether the outcome may have an entry. */
 function returnsEntry({ code, flags }: Operation): boolean {
   if (operationRow(code)?.returnsEntry) return true
-  return (flags & WANT_OLD) !== 0 && (code === OPERATION_SET || code === OPERATION_DELETE || code === OPERATION_EXPIRE)
+  return (flags & Flag.WantOld) !== 0 && (code === Op.Set || code === Op.Delete || code === Op.Expire)
 }
 
 /** The maximum size of each value after the operations so far. */

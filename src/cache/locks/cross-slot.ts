@@ -21,7 +21,7 @@ import { CacheError } from '../../model/errors.ts'
 import { slotOf } from '../../model/slot.ts'
 import type { Context } from '../context.ts'
 import { OperationRunner } from '../execute/operation-runner.ts'
-import { ACK_LOCAL, type AckMode, LATE_MS, type Requester } from '../operation.ts'
+import { AckMode, LATE_MS, type Requester } from '../operation.ts'
 import { LOCK_MS, MAX_LOCK_WAIT_MS, MAX_LOCKED_KEYS, TRANSACTION_RETRY_MS } from '../options.ts'
 import { LOCK, type Reply, UNLOCK } from '../remote/call-table.ts'
 import { type CallDone, gather, MemberCalls } from '../remote/member-calls.ts'
@@ -158,7 +158,7 @@ export class CrossSlotTransactions {
    * again.
    */
   #abort(attempt: Attempt, count: number, error: CacheError | null): void {
-    const request = { number: attempt.number, ack: ACK_LOCAL, ackMs: 0, writes: [] }
+    const request = { number: attempt.number, ack: AckMode.Local, ackMs: 0, writes: [] }
     for (const [name] of attempt.keys.slice(0, count)) this.#unlock(name, request, LOCK_MS, () => {})
     if (error === null) this.#retry(attempt.request, attempt.deadlineMs)
     else attempt.request.done(error)
@@ -169,7 +169,7 @@ export class CrossSlotTransactions {
     const { clock, forwardTimeoutMs } = this.#context
     const { request, number, keys, entries } = attempt
     const ackMs = Math.max(0, Math.floor(attempt.deadlineMs - clock.now()))
-    request.timing?.enter(request.ack === ACK_LOCAL ? 'forward' : 'replicate')
+    request.timing?.enter(request.ack === AckMode.Local ? 'forward' : 'replicate')
     const written = [...entries.written].map((entry) => ({ entry, event: entry.event, origin: entry.origin }))
     const commit = ([name, own]: Attempt['keys'][number], done: (results: Reply<void>[]) => void): void => {
       const slots = new Set(own.map((key) => slotOf(key)))

@@ -16,7 +16,7 @@ import { slotOf } from '../../model/slot.ts'
 import { leaseKey } from '../../model/stored-key.ts'
 import type { Context } from '../context.ts'
 import { notConfirmed, unchangedError } from '../execute/executor.ts'
-import { ACK_ALL, ACK_LOCAL } from '../operation.ts'
+import { AckMode } from '../operation.ts'
 import {
   LOCK_MS,
   LOCK_RETRY_MS,
@@ -88,7 +88,7 @@ export class SlotLocks {
       return true
     }
     if (admissions.includes('wait')) return false
-    if (request.ack !== ACK_LOCAL && [...slots].some((slot) => !ownership.hasReplica(slot))) {
+    if (request.ack !== AckMode.Local && [...slots].some((slot) => !ownership.hasReplica(slot))) {
       respond(new CacheError('NO_REPLICAS', 'no replica of a key can be reached: nothing was written'))
       return true
     }
@@ -170,8 +170,8 @@ export class SlotLocks {
     else if (full) respond(unchangedError('OUT_OF_MEMORY'))
     else {
       const confirm = (slot: number, done: (confirmed: boolean) => void): void =>
-        ownership.waitForAck(slot, ack === ACK_ALL, ackMs, done)
-      gather(ack === ACK_LOCAL ? [] : [...written], confirm, (all) =>
+        ownership.waitForAck(slot, ack === AckMode.All, ackMs, done)
+      gather(ack === AckMode.Local ? [] : [...written], confirm, (all) =>
         respond(all.includes(false) ? notConfirmed() : undefined),
       )
     }

@@ -15,19 +15,16 @@
  * nothing.
  */
 import type { ByteReader, ByteWriter } from '../../lib/bytes.ts'
-import { type Entry, isCollection, NEVER, VALUE_JSON, VALUE_STRING } from '../../model/entry.ts'
+import { type Entry, isCollection, NEVER, ValueKind } from '../../model/entry.ts'
 import { BATCH_CAPACITY, NO_VALUE, type RequestBatch } from '../../model/request-batch.ts'
 import { slotOf } from '../../model/slot.ts'
 import { encodeStamp } from '../../model/stamp-codec.ts'
 import type { BatchReplies } from '../execute/batch-runner.ts'
-import { ANY_TYPE, OPERATION_GET, OPERATION_SET, type Operation, type Outcome, type Result } from '../operation.ts'
-import { ANSWER_DONE, EXISTED, readVersion, WRITTEN, writeOutcome } from './operation-messages.ts'
+import { Flag, Op, type Operation, type Outcome, type Result } from '../operation.ts'
+import { EXISTED, ResponseStatus, readVersion, WRITTEN, writeOutcome } from './operation-messages.ts'
 
 /** Limit for one call. */
 export const MAX_BATCH_OPERATIONS = 2048
-
-export const ANSWER_VALUE = 1
-export const ANSWER_RETRY_SINGLE = 4
 
 const JSON_VALUE = 1
 const EXPIRES = 4
@@ -37,11 +34,11 @@ export function writeAnswer(writer: ByteWriter, operation: Operation, outcome: O
   // The flags of a GET change its response.
   if (
     entry === null ||
-    operation.code !== OPERATION_GET ||
-    (operation.flags & ~ANY_TYPE) !== 0 ||
+    operation.code !== Op.Get ||
+    (operation.flags & ~Flag.AnyType) !== 0 ||
     isCollection(entry.kind)
   ) {
-    writeOutcome(writer.u8(ANSWER_DONE), outcome)
+    writeOutcome(writer.u8(ResponseStatus.Done), outcome)
     return
   }
   writeValue(writer, entry)
@@ -49,17 +46,17 @@ export function writeAnswer(writer: ByteWriter, operation: Operation, outcome: O
 
 function writeValue(writer: ByteWriter, entry: Entry): void {
   const expires = entry.expiresAtMs !== NEVER
-  writer.u8(ANSWER_VALUE).u8((entry.kind === VALUE_JSON ? JSON_VALUE : 0) | (expires ? EXPIRES : 0))
+  writer.u8(ResponseStatus.Value).u8((entry.kind === ValueKind.Json ? JSON_VALUE : 0) | (expires ? EXPIRES : 0))
   encodeStamp(writer, entry).text(entry.writer)
   if (expires) writer.u48(entry.expiresAtMs)
   writer.block(entry.value, entry.valueStart, entry.valueEnd)
 }
 
-/** After `ANSWER_VALUE`. `entry` has the requested key, and refers to the reader afterwards. */
+/** After `ResponseStatus.Value`. `entry` has the requested key, and refers to the reader afterwards. */
 export function readValue(reader: ByteReader, entry: Entry, into: Result): Outcome {
   const flags = reader.u8()
   readVersion(reader, into.clear())
-  entry.kind = (flags & JSON_VALUE) !== 0 ? VALUE_JSON : VALUE_STRING
+  entry.kind = (flags & JSON_VALUE) !== 0 ? ValueKind.Json : ValueKind.String
   entry.expiresAtMs = (flags & EXPIRES) !== 0 ? reader.u48() : NEVER
   into.existed = true
   into.length = reader.u32()
@@ -82,11 +79,11 @@ export class PeerBatchReplies implements BatchReplies {
 
   /** An outcome without a version, because nothing is known of the key. */
   nil(): void {
-    this.writer.u8(ANSWER_DONE).u8(0).u32(0).u48(0).u16(0).u8(0)
+    this.writer.u8(ResponseStatus.Done).u8(0).u32(0).u48(0).u16(0).u8(0)
   }
 
   ok(written: Entry, existed: boolean): void {
-    this.writer.u8(ANSWER_DONE).u8(WRITTEN | (existed ? EXISTED : 0))
+    this.writer.u8(ResponseStatus.Done).u8(WRITTEN | (existed ? EXISTED : 0))
     encodeStamp(this.writer.u32(written.valueEnd - written.valueStart), written).text(written.writer)
   }
 }
@@ -99,7 +96,7 @@ const CODE_AT = 2
 const PRESENT_AT = 3
 const KIND_AT = 4
 const FLAGS_AT = 5
-const CONDITION_AT = 6
+const CONDITION_AT = 7
 const LENGTH_BYTES = 4
 const PLAIN_KEY_AT = CONDITION_AT + 1 + LENGTH_BYTES
 
@@ -115,11 +112,14 @@ export function readCommandBatch(buffer: Buffer, at: number, count: number, run:
     const keyAt = at + PLAIN_KEY_AT
     if (keyAt > buffer.length) break
     const code = buffer[at + CODE_AT] as number
-    const writes = code === OPERATION_SET
-    if (!writes && code !== OPERATION_GET) break
+    const writes = code === Op.Set
+    if (!writes && code !== Op.Get) break
     const options =
-      (buffer[at + PRESENT_AT] as number) | (buffer[at + FLAGS_AT] as number) | (buffer[at + CONDITION_AT] as number)
-    if (options !== 0 || (writes && buffer[at + KIND_AT] !== VALUE_STRING)) break
+      (buffer[at + PRESENT_AT] as number) |
+      (buffer[at + FLAGS_AT] as number) |
+      (buffer[at + FLAGS_AT + 1] as number) |
+      (buffer[at + CONDITION_AT] as number)
+    if (options !== 0 || (writes && buffer[at + KIND_AT] !== ValueKind.String)) break
     const keyEnd = keyAt + buffer.readUInt32BE(keyAt - LENGTH_BYTES)
     if (keyEnd + LENGTH_BYTES > buffer.length || buffer.readUInt16BE(at) !== slotOf(buffer, keyAt, keyEnd)) break
     const valueStart = keyEnd + LENGTH_BYTES

@@ -20,11 +20,11 @@ import type { Done } from '../../model/errors.ts'
 import type { Context } from '../context.ts'
 import type { Counters } from '../counters.ts'
 import { reportOutcome } from '../execute/executor.ts'
-import { ACK_LOCAL, isIdempotent, type Operation, type Outcome, operationRow, Result } from '../operation.ts'
+import { AckMode, isIdempotent, type Operation, type Outcome, operationRow, Result } from '../operation.ts'
 import { MAX_BATCHED_BYTES, MAX_HELD_MS, MAX_UNDER_WAY } from '../options.ts'
 import { Batch, type SlotRetry, type Unexecuted } from './batch.ts'
-import { ANSWER_RETRY_SINGLE, ANSWER_VALUE, readValue } from './batch-messages.ts'
-import { ANSWER_DONE, ANSWER_ERROR, ANSWER_REFUSED, KNOWN_TERM, readError, readOutcome } from './operation-messages.ts'
+import { readValue } from './batch-messages.ts'
+import { KNOWN_TERM, ResponseStatus, readError, readOutcome } from './operation-messages.ts'
 import { errorAfterFailure, possiblyApplied, type RemoteRequest } from './remote-request.ts'
 import type { RequestRouter } from './request-router.ts'
 
@@ -160,9 +160,9 @@ export class BatchSender {
     while (batch.answered < count) {
       const i = batch.answered
       const how = reader.u8()
-      if (how === ANSWER_VALUE || how === ANSWER_DONE) {
+      if (how === ResponseStatus.Value || how === ResponseStatus.Done) {
         const outcome =
-          how === ANSWER_DONE
+          how === ResponseStatus.Done
             ? readOutcome(reader, this.#outcome)
             : readValue(reader, this.#value.setKey(batch.sent, batch.keyStart(i), batch.keyEnd(i)), this.#outcome)
         batch.answered++
@@ -174,14 +174,14 @@ export class BatchSender {
 
   #readOther(batch: Batch, how: number, reader: ByteReader): void {
     const i = batch.answered
-    if (how === ANSWER_ERROR) {
+    if (how === ResponseStatus.Error) {
       const error = readError(reader)
       batch.answered++
       batch.done(i)(error, null)
-    } else if (how === ANSWER_REFUSED) {
+    } else if (how === ResponseStatus.Refused) {
       const term = KNOWN_TERM.read(reader)
       this.#retry(batch, batch.done(i), (request) => this.#router.refused(request, batch.deadlineMs, term))
-    } else if (how === ANSWER_RETRY_SINGLE) {
+    } else if (how === ResponseStatus.RetrySingle) {
       this.#retry(batch, batch.done(i), (request) => this.#router.run(request, batch.deadlineMs))
     } else {
       throw new MalformedError(`there is no answer ${how}`)
@@ -258,5 +258,5 @@ export class BatchSender {
 }
 
 function mayTravel({ ack, bytes }: Operation): boolean {
-  return ack === ACK_LOCAL && bytes <= MAX_BATCHED_BYTES
+  return ack === AckMode.Local && bytes <= MAX_BATCHED_BYTES
 }

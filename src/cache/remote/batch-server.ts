@@ -15,10 +15,10 @@ import type { Context } from '../context.ts'
 import type { Counters } from '../counters.ts'
 import type { BatchRunner } from '../execute/batch-runner.ts'
 import type { Executor } from '../execute/executor.ts'
-import { ACK_LOCAL, errorOfForwarded, LATE_MS, Operation, OperationBatch, type Outcome } from '../operation.ts'
+import { AckMode, errorOfForwarded, LATE_MS, Operation, OperationBatch, type Outcome } from '../operation.ts'
 import { MAX_BATCH_ANSWER_BYTES } from '../options.ts'
-import { ANSWER_RETRY_SINGLE, PeerBatchReplies, readCommandBatch, writeAnswer } from './batch-messages.ts'
-import { ANSWER_REFUSED, KNOWN_TERM, readOperation, writeError } from './operation-messages.ts'
+import { PeerBatchReplies, readCommandBatch, writeAnswer } from './batch-messages.ts'
+import { KNOWN_TERM, ResponseStatus, readOperation, writeError } from './operation-messages.ts'
 
 const KEPT_BYTES = 1024 * 1024
 
@@ -125,9 +125,9 @@ export class BatchServer {
     const admission = ownership.admission(slot)
     if (admission === 'forward') {
       this.#counters.refusedTotal++
-      KNOWN_TERM.write(answer.u8(ANSWER_REFUSED), ownership.term(slot))
-    } else if (admission !== 'execute' || operation.ack !== ACK_LOCAL || answer.length > MAX_BATCH_ANSWER_BYTES) {
-      answer.u8(ANSWER_RETRY_SINGLE)
+      KNOWN_TERM.write(answer.u8(ResponseStatus.Refused), ownership.term(slot))
+    } else if (admission !== 'execute' || operation.ack !== AckMode.Local || answer.length > MAX_BATCH_ANSWER_BYTES) {
+      answer.u8(ResponseStatus.RetrySingle)
     } else {
       this.#executor.run(operation, slot, 0, this.#done)
     }

@@ -6,7 +6,7 @@
 import { ByteReader, ByteWriter, NO_BYTES } from '../../lib/bytes.ts'
 import type { Timing } from '../../lib/timing.ts'
 import type { Done } from '../../model/errors.ts'
-import { Operation, type Outcome, operationRow, type Requester } from '../operation.ts'
+import { type Op, Operation, type Outcome, operationRow, type Requester } from '../operation.ts'
 import { FULL_BATCH_BYTES } from '../options.ts'
 import { MAX_BATCH_OPERATIONS } from './batch-messages.ts'
 import { readOperation, writeOperation } from './operation-messages.ts'
@@ -121,8 +121,8 @@ export class Batch {
     return this.#dones[i] as Done<Outcome>
   }
 
-  code(i: number): number {
-    return this.sent[(this.#starts[i] as number) + SLOT_BYTES] as number
+  code(i: number): Op {
+    return this.sent[(this.#starts[i] as number) + SLOT_BYTES] as Op
   }
 
   slot(i: number): number {

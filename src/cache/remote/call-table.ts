@@ -35,7 +35,7 @@ import { DATABASES } from '../../model/stored-key.ts'
 import { decodeTagRules, encodeTagRules } from '../../model/tags.ts'
 import type { ScanQuery } from '../cache.ts'
 import type { Call } from './member-calls.ts'
-import { ANSWER_DONE, ANSWER_ERROR, ANSWER_REFUSED, readError, writeError } from './operation-messages.ts'
+import { ResponseStatus, readError, writeError } from './operation-messages.ts'
 
 function call<Q, R>(kind: CallKind, request: Layout<Q>, response: Layout<R>): Call<Q, R> {
   return { kind, request, response }
@@ -47,13 +47,17 @@ export type Reply<T> = T | 'refused' | CacheError
 function reply<T>(layout: Layout<T>): Layout<Reply<T>> {
   return {
     write: (writer, value) => {
-      if (value === 'refused') writer.u8(ANSWER_REFUSED)
+      if (value === 'refused') writer.u8(ResponseStatus.Refused)
       else if (value instanceof CacheError) writeError(writer, value)
-      else layout.write(writer.u8(ANSWER_DONE), value)
+      else layout.write(writer.u8(ResponseStatus.Done), value)
     },
     read: (reader) => {
       const answer = reader.u8()
-      return answer === ANSWER_DONE ? layout.read(reader) : answer === ANSWER_ERROR ? readError(reader) : 'refused'
+      return answer === ResponseStatus.Done
+        ? layout.read(reader)
+        : answer === ResponseStatus.Error
+          ? readError(reader)
+          : 'refused'
     },
   }
 }

@@ -16,7 +16,7 @@ import type { Context } from '../context.ts'
 import type { Executor } from '../execute/executor.ts'
 import type { OperationRunner } from '../execute/operation-runner.ts'
 import type { AckMode, Operation, Outcome } from '../operation.ts'
-import { ANSWER_DONE, encodeError, readTiming, TIMING_BYTES, writeTiming } from './operation-messages.ts'
+import { encodeError, ResponseStatus, readTiming, TIMING_BYTES, writeTiming } from './operation-messages.ts'
 import { MAX_ANSWER_BYTES } from './remote-request.ts'
 import type { RequestRouter } from './request-router.ts'
 
@@ -93,7 +93,7 @@ export class FunctionCalls {
         else
           respond(
             writeTiming(
-              new ByteWriter(result.length + 8 + TIMING_BYTES).u8(ANSWER_DONE).block(result),
+              new ByteWriter(result.length + 8 + TIMING_BYTES).u8(ResponseStatus.Done).block(result),
               timing,
             ).toBuffer(),
           )

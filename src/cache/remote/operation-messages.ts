@@ -4,33 +4,27 @@
  */
 
 import { ByteReader, ByteWriter, copyBytes, MalformedError } from '../../lib/bytes.ts'
+import { codes } from '../../lib/codes.ts'
 import { type Layout, nullable } from '../../lib/layout.ts'
 import { NameCache } from '../../lib/name-cache.ts'
 import type { Timing } from '../../lib/timing.ts'
 import { CallKind } from '../../model/call-kind.ts'
-import { Entry, type ValueKind } from '../../model/entry.ts'
+import { Entry } from '../../model/entry.ts'
 import { decodeEntry, encodeEntry } from '../../model/entry-codec.ts'
 import { CacheError, ERRORS, type ErrorCode } from '../../model/errors.ts'
-import { VALUE_SORTED_SET } from '../../model/item.ts'
+import { ValueKind } from '../../model/item.ts'
 import { encodeStamp } from '../../model/stamp-codec.ts'
 import { decodeTags, encodeTags } from '../../model/tags.ts'
 import { decodeTerm, encodeTerm, type Term } from '../../placement/index.ts'
 import {
-  ACK_ALL,
-  ACK_LOCAL,
-  ACK_REPLICA,
-  EXPIRY_AT,
-  EXPIRY_IN,
-  EXPIRY_KEEP,
-  EXPIRY_NONE,
-  IF_LEASE,
-  IF_UNCHANGED,
-  IF_VERSION,
+  AckMode,
+  Condition,
+  ExpiryMode,
   MAX_EXPIRY_MS,
+  type Op,
   Operation,
   type Outcome,
   Result,
-  UNLESS_VERSION,
 } from '../operation.ts'
 
 const HAS_EXPIRY = 1
@@ -44,7 +38,7 @@ const HAS_TAGS = 16
  * Size of an operation without optional fields: code, presence bits, kind, flags, condition, and
  * the lengths of key and value.
  */
-const PLAIN_BYTES = 13
+const PLAIN_BYTES = 14
 
 /**
  * A call of kind `CallKind.Operation` or `CallKind.Transaction`:
@@ -91,9 +85,12 @@ export function decodeRequest(kind: CallKind, body: Buffer): DecodedRequest {
 }
 
 /** Other operations have no version, and their origin takes its place in messages. */
-function namesVersion(condition: number): boolean {
+function namesVersion(condition: Condition): boolean {
   return (
-    condition === IF_VERSION || condition === UNLESS_VERSION || condition === IF_UNCHANGED || condition === IF_LEASE
+    condition === Condition.IfVersion ||
+    condition === Condition.UnlessVersion ||
+    condition === Condition.IfUnchanged ||
+    condition === Condition.IfLease
   )
 }
 
@@ -117,16 +114,16 @@ export function writeOperation(writer: ByteWriter, operation: Operation): void {
   } = operation
   const named = namesVersion(condition)
   const present =
-    (expiry === EXPIRY_NONE ? 0 : HAS_EXPIRY) |
+    (expiry === ExpiryMode.None ? 0 : HAS_EXPIRY) |
     (named || operation.origin !== '' ? HAS_VERSION : 0) |
     (offset === 0 ? 0 : HAS_OFFSET) |
-    (ack === ACK_LOCAL ? 0 : HAS_ACK) |
+    (ack === AckMode.Local ? 0 : HAS_ACK) |
     (operation.tagsLength === 0 ? 0 : HAS_TAGS)
   if (present === 0) {
     writePlain(writer, operation)
     return
   }
-  writer.u8(code).u8(present).u8(kind).u8(flags).u8(condition)
+  writer.u8(code).u8(present).u8(kind).u16(flags).u8(condition)
   if ((present & HAS_EXPIRY) !== 0) writer.u8(expiry).f64(expiryMs)
   if ((present & HAS_VERSION) !== 0) encodeStamp(writer, operation).text(named ? operation.writer : operation.origin)
   // A larger offset is beyond the largest value anyway.
@@ -148,9 +145,10 @@ function writePlain(writer: ByteWriter, operation: Operation): void {
   buffer[at] = operation.code
   buffer[at + 1] = 0
   buffer[at + 2] = operation.kind
-  buffer[at + 3] = operation.flags
-  buffer[at + 4] = operation.condition
-  at = putLength(buffer, at + 5, keyBytes)
+  buffer[at + 3] = operation.flags >>> 8
+  buffer[at + 4] = operation.flags
+  buffer[at + 5] = operation.condition
+  at = putLength(buffer, at + 6, keyBytes)
   copyBytes(key, keyStart, keyEnd, buffer, at)
   at = putLength(buffer, at + keyBytes, valueBytes)
   copyBytes(value, valueStart, valueEnd, buffer, at)
@@ -167,14 +165,15 @@ function putLength(buffer: Buffer, at: number, length: number): number {
 
 /** `operation` refers to the bytes of the reader afterwards. */
 export function readOperation(reader: ByteReader, operation: Operation): Operation {
-  operation.reset(reader.u8())
+  // An unknown code is refused later, and an unknown condition is never met.
+  operation.reset(reader.u8() as Op)
   const present = reader.u8()
-  operation.kind = Math.min(reader.u8(), VALUE_SORTED_SET) as ValueKind
-  operation.flags = reader.u8()
-  operation.condition = reader.u8()
+  operation.kind = Math.min(reader.u8(), ValueKind.SortedSet) as ValueKind
+  operation.flags = reader.u16()
+  operation.condition = reader.u8() as Condition
   if ((present & HAS_EXPIRY) !== 0) {
     const mode = reader.u8()
-    if (mode !== EXPIRY_KEEP && mode !== EXPIRY_IN && mode !== EXPIRY_AT)
+    if (mode !== ExpiryMode.Keep && mode !== ExpiryMode.In && mode !== ExpiryMode.At)
       throw new MalformedError(`there is no expiry mode ${mode}`)
     const expiryMs = reader.f64()
     if (!(Math.abs(expiryMs) <= MAX_EXPIRY_MS)) throw new MalformedError(`${expiryMs} ms is no expiry`)
@@ -185,7 +184,7 @@ export function readOperation(reader: ByteReader, operation: Operation): Operati
     if (!namesVersion(operation.condition)) operation.origin = operation.writer
   }
   if ((present & HAS_OFFSET) !== 0) operation.offset = reader.u32()
-  if ((present & HAS_ACK) !== 0) operation.ack = reader.u8() === ACK_ALL ? ACK_ALL : ACK_REPLICA
+  if ((present & HAS_ACK) !== 0) operation.ack = reader.u8() === AckMode.All ? AckMode.All : AckMode.Replica
   if ((present & HAS_TAGS) !== 0) decodeTags(reader, operation)
   const keyBytes = reader.u32()
   const keyStart = reader.skip(keyBytes)
@@ -203,7 +202,7 @@ const HAS_ENTRY = 4
 const FAILED = 8
 const DESCRIBED = 16
 
-/** After `ANSWER_DONE` of an operation, and after each index in the answer to a transaction. */
+/** After `ResponseStatus.Done` of an operation, and after each index in the answer to a transaction. */
 export function writeOutcome(writer: ByteWriter, outcome: Outcome): void {
   const { error, existed, written, entry, length, idleMs, frequency, writer: author } = outcome
   const described = idleMs >= 0 || frequency >= 0
@@ -244,20 +243,26 @@ export function readVersion(reader: ByteReader, into: Result): void {
 }
 
 /** First byte of the answer to an operation or a scan. */
-export const ANSWER_DONE = 0
-/**
- * Not executed: the receiver is not primary of the slot, or the plan is outdated. Its known terms
- * may follow.
- */
-export const ANSWER_REFUSED = 2
-/** Not executed: the code and message of an error follow. */
-export const ANSWER_ERROR = 3
+export const ResponseStatus = codes('ResponseStatus', {
+  Done: 0,
+  /** In a batch: a GET has found an entry, which follows in a short form. */
+  Value: 1,
+  /**
+   * Not executed: the receiver is not primary of the slot, or the plan is outdated. Its known terms
+   * may follow.
+   */
+  Refused: 2,
+  /** Not executed: the code and message of an error follow. */
+  Error: 3,
+  /** In a batch: not executed, and must be sent as a single request. */
+  RetrySingle: 4,
+})
 
-/** After `ANSWER_REFUSED` for an operation: the term of the slot, as far as it is known. */
+/** After `ResponseStatus.Refused` for an operation: the term of the slot, as far as it is known. */
 export const KNOWN_TERM: Layout<Term | null> = nullable({ write: encodeTerm, read: decodeTerm })
 
 export function writeError(writer: ByteWriter, { code, message }: CacheError): ByteWriter {
-  return writer.u8(ANSWER_ERROR).text(code).block(Buffer.from(message))
+  return writer.u8(ResponseStatus.Error).text(code).block(Buffer.from(message))
 }
 
 export function encodeError(error: CacheError, timing: Timing | null = null): Buffer {
@@ -284,7 +289,7 @@ export function readTiming(reader: ByteReader, timing: Timing | null): void {
   if (reader.remaining >= TIMING_BYTES) timing?.addRemote(reader.u32() / 1000, reader.u32() / 1000, reader.u32() / 1000)
 }
 
-/** After `ANSWER_ERROR`. */
+/** After `ResponseStatus.Error`. */
 export function readError(reader: ByteReader): CacheError {
   return new CacheError(errorCode(reader.text()), reader.block().toString())
 }

@@ -13,8 +13,7 @@ import { type Executor, type Finished, reportOutcome } from '../execute/executor
 import {
   isIdempotent,
   type OnOutcome,
-  OPERATION_DELETE,
-  OPERATION_SET,
+  Op,
   type Operation,
   type Outcome,
   operationRow,
@@ -22,10 +21,10 @@ import {
   usesLease,
 } from '../operation.ts'
 import {
-  ANSWER_DONE,
   type DecodedRequest,
   encodeError,
   encodeRequest,
+  ResponseStatus,
   readOutcome,
   readTiming,
   TIMING_BYTES,
@@ -132,8 +131,7 @@ export function transactionRequest(
   const request: RemoteRequest = Object.assign(parts, {
     // Idempotent operations in a row are not always idempotent together: a repeated read or
     // requirement would see later writes, and a repeated DELETE finds nothing.
-    isIdempotent:
-      !parts.writes || list.every((operation) => operation.code === OPERATION_SET && isIdempotent(operation)),
+    isIdempotent: !parts.writes || list.every((operation) => operation.code === Op.Set && isIdempotent(operation)),
     execute: (confirmMs: number) => executor.runAll(list, slot, confirmMs, each, finish),
     onAnswer: (reader: ByteReader) => {
       const outcomes: [number, Outcome][] = []
@@ -162,7 +160,7 @@ export function peerRequest(
       fail(new CacheError('MESSAGE_TOO_LARGE', why))
       return
     }
-    const answer = new ByteWriter(bytes + TIMING_BYTES).u8(ANSWER_DONE)
+    const answer = new ByteWriter(bytes + TIMING_BYTES).u8(ResponseStatus.Done)
     const done: Finished = (error) =>
       respond(error === null ? writeTiming(answer, parts.timing).view() : encodeError(error, parts.timing))
     if (kind === CallKind.Operation) {
@@ -212,10 +210,10 @@ export function errorAfterFailure(
  * Wraps `done` of an operation that is sent again after its response was lost. The operation may
  * have been executed the first time, and no later error may deny that.
  */
-export function possiblyApplied(code: number, done: Done<Outcome>): Done<Outcome> {
+export function possiblyApplied(code: Op, done: Done<Outcome>): Done<Outcome> {
   return (error, outcome) => {
     if (error !== null) done(doubted(error), null)
-    else if (code === OPERATION_DELETE && !outcome.existed) done(gone(), null)
+    else if (code === Op.Delete && !outcome.existed) done(gone(), null)
     else done(null, outcome)
   }
 }

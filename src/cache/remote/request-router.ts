@@ -25,13 +25,11 @@ import type { LargeWrites } from '../execute/large-writes.ts'
 import { errorOfForwarded, LATE_MS, type Operation, type Outcome } from '../operation.ts'
 import { CONFIRM_SHARE, MAX_FETCHING, MAX_QUEUED, MAX_QUEUED_BYTES, QUEUE_RETRY_MS } from '../options.ts'
 import {
-  ANSWER_DONE,
-  ANSWER_ERROR,
-  ANSWER_REFUSED,
   type DecodedRequest,
   decodeRequest,
   encodeError,
   KNOWN_TERM,
+  ResponseStatus,
   readError,
   readTiming,
   writeError,
@@ -263,9 +261,9 @@ export class RequestRouter {
   #answered(pending: Pending, request: RemoteRequest, body: Buffer): void {
     const reader = new ByteReader(body)
     const answer = reader.u8()
-    if (answer === ANSWER_DONE) {
+    if (answer === ResponseStatus.Done) {
       request.onAnswer(reader)
-    } else if (answer === ANSWER_ERROR) {
+    } else if (answer === ResponseStatus.Error) {
       const error = readError(reader)
       readTiming(reader, request.timing)
       request.fail(error)
@@ -343,7 +341,7 @@ export class RequestRouter {
     return (error) => {
       const writer = new ByteWriter(64)
       if (error.code !== 'TRY_AGAIN' && error.code !== 'BUSY') writeError(writer, error)
-      else KNOWN_TERM.write(writer.u8(ANSWER_REFUSED), this.#context.ownership.term(slot))
+      else KNOWN_TERM.write(writer.u8(ResponseStatus.Refused), this.#context.ownership.term(slot))
       respond(writer.view())
     }
   }

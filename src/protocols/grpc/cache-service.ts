@@ -4,20 +4,7 @@
  */
 import type { ServerWritableStream } from '@grpc/grpc-js'
 import type { Limits } from '../../cache/cache.ts'
-import {
-  ALWAYS,
-  EXPIRY_IN,
-  EXPIRY_KEEP,
-  KEEP_OLD_EXPIRY,
-  KEEP_TAGS,
-  MAX_REFRESH_MS,
-  OPERATION_DELETE,
-  OPERATION_EXPIRE,
-  OPERATION_GET,
-  OPERATION_INCREMENT,
-  OPERATION_SET,
-  Operation,
-} from '../../cache/operation.ts'
+import { Condition, ExpiryMode, Flag, MAX_REFRESH_MS, Op, Operation } from '../../cache/operation.ts'
 import { CacheError, type Done, mapDone } from '../../model/errors.ts'
 import { tagList } from '../../model/tags.ts'
 import type { KeyWatches } from '../requests/key-watches.ts'
@@ -125,7 +112,7 @@ export class CacheService {
   }
 
   #get({ key, max_stale_ms }: GetRequest, done: Done<GetResponse>, { cache }: Caller): void {
-    const operation = new Operation().reset(OPERATION_GET).setKey(key)
+    const operation = new Operation().reset(Op.Get).setKey(key)
     operation.maxStaleMs = readMaxStaleMs(max_stale_ms)
     cache.execute(operation, (error, outcome) => {
       if (error !== null) {
@@ -141,39 +128,39 @@ export class CacheService {
 
   #set(request: SetRequest, done: Done<SetResponse>, caller: Caller): void {
     const { key, value } = request
-    const operation = new Operation().reset(OPERATION_SET).setKey(key).setValue(value).setTags(tagList(request.tags))
+    const operation = new Operation().reset(Op.Set).setKey(key).setValue(value).setTags(tagList(request.tags))
     operation.ack = readAck(request.ack)
     operation.requester = caller
     readCondition(operation, request)
-    if (request.ttl_ms !== undefined) operation.setExpiry(EXPIRY_IN, readTtlMs(request.ttl_ms))
-    else if (request.keep_ttl === true) operation.setExpiry(EXPIRY_KEEP)
+    if (request.ttl_ms !== undefined) operation.setExpiry(ExpiryMode.In, readTtlMs(request.ttl_ms))
+    else if (request.keep_ttl === true) operation.setExpiry(ExpiryMode.Keep)
     if (request.keep_tags && request.tags.length > 0)
       throw new CacheError('BODY_INVALID', 'send either tags or keep_tags')
-    if (request.keep_tags) operation.flags |= KEEP_TAGS
+    if (request.keep_tags) operation.flags |= Flag.KeepTags
     // The cache rejects a value over the limit, so the value need not be parsed before.
     if (value.length <= this.#limits.maxValueBytes) operation.kind = readKind(request.kind, value)
     caller.cache.execute(operation, (error, outcome) => {
       if (error !== null) done(error, null)
-      else if (!outcome.written && operation.condition !== ALWAYS) done(notMet(), null)
+      else if (!outcome.written && operation.condition !== Condition.Always) done(notMet(), null)
       else done(null, { existed: outcome.existed, version: versionMessage(outcome) })
     })
   }
 
   #delete({ key, if_version, ack }: DeleteRequest, done: Done<DeleteResponse>, caller: Caller): void {
-    const operation = new Operation().reset(OPERATION_DELETE).setKey(key)
+    const operation = new Operation().reset(Op.Delete).setKey(key)
     operation.ack = readAck(ack)
     operation.requester = caller
     if (if_version !== null) requireVersion(operation, 'if_version', if_version)
     caller.cache.execute(operation, (error, outcome) => {
       if (error !== null) done(error, null)
-      else if (!outcome.written && operation.condition !== ALWAYS) done(notMet(), null)
+      else if (!outcome.written && operation.condition !== Condition.Always) done(notMet(), null)
       else done(null, { existed: outcome.existed })
     })
   }
 
   #increment({ key, by = '1', ttl_ms, ack }: IncrementRequest, done: Done<IncrementResponse>, caller: Caller): void {
-    const operation = new Operation().reset(OPERATION_INCREMENT).setKey(key).setValue(Buffer.from(by))
-    if (ttl_ms !== undefined) operation.setExpiry(EXPIRY_IN, readTtlMs(ttl_ms)).flags = KEEP_OLD_EXPIRY
+    const operation = new Operation().reset(Op.Increment).setKey(key).setValue(Buffer.from(by))
+    if (ttl_ms !== undefined) operation.setExpiry(ExpiryMode.In, readTtlMs(ttl_ms)).flags = Flag.KeepOldExpiry
     operation.ack = readAck(ack)
     operation.requester = caller
     caller.cache.execute(operation, (error, outcome) => {
@@ -183,8 +170,8 @@ export class CacheService {
   }
 
   #expire({ key, ttl_ms, ack }: ExpireRequest, done: Done<object>, caller: Caller): void {
-    const operation = new Operation().reset(OPERATION_EXPIRE).setKey(key)
-    if (ttl_ms !== undefined) operation.setExpiry(EXPIRY_IN, readTtlMs(ttl_ms))
+    const operation = new Operation().reset(Op.Expire).setKey(key)
+    if (ttl_ms !== undefined) operation.setExpiry(ExpiryMode.In, readTtlMs(ttl_ms))
     operation.ack = readAck(ack)
     operation.requester = caller
     caller.cache.execute(operation, (error, outcome) => {
@@ -222,7 +209,7 @@ export class CacheService {
   #getMany({ keys, max_stale_ms }: GetManyRequest, done: Done<GetManyResponse>, { cache }: Caller): void {
     const maxStaleMs = readMaxStaleMs(max_stale_ms)
     const operations = checkCount(keys).map((key) => {
-      const operation = new Operation().reset(OPERATION_GET).setKey(key)
+      const operation = new Operation().reset(Op.Get).setKey(key)
       operation.maxStaleMs = maxStaleMs
       return operation
     })

@@ -2,20 +2,8 @@
  * Messages of cache.proto as proto-loader returns them, and their translation from and to the
  * types of the cache. Invalid fields cause a `CacheError`.
  */
-import {
-  ACK_ALL,
-  ACK_LOCAL,
-  ACK_REPLICA,
-  type AckMode,
-  IF_ABSENT,
-  IF_LEASE,
-  IF_PRESENT,
-  IF_VERSION,
-  MAX_STALE_MS,
-  type Operation,
-  type Outcome,
-} from '../../cache/operation.ts'
-import { type Entry, VALUE_JSON, VALUE_STRING, type ValueKind } from '../../model/entry.ts'
+import { AckMode, Condition, MAX_STALE_MS, type Operation, type Outcome } from '../../cache/operation.ts'
+import { type Entry, ValueKind } from '../../model/entry.ts'
 import { CacheError } from '../../model/errors.ts'
 import { MAX_WRITER_BYTES, type Version } from '../../model/version.ts'
 import { isJson } from '../requests/json-scanner.ts'
@@ -188,23 +176,24 @@ const VERSION_MS_END = 2 ** 48
 const VERSION_COUNTER_END = 2 ** 16
 
 export function readKind(kind: KindMessage, value: Buffer): ValueKind {
-  if (kind === 'KIND_UNSPECIFIED' || kind === 'KIND_STRING') return VALUE_STRING
+  if (kind === 'KIND_UNSPECIFIED' || kind === 'KIND_STRING') return ValueKind.String
   if (kind !== 'KIND_JSON') throw new CacheError('BODY_INVALID', 'kind is not one of KIND_STRING and KIND_JSON')
   if (!isJson(value)) throw new CacheError('BODY_INVALID', 'the value is not valid JSON in UTF-8')
-  return VALUE_JSON
+  return ValueKind.Json
 }
 
-const ACKS: ReadonlyMap<AckMessage, AckMode> = new Map([
-  ['ACK_UNSPECIFIED', ACK_LOCAL],
-  ['ACK_LOCAL', ACK_LOCAL],
-  ['ACK_REPLICA', ACK_REPLICA],
-  ['ACK_ALL', ACK_ALL],
+const ACKS = new Map<AckMessage, AckMode>([
+  ['ACK_UNSPECIFIED', AckMode.Local],
+  ['ACK_LOCAL', AckMode.Local],
+  ['ACK_REPLICA', AckMode.Replica],
+  ['ACK_ALL', AckMode.All],
 ])
 
 /** An unknown mode may have stronger guarantees, so it is rejected. */
 export function readAck(ack: AckMessage): AckMode {
   const mode = ACKS.get(ack)
-  if (mode === undefined) throw new CacheError('BODY_INVALID', 'ack is not one of ACK_LOCAL, ACK_REPLICA and ACK_ALL')
+  if (mode === undefined)
+    throw new CacheError('BODY_INVALID', 'ack is not one of AckMode.Local, AckMode.Replica and AckMode.All')
   return mode
 }
 
@@ -247,12 +236,12 @@ export function requireVersion(
   sent: SentVersion | undefined,
 ): void {
   const { ms, counter, writer } = readVersion(field, sent)
-  operation.setVersion(ms, counter, writer).condition = field === 'if_lease' ? IF_LEASE : IF_VERSION
+  operation.setVersion(ms, counter, writer).condition = field === 'if_lease' ? Condition.IfLease : Condition.IfVersion
 }
 
 export function readCondition(operation: Operation, request: SetRequest): void {
-  if (request.if_absent === true) operation.condition = IF_ABSENT
-  else if (request.if_present === true) operation.condition = IF_PRESENT
+  if (request.if_absent === true) operation.condition = Condition.IfAbsent
+  else if (request.if_present === true) operation.condition = Condition.IfPresent
   else if (request.condition === 'if_version' || request.condition === 'if_lease')
     requireVersion(operation, request.condition, request[request.condition])
 }
@@ -266,7 +255,7 @@ export function entryMessage(entry: Entry): EntryMessage {
   return {
     key: Buffer.from(entry.keyBytes()),
     value: Buffer.from(entry.valueBytes()),
-    kind: entry.kind === VALUE_JSON ? 'KIND_JSON' : 'KIND_STRING',
+    kind: entry.kind === ValueKind.Json ? 'KIND_JSON' : 'KIND_STRING',
     version: versionMessage(entry),
     expires_at_ms: entry.expiresAtMs,
   }

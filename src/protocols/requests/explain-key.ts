@@ -2,22 +2,32 @@
  * Where a key is and what is stored under it, for `GET /explain/{key}` and the console. The value
  * itself is not read.
  */
+
 import type { Cache, Departure, Topology } from '../../cache/cache.ts'
-import { ANY_TYPE, HEAD, NO_TOUCH, OPERATION_GET, OPERATION_OBJECT, Operation } from '../../cache/operation.ts'
+import { Flag, Op, Operation } from '../../cache/operation.ts'
+import { tableOf } from '../../lib/codes.ts'
 import { durationOf } from '../../lib/words.ts'
-import { Entry, NEVER, type ValueKind } from '../../model/entry.ts'
+import { Entry, NEVER } from '../../model/entry.ts'
 import type { Done } from '../../model/errors.ts'
+import { ValueKind } from '../../model/item.ts'
 import { slotOfClientKey } from '../../model/slot.ts'
 import { storedKey } from '../../model/stored-key.ts'
 import { tagNames } from '../../model/tags.ts'
 import { formatVersion } from '../../model/version.ts'
 import type { KeyExplanation, ShownType } from './key-facts.ts'
 
-const TYPES: Readonly<Record<ValueKind, ShownType>> = ['string', 'json', 'list', 'set', 'hash', 'zset']
+const TYPES = tableOf(ValueKind, {
+  String: 'string',
+  Json: 'json',
+  List: 'list',
+  Set: 'set',
+  Hash: 'hash',
+  SortedSet: 'zset',
+} as const)
 
 /** The types of Redis, and `json` for strings that were written as JSON. */
 export function shownType(kind: ValueKind): ShownType {
-  return TYPES[kind]
+  return TYPES[kind] as ShownType
 }
 
 export function explainKey(
@@ -27,8 +37,8 @@ export function explainKey(
   done: Done<KeyExplanation>,
 ): void {
   const place = placeOf(cache.topology, slotOfClientKey(key, 0, key.length))
-  const read = new Operation().reset(OPERATION_GET).setKey(key)
-  read.flags = HEAD | NO_TOUCH | ANY_TYPE
+  const read = new Operation().reset(Op.Get).setKey(key)
+  read.flags = Flag.NoValue | Flag.NoTouch | Flag.AnyType
   cache.execute(read, (error, outcome) => {
     const entry = outcome?.entry ?? null
     if (error !== null) {
@@ -50,8 +60,8 @@ export function explainKey(
       writer: outcome.writer,
       version: formatVersion(outcome),
     }
-    const describe = new Operation().reset(OPERATION_OBJECT).setKey(key)
-    describe.flags = HEAD
+    const describe = new Operation().reset(Op.Describe).setKey(key)
+    describe.flags = Flag.NoValue
     cache.execute(describe, (failure, object) => {
       if (failure !== null) done(failure, null)
       else

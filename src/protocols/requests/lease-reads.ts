@@ -7,16 +7,7 @@
  * key. The end of a lease is no such change, so there is also one attempt in `RETRY_MS`.
  */
 import type { Cache } from '../../cache/cache.ts'
-import {
-  ACK_REPLICA,
-  EXPIRY_IN,
-  IF_LEASE,
-  needsRefresh,
-  OPERATION_GET,
-  OPERATION_LEASE,
-  Operation,
-  type Requester,
-} from '../../cache/operation.ts'
+import { AckMode, Condition, ExpiryMode, needsRefresh, Op, Operation, type Requester } from '../../cache/operation.ts'
 import type { Clock, Timer } from '../../lib/clock.ts'
 import type { Entry } from '../../model/entry.ts'
 import { CacheError } from '../../model/errors.ts'
@@ -82,7 +73,7 @@ export class LeaseReads {
   /** Calls `done` once, during this call or later. */
   read(request: LeaseRequest, done: LeaseDone): void {
     const { database, key, waitMs, refreshMs } = request
-    this.#cache.select(database).execute(new Operation().reset(OPERATION_GET).setKey(key), (error, outcome) => {
+    this.#cache.select(database).execute(new Operation().reset(Op.Get).setKey(key), (error, outcome) => {
       const entry = outcome?.entry?.copy() ?? null
       if (error !== null || (entry !== null && !needsRefresh(entry, refreshMs, this.#cache.nowMs)))
         done({ error, entry, token: null })
@@ -103,7 +94,7 @@ export class LeaseReads {
   }
 
   #ask(request: LeaseRequest, done: LeaseDone): void {
-    const operation = askForLease(new Operation().reset(OPERATION_LEASE).setKey(request.key), request)
+    const operation = askForLease(new Operation().reset(Op.Lease).setKey(request.key), request)
     operation.requester = request.requester
     this.#cache.select(request.database).execute(operation, (error, outcome) => {
       const token = outcome?.written ? { ms: outcome.ms, counter: outcome.counter, writer: outcome.writer } : null
@@ -166,20 +157,20 @@ export class LeaseReads {
   }
 }
 
-/** Completes an `OPERATION_LEASE` that asks for the lease. */
+/** Completes an `Op.Lease` that asks for the lease. */
 export function askForLease(
   operation: Operation,
   { leaseMs, refreshMs }: Pick<LeaseRequest, 'leaseMs' | 'refreshMs'>,
 ): Operation {
   operation.offset = refreshMs
-  operation.ack = ACK_REPLICA
-  return operation.setExpiry(EXPIRY_IN, leaseMs)
+  operation.ack = AckMode.Replica
+  return operation.setExpiry(ExpiryMode.In, leaseMs)
 }
 
 /** The operation that ends a lease without a new value. */
 export function releaseOf(key: Buffer, { ms, counter, writer }: Version): Operation {
-  const operation = new Operation().reset(OPERATION_LEASE).setKey(key).setVersion(ms, counter, writer)
-  operation.condition = IF_LEASE
+  const operation = new Operation().reset(Op.Lease).setKey(key).setVersion(ms, counter, writer)
+  operation.condition = Condition.IfLease
   return operation
 }
 

@@ -3,14 +3,7 @@
  * between which other clients have their turn.
  */
 import type { Cache } from '../../cache/cache.ts'
-import {
-  type AckMode,
-  OPERATION_DELETE,
-  OPERATION_GET,
-  Operation,
-  type Outcome,
-  type Requester,
-} from '../../cache/operation.ts'
+import { type AckMode, Op, Operation, type Outcome, type Requester } from '../../cache/operation.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { TimeSlice } from '../../lib/time-slice.ts'
 import type { CacheError, Done } from '../../model/errors.ts'
@@ -33,13 +26,13 @@ export function executeInParallel(
   clock: Clock,
   operations: readonly Operation[],
   each: (index: number, outcome: Outcome) => void,
-  done: (error: CacheError | null, operation: number, partly: boolean) => void,
+  done: (error: CacheError | null, operation: Op, partly: boolean) => void,
 ): void {
   /** By slot: the number of unanswered operations, and the latest one. */
   const slots = new Map<number, { open: number; latest: Operation }>()
   const receivedMs = clock.now()
   let failed: CacheError | null = null
-  let failedOperation = OPERATION_GET
+  let failedOperation: Op = Op.Get
   let partly = false
   const begin = (index: number, answered: () => void): boolean => {
     const operation = operations[index] as Operation
@@ -81,7 +74,7 @@ export function deleteInParallel(
   done: Done<number>,
 ): void {
   const operations = keys.map((key) => {
-    const operation = new Operation().reset(OPERATION_DELETE).setKey(key)
+    const operation = new Operation().reset(Op.Delete).setKey(key)
     operation.ack = ack
     operation.requester = requester
     return operation

@@ -14,14 +14,7 @@ import type {
   SetManyResult,
   SetRequest,
 } from '../../cache/cache.ts'
-import {
-  ANY_TYPE,
-  HEAD,
-  OPERATION_GET,
-  OPERATION_INCREMENT,
-  type Operation,
-  type Outcome,
-} from '../../cache/operation.ts'
+import { Flag, Op, type Operation, type Outcome } from '../../cache/operation.ts'
 import { showAsJson } from '../../collections/index.ts'
 import type { Bytes } from '../../lib/bytes.ts'
 import type { Timing } from '../../lib/timing.ts'
@@ -58,9 +51,9 @@ export class UserCache {
       this.firstKey ??= keyEnd - keyStart === key.length ? key : key.subarray(keyStart, keyEnd)
     }
     const allowed =
-      (code === OPERATION_GET || this.user.mayWrite(key, keyStart, keyEnd)) &&
-      ((code !== OPERATION_GET && code !== OPERATION_INCREMENT) || this.user.mayRead(key, keyStart, keyEnd))
-    if (allowed && code === OPERATION_GET) this.#get(operation, done)
+      (code === Op.Get || this.user.mayWrite(key, keyStart, keyEnd)) &&
+      ((code !== Op.Get && code !== Op.Increment) || this.user.mayRead(key, keyStart, keyEnd))
+    if (allowed && code === Op.Get) this.#get(operation, done)
     else if (allowed) this.#cache.execute(operation, done)
     else done(this.#refuse(key, keyStart, keyEnd), null)
   }
@@ -82,8 +75,8 @@ export class UserCache {
   }
 
   #get(operation: Operation, done: Done<Outcome>): void {
-    operation.flags |= ANY_TYPE
-    const hasValue = (operation.flags & HEAD) === 0
+    operation.flags |= Flag.AnyType
+    const hasValue = (operation.flags & Flag.NoValue) === 0
     this.#cache.execute(operation, (error, outcome) => {
       if (error !== null) return done(error, null)
       if (hasValue && outcome.entry !== null) showAsJson(outcome.entry)

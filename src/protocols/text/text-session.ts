@@ -10,19 +10,12 @@
 import type { Socket } from 'node:net'
 import { type AccessControl, DEFAULT_USER } from '../../access/index.ts'
 import type { Cache, Scan, ScanPage } from '../../cache/cache.ts'
-import {
-  OPERATION_DELETE,
-  OPERATION_GET,
-  OPERATION_SET,
-  Operation,
-  type Outcome,
-  type Requester,
-} from '../../cache/operation.ts'
+import { Op, Operation, type Outcome, type Requester } from '../../cache/operation.ts'
 import { ByteWriter, NO_BYTES } from '../../lib/bytes.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { TIME_SLICE_MS } from '../../lib/time-slice.ts'
 import { Timing } from '../../lib/timing.ts'
-import { VALUE_JSON } from '../../model/entry.ts'
+import { ValueKind } from '../../model/entry.ts'
 import type { CacheError, Done } from '../../model/errors.ts'
 import { clientKey } from '../../model/stored-key.ts'
 import type { RequestLog } from '../../observability/request-log.ts'
@@ -327,13 +320,13 @@ export class TextSession implements MemoryClient, Requester {
     }
     switch (command.name) {
       case 'get':
-        this.#ask(OPERATION_GET, bytes)
+        this.#ask(Op.Get, bytes)
         break
       case 'set':
-        this.#ask(OPERATION_SET, bytes)
+        this.#ask(Op.Set, bytes)
         break
       case 'delete':
-        this.#ask(OPERATION_DELETE, bytes)
+        this.#ask(Op.Delete, bytes)
         break
       case 'keys':
         this.#list()
@@ -354,10 +347,10 @@ export class TextSession implements MemoryClient, Requester {
     }
   }
 
-  #ask(code: number, bytes: Buffer): void {
+  #ask(code: Op, bytes: Buffer): void {
     const { keyStart, keyEnd, valueStart, valueEnd } = this.#command
     const operation = this.#operation.reset(code).setKey(bytes, keyStart, keyEnd)
-    if (code === OPERATION_SET) operation.setValue(bytes, valueStart, valueEnd)
+    if (code === Op.Set) operation.setValue(bytes, valueStart, valueEnd)
     operation.requester = this
     operation.timing = this.#timing.start(this.#sinceMs)
     this.#commandInProgress = true
@@ -386,7 +379,7 @@ export class TextSession implements MemoryClient, Requester {
       this.#error(NOT_FOUND)
       return
     }
-    const append = entry.kind === VALUE_JSON ? appendJson : appendEscaped
+    const append = entry.kind === ValueKind.Json ? appendJson : appendEscaped
     append(this.#out, entry.value, entry.valueStart, entry.valueEnd)
     this.#out.u8(LINE_FEED)
   }

@@ -15,7 +15,7 @@
 import { type Clock, coalesced } from '../../lib/clock.ts'
 import { Entry } from '../../model/entry.ts'
 import type { InvalidationRule } from '../../model/invalidation-rule.ts'
-import { type ChangeListener, EVENT_INVALIDATED, keyEvent } from '../../model/key-event.ts'
+import { type ChangeListener, EventCode, keyEvent } from '../../model/key-event.ts'
 import { DATABASES, databaseOf, PREFIX_BYTES } from '../../model/stored-key.ts'
 import { GAP_MS, OBSERVE_LINGER_MS } from '../options.ts'
 import { type PeerIdentity, sameProcess } from './peers.ts'
@@ -24,7 +24,7 @@ import type { SlotTable } from './slot-table.ts'
 /** The stream to a member that observes this one. */
 export interface ChangeObserver {
   /**
-   * `null`: many keys have changed. The bytes of the entry are copied. For `EVENT_INVALIDATED`, the
+   * `null`: many keys have changed. The bytes of the entry are copied. For `EventCode.Invalidated`, the
    * key is a prefix.
    */
   writeChange(entry: Entry | null, event: number): void
@@ -113,7 +113,7 @@ export class ChangeStream {
    */
   reportInvalidation(rule: InvalidationRule): void {
     if (rule.scope === 'database') this.reportReset()
-    else this.report(new Entry().setKey(rule.prefix), EVENT_INVALIDATED)
+    else this.report(new Entry().setKey(rule.prefix), EventCode.Invalidated)
   }
 
   /** Any key of this member may have changed. */
@@ -174,7 +174,7 @@ export class ChangeStream {
     // Other numbers are for entries that no client sees.
     if (database >= DATABASES) return
     const key = buffer.toString('latin1', buffer[start] === 0 ? start + PREFIX_BYTES : start, end)
-    if (event === EVENT_INVALIDATED) {
+    if (event === EventCode.Invalidated) {
       for (const listener of this.#listeners) listener.invalidated(key, database)
       return
     }

@@ -12,7 +12,7 @@
  * No tombstone is needed if no copy can have missed the entry: all expected members were reachable,
  * all replicas were in sync, and all have acknowledged the entry.
  */
-import { type Entry, NEVER, VALUE_STRING } from '../../model/entry.ts'
+import { type Entry, NEVER, ValueKind } from '../../model/entry.ts'
 import { MAX_COUNTER } from '../../model/version.ts'
 import type { Context } from '../core/context.ts'
 import { UNASSIGNED_COPY_MS } from '../options.ts'
@@ -78,7 +78,7 @@ export class ExpiryTombstones {
       if (!this.#context.table.isPrimary(slot)) continue
       const tombstone = entry.copy(false)
       tombstone.tombstone = true
-      tombstone.kind = VALUE_STRING
+      tombstone.kind = ValueKind.String
       tombstone.expiresAtMs = NEVER
       if (entry.counter < MAX_COUNTER) tombstone.setVersion(entry.ms, entry.counter + 1, '')
       else tombstone.setVersion(entry.ms + 1, 0, '')

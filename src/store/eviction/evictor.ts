@@ -23,7 +23,7 @@ import type { Random } from '../../lib/random.ts'
 import { Entry } from '../../model/entry.ts'
 import { databaseOf, LEASES } from '../../model/stored-key.ts'
 import type { Indexes } from '../indexes/indexes.ts'
-import { BLOCK_ENTRY, BLOCK_HELD, type BlockType } from '../memory/arena.ts'
+import { BlockType } from '../memory/arena.ts'
 import { UNIT_BYTES } from '../memory/segments.ts'
 import { EVICTION_SAMPLES, RESERVE_SHARE, TOMBSTONE_SHARE } from '../options.ts'
 import { type DropReason, LARGE_BYTES, type StoreOptions } from '../store.ts'
@@ -325,8 +325,8 @@ export class Evictor {
 
   readonly #evacuate = (address: number, type: BlockType): boolean => {
     const { arena, records } = this.#indexes
-    if (type === BLOCK_HELD || address === this.#pinned || this.#clearingsLeft-- <= 0) return false
-    const entry = type === BLOCK_ENTRY
+    if (type === BlockType.Held || address === this.#pinned || this.#clearingsLeft-- <= 0) return false
+    const entry = type === BlockType.Entry
     if (entry && (address === this.#victim || records.isExpired(address, this.#nowMs))) {
       if (address === this.#victim) this.#victim = 0
       this.#evict(address)

@@ -14,7 +14,7 @@ import { Entry, NEVER } from '../../model/entry.ts'
 import { SLOT_COUNT, slotOf } from '../../model/slot.ts'
 import { DATABASE_NUMBERS, databaseOf } from '../../model/stored-key.ts'
 import { InvalidationRules } from '../invalidation-rules.ts'
-import { Arena, BLOCK_BUCKET, BLOCK_ENTRY, type BlockType } from '../memory/arena.ts'
+import { Arena, BlockType } from '../memory/arena.ts'
 import { RecordLayout } from '../memory/record-layout.ts'
 import { UNIT_BYTES } from '../memory/segments.ts'
 import { WriterIds } from '../memory/writer-ids.ts'
@@ -163,7 +163,7 @@ export class Indexes {
 
   /** Adds a new entry to the indexes. Its record must be complete and its memory reserved. */
   index(address: number, slot: number, hash: number): void {
-    this.arena.setType(address, BLOCK_ENTRY)
+    this.arena.setType(address, BlockType.Entry)
     this.tables.insert(slot, hash, address)
     if (this.#loading !== null) {
       this.#keepLeaves(this.#loading)
@@ -249,7 +249,7 @@ export class Indexes {
 
   /** Replaces an entry by another one with the same key. Both records must be complete. */
   redirect(from: number, to: number): void {
-    this.arena.setType(to, BLOCK_ENTRY)
+    this.arena.setType(to, BlockType.Entry)
     if (this.#loading === null) {
       this.#forward.replace(from, to)
       this.#backward.replace(from, to)
@@ -267,8 +267,8 @@ export class Indexes {
     const first = arena.wordAt(from)
     arena.wordsOf(to).set(words.subarray(first + 1, first + 2 * arena.sizeOf(from)), arena.wordAt(to) + 1)
     const owner = words[first + 1] as number
-    if (type === BLOCK_ENTRY) this.#moveEntry(from, to)
-    else if (type === BLOCK_BUCKET) this.tables.moveBucket(from, to)
+    if (type === BlockType.Entry) this.#moveEntry(from, to)
+    else if (type === BlockType.Bucket) this.tables.moveBucket(from, to)
     else (isReversedLeaf(owner) ? this.#backward : this.#forward).moveLeaf(from, to)
     arena.free(from)
   }

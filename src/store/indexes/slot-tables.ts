@@ -12,7 +12,7 @@
  */
 import type { Bytes } from '../../lib/bytes.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
-import { type Arena, BLOCK_BUCKET } from '../memory/arena.ts'
+import { type Arena, BlockType } from '../memory/arena.ts'
 import type { RecordLayout } from '../memory/record-layout.ts'
 import { UNIT_BYTES } from '../memory/segments.ts'
 
@@ -177,7 +177,7 @@ export class SlotTables {
 
   /** A bucket was copied to `to`, which is at least as long. */
   moveBucket(bucket: number, to: number): void {
-    this.#arena.setType(to, BLOCK_BUCKET)
+    this.#arena.setType(to, BlockType.Bucket)
     this.#redirect(bucket, to)
   }
 
@@ -201,7 +201,7 @@ export class SlotTables {
     words[first + OWNER] = (slot << SLOT_SHIFT) | depth
     words[first + COUNT] = 0
     words[first + BASE] = base
-    this.#arena.setType(block, BLOCK_BUCKET)
+    this.#arena.setType(block, BlockType.Bucket)
   }
 
   /** Moves the upper half of a bucket's range to a new bucket. */
@@ -263,7 +263,7 @@ export class SlotTables {
     const words = this.#arena.wordsOf(bucket)
     const used = words.subarray(first + 1, first + PAIRS + 2 * (words[first + COUNT] as number))
     this.#arena.wordsOf(block).set(used, this.#arena.wordAt(block) + 1)
-    this.#arena.setType(block, BLOCK_BUCKET)
+    this.#arena.setType(block, BlockType.Bucket)
   }
 
   #freeSlot(slot: number): void {

@@ -16,7 +16,7 @@
  */
 import type { Bytes } from '../../lib/bytes.ts'
 import { type Random, randomBelow } from '../../lib/random.ts'
-import { type Arena, BLOCK_LEAF } from '../memory/arena.ts'
+import { type Arena, BlockType } from '../memory/arena.ts'
 import type { RecordLayout } from '../memory/record-layout.ts'
 import { UNIT_BYTES } from '../memory/segments.ts'
 import { BulkOrder } from './bulk-order.ts'
@@ -157,7 +157,7 @@ export class SortedIndex {
   /** A leaf was copied to `to`. */
   moveLeaf(leaf: number, to: number): void {
     this.#directory.addresses[this.#leafOf(this.#leaves.firstEntryOf(leaf))] = to
-    this.#arena.setType(to, BLOCK_LEAF)
+    this.#arena.setType(to, BlockType.Leaf)
   }
 
   /**
@@ -295,7 +295,7 @@ export class SortedIndex {
 
   #open(leaf: number, after: number, least: number): number {
     this.#leaves.begin(leaf)
-    this.#arena.setType(leaf, BLOCK_LEAF)
+    this.#arena.setType(leaf, BlockType.Leaf)
     return this.#directory.open(after, leaf, least)
   }
 

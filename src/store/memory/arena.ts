@@ -14,15 +14,18 @@
  * The address of a block is that of its first unit. 0 means none. The owner decides about the
  * content after the first word.
  */
+import { type CodeOf, codes } from '../../lib/codes.ts'
 import { FreeLists, SIZE_SHIFT } from './free-lists.ts'
 import { PAGE_UNITS, Segments, UNIT_BYTES } from './segments.ts'
 
-/** The content of a block, which tells who can move it. `BLOCK_HELD` blocks must stay in place. */
-export const BLOCK_ENTRY = 0
-export const BLOCK_BUCKET = 1
-export const BLOCK_LEAF = 2
-export const BLOCK_HELD = 3
-export type BlockType = typeof BLOCK_ENTRY | typeof BLOCK_BUCKET | typeof BLOCK_LEAF | typeof BLOCK_HELD
+/** The content of a block, which tells who can move it. `BlockType.Held` blocks must stay in place. */
+export const BlockType = codes('BlockType', {
+  Entry: 0,
+  Bucket: 1,
+  Leaf: 2,
+  Held: 3,
+})
+export type BlockType = CodeOf<typeof BlockType>
 
 const FREE = 1
 const PREVIOUS_FREE = 2
@@ -95,7 +98,7 @@ export class Arena extends Segments {
   }
 
   /**
-   * A block of type `BLOCK_HELD` with at least `units`, or 0. Its content is undefined except for
+   * A block of type `BlockType.Held` with at least `units`, or 0. Its content is undefined except for
    * the first word.
    */
   allocate(units: number): number {
@@ -214,7 +217,7 @@ export class Arena extends Segments {
    * Extends the cleared block at `start`, which has `cleared` units, until it has `units`. Returns
    * its new length, which is shorter if the segment ends or a block cannot be freed. `evacuate`
    * frees a used block, for example by moving its entry, and returns whether it did. The cleared
-   * block has the type `BLOCK_HELD` and can be extended again. O(blocks in the way).
+   * block has the type `BlockType.Held` and can be extended again. O(blocks in the way).
    */
   lengthen(
     start: number,
@@ -244,7 +247,8 @@ export class Arena extends Segments {
       // Marked as used, so that no freed block is merged with it and nothing is moved into it.
       const words = this.wordsOf(start)
       const first = this.wordAt(start)
-      words[first] = (length << SIZE_SHIFT) | (BLOCK_HELD << TYPE_SHIFT) | ((words[first] as number) & PREVIOUS_FREE)
+      words[first] =
+        (length << SIZE_SHIFT) | (BlockType.Held << TYPE_SHIFT) | ((words[first] as number) & PREVIOUS_FREE)
     }
     return length
   }
@@ -262,7 +266,7 @@ export class Arena extends Segments {
     const segment = this.addSegment(taken, true)
     if (segment < 0) return 0
     const words = this.words[segment] as Uint32Array
-    words[2] = ((taken - 1) << SIZE_SHIFT) | (BLOCK_HELD << TYPE_SHIFT)
+    words[2] = ((taken - 1) << SIZE_SHIFT) | (BlockType.Held << TYPE_SHIFT)
     return segment * this.segmentUnits + 1
   }
 
@@ -275,7 +279,7 @@ export class Arena extends Segments {
     const segment = units < PAGE_UNITS ? -1 : this.addSegment(units, false)
     if (segment < 0) return false
     const words = this.words[segment] as Uint32Array
-    words[2 * units - 2] = (1 << SIZE_SHIFT) | (BLOCK_HELD << TYPE_SHIFT)
+    words[2 * units - 2] = (1 << SIZE_SHIFT) | (BlockType.Held << TYPE_SHIFT)
     this.#emptySegments++
     this.#link(segment * this.segmentUnits + 1, units - 2)
     return true
@@ -307,11 +311,11 @@ export class Arena extends Segments {
     const words = this.wordsOf(block)
     const rest = size - units
     if (rest < MIN_UNITS) {
-      words[at] = (size << SIZE_SHIFT) | (BLOCK_HELD << TYPE_SHIFT)
+      words[at] = (size << SIZE_SHIFT) | (BlockType.Held << TYPE_SHIFT)
       this.#setPreviousFree(block + size, false)
       return
     }
-    words[at] = (units << SIZE_SHIFT) | (BLOCK_HELD << TYPE_SHIFT)
+    words[at] = (units << SIZE_SHIFT) | (BlockType.Held << TYPE_SHIFT)
     this.#link(block + units, rest)
   }
 

@@ -6,13 +6,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ClusterCache } from '../../../src/cache/cluster-cache.ts'
 import type { BatchReplies } from '../../../src/cache/execute/batch-runner.ts'
-import {
-  EXPIRY_IN,
-  IS_OPERATION,
-  OPERATION_INCREMENT,
-  type Operation,
-  OperationBatch,
-} from '../../../src/cache/operation.ts'
+import { ExpiryMode, IS_OPERATION, Op, type Operation, OperationBatch } from '../../../src/cache/operation.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { BATCH_CAPACITY, NO_VALUE } from '../../../src/model/request-batch.ts'
 import { slotOf } from '../../../src/model/slot.ts'
@@ -130,7 +124,7 @@ test('batches have the same results as single operations, with expiry, deletion 
     assert.is(executed, requests.length)
     assert.equal(answers, oneByOne(single, requests))
     const key = `key-${below(400)}`
-    const expiring = setOf(`key-${below(400)}`, 'for a while').setExpiry(EXPIRY_IN, 50)
+    const expiring = setOf(`key-${below(400)}`, 'for a while').setExpiry(ExpiryMode.In, 50)
     for (const { cache, clock } of settings) {
       ask(cache, deleteOf(key))
       ask(cache, expiring)
@@ -183,7 +177,7 @@ test('a batch executes operations between reads and writes, and stops before one
     [1, '2'],
     [3, 'x'],
   ] as const) {
-    run.operations[i] = operationOf(OPERATION_INCREMENT, 'n', value)
+    run.operations[i] = operationOf(Op.Increment, 'n', value)
     run.valueStart[i] = IS_OPERATION
   }
   const answers: string[] = []

@@ -4,13 +4,7 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import {
-  IF_ABSENT,
-  OPERATION_COPY,
-  OPERATION_INCREMENT,
-  OPERATION_RENAME,
-  OPERATION_REQUIRE,
-} from '../../../src/cache/operation.ts'
+import { Condition, ExpiryMode, Op } from '../../../src/cache/operation.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { ask, askTransaction, getOf, operationOf, setOf } from '../../support/operations.ts'
 import { CacheCluster } from '../cache-cluster.ts'
@@ -27,9 +21,9 @@ test('keys of one slot may be renamed at its primary', () => {
   for (const by of ['a', 'b', 'c']) {
     const set = ask(cluster.cache(by), setOf('{t}one', by))
     cluster.clock.advance(10)
-    const moved = ask(cluster.cache(by), operationOf(OPERATION_RENAME, '{t}one', '{t}two'))
+    const moved = ask(cluster.cache(by), operationOf(Op.Rename, '{t}one', '{t}two'))
     cluster.clock.advance(10)
-    const copied = ask(cluster.cache(by), operationOf(OPERATION_COPY, '{t}two', '{t}one'))
+    const copied = ask(cluster.cache(by), operationOf(Op.Copy, '{t}two', '{t}one'))
     cluster.clock.advance(10)
     assert.equal(
       [set, moved, copied].map(({ told }) => told?.written),
@@ -45,13 +39,13 @@ test('a single member renames keys across slots and runs transactions over sever
   const cluster = new CacheCluster(['a'])
   const cache = cluster.cache('a')
   ask(cache, setOf('one', 'v'))
-  assert.is(ask(cache, operationOf(OPERATION_RENAME, 'one', 'two')).told?.written, true)
+  assert.is(ask(cache, operationOf(Op.Rename, 'one', 'two')).told?.written, true)
   assert.is(ask(cache, getOf('two')).told?.entry?.value, 'v')
   const asked = askTransaction(cache, [
     setOf('three', '1'),
-    operationOf(OPERATION_COPY, 'three', 'four'),
-    operationOf(OPERATION_INCREMENT, 'four', '1'),
-    operationOf(OPERATION_RENAME, 'four', 'five'),
+    operationOf(Op.Copy, 'three', 'four'),
+    operationOf(Op.Increment, 'four', '1'),
+    operationOf(Op.Rename, 'four', 'five'),
     getOf('five'),
   ])
   assert.equal([asked.state, asked.times], ['done', 1])
@@ -69,8 +63,8 @@ test('an operation over a limit rejects the whole transaction before it starts',
     setOf('', 'v'),
     setOf('k'.repeat(65), 'v'),
     setOf('{t}', 'v'.repeat(1025)),
-    operationOf(OPERATION_COPY, '{t}', ''),
-    setOf('{t}', 'v', { expiry: 2 }),
+    operationOf(Op.Copy, '{t}', ''),
+    setOf('{t}', 'v', { expiry: ExpiryMode.In }),
   ]) {
     const cluster = new CacheCluster(['a'])
     const asked = askTransaction(cluster.cache('a'), [setOf('{t}k', 'v'), bad])
@@ -90,9 +84,9 @@ test('a failed operation in a transaction does not stop the others', () => {
     const cluster = new CacheCluster(names)
     const asked = askTransaction(cluster.cache('a'), [
       setOf('{t}text', 'abc'),
-      operationOf(OPERATION_INCREMENT, '{t}text', '1'),
-      operationOf(OPERATION_RENAME, '{t}none', '{t}text'),
-      operationOf(OPERATION_INCREMENT, '{t}n', '5'),
+      operationOf(Op.Increment, '{t}text', '1'),
+      operationOf(Op.Rename, '{t}none', '{t}text'),
+      operationOf(Op.Increment, '{t}n', '5'),
       getOf('{t}text'),
     ])
     cluster.clock.advance(10)
@@ -116,12 +110,12 @@ test('a condition skips the given number of operations at most', () => {
     [9, [0]],
     [2 ** 32 - 1, [0]],
   ] as const) {
-    const demand = operationOf(OPERATION_REQUIRE, '{t}k', '', { condition: IF_ABSENT, offset })
+    const demand = operationOf(Op.Require, '{t}k', '', { condition: Condition.IfAbsent, offset })
     const asked = askTransaction(cache, [demand, getOf('{t}k'), getOf('{t}k')])
     assert.equal([...asked.told.keys()], [...wanted], `${offset}`)
     assert.is(asked.told.get(0)?.written, false)
     const met = askTransaction(cache, [
-      operationOf(OPERATION_REQUIRE, '{t}none', '', { condition: IF_ABSENT, offset }),
+      operationOf(Op.Require, '{t}none', '', { condition: Condition.IfAbsent, offset }),
       getOf('{t}k'),
     ])
     assert.equal([...met.told.keys()], [0, 1])
@@ -137,8 +131,8 @@ test('no operation of other members runs within a transaction', () => {
       const by = ['a', 'b', 'c'][i % 3] as string
       const list = [
         getOf('{t}n'),
-        operationOf(OPERATION_INCREMENT, '{t}n', '1'),
-        operationOf(OPERATION_INCREMENT, '{t}n', '1'),
+        operationOf(Op.Increment, '{t}n', '1'),
+        operationOf(Op.Increment, '{t}n', '1'),
         getOf('{t}n'),
       ]
       cluster.cache(by).transact(

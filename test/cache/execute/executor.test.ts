@@ -1,24 +1,13 @@
 /** The executor: acknowledgements of operations, for local and forwarded requests. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import {
-  ACK_ALL,
-  ACK_LOCAL,
-  ACK_REPLICA,
-  IF_ABSENT,
-  OPERATION_DELETE,
-  OPERATION_GET,
-  OPERATION_INCREMENT,
-  OPERATION_REQUIRE,
-  OPERATION_SET,
-  WANT_OLD,
-} from '../../../src/cache/operation.ts'
+import { AckMode, Condition, Flag, Op } from '../../../src/cache/operation.ts'
 import { deleteOf, getOf, operationOf, setOf } from '../../support/operations.ts'
 import { type Member, SLOT, TIMEOUT_MS, type Trio, term, trio } from '../trio.ts'
 
 const test = suite('executor')
 
-const REPLICA = { ack: ACK_REPLICA } as const
+const REPLICA = { ack: AckMode.Replica } as const
 
 /** The slot of `k` has a replica. */
 function followed(): Trio {
@@ -46,13 +35,13 @@ test('in a minority partition, a write of another member is rejected, and a read
 })
 
 for (const [name, ack] of [
-  ['replica', ACK_REPLICA],
-  ['all', ACK_ALL],
+  ['replica', AckMode.Replica],
+  ['all', AckMode.All],
 ] as const) {
   test(`ack=${name} without a replica is rejected before the write`, () => {
     const { b } = trio()
     b.put('k', 'old')
-    for (const code of [OPERATION_SET, OPERATION_DELETE, OPERATION_INCREMENT]) {
+    for (const code of [Op.Set, Op.Delete, Op.Increment]) {
       assert.equal(b.run(code, 'k', '1', { ack }), { outcome: 'NO_REPLICAS', times: 1 })
     }
     assert.equal(b.written, [])
@@ -61,12 +50,12 @@ for (const [name, ack] of [
 
   test(`ack=${name} is answered after the requested acknowledgements`, () => {
     const { b } = followed()
-    const set = b.run(OPERATION_SET, 'k', 'v', { ack })
+    const set = b.run(Op.Set, 'k', 'v', { ack })
     assert.equal(set, { outcome: 'pending', times: 0 })
     assert.is(b.get('k').outcome, 'hit v', 'the value is stored and readable anyway')
     assert.is(b.awaited.length, 1)
     assert.is(b.awaited[0]?.slot, SLOT)
-    assert.is(b.awaited[0]?.all, ack === ACK_ALL)
+    assert.is(b.awaited[0]?.all, ack === AckMode.All)
     confirm(b, true)
     assert.equal(set, { outcome: 'new', times: 1 })
   })
@@ -74,20 +63,20 @@ for (const [name, ack] of [
 
 test('ack=local does not wait for replicas', () => {
   const { b } = trio()
-  assert.is(b.run(OPERATION_SET, 'k', 'v', { ack: ACK_LOCAL }).outcome, 'new')
+  assert.is(b.run(Op.Set, 'k', 'v', { ack: AckMode.Local }).outcome, 'new')
   assert.is(b.awaited.length, 0)
 })
 
 test('a read does not wait for replicas', () => {
   const { b } = trio()
   b.put('k', 'v')
-  assert.is(b.run(OPERATION_GET, 'k', '', REPLICA).outcome, 'hit v')
+  assert.is(b.run(Op.Get, 'k', '', REPLICA).outcome, 'hit v')
   assert.is(b.awaited.length, 0)
 })
 
 test('a write without acknowledgement is stored, and the error says so', () => {
   const { b } = followed()
-  const set = b.run(OPERATION_SET, 'k', 'v', REPLICA)
+  const set = b.run(Op.Set, 'k', 'v', REPLICA)
   confirm(b, false)
   assert.equal(set, { outcome: 'NOT_CONFIRMED', times: 1 })
   assert.is(b.get('k').outcome, 'hit v')
@@ -96,7 +85,7 @@ test('a write without acknowledgement is stored, and the error says so', () => {
 test('a returned value stays valid while the write waits for replicas', () => {
   const { b } = followed()
   b.put('k', 'old')
-  const set = b.run(OPERATION_SET, 'k', 'new', { ...REPLICA, flags: WANT_OLD })
+  const set = b.run(Op.Set, 'k', 'new', { ...REPLICA, flags: Flag.WantOld })
   for (let i = 0; i < 50; i++) b.set(`other-${i}`, 'something else')
   confirm(b, true)
   assert.is(set.outcome, 'hit old')
@@ -105,17 +94,17 @@ test('a returned value stays valid while the write waits for replicas', () => {
 test('a failed operation is answered immediately', () => {
   const { b } = followed()
   b.put('k', 'no number')
-  assert.is(b.run(OPERATION_INCREMENT, 'k', '1', REPLICA).outcome, 'NOT_AN_INTEGER')
+  assert.is(b.run(Op.Increment, 'k', '1', REPLICA).outcome, 'NOT_AN_INTEGER')
   assert.is(b.awaited.length, 0)
 })
 
 test('a write without effect also waits, because it may repeat a write without acknowledgement', () => {
   const { b } = followed()
   b.put('k', 'v')
-  const first = b.run(OPERATION_DELETE, 'k', '', REPLICA)
-  const second = b.run(OPERATION_DELETE, 'k', '', REPLICA)
-  const unmet = b.run(OPERATION_SET, 'k', 'w', { ...REPLICA, condition: IF_ABSENT })
-  const taken = b.run(OPERATION_SET, 'k', 'x', { ...REPLICA, condition: IF_ABSENT })
+  const first = b.run(Op.Delete, 'k', '', REPLICA)
+  const second = b.run(Op.Delete, 'k', '', REPLICA)
+  const unmet = b.run(Op.Set, 'k', 'w', { ...REPLICA, condition: Condition.IfAbsent })
+  const taken = b.run(Op.Set, 'k', 'x', { ...REPLICA, condition: Condition.IfAbsent })
   assert.is(b.awaited.length, 4)
   for (let i = 0; i < 4; i++) confirm(b, i !== 1)
   assert.equal(
@@ -126,14 +115,14 @@ test('a write without effect also waits, because it may repeat a write without a
 
 test('a write that changes nothing sends a no-op, and fails with TRY_AGAIN if no replica acknowledges it', () => {
   const { b } = followed()
-  const nothing = b.run(OPERATION_DELETE, 'k', '', REPLICA)
+  const nothing = b.run(Op.Delete, 'k', '', REPLICA)
   const transaction = b.transact([deleteOf('k', REPLICA), getOf('k')])
   assert.is(b.noOps.length, 2)
   confirm(b, false)
   confirm(b, false)
   assert.equal([nothing.outcome, transaction.state], ['TRY_AGAIN', 'TRY_AGAIN'])
   // The acknowledgement of a write confirms as much.
-  const written = b.run(OPERATION_SET, 'k', 'v', REPLICA)
+  const written = b.run(Op.Set, 'k', 'v', REPLICA)
   const both = b.transact([deleteOf('{k}none', REPLICA), deleteOf('k', REPLICA)])
   assert.is(b.noOps.length, 2)
   confirm(b, true)
@@ -146,7 +135,7 @@ test('a transaction waits once, for the strongest acknowledgement of its writes'
   const all = b.transact([
     setOf('k', '1'),
     setOf('k', '2', REPLICA),
-    deleteOf('k', { ack: ACK_ALL }),
+    deleteOf('k', { ack: AckMode.All }),
     setOf('k', '3'),
     getOf('k'),
   ])
@@ -156,7 +145,7 @@ test('a transaction waits once, for the strongest acknowledgement of its writes'
   confirm(b, true)
   assert.is(all.state, 'done')
   assert.is(all.told.size, 5)
-  const one = b.transact([setOf('k', '4', REPLICA), getOf('k', { ack: ACK_ALL })])
+  const one = b.transact([setOf('k', '4', REPLICA), getOf('k', { ack: AckMode.All })])
   assert.is(b.awaited[0]?.all, false, 'a read asks for nothing')
   confirm(b, false)
   assert.is(one.state, 'NOT_CONFIRMED')
@@ -174,7 +163,7 @@ test('a transaction without a replica is rejected, unless it only reads', () => 
 test('a transaction with a failed condition waits for the operations that were executed', () => {
   const { b } = followed()
   b.put('k', 'taken')
-  const demand = (left: number) => operationOf(OPERATION_REQUIRE, 'k', '', { condition: IF_ABSENT, offset: left })
+  const demand = (left: number) => operationOf(Op.Require, 'k', '', { condition: Condition.IfAbsent, offset: left })
   const nothing = b.transact([demand(1), setOf('k', '1', REPLICA)])
   assert.is(nothing.state, 'done')
   const something = b.transact([demand(1), setOf('k', '1', REPLICA), setOf('k', '2', REPLICA)])
@@ -185,7 +174,7 @@ test('a transaction with a failed condition waits for the operations that were e
 
 test('the primary of a forwarded write waits for less time than the forwarding member', () => {
   const { a, b, clock, network } = followed()
-  const set = a.run(OPERATION_SET, 'k', 'v', REPLICA)
+  const set = a.run(Op.Set, 'k', 'v', REPLICA)
   clock.advance(10)
   assert.is(set.outcome, 'pending')
   assert.is(a.awaited.length, 0)
@@ -195,7 +184,7 @@ test('the primary of a forwarded write waits for less time than the forwarding m
   confirm(b, true)
   clock.advance(10)
   assert.equal(set, { outcome: 'new', times: 1 })
-  const every = a.run(OPERATION_SET, 'k', 'v', { ack: ACK_ALL })
+  const every = a.run(Op.Set, 'k', 'v', { ack: AckMode.All })
   clock.advance(10)
   assert.is(b.awaited[0]?.all, true)
   confirm(b, true)
@@ -207,7 +196,7 @@ test('the primary of a forwarded write waits for less time than the forwarding m
 test('the time that an operation waited for its primary reduces the time for replicas', () => {
   const { b, clock } = followed()
   b.routes.set(SLOT, null)
-  const set = b.run(OPERATION_SET, 'k', 'v', REPLICA)
+  const set = b.run(Op.Set, 'k', 'v', REPLICA)
   clock.advance(TIMEOUT_MS - 1000)
   b.routes.set(SLOT, 'here')
   b.router.retryQueued()
@@ -218,14 +207,14 @@ test('the time that an operation waited for its primary reduces the time for rep
 
 test('missing replicas and missing acknowledgements at the primary are returned, and the write is not repeated', () => {
   const { a, b, clock, network } = followed()
-  const unconfirmed = [a.run(OPERATION_SET, 'k', 'v', REPLICA), a.run(OPERATION_INCREMENT, 'k', '1', REPLICA)]
+  const unconfirmed = [a.run(Op.Set, 'k', 'v', REPLICA), a.run(Op.Increment, 'k', '1', REPLICA)]
   const transaction = a.transact([setOf('k', '1', REPLICA), setOf('k', '2')])
   clock.advance(10)
   assert.is(b.awaited.length, 2, 'the increment failed by itself')
   confirm(b, false)
   confirm(b, false)
   b.replicas.clear()
-  const refused = a.run(OPERATION_SET, 'k', 'w', REPLICA)
+  const refused = a.run(Op.Set, 'k', 'w', REPLICA)
   clock.advance(TIMEOUT_MS + 100)
   assert.equal(
     [...unconfirmed.map(({ outcome }) => outcome), transaction.state],
@@ -241,7 +230,7 @@ test('a write with a lost response never fails as rejected, wherever it is retri
   for (const where of ['there', 'here'] as const) {
     const { a, b, clock, network } = followed()
     network.failing.set('b', 'answer lost')
-    const set = a.run(OPERATION_SET, 'k', 'v', REPLICA)
+    const set = a.run(Op.Set, 'k', 'v', REPLICA)
     const transaction = a.transact([setOf('k', 'v', REPLICA)])
     clock.advance(5)
     for (const { done } of b.awaited.splice(0)) done(true)
@@ -262,7 +251,7 @@ test('a write that moved to another primary may fail there because of missing re
   b.terms.set(SLOT, term('c', 50))
   a.terms.set(SLOT, term('b', 40))
   c.otherwise = 'here'
-  const set = a.run(OPERATION_SET, 'k', 'v', REPLICA)
+  const set = a.run(Op.Set, 'k', 'v', REPLICA)
   clock.advance(200)
   assert.equal(set, { outcome: 'NO_REPLICAS', times: 1 })
 })

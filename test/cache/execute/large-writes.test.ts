@@ -2,8 +2,8 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { SetRequest } from '../../../src/cache/cache.ts'
-import { OPERATION_APPEND } from '../../../src/cache/operation.ts'
-import { Entry, VALUE_STRING } from '../../../src/model/entry.ts'
+import { Op } from '../../../src/cache/operation.ts'
+import { Entry, ValueKind } from '../../../src/model/entry.ts'
 import { BusyClock } from '../../support/busy-clock.ts'
 import { EPOCH_MS, FakeClock } from '../../support/fake-clock.ts'
 import { type LocalCache, localCache } from '../../support/local-cache.ts'
@@ -47,7 +47,7 @@ test('large writes are executed in order, and later operations see their result'
   const { cache, clock } = fullCache()
   const done: string[] = []
   for (const name of ['a', 'b', 'c']) cache.execute(setOf('large', LARGE + name), () => done.push(name))
-  cache.execute(operationOf(OPERATION_APPEND, 'large', LARGE), () => done.push('append'))
+  cache.execute(operationOf(Op.Append, 'large', LARGE), () => done.push('append'))
   for (let i = 0; i < 1000 && done.length < 4; i++) clock.advance(1)
   assert.equal(done, ['a', 'b', 'c', 'append'])
   assert.is(ask(cache, getOf('large')).told?.entry?.value.length, 2 * LARGE.length + 1)
@@ -59,7 +59,7 @@ test('many values of one request are written in time slices, despite evictions',
   const requests: SetRequest[] = Array.from({ length: 200 }, (_, i) => ({
     key: Buffer.from(`page:${i}`),
     value: Buffer.alloc(20_000),
-    kind: VALUE_STRING,
+    kind: ValueKind.String,
     ttlMs: null,
   }))
   const evictedBefore = store.stats().evictedTotal

@@ -1,16 +1,7 @@
 /** Writes that wait on one member while their clients write again through another one. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import {
-  EXPIRY_IN,
-  IF_PRESENT,
-  OPERATION_APPEND,
-  OPERATION_DELETE,
-  OPERATION_EXPIRE,
-  OPERATION_INCREMENT,
-  OPERATION_SET,
-  type Operation,
-} from '../../../src/cache/operation.ts'
+import { Condition, ExpiryMode, Op, type Operation } from '../../../src/cache/operation.ts'
 import { CallKind } from '../../../src/model/call-kind.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { type Asked, ask, askTransaction, deleteOf, getOf, operationOf, setOf } from '../../support/operations.ts'
@@ -113,7 +104,7 @@ test('a delayed write does not restore a deleted or flushed key', () => {
     const scene = new Scene()
     scene.ask('b', setOf('k', '1'))
     const first = scene.ask('a', setOf('k', 'first'))
-    const increment = scene.ask('a', operationOf(OPERATION_INCREMENT, 'k', '1'))
+    const increment = scene.ask('a', operationOf(Op.Increment, 'k', '1'))
     scene.wait(GIVEN_UP_MS)
     remove(scene)
     scene.find('a')
@@ -156,8 +147,8 @@ test('deleting a missing key leaves a tombstone only while another member may ha
 
 test('a delayed increment or append uses the newer value', () => {
   for (const [code, expected] of [
-    [OPERATION_INCREMENT, '6'],
-    [OPERATION_APPEND, '51'],
+    [Op.Increment, '6'],
+    [Op.Append, '51'],
   ] as const) {
     const scene = new Scene()
     scene.ask('b', setOf('k', '1'))
@@ -174,14 +165,11 @@ test('other delayed writes and transactions are rejected if the key was written 
   const scene = new Scene()
   scene.ask('b', setOf('k', 'before'))
   const asked = [
-    operationOf(OPERATION_SET, 'k', 'first', { condition: IF_PRESENT }),
-    operationOf(OPERATION_DELETE, 'k', '', { condition: IF_PRESENT }),
-    operationOf(OPERATION_EXPIRE, 'k', '', { expiry: EXPIRY_IN, expiryMs: 1 }),
+    operationOf(Op.Set, 'k', 'first', { condition: Condition.IfPresent }),
+    operationOf(Op.Delete, 'k', '', { condition: Condition.IfPresent }),
+    operationOf(Op.Expire, 'k', '', { expiry: ExpiryMode.In, expiryMs: 1 }),
   ].map((operation) => scene.ask('a', operation))
-  const transaction = askTransaction(scene.cluster.cache('a'), [
-    setOf('k', 'first'),
-    operationOf(OPERATION_APPEND, 'k', '!'),
-  ])
+  const transaction = askTransaction(scene.cluster.cache('a'), [setOf('k', 'first'), operationOf(Op.Append, 'k', '!')])
   scene.wait(GIVEN_UP_MS)
   scene.ask('b', setOf('k', 'second'))
   scene.find('a')
@@ -194,7 +182,7 @@ test('other delayed writes and transactions are rejected if the key was written 
 
 test('a write with a short delay, as in a planned transfer, is executed normally', () => {
   const scene = new Scene()
-  const first = scene.ask('a', operationOf(OPERATION_SET, 'k', 'first', { condition: IF_PRESENT }))
+  const first = scene.ask('a', operationOf(Op.Set, 'k', 'first', { condition: Condition.IfPresent }))
   scene.wait(50)
   scene.ask('b', setOf('k', 'second'))
   scene.find('a')

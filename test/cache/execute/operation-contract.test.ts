@@ -6,41 +6,8 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import {
-  ALWAYS,
-  EXPIRY_AT,
-  EXPIRY_IN,
-  EXPIRY_KEEP,
-  EXPIRY_NONE,
-  type ExpiryMode,
-  HEAD,
-  IF_ABSENT,
-  IF_EARLIER,
-  IF_LATER,
-  IF_PERSISTENT,
-  IF_PRESENT,
-  IF_UNCHANGED,
-  IF_VERSION,
-  IF_VOLATILE,
-  IF_VOLATILE_AND_EARLIER,
-  KEEP_OLD_EXPIRY,
-  NO_TOUCH,
-  OPERATION_APPEND,
-  OPERATION_COPY,
-  OPERATION_DELETE,
-  OPERATION_EXPIRE,
-  OPERATION_GET,
-  OPERATION_INCREMENT,
-  OPERATION_RENAME,
-  OPERATION_REQUIRE,
-  OPERATION_SET,
-  OPERATION_SET_RANGE,
-  type Operation,
-  UNLESS_VERSION,
-  WANT_OLD,
-  WAS_LIVE,
-} from '../../../src/cache/operation.ts'
-import { VALUE_JSON, VALUE_STRING, type ValueKind } from '../../../src/model/entry.ts'
+import { Condition, ExpiryMode, Flag, Op, type Operation } from '../../../src/cache/operation.ts'
+import { ValueKind } from '../../../src/model/entry.ts'
 import { EPOCH_MS } from '../../support/fake-clock.ts'
 import { type Change, deleteOf, getOf, operationOf, setOf, type Told } from '../../support/operations.ts'
 import { KEYS, MAX_VALUE_BYTES, Pair } from './operation-pair.ts'
@@ -53,11 +20,11 @@ const STATES: Readonly<Record<string, (pair: Pair, key: string) => void>> = {
   'a string': (pair, key) => pair.run(setOf(key, 'text')),
   'a number': (pair, key) => pair.run(setOf(key, '41')),
   'an empty string': (pair, key) => pair.run(setOf(key, '')),
-  'a string that expires': (pair, key) => pair.run(setOf(key, '7', { expiry: EXPIRY_IN, expiryMs: 15_000 })),
-  'a JSON value': (pair, key) => pair.run(setOf(key, '{"n":1}', { kind: VALUE_JSON })),
+  'a string that expires': (pair, key) => pair.run(setOf(key, '7', { expiry: ExpiryMode.In, expiryMs: 15_000 })),
+  'a JSON value': (pair, key) => pair.run(setOf(key, '{"n":1}', { kind: ValueKind.Json })),
   'a JSON number that expires': (pair, key) =>
-    pair.run(setOf(key, '12', { kind: VALUE_JSON, expiry: EXPIRY_IN, expiryMs: 15_000 })),
-  expired: (pair, key) => pair.run(setOf(key, '5', { expiry: EXPIRY_IN, expiryMs: 5000 })),
+    pair.run(setOf(key, '12', { kind: ValueKind.Json, expiry: ExpiryMode.In, expiryMs: 15_000 })),
+  expired: (pair, key) => pair.run(setOf(key, '5', { expiry: ExpiryMode.In, expiryMs: 5000 })),
   'a tombstone': (pair, key) => {
     pair.run(setOf(key, '5'))
     pair.run(deleteOf(key))
@@ -66,33 +33,33 @@ const STATES: Readonly<Record<string, (pair: Pair, key: string) => void>> = {
   'a value at its limit': (pair, key) => pair.run(setOf(key, 'x'.repeat(MAX_VALUE_BYTES))),
 }
 
-const PLAIN_CONDITIONS: Readonly<Record<string, number>> = {
-  always: ALWAYS,
-  'if absent': IF_ABSENT,
-  'if present': IF_PRESENT,
-  'if the version is': IF_VERSION,
-  'unless the version is': UNLESS_VERSION,
+const PLAIN_CONDITIONS: Readonly<Record<string, Condition>> = {
+  always: Condition.Always,
+  'if absent': Condition.IfAbsent,
+  'if present': Condition.IfPresent,
+  'if the version is': Condition.IfVersion,
+  'unless the version is': Condition.UnlessVersion,
 }
-const EXPIRE_CONDITIONS: Readonly<Record<string, number>> = {
+const EXPIRE_CONDITIONS: Readonly<Record<string, Condition>> = {
   ...PLAIN_CONDITIONS,
-  'if lasting': IF_PERSISTENT,
-  'if expiring': IF_VOLATILE,
-  'if later': IF_LATER,
-  'if earlier': IF_EARLIER,
-  'if expiring and earlier': IF_VOLATILE_AND_EARLIER,
+  'if lasting': Condition.IfPersistent,
+  'if expiring': Condition.IfVolatile,
+  'if later': Condition.IfLater,
+  'if earlier': Condition.IfEarlier,
+  'if expiring and earlier': Condition.IfVolatileAndEarlier,
 }
 const EXPIRIES: readonly (readonly [what: string, expiry: ExpiryMode, expiryMs: number])[] = [
-  ['without an expiry', EXPIRY_NONE, 0],
-  ['keeping its expiry', EXPIRY_KEEP, 0],
-  ['for 9.5 s', EXPIRY_IN, 9500],
-  ['for a part of a millisecond', EXPIRY_IN, 0.25],
-  ['for a minute', EXPIRY_IN, 60_000],
+  ['without an expiry', ExpiryMode.None, 0],
+  ['keeping its expiry', ExpiryMode.Keep, 0],
+  ['for 9.5 s', ExpiryMode.In, 9500],
+  ['for a part of a millisecond', ExpiryMode.In, 0.25],
+  ['for a minute', ExpiryMode.In, 60_000],
   // The remaining time of the states that expire.
-  ['for the time it has', EXPIRY_IN, 10_000],
-  ['until a moment to come', EXPIRY_AT, EPOCH_MS + 5001],
-  ['until a part of a millisecond to come', EXPIRY_AT, EPOCH_MS + 6000.5],
-  ['until now', EXPIRY_AT, EPOCH_MS + 5000],
-  ['until a moment gone by', EXPIRY_AT, 1],
+  ['for the time it has', ExpiryMode.In, 10_000],
+  ['until a moment to come', ExpiryMode.At, EPOCH_MS + 5001],
+  ['until a part of a millisecond to come', ExpiryMode.At, EPOCH_MS + 6000.5],
+  ['until now', ExpiryMode.At, EPOCH_MS + 5000],
+  ['until a moment gone by', ExpiryMode.At, 1],
 ]
 
 /**
@@ -101,7 +68,7 @@ const EXPIRIES: readonly (readonly [what: string, expiry: ExpiryMode, expiryMs: 
  */
 function matrix(
   what: string,
-  conditions: Readonly<Record<string, number>>,
+  conditions: Readonly<Record<string, Condition>>,
   make: (change: Change) => Iterable<readonly [string, Operation]>,
   there: string = 'absent',
 ): void {
@@ -109,7 +76,9 @@ function matrix(
     test(`${what} on a key in the state "${state}" follows its contract under every condition`, () => {
       for (const [name, condition] of Object.entries(conditions)) {
         const versions =
-          condition === IF_VERSION || condition === UNLESS_VERSION ? ['its own', 'another', 'none'] : ['none']
+          condition === Condition.IfVersion || condition === Condition.UnlessVersion
+            ? ['its own', 'another', 'none']
+            : ['none']
         for (const version of versions) {
           for (const [detail, operation] of make({ condition })) {
             const pair = new Pair()
@@ -127,34 +96,35 @@ function matrix(
   }
 }
 
-matrix('get', { always: ALWAYS }, function* () {
-  for (const flags of [0, HEAD, NO_TOUCH, HEAD | NO_TOUCH]) yield [`flags ${flags}`, getOf('a', { flags })]
+matrix('get', { always: Condition.Always }, function* () {
+  for (const flags of [0, Flag.NoValue, Flag.NoTouch, Flag.NoValue | Flag.NoTouch])
+    yield [`flags ${flags}`, getOf('a', { flags })]
 })
 
 matrix('set', PLAIN_CONDITIONS, function* (change) {
   for (const [what, expiry, expiryMs] of EXPIRIES) {
-    for (const kind of [VALUE_STRING, VALUE_JSON] as const) {
-      for (const flags of [0, WANT_OLD])
+    for (const kind of [ValueKind.String, ValueKind.Json] as const) {
+      for (const flags of [0, Flag.WantOld])
         yield [`${what}, flags ${flags}`, setOf('a', '8', { ...change, expiry, expiryMs, kind, flags })]
     }
   }
 })
 
 matrix('delete', PLAIN_CONDITIONS, function* (change) {
-  for (const flags of [0, WANT_OLD]) yield [`flags ${flags}`, deleteOf('a', { ...change, flags })]
+  for (const flags of [0, Flag.WantOld]) yield [`flags ${flags}`, deleteOf('a', { ...change, flags })]
 })
 
 matrix('expire', EXPIRE_CONDITIONS, function* (change) {
   for (const [what, expiry, expiryMs] of [
     ...EXPIRIES,
-    ['in no time', EXPIRY_IN, 0] as const,
-    ['before now', EXPIRY_IN, -1000] as const,
-    ['in 1970', EXPIRY_IN, -EPOCH_MS - 5000] as const,
-    ['before 1970', EXPIRY_AT, -1] as const,
-    ['at the dawn of 1970', EXPIRY_AT, 0] as const,
+    ['in no time', ExpiryMode.In, 0] as const,
+    ['before now', ExpiryMode.In, -1000] as const,
+    ['in 1970', ExpiryMode.In, -EPOCH_MS - 5000] as const,
+    ['before 1970', ExpiryMode.At, -1] as const,
+    ['at the dawn of 1970', ExpiryMode.At, 0] as const,
   ]) {
-    for (const flags of [0, WANT_OLD])
-      yield [`${what}, flags ${flags}`, operationOf(OPERATION_EXPIRE, 'a', '', { ...change, expiry, expiryMs, flags })]
+    for (const flags of [0, Flag.WantOld])
+      yield [`${what}, flags ${flags}`, operationOf(Op.Expire, 'a', '', { ...change, expiry, expiryMs, flags })]
   }
 })
 
@@ -170,27 +140,27 @@ matrix('increment', PLAIN_CONDITIONS, function* (change) {
     '',
     'x',
   ])
-    yield [`by ${amount}`, operationOf(OPERATION_INCREMENT, 'a', amount, change)]
+    yield [`by ${amount}`, operationOf(Op.Increment, 'a', amount, change)]
 })
 
 matrix('append', PLAIN_CONDITIONS, function* (change) {
   for (const value of ['more', '', 'y'.repeat(MAX_VALUE_BYTES)])
-    yield [`of ${value}`, operationOf(OPERATION_APPEND, 'a', value, change)]
+    yield [`of ${value}`, operationOf(Op.Append, 'a', value, change)]
 })
 
 matrix('set-range', PLAIN_CONDITIONS, function* (change) {
   for (const offset of [0, 2, 4, 9, MAX_VALUE_BYTES - 2, MAX_VALUE_BYTES, 2 ** 31, 2 ** 32, 2 ** 32 + 1]) {
     for (const value of ['RA', ''])
-      yield [`of ${value} at ${offset}`, operationOf(OPERATION_SET_RANGE, 'a', value, { ...change, offset })]
+      yield [`of ${value} at ${offset}`, operationOf(Op.SetRange, 'a', value, { ...change, offset })]
   }
 })
 
 for (const [name, code] of [
-  ['rename', OPERATION_RENAME],
-  ['copy', OPERATION_COPY],
+  ['rename', Op.Rename],
+  ['copy', Op.Copy],
 ] as const) {
   for (const there of ['absent', 'a JSON number that expires', 'expired', 'a tombstone', 'a value at its limit']) {
-    const conditions = { always: ALWAYS, 'if absent': IF_ABSENT }
+    const conditions = { always: Condition.Always, 'if absent': Condition.IfAbsent }
     const onto = function* (change: Change): Generator<readonly [string, Operation]> {
       yield ['to another', operationOf(code, 'a', 'b', change)]
       yield ['to itself', operationOf(code, 'a', 'a', change)]
@@ -199,17 +169,17 @@ for (const [name, code] of [
   }
 }
 
-matrix('require', { 'if absent': IF_ABSENT }, function* (change) {
-  yield ['', operationOf(OPERATION_REQUIRE, 'a', '', change)]
+matrix('require', { 'if absent': Condition.IfAbsent }, function* (change) {
+  yield ['', operationOf(Op.Require, 'a', '', change)]
 })
 
 for (const state of Object.keys(STATES)) {
   test(`REQUIRE with an unchanged key in the state "${state}" holds until the key is written or expires`, () => {
     const demand = (pair: Pair): Operation => {
-      const { existed, ms, counter, writer } = pair.run(getOf('a', { flags: HEAD })) as Told
-      return operationOf(OPERATION_REQUIRE, 'a', '', {
-        condition: IF_UNCHANGED,
-        flags: existed ? WAS_LIVE : 0,
+      const { existed, ms, counter, writer } = pair.run(getOf('a', { flags: Flag.NoValue })) as Told
+      return operationOf(Op.Require, 'a', '', {
+        condition: Condition.IfUnchanged,
+        flags: existed ? Flag.WasLive : 0,
         ms,
         counter,
         writer,
@@ -228,7 +198,7 @@ for (const state of Object.keys(STATES)) {
     const asked = demand(others)
     others.run(setOf('b', 'v'))
     assert.is(met(others, asked, 'another key written'), true)
-    for (const write of [setOf('a', 'v'), setOf('a', 'text'), operationOf(OPERATION_APPEND, 'a', '')]) {
+    for (const write of [setOf('a', 'v'), setOf('a', 'text'), operationOf(Op.Append, 'a', '')]) {
       const pair = fresh()
       const operation = demand(pair)
       pair.run(write)
@@ -253,37 +223,38 @@ interface Step {
   readonly advanceMs: number
 }
 
-const CONDITIONS = [ALWAYS, ALWAYS, ALWAYS, ...Object.values(EXPIRE_CONDITIONS)]
-const FLAGS: ReadonlyMap<number, number> = new Map([
-  [OPERATION_GET, HEAD | NO_TOUCH],
-  [OPERATION_SET, WANT_OLD],
-  [OPERATION_DELETE, WANT_OLD],
-  [OPERATION_EXPIRE, WANT_OLD],
-  [OPERATION_INCREMENT, KEEP_OLD_EXPIRY],
+const CONDITIONS = [Condition.Always, Condition.Always, Condition.Always, ...Object.values(EXPIRE_CONDITIONS)]
+const FLAGS = new Map<Op, number>([
+  [Op.Get, Flag.NoValue | Flag.NoTouch],
+  [Op.Set, Flag.WantOld],
+  [Op.Delete, Flag.WantOld],
+  [Op.Expire, Flag.WantOld],
+  [Op.Increment, Flag.KeepOldExpiry],
 ])
 
 /**
  * Conditions about the expiry are only for EXPIRE. Of the others, the model supports only IF_ABSENT
  * for renames and copies.
  */
-function conditionFor(code: number, condition: number): number {
-  if (code === OPERATION_RENAME || code === OPERATION_COPY) return condition === IF_ABSENT ? IF_ABSENT : ALWAYS
-  return code === OPERATION_EXPIRE || condition < IF_PERSISTENT ? condition : ALWAYS
+function conditionFor(code: Op, condition: Condition): Condition {
+  if (code === Op.Rename || code === Op.Copy)
+    return condition === Condition.IfAbsent ? Condition.IfAbsent : Condition.Always
+  return code === Op.Expire || condition < Condition.IfPersistent ? condition : Condition.Always
 }
 
 const steps: fc.Arbitrary<Step> = fc
   .record({
     code: fc.constantFrom(
-      OPERATION_GET,
-      OPERATION_SET,
-      OPERATION_SET,
-      OPERATION_DELETE,
-      OPERATION_EXPIRE,
-      OPERATION_INCREMENT,
-      OPERATION_APPEND,
-      OPERATION_SET_RANGE,
-      OPERATION_RENAME,
-      OPERATION_COPY,
+      Op.Get,
+      Op.Set,
+      Op.Set,
+      Op.Delete,
+      Op.Expire,
+      Op.Increment,
+      Op.Append,
+      Op.SetRange,
+      Op.Rename,
+      Op.Copy,
     ),
     key: fc.constantFrom(...KEYS),
     other: fc.constantFrom(...KEYS),
@@ -291,22 +262,29 @@ const steps: fc.Arbitrary<Step> = fc
       fc.constantFrom('', '1', '-7', '9223372036854775807', 'x'.repeat(40)),
       fc.string({ maxLength: 12, unit: 'grapheme-ascii' }),
     ),
-    flags: fc.constantFrom(0, WANT_OLD, HEAD, NO_TOUCH, HEAD | NO_TOUCH, KEEP_OLD_EXPIRY),
+    flags: fc.constantFrom(
+      0,
+      Flag.WantOld,
+      Flag.NoValue,
+      Flag.NoTouch,
+      Flag.NoValue | Flag.NoTouch,
+      Flag.KeepOldExpiry,
+    ),
     condition: fc.constantFrom(...CONDITIONS),
-    expiry: fc.constantFrom<ExpiryMode>(EXPIRY_NONE, EXPIRY_KEEP, EXPIRY_IN, EXPIRY_AT),
+    expiry: fc.constantFrom<ExpiryMode>(ExpiryMode.None, ExpiryMode.Keep, ExpiryMode.In, ExpiryMode.At),
     expiryMs: fc.oneof(fc.integer({ min: 1, max: 3000 }), fc.double({ min: 0.01, max: 50, noNaN: true })),
-    kind: fc.constantFrom<ValueKind>(VALUE_STRING, VALUE_JSON),
+    kind: fc.constantFrom<ValueKind>(ValueKind.String, ValueKind.Json),
     offset: fc.nat(70),
     named: fc.option(fc.constantFrom(...KEYS)),
     advanceMs: fc.oneof(fc.constant(0), fc.integer({ min: 0, max: 1500 })),
   })
   .map(({ code, key, other, value, flags, condition, expiry, expiryMs, kind, offset, named, advanceMs }) => {
-    const moves = code === OPERATION_RENAME || code === OPERATION_COPY
+    const moves = code === Op.Rename || code === Op.Copy
     const change = {
       flags: flags & (FLAGS.get(code) ?? 0),
       condition: conditionFor(code, condition),
       expiry,
-      expiryMs: expiry === EXPIRY_AT ? EPOCH_MS + expiryMs : expiryMs,
+      expiryMs: expiry === ExpiryMode.At ? EPOCH_MS + expiryMs : expiryMs,
       kind,
       offset,
     }
@@ -334,8 +312,8 @@ test('random operations match the model, and each write has a larger version', (
 test('random transactions match the model, including conditions and skipped operations', () => {
   const demands = fc.record({
     offset: fc.nat(3),
-    condition: fc.constantFrom(IF_ABSENT, IF_UNCHANGED),
-    flags: fc.constantFrom(0, WAS_LIVE),
+    condition: fc.constantFrom(Condition.IfAbsent, Condition.IfUnchanged),
+    flags: fc.constantFrom(0, Flag.WasLive),
   })
   const parts = fc.oneof({ weight: 4, arbitrary: steps }, { weight: 1, arbitrary: fc.tuple(steps, demands) })
   fc.assert(
@@ -348,7 +326,7 @@ test('random transactions match the model, including conditions and skipped oper
           const list = transaction.map((part) => {
             if (!Array.isArray(part)) return nameVersion(pair, part)
             const [step, { offset, condition, flags }] = part
-            const demand = operationOf(OPERATION_REQUIRE, step.operation.key, '', { condition, flags, offset })
+            const demand = operationOf(Op.Require, step.operation.key, '', { condition, flags, offset })
             return nameVersion(pair, { ...step, operation: demand })
           })
           pair.transact(list)

@@ -5,24 +5,9 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Database } from '../../../src/cache/databases.ts'
-import {
-  EXPIRY_IN,
-  EXPIRY_KEEP,
-  IF_ABSENT,
-  NO_TOUCH,
-  OPERATION_APPEND,
-  OPERATION_COPY,
-  OPERATION_EXPIRE,
-  OPERATION_INCREMENT,
-  OPERATION_INCREMENT_FLOAT,
-  OPERATION_OBJECT,
-  OPERATION_RENAME,
-  OPERATION_SET_RANGE,
-  Operation,
-  WANT_OLD,
-} from '../../../src/cache/operation.ts'
+import { Condition, ExpiryMode, Flag, Op, Operation } from '../../../src/cache/operation.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
-import { VALUE_JSON } from '../../../src/model/entry.ts'
+import { ValueKind } from '../../../src/model/entry.ts'
 import type { EvictionPolicy } from '../../../src/store/index.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { localCache } from '../../support/local-cache.ts'
@@ -56,7 +41,7 @@ function textFor(key: string, bytes: number): string {
 }
 
 function held(cache: Database, key: string): Told['entry'] {
-  return ask(cache, getOf(key, { flags: NO_TOUCH })).told?.entry ?? null
+  return ask(cache, getOf(key, { flags: Flag.NoTouch })).told?.entry ?? null
 }
 
 function fresh(): Database {
@@ -75,10 +60,10 @@ test('a SET that returns the old value returns it completely, wherever the new o
     [50, 0],
   ] as const) {
     const cache = fresh()
-    ask(cache, setOf('k', textFor('old', oldBytes), { kind: VALUE_JSON }))
-    const { told } = ask(cache, setOf('k', textFor('new', newBytes), { flags: WANT_OLD }))
+    ask(cache, setOf('k', textFor('old', oldBytes), { kind: ValueKind.Json }))
+    const { told } = ask(cache, setOf('k', textFor('new', newBytes), { flags: Flag.WantOld }))
     assert.is(told?.entry?.value, textFor('old', oldBytes), `${oldBytes} to ${newBytes}`)
-    assert.is(told?.entry?.kind, VALUE_JSON)
+    assert.is(told?.entry?.kind, ValueKind.Json)
     assert.is(told?.entry?.key, 'k')
     assert.is(told?.length, newBytes)
     assert.is(held(cache, 'k')?.value, textFor('new', newBytes))
@@ -90,17 +75,17 @@ test('DELETE and EXPIRE return the complete old value', () => {
   ask(cache, setOf('k', textFor('old', 300)))
   const kept = ask(
     cache,
-    operationOf(OPERATION_EXPIRE, 'k', '', { flags: WANT_OLD, expiry: EXPIRY_IN, expiryMs: 5000 }),
+    operationOf(Op.Expire, 'k', '', { flags: Flag.WantOld, expiry: ExpiryMode.In, expiryMs: 5000 }),
   ).told
   assert.equal([kept?.entry?.value, kept?.entry?.expiresAtMs, kept?.length], [textFor('old', 300), 0, 300])
   assert.is(held(cache, 'k')?.value, textFor('old', 300))
   const expired = ask(
     cache,
-    operationOf(OPERATION_EXPIRE, 'k', '', { flags: WANT_OLD, expiry: EXPIRY_IN, expiryMs: 0 }),
+    operationOf(Op.Expire, 'k', '', { flags: Flag.WantOld, expiry: ExpiryMode.In, expiryMs: 0 }),
   ).told
   assert.equal([expired?.entry?.value, expired?.length, expired?.written], [textFor('old', 300), 0, true])
   ask(cache, setOf('k', textFor('old', 300)))
-  assert.is(ask(cache, deleteOf('k', { flags: WANT_OLD })).told?.entry?.value, textFor('old', 300))
+  assert.is(ask(cache, deleteOf('k', { flags: Flag.WantOld })).told?.entry?.value, textFor('old', 300))
 })
 
 test('key and value of an operation may refer to the result of an earlier one', () => {
@@ -112,14 +97,14 @@ test('key and value of an operation may refer to the result of an earlier one', 
     if (!entry) throw new Error('no entry')
     // The value overwrites the memory that it is read from.
     const again = new Operation()
-      .reset(2)
+      .reset(Op.Set)
       .setKey(entry.key, entry.keyStart, entry.keyEnd)
       .setValue(entry.value, entry.valueStart, entry.valueEnd)
     stored = ask(cache, again).told
   })
   assert.is((stored as Told | null)?.length, 500)
   assert.is(held(cache, 'k')?.value, textFor('text', 500))
-  for (const code of [OPERATION_APPEND, OPERATION_SET_RANGE]) {
+  for (const code of [Op.Append, Op.SetRange]) {
     cache.execute(getOf('k'), (_error, outcome) => {
       const entry = outcome?.entry
       if (!entry) throw new Error('no entry')
@@ -128,7 +113,7 @@ test('key and value of an operation may refer to the result of an earlier one', 
       ask(cache, operation.setValue(entry.value, entry.valueStart, entry.valueStart + 500))
     })
     assert.is(held(cache, 'k')?.value, textFor('text', 500) + textFor('text', 500))
-    if (code === OPERATION_APPEND) ask(cache, setOf('k', textFor('text', 500)))
+    if (code === Op.Append) ask(cache, setOf('k', textFor('text', 500)))
   }
 })
 
@@ -138,7 +123,7 @@ test('APPEND extends a value through all sizes and returns its length', () => {
   for (let i = 0; i < 300; i++) {
     const piece = textFor(`piece-${i}`, (i * 7) % 311)
     wanted += piece
-    assert.is(ask(cache, operationOf(OPERATION_APPEND, 'k', piece)).told?.length, wanted.length)
+    assert.is(ask(cache, operationOf(Op.Append, 'k', piece)).told?.length, wanted.length)
     ask(cache, setOf(`other-${i % 10}`, textFor(`other-${i}`, (i * 13) % 400)))
   }
   assert.is(held(cache, 'k')?.value, wanted)
@@ -146,11 +131,11 @@ test('APPEND extends a value through all sizes and returns its length', () => {
 
 test('an increment returns its own result and version', () => {
   const cache = fresh()
-  ask(cache, setOf('k', '9', { expiry: EXPIRY_IN, expiryMs: 5000 }))
+  ask(cache, setOf('k', '9', { expiry: ExpiryMode.In, expiryMs: 5000 }))
   for (const [code, amount, sum] of [
-    [OPERATION_INCREMENT, '91', '100'],
-    [OPERATION_INCREMENT_FLOAT, '0.5', '100.5'],
-    [OPERATION_INCREMENT_FLOAT, '1e300', `1${'0'.repeat(300)}`],
+    [Op.Increment, '91', '100'],
+    [Op.IncrementFloat, '0.5', '100.5'],
+    [Op.IncrementFloat, '1e300', `1${'0'.repeat(300)}`],
   ] as const) {
     const { told } = ask(cache, operationOf(code, 'k', amount))
     assert.is(told?.entry?.value.length, sum.length)
@@ -158,17 +143,17 @@ test('an increment returns its own result and version', () => {
     assert.is(told?.length, sum.length)
     assert.is(told?.entry?.version, told?.version)
     assert.equal(held(cache, 'k'), told?.entry)
-    assert.is(told?.entry?.kind, VALUE_JSON)
+    assert.is(told?.entry?.kind, ValueKind.Json)
   }
 })
 
 test('RENAME to a longer, a shorter or an expiring value leaves exactly the moved value', () => {
   for (const bytes of [0, 10, 5000]) {
     const cache = fresh()
-    ask(cache, setOf('from', textFor('from', 700), { kind: VALUE_JSON, expiry: EXPIRY_IN, expiryMs: 9000 }))
-    ask(cache, setOf('to', textFor('to', bytes), { expiry: EXPIRY_IN, expiryMs: 50 }))
+    ask(cache, setOf('from', textFor('from', 700), { kind: ValueKind.Json, expiry: ExpiryMode.In, expiryMs: 9000 }))
+    ask(cache, setOf('to', textFor('to', bytes), { expiry: ExpiryMode.In, expiryMs: 50 }))
     const before = held(cache, 'from')
-    assert.is(ask(cache, operationOf(OPERATION_RENAME, 'from', 'to')).told?.written, true)
+    assert.is(ask(cache, operationOf(Op.Rename, 'from', 'to')).told?.written, true)
     assert.is(held(cache, 'from'), null)
     const { value, kind, expiresAtMs } = held(cache, 'to') ?? {}
     assert.equal([value, kind, expiresAtMs], [before?.value, before?.kind, before?.expiresAtMs])
@@ -179,9 +164,9 @@ test('COPY and RENAME of a key to itself change nothing', () => {
   const cache = fresh()
   ask(cache, setOf('k', textFor('k', 500)))
   const before = held(cache, 'k')
-  for (const condition of [0, IF_ABSENT]) {
-    assert.is(ask(cache, operationOf(OPERATION_COPY, 'k', 'k', { condition })).state, 'SAME_KEY')
-    assert.is(ask(cache, operationOf(OPERATION_RENAME, 'k', 'k', { condition })).told?.written, false)
+  for (const condition of [Condition.Always, Condition.IfAbsent]) {
+    assert.is(ask(cache, operationOf(Op.Copy, 'k', 'k', { condition })).state, 'SAME_KEY')
+    assert.is(ask(cache, operationOf(Op.Rename, 'k', 'k', { condition })).told?.written, false)
   }
   assert.equal(held(cache, 'k'), before)
 })
@@ -201,15 +186,15 @@ test('all operations work while every write evicts entries', () => {
     if (now !== undefined) assert.is(now, wanted.get(key), `${key} at ${i}`)
     const draw = random.next()
     if (draw < 0.3) {
-      const { told } = ask(cache, setOf(key, piece, { flags: WANT_OLD }))
+      const { told } = ask(cache, setOf(key, piece, { flags: Flag.WantOld }))
       assert.is(told?.entry?.value, now)
       wanted.set(key, piece)
     } else if (draw < 0.5) {
       const whole = ((now ?? '') + piece).slice(0, 8000)
-      ask(cache, operationOf(OPERATION_APPEND, key, whole.slice((now ?? '').length)))
+      ask(cache, operationOf(Op.Append, key, whole.slice((now ?? '').length)))
       wanted.set(key, whole)
     } else if (draw < 0.65) {
-      const { told, error } = ask(cache, operationOf(OPERATION_RENAME, key, other))
+      const { told, error } = ask(cache, operationOf(Op.Rename, key, other))
       if (now === undefined) assert.is(error?.code, 'KEY_NOT_FOUND')
       else if (key !== other) {
         assert.is(told?.written, true)
@@ -217,14 +202,14 @@ test('all operations work while every write evicts entries', () => {
         wanted.set(other, now)
       }
     } else if (draw < 0.8) {
-      const { told } = ask(cache, operationOf(OPERATION_COPY, key, other))
+      const { told } = ask(cache, operationOf(Op.Copy, key, other))
       if (now !== undefined && told?.written) wanted.set(other, now)
     } else if (draw < 0.9) {
-      const { told } = ask(cache, deleteOf(key, { flags: WANT_OLD }))
+      const { told } = ask(cache, deleteOf(key, { flags: Flag.WantOld }))
       assert.is(told?.entry?.value, now)
       assert.is(held(cache, key), null)
     } else {
-      ask(cache, operationOf(OPERATION_EXPIRE, key, '', { expiry: EXPIRY_IN, expiryMs: 100_000 }))
+      ask(cache, operationOf(Op.Expire, key, '', { expiry: ExpiryMode.In, expiryMs: 100_000 }))
       assert.is(held(cache, key)?.value, now)
     }
     done++
@@ -243,13 +228,13 @@ for (const evictionPolicy of ['noeviction', 'volatile-lru'] as const) {
     const large = 'x'.repeat(3 * MIB)
     const writes: readonly (readonly [string, Operation])[] = [
       ['set', setOf('new', large)],
-      ['set over', setOf(first, large, { flags: WANT_OLD, expiry: EXPIRY_KEEP })],
-      ['append', operationOf(OPERATION_APPEND, first, large)],
-      ['set-range', operationOf(OPERATION_SET_RANGE, first, 'x', { offset: 3 * MIB })],
+      ['set over', setOf(first, large, { flags: Flag.WantOld, expiry: ExpiryMode.Keep })],
+      ['append', operationOf(Op.Append, first, large)],
+      ['set-range', operationOf(Op.SetRange, first, 'x', { offset: 3 * MIB })],
       ['small set', setOf('another', textFor('another', 2000))],
-      ['copy', operationOf(OPERATION_COPY, first, 'copied')],
-      ['rename', operationOf(OPERATION_RENAME, first, 'renamed')],
-      ['increment', operationOf(OPERATION_INCREMENT, 'n'.repeat(1000), '1')],
+      ['copy', operationOf(Op.Copy, first, 'copied')],
+      ['rename', operationOf(Op.Rename, first, 'renamed')],
+      ['increment', operationOf(Op.Increment, 'n'.repeat(1000), '1')],
     ]
     for (const [what, write] of writes) {
       const { error, told } = ask(cache, write)
@@ -280,7 +265,7 @@ test('DESCRIBE returns the size and the idle time of an entry, and does not chan
   const { cache } = localCache({ clock })
   ask(cache, setOf('k', textFor('k', 1000)))
   clock.advance(120_000)
-  const described = (): Told | null => ask(cache, operationOf(OPERATION_OBJECT, 'k')).told
+  const described = (): Told | null => ask(cache, operationOf(Op.Describe, 'k')).told
   const first = described()
   // Includes its share of the indexes, which is large for the first entry of a slot.
   assert.ok(first !== null && first.length > 1000 && first.length < 8000, `${first?.length} bytes`)
@@ -288,37 +273,37 @@ test('DESCRIBE returns the size and the idle time of an entry, and does not chan
   assert.ok((first?.idleMs ?? 0) > 100_000 && (first?.idleMs ?? 0) <= 121_000, `${first?.idleMs} ms`)
   clock.advance(60_000)
   assert.ok((described()?.idleMs ?? 0) > 160_000)
-  ask(cache, getOf('k', { flags: NO_TOUCH }))
+  ask(cache, getOf('k', { flags: Flag.NoTouch }))
   assert.ok((described()?.idleMs ?? 0) > 160_000)
   ask(cache, getOf('k'))
   assert.ok((described()?.idleMs ?? 99_999) < 2000, `${described()?.idleMs} ms`)
-  const { told } = ask(cache, operationOf(OPERATION_OBJECT, 'none'))
+  const { told } = ask(cache, operationOf(Op.Describe, 'none'))
   assert.equal([told?.existed, told?.length, told?.idleMs, told?.frequency], [false, 0, -1, -1])
 })
 
 test('reset clears all fields of an operation', () => {
   const used = setOf('k', 'v', {
     flags: 7,
-    condition: 3,
-    expiry: EXPIRY_IN,
+    condition: Condition.IfVersion,
+    expiry: ExpiryMode.In,
     expiryMs: 5,
-    kind: VALUE_JSON,
+    kind: ValueKind.Json,
     offset: 9,
     ms: 1,
     counter: 2,
     writer: 'w',
   })
-  assert.equal({ ...used.reset(OPERATION_APPEND) }, { ...new Operation(), code: OPERATION_APPEND })
+  assert.equal({ ...used.reset(Op.Append) }, { ...new Operation(), code: Op.Append })
 })
 
 test('a copy of an operation is equal and owns its bytes', () => {
   const bytes = Buffer.from('..key..value..')
   const operation = setOf('', '', {
     flags: 7,
-    condition: 3,
-    expiry: EXPIRY_IN,
+    condition: Condition.IfVersion,
+    expiry: ExpiryMode.In,
     expiryMs: 5,
-    kind: VALUE_JSON,
+    kind: ValueKind.Json,
     offset: 9,
     ms: 1,
     counter: 2,

@@ -3,40 +3,8 @@
  * the comments of the interface only. The model does not predict versions. It tells which keys get
  * a new one, and receives the version afterwards.
  */
-import {
-  ALWAYS,
-  EXPIRY_AT,
-  EXPIRY_IN,
-  EXPIRY_KEEP,
-  EXPIRY_NONE,
-  HEAD,
-  IF_ABSENT,
-  IF_EARLIER,
-  IF_LATER,
-  IF_PERSISTENT,
-  IF_PRESENT,
-  IF_UNCHANGED,
-  IF_VERSION,
-  IF_VOLATILE,
-  IF_VOLATILE_AND_EARLIER,
-  KEEP_OLD_EXPIRY,
-  NO_TOUCH,
-  OPERATION_APPEND,
-  OPERATION_COPY,
-  OPERATION_DELETE,
-  OPERATION_EXPIRE,
-  OPERATION_GET,
-  OPERATION_INCREMENT,
-  OPERATION_RENAME,
-  OPERATION_REQUIRE,
-  OPERATION_SET,
-  OPERATION_SET_RANGE,
-  type Operation,
-  UNLESS_VERSION,
-  WANT_OLD,
-  WAS_LIVE,
-} from '../../../src/cache/operation.ts'
-import { NEVER, VALUE_JSON, VALUE_STRING, type ValueKind } from '../../../src/model/entry.ts'
+import { Condition, ExpiryMode, Flag, Op, type Operation } from '../../../src/cache/operation.ts'
+import { NEVER, ValueKind } from '../../../src/model/entry.ts'
 import type { ErrorCode } from '../../../src/model/errors.ts'
 import type { Version } from '../../../src/model/version.ts'
 
@@ -105,15 +73,15 @@ export class OperationModel {
     const live = this.live(key, nowMs)
     const before = this.versionOf(key)
     switch (operation.code) {
-      case OPERATION_GET:
+      case Op.Get:
         return this.#get(operation, key, live, before)
-      case OPERATION_REQUIRE:
+      case Op.Require:
         return unwritten(live, before, { written: this.#met(operation, key, live, nowMs) })
-      case OPERATION_RENAME:
-      case OPERATION_COPY:
+      case Op.Rename:
+      case Op.Copy:
         return this.#move(operation, key, live, before, nowMs)
     }
-    const old = (operation.flags & WANT_OLD) !== 0 && live !== null ? shown(key, live) : null
+    const old = (operation.flags & Flag.WantOld) !== 0 && live !== null ? shown(key, live) : null
     const plan = this.#plan(operation, key, live, nowMs)
     if ('error' in plan) return { ...unwritten(live, before), error: plan.error }
     const answered = { entry: old, entryVersion: old === null ? null : before }
@@ -132,8 +100,8 @@ export class OperationModel {
   }
 
   #get({ flags }: Operation, key: string, live: Known | null, before: Version): Expected {
-    const said = (flags & (HEAD | NO_TOUCH)) !== 0 || live !== null
-    const entry = live === null ? null : { ...shown(key, live), ...((flags & HEAD) !== 0 ? { value: '' } : {}) }
+    const said = (flags & (Flag.NoValue | Flag.NoTouch)) !== 0 || live !== null
+    const entry = live === null ? null : { ...shown(key, live), ...((flags & Flag.NoValue) !== 0 ? { value: '' } : {}) }
     return {
       ...unwritten(live, before, { entry, entryVersion: entry === null ? null : before }),
       version: said ? before : 'unsaid',
@@ -143,43 +111,44 @@ export class OperationModel {
   #plan(operation: Operation, key: string, live: Known | null, nowMs: number): Plan {
     const value = text(operation.value, operation.valueStart, operation.valueEnd)
     const { code } = operation
-    if (code === OPERATION_EXPIRE && live === null) return { unwritten: true }
+    if (code === Op.Expire && live === null) return { unwritten: true }
     if (!this.#met(operation, key, live, nowMs)) return { unwritten: true }
     const kept = live?.expiresAtMs ?? NEVER
     switch (code) {
-      case OPERATION_SET: {
+      case Op.Set: {
         const expiresAtMs = expiryOf(operation, live, nowMs)
         return {
           store: isOver(expiresAtMs, nowMs) ? null : { value, kind: operation.kind, expiresAtMs: expiresAtMs ?? NEVER },
         }
       }
-      case OPERATION_DELETE:
+      case Op.Delete:
         return { store: null }
-      case OPERATION_EXPIRE: {
+      case Op.Expire: {
         const expiresAtMs = expiryOf(operation, live, nowMs)
         if (isOver(expiresAtMs, nowMs)) return { store: null }
         if (expiresAtMs === null && live?.expiresAtMs === NEVER) return { unwritten: true }
         return {
-          store: { value: live?.value ?? '', kind: live?.kind ?? VALUE_STRING, expiresAtMs: expiresAtMs ?? NEVER },
+          store: { value: live?.value ?? '', kind: live?.kind ?? ValueKind.String, expiresAtMs: expiresAtMs ?? NEVER },
         }
       }
-      case OPERATION_INCREMENT: {
+      case Op.Increment: {
         const stored = live?.value ?? '0'
         if (!isInteger(stored) || !isInteger(value)) return { error: 'NOT_AN_INTEGER' }
         const sum = BigInt(stored) + BigInt(value)
         if (sum < MIN_INTEGER || sum > MAX_INTEGER) return { error: 'OVERFLOW' }
-        const keeps = operation.expiry === EXPIRY_NONE || (kept !== NEVER && (operation.flags & KEEP_OLD_EXPIRY) !== 0)
+        const keeps =
+          operation.expiry === ExpiryMode.None || (kept !== NEVER && (operation.flags & Flag.KeepOldExpiry) !== 0)
         const expiresAtMs = keeps ? kept : (expiryOf(operation, live, nowMs) ?? NEVER)
-        return { store: { value: String(sum), kind: VALUE_JSON, expiresAtMs }, answersNew: true }
+        return { store: { value: String(sum), kind: ValueKind.Json, expiresAtMs }, answersNew: true }
       }
-      case OPERATION_APPEND:
-        return this.#bounded({ value: (live?.value ?? '') + value, kind: VALUE_STRING, expiresAtMs: kept })
-      case OPERATION_SET_RANGE: {
+      case Op.Append:
+        return this.#bounded({ value: (live?.value ?? '') + value, kind: ValueKind.String, expiresAtMs: kept })
+      case Op.SetRange: {
         if (value === '') return { unwritten: true }
         if (operation.offset > this.#maxValueBytes) return { error: 'VALUE_TOO_LARGE' }
         const padded = (live?.value ?? '').padEnd(operation.offset, '\0')
         const whole = padded.slice(0, operation.offset) + value + padded.slice(operation.offset + value.length)
-        return this.#bounded({ value: whole, kind: VALUE_STRING, expiresAtMs: kept })
+        return this.#bounded({ value: whole, kind: ValueKind.String, expiresAtMs: kept })
       }
     }
     throw new Error(`the model has no operation ${code}`)
@@ -191,14 +160,14 @@ export class OperationModel {
 
   #move(operation: Operation, key: string, live: Known | null, before: Version, nowMs: number): Expected {
     const other = text(operation.value, operation.valueStart, operation.valueEnd)
-    if (other === key && operation.code === OPERATION_COPY) return { ...unwritten(live, before), error: 'SAME_KEY' }
+    if (other === key && operation.code === Op.Copy) return { ...unwritten(live, before), error: 'SAME_KEY' }
     if (live === null)
-      return { ...unwritten(null, before), error: operation.code === OPERATION_RENAME ? 'KEY_NOT_FOUND' : null }
-    const free = operation.condition === ALWAYS || this.live(other, nowMs) === null
+      return { ...unwritten(null, before), error: operation.code === Op.Rename ? 'KEY_NOT_FOUND' : null }
+    const free = operation.condition === Condition.Always || this.live(other, nowMs) === null
     if (!free || other === key) return unwritten(live, before)
     const { value, kind, expiresAtMs } = live
     this.#store(other, { value, kind, expiresAtMs })
-    const copied = operation.code === OPERATION_COPY
+    const copied = operation.code === Op.Copy
     if (!copied) this.#store(key, null)
     const changed = copied ? [other] : [key, other]
     const after = { length: copied ? value.length : 0, version: copied ? before : ('new' as const) }
@@ -211,31 +180,31 @@ export class OperationModel {
     const oldMs = live === null || live.expiresAtMs === NEVER ? Number.POSITIVE_INFINITY : live.expiresAtMs
     const newMs = expiryOf(operation, live, nowMs) ?? Number.POSITIVE_INFINITY
     switch (operation.condition) {
-      case ALWAYS:
+      case Condition.Always:
         return true
-      case IF_ABSENT:
+      case Condition.IfAbsent:
         return live === null
-      case IF_PRESENT:
+      case Condition.IfPresent:
         return live !== null
-      case IF_VERSION:
+      case Condition.IfVersion:
         return live !== null && named(live.version)
-      case UNLESS_VERSION:
+      case Condition.UnlessVersion:
         return live === null || !named(live.version)
-      case IF_PERSISTENT:
+      case Condition.IfPersistent:
         return live !== null && live.expiresAtMs === NEVER
-      case IF_VOLATILE:
+      case Condition.IfVolatile:
         return live !== null && live.expiresAtMs !== NEVER
-      case IF_LATER:
+      case Condition.IfLater:
         return live !== null && newMs > oldMs
-      case IF_EARLIER:
+      case Condition.IfEarlier:
         return live !== null && newMs < oldMs
-      case IF_VOLATILE_AND_EARLIER:
+      case Condition.IfVolatileAndEarlier:
         return live !== null && live.expiresAtMs !== NEVER && newMs < oldMs
-      case IF_UNCHANGED:
+      case Condition.IfUnchanged:
         // An unknown key was never written, or its tombstone was purged.
         return (
           (!this.known.has(key) || named(this.versionOf(key))) &&
-          (live !== null) === ((operation.flags & WAS_LIVE) !== 0)
+          (live !== null) === ((operation.flags & Flag.WasLive) !== 0)
         )
     }
     throw new Error(`the model has no condition ${operation.condition}`)
@@ -243,15 +212,16 @@ export class OperationModel {
 
   #store(key: string, stored: Omit<Known, 'version' | 'tombstone'> | null): void {
     if (stored !== null) this.known.set(key, { ...stored, tombstone: false, version: NOT_TOLD })
-    else this.known.set(key, { value: '', kind: VALUE_STRING, expiresAtMs: NEVER, tombstone: true, version: NOT_TOLD })
+    else
+      this.known.set(key, { value: '', kind: ValueKind.String, expiresAtMs: NEVER, tombstone: true, version: NOT_TOLD })
   }
 }
 
 /** Returns `null` for no expiry. */
 function expiryOf({ expiry, expiryMs }: Operation, live: Known | null, nowMs: number): number | null {
-  if (expiry === EXPIRY_KEEP) return live === null || live.expiresAtMs === NEVER ? null : live.expiresAtMs
-  if (expiry === EXPIRY_IN) return Math.max(1, Math.ceil(nowMs + expiryMs))
-  if (expiry === EXPIRY_AT) return Math.max(1, Math.ceil(expiryMs))
+  if (expiry === ExpiryMode.Keep) return live === null || live.expiresAtMs === NEVER ? null : live.expiresAtMs
+  if (expiry === ExpiryMode.In) return Math.max(1, Math.ceil(nowMs + expiryMs))
+  if (expiry === ExpiryMode.At) return Math.max(1, Math.ceil(expiryMs))
   return null
 }
 

@@ -4,7 +4,7 @@
  */
 import * as assert from 'uvu/assert'
 import type { Database } from '../../../src/cache/databases.ts'
-import { HEAD, NO_TOUCH, OPERATION_REQUIRE, type Operation } from '../../../src/cache/operation.ts'
+import { Flag, Op, type Operation } from '../../../src/cache/operation.ts'
 import { compareVersions, type Version } from '../../../src/model/version.ts'
 import { EPOCH_MS, FakeClock } from '../../support/fake-clock.ts'
 import { localCache } from '../../support/local-cache.ts'
@@ -73,7 +73,7 @@ export class Pair {
       const operation = operations[i] as Operation
       const one = this.model.run(operation, this.nowMs)
       expected.push([i, one])
-      if (operation.code === OPERATION_REQUIRE && !one.written) i += operation.offset
+      if (operation.code === Op.Require && !one.written) i += operation.offset
     }
     assert.equal(
       told.map(([i, { error, existed, written, length, entry }]) => ({
@@ -101,7 +101,7 @@ export class Pair {
   /** Checks that all entries match the model and that no other version has changed. */
   compareAll(what: string): void {
     for (const key of KEYS) {
-      const { told } = ask(this.cache, getOf(key, { flags: NO_TOUCH }))
+      const { told } = ask(this.cache, getOf(key, { flags: Flag.NoTouch }))
       const live = this.model.live(key, this.nowMs)
       const wanted = live === null ? null : { value: live.value, kind: live.kind, expiresAtMs: live.expiresAtMs }
       const held = told?.entry
@@ -119,7 +119,7 @@ export class Pair {
   #adopt(changed: Iterable<string>, what: string): void {
     const before = this.last
     for (const key of changed) {
-      const version = plainVersion(ask(this.cache, getOf(key, { flags: HEAD })).told as Told)
+      const version = plainVersion(ask(this.cache, getOf(key, { flags: Flag.NoValue })).told as Told)
       assert.ok(compareVersions(version, before) > 0, `${what}: ${textOf(version)} is not above ${textOf(before)}`)
       if (compareVersions(version, this.last) > 0) this.last = version
       const known = this.model.known.get(key)

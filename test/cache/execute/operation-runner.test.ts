@@ -5,29 +5,8 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { OperationRunner } from '../../../src/cache/execute/operation-runner.ts'
-import {
-  EXPIRY_IN,
-  isIdempotent,
-  OPERATION_APPEND,
-  OPERATION_BIT_FIELD,
-  OPERATION_COPY,
-  OPERATION_DELETE,
-  OPERATION_EXPIRE,
-  OPERATION_GET,
-  OPERATION_INCREMENT,
-  OPERATION_INCREMENT_FLOAT,
-  OPERATION_LEASE,
-  OPERATION_OBJECT,
-  OPERATION_READ_COLLECTION,
-  OPERATION_RENAME,
-  OPERATION_REQUIRE,
-  OPERATION_SET,
-  OPERATION_SET_RANGE,
-  OPERATION_WRITE_COLLECTION,
-  type Operation,
-  operationRow,
-} from '../../../src/cache/operation.ts'
-import { type Entry, NEVER, VALUE_JSON, VALUE_STRING } from '../../../src/model/entry.ts'
+import { ExpiryMode, isIdempotent, Op, type Operation, operationRow } from '../../../src/cache/operation.ts'
+import { type Entry, NEVER, ValueKind } from '../../../src/model/entry.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { compareVersions, MAX_COUNTER } from '../../../src/model/version.ts'
 import type { StoreOptions } from '../../../src/store/index.ts'
@@ -81,10 +60,10 @@ test('GET returns the value of SET, which tells whether the key existed', () => 
 
 test('SET keeps the type and the bytes', () => {
   const { set, operations } = setting()
-  set('k', '{"n":1}', { kind: VALUE_JSON })
-  assert.is(entryOf(operations, 'k')?.kind, VALUE_JSON)
+  set('k', '{"n":1}', { kind: ValueKind.Json })
+  assert.is(entryOf(operations, 'k')?.kind, ValueKind.Json)
   set('k', '{"n":1}')
-  assert.is(entryOf(operations, 'k')?.kind, VALUE_STRING)
+  assert.is(entryOf(operations, 'k')?.kind, ValueKind.String)
 })
 
 test('each write has a higher version of this member, also within a millisecond', () => {
@@ -153,7 +132,7 @@ test('deleting a missing key writes nothing', () => {
 
 test('a tombstone has no expiry and no value', () => {
   const { member, set, remove } = setting()
-  set('k', 'v', { expiry: EXPIRY_IN, expiryMs: 5000, kind: VALUE_JSON })
+  set('k', 'v', { expiry: ExpiryMode.In, expiryMs: 5000, kind: ValueKind.Json })
   remove('k')
   assert.is((member.written[1] as { expiresAtMs: number }).expiresAtMs, NEVER)
 })
@@ -161,8 +140,8 @@ test('a tombstone has no expiry and no value', () => {
 test('a TTL becomes an expiry by this clock, never an earlier one', () => {
   const { member, set, clock } = setting()
   clock.advance(10.4)
-  set('whole', 'v', { expiry: EXPIRY_IN, expiryMs: 1500 })
-  set('part', 'v', { expiry: EXPIRY_IN, expiryMs: 0.25 })
+  set('whole', 'v', { expiry: ExpiryMode.In, expiryMs: 1500 })
+  set('part', 'v', { expiry: ExpiryMode.In, expiryMs: 0.25 })
   set('none', 'v')
   assert.equal(
     member.written.map(({ expiresAtMs }) => expiresAtMs),
@@ -172,7 +151,7 @@ test('a TTL becomes an expiry by this clock, never an earlier one', () => {
 
 test('an expired key counts as missing for GET, SET and DELETE', () => {
   const { member, set, get, remove, clock } = setting()
-  set('k', 'v', { expiry: EXPIRY_IN, expiryMs: 100 })
+  set('k', 'v', { expiry: ExpiryMode.In, expiryMs: 100 })
   clock.advance(99)
   assert.is(get('k'), 'v')
   clock.advance(1)
@@ -189,7 +168,7 @@ test('an expired key counts as missing for GET, SET and DELETE', () => {
 
 test('SET without a TTL removes the earlier one', () => {
   const { set, get, clock } = setting()
-  set('k', 'v', { expiry: EXPIRY_IN, expiryMs: 100 })
+  set('k', 'v', { expiry: ExpiryMode.In, expiryMs: 100 })
   set('k', 'w')
   clock.advance(1000)
   assert.is(get('k'), 'w')
@@ -223,54 +202,43 @@ test('the key of a GET may be a range of a buffer', () => {
 })
 
 test('the operation table knows which operations write, have two keys, and may be repeated', () => {
-  const wanted: readonly (readonly [
-    code: number,
-    name: string,
-    writes: boolean,
-    repeatable: boolean,
-    twoKeys: boolean,
-  ])[] = [
-    [OPERATION_GET, 'get', false, true, false],
-    [OPERATION_SET, 'set', true, true, false],
-    [OPERATION_DELETE, 'delete', true, true, false],
-    [OPERATION_EXPIRE, 'expire', true, false, false],
-    [OPERATION_INCREMENT, 'increment', true, false, false],
-    [OPERATION_INCREMENT_FLOAT, 'increment-float', true, false, false],
-    [OPERATION_APPEND, 'append', true, false, false],
-    [OPERATION_SET_RANGE, 'set-range', true, false, false],
-    [OPERATION_RENAME, 'rename', true, false, true],
-    [OPERATION_COPY, 'copy', true, false, true],
-    [OPERATION_REQUIRE, 'require', false, true, false],
-    [OPERATION_OBJECT, 'describe', false, true, false],
-    [OPERATION_BIT_FIELD, 'bit-field', true, false, false],
-    [OPERATION_READ_COLLECTION, 'read-collection', false, true, false],
-    [OPERATION_WRITE_COLLECTION, 'write-collection', true, false, false],
-    [OPERATION_LEASE, 'lease', true, true, false],
-  ]
+  const wanted: readonly (readonly [code: Op, name: string, writes: boolean, repeatable: boolean, twoKeys: boolean])[] =
+    [
+      [Op.Get, 'get', false, true, false],
+      [Op.Set, 'set', true, true, false],
+      [Op.Delete, 'delete', true, true, false],
+      [Op.Expire, 'expire', true, false, false],
+      [Op.Increment, 'increment', true, false, false],
+      [Op.IncrementFloat, 'increment-float', true, false, false],
+      [Op.Append, 'append', true, false, false],
+      [Op.SetRange, 'set-range', true, false, false],
+      [Op.Rename, 'rename', true, false, true],
+      [Op.Copy, 'copy', true, false, true],
+      [Op.Require, 'require', false, true, false],
+      [Op.Describe, 'describe', false, true, false],
+      [Op.BitField, 'bit-field', true, false, false],
+      [Op.ReadCollection, 'read-collection', false, true, false],
+      [Op.WriteCollection, 'write-collection', true, false, false],
+      [Op.Lease, 'lease', true, true, false],
+    ]
   for (const [code, name, writes, repeatable, twoKeys] of wanted) {
-    const adds = [
-      OPERATION_INCREMENT,
-      OPERATION_INCREMENT_FLOAT,
-      OPERATION_APPEND,
-      OPERATION_WRITE_COLLECTION,
-    ].includes(code)
-    const needsString =
-      (adds && code !== OPERATION_WRITE_COLLECTION) || [OPERATION_SET_RANGE, OPERATION_BIT_FIELD].includes(code)
-    const stores = adds || [OPERATION_SET, OPERATION_SET_RANGE, OPERATION_COPY, OPERATION_BIT_FIELD].includes(code)
+    const adds = new Set<Op>([Op.Increment, Op.IncrementFloat, Op.Append, Op.WriteCollection]).has(code)
+    const needsString = (adds && code !== Op.WriteCollection) || new Set<Op>([Op.SetRange, Op.BitField]).has(code)
+    const stores = adds || new Set<Op>([Op.Set, Op.SetRange, Op.Copy, Op.BitField]).has(code)
     const returnsEntry = /^(get|increment.*|bit-field|.*-collection)$/.test(name)
     assert.equal(operationRow(code), { name, writes, repeatable, twoKeys, adds, needsString, stores, returnsEntry })
     assert.is(isIdempotent(operationOf(code, 'k')), repeatable)
   }
-  for (const code of [0, 17, 99, 255, -1]) assert.is(operationRow(code), undefined)
+  for (const code of [0, 17, 99, 255, -1]) assert.is(operationRow(code as Op), undefined)
 })
 
 test('the executed operations match the operation table', () => {
   const { operations, get } = setting()
   const slot = slotOf(Buffer.from('k'))
-  assert.is(operations.run(operationOf(OPERATION_SET, 'k', 'v'), slot).existed, false)
+  assert.is(operations.run(operationOf(Op.Set, 'k', 'v'), slot).existed, false)
   assert.is(get('k'), 'v')
-  assert.is(operations.run(operationOf(OPERATION_GET, 'k'), slot).entry?.valueBytes().toString(), 'v')
-  assert.is(operations.run(operationOf(OPERATION_DELETE, 'k'), slot).existed, true)
+  assert.is(operations.run(operationOf(Op.Get, 'k'), slot).entry?.valueBytes().toString(), 'v')
+  assert.is(operations.run(operationOf(Op.Delete, 'k'), slot).existed, true)
   assert.is(get('k'), undefined)
 })
 

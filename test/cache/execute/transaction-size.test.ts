@@ -5,28 +5,12 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { maxReplyBytes } from '../../../src/cache/execute/transaction-size.ts'
-import {
-  EXPIRY_IN,
-  HEAD,
-  IF_ABSENT,
-  OPERATION_APPEND,
-  OPERATION_BIT_FIELD,
-  OPERATION_COPY,
-  OPERATION_EXPIRE,
-  OPERATION_INCREMENT,
-  OPERATION_INCREMENT_FLOAT,
-  OPERATION_OBJECT,
-  OPERATION_RENAME,
-  OPERATION_REQUIRE,
-  OPERATION_SET_RANGE,
-  type Operation,
-  WANT_OLD,
-} from '../../../src/cache/operation.ts'
-import { ANSWER_DONE, ANSWER_ERROR, encodeRequest, readError } from '../../../src/cache/remote/operation-messages.ts'
+import { Condition, ExpiryMode, Flag, Op, type Operation } from '../../../src/cache/operation.ts'
+import { encodeRequest, ResponseStatus, readError } from '../../../src/cache/remote/operation-messages.ts'
 import { MAX_ANSWER_BYTES } from '../../../src/cache/remote/remote-request.ts'
 import { ByteReader } from '../../../src/lib/bytes.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
-import { ADD_TO_FIELD, encodeFieldAccesses, type FieldAccess, SATURATE } from '../../../src/model/bit-field.ts'
+import { encodeFieldAccesses, type FieldAccess, FieldAction, Overflow } from '../../../src/model/bit-field.ts'
 import { CallKind } from '../../../src/model/call-kind.ts'
 import { deleteOf, getOf, operationOf, setOf } from '../../support/operations.ts'
 import { MIB, SLOT, trio } from '../trio.ts'
@@ -38,7 +22,14 @@ const KEYS = ['k', '{k}2', '{k}3']
 function bitFields(random: SeededRandom): Buffer {
   const access = (): FieldAccess => {
     const offset = Math.floor(random.next() * 240_000)
-    return { action: ADD_TO_FIELD, signed: true, width: 64, offset, value: -(2n ** 63n), overflow: SATURATE }
+    return {
+      action: FieldAction.Add,
+      signed: true,
+      width: 64,
+      offset,
+      value: -(2n ** 63n),
+      overflow: Overflow.Saturate,
+    }
   }
   return encodeFieldAccesses(Array.from({ length: Math.floor(random.next() * 50) }, access))
 }
@@ -47,24 +38,27 @@ function randomOperation(random: SeededRandom): Operation {
   const pick = <T>(list: readonly T[]): T => list[Math.floor(random.next() * list.length)] as T
   const key = pick(KEYS)
   const value = 'v'.repeat(Math.floor(random.next() * 20_000))
-  const change = { flags: pick([0, WANT_OLD]), condition: pick([0, 0, IF_ABSENT]) }
+  const change = {
+    flags: pick([0, Flag.WantOld]),
+    condition: pick([Condition.Always, Condition.Always, Condition.IfAbsent]),
+  }
   return pick([
     () => getOf(key),
     () => getOf(key),
-    () => getOf(key, { flags: HEAD }),
+    () => getOf(key, { flags: Flag.NoValue }),
     () => setOf(key, value, change),
-    () => setOf(key, value, { expiry: EXPIRY_IN, expiryMs: 1000 }),
+    () => setOf(key, value, { expiry: ExpiryMode.In, expiryMs: 1000 }),
     () => deleteOf(key, change),
-    () => operationOf(OPERATION_APPEND, key, value),
-    () => operationOf(OPERATION_SET_RANGE, key, value, { offset: Math.floor(random.next() * 30_000) }),
-    () => operationOf(OPERATION_BIT_FIELD, key, bitFields(random)),
-    () => operationOf(OPERATION_RENAME, key, pick(KEYS)),
-    () => operationOf(OPERATION_COPY, key, pick(KEYS)),
-    () => operationOf(OPERATION_EXPIRE, key, '', { flags: WANT_OLD, expiry: EXPIRY_IN, expiryMs: 1000 }),
-    () => operationOf(OPERATION_INCREMENT, '{k}n', '1'),
-    () => operationOf(OPERATION_INCREMENT_FLOAT, '{k}n', '1e4000'),
-    () => operationOf(OPERATION_OBJECT, key),
-    () => operationOf(OPERATION_REQUIRE, key, '', { condition: IF_ABSENT, offset: Math.floor(random.next() * 4) }),
+    () => operationOf(Op.Append, key, value),
+    () => operationOf(Op.SetRange, key, value, { offset: Math.floor(random.next() * 30_000) }),
+    () => operationOf(Op.BitField, key, bitFields(random)),
+    () => operationOf(Op.Rename, key, pick(KEYS)),
+    () => operationOf(Op.Copy, key, pick(KEYS)),
+    () => operationOf(Op.Expire, key, '', { flags: Flag.WantOld, expiry: ExpiryMode.In, expiryMs: 1000 }),
+    () => operationOf(Op.Increment, '{k}n', '1'),
+    () => operationOf(Op.IncrementFloat, '{k}n', '1e4000'),
+    () => operationOf(Op.Describe, key),
+    () => operationOf(Op.Require, key, '', { condition: Condition.IfAbsent, offset: Math.floor(random.next() * 4) }),
   ])()
 }
 
@@ -90,7 +84,7 @@ test('the response is never longer than predicted, for 300 random transactions',
     }
     const bound = maxReplyBytes(list, lengthOf, 16 * MIB)
     const answer = answerOf(three, list)
-    assert.is(answer[0], ANSWER_DONE, `seed ${seed}`)
+    assert.is(answer[0], ResponseStatus.Done, `seed ${seed}`)
     assert.ok(answer.length <= bound, `seed ${seed}: ${answer.length} bytes, and ${bound} were found`)
   }
 })
@@ -98,24 +92,21 @@ test('the response is never longer than predicted, for 300 random transactions',
 test('values that the transaction itself writes count with their exact size', () => {
   const lengths = () => 10 * MIB
   const bytes = maxReplyBytes(
-    [setOf('k', 'v'.repeat(1000)), getOf('k'), getOf('k', { flags: HEAD })],
+    [setOf('k', 'v'.repeat(1000)), getOf('k'), getOf('k', { flags: Flag.NoValue })],
     lengths,
     16 * MIB,
   )
   assert.ok(bytes >= 1000 && bytes < 2000, `${bytes}`)
-  assert.ok(maxReplyBytes([setOf('k', 'v', { condition: IF_ABSENT }), getOf('k')], lengths, 16 * MIB) > 10 * MIB)
+  assert.ok(
+    maxReplyBytes([setOf('k', 'v', { condition: Condition.IfAbsent }), getOf('k')], lengths, 16 * MIB) > 10 * MIB,
+  )
 })
 
 test('without reads, no key is looked up', () => {
   const look = (): number => {
     throw new Error('looked')
   }
-  const list = [
-    setOf('k', 'v'),
-    deleteOf('k'),
-    operationOf(OPERATION_APPEND, 'k', 'v'),
-    operationOf(OPERATION_REQUIRE, 'k'),
-  ]
+  const list = [setOf('k', 'v'), deleteOf('k'), operationOf(Op.Append, 'k', 'v'), operationOf(Op.Require, 'k')]
   assert.ok(maxReplyBytes(list, look, MIB) < 1000)
 })
 
@@ -124,9 +115,9 @@ test('a transaction with a response that is too large for a message is rejected 
   three.b.put('k', 'x'.repeat(MIB))
   const reads = Array.from({ length: 40 }, () => getOf('k'))
   const before = three.b.written.length
-  const answer = answerOf(three, [operationOf(OPERATION_INCREMENT, '{k}n', '1'), ...reads])
+  const answer = answerOf(three, [operationOf(Op.Increment, '{k}n', '1'), ...reads])
   const reader = new ByteReader(answer)
-  assert.is(reader.u8(), ANSWER_ERROR)
+  assert.is(reader.u8(), ResponseStatus.Error)
   const { code, message } = readError(reader)
   assert.is(code, 'MESSAGE_TOO_LARGE')
   assert.match(message, `over the limit of ${MAX_ANSWER_BYTES}`)

@@ -1,15 +1,7 @@
 /** Transactions over several slots of several members. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import {
-  ACK_LOCAL,
-  ACK_REPLICA,
-  IF_ABSENT,
-  OPERATION_COPY,
-  OPERATION_INCREMENT,
-  OPERATION_RENAME,
-  OPERATION_REQUIRE,
-} from '../../../src/cache/operation.ts'
+import { AckMode, Condition, ExpiryMode, Op } from '../../../src/cache/operation.ts'
 import { LOCK, UNLOCK } from '../../../src/cache/remote/call-table.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { ask, askTransaction, getOf, operationOf, setOf } from '../../support/operations.ts'
@@ -40,9 +32,9 @@ test('operations on keys of three members are executed in order, wherever the cl
     const [one, two, three] = keysOfAll(cluster)
     const asked = askTransaction(cluster.cache(by), [
       setOf(one, '5'),
-      operationOf(OPERATION_COPY, one, two),
-      operationOf(OPERATION_INCREMENT, two, '2'),
-      operationOf(OPERATION_RENAME, two, three),
+      operationOf(Op.Copy, one, two),
+      operationOf(Op.Increment, two, '2'),
+      operationOf(Op.Rename, two, three),
       getOf(three),
     ])
     cluster.clock.advance(50)
@@ -56,16 +48,16 @@ test('operations on keys of three members are executed in order, wherever the cl
 test('RENAME and COPY move an entry between members with its expiry', () => {
   const cluster = new CacheCluster()
   const [one, two] = keysOfAll(cluster)
-  ask(cluster.cache('c'), setOf(one, 'v', { expiry: 2, expiryMs: 60_000 }))
+  ask(cluster.cache('c'), setOf(one, 'v', { expiry: ExpiryMode.In, expiryMs: 60_000 }))
   cluster.clock.advance(10)
-  const renamed = ask(cluster.cache('c'), operationOf(OPERATION_RENAME, one, two))
+  const renamed = ask(cluster.cache('c'), operationOf(Op.Rename, one, two))
   cluster.clock.advance(20)
   assert.equal([renamed.state, renamed.told?.written], ['done', true])
   const got = ask(cluster.cache('c'), getOf(two))
   cluster.clock.advance(10)
   assert.is(got.told?.entry?.value, 'v')
   assert.ok((got.told?.entry?.expiresAtMs ?? 0) > 0)
-  const missing = ask(cluster.cache('c'), operationOf(OPERATION_RENAME, one, two))
+  const missing = ask(cluster.cache('c'), operationOf(Op.Rename, one, two))
   cluster.clock.advance(20)
   assert.is(missing.state, 'KEY_NOT_FOUND')
 })
@@ -76,7 +68,7 @@ test('a requirement that is not met leaves all members unchanged', () => {
   ask(cluster.cache('a'), setOf(three, 'taken'))
   cluster.clock.advance(10)
   const free = (key: string, offset: number) =>
-    operationOf(OPERATION_REQUIRE, key, '', { condition: IF_ABSENT, offset })
+    operationOf(Op.Require, key, '', { condition: Condition.IfAbsent, offset })
   const asked = askTransaction(cluster.cache('a'), [free(one, 3), free(three, 2), setOf(one, 'v'), setOf(two, 'v')])
   cluster.clock.advance(50)
   assert.equal([asked.state, [...asked.told.keys()]], ['done', [0, 1]])
@@ -94,8 +86,8 @@ test('no request sees a state in between, and no update is lost', () => {
       if (i % 2 === 0) {
         const keys = i % 4 === 0 ? [one, two] : [two, one]
         const list = [
-          operationOf(OPERATION_INCREMENT, keys[0] as string, '1'),
-          operationOf(OPERATION_INCREMENT, keys[1] as string, '-1'),
+          operationOf(Op.Increment, keys[0] as string, '1'),
+          operationOf(Op.Increment, keys[1] as string, '-1'),
         ]
         cache.transact(
           list,
@@ -128,7 +120,7 @@ test('a request for a locked slot waits and is then executed', () => {
   const asked = askTransaction(cluster.cache('c'), [setOf(one, '1'), setOf(two, '1')])
   cluster.clock.advance(2.5)
   assert.ok(cluster.member('a').locked.has(slotOf(Buffer.from(one))))
-  const increment = ask(cluster.cache('a'), operationOf(OPERATION_INCREMENT, one, '1'))
+  const increment = ask(cluster.cache('a'), operationOf(Op.Increment, one, '1'))
   assert.is(increment.state, 'pending')
   cluster.clock.advance(50)
   assert.equal([asked.state, increment.state], ['done', 'done'])
@@ -140,7 +132,7 @@ test('transactions get their locks in turn, also if they wait for more than a se
   const [one, two] = keysOfAll(cluster)
   const states = new Map<string, number>()
   const run = (by: string): void => {
-    const list = [operationOf(OPERATION_INCREMENT, one, '1'), operationOf(OPERATION_INCREMENT, two, '1')]
+    const list = [operationOf(Op.Increment, one, '1'), operationOf(Op.Increment, two, '1')]
     cluster.cache(by).transact(
       list,
       () => {},
@@ -190,7 +182,7 @@ test('a request that runs for longer than its locks fails at once and writes not
   let runs = 0
   cluster.cache('c').atomically({
     keys: [Buffer.from(one), Buffer.from(two)],
-    ack: ACK_LOCAL,
+    ack: AckMode.Local,
     requester: null,
     origin: '',
     run: (execute) => {
@@ -246,7 +238,7 @@ test('a member of an earlier version does not know locks: the transaction is ref
 test('ack=replica waits for the replicas of all slots, and needs one for each', () => {
   const cluster = new CacheCluster()
   const [one, two] = keysOfAll(cluster)
-  const list = [setOf(one, '1', { ack: ACK_REPLICA }), setOf(two, '1', { ack: ACK_REPLICA })]
+  const list = [setOf(one, '1', { ack: AckMode.Replica }), setOf(two, '1', { ack: AckMode.Replica })]
   cluster.member('a').replicas.set(slotOf(Buffer.from(one)), 1)
   const refused = askTransaction(cluster.cache('a'), list)
   cluster.clock.advance(50)

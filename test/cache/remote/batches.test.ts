@@ -5,23 +5,12 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ClusterCache } from '../../../src/cache/cluster-cache.ts'
-import {
-  ACK_REPLICA,
-  EXPIRY_IN,
-  HEAD,
-  IF_ABSENT,
-  NO_TOUCH,
-  OPERATION_APPEND,
-  OPERATION_INCREMENT,
-  OPERATION_RENAME,
-  type Operation,
-  WANT_OLD,
-} from '../../../src/cache/operation.ts'
-import { ANSWER_DONE } from '../../../src/cache/remote/operation-messages.ts'
+import { AckMode, Condition, ExpiryMode, Flag, Op, type Operation } from '../../../src/cache/operation.ts'
+import { ResponseStatus } from '../../../src/cache/remote/operation-messages.ts'
 import { ByteReader, MalformedError } from '../../../src/lib/bytes.ts'
 import { randomBelow, SeededRandom } from '../../../src/lib/random.ts'
 import { CallKind } from '../../../src/model/call-kind.ts'
-import { NEVER, VALUE_JSON } from '../../../src/model/entry.ts'
+import { NEVER, ValueKind } from '../../../src/model/entry.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { singleMemberInfo } from '../../support/fake-topology.ts'
@@ -100,7 +89,7 @@ test('all requests of a turn for one member travel in one call, and get the same
   const { a, b, cache, clock, network, served } = three()
   b.put('there', 'a value')
   b.put('json', '{"n":1}', (entry) => {
-    entry.kind = VALUE_JSON
+    entry.kind = ValueKind.Json
     entry.expiresAtMs = b.hybrid.physicalMs() + 60_000
   })
   b.put('n', '41')
@@ -109,14 +98,14 @@ test('all requests of a turn for one member travel in one call, and get the same
     getOf('there'),
     getOf('json'),
     getOf('missing'),
-    getOf('there', { flags: HEAD }),
-    getOf('there', { flags: NO_TOUCH }),
-    setOf('new', 'v'.repeat(100), { expiry: EXPIRY_IN, expiryMs: 1000 }),
-    setOf('there', 'other', { condition: IF_ABSENT, flags: WANT_OLD }),
+    getOf('there', { flags: Flag.NoValue }),
+    getOf('there', { flags: Flag.NoTouch }),
+    setOf('new', 'v'.repeat(100), { expiry: ExpiryMode.In, expiryMs: 1000 }),
+    setOf('there', 'other', { condition: Condition.IfAbsent, flags: Flag.WantOld }),
     deleteOf('gone'),
-    operationOf(OPERATION_INCREMENT, 'n', '1'),
-    operationOf(OPERATION_INCREMENT, 'json', '1'),
-    operationOf(OPERATION_RENAME, '{n}missing', '{n}2'),
+    operationOf(Op.Increment, 'n', '1'),
+    operationOf(Op.Increment, 'json', '1'),
+    operationOf(Op.Rename, '{n}missing', '{n}2'),
   ]
   const asked = list.map((operation) => ask(cache, operation))
   assert.ok(asked.every(({ times }) => times === 0))
@@ -129,7 +118,7 @@ test('all requests of a turn for one member travel in one call, and get the same
   const told = asked.map((one) => one.told)
   assert.equal([told[0]?.entry?.key, told[0]?.entry?.value, told[0]?.length], ['there', 'a value', 7])
   assert.is(told[0]?.entry?.version, told[0]?.version)
-  assert.equal([told[1]?.entry?.kind, told[1]?.entry?.value], [VALUE_JSON, '{"n":1}'])
+  assert.equal([told[1]?.entry?.kind, told[1]?.entry?.value], [ValueKind.Json, '{"n":1}'])
   assert.ok((told[1]?.entry?.expiresAtMs ?? 0) > a.hybrid.physicalMs())
   assert.equal([told[2]?.existed, told[2]?.entry], [false, null])
   assert.equal([told[3]?.existed, told[3]?.length, told[3]?.entry?.value], [true, 7, ''])
@@ -150,9 +139,13 @@ test('plain requests and others within a batch have the same results as at the p
     if (kind < 5) return getOf(key)
     if (kind < 8) return setOf(key, 'v'.repeat(randomBelow(random, kind === 7 ? 6 * KIB : 40)))
     if (kind === 8)
-      return setOf(key, '{"n":1}', { kind: VALUE_JSON, expiry: EXPIRY_IN, expiryMs: 1 + randomBelow(random, 40) })
+      return setOf(key, '{"n":1}', {
+        kind: ValueKind.Json,
+        expiry: ExpiryMode.In,
+        expiryMs: 1 + randomBelow(random, 40),
+      })
     if (kind === 9) return deleteOf(key)
-    return kind === 10 ? operationOf(OPERATION_INCREMENT, key, '1') : getOf(key, { flags: HEAD })
+    return kind === 10 ? operationOf(Op.Increment, key, '1') : getOf(key, { flags: Flag.NoValue })
   }
   for (let round = 0; round < 60; round++) {
     const list = Array.from({ length: 1 + randomBelow(random, 80) }, next)
@@ -198,7 +191,7 @@ test('while two batches are in flight, the next one collects requests until one 
   const turn = (): void => clock.advance(0.1)
   const asked: Asked[] = []
   for (let i = 0; i < 8; i++) {
-    asked.push(ask(cache, operationOf(OPERATION_INCREMENT, 'n', '1')))
+    asked.push(ask(cache, operationOf(Op.Increment, 'n', '1')))
     turn()
   }
   assert.is(callsOf(network, CallKind.Batch).length, 2)
@@ -226,11 +219,11 @@ test('a batch waits for the responses of a silent member for at most 20 ms', () 
 test('requests that wait behind a broken link were not sent, and are all retried', () => {
   const { b, cache, clock, network } = three()
   network.failing.set('b', 'lost')
-  const asked = [ask(cache, operationOf(OPERATION_INCREMENT, 'n', '1'))]
+  const asked = [ask(cache, operationOf(Op.Increment, 'n', '1'))]
   clock.advance(0.1)
-  asked.push(ask(cache, operationOf(OPERATION_INCREMENT, 'n', '1')))
+  asked.push(ask(cache, operationOf(Op.Increment, 'n', '1')))
   clock.advance(0.1)
-  asked.push(ask(cache, operationOf(OPERATION_INCREMENT, 'n', '1')))
+  asked.push(ask(cache, operationOf(Op.Increment, 'n', '1')))
   clock.advance(0.1)
   network.failing.clear()
   clock.advance(100)
@@ -247,8 +240,8 @@ test('after a rejection with a higher term, the requests are sent to the new pri
   const asked = [
     setOf('k', '1'),
     setOf('elsewhere', 'v'),
-    operationOf(OPERATION_APPEND, 'k', '2'),
-    operationOf(OPERATION_APPEND, 'k', '3'),
+    operationOf(Op.Append, 'k', '2'),
+    operationOf(Op.Append, 'k', '3'),
   ].map((operation) => ask(cache, operation))
   clock.advance(100)
   assert.equal(states(asked), ['done', 'done', 'done', 'done'])
@@ -301,10 +294,10 @@ test('after a lost response, only requests that may be executed twice are repeat
     network.failing.set('b', failure)
     const asked = [
       getOf('n'),
-      operationOf(OPERATION_INCREMENT, 'n', '1'),
+      operationOf(Op.Increment, 'n', '1'),
       setOf('k', 'v'),
-      operationOf(OPERATION_APPEND, 'text', 'b'),
-      setOf('free', 'v', { condition: IF_ABSENT }),
+      operationOf(Op.Append, 'text', 'b'),
+      setOf('free', 'v', { condition: Condition.IfAbsent }),
     ].map((operation) => ask(cache, operation))
     clock.advance(10)
     network.failing.clear()
@@ -329,7 +322,7 @@ test('a request that was certainly not received is retried, whatever it does', (
   for (const failure of ['unreachable', 'busy'] as const) {
     const { cache, clock, network } = three()
     network.failing.set('b', failure)
-    const asked = [ask(cache, operationOf(OPERATION_INCREMENT, 'n', '1')), ask(cache, setOf('k', 'v'))]
+    const asked = [ask(cache, operationOf(Op.Increment, 'n', '1')), ask(cache, setOf('k', 'v'))]
     clock.advance(100)
     network.failing.clear()
     clock.advance(100)
@@ -342,7 +335,7 @@ test('large operations, and writes that wait for replicas, travel alone', () => 
   const { b, cache, clock, network } = three()
   b.replicas.set(SLOT, 1)
   ask(cache, setOf('large', 'v'.repeat(20 * KIB)))
-  ask(cache, setOf('k', 'v', { ack: ACK_REPLICA }))
+  ask(cache, setOf('k', 'v', { ack: AckMode.Replica }))
   clock.advance(10)
   assert.equal(network.log, [`a>b ${CallKind.Operation}`, `a>b ${CallKind.Operation}`])
 })
@@ -361,7 +354,7 @@ test('the size of a response is limited: requests after a large result are retri
     }),
   )
   const asked = keys.map((key) => ask(cache, getOf(key)))
-  const counted = ask(cache, operationOf(OPERATION_INCREMENT, 'n', '1'))
+  const counted = ask(cache, operationOf(Op.Increment, 'n', '1'))
   clock.advance(100)
   assert.ok(asked.every(({ told }, i) => told?.entry?.value.startsWith(keys[i] as string)))
   assert.is(counted.told?.entry?.value, '1')
@@ -372,7 +365,7 @@ test('the size of a response is limited: requests after a large result are retri
 
 test('a full batch is sent immediately, and requests keep their order', () => {
   const { cache, clock, network } = three()
-  const asked = Array.from({ length: 5000 }, () => ask(cache, operationOf(OPERATION_INCREMENT, 'n', '1')))
+  const asked = Array.from({ length: 5000 }, () => ask(cache, operationOf(Op.Increment, 'n', '1')))
   clock.advance(10)
   assert.is(callsOf(network, CallKind.Batch).length, 3)
   assert.ok(asked.every(({ told }, i) => told?.entry?.value === String(i + 1)))
@@ -421,7 +414,7 @@ test('a truncated batch is executed up to the end of its data', () => {
     ['k'],
   )
   const reader = new ByteReader(answers[0] as Buffer)
-  assert.is(reader.u8(), ANSWER_DONE)
+  assert.is(reader.u8(), ResponseStatus.Done)
   for (let end = 0; end < 10; end++)
     assert.throws(
       () => serve(body.subarray(0, end)),
@@ -444,7 +437,7 @@ test('results after a malformed one count as lost', () => {
       })
     })
   }
-  const asked = [ask(cache, setOf('k', 'v')), ask(cache, operationOf(OPERATION_INCREMENT, 'n', '1'))]
+  const asked = [ask(cache, setOf('k', 'v')), ask(cache, operationOf(Op.Increment, 'n', '1'))]
   clock.advance(10)
   assert.equal(states(asked), ['done', 'OUTCOME_UNKNOWN'])
   assert.equal(

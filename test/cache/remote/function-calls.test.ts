@@ -1,7 +1,7 @@
 /** Atomic requests whose keys are in one slot of another member. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ACK_ALL, ACK_LOCAL, type AckMode, OPERATION_APPEND } from '../../../src/cache/operation.ts'
+import { AckMode, Op } from '../../../src/cache/operation.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { ask, getOf, operationOf } from '../../support/operations.ts'
 import { CacheCluster, NAMES } from '../cache-cluster.ts'
@@ -19,13 +19,13 @@ function strangerTo(cluster: CacheCluster, key: string): string {
 function handleAll(cluster: CacheCluster): void {
   for (const name of NAMES) {
     cluster.cache(name).handleAtomic((request, [key], execute) => {
-      const outcome = execute(operationOf(OPERATION_APPEND, String(key), `${request}@${name}`))
+      const outcome = execute(operationOf(Op.Append, String(key), `${request}@${name}`))
       return Buffer.from(String(outcome.length))
     })
   }
 }
 
-function append(cluster: CacheCluster, by: string, key: string, ack: AckMode = ACK_LOCAL): (string | undefined)[] {
+function append(cluster: CacheCluster, by: string, key: string, ack: AckMode = AckMode.Local): (string | undefined)[] {
   const events: (string | undefined)[] = []
   cluster.cache(by).atomically({
     keys: [Buffer.from(key)],
@@ -80,7 +80,7 @@ test('the request waits until its slot has a primary', () => {
 test('without replicas, a request that asks for acknowledgements is not executed', () => {
   const cluster = new CacheCluster()
   handleAll(cluster)
-  const events = append(cluster, strangerTo(cluster, 'key'), 'key', ACK_ALL)
+  const events = append(cluster, strangerTo(cluster, 'key'), 'key', AckMode.All)
   cluster.clock.advance(20)
   assert.equal(events, ['NO_REPLICAS'])
 })

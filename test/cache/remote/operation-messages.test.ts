@@ -4,27 +4,13 @@ import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { ScanQuery } from '../../../src/cache/cache.ts'
-import {
-  ACK_ALL,
-  ACK_LOCAL,
-  ACK_REPLICA,
-  EXPIRY_AT,
-  EXPIRY_IN,
-  EXPIRY_KEEP,
-  EXPIRY_NONE,
-  IF_UNCHANGED,
-  IF_VERSION,
-  OPERATION_SET,
-  Operation,
-  type Outcome,
-  UNLESS_VERSION,
-} from '../../../src/cache/operation.ts'
+import { AckMode, Condition, ExpiryMode, Op, Operation, type Outcome } from '../../../src/cache/operation.ts'
 import { CURSOR_SCAN, SCAN } from '../../../src/cache/remote/call-table.ts'
 import {
-  ANSWER_ERROR,
   decodeRequest,
   encodeError,
   encodeRequest,
+  ResponseStatus,
   readError,
   readOutcome,
   writeOutcome,
@@ -32,7 +18,7 @@ import {
 import { ByteReader, ByteWriter, MalformedError } from '../../../src/lib/bytes.ts'
 import { decode, encode } from '../../../src/lib/layout.ts'
 import { CallKind } from '../../../src/model/call-kind.ts'
-import { Entry, VALUE_JSON, VALUE_STRING } from '../../../src/model/entry.ts'
+import { Entry, ValueKind } from '../../../src/model/entry.ts'
 import { CacheError, ERRORS, type ErrorCode } from '../../../src/model/errors.ts'
 import { fill, type Held, read } from '../../store/held.ts'
 
@@ -42,9 +28,9 @@ const malformed = (error: Error): boolean => error instanceof MalformedError
 const plain = { noNullPrototype: true }
 const bytes = fc.uint8Array({ maxLength: 60 }).map((array) => Buffer.from(array))
 
-const EXPIRIES = [EXPIRY_NONE, EXPIRY_KEEP, EXPIRY_IN, EXPIRY_AT] as const
+const EXPIRIES = [ExpiryMode.None, ExpiryMode.Keep, ExpiryMode.In, ExpiryMode.At] as const
 /** Conditions that use a version. Other operations are sent without it. */
-const NAMING: readonly number[] = [IF_VERSION, UNLESS_VERSION, IF_UNCHANGED]
+const NAMING: readonly number[] = [Condition.IfVersion, Condition.UnlessVersion, Condition.IfUnchanged]
 
 const u48 = fc.integer({ min: 0, max: 2 ** 48 - 1 })
 const stampMs = fc.integer({ min: 0, max: 2 ** 47 })
@@ -57,16 +43,16 @@ const names = fc.string({ maxLength: 63 })
 const operations: fc.Arbitrary<Operation> = fc
   .record({
     code: u8,
-    flags: u8,
+    flags: u16,
     condition: fc.oneof(fc.constantFrom(...NAMING), u8),
     expiry: fc.constantFrom(...EXPIRIES),
     expiryMs: fc.oneof(
       fc.constantFrom(0, 0.5, 1, -1, 2 ** 47, -(2 ** 47)),
       fc.double({ min: -(2 ** 47), max: 2 ** 47, noNaN: true }),
     ),
-    kind: fc.constantFrom(VALUE_STRING, VALUE_JSON),
+    kind: fc.constantFrom(ValueKind.String, ValueKind.Json),
     offset: fc.oneof(fc.constant(0), u32),
-    ack: fc.constantFrom(ACK_LOCAL, ACK_REPLICA, ACK_ALL),
+    ack: fc.constantFrom(AckMode.Local, AckMode.Replica, AckMode.All),
     key: bytes,
     value: bytes,
     ms: u48,
@@ -75,7 +61,7 @@ const operations: fc.Arbitrary<Operation> = fc
   })
   .map(({ code, key, value, ...rest }) => {
     const all = Buffer.concat([Buffer.from('<<'), key, Buffer.from('|'), value, Buffer.from('>>')])
-    const operation = new Operation().reset(code).setKey(all, 2, 2 + key.length)
+    const operation = new Operation().reset(code as Op).setKey(all, 2, 2 + key.length)
     return Object.assign(operation.setValue(all, 3 + key.length, 3 + key.length + value.length), rest)
   })
 
@@ -104,7 +90,7 @@ function meaning(operation: Operation): object {
     code,
     flags,
     condition,
-    expiry: expiry === EXPIRY_NONE ? [expiry] : [expiry, expiryMs],
+    expiry: expiry === ExpiryMode.None ? [expiry] : [expiry, expiryMs],
     ack,
     kind,
     offset,
@@ -135,7 +121,7 @@ const outcomes: fc.Arbitrary<{ outcome: Outcome; entry: Held | null }> = fc
           {
             key: fc.string(),
             value: fc.string(),
-            kind: fc.constantFrom(VALUE_STRING, VALUE_JSON),
+            kind: fc.constantFrom(ValueKind.String, ValueKind.Json),
             tombstone: fc.boolean(),
             expiresAtMs: u48,
             ms: stampMs,
@@ -174,7 +160,7 @@ const scans: fc.Arbitrary<ScanQuery> = fc.record(
 const held = (key: string, value: string): Held => ({
   key,
   value,
-  kind: VALUE_JSON,
+  kind: ValueKind.Json,
   tombstone: false,
   expiresAtMs: 77,
   ms: 5,
@@ -266,17 +252,17 @@ test('an unknown error code becomes INTERNAL', () => {
 
 test('an invalid expiry or expiry mode is malformed', () => {
   for (const expiryMs of [Number.NaN, Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY, 2 ** 47 + 1, -(2 ** 48)]) {
-    const operation = new Operation().reset(OPERATION_SET).setKey(Buffer.from('k')).setExpiry(EXPIRY_AT, expiryMs)
+    const operation = new Operation().reset(Op.Set).setKey(Buffer.from('k')).setExpiry(ExpiryMode.At, expiryMs)
     assert.throws(
       () => decodeRequest(CallKind.Operation, encodeRequest(CallKind.Operation, [operation], 1, 5)),
       malformed,
       `${expiryMs}`,
     )
   }
-  const operation = new Operation().reset(OPERATION_SET).setKey(Buffer.from('k')).setExpiry(EXPIRY_AT, 5)
+  const operation = new Operation().reset(Op.Set).setKey(Buffer.from('k')).setExpiry(ExpiryMode.At, 5)
   const body = encodeRequest(CallKind.Operation, [operation], 1, 5)
-  const at = body.indexOf(EXPIRY_AT, 11)
-  for (const mode of [EXPIRY_NONE, 4, 255]) {
+  const at = body.indexOf(ExpiryMode.At, 12)
+  for (const mode of [ExpiryMode.None, 4, 255]) {
     body[at] = mode
     assert.throws(() => decodeRequest(CallKind.Operation, body), malformed, `mode ${mode}`)
   }
@@ -284,7 +270,7 @@ test('an invalid expiry or expiry mode is malformed', () => {
 
 test('an offset above 32 bits is decoded as one that is out of range', () => {
   for (const offset of [2 ** 32 - 1, 2 ** 32, 2 ** 32 + 5, 2 ** 53]) {
-    const operation = new Operation().reset(OPERATION_SET).setKey(Buffer.from('k'))
+    const operation = new Operation().reset(Op.Set).setKey(Buffer.from('k'))
     operation.offset = offset
     assert.is(
       decodeRequest(CallKind.Operation, encodeRequest(CallKind.Operation, [operation], 1, 5)).operations[0]?.offset,
@@ -315,7 +301,7 @@ test('a scan is decoded as it was encoded', () => {
 test('an error keeps its message, and an unknown code becomes INTERNAL', () => {
   for (const code of Object.keys(ERRORS) as ErrorCode[]) {
     const reader = new ByteReader(encodeError(new CacheError(code, `why: ${code} ☹`)))
-    assert.is(reader.u8(), ANSWER_ERROR)
+    assert.is(reader.u8(), ResponseStatus.Error)
     assert.equal(codeAndMessage(readError(reader)), { code, message: `why: ${code} ☹` })
   }
   const unknown = new ByteWriter().text('FROM_TOMORROW').block(Buffer.from('x')).toBuffer()
@@ -339,11 +325,11 @@ test('a page is decoded as it was encoded, with or without values, and its entri
 
 test('a message that is truncated at any byte is malformed', () => {
   const operation = new Operation()
-    .reset(OPERATION_SET)
+    .reset(Op.Set)
     .setKey(Buffer.from('key'))
     .setValue(Buffer.from('value'))
-    .setExpiry(EXPIRY_IN, 5)
-  operation.condition = IF_VERSION
+    .setExpiry(ExpiryMode.In, 5)
+  operation.condition = Condition.IfVersion
   operation.offset = 7
   operation.setVersion(1, 2, 'writer')
   const entry = fill(new Entry(), held('a', 'one'))
@@ -390,7 +376,7 @@ test('a page with a count of four billion entries ends with its data', () => {
 })
 
 test('a length never exceeds the received data', () => {
-  const operation = new Operation().reset(OPERATION_SET).setKey(Buffer.from('key')).setValue(Buffer.from('value'))
+  const operation = new Operation().reset(Op.Set).setKey(Buffer.from('key')).setValue(Buffer.from('value'))
   const single = encodeRequest(CallKind.Operation, [operation], 9, 5000)
   const many = encodeRequest(CallKind.Transaction, [operation], 9, 5000)
   const outcome = new ByteWriter()

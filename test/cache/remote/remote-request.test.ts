@@ -3,35 +3,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Executor } from '../../../src/cache/execute/executor.ts'
 import { OperationRunner } from '../../../src/cache/execute/operation-runner.ts'
-import {
-  EXPIRY_AT,
-  EXPIRY_IN,
-  EXPIRY_KEEP,
-  HEAD,
-  IF_ABSENT,
-  IF_PRESENT,
-  IF_VERSION,
-  OPERATION_APPEND,
-  OPERATION_COPY,
-  OPERATION_DELETE,
-  OPERATION_EXPIRE,
-  OPERATION_GET,
-  OPERATION_INCREMENT,
-  OPERATION_INCREMENT_FLOAT,
-  OPERATION_RENAME,
-  OPERATION_REQUIRE,
-  OPERATION_SET,
-  OPERATION_SET_RANGE,
-  type Operation,
-  WANT_OLD,
-} from '../../../src/cache/operation.ts'
-import {
-  ANSWER_DONE,
-  ANSWER_ERROR,
-  encodeRequest,
-  readError,
-  writeOutcome,
-} from '../../../src/cache/remote/operation-messages.ts'
+import { Condition, ExpiryMode, Flag, Op, type Operation } from '../../../src/cache/operation.ts'
+import { encodeRequest, ResponseStatus, readError, writeOutcome } from '../../../src/cache/remote/operation-messages.ts'
 import { transactionRequest } from '../../../src/cache/remote/remote-request.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../../src/lib/bytes.ts'
 import { CallKind } from '../../../src/model/call-kind.ts'
@@ -46,29 +19,29 @@ const test = suite('remote request')
  * Operations that may be repeated after a lost response. The repetition must have no visible
  * effect.
  */
-const REPEATED: readonly (readonly [what: string, code: number, value: string, change: Change])[] = [
-  ['a get', OPERATION_GET, '', {}],
-  ['a set', OPERATION_SET, 'v', {}],
-  ['a set with an expiry', OPERATION_SET, 'v', { expiry: EXPIRY_IN, expiryMs: 1000 }],
+const REPEATED: readonly (readonly [what: string, code: Op, value: string, change: Change])[] = [
+  ['a get', Op.Get, '', {}],
+  ['a set', Op.Set, 'v', {}],
+  ['a set with an expiry', Op.Set, 'v', { expiry: ExpiryMode.In, expiryMs: 1000 }],
 ]
 
-const NOT_REPEATED: readonly (readonly [what: string, code: number, value: string, change: Change])[] = [
-  ['an increment', OPERATION_INCREMENT, '1', {}],
-  ['an increment by a fraction', OPERATION_INCREMENT_FLOAT, '1', {}],
-  ['an append', OPERATION_APPEND, '1', {}],
-  ['an expire', OPERATION_EXPIRE, '', { expiry: EXPIRY_IN, expiryMs: 1000 }],
-  ['a set-range', OPERATION_SET_RANGE, 'v', { offset: 2 }],
-  ['a copy', OPERATION_COPY, '{k}2', {}],
-  ['a set that keeps the expiry', OPERATION_SET, 'v', { expiry: EXPIRY_KEEP }],
-  ['a rename', OPERATION_RENAME, '{k}2', {}],
-  ['a set if absent', OPERATION_SET, 'v', { condition: IF_ABSENT }],
-  ['a set if present', OPERATION_SET, 'v', { condition: IF_PRESENT }],
-  ['a set if the version is', OPERATION_SET, 'v', { condition: IF_VERSION, ms: 1 }],
-  ['a set that answers the old value', OPERATION_SET, 'v', { flags: WANT_OLD }],
-  ['a delete that answers the old value', OPERATION_DELETE, '', { flags: WANT_OLD }],
-  ['a delete if the version is', OPERATION_DELETE, '', { condition: IF_VERSION, ms: 1 }],
-  ['an expire that answers the entry', OPERATION_EXPIRE, '', { expiry: EXPIRY_AT, expiryMs: 1, flags: WANT_OLD }],
-  ['a copy if absent', OPERATION_COPY, '{k}2', { condition: IF_ABSENT }],
+const NOT_REPEATED: readonly (readonly [what: string, code: Op, value: string, change: Change])[] = [
+  ['an increment', Op.Increment, '1', {}],
+  ['an increment by a fraction', Op.IncrementFloat, '1', {}],
+  ['an append', Op.Append, '1', {}],
+  ['an expire', Op.Expire, '', { expiry: ExpiryMode.In, expiryMs: 1000 }],
+  ['a set-range', Op.SetRange, 'v', { offset: 2 }],
+  ['a copy', Op.Copy, '{k}2', {}],
+  ['a set that keeps the expiry', Op.Set, 'v', { expiry: ExpiryMode.Keep }],
+  ['a rename', Op.Rename, '{k}2', {}],
+  ['a set if absent', Op.Set, 'v', { condition: Condition.IfAbsent }],
+  ['a set if present', Op.Set, 'v', { condition: Condition.IfPresent }],
+  ['a set if the version is', Op.Set, 'v', { condition: Condition.IfVersion, ms: 1 }],
+  ['a set that answers the old value', Op.Set, 'v', { flags: Flag.WantOld }],
+  ['a delete that answers the old value', Op.Delete, '', { flags: Flag.WantOld }],
+  ['a delete if the version is', Op.Delete, '', { condition: Condition.IfVersion, ms: 1 }],
+  ['an expire that answers the entry', Op.Expire, '', { expiry: ExpiryMode.At, expiryMs: 1, flags: Flag.WantOld }],
+  ['a copy if absent', Op.Copy, '{k}2', { condition: Condition.IfAbsent }],
 ]
 
 /** Number of calls of one kind. */
@@ -120,7 +93,7 @@ for (const [what, code, value, change] of NOT_REPEATED) {
       clock.advance(100)
       assert.is(asked.times, 1)
       assert.ok(/^(hit|existed|new)/.test(asked.outcome), `${failure}: ${asked.outcome}`)
-      if (code === OPERATION_INCREMENT) assert.is(b.get('k').outcome, 'hit 2')
+      if (code === Op.Increment) assert.is(b.get('k').outcome, 'hit 2')
     }
   })
 }
@@ -134,7 +107,7 @@ test('DELETE is repeated after a lost response, and returns what is certain', ()
     const { a, b, clock, network } = three
     b.put('k', '1')
     network.failing.set('b', failure)
-    const asked = a.run(OPERATION_DELETE, 'k')
+    const asked = a.run(Op.Delete, 'k')
     clock.advance(10)
     assert.is(asked.outcome, 'pending')
     meanwhile(three)
@@ -156,7 +129,7 @@ test('DELETE is repeated after a lost response, and returns what is certain', ()
 test('DELETE of a missing key says so if it was sent once', () => {
   const { a, clock, network } = trio()
   network.failing.set('b', 'busy')
-  const asked = a.run(OPERATION_DELETE, 'k')
+  const asked = a.run(Op.Delete, 'k')
   clock.advance(50)
   network.failing.clear()
   clock.advance(100)
@@ -167,14 +140,14 @@ test('an operation that was never executed fails with TRY_AGAIN', () => {
   for (const failure of ['unreachable', 'busy', 'refused'] as const) {
     const { a, clock, network } = trio()
     network.failing.set('b', failure)
-    const increment = a.run(OPERATION_INCREMENT, 'k', '1')
+    const increment = a.run(Op.Increment, 'k', '1')
     clock.advance(TIMEOUT_MS + 100)
     assert.equal(increment, { outcome: 'TRY_AGAIN', times: 1 }, failure)
   }
 })
 
 test('an operation that is too large for a message fails immediately, with the matching error', () => {
-  const told = (failure: 'too large' | 'answer too large', code: number): string => {
+  const told = (failure: 'too large' | 'answer too large', code: Op): string => {
     const { a, clock, network } = trio()
     network.failing.set('b', failure)
     const asked = a.run(code, 'k', '1')
@@ -182,9 +155,9 @@ test('an operation that is too large for a message fails immediately, with the m
     assert.equal([asked.times, callsOf(network, CallKind.Operation)], [1, 1])
     return asked.outcome
   }
-  assert.is(told('too large', OPERATION_SET), 'MESSAGE_TOO_LARGE')
-  assert.is(told('answer too large', OPERATION_GET), 'MESSAGE_TOO_LARGE')
-  assert.is(told('answer too large', OPERATION_SET), 'OUTCOME_UNKNOWN')
+  assert.is(told('too large', Op.Set), 'MESSAGE_TOO_LARGE')
+  assert.is(told('answer too large', Op.Get), 'MESSAGE_TOO_LARGE')
+  assert.is(told('answer too large', Op.Set), 'OUTCOME_UNKNOWN')
 })
 
 test('a request with the wrong slot for its keys is rejected without being executed', () => {
@@ -194,12 +167,7 @@ test('a request with the wrong slot for its keys is rejected without being execu
     [
       'a second key',
       CallKind.Operation,
-      encodeRequest(
-        CallKind.Operation,
-        [operationOf(OPERATION_RENAME, 'there', 'other')],
-        slotOf(Buffer.from('there')),
-        1000,
-      ),
+      encodeRequest(CallKind.Operation, [operationOf(Op.Rename, 'there', 'other')], slotOf(Buffer.from('there')), 1000),
     ],
     [
       'a slot that there is not',
@@ -214,7 +182,7 @@ test('a request with the wrong slot for its keys is rejected without being execu
     [
       'a second key in a transaction',
       CallKind.Transaction,
-      encodeRequest(CallKind.Transaction, [operationOf(OPERATION_COPY, 'k', 'other')], SLOT, 1000),
+      encodeRequest(CallKind.Transaction, [operationOf(Op.Copy, 'k', 'other')], SLOT, 1000),
     ],
     [
       'a get in a transaction',
@@ -231,7 +199,7 @@ test('a request with the wrong slot for its keys is rejected without being execu
     })
     clock.advance(10)
     const reader = new ByteReader(answer as unknown as Buffer)
-    assert.is(reader.u8(), ANSWER_ERROR, what)
+    assert.is(reader.u8(), ResponseStatus.Error, what)
     assert.is(readError(reader).code, 'CROSS_SLOT', what)
     assert.equal(b.written, [], what)
   }
@@ -239,7 +207,7 @@ test('a request with the wrong slot for its keys is rejected without being execu
 
 test('a transaction with an unknown operation is not executed at all', () => {
   const { a, b, clock } = trio()
-  const asked = a.transact([setOf('k', 'v'), operationOf(99, 'k')])
+  const asked = a.transact([setOf('k', 'v'), operationOf(99 as Op, 'k')])
   clock.advance(10)
   assert.is(asked.state, 'INTERNAL')
   assert.is(asked.told.size, 0)
@@ -250,12 +218,12 @@ test('a transaction is executed at the primary, and its results are in order', (
   const { a, b, clock, network } = trio()
   b.put('k', '1')
   const list = [
-    operationOf(OPERATION_REQUIRE, 'k', '', { condition: IF_ABSENT, offset: 2 }),
+    operationOf(Op.Require, 'k', '', { condition: Condition.IfAbsent, offset: 2 }),
     setOf('k', 'left out'),
     setOf('{k}2', 'left out'),
-    operationOf(OPERATION_INCREMENT, 'k', '41'),
-    operationOf(OPERATION_INCREMENT, 'k', 'x'),
-    setOf('{k}2', 'v', { flags: WANT_OLD }),
+    operationOf(Op.Increment, 'k', '41'),
+    operationOf(Op.Increment, 'k', 'x'),
+    setOf('{k}2', 'v', { flags: Flag.WantOld }),
     getOf('{k}2'),
     getOf('{k}3'),
   ]
@@ -282,12 +250,12 @@ test('a transaction is executed at the primary, and its results are in order', (
 test('a local and a remote transaction have the same results', () => {
   const list = (): Operation[] => [
     setOf('k', 'v'),
-    setOf('k', 'w', { flags: WANT_OLD, expiry: EXPIRY_IN, expiryMs: 1000 }),
-    operationOf(OPERATION_APPEND, 'k', 'x'),
-    getOf('k', { flags: HEAD }),
-    operationOf(OPERATION_RENAME, 'k', '{k}2'),
-    operationOf(OPERATION_RENAME, 'k', '{k}2'),
-    getOf('k', { flags: HEAD }),
+    setOf('k', 'w', { flags: Flag.WantOld, expiry: ExpiryMode.In, expiryMs: 1000 }),
+    operationOf(Op.Append, 'k', 'x'),
+    getOf('k', { flags: Flag.NoValue }),
+    operationOf(Op.Rename, 'k', '{k}2'),
+    operationOf(Op.Rename, 'k', '{k}2'),
+    getOf('k', { flags: Flag.NoValue }),
     getOf('{k}2'),
   ]
   const here = trio()
@@ -312,7 +280,7 @@ test('a transaction follows a new primary, waits while there is none, and fails 
   assert.is(c.store.stats().entries, 1)
 
   a.routes.set(SLOT, null)
-  const queued = a.transact([operationOf(OPERATION_INCREMENT, '{k}n', '1')])
+  const queued = a.transact([operationOf(Op.Increment, '{k}n', '1')])
   clock.advance(1000)
   assert.is(queued.state, 'pending')
   assert.is(a.counters.queued, 1)
@@ -322,7 +290,7 @@ test('a transaction follows a new primary, waits while there is none, and fails 
   assert.is(queued.told.get(0)?.entry?.value, '1')
 
   a.routes.set(SLOT, null)
-  const late = a.transact([operationOf(OPERATION_INCREMENT, '{k}n', '1')])
+  const late = a.transact([operationOf(Op.Increment, '{k}n', '1')])
   clock.advance(TIMEOUT_MS + 100)
   assert.equal([late.state, late.times, late.told.size], ['TRY_AGAIN', 1, 0])
   assert.is(c.get('{k}n').outcome, 'hit 1')
@@ -340,9 +308,12 @@ for (const [what, list] of [
   ['reads alone', () => [getOf('k'), getOf('{k}2')]],
   [
     'reads under a demand',
-    () => [operationOf(OPERATION_REQUIRE, 'k', '', { condition: IF_ABSENT, offset: 1 }), getOf('k')],
+    () => [operationOf(Op.Require, 'k', '', { condition: Condition.IfAbsent, offset: 1 }), getOf('k')],
   ],
-  ['plain sets', () => [setOf('k', 'v'), setOf('{k}2', 'v', { expiry: EXPIRY_IN, expiryMs: 1000 }), setOf('k', 'w')]],
+  [
+    'plain sets',
+    () => [setOf('k', 'v'), setOf('{k}2', 'v', { expiry: ExpiryMode.In, expiryMs: 1000 }), setOf('k', 'w')],
+  ],
 ] as const) {
   test(`a transaction of ${what} is repeated after a lost response`, () => {
     const { a, clock, network } = trio()
@@ -357,23 +328,23 @@ for (const [what, list] of [
 }
 
 for (const [what, list] of [
-  ['a set and a delete', () => [setOf('k', 'v'), operationOf(OPERATION_DELETE, '{k}2')]],
-  ['an increment', () => [setOf('k', 'v'), operationOf(OPERATION_INCREMENT, '{k}n', '1')]],
-  ['a conditional set', () => [setOf('k', 'v', { condition: IF_ABSENT })]],
+  ['a set and a delete', () => [setOf('k', 'v'), operationOf(Op.Delete, '{k}2')]],
+  ['an increment', () => [setOf('k', 'v'), operationOf(Op.Increment, '{k}n', '1')]],
+  ['a conditional set', () => [setOf('k', 'v', { condition: Condition.IfAbsent })]],
   [
     'a demand and a set',
-    () => [operationOf(OPERATION_REQUIRE, 'k', '', { condition: IF_ABSENT, offset: 1 }), setOf('k', 'v')],
+    () => [operationOf(Op.Require, 'k', '', { condition: Condition.IfAbsent, offset: 1 }), setOf('k', 'v')],
   ],
   // The second execution would read the write of the first one.
   ['a get and a set', () => [getOf('k'), setOf('k', 'v')]],
   // The second execution would copy the new value.
-  ['a copy and a set', () => [operationOf(OPERATION_COPY, 'k', '{k}2'), setOf('k', 'v')]],
+  ['a copy and a set', () => [operationOf(Op.Copy, 'k', '{k}2'), setOf('k', 'v')]],
   // The first execution finds nothing to expire, the second one does.
   [
     'an expire and a set',
     () => [
-      operationOf(OPERATION_EXPIRE, 'k', '', { expiry: EXPIRY_IN, expiryMs: 9000 }),
-      setOf('k', 'v', { expiry: EXPIRY_KEEP }),
+      operationOf(Op.Expire, 'k', '', { expiry: ExpiryMode.In, expiryMs: 9000 }),
+      setOf('k', 'v', { expiry: ExpiryMode.Keep }),
     ],
   ],
 ] as const) {
@@ -393,7 +364,7 @@ test('a malformed response reports no results before it throws', () => {
   const { a, network } = trio()
   const told: number[] = []
   const [first, second] = [encodedOutcome(0), encodedOutcome(1)]
-  const body = Buffer.concat([Buffer.from([ANSWER_DONE, 0, 0, 0, 3]), first, second])
+  const body = Buffer.concat([Buffer.from([ResponseStatus.Done, 0, 0, 0, 3]), first, second])
   const operations = new Executor(new OperationRunner(a.store, a, a.hybrid, () => 'a', MIB), a)
   const request = transactionRequest(
     [getOf('k'), getOf('k'), getOf('k')],

@@ -4,11 +4,11 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { EXPIRY_IN, OPERATION_DELETE, OPERATION_SET } from '../../../src/cache/operation.ts'
-import { ANSWER_REFUSED, encodeRequest } from '../../../src/cache/remote/operation-messages.ts'
+import { ExpiryMode, Op } from '../../../src/cache/operation.ts'
+import { encodeRequest, ResponseStatus } from '../../../src/cache/remote/operation-messages.ts'
 import { ByteReader } from '../../../src/lib/bytes.ts'
 import { CallKind } from '../../../src/model/call-kind.ts'
-import { Entry, VALUE_JSON } from '../../../src/model/entry.ts'
+import { Entry, ValueKind } from '../../../src/model/entry.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { decodeTerm } from '../../../src/placement/index.ts'
 import { getOf } from '../../support/operations.ts'
@@ -20,7 +20,7 @@ test('a local operation is executed synchronously', () => {
   const { b, network } = trio()
   assert.equal(b.set('k', 'v'), { outcome: 'new', times: 1 })
   assert.equal(b.get('k'), { outcome: 'hit v', times: 1 })
-  assert.equal(b.run(OPERATION_DELETE, 'k'), { outcome: 'existed', times: 1 })
+  assert.equal(b.run(Op.Delete, 'k'), { outcome: 'existed', times: 1 })
   assert.equal(b.get('k'), { outcome: 'miss', times: 1 })
   assert.equal(network.log, [])
 })
@@ -34,9 +34,9 @@ test('an operation for another primary is executed there', () => {
   const [again, hit, miss] = [a.set('k', 'w'), a.get('k'), a.get('other')]
   clock.advance(10)
   assert.equal([again.outcome, hit.outcome, miss.outcome], ['existed', 'hit w', 'miss'])
-  const removed = a.run(OPERATION_DELETE, 'k')
+  const removed = a.run(Op.Delete, 'k')
   clock.advance(10)
-  const gone = a.run(OPERATION_DELETE, 'k')
+  const gone = a.run(Op.Delete, 'k')
   clock.advance(10)
   assert.equal([removed.outcome, gone.outcome], ['existed', 'new'])
   assert.is(a.store.stats().entries, 0)
@@ -47,7 +47,7 @@ test('an operation for another primary is executed there', () => {
 
 test('the type and the TTL are forwarded, and the expiry is by the clock of the primary', () => {
   const { a, b, clock } = trio()
-  a.run(OPERATION_SET, 'k', '{"n":1}', { kind: VALUE_JSON, expiry: EXPIRY_IN, expiryMs: 1000 })
+  a.run(Op.Set, 'k', '{"n":1}', { kind: ValueKind.Json, expiry: ExpiryMode.In, expiryMs: 1000 })
   clock.advance(10)
   assert.is(b.written[0]?.expiresAtMs, b.hybrid.physicalMs() - 9 + 1000)
   assert.is(b.written[0]?.writer, 'b')
@@ -59,7 +59,7 @@ test('the type and the TTL are forwarded, and the expiry is by the clock of the 
 test('an error of the primary is returned, and the operation is not repeated', () => {
   const { a, clock, network } = trio({ maxMemoryBytes: 2000, evictionPolicy: 'noeviction' })
   const full = a.set('k', 'v'.repeat(3000))
-  const unknown = a.run(99, 'k')
+  const unknown = a.run(99 as Op, 'k')
   clock.advance(TIMEOUT_MS + 100)
   assert.equal(full, { outcome: 'OUT_OF_MEMORY', times: 1 })
   assert.equal(unknown, { outcome: 'INTERNAL', times: 1 })
@@ -67,7 +67,7 @@ test('an error of the primary is returned, and the operation is not repeated', (
 })
 
 test('an unknown operation is an error', () => {
-  assert.equal(trio().b.run(99, 'k'), { outcome: 'INTERNAL', times: 1 })
+  assert.equal(trio().b.run(99 as Op, 'k'), { outcome: 'INTERNAL', times: 1 })
 })
 
 test('after a rejection with a higher term, the operation is sent to the new primary', () => {
@@ -107,9 +107,9 @@ test('a rejection has the known term, or none', () => {
   ask('k')
   ask('other')
   const first = new ByteReader(answers[0] as Buffer)
-  assert.equal([first.u8(), first.u8()], [ANSWER_REFUSED, 1])
+  assert.equal([first.u8(), first.u8()], [ResponseStatus.Refused, 1])
   assert.equal(decodeTerm(first), term('c', 50))
-  assert.equal(answers[1], Buffer.from([ANSWER_REFUSED, 0]))
+  assert.equal(answers[1], Buffer.from([ResponseStatus.Refused, 0]))
 })
 
 test('an operation at the new owner waits for the transfer record, and is rejected if the transfer is cancelled', () => {
@@ -298,7 +298,7 @@ test('a SET is repeated after a lost response, and the value is stored', () => {
 })
 
 test('a write whose responses are lost until the time limit has an unknown outcome', () => {
-  for (const code of [OPERATION_SET, OPERATION_DELETE]) {
+  for (const code of [Op.Set, Op.Delete]) {
     const { a, b, clock, network } = trio()
     b.put('k', 'old')
     network.failing.set('b', 'answer lost')

@@ -4,7 +4,7 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ACK_REPLICA, OPERATION_APPEND, type Operation, operationRow } from '../../../src/cache/operation.ts'
+import { AckMode, Op, type Operation, operationRow } from '../../../src/cache/operation.ts'
 import { randomBelow, SeededRandom } from '../../../src/lib/random.ts'
 import { CallKind } from '../../../src/model/call-kind.ts'
 import { slotOf } from '../../../src/model/slot.ts'
@@ -42,7 +42,7 @@ function cluster(): CacheCluster {
 
 test('400 operations for one remote slot travel in one call', () => {
   const all = cluster()
-  const operations = Array.from({ length: 400 }, (_, i) => operationOf(OPERATION_APPEND, `{k}${i % 3}`, 'x'))
+  const operations = Array.from({ length: 400 }, (_, i) => operationOf(Op.Append, `{k}${i % 3}`, 'x'))
   const caller = new OrderedCaller(operations)
   caller.ask(all.cache('a'), 400)
   all.clock.advance(3)
@@ -54,7 +54,7 @@ test('writes to one slot that wait for replicas do not wait for each other at th
   const all = cluster()
   all.owners[SLOT] = 'a'
   all.settle()
-  const operations = Array.from({ length: 50 }, () => operationOf(OPERATION_APPEND, 'k', 'x', { ack: ACK_REPLICA }))
+  const operations = Array.from({ length: 50 }, () => operationOf(Op.Append, 'k', 'x', { ack: AckMode.Replica }))
   const caller = new OrderedCaller(operations)
   caller.ask(all.cache('a'), 50)
   assert.is(all.member('a').written.length, 50)
@@ -87,7 +87,7 @@ test('an operation with a lost response is not repeated after a later write of t
 test('an operation that waits behind another one is not sent after its time limit', () => {
   const all = cluster()
   all.member('b').routes.set(SLOT, null)
-  const caller = new OrderedCaller(['1', '2', '3'].map((value) => operationOf(OPERATION_APPEND, 'k', value)))
+  const caller = new OrderedCaller(['1', '2', '3'].map((value) => operationOf(Op.Append, 'k', value)))
   caller.ask(all.cache('a'), 3)
   for (let i = 0; i < 10_000 && caller.asked[0]?.state === 'pending'; i++) all.clock.advance(1)
   all.member('b').routes.delete(SLOT)
@@ -148,11 +148,11 @@ function disturb(all: CacheCluster, random: SeededRandom): () => void {
 /** The value of a write is its number. */
 function drawn(random: SeededRandom, i: number): Operation {
   const register = `{k}register-${randomBelow(random, 3)}`
-  const ack: Change = random.next() < 0.02 ? { ack: ACK_REPLICA } : {}
+  const ack: Change = random.next() < 0.02 ? { ack: AckMode.Replica } : {}
   const draw = random.next()
   if (draw < 0.3) return setOf(register, String(i), ack)
   if (draw < 0.6) return getOf(register)
-  return draw < 0.8 ? setOf(`{k}${i}`, String(i), ack) : operationOf(OPERATION_APPEND, `{k}${i}`, String(i), ack)
+  return draw < 0.8 ? setOf(`{k}${i}`, String(i), ack) : operationOf(Op.Append, `{k}${i}`, String(i), ack)
 }
 
 test('while the slot is transferred and links break, operations of a caller are executed in order, and at most once if required', () => {
@@ -200,7 +200,7 @@ function judge(operations: readonly Operation[], asked: readonly Asked[], log: r
       continue
     }
     writes.set(key, { certain: state === 'done' ? i : certain, last: i })
-    if (operation.code === OPERATION_APPEND) assert.ok(log.indexOf(i) === log.lastIndexOf(i), `${at} is executed twice`)
+    if (operation.code === Op.Append) assert.ok(log.indexOf(i) === log.lastIndexOf(i), `${at} is executed twice`)
     if (state !== 'done') continue
     assert.ok((lastAt.get(i) ?? -1) > previousAt, `${at} is executed before an earlier one`)
     previousAt = lastAt.get(i) as number

@@ -2,7 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { ClusterCache } from '../../../src/cache/cluster-cache.ts'
-import { HEAD, OPERATION_OBJECT, OPERATION_REQUIRE } from '../../../src/cache/operation.ts'
+import { Flag, Op } from '../../../src/cache/operation.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { ask, askTransaction, getOf, operationOf, setOf } from '../../support/operations.ts'
 import { CacheCluster } from '../cache-cluster.ts'
@@ -76,8 +76,8 @@ test('a copy hides an expired entry and does not remove it', () => {
 
 test('HEAD and DESCRIBE count as reads, and writes are always forwarded', () => {
   const { cache, cluster, primary, counted } = setting(0)
-  assert.is(ask(cache, getOf(KEY, { maxStaleMs: 1, flags: HEAD })).told?.length, 'from the copy'.length)
-  assert.is(ask(cache, operationOf(OPERATION_OBJECT, KEY, '', { maxStaleMs: 1 })).state, 'done')
+  assert.is(ask(cache, getOf(KEY, { maxStaleMs: 1, flags: Flag.NoValue })).told?.length, 'from the copy'.length)
+  assert.is(ask(cache, operationOf(Op.Describe, KEY, '', { maxStaleMs: 1 })).state, 'done')
   const write = ask(cache, setOf(KEY, 'new', { maxStaleMs: 1000 }))
   assert.is(write.state, 'pending')
   cluster.clock.advance(10)
@@ -90,7 +90,7 @@ test('a copy serves a transaction only if it has no writes', () => {
   const allowed = { maxStaleMs: 1 }
   const reads = askTransaction(cache, [getOf(KEY, allowed), getOf(`{${KEY}}2`, allowed)])
   assert.equal([reads.state, reads.told.get(0)?.entry?.value], ['done', 'from the copy'])
-  for (const last of [operationOf(OPERATION_REQUIRE, KEY, '', allowed), getOf(KEY), setOf(KEY, 'v', allowed)]) {
+  for (const last of [operationOf(Op.Require, KEY, '', allowed), getOf(KEY), setOf(KEY, 'v', allowed)]) {
     const mixed = askTransaction(cache, [getOf(KEY, allowed), last])
     assert.is(mixed.state, 'pending')
     cluster.clock.advance(10)

@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { EXPIRY_IN, OPERATION_LEASE, Operation } from '../../../src/cache/operation.ts'
+import { ExpiryMode, Op, Operation } from '../../../src/cache/operation.ts'
 import { SILENT } from '../../../src/lib/logger.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { Top } from '../../../src/observability/overview/index.ts'
@@ -76,11 +76,11 @@ test('a hot key is found in a sample of many keys, and is forgotten after 30 s',
 
 test('every miss is counted once, with its reason', () => {
   const { members, all, run, report } = started()
-  run(1, () => setOf('short', 'value', { expiry: EXPIRY_IN, expiryMs: 100 }))
+  run(1, () => setOf('short', 'value', { expiry: ExpiryMode.In, expiryMs: 100 }))
   run(2, (i) => (i === 0 ? setOf('gone', 'value') : deleteOf('gone')))
   members.clock.advance(2000)
   run(3, (i) => getOf(i === 0 ? 'gone' : 'never'))
-  run(1, () => new Operation().reset(OPERATION_LEASE).setKey(Buffer.from('never')).setExpiry(EXPIRY_IN, 1000))
+  run(1, () => new Operation().reset(Op.Lease).setKey(Buffer.from('never')).setExpiry(ExpiryMode.In, 1000))
   run(5000, () => getOf('short'))
   members.clock.advance(1000)
   const sums = (['deleted', 'unknown', 'expired'] as const).map((reason) =>
@@ -96,7 +96,7 @@ test('every miss is counted once, with its reason', () => {
 
 test('memory by prefix is estimated at once and complete later, without replicas and deleted keys', () => {
   const { members, run, report } = started()
-  run(9000, (i) => setOf(`user:${i}:name`, 'value', { expiry: EXPIRY_IN, expiryMs: 60_000 }))
+  run(9000, (i) => setOf(`user:${i}:name`, 'value', { expiry: ExpiryMode.In, expiryMs: 60_000 }))
   run(4, (i) => setOf(`shop:export:${i}`, 'x'.repeat(20_000 + i)))
   run(1, () => deleteOf('shop:export:3'))
   const first = report()

@@ -3,9 +3,9 @@
 import { status } from '@grpc/grpc-js'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ACK_ALL, ACK_LOCAL, ACK_REPLICA } from '../../../src/cache/operation.ts'
+import { AckMode } from '../../../src/cache/operation.ts'
 import { SILENT } from '../../../src/lib/logger.ts'
-import { VALUE_JSON } from '../../../src/model/entry.ts'
+import { ValueKind } from '../../../src/model/entry.ts'
 import { CacheError, ERRORS, type ErrorCode, publicCode } from '../../../src/model/errors.ts'
 import { GrpcServer } from '../../../src/protocols/grpc/index.ts'
 import type {
@@ -204,7 +204,7 @@ test('the acknowledgement mode is passed with each write', () =>
       await client.call('Set', { key, value, ...request })
       await client.call('Delete', { key, ...request })
     }
-    const asked = [ACK_LOCAL, ACK_LOCAL, ACK_REPLICA, ACK_ALL]
+    const asked = [AckMode.Local, AckMode.Local, AckMode.Replica, AckMode.All]
     assert.equal(
       cache.acks,
       asked.flatMap((ack) => [ack, ack]),
@@ -260,7 +260,7 @@ test('JSON is validated and stored unchanged', () =>
     const text = ' {"n": 12345678901234567890, "x": 1.0}\n'
     await client.call('Set', { key: Buffer.from('k'), value: Buffer.from(text), kind: 'KIND_JSON' })
     assert.is(cache.held.get('k')?.value.toString(), text)
-    assert.is(cache.held.get('k')?.kind, VALUE_JSON)
+    assert.is(cache.held.get('k')?.kind, ValueKind.Json)
     for (const wrong of [Buffer.from('{'), Buffer.from(''), Buffer.from('1 2'), Buffer.from([0x22, 0xff, 0x22])]) {
       const { code, name } = await client.call<Failure>('Set', {
         key: Buffer.from('k'),

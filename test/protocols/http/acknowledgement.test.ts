@@ -1,7 +1,7 @@
 /** The parameter `ack` on all routes that write keys. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ACK_ALL, ACK_LOCAL, ACK_REPLICA } from '../../../src/cache/operation.ts'
+import { AckMode } from '../../../src/cache/operation.ts'
 import { CacheError } from '../../../src/model/errors.ts'
 import type { HttpServer } from '../../../src/protocols/http/index.ts'
 import { FakeCache } from '../../support/fake-cache.ts'
@@ -52,10 +52,10 @@ function code(answer: Answer): string {
 test('the mode is passed with each write, and the default is local', async ({ port, cache }) => {
   for (const [method, path, body] of WRITES) {
     for (const [query, ack] of [
-      ['', ACK_LOCAL],
-      ['ack=local', ACK_LOCAL],
-      ['ack=replica', ACK_REPLICA],
-      ['ack=all', ACK_ALL],
+      ['', AckMode.Local],
+      ['ack=local', AckMode.Local],
+      ['ack=replica', AckMode.Replica],
+      ['ack=all', AckMode.All],
     ] as const) {
       cache.acks.length = 0
       assert.ok((await send(port, method, path, query, body)).status < 300, `${method} ${path}`)
@@ -68,7 +68,7 @@ test('a conditional write also uses the mode', async ({ port, cache }) => {
   const headers = { 'if-none-match': '*' }
   assert.is((await call(port, '/v1/k?ack=all', { method: 'PUT', body: 'v', headers })).status, 200)
   assert.is((await call(port, '/v1/k?ack=replica', { method: 'DELETE', headers: { 'if-match': '*' } })).status, 204)
-  assert.equal(cache.acks, [ACK_ALL, ACK_REPLICA])
+  assert.equal(cache.acks, [AckMode.All, AckMode.Replica])
 })
 
 test('an invalid mode is rejected without a write', async ({ port, cache }) => {

@@ -3,7 +3,7 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { VALUE_JSON } from '../../../src/model/entry.ts'
+import { ValueKind } from '../../../src/model/entry.ts'
 import { CacheError } from '../../../src/model/errors.ts'
 import type { HttpServer } from '../../../src/protocols/http/index.ts'
 import { FakeCache } from '../../support/fake-cache.ts'
@@ -149,7 +149,7 @@ test('a missing key is 404, and each error has its status', async ({ port, cache
 
 test('the raw bytes are available through the Accept header', async ({ port, cache }) => {
   cache.put('s', Buffer.from([0xff, 0, 0x22]))
-  cache.put('j', '{"a":1}', VALUE_JSON)
+  cache.put('j', '{"a":1}', ValueKind.Json)
   const octets = await call(port, '/get/s', { headers: { accept: 'application/octet-stream' } })
   assert.equal(octets.body, Buffer.from([0xff, 0, 0x22]))
   assert.is(octets.headers['content-type'], 'application/octet-stream')

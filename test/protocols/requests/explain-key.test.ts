@@ -1,7 +1,7 @@
 /** Why a key is gone, as every member of a cluster explains it. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { EXPIRY_IN } from '../../../src/cache/operation.ts'
+import { ExpiryMode } from '../../../src/cache/operation.ts'
 import { tagList } from '../../../src/model/tags.ts'
 import { explainKey } from '../../../src/protocols/requests/explain-key.ts'
 import type { KeyExplanation } from '../../../src/protocols/requests/key-facts.ts'
@@ -31,7 +31,7 @@ function started(replicas = 1) {
 test('every member knows why a key is gone, also after its primary has failed', () => {
   const { members, names, explain, cache } = started()
   for (const key of ['kept', 'deleted']) cache.execute(setOf(key, 'value'), () => {})
-  cache.execute(setOf('short', 'value', { expiry: EXPIRY_IN, expiryMs: 2000 }), () => {})
+  cache.execute(setOf('short', 'value', { expiry: ExpiryMode.In, expiryMs: 2000 }), () => {})
   members.clock.advance(500)
   cache.execute(deleteOf('deleted'), () => {})
   members.clock.advance(5000)
@@ -61,7 +61,7 @@ test('an invalidation explains the keys that it removed, and a flush all keys un
   members.clock.advance(3000)
   assert.equal(reasons('cart:1', 'cart:2', 'user:1'), ['invalidated', null, undefined])
 
-  cache.flush(() => cache.execute(setOf('short', 'value', { expiry: EXPIRY_IN, expiryMs: 1 }), () => {}))
+  cache.flush(() => cache.execute(setOf('short', 'value', { expiry: ExpiryMode.In, expiryMs: 1 }), () => {}))
   members.clock.advance(3000)
   assert.equal(reasons('user:1', 'short'), ['flushed', 'expired'])
   members.close()

@@ -1,7 +1,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SystemClock } from '../../../src/lib/clock.ts'
-import { EVENT_DELETE, EVENT_SET, keyEvent } from '../../../src/model/key-event.ts'
+import { EventCode, keyEvent } from '../../../src/model/key-event.ts'
 import { type Attempt, KeyWaiters } from '../../../src/protocols/requests/key-waiters.ts'
 
 const test = suite('protocols/key-waiters')
@@ -35,7 +35,7 @@ class Workers {
 
   async push(count: number, key: Buffer = KEY): Promise<void> {
     this.elements += count
-    this.waiters.changed(key.toString('latin1'), 0, keyEvent(EVENT_SET))
+    this.waiters.changed(key.toString('latin1'), 0, keyEvent(EventCode.Set))
     await settled()
   }
 
@@ -89,8 +89,8 @@ test('a request that was ended is not tried again, and deletions help nobody', a
   workers.wait('b')
   await settled()
   workers.elements = 1
-  workers.waiters.changed(KEY.toString('latin1'), 0, keyEvent(EVENT_DELETE))
-  workers.waiters.changed(KEY.toString('latin1'), 1, keyEvent(EVENT_SET))
+  workers.waiters.changed(KEY.toString('latin1'), 0, keyEvent(EventCode.Delete))
+  workers.waiters.changed(KEY.toString('latin1'), 1, keyEvent(EventCode.Set))
   await settled()
   assert.equal(workers.served, [])
   assert.is(await end(), false)

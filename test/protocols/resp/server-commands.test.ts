@@ -1,7 +1,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Cache } from '../../../src/cache/cache.ts'
-import { NO_TOUCH } from '../../../src/cache/operation.ts'
+import { Flag } from '../../../src/cache/operation.ts'
 import { SLOT_COUNT, slotOf } from '../../../src/model/slot.ts'
 import { COMMANDS } from '../../../src/protocols/resp/index.ts'
 import { localCache } from '../../support/local-cache.ts'
@@ -232,7 +232,7 @@ test('CLIENT NO-TOUCH applies to all kinds of reads', async () => {
   const flags: number[] = []
   const real = localCache().cache
   const cache = withMethod(real, 'execute', (operation, done) => {
-    flags.push(operation.flags & NO_TOUCH)
+    flags.push(operation.flags & Flag.NoTouch)
     real.execute(operation, done)
   })
   const client = await (await start({ cache })).client()
@@ -240,7 +240,7 @@ test('CLIENT NO-TOUCH applies to all kinds of reads', async () => {
     'GET a\nCLIENT NO-TOUCH ON\nGET a\nMGET a\nCLIENT NO-TOUCH OFF\nGET a',
     '$-1\r\n+OK\r\n$-1\r\n*1\r\n$-1\r\n+OK\r\n$-1\r\n',
   )
-  assert.equal(flags, [0, NO_TOUCH, NO_TOUCH, 0])
+  assert.equal(flags, [0, Flag.NoTouch, Flag.NoTouch, 0])
 })
 
 test('RESP3 uses its own types where RESP2 has none', async () => {

@@ -1,7 +1,7 @@
 /** Time slices: the work of one client, however large, leaves time for the others. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { OPERATION_GET, Operation } from '../../../src/cache/operation.ts'
+import { Op, Operation } from '../../../src/cache/operation.ts'
 import { SystemClock } from '../../../src/lib/clock.ts'
 import { forEachInSlices } from '../../../src/lib/time-slice.ts'
 import { executeInParallel } from '../../../src/protocols/requests/parallel-operations.ts'
@@ -77,9 +77,7 @@ test('a transaction of commands that are not cache operations yields to other cl
 test('operations are started in slices of 500', () => {
   const { cache } = localCache()
   const clock = new SteppedClock()
-  const operations = Array.from({ length: 1200 }, (_, i) =>
-    new Operation().reset(OPERATION_GET).setKey(Buffer.from(`k${i}`)),
-  )
+  const operations = Array.from({ length: 1200 }, (_, i) => new Operation().reset(Op.Get).setKey(Buffer.from(`k${i}`)))
   const answered: number[] = []
   let done = 0
   executeInParallel(
@@ -106,9 +104,7 @@ test('operations are started in slices of 500', () => {
 test('slow operations are started in time slices of two milliseconds', () => {
   const { cache } = localCache()
   const clock = new SteppedClock()
-  const operations = Array.from({ length: 5 }, (_, i) =>
-    new Operation().reset(OPERATION_GET).setKey(Buffer.from(`k${i}`)),
-  )
+  const operations = Array.from({ length: 5 }, (_, i) => new Operation().reset(Op.Get).setKey(Buffer.from(`k${i}`)))
   const answered: number[] = []
   let done = 0
   const each = (index: number): void => {
@@ -126,9 +122,7 @@ test('slow operations are started in time slices of two milliseconds', () => {
 test('a small number of operations is executed synchronously', () => {
   const { cache } = localCache()
   const clock = new SteppedClock()
-  const operations = Array.from({ length: 500 }, (_, i) =>
-    new Operation().reset(OPERATION_GET).setKey(Buffer.from(`k${i}`)),
-  )
+  const operations = Array.from({ length: 500 }, (_, i) => new Operation().reset(Op.Get).setKey(Buffer.from(`k${i}`)))
   let done = 0
   executeInParallel(
     cache,

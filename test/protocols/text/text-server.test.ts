@@ -2,7 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SILENT } from '../../../src/lib/logger.ts'
-import { VALUE_JSON } from '../../../src/model/entry.ts'
+import { ValueKind } from '../../../src/model/entry.ts'
 import { CacheError } from '../../../src/model/errors.ts'
 import { TextServer } from '../../../src/protocols/text/index.ts'
 import { accessWith } from '../../support/access.ts'
@@ -143,8 +143,8 @@ test('values may have any bytes except line breaks', () =>
 test('values of other protocols fit into one line: strings are escaped, JSON is not', () =>
   withGateway(async ({ client, cache }) => {
     cache.put('lines', 'a\r\nb\\n')
-    cache.put('json', '{\n  "a": "x\\ny"\r\n}', VALUE_JSON)
-    cache.put('number', '12345678901234567890', VALUE_JSON)
+    cache.put('json', '{\n  "a": "x\\ny"\r\n}', ValueKind.Json)
+    cache.put('number', '12345678901234567890', ValueKind.Json)
     cache.put('with space\n', '')
     client.send('GET lines\nGET json\nGET number\nKEYS\n')
     assert.equal(await client.lines(3), ['a\\r\\nb\\\\n', '{   "a": "x\\ny"  }', '12345678901234567890'])

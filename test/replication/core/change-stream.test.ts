@@ -1,14 +1,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Entry } from '../../../src/model/entry.ts'
-import {
-  EVENT_APPEND,
-  EVENT_INVALIDATED,
-  EVENT_NEW_KEY,
-  EVENT_SET,
-  EVENT_SET_WITH_EXPIRY,
-  type KeyEvent,
-} from '../../../src/model/key-event.ts'
+import { EVENT_NEW_KEY, EventCode, type KeyEvent } from '../../../src/model/key-event.ts'
 import { SlotSet } from '../../../src/model/slot-set.ts'
 import { storedKey } from '../../../src/model/stored-key.ts'
 import { ChangeStream } from '../../../src/replication/core/change-stream.ts'
@@ -71,10 +64,10 @@ test('a listener begins when all owners report their changes', () => {
   const scene = new Scene()
   scene.listen()
   assert.ok(scene.changes.observes)
-  scene.receive('early', EVENT_SET)
+  scene.receive('early', EventCode.Set)
   assert.equal(scene.events, [])
   assert.equal(scene.pass(50), ['ready'])
-  scene.receive('k', EVENT_SET)
+  scene.receive('k', EventCode.Set)
   assert.equal(scene.pass(1000), ['0 k set $:set'])
   scene.listen()
   assert.equal(scene.events, ['ready'], 'the second one begins at once')
@@ -89,13 +82,13 @@ test('a change is reported here and to each observer, with its database and even
     { writeChange: (changed: Entry | null, event) => sent.push(`${changed?.keyBytes()} ${event}`) },
   ])
   assert.ok(scene.changes.isObserved)
-  scene.changes.report(entry('a', 'v', 1), EVENT_APPEND)
+  scene.changes.report(entry('a', 'v', 1), EventCode.Append)
   scene.listen()
   const second = entry('', 'v', 1).setKey(storedKey(3, Buffer.from('b')))
-  scene.changes.report(second, EVENT_SET_WITH_EXPIRY + EVENT_NEW_KEY)
+  scene.changes.report(second, EventCode.SetWithExpiry + EVENT_NEW_KEY)
   const internal = entry('', 'v', 1).setKey(Buffer.from([0, 20, 0x62]))
-  scene.changes.report(internal, EVENT_SET)
-  assert.equal(sent.slice(0, 1), [`a ${EVENT_APPEND}`])
+  scene.changes.report(internal, EventCode.Set)
+  assert.equal(sent.slice(0, 1), [`a ${EventCode.Append}`])
   assert.is(sent.length, 3)
   assert.equal(scene.events, ['ready', '3 b set $:set g:expire new'])
 })
@@ -132,8 +125,8 @@ test('an invalidated prefix is reported with its database, here and to each obse
   ])
   const prefix = storedKey(2, Buffer.from('user:'))
   scene.changes.reportInvalidation({ scope: 'prefix', prefix, ms: 1, counter: 0 })
-  assert.equal(sent, [`${prefix} ${EVENT_INVALIDATED}`])
-  scene.changes.received(prefix, 0, prefix.length, EVENT_INVALIDATED, '')
+  assert.equal(sent, [`${prefix} ${EventCode.Invalidated}`])
+  scene.changes.received(prefix, 0, prefix.length, EventCode.Invalidated, '')
   assert.equal(scene.pass(50), ['2 user:* invalidated', '2 user:* invalidated'])
 })
 

@@ -7,14 +7,7 @@
  * writes ascending numbers and sometimes deletes it. A doomed key is written and then deleted, both
  * with `ack=replica`. Counters are incremented by all clients.
  */
-import {
-  ACK_ALL,
-  ACK_LOCAL,
-  ACK_REPLICA,
-  type AckMode,
-  OPERATION_INCREMENT,
-  type Operation,
-} from '../../../src/cache/operation.ts'
+import { AckMode, Op, type Operation } from '../../../src/cache/operation.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { sameTerm } from '../../../src/placement/index.ts'
 import type { Cluster, Instance } from '../../support/cluster.ts'
@@ -151,9 +144,9 @@ export class Clients {
     const next = (): void => this.#later(() => this.#act(register))
     const draw = random.next()
     const { flawless } = this.#plan.strict
-    const ack = flawless && random.next() < 0.5 ? ACK_LOCAL : ACK_REPLICA
+    const ack = flawless && random.next() < 0.5 ? AckMode.Local : AckMode.Replica
     if (this.#plan.kind === 'pressure' && draw < 0.5)
-      this.#write(this.#history(`filler-${this.histories.length}`, 'filler'), FILLER, ACK_LOCAL, next)
+      this.#write(this.#history(`filler-${this.histories.length}`, 'filler'), FILLER, AckMode.Local, next)
     else if (draw < 0.25)
       this.#write(this.#history(`once-${this.histories.length}`, 'once'), `${random.next()}`, ack, next)
     else if (draw < 0.5) this.#writeRegister(register, next)
@@ -164,7 +157,7 @@ export class Clients {
 
   #writeRegister(register: KeyHistory, next: () => void): void {
     const { random } = this.#cluster
-    const acks: readonly AckMode[] = [ACK_LOCAL, ACK_REPLICA, ACK_ALL]
+    const acks: readonly AckMode[] = [AckMode.Local, AckMode.Replica, AckMode.All]
     const ack = acks[Math.floor(random.next() * acks.length)] as AckMode
     const value = random.next() < 0.2 ? undefined : String(register.steps.length + 1)
     this.#write(register, value, ack, next)
@@ -174,9 +167,9 @@ export class Clients {
   #doom(next: () => void): void {
     const history = this.#history(`doomed-${this.histories.length}`, 'doomed')
     const late = this.#plan.kind === 'exile' || this.#plan.kind === 'blackout'
-    this.#write(history, 'doomed', ACK_REPLICA, (fate) => {
+    this.#write(history, 'doomed', AckMode.Replica, (fate) => {
       const remove = (then: () => void): void => {
-        if (fate === 'acknowledged' && this.#writing) this.#write(history, undefined, ACK_REPLICA, then)
+        if (fate === 'acknowledged' && this.#writing) this.#write(history, undefined, AckMode.Replica, then)
         else then()
       }
       if (!late) remove(next)
@@ -205,16 +198,11 @@ export class Clients {
   #increment(next: () => void): void {
     const counter = this.#counters[Math.floor(this.#cluster.random.next() * COUNTERS)] as Counter
     counter.possible++
-    this.#ask(
-      'increment',
-      operationOf(OPERATION_INCREMENT, counter.key, '1', { ack: ACK_REPLICA }),
-      null,
-      ({ fate }) => {
-        if (fate === 'acknowledged') counter.acknowledged++
-        if (fate === 'refused') counter.possible--
-        next()
-      },
-    )
+    this.#ask('increment', operationOf(Op.Increment, counter.key, '1', { ack: AckMode.Replica }), null, ({ fate }) => {
+      if (fate === 'acknowledged') counter.acknowledged++
+      if (fate === 'refused') counter.possible--
+      next()
+    })
   }
 
   #read(next: () => void): void {
@@ -245,7 +233,7 @@ export class Clients {
       return
     }
     if (this.#plan.kind === 'pressure' && value === undefined) return
-    const durable = flawless ? ACK_LOCAL : ACK_REPLICA
+    const durable = flawless ? AckMode.Local : AckMode.Replica
     const last = steps.findLastIndex((step) => step.fate === 'acknowledged' && step.ack >= durable)
     if (last === -1) return
     // A write without a response may be executed at any later time.

@@ -3,23 +3,8 @@
  * to a list, or sets a field of its own in a hash, and some delete a field again. So each number
  * must be there exactly once, or not at all.
  */
-import {
-  ACK_REPLICA,
-  OPERATION_READ_COLLECTION,
-  OPERATION_WRITE_COLLECTION,
-  Operation,
-  type Outcome,
-} from '../../../src/cache/operation.ts'
-import {
-  HASH_DELETE,
-  HASH_GET,
-  HASH_SET,
-  LIST_PUSH_RIGHT,
-  LIST_RANGE,
-  putString,
-  StringReader,
-  stringBytes,
-} from '../../../src/collections/index.ts'
+import { AckMode, Op, Operation, type Outcome } from '../../../src/cache/operation.ts'
+import { HashCommand, ListCommand, putString, StringReader, stringBytes } from '../../../src/collections/index.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import type { CacheError } from '../../../src/model/errors.ts'
 import type { Cluster } from '../../support/cluster.ts'
@@ -87,14 +72,14 @@ export class Collections {
   judge(): void {
     if (!this.#plan.collections || this.#plan.kind === 'pressure') return
     for (const key of LISTS)
-      this.#read(key, LIST_RANGE, [Buffer.from('0'), Buffer.from('-1')], (found) => {
+      this.#read(key, ListCommand.Range, [Buffer.from('0'), Buffer.from('-1')], (found) => {
         for (const [number, run] of this.#runs.entries())
           if (run.key === key) this.#judgeRun(number, run, found.filter((one) => one === String(number)).length)
       })
     for (const key of HASHES) {
       const numbers = [...this.#runs.keys()].filter((number) => this.#runs[number]?.key === key)
       const fields = numbers.map((number) => Buffer.from(String(number)))
-      this.#read(key, HASH_GET, fields, (found) => {
+      this.#read(key, HashCommand.Get, fields, (found) => {
         for (const [i, number] of numbers.entries())
           this.#judgeRun(number, this.#runs[number] as Run, found[i] === null ? 0 : 1)
       })
@@ -108,7 +93,7 @@ export class Collections {
     strings: readonly Buffer[],
     judge: (found: readonly (string | null)[]) => void,
   ): void {
-    this.#ask(OPERATION_READ_COLLECTION, key, code, strings, (answer) => {
+    this.#ask(Op.ReadCollection, key, code, strings, (answer) => {
       if (answer === null || answer.error !== null)
         this.#parts.verdict.broken('members converge', `${key} cannot be read at rest: ${answer?.error?.message}`)
       else judge(answer.strings)
@@ -134,7 +119,7 @@ export class Collections {
     if (own >= 0 && this.#random.next() < 0.2) {
       const run = this.#runs[own] as Run
       run.deleted = 'unknown'
-      this.#write(run.key, HASH_DELETE, [Buffer.from(String(own))], (fate) => {
+      this.#write(run.key, HashCommand.Delete, [Buffer.from(String(own))], (fate) => {
         run.deleted = fate === 'refused' ? null : fate
       })
       return
@@ -147,13 +132,18 @@ export class Collections {
     }
     const number = Buffer.from(String(this.#runs.push(run) - 1))
     const isList = LISTS.includes(run.key)
-    this.#write(run.key, isList ? LIST_PUSH_RIGHT : HASH_SET, isList ? [number] : [number, VALUE], (fate) => {
-      run.fate = fate
-    })
+    this.#write(
+      run.key,
+      isList ? ListCommand.PushRight : HashCommand.Set,
+      isList ? [number] : [number, VALUE],
+      (fate) => {
+        run.fate = fate
+      },
+    )
   }
 
   #write(key: string, code: number, strings: readonly Buffer[], done: (fate: Fate) => void): void {
-    this.#ask(OPERATION_WRITE_COLLECTION, key, code, strings, (answer) => {
+    this.#ask(Op.WriteCollection, key, code, strings, (answer) => {
       const error = answer?.error
       const fate = error === null ? 'acknowledged' : error?.row.touched === 'no' ? 'refused' : 'unknown'
       done(fate)
@@ -167,7 +157,7 @@ export class Collections {
 
   /** `done` gets `null` if no response arrived in time. */
   #ask(
-    operationCode: number,
+    operationCode: Op,
     key: string,
     code: number,
     strings: readonly Buffer[],
@@ -179,7 +169,7 @@ export class Collections {
     this.#loop.ask<Answer>(
       (instance, respond) => {
         const operation = new Operation().reset(operationCode).setKey(Buffer.from(key)).setValue(command)
-        if (operationCode === OPERATION_WRITE_COLLECTION) operation.ack = ACK_REPLICA
+        if (operationCode === Op.WriteCollection) operation.ack = AckMode.Replica
         instance.node.cache.execute(operation, (error, outcome) =>
           respond({ error, strings: outcome === null ? [] : stringsOf(outcome) }),
         )

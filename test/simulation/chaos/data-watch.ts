@@ -3,10 +3,10 @@
  * and queues. The checks run when a process starts or ends, when a copy is deleted, and every
  * `LOOK_MS`.
  */
-import { ACK_REPLICA } from '../../../src/cache/operation.ts'
+import { AckMode } from '../../../src/cache/operation.ts'
 import { showAsJson } from '../../../src/collections/index.ts'
 import { Entry, isCollection } from '../../../src/model/entry.ts'
-import { VALUE_HASH } from '../../../src/model/item.ts'
+import { ValueKind } from '../../../src/model/item.ts'
 import { SLOT_COUNT } from '../../../src/model/slot.ts'
 import { compareStamps } from '../../../src/model/version.ts'
 import { sameTerm } from '../../../src/placement/index.ts'
@@ -298,7 +298,7 @@ export class DataWatch {
 }
 
 function isAcknowledged({ kind, steps }: KeyHistory): boolean {
-  return kind !== 'filler' && steps.some(({ fate, ack }) => fate === 'acknowledged' && ack >= ACK_REPLICA)
+  return kind !== 'filler' && steps.some(({ fate, ack }) => fate === 'acknowledged' && ack >= AckMode.Replica)
 }
 
 /** Whether `by` sees this process of another member as live. */
@@ -334,7 +334,7 @@ function versionOf(content: string | undefined): string {
 /** Two copies of a hash may have its fields in another order. */
 function textOf(entry: Entry): string {
   if (!isCollection(entry.kind)) return entry.valueBytes().toString().slice(0, 20)
-  const isHash = entry.kind === VALUE_HASH
+  const isHash = entry.kind === ValueKind.Hash
   const json = JSON.parse(showAsJson(entry.copy()).valueBytes().toString()) as object
   return isHash ? Object.entries(json).sort().join() : JSON.stringify(json)
 }

@@ -6,7 +6,7 @@
  * Each record is used for a few seconds only, so what a failure did to its key is still there at
  * rest. Runs with wrong clocks are not judged.
  */
-import { ACK_REPLICA, IF_LEASE, OPERATION_LEASE, type Operation } from '../../../src/cache/operation.ts'
+import { AckMode, Condition, Op, type Operation } from '../../../src/cache/operation.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { tagList } from '../../../src/model/tags.ts'
 import { askForLease } from '../../../src/protocols/requests/lease-reads.ts'
@@ -143,7 +143,7 @@ export class Fillers {
   }
 
   #fill(row: Row, { token: { ms, counter, writer }, answeredMs, instance }: Lease, version: number): void {
-    const operation = setOf(row.key, String(version), { condition: IF_LEASE, ms, counter, writer })
+    const operation = setOf(row.key, String(version), { condition: Condition.IfLease, ms, counter, writer })
     const judge = (told: Told | null, { sentMs }: Span): void => {
       const lateMs = Math.round(sentMs - answeredMs - LEASE_MS)
       if (told?.written && lateMs > CLOCK_DOUBT_MS && this.#plan.strict.ordered)
@@ -167,7 +167,7 @@ export class Fillers {
       ({ node }, respond) => {
         const knowsAll = node.internals.replication.otherMembers().length + 1 === instances.size
         if (by === 'key')
-          node.cache.execute(deleteOf(name, { ack: ACK_REPLICA }), (error, _) => respond(error === null))
+          node.cache.execute(deleteOf(name, { ack: AckMode.Replica }), (error, _) => respond(error === null))
         else
           node.cache.invalidate(by === 'tag' ? { tags: [name] } : name, (_, result) =>
             respond(knowsAll && result?.unreached.length === 0),
@@ -225,7 +225,7 @@ export class Fillers {
         }),
       (instance, told) => {
         if (told !== null) span.answeredMs = clock.now()
-        const what = `${operation.code === OPERATION_LEASE ? 'read' : 'fill'} of ${operation.keyBytes()}`
+        const what = `${operation.code === Op.Lease ? 'read' : 'fill'} of ${operation.keyBytes()}`
         this.#parts.trace.effect(
           `${instance?.name} answers ${what} with ${asked.state} ${told?.written} ${told?.version}`,
         )
@@ -242,5 +242,5 @@ function keyOf(number: number): string {
 }
 
 function leaseOf({ key }: Row): Operation {
-  return askForLease(operationOf(OPERATION_LEASE, key), { leaseMs: LEASE_MS, refreshMs: 0 })
+  return askForLease(operationOf(Op.Lease, key), { leaseMs: LEASE_MS, refreshMs: 0 })
 }

@@ -9,7 +9,7 @@
  */
 
 import type { FlushResult } from '../../../src/cache/cache.ts'
-import { ACK_REPLICA, EXPIRY_IN } from '../../../src/cache/operation.ts'
+import { AckMode, ExpiryMode } from '../../../src/cache/operation.ts'
 import { tagList } from '../../../src/model/tags.ts'
 import type { Cluster, Instance } from '../../support/cluster.ts'
 import { getOf, setOf } from '../../support/operations.ts'
@@ -127,8 +127,8 @@ export class Fleeting {
     const written: Written = { key, tag, sentMs: clock.now(), ttlMs, acknowledgedMs: Number.POSITIVE_INFINITY }
     this.#written.set(value, written)
     const operation = setOf(nameOf(key), value, {
-      ack: ACK_REPLICA,
-      ...(ttlMs === 0 ? {} : { expiry: EXPIRY_IN, expiryMs: ttlMs }),
+      ack: AckMode.Replica,
+      ...(ttlMs === 0 ? {} : { expiry: ExpiryMode.In, expiryMs: ttlMs }),
     })
     if (tag !== '') operation.setTags(tagList([Buffer.from(tag)]))
     this.#send((instance, done) =>

@@ -6,7 +6,7 @@
  * Every write is checked when a primary executes it. A write that was given up must not replace a
  * newer one that was acknowledged.
  */
-import { LATE_MS, OPERATION_DELETE, OPERATION_SET, type Requester } from '../../../src/cache/operation.ts'
+import { LATE_MS, Op, type Requester } from '../../../src/cache/operation.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { Entry } from '../../../src/model/entry.ts'
 import { MAX_SKEW_MS } from '../../../src/model/hybrid-clock.ts'
@@ -138,7 +138,7 @@ export class Impatient {
     }
     const value = String(steps.length)
     steps.push(step)
-    const operation = operationOf(step.deletes ? OPERATION_DELETE : OPERATION_SET, key, step.deletes ? '' : value)
+    const operation = operationOf(step.deletes ? Op.Delete : Op.Set, key, step.deletes ? '' : value)
     const requester: { -readonly [K in keyof Requester]: Requester[K] } = { gone: false }
     operation.requester = requester
     const finish = (status: Step['status'], except: Instance | null): void => {

@@ -186,8 +186,8 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'cache/operation.ts',
-        find: 'return known.repeatable && operation.condition === ALWAYS && (operation.flags & WANT_OLD) === 0',
-        replace: 'return operation.condition === ALWAYS && (operation.flags & WANT_OLD) === 0',
+        find: 'return known.repeatable && operation.condition === Condition.Always && (operation.flags & Flag.WantOld) === 0',
+        replace: 'return operation.condition === Condition.Always && (operation.flags & Flag.WantOld) === 0',
       },
     ],
     seed: 24,

@@ -3,7 +3,7 @@
  * of a group and returns their values. Half of the groups have all keys in one slot, the others in
  * several. So each number must be in all keys of its group exactly once, or in none.
  */
-import { ACK_REPLICA } from '../../../src/cache/operation.ts'
+import { AckMode } from '../../../src/cache/operation.ts'
 import { SILENT } from '../../../src/lib/logger.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { COMMANDS } from '../../../src/protocols/resp/commands/command-list.ts'
@@ -171,7 +171,7 @@ export class Scripts {
           session: () => Session
         }
         const session = newSession()
-        session.ack = ACK_REPLICA
+        session.ack = AckMode.Replica
         runner.run({ session, script: SCRIPT, isSha: false, keys, args, readOnly: false }, (reply) =>
           respond(reply.toString()),
         )

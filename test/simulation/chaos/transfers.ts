@@ -3,7 +3,7 @@
  * at once. The sum of all accounts is always 0. Without lost responses, each account has exactly
  * what was acknowledged.
  */
-import { ACK_REPLICA, OPERATION_INCREMENT } from '../../../src/cache/operation.ts'
+import { AckMode, Op } from '../../../src/cache/operation.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import type { Cluster } from '../../support/cluster.ts'
 import { getOf, operationOf } from '../../support/operations.ts'
@@ -100,8 +100,8 @@ export class Transfers {
     const amount = 1 + Math.floor(this.#random.next() * 9)
     for (const account of [from, to]) account.possiblyApplied += amount
     const list = [
-      operationOf(OPERATION_INCREMENT, from.key, `${-amount}`, { ack: ACK_REPLICA }),
-      operationOf(OPERATION_INCREMENT, to.key, `${amount}`, { ack: ACK_REPLICA }),
+      operationOf(Op.Increment, from.key, `${-amount}`, { ack: AckMode.Replica }),
+      operationOf(Op.Increment, to.key, `${amount}`, { ack: AckMode.Replica }),
     ]
     this.#ask(`transfer of ${amount} from ${from.key} to ${to.key}`, list, (error) => {
       if (error !== null && !UNWRITTEN.has(error)) return

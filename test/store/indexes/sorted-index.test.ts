@@ -7,7 +7,7 @@ import { randomBelow, SeededRandom, shuffle } from '../../../src/lib/random.ts'
 import { Entry } from '../../../src/model/entry.ts'
 import { LEAF_UNITS } from '../../../src/store/indexes/leaves.ts'
 import { leavesFor, SortedIndex } from '../../../src/store/indexes/sorted-index.ts'
-import { Arena, BLOCK_ENTRY } from '../../../src/store/memory/arena.ts'
+import { Arena, BlockType } from '../../../src/store/memory/arena.ts'
 import { RecordLayout } from '../../../src/store/memory/record-layout.ts'
 import { WriterIds } from '../../../src/store/memory/writer-ids.ts'
 import { latin1 } from '../held.ts'
@@ -101,7 +101,7 @@ class Bench {
     const entry = this.#entry.setKey(latin1(key)).setVersion(1, 0, 'w')
     const address = this.arena.allocate(this.#records.unitsFor(entry))
     this.#records.write(address, entry, this.#writers.acquire('w'))
-    this.arena.setType(address, BLOCK_ENTRY)
+    this.arena.setType(address, BlockType.Entry)
     return address
   }
 }

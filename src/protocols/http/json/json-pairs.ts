@@ -8,8 +8,8 @@
  */
 import { isUtf8 } from 'node:buffer'
 import type { Limits, SetRequest } from '../../../cache/cache.ts'
-import { ACK_LOCAL, type AckMode, type Requester } from '../../../cache/operation.ts'
-import { VALUE_JSON, VALUE_STRING, type ValueKind } from '../../../model/entry.ts'
+import { AckMode, type Requester } from '../../../cache/operation.ts'
+import { ValueKind } from '../../../model/entry.ts'
 import { CacheError } from '../../../model/errors.ts'
 import {
   CLOSE_BRACE,
@@ -62,7 +62,7 @@ export class PairReader {
     body: Buffer,
     ttlMs: number | null,
     limits: Limits,
-    ack: AckMode = ACK_LOCAL,
+    ack: AckMode = AckMode.Local,
     requester: Requester | null = null,
   ) {
     if (!isUtf8(body)) throw new CacheError('BODY_INVALID', 'the body is not valid UTF-8')
@@ -134,14 +134,14 @@ export function readValue(
   const first = scanner.peek()
   const start = scanner.at
   let value: Buffer
-  let kind: ValueKind = VALUE_STRING
+  let kind: ValueKind = ValueKind.String
   if (first === QUOTE) {
     scanner.string('a value')
     value = scanner.text()
   } else {
     scanner.value(2)
     const decoded = first === OPEN_BRACE ? decodeObject(body, start, scanner.at) : null
-    if (decoded === null) kind = VALUE_JSON
+    if (decoded === null) kind = ValueKind.Json
     value = decoded ?? body.subarray(start, scanner.at)
   }
   checkLength(value, maxValueBytes, key)

@@ -7,7 +7,7 @@
  */
 import { isUtf8 } from 'node:buffer'
 import type { ByteWriter } from '../../../lib/bytes.ts'
-import { type Entry, VALUE_JSON } from '../../../model/entry.ts'
+import { type Entry, ValueKind } from '../../../model/entry.ts'
 
 const QUOTE = 0x22
 const BACKSLASH = 0x5c
@@ -39,7 +39,7 @@ export function appendString(out: ByteWriter, bytes: Buffer, start: number, end:
 /** Appends the value of an entry. */
 export function appendValue(out: ByteWriter, entry: Entry): void {
   const { value, valueStart, valueEnd } = entry
-  if (entry.kind === VALUE_JSON) {
+  if (entry.kind === ValueKind.Json) {
     out.raw(value, valueStart, valueEnd)
   } else if (isUtf8(entry.valueBytes())) {
     appendString(out, value, valueStart, valueEnd)

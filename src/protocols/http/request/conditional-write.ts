@@ -5,20 +5,7 @@
  * is read and compared here, and the write requires exactly this version. If another client has
  * written in between, both steps are repeated.
  */
-import {
-  ALWAYS,
-  EXPIRY_NONE,
-  HEAD,
-  IF_ABSENT,
-  IF_LEASE,
-  IF_VERSION,
-  NO_TOUCH,
-  OPERATION_DELETE,
-  OPERATION_EXPIRE,
-  OPERATION_GET,
-  Operation,
-  type Outcome,
-} from '../../../cache/operation.ts'
+import { Condition, ExpiryMode, Flag, Op, Operation, type Outcome } from '../../../cache/operation.ts'
 import { CacheError, type Done } from '../../../model/errors.ts'
 import { keyNotFound, type UserCache } from '../../requests/user-cache.ts'
 import { formatEntityTag, meetsIfMatch, meetsIfNoneMatch, type Preconditions } from './entity-tag.ts'
@@ -33,12 +20,12 @@ const MAX_ATTEMPTS = 10
 export type WriteDone = Done<string | null>
 
 /**
- * `operation` is a SET, DELETE or EXPIRE without a condition, or has `IF_LEASE`. Its buffers must
+ * `operation` is a SET, DELETE or EXPIRE without a condition, or has `Condition.IfLease`. Its buffers must
  * stay unchanged until `done` is called.
  */
 export function writeIf(cache: UserCache, operation: Operation, preconditions: Preconditions, done: WriteDone): void {
   const isUnconditional = preconditions.ifMatch === null && preconditions.ifNoneMatch === null
-  if (operation.condition === IF_LEASE) {
+  if (operation.condition === Condition.IfLease) {
     if (isUnconditional)
       write(cache, operation, done, () => done(new CacheError('PRECONDITION_FAILED', 'the lease has ended'), null))
     else
@@ -58,8 +45,8 @@ function attempt(
   done: WriteDone,
 ): void {
   const get = new Operation().setKey(operation.key, operation.keyStart, operation.keyEnd)
-  get.flags = HEAD | NO_TOUCH
-  get.code = OPERATION_GET
+  get.flags = Flag.NoValue | Flag.NoTouch
+  get.code = Op.Get
   cache.execute(get, (error, found) => {
     if (error !== null) {
       done(error, null)
@@ -76,15 +63,15 @@ function attempt(
       )
       return
     }
-    if (current === null && operation.code === OPERATION_DELETE) {
+    if (current === null && operation.code === Op.Delete) {
       done(null, null)
       return
     }
-    if (current === null && operation.code === OPERATION_EXPIRE) {
+    if (current === null && operation.code === Op.Expire) {
       done(keyNotFound(), null)
       return
     }
-    operation.condition = current === null ? IF_ABSENT : IF_VERSION
+    operation.condition = current === null ? Condition.IfAbsent : Condition.IfVersion
     operation.setVersion(found.ms, found.counter, found.writer)
     write(cache, operation, done, () => {
       if (attempts > 1) attempt(cache, operation, preconditions, attempts - 1, done)
@@ -96,15 +83,17 @@ function attempt(
 function write(cache: UserCache, operation: Operation, done: WriteDone, unwritten: () => void): void {
   cache.execute(operation, (error, outcome) => {
     if (error !== null) done(error, null)
-    else if (operation.code === OPERATION_EXPIRE && !outcome.existed) done(keyNotFound(), null)
+    else if (operation.code === Op.Expire && !outcome.existed) done(keyNotFound(), null)
     else if (outcome.written || keepsExpiry(operation, outcome))
-      done(null, operation.code === OPERATION_DELETE ? null : formatEntityTag(outcome))
+      done(null, operation.code === Op.Delete ? null : formatEntityTag(outcome))
     else unwritten()
   })
 }
 
 /** The entry had no expiry, and is to have none. */
 function keepsExpiry({ code, expiry, condition, ms, counter, writer }: Operation, outcome: Outcome): boolean {
-  if (code !== OPERATION_EXPIRE || expiry !== EXPIRY_NONE) return false
-  return condition === ALWAYS || (outcome.ms === ms && outcome.counter === counter && outcome.writer === writer)
+  if (code !== Op.Expire || expiry !== ExpiryMode.None) return false
+  return (
+    condition === Condition.Always || (outcome.ms === ms && outcome.counter === counter && outcome.writer === writer)
+  )
 }

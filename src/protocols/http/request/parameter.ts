@@ -6,7 +6,7 @@
  * `?TTL=5`, a value would never expire.
  */
 
-import { ACK_ALL, ACK_LOCAL, ACK_REPLICA, type AckMode, MAX_STALE_MS } from '../../../cache/operation.ts'
+import { AckMode, MAX_STALE_MS } from '../../../cache/operation.ts'
 import type { Bytes } from '../../../lib/bytes.ts'
 import { CacheError, type ErrorCode } from '../../../model/errors.ts'
 import { MAX_TAG_BYTES, MAX_TAGS, tagList } from '../../../model/tags.ts'
@@ -70,10 +70,10 @@ export const BY: Parameter<string> = {
   },
 }
 
-const ACKS: ReadonlyMap<string, AckMode> = new Map([
-  ['local', ACK_LOCAL],
-  ['replica', ACK_REPLICA],
-  ['all', ACK_ALL],
+const ACKS = new Map<string, AckMode>([
+  ['local', AckMode.Local],
+  ['replica', AckMode.Replica],
+  ['all', AckMode.All],
 ])
 
 /** When a write is acknowledged. */

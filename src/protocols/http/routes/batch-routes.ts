@@ -4,7 +4,7 @@
  *
  * Each key is read or deleted by itself, so other clients can write in between.
  */
-import { ACK_LOCAL, OPERATION_GET, Operation } from '../../../cache/operation.ts'
+import { AckMode, Op, Operation } from '../../../cache/operation.ts'
 import { ByteWriter } from '../../../lib/bytes.ts'
 import { CacheError } from '../../../model/errors.ts'
 import { CLOSE_BRACE, COLON, COMMA, OPEN_BRACE } from '../../requests/json-scanner.ts'
@@ -79,7 +79,7 @@ function getPairs({ cache, outputBufferLimitBytes }: RouteParts, exchange: Excha
   const keys = readKeys(body, cache.limits.maxKeyBytes)
   const maxStaleMs = exchange.parameter(MAX_STALE) ?? 0
   const operations = keys.map((key) => {
-    const operation = new Operation().reset(OPERATION_GET).setKey(key)
+    const operation = new Operation().reset(Op.Get).setKey(key)
     operation.maxStaleMs = maxStaleMs
     return operation
   })
@@ -110,7 +110,7 @@ function getPairs({ cache, outputBufferLimitBytes }: RouteParts, exchange: Excha
 }
 
 function deleteKeys(maxKeyBytes: number, exchange: Exchange, body: Buffer): void {
-  const ack = exchange.parameter(ACK) ?? ACK_LOCAL
+  const ack = exchange.parameter(ACK) ?? AckMode.Local
   deleteInParallel(
     exchange.cache,
     exchange.context.clock,

@@ -4,17 +4,9 @@
  */
 
 import type { Limits } from '../../../cache/cache.ts'
-import {
-  ACK_LOCAL,
-  EXPIRY_IN,
-  OPERATION_DELETE,
-  OPERATION_GET,
-  OPERATION_SET,
-  Operation,
-  type Outcome,
-} from '../../../cache/operation.ts'
+import { AckMode, ExpiryMode, Op, Operation, type Outcome } from '../../../cache/operation.ts'
 import { ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
-import { Entry, VALUE_STRING, type ValueKind } from '../../../model/entry.ts'
+import { Entry, ValueKind } from '../../../model/entry.ts'
 import type { JsonScanner } from '../../requests/json-scanner.ts'
 import { keyNotFound } from '../../requests/user-cache.ts'
 import type { Exchange } from '../exchange.ts'
@@ -188,16 +180,16 @@ function setBase64(limits: Limits, schema: ObjectSchema, exchange: Exchange, bod
   readText(scanner, 'value')
   const value = decodeBase64(scanner)
   checkLength(value, limits.maxValueBytes, key)
-  store(exchange, key, value, VALUE_STRING, () => exchange.send(200, JSON_TYPE, '{"set":1}'))
+  store(exchange, key, value, ValueKind.String, () => exchange.send(200, JSON_TYPE, '{"set":1}'))
 }
 
 function store(exchange: Exchange, key: Buffer, value: Buffer, kind: ValueKind, done: () => void): void {
-  const operation = new Operation().reset(OPERATION_SET).setKey(key).setValue(value)
+  const operation = new Operation().reset(Op.Set).setKey(key).setValue(value)
   operation.kind = kind
   operation.setTags(exchange.parameter(CACHE_TAG) ?? NO_BYTES)
   const ttlMs = exchange.parameter(TTL)
-  if (ttlMs !== null) operation.setExpiry(EXPIRY_IN, ttlMs)
-  operation.ack = exchange.parameter(ACK) ?? ACK_LOCAL
+  if (ttlMs !== null) operation.setExpiry(ExpiryMode.In, ttlMs)
+  operation.ack = exchange.parameter(ACK) ?? AckMode.Local
   operation.requester = exchange
   exchange.cache.execute(operation, (error, _) => {
     if (error !== null) exchange.fail(error)
@@ -207,7 +199,7 @@ function store(exchange: Exchange, key: Buffer, value: Buffer, kind: ValueKind, 
 
 function read(limits: Limits, exchange: Exchange, format: (key: Buffer, entry: Entry) => Buffer): void {
   const key = exchange.key(limits.maxKeyBytes)
-  const operation = new Operation().reset(OPERATION_GET).setKey(key)
+  const operation = new Operation().reset(Op.Get).setKey(key)
   operation.maxStaleMs = exchange.parameter(MAX_STALE) ?? 0
   exchange.cache.execute(operation, (error, outcome) => {
     if (error !== null) exchange.fail(error)
@@ -217,8 +209,8 @@ function read(limits: Limits, exchange: Exchange, format: (key: Buffer, entry: E
 }
 
 function remove(limits: Limits, exchange: Exchange, done: (outcome: Outcome) => void): void {
-  const operation = new Operation().reset(OPERATION_DELETE).setKey(exchange.key(limits.maxKeyBytes))
-  operation.ack = exchange.parameter(ACK) ?? ACK_LOCAL
+  const operation = new Operation().reset(Op.Delete).setKey(exchange.key(limits.maxKeyBytes))
+  operation.ack = exchange.parameter(ACK) ?? AckMode.Local
   operation.requester = exchange
   exchange.cache.execute(operation, (error, outcome) => {
     if (error !== null) exchange.fail(error)

@@ -4,14 +4,7 @@
  */
 
 import type { SetManyResult } from '../../../cache/cache.ts'
-import {
-  ACK_LOCAL,
-  EXPIRY_IN,
-  KEEP_OLD_EXPIRY,
-  OPERATION_GET,
-  OPERATION_INCREMENT,
-  Operation,
-} from '../../../cache/operation.ts'
+import { AckMode, ExpiryMode, Flag, Op, Operation } from '../../../cache/operation.ts'
 import { ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
 import type { Entry } from '../../../model/entry.ts'
 import { CacheError } from '../../../model/errors.ts'
@@ -189,7 +182,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
 }
 
 function get({ cache }: RouteParts, exchange: Exchange): void {
-  const operation = new Operation().reset(OPERATION_GET).setKey(exchange.key(cache.limits.maxKeyBytes))
+  const operation = new Operation().reset(Op.Get).setKey(exchange.key(cache.limits.maxKeyBytes))
   operation.maxStaleMs = exchange.parameter(MAX_STALE) ?? 0
   exchange.header('vary', 'accept')
   exchange.cache.execute(operation, (error, outcome) => {
@@ -201,7 +194,7 @@ function get({ cache }: RouteParts, exchange: Exchange): void {
 
 function set({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
   const ttlMs = exchange.parameter(TTL)
-  const ack = exchange.parameter(ACK) ?? ACK_LOCAL
+  const ack = exchange.parameter(ACK) ?? AckMode.Local
   const tags = exchange.parameter(CACHE_TAG)
   if (body.length === 0) throw new CacheError('BODY_INVALID', 'the body is empty: send a JSON object of pairs')
   const reader = new PairReader(body, ttlMs, cache.limits, ack, exchange)
@@ -225,13 +218,10 @@ function set({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
 
 function increment({ cache }: RouteParts, exchange: Exchange): void {
   const by = Buffer.from(exchange.parameter(BY) ?? '1')
-  const operation = new Operation()
-    .reset(OPERATION_INCREMENT)
-    .setKey(exchange.key(cache.limits.maxKeyBytes))
-    .setValue(by)
+  const operation = new Operation().reset(Op.Increment).setKey(exchange.key(cache.limits.maxKeyBytes)).setValue(by)
   const ttlMs = exchange.parameter(TTL)
-  if (ttlMs !== null) operation.setExpiry(EXPIRY_IN, ttlMs).flags = KEEP_OLD_EXPIRY
-  operation.ack = exchange.parameter(ACK) ?? ACK_LOCAL
+  if (ttlMs !== null) operation.setExpiry(ExpiryMode.In, ttlMs).flags = Flag.KeepOldExpiry
+  operation.ack = exchange.parameter(ACK) ?? AckMode.Local
   operation.requester = exchange
   exchange.cache.execute(operation, (error, outcome) => {
     if (error !== null || outcome.entry === null) exchange.fail(error)

@@ -6,20 +6,9 @@
  */
 
 import { isUtf8 } from 'node:buffer'
-import {
-  ACK_LOCAL,
-  EXPIRY_IN,
-  EXPIRY_KEEP,
-  IF_LEASE,
-  KEEP_TAGS,
-  OPERATION_DELETE,
-  OPERATION_EXPIRE,
-  OPERATION_GET,
-  OPERATION_SET,
-  Operation,
-} from '../../../cache/operation.ts'
+import { AckMode, Condition, ExpiryMode, Flag, Op, Operation } from '../../../cache/operation.ts'
 import { NO_BYTES } from '../../../lib/bytes.ts'
-import { type Entry, NEVER, VALUE_JSON } from '../../../model/entry.ts'
+import { type Entry, NEVER, ValueKind } from '../../../model/entry.ts'
 import { CacheError } from '../../../model/errors.ts'
 import { formatVersion } from '../../../model/version.ts'
 import { releaseOf } from '../../requests/lease-reads.ts'
@@ -184,7 +173,7 @@ function get({ cache, leases }: RouteParts, exchange: Exchange): void {
   const maxStaleMs = exchange.parameter(MAX_STALE) ?? 0
   const lease = exchange.parameter(LEASE)
   if (lease === null) {
-    const operation = new Operation().reset(OPERATION_GET).setKey(key)
+    const operation = new Operation().reset(Op.Get).setKey(key)
     operation.maxStaleMs = maxStaleMs
     exchange.cache.execute(operation, (error, outcome) => {
       if (error !== null) exchange.fail(error)
@@ -212,32 +201,32 @@ function sendEntry(cache: RouteParts['cache'], exchange: Exchange, entry: Entry,
     exchange.sendNothing(304)
   } else {
     const value = Buffer.from(entry.valueBytes())
-    const type = entry.kind === VALUE_JSON ? JSON_TYPE : isUtf8(value) ? TEXT_TYPE : OCTETS_TYPE
+    const type = entry.kind === ValueKind.Json ? JSON_TYPE : isUtf8(value) ? TEXT_TYPE : OCTETS_TYPE
     exchange.header('x-content-type-options', 'nosniff').send(200, type, value)
   }
 }
 
 function put({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
   const { maxKeyBytes, maxValueBytes } = cache.limits
-  const operation = new Operation().reset(OPERATION_SET).setKey(exchange.key(maxKeyBytes)).setValue(body)
+  const operation = new Operation().reset(Op.Set).setKey(exchange.key(maxKeyBytes)).setValue(body)
   if (mediaTypeOf(exchange.reply.request.headers['content-type']) === JSON_FORM) {
     const { value, kind } = readBodyValue(body, maxValueBytes, operation.key)
     operation.setValue(value).kind = kind
   }
   operation.setTags(exchange.parameter(CACHE_TAG) ?? NO_BYTES)
   const ttlMs = exchange.parameter(TTL) ?? exchange.parameter(CACHE_CONTROL)
-  if (ttlMs !== null) operation.setExpiry(EXPIRY_IN, ttlMs)
+  if (ttlMs !== null) operation.setExpiry(ExpiryMode.In, ttlMs)
   for (const kept of exchange.parameter(KEEP) ?? []) {
-    if (kept === 'ttl' && ttlMs === null) operation.setExpiry(EXPIRY_KEEP)
-    else if (kept === 'tags' && operation.tagsLength === 0) operation.flags |= KEEP_TAGS
+    if (kept === 'ttl' && ttlMs === null) operation.setExpiry(ExpiryMode.Keep)
+    else if (kept === 'tags' && operation.tagsLength === 0) operation.flags |= Flag.KeepTags
     else throw new CacheError('QUERY_INVALID', `a request cannot both keep and set the ${kept}`)
   }
-  operation.ack = exchange.parameter(ACK) ?? ACK_LOCAL
+  operation.ack = exchange.parameter(ACK) ?? AckMode.Local
   operation.requester = exchange
   operation.receivedMs = exchange.context.clock.now()
   const preconditions = preconditionsOf(exchange)
   const token = exchange.parameter(LEASE_TOKEN)
-  if (token !== null) operation.setVersion(token.ms, token.counter, token.writer).condition = IF_LEASE
+  if (token !== null) operation.setVersion(token.ms, token.counter, token.writer).condition = Condition.IfLease
   if (body.length > maxValueBytes) {
     throw new CacheError('VALUE_TOO_LARGE', `the value has ${body.length} bytes, over maxValueBytes (${maxValueBytes})`)
   }
@@ -248,11 +237,11 @@ function put({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
 }
 
 function expire({ cache }: RouteParts, exchange: Exchange): void {
-  const operation = new Operation().reset(OPERATION_EXPIRE).setKey(exchange.key(cache.limits.maxKeyBytes))
+  const operation = new Operation().reset(Op.Expire).setKey(exchange.key(cache.limits.maxKeyBytes))
   if (exchange.text(NEW_TTL) === null) throw new CacheError('TTL_INVALID', 'ttl is missing: send a duration, or none')
   const ttlMs = exchange.parameter(NEW_TTL)
-  if (ttlMs !== null) operation.setExpiry(EXPIRY_IN, ttlMs)
-  operation.ack = exchange.parameter(ACK) ?? ACK_LOCAL
+  if (ttlMs !== null) operation.setExpiry(ExpiryMode.In, ttlMs)
+  operation.ack = exchange.parameter(ACK) ?? AckMode.Local
   operation.requester = exchange
   operation.receivedMs = exchange.context.clock.now()
   writeIf(exchange.cache, operation, preconditionsOf(exchange), (error, tag) => {
@@ -264,8 +253,8 @@ function expire({ cache }: RouteParts, exchange: Exchange): void {
 function remove({ cache }: RouteParts, exchange: Exchange): void {
   const key = exchange.key(cache.limits.maxKeyBytes)
   const token = exchange.parameter(LEASE_TOKEN)
-  const operation = token === null ? new Operation().reset(OPERATION_DELETE).setKey(key) : releaseOf(key, token)
-  operation.ack = exchange.parameter(ACK) ?? ACK_LOCAL
+  const operation = token === null ? new Operation().reset(Op.Delete).setKey(key) : releaseOf(key, token)
+  operation.ack = exchange.parameter(ACK) ?? AckMode.Local
   operation.requester = exchange
   operation.receivedMs = exchange.context.clock.now()
   writeIf(exchange.cache, operation, preconditionsOf(exchange), (error, _) => {

@@ -2,7 +2,7 @@
  * Helpers for rows of the command table: positions of keys, common replies, HELP.
  */
 import { READS, WRITES } from '../../../access/index.ts'
-import type { Operation, Outcome } from '../../../cache/operation.ts'
+import { Op, type Operation, type Outcome } from '../../../cache/operation.ts'
 import type { CacheError } from '../../../model/errors.ts'
 import type { Arguments } from '../wire/arguments.ts'
 import type { ReplyWriter } from '../wire/reply-writer.ts'
@@ -16,8 +16,6 @@ import {
   type SessionCommand,
 } from './command.ts'
 import { errorText } from './outcome-reply.ts'
-
-const NO_OPERATION = 0
 
 type KeyRange = readonly [first: number, last: number, step: number]
 
@@ -81,7 +79,7 @@ export function directRows(
 }
 
 /** Starts an operation on the key in argument `i`. */
-export function on(operation: Operation, code: number, args: Arguments, i: number): Operation {
+export function on(operation: Operation, code: Op, args: Arguments, i: number): Operation {
   return operation.reset(code).setKey(args.buffer, args.start(i), args.end(i))
 }
 
@@ -124,7 +122,7 @@ export function replyWhen(call: Call, begin: (ready: () => void) => void, answer
 
 /** For commands that are no operation on a key. */
 export function finishWithError(later: DeferredReply, error: CacheError): void {
-  later.reply.error(errorText(error, NO_OPERATION))
+  later.reply.error(errorText(error, Op.Get))
   later.finish()
 }
 

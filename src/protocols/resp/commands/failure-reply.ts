@@ -3,12 +3,7 @@
  *
  * The text depends on the operation too: `OVERFLOW` has different texts for INCR and INCRBYFLOAT.
  */
-import {
-  OPERATION_APPEND,
-  OPERATION_BIT_FIELD,
-  OPERATION_INCREMENT_FLOAT,
-  OPERATION_SET_RANGE,
-} from '../../../cache/operation.ts'
+import { Op } from '../../../cache/operation.ts'
 import { ERRORS, type ErrorCode } from '../../../model/errors.ts'
 import { NO_SUCH_KEY, NOT_A_FLOAT, NOT_AN_INTEGER } from '../wire/reply-error.ts'
 import type { ReplyWriter } from '../wire/reply-writer.ts'
@@ -18,14 +13,14 @@ import type { SavedOutcome } from './command.ts'
 export const STRING_TOO_LONG = 'ERR string exceeds maximum allowed size (proto-max-bulk-len)'
 
 /** Returns the error reply, including its code. `operation` is the code of the operation. */
-export function failureText(error: ErrorCode, operation: number): string {
+export function failureText(error: ErrorCode, operation: Op): string {
   switch (error) {
     case 'NOT_AN_INTEGER':
       return NOT_AN_INTEGER
     case 'NOT_A_NUMBER':
       return NOT_A_FLOAT
     case 'OVERFLOW':
-      return operation === OPERATION_INCREMENT_FLOAT
+      return operation === Op.IncrementFloat
         ? 'ERR increment would produce NaN or Infinity'
         : 'ERR increment or decrement would overflow'
     case 'WRONG_TYPE':
@@ -43,7 +38,7 @@ export function failureText(error: ErrorCode, operation: number): string {
     case 'KEY_NOT_FOUND':
       return NO_SUCH_KEY
     case 'VALUE_TOO_LARGE':
-      return [OPERATION_APPEND, OPERATION_SET_RANGE, OPERATION_BIT_FIELD].includes(operation)
+      return operation === Op.Append || operation === Op.SetRange || operation === Op.BitField
         ? STRING_TOO_LONG
         : 'ERR the value is over the limit of maxValueBytes'
     case 'OUT_OF_MEMORY':
@@ -60,7 +55,7 @@ export function failureText(error: ErrorCode, operation: number): string {
 export function answeredFailure(
   reply: ReplyWriter,
   outcomes: readonly (SavedOutcome | null)[],
-  operation: number,
+  operation: Op,
 ): boolean {
   for (const outcome of outcomes) {
     if (outcome === null || outcome.error === null) continue

@@ -1,7 +1,7 @@
 /**
  * Converts errors of the cache to error replies, and estimates the size of outcomes.
  */
-import { OPERATION_GET, type Outcome } from '../../../cache/operation.ts'
+import { Op, type Outcome } from '../../../cache/operation.ts'
 import type { Logger } from '../../../lib/logger.ts'
 import { CacheError, type ErrorCode } from '../../../model/errors.ts'
 import { ReplyError } from '../wire/reply-error.ts'
@@ -45,7 +45,7 @@ export function replyTooLarge(limitBytes: number): string {
  * Returns the error reply for an operation that the cache refused, with the text of Redis where
  * Redis has one. `partly`: other operations of the same command have written.
  */
-export function errorText(error: CacheError, operation: number, partly: boolean = false): string {
+export function errorText(error: CacheError, operation: Op, partly: boolean = false): string {
   if (error.code === 'CROSS_SLOT') return CROSS_SLOT
   if (error.code === 'NO_REPLICAS')
     return `NOREPLICAS Not enough good replicas to write.${partly ? ' Other keys of the command were written.' : ''}`
@@ -57,7 +57,7 @@ export function writeCacheError(reply: ReplyWriter, error: unknown, logger: Logg
   if (error instanceof ReplyError) {
     reply.error(error.message, error.encoding)
   } else if (error instanceof CacheError) {
-    reply.error(errorText(error, OPERATION_GET))
+    reply.error(errorText(error, Op.Get))
   } else {
     logger.error({ err: error }, 'internal error')
     reply.error('ERR internal error')

@@ -8,7 +8,7 @@
  *     result    u8 0, or 1 if a watched key has changed | replies
  */
 import type { Cache, Execute } from '../../../cache/cache.ts'
-import { copyOutcome, IF_UNCHANGED, OPERATION_REQUIRE, Operation, WAS_LIVE } from '../../../cache/operation.ts'
+import { Condition, copyOutcome, Flag, Op, Operation } from '../../../cache/operation.ts'
 import { type ByteReader, ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
 import type { Logger } from '../../../lib/logger.ts'
 import { CacheError, type Done, ERRORS } from '../../../model/errors.ts'
@@ -165,7 +165,7 @@ export function executeCommand(
       const operation = operations[i] as Operation
       const outcome = copyOutcome(execute(operation))
       outcomes[i] = outcome
-      if (operation.code === OPERATION_REQUIRE && !outcome.written) i += operation.offset
+      if (operation.code === Op.Require && !outcome.written) i += operation.offset
     }
     action.answer(reply, outcomes, args)
   }
@@ -173,10 +173,10 @@ export function executeCommand(
 
 /** A read of a watched key must return what it did at the time of WATCH. */
 export function requirement({ key, existed, ms, counter, writer }: Watch): Operation {
-  const operation = new Operation().reset(OPERATION_REQUIRE).setKey(key).setVersion(ms, counter, writer)
+  const operation = new Operation().reset(Op.Require).setKey(key).setVersion(ms, counter, writer)
   operation.isStored = true
-  operation.condition = IF_UNCHANGED
-  operation.flags = existed ? WAS_LIVE : 0
+  operation.condition = Condition.IfUnchanged
+  operation.flags = existed ? Flag.WasLive : 0
   return operation
 }
 

@@ -7,7 +7,7 @@
  * slice can be checked after the batch.
  */
 import type { User } from '../../../access/index.ts'
-import { ACK_LOCAL, IS_OPERATION, type Operation, OperationBatch } from '../../../cache/operation.ts'
+import { AckMode, IS_OPERATION, type Operation, OperationBatch } from '../../../cache/operation.ts'
 import { BATCH_CAPACITY, NO_VALUE } from '../../../model/request-batch.ts'
 import type { CommandTable, ResolvedCommand } from '../commands/command-table.ts'
 import { denialOf } from '../commands/permissions.ts'
@@ -85,7 +85,7 @@ export class CommandBatch extends OperationBatch implements OperationParser {
       throw error
     }
     // A batch cannot wait for replicas.
-    if (operation.ack !== ACK_LOCAL) return -1
+    if (operation.ack !== AckMode.Local) return -1
     this.#commands[i] = command
     this.keyStart[i] = operation.keyStart
     this.keyEnd[i] = operation.keyEnd

@@ -12,7 +12,7 @@
 import assert from 'node:assert/strict'
 import type { User } from '../../../access/index.ts'
 import type { Cache } from '../../../cache/cache.ts'
-import { ACK_LOCAL, copyOutcome, OPERATION_GET, type Outcome } from '../../../cache/operation.ts'
+import { copyOutcome, type Outcome, AckMode, Op } from '../../../cache/operation.ts'
 import type { CacheError } from '../../../model/errors.ts'
 import type { KeyWaiters } from '../../requests/key-waiters.ts'
 import { executeInParallel } from '../../requests/parallel-operations.ts'
@@ -227,7 +227,7 @@ export class Dispatcher {
       server.pause === null &&
       !this.#trace.every &&
       !noTouch &&
-      ack === ACK_LOCAL &&
+      ack === AckMode.Local &&
       writtenSlots === null &&
       (tracking === null || !(tracking.keepsReplies || tracking.options.noLoop))
     )
@@ -487,7 +487,7 @@ export class Dispatcher {
       if (held > maxReplyBytes) outcomes.fill(null)
       else outcomes[index] = copyOutcome(outcome)
     }
-    const finish = (error: CacheError | null, operation: number, partly: boolean): void => {
+    const finish = (error: CacheError | null, operation: Op, partly: boolean): void => {
       finished = true
       if (this.#closed) return
       const reply = later === null ? this.#writerFor(silent) : later.reply
@@ -497,7 +497,7 @@ export class Dispatcher {
       later?.finish()
     }
     if (action.atomic)
-      this.#cache.transact(operations, save, (error) => finish(error, operations[0]?.code ?? OPERATION_GET, false))
+      this.#cache.transact(operations, save, (error) => finish(error, operations[0]?.code ?? Op.Get, false))
     else executeInParallel(this.#cache, this.#session.server.clock, operations, save, finish)
     if (!finished) later = this.#later(silent, args)
   }
@@ -509,7 +509,7 @@ export class Dispatcher {
     const call: AtomicCall = { session, protocol: session.protocol, commands: [{ command, args }], watches: [] }
     const done: AtomicDone = (error, replies) => {
       this.#blocked = null
-      if (error !== null) reply.error(errorText(error, OPERATION_GET))
+      if (error !== null) reply.error(errorText(error, Op.Get))
       // `replies` is null only for a call with watched keys.
       else if (replies !== null) reply.raw(replies)
       finish()

@@ -1,7 +1,7 @@
 /** MULTI queue: the commands between MULTI and EXEC, and the reasons why EXEC may fail. */
 import type { User } from '../../../access/index.ts'
 import type { Cache } from '../../../cache/cache.ts'
-import { OPERATION_GET } from '../../../cache/operation.ts'
+import { Op } from '../../../cache/operation.ts'
 import type { ResolvedCommand } from '../commands/command-table.ts'
 import { failureText } from '../commands/failure-reply.ts'
 import { OPERATION_OVERHEAD_BYTES } from '../commands/outcome-reply.ts'
@@ -56,7 +56,7 @@ export class MultiQueue {
   add(command: ResolvedCommand, args: Arguments, cache: Pick<Cache, 'alone' | 'hasRoom'>): void {
     // With several members, another one may have the key and memory for it. EXEC finds out.
     if (command.row.flags.includes('denyoom') && cache.alone && !cache.hasRoom) {
-      throw new ReplyError(failureText('OUT_OF_MEMORY', OPERATION_GET))
+      throw new ReplyError(failureText('OUT_OF_MEMORY', Op.Get))
     }
     const operations = command.action.kind === 'many' ? args.count - 1 : 0
     if (command.action.kind !== 'many') checkArgumentCount(args)

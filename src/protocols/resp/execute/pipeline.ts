@@ -9,14 +9,10 @@
  */
 import type { Cache } from '../../../cache/cache.ts'
 import {
-  ACK_LOCAL,
+  AckMode,
+  Flag,
   IS_OPERATION,
-  MAYBE_LATER,
-  NO_TOUCH,
-  OPERATION_GET,
-  OPERATION_READ_COLLECTION,
-  OPERATION_SET,
-  OPERATION_WRITE_COLLECTION,
+  Op,
   type Operation,
   type Outcome,
   operationRow,
@@ -151,7 +147,7 @@ export class Pipeline implements RequestOwner {
     if (valueAt === IS_OPERATION) {
       request.operation = run.exchange(i, request.operation)
     } else {
-      const operation = request.operation.reset(valueAt === NO_VALUE ? OPERATION_GET : OPERATION_SET)
+      const operation = request.operation.reset(valueAt === NO_VALUE ? Op.Get : Op.Set)
       operation.setKey(buffer, keyStart[i] as number, keyEnd[i] as number)
       if (valueAt !== NO_VALUE) operation.setValue(buffer, valueAt, valueEnd[i] as number)
     }
@@ -174,8 +170,7 @@ export class Pipeline implements RequestOwner {
       rememberKeys(this.#session, command, args)
     }
     // An operation on a collection can take long without waiting.
-    const isTimed =
-      this.#trace.every || operation.code === OPERATION_READ_COLLECTION || operation.code === OPERATION_WRITE_COLLECTION
+    const isTimed = this.#trace.every || operation.code === Op.ReadCollection || operation.code === Op.WriteCollection
     const timing = isTimed ? request.timing.start() : request.timing.start(this.#commandStats.startedMs)
     operation.timing = timing
     this.#cache.execute(operation, request.done)
@@ -316,15 +311,15 @@ export function rememberKeys({ tracking }: Session, { reads, row }: ResolvedComm
 /** Applies the settings of the client, such as CLIENT NO-TOUCH, to an operation. */
 export function adaptTo(session: Session, operation: Operation, writes: boolean, cache: Cache): void {
   operation.timing = session.timing
-  if (session.noTouch && operation.code === OPERATION_GET) operation.flags |= NO_TOUCH
-  if (session.ack !== ACK_LOCAL && operationRow(operation.code)?.writes === true) operation.ack = session.ack
+  if (session.noTouch && operation.code === Op.Get) operation.flags |= Flag.NoTouch
+  if (session.ack !== AckMode.Local && operationRow(operation.code)?.writes === true) operation.ack = session.ack
   if (session.tracking !== null) operation.origin = session.tracking.origin
   if (!writes) operation.maxStaleMs = session.maxStaleMs
   if (!writes) return
   operation.requester = session
   if (session.receivedMs !== 0) {
     operation.receivedMs = session.receivedMs
-    operation.flags |= MAYBE_LATER
+    operation.flags |= Flag.MaybeLater
   }
   session.writes(cache)
   session.writtenSlots?.add(operation.slot)

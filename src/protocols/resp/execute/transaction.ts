@@ -13,7 +13,7 @@
  * takes their place.
  */
 import type { Cache } from '../../../cache/cache.ts'
-import { copyOutcome, OPERATION_GET, Operation, type Outcome, operationRow } from '../../../cache/operation.ts'
+import { copyOutcome, Op, Operation, type Outcome, operationRow } from '../../../cache/operation.ts'
 import type { Clock } from '../../../lib/clock.ts'
 import { forEachInSlices, TimeSlice } from '../../../lib/time-slice.ts'
 import { CacheError, ERRORS } from '../../../model/errors.ts'
@@ -154,14 +154,14 @@ export class TransactionRun {
       { session, protocol: reply.protocol, commands, watches: first ? watches : [] },
       (error, replies) => {
         if (first && error !== null) {
-          reply.error(errorText(error, OPERATION_GET))
+          reply.error(errorText(error, Op.Get))
           next(false)
         } else if (error === null && replies === null) {
           reply.nilArray()
           next(false)
         } else {
           if (first) reply.array(this.#queue.length)
-          if (error !== null) for (const _ of commands) reply.error(errorText(error, OPERATION_GET))
+          if (error !== null) for (const _ of commands) reply.error(errorText(error, Op.Get))
           else if (replies !== null) reply.raw(replies)
           this.#held += replies?.length ?? 0
           next(true)
@@ -228,7 +228,7 @@ export class TransactionRun {
     }
     const executed = (error: CacheError | null): void => {
       if (first && error !== null) {
-        const text = errorText(error, operations[required]?.code ?? OPERATION_GET)
+        const text = errorText(error, operations[required]?.code ?? Op.Get)
         const isDiscarded = this.#options.isExec && error.code === 'OUT_OF_MEMORY'
         this.#reply.error(isDiscarded ? `EXECABORT Transaction discarded because of: ${text}` : text)
         next(false)
@@ -262,7 +262,7 @@ export class TransactionRun {
       this.#reply.error(refused)
     } else if (error !== null) {
       const partly = outcomes.slice(from, to).some((outcome) => outcome?.written)
-      this.#reply.error(errorText(error, operations[from]?.code ?? OPERATION_GET, partly))
+      this.#reply.error(errorText(error, operations[from]?.code ?? Op.Get, partly))
     } else if (lost.size > 0 && isAnyOf(lost, from, to)) {
       this.#reply.error(replyTooLarge(this.#options.maxReplyBytes))
     } else if (action.kind === 'many') {

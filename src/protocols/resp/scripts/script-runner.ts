@@ -7,7 +7,7 @@
  */
 import { DEFAULT_USER } from '../../../access/index.ts'
 import type { Cache, Execute } from '../../../cache/cache.ts'
-import { OPERATION_GET } from '../../../cache/operation.ts'
+import { Op } from '../../../cache/operation.ts'
 import { ByteReader, ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
 import type { Logger } from '../../../lib/logger.ts'
 import { slotOfClientKey } from '../../../model/slot.ts'
@@ -195,7 +195,7 @@ export class ScriptRunner implements Scripts {
       onResult: (result) => {
         reply = result
       },
-      done: (error) => done(error === null ? reply : errorReply(errorText(error, OPERATION_GET))),
+      done: (error) => done(error === null ? reply : errorReply(errorText(error, Op.Get))),
     })
   }
 

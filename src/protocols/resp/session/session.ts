@@ -7,7 +7,7 @@
 
 import type { AccessControl, LoggedClient, User } from '../../../access/index.ts'
 import type { Cache } from '../../../cache/cache.ts'
-import { ACK_LOCAL, type AckMode, type Requester } from '../../../cache/operation.ts'
+import { AckMode, type Requester } from '../../../cache/operation.ts'
 import type { Clock } from '../../../lib/clock.ts'
 import { Timing } from '../../../lib/timing.ts'
 import type { StoreLog } from '../../../model/store-log.ts'
@@ -195,7 +195,7 @@ export class Session implements Requester {
   /** Reads do not count as accesses for eviction (CLIENT NO-TOUCH). */
   noTouch = false
   /** When writes are acknowledged (CLIENT ACK). */
-  ack: AckMode = ACK_LOCAL
+  ack: AckMode = AckMode.Local
   /**
    * Maximum age of the data that this client reads, in ms. 0: it reads from the primary. Set by
    * READONLY and CLIENT MAXSTALE.

@@ -8,7 +8,7 @@ import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Limits } from '../../../../src/cache/cache.ts'
-import { VALUE_JSON, VALUE_STRING } from '../../../../src/model/entry.ts'
+import { ValueKind } from '../../../../src/model/entry.ts'
 import { CacheError } from '../../../../src/model/errors.ts'
 import { MAX_PAIRS, PairReader } from '../../../../src/protocols/http/json/json-pairs.ts'
 import { MAX_DEPTH } from '../../../../src/protocols/requests/json-scanner.ts'
@@ -78,8 +78,8 @@ const VERBATIM = [
 
 test('a JSON value keeps its bytes, without surrounding white space', () => {
   for (const value of VERBATIM) {
-    assert.equal(read(`{"k":${value}}`), [['k', value, VALUE_JSON]], value)
-    assert.equal(read(` { "k" :\t${value}\r\n } \n`), [['k', value, VALUE_JSON]], value)
+    assert.equal(read(`{"k":${value}}`), [['k', value, ValueKind.Json]], value)
+    assert.equal(read(` { "k" :\t${value}\r\n } \n`), [['k', value, ValueKind.Json]], value)
   }
 })
 
@@ -94,15 +94,15 @@ test('a string is stored as its text', () => {
     ['"grüße \u{1f600}"', 'grüße \u{1f600}'],
   ]
   for (const [sent, stored] of cases) {
-    assert.equal(read(`{"k":${sent}}`), [['k', Buffer.from(stored).toString('latin1'), VALUE_STRING]], sent)
+    assert.equal(read(`{"k":${sent}}`), [['k', Buffer.from(stored).toString('latin1'), ValueKind.String]], sent)
   }
 })
 
 test('an object with only $base64 is stored as bytes', () => {
   for (const sent of ['{"$base64":"/wD+"}', '{ "$base64" : "\\/wD+" }', '{"\\u0024base64":"/wD+"}']) {
-    assert.equal(read(`{"k":${sent}}`), [['k', '\xff\0\xfe', VALUE_STRING]], sent)
+    assert.equal(read(`{"k":${sent}}`), [['k', '\xff\0\xfe', ValueKind.String]], sent)
   }
-  assert.equal(read('{"k":{"$base64":""}}'), [['k', '', VALUE_STRING]])
+  assert.equal(read('{"k":{"$base64":""}}'), [['k', '', ValueKind.String]])
   for (const malformed of ['a', 'aGk', 'aGk_', 'a=Gk', '====', 'aGk=\\n']) {
     assert.is(codeOf(`{"k":{"$base64":"${malformed}"}}`), 'BODY_INVALID', malformed)
   }
@@ -110,12 +110,12 @@ test('an object with only $base64 is stored as bytes', () => {
 
 test('keys are unescaped, and the last value of a duplicate key wins', () => {
   assert.equal(read('{"a":1,"b":2,"\\u0061":3}'), [
-    ['a', '3', VALUE_JSON],
-    ['b', '2', VALUE_JSON],
+    ['a', '3', ValueKind.Json],
+    ['b', '2', ValueKind.Json],
   ])
   assert.equal(read('{"__proto__":1,"constructor":2}'), [
-    ['__proto__', '1', VALUE_JSON],
-    ['constructor', '2', VALUE_JSON],
+    ['__proto__', '1', ValueKind.Json],
+    ['constructor', '2', ValueKind.Json],
   ])
 })
 
@@ -234,9 +234,9 @@ test('any output of JSON.stringify is read as the same values', () => {
       for (const { key, value, kind, ttlMs } of requests) {
         const expected = object[key.toString()]
         assert.is(ttlMs, 7)
-        assert.is(kind, typeof expected === 'string' ? VALUE_STRING : VALUE_JSON)
+        assert.is(kind, typeof expected === 'string' ? ValueKind.String : ValueKind.Json)
         assert.equal(
-          kind === VALUE_STRING ? value.toString() : JSON.parse(value.toString()),
+          kind === ValueKind.String ? value.toString() : JSON.parse(value.toString()),
           JSON.parse(JSON.stringify(expected)),
         )
       }

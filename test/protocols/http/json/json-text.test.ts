@@ -2,7 +2,7 @@ import * as fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ByteWriter } from '../../../../src/lib/bytes.ts'
-import { Entry, VALUE_JSON } from '../../../../src/model/entry.ts'
+import { Entry, ValueKind } from '../../../../src/model/entry.ts'
 import { PairReader } from '../../../../src/protocols/http/json/json-pairs.ts'
 import { appendString, appendValue } from '../../../../src/protocols/http/json/json-text.ts'
 
@@ -45,7 +45,7 @@ test('any string value can be returned and set again, also if it is not UTF-8', 
 test('a JSON value is returned unchanged', () => {
   const out = new ByteWriter()
   const entry = new Entry().setValue(Buffer.from('x1.0x'), 1, 4)
-  entry.kind = VALUE_JSON
+  entry.kind = ValueKind.Json
   appendValue(out, entry)
   assert.is(out.toBuffer().toString(), '1.0')
 })

@@ -1,10 +1,9 @@
 /** `/v1/{key}` and `/flush`: plain text, entity tags, and the other routes under `/v1`. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { HEAD } from '../../../../src/cache/operation.ts'
-import { Entry, VALUE_JSON } from '../../../../src/model/entry.ts'
+import { Flag } from '../../../../src/cache/operation.ts'
+import { Entry, ValueKind } from '../../../../src/model/entry.ts'
 import { CacheError } from '../../../../src/model/errors.ts'
-import { VALUE_LIST } from '../../../../src/model/item.ts'
 import type { HttpServer } from '../../../../src/protocols/http/index.ts'
 import { FAKE_MS, FAKE_WRITER, FakeCache } from '../../../support/fake-cache.ts'
 import { FakeClock } from '../../../support/fake-clock.ts'
@@ -72,7 +71,7 @@ test('any bytes are a value, and JSON is returned as its text', async ({ port, c
   assert.is((await call(port, '/v1/empty', { method: 'PUT' })).status, 200)
   assert.is((await call(port, '/v1/empty')).text, '')
   assert.is((await call(port, '/get/empty')).text, '""')
-  cache.put('j', '{"a" : 1.0}', VALUE_JSON)
+  cache.put('j', '{"a" : 1.0}', ValueKind.Json)
   assert.is((await call(port, '/v1/j')).text, '{"a" : 1.0}')
 })
 
@@ -265,9 +264,9 @@ test('conditional writes check the version of a list', async () => {
   const gateway = httpServer({ cache })
   const port = await gateway.listen('127.0.0.1', 0)
   const list = new Entry().setKey(Buffer.from('k')).setVersion(1, 0, 'm')
-  list.kind = VALUE_LIST
+  list.kind = ValueKind.List
   // The kind and the number of items.
-  list.setValue(Buffer.of(VALUE_LIST, 0, 0))
+  list.setValue(Buffer.of(ValueKind.List, 0, 0))
   store.apply(list, 1)
   for (const [method, query] of [
     ['PUT', ''],
@@ -310,7 +309,7 @@ test('the read before a conditional write returns no value and does not count as
   const flags: number[] = []
   cache.before = (operation) => flags.push(operation.flags)
   await call(port, '/v1/k', { method: 'PUT', body: 'new', headers: { 'if-match': '*' } })
-  assert.ok(((flags[0] as number) & HEAD) !== 0)
+  assert.ok(((flags[0] as number) & Flag.NoValue) !== 0)
 })
 
 test('ping, readiness and keys/ under /v1 are not keys', async ({ port, cache }) => {

@@ -4,7 +4,7 @@
 import { connect } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { VALUE_JSON } from '../../../../src/model/entry.ts'
+import { ValueKind } from '../../../../src/model/entry.ts'
 import type { HttpServer } from '../../../../src/protocols/http/index.ts'
 import { FakeCache } from '../../../support/fake-cache.ts'
 import { type Answer, call, raw } from '../../../support/http-client.ts'
@@ -46,7 +46,7 @@ function nextOf(answer: Answer): string | undefined {
 }
 
 test('a search returns the keys by prefix and suffix in byte order', async ({ port, cache }) => {
-  for (const key of ['xyz-1', 'abc-2', 'abc-1', 'xyz-2', 'é-1', 'a b', '"q"']) cache.put(key, '1', VALUE_JSON)
+  for (const key of ['xyz-1', 'abc-2', 'abc-1', 'xyz-2', 'é-1', 'a b', '"q"']) cache.put(key, '1', ValueKind.Json)
   const cases: [query: string, keys: string[]][] = [
     ['', ['"q"', 'a b', 'abc-1', 'abc-2', 'xyz-1', 'xyz-2', 'é-1']],
     ['?prefix=abc', ['abc-1', 'abc-2']],
@@ -66,7 +66,7 @@ test('a search returns the keys by prefix and suffix in byte order', async ({ po
 })
 
 test('/ and values=true return pairs as JSON', async ({ port, cache }) => {
-  cache.put('n', '1.0', VALUE_JSON)
+  cache.put('n', '1.0', ValueKind.Json)
   cache.put('s', 'three')
   cache.put('b', Buffer.from([0xff]))
   assert.is((await call(port, '/')).text, '{"b":{"$base64":"/w=="},"n":1.0,"s":"three"}')

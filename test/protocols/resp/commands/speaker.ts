@@ -3,7 +3,7 @@
  * encoded replies. The parser, sockets and MULTI are tested elsewhere.
  */
 import type { Cache } from '../../../../src/cache/cache.ts'
-import { ACK_LOCAL, copyOutcome, Operation, type Outcome } from '../../../../src/cache/operation.ts'
+import { AckMode, copyOutcome, Op, Operation, type Outcome } from '../../../../src/cache/operation.ts'
 import { NO_BYTES } from '../../../../src/lib/bytes.ts'
 import type { CacheError } from '../../../../src/model/errors.ts'
 import type {
@@ -114,7 +114,7 @@ export class Speaker {
         })
       }
     }
-    if (failure !== null) reply.error(errorText(failure, operations[0]?.code ?? 0))
+    if (failure !== null) reply.error(errorText(failure, operations[0]?.code ?? Op.Get))
     else action.answer(reply, outcomes, args)
   }
 
@@ -122,7 +122,7 @@ export class Speaker {
     const { cache } = this.local
     cache.atomically({
       keys: [],
-      ack: ACK_LOCAL,
+      ack: AckMode.Local,
       requester: null,
       origin: '',
       run: (execute) => executeCommand({ action }, args, execute, reply, { alone: this.alone } as Cache),

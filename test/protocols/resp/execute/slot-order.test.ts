@@ -4,7 +4,7 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { OPERATION_INCREMENT } from '../../../../src/cache/operation.ts'
+import { Op } from '../../../../src/cache/operation.ts'
 import { CallKind } from '../../../../src/model/call-kind.ts'
 import { executeInParallel } from '../../../../src/protocols/requests/parallel-operations.ts'
 import { CacheCluster } from '../../../cache/cache-cluster.ts'
@@ -67,7 +67,7 @@ test('the 4,000 parts of a command on one slot travel in a few calls, and are ex
   executeInParallel(
     all.cache('a'),
     all.clock,
-    Array.from({ length: 4000 }, () => operationOf(OPERATION_INCREMENT, 'k', '1')),
+    Array.from({ length: 4000 }, () => operationOf(Op.Increment, 'k', '1')),
     (index, outcome) => {
       values[index] = outcome.entry?.valueBytes().toString()
     },

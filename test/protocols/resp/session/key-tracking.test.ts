@@ -1,6 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { EVENT_SET, keyEvent } from '../../../../src/model/key-event.ts'
+import { EventCode, keyEvent } from '../../../../src/model/key-event.ts'
 import { KeyTracking } from '../../../../src/protocols/resp/session/key-tracking.ts'
 import type { TrackedSession, TrackingOptions } from '../../../../src/protocols/resp/session/tracked-client.ts'
 import { ReplyWriter } from '../../../../src/protocols/resp/wire/reply-writer.ts'
@@ -63,7 +63,7 @@ class Scene {
   }
 
   change(...keys: string[]): void {
-    for (const key of keys) this.tracking.changed(key, 0, keyEvent(EVENT_SET), '')
+    for (const key of keys) this.tracking.changed(key, 0, keyEvent(EventCode.Set), '')
   }
 
   turn(): string[] {
@@ -119,7 +119,7 @@ test('with NOLOOP, a late report of an own change does not hide the next change'
   scene.tracking.turnOn(session, { ...DEFAULT, noLoop: true }, [], () => {})
   session.tracking?.begin()
   session.tracking?.remember('k')
-  scene.tracking.changed('k', 0, keyEvent(EVENT_SET), session.tracking?.origin ?? '')
+  scene.tracking.changed('k', 0, keyEvent(EventCode.Set), session.tracking?.origin ?? '')
   assert.equal(scene.turn(), [])
   scene.change('k')
   assert.equal(scene.turn(), ['1: *1 k'])

@@ -1,6 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { EVENT_SET, keyEvent } from '../../../../src/model/key-event.ts'
+import { EventCode, keyEvent } from '../../../../src/model/key-event.ts'
 import { KeyspaceEvents } from '../../../../src/protocols/resp/session/keyspace-events.ts'
 import { PubSub, type Receiver } from '../../../../src/protocols/resp/session/pubsub.ts'
 import { FakeClock } from '../../../support/fake-clock.ts'
@@ -131,7 +131,7 @@ test('changes are observed only while a client may hear of them', () => {
     message: () => {},
     patternMessage: (_pattern, channel, message) => told.push(`${channel} ${message}`),
   }
-  const change = (): void => events.changed('k', 2, keyEvent(EVENT_SET))
+  const change = (): void => events.changed('k', 2, keyEvent(EventCode.Set))
   pubsub.subscribe('news', receiver)
   pubsub.subscribePattern('n*', receiver)
   events.subscribed(() => {})

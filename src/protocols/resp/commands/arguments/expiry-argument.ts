@@ -4,22 +4,22 @@
  * Redis stores expiry times with 63 bits, this cache with 47 (until the year 6429). A later time
  * becomes the latest one. Times over 63 bits get the error of Redis.
  */
-import { EXPIRY_AT, EXPIRY_IN, type Operation } from '../../../../cache/operation.ts'
+import { ExpiryMode, type Operation } from '../../../../cache/operation.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { invalidExpireTime, ReplyError } from '../../wire/reply-error.ts'
 import { integerArgument } from './integer-argument.ts'
 
 export interface ExpiryUnit {
   /** Unix time, or relative to now. */
-  readonly mode: typeof EXPIRY_AT | typeof EXPIRY_IN
+  readonly mode: typeof ExpiryMode.At | typeof ExpiryMode.In
   /** Milliseconds in one unit. */
   readonly unitMs: 1 | 1000
 }
 
-export const SECONDS_FROM_NOW: ExpiryUnit = { mode: EXPIRY_IN, unitMs: 1000 }
-export const MILLISECONDS_FROM_NOW: ExpiryUnit = { mode: EXPIRY_IN, unitMs: 1 }
-export const AT_SECOND: ExpiryUnit = { mode: EXPIRY_AT, unitMs: 1000 }
-export const AT_MILLISECOND: ExpiryUnit = { mode: EXPIRY_AT, unitMs: 1 }
+export const SECONDS_FROM_NOW: ExpiryUnit = { mode: ExpiryMode.In, unitMs: 1000 }
+export const MILLISECONDS_FROM_NOW: ExpiryUnit = { mode: ExpiryMode.In, unitMs: 1 }
+export const AT_SECOND: ExpiryUnit = { mode: ExpiryMode.At, unitMs: 1000 }
+export const AT_MILLISECOND: ExpiryUnit = { mode: ExpiryMode.At, unitMs: 1 }
 
 /**
  * Returns the unit that the option in argument `i` selects, or `null` if the argument is no expiry
@@ -69,8 +69,8 @@ function giveExpiry(
   command: string,
 ): void {
   const ms = Number(amount) * unitMs
-  const maxMs = mode === EXPIRY_AT ? MAX_EXPIRY_MS : MAX_LIFE_MS
-  if (ms > maxMs && BigInt(amount) * BigInt(unitMs) > (mode === EXPIRY_AT ? MAX_REDIS_MS : MAX_REDIS_LIFE_MS)) {
+  const maxMs = mode === ExpiryMode.At ? MAX_EXPIRY_MS : MAX_LIFE_MS
+  if (ms > maxMs && BigInt(amount) * BigInt(unitMs) > (mode === ExpiryMode.At ? MAX_REDIS_MS : MAX_REDIS_LIFE_MS)) {
     throw new ReplyError(invalidExpireTime(command))
   }
   operation.setExpiry(mode, Math.max(Math.min(ms, maxMs), -MAX_EXPIRY_MS))

@@ -6,19 +6,7 @@
  * valid, and the last value applies.
  */
 
-import {
-  ALWAYS,
-  EXPIRY_KEEP,
-  IF_ABSENT,
-  IF_EQUAL,
-  IF_LEASE,
-  IF_PRESENT,
-  IF_VERSION,
-  KEEP_TAGS,
-  type Operation,
-  type Outcome,
-  WANT_OLD,
-} from '../../../../cache/operation.ts'
+import { Condition, ExpiryMode, Flag, type Operation, type Outcome } from '../../../../cache/operation.ts'
 import { tagList } from '../../../../model/tags.ts'
 import { parseVersion } from '../../../../model/version.ts'
 import type { Arguments } from '../../wire/arguments.ts'
@@ -43,37 +31,37 @@ export function applySetOptions(args: Arguments, operation: Operation, command: 
   let amountAt = 0
   for (let i = OPTIONS_AT; i < args.count; i++) {
     const { condition } = operation
-    if (args.is(i, 'NX') && (condition === ALWAYS || condition === IF_ABSENT)) {
-      operation.condition = IF_ABSENT
-    } else if (args.is(i, 'XX') && (condition === ALWAYS || condition === IF_PRESENT)) {
-      operation.condition = IF_PRESENT
-    } else if (args.is(i, 'IFEQ') && condition === ALWAYS && i + 1 < args.count) {
+    if (args.is(i, 'NX') && (condition === Condition.Always || condition === Condition.IfAbsent)) {
+      operation.condition = Condition.IfAbsent
+    } else if (args.is(i, 'XX') && (condition === Condition.Always || condition === Condition.IfPresent)) {
+      operation.condition = Condition.IfPresent
+    } else if (args.is(i, 'IFEQ') && condition === Condition.Always && i + 1 < args.count) {
       const expected = args.bytes(++i)
-      operation.condition = IF_EQUAL
+      operation.condition = Condition.IfEqual
       operation.offset = expected.length
       operation.setValue(Buffer.concat([expected, operation.valueBytes()]))
-    } else if (args.is(i, 'IFVERSION') && condition === ALWAYS && i + 1 < args.count) {
+    } else if (args.is(i, 'IFVERSION') && condition === Condition.Always && i + 1 < args.count) {
       requireVersion(operation, args, ++i)
-    } else if (args.is(i, 'IFLEASE') && condition === ALWAYS && i + 1 < args.count) {
+    } else if (args.is(i, 'IFLEASE') && condition === Condition.Always && i + 1 < args.count) {
       requireLease(operation, args, ++i)
     } else if (
       args.is(i, 'TAGS') &&
       operation.tagsLength === 0 &&
-      (operation.flags & KEEP_TAGS) === 0 &&
+      (operation.flags & Flag.KeepTags) === 0 &&
       i + 1 < args.count
     ) {
       const count = Number(integerArgument(args, ++i))
       if (count !== 0) operation.setTags(tagList(tagArguments(args, i + 1, count)))
       i += count
     } else if (args.is(i, 'KEEPTAGS') && operation.tagsLength === 0) {
-      operation.flags |= KEEP_TAGS
+      operation.flags |= Flag.KeepTags
     } else if (args.is(i, 'GET')) {
-      operation.flags |= WANT_OLD
+      operation.flags |= Flag.WantOld
     } else if (args.is(i, 'KEEPTTL') && unit === null) {
-      operation.setExpiry(EXPIRY_KEEP)
+      operation.setExpiry(ExpiryMode.Keep)
     } else {
       const said = expiryUnit(args, i)
-      const other = operation.expiry === EXPIRY_KEEP || (unit !== null && unit !== said)
+      const other = operation.expiry === ExpiryMode.Keep || (unit !== null && unit !== said)
       if (said === null || other || i + 1 === args.count) throw new ReplyError(SYNTAX_ERROR)
       unit = said
       amountAt = ++i
@@ -84,13 +72,13 @@ export function applySetOptions(args: Arguments, operation: Operation, command: 
 
 /** The condition that the entry has the version in argument `i`, as `GETENTRY` returns it. */
 export function requireVersion(operation: Operation, args: Arguments, i: number): void {
-  operation.condition = IF_VERSION
+  operation.condition = Condition.IfVersion
   readVersion(operation, args, i, INVALID_VERSION)
 }
 
 /** The condition that argument `i` is the token of the key's lease. */
 export function requireLease(operation: Operation, args: Arguments, i: number): void {
-  operation.condition = IF_LEASE
+  operation.condition = Condition.IfLease
   readVersion(operation, args, i, 'ERR the token must come from GETLEASE')
 }
 

@@ -2,18 +2,11 @@
  * Helpers for commands on collections: their arguments become a command of `src/collections`, which
  * the primary of the key executes, and its results become a reply.
  */
+
 import type { Execute } from '../../../../cache/cache.ts'
+import { Flag, Op, Operation, type Outcome } from '../../../../cache/operation.ts'
 import {
-  ANY_TYPE,
-  OPERATION_DELETE,
-  OPERATION_GET,
-  OPERATION_READ_COLLECTION,
-  OPERATION_SET,
-  OPERATION_WRITE_COLLECTION,
-  Operation,
-  type Outcome,
-} from '../../../../cache/operation.ts'
-import {
+  type CommandCode,
   createCollection,
   MemberSource,
   StringReader,
@@ -22,6 +15,7 @@ import {
 } from '../../../../collections/index.ts'
 import type { Entry, ValueKind } from '../../../../model/entry.ts'
 import { CacheError, ERRORS } from '../../../../model/errors.ts'
+import type { EventCode } from '../../../../model/key-event.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError } from '../../wire/reply-error.ts'
 import type { ReplyWriter } from '../../wire/reply-writer.ts'
@@ -37,7 +31,7 @@ const strings = new StringReader()
 export const commandWriter: CommandWriter = new CommandWriter()
 
 /** Prepares the command `code` on the key in argument 1, with all further arguments. */
-function prepareCommand(args: Arguments, operation: Operation, code: number): void {
+function prepareCommand(args: Arguments, operation: Operation, code: CommandCode): void {
   let bytes = 0
   for (let i = KEY_AT + 1; i < args.count; i++) bytes += stringBytes(args.length(i))
   commandWriter.begin(code, bytes)
@@ -50,7 +44,7 @@ export function prepareStrings(
   args: Arguments,
   operation: Operation,
   i: number,
-  code: number,
+  code: CommandCode,
   ...list: readonly (Buffer | number | bigint)[]
 ): Operation {
   const items = list.map((item) => (Buffer.isBuffer(item) ? item : Buffer.from(String(item))))
@@ -65,7 +59,7 @@ export function runCommand(
   execute: Execute,
   args: Arguments,
   i: number,
-  code: number,
+  code: CommandCode,
   ...list: readonly (Buffer | number | bigint)[]
 ): StringReader {
   return resultsOf(execute(prepareStrings(args, new Operation(), i, code, ...list)))
@@ -76,8 +70,8 @@ export function runCommand(
  * value that has none of the types. The members are valid until the next write.
  */
 export function sourceAt(args: Arguments, execute: Execute, i: number, kinds: readonly ValueKind[]): MemberSource {
-  const operation = on(new Operation(), OPERATION_GET, args, i)
-  operation.flags = ANY_TYPE
+  const operation = on(new Operation(), Op.Get, args, i)
+  operation.flags = Flag.AnyType
   const { entry } = execute(operation)
   if (entry !== null && !kinds.includes(entry.kind)) throw new CacheError('WRONG_TYPE', ERRORS.WRONG_TYPE.meaning)
   return new MemberSource(entry)
@@ -92,12 +86,12 @@ export function storeCollection(
   execute: Execute,
   args: Arguments,
   i: number,
-  code: number,
+  code: CommandCode,
   strings: Buffer,
-  event: number,
+  event: EventCode,
 ): number {
   const { buffer, start, end, kind, length } = createCollection(code, strings)
-  const operation = on(new Operation(), length === 0 ? OPERATION_DELETE : OPERATION_SET, args, i)
+  const operation = on(new Operation(), length === 0 ? Op.Delete : Op.Set, args, i)
   if (length > 0) {
     operation.setValue(buffer, start, end).kind = kind
     operation.offset = event
@@ -106,13 +100,13 @@ export function storeCollection(
   return length
 }
 
-function codeOf(command: number): number {
-  return writesCollection(command) ? OPERATION_WRITE_COLLECTION : OPERATION_READ_COLLECTION
+function codeOf(command: CommandCode): Op {
+  return writesCollection(command) ? Op.WriteCollection : Op.ReadCollection
 }
 
 /** A command that passes its arguments on unchanged. `check` throws `ReplyError`. */
 export function collectionAction(
-  code: number,
+  code: CommandCode,
   answer: OneOperation['answer'],
   check?: (args: Arguments) => void,
 ): OneOperation {

@@ -5,7 +5,7 @@
  * block begins when the present one is full.
  */
 import type { Operation } from '../../../../cache/operation.ts'
-import { putString, stringBytes } from '../../../../collections/index.ts'
+import { type CommandCode, putString, stringBytes } from '../../../../collections/index.ts'
 
 const BLOCK_BYTES = 64 * 1024
 /** Longer commands get memory of their own, so that they do not keep a block. */
@@ -23,7 +23,7 @@ export class CommandWriter {
   #at = 0
 
   /** Begins the command `code`, whose arguments have up to `bytes` as strings. */
-  begin(code: number, bytes: number): this {
+  begin(code: CommandCode, bytes: number): this {
     if (bytes >= MAX_SHARED_BYTES) {
       this.#buffer = Buffer.allocUnsafeSlow(bytes + 1)
       this.#start = 0

@@ -1,18 +1,5 @@
 /** Commands on hashes. */
-import {
-  HASH_ALL,
-  HASH_DELETE,
-  HASH_GET,
-  HASH_INCREMENT,
-  HASH_INCREMENT_FLOAT,
-  HASH_LENGTH,
-  HASH_RANDOM,
-  HASH_SCAN,
-  HASH_SET,
-  HASH_SET_NEW,
-  KEYS,
-  VALUES,
-} from '../../../../collections/index.ts'
+import { HashCommand, ItemPart } from '../../../../collections/index.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError, wrongNumberOfArguments } from '../../wire/reply-error.ts'
 import { parseDouble } from '../arguments/double-argument.ts'
@@ -43,7 +30,8 @@ function checkPairs(command: string): (args: Arguments) => void {
 function partsAction(parts: number): OneOperation {
   return {
     kind: 'one',
-    prepare: (args, operation) => void prepareStrings(args, operation, 1, HASH_SCAN, parts, 0, Number.MAX_SAFE_INTEGER),
+    prepare: (args, operation) =>
+      void prepareStrings(args, operation, 1, HashCommand.Scan, parts, 0, Number.MAX_SAFE_INTEGER),
     answer: answerStrings,
   }
 }
@@ -59,7 +47,7 @@ export const HASH_COMMANDS: readonly CommandRow[] = [
     since: '2.0.0',
     complexity: 'O(N) with the number of fields.',
     syntax: 'key field value [field value ...]',
-    action: collectionAction(HASH_SET, answerCount, checkPairs('hset')),
+    action: collectionAction(HashCommand.Set, answerCount, checkPairs('hset')),
   },
   {
     name: 'HMSET',
@@ -71,7 +59,7 @@ export const HASH_COMMANDS: readonly CommandRow[] = [
     since: '2.0.0',
     complexity: 'O(N) with the number of fields.',
     syntax: 'key field value [field value ...]',
-    action: collectionAction(HASH_SET, answerOk, checkPairs('hmset')),
+    action: collectionAction(HashCommand.Set, answerOk, checkPairs('hmset')),
   },
   {
     name: 'HSETNX',
@@ -83,7 +71,7 @@ export const HASH_COMMANDS: readonly CommandRow[] = [
     since: '2.0.0',
     complexity: 'O(1)',
     syntax: 'key field value',
-    action: collectionAction(HASH_SET_NEW, answerCount),
+    action: collectionAction(HashCommand.SetNew, answerCount),
   },
   {
     name: 'HGET',
@@ -95,7 +83,7 @@ export const HASH_COMMANDS: readonly CommandRow[] = [
     since: '2.0.0',
     complexity: 'O(1)',
     syntax: 'key field',
-    action: collectionAction(HASH_GET, answerString),
+    action: collectionAction(HashCommand.Get, answerString),
   },
   {
     name: 'HMGET',
@@ -107,7 +95,7 @@ export const HASH_COMMANDS: readonly CommandRow[] = [
     since: '2.0.0',
     complexity: 'O(N) with the number of fields.',
     syntax: 'key field [field ...]',
-    action: collectionAction(HASH_GET, answerStrings),
+    action: collectionAction(HashCommand.Get, answerStrings),
   },
   {
     name: 'HEXISTS',
@@ -119,7 +107,7 @@ export const HASH_COMMANDS: readonly CommandRow[] = [
     since: '2.0.0',
     complexity: 'O(1)',
     syntax: 'key field',
-    action: collectionAction(HASH_GET, answerExists),
+    action: collectionAction(HashCommand.Get, answerExists),
   },
   {
     name: 'HDEL',
@@ -131,7 +119,7 @@ export const HASH_COMMANDS: readonly CommandRow[] = [
     since: '2.0.0',
     complexity: 'O(N) with the number of fields.',
     syntax: 'key field [field ...]',
-    action: collectionAction(HASH_DELETE, answerCount),
+    action: collectionAction(HashCommand.Delete, answerCount),
   },
   {
     name: 'HLEN',
@@ -143,7 +131,7 @@ export const HASH_COMMANDS: readonly CommandRow[] = [
     since: '2.0.0',
     complexity: 'O(1)',
     syntax: 'key',
-    action: collectionAction(HASH_LENGTH, answerCount),
+    action: collectionAction(HashCommand.Length, answerCount),
   },
   {
     name: 'HGETALL',
@@ -155,7 +143,7 @@ export const HASH_COMMANDS: readonly CommandRow[] = [
     since: '2.0.0',
     complexity: 'O(N) with the number of fields.',
     syntax: 'key',
-    action: collectionAction(HASH_ALL, answerMap),
+    action: collectionAction(HashCommand.All, answerMap),
   },
   {
     name: 'HKEYS',
@@ -167,7 +155,7 @@ export const HASH_COMMANDS: readonly CommandRow[] = [
     since: '2.0.0',
     complexity: 'O(N) with the number of fields.',
     syntax: 'key',
-    action: partsAction(KEYS),
+    action: partsAction(ItemPart.Keys),
   },
   {
     name: 'HVALS',
@@ -179,7 +167,7 @@ export const HASH_COMMANDS: readonly CommandRow[] = [
     since: '2.0.0',
     complexity: 'O(N) with the number of fields.',
     syntax: 'key',
-    action: partsAction(VALUES),
+    action: partsAction(ItemPart.Values),
   },
   {
     name: 'HSTRLEN',
@@ -191,7 +179,7 @@ export const HASH_COMMANDS: readonly CommandRow[] = [
     since: '3.2.0',
     complexity: 'O(1)',
     syntax: 'key field',
-    action: collectionAction(HASH_GET, (reply, outcome) => {
+    action: collectionAction(HashCommand.Get, (reply, outcome) => {
       const { start, end } = resultsOf(outcome).next()
       reply.integer(end - start)
     }),
@@ -206,7 +194,7 @@ export const HASH_COMMANDS: readonly CommandRow[] = [
     since: '6.2.0',
     complexity: 'O(N) with the number of returned fields.',
     syntax: 'key [count [WITHVALUES]]',
-    action: randomAction(HASH_RANDOM, answerStrings, 'WITHVALUES', answerPairs),
+    action: randomAction(HashCommand.Random, answerStrings, 'WITHVALUES', answerPairs),
   },
   {
     name: 'HSCAN',
@@ -219,7 +207,7 @@ export const HASH_COMMANDS: readonly CommandRow[] = [
     since: '2.8.0',
     complexity: 'O(1) for a call, O(N) for all.',
     syntax: 'key cursor [MATCH pattern] [COUNT count] [NOVALUES]',
-    action: scanAction(HASH_SCAN),
+    action: scanAction(HashCommand.Scan),
   },
   {
     name: 'HINCRBY',
@@ -232,7 +220,7 @@ export const HASH_COMMANDS: readonly CommandRow[] = [
     complexity: 'O(1)',
     syntax: 'key field increment',
     action: collectionAction(
-      HASH_INCREMENT,
+      HashCommand.Increment,
       (reply, outcome) => {
         const { buffer, start, end } = resultsOf(outcome).next()
         reply.integerText(buffer, start, end)
@@ -250,7 +238,7 @@ export const HASH_COMMANDS: readonly CommandRow[] = [
     since: '2.6.0',
     complexity: 'O(1)',
     syntax: 'key field increment',
-    action: collectionAction(HASH_INCREMENT_FLOAT, answerString, (args) => {
+    action: collectionAction(HashCommand.IncrementFloat, answerString, (args) => {
       if (Math.abs(parseDouble(args.buffer, args.start(3), args.end(3)) ?? 0) === Infinity)
         throw new ReplyError('ERR value is NaN or Infinity')
     }),

@@ -1,13 +1,6 @@
 /** Commands on several lists, and those that wait for an element. */
 import type { Execute } from '../../../../cache/cache.ts'
-import {
-  LIST_POP_LEFT,
-  LIST_POP_RIGHT,
-  LIST_PUSH_LEFT,
-  LIST_PUSH_RIGHT,
-  LIST_RANGE,
-  type StringReader,
-} from '../../../../collections/index.ts'
+import { type CommandCode, ListCommand, type StringReader } from '../../../../collections/index.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
 import type { ReplyWriter } from '../../wire/reply-writer.ts'
@@ -25,15 +18,15 @@ function isLeft(args: Arguments, i: number): boolean {
 /** Moves an element from the list in argument 1 to the one in argument 2, perhaps the same. */
 function move(args: Arguments, execute: Execute, reply: ReplyWriter, fromLeft: boolean, toLeft: boolean): void {
   const end = fromLeft ? 0 : -1
-  const found = runCommand(execute, args, 1, LIST_RANGE, end, end)
+  const found = runCommand(execute, args, 1, ListCommand.Range, end, end)
   if (!found.hasMore) {
     reply.nil()
     return
   }
   const element = Buffer.from(found.bytes())
   // If this fails, nothing was removed.
-  runCommand(execute, args, 2, toLeft ? LIST_PUSH_LEFT : LIST_PUSH_RIGHT, element)
-  runCommand(execute, args, 1, fromLeft ? LIST_POP_LEFT : LIST_POP_RIGHT)
+  runCommand(execute, args, 2, toLeft ? ListCommand.PushLeft : ListCommand.PushRight, element)
+  runCommand(execute, args, 1, fromLeft ? ListCommand.PopLeft : ListCommand.PopRight)
   reply.bulk(element)
 }
 
@@ -46,13 +39,13 @@ function popsSeveral(countAt: number): AtomicCommand['run'] {
   return (args, execute, reply) => {
     const { keysEnd, isSecond, count } = popOptions(args, countAt, ['LEFT', 'RIGHT'])
     const pop = (i: number): StringReader =>
-      runCommand(execute, args, i, isSecond ? LIST_POP_RIGHT : LIST_POP_LEFT, count)
+      runCommand(execute, args, i, isSecond ? ListCommand.PopRight : ListCommand.PopLeft, count)
     popFirst(args, reply, [countAt + 1, keysEnd], 2, pop, (elements) => writeStrings(reply, elements))
   }
 }
 
 /** BLPOP and BRPOP: takes an element from the first list that has any. */
-function popsFirst(code: number): AtomicCommand['run'] {
+function popsFirst(code: CommandCode): AtomicCommand['run'] {
   return (args, execute, reply) => {
     const pop = (i: number): StringReader => runCommand(execute, args, i, code)
     popFirst(args, reply, [1, args.count - 1], 2, pop, (elements) => answerNext(reply, elements))
@@ -107,7 +100,7 @@ export const LIST_MOVE_COMMANDS: readonly CommandRow[] = [
     since: '2.0.0',
     complexity: 'O(N) with the number of keys.',
     syntax: 'key [key ...] timeout',
-    action: blocks(popsFirst(LIST_POP_LEFT), -1),
+    action: blocks(popsFirst(ListCommand.PopLeft), -1),
   },
   {
     name: 'BRPOP',
@@ -119,7 +112,7 @@ export const LIST_MOVE_COMMANDS: readonly CommandRow[] = [
     since: '2.0.0',
     complexity: 'O(N) with the number of keys.',
     syntax: 'key [key ...] timeout',
-    action: blocks(popsFirst(LIST_POP_RIGHT), -1),
+    action: blocks(popsFirst(ListCommand.PopRight), -1),
   },
   {
     name: 'BLMOVE',

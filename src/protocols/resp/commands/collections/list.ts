@@ -1,21 +1,7 @@
 /** Commands on lists. */
 
 import type { Outcome } from '../../../../cache/operation.ts'
-import {
-  LIST_EXTEND_LEFT,
-  LIST_EXTEND_RIGHT,
-  LIST_INSERT,
-  LIST_LENGTH,
-  LIST_POP_LEFT,
-  LIST_POP_RIGHT,
-  LIST_POSITIONS,
-  LIST_PUSH_LEFT,
-  LIST_PUSH_RIGHT,
-  LIST_RANGE,
-  LIST_REMOVE,
-  LIST_SET,
-  LIST_TRIM,
-} from '../../../../collections/index.ts'
+import { type CommandCode, ListCommand } from '../../../../collections/index.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError, SYNTAX_ERROR, wrongNumberOfArguments } from '../../wire/reply-error.ts'
 import type { ReplyWriter } from '../../wire/reply-writer.ts'
@@ -36,7 +22,7 @@ function checkIntegers(from: number, to: number): (args: Arguments) => void {
 }
 
 /** LPOP and RPOP: one element, or an array if there is a count. */
-function pops(code: number, name: string): OneOperation {
+function pops(code: CommandCode, name: string): OneOperation {
   const action = collectionAction(
     code,
     (reply, outcome, args) => {
@@ -59,7 +45,7 @@ function answerFirst(reply: ReplyWriter, outcome: Outcome): void {
   else reply.nil()
 }
 
-/** LPOS: the options become the arguments of `LIST_POSITIONS`. */
+/** LPOS: the options become the arguments of `ListCommand.Positions`. */
 const POSITIONS: OneOperation = {
   kind: 'one',
   prepare: (args, operation) => {
@@ -79,7 +65,7 @@ const POSITIONS: OneOperation = {
         longest = countArgument(args, i + 1, "ERR MAXLEN can't be negative")
       } else throw new ReplyError(SYNTAX_ERROR)
     }
-    prepareStrings(args, operation, 1, LIST_POSITIONS, args.bytes(2), rank, count, longest)
+    prepareStrings(args, operation, 1, ListCommand.Positions, args.bytes(2), rank, count, longest)
   },
   needsArguments: wantsPositions,
   answer: (reply, outcome, args) => {
@@ -111,7 +97,7 @@ export const LIST_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(N) with the number of added elements.',
     syntax: 'key element [element ...]',
-    action: collectionAction(LIST_PUSH_LEFT, answerCount),
+    action: collectionAction(ListCommand.PushLeft, answerCount),
   },
   {
     name: 'RPUSH',
@@ -123,7 +109,7 @@ export const LIST_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(N) with the number of added elements.',
     syntax: 'key element [element ...]',
-    action: collectionAction(LIST_PUSH_RIGHT, answerCount),
+    action: collectionAction(ListCommand.PushRight, answerCount),
   },
   {
     name: 'LPUSHX',
@@ -135,7 +121,7 @@ export const LIST_COMMANDS: readonly CommandRow[] = [
     since: '2.2.0',
     complexity: 'O(N) with the number of added elements.',
     syntax: 'key element [element ...]',
-    action: collectionAction(LIST_EXTEND_LEFT, answerCount),
+    action: collectionAction(ListCommand.ExtendLeft, answerCount),
   },
   {
     name: 'RPUSHX',
@@ -147,7 +133,7 @@ export const LIST_COMMANDS: readonly CommandRow[] = [
     since: '2.2.0',
     complexity: 'O(N) with the number of added elements.',
     syntax: 'key element [element ...]',
-    action: collectionAction(LIST_EXTEND_RIGHT, answerCount),
+    action: collectionAction(ListCommand.ExtendRight, answerCount),
   },
   {
     name: 'LPOP',
@@ -159,7 +145,7 @@ export const LIST_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(N) with the number of returned elements.',
     syntax: 'key [count]',
-    action: pops(LIST_POP_LEFT, 'lpop'),
+    action: pops(ListCommand.PopLeft, 'lpop'),
   },
   {
     name: 'RPOP',
@@ -171,7 +157,7 @@ export const LIST_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(N) with the number of returned elements.',
     syntax: 'key [count]',
-    action: pops(LIST_POP_RIGHT, 'rpop'),
+    action: pops(ListCommand.PopRight, 'rpop'),
   },
   {
     name: 'LLEN',
@@ -183,7 +169,7 @@ export const LIST_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(1)',
     syntax: 'key',
-    action: collectionAction(LIST_LENGTH, answerCount),
+    action: collectionAction(ListCommand.Length, answerCount),
   },
   {
     name: 'LINDEX',
@@ -199,7 +185,7 @@ export const LIST_COMMANDS: readonly CommandRow[] = [
       kind: 'one',
       prepare: (args, operation) => {
         const index = integerArgument(args, 2)
-        prepareStrings(args, operation, 1, LIST_RANGE, index, index)
+        prepareStrings(args, operation, 1, ListCommand.Range, index, index)
       },
       answer: answerFirst,
     },
@@ -214,7 +200,7 @@ export const LIST_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(S / 100 + N) with the first position and the number of elements.',
     syntax: 'key start stop',
-    action: collectionAction(LIST_RANGE, answerStrings, checkIntegers(2, 3)),
+    action: collectionAction(ListCommand.Range, answerStrings, checkIntegers(2, 3)),
   },
   {
     name: 'LSET',
@@ -226,7 +212,7 @@ export const LIST_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(N / 100) with the length of the list.',
     syntax: 'key index element',
-    action: collectionAction(LIST_SET, answerOk, checkIntegers(2, 2)),
+    action: collectionAction(ListCommand.Set, answerOk, checkIntegers(2, 2)),
   },
   {
     name: 'LINSERT',
@@ -239,7 +225,7 @@ export const LIST_COMMANDS: readonly CommandRow[] = [
     complexity: 'O(N) with the number of elements before it.',
     syntax: 'key <BEFORE | AFTER> pivot element',
     action: collectionAction(
-      LIST_INSERT,
+      ListCommand.Insert,
       (reply, { existed, written, length }) => reply.integer(existed && !written ? -1 : length),
       (args) => {
         if (!args.is(2, 'BEFORE') && !args.is(2, 'AFTER')) throw new ReplyError(SYNTAX_ERROR)
@@ -256,7 +242,7 @@ export const LIST_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(N) with the length of the list.',
     syntax: 'key count element',
-    action: collectionAction(LIST_REMOVE, answerCount, checkIntegers(2, 2)),
+    action: collectionAction(ListCommand.Remove, answerCount, checkIntegers(2, 2)),
   },
   {
     name: 'LTRIM',
@@ -268,7 +254,7 @@ export const LIST_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(N / 100) with the length of the list.',
     syntax: 'key start stop',
-    action: collectionAction(LIST_TRIM, answerOk, checkIntegers(2, 3)),
+    action: collectionAction(ListCommand.Trim, answerOk, checkIntegers(2, 3)),
   },
   {
     name: 'LPOS',

@@ -1,6 +1,6 @@
 /** SPOP, SRANDMEMBER, HRANDFIELD and ZRANDMEMBER: the choice is made where the key is. */
 import type { Operation } from '../../../../cache/operation.ts'
-import { KEYS, VALUES } from '../../../../collections/index.ts'
+import { type CommandCode, ItemPart } from '../../../../collections/index.ts'
 import { randomBelow, SystemRandom } from '../../../../lib/random.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
@@ -22,11 +22,11 @@ function countOf(args: Arguments): number {
 }
 
 /**
- * `code` is a command like `SET_RANDOM`. `answerMany` replies if there is a count, and
+ * `code` is a command like `SetCommand.Random`. `answerMany` replies if there is a count, and
  * `answerPairs` if WITHVALUES or WITHSCORES follows: `pairs` is this word.
  */
 export function randomAction(
-  code: number,
+  code: CommandCode,
   answerMany: OneOperation['answer'],
   pairs: string | null = null,
   answerPairs: OneOperation['answer'] = answerMany,
@@ -37,7 +37,15 @@ export function randomAction(
       const count = args.count > COUNT_AT ? countOf(args) : 1
       const hasPairs = pairs !== null && args.count === COUNT_AT + 2 && args.is(COUNT_AT + 1, pairs)
       if (args.count > COUNT_AT + 1 && !hasPairs) throw new ReplyError(SYNTAX_ERROR)
-      prepareStrings(args, operation, 1, code, hasPairs ? KEYS | VALUES : KEYS, randomBelow(random, 2 ** 32), count)
+      prepareStrings(
+        args,
+        operation,
+        1,
+        code,
+        hasPairs ? ItemPart.Keys | ItemPart.Values : ItemPart.Keys,
+        randomBelow(random, 2 ** 32),
+        count,
+      )
     },
     needsArguments: ({ count }) => count > COUNT_AT,
     answer: (reply, outcome, args, nowMs) => {

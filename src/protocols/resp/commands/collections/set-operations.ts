@@ -5,14 +5,13 @@ import {
   intersectionOf,
   type MemberSource,
   type ScoredMember,
-  SET_ADD,
-  SET_REMOVE,
+  SetCommand,
   unionOf,
   writeString,
 } from '../../../../collections/index.ts'
 import { ByteWriter } from '../../../../lib/bytes.ts'
-import { VALUE_SET } from '../../../../model/item.ts'
-import { EVENT_SET_DIFFERENCE, EVENT_SET_INTERSECTION, EVENT_SET_UNION } from '../../../../model/key-event.ts'
+import { ValueKind } from '../../../../model/item.ts'
+import { EventCode } from '../../../../model/key-event.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError } from '../../wire/reply-error.ts'
 import { countArgument } from '../arguments/integer-argument.ts'
@@ -28,7 +27,7 @@ const unite: Combine = (sources) => unionOf(sources, Math.min)
 
 /** Returns the sets in arguments `first` to `last`. */
 function setsAt(args: Arguments, execute: Execute, first: number, last: number): MemberSource[] {
-  return Array.from({ length: last - first + 1 }, (_, i) => sourceAt(args, execute, first + i, [VALUE_SET]))
+  return Array.from({ length: last - first + 1 }, (_, i) => sourceAt(args, execute, first + i, [ValueKind.Set]))
 }
 
 function replies(combine: Combine): AtomicCommand['run'] {
@@ -39,12 +38,12 @@ function replies(combine: Combine): AtomicCommand['run'] {
   }
 }
 
-function stores(combine: Combine, event: number): AtomicCommand['run'] {
+function stores(combine: Combine, event: EventCode): AtomicCommand['run'] {
   return (args, execute, reply) => {
     const strings = new ByteWriter()
     for (const { member } of combine(setsAt(args, execute, 2, args.count - 1)))
       writeString(strings, Buffer.from(member, 'latin1'))
-    reply.integer(storeCollection(execute, args, 1, SET_ADD, strings.view(), event))
+    reply.integer(storeCollection(execute, args, 1, SetCommand.Add, strings.view(), event))
   }
 }
 
@@ -57,14 +56,14 @@ const countIntersection: AtomicCommand['run'] = (args, execute, reply) => {
 
 const move: AtomicCommand['run'] = (args, execute, reply) => {
   const member = args.bytes(3)
-  const source = sourceAt(args, execute, 1, [VALUE_SET])
+  const source = sourceAt(args, execute, 1, [ValueKind.Set])
   // As in Redis, the destination may have any type if there is no source.
-  if (source.length > 0) sourceAt(args, execute, 2, [VALUE_SET])
+  if (source.length > 0) sourceAt(args, execute, 2, [ValueKind.Set])
   const isMember = source.scoreOf(member, 0, member.length) !== null
   if (isMember && !args.bytes(1).equals(args.bytes(2))) {
     // If this fails, nothing was removed.
-    runCommand(execute, args, 2, SET_ADD, member)
-    runCommand(execute, args, 1, SET_REMOVE, member)
+    runCommand(execute, args, 2, SetCommand.Add, member)
+    runCommand(execute, args, 1, SetCommand.Remove, member)
   }
   reply.integer(isMember ? 1 : 0)
 }
@@ -113,7 +112,7 @@ export const SET_OPERATION_COMMANDS: readonly CommandRow[] = [
     name: 'SINTERSTORE',
     summary: 'Stores the members that all sets have as a new set. Returns their number.',
     complexity: 'O(N*M) with the size of the smallest set and the number of sets.',
-    action: { kind: 'atomic', run: stores(intersect, EVENT_SET_INTERSECTION) },
+    action: { kind: 'atomic', run: stores(intersect, EventCode.SetIntersection) },
   },
   {
     ...READ,
@@ -127,7 +126,7 @@ export const SET_OPERATION_COMMANDS: readonly CommandRow[] = [
     name: 'SUNIONSTORE',
     summary: 'Stores the members of all sets as a new set. Returns their number.',
     complexity: 'O(N) with the number of members in all sets.',
-    action: { kind: 'atomic', run: stores(unite, EVENT_SET_UNION) },
+    action: { kind: 'atomic', run: stores(unite, EventCode.SetUnion) },
   },
   {
     ...READ,
@@ -141,7 +140,7 @@ export const SET_OPERATION_COMMANDS: readonly CommandRow[] = [
     name: 'SDIFFSTORE',
     summary: 'Stores the members of the first set that no other set has as a new set. Returns their number.',
     complexity: 'O(N*M) with the size of the first set and the number of sets.',
-    action: { kind: 'atomic', run: stores(differenceOf, EVENT_SET_DIFFERENCE) },
+    action: { kind: 'atomic', run: stores(differenceOf, EventCode.SetDifference) },
   },
   {
     name: 'SMOVE',

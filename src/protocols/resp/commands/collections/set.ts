@@ -1,14 +1,5 @@
 /** Commands on sets. */
-import {
-  SET_ADD,
-  SET_ALL,
-  SET_HAS,
-  SET_LENGTH,
-  SET_POP,
-  SET_RANDOM,
-  SET_REMOVE,
-  SET_SCAN,
-} from '../../../../collections/index.ts'
+import { SetCommand } from '../../../../collections/index.ts'
 import { countArgument } from '../arguments/integer-argument.ts'
 import { ONE_KEY, probes, reads, updates, writes } from '../builders.ts'
 import type { CommandRow, OneOperation } from '../command.ts'
@@ -16,7 +7,7 @@ import { answerCount, answerExists, answerSet, answerStrings, collectionAction, 
 import { randomAction } from './random.ts'
 import { scanAction } from './scan.ts'
 
-const pop = randomAction(SET_POP, answerSet)
+const pop = randomAction(SetCommand.Pop, answerSet)
 const POP: OneOperation = {
   ...pop,
   prepare: (args, operation) => {
@@ -36,7 +27,7 @@ export const SET_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(N) with the number of members.',
     syntax: 'key member [member ...]',
-    action: collectionAction(SET_ADD, answerCount),
+    action: collectionAction(SetCommand.Add, answerCount),
   },
   {
     name: 'SREM',
@@ -48,7 +39,7 @@ export const SET_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(N) with the number of members.',
     syntax: 'key member [member ...]',
-    action: collectionAction(SET_REMOVE, answerCount),
+    action: collectionAction(SetCommand.Remove, answerCount),
   },
   {
     name: 'SISMEMBER',
@@ -60,7 +51,7 @@ export const SET_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(1)',
     syntax: 'key member',
-    action: collectionAction(SET_HAS, answerExists),
+    action: collectionAction(SetCommand.Has, answerExists),
   },
   {
     name: 'SMISMEMBER',
@@ -72,7 +63,7 @@ export const SET_COMMANDS: readonly CommandRow[] = [
     since: '6.2.0',
     complexity: 'O(N) with the number of given members.',
     syntax: 'key member [member ...]',
-    action: collectionAction(SET_HAS, (reply, outcome) => {
+    action: collectionAction(SetCommand.Has, (reply, outcome) => {
       const results = resultsOf(outcome)
       reply.array(results.count())
       while (results.hasMore) reply.integer(results.next().isNull ? 0 : 1)
@@ -88,7 +79,7 @@ export const SET_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(N) with the number of members.',
     syntax: 'key',
-    action: collectionAction(SET_ALL, answerSet),
+    action: collectionAction(SetCommand.All, answerSet),
   },
   {
     name: 'SCARD',
@@ -100,7 +91,7 @@ export const SET_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(1)',
     syntax: 'key',
-    action: collectionAction(SET_LENGTH, answerCount),
+    action: collectionAction(SetCommand.Length, answerCount),
   },
   {
     name: 'SPOP',
@@ -124,7 +115,7 @@ export const SET_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(N) with the number of returned members.',
     syntax: 'key [count]',
-    action: randomAction(SET_RANDOM, answerStrings),
+    action: randomAction(SetCommand.Random, answerStrings),
   },
   {
     name: 'SSCAN',
@@ -137,6 +128,6 @@ export const SET_COMMANDS: readonly CommandRow[] = [
     since: '2.8.0',
     complexity: 'O(1) for a call, O(N) for all.',
     syntax: 'key cursor [MATCH pattern] [COUNT count]',
-    action: scanAction(SET_SCAN),
+    action: scanAction(SetCommand.Scan),
   },
 ]

@@ -5,12 +5,12 @@
  * slot of the sorted key, unless this member has all slots. Texts are compared by their bytes.
  */
 import type { Execute } from '../../../../cache/cache.ts'
-import { ANY_TYPE, OPERATION_GET, Operation } from '../../../../cache/operation.ts'
-import { Collection, HASH_GET, LIST_PUSH_RIGHT, MAX_RESULT_BYTES, writeString } from '../../../../collections/index.ts'
+import { Flag, Op, Operation } from '../../../../cache/operation.ts'
+import { Collection, HashCommand, ListCommand, MAX_RESULT_BYTES, writeString } from '../../../../collections/index.ts'
 import { ByteWriter } from '../../../../lib/bytes.ts'
 import { CacheError, ERRORS } from '../../../../model/errors.ts'
-import { VALUE_LIST, VALUE_SET, VALUE_SORTED_SET, type ValueKind } from '../../../../model/item.ts'
-import { EVENT_SORT_STORE } from '../../../../model/key-event.ts'
+import { ValueKind } from '../../../../model/item.ts'
+import { EventCode } from '../../../../model/key-event.ts'
 import { slotOfClientKey } from '../../../../model/slot.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
@@ -24,7 +24,7 @@ const OTHER_SLOT =
   'ERR BY and GET options of SORT denied in cluster mode when keys formed by the pattern may be in different slots.'
 const NOT_A_NUMBER = "ERR One or more scores can't be converted into double"
 
-const SORTED_KINDS: readonly ValueKind[] = [VALUE_LIST, VALUE_SET, VALUE_SORTED_SET]
+const SORTED_KINDS: readonly ValueKind[] = [ValueKind.List, ValueKind.Set, ValueKind.SortedSet]
 const collection = new Collection()
 
 interface Options {
@@ -72,9 +72,11 @@ function lookupOf(pattern: string, args: Arguments, execute: Execute, mayRead: (
     const key = Buffer.from(pattern.slice(0, star) + element + rest, 'latin1')
     if (!mayRead(key)) throw new ReplyError(OTHER_SLOT)
     try {
-      const operation = new Operation().reset(OPERATION_GET).setKey(key)
+      const operation = new Operation().reset(Op.Get).setKey(key)
       if (field === '') return execute(operation).entry?.valueBytes().toString('latin1') ?? null
-      const outcome = execute(prepareStrings(args, operation, 1, HASH_GET, Buffer.from(field, 'latin1')).setKey(key))
+      const outcome = execute(
+        prepareStrings(args, operation, 1, HashCommand.Get, Buffer.from(field, 'latin1')).setKey(key),
+      )
       const { isNull, buffer, start, end } = resultsOf(outcome).next()
       return isNull ? null : buffer.toString('latin1', start, end)
     } catch (error) {
@@ -87,8 +89,8 @@ function lookupOf(pattern: string, args: Arguments, execute: Execute, mayRead: (
 
 /** Returns the elements, and whether they have an order. */
 function elementsOf(args: Arguments, execute: Execute): { elements: string[]; isOrdered: boolean } {
-  const operation = on(new Operation(), OPERATION_GET, args, 1)
-  operation.flags = ANY_TYPE
+  const operation = on(new Operation(), Op.Get, args, 1)
+  operation.flags = Flag.AnyType
   const { entry } = execute(operation)
   if (entry === null) return { elements: [], isOrdered: true }
   if (!SORTED_KINDS.includes(entry.kind)) throw new CacheError('WRONG_TYPE', ERRORS.WRONG_TYPE.meaning)
@@ -96,7 +98,7 @@ function elementsOf(args: Arguments, execute: Execute): { elements: string[]; is
   const elements: string[] = []
   for (let more = items.first(); more; more = items.next())
     elements.push(buffer.toString('latin1', items.keyStart, items.keyEnd))
-  return { elements, isOrdered: kind !== VALUE_SET }
+  return { elements, isOrdered: kind !== ValueKind.Set }
 }
 
 function compare<T extends string | number>(one: T, other: T): number {
@@ -157,7 +159,7 @@ function sorts(mayStore: boolean): AtomicCommand['run'] {
     }
     const strings = new ByteWriter()
     for (const value of values) writeString(strings, Buffer.from(value ?? '', 'latin1'))
-    reply.integer(storeCollection(execute, args, storeAt, LIST_PUSH_RIGHT, strings.view(), EVENT_SORT_STORE))
+    reply.integer(storeCollection(execute, args, storeAt, ListCommand.PushRight, strings.view(), EventCode.SortStore))
   }
 }
 

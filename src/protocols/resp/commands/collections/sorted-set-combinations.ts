@@ -1,31 +1,23 @@
 /** Commands on several sorted sets. Sets can be sources too: their members have the score 1. */
 import type { Execute } from '../../../../cache/cache.ts'
 import {
+  AddOption,
   type Aggregate,
-  BY_RANK,
   differenceOf,
-  IN_ORDER,
   intersectionOf,
   type MemberSource,
-  REVERSED,
+  RangeBy,
+  RangeOption,
   type ScoredMember,
-  SORTED_SET_ADD,
-  SORTED_SET_POP,
-  SORTED_SET_RANGE,
+  SortedSetCommand,
   type StringReader,
   unionOf,
-  WITH_SCORES,
   writeDouble,
   writeString,
 } from '../../../../collections/index.ts'
 import { ByteWriter } from '../../../../lib/bytes.ts'
-import { VALUE_SET, VALUE_SORTED_SET } from '../../../../model/item.ts'
-import {
-  EVENT_SORTED_SET_DIFFERENCE,
-  EVENT_SORTED_SET_INTERSECTION,
-  EVENT_SORTED_SET_RANGE,
-  EVENT_SORTED_SET_UNION,
-} from '../../../../model/key-event.ts'
+import { ValueKind } from '../../../../model/item.ts'
+import { EventCode } from '../../../../model/key-event.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
 import { doubleArgument } from '../arguments/double-argument.ts'
@@ -50,7 +42,7 @@ function sourcesAt(args: Arguments, execute: Execute, countAt: number, command: 
   if (count < 1) throw new ReplyError(`ERR at least 1 input key is needed for '${command}' command`)
   if (count > args.count - countAt - 1) throw new ReplyError(SYNTAX_ERROR)
   return Array.from({ length: Number(count) }, (_, i) =>
-    sourceAt(args, execute, countAt + 1 + i, [VALUE_SET, VALUE_SORTED_SET]),
+    sourceAt(args, execute, countAt + 1 + i, [ValueKind.Set, ValueKind.SortedSet]),
   )
 }
 
@@ -99,26 +91,33 @@ function replies(combine: Combine, command: string): AtomicCommand['run'] {
   }
 }
 
-function stores(combine: Combine, command: string, event: number): AtomicCommand['run'] {
+function stores(combine: Combine, command: string, event: EventCode): AtomicCommand['run'] {
   return (args, execute, reply) => {
     const { members } = combinationOf(args, execute, 2, combine, command)
     const strings = new ByteWriter()
-    writeString(strings, Buffer.from(String(IN_ORDER)))
+    writeString(strings, Buffer.from(String(AddOption.InOrder)))
     for (const { member, score } of members) {
       writeString(strings, Buffer.from(member, 'latin1'))
       writeDouble(strings, score)
     }
-    reply.integer(storeCollection(execute, args, 1, SORTED_SET_ADD, strings.view(), event))
+    reply.integer(storeCollection(execute, args, 1, SortedSetCommand.Add, strings.view(), event))
   }
 }
 
 const storeRange: AtomicCommand['run'] = (args, execute, reply) => {
   const [options, ...range] = rangeArguments(args, 3, {}, false)
-  const members = runCommand(execute, args, 2, SORTED_SET_RANGE, Number(options) | WITH_SCORES, ...range)
+  const members = runCommand(
+    execute,
+    args,
+    2,
+    SortedSetCommand.Range,
+    Number(options) | RangeOption.WithScores,
+    ...range,
+  )
   const strings = new ByteWriter()
-  writeString(strings, Buffer.from(String((Number(options) & REVERSED) === 0 ? IN_ORDER : 0)))
+  writeString(strings, Buffer.from(String((Number(options) & RangeOption.Reversed) === 0 ? AddOption.InOrder : 0)))
   strings.raw(members.rest())
-  reply.integer(storeCollection(execute, args, 1, SORTED_SET_ADD, strings.view(), EVENT_SORTED_SET_RANGE))
+  reply.integer(storeCollection(execute, args, 1, SortedSetCommand.Add, strings.view(), EventCode.SortedSetRange))
 }
 
 const countIntersection: AtomicCommand['run'] = (args, execute, reply) => {
@@ -130,8 +129,9 @@ const countIntersection: AtomicCommand['run'] = (args, execute, reply) => {
 function popsSeveral(countAt: number): AtomicCommand['run'] {
   return (args, execute, reply) => {
     const { keysEnd, isSecond, count } = popOptions(args, countAt, ['MIN', 'MAX'])
-    const options = BY_RANK | WITH_SCORES | (isSecond ? REVERSED : 0)
-    const pop = (i: number): StringReader => runCommand(execute, args, i, SORTED_SET_POP, options, 0, -1, 0, count)
+    const options = RangeBy.Rank | RangeOption.WithScores | (isSecond ? RangeOption.Reversed : 0)
+    const pop = (i: number): StringReader =>
+      runCommand(execute, args, i, SortedSetCommand.Pop, options, 0, -1, 0, count)
     popFirst(args, reply, [countAt + 1, keysEnd], 2, pop, (members) => writeScored(reply, members, false))
   }
 }
@@ -140,7 +140,7 @@ function popsSeveral(countAt: number): AtomicCommand['run'] {
 function popsFirst(options: number): AtomicCommand['run'] {
   return (args, execute, reply) => {
     const pop = (i: number): StringReader =>
-      runCommand(execute, args, i, SORTED_SET_POP, BY_RANK | WITH_SCORES | options, 0, 0)
+      runCommand(execute, args, i, SortedSetCommand.Pop, RangeBy.Rank | RangeOption.WithScores | options, 0, 0)
     popFirst(args, reply, [1, args.count - 1], 3, pop, (members) => {
       answerNext(reply, members)
       writeScore(reply, members)
@@ -174,7 +174,7 @@ export const SORTED_SET_COMBINATION_COMMANDS: readonly CommandRow[] = [
     since: '2.0.0',
     complexity: 'O(N log N) with the number of all members.',
     syntax: 'destination numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>]',
-    action: { kind: 'atomic', run: stores(unionOf, 'zunionstore', EVENT_SORTED_SET_UNION) },
+    action: { kind: 'atomic', run: stores(unionOf, 'zunionstore', EventCode.SortedSetUnion) },
   },
   {
     name: 'ZINTER',
@@ -201,7 +201,7 @@ export const SORTED_SET_COMBINATION_COMMANDS: readonly CommandRow[] = [
     since: '2.0.0',
     complexity: 'O(N K) with the size of the smallest set and the number of sets.',
     syntax: 'destination numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>]',
-    action: { kind: 'atomic', run: stores(intersectionOf, 'zinterstore', EVENT_SORTED_SET_INTERSECTION) },
+    action: { kind: 'atomic', run: stores(intersectionOf, 'zinterstore', EventCode.SortedSetIntersection) },
   },
   {
     name: 'ZINTERCARD',
@@ -241,7 +241,7 @@ export const SORTED_SET_COMBINATION_COMMANDS: readonly CommandRow[] = [
     since: '6.2.0',
     complexity: 'O(N K) with the size of the first set and the number of sets.',
     syntax: 'destination numkeys key [key ...]',
-    action: { kind: 'atomic', run: stores(differenceOf, 'zdiffstore', EVENT_SORTED_SET_DIFFERENCE) },
+    action: { kind: 'atomic', run: stores(differenceOf, 'zdiffstore', EventCode.SortedSetDifference) },
   },
   {
     name: 'ZRANGESTORE',
@@ -293,7 +293,7 @@ export const SORTED_SET_COMBINATION_COMMANDS: readonly CommandRow[] = [
     since: '5.0.0',
     complexity: 'O(log N) with the number of members.',
     syntax: 'key [key ...] timeout',
-    action: blocks(popsFirst(REVERSED), -1),
+    action: blocks(popsFirst(RangeOption.Reversed), -1),
   },
   {
     name: 'BZMPOP',

@@ -1,16 +1,5 @@
 /** Commands on ranges of sorted sets. */
-import {
-  ABOVE_MIN,
-  BELOW_MAX,
-  BY_LEX,
-  BY_RANK,
-  BY_SCORE,
-  REVERSED,
-  SORTED_SET_COUNT,
-  SORTED_SET_RANGE,
-  SORTED_SET_REMOVE_RANGE,
-  WITH_SCORES,
-} from '../../../../collections/index.ts'
+import { type CommandCode, RangeBy, RangeOption, SortedSetCommand } from '../../../../collections/index.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
 import { doubleBytes, parseDouble } from '../arguments/double-argument.ts'
@@ -28,19 +17,23 @@ const INCLUSIVE = 0x5b
 const MINUS = 0x2d
 const PLUS = 0x2b
 
-type By = typeof BY_RANK | typeof BY_SCORE | typeof BY_LEX
+type By = typeof RangeBy.Rank | typeof RangeBy.Score | typeof RangeBy.Lex
 type Argument = Buffer | number | bigint
 type Limits = readonly [options: number, min: Argument, max: Argument]
 
 function limitsOf(args: Arguments, by: By, minAt: number, maxAt: number): Limits {
-  if (by === BY_RANK) return [by, integerArgument(args, minAt), integerArgument(args, maxAt)]
-  if (by === BY_LEX) return [by, memberLimit(args, minAt), memberLimit(args, maxAt)]
+  if (by === RangeBy.Rank) return [by, integerArgument(args, minAt), integerArgument(args, maxAt)]
+  if (by === RangeBy.Lex) return [by, memberLimit(args, minAt), memberLimit(args, maxAt)]
   const isAbove = args.buffer[args.start(minAt)] === OPENING
   const isBelow = args.buffer[args.start(maxAt)] === OPENING
   const min = parseDouble(args.buffer, args.start(minAt) + (isAbove ? 1 : 0), args.end(minAt))
   const max = parseDouble(args.buffer, args.start(maxAt) + (isBelow ? 1 : 0), args.end(maxAt))
   if (min === null || max === null) throw new ReplyError('ERR min or max is not a float')
-  return [by | (isAbove ? ABOVE_MIN : 0) | (isBelow ? BELOW_MAX : 0), doubleBytes(min), doubleBytes(max)]
+  return [
+    by | (isAbove ? RangeOption.AboveMin : 0) | (isBelow ? RangeOption.BelowMax : 0),
+    doubleBytes(min),
+    doubleBytes(max),
+  ]
 }
 
 function memberLimit(args: Arguments, i: number): Buffer {
@@ -58,7 +51,7 @@ interface Form {
 }
 
 /**
- * Reads a range and its options, as arguments of `SORTED_SET_RANGE`. The minimum is argument
+ * Reads a range and its options, as arguments of `SortedSetCommand.Range`. The minimum is argument
  * `minAt`. The order of the checks is that of Redis. ZRANGESTORE allows no WITHSCORES.
  */
 export function rangeArguments(
@@ -77,26 +70,30 @@ export function rangeArguments(
       skipped = integerArgument(args, ++i)
       count = integerArgument(args, ++i)
     } else if (isReversed === undefined && args.is(i, 'REV')) isReversed = true
-    else if (by === undefined && args.is(i, 'BYLEX')) by = BY_LEX
-    else if (by === undefined && args.is(i, 'BYSCORE')) by = BY_SCORE
+    else if (by === undefined && args.is(i, 'BYLEX')) by = RangeBy.Lex
+    else if (by === undefined && args.is(i, 'BYSCORE')) by = RangeBy.Score
     else throw new ReplyError(SYNTAX_ERROR)
   }
-  by ??= BY_RANK
-  if (count !== -1 && by === BY_RANK)
+  by ??= RangeBy.Rank
+  if (count !== -1 && by === RangeBy.Rank)
     throw new ReplyError('ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX')
-  if (hasScores && by === BY_LEX)
+  if (hasScores && by === RangeBy.Lex)
     throw new ReplyError('ERR syntax error, WITHSCORES not supported in combination with BYLEX')
-  const isSwapped = isReversed === true && by !== BY_RANK
+  const isSwapped = isReversed === true && by !== RangeBy.Rank
   const [options, min, max] = limitsOf(args, by, isSwapped ? minAt + 1 : minAt, isSwapped ? minAt : minAt + 1)
-  const range = [options | (isReversed === true ? REVERSED : 0) | (hasScores ? WITH_SCORES : 0), min, max]
-  return by === BY_RANK ? range : [...range, skipped, count]
+  const range = [
+    options | (isReversed === true ? RangeOption.Reversed : 0) | (hasScores ? RangeOption.WithScores : 0),
+    min,
+    max,
+  ]
+  return by === RangeBy.Rank ? range : [...range, skipped, count]
 }
 
 function rangeAction(form?: Form): OneOperation {
   return {
     kind: 'one',
     prepare: (args, operation) =>
-      void prepareStrings(args, operation, KEY_AT, SORTED_SET_RANGE, ...rangeArguments(args, MIN_AT, form)),
+      void prepareStrings(args, operation, KEY_AT, SortedSetCommand.Range, ...rangeArguments(args, MIN_AT, form)),
     answer: (reply, outcome) => {
       const hasScores = resultsOf(outcome).count() > outcome.length
       if (hasScores) answerScored(reply, outcome)
@@ -106,7 +103,7 @@ function rangeAction(form?: Form): OneOperation {
 }
 
 /** `code` returns a number. */
-function countAction(code: number, by: By): OneOperation {
+function countAction(code: CommandCode, by: By): OneOperation {
   return {
     kind: 'one',
     prepare: (args, operation) =>
@@ -138,7 +135,7 @@ export const SORTED_SET_RANGE_COMMANDS: readonly CommandRow[] = [
     since: '1.2.0',
     complexity: 'O(M) with the number of returned members.',
     syntax: 'key start stop [WITHSCORES]',
-    action: rangeAction({ by: BY_RANK, isReversed: true }),
+    action: rangeAction({ by: RangeBy.Rank, isReversed: true }),
   },
   {
     name: 'ZRANGEBYSCORE',
@@ -150,7 +147,7 @@ export const SORTED_SET_RANGE_COMMANDS: readonly CommandRow[] = [
     since: '1.0.5',
     complexity: 'O(M) with the number of returned members.',
     syntax: 'key min max [WITHSCORES] [LIMIT offset count]',
-    action: rangeAction({ by: BY_SCORE, isReversed: false }),
+    action: rangeAction({ by: RangeBy.Score, isReversed: false }),
   },
   {
     name: 'ZREVRANGEBYSCORE',
@@ -162,7 +159,7 @@ export const SORTED_SET_RANGE_COMMANDS: readonly CommandRow[] = [
     since: '2.2.0',
     complexity: 'O(M) with the number of returned members.',
     syntax: 'key max min [WITHSCORES] [LIMIT offset count]',
-    action: rangeAction({ by: BY_SCORE, isReversed: true }),
+    action: rangeAction({ by: RangeBy.Score, isReversed: true }),
   },
   {
     name: 'ZRANGEBYLEX',
@@ -174,7 +171,7 @@ export const SORTED_SET_RANGE_COMMANDS: readonly CommandRow[] = [
     since: '2.8.9',
     complexity: 'O(M) with the number of returned members.',
     syntax: 'key min max [LIMIT offset count]',
-    action: rangeAction({ by: BY_LEX, isReversed: false }),
+    action: rangeAction({ by: RangeBy.Lex, isReversed: false }),
   },
   {
     name: 'ZREVRANGEBYLEX',
@@ -186,7 +183,7 @@ export const SORTED_SET_RANGE_COMMANDS: readonly CommandRow[] = [
     since: '2.8.9',
     complexity: 'O(M) with the number of returned members.',
     syntax: 'key max min [LIMIT offset count]',
-    action: rangeAction({ by: BY_LEX, isReversed: true }),
+    action: rangeAction({ by: RangeBy.Lex, isReversed: true }),
   },
   {
     name: 'ZCOUNT',
@@ -198,7 +195,7 @@ export const SORTED_SET_RANGE_COMMANDS: readonly CommandRow[] = [
     since: '2.0.0',
     complexity: 'O(log N) with the number of members.',
     syntax: 'key min max',
-    action: countAction(SORTED_SET_COUNT, BY_SCORE),
+    action: countAction(SortedSetCommand.Count, RangeBy.Score),
   },
   {
     name: 'ZLEXCOUNT',
@@ -210,7 +207,7 @@ export const SORTED_SET_RANGE_COMMANDS: readonly CommandRow[] = [
     since: '2.8.9',
     complexity: 'O(log N) with the number of members.',
     syntax: 'key min max',
-    action: countAction(SORTED_SET_COUNT, BY_LEX),
+    action: countAction(SortedSetCommand.Count, RangeBy.Lex),
   },
   {
     name: 'ZREMRANGEBYRANK',
@@ -222,7 +219,7 @@ export const SORTED_SET_RANGE_COMMANDS: readonly CommandRow[] = [
     since: '2.0.0',
     complexity: 'O(M) with the number of removed members.',
     syntax: 'key start stop',
-    action: countAction(SORTED_SET_REMOVE_RANGE, BY_RANK),
+    action: countAction(SortedSetCommand.RemoveRange, RangeBy.Rank),
   },
   {
     name: 'ZREMRANGEBYSCORE',
@@ -234,7 +231,7 @@ export const SORTED_SET_RANGE_COMMANDS: readonly CommandRow[] = [
     since: '1.2.0',
     complexity: 'O(M) with the number of removed members.',
     syntax: 'key min max',
-    action: countAction(SORTED_SET_REMOVE_RANGE, BY_SCORE),
+    action: countAction(SortedSetCommand.RemoveRange, RangeBy.Score),
   },
   {
     name: 'ZREMRANGEBYLEX',
@@ -246,6 +243,6 @@ export const SORTED_SET_RANGE_COMMANDS: readonly CommandRow[] = [
     since: '2.8.9',
     complexity: 'O(M) with the number of removed members.',
     syntax: 'key min max',
-    action: countAction(SORTED_SET_REMOVE_RANGE, BY_LEX),
+    action: countAction(SortedSetCommand.RemoveRange, RangeBy.Lex),
   },
 ]

@@ -1,26 +1,13 @@
 /** Commands on members of sorted sets. */
 
-import { OPERATION_WRITE_COLLECTION, type Operation, type Outcome } from '../../../../cache/operation.ts'
+import { Op, type Operation, type Outcome } from '../../../../cache/operation.ts'
 import {
-  BY_RANK,
-  COUNT_CHANGES,
-  IF_EXISTS,
-  IF_GREATER,
-  IF_LESS,
-  IF_NEW,
-  INCREMENT,
-  REVERSED,
-  SORTED_SET_ADD,
-  SORTED_SET_COUNT,
-  SORTED_SET_POP,
-  SORTED_SET_RANDOM,
-  SORTED_SET_RANK,
-  SORTED_SET_REMOVE,
-  SORTED_SET_SCAN,
-  SORTED_SET_SCORES,
+  AddOption,
+  RangeBy,
+  RangeOption,
+  SortedSetCommand,
   type StringReader,
   stringBytes,
-  WITH_SCORES,
 } from '../../../../collections/index.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError, SYNTAX_ERROR, wrongNumberOfArguments } from '../../wire/reply-error.ts'
@@ -41,28 +28,33 @@ const OPTIONS_AT = 2
 function prepareAdd(args: Arguments, operation: Operation, options: number, at: number): void {
   let bytes = SMALL_INTEGER_BYTES
   for (let i = at; i < args.count; i += 2) bytes += stringBytes(args.length(i + 1)) + SCORE_BYTES
-  commandWriter.begin(SORTED_SET_ADD, bytes).smallInteger(options)
+  commandWriter.begin(SortedSetCommand.Add, bytes).smallInteger(options)
   for (let i = at; i < args.count; i += 2) {
     commandWriter.string(args.buffer, args.start(i + 1), args.end(i + 1)).double(doubleArgument(args, i))
   }
-  commandWriter.end(on(operation, OPERATION_WRITE_COLLECTION, args, KEY_AT))
+  commandWriter.end(on(operation, Op.WriteCollection, args, KEY_AT))
 }
 
 function addOption(args: Arguments, i: number): number {
-  if (args.is(i, 'NX')) return IF_NEW
-  if (args.is(i, 'XX')) return IF_EXISTS
-  if (args.is(i, 'GT')) return IF_GREATER
-  if (args.is(i, 'LT')) return IF_LESS
-  if (args.is(i, 'CH')) return COUNT_CHANGES
-  return args.is(i, 'INCR') ? INCREMENT : 0
+  if (args.is(i, 'NX')) return AddOption.IfNew
+  if (args.is(i, 'XX')) return AddOption.IfExists
+  if (args.is(i, 'GT')) return AddOption.IfGreater
+  if (args.is(i, 'LT')) return AddOption.IfLess
+  if (args.is(i, 'CH')) return AddOption.CountChanges
+  return args.is(i, 'INCR') ? AddOption.Increment : 0
 }
 
 function checkOptions(options: number, pairs: number): void {
   const has = (option: number): boolean => (options & option) !== 0
-  if (has(IF_NEW) && has(IF_EXISTS)) throw new ReplyError('ERR XX and NX options at the same time are not compatible')
-  if ((has(IF_GREATER) && has(IF_LESS)) || (has(IF_NEW) && has(IF_GREATER | IF_LESS)))
+  if (has(AddOption.IfNew) && has(AddOption.IfExists))
+    throw new ReplyError('ERR XX and NX options at the same time are not compatible')
+  if (
+    (has(AddOption.IfGreater) && has(AddOption.IfLess)) ||
+    (has(AddOption.IfNew) && has(AddOption.IfGreater | AddOption.IfLess))
+  )
     throw new ReplyError('ERR GT, LT, and/or NX options at the same time are not compatible')
-  if (has(INCREMENT) && pairs > 1) throw new ReplyError('ERR INCR option supports a single increment-element pair')
+  if (has(AddOption.Increment) && pairs > 1)
+    throw new ReplyError('ERR INCR option supports a single increment-element pair')
 }
 
 const ADD: OneOperation = {
@@ -131,7 +123,7 @@ function rankAction(command: string, options: number): OneOperation {
     prepare: (args, operation) => {
       if (args.count > OPTIONS_AT + 2) throw new ReplyError(wrongNumberOfArguments(command))
       if (args.count === OPTIONS_AT + 2 && !args.is(OPTIONS_AT + 1, 'WITHSCORE')) throw new ReplyError(SYNTAX_ERROR)
-      prepareStrings(args, operation, KEY_AT, SORTED_SET_RANK, options, args.bytes(OPTIONS_AT))
+      prepareStrings(args, operation, KEY_AT, SortedSetCommand.Rank, options, args.bytes(OPTIONS_AT))
     },
     needsArguments: ({ count }) => count > OPTIONS_AT + 1,
     answer: (reply, outcome, args) => {
@@ -156,7 +148,17 @@ function popAction(options: number): OneOperation {
       if (args.count > OPTIONS_AT + 1) throw new ReplyError(SYNTAX_ERROR)
       const count =
         args.count > OPTIONS_AT ? countArgument(args, OPTIONS_AT, 'ERR value is out of range, must be positive') : 1
-      prepareStrings(args, operation, KEY_AT, SORTED_SET_POP, BY_RANK | WITH_SCORES | options, 0, -1, 0, count)
+      prepareStrings(
+        args,
+        operation,
+        KEY_AT,
+        SortedSetCommand.Pop,
+        RangeBy.Rank | RangeOption.WithScores | options,
+        0,
+        -1,
+        0,
+        count,
+      )
     },
     needsArguments: ({ count }) => count > OPTIONS_AT,
     answer: (reply, outcome, args) =>
@@ -189,7 +191,7 @@ export const SORTED_SET_COMMANDS: readonly CommandRow[] = [
     syntax: 'key increment member',
     action: {
       kind: 'one',
-      prepare: (args, operation) => prepareAdd(args, operation, INCREMENT, OPTIONS_AT),
+      prepare: (args, operation) => prepareAdd(args, operation, AddOption.Increment, OPTIONS_AT),
       answer: answerScore,
     },
   },
@@ -203,7 +205,7 @@ export const SORTED_SET_COMMANDS: readonly CommandRow[] = [
     since: '1.2.0',
     complexity: 'O(log N) for each member.',
     syntax: 'key member [member ...]',
-    action: collectionAction(SORTED_SET_REMOVE, answerCount),
+    action: collectionAction(SortedSetCommand.Remove, answerCount),
   },
   {
     name: 'ZSCORE',
@@ -215,7 +217,7 @@ export const SORTED_SET_COMMANDS: readonly CommandRow[] = [
     since: '1.2.0',
     complexity: 'O(log N) with the number of members.',
     syntax: 'key member',
-    action: collectionAction(SORTED_SET_SCORES, answerScore),
+    action: collectionAction(SortedSetCommand.Scores, answerScore),
   },
   {
     name: 'ZMSCORE',
@@ -227,7 +229,7 @@ export const SORTED_SET_COMMANDS: readonly CommandRow[] = [
     since: '6.2.0',
     complexity: 'O(log N) for each member.',
     syntax: 'key member [member ...]',
-    action: collectionAction(SORTED_SET_SCORES, (reply, outcome) => {
+    action: collectionAction(SortedSetCommand.Scores, (reply, outcome) => {
       const results = resultsOf(outcome)
       reply.array(results.count())
       while (results.hasMore) writeScore(reply, results)
@@ -255,7 +257,7 @@ export const SORTED_SET_COMMANDS: readonly CommandRow[] = [
     since: '2.0.0',
     complexity: 'O(log N) with the number of members.',
     syntax: 'key member [WITHSCORE]',
-    action: rankAction('zrevrank', REVERSED),
+    action: rankAction('zrevrank', RangeOption.Reversed),
   },
   {
     name: 'ZCARD',
@@ -269,7 +271,8 @@ export const SORTED_SET_COMMANDS: readonly CommandRow[] = [
     syntax: 'key',
     action: {
       kind: 'one',
-      prepare: (args, operation) => prepareStrings(args, operation, KEY_AT, SORTED_SET_COUNT, BY_RANK, 0, -1),
+      prepare: (args, operation) =>
+        prepareStrings(args, operation, KEY_AT, SortedSetCommand.Count, RangeBy.Rank, 0, -1),
       answer: answerCount,
     },
   },
@@ -295,7 +298,7 @@ export const SORTED_SET_COMMANDS: readonly CommandRow[] = [
     since: '5.0.0',
     complexity: 'O(M log N) with the number of removed members.',
     syntax: 'key [count]',
-    action: popAction(REVERSED),
+    action: popAction(RangeOption.Reversed),
   },
   {
     name: 'ZRANDMEMBER',
@@ -307,7 +310,7 @@ export const SORTED_SET_COMMANDS: readonly CommandRow[] = [
     since: '6.2.0',
     complexity: 'O(N) with the number of returned members.',
     syntax: 'key [count [WITHSCORES]]',
-    action: randomAction(SORTED_SET_RANDOM, answerStrings, 'WITHSCORES', answerScored),
+    action: randomAction(SortedSetCommand.Random, answerStrings, 'WITHSCORES', answerScored),
   },
   {
     name: 'ZSCAN',
@@ -320,6 +323,6 @@ export const SORTED_SET_COMMANDS: readonly CommandRow[] = [
     since: '2.8.0',
     complexity: 'O(1) for a call, O(N) for all.',
     syntax: 'key cursor [MATCH pattern] [COUNT count]',
-    action: scanAction(SORTED_SET_SCAN, writeScanned),
+    action: scanAction(SortedSetCommand.Scan, writeScanned),
   },
 ]

@@ -1,14 +1,5 @@
 /** DUMP and RESTORE, in the format of Redis: see `rdb-value.ts`. */
-import {
-  ANY_TYPE,
-  EXPIRY_AT,
-  EXPIRY_IN,
-  HEAD,
-  NO_TOUCH,
-  OPERATION_GET,
-  OPERATION_SET,
-  Operation,
-} from '../../../../cache/operation.ts'
+import { ExpiryMode, Flag, Op, Operation } from '../../../../cache/operation.ts'
 import { MalformedError } from '../../../../lib/bytes.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
@@ -24,23 +15,23 @@ const MAX_FREQUENCY = 255
 
 const restore: AtomicCommand['run'] = (args, execute, reply) => {
   let replaces = false
-  let mode: typeof EXPIRY_IN | typeof EXPIRY_AT = EXPIRY_IN
+  let mode: typeof ExpiryMode.In | typeof ExpiryMode.At = ExpiryMode.In
   for (let i = OPTIONS_AT; i < args.count; i++) {
     if (args.is(i, 'REPLACE')) replaces = true
-    else if (args.is(i, 'ABSTTL')) mode = EXPIRY_AT
+    else if (args.is(i, 'ABSTTL')) mode = ExpiryMode.At
     else if (args.is(i, 'IDLETIME') && i + 1 < args.count) checkRange(args, ++i, 'IDLETIME', Number.POSITIVE_INFINITY)
     else if (args.is(i, 'FREQ') && i + 1 < args.count) checkRange(args, ++i, 'FREQ', MAX_FREQUENCY)
     else throw new ReplyError(SYNTAX_ERROR)
   }
-  const operation = on(new Operation(), OPERATION_GET, args, 1)
-  operation.flags = HEAD | NO_TOUCH
+  const operation = on(new Operation(), Op.Get, args, 1)
+  operation.flags = Flag.NoValue | Flag.NoTouch
   if (!replaces && execute(operation).existed) throw new ReplyError('BUSYKEY Target key name already exists.')
   const ttl = integerArgument(args, TTL_AT)
   if (ttl < 0) throw new ReplyError('ERR Invalid TTL value, must be >= 0')
   const payload = args.bytes(PAYLOAD_AT)
   if (!hasChecksum(payload)) throw new ReplyError('ERR DUMP payload version or checksum are wrong')
   const { kind, value } = load(payload)
-  on(operation, OPERATION_SET, args, 1).setValue(value).kind = kind
+  on(operation, Op.Set, args, 1).setValue(value).kind = kind
   if (ttl > 0) operation.setExpiry(mode, Number(ttl))
   execute(operation)
   reply.ok()
@@ -76,7 +67,7 @@ export const DUMP_COMMANDS: readonly CommandRow[] = [
     action: {
       kind: 'one',
       prepare: (args, operation) => {
-        on(operation, OPERATION_GET, args, 1).flags = ANY_TYPE
+        on(operation, Op.Get, args, 1).flags = Flag.AnyType
       },
       answer: (reply, { entry }) => {
         if (entry === null) reply.nil()

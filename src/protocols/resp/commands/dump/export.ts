@@ -1,7 +1,7 @@
 /** EXPORT, a command of Jackdaw for backups: the entries of all databases, page by page. */
 
 import { forEachInSlices } from '../../../../lib/time-slice.ts'
-import { type Entry, isCollection, NEVER, VALUE_JSON } from '../../../../model/entry.ts'
+import { type Entry, isCollection, NEVER, ValueKind } from '../../../../model/entry.ts'
 import { clientKey, databaseOf } from '../../../../model/stored-key.ts'
 import { tagNames } from '../../../../model/tags.ts'
 import { ReplyError } from '../../wire/reply-error.ts'
@@ -42,7 +42,7 @@ function writeEntry(reply: ReplyWriter, entry: Entry, nowMs: number): void {
   reply.array(5 + tags.length)
   reply.integer(databaseOf(key, 0))
   reply.bulk(clientKey(key))
-  reply.text(isCollection(kind) ? 'dump' : kind === VALUE_JSON ? 'json' : 'string')
+  reply.text(isCollection(kind) ? 'dump' : kind === ValueKind.Json ? 'json' : 'string')
   if (isCollection(kind)) reply.bulk(dumpValue(entry))
   else reply.bulk(value, valueStart, valueEnd)
   reply.integer(expiresAtMs === NEVER ? NO_EXPIRY : Math.max(0, Math.ceil(expiresAtMs - nowMs)))

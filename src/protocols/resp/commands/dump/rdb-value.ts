@@ -10,17 +10,18 @@
 import { MAX_COLLECTION_BYTES } from '../../../../cache/operation.ts'
 import {
   Collection,
+  type CommandCode,
   createCollection,
-  HASH_SET,
-  LIST_PUSH_RIGHT,
-  SET_ADD,
-  SORTED_SET_ADD,
+  HashCommand,
+  ListCommand,
+  SetCommand,
+  SortedSetCommand,
   writeDouble,
   writeString,
 } from '../../../../collections/index.ts'
 import { ByteReader, ByteWriter, MalformedError } from '../../../../lib/bytes.ts'
-import { type Entry, isCollection, VALUE_STRING, type ValueKind } from '../../../../model/entry.ts'
-import { VALUE_HASH, VALUE_SORTED_SET } from '../../../../model/item.ts'
+import { tableOf } from '../../../../lib/codes.ts'
+import { type Entry, isCollection, ValueKind } from '../../../../model/entry.ts'
 import { readIntset, readListpack, readZiplist } from '../../../../rdb/compact-lists.ts'
 import { crc64 } from '../../../../rdb/crc64.ts'
 import { readLength, readString } from '../../../../rdb/strings.ts'
@@ -53,14 +54,14 @@ const PLAIN_NODE = 1
 const LENGTH_14 = 1
 const LENGTH_LONG = 2
 
-const WRITTEN_TYPES: Readonly<Record<ValueKind, number>> = [
-  TYPE_STRING,
-  TYPE_STRING,
-  TYPE_LIST,
-  TYPE_SET,
-  TYPE_HASH,
-  TYPE_SORTED_SET,
-]
+const WRITTEN_TYPES = tableOf(ValueKind, {
+  String: TYPE_STRING,
+  Json: TYPE_STRING,
+  List: TYPE_LIST,
+  Set: TYPE_SET,
+  Hash: TYPE_HASH,
+  SortedSet: TYPE_SORTED_SET,
+})
 
 const collection = new Collection()
 
@@ -77,14 +78,14 @@ function writeBytes(writer: ByteWriter, bytes: Buffer, start: number, end: numbe
 
 /** Returns the value of an entry as DUMP does. O(n). */
 export function dumpValue({ kind, value, valueStart, valueEnd }: Entry): Buffer {
-  const writer = new ByteWriter(valueEnd - valueStart + 64).u8(WRITTEN_TYPES[kind])
+  const writer = new ByteWriter(valueEnd - valueStart + 64).u8(WRITTEN_TYPES[kind] as number)
   if (isCollection(kind)) {
     const { buffer, items, length } = collection.open(value, valueStart, valueEnd)
     writeLength(writer, length)
     for (let more = items.first(); more; more = items.next()) {
       writeBytes(writer, buffer, items.keyStart, items.keyEnd)
-      if (kind === VALUE_HASH) writeBytes(writer, buffer, items.valueStart, items.valueEnd)
-      else if (kind === VALUE_SORTED_SET) writer.raw(buffer, items.valueStart, items.valueEnd)
+      if (kind === ValueKind.Hash) writeBytes(writer, buffer, items.valueStart, items.valueEnd)
+      else if (kind === ValueKind.SortedSet) writer.raw(buffer, items.valueStart, items.valueEnd)
     }
   } else {
     writeBytes(writer, value, valueStart, valueEnd)
@@ -110,7 +111,7 @@ export function loadValue(payload: Buffer): LoadedValue {
   const loader = new ValueLoader(new ByteReader(payload, 0, payload.length - FOOTER_BYTES))
   const type = loader.reader.u8()
   const loaded: LoadedValue =
-    type === TYPE_STRING ? { kind: VALUE_STRING, value: loader.string() } : loader.collection(type)
+    type === TYPE_STRING ? { kind: ValueKind.String, value: loader.string() } : loader.collection(type)
   if (loader.reader.remaining > 0) throw new MalformedError('bytes after the value')
   return loaded
 }
@@ -138,48 +139,48 @@ class ValueLoader {
   }
 
   /** Returns the command that adds the items. */
-  #readItems(type: number): number {
+  #readItems(type: number): CommandCode {
     switch (type) {
       case TYPE_LIST:
         this.#strings(this.#length())
-        return LIST_PUSH_RIGHT
+        return ListCommand.PushRight
       case TYPE_LIST_ZIPLIST:
         readZiplist(this.string(), this.#add)
-        return LIST_PUSH_RIGHT
+        return ListCommand.PushRight
       case TYPE_QUICKLIST:
         for (let left = this.#length(); left > 0; left--) readZiplist(this.string(), this.#add)
-        return LIST_PUSH_RIGHT
+        return ListCommand.PushRight
       case TYPE_QUICKLIST_2:
         for (let left = this.#length(); left > 0; left--) {
           if (this.#length() === PLAIN_NODE) this.#strings(1)
           else readListpack(this.string(), this.#add)
         }
-        return LIST_PUSH_RIGHT
+        return ListCommand.PushRight
       case TYPE_SET:
         this.#strings(this.#length())
-        return SET_ADD
+        return SetCommand.Add
       case TYPE_SET_INTSET:
         readIntset(this.string(), this.#add)
-        return SET_ADD
+        return SetCommand.Add
       case TYPE_SET_LISTPACK:
         readListpack(this.string(), this.#add)
-        return SET_ADD
+        return SetCommand.Add
       case TYPE_HASH:
         this.#strings(2 * this.#length())
-        return HASH_SET
+        return HashCommand.Set
       case TYPE_HASH_ZIPLIST:
         readZiplist(this.string(), this.#add)
-        return HASH_SET
+        return HashCommand.Set
       case TYPE_HASH_LISTPACK:
         readListpack(this.string(), this.#add)
-        return HASH_SET
+        return HashCommand.Set
       default:
         this.#readScored(type)
-        return SORTED_SET_ADD
+        return SortedSetCommand.Add
     }
   }
 
-  /** Reads members and scores, after the options of `SORTED_SET_ADD`. */
+  /** Reads members and scores, after the options of `SortedSetCommand.Add`. */
   #readScored(type: number): void {
     writeString(this.#items, Buffer.from('0'))
     let isScore = false

@@ -9,14 +9,8 @@
  * GETENTRY also returns the version, which is the entity tag of HTTP. `SET ... IFVERSION` and
  * DELIFVERSION write only if the entry still has it.
  */
-import {
-  OPERATION_DELETE,
-  OPERATION_GET,
-  OPERATION_SET,
-  type Operation,
-  type Outcome,
-} from '../../../../cache/operation.ts'
-import { NEVER, VALUE_JSON } from '../../../../model/entry.ts'
+import { Op, type Operation, type Outcome } from '../../../../cache/operation.ts'
+import { NEVER, ValueKind } from '../../../../model/entry.ts'
 import { formatVersion } from '../../../../model/version.ts'
 import { isJson, MAX_DEPTH } from '../../../requests/json-scanner.ts'
 import type { Arguments } from '../../wire/arguments.ts'
@@ -33,7 +27,7 @@ const KIND_STRING = Buffer.from('string')
 const KIND_JSON = Buffer.from('json')
 
 function prepareSetJson(args: Arguments, operation: Operation): void {
-  withValue(on(operation, OPERATION_SET, args, 1), args, VALUE_AT).kind = VALUE_JSON
+  withValue(on(operation, Op.Set, args, 1), args, VALUE_AT).kind = ValueKind.Json
   if (args.count > VALUE_AT + 1) applySetOptions(args, operation, 'setjson')
   if (!isJson(args.bytes(VALUE_AT))) throw new ReplyError(NOT_JSON)
 }
@@ -44,7 +38,7 @@ function answerEntry(reply: ReplyWriter, { entry }: Outcome, _args: Arguments, n
     return
   }
   reply.array(4)
-  reply.bulk(entry.kind === VALUE_JSON ? KIND_JSON : KIND_STRING)
+  reply.bulk(entry.kind === ValueKind.Json ? KIND_JSON : KIND_STRING)
   reply.bulk(entry.value, entry.valueStart, entry.valueEnd)
   reply.integer(entry.expiresAtMs === NEVER ? NO_EXPIRY : remainingMs(entry.expiresAtMs, nowMs))
   reply.text(formatVersion(entry))
@@ -65,7 +59,7 @@ export const ENTRY_COMMANDS: readonly CommandRow[] = [
     action: {
       kind: 'one',
       needsTime: true,
-      prepare: (args, operation) => void on(operation, OPERATION_GET, args, 1),
+      prepare: (args, operation) => void on(operation, Op.Get, args, 1),
       answer: answerEntry,
     },
   },
@@ -95,7 +89,7 @@ export const ENTRY_COMMANDS: readonly CommandRow[] = [
     syntax: 'key version',
     action: {
       kind: 'one',
-      prepare: (args, operation) => requireVersion(on(operation, OPERATION_DELETE, args, 1), args, 2),
+      prepare: (args, operation) => requireVersion(on(operation, Op.Delete, args, 1), args, 2),
       answer: answerWritten,
     },
   },

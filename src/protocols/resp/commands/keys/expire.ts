@@ -4,19 +4,7 @@
  * The primary of the key evaluates the conditions NX, XX, GT and LT. A key without an expiry time
  * counts as one that expires infinitely late, as in Redis.
  */
-import {
-  ALWAYS,
-  EXPIRY_NONE,
-  HEAD,
-  IF_EARLIER,
-  IF_LATER,
-  IF_PERSISTENT,
-  IF_VOLATILE,
-  IF_VOLATILE_AND_EARLIER,
-  NO_TOUCH,
-  OPERATION_EXPIRE,
-  OPERATION_GET,
-} from '../../../../cache/operation.ts'
+import { Condition, ExpiryMode, Flag, Op } from '../../../../cache/operation.ts'
 import { NEVER } from '../../../../model/entry.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError } from '../../wire/reply-error.ts'
@@ -37,7 +25,7 @@ const NO_KEY = -2
 export const NO_EXPIRY = -1
 
 /** Parses NX, XX, GT and LT. Throws `ReplyError` if they conflict. */
-function conditionOf(args: Arguments): number {
+function conditionOf(args: Arguments): Condition {
   let [nx, xx, gt, lt] = [false, false, false, false]
   for (let i = OPTIONS_AT; i < args.count; i++) {
     if (args.is(i, 'NX')) nx = true
@@ -49,17 +37,17 @@ function conditionOf(args: Arguments): number {
   if (nx && (xx || gt || lt))
     throw new ReplyError('ERR NX and XX, GT or LT options at the same time are not compatible')
   if (gt && lt) throw new ReplyError('ERR GT and LT options at the same time are not compatible')
-  if (nx) return IF_PERSISTENT
-  if (gt) return IF_LATER
-  if (lt) return xx ? IF_VOLATILE_AND_EARLIER : IF_EARLIER
-  return xx ? IF_VOLATILE : ALWAYS
+  if (nx) return Condition.IfPersistent
+  if (gt) return Condition.IfLater
+  if (lt) return xx ? Condition.IfVolatileAndEarlier : Condition.IfEarlier
+  return xx ? Condition.IfVolatile : Condition.Always
 }
 
 function expire(unit: ExpiryUnit, command: string): OneOperation {
   return {
     kind: 'one',
     prepare: (args, operation) => {
-      on(operation, OPERATION_EXPIRE, args, 1)
+      on(operation, Op.Expire, args, 1)
       if (args.count > OPTIONS_AT) operation.condition = conditionOf(args)
       setAnyExpiry(operation, args, 2, unit, command)
     },
@@ -73,7 +61,7 @@ function look(amount: (expiresAtMs: number, nowMs: number) => number): OneOperat
     kind: 'one',
     needsTime: true,
     prepare: (args, operation) => {
-      on(operation, OPERATION_GET, args, 1).flags = HEAD | NO_TOUCH
+      on(operation, Op.Get, args, 1).flags = Flag.NoValue | Flag.NoTouch
     },
     answer: (reply, { entry }, _args, nowMs) => {
       if (entry === null) reply.integer(NO_KEY)
@@ -203,7 +191,7 @@ export const EXPIRE_COMMANDS: readonly CommandRow[] = [
     action: {
       kind: 'one',
       prepare: (args, operation) => {
-        on(operation, OPERATION_EXPIRE, args, 1).setExpiry(EXPIRY_NONE).condition = IF_VOLATILE
+        on(operation, Op.Expire, args, 1).setExpiry(ExpiryMode.None).condition = Condition.IfVolatile
       },
       answer: answerWritten,
     },

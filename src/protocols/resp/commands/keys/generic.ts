@@ -1,17 +1,7 @@
 /**
  * Commands on keys that do not depend on the type of the value.
  */
-import {
-  ALWAYS,
-  HEAD,
-  IF_ABSENT,
-  MAY_BE_MISSING,
-  NO_TOUCH,
-  OPERATION_COPY,
-  OPERATION_GET,
-  OPERATION_RENAME,
-  type Operation,
-} from '../../../../cache/operation.ts'
+import { Condition, Flag, Op, type Operation } from '../../../../cache/operation.ts'
 import { DATABASES } from '../../../../model/stored-key.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
@@ -41,7 +31,7 @@ import { typeName } from './type-name.ts'
 const MAX_INT = 2 ** 31 - 1
 const COPY_OPTIONS_AT = 3
 
-function transfer(code: number, args: Arguments, operation: Operation): Operation {
+function transfer(code: Op, args: Arguments, operation: Operation): Operation {
   return withValue(on(operation, code, args, 1), args, 2)
 }
 
@@ -56,16 +46,16 @@ function databaseArgument(args: Arguments, i: number): number {
 
 /** MOVE: RENAME to the same key of another database. */
 function prepareMove(args: Arguments, operation: Operation): void {
-  withValue(on(operation, OPERATION_RENAME, args, 1), args, 1)
-  operation.condition = IF_ABSENT
-  operation.flags = MAY_BE_MISSING
+  withValue(on(operation, Op.Rename, args, 1), args, 1)
+  operation.condition = Condition.IfAbsent
+  operation.flags = Flag.MayBeMissing
   operation.targetDatabase = databaseArgument(args, 2)
 }
 
 function prepareCopy(args: Arguments, operation: Operation): void {
-  transfer(OPERATION_COPY, args, operation).condition = IF_ABSENT
+  transfer(Op.Copy, args, operation).condition = Condition.IfAbsent
   for (let i = COPY_OPTIONS_AT; i < args.count; i++) {
-    if (args.is(i, 'REPLACE')) operation.condition = ALWAYS
+    if (args.is(i, 'REPLACE')) operation.condition = Condition.Always
     else if (args.is(i, 'DB') && i + 1 < args.count) operation.targetDatabase = databaseArgument(args, ++i)
     else throw new ReplyError(SYNTAX_ERROR)
   }
@@ -85,7 +75,7 @@ const SINGLE: readonly CommandRow[] = [
     action: {
       kind: 'one',
       prepare: (args, operation) => {
-        on(operation, OPERATION_GET, args, 1).flags = HEAD | NO_TOUCH
+        on(operation, Op.Get, args, 1).flags = Flag.NoValue | Flag.NoTouch
       },
       answer: (reply, { entry }) => reply.simple(entry === null ? 'none' : typeName(entry.kind)),
     },
@@ -102,7 +92,7 @@ const SINGLE: readonly CommandRow[] = [
     syntax: 'key newkey',
     action: {
       kind: 'one',
-      prepare: (args, operation) => void transfer(OPERATION_RENAME, args, operation),
+      prepare: (args, operation) => void transfer(Op.Rename, args, operation),
       answer: answerOk,
     },
   },
@@ -119,7 +109,7 @@ const SINGLE: readonly CommandRow[] = [
     action: {
       kind: 'one',
       prepare: (args, operation) => {
-        transfer(OPERATION_RENAME, args, operation).condition = IF_ABSENT
+        transfer(Op.Rename, args, operation).condition = Condition.IfAbsent
       },
       answer: answerWritten,
     },

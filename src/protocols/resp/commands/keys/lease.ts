@@ -3,7 +3,7 @@
  * the lease stores its value with `SET ... IFLEASE`. GETLEASE is one operation, so the next
  * commands of its connection start without waiting for it. BGETLEASE blocks the connection.
  */
-import { MAX_REFRESH_MS, OPERATION_LEASE } from '../../../../cache/operation.ts'
+import { MAX_REFRESH_MS, Op } from '../../../../cache/operation.ts'
 import { formatVersion } from '../../../../model/version.ts'
 import { askForLease, type LeaseRequest, type LeaseResult, MAX_LEASE_MS } from '../../../requests/lease-reads.ts'
 import type { Arguments } from '../../wire/arguments.ts'
@@ -44,7 +44,7 @@ function waitForLease(call: Call): void {
 
 function answer(reply: ReplyWriter, { error, entry, token }: LeaseResult): void {
   if (error !== null) {
-    reply.error(errorText(error, OPERATION_LEASE))
+    reply.error(errorText(error, Op.Lease))
     return
   }
   reply.array(2)
@@ -68,7 +68,7 @@ export const LEASE_COMMANDS: readonly CommandRow[] = [
     syntax: 'key lease-milliseconds [REFRESH milliseconds]',
     action: {
       kind: 'one',
-      prepare: (args, operation) => void askForLease(on(operation, OPERATION_LEASE, args, 1), readTimes(args, 3)),
+      prepare: (args, operation) => void askForLease(on(operation, Op.Lease, args, 1), readTimes(args, 3)),
       answer: (reply, outcome) =>
         answer(reply, { error: null, entry: outcome.entry, token: outcome.written ? outcome : null }),
     },
@@ -97,7 +97,7 @@ export const LEASE_COMMANDS: readonly CommandRow[] = [
     syntax: 'key token',
     action: {
       kind: 'one',
-      prepare: (args, operation) => requireLease(on(operation, OPERATION_LEASE, args, 1), args, 2),
+      prepare: (args, operation) => requireLease(on(operation, Op.Lease, args, 1), args, 2),
       answer: answerWritten,
     },
   },

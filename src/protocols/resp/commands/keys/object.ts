@@ -4,17 +4,10 @@
  * ENCODING returns what Redis would use by default, for tools that ask. Jackdaw stores all values
  * of a type in the same way.
  */
-import {
-  ANY_TYPE,
-  NO_TOUCH,
-  OPERATION_GET,
-  OPERATION_OBJECT,
-  type Operation,
-  type Outcome,
-} from '../../../../cache/operation.ts'
+import { Flag, Op, type Operation, type Outcome } from '../../../../cache/operation.ts'
 import { Collection } from '../../../../collections/index.ts'
 import { type Entry, isCollection } from '../../../../model/entry.ts'
-import { VALUE_HASH, VALUE_LIST, VALUE_SET, VALUE_SORTED_SET } from '../../../../model/item.ts'
+import { ValueKind } from '../../../../model/item.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
 import type { ReplyWriter } from '../../wire/reply-writer.ts'
@@ -41,7 +34,7 @@ const NO_IDLE_TIME = `ERR An LFU maxmemory policy is selected, idle time not tra
 const collection = new Collection()
 
 function describe(args: Arguments, operation: Operation): void {
-  on(operation, OPERATION_OBJECT, args, KEY_AT)
+  on(operation, Op.Describe, args, KEY_AT)
 }
 
 function prepareUsage(args: Arguments, operation: Operation): void {
@@ -63,23 +56,24 @@ function answerFact(reply: ReplyWriter, { existed }: Outcome, fact: number, refu
 }
 
 function encodingOf({ kind, value, valueStart, valueEnd }: Entry): string {
-  if (kind === VALUE_LIST) return 'quicklist'
+  if (kind === ValueKind.List) return 'quicklist'
   if (isCollection(kind)) return collectionEncoding(collection.open(value, valueStart, valueEnd))
   if (parseInteger(value, valueStart, valueEnd) !== null) return 'int'
   return valueEnd - valueStart <= EMBEDDED_BYTES ? 'embstr' : 'raw'
 }
 
 function collectionEncoding({ buffer, items, kind, length }: Collection): string {
-  let isCompact = length <= (kind === VALUE_SORTED_SET ? COMPACT_MEMBERS : COMPACT_ITEMS)
+  let isCompact = length <= (kind === ValueKind.SortedSet ? COMPACT_MEMBERS : COMPACT_ITEMS)
   for (let more = isCompact && items.first(); more && isCompact; more = items.next()) {
     const { keyStart, keyEnd, valueStart, valueEnd } = items
-    if (kind === VALUE_SET) isCompact = parseInteger(buffer, keyStart, keyEnd) !== null
+    if (kind === ValueKind.Set) isCompact = parseInteger(buffer, keyStart, keyEnd) !== null
     else
-      isCompact = keyEnd - keyStart <= COMPACT_BYTES && (kind !== VALUE_HASH || valueEnd - valueStart <= COMPACT_BYTES)
+      isCompact =
+        keyEnd - keyStart <= COMPACT_BYTES && (kind !== ValueKind.Hash || valueEnd - valueStart <= COMPACT_BYTES)
   }
-  if (kind === VALUE_SET) return isCompact ? 'intset' : 'hashtable'
+  if (kind === ValueKind.Set) return isCompact ? 'intset' : 'hashtable'
   if (isCompact) return 'listpack'
-  return kind === VALUE_HASH ? 'hashtable' : 'skiplist'
+  return kind === ValueKind.Hash ? 'hashtable' : 'skiplist'
 }
 
 const OBJECT_SUBCOMMANDS: readonly CommandRow[] = [
@@ -96,7 +90,7 @@ const OBJECT_SUBCOMMANDS: readonly CommandRow[] = [
     action: {
       kind: 'one',
       prepare: (args, operation) => {
-        on(operation, OPERATION_GET, args, KEY_AT).flags = NO_TOUCH | ANY_TYPE
+        on(operation, Op.Get, args, KEY_AT).flags = Flag.NoTouch | Flag.AnyType
       },
       answer: (reply, { entry }) => {
         if (entry === null) reply.nil()

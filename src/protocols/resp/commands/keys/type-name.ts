@@ -1,8 +1,17 @@
 /** The names of types in Redis. */
-import type { ValueKind } from '../../../../model/entry.ts'
 
-const NAMES = ['string', 'string', 'list', 'set', 'hash', 'zset'] as const satisfies Readonly<Record<ValueKind, string>>
+import { tableOf } from '../../../../lib/codes.ts'
+import { ValueKind } from '../../../../model/item.ts'
+
+const NAMES = tableOf(ValueKind, {
+  String: 'string',
+  Json: 'string',
+  List: 'list',
+  Set: 'set',
+  Hash: 'hash',
+  SortedSet: 'zset',
+})
 
 export function typeName(kind: ValueKind): string {
-  return NAMES[kind]
+  return NAMES[kind] as string
 }

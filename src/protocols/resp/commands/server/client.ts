@@ -1,7 +1,9 @@
 /**
  * CLIENT: settings of this connection, and information about the connections of this member.
  */
-import { ACK_ALL, ACK_LOCAL, ACK_REPLICA, type AckMode, MAX_STALE_MS } from '../../../../cache/operation.ts'
+
+import { AckMode, MAX_STALE_MS } from '../../../../cache/operation.ts'
+import { tableOf } from '../../../../lib/codes.ts'
 import { type ClientType, clientLine, typeOf } from '../../session/client-line.ts'
 import type { Session } from '../../session/session.ts'
 import type { Arguments } from '../../wire/arguments.ts'
@@ -19,11 +21,7 @@ const MAX_PAUSE_MS = 60_000
 const PLAIN: readonly CommandFlag[] = ['noscript', 'loading', 'stale']
 const ADMIN: readonly CommandFlag[] = ['admin', 'noscript', 'loading', 'stale']
 
-const ACK_WORDS: Readonly<Record<AckMode, string>> = {
-  [ACK_LOCAL]: 'local',
-  [ACK_REPLICA]: 'replica',
-  [ACK_ALL]: 'all',
-}
+const ACK_WORDS = tableOf(AckMode, { Local: 'local', Replica: 'replica', All: 'all' })
 
 const HELP = [
   'ACK [LOCAL|REPLICA|ALL]',
@@ -220,12 +218,12 @@ function readSwitch(args: Arguments, i: number): boolean {
 
 function acknowledge({ args, session, reply }: Call): void {
   if (args.count === 2) {
-    reply.text(ACK_WORDS[session.ack])
+    reply.text(ACK_WORDS[session.ack] as string)
     return
   }
   const ack =
     args.count === 3
-      ? ([ACK_LOCAL, ACK_REPLICA, ACK_ALL] as const).find((mode) => args.is(2, ACK_WORDS[mode].toUpperCase()))
+      ? Object.values(AckMode).find((mode) => args.is(2, (ACK_WORDS[mode] as string).toUpperCase()))
       : undefined
   if (ack === undefined) throw new ReplyError(SYNTAX_ERROR)
   session.ack = ack

@@ -2,7 +2,7 @@
  * Commands about the connection itself: PING, ECHO, AUTH, HELLO, SELECT, RESET and QUIT.
  */
 import { DEFAULT_USER } from '../../../../access/index.ts'
-import { ACK_LOCAL } from '../../../../cache/operation.ts'
+import { AckMode } from '../../../../cache/operation.ts'
 import { DATABASES } from '../../../../model/stored-key.ts'
 import { NOT_AN_INTEGER, ReplyError, SYNTAX_ERROR, wrongNumberOfArguments } from '../../wire/reply-error.ts'
 import { NO_KEY } from '../builders.ts'
@@ -170,7 +170,7 @@ function reset({ session, reply }: Call): void {
   session.noTouch = false
   session.maxStaleMs = 0
   session.asking = false
-  session.ack = ACK_LOCAL
+  session.ack = AckMode.Local
   session.replyMode = 'on'
   session.select(0)
   session.logOut()

@@ -3,7 +3,7 @@
  * subscriptions of this one. PUBSUB covers this member only.
  */
 import type { Limits } from '../../../../cache/cache.ts'
-import { OPERATION_GET } from '../../../../cache/operation.ts'
+import { Op } from '../../../../cache/operation.ts'
 import { matchesGlob } from '../../../../lib/glob.ts'
 import { forEachInSlices } from '../../../../lib/time-slice.ts'
 import { MEMBER_CHANNEL } from '../../session/pubsub.ts'
@@ -247,7 +247,7 @@ function publish(call: Call): void {
     answered = true
     const reply = later === null ? call.reply : later.reply
     if (error === null) reply.integer(receivers)
-    else reply.error(errorText(error, OPERATION_GET))
+    else reply.error(errorText(error, Op.Get))
     later?.finish()
   })
   session.publishing = false

@@ -4,7 +4,7 @@
  * WATCH stores the version of each key. EXEC requires that the version is unchanged, and the
  * primary checks that within the transaction. So no client has to be notified of changes.
  */
-import { HEAD, NO_TOUCH, OPERATION_GET, Operation } from '../../../../cache/operation.ts'
+import { Flag, Op, Operation } from '../../../../cache/operation.ts'
 import type { CacheError } from '../../../../model/errors.ts'
 import { storedKey } from '../../../../model/stored-key.ts'
 import type { Watch } from '../../session/session.ts'
@@ -119,7 +119,7 @@ function watch(call: Call): void {
   const finish = (): void => {
     const reply = later === null ? call.reply : later.reply
     if (failed !== null) {
-      reply.error(errorText(failed, OPERATION_GET))
+      reply.error(errorText(failed, Op.Get))
     } else {
       session.watches.push(...watches)
       reply.ok()
@@ -127,8 +127,8 @@ function watch(call: Call): void {
     later?.finish()
   }
   for (const key of keys) {
-    const operation = new Operation().reset(OPERATION_GET).setKey(key)
-    operation.flags = HEAD | NO_TOUCH
+    const operation = new Operation().reset(Op.Get).setKey(key)
+    operation.flags = Flag.NoValue | Flag.NoTouch
     cache.execute(operation, (error, outcome) => {
       if (outcome === null) failed ??= error
       else

@@ -5,25 +5,14 @@
  * BITOP is executed atomically. The others read the value.
  */
 import type { Execute } from '../../../../cache/cache.ts'
-import {
-  OPERATION_BIT_FIELD,
-  OPERATION_DELETE,
-  OPERATION_GET,
-  OPERATION_SET,
-  Operation,
-  type Outcome,
-} from '../../../../cache/operation.ts'
+import { Op, Operation, type Outcome } from '../../../../cache/operation.ts'
 import { NO_BYTES } from '../../../../lib/bytes.ts'
 import {
-  ADD_TO_FIELD,
   accessFields,
   encodeFieldAccesses,
-  FAIL,
   type FieldAccess,
-  READ_FIELD,
-  SATURATE,
-  SET_FIELD,
-  WRAP,
+  FieldAction,
+  Overflow,
 } from '../../../../model/bit-field.ts'
 import type { Entry } from '../../../../model/entry.ts'
 import type { Arguments } from '../../wire/arguments.ts'
@@ -58,8 +47,15 @@ function prepareSetBit(args: Arguments, operation: Operation): void {
   const offset = offsetArgument(args, 2)
   const bit = parseInteger(args.buffer, args.start(3), args.end(3))
   if (bit !== 0 && bit !== 1) throw new ReplyError(INVALID_BIT)
-  const access = { action: SET_FIELD, signed: false, width: 1, offset, value: BigInt(bit), overflow: WRAP } as const
-  on(operation, OPERATION_BIT_FIELD, args, 1).setValue(encodeFieldAccesses([access]))
+  const access = {
+    action: FieldAction.Set,
+    signed: false,
+    width: 1,
+    offset,
+    value: BigInt(bit),
+    overflow: Overflow.Wrap,
+  } as const
+  on(operation, Op.BitField, args, 1).setValue(encodeFieldAccesses([access]))
 }
 
 function answerSetBit(reply: ReplyWriter, { entry }: Outcome): void {
@@ -68,7 +64,7 @@ function answerSetBit(reply: ReplyWriter, { entry }: Outcome): void {
 }
 
 function readValue(args: Arguments, operation: Operation): void {
-  on(operation, OPERATION_GET, args, 1)
+  on(operation, Op.Get, args, 1)
 }
 
 function bytesOf({ entry }: Outcome): Buffer {
@@ -80,11 +76,11 @@ function bitAt(value: Buffer, position: number): number {
 }
 
 function prepareBitField(args: Arguments, operation: Operation): void {
-  on(operation, OPERATION_BIT_FIELD, args, 1).setValue(encodeFieldAccesses(fieldAccesses(args)))
+  on(operation, Op.BitField, args, 1).setValue(encodeFieldAccesses(fieldAccesses(args)))
 }
 
 function prepareReadOnlyBitField(args: Arguments, operation: Operation): void {
-  if (fieldAccesses(args).some(({ action }) => action !== READ_FIELD)) {
+  if (fieldAccesses(args).some(({ action }) => action !== FieldAction.Read)) {
     throw new ReplyError('ERR BITFIELD_RO only supports the GET subcommand')
   }
   readValue(args, operation)
@@ -92,7 +88,7 @@ function prepareReadOnlyBitField(args: Arguments, operation: Operation): void {
 
 function fieldAccesses(args: Arguments): FieldAccess[] {
   const accesses: FieldAccess[] = []
-  let overflow: FieldAccess['overflow'] = WRAP
+  let overflow: FieldAccess['overflow'] = Overflow.Wrap
   for (let i = 2; i < args.count; ) {
     const following = args.count - i - 1
     if (args.is(i, 'OVERFLOW') && following >= 1) {
@@ -101,17 +97,17 @@ function fieldAccesses(args: Arguments): FieldAccess[] {
       continue
     }
     const action = args.is(i, 'GET')
-      ? READ_FIELD
+      ? FieldAction.Read
       : args.is(i, 'SET')
-        ? SET_FIELD
+        ? FieldAction.Set
         : args.is(i, 'INCRBY')
-          ? ADD_TO_FIELD
+          ? FieldAction.Add
           : null
-    const words = action === READ_FIELD ? 2 : 3
+    const words = action === FieldAction.Read ? 2 : 3
     if (action === null || following < words) throw new ReplyError(SYNTAX_ERROR)
     const { signed, width } = typeArgument(args, i + 1)
     const offset = offsetArgument(args, i + 2, width)
-    const value = action === READ_FIELD ? 0n : BigInt(integerArgument(args, i + 3))
+    const value = action === FieldAction.Read ? 0n : BigInt(integerArgument(args, i + 3))
     accesses.push({ action, signed, width, offset, value, overflow })
     i += 1 + words
   }
@@ -119,9 +115,9 @@ function fieldAccesses(args: Arguments): FieldAccess[] {
 }
 
 function overflowArgument(args: Arguments, i: number): FieldAccess['overflow'] {
-  if (args.is(i, 'WRAP')) return WRAP
-  if (args.is(i, 'SAT')) return SATURATE
-  if (args.is(i, 'FAIL')) return FAIL
+  if (args.is(i, 'WRAP')) return Overflow.Wrap
+  if (args.is(i, 'SAT')) return Overflow.Saturate
+  if (args.is(i, 'FAIL')) return Overflow.Fail
   throw new ReplyError('ERR Invalid OVERFLOW type specified')
 }
 
@@ -241,14 +237,14 @@ function runBitOp(args: Arguments, execute: Execute, reply: ReplyWriter): void {
     throw new ReplyError('ERR BITOP NOT must be called with a single source key.')
   const values: Buffer[] = []
   for (let i = SOURCES_AT; i < args.count; i++) {
-    values.push(Buffer.from(bytesOf(execute(on(new Operation(), OPERATION_GET, args, i)))))
+    values.push(Buffer.from(bytesOf(execute(on(new Operation(), Op.Get, args, i)))))
   }
   const result = Buffer.alloc(Math.max(...values.map(({ length }) => length)))
   for (let i = 0; i < result.length; i++) {
     const bytes = values.map((value) => value[i] ?? 0)
     result[i] = combine === null ? ~(bytes[0] as number) : bytes.reduce(combine)
   }
-  const write = on(new Operation(), result.length === 0 ? OPERATION_DELETE : OPERATION_SET, args, 2)
+  const write = on(new Operation(), result.length === 0 ? Op.Delete : Op.Set, args, 2)
   execute(write.setValue(result))
   reply.integer(result.length)
 }

@@ -5,16 +5,7 @@
  * invalid expiry value turns the operation into a read, and the reply is an error only if the key
  * exists.
  */
-import {
-  EXPIRY_NONE,
-  HEAD,
-  NO_TOUCH,
-  OPERATION_EXPIRE,
-  OPERATION_GET,
-  Operation,
-  type Outcome,
-  WANT_OLD,
-} from '../../../../cache/operation.ts'
+import { ExpiryMode, Flag, Op, Operation, type Outcome } from '../../../../cache/operation.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
 import type { ReplyWriter } from '../../wire/reply-writer.ts'
@@ -32,12 +23,12 @@ const scratch = new Operation()
 export function prepareGetex(args: Arguments, operation: Operation): void {
   const amountAt = option(args)
   if (amountAt === NO_OPTION) {
-    on(operation, OPERATION_GET, args, 1)
+    on(operation, Op.Get, args, 1)
     return
   }
-  on(operation, OPERATION_EXPIRE, args, 1).flags = WANT_OLD
-  if (amountAt === PERSIST) operation.setExpiry(EXPIRY_NONE)
-  else if (fault(args, amountAt, operation) !== null) on(operation, OPERATION_GET, args, 1).flags = HEAD | NO_TOUCH
+  on(operation, Op.Expire, args, 1).flags = Flag.WantOld
+  if (amountAt === PERSIST) operation.setExpiry(ExpiryMode.None)
+  else if (fault(args, amountAt, operation) !== null) on(operation, Op.Get, args, 1).flags = Flag.NoValue | Flag.NoTouch
 }
 
 export function answerGetex(reply: ReplyWriter, outcome: Outcome, args: Arguments): void {

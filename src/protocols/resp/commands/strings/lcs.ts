@@ -5,7 +5,7 @@
  * limited. Two values of 1 KiB take about 5 ms. If several subsequences have the same length, LCS
  * returns the same one as Redis, and the same ranges for IDX.
  */
-import { OPERATION_GET, Operation } from '../../../../cache/operation.ts'
+import { Op, Operation } from '../../../../cache/operation.ts'
 import { NO_BYTES } from '../../../../lib/bytes.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
@@ -56,7 +56,7 @@ function answer(reply: ReplyWriter, outcomes: readonly (SavedOutcome | null)[], 
     reply.error('ERR The specified keys must contain string values')
     return
   }
-  if (answeredFailure(reply, outcomes, OPERATION_GET)) return
+  if (answeredFailure(reply, outcomes, Op.Get)) return
   const [a, b] = outcomes.map((outcome) => outcome?.entry?.valueBytes() ?? NO_BYTES) as [Buffer, Buffer]
   const options = optionsOf(args)
   if (a.length * b.length > MAX_CELLS) {
@@ -169,7 +169,7 @@ export const LCS: CommandRow = {
     atomic: true,
     prepare: (args) => {
       optionsOf(args)
-      return [on(new Operation(), OPERATION_GET, args, 1), on(new Operation(), OPERATION_GET, args, 2)]
+      return [on(new Operation(), Op.Get, args, 1), on(new Operation(), Op.Get, args, 2)]
     },
     answer,
   },

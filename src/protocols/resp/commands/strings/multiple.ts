@@ -6,18 +6,7 @@
  * first one.
  */
 import type { Limits } from '../../../../cache/cache.ts'
-import {
-  ANY_TYPE,
-  HEAD,
-  IF_ABSENT,
-  NO_TOUCH,
-  OPERATION_DELETE,
-  OPERATION_GET,
-  OPERATION_REQUIRE,
-  OPERATION_SET,
-  Operation,
-  type Outcome,
-} from '../../../../cache/operation.ts'
+import { Condition, Flag, type Flags, Op, Operation, type Outcome } from '../../../../cache/operation.ts'
 import { isCollection } from '../../../../model/entry.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError, wrongNumberOfArguments } from '../../wire/reply-error.ts'
@@ -28,7 +17,7 @@ import { answeredFailure } from '../failure-reply.ts'
 /**
  * Applies one operation to every key and replies with the number of outcomes that `counts` accepts.
  */
-function counting(code: number, flags: number, counts: (outcome: Outcome) => boolean): ManyOperations {
+function counting(code: Op, flags: Flags, counts: (outcome: Outcome) => boolean): ManyOperations {
   return {
     kind: 'many',
     atomic: false,
@@ -40,7 +29,7 @@ function counting(code: number, flags: number, counts: (outcome: Outcome) => boo
   }
 }
 
-function onEach(args: Arguments, code: number, flags: number): Operation[] {
+function onEach(args: Arguments, code: Op, flags: Flags): Operation[] {
   const operations: Operation[] = []
   for (let i = 1; i < args.count; i++) {
     const operation = on(new Operation(), code, args, i)
@@ -53,8 +42,7 @@ function onEach(args: Arguments, code: number, flags: number): Operation[] {
 function pairs(args: Arguments, command: string): Operation[] {
   if (args.count % 2 === 0) throw new ReplyError(wrongNumberOfArguments(command))
   const operations: Operation[] = []
-  for (let i = 1; i < args.count; i += 2)
-    operations.push(withValue(on(new Operation(), OPERATION_SET, args, i), args, i + 1))
+  for (let i = 1; i < args.count; i += 2) operations.push(withValue(on(new Operation(), Op.Set, args, i), args, i + 1))
   return operations
 }
 
@@ -78,8 +66,8 @@ function prepareMset(args: Arguments, { maxKeyBytes, maxValueBytes }: Limits): O
 function prepareMsetnx(args: Arguments): Operation[] {
   const sets = pairs(args, 'msetnx')
   const demands = sets.map(({ key, keyStart, keyEnd }, i) => {
-    const demand = new Operation().reset(OPERATION_REQUIRE).setKey(key, keyStart, keyEnd)
-    demand.condition = IF_ABSENT
+    const demand = new Operation().reset(Op.Require).setKey(key, keyStart, keyEnd)
+    demand.condition = Condition.IfAbsent
     demand.offset = 2 * sets.length - 1 - i
     return demand
   })
@@ -87,7 +75,7 @@ function prepareMsetnx(args: Arguments): Operation[] {
 }
 
 const existing = ({ existed }: Outcome): boolean => existed
-const DELETE = counting(OPERATION_DELETE, 0, existing)
+const DELETE = counting(Op.Delete, 0, existing)
 
 export const MULTIPLE_STRING_COMMANDS: readonly CommandRow[] = [
   {
@@ -103,9 +91,9 @@ export const MULTIPLE_STRING_COMMANDS: readonly CommandRow[] = [
     action: {
       kind: 'many',
       atomic: false,
-      prepare: (args) => onEach(args, OPERATION_GET, ANY_TYPE),
+      prepare: (args) => onEach(args, Op.Get, Flag.AnyType),
       answer: (reply, outcomes) => {
-        if (answeredFailure(reply, outcomes, OPERATION_GET)) return
+        if (answeredFailure(reply, outcomes, Op.Get)) return
         reply.array(outcomes.length)
         for (const outcome of outcomes) {
           if (outcome?.entry == null || isCollection(outcome.entry.kind)) reply.nil()
@@ -129,7 +117,7 @@ export const MULTIPLE_STRING_COMMANDS: readonly CommandRow[] = [
       atomic: false,
       prepare: prepareMset,
       answer: (reply, outcomes) => {
-        if (!answeredFailure(reply, outcomes, OPERATION_SET)) reply.ok()
+        if (!answeredFailure(reply, outcomes, Op.Set)) reply.ok()
       },
     },
   },
@@ -148,7 +136,7 @@ export const MULTIPLE_STRING_COMMANDS: readonly CommandRow[] = [
       atomic: true,
       prepare: prepareMsetnx,
       answer: (reply, outcomes) => {
-        if (!answeredFailure(reply, outcomes, OPERATION_SET)) reply.integer(outcomes.at(-1) === null ? 0 : 1)
+        if (!answeredFailure(reply, outcomes, Op.Set)) reply.integer(outcomes.at(-1) === null ? 0 : 1)
       },
     },
   },
@@ -202,7 +190,7 @@ export const MULTIPLE_GENERIC_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(N) with the number of keys.',
     syntax: 'key [key ...]',
-    action: counting(OPERATION_GET, HEAD | NO_TOUCH, existing),
+    action: counting(Op.Get, Flag.NoValue | Flag.NoTouch, existing),
   },
   {
     name: 'TOUCH',
@@ -214,6 +202,6 @@ export const MULTIPLE_GENERIC_COMMANDS: readonly CommandRow[] = [
     since: '3.2.1',
     complexity: 'O(N) with the number of keys.',
     syntax: 'key [key ...]',
-    action: counting(OPERATION_GET, HEAD, existing),
+    action: counting(Op.Get, Flag.NoValue, existing),
   },
 ]

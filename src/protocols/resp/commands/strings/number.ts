@@ -2,13 +2,7 @@
  * Commands that increment a number. The cache stores the sum as a JSON number, so that HTTP returns
  * a number too.
  */
-import {
-  KEEP_OLD_EXPIRY,
-  OPERATION_INCREMENT,
-  OPERATION_INCREMENT_FLOAT,
-  type Operation,
-  type Outcome,
-} from '../../../../cache/operation.ts'
+import { Flag, Op, type Operation, type Outcome } from '../../../../cache/operation.ts'
 import type { Entry } from '../../../../model/entry.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
@@ -24,14 +18,14 @@ const MINUS_ONE = Buffer.from('-1')
 const MINUS = 0x2d
 
 function addOne(amount: Buffer): (args: Arguments, operation: Operation) => void {
-  return (args, operation) => void on(operation, OPERATION_INCREMENT, args, 1).setValue(amount)
+  return (args, operation) => void on(operation, Op.Increment, args, 1).setValue(amount)
 }
 
 /** Negates the argument: removes its minus sign, or adds one. */
 function subtract(args: Arguments, operation: Operation): void {
   const amount = integerArgument(args, 2)
   if (amount === MIN_INTEGER) throw new ReplyError('ERR decrement would overflow')
-  on(operation, OPERATION_INCREMENT, args, 1)
+  on(operation, Op.Increment, args, 1)
   if (args.buffer[args.start(2)] === MINUS) operation.setValue(args.buffer, args.start(2) + 1, args.end(2))
   else operation.setValue(Buffer.from(String(-amount)))
 }
@@ -43,12 +37,12 @@ function answerSum(reply: ReplyWriter, { entry }: Outcome): void {
 
 /** Reads the options of INCREX, in any order. An option that is repeated is a syntax error. */
 function prepareIncrex(args: Arguments, operation: Operation): void {
-  on(operation, OPERATION_INCREMENT, args, 1)
+  on(operation, Op.Increment, args, 1)
   let expiryAt = 0
   let amountAt = 0
   for (let i = 2; i < args.count; i++) {
     const unit = expiryUnit(args, i)
-    if (args.is(i, 'ENX') && operation.flags === 0) operation.flags = KEEP_OLD_EXPIRY
+    if (args.is(i, 'ENX') && operation.flags === 0) operation.flags = Flag.KeepOldExpiry
     else if (i + 1 < args.count && args.is(i, 'BYINT') && amountAt === 0) amountAt = ++i
     else if (i + 1 < args.count && (unit === SECONDS_FROM_NOW || unit === MILLISECONDS_FROM_NOW) && expiryAt === 0) {
       setExpiry(operation, args, ++i, unit, 'increx')
@@ -108,7 +102,7 @@ export const NUMBER_COMMANDS: readonly CommandRow[] = [
     syntax: 'key increment',
     action: {
       kind: 'one',
-      prepare: (args, operation) => void withValue(on(operation, OPERATION_INCREMENT, args, 1), args, 2),
+      prepare: (args, operation) => void withValue(on(operation, Op.Increment, args, 1), args, 2),
       answer: answerSum,
     },
   },
@@ -149,7 +143,7 @@ export const NUMBER_COMMANDS: readonly CommandRow[] = [
     syntax: 'key increment',
     action: {
       kind: 'one',
-      prepare: (args, operation) => void withValue(on(operation, OPERATION_INCREMENT_FLOAT, args, 1), args, 2),
+      prepare: (args, operation) => void withValue(on(operation, Op.IncrementFloat, args, 1), args, 2),
       answer: answerValue,
     },
   },

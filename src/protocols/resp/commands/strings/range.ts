@@ -1,13 +1,7 @@
 /**
  * Commands on a part of a value.
  */
-import {
-  OPERATION_APPEND,
-  OPERATION_GET,
-  OPERATION_SET_RANGE,
-  type Operation,
-  type Outcome,
-} from '../../../../cache/operation.ts'
+import { Op, type Operation, type Outcome } from '../../../../cache/operation.ts'
 import { NO_BYTES } from '../../../../lib/bytes.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError } from '../../wire/reply-error.ts'
@@ -27,7 +21,7 @@ function prepareSetRange(args: Arguments, operation: Operation): void {
   const offset = integerArgument(args, 2)
   if (offset < 0) throw new ReplyError('ERR offset is out of range')
   const length = args.length(3)
-  withValue(on(operation, OPERATION_SET_RANGE, args, 1), args, 3)
+  withValue(on(operation, Op.SetRange, args, 1), args, 3)
   // An empty value writes nothing, whatever the offset.
   if (length === 0) return
   if (offset > MAX_STRING_BYTES - length) {
@@ -39,7 +33,7 @@ function prepareSetRange(args: Arguments, operation: Operation): void {
 function prepareGetRange(args: Arguments, operation: Operation): void {
   integerArgument(args, 2)
   integerArgument(args, 3)
-  on(operation, OPERATION_GET, args, 1)
+  on(operation, Op.Get, args, 1)
 }
 
 function answerGetRange(reply: ReplyWriter, { entry }: Outcome, args: Arguments): void {
@@ -73,7 +67,7 @@ export const RANGE_COMMANDS: readonly CommandRow[] = [
     syntax: 'key value',
     action: {
       kind: 'one',
-      prepare: (args, operation) => void withValue(on(operation, OPERATION_APPEND, args, 1), args, 2),
+      prepare: (args, operation) => void withValue(on(operation, Op.Append, args, 1), args, 2),
       answer: answerLength,
     },
   },

@@ -2,16 +2,7 @@
  * Commands on the whole value of one key. Writes store strings. Reads return the bytes of the
  * value, whether it was written as a string or as JSON.
  */
-import {
-  HEAD,
-  IF_ABSENT,
-  IF_EQUAL,
-  OPERATION_DELETE,
-  OPERATION_GET,
-  OPERATION_SET,
-  type Operation,
-  WANT_OLD,
-} from '../../../../cache/operation.ts'
+import { Condition, Flag, Op, type Operation } from '../../../../cache/operation.ts'
 import { isCollection } from '../../../../model/entry.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { type ExpiryUnit, MILLISECONDS_FROM_NOW, SECONDS_FROM_NOW, setExpiry } from '../arguments/expiry-argument.ts'
@@ -42,13 +33,13 @@ import { RANGE_COMMANDS } from './range.ts'
 const VALUE_AT = 2
 
 function set(args: Arguments, operation: Operation): Operation {
-  return withValue(on(operation, OPERATION_SET, args, 1), args, VALUE_AT)
+  return withValue(on(operation, Op.Set, args, 1), args, VALUE_AT)
 }
 
 /** SETEX and PSETEX have the TTL before the value. */
 function setExpiring(unit: ExpiryUnit, command: string): (args: Arguments, operation: Operation) => void {
   return (args, operation) => {
-    withValue(on(operation, OPERATION_SET, args, 1), args, 3)
+    withValue(on(operation, Op.Set, args, 1), args, 3)
     setExpiry(operation, args, 2, unit, command)
   }
 }
@@ -66,7 +57,7 @@ const SINGLE: readonly CommandRow[] = [
     syntax: 'key',
     action: {
       kind: 'one',
-      prepare: (args, operation) => void on(operation, OPERATION_GET, args, 1),
+      prepare: (args, operation) => void on(operation, Op.Get, args, 1),
       answer: answerValue,
     },
   },
@@ -104,7 +95,7 @@ const SINGLE: readonly CommandRow[] = [
     action: {
       kind: 'one',
       prepare: (args, operation) => {
-        set(args, operation).condition = IF_ABSENT
+        set(args, operation).condition = Condition.IfAbsent
       },
       answer: (reply, { existed }) => reply.integer(existed ? 0 : 1),
     },
@@ -146,7 +137,7 @@ const SINGLE: readonly CommandRow[] = [
     action: {
       kind: 'one',
       prepare: (args, operation) => {
-        set(args, operation).flags = WANT_OLD
+        set(args, operation).flags = Flag.WantOld
       },
       answer: answerValue,
     },
@@ -164,7 +155,7 @@ const SINGLE: readonly CommandRow[] = [
     action: {
       kind: 'one',
       prepare: (args, operation) => {
-        on(operation, OPERATION_DELETE, args, 1).flags = WANT_OLD
+        on(operation, Op.Delete, args, 1).flags = Flag.WantOld
       },
       answer: answerValue,
     },
@@ -182,7 +173,7 @@ const SINGLE: readonly CommandRow[] = [
     action: {
       kind: 'one',
       prepare: (args, operation) => {
-        withValue(on(operation, OPERATION_DELETE, args, 1), args, VALUE_AT).condition = IF_EQUAL
+        withValue(on(operation, Op.Delete, args, 1), args, VALUE_AT).condition = Condition.IfEqual
         operation.offset = args.length(VALUE_AT)
       },
       answer: answerWritten,
@@ -213,11 +204,10 @@ const SINGLE: readonly CommandRow[] = [
     action: {
       kind: 'one',
       prepare: (args, operation) => {
-        on(operation, OPERATION_GET, args, 1).flags = HEAD
+        on(operation, Op.Get, args, 1).flags = Flag.NoValue
       },
       answer: (reply, outcome) => {
-        if (outcome.entry !== null && isCollection(outcome.entry.kind))
-          reply.error(failureText('WRONG_TYPE', OPERATION_GET))
+        if (outcome.entry !== null && isCollection(outcome.entry.kind)) reply.error(failureText('WRONG_TYPE', Op.Get))
         else answerLength(reply, outcome)
       },
     },

@@ -1,7 +1,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { OPERATION_SET } from '../../../../../src/cache/operation.ts'
-import { VALUE_JSON } from '../../../../../src/model/entry.ts'
+import { Op } from '../../../../../src/cache/operation.ts'
+import { ValueKind } from '../../../../../src/model/entry.ts'
 import { setOf } from '../../../../support/operations.ts'
 import { Speaker } from '../speaker.ts'
 
@@ -30,7 +30,7 @@ test('GET returns what SET stored, byte for byte', () => {
 
 test('a value that another protocol stored as JSON is returned as its text', () => {
   const speaker = new Speaker()
-  speaker.local.cache.execute(setOf('k', '{"a":1}', { code: OPERATION_SET, kind: VALUE_JSON } as object), () => {})
+  speaker.local.cache.execute(setOf('k', '{"a":1}', { code: Op.Set, kind: ValueKind.Json } as object), () => {})
   assert.is(speaker.say('GET', 'k'), bulk('{"a":1}'))
 })
 
@@ -50,13 +50,13 @@ test('INCR stores a JSON number, and APPEND, SETRANGE and SET store a string', (
     return kind
   }
   speaker.say('INCR', 'k')
-  assert.is(kindOf(), VALUE_JSON)
+  assert.is(kindOf(), ValueKind.Json)
   speaker.say('APPEND', 'k', '0')
-  assert.is.not(kindOf(), VALUE_JSON)
+  assert.is.not(kindOf(), ValueKind.Json)
   speaker.say('INCRBYFLOAT', 'k', '0.5')
-  assert.is(kindOf(), VALUE_JSON)
+  assert.is(kindOf(), ValueKind.Json)
   speaker.say('SETRANGE', 'k', 0, '9')
-  assert.is.not(kindOf(), VALUE_JSON)
+  assert.is.not(kindOf(), ValueKind.Json)
 })
 
 test('the options of SET exclude each other as in Redis, and an invalid word is reported before an invalid number', () => {

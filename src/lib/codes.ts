@@ -1,0 +1,44 @@
+/**
+ * Codes: named groups of small integers, in place of enums, which Node.js cannot run directly.
+ *
+ *     export const Color = codes('Color', { Red: 1, Green: 2 })
+ *     export type Color = CodeOf<typeof Color>
+ *
+ * A code is a plain number at run time. Its type has the name of its group as a brand, so the
+ * compiler rejects a bare number and a code of another group, even one with the same value.
+ */
+
+declare const GROUP: unique symbol
+
+type Values = Readonly<Record<string, number>>
+type Group<Name, T> = { readonly [Member in keyof T]: T[Member] & { readonly [GROUP]: Name } }
+
+/** Any code of a group. */
+export type CodeOf<G> = G[keyof G]
+
+/** Codes of a group, combined with `|`. That loses the brand, so plain numbers are accepted too. */
+export type BitsOf<Name> = number & { readonly [GROUP]?: Name }
+
+/** Defines a group. No two codes may have the same value. */
+export function codes<const Name extends string, const T extends Values>(name: Name, values: T): Group<Name, T> {
+  const numbers = Object.values(values)
+  if (new Set(numbers).size < numbers.length) throw new RangeError(`two codes of ${name} have the same value`)
+  return Object.freeze(values) as Group<Name, T>
+}
+
+/** Defines a group whose codes are one bit each. */
+export function flags<const Name extends string, const T extends Values>(name: Name, values: T): Group<Name, T> {
+  for (const bit of Object.values(values))
+    if (bit <= 0 || (bit & (bit - 1)) !== 0) throw new RangeError(`the flag ${bit} of ${name} is not one bit`)
+  return codes(name, values)
+}
+
+/** Returns an array that is indexed by code. The compiler requires a row for each code. */
+export function tableOf<G extends Values, Rows extends Record<keyof G, unknown>>(
+  group: G,
+  rows: Rows,
+): readonly (Rows[keyof G] | undefined)[] {
+  const table = Array.from<Rows[keyof G] | undefined>({ length: Math.max(...Object.values(group)) + 1 })
+  for (const [name, code] of Object.entries(group)) table[code] = rows[name as keyof G]
+  return table
+}
