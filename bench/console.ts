@@ -7,7 +7,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import type { TopReport } from '../src/observability/top/top-report.ts'
-import { Browser, browserPath } from '../test/support/browser.ts'
+import { Browser } from '../test/support/browser.ts'
 import { redisBenchmark } from './load.ts'
 import { HOST } from './machine.ts'
 import { jackdaw } from './servers.ts'
@@ -17,8 +17,6 @@ const LOADS = 5
 const VIEWS = { overview: '.chart canvas', keys: '.list div', top: '[aria-label=Memory] td', 'explain/key': '.facts' }
 
 const { values } = parseArgs({ options: { keys: { type: 'string', default: '1000000' } } })
-const chromium = browserPath()
-if (chromium === null) throw new Error('Chromium is not installed')
 const server = await jackdaw('resp').start()
 const url = `http://${HOST}:${server.httpPort}`
 // Random keys of so large a range are nearly all different.
@@ -37,7 +35,7 @@ console.log(
   `survey: ${Math.round(performance.now() - beganMs)} ms, ${(server.cpuMicros() - beganMicros) / 1000} ms of CPU time`,
 )
 
-const browser = await Browser.start(chromium)
+const browser = await Browser.start()
 const rows: Record<string, object> = {}
 for (const [view, selector] of Object.entries(VIEWS)) {
   const times: number[] = []

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { deadAddress, type Entries, memory, type Script, ScriptedServer } from '../client/scripted-server.ts'
+import { NOT_LINUX, skipIf } from '../support/skip.ts'
 import { type Ended, type Invocation, jackdaw } from './command-line.ts'
 
 const test = suite('cli: commands')
@@ -350,7 +351,7 @@ test('a reader that closes the pipe ends a scan without an error', () =>
     assert.equal([code, stderr], [0, ''])
   }))
 
-test('a failed write to stdout exits with 2 and the cause', () =>
+skipIf(NOT_LINUX, test)('a failed write to stdout exits with 2 and the cause', () =>
   scene(async ({ cli, entries }) => {
     put(entries, { k: 'v' })
     const full = openSync('/dev/full', 'w')
@@ -360,7 +361,8 @@ test('a failed write to stdout exits with 2 and the cause', () =>
       'ERROR: ENOSPC: no space left on device, write\n',
     ])
     closeSync(full)
-  }))
+  }),
+)
 
 test('a closed stderr has no effect', () =>
   scene(async ({ cli, entries }) => {

@@ -9,7 +9,7 @@ import { UsageError } from '../../src/cli/exit-code.ts'
 import { typeNameOf } from '../../src/cli/rdb-file.ts'
 import type { Command } from '../../src/client/index.ts'
 import { crc64 } from '../../src/rdb/crc64.ts'
-import { redisVersion } from '../support/redis-server.ts'
+import { missing, skipIf } from '../support/skip.ts'
 import { Peer } from './peer.ts'
 
 const test = suite('cli: RDB files')
@@ -71,44 +71,44 @@ function contentOf(lines: string): string[] {
     .sort()
 }
 
-if (redisVersion() !== null) {
-  test('a dump.rdb has the same entries as the server that wrote it', async () => {
-    const [redis, copied, imported] = [await Peer.redis(), await Peer.jackdaw(), await Peer.jackdaw()]
-    try {
-      for (const database of [0, 9]) await redis.client(database).pipeline(VALUES)
-      await redis
-        .client()
-        .pipeline([
-          ['XADD', 'stream', '*', 'a', 'b'],
-          ['XGROUP', 'CREATE', 'stream', 'group', 0],
-          ['XREADGROUP', 'GROUP', 'group', 'consumer', 'STREAMS', 'stream', '>'],
-          ['SET', 'gone', 'x', 'PX', 1],
-          ['FUNCTION', 'LOAD', "#!lua name=f\nredis.register_function('f', function() return 1 end)"],
-          ['SAVE'],
-        ])
-      const file = await readFile(join(redis.folder, 'dump.rdb'))
-      const keys = 2 * (VALUES.length - 2)
-      assert.equal(await imported.load(file), [keys, { stream: 1 }])
-      await copied.load(await redis.lines())
-      assert.equal(contentOf(await imported.lines()), contentOf(await copied.lines()))
-      const ttlMs = await imported.client(9).ttl('long list')
-      assert.ok(ttlMs !== null && ttlMs > 500_000 && ttlMs <= 600_000, `${ttlMs}`)
+const withRedis = skipIf(missing('redis-server'), test)
 
-      const nowMs = Date.now()
-      const entries = await read(file, { nowMs })
-      assert.equal(await read(file, { nowMs, size: 7 }), entries, 'in any chunks')
-      assert.is((await read(file, { nowMs: nowMs + 550_000 })).length, entries.length - 2, 'without expired entries')
-      for (let length = 9; length < file.length; length += 4999)
-        assert.match(String(await read(file.subarray(0, length))), /^the RDB file is damaged/)
-      const damaged = Buffer.from(file)
-      damaged[file.indexOf('text')] = 0
-      assert.match(String(await read(damaged)), 'its checksum is wrong')
-      assert.match(String(await read(Buffer.concat([file, Buffer.from('*1')]))), 'more data follow after its end')
-    } finally {
-      for (const peer of [redis, copied, imported]) await peer.close()
-    }
-  })
-}
+withRedis('a dump.rdb has the same entries as the server that wrote it', async () => {
+  const [redis, copied, imported] = [await Peer.redis(), await Peer.jackdaw(), await Peer.jackdaw()]
+  try {
+    for (const database of [0, 9]) await redis.client(database).pipeline(VALUES)
+    await redis
+      .client()
+      .pipeline([
+        ['XADD', 'stream', '*', 'a', 'b'],
+        ['XGROUP', 'CREATE', 'stream', 'group', 0],
+        ['XREADGROUP', 'GROUP', 'group', 'consumer', 'STREAMS', 'stream', '>'],
+        ['SET', 'gone', 'x', 'PX', 1],
+        ['FUNCTION', 'LOAD', "#!lua name=f\nredis.register_function('f', function() return 1 end)"],
+        ['SAVE'],
+      ])
+    const file = await readFile(join(redis.folder, 'dump.rdb'))
+    const keys = 2 * (VALUES.length - 2)
+    assert.equal(await imported.load(file), [keys, { stream: 1 }])
+    await copied.load(await redis.lines())
+    assert.equal(contentOf(await imported.lines()), contentOf(await copied.lines()))
+    const ttlMs = await imported.client(9).ttl('long list')
+    assert.ok(ttlMs !== null && ttlMs > 500_000 && ttlMs <= 600_000, `${ttlMs}`)
+
+    const nowMs = Date.now()
+    const entries = await read(file, { nowMs })
+    assert.equal(await read(file, { nowMs, size: 7 }), entries, 'in any chunks')
+    assert.is((await read(file, { nowMs: nowMs + 550_000 })).length, entries.length - 2, 'without expired entries')
+    for (let length = 9; length < file.length; length += 4999)
+      assert.match(String(await read(file.subarray(0, length))), /^the RDB file is damaged/)
+    const damaged = Buffer.from(file)
+    damaged[file.indexOf('text')] = 0
+    assert.match(String(await read(damaged)), 'its checksum is wrong')
+    assert.match(String(await read(Buffer.concat([file, Buffer.from('*1')]))), 'more data follow after its end')
+  } finally {
+    for (const peer of [redis, copied, imported]) await peer.close()
+  }
+})
 
 /** A file with one key and a value in hexadecimal digits. */
 function fileOf(magic: string, value: string): Buffer {

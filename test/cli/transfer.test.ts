@@ -2,7 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Command, JackdawClient } from '../../src/client/index.ts'
-import { redisVersion } from '../support/redis-server.ts'
+import { missing, skipIf } from '../support/skip.ts'
 import { Peer } from './peer.ts'
 
 const test = suite('cli: transfer between servers')
@@ -76,21 +76,21 @@ test('a collection larger than an argument is stored in parts, and a key over th
   }
 })
 
-if (redisVersion() !== null) {
-  test('all types and databases are copied to Redis and back', async () => {
-    const [redis, first, second] = [await Peer.redis(), await Peer.jackdaw(), await Peer.jackdaw()]
-    try {
-      for (const database of [0, 2]) await first.client(database).pipeline(VALUES)
-      const content = await contentOf(first.client())
-      assert.equal(await redis.load(await first.lines()), [12, {}])
-      for (const database of [0, 2]) assert.is(await contentOf(redis.client(database)), content)
-      await redis.client().command(['XADD', 'stream', '*', 'a', 'b'])
-      assert.equal(await second.load(await redis.lines()), [12, { stream: 1 }])
-      for (const database of [0, 2]) assert.is(await contentOf(second.client(database)), content)
-    } finally {
-      for (const peer of [redis, first, second]) await peer.close()
-    }
-  })
-}
+const withRedis = skipIf(missing('redis-server'), test)
+
+withRedis('all types and databases are copied to Redis and back', async () => {
+  const [redis, first, second] = [await Peer.redis(), await Peer.jackdaw(), await Peer.jackdaw()]
+  try {
+    for (const database of [0, 2]) await first.client(database).pipeline(VALUES)
+    const content = await contentOf(first.client())
+    assert.equal(await redis.load(await first.lines()), [12, {}])
+    for (const database of [0, 2]) assert.is(await contentOf(redis.client(database)), content)
+    await redis.client().command(['XADD', 'stream', '*', 'a', 'b'])
+    assert.equal(await second.load(await redis.lines()), [12, { stream: 1 }])
+    for (const database of [0, 2]) assert.is(await contentOf(second.client(database)), content)
+  } finally {
+    for (const peer of [redis, first, second]) await peer.close()
+  }
+})
 
 test.run()

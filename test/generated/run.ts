@@ -11,6 +11,7 @@ import { cpSync, existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { kill, startLoneMember } from '../support/lone-member.ts'
+import { reportSkip } from '../support/skip.ts'
 
 interface Client {
   readonly name: string
@@ -69,10 +70,12 @@ const env = {
 }
 let passed = 0
 let failed = 0
+let skipped = 0
 try {
   for (const client of CLIENTS) {
     if (spawnSync(client.tool, ['--help']).error !== undefined) {
-      console.log(`skipped  ${client.name}: ${client.tool} is not installed`)
+      reportSkip(client.name, `${client.tool} is not installed`)
+      skipped++
       continue
     }
     const startedMs = performance.now()
@@ -87,7 +90,7 @@ try {
 } finally {
   await kill(member)
 }
-console.log(`${passed} passed, ${failed} failed`)
+console.log(`${passed} passed, ${failed} failed, ${skipped} skipped`)
 process.exitCode = failed === 0 ? 0 : 1
 
 /** Returns `null`, or the output if the installation fails. */

@@ -12,6 +12,7 @@ import { localCache } from '../support/local-cache.ts'
 import { RawClient } from '../support/raw-resp.ts'
 import { RedisServer, redisVersion } from '../support/redis-server.ts'
 import { respClient } from '../support/resp-server.ts'
+import { skipIf } from '../support/skip.ts'
 
 const USERS = 100
 const COMMANDS_EACH = 40
@@ -51,99 +52,97 @@ interface Context {
   port: number
 }
 
-const test = suite<Context>('integration: ACL rules as in Redis')
-const version = redisVersion()
+const test = skipIf(
+  redisVersion()?.includes('v=7.0') ? null : 'redis-server 7.0 is not installed',
+  suite<Context>('integration: ACL rules as in Redis'),
+)
 
-if (version === null || !version.includes('v=7.0')) {
-  test('skipped: needs redis-server 7.0', () => {})
-} else {
-  test.before(async (context) => {
-    context.redis = await RedisServer.start()
-    context.access = accessWith('user default on nopass ~* &* +@all')
-    context.gateway = respClient({ cache: localCache().cache, access: context.access })
-    context.port = await context.gateway.listen('127.0.0.1', 0)
-  })
+test.before(async (context) => {
+  context.redis = await RedisServer.start()
+  context.access = accessWith('user default on nopass ~* &* +@all')
+  context.gateway = respClient({ cache: localCache().cache, access: context.access })
+  context.port = await context.gateway.listen('127.0.0.1', 0)
+})
 
-  test.after(async ({ redis, gateway }) => {
-    await redis?.close()
-    await gateway?.close(0)
-  })
+test.after(async ({ redis, gateway }) => {
+  await redis?.close()
+  await gateway?.close(0)
+})
 
-  test('each command is in the same categories', async ({ redis }) => {
-    const theirs = await RawClient.connect({ path: redis.path })
-    const differences: string[] = []
-    for (const { name, categories } of commandPermissions(COMMANDS)) {
-      const info = (await theirs.ask('COMMAND', 'INFO', name)).toString()
-      // Further lists of categories belong to subcommands.
-      const [own = ''] = /(?:\+@\w+\r\n)+/.exec(info) ?? []
-      const wanted = (own.match(/\w+/g) ?? []).sort().join()
-      const got = [...categories].sort().join()
-      if (wanted !== '' && !DIFFERENT.has(name) && got !== wanted) differences.push(`${name}: ${got}, not ${wanted}`)
-    }
-    theirs.close()
-    assert.equal(differences, [])
-  })
+test('each command is in the same categories', async ({ redis }) => {
+  const theirs = await RawClient.connect({ path: redis.path })
+  const differences: string[] = []
+  for (const { name, categories } of commandPermissions(COMMANDS)) {
+    const info = (await theirs.ask('COMMAND', 'INFO', name)).toString()
+    // Further lists of categories belong to subcommands.
+    const [own = ''] = /(?:\+@\w+\r\n)+/.exec(info) ?? []
+    const wanted = (own.match(/\w+/g) ?? []).sort().join()
+    const got = [...categories].sort().join()
+    if (wanted !== '' && !DIFFERENT.has(name) && got !== wanted) differences.push(`${name}: ${got}, not ${wanted}`)
+  }
+  theirs.close()
+  assert.equal(differences, [])
+})
 
-  test('ACL DRYRUN has the same reply for random rules and commands', async ({ redis, port, access }) => {
-    const given = process.env['JACKDAW_SEED']
-    const seed = given === undefined ? randomBelow(new SystemRandom(), 2 ** 31) : Number(given)
-    const random = new SeededRandom(seed)
-    const pick = <T>(list: readonly T[]): T => list[randomBelow(random, list.length)] as T
-    const theirs = await RawClient.connect({ path: redis.path })
-    const ours = await RawClient.connect({ port, host: '127.0.0.1' })
-    const known: string[] = []
-    for (const { name } of commandPermissions(COMMANDS)) {
-      const info = await theirs.ask('COMMAND', 'INFO', name)
-      if (info.length > 20 && !DIFFERENT.has(name) && !STRICTER.has(name)) known.push(name)
-    }
-    const rules: readonly (() => string)[] = [
-      () => `~${pick(PATTERNS)}`,
-      () => `%${pick(['R', 'W', 'RW', 'WR', 'r'])}~${pick(PATTERNS)}`,
-      () => `&${pick(PATTERNS)}`,
-      () => `${pick(['+', '-'])}${pick(known)}`,
-      () => `${pick(['+', '-'])}@${pick(CATEGORIES)}`,
-      () =>
-        pick([
-          'allkeys',
-          'resetkeys',
-          'allchannels',
-          'resetchannels',
-          'allcommands',
-          'nocommands',
-          '+@all',
-          '-@all',
-          'reset',
-          'on',
-        ]),
-    ]
-    let denied = 0
-    try {
-      for (let i = 0; i < USERS; i++) {
-        const words = Array.from({ length: 1 + randomBelow(random, 8) }, () => pick(rules)())
-        const file = `user default on nopass ~* &* +@all\nuser someone ${words.join(' ')}`
-        const accepted = (await theirs.ask('ACL', 'SETUSER', 'someone', 'reset', ...words)).toString() === '+OK\r\n'
-        if (!accepted) {
-          assert.throws(() => parseUsers(file, INDEX), undefined, `seed ${seed}: Redis refuses ${words.join(' ')}`)
-          continue
-        }
-        access.replace(parseUsers(file, INDEX))
-        for (let k = 0; k < COMMANDS_EACH; k++) {
-          const args = Array.from({ length: randomBelow(random, 5) }, () =>
-            pick(randomBelow(random, 4) === 0 ? WORDS : KEYS),
-          )
-          const line = ['ACL', 'DRYRUN', 'someone', ...pick(known).split('|'), ...args]
-          const wanted = (await theirs.ask(...line)).toString('latin1')
-          const got = (await ours.ask(...line)).toString('latin1')
-          assert.is(got, wanted, `seed ${seed}: ${words.join(' ')}: ${line.join(' ')}`)
-          if (wanted.includes('no permissions')) denied++
-        }
+test('ACL DRYRUN has the same reply for random rules and commands', async ({ redis, port, access }) => {
+  const given = process.env['JACKDAW_SEED']
+  const seed = given === undefined ? randomBelow(new SystemRandom(), 2 ** 31) : Number(given)
+  const random = new SeededRandom(seed)
+  const pick = <T>(list: readonly T[]): T => list[randomBelow(random, list.length)] as T
+  const theirs = await RawClient.connect({ path: redis.path })
+  const ours = await RawClient.connect({ port, host: '127.0.0.1' })
+  const known: string[] = []
+  for (const { name } of commandPermissions(COMMANDS)) {
+    const info = await theirs.ask('COMMAND', 'INFO', name)
+    if (info.length > 20 && !DIFFERENT.has(name) && !STRICTER.has(name)) known.push(name)
+  }
+  const rules: readonly (() => string)[] = [
+    () => `~${pick(PATTERNS)}`,
+    () => `%${pick(['R', 'W', 'RW', 'WR', 'r'])}~${pick(PATTERNS)}`,
+    () => `&${pick(PATTERNS)}`,
+    () => `${pick(['+', '-'])}${pick(known)}`,
+    () => `${pick(['+', '-'])}@${pick(CATEGORIES)}`,
+    () =>
+      pick([
+        'allkeys',
+        'resetkeys',
+        'allchannels',
+        'resetchannels',
+        'allcommands',
+        'nocommands',
+        '+@all',
+        '-@all',
+        'reset',
+        'on',
+      ]),
+  ]
+  let denied = 0
+  try {
+    for (let i = 0; i < USERS; i++) {
+      const words = Array.from({ length: 1 + randomBelow(random, 8) }, () => pick(rules)())
+      const file = `user default on nopass ~* &* +@all\nuser someone ${words.join(' ')}`
+      const accepted = (await theirs.ask('ACL', 'SETUSER', 'someone', 'reset', ...words)).toString() === '+OK\r\n'
+      if (!accepted) {
+        assert.throws(() => parseUsers(file, INDEX), undefined, `seed ${seed}: Redis refuses ${words.join(' ')}`)
+        continue
       }
-    } finally {
-      theirs.close()
-      ours.close()
+      access.replace(parseUsers(file, INDEX))
+      for (let k = 0; k < COMMANDS_EACH; k++) {
+        const args = Array.from({ length: randomBelow(random, 5) }, () =>
+          pick(randomBelow(random, 4) === 0 ? WORDS : KEYS),
+        )
+        const line = ['ACL', 'DRYRUN', 'someone', ...pick(known).split('|'), ...args]
+        const wanted = (await theirs.ask(...line)).toString('latin1')
+        const got = (await ours.ask(...line)).toString('latin1')
+        assert.is(got, wanted, `seed ${seed}: ${words.join(' ')}: ${line.join(' ')}`)
+        if (wanted.includes('no permissions')) denied++
+      }
     }
-    assert.ok(denied > 100, `${denied} commands were denied`)
-  })
-}
+  } finally {
+    theirs.close()
+    ours.close()
+  }
+  assert.ok(denied > 100, `${denied} commands were denied`)
+})
 
 test.run()

@@ -12,6 +12,7 @@ import * as assert from 'uvu/assert'
 import { httpServer } from '../protocols/http/harness.ts'
 import { localCache } from '../support/local-cache.ts'
 import { respClient } from '../support/resp-server.ts'
+import { skipIf } from '../support/skip.ts'
 import { PATIENCE_MS } from '../support/until.ts'
 
 const test = suite('integration: caching patterns')
@@ -36,12 +37,9 @@ test.after(async () => {
 })
 
 for (const { extension, tool, flags, probe } of LANGUAGES) {
-  if (spawnSync(tool, [...flags, probe]).status !== 0) {
-    console.log(`skipped the examples *${extension}: "${probe}" fails`)
-    continue
-  }
+  const reason = spawnSync(tool, [...flags, probe]).status === 0 ? null : `"${probe}" fails in ${tool}`
   for (const file of readdirSync(FOLDER).filter((name) => extname(name) === extension)) {
-    test(`${file} prints what its comments say`, async () => {
+    skipIf(reason, test)(`${file} prints what its comments say`, async () => {
       await fetch(`${url}/flush`, { method: 'POST' })
       const source = readFileSync(new URL(file, FOLDER), 'utf8')
       const program = source

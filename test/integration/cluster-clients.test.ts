@@ -10,6 +10,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { slotOf } from '../../src/model/slot.ts'
 import { type Process, Processes } from '../support/processes.ts'
+import { missing, skipIf } from '../support/skip.ts'
 import { PATIENCE_MS, until } from '../support/until.ts'
 
 const test = suite('integration: cluster clients')
@@ -120,36 +121,38 @@ test('clients that prefer replicas connect, and read what they have written', ()
     }
   }))
 
-test('redis-cli follows redirects with -c and shows them without it, and the plain port serves all keys', async () => {
-  const run = promisify(execFile)
-  if (!(await run('redis-cli', ['--version']).catch(() => null))) return
-  await withMembers(async (processes) => {
-    const cli = async (member: Process, port: 'clusterPort' | 'respPort', ...words: string[]): Promise<string> =>
-      (await run('redis-cli', ['-h', HOST, '-p', String(member[port]), ...words])).stdout.trim()
-    const first = processes.members.get('jackdaw-0') as Process
-    for (const key of KEYS.slice(0, 20)) {
-      assert.is(await cli(first, 'clusterPort', '-c', 'SET', key, `${key} value`), 'OK')
-      assert.is(await cli(first, 'clusterPort', '-c', 'GET', key), `${key} value`)
-      assert.is(await cli(first, 'respPort', 'GET', key), `${key} value`)
-    }
-    const answers = await Promise.all(
-      KEYS.slice(0, 20).map(async (key) => [key, await cli(first, 'clusterPort', 'GET', key)] as const),
-    )
-    const moved = answers.filter(([, answer]) => answer.startsWith('MOVED'))
-    assert.ok(moved.length > 0 && moved.length < answers.length, 'some are served by the first member, others not')
-    const ports = [...processes.members.values()].map(({ clusterPort }) => clusterPort)
-    for (const [key, answer] of moved) {
-      const [, slot, port] = /^MOVED (\d+) 127\.0\.0\.1:(\d+)$/.exec(answer) ?? []
-      assert.is(Number(slot), slotOf(Buffer.from(key)))
-      assert.ok(ports.includes(Number(port)) && Number(port) !== first.clusterPort)
-    }
-    const info = await cli(first, 'clusterPort', 'CLUSTER', 'INFO')
-    assert.match(info, /cluster_state:ok/)
-    assert.match(info, /cluster_slots_assigned:16384/)
-    assert.match(await cli(first, 'clusterPort', 'INFO', 'cluster'), /cluster_enabled:1/)
-    assert.match(await cli(first, 'respPort', 'INFO', 'cluster'), /cluster_enabled:0/)
-    assert.is((await cli(first, 'respPort', 'CLUSTER', 'NODES')).split('\n').length, 3)
-  })
-})
+skipIf(missing('redis-cli'), test)(
+  'redis-cli follows redirects with -c and shows them without it, and the plain port serves all keys',
+  async () => {
+    const run = promisify(execFile)
+    await withMembers(async (processes) => {
+      const cli = async (member: Process, port: 'clusterPort' | 'respPort', ...words: string[]): Promise<string> =>
+        (await run('redis-cli', ['-h', HOST, '-p', String(member[port]), ...words])).stdout.trim()
+      const first = processes.members.get('jackdaw-0') as Process
+      for (const key of KEYS.slice(0, 20)) {
+        assert.is(await cli(first, 'clusterPort', '-c', 'SET', key, `${key} value`), 'OK')
+        assert.is(await cli(first, 'clusterPort', '-c', 'GET', key), `${key} value`)
+        assert.is(await cli(first, 'respPort', 'GET', key), `${key} value`)
+      }
+      const answers = await Promise.all(
+        KEYS.slice(0, 20).map(async (key) => [key, await cli(first, 'clusterPort', 'GET', key)] as const),
+      )
+      const moved = answers.filter(([, answer]) => answer.startsWith('MOVED'))
+      assert.ok(moved.length > 0 && moved.length < answers.length, 'some are served by the first member, others not')
+      const ports = [...processes.members.values()].map(({ clusterPort }) => clusterPort)
+      for (const [key, answer] of moved) {
+        const [, slot, port] = /^MOVED (\d+) 127\.0\.0\.1:(\d+)$/.exec(answer) ?? []
+        assert.is(Number(slot), slotOf(Buffer.from(key)))
+        assert.ok(ports.includes(Number(port)) && Number(port) !== first.clusterPort)
+      }
+      const info = await cli(first, 'clusterPort', 'CLUSTER', 'INFO')
+      assert.match(info, /cluster_state:ok/)
+      assert.match(info, /cluster_slots_assigned:16384/)
+      assert.match(await cli(first, 'clusterPort', 'INFO', 'cluster'), /cluster_enabled:1/)
+      assert.match(await cli(first, 'respPort', 'INFO', 'cluster'), /cluster_enabled:0/)
+      assert.is((await cli(first, 'respPort', 'CLUSTER', 'NODES')).split('\n').length, 3)
+    })
+  },
+)
 
 test.run()

@@ -4,9 +4,10 @@ import * as assert from 'uvu/assert'
 import type { HttpServer } from '../../src/protocols/http/index.ts'
 import { httpServer } from '../protocols/http/harness.ts'
 import { accessWith } from '../support/access.ts'
-import { Browser, browserPath } from '../support/browser.ts'
+import { Browser, NO_BROWSER } from '../support/browser.ts'
 import { call } from '../support/http-client.ts'
 import { localCache } from '../support/local-cache.ts'
+import { skipIf } from '../support/skip.ts'
 
 interface Context {
   gateway: HttpServer
@@ -14,8 +15,7 @@ interface Context {
   browser: Browser
 }
 
-const installed = browserPath()
-const test = suite<Context>('integration: pages in a browser')
+const test = skipIf(NO_BROWSER, suite<Context>('integration: pages in a browser'))
 
 /**
  * Opens an operation of the page, fills in the fields by name (`body` for the body), executes it,
@@ -44,69 +44,63 @@ async function execute(
   return [status.trim(), body.replaceAll(/\s+/g, '')]
 }
 
-if (installed === null) {
-  test('Chromium is not installed, so the pages are not tested', () => {
-    assert.is(browserPath(), null)
-  })
-} else {
-  test.before(async (context) => {
-    context.gateway = httpServer({ cache: localCache().cache })
-    context.port = await context.gateway.listen('127.0.0.1', 0)
-    context.browser = await Browser.start(installed)
-  })
+test.before(async (context) => {
+  context.gateway = httpServer({ cache: localCache().cache })
+  context.port = await context.gateway.listen('127.0.0.1', 0)
+  context.browser = await Browser.start()
+})
 
-  test.after(async ({ gateway, browser }) => {
-    await browser.close()
-    await gateway.close(0)
-  })
+test.after(async ({ gateway, browser }) => {
+  await browser.close()
+  await gateway.close(0)
+})
 
-  test('every route is listed, and Execute sends the form and shows the response', async ({ browser, port }) => {
-    await browser.open(`http://127.0.0.1:${port}/docs`)
+test('every route is listed, and Execute sends the form and shows the response', async ({ browser, port }) => {
+  await browser.open(`http://127.0.0.1:${port}/docs`)
+  await browser.until('document.querySelectorAll(".opblock").length > 10')
+  const { paths } = JSON.parse((await call(port, '/openapi.json')).text) as { paths: Record<string, object> }
+  const operations = Object.values(paths).reduce((sum, methods) => sum + Object.keys(methods).length, 0)
+  assert.is(await browser.evaluate('document.querySelectorAll(".opblock").length'), operations)
+
+  assert.equal(await execute(browser, 'pairs-setPairs'), ['200', '{"set":4}'])
+  assert.is((await call(port, '/get/xyz-1')).text, '"three"')
+  assert.equal(await execute(browser, 'pairs-setPairs', { ttl: '5m', body: '{"ü/ b":[1]}' }), ['200', '{"set":1}'])
+  assert.is((await call(port, `/get/${encodeURIComponent('ü/ b')}`)).text, '[1]')
+  assert.equal(await execute(browser, 'pairs-getValue', { key: 'ü/ b' }), ['200', '[1]'])
+  assert.equal(await execute(browser, 'pairs-search', { prefix: 'abc', suffix: '-2' }), ['200', '["abc-2"]'])
+  assert.equal(await execute(browser, 'texts-putValue', { key: 'text', body: '"words"' }), ['200', 'OK'])
+  assert.is((await call(port, '/v1/text')).text, 'words')
+  assert.equal(await execute(browser, 'keys-createKey'), ['201', '{"key":"abc-1","value":{"n":1}}'])
+  assert.equal(await execute(browser, 'texts-deleteValue', { key: 'text' }), ['204', ''])
+  assert.is((await call(port, '/v1/text')).status, 404)
+  assert.equal(browser.complaints, [])
+})
+
+test('an error of the server is shown', async ({ browser }) => {
+  const [status, body] = await execute(browser, 'texts-getBytes', { key: 'text' })
+  assert.equal([status, JSON.parse(body).error.code], ['404', 'key_not_found'])
+  assert.is(browser.complaints.length, 1)
+  assert.match(browser.complaints[0] as string, 'status of 404')
+})
+
+test('the pages send no requests to other hosts', ({ browser, port }) => {
+  const elsewhere = browser.asked.filter(
+    (url) => !url.startsWith(`http://127.0.0.1:${port}/`) && !url.startsWith('data:'),
+  )
+  assert.equal(elsewhere, [])
+  assert.ok(browser.asked.length > 10)
+})
+
+test('the page opens without a login, and its requests make the browser ask for one', async ({ browser }) => {
+  const gateway = httpServer({ cache: localCache().cache, access: accessWith('user web on >a-password ~* +@all') })
+  try {
+    await browser.logIn('web', 'a-password')
+    await browser.open(`http://127.0.0.1:${await gateway.listen('127.0.0.1', 0)}/docs`)
     await browser.until('document.querySelectorAll(".opblock").length > 10')
-    const { paths } = JSON.parse((await call(port, '/openapi.json')).text) as { paths: Record<string, object> }
-    const operations = Object.values(paths).reduce((sum, methods) => sum + Object.keys(methods).length, 0)
-    assert.is(await browser.evaluate('document.querySelectorAll(".opblock").length'), operations)
-
     assert.equal(await execute(browser, 'pairs-setPairs'), ['200', '{"set":4}'])
-    assert.is((await call(port, '/get/xyz-1')).text, '"three"')
-    assert.equal(await execute(browser, 'pairs-setPairs', { ttl: '5m', body: '{"ü/ b":[1]}' }), ['200', '{"set":1}'])
-    assert.is((await call(port, `/get/${encodeURIComponent('ü/ b')}`)).text, '[1]')
-    assert.equal(await execute(browser, 'pairs-getValue', { key: 'ü/ b' }), ['200', '[1]'])
-    assert.equal(await execute(browser, 'pairs-search', { prefix: 'abc', suffix: '-2' }), ['200', '["abc-2"]'])
-    assert.equal(await execute(browser, 'texts-putValue', { key: 'text', body: '"words"' }), ['200', 'OK'])
-    assert.is((await call(port, '/v1/text')).text, 'words')
-    assert.equal(await execute(browser, 'keys-createKey'), ['201', '{"key":"abc-1","value":{"n":1}}'])
-    assert.equal(await execute(browser, 'texts-deleteValue', { key: 'text' }), ['204', ''])
-    assert.is((await call(port, '/v1/text')).status, 404)
-    assert.equal(browser.complaints, [])
-  })
-
-  test('an error of the server is shown', async ({ browser }) => {
-    const [status, body] = await execute(browser, 'texts-getBytes', { key: 'text' })
-    assert.equal([status, JSON.parse(body).error.code], ['404', 'key_not_found'])
-    assert.is(browser.complaints.length, 1)
-    assert.match(browser.complaints[0] as string, 'status of 404')
-  })
-
-  test('the pages send no requests to other hosts', ({ browser, port }) => {
-    const elsewhere = browser.asked.filter(
-      (url) => !url.startsWith(`http://127.0.0.1:${port}/`) && !url.startsWith('data:'),
-    )
-    assert.equal(elsewhere, [])
-    assert.ok(browser.asked.length > 10)
-  })
-
-  test('the page opens without a login, and its requests make the browser ask for one', async ({ browser }) => {
-    const gateway = httpServer({ cache: localCache().cache, access: accessWith('user web on >a-password ~* +@all') })
-    try {
-      await browser.logIn('web', 'a-password')
-      await browser.open(`http://127.0.0.1:${await gateway.listen('127.0.0.1', 0)}/docs`)
-      await browser.until('document.querySelectorAll(".opblock").length > 10')
-      assert.equal(await execute(browser, 'pairs-setPairs'), ['200', '{"set":4}'])
-    } finally {
-      await gateway.close(0)
-    }
-  })
-}
+  } finally {
+    await gateway.close(0)
+  }
+})
 
 test.run()

@@ -2,8 +2,8 @@
 import { suite } from 'uvu'
 import { type Random, randomBelow, SeededRandom } from '../../src/lib/random.ts'
 import type { Argument } from '../support/raw-resp.ts'
-import { redisVersion } from '../support/redis-server.ts'
 import { compareWithRedis } from '../support/redis-twin.ts'
+import { missing, skipIf } from '../support/skip.ts'
 
 const KEYS = ['a', 'b', 'c', 'd']
 const COMMANDS = 30_000
@@ -116,9 +116,9 @@ class ListCommands {
   }
 }
 
-const test = suite('lists: differential')
+const test = skipIf(missing('redis-server'), suite('lists: differential'))
 
-for (const seed of redisVersion() === null ? [] : [1, 2]) {
+for (const seed of [1, 2]) {
   test(`replies to random commands match Redis, with seed ${seed}`, async () => {
     const commands = new ListCommands(new SeededRandom(seed))
     await compareWithRedis(COMMANDS, () => commands.next())

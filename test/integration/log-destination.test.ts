@@ -8,6 +8,7 @@ import * as assert from 'uvu/assert'
 import { FullPipe } from '../support/full-pipe.ts'
 import { kill, type LoneMember, startLoneMember, stop } from '../support/lone-member.ts'
 import { getValue, setPairs } from '../support/processes.ts'
+import { NOT_LINUX, skipIf } from '../support/skip.ts'
 
 const test = suite('log destination')
 
@@ -27,7 +28,7 @@ async function servesAndStops(member: LoneMember): Promise<void> {
   assert.equal(await stop(member), [0, null])
 }
 
-test('a full disk', async () => {
+skipIf(NOT_LINUX, test)('a full disk', async () => {
   const full = openSync('/dev/full', 'w')
   const member = await startLoneMember({ stdio: ['ignore', full, full], env: ENV })
   try {

@@ -13,9 +13,10 @@ import { COMMANDS, type RespServer } from '../../src/protocols/resp/index.ts'
 import { CommandStream, type StreamedCommand, StreamedRun } from '../support/command-stream.ts'
 import { localCache } from '../support/local-cache.ts'
 import { type Argument, encodeCommand, RawClient } from '../support/raw-resp.ts'
-import { RedisServer, redisVersion } from '../support/redis-server.ts'
+import { RedisServer } from '../support/redis-server.ts'
 import { alike, likenessOf } from '../support/resp-likeness.ts'
 import { respClient } from '../support/resp-server.ts'
+import { missing, skipIf } from '../support/skip.ts'
 import { CONVERSATIONS } from './resp-conversations.ts'
 
 interface Context {
@@ -57,62 +58,55 @@ const OWN_COMMANDS: ReadonlySet<string> = new Set([
 /** Redis 7.2 added the option WITHSCORE. */
 const WITH_NEW_OPTION: ReadonlySet<string> = new Set(['ZRANK', 'ZREVRANK'])
 
-const installed = redisVersion()
-const test = suite<Context>('resp: differential')
+const test = skipIf(missing('redis-server'), suite<Context>('resp: differential'))
 
-if (installed === null) {
-  test('redis-server is not installed, so nothing is compared', () => {
-    assert.is(redisVersion(), null)
+test.before(async (context) => {
+  context.redis = await RedisServer.start()
+  context.gateway = respClient({ cache: localCache().cache })
+  context.port = await context.gateway.listen('127.0.0.1', 0)
+})
+
+test.after(async ({ redis, gateway }) => {
+  await redis?.close()
+  await gateway?.close(0)
+})
+
+for (const protocol of [2, 3]) {
+  test(`replies to random commands match Redis in RESP${protocol}`, async (context) => {
+    const given = process.env['JACKDAW_SEED']
+    const seed = given === undefined ? randomBelow(new SystemRandom(), 2 ** 31) : Number(given)
+    await randomRun(context, seed, protocol)
   })
-} else {
-  test.before(async (context) => {
-    context.redis = await RedisServer.start()
-    context.gateway = respClient({ cache: localCache().cache })
-    context.port = await context.gateway.listen('127.0.0.1', 0)
-  })
 
-  test.after(async ({ redis, gateway }) => {
-    await redis?.close()
-    await gateway?.close(0)
-  })
-
-  for (const protocol of [2, 3]) {
-    test(`replies to random commands match Redis in RESP${protocol}`, async (context) => {
-      const given = process.env['JACKDAW_SEED']
-      const seed = given === undefined ? randomBelow(new SystemRandom(), 2 ** 31) : Number(given)
-      await randomRun(context, seed, protocol)
-    })
-
-    for (const [name, lines] of CONVERSATIONS) {
-      test(`${name}, in RESP${protocol}`, async (context) => {
-        const pair = await connect(context, protocol)
-        try {
-          await bothSay(pair, [['FLUSHALL']])
-          await bothSay(pair, lines)
-        } finally {
-          close(pair)
-        }
-      })
-    }
-  }
-
-  test('arity, flags and keys of all commands match COMMAND INFO', async (context) => {
-    const pair = await connect(context, 2)
-    try {
-      for (const row of COMMANDS) {
-        if (OWN_COMMANDS.has(row.name)) continue
-        const info = await pair.theirs.ask('COMMAND', 'INFO', row.name)
-        const [, arity, flags, first, last, step] = splitInfo(info.toString('latin1'))
-        if (!WITH_NEW_OPTION.has(row.name)) assert.is(`${row.arity}`, arity, `${row.name}: arity`)
-        assert.is(row.keys.slice(0, 3).join(' '), `${first} ${last} ${step}`, `${row.name}: keys`)
-        if (['string', 'bitmap', 'generic'].includes(row.group))
-          assert.is([...row.flags].sort().join(' '), flags, `${row.name}: flags`)
+  for (const [name, lines] of CONVERSATIONS) {
+    test(`${name}, in RESP${protocol}`, async (context) => {
+      const pair = await connect(context, protocol)
+      try {
+        await bothSay(pair, [['FLUSHALL']])
+        await bothSay(pair, lines)
+      } finally {
+        close(pair)
       }
-    } finally {
-      close(pair)
-    }
-  })
+    })
+  }
 }
+
+test('arity, flags and keys of all commands match COMMAND INFO', async (context) => {
+  const pair = await connect(context, 2)
+  try {
+    for (const row of COMMANDS) {
+      if (OWN_COMMANDS.has(row.name)) continue
+      const info = await pair.theirs.ask('COMMAND', 'INFO', row.name)
+      const [, arity, flags, first, last, step] = splitInfo(info.toString('latin1'))
+      if (!WITH_NEW_OPTION.has(row.name)) assert.is(`${row.arity}`, arity, `${row.name}: arity`)
+      assert.is(row.keys.slice(0, 3).join(' '), `${first} ${last} ${step}`, `${row.name}: keys`)
+      if (['string', 'bitmap', 'generic'].includes(row.group))
+        assert.is([...row.flags].sort().join(' '), flags, `${row.name}: flags`)
+    }
+  } finally {
+    close(pair)
+  }
+})
 
 /** Name, arity, sorted flags, first key, last key, step. */
 function splitInfo(reply: string): string[] {

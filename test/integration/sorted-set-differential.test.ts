@@ -2,8 +2,8 @@
 import { suite } from 'uvu'
 import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
 import type { Argument } from '../support/raw-resp.ts'
-import { redisVersion } from '../support/redis-server.ts'
 import { compareWithRedis } from '../support/redis-twin.ts'
+import { missing, skipIf } from '../support/skip.ts'
 
 const RANDOM_COMMANDS = 8000
 /** The sorted sets grow to several hundred KiB and shrink again in turns of this length. */
@@ -345,9 +345,9 @@ function randomCommands(seed: number): () => Argument[] {
   }
 }
 
-const test = suite('sorted sets: differential')
+const test = skipIf(missing('redis-server'), suite('sorted sets: differential'))
 
-for (const protocol of redisVersion() === null ? [] : ['2', '3']) {
+for (const protocol of ['2', '3']) {
   test(`replies match Redis, in RESP${protocol}`, async () => {
     const first = [`HELLO ${protocol}`, ...CONVERSATION.split('\n')].map((line) => line.split(' '))
     const random = randomCommands(Number(protocol))

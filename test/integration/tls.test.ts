@@ -13,11 +13,12 @@ import { jackdaw } from '../cli/command-line.ts'
 import { GrpcClient } from '../protocols/grpc/grpc-client.ts'
 import { TestCa } from '../support/certificates.ts'
 import { kill, type LoneMember, startLoneMember, stop } from '../support/lone-member.ts'
+import { missing, skipIf } from '../support/skip.ts'
 import { PATIENCE_MS, until } from '../support/until.ts'
 
-const test = suite('integration/tls')
+const test = skipIf(missing('openssl', 'curl', 'redis-cli'), suite('integration/tls'))
 
-const ca = new TestCa()
+let ca: TestCa
 let member: LoneMember
 
 /** Returns what a program prints, also if it fails. */
@@ -27,6 +28,7 @@ async function run(program: string, ...args: readonly string[]): Promise<string>
 }
 
 test.before(async () => {
+  ca = new TestCa()
   const { cert, key } = ca.issue('lone.caches')
   member = await startLoneMember({
     options: { 'tls-cert-file': cert, 'tls-key-file': key, 'advertise-domain': 'caches' },

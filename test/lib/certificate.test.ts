@@ -3,17 +3,23 @@ import { readFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { parseCertificate } from '../../src/lib/certificate.ts'
-import { TestCa } from '../support/certificates.ts'
+import { type CertificateFiles, TestCa } from '../support/certificates.ts'
+import { missing, skipIf } from '../support/skip.ts'
 
-const test = suite('certificate')
+const test = skipIf(missing('openssl'), suite('certificate'))
 
 const DAY_MS = 86_400_000
-const ca = new TestCa()
 const read = (path: string): string => readFileSync(path, 'utf8')
-const [web, other] = [ca.issue('web'), ca.issue('other')].map(({ cert, key }) => ({
-  cert: read(cert),
-  key: read(key),
-})) as [{ cert: string; key: string }, { cert: string; key: string }]
+let ca: TestCa
+let web: CertificateFiles
+let other: CertificateFiles
+
+test.before(() => {
+  ca = new TestCa()
+  const contentsOf = ({ cert, key }: CertificateFiles) => ({ cert: read(cert), key: read(key) })
+  web = contentsOf(ca.issue('web'))
+  other = contentsOf(ca.issue('other'))
+})
 
 function refusal(contents: readonly string[], afterDays: number = 0): string {
   try {

@@ -20,6 +20,7 @@ import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import manifest from '../../src/client/package.json' with { type: 'json' }
 import { type Process, Processes } from '../support/processes.ts'
+import { reportSkip } from '../support/skip.ts'
 import { djangoSite, expressSessions, monitoring, nextCacheHandler, Programs, rateLimiter } from './applications.ts'
 
 type Command = readonly [program: string, ...args: string[]]
@@ -125,7 +126,7 @@ const ECOSYSTEMS: readonly Ecosystem[] = [
   },
 ]
 
-const total = { passed: 0, failed: 0 }
+const total = { passed: 0, failed: 0, skipped: 0 }
 const ready: Ecosystem[] = []
 const only = process.argv.slice(2)
 const chosen = ECOSYSTEMS.filter(({ name }) => only.length === 0 || only.includes(name))
@@ -150,18 +151,20 @@ for (const names of [['jackdaw-0'], ['jackdaw-0', 'jackdaw-1', 'jackdaw-2']]) {
   }
 }
 if (only.length === 0) await testOldestNode()
-console.log(`${total.passed} passed, ${total.failed} failed`)
+console.log(`${total.passed} passed, ${total.failed} failed, ${total.skipped} skipped`)
 process.exitCode = total.failed === 0 ? 0 : 1
 
 /** Returns whether the libraries are available. A failed installation counts as a failed test. */
 async function install({ name, lockFile, install }: Ecosystem): Promise<boolean> {
   const [[tool]] = install
   if (spawnSync(tool, ['--help']).error !== undefined) {
-    console.log(`skipped  ${name}: ${tool} is not installed`)
+    reportSkip(name, `${tool} is not installed`)
+    total.skipped++
     return false
   }
   if (tool === 'apt-get' && process.getuid?.() !== 0) {
-    console.log(`skipped  ${name}: only root can install its packages`)
+    reportSkip(name, 'only root can install its packages')
+    total.skipped++
     return false
   }
   const installed = `${CACHE}/installed/${lockFile}`

@@ -3,6 +3,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { LogOutput } from '../../src/observability/log-output.ts'
 import { FullPipe } from '../support/full-pipe.ts'
+import { NOT_LINUX, skipIf } from '../support/skip.ts'
 import { until } from '../support/until.ts'
 
 const test = suite('log output')
@@ -27,7 +28,7 @@ test('lines that do not fit into memory are counted, and reported after the othe
   pipe.close()
 })
 
-test('a full disk does not delay the exit of a process', () => {
+skipIf(NOT_LINUX, test)('a full disk does not delay the exit of a process', () => {
   const full = openSync('/dev/full', 'w')
   const output = new LogOutput(full, () => {})
   output.write('a line\n')

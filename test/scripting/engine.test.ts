@@ -4,7 +4,8 @@ import { SeededRandom } from '../../src/lib/random.ts'
 import { type Protocol, parseScript, ScriptEngine } from '../../src/scripting/index.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { encodeCommand, RawClient } from '../support/raw-resp.ts'
-import { RedisServer, redisVersion } from '../support/redis-server.ts'
+import { RedisServer } from '../support/redis-server.ts'
+import { missing, skipIf } from '../support/skip.ts'
 import { SCRIPTS } from './scripts.ts'
 
 const KEYS = [Buffer.from('k1'), Buffer.from('k2')]
@@ -188,39 +189,35 @@ function inScript(reply: Buffer): Buffer {
     : reply
 }
 
-if (redisVersion() === null) {
-  test('redis-server is not installed here: nothing is compared', () => {
-    assert.is(redisVersion(), null)
-  })
-} else {
-  for (const protocol of [2, 3] as const) {
-    test(`${SCRIPTS.length} scripts are answered as by Redis, in RESP${protocol}`, async () => {
-      const redis = await RedisServer.start()
-      const [client, resp2, resp3] = [
-        await RawClient.connect(redis),
-        await RawClient.connect(redis),
-        await RawClient.connect(redis),
-      ]
-      try {
-        await client.ask('HELLO', String(protocol))
-        await resp3.ask('HELLO', '3')
-        const engine = newEngine()
-        for (const source of SCRIPTS) {
-          await client.ask('FLUSHALL')
-          const theirs = await client.ask('EVAL', source, String(KEYS.length), ...KEYS, ...ARGS)
-          await client.ask('FLUSHALL')
-          const input = { script: parseScript(Buffer.from(source, 'latin1')), keys: KEYS, args: ARGS, protocol }
-          const ours = await engine.start(input, async (request, types) =>
-            inScript(await (types === 3 ? resp3 : resp2).ask(...argumentsOf(request))),
-          )
-          assert.is(ours.toString('latin1'), theirs.toString('latin1'), source)
-        }
-      } finally {
-        for (const each of [client, resp2, resp3]) each.close()
-        await redis.close()
+const withRedis = skipIf(missing('redis-server'), test)
+
+for (const protocol of [2, 3] as const) {
+  withRedis(`${SCRIPTS.length} scripts are answered as by Redis, in RESP${protocol}`, async () => {
+    const redis = await RedisServer.start()
+    const [client, resp2, resp3] = [
+      await RawClient.connect(redis),
+      await RawClient.connect(redis),
+      await RawClient.connect(redis),
+    ]
+    try {
+      await client.ask('HELLO', String(protocol))
+      await resp3.ask('HELLO', '3')
+      const engine = newEngine()
+      for (const source of SCRIPTS) {
+        await client.ask('FLUSHALL')
+        const theirs = await client.ask('EVAL', source, String(KEYS.length), ...KEYS, ...ARGS)
+        await client.ask('FLUSHALL')
+        const input = { script: parseScript(Buffer.from(source, 'latin1')), keys: KEYS, args: ARGS, protocol }
+        const ours = await engine.start(input, async (request, types) =>
+          inScript(await (types === 3 ? resp3 : resp2).ask(...argumentsOf(request))),
+        )
+        assert.is(ours.toString('latin1'), theirs.toString('latin1'), source)
       }
-    })
-  }
+    } finally {
+      for (const each of [client, resp2, resp3]) each.close()
+      await redis.close()
+    }
+  })
 }
 
 test.run()

@@ -1,17 +1,14 @@
 /** A member at a terminal, which `script` of util-linux provides. */
-import { execSync, spawnSync } from 'node:child_process'
+import { execSync } from 'node:child_process'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { kill, startLoneMember } from '../support/lone-member.ts'
+import { missing, NOT_LINUX, skipIf } from '../support/skip.ts'
 import { until } from '../support/until.ts'
 
-const test = suite('start lines')
+const test = skipIf(NOT_LINUX ?? missing('script', 'curl'), suite('start lines'))
 
 test('a terminal gets commands that work, and a log without JSON', async () => {
-  if (['script', 'curl'].some((tool) => spawnSync(tool, ['--version']).status !== 0)) {
-    console.log('skipped: script or curl is not installed')
-    return
-  }
   const before = `exec script --quiet --command "exec $(printf "'%s' " "$@")" /dev/null`
   const member = await startLoneMember({ stdio: ['pipe', 'pipe', 'inherit'], before })
   try {

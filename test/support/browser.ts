@@ -3,8 +3,9 @@
  * resolves. Errors and warnings of the page are kept, so that a test can check that there were
  * none.
  */
-import { execFileSync } from 'node:child_process'
+
 import { type Browser as Chromium, type KeyInput, launch, type Page } from 'puppeteer-core'
+import { findProgram } from './skip.ts'
 import { PATIENCE_MS } from './until.ts'
 
 const NAMES = ['chromium', 'chromium-browser', 'google-chrome']
@@ -15,17 +16,9 @@ const FLAGS = [
   '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1',
 ]
 
-/** Returns the path of the installed browser, or `null`. */
-export function browserPath(): string | null {
-  for (const name of NAMES) {
-    try {
-      return execFileSync('which', [name], { encoding: 'utf8' }).trim()
-    } catch {
-      // Try the next one.
-    }
-  }
-  return null
-}
+const PATH = NAMES.map(findProgram).find((path) => path !== null)
+/** A reason to skip tests with a browser, or `null`. */
+export const NO_BROWSER = PATH === undefined ? 'Chromium is not installed' : null
 
 export class Browser {
   /** Errors and warnings of the console, exceptions, and failed requests. */
@@ -47,8 +40,9 @@ export class Browser {
     })
   }
 
-  static async start(executablePath: string): Promise<Browser> {
-    const chromium = await launch({ executablePath, args: FLAGS, defaultViewport: { width: 1280, height: 1600 } })
+  static async start(): Promise<Browser> {
+    if (PATH === undefined) throw new Error('Chromium is not installed')
+    const chromium = await launch({ executablePath: PATH, args: FLAGS, defaultViewport: { width: 1280, height: 1600 } })
     return new Browser(chromium, await chromium.newPage())
   }
 

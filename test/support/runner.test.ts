@@ -18,6 +18,11 @@ test('a file with successful tests passes', async () => {
   assert.equal({ passed, failed, complaint }, { passed: 2, failed: 0, complaint: null })
 })
 
+test('a test that lacks a program is reported as skipped, not as passed, and its hooks do not run', async () => {
+  const { passed, failed, skips } = await run('lacks-a-program')
+  assert.equal([passed, failed, skips], [0, 0, ['SKIP  needs it: no-such-program is not installed']])
+})
+
 const failing = [
   ['a failing test', 'fails', 1, 1, /1 of 2 did not pass/],
   ['a forgotten run', 'forgotten-run', 0, 1, /\.run\(\) is called 0 time/],
@@ -59,7 +64,7 @@ test('a filter without matches is a failure', () => {
     execFileSync(process.execPath, [runner, 'no file is called this'], { encoding: 'utf8' })
     assert.unreachable('it ended with success')
   } catch (error) {
-    assert.match(String((error as { stdout?: string }).stdout), /no test file has .*\n0 passed, 1 failed\n$/)
+    assert.match(String((error as { stdout?: string }).stdout), /no test file has .*\n0 passed, 1 failed, 0 skipped\n$/)
   }
 })
 

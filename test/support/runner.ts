@@ -1,24 +1,30 @@
 /**
- * `npm test`: runs every test file under `test/` in its own process, except the scenarios of
- * `test/e2e`, which need a Kubernetes cluster.
+ * Runs test files, each in its own process and one on each processor.
+ *
+ *     node test/support/runner.ts [--tier quick|all|added] [FILTER...]
+ *
+ * `tiers.ts` selects the files. The last line is `N passed, N failed, N skipped`. A file that fails
+ * outside its tests counts as one failure. A test is skipped if the machine lacks a program that it
+ * needs (`skip.ts`).
  *
  * uvu alone reports success if a file forgets `.run()`, if a `before` hook throws, if `.only` is
  * left in, if a test rejects with `undefined`, or if no file matches. It also never ends while a
  * handle is open. So a file passes only if it calls `.run()` for each suite, prints exactly one
- * summary with Total > 0, Passed = Total and Skipped = 0, and exits with 0 in time: within 15
- * minutes, and within 5 s after the summary. Afterwards its whole process group is killed.
- *
- * `npm test -- ring` runs the files whose path contains `ring`. The last line is `N passed, N
- * failed`. A file that fails outside its tests counts as one failure. Two files run at a time.
+ * summary in which all tests passed, and exits with 0 by itself. Afterwards its whole process group
+ * is killed.
  */
 import { spawn } from 'node:child_process'
-import { globSync, readFileSync } from 'node:fs'
-import { relative } from 'node:path'
+import { readFileSync } from 'node:fs'
+import { availableParallelism } from 'node:os'
 import { fileURLToPath } from 'node:url'
+import { parseArgs } from 'node:util'
+import { testFiles } from './tiers.ts'
 
 export interface Outcome {
   readonly passed: number
   readonly failed: number
+  /** One line for each skipped test. */
+  readonly skips: readonly string[]
   /** Why the run as a whole failed, or `null`. */
   readonly complaint: string | null
   readonly output: string
@@ -30,6 +36,11 @@ export interface Deadlines {
   readonly exitMs: number
 }
 
+interface Result extends Outcome {
+  readonly file: string
+  readonly seconds: number
+}
+
 interface Summary {
   readonly total: number
   readonly passed: number
@@ -37,11 +48,14 @@ interface Summary {
 }
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
-const AT_A_TIME = 2
+const SLOWEST_SHOWN = 5
 /** The deadlines end a file that hangs. They must be long enough for a slow machine. */
 const DEADLINES: Deadlines = { fileMs: 900_000, exitMs: 5_000 }
-/** Tests start hundreds of processes. With the cache, a server loads in less than half the time. */
-const COMPILE_CACHE = `${ROOT}node_modules/.cache/node`
+/**
+ * Tests start hundreds of processes. With the cache, a server loads in less than half the time. V8
+ * measures no exact coverage of cached code.
+ */
+const COMPILE_CACHE = 'NODE_V8_COVERAGE' in process.env ? {} : { NODE_COMPILE_CACHE: `${ROOT}node_modules/.cache/node` }
 const SUMMARY = /^ {2}Total: +(\d+)\n {2}Passed: +(\d+)\n {2}Skipped: +(\d+)\n/gm
 
 /** Running process groups, which end with this process. */
@@ -51,7 +65,7 @@ const groups = new Set<number>()
 export async function runFile(path: string, deadlines: Deadlines): Promise<Outcome> {
   const source = readFileSync(path, 'utf8')
   const missingRun = complaintAboutSource(source)
-  if (missingRun !== null) return { passed: 0, failed: 1, complaint: missingRun, output: '' }
+  if (missingRun !== null) return { passed: 0, failed: 1, skips: [], complaint: missingRun, output: '' }
   const { output, ending } = await runProcess([path], deadlines)
   return judge(output, ending)
 }
@@ -70,24 +84,25 @@ function judge(output: string, ending: string | null): Outcome {
     return { total: Number(match[1]), passed: Number(match[2]), skipped: Number(match[3]) }
   })
   const summary = summaries[0]
+  const skips = output.match(/^SKIP {2}.*/gm) ?? []
   if (summary === undefined)
-    return { passed: 0, failed: 1, complaint: `no summary: ${ending ?? 'nothing ran'}`, output }
+    return { passed: 0, failed: 1, skips, complaint: `no summary: ${ending ?? 'nothing ran'}`, output }
   const { total, passed, skipped } = summary
   const complaints: string[] = []
   if (summaries.length > 1) complaints.push(`${summaries.length} summaries: the suites did not run as one`)
-  if (total === 0) complaints.push('no test ran')
+  if (total + skips.length === 0) complaints.push('no test ran')
   if (passed !== total) complaints.push(`${total - passed} of ${total} did not pass`)
   if (skipped !== 0) complaints.push(`${skipped} skipped, by .skip or by an .only elsewhere`)
   if (ending !== null) complaints.push(ending)
-  if (complaints.length === 0) return { passed, failed: 0, complaint: null, output }
-  return { passed, failed: Math.max(1, total - passed), complaint: complaints.join('; '), output }
+  if (complaints.length === 0) return { passed, failed: 0, skips, complaint: null, output }
+  return { passed, failed: Math.max(1, total - passed), skips, complaint: complaints.join('; '), output }
 }
 
 function runProcess(args: readonly string[], deadlines: Deadlines): Promise<{ output: string; ending: string | null }> {
   return new Promise((resolve) => {
     const child = spawn(process.execPath, args, {
       cwd: ROOT,
-      env: { ...process.env, NO_COLOR: '1', FORCE_COLOR: '0', NODE_OPTIONS: '', NODE_COMPILE_CACHE: COMPILE_CACHE },
+      env: { ...process.env, NO_COLOR: '1', FORCE_COLOR: '0', NODE_OPTIONS: '', ...COMPILE_CACHE },
       stdio: ['ignore', 'pipe', 'pipe'],
       detached: true,
     })
@@ -135,43 +150,54 @@ function killGroup(group: number | undefined): void {
   }
 }
 
-async function runAll(files: readonly string[]): Promise<{ passed: number; failed: number }> {
-  const sum = { passed: 0, failed: 0 }
+async function runAll(files: readonly string[]): Promise<Result[]> {
+  const results: Result[] = []
   const queue = [...files]
   const worker = async () => {
     for (let file = queue.shift(); file !== undefined; file = queue.shift()) {
-      const startedAt = performance.now()
-      const outcome = await runFile(file, DEADLINES)
-      report(relative(ROOT, file), outcome, performance.now() - startedAt)
-      sum.passed += outcome.passed
-      sum.failed += outcome.failed
+      const startedMs = performance.now()
+      const outcome = await runFile(`${ROOT}${file}`, DEADLINES)
+      const result = { ...outcome, file, seconds: (performance.now() - startedMs) / 1000 }
+      report(result)
+      results.push(result)
     }
   }
-  await Promise.all(Array.from({ length: AT_A_TIME }, worker))
-  return sum
+  await Promise.all(Array.from({ length: availableParallelism() }, worker))
+  return results
 }
 
-function report(name: string, outcome: Outcome, ms: number): void {
-  const took = `${Math.round(ms)} ms`
-  if (outcome.complaint === null) console.log(`ok    ${name}  ${outcome.passed} tests, ${took}`)
-  else console.log(`FAIL  ${name}  ${outcome.complaint}; ${took}\n${outcome.output}`)
+function report({ file, passed, skips, complaint, output, seconds }: Result): void {
+  const took = `${seconds.toFixed(1)} s`
+  if (complaint !== null) console.log(`FAIL  ${file}  ${complaint}; ${took}\n${output}`)
+  else console.log([`ok    ${file}  ${passed} tests, ${took}`, ...skips].join('\n'))
 }
 
-async function main(filter: string): Promise<void> {
+async function main(): Promise<void> {
+  const { values, positionals: filters } = parseArgs({
+    allowPositionals: true,
+    options: { tier: { type: 'string', default: 'quick' } },
+  })
+  const { tier } = values
+  if (tier !== 'quick' && tier !== 'all' && tier !== 'added') throw new Error(`--tier is quick, all or added`)
+  if (tier !== 'quick') process.env['TEST_ROUNDS'] = 'full'
   for (const signal of ['SIGINT', 'SIGTERM'] as const) {
     process.once(signal, () => {
       for (const group of groups) killGroup(group)
       process.exit(1)
     })
   }
-  const files = globSync('test/**/*.test.ts', { cwd: ROOT })
-    .filter((file) => file.includes(filter))
-    .sort()
-    .map((file) => `${ROOT}/${file}`)
-  if (files.length === 0) console.log(`no test file has ${JSON.stringify(filter)} in its path`)
-  const { passed, failed } = files.length === 0 ? { passed: 0, failed: 1 } : await runAll(files)
-  console.log(`${passed} passed, ${failed} failed`)
+
+  const files = testFiles(ROOT, tier, filters)
+  if (files.length === 0) console.log(`no test file has ${filters.join(' or ')} in its path`)
+  const results = await runAll(files)
+  const slowest = results.toSorted((a, b) => b.seconds - a.seconds).slice(0, SLOWEST_SHOWN)
+  if (results.length > SLOWEST_SHOWN) {
+    console.log(`\nslowest: ${slowest.map(({ file, seconds }) => `${file} ${Math.round(seconds)} s`).join(', ')}`)
+  }
+  const sum = (count: (result: Result) => number): number => results.reduce((n, result) => n + count(result), 0)
+  const failed = files.length === 0 ? 1 : sum(({ failed }) => failed)
+  console.log(`${sum(({ passed }) => passed)} passed, ${failed} failed, ${sum(({ skips }) => skips.length)} skipped`)
   if (failed > 0) process.exitCode = 1
 }
 
-if (import.meta.main) await main(process.argv[2] ?? '')
+if (import.meta.main) await main()

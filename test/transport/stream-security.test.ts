@@ -1,5 +1,5 @@
 /** Streams with member keys, and strangers without them, over real sockets. */
-import { spawn, spawnSync } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { hkdfSync } from 'node:crypto'
 import { once } from 'node:events'
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
@@ -15,6 +15,7 @@ import { GrpcStreams } from '../../src/transport/grpc.ts'
 import { StreamSecurity } from '../../src/transport/stream-security.ts'
 import type { MessageStream } from '../../src/transport/transport.ts'
 import { TestCa } from '../support/certificates.ts'
+import { missing, skipIf } from '../support/skip.ts'
 import { until } from '../support/until.ts'
 
 const test = suite('stream-security')
@@ -149,11 +150,9 @@ test('a recorded connection that is repeated delivers nothing', async () => {
   server.close()
 })
 
-test('a TLS session cannot be resumed, because it would outlive its key', async () => {
-  if (spawnSync('openssl', ['version']).error !== undefined) {
-    console.log('openssl is not on the PATH: left out')
-    return
-  }
+const withOpenssl = skipIf(missing('openssl'), test)
+
+withOpenssl('a TLS session cannot be resumed, because it would outlive its key', async () => {
   const echo = await new Echo(security([OLD])).listen()
   const session = join(mkdtempSync(join(tmpdir(), 'jackdaw-session-')), 'session')
   const derived = (purpose: string, length: number): string =>
@@ -181,7 +180,7 @@ test('a TLS session cannot be resumed, because it would outlive its key', async 
   rmSync(dirname(session), { recursive: true })
 })
 
-test('certificates of an own authority replace the keys, if they have the name of the members', async () => {
+withOpenssl('certificates of an own authority replace the keys, if they have the name of the members', async () => {
   const [authority, other] = [new TestCa(), new TestCa('other')]
   const own = (ca: TestCa, name: string, trusted: TestCa = authority, required: boolean = true): StreamSecurity => {
     const { cert, key } = ca.issue(name)

@@ -17,13 +17,20 @@ import { clientMemory } from '../../support/client-memory.ts'
 import { FakeCache } from '../../support/fake-cache.ts'
 import { localCache } from '../../support/local-cache.ts'
 import { respClient } from '../../support/resp-server.ts'
+import { missing, skipIf } from '../../support/skip.ts'
 import { until } from '../../support/until.ts'
 
-const test = suite('protocols/client-tls')
+const test = skipIf(missing('openssl'), suite('protocols/client-tls'))
 
-const ca = new TestCa()
-const stranger = new TestCa('stranger')
-const trusted = readFileSync(ca.file)
+let ca: TestCa
+let stranger: TestCa
+let trusted: Buffer
+
+test.before(() => {
+  ca = new TestCa()
+  stranger = new TestCa('stranger')
+  trusted = readFileSync(ca.file)
+})
 
 function certificate(name: string): Certificate {
   const { cert, key } = ca.issue(name)

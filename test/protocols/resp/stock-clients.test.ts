@@ -5,7 +5,7 @@ import { createClient } from 'redis'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { accessWith } from '../../support/access.ts'
-import { redisVersion } from '../../support/redis-server.ts'
+import { missing, skipIf } from '../../support/skip.ts'
 import { type Running, startGateway } from './harness.ts'
 
 const test = suite('protocols/resp/stock-clients')
@@ -116,47 +116,51 @@ for (const protocol of [2, 3] as const) {
   })
 }
 
-test('ioredis, node-redis and redis-cli log in, and report wrong and missing passwords', async () => {
-  const { port, close } = await startGateway({ access: accessWith('user web on >secret ~* &* +@all') })
-  const url = (login: string): string => `redis://${login}127.0.0.1:${port}`
-  const ask: Readonly<Record<string, (login: string) => Promise<string>>> = {
-    ioredis: async (login) => {
-      const client = new Redis(url(login), { lazyConnect: true, retryStrategy: () => null })
-      client.on('error', () => {})
-      try {
-        return await client.ping()
-      } finally {
-        client.disconnect()
-      }
-    },
-    'node-redis': async (login) => {
-      const client = createClient({ url: url(login), socket: { reconnectStrategy: false } })
-      client.on('error', () => {})
-      try {
-        await client.connect()
-        return await client.ping()
-      } finally {
-        if (client.isOpen) client.destroy()
-      }
-    },
-    'redis-cli': (login) =>
-      new Promise((resolve) => {
-        execFile('redis-cli', ['-u', url(login), '--no-auth-warning', 'PING'], (_error, stdout, stderr) =>
-          resolve(`${stdout}${stderr}`),
-        )
-      }),
-  }
-  try {
-    for (const [name, ping] of Object.entries(ask)) {
-      if (name === 'redis-cli' && redisVersion() === null) continue
-      const reply = (login: string): Promise<string> => ping(login).catch((error: Error) => error.message)
-      assert.match(await reply('web:secret@'), /^PONG/, name)
-      assert.match(await reply('web:wrong@'), /WRONGPASS/, name)
-      assert.match(await reply(''), /NOAUTH/, name)
+/** Each client sends `PING` to a URL. */
+const PINGS: Readonly<Record<string, (url: string) => Promise<string>>> = {
+  ioredis: async (url) => {
+    const client = new Redis(url, { lazyConnect: true, retryStrategy: () => null })
+    client.on('error', () => {})
+    try {
+      return await client.ping()
+    } finally {
+      client.disconnect()
     }
-  } finally {
-    await close()
-  }
-})
+  },
+  'node-redis': async (url) => {
+    const client = createClient({ url: url, socket: { reconnectStrategy: false } })
+    client.on('error', () => {})
+    try {
+      await client.connect()
+      return await client.ping()
+    } finally {
+      if (client.isOpen) client.destroy()
+    }
+  },
+  'redis-cli': (url) =>
+    new Promise((resolve) => {
+      execFile('redis-cli', ['-u', url, '--no-auth-warning', 'PING'], (_error, stdout, stderr) =>
+        resolve(`${stdout}${stderr}`),
+      )
+    }),
+}
+
+for (const [name, ping] of Object.entries(PINGS)) {
+  skipIf(name === 'redis-cli' ? missing(name) : null, test)(
+    `${name} logs in, and reports wrong and missing passwords`,
+    async () => {
+      const { port, close } = await startGateway({ access: accessWith('user web on >secret ~* &* +@all') })
+      const reply = (login: string): Promise<string> =>
+        ping(`redis://${login}127.0.0.1:${port}`).catch((error: Error) => error.message)
+      try {
+        assert.match(await reply('web:secret@'), /^PONG/)
+        assert.match(await reply('web:wrong@'), /WRONGPASS/)
+        assert.match(await reply(''), /NOAUTH/)
+      } finally {
+        await close()
+      }
+    },
+  )
+}
 
 test.run()

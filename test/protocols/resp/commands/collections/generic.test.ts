@@ -1,7 +1,7 @@
 /** Commands of all types, on collections. */
 import { suite } from 'uvu'
-import { redisVersion } from '../../../../support/redis-server.ts'
 import { RedisTwin } from '../../../../support/redis-twin.ts'
+import { missing, skipIf } from '../../../../support/skip.ts'
 
 const test = suite('resp: collections and other commands')
 
@@ -156,15 +156,15 @@ SETRANGE li 5 ''
 GETDEL none3
 OBJECT ENCODING none3`
 
-if (redisVersion() !== null) {
-  test('other commands treat collections as Redis does', async () => {
-    const twin = await RedisTwin.start()
-    try {
-      await twin.runLines(CONVERSATION)
-    } finally {
-      await twin.close()
-    }
-  })
-}
+const withRedis = skipIf(missing('redis-server'), test)
+
+withRedis('other commands treat collections as Redis does', async () => {
+  const twin = await RedisTwin.start()
+  try {
+    await twin.runLines(CONVERSATION)
+  } finally {
+    await twin.close()
+  }
+})
 
 test.run()

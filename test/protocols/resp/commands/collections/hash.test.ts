@@ -1,8 +1,8 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { randomBelow, SeededRandom } from '../../../../../src/lib/random.ts'
-import { redisVersion } from '../../../../support/redis-server.ts'
 import { RedisTwin } from '../../../../support/redis-twin.ts'
+import { missing, skipIf } from '../../../../support/skip.ts'
 import { Speaker } from '../speaker.ts'
 
 const test = suite('resp: hashes')
@@ -69,18 +69,18 @@ HSET h a b
 GET h
 SADD h a`
 
-if (redisVersion() !== null) {
-  for (const protocol of [2, 3] as const) {
-    test(`replies match those of Redis, in RESP${protocol}`, async () => {
-      const twin = await RedisTwin.start(protocol)
-      try {
-        await twin.runLines(CONVERSATION)
-        await randomRun(twin, protocol)
-      } finally {
-        await twin.close()
-      }
-    })
-  }
+const withRedis = skipIf(missing('redis-server'), test)
+
+for (const protocol of [2, 3] as const) {
+  withRedis(`replies match those of Redis, in RESP${protocol}`, async () => {
+    const twin = await RedisTwin.start(protocol)
+    try {
+      await twin.runLines(CONVERSATION)
+      await randomRun(twin, protocol)
+    } finally {
+      await twin.close()
+    }
+  })
 }
 
 /** Hashes that grow to several hundred KiB and shrink again. */

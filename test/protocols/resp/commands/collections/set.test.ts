@@ -2,8 +2,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { randomBelow, SeededRandom } from '../../../../../src/lib/random.ts'
 import { type Argument, elementsOf } from '../../../../support/raw-resp.ts'
-import { redisVersion } from '../../../../support/redis-server.ts'
 import { RedisTwin } from '../../../../support/redis-twin.ts'
+import { missing, skipIf } from '../../../../support/skip.ts'
 import { Speaker } from '../speaker.ts'
 
 const test = suite('resp: sets')
@@ -205,19 +205,19 @@ SINTER b e
 EXEC
 SMEMBERS e`
 
-if (redisVersion() !== null) {
-  for (const protocol of [2, 3] as const) {
-    test(`replies match those of Redis, in RESP${protocol}`, async () => {
-      const twin = await RedisTwin.start(protocol)
-      try {
-        await twin.runLines(CONVERSATION)
-        await twin.runLines(OPERATIONS)
-        await randomRun(twin, protocol)
-      } finally {
-        await twin.close()
-      }
-    })
-  }
+const withRedis = skipIf(missing('redis-server'), test)
+
+for (const protocol of [2, 3] as const) {
+  withRedis(`replies match those of Redis, in RESP${protocol}`, async () => {
+    const twin = await RedisTwin.start(protocol)
+    try {
+      await twin.runLines(CONVERSATION)
+      await twin.runLines(OPERATIONS)
+      await randomRun(twin, protocol)
+    } finally {
+      await twin.close()
+    }
+  })
 }
 
 /** Sets that grow to several hundred KiB and shrink again. */

@@ -2,8 +2,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { crc64 } from '../../../../../src/rdb/crc64.ts'
 import { type Argument, elementsOf } from '../../../../support/raw-resp.ts'
-import { redisVersion } from '../../../../support/redis-server.ts'
 import { RedisTwin } from '../../../../support/redis-twin.ts'
+import { missing, skipIf } from '../../../../support/skip.ts'
 import { Speaker } from '../speaker.ts'
 
 const test = suite('resp: DUMP and RESTORE')
@@ -117,74 +117,74 @@ const READS = {
   ZADD: ['ZRANGE', '0', '-1', 'WITHSCORES'],
 }
 
-if (redisVersion() !== null) {
-  test('Redis restores what Jackdaw dumps, and the other way round', async () => {
-    const twin = await RedisTwin.start()
-    const bulk = async (client: 'ours' | 'theirs', key: string): Promise<Buffer> => {
-      const reply = await twin[client].ask('DUMP', key)
-      return reply.subarray(reply.indexOf('\r\n') + 2, -2)
-    }
-    try {
-      for (const command of values()) {
-        const key = String(command[1])
-        await twin.run([command])
-        const theirs = await bulk('theirs', key)
-        const ours = await bulk('ours', key)
-        const [read, ...range] = READS[command[0] as keyof typeof READS] as [string, ...string[]]
-        await twin.run([
-          ['RESTORE', 'from-theirs', '0', theirs],
-          [read, 'from-theirs', ...range],
-          ['RESTORE', 'from-ours', '0', ours],
-          [read, 'from-ours', ...range],
-          ['DEL', 'from-theirs', 'from-ours'],
-        ])
-      }
-      for (const hex of Object.values(OLD_VALUES)) {
-        await twin.run([
-          ['RESTORE', 'old', '0', payloadOf(hex), 'REPLACE'],
-          ['TYPE', 'old'],
-        ])
-        const restored = await bulk('theirs', 'old')
-        const read = Object.values(READS).map(([name, ...range]) => [name as string, 'old', ...range])
-        await twin.run([...read, ['RESTORE', 'old', '0', restored, 'REPLACE'], ...read])
-      }
-    } finally {
-      await twin.close()
-    }
-  })
+const withRedis = skipIf(missing('redis-server'), test)
 
-  test('options and errors are those of Redis', async () => {
-    const twin = await RedisTwin.start()
-    try {
-      const payload = payloadOf(OLD_VALUES.set)
+withRedis('Redis restores what Jackdaw dumps, and the other way round', async () => {
+  const twin = await RedisTwin.start()
+  const bulk = async (client: 'ours' | 'theirs', key: string): Promise<Buffer> => {
+    const reply = await twin[client].ask('DUMP', key)
+    return reply.subarray(reply.indexOf('\r\n') + 2, -2)
+  }
+  try {
+    for (const command of values()) {
+      const key = String(command[1])
+      await twin.run([command])
+      const theirs = await bulk('theirs', key)
+      const ours = await bulk('ours', key)
+      const [read, ...range] = READS[command[0] as keyof typeof READS] as [string, ...string[]]
       await twin.run([
-        ['DUMP', 'none'],
-        ['RESTORE', 'k', '100000', payload],
-        ['RESTORE', 'k', '0', payload],
-        ['RESTORE', 'k', '0', payload, 'REPLACE'],
-        ['TTL', 'k'],
-        ['RESTORE', 'k', '2000000000000', payload, 'ABSTTL', 'replace', 'IDLETIME', '5'],
-        ['PEXPIRETIME', 'k'],
-        ['RESTORE', 'k', '1', payload, 'ABSTTL', 'REPLACE'],
-        ['EXISTS', 'k'],
-        ['RESTORE', 'k', '-1', payload],
-        ['RESTORE', 'k', 'x', payload],
-        ['RESTORE', 'k', '0', 'payload'],
-        ['RESTORE', 'k', '0', payload, 'FREQ', '256'],
-        ['RESTORE', 'k', '0', payload, 'FREQ'],
-        ['RESTORE', 'k', '0', payload, 'IDLETIME', '-1'],
-        ['RESTORE', 'k', '0', payload, 'NX'],
-        ['MULTI'],
-        ['RESTORE', 'a', '0', payload],
-        ['RESTORE', 'b', '0', payloadOf(OLD_VALUES.hash)],
-        ['EXEC'],
-        ['HGETALL', 'b'],
+        ['RESTORE', 'from-theirs', '0', theirs],
+        [read, 'from-theirs', ...range],
+        ['RESTORE', 'from-ours', '0', ours],
+        [read, 'from-ours', ...range],
+        ['DEL', 'from-theirs', 'from-ours'],
       ])
-      assert.is(elementsOf(await twin.ours.ask('SMEMBERS', 'a'))?.length, 8)
-    } finally {
-      await twin.close()
     }
-  })
-}
+    for (const hex of Object.values(OLD_VALUES)) {
+      await twin.run([
+        ['RESTORE', 'old', '0', payloadOf(hex), 'REPLACE'],
+        ['TYPE', 'old'],
+      ])
+      const restored = await bulk('theirs', 'old')
+      const read = Object.values(READS).map(([name, ...range]) => [name as string, 'old', ...range])
+      await twin.run([...read, ['RESTORE', 'old', '0', restored, 'REPLACE'], ...read])
+    }
+  } finally {
+    await twin.close()
+  }
+})
+
+withRedis('options and errors are those of Redis', async () => {
+  const twin = await RedisTwin.start()
+  try {
+    const payload = payloadOf(OLD_VALUES.set)
+    await twin.run([
+      ['DUMP', 'none'],
+      ['RESTORE', 'k', '100000', payload],
+      ['RESTORE', 'k', '0', payload],
+      ['RESTORE', 'k', '0', payload, 'REPLACE'],
+      ['TTL', 'k'],
+      ['RESTORE', 'k', '2000000000000', payload, 'ABSTTL', 'replace', 'IDLETIME', '5'],
+      ['PEXPIRETIME', 'k'],
+      ['RESTORE', 'k', '1', payload, 'ABSTTL', 'REPLACE'],
+      ['EXISTS', 'k'],
+      ['RESTORE', 'k', '-1', payload],
+      ['RESTORE', 'k', 'x', payload],
+      ['RESTORE', 'k', '0', 'payload'],
+      ['RESTORE', 'k', '0', payload, 'FREQ', '256'],
+      ['RESTORE', 'k', '0', payload, 'FREQ'],
+      ['RESTORE', 'k', '0', payload, 'IDLETIME', '-1'],
+      ['RESTORE', 'k', '0', payload, 'NX'],
+      ['MULTI'],
+      ['RESTORE', 'a', '0', payload],
+      ['RESTORE', 'b', '0', payloadOf(OLD_VALUES.hash)],
+      ['EXEC'],
+      ['HGETALL', 'b'],
+    ])
+    assert.is(elementsOf(await twin.ours.ask('SMEMBERS', 'a'))?.length, 8)
+  } finally {
+    await twin.close()
+  }
+})
 
 test.run()
