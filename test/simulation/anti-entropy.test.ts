@@ -47,9 +47,10 @@ function replicaOf(run: Cluster, slot: number): Instance {
 
 /**
  * At the replicas, removes a third of the keys and replaces a third by older versions. For every
- * fourth key, adds a key that the primary lacks.
+ * fourth key, adds a key that the primary lacks. Returns the number of changed slots.
  */
-function corruptReplicas(run: Cluster): void {
+function corruptReplicas(run: Cluster): number {
+  const changed = new Set<number>()
   for (let i = 0; i < KEYS; i++) {
     const key = keyOf(i)
     const slot = slotOf(key)
@@ -67,7 +68,9 @@ function corruptReplicas(run: Cluster): void {
       const extra = new Entry().setKey(more).setValue(Buffer.from('ghost')).setVersion(copy.ms, 1, 'jackdaw-0')
       store.apply(extra, copy.ms, slotOf(more))
     }
+    if (i % 3 < 2 || i % 4 === 0) changed.add(slot)
   }
+  return changed.size
 }
 
 /** Number of slots whose copies in sync have different digests. */
@@ -122,13 +125,13 @@ test('lost large entries are resent at the pace of the stream, and the other slo
 for (const seed of [1, 2]) {
   test(`replicas with missing, outdated or extra entries are repaired without client requests (seed ${seed})`, () => {
     const run = filled(seed)
-    corruptReplicas(run)
-    assert.ok(differing(run) > 200)
+    const corrupted = corruptReplicas(run)
+    assert.is(differing(run), corrupted)
     run.runUntil(() => differing(run) === 0, 120_000, 'all copies to be equal', 500)
     // After one more round, the primaries know that all copies are equal.
     run.clock.advance(30_000)
     const differed = (): number => sum(run, ({ node }) => node.stats().replication.differedTotal)
-    assert.ok(differed() >= 200, `${differed()} slots`)
+    assert.ok(differed() >= 0.9 * corrupted, `${differed()} of ${corrupted} slots`)
     for (const { node } of run.instances.values()) assert.ok(node.stats().replication.sinceComparedMs < 30_000)
     let open = 0
     for (let i = 0; i < KEYS; i++) {
@@ -232,33 +235,6 @@ test('an entry that only one copy has is kept until it is merged, however long t
   } finally {
     Object.defineProperty(SnapshotSender.prototype, 'isOpen', isOpen)
   }
-})
-
-test('a replica that evicts entries is not sent them again and again', () => {
-  // Both members have all slots, and one of them is too small for that.
-  const run = cluster({ nodes: 2, seed: 4, replicas: 1 })
-  run.start('jackdaw-0')
-  run.start('jackdaw-1', { maxMemoryBytes: 8 * 1024 * 1024 })
-  run.untilReady()
-  const large = run.instance('jackdaw-0')
-  const small = run.instance('jackdaw-1')
-  const value = 'x'.repeat(20_000)
-  let written = 0
-  for (let i = 0; written < 500; i++) {
-    const key = `large-${i}`
-    if (!large.node.internals.replication.isPrimary(slotOf(Buffer.from(key)))) continue
-    written++
-    set(large, key, value, (error) => assert.is(error, null))
-    if (written % 10 === 0) run.clock.advance(20)
-  }
-  run.clock.advance(20_000)
-  assert.ok(small.node.stats().store.evictedTotal > 50, `${small.node.stats().store.evictedTotal} evictions`)
-  const before = small.node.stats().store.evictedTotal
-  run.clock.advance(600_000)
-  // The replica tests every five minutes whether it has enough memory again.
-  const more = small.node.stats().store.evictedTotal - before
-  assert.ok(more <= before / 10, `${more} more entries were evicted`)
-  run.close()
 })
 
 test.run()

@@ -7,6 +7,7 @@ import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ExpiryMode } from '../../src/cache/operation.ts'
+import { SLOT_COUNT } from '../../src/model/slot.ts'
 import { type Cluster, cluster, get, type Instance } from '../support/cluster.ts'
 import { EPOCH_MS } from '../support/fake-clock.ts'
 import { setOf } from '../support/operations.ts'
@@ -132,7 +133,7 @@ for (const { seed, offsetMs } of [
     run.untilReady()
     run.untilAgreed()
     run.runUntil(
-      () => newcomer.node.stats().replication.primarySlots > 3000,
+      () => newcomer.node.stats().replication.primarySlots > SLOT_COUNT / 5,
       20_000,
       'the newcomer to get its share',
       100,
@@ -210,7 +211,7 @@ for (const stepMs of [HOUR_MS, -HOUR_MS]) {
     write(run, 'later', HOUR_MS)
     assert.is(present(run, 'relative'), KEYS)
     assert.is(present(run, 'later'), KEYS)
-    for (const { node } of run.instances.values()) assert.ok(node.stats().replication.primarySlots > 3000)
+    for (const { node } of run.instances.values()) assert.ok(node.stats().replication.primarySlots > SLOT_COUNT / 5)
     run.close()
   })
 }

@@ -201,7 +201,7 @@ test('an unreachable replica is replaced after 30 s, and is assigned again when 
   cutBetween(run, a, b, 'both')
   run.clock.advance(20_000)
   assert.ok(
-    slotsWithoutReplica(run, a) > 500 && slotsWithoutReplica(run, b) > 500,
+    slotsWithoutReplica(run, a) > SLOT_COUNT / 32 && slotsWithoutReplica(run, b) > SLOT_COUNT / 32,
     'slots that were replicated across the cut have no second copy',
   )
   assert.is(a.node.stats().replication.unreachableReplicas, 0)

@@ -2,6 +2,7 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { SLOT_COUNT } from '../../src/model/slot.ts'
 import { cluster, get, set } from '../support/cluster.ts'
 
 const test = suite('simulation: replication statistics')
@@ -68,7 +69,7 @@ test('lost slots count as found when their unreachable primary returns, and stay
     [...run.instances.values()].reduce((sum, { node }) => sum + node.stats().replication[counter], 0)
   run.clock.advance(20_000)
   const lostInPartition = total('slotsLostTotal')
-  assert.ok(lostInPartition > 1000, `${lostInPartition} slots had all copies on the other side`)
+  assert.ok(lostInPartition > SLOT_COUNT / 16, `${lostInPartition} slots had all copies on the other side`)
   assert.is(total('slotsFoundTotal'), 0)
   run.network.joinAll()
   run.clock.advance(60_000)
@@ -76,7 +77,7 @@ test('lost slots count as found when their unreachable primary returns, and stay
   // These members crash and restart empty.
   for (const name of names.slice(0, 2)) run.kill(name)
   run.clock.advance(20_000)
-  assert.ok(total('slotsLostTotal') > 500, `${total('slotsLostTotal')} lost according to the survivors`)
+  assert.ok(total('slotsLostTotal') > SLOT_COUNT / 32, `${total('slotsLostTotal')} lost according to the survivors`)
   const found = total('slotsFoundTotal')
   for (const name of names.slice(0, 2)) run.start(name)
   run.clock.advance(20_000)
@@ -103,7 +104,7 @@ test('slots that fail over to an incomplete copy count as lost, and others do no
   run.clock.advance(1000)
   const lost = run.instance('jackdaw-0').node.stats().replication.slotsLostTotal
   assert.ok(missing > 0, 'some keys had their only copy in sync at jackdaw-2')
-  assert.ok(lost >= missing && lost < 8000, `${lost} slots lost, with ${missing} keys`)
+  assert.ok(lost >= missing && lost < 0.48 * SLOT_COUNT, `${lost} slots lost, with ${missing} keys`)
   run.close()
 })
 

@@ -6,6 +6,7 @@
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { SLOT_COUNT } from '../../src/model/slot.ts'
 import { type Cluster, cluster, type Instance, set } from '../support/cluster.ts'
 import { getOf } from '../support/operations.ts'
 
@@ -184,7 +185,7 @@ test('a replica that has read a transfer record and cannot reach the new owner s
   run.network.cut(target.host, other.host)
   run.network.cut(other.host, target.host)
   run.clock.advance(12_000)
-  assert.ok(target.node.stats().replication.primarySlots > 1000, 'slots moved')
+  assert.ok(target.node.stats().replication.primarySlots > SLOT_COUNT / 16, 'slots moved')
   checker.stop()
   assert.equal(checker.violations.slice(0, 5), [])
   run.close()

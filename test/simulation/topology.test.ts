@@ -183,7 +183,7 @@ test('copies of a restarted member are reported as partial during the sync, and 
     reported = Math.max(reported, ownCopies(back).complete.length)
   }
   assert.equal(partial, { own: true, others: true })
-  assert.ok(reported > 1000, 'its copies became complete')
+  assert.ok(reported > SLOT_COUNT / 16, 'its copies became complete')
   assert.ok(lateMs < 400, `a copy that was complete was reported as partial for ${lateMs} ms`)
   run.untilAgreed()
   run.clock.advance(1000)
@@ -259,7 +259,7 @@ test('a member that was scaled down for a moment transfers its slots, restarts a
   assert.is.not(after, before)
   assert.is(after.uid, before.uid)
   assert.not(after.node.leaving)
-  for (const { node } of run.instances.values()) assert.ok(node.stats().replication.primarySlots > 4000)
+  for (const { node } of run.instances.values()) assert.ok(node.stats().replication.primarySlots > SLOT_COUNT / 4)
   for (const key of keys) {
     get(after, key, (error, value) => {
       if (value !== key) wrong.push(`get ${key}: ${error?.code ?? value}`)

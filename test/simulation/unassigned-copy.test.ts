@@ -49,7 +49,10 @@ test('keys that expired while a copy could not be deleted do not return from tha
     )
   run.clock.advance(7000)
   assert.is(primary.node.stats().store.expiring, 0)
-  assert.is(third.node.internals.store.slotEntries(SLOTS[0] as number), 1)
+  assert.is(
+    third.node.internals.store.slotEntries(SLOTS[0] as number),
+    SLOTS.filter((slot) => slot === SLOTS[0]).length,
+  )
   run.kill(REPLICA)
   run.network.joinAll()
   run.clock.advance(60_000)
