@@ -71,7 +71,7 @@ export class ClusterCache {
     this.#ownership = ownership
     this.#operations = new OperationRunner(store, ownership, hybrid, name, limits.maxValueBytes)
     this.#largeWrites = new LargeWrites(context)
-    this.check = new OperationCheck(context, this.topology)
+    this.check = new OperationCheck(context)
     const runs = (counters: Counters): BatchRunner =>
       new BatchRunner(context, this.#largeWrites, this.#operations, this.check, counters)
     this.#runs = runs(this.#counters)

@@ -26,9 +26,9 @@ export interface MemberMeta {
   readonly tableVersion: number
   readonly protocolMin: number
   readonly protocolMax: number
-  /** The feature level that the member uses. 0 for members of earlier releases. */
+  /** The feature level that the member uses. */
   readonly featureLevel: number
-  /** The highest feature level that it supports. 0 for members of earlier releases. */
+  /** The highest feature level that it supports. */
   readonly maxFeatureLevel: number
   /** The ports for clients, at the host of its gossip address. */
   readonly protocolPorts: ProtocolPorts

@@ -16,14 +16,10 @@ import { decodeTags, encodeTags } from './tags.ts'
 const FLAG_JSON = 1
 const FLAG_TOMBSTONE = 2
 const FLAG_EXPIRES = 4
-/** Earlier versions ignore this flag. */
 const FLAG_NEEDS_TOMBSTONE = 8
-/**
- * Three bits for collections, since feature level 2: 1 list, 2 set, 3 hash, 4 sorted set.
- */
+/** Three bits for collections: 1 list, 2 set, 3 hash, 4 sorted set. */
 const COLLECTION_SHIFT = 4
 const COLLECTION_BITS = 7 << COLLECTION_SHIFT
-/** Since feature level 3. */
 const FLAG_TAGS = 128
 
 const STAMP_BYTES = 8

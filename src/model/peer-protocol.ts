@@ -11,8 +11,6 @@ export const PROTOCOL_MAX = 1
  * of them support it (docs/decisions/0025-feature-level.md). A new record type, key layout or
  * placement gets the next level.
  *
- * 1: each member is primary of contiguous slots; databases 1 to 15.
- * 2: collections.
- * 3: invalidation rules for prefixes; tags.
+ * 0: everything in the first release. Every member starts at this level.
  */
-export const FEATURE_LEVEL = 3
+export const FEATURE_LEVEL = 0

@@ -130,7 +130,6 @@ export class ClusterMembers implements Members {
       // Only gossip counts, because members hear from Kubernetes at different times. An absent
       // member keeps its last zone.
       zoneOf: (name) => (name === self.name ? self : this.#membership.member(name))?.meta.zone ?? '',
-      placement: featureLevel.level === 0 ? 'scattered' : 'contiguous',
     })
   }
 

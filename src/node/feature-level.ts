@@ -15,13 +15,14 @@
 import type { Logger } from '../lib/logger.ts'
 import type { Member, Swim } from '../membership/index.ts'
 import { isLive } from '../model/member-state.ts'
-import { FEATURE_LEVEL } from '../model/peer-protocol.ts'
 
 export interface FeatureLevelParts {
   readonly membership: Pick<Swim, 'members' | 'updateMeta'>
   readonly logger: Logger
   /** See `ClusterMembers`. */
   readonly members: { isAnyMissing(): boolean }
+  /** The highest level that this member supports. */
+  readonly supportedLevel: number
   /** The level in the data directory. 0 without one, and while the member waits for the others. */
   readonly restoredLevel: () => number
 }
@@ -41,7 +42,7 @@ export class FeatureLevel {
 
   /** Whether the cluster uses a higher level than this build supports. */
   get isUnsupported(): boolean {
-    return this.#level > FEATURE_LEVEL
+    return this.#level > this.#parts.supportedLevel
   }
 
   /** Whether the member supports the level in use. */
@@ -51,16 +52,16 @@ export class FeatureLevel {
 
   /** Checks the levels of the other members. Returns true if the level was raised. */
   update(): boolean {
-    const { membership, members, logger, restoredLevel } = this.#parts
+    const { membership, members, logger, supportedLevel, restoredLevel } = this.#parts
     const live = membership.members().filter(isLive)
     let level = Math.max(this.#level, ...live.map(({ meta }) => meta.featureLevel))
-    const common = Math.min(FEATURE_LEVEL, ...live.map(({ meta }) => meta.maxFeatureLevel))
+    const common = Math.min(supportedLevel, ...live.map(({ meta }) => meta.maxFeatureLevel))
     if (common > level) level = members.isAnyMissing() ? Math.max(level, Math.min(common, restoredLevel())) : common
     if (level === this.#level) return false
     this.#level = level
     if (this.isUnsupported) {
       logger.error(
-        { featureLevel: level, supported: FEATURE_LEVEL },
+        { featureLevel: level, supported: supportedLevel },
         'the cluster uses a feature level of a later release: this member gets no slots',
       )
       return true

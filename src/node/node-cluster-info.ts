@@ -14,7 +14,6 @@ import type { Address } from '../transport/transport.ts'
 export interface NodeClusterInfoParts {
   /** `NodeOptions.advertiseDomain` */
   readonly advertiseDomain: string | null
-  readonly featureLevel: { readonly level: number }
   readonly membership: Swim
   readonly replication: Replication
   readonly leaving: () => boolean
@@ -53,10 +52,6 @@ export class NodeClusterInfo implements ClusterInfo {
     this.#ports = ports
     this.#parts.membership.updateMeta({ protocolPorts: ports })
     this.changed()
-  }
-
-  get featureLevel(): number {
-    return this.#parts.featureLevel.level
   }
 
   get version(): string {

@@ -150,6 +150,7 @@ export class Node {
       membership: this.#membership,
       members,
       logger,
+      supportedLevel: FEATURE_LEVEL,
       restoredLevel: () => (members.mayStartAlone() ? (this.#store.log?.featureLevel ?? 0) : 0),
     })
     this.#calls = new Calls(clock, logger)
@@ -207,7 +208,6 @@ export class Node {
     })
     this.#clusterInfo = new NodeClusterInfo({
       advertiseDomain: options.advertiseDomain ?? null,
-      featureLevel: this.#featureLevel,
       membership: this.#membership,
       replication: this.#replication,
       leaving: () => this.#leaving,
@@ -479,7 +479,6 @@ export class Node {
   #tick(): void {
     this.#clockSync.tick()
     this.#reach.check()
-    // Before slots are taken, so that a new cluster starts with the placement that it keeps.
     if (this.#featureLevel.update()) this.#refreshView()
     if (this.#featureLevel.isUnsupported) this.leave(true)
     else this.#store.log?.raiseFeatureLevel(this.#featureLevel.level)
@@ -560,7 +559,7 @@ export class Node {
     this.#viewTimer = null
     const members = this.#members
     const refusedWrites = members.refusesWrites
-    // Slots must not be taken by the placement of an earlier level.
+    // The level depends on the view, and the view on the level.
     do members.refreshView(this.#leaving, this.#featureLevel)
     while (this.#featureLevel.update())
     if (members.refusesWrites !== refusedWrites) {

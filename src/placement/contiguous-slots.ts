@@ -41,7 +41,7 @@ export function contiguousOrders(names: readonly string[]): readonly (readonly n
  * hashring treats a trailing `:digits` as a port and removes the default one. A slash prevents
  * this.
  */
-export function serverOf(name: string): string {
+function serverOf(name: string): string {
   return `${name}/`
 }
 

@@ -9,11 +9,7 @@
  */
 import { SLOT_COUNT } from '../model/slot.ts'
 import { contiguousOrders } from './contiguous-slots.ts'
-import { scatteredOrders } from './scattered-slots.ts'
 import { numberZones, spreadOverZones, type ZoneNumbers } from './zone-order.ts'
-
-/** Whether the slots of a member are in ranges. `scattered` is the placement of feature level 0. */
-export type Placement = 'contiguous' | 'scattered'
 
 /** Number of rings to cache. A member that returns needs the old ring again. */
 const MAX_REMEMBERED = 64
@@ -27,13 +23,12 @@ export class Ring {
   /** By slot: the number of its preference order. */
   readonly #pattern = new Uint16Array(SLOT_COUNT)
 
-  private constructor(names: readonly string[], zones: ZoneNumbers, placement: Placement) {
+  private constructor(names: readonly string[], zones: ZoneNumbers) {
     this.names = names
     const count = names.length
     this.#order = new Uint16Array(SLOT_COUNT * count)
     if (count === 0) return
-    const orders = placement === 'contiguous' ? contiguousOrders(names) : scatteredOrders(names)
-    for (const [slot, order] of orders.entries()) {
+    for (const [slot, order] of contiguousOrders(names).entries()) {
       if (zones === null) this.#order.set(order, slot * count)
       else spreadOverZones(order, zones, this.#order, slot * count)
     }
@@ -50,14 +45,13 @@ export class Ring {
   static of(
     names: Iterable<string>,
     zoneOf: (name: string) => string = () => '',
-    placement: Placement = 'contiguous',
   ): Ring {
     const sorted = [...new Set(names)].sort()
     const zones = numberZones(sorted, zoneOf)
-    const id = JSON.stringify([placement, sorted, zones])
+    const id = JSON.stringify([sorted, zones])
     let ring = remembered.get(id)
     if (ring === undefined) {
-      ring = new Ring(sorted, zones, placement)
+      ring = new Ring(sorted, zones)
       if (remembered.size >= MAX_REMEMBERED) remembered.delete(remembered.keys().next().value as string)
       remembered.set(id, ring)
     }

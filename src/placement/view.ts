@@ -7,7 +7,7 @@
  * fewer than R, the next live members get temporary copies. A primary that is leaving has at least
  * one replica, which can take over.
  */
-import { type Placement, Ring } from './ring.ts'
+import { Ring } from './ring.ts'
 
 export interface Presence {
   readonly name: string
@@ -31,8 +31,6 @@ export interface ViewInput {
   readonly replicas: number
   /** The last zone of each name, empty for none. Default: no zones. */
   readonly zoneOf?: (name: string) => string
-  /** Default: `contiguous`. */
-  readonly placement?: Placement
 }
 
 const NOBODY: ReadonlySet<string> = new Set()
@@ -55,7 +53,7 @@ export class ClusterView {
   readonly #quorum: Quorum
 
   constructor(input: ViewInput) {
-    this.ring = Ring.of(input.ringNames, input.zoneOf, input.placement)
+    this.ring = Ring.of(input.ringNames, input.zoneOf)
     this.replicas = input.replicas
     for (const member of input.present) this.#present.set(member.name, member)
     this.#confirmedGone = new Set(input.confirmedGone)

@@ -4,20 +4,24 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Member, MemberMeta } from '../../src/membership/index.ts'
 import type { MemberState } from '../../src/model/member-state.ts'
-import { FEATURE_LEVEL } from '../../src/model/peer-protocol.ts'
 import { FeatureLevel } from '../../src/node/feature-level.ts'
 import { meta } from '../membership/swim-cluster.ts'
 
 const test = suite('feature level')
 
+/** The highest level of the tested member. */
+const SUPPORTED = 2
+
 /** A member that knows some others, with all that it has logged and published. */
 class Scene {
   members: Member[] = []
   isAnyMissing = false
+  restoredLevel = 0
   readonly log: string[] = []
   readonly published: Partial<MemberMeta>[] = []
   readonly level = new FeatureLevel({
-    restoredLevel: () => 0,
+    supportedLevel: SUPPORTED,
+    restoredLevel: () => this.restoredLevel,
     membership: { members: () => this.members, updateMeta: (change) => this.published.push(change) },
     logger: {
       debug: () => {},
@@ -44,13 +48,13 @@ class Scene {
 
 test('the level rises when the last member supports it, and the others learn of it', () => {
   const scene = new Scene()
-  scene.knows('a', 0, FEATURE_LEVEL)
+  scene.knows('a', 0, SUPPORTED)
   scene.knows('b', 0, 0)
   assert.not(scene.level.update())
-  scene.knows('b', 0, FEATURE_LEVEL)
+  scene.knows('b', 0, SUPPORTED)
   assert.ok(scene.level.update())
-  assert.is(scene.level.level, FEATURE_LEVEL)
-  assert.equal(scene.published, [{ featureLevel: FEATURE_LEVEL }])
+  assert.is(scene.level.level, SUPPORTED)
+  assert.equal(scene.published, [{ featureLevel: SUPPORTED }])
   assert.not(scene.level.update())
 })
 
@@ -65,13 +69,21 @@ test('a suspect member counts, a dead one does not, and a missing one may be of 
   assert.ok(scene.level.update())
 })
 
+test('a member that restarts returns to the level in its data directory, although a member is missing', () => {
+  const scene = new Scene()
+  scene.isAnyMissing = true
+  scene.restoredLevel = 1
+  assert.ok(scene.level.update())
+  assert.is(scene.level.level, 1)
+})
+
 test('a member that joins takes the level in use, although an earlier release is running', () => {
   const scene = new Scene()
   scene.isAnyMissing = true
   scene.knows('old', 0, 0)
-  scene.knows('a', FEATURE_LEVEL, FEATURE_LEVEL)
+  scene.knows('a', SUPPORTED, SUPPORTED)
   assert.ok(scene.level.update())
-  assert.is(scene.level.level, FEATURE_LEVEL)
+  assert.is(scene.level.level, SUPPORTED)
 })
 
 test('an earlier release that joins later does not lower the level, and is named in the log', () => {
@@ -79,7 +91,7 @@ test('an earlier release that joins later does not lower the level, and is named
   scene.level.update()
   const old = scene.knows('old', 0, 0)
   assert.not(scene.level.update())
-  assert.is(scene.level.level, FEATURE_LEVEL)
+  assert.is(scene.level.level, SUPPORTED)
   assert.not(scene.level.isSupportedBy(old))
   scene.level.warnIfUnsupported(old)
   assert.match(scene.log.at(-1) as string, 'warn member gets no slots')
@@ -88,7 +100,7 @@ test('an earlier release that joins later does not lower the level, and is named
 
 test('a member says so when the cluster uses a later level than it supports', () => {
   const scene = new Scene()
-  scene.knows('later', FEATURE_LEVEL + 1, FEATURE_LEVEL + 1)
+  scene.knows('later', SUPPORTED + 1, SUPPORTED + 1)
   assert.not(scene.level.isUnsupported)
   scene.level.update()
   assert.ok(scene.level.isUnsupported)

@@ -26,7 +26,6 @@ function setting(
   } as unknown as Swim
   const clusterInfo = new NodeClusterInfo({
     advertiseDomain,
-    featureLevel: { level: 1 },
     membership,
     replication: { replicationInfo: { version: 'v' } } as unknown as Replication,
     leaving: () => false,

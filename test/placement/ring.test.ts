@@ -1,5 +1,4 @@
 /** The ring: the same result for the same names, even shares, and minimal movement. */
-import { createHash } from 'node:crypto'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SeededRandom, shuffle } from '../../src/lib/random.ts'
@@ -121,17 +120,6 @@ test('each other name is second for some slots of a name', () => {
       const loads = count(SLOTS.map((slot) => ring.at(slot, ring.at(slot, 0) === gone ? 1 : 0)))
       assert.ok(Math.max(...loads.values()) <= (SLOT_COUNT / (size - 1)) * 1.2, `${gone} of ${size}: ${[...loads]}`)
     }
-  }
-})
-
-test('the scattered placement is that of the first release, slot by slot', () => {
-  const zoneOf = (of: string): string => (of < 'c' ? 'x' : 'y')
-  for (const [ring, digest] of [
-    [Ring.of(names(3), () => '', 'scattered'), 'd8c6e89caebd303f928078e46b2a8a63fafd1876'],
-    [Ring.of(['a', 'b', 'c', 'd', 'e'], zoneOf, 'scattered'), 'e788ce95b3fb4a8e9abd7899c53cd42c1143e994'],
-  ] as const) {
-    const text = SLOTS.map((slot) => `${order(ring, slot).join()};`).join('')
-    assert.is(createHash('sha1').update(text).digest('hex'), digest)
   }
 })
 

@@ -1,19 +1,22 @@
 /**
- * A cluster of this version and the next. The next version is this code with rewrites
- * (chaos/rewrites.ts) that add a protocol version, fields in the member record and its metadata, a
- * member state, a stream frame, fields in frames, and a kind of call. Members are upgraded and
- * downgraded one by one under load. No request fails, nothing is lost, and this version passes the
+ * A cluster of this release and the next. The next release is this code with rewrites
+ * (chaos/rewrites.ts) that add a feature level, a protocol version, fields in the member record and
+ * its metadata, a member state, a stream frame, fields in frames, and a kind of call. Members are
+ * replaced one by one under load. No request fails, nothing is lost, and this release passes the
  * additions on to members of the next.
  */
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { Cluster } from '../support/cluster.ts'
-import { cluster } from '../support/cluster.ts'
+import { FEATURE_LEVEL } from '../../src/model/peer-protocol.ts'
+import { type Cluster, cluster, get, set } from '../support/cluster.ts'
 import { Workload } from '../support/workload.ts'
 import { otherProgram, type Rewrite, rewrite } from './chaos/rewrites.ts'
 
+const NEXT_LEVEL = FEATURE_LEVEL + 1
+
 const NEXT: readonly Rewrite[] = [
+  { file: 'model/peer-protocol.ts', find: `FEATURE_LEVEL = ${FEATURE_LEVEL}`, replace: `FEATURE_LEVEL = ${NEXT_LEVEL}` },
   { file: 'model/peer-protocol.ts', find: 'PROTOCOL_MAX = 1', replace: 'PROTOCOL_MAX = 2' },
   // A new field in the metadata of a member, and one in its record.
   {
@@ -28,7 +31,7 @@ const NEXT: readonly Rewrite[] = [
     replace:
       "encode(RECORD, { ...record, extra: record.extra.length > 0 ? record.extra : Buffer.from('from the next') })",
   },
-  // A new state: a member is `fresh` until its second incarnation. This version reads it as alive.
+  // A new state: a member is `fresh` until its second incarnation. This release reads it as alive.
   {
     file: 'membership/wire/record-codec.ts',
     find: 'return encode(RECORD,',
@@ -76,7 +79,7 @@ rewrite(NEXT, 'other')
 
 const next = await otherProgram()
 
-const test = suite('simulation: this version and the next')
+const test = suite('simulation: this release and the next')
 
 function rolled(run: Cluster): void {
   let done = false
@@ -90,8 +93,12 @@ function codes(run: Cluster): string[] {
   return [...run.instances.values()].map(({ node }) => (node instanceof next.Node ? 'next' : 'this')).sort()
 }
 
+function levels(run: Cluster): number[] {
+  return [...new Set([...run.instances.values()].map(({ node }) => node.stats().featureLevel))]
+}
+
 for (const seed of [1, 2]) {
-  test(`members are replaced by the next version and back, one by one, and no request fails (seed ${seed})`, () => {
+  test(`an update can be rolled back until the last member raises the level, and no request fails (seed ${seed})`, () => {
     let runsNext = (_name: string): boolean => false
     const run = cluster({
       nodes: 3,
@@ -106,12 +113,16 @@ for (const seed of [1, 2]) {
     rolled(run)
     assert.equal(codes(run), ['next', 'next', 'this'])
     run.untilAgreed()
-    runsNext = () => true
-    rolled(run)
-    assert.equal(codes(run), ['next', 'next', 'next'])
+    assert.equal(levels(run), [FEATURE_LEVEL])
     runsNext = (name) => name === 'jackdaw-1'
     rolled(run)
     assert.equal(codes(run), ['next', 'this', 'this'])
+    assert.equal(levels(run), [FEATURE_LEVEL])
+    runsNext = () => true
+    rolled(run)
+    assert.equal(codes(run), ['next', 'next', 'next'])
+    run.clock.advance(5000)
+    assert.equal(levels(run), [NEXT_LEVEL])
     workload.stop()
     run.untilAgreed()
     assert.is(workload.missing(), 0)
@@ -121,7 +132,7 @@ for (const seed of [1, 2]) {
   })
 }
 
-test('in a mixed cluster, the slots of a killed member of either version fail over', () => {
+test('in a mixed cluster, the slots of a killed member of either release fail over', () => {
   for (const victim of ['jackdaw-0', 'jackdaw-1']) {
     const run = cluster({ nodes: 4, seed: 7, codeOf: (name) => (Number(name.at(-1)) % 2 === 1 ? next : undefined) })
     run.startAll()
@@ -140,6 +151,48 @@ test('in a mixed cluster, the slots of a killed member of either version fail ov
     assert.equal(workload.violations, [])
     run.close()
   }
+})
+
+test('after the level has risen, a member of this release gets no slots, is not ready, and forwards requests', () => {
+  const old = new Set<string>()
+  const run = cluster({ nodes: 4, seed: 3, codeOf: (name) => (old.has(name) ? undefined : next) })
+  run.startAll()
+  run.untilReady()
+  assert.equal(levels(run), [NEXT_LEVEL])
+  const workload = new Workload(run, { keys: 10, intervalMs: 100, oneExecutor: true })
+  old.add('jackdaw-3')
+  run.stop('jackdaw-3', () => run.start('jackdaw-3'))
+  run.clock.advance(60_000)
+  workload.stop()
+  assert.equal([...workload.violations.slice(0, 5), ...workload.errors], [])
+  const { node } = run.instance('jackdaw-3')
+  assert.equal(node.ready(), { ok: false, reason: 'the cluster uses a feature level of a later release' })
+  assert.is(node.stats().replication.primarySlots, 0)
+  assert.is(node.stats().replication.inSyncSlots, 0)
+  assert.equal(levels(run), [NEXT_LEVEL])
+
+  // The slots of a member that crashes go to the others.
+  run.kill('jackdaw-1', true)
+  run.clock.advance(10_000)
+  assert.is(node.stats().replication.primarySlots, 0)
+  let value: string | undefined
+  set(run.instance('jackdaw-3'), 'through', 'the old member', () =>
+    get(run.instance('jackdaw-0'), 'through', (_, read) => {
+      value = read
+    }),
+  )
+  run.clock.advance(1000)
+  assert.is(value, 'the old member')
+
+  // After its update, the member receives its share of the slots.
+  old.clear()
+  run.start('jackdaw-1')
+  run.stop('jackdaw-3', () => run.start('jackdaw-3'))
+  run.clock.advance(40_000)
+  run.untilReady()
+  run.untilAgreed()
+  assert.ok(run.instance('jackdaw-3').node.stats().replication.primarySlots > 0)
+  run.close()
 })
 
 test.run()

@@ -7,6 +7,7 @@ import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SLOT_COUNT } from '../../src/model/slot.ts'
+import { startGateway } from '../protocols/resp/harness.ts'
 import type { Cluster, Instance } from '../support/cluster.ts'
 import { cluster, get, set } from '../support/cluster.ts'
 
@@ -134,6 +135,28 @@ test('one of three expected members serves alone after 30 s, with minority terms
   get(run.instance('jackdaw-0'), 'key', (_error, value) => assert.is(value, 'jackdaw-1'))
   run.clock.advance(1000)
   run.close()
+})
+
+test('two of three expected members serve collections, databases, tags and invalidations', async () => {
+  const run = cluster({ nodes: 3, seed: 9, node: { usesKubernetes: false } })
+  const { node } = run.start('jackdaw-0')
+  run.start('jackdaw-1')
+  run.untilReady(40_000)
+  const server = await startGateway({ cache: node.cache })
+  // The client is on a real socket, and the members need virtual time to respond.
+  const stepping = setInterval(() => run.clock.advance(10), 1)
+  try {
+    const client = await server.client()
+    await client.ask('HSET hash field value\nHGET hash field', ':1\r\n$5\r\nvalue\r\n')
+    await client.ask('SELECT 1\nEXISTS hash', '+OK\r\n:0\r\n')
+    await client.ask('SET tagged value TAGS 1 red\nSET user:1 value', '+OK\r\n+OK\r\n')
+    await client.ask('INVALIDATE TAG red\nEXISTS tagged', '+OK\r\n:0\r\n')
+    await client.ask('INVALIDATE PREFIX user:\nEXISTS user:1', '+OK\r\n:0\r\n')
+  } finally {
+    clearInterval(stepping)
+    await server.close()
+    run.close()
+  }
 })
 
 test('with partition=refuse, a member that starts alone refuses writes', () => {

@@ -15,7 +15,6 @@ import type {
   Topology,
 } from '../../src/cache/topology/topology.ts'
 import type { CacheError, Done } from '../../src/model/errors.ts'
-import { FEATURE_LEVEL } from '../../src/model/peer-protocol.ts'
 import { SLOT_COUNT } from '../../src/model/slot.ts'
 
 export function clusterMember(name: string, change: Partial<ClusterMember> = {}): ClusterMember {
@@ -54,7 +53,6 @@ const ALL_HERE: readonly SlotRange[] = [{ from: 0, to: SLOT_COUNT - 1, owner: 'f
 export class FakeTopology implements Topology {
   version = 1
   self = 'fake'
-  featureLevel = FEATURE_LEVEL
   members: readonly ClusterMember[] = [clusterMember('fake')]
   ranges: readonly SlotRange[] = ALL_HERE
   /** The primary by slot. Default: `here`. */
@@ -129,7 +127,6 @@ export class FakeTopology implements Topology {
 export function singleMemberInfo(name: string): ClusterInfo {
   return {
     version: '',
-    featureLevel: FEATURE_LEVEL,
     members: () => [clusterMember(name)],
     copies: () => () => [],
     isInSync: () => true,

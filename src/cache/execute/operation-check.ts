@@ -17,24 +17,16 @@ import {
   Op,
   type Operation,
   operationRow,
-  usesLease,
 } from '../operation.ts'
 
-/** The feature level from which on all members support collections. */
-const COLLECTIONS_LEVEL = 2
-/** The same for invalidation rules for prefixes, and for tags. */
-const RULES_LEVEL = 3
-const LEASES_LEVEL = 3
 /** The longest prefix that clients can invalidate. */
 const MAX_PREFIX_BYTES = MAX_RULE_PREFIX_BYTES - PREFIX_BYTES
 
 export class OperationCheck {
   readonly #context: Context
-  readonly #topology: { readonly featureLevel: number }
 
-  constructor(context: Context, topology: { readonly featureLevel: number }) {
+  constructor(context: Context) {
     this.#context = context
-    this.#topology = topology
   }
 
   /** Returns why the operation is refused, or `null`. */
@@ -52,12 +44,6 @@ export class OperationCheck {
     const writes = operationRow(code)?.writes === true
     if (writes && ownership.refusesWrites) return writesRefused()
     if (writes && ownership.wasPaused) return unknownAge()
-    if ((storesCollection || code === Op.WriteCollection) && this.#topology.featureLevel < COLLECTIONS_LEVEL)
-      return new CacheError('TRY_AGAIN', 'a member of an earlier version does not support collections')
-    if (usesLease(operation) && this.#topology.featureLevel < LEASES_LEVEL)
-      return new CacheError('TRY_AGAIN', 'a member of an earlier version does not support leases')
-    if (operation.tagsLength > 0 && this.#topology.featureLevel < RULES_LEVEL)
-      return new CacheError('TRY_AGAIN', 'a member of an earlier version does not support tags')
     const valueBytes = valueEnd - valueStart
     if (operationRow(code)?.twoKeys && (valueBytes > maxKeyBytes || valueBytes === 0))
       return keyRefusal(valueBytes, maxKeyBytes)
@@ -69,9 +55,7 @@ export class OperationCheck {
 
   /** Returns why the keys cannot be invalidated or counted, or `null`. */
   refusalOfGroup(group: KeyGroup): CacheError | null {
-    const refusal = 'tags' in group ? refusalOfTags(group.tags) : prefixRefusal(group)
-    if (refusal !== null || this.#topology.featureLevel >= RULES_LEVEL) return refusal
-    return new CacheError('TRY_AGAIN', 'a member of an earlier version does not support invalidation')
+    return 'tags' in group ? refusalOfTags(group.tags) : prefixRefusal(group)
   }
 
   #checkExpiry({ code, expiry, expiryMs }: Operation): CacheError | null {

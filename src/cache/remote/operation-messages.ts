@@ -32,7 +32,6 @@ const HAS_VERSION = 2
 const HAS_OFFSET = 4
 const MAX_OFFSET = 0xffffffff
 const HAS_ACK = 8
-/** Since feature level 3. */
 const HAS_TAGS = 16
 /**
  * Size of an operation without optional fields: code, presence bits, kind, flags, condition, and

@@ -5,9 +5,6 @@ export interface ClusterInfo {
   /** Changes whenever the result of `members` or `copies` may change. */
   readonly version: string
 
-  /** The feature level that the members use (see `FEATURE_LEVEL`). */
-  readonly featureLevel: number
-
   /** This member first. */
   members(): readonly ClusterMember[]
 

@@ -52,10 +52,6 @@ export class ClusterTopology implements Topology {
     calls.handle(DECOMMISSION, (_request, respond) => respond(clusterInfo.decommission()))
   }
 
-  get featureLevel(): number {
-    return this.#clusterInfo.featureLevel
-  }
-
   get version(): number {
     const { routeVersion } = this.#context.ownership
     const { version } = this.#clusterInfo

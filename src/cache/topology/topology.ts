@@ -138,8 +138,6 @@ export interface Topology {
   readonly version: number
   /** The name of this member. */
   readonly self: string
-  /** The feature level that the members use (see `FEATURE_LEVEL`). */
-  readonly featureLevel: number
 
   /**
    * Returns the same object for the same version. While routes change constantly, the snapshot may

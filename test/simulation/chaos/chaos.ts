@@ -3,7 +3,6 @@
  * has planned. Then all faults end, and the members must converge in bounded time. The outcome has
  * the violated invariants and the hash of the trace.
  */
-import { FEATURE_LEVEL } from '../../../src/model/peer-protocol.ts'
 import { SLOT_COUNT } from '../../../src/model/slot.ts'
 import { type Cluster, cluster } from '../../support/cluster.ts'
 import { Clients } from './clients.ts'
@@ -16,7 +15,6 @@ import { Impatient } from './impatient.ts'
 import { NearCaches } from './near-caches.ts'
 import { OwnershipWatch } from './ownership-watch.ts'
 import { describePlan, planOf } from './plan.ts'
-import { previousRelease } from './rewrites.ts'
 import { Scripts } from './scripts.ts'
 import { Trace } from './trace.ts'
 import { Transfers } from './transfers.ts'
@@ -39,8 +37,6 @@ export interface Outcome {
   readonly answers: Readonly<Record<string, number>>
 }
 
-const previous = await previousRelease()
-
 const QUIET_MS = 1500
 const AFTER_HEAL_MS = 2000
 const AGREED_MS = 3000
@@ -62,7 +58,6 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
     network: { loss: plan.loss, duplication: plan.duplication, maxDelayMs: plan.maxDelayMs },
     node: { maxMemoryBytes: plan.maxMemoryBytes, ...plan.lifetimes },
     verbose: print,
-    codeOf: (name) => (faults.startsPrevious(name) ? previous : undefined),
   })
   const verdict = new Verdict(() => run.clock.now())
   const trace = new Trace(run, print)
@@ -73,7 +68,7 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
   const transfers = new Transfers(run, plan, { clients, trace, verdict })
   const scripts = new Scripts(run, plan, { clients, trace, verdict })
   const collections = new Collections(run, plan, { clients, trace, verdict })
-  const nearCaches = new NearCaches(run, plan, { faults, trace, verdict })
+  const nearCaches = new NearCaches(run, plan, { trace, verdict })
   const fillers = new Fillers(run, plan, { clients, trace, verdict })
   const watchers = new Watchers(run, plan, { fillers, verdict })
   const ownership = new OwnershipWatch(run, plan, faults, verdict)
@@ -140,8 +135,7 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
     fillers.idle &&
     !moving() &&
     run.disagreement(evicting) === null &&
-    membershipDisagreement(run.instances.values()) === null &&
-    levelDisagreement(run, faults) === null
+    membershipDisagreement(run.instances.values()) === null
   // The agreement must last, because slots may still move back to their preferred owners.
   let agreedSinceMs = Number.POSITIVE_INFINITY
   const settled = (): boolean => {
@@ -167,7 +161,6 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
     const why =
       run.disagreement(evicting) ??
       membershipDisagreement(run.instances.values()) ??
-      levelDisagreement(run, faults) ??
       (moving() ? 'transferring slots are not taken' : `${clients.underWay} requests are not answered`)
     verdict.broken(
       why.includes('differs') ? 'copies converge' : 'members converge',
@@ -199,16 +192,6 @@ function minoritySlots(instances: Instances): number {
       if (replication.isPrimary(slot) && replication.term(slot)?.hasQuorum === false) count++
   }
   return count
-}
-
-/** All use the highest feature level that all support. */
-function levelDisagreement({ instances }: Cluster, faults: Faults): string | null {
-  const level = [...instances.keys()].some((name) => faults.startsPrevious(name)) ? 0 : FEATURE_LEVEL
-  for (const { name, node } of instances.values()) {
-    const { featureLevel } = node.stats()
-    if (featureLevel !== level) return `${name} uses feature level ${featureLevel}, and all support ${level}`
-  }
-  return null
 }
 
 /** Each running member must see all others as alive, with their present generation. */

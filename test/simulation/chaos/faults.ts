@@ -25,8 +25,6 @@ export class Faults {
   readonly #paused = new Set<Instance>()
   /** When a process was last resumed, in virtual time. */
   readonly #resumedMs = new Map<Instance, number>()
-  /** Names that run the previous release. `null` until the update begins: all do. */
-  #previous: Set<string> | null = null
   /** Number of rolling updates, stops and changes of scale in progress. */
   #moves = 0
   #healed = false
@@ -87,11 +85,6 @@ export class Faults {
     return instance.clock.paused || this.#cluster.clock.now() - resumedMs < ms
   }
 
-  /** Whether a member that starts now runs the previous release. */
-  startsPrevious(name: string): boolean {
-    return this.#plan.updated && (this.#previous?.has(name) ?? true)
-  }
-
   /** Whether any link is broken. */
   get cutting(): boolean {
     return this.#cuts.size > 0
@@ -112,10 +105,6 @@ export class Faults {
       })
     }
     switch (fault.kind) {
-      case 'update':
-        this.#previous = new Set(this.#cluster.instances.keys())
-        this.#roll()
-        break
       case 'roll':
         this.#roll()
         break
@@ -297,7 +286,6 @@ export class Faults {
         return
       }
       this.#cluster.stop(name, () => {
-        this.#previous?.delete(name)
         if (again) this.#startIfWanted(name)
         done()
       })

@@ -25,7 +25,6 @@ import type { Cluster, Instance } from '../../support/cluster.ts'
 import { deleteOf, setOf } from '../../support/operations.ts'
 import { elementsOf, endOfReply } from '../../support/raw-resp.ts'
 import { ClientLoop } from './client-loop.ts'
-import type { Faults } from './faults.ts'
 import type { Plan } from './plan.ts'
 import type { Trace } from './trace.ts'
 import type { Verdict } from './verdict.ts'
@@ -194,7 +193,6 @@ class Client {
 }
 
 interface NearCachesParts {
-  readonly faults: Faults
   readonly trace: Trace
   readonly verdict: Verdict
 }
@@ -275,8 +273,7 @@ export class NearCaches {
       (instance) =>
         instance.accepting &&
         !instance.clock.paused &&
-        instance.node.ready().ok &&
-        !this.#parts.faults.startsPrevious(instance.name),
+        instance.node.ready().ok,
     )
     const instance = instances[Math.floor(this.#random.next() * instances.length)]
     if (instance === undefined) return null

@@ -10,7 +10,6 @@ import { SeededRandom } from '../../../src/lib/random.ts'
 
 export type FaultKind =
   | 'roll'
-  | 'update'
   | 'scale-up'
   | 'scale-down'
   | 'stop'
@@ -65,10 +64,6 @@ export interface Plan {
   readonly staggerMs: number
   /** Duration of a partition at the start. 0 for none. */
   readonly dividedMs: number
-  /**
-   * The members begin with the previous release, and an update to this one is among the faults.
-   */
-  readonly updated: boolean
   /** Clients that abandon slow writes, and write again through another member. */
   readonly impatient: boolean
   /** Clients with transactions over several slots. */
@@ -121,7 +116,7 @@ const FLEETING_SEED = 3
 const IMPATIENT = 8
 /** Three of sixteen seeds have transfers between slots: planned, crashes and mixed. */
 const TRANSFER_SEEDS: readonly number[] = [1, 11, 14]
-/** Four of 32 seeds run scripts: two planned, one of them with an update, crashes and mixed. */
+/** Four of 32 seeds run scripts: two planned, crashes and mixed. */
 const SCRIPT_SEEDS: readonly number[] = [4, 9, 17, 27]
 /** Five of 32 seeds have collections: planned, crashes, pressure and two mixed. */
 const COLLECTION_SEEDS: readonly number[] = [6, 13, 17, 18, 27]
@@ -134,8 +129,6 @@ const BLACKOUT_SEEDS: readonly number[] = [38, 48]
 const DISK_SEEDS: readonly number[] = [33, 37, 43, 46, 49, 59, ...BLACKOUT_SEEDS]
 /** Tombstones must outlive the age of a checkpoint, and an absent member must outlive both. */
 const BLACKOUT_LIFETIMES: Plan['lifetimes'] = { rejoinGraceMs: 3000, tombstoneMs: 20_000 }
-/** Two of sixteen seeds begin with the previous release: planned and mixed. */
-const UPDATE_SEEDS: readonly number[] = [9, 12]
 /** Short enough that an exile lasts longer than both. */
 const BRIEF: Plan['lifetimes'] = { rejoinGraceMs: 3000, tombstoneMs: 2000 }
 const BESIDE_EXILE: readonly FaultKind[] = ['storm', 'reset', 'jump', 'platform-away', 'pair']
@@ -157,7 +150,6 @@ export function planOf(seed: number): Plan {
   const exile = kind === 'exile'
   const blackout = kind === 'blackout'
   const impatient = seed % IMPATIENT === IMPATIENT - 1
-  const updated = UPDATE_SEEDS.includes(seed % RARE)
   const nodes = often(0.6) ? 3 : whole(exile || blackout ? 3 : 2, 5)
   const skewed = often(kind === 'planned' ? 0.5 : 0.25)
   const wallOffsetsMs = Array.from({ length: nodes + 2 }, () => {
@@ -208,7 +200,6 @@ export function planOf(seed: number): Plan {
       { kind: 'blackout', atMs: crashMs + awayMs, forMs, draw: 0, secondDraw: 0 },
     )
   }
-  if (updated) faults.push({ kind: 'update', atMs: between(0, 3000), forMs: 0, draw: 0, secondDraw: 0 })
   const dividedMs = kind === 'mixed' && often(0.15) ? between(500, 12_000) : 0
   return {
     seed,
@@ -223,7 +214,6 @@ export function planOf(seed: number): Plan {
     wallOffsetsMs,
     staggerMs: often(0.5) ? 0 : between(0, 600),
     dividedMs,
-    updated,
     impatient,
     transfers: TRANSFER_SEEDS.includes(seed % RARE),
     scripts: SCRIPT_SEEDS.includes(seed % (2 * RARE)),

@@ -21,22 +21,6 @@ export interface Rewrite {
 const SOURCE = new URL('../../../src/', import.meta.url).href
 const OTHER = '?version=other'
 
-/** The previous release: it gossips no feature level, and scatters the slots. */
-const PREVIOUS: readonly Rewrite[] = [
-  { file: 'model/peer-protocol.ts', find: 'FEATURE_LEVEL = 3', replace: 'FEATURE_LEVEL = 0' },
-  {
-    file: 'membership/wire/record-codec.ts',
-    find: 'featureLevel: appended(u8, 0),\n  maxFeatureLevel: appended(u8, 0),',
-    replace: 'featureLevel: { write() {}, read: () => 0 },\n  maxFeatureLevel: { write() {}, read: () => 0 },',
-  },
-]
-
-/** Loads the previous release as the second program. */
-export async function previousRelease(): Promise<NodeCode> {
-  rewrite(PREVIOUS, 'other')
-  return await otherProgram()
-}
-
 /** The other program. Its rewrites must be set before. */
 export async function otherProgram(): Promise<NodeCode> {
   const node = '../../../src/node/node.ts?version=other'

@@ -31,7 +31,6 @@ const ONCE: ReadonlyMap<number, string> = new Map([
     960000,
     'a member took over the slots of an unreachable one and transferred them, which the check took for a failed transfer',
   ],
-  [1100955, 'members that started together used two placements for some ms, and two took the same slots'],
   [
     1101327,
     'a member that was suspended gave a new write the time at which the pause began, and an older one replaced it',

@@ -108,12 +108,10 @@ export const CONNECTION_COMMANDS: readonly CommandRow[] = [
     syntax: 'index',
     action: {
       kind: 'direct',
-      run: ({ args, session, reply, cache }) => {
+      run: ({ args, session, reply }) => {
         const database = readIndex(args.text(1), NOT_AN_INTEGER)
         if (database < 0 || database >= DATABASES) throw new ReplyError('ERR DB index is out of range')
         if (database !== 0 && session.server.cluster) throw new ReplyError('ERR SELECT is not allowed in cluster mode')
-        if (database !== 0 && cache.topology.featureLevel < 1)
-          throw new ReplyError('TRYAGAIN a member of an earlier version has one database')
         session.select(database)
         reply.ok()
       },
