@@ -3,8 +3,7 @@
  * several keys in one slot are exported completely or not at all. A slot may be read twice while
  * members change, which does no harm at the import.
  *
- * Redis servers, and members of an earlier release, have no command for that. Their keys are
- * scanned and read one by one.
+ * Redis servers have no command for that. Their keys are scanned and read one by one.
  */
 import { type ClientOptions, type JackdawClient, type Reply, ServerError } from '../client/index.ts'
 import { SLOT_COUNT } from '../model/slot.ts'

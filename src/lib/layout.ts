@@ -81,11 +81,6 @@ export function nullable<T>(layout: Layout<T>): Layout<T | null> {
   }
 }
 
-/** A field at the end of a message. Earlier releases do not send it, which means `fallback`. */
-export function appended<T>(layout: Layout<T>, fallback: T): Layout<T> {
-  return { write: layout.write, read: (reader) => (reader.remaining === 0 ? fallback : layout.read(reader)) }
-}
-
 /** Rejects received values that are not valid. `what` names them in the error. */
 export function checked<T>(layout: Layout<T>, what: string, isValid: (value: T) => boolean): Layout<T> {
   const read = (reader: ByteReader): T => {

@@ -11,5 +11,5 @@ export interface ProtocolPorts {
   readonly grpc: number
 }
 
-/** The ports are not known yet, or the member runs a version that does not send them. */
+/** The ports are not known yet. */
 export const NO_PORTS: ProtocolPorts = { http: 0, resp: 0, cluster: 0, text: 0, grpc: 0 }

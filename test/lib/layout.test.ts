@@ -3,7 +3,6 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { MalformedError } from '../../src/lib/bytes.ts'
 import {
-  appended,
   block,
   bool,
   checked,
@@ -24,7 +23,7 @@ const MESSAGE = struct({
   count: checked(u16, 'the count', (count) => count < 1000),
   names: list(u8, text),
   key: nullable(block),
-  isLast: appended(bool, true),
+  isLast: bool,
 })
 const message = { count: 258, names: ['a', 'bc'], key: Buffer.from('k'), isLast: false }
 const bytes = Buffer.from('0102 02 0161 026263 01 000000016b 00'.replaceAll(' ', ''), 'hex')
@@ -36,13 +35,12 @@ test('fields are written in the order of the layout, and read back', () => {
   assert.is(decode(MESSAGE, encode(MESSAGE, { ...message, key: null })).key, null)
 })
 
-test('an appended field may be missing, and fields of a later release are ignored', () => {
-  assert.equal(decode(MESSAGE, bytes.subarray(0, -1)), { ...message, isLast: true })
+test('fields of a later release are ignored', () => {
   assert.equal(decode(MESSAGE, Buffer.concat([bytes, Buffer.from('later')])), message)
 })
 
 test('a truncated message, a count without its items and an invalid value are malformed', () => {
-  for (let length = 0; length < bytes.length - 1; length++)
+  for (let length = 0; length < bytes.length; length++)
     assert.throws(() => decode(MESSAGE, bytes.subarray(0, length)), malformed)
   assert.throws(() => decode(list(u32, u8), Buffer.from('ffffffff01', 'hex')), malformed)
   assert.throws(() => decode(MESSAGE, encode(MESSAGE, { ...message, count: 1000 })), malformed)

@@ -21,9 +21,9 @@ const NEXT: readonly Rewrite[] = [
   // A new field in the metadata of a member, and one in its record.
   {
     file: 'membership/wire/record-codec.ts',
-    find: 'maxFeatureLevel: appended(u8, 0),',
+    find: 'maxFeatureLevel: u8,',
     replace:
-      "maxFeatureLevel: { write: (writer, level) => writer.u8(level).text('spare'), read: appended(u8, 0).read },",
+      "maxFeatureLevel: { write: (writer, level) => writer.u8(level).text('spare'), read: u8.read },",
   },
   {
     file: 'membership/wire/record-codec.ts',

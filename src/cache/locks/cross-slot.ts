@@ -130,14 +130,8 @@ export class CrossSlotTransactions {
     }
     const [name, keys] = next
     const waitMs = i === 0 ? Math.min(MAX_LOCK_WAIT_MS, attempt.deadlineMs - this.#context.clock.now()) : LOCK_MS / 2
-    const locked: CallDone<LockReply> = (failure, reply) => {
-      if (failure === 'refused') {
-        this.#abort(
-          attempt,
-          i,
-          new CacheError('CROSS_SLOT', 'a member of an earlier version does not support keys of several slots'),
-        )
-      } else if (reply === null || reply === 'refused') {
+    const locked: CallDone<LockReply> = (_failure, reply) => {
+      if (reply === null || reply === 'refused') {
         // The lock may have been granted although its answer was lost.
         this.#abort(attempt, i + 1, null)
       } else if (reply instanceof CacheError) {

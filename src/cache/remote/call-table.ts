@@ -8,7 +8,6 @@
  */
 
 import {
-  appended,
   block,
   bool,
   f64,
@@ -31,7 +30,6 @@ import { CacheError } from '../../model/errors.ts'
 import { decodeRule, encodeRule } from '../../model/invalidation-rule.ts'
 import type { Departure } from '../../model/removal-reason.ts'
 import { decodeStamp, encodeStamp } from '../../model/stamp-codec.ts'
-import { DATABASES } from '../../model/stored-key.ts'
 import { decodeTagRules, encodeTagRules } from '../../model/tags.ts'
 import type { ScanQuery } from '../cache.ts'
 import type { Call } from './member-calls.ts'
@@ -83,8 +81,6 @@ const entryWithoutTags: Layout<Entry> = {
   write: (writer, value) => encodeEntry(writer, value, true, false),
   read: entry.read,
 }
-/** The previous release has one database. */
-const database = appended(u8, 0)
 
 const WITH_VALUES = 1
 const HAS_AFTER = 2
@@ -115,25 +111,21 @@ export const SCAN = fanOut(
 /** The entries below the cursor `end`. */
 const cursorPage = struct({ end: u32, found: list(u32, struct({ position: u32, entry })) })
 /** Keys from a cursor on. */
-export const CURSOR_SCAN = fanOut(CallKind.CursorScan, struct({ cursor: u32, count: u32, database }), cursorPage)
+export const CURSOR_SCAN = fanOut(CallKind.CursorScan, struct({ cursor: u32, count: u32, database: u8 }), cursorPage)
 /** Entries of all databases from a cursor on, in slots that follow each other. */
 export const EXPORT = fanOut(CallKind.Export, u32, cursorPage)
 
-/** The number of keys by database. The previous release has one. */
-export const SIZE = fanOut<void, readonly number[]>(CallKind.Size, nothing, {
-  write: (writer, sizes) => {
-    for (const keys of sizes) writer.f64(keys)
-  },
-  read: (reader) => Array.from({ length: Math.min(DATABASES, reader.remaining / 8) }, () => reader.f64()),
-})
-export const RANDOM_KEY = fanOut(CallKind.RandomKey, database, nullable(block))
+/** The number of keys by database. */
+export const SIZE = fanOut(CallKind.Size, nothing, list(u8, f64))
+/** A random key of a database. */
+export const RANDOM_KEY = fanOut(CallKind.RandomKey, u8, nullable(block))
 /** The number of keys with a stored prefix. If there are hashes of tags, with one of the tags. */
 export const COUNT = fanOut(CallKind.Count, struct({ prefix: block, hashes: list(u8, f64) }), f64)
 
 /** The highest stamp that the receiver knows. It applies a rule in the request with this stamp. */
-export const CLOCK = call(CallKind.Clock, appended(nullable(rule), null), stamp)
-/** Deletes everything up to a stamp. `DATABASES` means all, as the previous release does. */
-export const FLUSH = call(CallKind.Flush, struct({ stamp, database: appended(u8, DATABASES) }), nothing)
+export const CLOCK = call(CallKind.Clock, nullable(rule), stamp)
+/** Deletes everything up to a stamp. The database `DATABASES` means all. */
+export const FLUSH = call(CallKind.Flush, struct({ stamp, database: u8 }), nothing)
 export const INVALIDATE = call(CallKind.Invalidate, rule, nothing)
 /** `latest` is the highest stamp of all members. The rules may be above it. */
 export const INVALIDATE_TAGS = call(

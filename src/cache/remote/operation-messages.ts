@@ -272,8 +272,7 @@ export const TIMING_BYTES = 12
 const MAX_PHASE_US = 0xffffffff
 
 /**
- * Ends the answer to a single request with the phases at the primary. Earlier releases neither
- * send nor read them.
+ * Ends the answer to a single request with the phases at the primary.
  *
  *     u32 µs queue | u32 µs execute | u32 µs replicate
  */

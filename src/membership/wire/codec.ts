@@ -25,7 +25,7 @@ export interface Ack {
   readonly type: 'ack'
   readonly sequence: number
   readonly from: MemberIdentity
-  /** Missing from earlier versions, from members whose clock has not settled, and from relays. */
+  /** Missing from members whose clock has not settled, and from relays. */
   readonly clock?: AckClock
 }
 
@@ -52,9 +52,9 @@ const CLUSTER_BYTES = 8
 /** Head and count of a packet. The rest of `maxPacketBytes` is for messages. */
 export const PACKET_HEAD_BYTES = 2 + CLUSTER_BYTES + 3 + 1
 
-/** The clocks follow: clock u48, wall clock u48. Bit 0 was used by the previous release. */
-const FLAG_CLOCK = 2
-const FLAG_SETTLED = 4
+/** The clocks follow: clock u48, wall clock u48. */
+const FLAG_CLOCK = 1
+const FLAG_SETTLED = 2
 const MAX_TIME_MS = 2 ** 48 - 1
 
 const identity = struct<MemberIdentity>({ name, generation: ordinal })
@@ -67,8 +67,7 @@ const ack: Layout<Omit<Ack, 'type'>> = {
   },
   read: (reader) => {
     const head = { sequence: reader.u32(), from: identity.read(reader) }
-    // The first version ends before the flags.
-    const flags = reader.remaining > 0 ? reader.u8() : 0
+    const flags = reader.u8()
     if ((flags & FLAG_CLOCK) === 0) return head
     return { ...head, clock: { clockMs: reader.u48(), wallMs: reader.u48(), settled: (flags & FLAG_SETTLED) !== 0 } }
   },

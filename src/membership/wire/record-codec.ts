@@ -6,7 +6,6 @@
  */
 
 import {
-  appended,
   checked,
   decode,
   encode,
@@ -19,7 +18,6 @@ import {
   u32,
   u48,
 } from '../../lib/layout.ts'
-import { NO_PORTS } from '../../model/client-ports.ts'
 import type { MemberState } from '../../model/member-state.ts'
 import { MAX_META_BYTES, type MemberMeta } from '../membership.ts'
 import { MAX_ORDINAL, type MemberRecord } from '../record.ts'
@@ -50,9 +48,9 @@ const META = struct({
   tableVersion: u48,
   protocolMin: u8,
   protocolMax: u8,
-  protocolPorts: appended(struct({ http: u16, resp: u16, cluster: u16, text: u16, grpc: u16 }), NO_PORTS),
-  featureLevel: appended(u8, 0),
-  maxFeatureLevel: appended(u8, 0),
+  protocolPorts: struct({ http: u16, resp: u16, cluster: u16, text: u16, grpc: u16 }),
+  featureLevel: u8,
+  maxFeatureLevel: u8,
 })
 
 const RECORD = struct<Omit<MemberRecord, 'meta'>>({

@@ -102,7 +102,6 @@ export class Monitor {
       const known = this.#others.get(name)?.samples ?? []
       const after = String(known.at(-1)?.[0] ?? 0)
       calls.call(name, CallKind.Monitor, Buffer.from(after), ASK_MS, (_failure, body) => {
-        // Members of the previous release refuse the call.
         const figures = body === null ? null : (JSON.parse(body.toString()) as MemberFigures)
         if (figures !== null)
           this.#others.set(name, { ...figures, samples: [...known, ...figures.samples].slice(-KEPT_SAMPLES) })

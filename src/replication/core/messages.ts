@@ -8,8 +8,7 @@ import { decodeRule, encodeRule, type InvalidationRule } from '../../model/inval
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { decodeStamp, encodeStamp } from '../../model/stamp-codec.ts'
-import { DATABASES } from '../../model/stored-key.ts'
-import { type Stamp, ZERO_STAMP } from '../../model/version.ts'
+import type { Stamp } from '../../model/version.ts'
 import { decodeTerm, encodeTerm, type Term } from '../../placement/index.ts'
 import { decodePurgeWatermarks, encodePurgeWatermarks } from './watermark-table.ts'
 
@@ -27,18 +26,10 @@ export interface RoutingTableMessage {
 
 export function encodeTable(table: RoutingTableMessage): Buffer {
   const writer = new ByteWriter(8 * 1024).u48(table.version).u48(table.primaryVersion)
-  const databases: Stamp[] = new Array(DATABASES).fill(ZERO_STAMP)
-  for (const rule of table.rules) if (rule.scope === 'database') databases[rule.database] = rule
-  encodeStamp(writer, databases[0] as Stamp)
   table.complete.encode(writer)
   encodeTerms(writer, table.primaries)
-  // The previous release reads a list here, and nothing after it.
-  writer.u8(0).u8(DATABASES)
-  for (const stamp of databases) encodeStamp(writer, stamp)
-  // Earlier versions end here.
-  const others = table.rules.filter(({ scope }) => scope !== 'database')
-  writer.u32(others.length)
-  for (const rule of others) encodeRule(writer, rule)
+  writer.u32(table.rules.length)
+  for (const rule of table.rules) encodeRule(writer, rule)
   return writer.toBuffer()
 }
 
@@ -46,17 +37,10 @@ export function decodeTable(body: Buffer): RoutingTableMessage {
   const reader = new ByteReader(body)
   const version = reader.u48()
   const primaryVersion = reader.u48()
-  const first = decodeStamp(reader)
   const complete = SlotSet.decode(reader)
   const primaries = decodeTerms(reader)
-  // Earlier versions end here, or with a list.
-  const isWhole = reader.remaining > 1 && reader.u8() === 0
-  const databases = isWhole ? Math.min(reader.u8(), DATABASES) : 0
-  const stamps = databases === 0 ? [first] : Array.from({ length: databases }, () => decodeStamp(reader))
   const rules: InvalidationRule[] = []
-  for (const [database, { ms, counter }] of stamps.entries())
-    if (ms > 0) rules.push({ scope: 'database', database, ms, counter })
-  for (let left = isWhole && reader.remaining > 0 ? reader.u32() : 0; left > 0; left--) rules.push(decodeRule(reader))
+  for (let left = reader.u32(); left > 0; left--) rules.push(decodeRule(reader))
   return { version, primaryVersion, rules, complete, primaries }
 }
 
@@ -91,17 +75,17 @@ export function decodeSlotSet(body: Buffer): SlotSet {
   return SlotSet.decode(new ByteReader(body))
 }
 
-/** The slots, and the held checkpoints of all that were offered. Earlier releases ignore these. */
+/** The slots, and the held checkpoints of all that were offered. */
 export function encodeDeletable(slots: SlotSet, held: ReadonlyMap<number, Stamp>): Buffer {
   const writer = new ByteWriter(64)
   slots.encode(writer)
-  if (held.size > 0) encodePurgeWatermarks(writer, held)
+  encodePurgeWatermarks(writer, held)
   return writer.toBuffer()
 }
 
 export function decodeDeletable(body: Buffer): { slots: SlotSet; held: ReadonlyMap<number, Stamp> } {
   const reader = new ByteReader(body)
-  return { slots: SlotSet.decode(reader), held: reader.remaining > 0 ? decodePurgeWatermarks(reader) : new Map() }
+  return { slots: SlotSet.decode(reader), held: decodePurgeWatermarks(reader) }
 }
 
 /** How complete a member's copy of a slot is, in ascending order. */
@@ -138,30 +122,25 @@ export function encodeSlotStatus(slots: SlotSet, statusOf: (slot: number) => Slo
   }
   const writer = new ByteWriter(1024).u16(groups.size)
   for (const { status, slots: members } of groups.values()) {
-    encodeStamp(writer.u8(status.copy), status.position).u8(status.term === null ? 0 : 1)
+    encodeStamp(writer.u8(status.copy), status.position)
+    encodeStamp(writer, status.watermark).u8(status.term === null ? 0 : 1)
     if (status.term !== null) encodeTerm(writer, status.term)
     members.encode(writer)
   }
-  // After all groups, where earlier versions do not read.
-  for (const { status } of groups.values()) encodeStamp(writer, status.watermark)
   return writer.toBuffer()
 }
 
 /** By slot. Slots that were not requested or not answered are absent. */
 export function decodeSlotStatus(body: Buffer): Map<number, SlotStatus> {
   const reader = new ByteReader(body)
-  const groups: { copy: number; position: Stamp; term: Term | null; slots: SlotSet }[] = []
+  const statuses = new Map<number, SlotStatus>()
   const count = Math.min(reader.u16(), SLOT_COUNT)
   for (let i = 0; i < count; i++) {
     const copy = reader.u8()
     const position = decodeStamp(reader)
+    const watermark = decodeStamp(reader)
     const term = reader.u8() === 1 ? decodeTerm(reader) : null
-    groups.push({ copy, position, term, slots: SlotSet.decode(reader) })
-  }
-  const statuses = new Map<number, SlotStatus>()
-  for (const { copy, position, term, slots } of groups) {
-    const watermark = reader.remaining > 0 ? decodeStamp(reader) : ZERO_STAMP
-    for (const slot of slots) statuses.set(slot, { term, copy, position, watermark })
+    for (const slot of SlotSet.decode(reader)) statuses.set(slot, { term, copy, position, watermark })
   }
   return statuses
 }

@@ -23,12 +23,12 @@ export const FrameType = {
   InSync: 6,
   Transfer: 7,
   PurgeWatermarks: 8,
-  Progress: 11,
-  ReadHint: 12,
-  NoOp: 13,
-  Changes: 14,
-  Delta: 15,
-  HeldCheckpoints: 16,
+  Progress: 9,
+  ReadHint: 10,
+  NoOp: 11,
+  Changes: 12,
+  Delta: 13,
+  HeldCheckpoints: 14,
 } as const
 export type FrameType = (typeof FrameType)[keyof typeof FrameType]
 
@@ -53,17 +53,12 @@ export interface Progress {
 
 export const NO_PROGRESS: Progress = { echo: 0, hasChanges: false }
 
-/** The previous release reads a count before the echo. */
 function encodeProgress(writer: ByteWriter, echo: number, hasChanges: boolean): ByteWriter {
-  writer.u48(0).u48(echo)
-  return hasChanges ? writer.u8(1) : writer
+  return writer.u48(echo).u8(hasChanges ? 1 : 0)
 }
 
 export function decodeProgress(reader: ByteReader): Progress {
-  // Earlier versions do not return it.
-  if (reader.remaining === 0) return NO_PROGRESS
-  reader.skip(6)
-  return { echo: reader.u48(), hasChanges: reader.remaining > 0 && reader.u8() === 1 }
+  return { echo: reader.u48(), hasChanges: reader.u8() === 1 }
 }
 
 const NO_ENTRY = new Entry()
@@ -244,7 +239,7 @@ export function heartbeat(
   echo: number,
   hasChanges: boolean = false,
 ): Buffer {
-  const writer = new ByteWriter(MESSAGE_HEADER_BYTES + 13).u32(epoch).u48(0).u48(last)
+  const writer = new ByteWriter(MESSAGE_HEADER_BYTES + 7).u32(epoch).u48(0).u48(last)
   return encodeProgress(encodeStamp(writer, stamp), echo, hasChanges).toBuffer()
 }
 
@@ -288,7 +283,6 @@ export function encodeAck({ epoch, sequence, sentMs, status, refused, awaited, o
     .u48(sequence)
     .u8(status === null ? 0 : 1)
   status?.complete.encode(writer)
-  // Earlier versions do not read this field.
   const elsewhere = status === null || status.otherPrimary.size === 0 ? null : status.otherPrimary
   const parts = (elsewhere === null ? 0 : WITH_ELSEWHERE) | (refused ? WITH_REFUSED : 0) | (awaited ? WITH_AWAITED : 0)
   writer.u48(sentMs).u8(parts | (observes ? OBSERVES : 0))
@@ -302,9 +296,8 @@ export function decodeAck(reader: ByteReader): StreamAck {
   const epoch = reader.u32()
   const sequence = reader.u48()
   const complete = reader.u8() === 1 ? SlotSet.decode(reader) : null
-  const knowsMore = reader.remaining > 0
-  const sentMs = knowsMore ? reader.u48() : 0
-  const parts = knowsMore ? reader.u8() : 0
+  const sentMs = reader.u48()
+  const parts = reader.u8()
   const otherPrimary = (parts & WITH_ELSEWHERE) === 0 ? new SlotSet() : SlotSet.decode(reader)
   const refused = (parts & WITH_REFUSED) === 0 ? null : SlotSet.decode(reader)
   const awaited = (parts & WITH_AWAITED) === 0 ? null : SlotSet.decode(reader)

@@ -108,10 +108,8 @@ export class SnapshotSender {
     const reader = new ByteReader(message)
     const number = reader.u32()
     const jobs = this.#inFlight.find((sent) => sent.number === number)?.jobs ?? []
-    reader.skip(4)
     for (let count = reader.u16(); count > 0; count--) {
       const slot = reader.u16() % SLOT_COUNT
-      reader.skip(8)
       for (const job of jobs) if (job.slot === slot) this.#refused.add(job)
     }
     while (this.#inFlight.length > 0 && (this.#inFlight[0] as InFlight).number <= number) {
@@ -204,12 +202,9 @@ export function readSnapshotMessage(
   return number
 }
 
-/**
- * `refused`: slots with entries that did not fit into memory. The zeros are counts that the
- * previous release reads.
- */
+/** `refused`: slots with entries that did not fit into memory. */
 export function encodeSnapshotAck(number: number, refused: ReadonlySet<number>): Buffer {
-  const writer = new ByteWriter(16).u32(number).u32(0).u16(refused.size)
-  for (const slot of refused) writer.u16(slot).u32(0).u32(0)
+  const writer = new ByteWriter(16).u32(number).u16(refused.size)
+  for (const slot of refused) writer.u16(slot)
   return writer.toBuffer()
 }

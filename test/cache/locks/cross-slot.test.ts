@@ -226,15 +226,6 @@ test('a response that is lost while the entries are written leaves the outcome u
   assert.is(lockedSlots(cluster), 0)
 })
 
-test('a member of an earlier version does not know locks: the transaction is refused', () => {
-  const cluster = new CacheCluster()
-  const [one, two] = keysOfAll(cluster)
-  cluster.network.failing.set(`b ${LOCK.kind}`, 'refused')
-  const asked = askTransaction(cluster.cache('a'), [setOf(one, '1'), setOf(two, '1')])
-  cluster.clock.advance(50)
-  assert.equal([asked.state, lockedSlots(cluster)], ['CROSS_SLOT', 0])
-})
-
 test('ack=replica waits for the replicas of all slots, and needs one for each', () => {
   const cluster = new CacheCluster()
   const [one, two] = keysOfAll(cluster)

@@ -363,10 +363,7 @@ test('a message that is truncated at any byte is malformed', () => {
     [encodeError(new CacheError('BUSY', 'why')).subarray(1), (body) => readError(new ByteReader(body))],
   ]
   for (const [whole, parse] of cases) {
-    // The previous release does not send the last field.
-    const optionalBytes = parse === cursorScan ? 1 : 0
     for (let length = 0; length < whole.length; length++)
-      if (length !== whole.length - optionalBytes)
         assert.throws(() => parse(whole.subarray(0, length)), malformed, `${length} bytes`)
   }
 })

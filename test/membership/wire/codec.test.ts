@@ -20,7 +20,6 @@ import {
   PACKET_HEAD_BYTES,
 } from '../../../src/membership/wire/codec.ts'
 import { decodeRecord, encodeMeta, encodeRecord } from '../../../src/membership/wire/record-codec.ts'
-import { NO_PORTS } from '../../../src/model/client-ports.ts'
 import type { MemberState } from '../../../src/model/member-state.ts'
 import { record } from '../samples.ts'
 import { meta } from '../swim-cluster.ts'
@@ -133,17 +132,12 @@ test('a record of random bytes is malformed or can be forwarded', () => {
   )
 })
 
-test('the ports and feature levels are encoded, missing in earlier versions, and truncated ports are malformed', () => {
+test('the ports and feature levels are encoded, and malformed if they are truncated', () => {
   const protocolPorts = { http: 1, resp: 65_535, cluster: 0, text: 4, grpc: 5 }
   const newMeta = { ...meta('u'), protocolPorts }
   assert.equal(decodeRecord(encodeRecord(record({ meta: newMeta }))).meta, newMeta)
   const bytes = encodeMeta(newMeta)
-  const second = encodeRecord(record({ meta: newMeta, metaBytes: bytes.subarray(0, -2) }))
-  assert.equal(decodeRecord(second).meta, { ...newMeta, featureLevel: 0, maxFeatureLevel: 0 })
-  const first = encodeRecord(record({ meta: newMeta, metaBytes: bytes.subarray(0, -12) }))
-  assert.equal(decodeRecord(first).meta, { ...newMeta, protocolPorts: NO_PORTS, featureLevel: 0, maxFeatureLevel: 0 })
-  assert.equal(decodeRecord(first).metaBytes, bytes.subarray(0, -12), 'passed on as it came')
-  for (let cut = 3; cut < 12; cut++) {
+  for (let cut = 1; cut <= 12; cut++) {
     const half = encodeRecord(record({ meta: newMeta, metaBytes: bytes.subarray(0, -cut) }))
     assert.throws(
       () => decodeRecord(half),
@@ -160,16 +154,6 @@ test('an address that is not UTF-8 is malformed, because its forwarded form woul
     () => decodeRecord(bytes),
     (error: unknown) => error instanceof MalformedError,
   )
-})
-
-test('an ack of an earlier version without flags is valid', () => {
-  const encoded = encodeMessage({ type: 'ack', sequence: 4, from: identity })
-  const shorter = Buffer.from(encoded.subarray(0, -1))
-  shorter.writeUInt16BE(shorter.length - 3, 1)
-  assert.equal(codec.decodePacket(codec.encodePacket([shorter])), {
-    ok: true,
-    value: [{ type: 'ack', sequence: 4, from: identity }],
-  })
 })
 
 test('a time out of range becomes the nearest possible one, without its fraction', () => {

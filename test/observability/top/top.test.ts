@@ -16,7 +16,7 @@ import { deleteOf, getOf, setOf } from '../../support/operations.ts'
 
 const test = suite('monitoring: top')
 
-/** Three members, of which the first `withTop` know Top. */
+/** Three members, of which the first `withTop` respond to Top. */
 function started(withTop = 3) {
   const members = cluster({ nodes: 3, seed: 5 })
   members.startAll()
@@ -164,7 +164,7 @@ test('the slowest recent commands of all members are listed, one for each burst,
   members.close()
 })
 
-test('a member of an earlier release is named as missing', () => {
+test('a member that does not respond is named as missing', () => {
   const { members, report } = started(2)
   assert.equal(report().missing, [...members.instances.keys()].slice(2))
   members.close()

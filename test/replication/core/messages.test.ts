@@ -209,17 +209,14 @@ test('a message that is truncated at any byte is malformed', () => {
     complete: slots,
     primaries: new Map([[term('a', 1), slots]]),
   })
-  /** The numbers are the lengths of the message in earlier versions. */
-  const cases: readonly (readonly [Buffer, (body: Buffer) => unknown, ...number[]])[] = [
-    [table, decodeTable, table.length - 4, table.length - 133, table.length - 134],
+  const cases: readonly (readonly [Buffer, (body: Buffer) => unknown])[] = [
+    [table, decodeTable],
     [encodeSlotSet(slots), decodeSlotSet],
-    [encodeSlotStatus(slots, () => status), decodeSlotStatus, encodeSlotStatus(slots, () => status).length - 8],
+    [encodeSlotStatus(slots, () => status), decodeSlotStatus],
   ]
-  for (const [encoded, decode, ...earlier] of cases) {
+  for (const [encoded, decode] of cases) {
     for (let length = 0; length < encoded.length; length++)
-      if (!earlier.includes(length))
-        assert.throws(() => decode(encoded.subarray(0, length)), malformed, `${length} bytes`)
-    for (const length of earlier) assert.not.throws(() => decode(encoded.subarray(0, length)))
+      assert.throws(() => decode(encoded.subarray(0, length)), malformed, `${length} bytes`)
   }
 })
 

@@ -23,7 +23,7 @@ import { FakeClock } from '../../support/fake-clock.ts'
 import { entry, peer, Recorder, term } from '../fakes.ts'
 
 /** The size of the progress frame, which ends every message. */
-const PROGRESS_BYTES = 5 + 6 + 6
+const PROGRESS_BYTES = 5 + 6 + 1
 const test = suite('frames')
 
 const STAMP = { ms: 1_767_225_600_123, counter: 45 }
@@ -77,8 +77,7 @@ for (const [expected, write] of FRAMES) {
     write(frames)
     const encoded = frames.finish(1, 1, STAMP, 0)
     for (let length = 0; length < encoded.length; length++) {
-      // The header alone is a valid message without frames. So is a message without the progress
-      // frame, which earlier versions do not send.
+      // A message may end after the header or after a whole frame.
       if (length === MESSAGE_HEADER_BYTES || length === encoded.length - PROGRESS_BYTES) continue
       const recorder = new Recorder()
       const session = new ReplicationReceiver(peer('p'), new FakeClock(), recorder)
@@ -173,17 +172,13 @@ test('a digest check with more slots than exist is malformed', () => {
   assert.throws(() => eventsOf(frames.finish(1, 1, STAMP, 0)), malformed)
 })
 
-test('a heartbeat of an earlier version returns nothing', () => {
-  assert.equal(decodeProgress(new ByteReader(Buffer.alloc(0))), { echo: 0, hasChanges: false })
-})
-
 test('a heartbeat has no frames', () => {
   const beat = heartbeat(3, 77, STAMP, 88)
-  assert.is(beat.length, MESSAGE_HEADER_BYTES + 12)
+  assert.is(beat.length, MESSAGE_HEADER_BYTES + 7)
   const reader = new ByteReader(beat)
   assert.equal(
-    [reader.u32(), reader.u48(), reader.u48(), reader.u48(), reader.u16(), reader.u48(), reader.u48()],
-    [3, 0, 77, STAMP.ms, STAMP.counter, 0, 88],
+    [reader.u32(), reader.u48(), reader.u48(), reader.u48(), reader.u16(), decodeProgress(reader)],
+    [3, 0, 77, STAMP.ms, STAMP.counter, { echo: 88, hasChanges: false }],
   )
   assert.equal(eventsOf(beat), [])
 })
@@ -235,18 +230,11 @@ test('an acknowledgement survives a round trip, with or without a status', () =>
   )
 })
 
-test('a truncated acknowledgement is malformed, unless it has the length of an earlier version', () => {
+test('a truncated acknowledgement is malformed', () => {
   for (const status of [null, { complete: SLOTS, otherPrimary: SLOTS }]) {
-    const writer = new ByteWriter(64)
-    status?.complete.encode(writer)
-    const earlier = 4 + 6 + 1 + writer.length
     const encoded = encodeAck({ epoch: 1, sequence: 2, sentMs: 3, status, refused: SLOTS, awaited: SLOTS })
-    for (let length = 0; length < encoded.length; length++) {
-      if (length === earlier) {
-        const { sequence, sentMs, refused } = decodeAck(new ByteReader(encoded.subarray(0, length)))
-        assert.equal([sequence, sentMs, refused], [2, 0, null])
-      } else assert.throws(() => decodeAck(new ByteReader(encoded.subarray(0, length))), malformed, `${length} bytes`)
-    }
+    for (let length = 0; length < encoded.length; length++)
+      assert.throws(() => decodeAck(new ByteReader(encoded.subarray(0, length))), malformed, `${length} bytes`)
   }
 })
 

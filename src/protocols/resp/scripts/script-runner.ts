@@ -5,7 +5,6 @@
  * keys, and each `redis.call` is answered at once. A script without keys may call commands on any
  * key, and each of its calls is a request of its own.
  */
-import { DEFAULT_USER } from '../../../access/index.ts'
 import type { Cache, Execute } from '../../../cache/cache.ts'
 import { Op } from '../../../cache/operation.ts'
 import { ByteReader, ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
@@ -207,8 +206,7 @@ export class ScriptRunner implements Scripts {
     const script = scripts.keep(reader.block())
     const args: Buffer[] = []
     for (let left = reader.u32(); left > 0; left--) args.push(reader.block())
-    // A member of version 0.1 sends no user.
-    const session = this.#options.session(reader.remaining > 0 ? reader.text() : DEFAULT_USER)
+    const session = this.#options.session(reader.text())
     session.select(database)
     return this.#runAtomically(
       { script, keys, args, protocol },
