@@ -92,15 +92,12 @@ members:
   existingSecret: ""
   # -- Key of that secret that contains the member keys.
   secretKey: keys
-  # -- Who is rejected without a key: `on` everybody, `off` nobody, `gossip` everybody except on port
-  # 7947. Empty: `on`, or `off` if an upgrade has created the secret.
+  # -- Whether members without a key are rejected: `on` or `off`. Empty: `on`, or `off` if an upgrade
+  # has created the secret.
   verify: ""
   # -- Existing secret with `tls.crt`, `tls.key` and `ca.crt`, for port 7947 if your company requires
   # certificates. They need the DNS name `members.NAMESPACE.NAME`. Pods read changes without a restart.
   certificateSecret: ""
-
-# -- Former name of `members`, which the next release removes: `existingSecret`, `secretKey`, `verify`.
-gossip: {}
 
 # Users and passwords of clients.
 auth:

@@ -42,7 +42,7 @@ export interface Options {
   readonly adminPort: number
   readonly memberKeys: SecretKeys | null
   readonly memberKeysFile: string | null
-  readonly memberVerify: 'on' | 'gossip' | 'off'
+  readonly memberVerify: 'on' | 'off'
   readonly memberCertificates: string | null
   readonly tlsCertFile: string | null
   readonly tlsKeyFile: string | null
@@ -232,11 +232,9 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
       'The file may be created later if its folder exists.',
   },
   memberVerify: {
-    type: { kind: 'choice', values: ['on', 'gossip', 'off'] },
+    type: { kind: 'choice', values: ['on', 'off'] },
     fallback: 'on',
-    doc:
-      'Reject members without a member key. `off` accepts them, while you introduce the first key in a running cluster. `gossip` accepts their streams ' +
-      'only, which an update from a release with `gossipKeys` needs.',
+    doc: 'Reject members without a member key. `off` accepts them, while you introduce the first key or certificates in a running cluster.',
   },
   memberCertificates: {
     type: FILE,

@@ -10,7 +10,6 @@
 import { isIPv6 } from 'node:net'
 import { parseArgs } from 'node:util'
 import { ConfigError } from './config-error.ts'
-import { withCurrentNames } from './former-names.ts'
 import type { Machine } from './machine.ts'
 import {
   type AnyOptionRow,
@@ -60,8 +59,7 @@ const PROTOCOL_SERVERS = 4
 const MAX_VALUE_SHARE = 1 / 4
 
 /** `argv` are the arguments without the program's name. Throws `ConfigError`. */
-export function readOptions(givenArgv: readonly string[], givenEnv: Environment, machine: Machine): Options {
-  const { argv, env, hasFormerName } = withCurrentNames(givenArgv, givenEnv)
+export function readOptions(argv: readonly string[], env: Environment, machine: Machine): Options {
   const flags = readFlags(argv)
   const filled: Record<string, unknown> = {}
   for (const name of OPTION_NAMES) {
@@ -75,7 +73,6 @@ export function readOptions(givenArgv: readonly string[], givenEnv: Environment,
   }
   // A socket that listens on `::` fails where IPv6 is switched off.
   if (filled['host'] === '*') filled['host'] = machine.addresses.some(isIPv6) ? '::' : '0.0.0.0'
-  if (hasFormerName && filled['memberVerify'] === 'on') filled['memberVerify'] = 'gossip'
   filled['maxClients'] = Math.min(Number(filled['maxClients']), clientsLimit(machine))
   const options = Object.freeze(filled as unknown as Options)
   refuseContradictions(options, machine)

@@ -3,7 +3,6 @@
  * (options.ts).
  */
 import { isLoopback, parseAddress } from '../lib/address.ts'
-import { FORMER_VARIABLE } from './former-names.ts'
 import type { Machine } from './machine.ts'
 import { ENVIRONMENT_PREFIX, envOf, flagOf, OPTION_NAMES, type Options } from './option-table.ts'
 import { clientsLimit, type Environment, URL_OF_SERVICE } from './options.ts'
@@ -31,9 +30,6 @@ export function configWarnings(options: Options, machine: Machine, env: Environm
   const { maxMemoryBytes, maxClients } = options
   const { memoryLimitBytes, cpuLimit, openFilesLimit } = machine
   const advice = unknownVariables(env).map((name) => `unknown option ${name}: the variable is ignored`)
-  for (const name of Object.keys(env).filter((variable) => FORMER_VARIABLE.test(variable))) {
-    advice.push(`${name} is now ${name.replace('GOSSIP', 'MEMBER')}, which also protects the streams between members`)
-  }
   for (const name of OPTION_NAMES.filter((option) => URL_OF_SERVICE.test(env[envOf(option)] ?? ''))) {
     advice.push(
       `${envOf(name)} is ignored: Kubernetes has set it for a Service. Set enableServiceLinks: false in the pod, or use ${flagOf(name)}`,
@@ -87,7 +83,6 @@ function unknownVariables(env: Environment): string[] {
     (name) =>
       name.startsWith(ENVIRONMENT_PREFIX) &&
       !known.has(name) &&
-      !FORMER_VARIABLE.test(name) &&
       !OF_SERVICES.test(name) &&
       !URL_OF_SERVICE.test(env[name] ?? ''),
   )

@@ -42,10 +42,7 @@ export class Ring {
   }
 
   /** Takes about 40 ms for a new ring. `zoneOf` returns an empty string for an unknown zone. */
-  static of(
-    names: Iterable<string>,
-    zoneOf: (name: string) => string = () => '',
-  ): Ring {
+  static of(names: Iterable<string>, zoneOf: (name: string) => string = () => ''): Ring {
     const sorted = [...new Set(names)].sort()
     const zones = numberZones(sorted, zoneOf)
     const id = JSON.stringify([sorted, zones])

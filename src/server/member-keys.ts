@@ -23,8 +23,8 @@ const NO_KEYS =
   'there is no member key, so anybody who reaches the ports for members can read and change all keys. On Kubernetes, create one: ' +
   'kubectl create secret generic jackdaw-members --from-literal=keys="$(openssl rand -base64 32)"'
 
-/** What is rejected without a key: nothing, gossip, or gossip and streams. */
-export type MemberVerify = 'off' | 'gossip' | 'on'
+/** Whether gossip and streams without a key are rejected. */
+export type MemberVerify = 'on' | 'off'
 
 export interface MemberKeysOptions {
   readonly memberKeys: SecretKeys | null
@@ -85,8 +85,8 @@ export class MemberKeys {
     return own
   }
 
-  #verify(level: MemberVerify): void {
-    this.gossip.verifies = level !== 'off'
-    this.streams.required = level === 'on'
+  #verify(verify: MemberVerify): void {
+    this.gossip.verifies = verify === 'on'
+    this.streams.required = verify === 'on'
   }
 }

@@ -148,19 +148,6 @@ test('keys come from one source, and memberVerify=off requires keys', () => {
   assert.is(refusal(['--member-keys-file', '/keys', '--member-verify', 'off']), 'taken')
 })
 
-test('the former names of the member keys are accepted, and verify gossip only', () => {
-  const key = Buffer.alloc(16).toString('base64')
-  for (const options of [
-    read(['--gossip-keys', key]),
-    read([], { JACKDAW_GOSSIP_KEYS: key, JACKDAW_GOSSIP_VERIFY: 'on' }),
-  ]) {
-    assert.equal(options.memberKeys?.bytes(), [Buffer.alloc(16)])
-    assert.is(options.memberVerify, 'gossip')
-  }
-  assert.is(read(['--gossip-keys-file=/keys', '--gossip-verify=off']).memberVerify, 'off')
-  assert.is(read(['--member-keys', key]).memberVerify, 'on')
-})
-
 test('TLS requires a certificate with its key, and client certificates a CA', () => {
   const files = ['--tls-cert-file', '/tls.crt', '--tls-key-file', '/tls.key']
   const { tls, httpTls, respTls } = read([...files, '--http-tls', 'off'])

@@ -66,13 +66,6 @@ test('ports for members that other machines reach without a member key are a war
   assert.match(advice({}, ['--host=*'])[0] as string, /^ports 7946 and 7947 accept every member.*JACKDAW_MEMBER_KEYS/)
 })
 
-test('a former name is a warning with the new one', () => {
-  assert.match(
-    advice({}, [], { JACKDAW_GOSSIP_KEYS_FILE: '/keys' })[0] as string,
-    /^JACKDAW_GOSSIP_KEYS_FILE is now JACKDAW_MEMBER_KEYS_FILE/,
-  )
-})
-
 test('an unknown variable is a warning, except those of Kubernetes and of the command line', () => {
   const env = {
     JACKDAW_MAX_MEMORY_BYTE: '5',

@@ -18,7 +18,7 @@ const PLAIN = { memberCertificates: null, clusterId: 'flock' }
 
 const strictness = ({ gossip, streams }: MemberKeys): readonly boolean[] => [gossip.verifies, streams.required]
 
-test('memberVerify selects what requires a key: nothing, gossip, or gossip and streams', async () => {
+test('memberVerify selects whether gossip and streams require a key', async () => {
   const open = async (memberVerify: MemberVerify, keys: readonly string[] = [KEY]): Promise<readonly boolean[]> => {
     const memberKeys = keys.length === 0 ? null : SecretKeys.parse(keys)
     return strictness(
@@ -26,7 +26,6 @@ test('memberVerify selects what requires a key: nothing, gossip, or gossip and s
     )
   }
   assert.equal(await open('off'), [false, false])
-  assert.equal(await open('gossip'), [true, false])
   assert.equal(await open('on'), [true, true])
   assert.equal(await open('on', []), [false, false], 'no keys')
 })

@@ -16,14 +16,17 @@ import { otherProgram, type Rewrite, rewrite } from './chaos/rewrites.ts'
 const NEXT_LEVEL = FEATURE_LEVEL + 1
 
 const NEXT: readonly Rewrite[] = [
-  { file: 'model/peer-protocol.ts', find: `FEATURE_LEVEL = ${FEATURE_LEVEL}`, replace: `FEATURE_LEVEL = ${NEXT_LEVEL}` },
+  {
+    file: 'model/peer-protocol.ts',
+    find: `FEATURE_LEVEL = ${FEATURE_LEVEL}`,
+    replace: `FEATURE_LEVEL = ${NEXT_LEVEL}`,
+  },
   { file: 'model/peer-protocol.ts', find: 'PROTOCOL_MAX = 1', replace: 'PROTOCOL_MAX = 2' },
   // A new field in the metadata of a member, and one in its record.
   {
     file: 'membership/wire/record-codec.ts',
     find: 'maxFeatureLevel: u8,',
-    replace:
-      "maxFeatureLevel: { write: (writer, level) => writer.u8(level).text('spare'), read: u8.read },",
+    replace: "maxFeatureLevel: { write: (writer, level) => writer.u8(level).text('spare'), read: u8.read },",
   },
   {
     file: 'membership/wire/record-codec.ts',

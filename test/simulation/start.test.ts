@@ -150,8 +150,10 @@ test('two of three expected members serve collections, databases, tags and inval
     await client.ask('HSET hash field value\nHGET hash field', ':1\r\n$5\r\nvalue\r\n')
     await client.ask('SELECT 1\nEXISTS hash', '+OK\r\n:0\r\n')
     await client.ask('SET tagged value TAGS 1 red\nSET user:1 value', '+OK\r\n+OK\r\n')
-    await client.ask('INVALIDATE TAG red\nEXISTS tagged', '+OK\r\n:0\r\n')
-    await client.ask('INVALIDATE PREFIX user:\nEXISTS user:1', '+OK\r\n:0\r\n')
+    // An invalidation takes effect, and its reply names the missing member.
+    const invalidated = '-ERR invalidated, but jackdaw-2 did not respond and will follow later\r\n'
+    await client.ask('INVALIDATE TAG red\nEXISTS tagged', `${invalidated}:0\r\n`)
+    await client.ask('INVALIDATE PREFIX user:\nEXISTS user:1', `${invalidated}:0\r\n`)
   } finally {
     clearInterval(stepping)
     await server.close()

@@ -163,12 +163,8 @@ the value `members.verify` begins the second phase.
 */}}
 {{- define "jackdaw.memberSecret" -}}
 {{- $members := .Values.members -}}
-{{- $former := .Values.gossip | default dict -}}
 {{- if $members.existingSecret -}}
 {{- dict "name" $members.existingSecret "key" $members.secretKey "verify" (default "on" $members.verify) | toYaml -}}
-{{- else if $former.existingSecret -}}
-{{- $verify := ternary "off" "gossip" (eq (toString $former.verify) "false") -}}
-{{- dict "name" $former.existingSecret "key" (default "keys" $former.secretKey) "verify" $verify | toYaml -}}
 {{- else -}}
 {{- $name := printf "%s-members" (include "jackdaw.fullname" .) -}}
 {{- $found := lookup "v1" "Secret" .Release.Namespace $name | default dict -}}

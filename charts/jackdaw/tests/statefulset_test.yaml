@@ -259,12 +259,6 @@ tests:
       - contains:
           path: spec.template.spec.containers[0].env
           content: { name: JACKDAW_MEMBER_CERTIFICATES, value: /etc/jackdaw/member-certificates }
-  - it: accepts the former name of the values, and then streams without a key
-    set:
-      gossip: { existingSecret: flock, secretKey: keys, verify: true }
-    asserts:
-      - equal: { path: "spec.template.spec.volumes[1].secret.secretName", value: flock }
-      - contains: { path: "spec.template.spec.containers[0].env", content: { name: JACKDAW_MEMBER_VERIFY, value: gossip } }
   - it: needs no token for discovery by DNS
     set:
       discovery: dns

@@ -105,6 +105,5 @@ function figuresMessage(figures: NonNullable<MemberReport['figures']>): object {
       backlog_bytes: backlogBytes,
       incomplete_slots: incompleteSlots,
     })),
-    lost: {},
   }
 }

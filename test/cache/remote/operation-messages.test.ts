@@ -364,7 +364,7 @@ test('a message that is truncated at any byte is malformed', () => {
   ]
   for (const [whole, parse] of cases) {
     for (let length = 0; length < whole.length; length++)
-        assert.throws(() => parse(whole.subarray(0, length)), malformed, `${length} bytes`)
+      assert.throws(() => parse(whole.subarray(0, length)), malformed, `${length} bytes`)
   }
 })
 

@@ -6,7 +6,7 @@
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ByteReader, ByteWriter, MalformedError } from '../../../src/lib/bytes.ts'
+import { ByteWriter, MalformedError } from '../../../src/lib/bytes.ts'
 import { MAX_META_BYTES } from '../../../src/membership/membership.ts'
 import { MAX_ORDINAL } from '../../../src/membership/record.ts'
 import { CODE_BYTES } from '../../../src/membership/signing/key-ring.ts'
@@ -166,20 +166,6 @@ test('a time out of range becomes the nearest possible one, without its fraction
   const decoded = codec.decodePacket(codec.encodePacket([encoded]))
   assert.ok(decoded.ok && decoded.value[0]?.type === 'ack')
   assert.equal(decoded.value[0].clock, { clockMs: 0, wallMs: 2 ** 48 - 1, settled: true })
-})
-
-test('a version without clocks can read an ack with a clock', () => {
-  const encoded = encodeMessage({
-    type: 'ack',
-    sequence: 4,
-    from: identity,
-    clock: { clockMs: 1, wallMs: 2, settled: true },
-  })
-  const reader = new ByteReader(encoded.subarray(3))
-  // That version reads sequence, process and one byte of flags, of which it uses the lowest bit,
-  // and ignores the rest.
-  assert.equal([reader.u32(), reader.text(), reader.u48(), reader.u8() & 1], [4, identity.name, identity.generation, 0])
-  assert.is(reader.remaining, 12)
 })
 
 test('any record is decoded as it was encoded, and fits into one packet', () => {

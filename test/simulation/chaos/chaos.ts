@@ -4,7 +4,7 @@
  * the violated invariants and the hash of the trace.
  */
 import { SLOT_COUNT } from '../../../src/model/slot.ts'
-import { type Cluster, cluster } from '../../support/cluster.ts'
+import { cluster } from '../../support/cluster.ts'
 import { Clients } from './clients.ts'
 import { Collections } from './collections.ts'
 import { DataWatch } from './data-watch.ts'

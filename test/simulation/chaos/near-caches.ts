@@ -270,10 +270,7 @@ export class NearCaches {
 
   #connect(): Client | null {
     const instances = [...this.#cluster.instances.values()].filter(
-      (instance) =>
-        instance.accepting &&
-        !instance.clock.paused &&
-        instance.node.ready().ok,
+      (instance) => instance.accepting && !instance.clock.paused && instance.node.ready().ok,
     )
     const instance = instances[Math.floor(this.#random.next() * instances.length)]
     if (instance === undefined) return null

@@ -2,8 +2,7 @@
 
 /** By name: what each run checks. */
 export const INVARIANTS = {
-  'members converge':
-    'after the last fault, all members agree in bounded time on membership and slot owners',
+  'members converge': 'after the last fault, all members agree in bounded time on membership and slot owners',
   'deposed primaries stop': 'no member executes requests under a term after it has seen a higher one',
   'transfers keep one primary': 'a slot that is transferred never has two primaries',
   'one primary per slot': 'a slot has one primary unless members are partitioned or paused',

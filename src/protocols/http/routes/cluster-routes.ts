@@ -47,9 +47,6 @@ const ADDRESS: Parameter<never> = {
   },
 }
 
-/** Deprecated: the next release removes `figures.lost`. */
-const LOST = { conflict: 0, stop: 0, discarded: 0, atLeast: 0, atMost: 0, windowMs: 0 }
-
 const COUNT: Schema = { type: 'integer', minimum: 0 }
 const TEXT: Schema = { type: 'string' }
 const FLAG: Schema = { type: 'boolean' }
@@ -72,7 +69,6 @@ const FIGURES_SCHEMA = objectOf({
     type: 'array',
     items: objectOf({ name: TEXT, lagMs: { type: 'number', minimum: 0 }, backlogBytes: COUNT, incompleteSlots: COUNT }),
   },
-  lost: objectOf(Object.fromEntries(Object.keys(LOST).map((name) => [name, COUNT]))),
 })
 
 const MEMBER_SCHEMA = objectOf({
@@ -150,7 +146,6 @@ const REPORT_EXAMPLE = {
         maxBytes: 1_073_741_824,
         digest: '1f0c55a2039be417',
         followers: [{ name: 'jackdaw-1', lagMs: 0, backlogBytes: 0, incompleteSlots: 0 }],
-        lost: LOST,
       },
     },
   ],
@@ -177,7 +172,7 @@ export function clusterRoutes(parts: RouteParts): Route[] {
       tag: 'cluster',
       summary: 'Returns the members as this member sees them: states, addresses, slots, replication',
       description:
-        'Each live member reports its own `figures`. They are `null` if a member does not respond within a second. `unservedSlots` is the number of slots without a primary, `uncopiedSlots` the number of slots without an in-sync replica. `lost` is deprecated and always 0.',
+        'Each live member reports its own `figures`. They are `null` if a member does not respond within a second. `unservedSlots` is the number of slots without a primary, `uncopiedSlots` the number of slots without an in-sync replica.',
       parameters: [RANGES],
       answers: [
         {
@@ -251,11 +246,7 @@ export function clusterRoutes(parts: RouteParts): Route[] {
 
 function sendReport({ cache }: RouteParts, exchange: Exchange): void {
   cache.topology.report(exchange.parameter(RANGES) ?? false, (report) => {
-    const members = report.members.map((member) => ({
-      ...member,
-      figures: member.figures && { ...member.figures, lost: LOST },
-    }))
-    exchange.send(200, JSON_TYPE, JSON.stringify({ ...report, members }))
+    exchange.send(200, JSON_TYPE, JSON.stringify(report))
   })
 }
 

@@ -48,10 +48,7 @@ test('the report has members, addresses, slots and the statistics of members tha
   const report = JSON.parse(answer.text)
   const { members, ...rest } = report
   assert.equal(rest, { seenBy: 'fake', version: 1, slots: SLOT_COUNT, unservedSlots: 0, uncopiedSlots: 10 })
-  assert.equal(members[0].figures, {
-    ...figures,
-    lost: { conflict: 0, stop: 0, discarded: 0, atLeast: 0, atMost: 0, windowMs: 0 },
-  })
+  assert.equal(members[0].figures, figures)
   assert.equal(
     [members[0].slots, members[0].weakSlots, members[0].zone, members[0].addresses.cluster],
     [20, 10, 'z', 'host-fake:6380'],
