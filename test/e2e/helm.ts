@@ -36,11 +36,11 @@ export class Release {
    * Installs the release and waits until all pods are ready and the ingress responds, if it is
    * enabled. `values` have the format of `--set`.
    */
-  async install(image: string, values: readonly string[], chart: string = CHART): Promise<void> {
+  async install(image: string, values: readonly string[]): Promise<void> {
     await this.#helm([
       'install',
       this.#name,
-      chart,
+      CHART,
       '--set',
       `ingress.host=${this.host}`,
       ...setting([...imageTag(image), ...values]),
@@ -65,6 +65,11 @@ export class Release {
 
   async rollback(): Promise<void> {
     await this.#helm(['rollback', this.#name, ...WAITING])
+  }
+
+  /** Rolls the release back without waiting. */
+  async beginRollback(): Promise<void> {
+    await this.#helm(['rollback', this.#name])
   }
 
   /** Runs `helm test` and returns its output. */
@@ -142,14 +147,14 @@ export async function inNamespace(settings: Settings, namespace: string, event: 
 export async function withRelease(
   context: Context,
   namespace: string,
-  options: { readonly image?: string; readonly chart?: string; readonly values?: readonly string[] },
+  options: { readonly values?: readonly string[] },
   event: (release: Release) => Promise<void>,
 ): Promise<void> {
   const { settings } = context
   await inNamespace(settings, namespace, async () => {
     const release = new Release(settings, namespace)
     try {
-      await release.install(options.image ?? settings.image, options.values ?? [], options.chart)
+      await release.install(settings.image, options.values ?? [])
       await release.reachable()
       await event(release)
     } finally {

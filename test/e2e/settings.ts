@@ -29,12 +29,10 @@ export interface Settings {
    */
   readonly node: string | null
   /**
-   * An earlier version of the image, which must be on the nodes. `null`: the upgrade from it is not
-   * tested.
+   * The tested image with the next feature level, which must be on the nodes. `null`: the upgrade
+   * to it is not tested.
    */
-  readonly previousImage: string | null
-  /** The chart of that version. `null`: the current one. */
-  readonly previousChart: string | null
+  readonly nextImage: string | null
   /**
    * Shell command that prints the paths of custom resource definitions for optional objects of the
    * chart. `null`: these are not validated.
@@ -68,8 +66,7 @@ export function readSettings(env: NodeJS.ProcessEnv, args: readonly string[]): S
     api: text('E2E_API'),
     apiAwaySeconds: Number(text('E2E_API_AWAY_SECONDS') ?? 300),
     node: text('E2E_NODE'),
-    previousImage: text('E2E_PREVIOUS_IMAGE'),
-    previousChart: text('E2E_PREVIOUS_CHART'),
+    nextImage: text('E2E_NEXT_IMAGE'),
     definitions: text('E2E_DEFINITIONS'),
     storageClass: text('E2E_STORAGE_CLASS'),
     full,

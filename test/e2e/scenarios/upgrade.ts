@@ -1,10 +1,12 @@
 /**
- * `helm upgrade` with other values, with another version, and with an image that does not start.
+ * `helm upgrade` with other values, with the next feature level, and with an image that does not start.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
+import { FEATURE_LEVEL } from '../../../src/model/peer-protocol.ts'
 import { whileChecking } from '../checking-client.ts'
 import { imageTag, withRelease } from '../helm.ts'
 import { requireKeys, writeKeys } from '../key-set.ts'
+import { type Kube, metricOf } from '../kube.ts'
 import type { Scenario } from '../scenario.ts'
 import { sideReads } from '../targets.ts'
 import { underLoad } from '../under-load.ts'
@@ -13,6 +15,10 @@ const NAMESPACE = 'jackdaw-e2e-upgrade'
 /** How long the broken update is observed. */
 const BROKEN_MS = 20_000
 const NO_SUCH_TAG = 'no-such-tag'
+/** How long a state must last. Longer than Kubernetes waits between two pods. */
+const STEADY_MS = 8_000
+const WITHIN_MS = 90_000
+const POLL_MS = 1_000
 
 export const upgradedValues: Scenario = {
   name: 'helm upgrade with other values fails no request and loses no key',
@@ -42,40 +48,70 @@ export const upgradedValues: Scenario = {
   },
 }
 
+/** The guarantees of docs/decisions/0025-feature-level.md. */
 export const upgradedVersion: Scenario = {
-  name: 'helm upgrade from an earlier version, back before the last pod, and on again fails no request and loses no key',
+  name: 'helm upgrade raises the feature level after the last pod, can be rolled back until then, and fails no request',
   timeoutMs: 700_000,
-  leftOut: ({ previousImage }) =>
-    previousImage === null ? 'E2E_PREVIOUS_IMAGE is not set: there is nothing to upgrade from' : null,
+  leftOut: ({ nextImage }) => (nextImage === null ? 'E2E_NEXT_IMAGE is not set: there is nothing to upgrade to' : null),
   async run(context) {
     const { settings, note } = context
-    const { previousImage, previousChart } = settings
-    if (previousImage === null) return
-    const from = previousChart === null ? { image: previousImage } : { image: previousImage, chart: previousChart }
-    await withRelease(context, NAMESPACE, from, async (release) => {
-      await writeKeys(release.client)
+    if (settings.nextImage === null) return
+    const next = imageTag(settings.nextImage)
+    await withRelease(context, NAMESPACE, {}, async (release) => {
+      const { kube, client } = release
+      await writeKeys(client)
       const options = { maxKeys: 2_000, listed: null, host: release.host }
       const checked = await whileChecking(settings.ingressUrl, options, () =>
         underLoad(context, sideReads('GET, other version', release.host), async () => {
-          const startedAt = performance.now()
-          // A complete upgrade may have no rollback: docs/decisions/0025-feature-level.md.
-          await release.upgrade([...imageTag(settings.image), 'updatePartition=1'])
+          await release.upgrade([...next, 'updatePartition=1'])
+          await kube.settled(WITHIN_MS / 1000)
+          await requireSteady('the level stays while one pod is not updated', () => allUse(kube, FEATURE_LEVEL))
           await release.rollback()
-          note(
-            'keys checked after the rollback',
-            await requireKeys(release.client, 'after the rollback to the earlier version'),
-          )
-          await release.upgrade([...imageTag(settings.image), 'updatePartition=0'])
-          note('seconds of the upgrade from an earlier version', ((performance.now() - startedAt) / 1000).toFixed(1))
-          note(
-            'keys checked after the upgrade',
-            await requireKeys(release.client, 'after the upgrade from an earlier version'),
-          )
+          note('keys checked after the rollback', await requireKeys(client, 'after the rollback'))
+
+          const startedAt = performance.now()
+          await release.upgrade([...next, 'updatePartition=0'])
+          note('seconds of the upgrade', ((performance.now() - startedAt) / 1000).toFixed(1))
+          await requireSteady('the level rises after the last pod', () => allUse(kube, FEATURE_LEVEL + 1))
+
+          const updated = await kube.uids()
+          await release.beginRollback()
+          await requireSteady('a late rollback stops at its first pod', () => isTooOld(kube, `${kube.name}-2`))
+          const replaced = (await kube.uids()).filter((uid) => !updated.includes(uid)).length
+          if (replaced !== 1) throw new Error(`the late rollback has replaced ${replaced} pods`)
+          note('keys checked during the late rollback', await requireKeys(client, 'during the late rollback'))
+
+          await release.upgrade([...next, 'updatePartition=0'])
+          note('keys checked after the upgrade', await requireKeys(client, 'after the upgrade'))
         }),
       )
-      note('checked during the upgrades and the rollback', `${checked.writes} writes and ${checked.reads} reads`)
+      note('checked during the upgrades and rollbacks', `${checked.writes} writes and ${checked.reads} reads`)
     })
   },
+}
+
+/** Whether all pods use this feature level. */
+async function allUse(kube: Kube, level: number): Promise<boolean> {
+  const metrics = await Promise.all((await kube.pods()).map((pod) => kube.metrics(pod)))
+  return metrics.every((text) => metricOf(text, 'jackdaw_feature_level') === level)
+}
+
+/** Whether the pod is not ready because it does not support the feature level. */
+async function isTooOld(kube: Kube, pod: string): Promise<boolean> {
+  const { status, body } = await kube.readiness(pod)
+  return status === 503 && body.includes('feature level of a later release')
+}
+
+/** Waits until `holds` returns true, and requires the same after `STEADY_MS`. */
+async function requireSteady(rule: string, holds: () => Promise<boolean>): Promise<void> {
+  const giveUpAt = performance.now() + WITHIN_MS
+  // A pod that is being replaced does not respond.
+  while (!(await holds().catch(() => false))) {
+    if (performance.now() > giveUpAt) throw new Error(`not true within ${WITHIN_MS} ms: ${rule}`)
+    await sleep(POLL_MS)
+  }
+  await sleep(STEADY_MS)
+  if (!(await holds())) throw new Error(`no longer true after ${STEADY_MS} ms: ${rule}`)
 }
 
 export const badImage: Scenario = {
