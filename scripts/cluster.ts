@@ -3,10 +3,9 @@
  * for development. Ctrl-C ends all of them, and so does closing the terminal. SIGUSR2 starts the
  * members that have ended.
  *
- * `--nodes N` and `--base-port P` change the defaults. Member i uses the HTTP port P+i, gossip
- * P+100+i, peers P+200+i and admin P+300+i. P is 8080 by default, so HTTP is on 8080, 8081 and
- * 8082. The other protocols use their default port plus i, shifted by the same amount as P. RESP
- * for cluster clients is 100 above plain RESP. Other options are passed to every member.
+ * `--nodes N` changes the number of members. Member i uses the ports in `DEFAULT_PORTS` plus i, so
+ * HTTP is on 8080, 8081 and 8082. With another `--base-port P`, all ports lie in the 160 ports from
+ * P: each protocol has 20, and HTTP comes first. Other options are passed to every member.
  *
  * Each member keeps its entries in a folder of its own in `data`, or in `--data-dir`. If this
  * option is empty, the entries are lost when the members end.
@@ -15,9 +14,21 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { parseArgs } from 'node:util'
 import { NODE_FLAGS } from './node-flags.ts'
 
-const BASE_PORT = 8080
-const RESP_PORT = 6379
-const GRPC_PORT = 50_051
+/** Of the first member. */
+const DEFAULT_PORTS = {
+  http: 8080,
+  resp: 6379,
+  cluster: 6479,
+  text: 31_337,
+  grpc: 50_051,
+  gossip: 8180,
+  peer: 8280,
+  admin: 8380,
+}
+type Protocol = keyof typeof DEFAULT_PORTS
+const PROTOCOLS = Object.keys(DEFAULT_PORTS) as Protocol[]
+const PORTS_PER_PROTOCOL = 20
+const BLOCK_PORTS = PROTOCOLS.length * PORTS_PER_PROTOCOL
 const MIN_PORT = 1024
 const MAX_PORT = 65_535
 
@@ -26,7 +37,7 @@ const { values, tokens } = parseArgs({
   tokens: true,
   options: {
     nodes: { type: 'string', default: '3' },
-    'base-port': { type: 'string', default: String(BASE_PORT) },
+    'base-port': { type: 'string', default: String(DEFAULT_PORTS.http) },
     'data-dir': { type: 'string', default: process.env['JACKDAW_DATA_DIR'] ?? 'data' },
   },
 })
@@ -34,21 +45,15 @@ if (values['help'] === true) {
   console.log(`Usage: npm run cluster -- [options]
 
   --nodes N        number of nodes (default: 3)
-  --base-port P    HTTP port of the first node; all other ports shift with it (default: ${BASE_PORT})
+  --base-port P    HTTP port of the first node; the other ports follow within ${BLOCK_PORTS} (default: ${DEFAULT_PORTS.http},
+                   with the usual port of each protocol)
   --data-dir DIR   each node keeps its entries in a folder of DIR; empty: memory only (default: data)
 
 Other options are passed to every node. "npm start -- --help" lists them.`)
   process.exit()
 }
 const nodes = wholeNumber('nodes', values['nodes'], 1, 15)
-// All ports shift with HTTP. RESP has the lowest one, and gRPC of the last member the highest.
-const basePort = wholeNumber(
-  'base-port',
-  values['base-port'],
-  MIN_PORT + BASE_PORT - RESP_PORT,
-  MAX_PORT + BASE_PORT - GRPC_PORT - (nodes - 1),
-  `. The ports of the other protocols shift with it: RESP is ${BASE_PORT - RESP_PORT} below, gRPC ${GRPC_PORT - BASE_PORT} above`,
-)
+const basePort = wholeNumber('base-port', values['base-port'], MIN_PORT, MAX_PORT + 1 - BLOCK_PORTS)
 const OWN = new Set(['nodes', 'base-port', 'data-dir'])
 const passedOn = tokens.flatMap((token) => {
   if (token.kind === 'positional') return [token.value]
@@ -59,7 +64,7 @@ const passedOn = tokens.flatMap((token) => {
 const HOST = '127.0.0.1'
 const DATA_DIR = values['data-dir']
 const names = Array.from({ length: nodes }, (_, i) => `jackdaw-${i}`)
-const seeds = names.map((name, i) => `${name}=${HOST}:${basePort + 100 + i}`).join(',')
+const seeds = names.map((name, i) => `${name}=${HOST}:${firstPort('gossip') + i}`).join(',')
 const children = names.map(startNode)
 let ending = false
 
@@ -84,14 +89,7 @@ function startNode(name: string, i: number): ChildProcess {
     seeds,
     host: HOST,
     'advertise-host': HOST,
-    'http-port': basePort + i,
-    'resp-port': firstPort(RESP_PORT) + i,
-    'cluster-port': firstPort(RESP_PORT) + 100 + i,
-    'text-port': firstPort(31_337) + i,
-    'grpc-port': firstPort(GRPC_PORT) + i,
-    'gossip-port': basePort + 100 + i,
-    'peer-port': basePort + 200 + i,
-    'admin-port': basePort + 300 + i,
+    ...Object.fromEntries(PROTOCOLS.map((protocol) => [`${protocol}-port`, firstPort(protocol) + i])),
     ...(DATA_DIR === '' ? {} : { 'data-dir': `${DATA_DIR}/${name}` }),
     'drain-ms': 500,
     'stop-timeout-ms': 10_000,
@@ -121,13 +119,14 @@ function hasEnded({ exitCode, signalCode }: ChildProcess): boolean {
 }
 
 /** Returns the port of a protocol for the first member. */
-function firstPort(defaultPort: number): number {
-  return defaultPort + basePort - BASE_PORT
+function firstPort(protocol: Protocol): number {
+  if (basePort === DEFAULT_PORTS.http) return DEFAULT_PORTS[protocol]
+  return basePort + PROTOCOLS.indexOf(protocol) * PORTS_PER_PROTOCOL
 }
 
 async function ready(): Promise<void> {
   for (const i of names.keys()) {
-    while (!(await answers(basePort + 300 + i))) {
+    while (!(await answers(firstPort('admin') + i))) {
       if (hasEnded(children[i] as ChildProcess)) return
       await new Promise((resolve) => setTimeout(resolve, 100))
     }
@@ -139,13 +138,13 @@ ${nodes} nodes of one cache are ready. Try in another terminal:
 ${names.map((_, i) => `  curl http://${HOST}:${basePort + i}/get/xyz-1`).join('\n')}
   curl 'http://${HOST}:${basePort}/search?prefix=abc'
   curl http://${HOST}:${basePort}/
-  redis-cli -p ${firstPort(RESP_PORT)} GET xyz-1
-  redis-cli -c -p ${firstPort(RESP_PORT) + 100} GET xyz-1
-  telnet ${HOST} ${firstPort(31_337)}
+  redis-cli -p ${firstPort('resp')} GET xyz-1
+  redis-cli -c -p ${firstPort('cluster')} GET xyz-1
+  telnet ${HOST} ${firstPort('text')}
 
 Console: http://${HOST}:${basePort}/console. Each further node uses the next port of each protocol.
 Process IDs, to stop or kill a node: ${names.map((name, i) => `${name} ${children[i]?.pid}`).join(', ')}.
-Metrics: http://${HOST}:${basePort + 300}/metrics. Ctrl-C stops all nodes.`)
+Metrics: http://${HOST}:${firstPort('admin')}/metrics. Ctrl-C stops all nodes.`)
 }
 
 async function answers(port: number): Promise<boolean> {
@@ -156,9 +155,9 @@ async function answers(port: number): Promise<boolean> {
   }
 }
 
-function wholeNumber(flag: string, given: unknown, min: number, max: number, reason: string = ''): number {
+function wholeNumber(flag: string, given: unknown, min: number, max: number): number {
   const number = Number(given)
   if (Number.isInteger(number) && number >= min && number <= max) return number
-  console.error(`--${flag} is a whole number from ${min} to ${max}, not ${String(given)}${reason}`)
+  console.error(`--${flag} is a whole number from ${min} to ${max}, not ${String(given)}`)
   process.exit(2)
 }

@@ -6,6 +6,7 @@
  */
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
+import { freePorts } from '../support/free-ports.ts'
 
 export interface Peer {
   /** Connections are numbered from 1. */
@@ -37,13 +38,10 @@ export class ScriptedServer {
   }
 
   /** `greet` is called for each new connection. */
-  static async start(
-    script: Script,
-    greet: (peer: Peer) => void = () => {},
-    port: number = 0,
-  ): Promise<ScriptedServer> {
+  static async start(script: Script, greet: (peer: Peer) => void = () => {}, port?: number): Promise<ScriptedServer> {
     const server = createServer()
-    server.listen(port, '127.0.0.1')
+    // Tests rely on the port of a closed server: no other process may take it.
+    server.listen(port ?? (await freePorts(1))[0], '127.0.0.1')
     await once(server, 'listening')
     const scripted = new ScriptedServer(server)
     server.on('connection', (socket) => {

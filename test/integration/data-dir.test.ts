@@ -9,7 +9,10 @@ const test = suite('integration: data directory')
 const MAIN = new URL('../../src/main.ts', import.meta.url).pathname
 
 test('the log names the user, the directory and what to do', async () => {
-  const child = spawn(process.execPath, [MAIN, '--data-dir=/dev/null/data'], { stdio: ['ignore', 'pipe', 'inherit'] })
+  const ports = ['http', 'resp', 'cluster', 'text', 'grpc', 'gossip', 'peer', 'admin'].map((port) => `--${port}-port=0`)
+  const child = spawn(process.execPath, [MAIN, ...ports, '--data-dir=/dev/null/data'], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  })
   const [log, [code]] = await Promise.all([text(child.stdout), once(child, 'exit')])
   const { error } = JSON.parse(log.trim().split('\n').at(-1) as string)
   assert.match(

@@ -3,18 +3,20 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { freePorts } from '../support/free-ports.ts'
 import { until } from '../support/until.ts'
 
 const test = suite('npm run cluster')
 
-/** Determines all other ports. */
-const BASE_PORT = 9000 + (process.pid % 1000)
+/** The script uses so many ports, beginning with the base port. */
+const PORTS = 160
 const SCRIPT = new URL('../../scripts/cluster.ts', import.meta.url).pathname
 
 test('a killed member can be started again, and closing the terminal ends all members', async () => {
+  const [basePort] = await freePorts(PORTS)
   const child = spawn(
     process.execPath,
-    [SCRIPT, '--nodes=2', `--base-port=${BASE_PORT}`, '--data-dir=', '--replicas', '0'],
+    [SCRIPT, '--nodes=2', `--base-port=${basePort}`, '--data-dir=', '--replicas', '0'],
     {
       stdio: ['ignore', 'pipe', 'pipe'],
     },
