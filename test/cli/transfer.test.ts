@@ -13,7 +13,7 @@ const VALUES: readonly Command[] = [
   ['RPUSH', 'list', 'a', 'b', 'a', '\u0000\uffff'],
   ['SADD', 'set', ...Array.from({ length: 1000 }, (_, i) => i), 'b'],
   ['HSET', 'hash', 'field', 'value'],
-  ['EXPIRE', 'hash', 100],
+  ['EXPIRE', 'hash', 10_000],
   ['ZADD', 'sorted', 1.5, 'a', 'inf', 'b'],
 ]
 
@@ -29,7 +29,7 @@ async function contentOf(client: JackdawClient): Promise<string> {
     ['DBSIZE'],
   ])
   const ttlMs = await client.ttl('hash')
-  assert.ok(ttlMs !== null && ttlMs > 90_000 && ttlMs <= 100_000, `${ttlMs}`)
+  assert.ok(ttlMs !== null && ttlMs > 9_000_000 && ttlMs <= 10_000_000, `${ttlMs}`)
   assert.is(await client.ttl('list'), Infinity)
   return JSON.stringify(replies)
 }
@@ -61,7 +61,7 @@ test('a collection larger than an argument is stored in parts, and a key over th
       await from.client().command(['HSET', 'hash', ...items.flatMap((item) => [item, part])])
       await from.client().command(['ZADD', 'sorted', ...items.flatMap((item, i) => [i / 3, item])])
     }
-    await from.client().expire('hash', 100_000)
+    await from.client().expire('hash', 10_000_000)
     const lines = await from.lines()
     assert.equal(await to.load(lines.replace('"key":"set"', `"key":"${'k'.repeat(2000)}"`)), [
       3,

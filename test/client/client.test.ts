@@ -14,7 +14,7 @@ import {
   ValueTooLargeError,
 } from '../../src/client/index.ts'
 import { FakeClock } from '../support/fake-clock.ts'
-import { until } from '../support/until.ts'
+import { PATIENT_CLIENT, until } from '../support/until.ts'
 import { bulk, deadAddress, type Entries, memory, type Script, ScriptedServer } from './scripted-server.ts'
 
 const test = suite('client: methods')
@@ -28,7 +28,7 @@ interface Scene {
 async function scene(body: (scene: Scene) => Promise<void>, script?: Script): Promise<void> {
   const entries: Entries = new Map()
   const server = await ScriptedServer.start(script ?? memory(entries))
-  const client = new JackdawClient({ addresses: [server.address] })
+  const client = new JackdawClient({ ...PATIENT_CLIENT, addresses: [server.address] })
   try {
     await body({ client, server, entries })
   } finally {
@@ -314,7 +314,7 @@ for (const [name, write] of Object.entries(WRITES)) {
 
 test('a loaded value does not replace what another process has written meanwhile', () =>
   scene(async ({ client, server }) => {
-    const other = new JackdawClient({ addresses: [server.address] })
+    const other = new JackdawClient({ ...PATIENT_CLIENT, addresses: [server.address] })
     const loadDuringWrite = async (): Promise<string> => {
       await other.set('k', 'newer', { ttlMs: 900 })
       return 'older'
@@ -431,7 +431,7 @@ test('if the read fails, the value is loaded, and this is counted', async () => 
     },
     (_, peer) => peer.send('-ERR broken\r\n'),
   )
-  const client = new JackdawClient({ addresses: [await deadAddress(), await deadAddress()] })
+  const client = new JackdawClient({ ...PATIENT_CLIENT, addresses: [await deadAddress(), await deadAddress()] })
   for (let i = 0; i < 100; i++) assert.is(String(await client.getOrSet('k', () => `${i}`)), `${i}`)
   await client.close()
 })
@@ -598,12 +598,11 @@ test('a script that does not close the client still ends', () =>
   scene(async ({ server }) => {
     const script = `
       import { JackdawClient } from '${new URL('../../src/client/index.ts', import.meta.url)}'
-      const client = new JackdawClient({ addresses: ['${server.address}'] })
+      const client = new JackdawClient({ addresses: ['${server.address}'], ...${JSON.stringify(PATIENT_CLIENT)} })
       await client.set('k', 'v')
-      const done = performance.now()
-      process.on('exit', () => console.log(performance.now() - done))`
+      console.log(process.getActiveResourcesInfo().join())`
     const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', script])
-    assert.ok(Number(stdout) < 1000, `ended after ${stdout} ms`)
+    assert.not.match(stdout, /Timeout|TCP/, 'no timer and no socket keeps the process running')
   }))
 
 test('an invalid argument is rejected before it is sent', () =>
@@ -696,7 +695,11 @@ test('onCall receives each call with its duration, its error and the reason for 
     else peer.send(String(name) === 'GET' ? bulk('v') : '-ERR refused\r\n')
   })
   const calls: FinishedCall[] = []
-  const client = new JackdawClient({ addresses: [server.address], onCall: (call) => calls.push(call) })
+  const client = new JackdawClient({
+    ...PATIENT_CLIENT,
+    addresses: [server.address],
+    onCall: (call) => calls.push(call),
+  })
   await client.get('k')
   await errorOf(client.set('k', 'v'))
   assert.equal(
@@ -716,7 +719,7 @@ test('await using closes the client', async () => {
   const server = await ScriptedServer.start(memory(new Map()))
   let kept: JackdawClient
   {
-    await using client = new JackdawClient({ addresses: [server.address] })
+    await using client = new JackdawClient({ ...PATIENT_CLIENT, addresses: [server.address] })
     kept = client
     await client.ping()
   }

@@ -5,7 +5,7 @@ import { JackdawClient } from '../../src/client/index.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { localCache } from '../support/local-cache.ts'
 import { respClient } from '../support/resp-server.ts'
-import { until } from '../support/until.ts'
+import { PATIENT_CLIENT, until } from '../support/until.ts'
 import { array, bulk, type Peer, ScriptedServer } from './scripted-server.ts'
 
 const test = suite('client: near cache')
@@ -14,8 +14,8 @@ test('values are read from memory until any client changes the key', async () =>
   const server = respClient({ cache: localCache().cache })
   const addresses = [`127.0.0.1:${await server.listen('127.0.0.1', 0)}`]
   const [near, other] = [
-    new JackdawClient({ addresses, near: ['a:', 'b:'], nearMaxBytes: 10_000 }),
-    new JackdawClient({ addresses }),
+    new JackdawClient({ addresses, near: ['a:', 'b:'], nearMaxBytes: 10_000, clock: new FakeClock() }),
+    new JackdawClient({ ...PATIENT_CLIENT, addresses }),
   ]
   const isInMemory = async (key: string): Promise<boolean> => {
     const { nearHits } = near.counters()

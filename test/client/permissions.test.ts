@@ -11,6 +11,7 @@ import {
 import { accessWith } from '../support/access.ts'
 import { localCache } from '../support/local-cache.ts'
 import { respClient } from '../support/resp-server.ts'
+import { PATIENT_CLIENT } from '../support/until.ts'
 
 const test = suite('client: permissions')
 
@@ -27,7 +28,7 @@ async function scene(use: (open: (auth?: Credentials) => JackdawClient) => Promi
   try {
     await use((auth) => {
       const options: ClientOptions = auth === undefined ? { addresses } : { addresses, auth }
-      const client = new JackdawClient(options)
+      const client = new JackdawClient({ ...PATIENT_CLIENT, ...options })
       clients.push(client)
       return client
     })

@@ -13,7 +13,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { localCache } from '../support/local-cache.ts'
 import { respClient } from '../support/resp-server.ts'
-import { PATIENCE_MS } from '../support/until.ts'
+import { PATIENCE_MS, PATIENT_CLIENT } from '../support/until.ts'
 
 interface Context {
   project: string
@@ -50,7 +50,10 @@ test('the examples print the documented output, and end', async ({ project }) =>
   const port = await server.listen('127.0.0.1', 0)
   try {
     for (const example of examples) {
-      await writeFile(join(project, 'example.mjs'), example.replace(/(?:jackdaw|localhost):6379/g, `127.0.0.1:${port}`))
+      const program = example
+        .replace(/(?:jackdaw|localhost):6379/g, `127.0.0.1:${port}`)
+        .replaceAll('addresses:', `...${JSON.stringify(PATIENT_CLIENT)}, addresses:`)
+      await writeFile(join(project, 'example.mjs'), program)
       const { stdout } = await run(NODE, ['example.mjs'], { cwd: project, timeout: PATIENCE_MS })
       const promised = [...example.matchAll(/console\.log\(.*\) \/\/ (.*)$/gm)].map(([, line]) => `${line}\n`)
       assert.is(stdout, promised.join(''))

@@ -21,7 +21,7 @@ import {
   UnreachableError,
 } from '../../src/client/index.ts'
 import { FakeClock } from '../support/fake-clock.ts'
-import { until } from '../support/until.ts'
+import { PATIENT_CLIENT, until } from '../support/until.ts'
 import { passing } from './patience.ts'
 import { bulk, deadAddress, memory, type Peer, type Script, ScriptedServer } from './scripted-server.ts'
 
@@ -85,7 +85,7 @@ test('many calls share one connection, and each gets its own response', () =>
 test('after a refused connection, the next address is used', async () => {
   const dead = await deadAddress()
   await scene(echo, async ({ server }) => {
-    const client = new JackdawClient({ addresses: [dead, server.address], random: () => 0 })
+    const client = new JackdawClient({ ...PATIENT_CLIENT, addresses: [dead, server.address], random: () => 0 })
     assert.is(await client.getText('k'), 'k')
     assert.equal(client.counters().retries, 0)
     await client.close()
@@ -219,10 +219,11 @@ test('a write that was sent only partly is retried, even if it is not repeatable
       server.maxValueBytes = 100_000_000
       await client.ping()
       const [peer] = server.peers as [Peer]
-      peer.socket.pause()
+      const { bytesRead } = peer.socket.pause()
       // More than the buffers of both sockets.
       const pending = client.command(['APPEND', 'k', Buffer.alloc(16_000_000)])
-      setTimeout(() => peer.socket.resetAndDestroy(), 50)
+      await until(() => peer.socket.bytesRead > bytesRead, 'the first bytes')
+      peer.socket.resetAndDestroy()
       assert.is(await passing(clock, pending), 1)
       assert.equal(server.heard, ['1 PING', '2 APPEND k ...'])
     },
@@ -646,7 +647,7 @@ test('destroy fails current calls and tells whether a write may have been execut
     await until(() => server.heard.length === 1, 'it to arrive')
     client.destroy()
     assert.equal([(await sent).code, (await sent).touched], ['CLOSED', 'maybe'])
-    const unsent = new JackdawClient({ addresses: [server.address] })
+    const unsent = new JackdawClient({ ...PATIENT_CLIENT, addresses: [server.address] })
     const waiting = errorOf(unsent.increment('n'))
     unsent.destroy()
     assert.equal([(await waiting).code, (await waiting).touched], ['CLOSED', 'no'])

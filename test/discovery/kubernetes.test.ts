@@ -13,6 +13,7 @@ import type { ApiSource } from '../../src/discovery/api-source.ts'
 import type { DiscoveryEvents, DiscoverySnapshot } from '../../src/discovery/discovery.ts'
 import { inClusterSource, KubernetesDiscovery, kubernetesSource } from '../../src/discovery/kubernetes.ts'
 import { FakeClock } from '../support/fake-clock.ts'
+import { PATIENCE_MS } from '../support/until.ts'
 import { FakeApiServer, podObject, refuse, statefulSetObject } from './fake-api-server.ts'
 
 const test = suite('discovery by Kubernetes')
@@ -111,9 +112,9 @@ class World {
 
   /** Runs the event loop until `done`. Virtual time advances by `stepMs` in each turn. */
   async until(what: string, done: () => boolean, stepMs: number = 0): Promise<void> {
-    const end = performance.now() + 3000
+    const end = performance.now() + PATIENCE_MS
     while (!done()) {
-      if (performance.now() > end) throw new Error(`${what}: not so after 3 s; log: ${this.log.join('; ')}`)
+      if (performance.now() > end) throw new Error(`${what}: not so in time; log: ${this.log.join('; ')}`)
       if (stepMs > 0) this.clock.advance(stepMs)
       await turn()
     }

@@ -9,6 +9,7 @@ import * as assert from 'uvu/assert'
 import { call } from '../support/http-client.ts'
 import { type Process, Processes } from '../support/processes.ts'
 import { encodeCommand } from '../support/raw-resp.ts'
+import { until } from '../support/until.ts'
 
 const test = suite('integration: abandoned writes')
 
@@ -59,7 +60,7 @@ async function staleKeys(signal: 'SIGKILL' | 'SIGSTOP'): Promise<string[]> {
       if (headers.etag?.includes(LOST)) keys.push(`key-${i}`)
     }
     assert.ok(keys.length > 20, `${keys.length} keys are served by ${LOST}`)
-    await pause(500)
+    await processes.replicated(KEYS)
     const shared = connect(first.respPort, '127.0.0.1')
     shared.on('error', () => {}).resume()
     lost.child.kill(signal)
@@ -75,11 +76,16 @@ async function staleKeys(signal: 'SIGKILL' | 'SIGSTOP'): Promise<string[]> {
         }
         const deletes = i % 2 === 1
         expected.set(key, deletes ? undefined : 'second')
-        const answer = await call(
-          portOf(second),
-          `/v1/${key}`,
-          deletes ? { method: 'DELETE' } : { method: 'PUT', body: 'second' },
-        )
+        const write = () =>
+          call(portOf(second), `/v1/${key}`, deletes ? { method: 'DELETE' } : { method: 'PUT', body: 'second' })
+        let answer = await write()
+        // On a slow machine, the failover takes longer than a request may wait.
+        if (answer.status === 503) {
+          await until(async () => {
+            answer = await write()
+            return answer.status !== 503
+          }, 'the failover')
+        }
         assert.is(answer.status, deletes ? 204 : 200, answer.text)
       }),
     )

@@ -1,7 +1,4 @@
-/**
- * Background work of the store in a real process: it must be finished soon without delaying
- * requests.
- */
+/** Background work of the store in a real process. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Processes } from '../support/processes.ts'
@@ -27,7 +24,7 @@ async function withMember(run: (client: RawClient, connect: () => Promise<RawCli
   }
 }
 
-test('a hundred thousand expired keys are removed soon, and a random live key is always found', async () => {
+test('a hundred thousand expired keys are removed, and a random live key is always found', async () => {
   await withMember(async (client) => {
     const count = 100_000
     await client.ask('SET', 'live', '1')

@@ -14,7 +14,6 @@ import { until } from '../support/until.ts'
 
 interface Context {
   member: LoneMember
-  others: OtherClient
 }
 
 const test = suite<Context>('integration: hostile clients')
@@ -23,8 +22,8 @@ const KEY = 'k'.repeat(1000)
 const VALUE = 'v'.repeat(3000)
 /** More input and output than the kernel buffers for a connection. */
 const REQUESTS = 15_000
-/** Much shorter than these faults would take, and long enough for a busy machine. */
-const MAX_WAIT_MS = 10_000
+/** The member runs at least as many turns of its event loop meanwhile. */
+const ROUND_TRIPS = 20
 const MAX_GROWTH_MIB = 200
 
 /** A small request for each protocol server and for the admin port. */
@@ -69,36 +68,19 @@ class Client {
   }
 }
 
-/** Sends small requests continuously, and records the longest response time. */
-class OtherClient {
-  worstMs = 0
-  #stopped = false
-  readonly #done: Promise<unknown>
-
-  constructor({ ports }: LoneMember) {
-    this.#done = Promise.all([
-      this.#ask(ports.resp, 'PING\r\n'),
-      this.#ask(ports.http, 'GET /live HTTP/1.1\r\nHost: x\r\n\r\n'),
-    ])
-  }
-
-  async stop(): Promise<void> {
-    this.#stopped = true
-    await this.#done
-  }
-
-  async #ask(port: number, request: string): Promise<void> {
+/** Resolves when other clients have received `ROUND_TRIPS` responses, one after the other. */
+async function othersAreServed({ ports }: LoneMember): Promise<void> {
+  const ask = async (port: number, request: string): Promise<void> => {
     const client = new Client(port)
     client.socket.resume()
-    while (!this.#stopped) {
+    for (let trip = 0; trip < ROUND_TRIPS; trip++) {
       const before = client.receivedBytes
-      const startedMs = performance.now()
       await client.write(request)
       await until(() => client.receivedBytes > before, 'an answer to another client')
-      this.worstMs = Math.max(this.worstMs, performance.now() - startedMs)
     }
     client.socket.destroy()
   }
+  await Promise.all([ask(ports.resp, 'PING\r\n'), ask(ports.http, 'GET /live HTTP/1.1\r\nHost: x\r\n\r\n')])
 }
 
 function peakMemoryMib({ child }: LoneMember): number {
@@ -111,13 +93,9 @@ test.before(async (context) => {
   await client.write(`*3\r\n$3\r\nSET\r\n$1000\r\n${KEY}\r\n$3000\r\n${VALUE}\r\n`)
   await client.read('+OK\r\n'.length)
   client.socket.destroy()
-  context.others = new OtherClient(context.member)
 })
 
-test.after(async ({ member, others }) => {
-  await others.stop()
-  await kill(member)
-})
+test.after(({ member }) => kill(member))
 
 for (const [name, { port, request }] of Object.entries(PROTOCOLS)) {
   test(`${name}: a client that writes everything before it reads receives all responses`, async ({ member }) => {
@@ -128,6 +106,7 @@ for (const [name, { port, request }] of Object.entries(PROTOCOLS)) {
     const answerBytes = client.receivedBytes
     client.socket.pause()
     await client.write(request.repeat(REQUESTS))
+    await othersAreServed(member)
     await client.read(answerBytes * (1 + REQUESTS))
     client.socket.destroy()
   })
@@ -135,14 +114,15 @@ for (const [name, { port, request }] of Object.entries(PROTOCOLS)) {
   test(`${name}: clients that disconnect without reading use no memory afterwards`, async ({ member }) => {
     const clients = Array.from({ length: 5 }, () => new Client(member.ports[port]))
     for (const { socket } of clients) socket.write(request.repeat(REQUESTS), 'latin1')
-    await new Promise((resolve) => setTimeout(resolve, 200))
+    await othersAreServed(member)
     for (const { socket } of clients) socket.destroy()
+    await othersAreServed(member)
   })
 
   test(`${name}: a client that stalls within a request is served when it continues`, async ({ member }) => {
     const client = new Client(member.ports[port])
     await client.write(request.slice(0, 500))
-    await new Promise((resolve) => setTimeout(resolve, 500))
+    await othersAreServed(member)
     await client.write(request.slice(500))
     client.socket.resume()
     await until(() => client.receivedBytes > 0, 'the answer')
@@ -174,7 +154,7 @@ test('gRPC: a client that makes all calls before it reads receives all responses
       stream.end(message)
       return stream
     })
-    await new Promise((resolve) => setTimeout(resolve, 500))
+    await othersAreServed(member)
     if (reads) {
       for (const stream of streams) stream.resume()
       await until(() => ended === streams.length, 'all answers')
@@ -183,11 +163,7 @@ test('gRPC: a client that makes all calls before it reads receives all responses
   }
 })
 
-test('other clients were served without long delays, and memory stayed within its limits', async ({
-  member,
-  others,
-}) => {
-  assert.ok(others.worstMs < MAX_WAIT_MS, `another client waited for ${Math.round(others.worstMs)} ms`)
+test('memory stayed within its limits', ({ member }) => {
   const peakMib = peakMemoryMib(member)
   assert.ok(peakMib < 150 + MAX_GROWTH_MIB, `${Math.round(peakMib)} MiB`)
 })

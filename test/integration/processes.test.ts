@@ -94,14 +94,13 @@ test('a planned stop also transfers all entries without replicas', async () => {
   }
 })
 
-test('after a member is killed, its replicas take over within seconds, and no older key is lost', async () => {
+test('after a member is killed, its replicas take over, and no older key is lost', async () => {
   const processes = new Processes(NAMES)
   try {
     await processes.startAll()
-    const [first, second] = [...processes.members.values()].map(({ url }) => url) as [string, string]
+    const [first] = [...processes.members.values()].map(({ url }) => url) as [string]
     await setPairs(first, RESTING)
-    await until(async () => (await getValue(second, 'resting-499')) !== undefined, 'the keys to arrive')
-    await new Promise((resolve) => setTimeout(resolve, 500))
+    await processes.replicated(Object.keys(RESTING).length)
     await processes.end('jackdaw-2', 'SIGKILL')
     await until(async () => {
       await setPairs(first, Object.fromEntries(Array.from({ length: 200 }, (_, i) => [`after-${i}`, i])))

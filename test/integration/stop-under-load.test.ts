@@ -10,6 +10,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { JackdawClient } from '../../src/client/index.ts'
 import { Processes } from '../support/processes.ts'
+import { PATIENT_CLIENT } from '../support/until.ts'
 
 const test = suite('integration: a stop under load')
 
@@ -99,7 +100,7 @@ async function clientsOf(port: number): Promise<Counting[]> {
   const nodeRedis = createClient({ socket: { host: '127.0.0.1', port }, maintEndpointType: 'none' })
   nodeRedis.on('error', () => {})
   await nodeRedis.connect()
-  const jackdaw = new JackdawClient({ addresses: [`127.0.0.1:${port}`] })
+  const jackdaw = new JackdawClient({ ...PATIENT_CLIENT, addresses: [`127.0.0.1:${port}`] })
   return [
     { name: 'ioredis', increment: () => ioredis.incr('ioredis'), close: () => ioredis.quit() },
     { name: 'node-redis', increment: () => nodeRedis.incr('node-redis'), close: () => nodeRedis.close() },

@@ -14,7 +14,7 @@ import { GrpcClient } from '../protocols/grpc/grpc-client.ts'
 import { TestCa } from '../support/certificates.ts'
 import { kill, type LoneMember, startLoneMember, stop } from '../support/lone-member.ts'
 import { missing, skipIf } from '../support/skip.ts'
-import { PATIENCE_MS, until } from '../support/until.ts'
+import { PATIENCE_MS, PATIENT_CLIENT, until } from '../support/until.ts'
 
 const test = skipIf(missing('openssl', 'curl', 'redis-cli'), suite('integration/tls'))
 
@@ -83,13 +83,14 @@ test('a cluster client is sent to the name that the certificate has', async () =
 test('the client and the command line use TLS', async () => {
   const { resp } = member.ports
   const client = new JackdawClient({
+    ...PATIENT_CLIENT,
     addresses: [`127.0.0.1:${resp}`],
     tls: { ca: readFileSync(ca.file), servername: 'lone.caches' },
   })
   await client.set('b', '2')
   assert.is(String(await client.get('b')), '2')
   client.destroy()
-  const stranger = new JackdawClient({ addresses: [`rediss://localhost:${resp}`], requestTimeoutMs: 3000 })
+  const stranger = new JackdawClient({ ...PATIENT_CLIENT, addresses: [`rediss://localhost:${resp}`] })
   assert.match(String(await stranger.get('b').catch((error: Error) => error)), /certificate/)
   stranger.destroy()
 

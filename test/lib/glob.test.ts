@@ -50,10 +50,22 @@ test('a part of the bytes is matched', () => {
   assert.ok(matchesGlob(Buffer.from('b*d'), Buffer.from('abcde'), 1, 4))
 })
 
-test('many stars cost no more than pattern times text', () => {
-  const before = process.cpuUsage()
-  assert.not(matchesGlob(Buffer.from(`${'a*'.repeat(500)}b`), Buffer.from('a'.repeat(20_000))))
-  assert.ok(process.cpuUsage(before).user < 1_000_000)
+/** Returns how many bytes of the text a failing match reads. */
+function readsOfMismatch(pattern: Buffer, text: string): number {
+  let reads = 0
+  const counting = new Proxy(Buffer.from(text), {
+    get(bytes, index) {
+      reads++
+      return Reflect.get(bytes, index)
+    },
+  })
+  assert.not(matchesGlob(pattern, counting, 0, text.length))
+  return reads
+}
+
+test('backtracking returns only to the last star, so many stars cost little', () => {
+  const reads = readsOfMismatch(Buffer.from(`${'a*'.repeat(500)}b`), 'a'.repeat(20_000))
+  assert.ok(reads <= 20_000, `${reads} reads`)
 })
 
 test('a match that takes more than 65,536 steps counts as none', () => {
@@ -64,9 +76,8 @@ test('a match that takes more than 65,536 steps counts as none', () => {
   assert.ok(matchesGlob(classes, Buffer.from(`${'a'.repeat(20)}bc`)))
   assert.not(matchesGlob(classes, Buffer.from(`${'a'.repeat(1000)}bc`)))
   assert.ok(matchesGlob(Buffer.from('a'.repeat(1024)), Buffer.from('a'.repeat(1024))))
-  const before = process.cpuUsage()
-  for (let i = 0; i < 1000; i++) matchesGlob(costly, Buffer.from('a'.repeat(1024)))
-  assert.ok(process.cpuUsage(before).user < 3_000_000)
+  const reads = readsOfMismatch(costly, 'a'.repeat(1024))
+  assert.ok(reads <= 65_536, `${reads} reads`)
 })
 
 test('bytes above 127 and zero bytes are bytes like others', () => {

@@ -114,19 +114,12 @@ test('any bytes are either a number that can be increased again, or an error', (
   )
 })
 
-test('an exponent of any size needs no extra time', () => {
-  const startedMs = performance.now()
-  for (const text of [
-    '1e4932',
-    '1e-4932',
-    '1e99999',
-    '1e-99999',
-    '1e999999999999999999',
-    '-1e-999999999999999999',
-    `1${'0'.repeat(5000)}`,
-  ])
-    sum(addFloat, '1', text)
-  assert.ok(performance.now() - startedMs < 500)
+test('a number with a huge exponent is rejected before its power of ten is computed', () => {
+  assert.is(sum(addFloat, '1', '1e4932').length, 4933)
+  assert.is(sum(addFloat, '1', '1e-4932'), '1')
+  // The two longest exponents exceed the size of a `bigint`, so computing them would throw.
+  for (const text of ['1e99999', '1e-99999', '1e999999999999999999', '-1e-999999999999999999', `1${'0'.repeat(5000)}`])
+    assert.is(sum(addFloat, '1', text), 'NOT_A_NUMBER')
 })
 
 test.run()

@@ -9,27 +9,31 @@ import { Metrics } from '../../src/observability/metric-registry.ts'
 import { HttpConnection, interposeConnections } from '../../src/protocols/http/index.ts'
 import { clientMemory } from '../support/client-memory.ts'
 import { call, raw } from '../support/http-client.ts'
+import { until } from '../support/until.ts'
 
 interface Context {
   admin: AdminServer
   metrics: Metrics
   port: number
+  /** Number of requests that the server has parsed. */
+  requests: number
   ready: { ok: boolean; reason: string }
   started: { ok: boolean; reason: string }
 }
 
 const test = suite<Context>('admin')
 
-/** The same as in src/server/protocol-servers.ts. */
-function limitClients(server: Server): void {
-  interposeConnections(server, (socket) => new HttpConnection(socket, new SystemClock(), clientMemory()))
-}
-
 test.before.each(async (context) => {
   context.ready = { ok: false, reason: 'slots are being filled' }
   context.started = { ok: false, reason: 'joining' }
   context.metrics = new Metrics('1')
   const health = { ready: () => context.ready, started: () => context.started }
+  context.requests = 0
+  const limitClients = (server: Server): void => {
+    // The same as in src/server/protocol-servers.ts.
+    interposeConnections(server, (socket) => new HttpConnection(socket, new SystemClock(), clientMemory()))
+    server.on('request', () => context.requests++)
+  }
   context.admin = new AdminServer({ metrics: context.metrics, health, logger: SILENT, limitClients })
   context.port = await context.admin.listen('127.0.0.1', 0)
 })
@@ -59,19 +63,19 @@ test('metrics have the Prometheus text format', async ({ port }) => {
   assert.match(answer.text, 'jackdaw_build_info{version="1"')
 })
 
-test('a pipeline of requests for metrics does not delay a probe', async ({ port, metrics }) => {
+test('a pipeline of requests for metrics does not delay a probe', async (context) => {
+  const { port, metrics } = context
   let collected = 0
   metrics.gauge('jackdaw_collected', 'How often metrics were collected.', () => ++collected)
   const socket = connect(port, '127.0.0.1')
   socket.on('error', () => {})
   socket.write('GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n'.repeat(20_000))
-  while (collected === 0) await new Promise((resolve) => setTimeout(resolve, 1))
+  await until(() => collected > 0)
   assert.is((await call(port, '/livez')).status, 200)
   assert.ok(collected < 500, `collected ${collected} times before the probe was answered`)
   socket.destroy()
-  const startedMs = performance.now()
   assert.is((await call(port, '/livez')).status, 200)
-  assert.ok(performance.now() - startedMs < 2000)
+  assert.ok(context.requests < 1000, `${context.requests} requests were parsed before the probes were answered`)
 })
 
 test('concurrent requests for metrics share one collection', async ({ port, metrics }) => {
@@ -111,7 +115,7 @@ test('a port in use is an error, and close ends every connection', async ({ admi
     metrics,
     health: { ready: () => verdict, started: () => verdict },
     logger: SILENT,
-    limitClients,
+    limitClients: () => {},
   })
   let code: unknown
   await other.listen('127.0.0.1', port).catch((error: { code?: string }) => {

@@ -33,10 +33,19 @@ skipIf(NOT_LINUX, test)('a full disk does not delay the exit of a process', () =
   const output = new LogOutput(full, () => {})
   output.write('a line\n')
   output.write('another\n')
-  const startMs = performance.now()
-  output.flush()
-  assert.ok(performance.now() - startMs < 500)
-  closeSync(full)
+  const { wait } = Atomics
+  let waits = 0
+  Atomics.wait = () => {
+    waits++
+    return 'timed-out'
+  }
+  try {
+    output.flush()
+  } finally {
+    Atomics.wait = wait
+    closeSync(full)
+  }
+  assert.is(waits, 0)
 })
 
 test.run()

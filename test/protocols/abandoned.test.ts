@@ -6,8 +6,9 @@ import type { SetRequest } from '../../src/cache/cache.ts'
 import { Flag, LATE_MS, type Operation, type Outcome, type Requester } from '../../src/cache/operation.ts'
 import { CacheError, type Done } from '../../src/model/errors.ts'
 import { FakeCache } from '../support/fake-cache.ts'
+import { SteppedClock } from '../support/fake-clock.ts'
 import { localCache } from '../support/local-cache.ts'
-import { until } from '../support/until.ts'
+import { steady, until } from '../support/until.ts'
 import { withGateway as withGrpc } from './grpc/running.ts'
 import { httpServer } from './http/harness.ts'
 import { startGateway } from './resp/harness.ts'
@@ -89,23 +90,27 @@ test('RESP: the client closes the connection during several commands', async () 
 })
 
 test('RESP: commands that waited behind others count as received at the same time', async () => {
+  const clock = new SteppedClock()
+  // A `receivedMs` of 0 means now.
+  clock.advance(1)
   const { cache } = localCache()
   const asked: { readonly late: boolean; readonly done: Done<Outcome> }[] = []
   cache.select = () => cache
   cache.executeBatch = () => 0
   cache.execute = ({ receivedMs, flags }, done) =>
     asked.push({
-      late: receivedMs > 0 && performance.now() - receivedMs >= LATE_MS && (flags & Flag.MaybeLater) !== 0,
+      late: receivedMs > 0 && clock.now() - receivedMs >= LATE_MS && (flags & Flag.MaybeLater) !== 0,
       done,
     })
-  const running = await startGateway({ cache })
+  const running = await startGateway({ cache, clock })
   const answer = (): void => asked.at(-1)?.done(new CacheError('TRY_AGAIN', 'in vain'), null)
   try {
     const client = await running.client()
     client.send('SET k 1\r\n')
     await until(() => asked.length === 1)
     client.send('SET k 2\r\nSET k 3\r\n')
-    await new Promise((resolve) => setTimeout(resolve, 400))
+    await steady(() => asked.length)
+    clock.advance(LATE_MS)
     for (let count = 2; count <= 3; count++) {
       answer()
       await until(() => asked.length === count)
@@ -138,8 +143,10 @@ test('gRPC: the client cancels the call, or its deadline passes', () => {
       ['Set', { key: Buffer.from('k'), value: Buffer.from('v') }],
       ['Delete', { key: Buffer.from('k') }],
     ] as const) {
-      await client.call(method, request, { deadline: Date.now() + 500 })
-      const requester = cache.requesters.pop()
+      // A deadline may pass before the call is sent, so it grows until the call has arrived.
+      for (let ms = 50; cache.requesters.length === 0; ms *= 2)
+        await client.call(method, request, { deadline: Date.now() + ms })
+      const requester = cache.requesters.splice(0).at(-1)
       assert.ok(requester !== undefined && requester !== null)
       await until(() => requester.gone)
     }

@@ -112,6 +112,13 @@ export class FakeClock implements Clock {
   }
 }
 
+/** For servers on real sockets: time passes only on request, but `soon` follows the event loop. */
+export class SteppedClock extends FakeClock {
+  override soon(fn: () => void): void {
+    setImmediate(fn)
+  }
+}
+
 function before(a: Due, b: Due): boolean {
   return a.at !== b.at ? a.at < b.at : a.order < b.order
 }

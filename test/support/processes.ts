@@ -5,6 +5,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { NODE_FLAGS } from '../../scripts/node-flags.ts'
+import { type ClusterReport } from '../../src/cache/cache.ts'
 import { freePorts } from './free-ports.ts'
 import { until } from './until.ts'
 
@@ -112,6 +113,15 @@ export class Processes {
   async ready(name: string): Promise<void> {
     const { adminUrl } = this.members.get(name) as Process
     await until(async () => (await fetch(`${adminUrl}/readyz`)).ok, `${name} to be ready`)
+  }
+
+  /** Waits until every slot has a replica in sync, and the members hold two copies of `keys` keys. */
+  async replicated(keys: number): Promise<void> {
+    const [{ url }] = [...this.members.values()] as [Process]
+    await until(async () => {
+      const { uncopiedSlots, members } = (await (await fetch(`${url}/cluster`)).json()) as ClusterReport
+      return uncopiedSlots === 0 && members.reduce((sum, { figures }) => sum + (figures?.entries ?? 0), 0) === 2 * keys
+    }, `two copies of ${keys} keys`)
   }
 
   /** Sends a signal and returns the exit code, or `null` if the signal ended the process. */

@@ -4,14 +4,17 @@ import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Outcome, runFile } from './runner.ts'
-import { until } from './until.ts'
+import { PATIENCE_MS, until } from './until.ts'
 
 const test = suite('runner')
 
 const runner = fileURLToPath(new URL('./runner.ts', import.meta.url))
 const fixture = (name: string) => fileURLToPath(new URL(`./fixtures/${name}.fixture.ts`, import.meta.url))
 const run = (name: string): Promise<Outcome> =>
-  runFile(fixture(name), { fileMs: name === 'hang' ? 1_500 : 30_000, exitMs: 500 })
+  runFile(fixture(name), {
+    fileMs: name === 'hang' ? 200 : PATIENCE_MS,
+    exitMs: name === 'open-handle' ? 200 : PATIENCE_MS,
+  })
 
 test('a file with successful tests passes', async () => {
   const { passed, failed, complaint } = await run('passes')
@@ -32,7 +35,7 @@ const failing = [
   ['an .only left in', 'only', 1, 1, /1 skipped/],
   ['a .skip left in', 'skip', 1, 1, /1 skipped/],
   ['a file without tests', 'empty', 0, 1, /no test ran/],
-  ['a test that hangs', 'hang', 0, 1, /no summary: not done after 1500 ms/],
+  ['a test that hangs', 'hang', 0, 1, /no summary: not done after 200 ms/],
   ['a handle left open', 'open-handle', 1, 1, /something is left open/],
   ['a promise that never settles', 'never-settles', 0, 1, /no summary: exit/],
   ['a rejection with undefined', 'rejects-with-undefined', 1, 1, /1 of 2 did not pass/],

@@ -6,13 +6,21 @@ import * as assert from 'uvu/assert'
 import { parseAddress } from '../../src/lib/address.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { TcpExchanges, type TcpOptions } from '../../src/transport/tcp.ts'
+import { FakeClock } from '../support/fake-clock.ts'
+import { PATIENCE_MS, until } from '../support/until.ts'
 
 const test = suite('tcp')
 
 const MIB = 1024 * 1024
 
 async function open(options: Partial<TcpOptions> = {}): Promise<TcpExchanges> {
-  const exchanges = new TcpExchanges({ host: '127.0.0.1', port: 0, clock: new SystemClock(), ...options })
+  const exchanges = new TcpExchanges({
+    host: '127.0.0.1',
+    port: 0,
+    clock: new SystemClock(),
+    inboundTimeoutMs: PATIENCE_MS,
+    ...options,
+  })
   await exchanges.listen()
   return exchanges
 }
@@ -22,11 +30,11 @@ interface Outcome {
   readonly answer: Buffer | null
 }
 
-function ask(from: TcpExchanges, to: string, message: Buffer, timeoutMs: number = 5_000): Promise<Outcome> {
+function ask(from: TcpExchanges, to: string, message: Buffer): Promise<Outcome> {
   // Timers of the clock do not keep the process running, so the test needs its own.
-  const hold = setTimeout(() => {}, timeoutMs + 1_000)
+  const hold = setTimeout(() => {}, 2 * PATIENCE_MS)
   return new Promise((resolve) => {
-    from.exchange(to, message, timeoutMs, (error, answer) => {
+    from.exchange(to, message, PATIENCE_MS, (error, answer) => {
       clearTimeout(hold)
       resolve({ error, answer })
     })
@@ -113,7 +121,7 @@ test('a missing response is an error, and a late one is ignored', () =>
     })
     let calls = 0
     await new Promise<void>((resolve) => {
-      const hold = setTimeout(() => {}, 2_000)
+      const hold = setTimeout(() => {}, PATIENCE_MS)
       a.exchange(b.address(), Buffer.from('x'), 50, (error, _) => {
         calls++
         clearTimeout(hold)
@@ -145,21 +153,25 @@ test('a refused connection and an invalid address are asynchronous errors', asyn
 test('a connection that closes without a response is an immediate error', () =>
   between(async (a, b) => {
     b.onExchange(() => void b.close())
-    assert.ok((await ask(a, b.address(), Buffer.from('x'))).error)
+    const { error } = await ask(a, b.address(), Buffer.from('x'))
+    assert.ok(error)
+    assert.not.match(error.message, 'no answer within')
   }))
 
-test('a client that sends too slowly is disconnected', () =>
-  between(
+test('a client that sends too slowly is disconnected', () => {
+  const clock = new FakeClock()
+  return between(
     async (_a, b) => {
       const socket = await raw(b)
       socket.write(Buffer.from([0, 0]))
-      const startMs = performance.now()
+      await until(() => clock.pending === 1, 'the connection to be accepted')
+      clock.advance(80)
       socket.resume()
       await closed(socket)
-      assert.ok(performance.now() - startMs < 2_000)
     },
-    { inboundTimeoutMs: 80 },
-  ))
+    { clock, inboundTimeoutMs: 80 },
+  )
+})
 
 test('idle connections do not block others: the oldest one is closed', () =>
   between(async (a, b) => {
@@ -172,23 +184,20 @@ test('idle connections do not block others: the oldest one is closed', () =>
   }))
 
 test('incomplete messages use limited memory: the oldest one is dropped', () =>
-  between(
-    async (a, b) => {
-      const half = Buffer.alloc(3 * MIB)
-      half.writeUInt32BE(4 * MIB)
-      const halves: Socket[] = []
-      for (let i = 0; i < 8; i++) {
-        const socket = (await raw(b)).resume()
-        halves.push(socket)
-        await new Promise((resolve) => socket.write(half, resolve))
-      }
-      await closed(halves[0] as Socket)
-      assert.is((await ask(a, b.address(), Buffer.from('x'))).error, null)
-      assert.not(halves.at(-1)?.closed)
-      for (const socket of halves) socket.destroy()
-    },
-    { inboundTimeoutMs: 60_000 },
-  ))
+  between(async (a, b) => {
+    const half = Buffer.alloc(3 * MIB)
+    half.writeUInt32BE(4 * MIB)
+    const halves: Socket[] = []
+    for (let i = 0; i < 8; i++) {
+      const socket = (await raw(b)).resume()
+      halves.push(socket)
+      await new Promise((resolve) => socket.write(half, resolve))
+    }
+    await closed(halves[0] as Socket)
+    assert.is((await ask(a, b.address(), Buffer.from('x'))).error, null)
+    assert.not(halves.at(-1)?.closed)
+    for (const socket of halves) socket.destroy()
+  }))
 
 test('there are no calls after close', async () => {
   const [a, b] = [await open(), await open()]

@@ -19,7 +19,7 @@ import { clientMemory } from '../../support/client-memory.ts'
 import { FAKE_MS, FAKE_WRITER } from '../../support/fake-cache.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { localCache } from '../../support/local-cache.ts'
-import { until } from '../../support/until.ts'
+import { HOUR_MS, until } from '../../support/until.ts'
 import { type Failure, GrpcClient } from './grpc-client.ts'
 import { CACHE, failuresOf, withGateway } from './running.ts'
 
@@ -161,7 +161,7 @@ test('one client gets the lease, and waiting ones get its value or the end of th
     const gets = stats().getsTotal
     const last = lease(other)
     await until(() => stats().getsTotal > gets)
-    await gateway.close(5000)
+    await gateway.close(HOUR_MS)
     assert.is((await last).name, 'try_again')
   })
 })
@@ -376,9 +376,10 @@ test('the service works with a real cache, including limits and expiry', async (
   const gateway = new GrpcServer(options)
   const client = new GrpcClient(await gateway.listen('127.0.0.1', 0), CACHE, 'cache.proto')
   const k = Buffer.from('12345678')
+  const beforeMs = cache.nowMs
   assert.is((await client.call<SetResponse>('Set', { key: k, value, ttl_ms: 60_000 })).existed, false)
   const found = await client.call<GetResponse>('Get', { key: k })
-  assert.ok(Math.abs(found.expires_at_ms - cache.nowMs - 60_000) < 5000)
+  assert.ok(found.expires_at_ms >= beforeMs + 60_000 && found.expires_at_ms <= cache.nowMs + 60_000)
   assert.is((await client.call<Failure>('Set', { key: Buffer.alloc(9, 'x'), value })).name, 'key_invalid')
   assert.is((await client.call<Failure>('Set', { key: Buffer.alloc(0), value })).name, 'key_invalid')
   assert.is(

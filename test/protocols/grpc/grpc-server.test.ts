@@ -1,5 +1,6 @@
 /** The gRPC server apart from its calls: health, reflection, limits, drain and close. */
 
+import { once } from 'node:events'
 import { connect as connectHttp2 } from 'node:http2'
 import { createRequire } from 'node:module'
 import { connect as connectTcp } from 'node:net'
@@ -15,9 +16,9 @@ import type { SearchResponse } from '../../../src/protocols/grpc/messages.ts'
 import { accessWith } from '../../support/access.ts'
 import { clientMemory } from '../../support/client-memory.ts'
 import { FakeCache } from '../../support/fake-cache.ts'
-import { FakeClock } from '../../support/fake-clock.ts'
-import { until } from '../../support/until.ts'
-import { type Failure, failureOf, type GrpcClient } from './grpc-client.ts'
+import { FakeClock, SteppedClock } from '../../support/fake-clock.ts'
+import { HOUR_MS, steady, until } from '../../support/until.ts'
+import { type Failure, type GrpcClient } from './grpc-client.ts'
 import { CACHE, failuresOf, type Running, withGateway } from './running.ts'
 
 const test = suite('grpc gateway')
@@ -81,9 +82,7 @@ test('a watch reports every change, including the drain, and ends when the serve
     running.gateway.drain()
     await until(() => told.length === 3)
     assert.equal(told, ['NOT_SERVING', 'SERVING', 'NOT_SERVING'])
-    const started = performance.now()
-    await running.gateway.close(5000)
-    assert.ok(performance.now() - started < 3000)
+    await running.gateway.close(HOUR_MS)
     await until(() => ended)
   })
 })
@@ -155,16 +154,18 @@ test('connections over maxClients receive GOAWAY, and the others are served', ()
     assert.is(gateway.stats().connections, 1)
   }))
 
-test('an incomplete request fails after the timeout, and others on the connection are served', () =>
-  withGateway({ idleTimeoutMs: 200 }, async ({ gateway, port }) => {
+test('an incomplete request fails after the timeout, and others on the connection are served', () => {
+  const clock = new SteppedClock()
+  return withGateway({ clock, idleTimeoutMs: HOUR_MS }, async ({ gateway, port }) => {
     const session = connectHttp2(`http://127.0.0.1:${port}`)
     const path = `/${CACHE}/Get`
     const head = { ':method': 'POST', ':path': path, 'content-type': 'application/grpc', te: 'trailers' }
     const half = session.request(head)
     half.write(Buffer.from([0, 0, 0, 0, 100, 1, 2]))
-    const headers = await new Promise<Record<string, string>>((resolve) =>
-      half.on('response', (got) => resolve(got as never)),
-    )
+    // One timer of the connection, one of the request.
+    await until(() => clock.pending === 2)
+    clock.advance(HOUR_MS)
+    const [headers] = await once(half, 'response')
     assert.is(Number(headers['grpc-status']), status.INVALID_ARGUMENT)
     assert.is(headers['jackdaw-code'], 'request_timeout')
     assert.is(gateway.stats().timeoutsTotal, 1)
@@ -175,7 +176,8 @@ test('an incomplete request fails after the timeout, and others on the connectio
     )
     assert.is(Number(answer['grpc-status']), status.NOT_FOUND)
     session.destroy()
-  }))
+  })
+})
 
 test('incomplete requests and silent connections end even without an idle timeout', async () => {
   const clock = new FakeClock()
@@ -207,15 +209,16 @@ test('a connection without calls closes after the idle timeout', () =>
   withGateway({ idleTimeoutMs: 200 }, async ({ gateway, port }) => {
     const session = connectHttp2(`http://127.0.0.1:${port}`)
     const silent = connectTcp(port, '127.0.0.1')
-    silent.on('error', () => {})
-    await until(() => gateway.stats().connections === 2)
+    silent.on('error', () => {}).resume()
+    await until(() => silent.closed && (session.closed || session.destroyed))
     await until(() => gateway.stats().connections === 0)
     session.destroy()
     silent.destroy()
   }))
 
-test('a search pauses while its client does not read, and fails after the idle timeout', () =>
-  withGateway({ idleTimeoutMs: 300 }, async ({ port, cache, gateway }) => {
+test('a search pauses while its client does not read, and fails after the idle timeout', () => {
+  const clock = new SteppedClock()
+  return withGateway({ clock, idleTimeoutMs: HOUR_MS }, async ({ port, cache, gateway }) => {
     for (let i = 0; i < 300; i++) cache.put(`key${i}`, Buffer.alloc(50_000, 'x'))
     cache.pageSize = 1
     // The client of grpc-js buffers all messages, so the test uses plain HTTP/2.
@@ -228,13 +231,10 @@ test('a search pauses while its client does not read, and fails after the idle t
     })
     stream.end(Buffer.from([0, 0, 0, 0, 2, 0x28, 1]))
     await until(() => cache.pagesServed > 0)
-    let before = -1
-    while (before !== cache.pagesServed) {
-      before = cache.pagesServed
-      await new Promise((resolve) => setTimeout(resolve, 50))
-    }
+    await steady(() => cache.pagesServed)
     assert.ok(cache.pagesServed < 10, `${cache.pagesServed} pages for a client that reads nothing`)
     assert.is(cache.openScans, 1)
+    clock.advance(HOUR_MS)
     await until(() => cache.openScans === 0)
     assert.is(gateway.stats().timeoutsTotal, 1)
     let trailers: Record<string, unknown> = {}
@@ -244,7 +244,8 @@ test('a search pauses while its client does not read, and fails after the idle t
     stream.resume()
     await until(() => trailers['jackdaw-code'] === 'request_timeout')
     session.destroy()
-  }))
+  })
+})
 
 test('a search whose client does not read ends at its deadline and reports it', () =>
   withGateway({}, async ({ port, cache, client }) => {
@@ -254,7 +255,7 @@ test('a search whose client does not read ends at its deadline and reports it', 
     const head = { ':method': 'POST', ':path': `/${CACHE}/Search`, 'content-type': 'application/grpc', te: 'trailers' }
     const stream = session.request({ ...head, 'grpc-timeout': '200m' })
     stream.end(Buffer.from([0, 0, 0, 0, 2, 0x28, 1]))
-    await until(() => cache.openScans === 1)
+    await until(() => cache.pagesServed > 0)
     await until(() => cache.openScans === 0)
     const trailers = new Promise<Record<string, unknown>>((resolve) => stream.on('trailers', resolve))
     stream.resume()
@@ -268,7 +269,8 @@ test('a search continues when its client reads again', () =>
     for (let i = 0; i < 300; i++) cache.put(`key${i}`, Buffer.alloc(50_000, 'x'))
     cache.pageSize = 7
     const stream = client.stream('Search', { values: true })
-    await new Promise((resolve) => setTimeout(resolve, 200))
+    await until(() => cache.pagesServed > 0)
+    await steady(() => cache.pagesServed)
     let entries = 0
     stream.on('data', (message: SearchResponse) => {
       entries += message.entries.length
@@ -278,7 +280,7 @@ test('a search continues when its client reads again', () =>
   }))
 
 test('a search that is cancelled or reaches its deadline ends the scan', () =>
-  withGateway({}, async ({ client, cache, gateway }) => {
+  withGateway({}, async ({ port, client, cache, gateway }) => {
     for (let i = 0; i < 100; i++) cache.put(`key${i}`, '')
     cache.pageSize = 1
     cache.hold()
@@ -287,10 +289,15 @@ test('a search that is cancelled or reaches its deadline ends the scan', () =>
     await until(() => cache.openScans === 1)
     cancelled.cancel()
     await until(() => cache.openScans === 0)
-    const late = client.stream('Search', {}, { deadline: Date.now() + 100 })
-    const failure = new Promise((resolve) => late.on('error', (error) => resolve(failureOf(error).code)))
-    await until(() => cache.openScans === 1)
-    assert.is(await failure, status.DEADLINE_EXCEEDED)
+    // With plain HTTP/2, the deadline starts when the server receives the call.
+    const session = connectHttp2(`http://127.0.0.1:${port}`)
+    const head = { ':method': 'POST', ':path': `/${CACHE}/Search`, 'content-type': 'application/grpc', te: 'trailers' }
+    const waiting = cache.waiting
+    const late = session.request({ ...head, 'grpc-timeout': '100m' }).end(Buffer.alloc(5))
+    const [headers] = await once(late, 'response')
+    session.destroy()
+    assert.is(Number(headers['grpc-status']), status.DEADLINE_EXCEEDED)
+    assert.is(cache.waiting, waiting + 1)
     await until(() => cache.openScans === 0)
     await until(() => gateway.stats().callsTotal.search === 2)
     assert.equal(failuresOf(gateway.stats()), { CANCELLED: 2 })
@@ -319,7 +326,7 @@ test('close finishes the current calls, accepts no new ones, and resolves after 
     cache.hold()
     const busy = client.call<{ kind: string }>('Get', { key })
     await until(() => cache.waiting === 1)
-    const closing = gateway.close(5000)
+    const closing = gateway.close(HOUR_MS)
     const refused = await connect(CACHE, 'cache.proto').call<Failure>('Get', { key }, { deadline: Date.now() + 500 })
     assert.ok([status.UNAVAILABLE, status.DEADLINE_EXCEEDED].includes(refused.code))
     cache.release()

@@ -3,7 +3,7 @@ import { type ClientHttp2Session, type ClientHttp2Stream, connect } from 'node:h
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { clientMemory } from '../../support/client-memory.ts'
-import { until } from '../../support/until.ts'
+import { steady, until } from '../../support/until.ts'
 import { CACHE, type Running, withGateway } from './running.ts'
 
 const test = suite('grpc limits')
@@ -38,12 +38,8 @@ async function open(port: number): Promise<ClientHttp2Session> {
 }
 
 /** Waits until no more calls are executed, and returns their number. */
-async function settled({ cache }: Running): Promise<number> {
-  for (let before = -1; before !== cache.executed; ) {
-    before = cache.executed
-    await new Promise((resolve) => setTimeout(resolve, 50))
-  }
-  return cache.executed
+function settled({ cache }: Running): Promise<number> {
+  return steady(() => cache.executed)
 }
 
 test('unread responses delay only further requests of the same connection, until they are read', () => {
@@ -153,7 +149,8 @@ test('a stream of requests is read no faster than its responses', () =>
     // Three times the window of HTTP/2.
     const requests = 30_000
     stream.write(Buffer.concat(Array.from({ length: requests }, () => request)))
-    await new Promise((resolve) => setTimeout(resolve, 1500))
+    // Each round trip gives the server a chance to read more.
+    for (let trip = 0; trip < 200; trip++) await new Promise((resolve) => session.ping(resolve))
     assert.ok(stream.writableLength > 0, 'the server has read everything')
     session.destroy()
   }))

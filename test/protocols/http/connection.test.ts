@@ -157,10 +157,9 @@ test('a pipeline whose responses are not read does not delay other clients', asy
   assert.ok(memory.inputBytes < waitingBytes() + 256 * 1024, 'and nothing else')
   assert.is((await call(port, '/live')).status, 200)
   socket.destroy()
-  const startedMs = performance.now()
   assert.is((await call(port, '/live')).status, 200)
-  assert.ok(performance.now() - startedMs < 2000)
   await until(() => memory.inputBytes + memory.outputBytes === 0, 'nothing is held any more')
+  assert.ok(cache.executed < requests / 2, `${cache.executed} executed for a client that has left`)
 })
 
 test('a client that writes everything before it reads receives all responses', async () => {

@@ -349,6 +349,7 @@ test('/ redirects browsers to the console and returns the pairs to other clients
 })
 
 test('responses are counted by route and status, with their latency', async ({ port, cache, gateway, observed }) => {
+  const startedMs = performance.now()
   cache.put('k', 'v')
   await call(port, '/get/k')
   await call(port, '/get/none')
@@ -365,7 +366,7 @@ test('responses are counted by route and status, with their latency', async ({ p
     observed.map(([route, status]) => `${route} ${status}`),
     ['/get/{key} 200', '/get/{key} 404', '/set 200', '/set 415', 'other 404', '/ 200'],
   )
-  for (const [, , seconds] of observed) assert.ok(seconds >= 0 && seconds < 1)
+  for (const [, , seconds] of observed) assert.ok(seconds >= 0 && seconds <= (performance.now() - startedMs) / 1000)
 })
 
 test('an internal error is 500 without details', async ({ port, cache }) => {

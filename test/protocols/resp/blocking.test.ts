@@ -2,6 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SystemClock } from '../../../src/lib/clock.ts'
+import { SteppedClock } from '../../support/fake-clock.ts'
 import { localCache } from '../../support/local-cache.ts'
 import { type Client, gatewaysOf, type Running } from './harness.ts'
 
@@ -148,10 +149,13 @@ test('a client that is gone takes nothing', async () => {
 })
 
 test('a server that stops ends the waits', async () => {
-  const server = await start()
+  const clock = new SteppedClock()
+  const server = await start({ clock })
   const worker = await waiting(server, 'BLPOP a 0')
   const closed = server.gateway.close(1000)
+  clock.advance(0)
   assert.match(await worker.readTo('\r\n'), /^-UNBLOCKED force unblock/)
+  clock.advance(900)
   await worker.closed()
   await closed
 })

@@ -1,9 +1,9 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { SystemClock, type Timer } from '../../../src/lib/clock.ts'
+import type { Timer } from '../../../src/lib/clock.ts'
 import { SILENT } from '../../../src/lib/logger.ts'
 import { clientMemory } from '../../support/client-memory.ts'
-import { FakeClock } from '../../support/fake-clock.ts'
+import { FakeClock, SteppedClock } from '../../support/fake-clock.ts'
 import { localCache } from '../../support/local-cache.ts'
 import { until } from '../../support/until.ts'
 import { gatewaysOf, HeldCache } from './harness.ts'
@@ -12,15 +12,9 @@ const test = suite('protocols/resp/limits')
 
 const start = gatewaysOf(test)
 
-/** The real clock plus an offset that the test sets. */
-class LeapingClock extends SystemClock {
-  leapMs = 0
-
+/** Records the longest delay of a timer. */
+class RecordingClock extends SteppedClock {
   longestMs = 0
-
-  override now(): number {
-    return super.now() + this.leapMs
-  }
 
   override after(ms: number, fn: () => void): Timer {
     this.longestMs = Math.max(this.longestMs, ms)
@@ -203,10 +197,10 @@ test('the arguments of single commands are limited', async () => {
 })
 
 test('CLIENT PAUSE lasts a minute at most', async () => {
-  const clock = new LeapingClock()
+  const clock = new RecordingClock()
   const client = await (await start({ clock })).client()
   await client.ask('CLIENT PAUSE 999999999', '+OK\r\n')
-  assert.ok(clock.longestMs > 59_000 && clock.longestMs <= 60_000, String(clock.longestMs))
+  assert.is(clock.longestMs, 60_000)
   await client.ask('CLIENT UNPAUSE\nPING', '+OK\r\n+PONG\r\n')
 })
 
@@ -237,13 +231,13 @@ test('POST and Host: end the connection with a warning, once a minute', async ()
 })
 
 test('an idle client is disconnected, and a subscriber is not', async () => {
-  const clock = new LeapingClock()
+  const clock = new SteppedClock()
   const server = await start({ clock, idleTimeoutMs: 10_000 })
   const idle = await server.client()
   const subscriber = await server.client()
   await idle.ask('PING', '+PONG\r\n')
   await subscriber.ask('SUBSCRIBE a', '*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n')
-  clock.leapMs += 11_000
+  clock.advance(12_000)
   await idle.closed()
   const other = await server.client()
   await other.ask('PUBLISH a x', ':1\r\n')
@@ -281,12 +275,11 @@ test('a client that reads its replies slowly is not idle, but one that reads non
 })
 
 test('without a timeout, idle clients stay connected', async () => {
-  const clock = new LeapingClock()
+  const clock = new SteppedClock()
   const server = await start({ clock })
   const idle = await server.client()
   await idle.ask('PING', '+PONG\r\n')
-  clock.leapMs += 1_000_000
-  await new Promise((resolve) => setTimeout(resolve, 1_100))
+  clock.advance(1_000_000)
   await idle.ask(
     'PING\nCONFIG SET timeout 60\nCONFIG GET timeout',
     '+PONG\r\n+OK\r\n*2\r\n$7\r\ntimeout\r\n$2\r\n60\r\n',
@@ -398,31 +391,36 @@ test('a value over the limit that stops arriving times out like any other', asyn
 })
 
 test('close lets clients finish first', async () => {
-  const server = await start()
+  const clock = new SteppedClock()
+  const server = await start({ clock })
   const client = await server.client()
   await client.ask('PING', '+PONG\r\n')
-  const startedMs = performance.now()
-  await server.gateway.close(2_000)
-  assert.ok(performance.now() - startedMs < 1_900)
+  const closed = server.gateway.close(2_000)
+  clock.advance(1_900)
   await client.closed()
+  await closed
 })
 
 test('requests in flight are still answered when close begins', async () => {
-  const server = await start({ debugCommands: true })
+  const clock = new SteppedClock()
+  const server = await start({ clock, debugCommands: true })
   const client = await server.client()
   client.send('DEBUG SLEEP 0.2\r\n')
   await until(() => server.gateway.stats().bytesInTotal > 0, 'the request to be in flight')
   const closed = server.gateway.close(3_000)
+  clock.advance(200)
   await client.expect('+OK\r\n')
+  clock.advance(2_700)
   await client.closed()
   await closed
 })
 
 test('command durations are observed, and the commands of a pipeline share one', async () => {
   const observed = new Map<string, number>()
+  const startedMs = performance.now()
   const server = await start({
     observe: (command, seconds, times) => {
-      assert.ok(seconds >= 0 && seconds < 1)
+      assert.ok(seconds >= 0 && seconds <= (performance.now() - startedMs) / 1000)
       observed.set(command, (observed.get(command) ?? 0) + times)
     },
   })

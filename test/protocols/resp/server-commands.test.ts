@@ -159,9 +159,10 @@ test('DEBUG works only where it is allowed', async () => {
 
 test('TIME, WAIT, LOLWUT and ECHO answer', async () => {
   const client = await (await start()).client()
+  const before = Math.floor(Date.now() / 1000)
   client.send('TIME\r\n')
   const [, seconds] = /^\*2\r\n\$10\r\n(\d+)\r\n/.exec(await client.readTo('000\r\n')) ?? []
-  assert.ok(Math.abs(Number(seconds) - Date.now() / 1000) < 5)
+  assert.ok(Number(seconds) >= before && Number(seconds) <= Date.now() / 1000)
   await client.ask('WAIT 1 10\nWAIT 1 -1\nECHO x', ':0\r\n-ERR timeout is negative\r\n$1\r\nx\r\n')
   client.send('LOLWUT\r\n')
   assert.match(await client.readTo('1.2.3\n\r\n'), /Jackdaw ver\. 1\.2\.3/)

@@ -32,13 +32,13 @@ for (const protocol of [2, 3] as const) {
     const client = new Redis({ host: '127.0.0.1', port: port(), protocol, connectionName: 'bird' })
     const subscriber = client.duplicate()
     try {
-      assert.is(await client.set('a', '1', 'EX', 100), 'OK')
+      assert.is(await client.set('a', '1', 'EX', 10_000), 'OK')
       assert.is(await client.get('a'), '1')
       assert.is(await client.get('none'), null)
       assert.is(await client.incrby('a', 4), 5)
       assert.equal(await client.mget('a', 'none'), ['5', null])
       const ttl = await client.ttl('a')
-      assert.ok(ttl > 95 && ttl <= 100)
+      assert.ok(ttl > 9_500 && ttl <= 10_000)
       assert.equal(await client.pipeline().set('b', 'x').get('b').del('b').exec(), [
         [null, 'OK'],
         [null, 'x'],

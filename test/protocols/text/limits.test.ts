@@ -8,8 +8,8 @@ import { TextServer, type TextServerOptions } from '../../../src/protocols/text/
 import { accessWith } from '../../support/access.ts'
 import { clientMemory } from '../../support/client-memory.ts'
 import { FakeCache } from '../../support/fake-cache.ts'
-import { FakeClock } from '../../support/fake-clock.ts'
-import { until } from '../../support/until.ts'
+import { FakeClock, SteppedClock } from '../../support/fake-clock.ts'
+import { HOUR_MS, steady, until } from '../../support/until.ts'
 import { LineClient } from './line-client.ts'
 
 const test = suite('text gateway limits')
@@ -110,11 +110,7 @@ test('commands of a client that does not read wait, and other clients are served
     slow.socket.pause()
     slow.send('GET big\n'.repeat(300))
     await until(() => cache.executed > 0)
-    let before = -1
-    while (before !== cache.executed) {
-      before = cache.executed
-      await new Promise((resolve) => setTimeout(resolve, 50))
-    }
+    await steady(() => cache.executed)
     assert.ok(cache.executed < 300, `${cache.executed} executed for a client that reads nothing`)
     assert.ok(gateway.outputBytes >= 100_000)
     assert.equal(await client().send('PING\n').lines(1), ['PONG'])
@@ -132,11 +128,7 @@ test('KEYS pauses while its client does not read, and ends with the connection',
     slow.socket.pause()
     slow.send('KEYS\n')
     await until(() => cache.pagesServed > 0)
-    let before = -1
-    while (before !== cache.pagesServed) {
-      before = cache.pagesServed
-      await new Promise((resolve) => setTimeout(resolve, 50))
-    }
+    await steady(() => cache.pagesServed)
     const stoodAt = cache.pagesServed
     if (stoodAt < 600) assert.is(cache.openScans, 1)
     slow.socket.destroy()
@@ -182,50 +174,65 @@ test('an incomplete line fails even without an idle timeout, unless it continues
   })
 })
 
-test('idle connections are closed, and used ones are not', () =>
-  withGateway({ idleTimeoutMs: 200 }, async ({ client, gateway }) => {
+test('idle connections are closed, and used ones are not', async () => {
+  const clock = new SteppedClock()
+  await withGateway({ clock, idleTimeoutMs: 200 }, async ({ client, gateway }) => {
     const idle = client()
     const lively = client()
+    await until(() => gateway.stats().connections === 2)
     for (let i = 0; i < 8; i++) {
       assert.equal(await lively.send('PING\n').lines(1), ['PONG'])
-      await new Promise((resolve) => setTimeout(resolve, 60))
+      clock.advance(60)
     }
+    assert.is(await idle.rest(), '')
     assert.is(idle.ended, 'closed')
-    assert.is(idle.text, '')
     assert.is(lively.ended, null)
     assert.is(gateway.stats().timeoutsTotal, 1)
-  }))
+  })
+})
 
-test('an incomplete line fails, even if single bytes arrive', () =>
-  withGateway({ idleTimeoutMs: 200 }, async ({ client }) => {
+test('an incomplete line fails, even if single bytes arrive', async () => {
+  const clock = new SteppedClock()
+  await withGateway({ clock, idleTimeoutMs: 200 }, async ({ client, gateway }) => {
     const dripping = client()
-    const timer = setInterval(() => dripping.send('x'), 20)
+    for (let sent = 1; sent <= 10; sent++) {
+      dripping.send('x')
+      await until(() => gateway.stats().readBytesTotal === sent)
+      clock.advance(20)
+    }
     assert.is(await dripping.rest(), 'ERROR: The line did not end in time\n')
-    clearInterval(timer)
-  }))
+  })
+})
 
-test('a client that waits for the cache is not idle', () =>
-  withGateway({ idleTimeoutMs: 100 }, async ({ client, cache, gateway }) => {
+test('a client that waits for the cache is not idle', async () => {
+  const clock = new SteppedClock()
+  await withGateway({ clock, idleTimeoutMs: 100 }, async ({ client, cache, gateway }) => {
     cache.put('k', 'v')
     cache.hold()
     const waiting = client().send('GET k\n')
     await until(() => cache.waiting === 1)
-    await new Promise((resolve) => setTimeout(resolve, 300))
-    assert.is(waiting.ended, null)
+    clock.advance(300)
     cache.release()
     assert.equal(await waiting.send('PING\n').lines(2), ['v', 'PONG'])
     assert.is(gateway.stats().timeoutsTotal, 0)
-  }))
+  })
+})
 
-test('a client that does not read its response is disconnected after the idle timeout', () =>
-  withGateway({ idleTimeoutMs: 200 }, async ({ client, cache, gateway }) => {
+test('a client that does not read its response is disconnected after the idle timeout', async () => {
+  const clock = new SteppedClock()
+  await withGateway({ clock, idleTimeoutMs: 200 }, async ({ client, cache, gateway }) => {
     cache.put('big', Buffer.alloc(4_000_000, 'x'))
     const slow = client()
     slow.socket.pause()
     slow.send('GET big\n'.repeat(5))
-    await until(() => gateway.stats().timeoutsTotal === 1)
+    await until(() => gateway.outputBytes > 0)
+    await until(() => {
+      clock.advance(200)
+      return gateway.stats().timeoutsTotal === 1
+    })
     await until(() => gateway.stats().connections === 0)
-  }))
+  })
+})
 
 test('EXIT ends a pipeline, and later commands are not executed', () =>
   withGateway({}, async ({ client, cache }) => {
@@ -269,7 +276,7 @@ test('close finishes current commands, closes idle connections, and aborts the r
     cache.hold()
     const busy = client().send('GET k\nGET k\n')
     await until(() => cache.waiting === 1)
-    const closing = gateway.close(5000)
+    const closing = gateway.close(HOUR_MS)
     assert.is(await idle.rest(), '')
     cache.release()
     assert.is(await busy.rest(), 'v\n')
