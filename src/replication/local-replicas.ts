@@ -27,7 +27,7 @@ import type { Context } from './core/context.ts'
 import { encodeTerms } from './core/messages.ts'
 import { type PeerIdentity, type PeerLink, type PeerLinkEvents, sameProcess } from './core/peers.ts'
 import type { ApplyResult } from './core/slot-store.ts'
-import { MIGRATING, NONE, PRIMARY } from './core/slot-table.ts'
+import { Role } from './core/slot-table.ts'
 import type { PurgeWatermarksBySlot } from './core/watermark-table.ts'
 import { CALL_TIMEOUT_MS, ENTRY_CHECK_MS, EVICTING_MS, PRIMARY_SILENCE_MS, READ_HINT_INTERVAL } from './options.ts'
 import type { OwnershipTransfer } from './ownership/transfer.ts'
@@ -130,7 +130,7 @@ export class LocalReplicas implements ReceiverEvents {
     entry.kind = collection.kind
     entry.setValue(collection.buffer, collection.start, collection.end)
     // An entry that is sent on must not refer to the store.
-    if (table.role(slot) !== NONE) entry.setValue(Buffer.from(entry.valueBytes()))
+    if (table.role(slot) !== Role.None) entry.setValue(Buffer.from(entry.valueBytes()))
     return this.apply(entry, slot, this.#place, delta) === 'full' ? slot : -1
   }
 
@@ -217,7 +217,7 @@ export class LocalReplicas implements ReceiverEvents {
     const outcome = this.#context.store.apply(entry, this.#context.hybrid.physicalMs(), slot, place, delta)
     this.#context.table.copyReceived(slot)
     const role = this.#context.table.role(slot)
-    if (role === PRIMARY || role === MIGRATING) {
+    if (role === Role.Primary || role === Role.Migrating) {
       if (outcome === 'applied') {
         this.#parts.replicas.append(entry, slot)
         if (this.#context.changes.isObserved)
@@ -263,7 +263,7 @@ export class LocalReplicas implements ReceiverEvents {
           if (table.term(slot)?.name !== receiver.peer.name) others.add(slot)
           // A copy that is in sync through a transfer has missed the writes before this stream
           // began.
-        } else if (!fresh && !wasCovered && table.role(slot) === NONE) table.markOutOfSync(slot)
+        } else if (!fresh && !wasCovered && table.role(slot) === Role.None) table.markOutOfSync(slot)
       }
     })
     if (others.size > 0)
@@ -320,7 +320,7 @@ export class LocalReplicas implements ReceiverEvents {
    */
   snapshotBegins(from: PeerIdentity, slot: number): void {
     const { checkpoints, table } = this.#context
-    if (!table.restored.has(slot) || table.role(slot) !== NONE || !sameProcess(table.term(slot), from)) return
+    if (!table.restored.has(slot) || table.role(slot) !== Role.None || !sameProcess(table.term(slot), from)) return
     checkpoints.discardRestored(slot)
     this.#parts.watermarks.discardBelowWatermark(slot)
   }
@@ -415,7 +415,7 @@ export class LocalReplicas implements ReceiverEvents {
 
   #uncover(slot: number): void {
     this.#streams.release(slot)
-    if (this.#context.table.role(slot) === NONE) this.#context.table.markOutOfSync(slot)
+    if (this.#context.table.role(slot) === Role.None) this.#context.table.markOutOfSync(slot)
   }
 
   /**
@@ -440,8 +440,8 @@ export class LocalReplicas implements ReceiverEvents {
     }
     let changed = false
     for (const slot of table.inSyncSet()) {
-      if (table.isPrimary(slot) || table.role(slot) === MIGRATING) continue
-      const term = table.term(slot) as Term
+      if (table.isPrimary(slot) || table.role(slot) === Role.Migrating) continue
+      const term = table.knownTerm(slot)
       if (nowMs - this.#streams.lastHeardMs(slot) <= PRIMARY_SILENCE_MS || members.isGone(term.name, term.generation))
         continue
       table.markSilent(slot)
@@ -457,7 +457,7 @@ export class LocalReplicas implements ReceiverEvents {
    */
   staleMs(slot: number, nowMs: number): number {
     const { table } = this.#context
-    if (table.role(slot) !== NONE || !table.isInSync(slot)) return Number.POSITIVE_INFINITY
+    if (table.role(slot) !== Role.None || !table.isInSync(slot)) return Number.POSITIVE_INFINITY
     return nowMs - (this.#streams.of(slot)?.upToDateAtMs ?? Number.NEGATIVE_INFINITY)
   }
 }

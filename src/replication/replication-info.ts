@@ -1,9 +1,9 @@
 /** Replication info: read-only view of replication for reports about the cluster. */
 import type { Context } from './core/context.ts'
-import { MIGRATING } from './core/slot-table.ts'
+import { Role } from './core/slot-table.ts'
 import type { RoutingTableBroadcast } from './ownership/routing-table.ts'
 import type { Replicas } from './replicas/replicas.ts'
-import { IN_SYNC } from './stream/sender.ts'
+import { ReplicaState } from './stream/sender.ts'
 
 export interface ReplicaCopy {
   readonly name: string
@@ -73,7 +73,7 @@ export class ReplicationInfo {
 
   /** The slot was transferred away and its new owner has not confirmed yet. */
   isMigrating(slot: number): boolean {
-    return this.#context.table.role(slot) === MIGRATING
+    return this.#context.table.role(slot) === Role.Migrating
   }
 
   replicas(): ReplicaInfo[] {
@@ -94,7 +94,7 @@ export class ReplicationInfo {
       name === self().name
         ? (slot: number): boolean => table.isInSync(slot)
         : (slot: number, own: boolean): boolean =>
-            own ? sender?.state(slot) === IN_SYNC : published?.has(slot) === true
+            own ? sender?.state(slot) === ReplicaState.InSync : published?.has(slot) === true
     return { isInSync, complete: { name, complete: true }, partial: { name, complete: false } }
   }
 }

@@ -25,7 +25,7 @@ import type { Context, ReplicationOptions } from './core/context.ts'
 import { decodeSlotSet, decodeTerms, encodeDeletable, encodeTerms } from './core/messages.ts'
 import type { PeerIdentity, PeerLink, PeerLinkEvents } from './core/peers.ts'
 import type { ApplyResult } from './core/slot-store.ts'
-import { addToGroup, MIGRATING, NONE, PRIMARY, SlotTable } from './core/slot-table.ts'
+import { addToGroup, Role, SlotTable } from './core/slot-table.ts'
 import { WatermarkTable } from './core/watermark-table.ts'
 import { LocalReplicas } from './local-replicas.ts'
 import {
@@ -339,7 +339,8 @@ export class Replication {
   /** A tag of the entry was invalidated. As for prefixes, there is no keyspace notification. */
   onEntryInvalidated(entry: Entry, slot: number): void {
     // A transfer can be reverted without a reset.
-    if (this.#changes.isObserved && this.#table.role(slot) !== NONE) this.#changes.report(entry, EventCode.MergedDelete)
+    if (this.#changes.isObserved && this.#table.role(slot) !== Role.None)
+      this.#changes.report(entry, EventCode.MergedDelete)
   }
 
   /** Only the primary removes expired entries, and tombstones once all replicas have them. */
@@ -414,7 +415,8 @@ export class Replication {
    */
   onDeclaredDead(): void {
     this.#failover.cancelAll()
-    for (let slot = 0; slot < SLOT_COUNT; slot++) if (this.#table.role(slot) === NONE) this.#table.markOutOfSync(slot)
+    for (let slot = 0; slot < SLOT_COUNT; slot++)
+      if (this.#table.role(slot) === Role.None) this.#table.markOutOfSync(slot)
     this.#localReplicas.statusChanged()
   }
 
@@ -439,7 +441,7 @@ export class Replication {
     const self = this.#context.self().name
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       const role = this.#table.role(slot)
-      if (role === PRIMARY || role === MIGRATING) continue
+      if (role === Role.Primary || role === Role.Migrating) continue
       if (this.#table.term(slot) === null || (this.#view.isAssigned(slot, self) && !this.#table.isInSync(slot)))
         return false
     }

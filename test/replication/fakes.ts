@@ -18,6 +18,7 @@ import type { PeerCalls, PeerIdentity, PeerLink } from '../../src/replication/co
 import { type PurgeWatermarksBySlot, WatermarkTable } from '../../src/replication/core/watermark-table.ts'
 import type { DigestCheck, ReplicaStatus } from '../../src/replication/stream/frames.ts'
 import type { ReceiverEvents, ReplicationReceiver } from '../../src/replication/stream/receiver.ts'
+import { ReplicaState, type ReplicationSender } from '../../src/replication/stream/sender.ts'
 import { createStore, type Store } from '../../src/store/index.ts'
 import type { FakeClock } from '../support/fake-clock.ts'
 
@@ -297,4 +298,9 @@ export class FakeCalls implements PeerCalls {
       if (!this.#network.cut.has(`${this.identity.name}>${name}`)) fn()
     })
   }
+}
+
+/** Brings a slot of a replica into `state` by legal changes. */
+export function bringTo(sender: ReplicationSender, slot: number, state: ReplicaState): void {
+  for (const step of Object.values(ReplicaState)) if (step <= state) sender.setState(slot, step)
 }

@@ -10,7 +10,7 @@ import { ValueKind } from '../../src/model/item.ts'
 import { SlotSet } from '../../src/model/slot-set.ts'
 import { sameTerm } from '../../src/placement/index.ts'
 import { encodeSlotSet } from '../../src/replication/core/messages.ts'
-import { NOT_REPLICATED, STREAMING } from '../../src/replication/stream/sender.ts'
+import { ReplicaState } from '../../src/replication/stream/sender.ts'
 import { entry, peer, term } from './fakes.ts'
 import { EARLIER, KEY, LATER, Scene, SLOT } from './replica-scene.ts'
 
@@ -62,10 +62,10 @@ test('a later term of the same owner is not another owner', () => {
   const sender = scene.of('one')
   scene.table.adopt(SLOT, term('one', 150))
   scene.localReplicas.statusChanged()
-  assert.is(scene.pass(10) && sender.state(SLOT), STREAMING)
+  assert.is(scene.pass(10) && sender.state(SLOT), ReplicaState.Streaming)
   scene.table.adopt(SLOT, LATER)
   scene.localReplicas.statusChanged()
-  assert.is(scene.pass(10) && sender.state(SLOT), NOT_REPLICATED)
+  assert.is(scene.pass(10) && sender.state(SLOT), ReplicaState.NotReplicated)
   assert.ok(sameTerm(scene.table.term(SLOT), LATER))
 })
 

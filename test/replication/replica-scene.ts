@@ -14,7 +14,7 @@ import { SlotTable } from '../../src/replication/core/slot-table.ts'
 import { LocalReplicas } from '../../src/replication/local-replicas.ts'
 import { OwnershipTransfer } from '../../src/replication/ownership/transfer.ts'
 import { Replicas } from '../../src/replication/replicas/replicas.ts'
-import { ReplicationSender, STREAMING } from '../../src/replication/stream/sender.ts'
+import { ReplicaState, ReplicationSender } from '../../src/replication/stream/sender.ts'
 import { SlotStreams } from '../../src/replication/stream/slot-streams.ts'
 import type { SnapshotJob, SnapshotSender } from '../../src/replication/stream/snapshot.ts'
 import { CopyMerge } from '../../src/replication/sync/copy-merge.ts'
@@ -120,7 +120,7 @@ export class Scene {
   /** The owner streams the slot to this member, and a write to it. */
   streamed(under: Term, value: string): this {
     const sender = this.of(under.name)
-    sender.setState(SLOT, STREAMING)
+    sender.setState(SLOT, ReplicaState.Streaming)
     sender.noteStateFrame(SlotSet.of([SLOT]))
     sender.write((frames) => frames.follow(under, SlotSet.of([SLOT]), false))
     sender.writeEntry(entry(KEY, value, under.ms + 1, 0, under.name))

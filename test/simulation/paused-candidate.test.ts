@@ -8,7 +8,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AckMode, Op } from '../../src/cache/operation.ts'
 import { slotOf } from '../../src/model/slot.ts'
-import { CANDIDATE, SlotTable } from '../../src/replication/core/slot-table.ts'
+import { Role, SlotTable } from '../../src/replication/core/slot-table.ts'
 import { type Cluster, cluster, get, type Instance, set } from '../support/cluster.ts'
 import { operationOf } from '../support/operations.ts'
 
@@ -33,7 +33,7 @@ function pauseCandidate(run: Cluster): { instance: Instance; slots: number[] } {
       if (paused !== null) return
       for (const { instance, table } of tables) {
         // The slots that did not fail over in the same turn, because they need a fetch.
-        const slots = (failingOver.get(table) ?? []).filter((slot) => table.role(slot) === CANDIDATE)
+        const slots = (failingOver.get(table) ?? []).filter((slot) => table.role(slot) === Role.Candidate)
         if (slots.length === 0) continue
         instance.clock.pause()
         paused = { instance, slots }

@@ -5,21 +5,40 @@
  * which its copy is in sync. The copy is in sync if both terms are equal. A higher term that did
  * not arrive through the replication stream therefore ends that.
  *
- * Only a `PRIMARY` executes requests. A `MIGRATING` slot was transferred and waits for its new
- * owner. For a `CANDIDATE`, a failover is in progress.
+ * `ROLE_CHANGES` lists the legal changes of role. Any other change fails an assertion.
  */
 
+import assert from 'node:assert/strict'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { compareStamps } from '../../model/version.ts'
 import { compareTerms, sameTerm, type Term } from '../../placement/index.ts'
 import { type PeerIdentity, sameProcess } from './peers.ts'
 
-export const NONE = 0
-export const CANDIDATE = 1
-export const PRIMARY = 2
-export const MIGRATING = 3
-export type Role = typeof NONE | typeof CANDIDATE | typeof PRIMARY | typeof MIGRATING
+/** The role of this member in one slot. */
+export const Role = {
+  /** This member is a replica, or has no copy. */
+  None: 0,
+  /** A failover is in progress. */
+  Candidate: 1,
+  /** The only role that executes requests. */
+  Primary: 2,
+  /** The slot was transferred, and its new owner has not confirmed that yet. */
+  Migrating: 3,
+} as const
+export type Role = (typeof Role)[keyof typeof Role]
+
+/** The legal changes of role, by the method of `SlotTable` that makes them. */
+const ROLE_CHANGES = {
+  // From `Migrating` if the target of the transfer is gone.
+  beginFailover: { from: [Role.None, Role.Migrating], to: Role.Candidate },
+  cancelFailover: { from: [Role.Candidate], to: Role.None },
+  // After a transfer to this member, a failover, or a transfer that was reverted.
+  take: { from: [Role.None, Role.Candidate, Role.Migrating], to: Role.Primary },
+  beginMigration: { from: [Role.Primary], to: Role.Migrating },
+  endMigration: { from: [Role.Migrating], to: Role.None },
+  adopt: { from: [Role.Candidate, Role.Primary, Role.Migrating], to: Role.None },
+} satisfies Record<string, { from: Role[]; to: Role }>
 
 /**
  * The member that has every entry of a copy. `any`: every owner of the slot has them, until one
@@ -106,7 +125,12 @@ export class SlotTable {
   }
 
   term(slot: number): Term | null {
-    return this.#terms[slot] as Term | null
+    return this.#terms[slot] ?? null
+  }
+
+  /** The term of a slot that must have one, such as a slot that is in sync or has a primary. */
+  knownTerm(slot: number): Term {
+    return this.#terms[slot] ?? assert.fail(`slot ${slot} has no term`)
   }
 
   /** All processes that own slots or are about to, as far as known. Some may have ended. */
@@ -124,7 +148,7 @@ export class SlotTable {
   }
 
   isPrimary(slot: number): boolean {
-    return this.#roles[slot] === PRIMARY
+    return this.#roles[slot] === Role.Primary
   }
 
   /** Number of slots that this member is primary of. */
@@ -151,7 +175,7 @@ export class SlotTable {
   }
 
   inSyncTerm(slot: number): Term | null {
-    return this.#inSyncTerm[slot] as Term | null
+    return this.#inSyncTerm[slot] ?? null
   }
 
   /**
@@ -178,7 +202,7 @@ export class SlotTable {
   needsMerge(slot: number): boolean {
     if (this.restored.has(slot)) return false
     const into = this.#mergedInto[slot] as MergedInto
-    return into !== 'any' && (into === 'none' || !sameProcess(into, this.#terms[slot] as Term | null))
+    return into !== 'any' && (into === 'none' || !sameProcess(into, this.term(slot)))
   }
 
   markMerged(slot: number, into: MergedInto): void {
@@ -213,19 +237,19 @@ export class SlotTable {
    * writes that it lacks.
    */
   adopt(slot: number, term: Term): boolean {
-    const known = this.#terms[slot] as Term | null
-    const role = this.#roles[slot] as Role
+    const known = this.term(slot)
+    const role = this.role(slot)
     if (known === term || !this.#prevails(term, known, role)) return false
     const wasInSync = this.isInSync(slot)
     // The in-sync replicas may have crashed with the owner, and this may be the only copy.
     const isOnlyCopy = this.hasCopy(slot) && known !== null && this.#events.isGone(known.name, known.generation)
     if (isOnlyCopy && this.#mergedInto[slot] === 'any') this.#mergedInto[slot] = 'none'
     this.#setTerm(slot, term)
-    if (role === NONE) this.#updateInSync(slot)
+    if (role === Role.None) this.#updateInSync(slot)
     else {
       this.#inSyncTerm[slot] = null
-      this.#setRole(slot, NONE)
-      if (role !== CANDIDATE) this.#events.onDeposed(slot, term)
+      this.#changeRole(slot, 'adopt')
+      if (role !== Role.Candidate) this.#events.onDeposed(slot, term)
     }
     if (wasInSync) this.#publicationChanged(false)
     this.#routesChanged()
@@ -236,7 +260,7 @@ export class SlotTable {
   markInSync(slot: number, term: Term): void {
     this.#hasCopy[slot] = 1
     this.restored.delete(slot)
-    if (sameTerm(this.#inSyncTerm[slot] as Term | null, term)) return
+    if (sameTerm(this.inSyncTerm(slot), term)) return
     this.#inSyncTerm[slot] = term
     this.#updateInSync(slot)
     this.#publicationChanged(false)
@@ -254,23 +278,23 @@ export class SlotTable {
    * as in sync. It does again if the owner turns out to be dead.
    */
   markSilent(slot: number): void {
-    this.#silentTerm[slot] = this.#inSyncTerm[slot] as Term | null
+    this.#silentTerm[slot] = this.inSyncTerm(slot)
     this.markOutOfSync(slot)
   }
 
   /** Whether the copy was in sync under the present term when its owner was last heard. */
   wasInSync(slot: number): boolean {
-    const known = this.#terms[slot] as Term | null
-    return known !== null && (this.isInSync(slot) || sameTerm(this.#silentTerm[slot] as Term | null, known))
+    const known = this.term(slot)
+    return known !== null && (this.isInSync(slot) || sameTerm(this.#silentTerm[slot] ?? null, known))
   }
 
   beginFailover(slot: number): void {
-    this.#setRole(slot, CANDIDATE)
+    this.#changeRole(slot, 'beginFailover')
   }
 
   /** Ends the failover of the slot. */
   cancelFailover(slot: number): void {
-    this.#setRole(slot, NONE)
+    this.#changeRole(slot, 'cancelFailover')
   }
 
   /** This member becomes primary under its own `term`, which must be the highest known. */
@@ -281,22 +305,22 @@ export class SlotTable {
     this.restored.delete(slot)
     this.#mergedInto[slot] = term
     this.#updateInSync(slot)
-    if (this.#roles[slot] === PRIMARY) this.#primariesChanged()
-    else this.#setRole(slot, PRIMARY)
+    if (this.#roles[slot] === Role.Primary) this.#primariesChanged()
+    else this.#changeRole(slot, 'take')
   }
 
   /** The slot is transferred to the owner of `term`. Requests wait, and the copy stays in sync. */
   beginMigration(slot: number, term: Term): void {
     this.#setTerm(slot, term)
     this.#inSyncTerm[slot] = term
-    this.#setRole(slot, MIGRATING)
+    this.#changeRole(slot, 'beginMigration')
   }
 
   /** The new owner has confirmed the transfer. This member is a replica now. */
   endMigration(slot: number): void {
-    if (this.#roles[slot] !== MIGRATING) return
-    this.#mergedInto[slot] = this.#terms[slot] as Term
-    this.#setRole(slot, NONE)
+    if (this.#roles[slot] !== Role.Migrating) return
+    this.#mergedInto[slot] = this.knownTerm(slot)
+    this.#changeRole(slot, 'endMigration')
   }
 
   /** Returns a copy. */
@@ -309,10 +333,10 @@ export class SlotTable {
     return this.byTerm(this.#primaries)
   }
 
-  /** Slots with a known term, by term. */
+  /** Groups slots by their terms, which must be known. */
   byTerm(slots: SlotSet): Map<Term, SlotSet> {
     const groups = new Map<Term, SlotSet>()
-    for (const slot of slots) addToGroup(groups, this.#terms[slot] as Term, slot)
+    for (const slot of slots) addToGroup(groups, this.knownTerm(slot), slot)
     return groups
   }
 
@@ -323,11 +347,11 @@ export class SlotTable {
     const gone = this.#events.isGone(term.name, term.generation)
     if (gone === this.#events.isGone(known.name, known.generation)) return order > 0
     const later = compareStamps(term, known) > 0
-    return gone ? role === PRIMARY && order > 0 && later : order > 0 || later
+    return gone ? role === Role.Primary && order > 0 && later : order > 0 || later
   }
 
   #setTerm(slot: number, term: Term): void {
-    const before = this.#terms[slot] as Term | null
+    const before = this.term(slot)
     this.#terms[slot] = term
     if (before === null) this.unowned.delete(slot)
     else if (sameProcess(before, term)) return
@@ -347,17 +371,18 @@ export class SlotTable {
     return owner
   }
 
-  #setRole(slot: number, role: Role): void {
-    const before = this.#roles[slot] as Role
-    if (before === role) return
+  #changeRole(slot: number, change: keyof typeof ROLE_CHANGES): void {
+    const before = this.role(slot)
+    const { from, to: role }: { from: Role[]; to: Role } = ROLE_CHANGES[change]
+    if (!from.includes(before)) assert.fail(`slot ${slot}: ${change} in role ${Object.keys(Role)[before]}`)
     this.#roles[slot] = role
-    if (role === NONE) this.activeSlots.delete(slot)
+    if (role === Role.None) this.activeSlots.delete(slot)
     else this.activeSlots.add(slot)
     this.#updateInSync(slot)
-    if (before === MIGRATING) this.migrating--
-    if (role === MIGRATING) this.migrating++
-    if (before === PRIMARY || role === PRIMARY) {
-      if (role === PRIMARY) this.#primaries.add(slot)
+    if (before === Role.Migrating) this.migrating--
+    if (role === Role.Migrating) this.migrating++
+    if (before === Role.Primary || role === Role.Primary) {
+      if (role === Role.Primary) this.#primaries.add(slot)
       else this.#primaries.delete(slot)
       this.#primariesChanged()
     }
@@ -366,8 +391,8 @@ export class SlotTable {
 
   /** Updates the derived sets after a change of one slot. */
   #updateInSync(slot: number): void {
-    const term = this.#terms[slot] as Term | null
-    if (term !== null && (this.#roles[slot] === PRIMARY || sameTerm(this.#inSyncTerm[slot] as Term | null, term)))
+    const term = this.term(slot)
+    if (term !== null && (this.#roles[slot] === Role.Primary || sameTerm(this.inSyncTerm(slot), term)))
       this.#inSync.add(slot)
     else this.#inSync.delete(slot)
   }

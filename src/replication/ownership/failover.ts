@@ -19,6 +19,8 @@
  * A member that was paused, isolated or declared dead cancels its failovers and starts again,
  * because other members may have taken the slots meanwhile.
  */
+
+import assert from 'node:assert/strict'
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { CallKind } from '../../model/call-kind.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
@@ -29,7 +31,7 @@ import type { Context } from '../core/context.ts'
 import { CopyState, encodeSlotStatus, encodeTerms, type SlotStatus } from '../core/messages.ts'
 import { sameProcess } from '../core/peers.ts'
 import { querySlotStatus } from '../core/slot-query.ts'
-import { addToGroup, CANDIDATE, MIGRATING, NONE, PRIMARY } from '../core/slot-table.ts'
+import { addToGroup, Role } from '../core/slot-table.ts'
 import {
   CALL_TIMEOUT_MS,
   IDLE_TRANSFER_MS,
@@ -107,7 +109,7 @@ export class Failover {
     if (this.#context.view().quorum() !== 'few') this.#sawHalfMs = nowMs
     if (this.#context.isFenced()) return
     if (this.#dirty || this.#unownedSlots.size > 0) this.#findUnowned(nowMs)
-    if (this.#round !== null) this.#advance(nowMs)
+    if (this.#round !== null) this.#advance(this.#round, nowMs)
     else if (this.#unownedSlots.size > 0 && nowMs >= this.#notBeforeMs && this.#context.mayStartFailover())
       this.#ask(nowMs)
   }
@@ -123,7 +125,7 @@ export class Failover {
     this.#dirty = true
     const { table } = this.#context
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if (table.role(slot) !== CANDIDATE) continue
+      if (table.role(slot) !== Role.Candidate) continue
       this.#parts.replicas.release(slot)
       table.cancelFailover(slot)
     }
@@ -161,10 +163,10 @@ export class Failover {
     const term = table.term(slot)
     const watermark = watermarks.of(slot)
     const role = table.role(slot)
-    if (role === PRIMARY || role === CANDIDATE)
+    if (role === Role.Primary || role === Role.Candidate)
       return { term, copy: CopyState.Primary, position: hybrid.current(), watermark }
     if (table.isInSync(slot))
-      return { term, copy: CopyState.InSync, position: streams.of(slot)?.position ?? (term as Term), watermark }
+      return { term, copy: CopyState.InSync, position: streams.of(slot)?.position ?? table.knownTerm(slot), watermark }
     if (table.restored.has(slot))
       return { term, copy: CopyState.Partial, position: { ms: checkpoints.restoredMs(slot), counter: 0 }, watermark }
     return {
@@ -183,7 +185,8 @@ export class Failover {
     for (const { name, generation, slots } of table.owners())
       if (members.isGone(name, generation)) unowned.addAll(slots)
     const unownedSlots = new SlotSet()
-    for (const slot of unowned) if (table.role(slot) === NONE || table.role(slot) === MIGRATING) unownedSlots.add(slot)
+    for (const slot of unowned)
+      if (table.role(slot) === Role.None || table.role(slot) === Role.Migrating) unownedSlots.add(slot)
     const without = unownedSlots.copy()
     // Slots that were transferred to this member, and that it did not accept.
     for (const slot of table.ownedBy(me.name, me.generation).copy().removeAll(table.activeSlots).removeAll(unowned)) {
@@ -199,8 +202,9 @@ export class Failover {
   }
 
   #ask(nowMs: number): void {
+    assert(this.#round === null, 'a round of failover began during another one')
     this.#round = { slots: this.#unownedSlots, startedMs: nowMs, waiting: new Set(), answers: new Map(), silent: false }
-    this.#advance(nowMs)
+    this.#advance(this.#round, nowMs)
   }
 
   #askOne(round: Round, name: string): void {
@@ -210,7 +214,7 @@ export class Failover {
       if (statuses !== null) {
         round.answers.set(name, statuses)
         round.waiting.delete(name)
-        this.#advance(clock.now())
+        this.#advance(round, clock.now())
       } else {
         clock.after(RETRY_MS, () => {
           if (this.#round === round && round.waiting.has(name)) this.#askOne(round, name)
@@ -219,8 +223,7 @@ export class Failover {
     })
   }
 
-  #advance(nowMs: number): void {
-    const round = this.#round as Round
+  #advance(round: Round, nowMs: number): void {
     const view = this.#context.view()
     for (const name of round.waiting) if (view.generationOf(name) === undefined) round.waiting.delete(name)
     for (const { name } of view.present()) {
@@ -365,7 +368,7 @@ export class Failover {
     const taken = new SlotSet()
     const lostOfThese = new SlotSet()
     for (const slot of slots) {
-      if (table.role(slot) !== CANDIDATE) continue
+      if (table.role(slot) !== Role.Candidate) continue
       const known = table.term(slot)
       // The old owner returned while the entries were fetched.
       if (known !== null && !this.#isOurs(known) && !members.isGone(known.name, known.generation)) {

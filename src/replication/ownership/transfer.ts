@@ -15,6 +15,8 @@
  * back under a new term only after the target has answered that it will not accept them. So a slot
  * never has two primaries.
  */
+
+import assert from 'node:assert/strict'
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { CallKind } from '../../model/call-kind.ts'
 import { SlotSet } from '../../model/slot-set.ts'
@@ -23,7 +25,7 @@ import { sameTerm, type Term } from '../../placement/index.ts'
 import type { Context } from '../core/context.ts'
 import { decodeSlotSet, encodeSlotSet } from '../core/messages.ts'
 import { type PeerIdentity, sameProcess } from '../core/peers.ts'
-import { addToGroup, MIGRATING } from '../core/slot-table.ts'
+import { addToGroup, Role } from '../core/slot-table.ts'
 import {
   ACCEPT_WITHIN_MS,
   CALL_TIMEOUT_MS,
@@ -113,7 +115,7 @@ export class OwnershipTransfer {
     const moved = new SlotSet()
     table.batch(() => {
       for (const slot of slots) {
-        if (table.role(slot) !== MIGRATING || !sameTerm(table.term(slot), term)) continue
+        if (table.role(slot) !== Role.Migrating || !sameTerm(table.term(slot), term)) continue
         table.endMigration(slot)
         moved.add(slot)
       }
@@ -164,10 +166,12 @@ export class OwnershipTransfer {
    * failed transfer, and to replace a minority term.
    */
   takeNewTerm(slots: SlotSet, hasQuorum: boolean): void {
+    const { table } = this.#context
+    for (const slot of slots)
+      assert(table.isPrimary(slot) || table.role(slot) === Role.Migrating, 'a new term for a slot of another member')
     const self = this.#context.self()
     const term: Term = { ...this.#stampAbove(slots), ...self, hasQuorum }
     this.#replicas.writeTransfer(0, term, slots)
-    const { table } = this.#context
     table.batch(() => {
       for (const slot of slots) table.take(slot, term)
     })
@@ -251,7 +255,7 @@ export class OwnershipTransfer {
     const { table } = this.#context
     const unconfirmed = slots.copy().retainAll(table.activeSlots)
     for (const slot of unconfirmed)
-      if (table.role(slot) !== MIGRATING || !sameTerm(table.term(slot), term)) unconfirmed.delete(slot)
+      if (table.role(slot) !== Role.Migrating || !sameTerm(table.term(slot), term)) unconfirmed.delete(slot)
     return unconfirmed
   }
 

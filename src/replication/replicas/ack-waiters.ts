@@ -4,7 +4,7 @@
  */
 import type { Clock, Timer } from '../../lib/clock.ts'
 import { TICK_MS } from '../options.ts'
-import { IN_SYNC, NOT_REPLICATED } from '../stream/sender.ts'
+import { ReplicaState } from '../stream/sender.ts'
 import type { Replicas } from './replicas.ts'
 
 export class AckWaiters {
@@ -18,7 +18,7 @@ export class AckWaiters {
 
   /** Whether any replica could acknowledge a write of this slot. */
   hasReplica(slot: number): boolean {
-    return this.#replicas.of(slot).some((sender) => sender.isOpen && sender.state(slot) !== NOT_REPLICATED)
+    return this.#replicas.of(slot).some((sender) => sender.isOpen && sender.state(slot) !== ReplicaState.NotReplicated)
   }
 
   /**
@@ -68,7 +68,8 @@ export class AckWaiters {
     let over = false
     const inSyncReplicas = (slot: number): number => {
       let count = 0
-      for (const sender of this.#replicas.of(slot)) if (sender.state(slot) === IN_SYNC && !behind.has(sender)) count++
+      for (const sender of this.#replicas.of(slot))
+        if (sender.state(slot) === ReplicaState.InSync && !behind.has(sender)) count++
       return count
     }
     const finish = (): void => {

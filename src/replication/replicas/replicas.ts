@@ -11,6 +11,7 @@
  * the next members in preference order. Only the primary decides this.
  */
 
+import assert from 'node:assert/strict'
 import { CallKind } from '../../model/call-kind.ts'
 import { type Delta, MIN_DELTA_BYTES } from '../../model/delta.ts'
 import { Entry } from '../../model/entry.ts'
@@ -33,15 +34,7 @@ import {
   UNREACHABLE_AFTER_MS,
 } from '../options.ts'
 import type { DigestCheck } from '../stream/frames.ts'
-import {
-  COMPARING,
-  IN_SYNC,
-  NOT_REPLICATED,
-  ReplicationSender,
-  SENDING_SNAPSHOT,
-  SNAPSHOT_SENT,
-  STREAMING,
-} from '../stream/sender.ts'
+import { ReplicaState, ReplicationSender } from '../stream/sender.ts'
 import { SnapshotSender, type SnapshotTotals } from '../stream/snapshot.ts'
 import { AssignmentCache } from './assignment.ts'
 
@@ -271,6 +264,9 @@ export class Replicas {
    * nothing of this term.
    */
   ownershipTaken(term: Term, slots: SlotSet): void {
+    const { table } = this.#context
+    for (const slot of slots)
+      assert(table.isPrimary(slot) && sameTerm(table.term(slot), term), 'a slot is streamed before it was taken')
     this.#reconcile(slots, term)
   }
 
@@ -331,18 +327,18 @@ export class Replicas {
     const unfollow = new Map<ReplicationSender, SlotSet>()
     for (const slot of slots.copy().retainAll(table.primarySet())) {
       const { replicas } = this.#assignments.of(slot)
-      const added = replicas.filter((sender) => sender.state(slot) === NOT_REPLICATED)
+      const added = replicas.filter((sender) => sender.state(slot) === ReplicaState.NotReplicated)
       if (this.of(slot) === replicas && added.length === 0) continue
       for (const sender of added) addToGroup(follow, sender, slot)
       this.#bySlot[slot] = this.#keep(slot, replicas, unfollow)
     }
     for (const [sender, left] of unfollow) {
-      sender.setStates(left, NOT_REPLICATED)
+      sender.setStates(left, ReplicaState.NotReplicated)
       sender.write((frames) => frames.unfollow(left))
     }
     for (const [sender, added] of follow) {
       for (const [term, joined] of table.byTerm(added)) {
-        sender.setStates(joined, STREAMING)
+        sender.setStates(joined, ReplicaState.Streaming)
         sender.noteStateFrame(joined)
         sender.write((frames) => frames.follow(term, joined, sameTerm(term, fresh)))
       }
@@ -365,7 +361,7 @@ export class Replicas {
       const { name } = sender.peer
       const current = this.#senders.get(name) === sender
       const reached = view.isAvailable(name) && !this.#unreachable.has(name)
-      if (current && sender.state(slot) !== NOT_REPLICATED && reached && !this.#assignedInSync(slot))
+      if (current && sender.state(slot) !== ReplicaState.NotReplicated && reached && !this.#assignedInSync(slot))
         kept = [...kept, sender]
       // Also a replica that has followed another primary and may think that this one still streams
       // to it.
@@ -379,14 +375,14 @@ export class Replicas {
     for (const slot of this.#context.table.primarySet().retainAll(sender.incompleteSlots)) {
       if (!sender.hasReadStateFrame(slot)) continue
       const state = sender.state(slot)
-      if (state === STREAMING) {
+      if (state === ReplicaState.Streaming) {
         if (nowMs >= sender.compareAtMs(slot) && this.#shouldHoldCopy(slot, sender, nowMs)) compared.add(slot)
         // The replica has read the digest or the whole snapshot, and does not report that it is in
         // sync.
-      } else if (state === COMPARING) this.#sendSnapshot(sender, slot)
-      else if (state === SNAPSHOT_SENT) sender.snapshotFailed(slot)
+      } else if (state === ReplicaState.Comparing) this.#sendSnapshot(sender, slot)
+      else if (state === ReplicaState.SnapshotSent) sender.snapshotFailed(slot)
     }
-    sender.setStates(compared, COMPARING)
+    sender.setStates(compared, ReplicaState.Comparing)
     sender.noteStateFrame(compared)
     this.#compare(sender, compared)
   }
@@ -407,7 +403,11 @@ export class Replicas {
       const slots = new SlotSet()
       for (; sender.nextCompared < SLOT_COUNT && slots.size < COMPARED_SLOTS; sender.nextCompared++) {
         const slot = sender.nextCompared
-        if (sender.state(slot) === IN_SYNC && table.isPrimary(slot) && store.slotEntries(slot) <= MAX_COMPARED_ENTRIES)
+        if (
+          sender.state(slot) === ReplicaState.InSync &&
+          table.isPrimary(slot) &&
+          store.slotEntries(slot) <= MAX_COMPARED_ENTRIES
+        )
           slots.add(slot)
       }
       this.#compare(sender, slots)
@@ -441,16 +441,16 @@ export class Replicas {
   #sendSnapshot(sender: ReplicationSender, slot: number): void {
     const snapshots = this.snapshotSender(sender.peer)
     if (snapshots === undefined || !snapshots.isOpen) return
-    sender.setState(slot, SENDING_SNAPSHOT)
+    sender.setState(slot, ReplicaState.SendingSnapshot)
     const begunMs = sender.sinceMs[slot]
     snapshots.send({
       slot,
       since: ZERO_STAMP,
       done: (delivered) => {
         // A newer snapshot may be in progress.
-        if (sender.state(slot) !== SENDING_SNAPSHOT || sender.sinceMs[slot] !== begunMs) return
+        if (sender.state(slot) !== ReplicaState.SendingSnapshot || sender.sinceMs[slot] !== begunMs) return
         if (delivered) this.#snapshotApplied(sender, slot)
-        else sender.setState(slot, STREAMING)
+        else sender.setState(slot, ReplicaState.Streaming)
       },
     })
   }
@@ -466,8 +466,8 @@ export class Replicas {
     this.#applied = new Map()
     for (const [sender, slots] of applied) {
       for (const slot of slots)
-        if (!table.isPrimary(slot) || sender.state(slot) !== SENDING_SNAPSHOT) slots.delete(slot)
-      sender.setStates(slots, SNAPSHOT_SENT)
+        if (!table.isPrimary(slot) || sender.state(slot) !== ReplicaState.SendingSnapshot) slots.delete(slot)
+      sender.setStates(slots, ReplicaState.SnapshotSent)
       sender.noteStateFrame(slots)
       for (const [term, some] of table.byTerm(slots))
         sender.write((frames) => frames.complete(term, this.#digests(some)))
@@ -491,7 +491,7 @@ export class Replicas {
     const { assignedReplicas: assigned, isFullyAssigned } = this.#assignments.of(slot)
     // With too few members, no copy is superfluous.
     if (!isFullyAssigned) return false
-    for (const sender of assigned) if (sender.state(slot) !== IN_SYNC) return false
+    for (const sender of assigned) if (sender.state(slot) !== ReplicaState.InSync) return false
     return true
   }
 }

@@ -11,6 +11,8 @@
  * its time of sending, and the primary returns the latest one with its next message. That message
  * comes after everything the primary had written when it read the acknowledgement.
  */
+
+import assert from 'node:assert/strict'
 import { ByteReader, MalformedError, NO_BYTES } from '../../lib/bytes.ts'
 import { type Clock, coalesced } from '../../lib/clock.ts'
 import { Delta } from '../../model/delta.ts'
@@ -23,7 +25,7 @@ import { SlotSet } from '../../model/slot-set.ts'
 import { decodeStamp } from '../../model/stamp-codec.ts'
 import { type Stamp, ZERO_STAMP } from '../../model/version.ts'
 import { decodeTerm, type Term } from '../../placement/index.ts'
-import type { PeerIdentity, PeerLink } from '../core/peers.ts'
+import { type PeerIdentity, type PeerLink, sameProcess } from '../core/peers.ts'
 import { decodePurgeWatermarks, type PurgeWatermarksBySlot } from '../core/watermark-table.ts'
 import {
   type DigestCheck,
@@ -111,6 +113,7 @@ export class ReplicationReceiver {
   }
 
   opened(link: PeerLink): void {
+    assert(sameProcess(link.peer, this.peer), 'a stream continues with another process')
     this.#link?.close()
     this.#link = link
     this.#refused = this.#refusedOnLink

@@ -7,6 +7,8 @@
  * again. At most `STREAM_WINDOW_BYTES` are in flight, so a slow replica costs only the memory of
  * its backlog.
  */
+
+import assert from 'node:assert/strict'
 import { ByteReader, MESSAGE_HEADROOM } from '../../lib/bytes.ts'
 import { type Clock, coalesced } from '../../lib/clock.ts'
 import { MessagePool } from '../../lib/message-pool.ts'
@@ -27,17 +29,32 @@ import {
 import { decodeAck, FrameWriter, heartbeat, type ReplicaStatus } from './frames.ts'
 
 /** The state of one slot at a replica. */
-export const NOT_REPLICATED = 0
-/** The replica receives every write but may lack earlier entries. */
-export const STREAMING = 1
-/** The digests of both copies are being compared. */
-export const COMPARING = 2
-/** A snapshot is being sent. */
-export const SENDING_SNAPSHOT = 3
-/** The snapshot was applied. The replica has not reported yet that it is in sync. */
-export const SNAPSHOT_SENT = 4
-export const IN_SYNC = 5
-export type ReplicaState = 0 | 1 | 2 | 3 | 4 | 5
+export const ReplicaState = {
+  NotReplicated: 0,
+  /** The replica receives every write but may lack earlier entries. */
+  Streaming: 1,
+  /** The digests of both copies are being compared. */
+  Comparing: 2,
+  SendingSnapshot: 3,
+  /** The snapshot was applied. The replica has not reported yet that it is in sync. */
+  SnapshotSent: 4,
+  InSync: 5,
+} as const
+export type ReplicaState = (typeof ReplicaState)[keyof typeof ReplicaState]
+
+/**
+ * The states that may follow each state, besides `NotReplicated`, which may follow all. A replica
+ * can report at any step that it is in sync. A failed snapshot and a copy that is no longer in sync
+ * start again at `Streaming`.
+ */
+const NEXT_STATES: Readonly<Record<ReplicaState, readonly ReplicaState[]>> = {
+  [ReplicaState.NotReplicated]: [ReplicaState.Streaming],
+  [ReplicaState.Streaming]: [ReplicaState.Comparing, ReplicaState.InSync],
+  [ReplicaState.Comparing]: [ReplicaState.SendingSnapshot, ReplicaState.InSync],
+  [ReplicaState.SendingSnapshot]: [ReplicaState.SnapshotSent, ReplicaState.InSync, ReplicaState.Streaming],
+  [ReplicaState.SnapshotSent]: [ReplicaState.InSync, ReplicaState.Streaming],
+  [ReplicaState.InSync]: [ReplicaState.Streaming],
+}
 
 /** Stamps are whole milliseconds, and older than the message that contains them. */
 const ROUNDING_MS = 20
@@ -79,7 +96,7 @@ export interface SenderEvents {
 export class ReplicationSender {
   readonly peer: PeerIdentity
   /** By slot: a `ReplicaState`. */
-  readonly states = new Uint8Array(SLOT_COUNT)
+  readonly #states = new Uint8Array(SLOT_COUNT)
   /** By slot: when the present state began, in ms of the clock. */
   readonly sinceMs = new Float64Array(SLOT_COUNT)
   /**
@@ -159,18 +176,24 @@ export class ReplicationSender {
   }
 
   state(slot: number): ReplicaState {
-    return this.states[slot] as ReplicaState
+    return this.#states[slot] as ReplicaState
   }
 
+  /** The change must be one of `NEXT_STATES`. */
   setState(slot: number, state: ReplicaState): void {
-    if (state === NOT_REPLICATED || state === IN_SYNC) this.incompleteSlots.delete(slot)
+    const before = this.state(slot)
+    if (state !== ReplicaState.NotReplicated && !NEXT_STATES[before].includes(state)) {
+      const names = Object.keys(ReplicaState)
+      assert.fail(`slot ${slot} at ${this.peer.name}: ${names[state]} after ${names[before]}`)
+    }
+    if (state === ReplicaState.NotReplicated || state === ReplicaState.InSync) this.incompleteSlots.delete(slot)
     else this.incompleteSlots.add(slot)
-    if (state === IN_SYNC) {
+    if (state === ReplicaState.InSync) {
       this.#inSyncSlots.add(slot)
       this.#failedSnapshots[slot] = 0
     } else this.#inSyncSlots.delete(slot)
-    if (state <= STREAMING) this.#sentWhole.clear()
-    this.states[slot] = state
+    if (state <= ReplicaState.Streaming) this.#sentWhole.clear()
+    this.#states[slot] = state
     this.sinceMs[slot] = this.#clock.turn()
   }
 
@@ -179,7 +202,7 @@ export class ReplicationSender {
    * that is not in sync may lack it, so it gets the whole entry the first time.
    */
   hasPrevious({ key, keyStart, keyEnd }: Entry, slot: number): boolean {
-    if (this.states[slot] === IN_SYNC) return true
+    if (this.#states[slot] === ReplicaState.InSync) return true
     const name = key.toString('latin1', keyStart, keyEnd)
     if (this.#sentWhole.has(name)) return true
     this.#sentWhole.add(name)
@@ -194,11 +217,11 @@ export class ReplicationSender {
   /** The replica has read a whole snapshot and is not in sync: it has too little memory. */
   snapshotFailed(slot: number): void {
     const failed = this.#failedSnapshots[slot] as number
-    this.setState(slot, STREAMING)
+    this.setState(slot, ReplicaState.Streaming)
     if (SNAPSHOT_RETRY_MS * 2 ** failed < MAX_SNAPSHOT_RETRY_MS) this.#failedSnapshots[slot] = failed + 1
   }
 
-  /** When a slot in state `STREAMING` is to be compared, in ms of the clock. */
+  /** When a slot in state `ReplicaState.Streaming` is to be compared, in ms of the clock. */
   compareAtMs(slot: number): number {
     const failed = this.#failedSnapshots[slot] as number
     return (this.sinceMs[slot] as number) + (failed === 0 ? SETTLE_MS : SNAPSHOT_RETRY_MS * 2 ** (failed - 1))
@@ -210,7 +233,7 @@ export class ReplicationSender {
    * counts.
    */
   stopReplicating(slot: number): void {
-    this.setState(slot, NOT_REPLICATED)
+    this.setState(slot, ReplicaState.NotReplicated)
     if (this.#ackWaiters.size === 0) return
     this.#lost ??= new SlotSet()
     this.#lost.add(slot)
@@ -231,7 +254,7 @@ export class ReplicationSender {
    * second.
    */
   inSync(slot: number, nowMs: number): boolean {
-    return this.states[slot] === IN_SYNC && this.#isInTime(nowMs)
+    return this.#states[slot] === ReplicaState.InSync && this.#isInTime(nowMs)
   }
 
   #isInTime(nowMs: number): boolean {
@@ -251,7 +274,7 @@ export class ReplicationSender {
    * follow the slot. Returns a function that ends the wait.
    */
   onAcknowledged(slot: number, done: (arrival: Arrival) => void): () => void {
-    if (this.#closed || this.states[slot] !== NOT_REPLICATED) return this.onAllAcknowledged(done, slot)
+    if (this.#closed || this.#states[slot] !== ReplicaState.NotReplicated) return this.onAllAcknowledged(done, slot)
     done('void')
     return () => {}
   }
@@ -341,6 +364,7 @@ export class ReplicationSender {
   }
 
   opened(link: PeerLink): void {
+    assert(!this.#closed, 'a closed stream got a link')
     this.#memory.detach()
     this.#link = link
     this.#resumed = false
@@ -425,10 +449,10 @@ export class ReplicationSender {
     )
     const gained = this.#reported(complete.copy().retainAll(this.incompleteSlots).removeAll(followsOther), sequence)
     const lost = this.#reported(this.#inSyncSlots.copy().removeAll(complete).removeAll(followsOther), sequence)
-    this.setStates(gained, IN_SYNC)
-    this.setStates(lost, STREAMING)
+    this.setStates(gained, ReplicaState.InSync)
+    this.setStates(lost, ReplicaState.Streaming)
     if (followsOther.size === 0) return
-    this.setStates(followsOther, NOT_REPLICATED)
+    this.setStates(followsOther, ReplicaState.NotReplicated)
     this.#reject('void', ({ slot }) => slot >= 0 && followsOther.has(slot))
     this.#events.followsOtherPrimary(this)
   }
@@ -467,7 +491,7 @@ export class ReplicationSender {
     this.#waitingBytes = 0
     this.#inFlightBytes = 0
     this.#frames.reset()
-    this.setStates(this.#inSyncSlots.copy().addAll(this.incompleteSlots), NOT_REPLICATED)
+    this.setStates(this.#inSyncSlots.copy().addAll(this.incompleteSlots), ReplicaState.NotReplicated)
     this.#events.reset(this)
     this.#reject('void')
   }

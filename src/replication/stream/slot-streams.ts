@@ -39,11 +39,11 @@ export class SlotStreams {
 
   /** The stream that covers the slot, perhaps under an earlier term. */
   last(slot: number): ReplicationReceiver | null {
-    return this.#streams[slot] as ReplicationReceiver | null
+    return this.#streams[slot] ?? null
   }
 
   lastTerm(slot: number): Term | null {
-    return this.#terms[slot] as Term | null
+    return this.#terms[slot] ?? null
   }
 
   /** Whether the stream has covered the slot without a gap under `term`, and no other is known. */

@@ -112,8 +112,8 @@ export class SnapshotSender {
       const slot = reader.u16() % SLOT_COUNT
       for (const job of jobs) if (job.slot === slot) this.#refused.add(job)
     }
-    while (this.#inFlight.length > 0 && (this.#inFlight[0] as InFlight).number <= number) {
-      const arrived = this.#inFlight.shift() as InFlight
+    for (let arrived = this.#inFlight[0]; arrived && arrived.number <= number; arrived = this.#inFlight[0]) {
+      this.#inFlight.shift()
       this.#inFlightBytes -= arrived.bytes
       for (const job of arrived.finished) job.done(true, this.#refused.delete(job))
     }

@@ -23,7 +23,7 @@ import type { Context } from '../core/context.ts'
 import { CopyState, decodeDeletable, encodeSlotSet } from '../core/messages.ts'
 import { type PeerIdentity, sameProcess } from '../core/peers.ts'
 import { querySlotStatus } from '../core/slot-query.ts'
-import { NONE } from '../core/slot-table.ts'
+import { Role } from '../core/slot-table.ts'
 import { CALL_TIMEOUT_MS, DELETED_PER_TURN, FULL_OWNER_MS, RESTORED_PER_REVIEW } from '../options.ts'
 import type { Replicas } from '../replicas/replicas.ts'
 import type { SlotStreams } from '../stream/slot-streams.ts'
@@ -178,7 +178,7 @@ export class CopyMerge {
     for (const slot of this.#deleted) {
       if (most <= 0) break
       // If the slot has a copy again, new entries cannot be told from old ones.
-      const isUsed = table.hasCopy(slot) || table.role(slot) !== NONE
+      const isUsed = table.hasCopy(slot) || table.role(slot) !== Role.None
       if (!isUsed) most -= 1 + store.dropSlot(slot, most)
       if (isUsed || store.slotEntries(slot) === 0) this.#deleted.delete(slot)
     }
@@ -189,7 +189,7 @@ export class CopyMerge {
   /** Whether the copy is neither assigned nor streamed to this member, and has nothing to merge. */
   #isUnassigned(slot: number): boolean {
     const { self, table, view } = this.#context
-    if (table.term(slot) === null || !table.hasCopy(slot) || table.role(slot) !== NONE || table.needsMerge(slot))
+    if (table.term(slot) === null || !table.hasCopy(slot) || table.role(slot) !== Role.None || table.needsMerge(slot))
       return false
     return this.#parts.streams.of(slot) === null && !view().isAssigned(slot, self().name)
   }

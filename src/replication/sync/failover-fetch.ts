@@ -17,7 +17,7 @@ import { decodeStamp, encodeStamp } from '../../model/stamp-codec.ts'
 import type { Stamp } from '../../model/version.ts'
 import type { Context } from '../core/context.ts'
 import type { PeerIdentity } from '../core/peers.ts'
-import { CANDIDATE, NONE, PRIMARY } from '../core/slot-table.ts'
+import { Role } from '../core/slot-table.ts'
 import { decodePurgeWatermarks, encodePurgeWatermarks } from '../core/watermark-table.ts'
 import type { LocalReplicas } from '../local-replicas.ts'
 import { CALL_TIMEOUT_MS, FETCH_SLOTS, FETCH_TIMEOUT_MS, FETCH_WAIT_MS, RETRY_MS } from '../options.ts'
@@ -65,7 +65,7 @@ export class FailoverFetch {
   /** Whether entries of any slot are being fetched. O(1), except after slots were lost again. */
   get isFetching(): boolean {
     for (const slot of this.#missing.keys()) {
-      if (this.#context.table.role(slot) !== NONE) return true
+      if (this.#context.table.role(slot) !== Role.None) return true
       this.#missing.delete(slot)
     }
     return false
@@ -104,7 +104,7 @@ export class FailoverFetch {
     clock.after(FETCH_WAIT_MS, () => {
       const late = new SlotSet()
       for (const [slot, names] of missing)
-        if (this.#missing.get(slot) === names && table.role(slot) === CANDIDATE) late.add(slot)
+        if (this.#missing.get(slot) === names && table.role(slot) === Role.Candidate) late.add(slot)
       if (late.size === 0) return
       logger.warn({ slots: late.size }, 'failover: serving before all replicas sent their entries')
       take(late)
@@ -158,7 +158,7 @@ export class FailoverFetch {
     const names = this.#missing.get(slot)
     if (names === undefined || names !== missing.get(slot) || !names.has(name)) return false
     const role = this.#context.table.role(slot)
-    if (role === CANDIDATE || role === PRIMARY) return true
+    if (role === Role.Candidate || role === Role.Primary) return true
     this.#missing.delete(slot)
     return false
   }
@@ -167,8 +167,8 @@ export class FailoverFetch {
   #arrived(fetch: Fetch, slots: SlotSet): void {
     const ready = new SlotSet()
     for (const slot of slots) {
-      if (!this.#isNeeded(fetch, slot)) continue
-      const names = this.#missing.get(slot) as Set<string>
+      const names = this.#missing.get(slot)
+      if (names === undefined || !this.#isNeeded(fetch, slot)) continue
       names.delete(fetch.name)
       if (names.size > 0) continue
       this.#missing.delete(slot)
@@ -201,7 +201,7 @@ export class FailoverFetch {
   #discardStale(slots: SlotSet, reader: ByteReader): void {
     const { table, watermarks } = this.#context
     watermarks.raiseAll(decodePurgeWatermarks(reader))
-    for (const slot of slots) if (table.role(slot) === NONE) this.#parts.watermarks.discardBelowWatermark(slot)
+    for (const slot of slots) if (table.role(slot) === Role.None) this.#parts.watermarks.discardBelowWatermark(slot)
   }
 
   #serveEntry(reader: ByteReader): Buffer {

@@ -16,7 +16,7 @@ import type { Entry } from '../../model/entry.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import type { Context } from '../core/context.ts'
 import type { PeerIdentity } from '../core/peers.ts'
-import { MIGRATING, NONE, PRIMARY } from '../core/slot-table.ts'
+import { Role } from '../core/slot-table.ts'
 import { CONTACT_GAP_MS, LONGEST_WAIT_MS } from '../options.ts'
 import type { Replicas } from '../replicas/replicas.ts'
 import type { SlotStreams } from '../stream/slot-streams.ts'
@@ -126,7 +126,8 @@ export class PurgeWatermarks {
     this.#forgetRules()
     for (const { peer, lastAckMs } of this.#replicas.all()) this.#contact(peer, lastAckMs)
     for (const slot of table.inSyncSet()) {
-      if (this.#unproven[slot] === 1 && (table.role(slot) === NONE || this.mayPurge(slot))) this.#unproven[slot] = 0
+      if (this.#unproven[slot] === 1 && (table.role(slot) === Role.None || this.mayPurge(slot)))
+        this.#unproven[slot] = 0
       this.#syncedMs[slot] = Math.max(this.#syncedMs[slot] as number, this.#inSyncMs(slot) - LONGEST_WAIT_MS)
     }
   }
@@ -160,7 +161,7 @@ export class PurgeWatermarks {
   #inSyncMs(slot: number): number {
     const { hybrid, table } = this.#context
     const role = table.role(slot)
-    const holds = role === PRIMARY || role === MIGRATING
+    const holds = role === Role.Primary || role === Role.Migrating
     if (!table.isInSync(slot) || (holds && this.#unproven[slot] === 1)) return this.#syncedMs[slot] as number
     if (holds) return hybrid.physicalMs()
     return this.#streams.of(slot)?.position.ms ?? (this.#syncedMs[slot] as number)

@@ -3,7 +3,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SLOT_COUNT } from '../../../src/model/slot.ts'
 import type { Term } from '../../../src/placement/index.ts'
-import { addToGroup, CANDIDATE, MIGRATING, NONE, PRIMARY, SlotTable } from '../../../src/replication/core/slot-table.ts'
+import { addToGroup, Role, SlotTable } from '../../../src/replication/core/slot-table.ts'
 import { term } from '../fakes.ts'
 
 const test = suite('slot table')
@@ -44,7 +44,7 @@ test('initially, no slot has an owner or a copy', () => {
   const { table } = new Observer()
   for (const slot of [0, SLOT_COUNT - 1]) {
     assert.is(table.term(slot), null)
-    assert.is(table.role(slot), NONE)
+    assert.is(table.role(slot), Role.None)
     assert.not(table.isInSync(slot))
     assert.not(table.hasCopy(slot))
     assert.not(table.isPrimary(slot))
@@ -183,7 +183,7 @@ test('a primary is deposed by a higher term of a dead member, but not by a lower
   assert.not(table.adopt(SLOT, term('b', 15, false)), 'a minority term')
   assert.ok(table.isPrimary(SLOT))
   assert.ok(table.adopt(SLOT, term('b', 15)))
-  assert.is(table.role(SLOT), NONE)
+  assert.is(table.role(SLOT), Role.None)
   assert.not(table.isInSync(SLOT))
   assert.equal(observer.deposedBy, [`${SLOT} by b`])
 })
@@ -194,7 +194,7 @@ test('a slot that is taken is primary, in sync and published', () => {
   const before = table.primaryVersion
   table.take(SLOT, term('me', 10))
   assert.equal(observer.take(), { routes: true, published: true, primaries: true })
-  assert.is(table.role(SLOT), PRIMARY)
+  assert.is(table.role(SLOT), Role.Primary)
   assert.ok(table.isPrimary(SLOT) && table.isInSync(SLOT) && table.hasCopy(SLOT))
   assert.is(table.primaries, 1)
   assert.ok(table.primaryVersion > before)
@@ -222,10 +222,10 @@ test('a deposed primary stops executing, keeps an incomplete copy, and reports i
   const version = table.primaryVersion
   observer.take()
   assert.not(table.adopt(SLOT, term('rival', 9)))
-  assert.is(table.role(SLOT), PRIMARY)
+  assert.is(table.role(SLOT), Role.Primary)
   assert.ok(table.adopt(SLOT, term('rival', 11)))
   assert.equal(observer.deposedBy, [`${SLOT} by rival`])
-  assert.is(table.role(SLOT), NONE)
+  assert.is(table.role(SLOT), Role.None)
   assert.is(table.primaries, 0)
   assert.not(table.isInSync(SLOT))
   assert.ok(table.hasCopy(SLOT))
@@ -241,7 +241,7 @@ test('a migrating slot is not executed here, and its copy stays in sync', () => 
   table.take(SLOT, term('me', 10))
   observer.take()
   table.beginMigration(SLOT, term('target', 11))
-  assert.is(table.role(SLOT), MIGRATING)
+  assert.is(table.role(SLOT), Role.Migrating)
   assert.is(table.term(SLOT)?.name, 'target')
   assert.not(table.isPrimary(SLOT))
   assert.ok(table.isInSync(SLOT))
@@ -249,7 +249,7 @@ test('a migrating slot is not executed here, and its copy stays in sync', () => 
   assert.is(table.migrating, 1)
   assert.equal(observer.take(), { routes: true, published: true, primaries: true })
   assert.not(table.adopt(SLOT, term('target', 11)), 'the term of the target is already known')
-  assert.is(table.role(SLOT), MIGRATING)
+  assert.is(table.role(SLOT), Role.Migrating)
 })
 
 test('after the target has taken the slot, the old primary is a replica in sync', () => {
@@ -258,13 +258,13 @@ test('after the target has taken the slot, the old primary is a replica in sync'
   table.take(SLOT, term('me', 10))
   table.beginMigration(SLOT, term('target', 11))
   table.endMigration(SLOT)
-  assert.is(table.role(SLOT), NONE)
+  assert.is(table.role(SLOT), Role.None)
   assert.is(table.migrating, 0)
   assert.ok(table.isInSync(SLOT))
   assert.equal(observer.deposedBy, [])
   table.take(SLOT + 1, term('me', 10))
   table.endMigration(SLOT + 1)
-  assert.is(table.role(SLOT + 1), PRIMARY, 'only a migrating slot changes its role')
+  assert.is(table.role(SLOT + 1), Role.Primary, 'only a migrating slot changes its role')
 })
 
 test('a higher term of a third member deposes the owner of a migrating slot', () => {
@@ -284,7 +284,7 @@ test('a migrating slot can be taken back', () => {
   table.beginMigration(SLOT, term('target', 11))
   const version = table.primaryVersion
   table.take(SLOT, term('me', 12))
-  assert.is(table.role(SLOT), PRIMARY)
+  assert.is(table.role(SLOT), Role.Primary)
   assert.is(table.migrating, 0)
   assert.is(table.primaries, 1)
   assert.ok(table.primaryVersion > version)
@@ -294,11 +294,19 @@ test('a failover ends silently if another member turns out to own the slot', () 
   const observer = new Observer()
   const { table } = observer
   table.beginFailover(SLOT)
-  assert.is(table.role(SLOT), CANDIDATE)
+  assert.is(table.role(SLOT), Role.Candidate)
   assert.not(table.isPrimary(SLOT))
   assert.ok(table.adopt(SLOT, term('other', 5)))
-  assert.is(table.role(SLOT), NONE)
+  assert.is(table.role(SLOT), Role.None)
   assert.equal(observer.deposedBy, [], 'the candidate was not the primary')
+})
+
+test('an illegal change of role fails an assertion', () => {
+  const { table } = new Observer()
+  assert.throws(() => table.beginMigration(SLOT, term('target', 9)), /beginMigration in role None/)
+  table.take(SLOT, term('me', 10))
+  assert.throws(() => table.beginFailover(SLOT), /beginFailover in role Primary/)
+  assert.throws(() => table.cancelFailover(SLOT), /cancelFailover in role Primary/)
 })
 
 test('a cancelled failover leaves the copy and the term unchanged', () => {
@@ -307,7 +315,7 @@ test('a cancelled failover leaves the copy and the term unchanged', () => {
   table.markInSync(SLOT, term('other', 5))
   table.beginFailover(SLOT)
   table.cancelFailover(SLOT)
-  assert.is(table.role(SLOT), NONE)
+  assert.is(table.role(SLOT), Role.None)
   assert.ok(table.isInSync(SLOT))
   assert.equal(table.term(SLOT), term('other', 5))
   assert.ok(table.hasCopy(SLOT))

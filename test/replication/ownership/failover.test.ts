@@ -12,7 +12,7 @@ import { SLOT_COUNT } from '../../../src/model/slot.ts'
 import { ZERO_STAMP } from '../../../src/model/version.ts'
 import { ClusterView, sameTerm, type Term } from '../../../src/placement/index.ts'
 import { CopyState, decodeSlotSet, encodeSlotStatus } from '../../../src/replication/core/messages.ts'
-import { CANDIDATE, NONE, PRIMARY, SlotTable } from '../../../src/replication/core/slot-table.ts'
+import { Role, SlotTable } from '../../../src/replication/core/slot-table.ts'
 import { Failover } from '../../../src/replication/ownership/failover.ts'
 import { Replicas } from '../../../src/replication/replicas/replicas.ts'
 import { SlotStreams } from '../../../src/replication/stream/slot-streams.ts'
@@ -116,17 +116,17 @@ function present(
 
 test('if the owner stays away, the slot is taken when the fetch is complete', () => {
   const scene = new Scene()
-  assert.is(scene.table.role(SLOT), CANDIDATE)
+  assert.is(scene.table.role(SLOT), Role.Candidate)
   scene.onFetched?.()
   scene.clock.advance(10)
-  assert.is(scene.table.role(SLOT), PRIMARY)
+  assert.is(scene.table.role(SLOT), Role.Primary)
   assert.ok(scene.taken.includes(SLOT))
 })
 
 test('a slow copy delays only the slots that it is needed for', () => {
   const scene = new Scene()
-  assert.is(scene.table.role(SLOT), CANDIDATE)
-  assert.is(scene.table.role(SLOT + 1), PRIMARY)
+  assert.is(scene.table.role(SLOT), Role.Candidate)
+  assert.is(scene.table.role(SLOT + 1), Role.Primary)
   assert.is(scene.taken.length, SLOT_COUNT - 1)
   assert.not(scene.failoverFetch.isIncomplete(SLOT + 1))
 })
@@ -134,7 +134,7 @@ test('a slow copy delays only the slots that it is needed for', () => {
 test('after two seconds the slot is taken anyway, and keys are read through until the fetch is complete', () => {
   const scene = new Scene()
   scene.clock.advance(2100)
-  assert.is(scene.table.role(SLOT), PRIMARY)
+  assert.is(scene.table.role(SLOT), Role.Primary)
   assert.ok(scene.failoverFetch.isIncomplete(SLOT))
   let answered = 0
   scene.failoverFetch.fetchKeys([Buffer.from('k')], SLOT, () => answered++)
@@ -163,7 +163,7 @@ test('if the owner returns during the fetch, it keeps the slot, and the local co
   scene.ownerIsGone = false
   scene.onFetched?.()
   scene.clock.advance(10)
-  assert.is(scene.table.role(SLOT), NONE)
+  assert.is(scene.table.role(SLOT), Role.None)
   assert.ok(sameTerm(scene.table.term(SLOT), term('owner', 5)))
   assert.not(scene.table.isInSync(SLOT))
   assert.not(scene.taken.includes(SLOT))
@@ -174,27 +174,27 @@ test('a candidate that loses the majority during the fetch starts again', () => 
   scene.view = new ClusterView({ ringNames: NAMES, present: present('me'), confirmedGone: ['owner'], replicas: 1 })
   scene.onFetched?.()
   scene.clock.advance(10)
-  assert.is(scene.table.role(SLOT), NONE)
+  assert.is(scene.table.role(SLOT), Role.None)
   for (let i = 0; i < 20; i++) {
     scene.failover.tick(scene.clock.now())
     scene.clock.advance(TICK_MS)
   }
-  assert.is(scene.table.role(SLOT), PRIMARY)
+  assert.is(scene.table.role(SLOT), Role.Primary)
   assert.is(scene.table.term(SLOT)?.hasQuorum, false)
 })
 
 test('the candidate does not yield to a better copy whose member believes that the candidate is the owner', () => {
   const scene = new Scene(term('me', 3))
-  assert.is(scene.table.role(SLOT), CANDIDATE)
+  assert.is(scene.table.role(SLOT), Role.Candidate)
   scene.onFetched?.()
   scene.clock.advance(10)
-  assert.is(scene.table.role(SLOT), PRIMARY)
+  assert.is(scene.table.role(SLOT), Role.Primary)
 })
 
 test('the candidate yields to a better copy whose member knows that the owner is dead', () => {
   const scene = new Scene(term('owner', 5))
   assert.is(scene.onFetched, null)
-  assert.is(scene.table.role(SLOT), NONE)
+  assert.is(scene.table.role(SLOT), Role.None)
 })
 
 test.run()

@@ -12,7 +12,7 @@ import { slotOf } from '../../../src/model/slot.ts'
 import { SlotSet } from '../../../src/model/slot-set.ts'
 import { ClusterView, compareTerms, type Term } from '../../../src/placement/index.ts'
 import { decodeSlotSet, encodeSlotSet } from '../../../src/replication/core/messages.ts'
-import { MIGRATING, NONE, PRIMARY, SlotTable } from '../../../src/replication/core/slot-table.ts'
+import { Role, SlotTable } from '../../../src/replication/core/slot-table.ts'
 import { OwnershipTransfer } from '../../../src/replication/ownership/transfer.ts'
 import { Replicas } from '../../../src/replication/replicas/replicas.ts'
 import type { DigestCheck } from '../../../src/replication/stream/frames.ts'
@@ -235,7 +235,7 @@ class Scene {
     this.clock.runUntilTrue(
       () => {
         if (this.network.log.some((line) => line === `a>b ${CallKind.TransferOffer}`)) this.out.hold()
-        return slots.every((slot) => this.a.table.role(slot) === MIGRATING)
+        return slots.every((slot) => this.a.table.role(slot) === Role.Migrating)
       },
       500,
       'a transfer record',
@@ -281,8 +281,8 @@ test('a leaving member transfers all slots to its replica, with a short pause an
   scene.leave()
   scene.clock.advance(200)
   for (const slot of [...OF_A, ...OF_B]) {
-    assert.is(scene.b.table.role(slot), PRIMARY)
-    assert.is(scene.a.table.role(slot), NONE)
+    assert.is(scene.b.table.role(slot), Role.Primary)
+    assert.is(scene.a.table.role(slot), Role.None)
     const now = scene.b.table.term(slot)
     assert.is(now?.name, 'b')
     assert.ok(now?.hasQuorum)
@@ -324,8 +324,8 @@ test('the new term is higher than the old one, even if that came from a clock an
   scene.owning(OF_A, ahead)
   scene.leave()
   scene.clock.advance(1500)
-  assert.equal(scene.roles(scene.b, OF_A), [PRIMARY])
-  assert.equal(scene.roles(scene.a, OF_A), [NONE])
+  assert.equal(scene.roles(scene.b, OF_A), [Role.Primary])
+  assert.equal(scene.roles(scene.a, OF_A), [Role.None])
   for (const slot of OF_A) assert.ok(compareTerms(scene.b.table.term(slot), ahead) > 0)
   assert.ok(scene.a.hybrid.current().ms < ahead.ms - HOUR_MS / 2, 'the clock has not jumped ahead')
 })
@@ -388,8 +388,8 @@ test('the former owner of a slot still sends an entry that the new one has reque
   const found = entry('', '', 0)
   assert.ok(scene.b.store.peek(key, 0, key.length, found))
   scene.b.store.drop(key, 0, key.length, found)
-  for (const role of [MIGRATING, NONE]) {
-    if (role === MIGRATING) scene.announces = false
+  for (const role of [Role.Migrating, Role.None]) {
+    if (role === Role.Migrating) scene.announces = false
     scene.leave()
     scene.clock.advance(200)
     assert.is(scene.a.table.role(slot), role)
@@ -409,9 +409,9 @@ test('the preferred primary gets only its own slots back, after 5 s in sync', ()
   scene.clock.runUntilTrue(() => scene.b.table.isPrimary(OF_B[0] as number), 1000, 'a return')
   assert.ok(scene.clock.now() - completeAt >= 4950)
   scene.clock.advance(3000)
-  assert.equal(scene.roles(scene.b, OF_B), [PRIMARY])
-  assert.equal(scene.roles(scene.a, OF_B), [NONE])
-  assert.equal(scene.roles(scene.a, OF_A), [PRIMARY], 'a keeps its own preferred slots')
+  assert.equal(scene.roles(scene.b, OF_B), [Role.Primary])
+  assert.equal(scene.roles(scene.a, OF_B), [Role.None])
+  assert.equal(scene.roles(scene.a, OF_A), [Role.Primary], 'a keeps its own preferred slots')
 })
 
 test('nothing is offered to a member that leaves, or that is not in sync', () => {
@@ -440,7 +440,7 @@ test('nothing is offered while the stream has a large backlog', () => {
   assert.is(scene.count(CallKind.TransferOffer), 0)
   scene.out.release()
   scene.clock.advance(200)
-  assert.equal(scene.roles(scene.b, OF_A), [PRIMARY])
+  assert.equal(scene.roles(scene.b, OF_A), [Role.Primary])
 })
 
 test('a target accepts only slots that are in sync under the term of the offering member, and none while it leaves', () => {
@@ -513,17 +513,17 @@ test('a late transfer record is rejected, and the old primary takes the slots ba
   scene.clock.advance(1050)
   scene.out.release()
   scene.clock.advance(20)
-  assert.equal(scene.roles(scene.b, OF_A), [NONE], 'too late')
-  assert.equal(scene.roles(scene.a, OF_A), [MIGRATING])
+  assert.equal(scene.roles(scene.b, OF_A), [Role.None], 'too late')
+  assert.equal(scene.roles(scene.a, OF_A), [Role.Migrating])
   // A leaving member would offer the slots again at once, so a stops leaving.
   scene.a.leaving = false
   scene.see(['b'])
   scene.clock.advance(800)
-  assert.equal(scene.roles(scene.a, OF_A), [MIGRATING], 'not before 2 s')
+  assert.equal(scene.roles(scene.a, OF_A), [Role.Migrating], 'not before 2 s')
   assert.is(scene.count(CallKind.TransferStatus), 0)
   scene.clock.advance(300)
   assert.is(scene.count(CallKind.TransferStatus), 1)
-  assert.equal(scene.roles(scene.a, OF_A), [PRIMARY])
+  assert.equal(scene.roles(scene.a, OF_A), [Role.Primary])
   const now = scene.a.table.term(OF_A[0] as number)
   assert.is(now?.name, 'a')
   assert.ok(now?.hasQuorum)
@@ -544,29 +544,29 @@ test('a transfer record that arrives after a negative status is ignored', () => 
   assert.is(scene.a.transfer.revertedTotal, OF_A.length)
   scene.out.release()
   scene.clock.advance(500)
-  assert.equal(scene.roles(scene.b, OF_A), [NONE])
-  assert.equal(scene.roles(scene.a, OF_A), [PRIMARY])
+  assert.equal(scene.roles(scene.b, OF_A), [Role.None])
+  assert.equal(scene.roles(scene.a, OF_A), [Role.Primary])
 })
 
 test('no slot is taken back for as long as the target is unreachable', () => {
   const scene = new Scene().transferring(OF_A)
   scene.network.cut.add('a>b')
   scene.clock.advance(20_000)
-  assert.equal(scene.roles(scene.a, OF_A), [MIGRATING])
+  assert.equal(scene.roles(scene.a, OF_A), [Role.Migrating])
   assert.is(scene.a.transfer.revertedTotal, 0)
   assert.ok(scene.count(CallKind.TransferStatus) >= 10, 'the old primary keeps asking')
   scene.network.cut.delete('a>b')
   scene.a.leaving = false
   scene.see(['b'])
   scene.clock.advance(1200)
-  assert.equal(scene.roles(scene.a, OF_A), [PRIMARY])
+  assert.equal(scene.roles(scene.a, OF_A), [Role.Primary])
 })
 
 test('no slot is taken back while the responses of the target are lost', () => {
   const scene = new Scene().transferring(OF_A)
   scene.network.cut.add('b>a')
   scene.clock.advance(10_000)
-  assert.equal(scene.roles(scene.a, OF_A), [MIGRATING])
+  assert.equal(scene.roles(scene.a, OF_A), [Role.Migrating])
   assert.is(scene.a.transfer.revertedTotal, 0)
 })
 
@@ -575,10 +575,10 @@ test('if the announcement of the target is lost, the status request completes th
   scene.announces = false
   scene.leave()
   scene.clock.advance(1900)
-  assert.equal(scene.roles(scene.b, OF_A), [PRIMARY])
-  assert.equal(scene.roles(scene.a, OF_A), [MIGRATING])
+  assert.equal(scene.roles(scene.b, OF_A), [Role.Primary])
+  assert.equal(scene.roles(scene.a, OF_A), [Role.Migrating])
   scene.clock.advance(400)
-  assert.equal(scene.roles(scene.a, OF_A), [NONE])
+  assert.equal(scene.roles(scene.a, OF_A), [Role.None])
   assert.is(scene.a.transfer.transferredTotal, OF_A.length)
   assert.is(scene.a.transfer.revertedTotal, 0)
   assert.ok(scene.a.transfer.longestPauseMs >= 2000)
@@ -593,12 +593,12 @@ test('if the target took a part of a batch, only the rest is taken back', () => 
   for (const slot of rest) scene.b.table.adopt(slot, term('c', scene.a.hybrid.current().ms + 1_000_000))
   scene.out.release()
   scene.clock.advance(20)
-  assert.is(scene.b.table.role(first), PRIMARY)
+  assert.is(scene.b.table.role(first), Role.Primary)
   scene.a.leaving = false
   scene.see(['b'])
   scene.clock.advance(2300)
-  assert.is(scene.a.table.role(first), NONE)
-  assert.equal(scene.roles(scene.a, rest), [PRIMARY])
+  assert.is(scene.a.table.role(first), Role.None)
+  assert.equal(scene.roles(scene.a, rest), [Role.Primary])
   assert.is(scene.a.transfer.revertedTotal, rest.length)
 })
 
@@ -610,10 +610,10 @@ test('a slot that is lost before the target answers is not transferred', () => {
   const rival = term('c', scene.a.hybrid.current().ms + 1_000_000)
   scene.a.table.adopt(deposed, rival)
   scene.clock.advance(200)
-  assert.is(scene.a.table.role(deposed), NONE)
+  assert.is(scene.a.table.role(deposed), Role.None)
   assert.is(compareTerms(scene.a.table.term(deposed), rival), 0)
-  assert.is(scene.b.table.role(deposed), NONE)
-  assert.equal(scene.roles(scene.b, rest), [PRIMARY])
+  assert.is(scene.b.table.role(deposed), Role.None)
+  assert.equal(scene.roles(scene.b, rest), [Role.Primary])
 })
 
 test('nothing is transferred to a target that has restarted since the offer', () => {
@@ -626,7 +626,7 @@ test('nothing is transferred to a target that has restarted since the offer', ()
   ]
   scene.a.view = new ClusterView({ ringNames: ['a', 'b'], present, confirmedGone: [], replicas: 1 })
   scene.clock.advance(20)
-  assert.equal(scene.roles(scene.a, OF_A), [PRIMARY])
+  assert.equal(scene.roles(scene.a, OF_A), [Role.Primary])
 })
 
 test('nothing is transferred to a target that has begun to leave since the offer', () => {
@@ -635,8 +635,8 @@ test('nothing is transferred to a target that has begun to leave since the offer
   scene.clock.runUntilTrue(() => scene.count(CallKind.TransferOffer) === 1, 500, 'an offer', 0.25)
   scene.see(['a', 'b'])
   scene.clock.advance(100)
-  assert.equal(scene.roles(scene.a, OF_A), [PRIMARY])
-  assert.equal(scene.roles(scene.b, OF_A), [NONE])
+  assert.equal(scene.roles(scene.a, OF_A), [Role.Primary])
+  assert.equal(scene.roles(scene.b, OF_A), [Role.None])
 })
 
 test('only an announcement with exactly the transferred term ends the migration', () => {
@@ -645,9 +645,9 @@ test('only an announcement with exactly the transferred term ends the migration'
   const transferTerm = scene.a.table.term(slot) as Term
   scene.a.transfer.onTaken(SlotSet.of([slot]), { ...transferTerm, ms: transferTerm.ms + 1 })
   scene.a.transfer.onTaken(SlotSet.of([slot]), { ...transferTerm, generation: 2 })
-  assert.is(scene.a.table.role(slot), MIGRATING)
+  assert.is(scene.a.table.role(slot), Role.Migrating)
   scene.a.transfer.onTaken(SlotSet.of([slot]), { ...transferTerm })
-  assert.is(scene.a.table.role(slot), NONE)
+  assert.is(scene.a.table.role(slot), Role.None)
   scene.a.transfer.onTaken(SlotSet.of([slot]), { ...transferTerm })
   assert.is(scene.a.transfer.transferredTotal, 1)
 })
@@ -657,12 +657,12 @@ test('replicas stay in sync when a minority term becomes a quorum term', () => {
   scene.a.transfer.takeNewTerm(SlotSet.of(OF_A), true)
   scene.clock.advance(20)
   for (const slot of OF_A) {
-    assert.is(scene.a.table.role(slot), PRIMARY)
+    assert.is(scene.a.table.role(slot), Role.Primary)
     const now = scene.a.table.term(slot)
     assert.ok(now?.hasQuorum && now.name === 'a')
     assert.is(compareTerms(scene.b.table.term(slot), now), 0)
     assert.ok(scene.b.table.isInSync(slot))
-    assert.is(scene.b.table.role(slot), NONE)
+    assert.is(scene.b.table.role(slot), Role.None)
   }
 })
 
@@ -672,10 +672,10 @@ test('locked slots are transferred after their locks have ended', () => {
   scene.a.table.lockedSlots.add(locked)
   scene.leave()
   scene.clock.advance(500)
-  assert.equal(scene.roles(scene.a, OF_A), [PRIMARY, NONE])
+  assert.equal(scene.roles(scene.a, OF_A), [Role.Primary, Role.None])
   scene.a.table.lockedSlots.delete(locked)
   scene.clock.advance(500)
-  assert.equal(scene.roles(scene.a, OF_A), [NONE])
+  assert.equal(scene.roles(scene.a, OF_A), [Role.None])
 })
 
 test.run()

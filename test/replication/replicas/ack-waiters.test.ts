@@ -8,15 +8,9 @@ import { HybridClock } from '../../../src/model/hybrid-clock.ts'
 import { SlotSet } from '../../../src/model/slot-set.ts'
 import { AckWaiters } from '../../../src/replication/replicas/ack-waiters.ts'
 import { ReplicationReceiver } from '../../../src/replication/stream/receiver.ts'
-import {
-  IN_SYNC,
-  NOT_REPLICATED,
-  type ReplicaState,
-  ReplicationSender,
-  STREAMING,
-} from '../../../src/replication/stream/sender.ts'
+import { ReplicaState, ReplicationSender } from '../../../src/replication/stream/sender.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
-import { entry, FakeLink, peer, Recorder } from '../fakes.ts'
+import { bringTo, entry, FakeLink, peer, Recorder } from '../fakes.ts'
 
 const test = suite('ack waiters')
 
@@ -69,7 +63,7 @@ class Replica {
   }
 
   is(state: ReplicaState, slot: number = SLOT): this {
-    this.sender.setState(slot, state)
+    bringTo(this.sender, slot, state)
     return this
   }
 
@@ -103,7 +97,7 @@ class Primary {
   }
 
   replica(name: string): Replica {
-    return new Replica(name, this.clock, this.#hybrid).is(IN_SYNC)
+    return new Replica(name, this.clock, this.#hybrid).is(ReplicaState.InSync)
   }
 
   of(slot: number): Replica[] {
@@ -165,7 +159,7 @@ test('a write of this turn that has not been sent yet is waited for', () => {
 
 test('a hinted-handoff replica, which receives every write but is not in sync, confirms too', () => {
   const primary = new Primary(1)
-  primary.replicas[0]?.is(STREAMING)
+  primary.replicas[0]?.is(ReplicaState.Streaming)
   assert.ok(primary.ackWaiters.hasReplica(SLOT))
   primary.write()
   const one = primary.await(false)
@@ -187,7 +181,7 @@ test('hasReplica is true while a replica of the slot is reachable', () => {
   assert.not(primary.ackWaiters.hasReplica(SLOT), 'the replica has not reported its position yet')
   primary.clock.advance(10)
   assert.ok(primary.ackWaiters.hasReplica(SLOT))
-  first.is(NOT_REPLICATED)
+  first.is(ReplicaState.NotReplicated)
   assert.not(primary.ackWaiters.hasReplica(SLOT))
 })
 
@@ -264,7 +258,7 @@ test('if the stream of a replica is reset, `all` fails, and another replica can 
   const one = primary.await(false)
   const all = primary.await(true)
   far.fallBehind()
-  assert.is(far.sender.state(SLOT), NOT_REPLICATED)
+  assert.is(far.sender.state(SLOT), ReplicaState.NotReplicated)
   assert.equal([one.results, all.results], [[], [false]])
   near.release()
   primary.clock.advance(10)
@@ -293,7 +287,7 @@ test('if a slot is lost and taken again, only later writes are confirmed', () =>
   primary.write()
   const before = primary.await(false)
   replica.sender.stopReplicating(SLOT)
-  replica.is(STREAMING)
+  replica.is(ReplicaState.Streaming)
   primary.write()
   const after = primary.await(false)
   replica.release()
@@ -306,9 +300,9 @@ test('the write that overflows the backlog is not confirmed', () => {
   const [replica] = primary.replicas as [Replica]
   replica.hold()
   replica.fallBehind()
-  replica.is(IN_SYNC)
+  replica.is(ReplicaState.InSync)
   // Each entry is large enough to be sent immediately, so the reset happens inside the write.
-  while (replica.sender.state(SLOT) === IN_SYNC) replica.sender.writeEntry(entry('big', 'v'.repeat(MIB), 1))
+  while (replica.sender.state(SLOT) === ReplicaState.InSync) replica.sender.writeEntry(entry('big', 'v'.repeat(MIB), 1))
   assert.is(replica.sender.backlogBytes, 0)
   assert.equal(primary.await(false).results, [false])
   assert.equal(primary.await(true).results, [false])
@@ -348,7 +342,10 @@ test('waiters for a silent replica are removed at their timeout', () => {
 test('the count is the minimum over the slots, returned when enough replicas have all writes', () => {
   const primary = new Primary(3)
   const [, second, third] = primary.replicas as [Replica, Replica, Replica]
-  primary.others.set(OTHER_SLOT, [second.is(IN_SYNC, OTHER_SLOT), third.is(IN_SYNC, OTHER_SLOT)])
+  primary.others.set(OTHER_SLOT, [
+    second.is(ReplicaState.InSync, OTHER_SLOT),
+    third.is(ReplicaState.InSync, OTHER_SLOT),
+  ])
   second.hold()
   third.hold()
   primary.write()
@@ -368,7 +365,7 @@ test('the count is the minimum over the slots, returned when enough replicas hav
 
 test('a confirmed slot does not count for an unconfirmed one', () => {
   const primary = new Primary(1)
-  const slow = primary.replica('slow').is(NOT_REPLICATED).is(IN_SYNC, OTHER_SLOT)
+  const slow = primary.replica('slow').is(ReplicaState.NotReplicated).is(ReplicaState.InSync, OTHER_SLOT)
   primary.others.set(OTHER_SLOT, [slow])
   primary.clock.advance(10)
   slow.hold()
@@ -405,7 +402,7 @@ test('if there are too few replicas, their number is returned at the timeout', (
 test('a replica that lacks earlier writes counts only when it is in sync', () => {
   const primary = new Primary(1)
   const [replica] = primary.replicas as [Replica]
-  replica.is(STREAMING)
+  replica.is(ReplicaState.Streaming)
   primary.write()
   primary.clock.advance(10)
   assert.equal(primary.await(false).results, [true], 'it has the recent write')
@@ -428,7 +425,7 @@ test('a replica whose stream was reset counts when it is in sync again, and one 
   gone.sender.close()
   primary.clock.advance(100)
   assert.equal(results, [])
-  behind.is(IN_SYNC)
+  behind.is(ReplicaState.InSync)
   primary.clock.advance(100)
   assert.equal(results, [1])
 })

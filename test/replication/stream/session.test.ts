@@ -17,16 +17,9 @@ import {
   MESSAGE_HEADER_BYTES,
 } from '../../../src/replication/stream/frames.ts'
 import { ReplicationReceiver } from '../../../src/replication/stream/receiver.ts'
-import {
-  COMPARING,
-  IN_SYNC,
-  NOT_REPLICATED,
-  ReplicationSender,
-  SNAPSHOT_SENT,
-  STREAMING,
-} from '../../../src/replication/stream/sender.ts'
+import { ReplicaState, ReplicationSender } from '../../../src/replication/stream/sender.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
-import { DELAY_MS, entry, FakeLink, peer, Recorder, term } from '../fakes.ts'
+import { bringTo, DELAY_MS, entry, FakeLink, peer, Recorder, term } from '../fakes.ts'
 
 const test = suite('replication session')
 
@@ -131,7 +124,7 @@ test('flush sends the frames of the turn immediately, and an empty turn sends no
 
 test('a write that the replica had no memory for is not confirmed, even across links, but a write to another slot is', () => {
   const session = connected()
-  for (const slot of [3, 4]) session.sender.setState(slot, STREAMING)
+  for (const slot of [3, 4]) session.sender.setState(slot, ReplicaState.Streaming)
   const events: string[] = []
   const write = (slot: number): void => {
     session.recorder.refusedSlot = slot === 3 ? 3 : -1
@@ -310,8 +303,8 @@ test('a new epoch is a gap, except for a new receiver, and an old epoch is ignor
 
 test('a backlog over the limit is dropped, and the replica sees a gap before the later entries', () => {
   const session = connected()
-  session.sender.setState(5, IN_SYNC)
-  session.sender.setState(6, STREAMING)
+  bringTo(session.sender, 5, ReplicaState.InSync)
+  session.sender.setState(6, ReplicaState.Streaming)
   session.write('before')
   session.clock.advance(10)
   session.disconnect()
@@ -322,8 +315,8 @@ test('a backlog over the limit is dropped, and the replica sees a gap before the
     assert.ok(session.sender.backlogBytes <= 64 * MIB + MIB, 'bounded')
   }
   assert.is(session.resets, 1)
-  assert.is(session.sender.state(5), NOT_REPLICATED)
-  assert.is(session.sender.state(6), NOT_REPLICATED)
+  assert.is(session.sender.state(5), ReplicaState.NotReplicated)
+  assert.is(session.sender.state(6), ReplicaState.NotReplicated)
   assert.is(session.sender.incompleteSlots.size, 0)
   assert.ok(session.sender.backlogBytes < 4 * MIB)
   session.connect()
@@ -344,7 +337,7 @@ test('the status of an earlier epoch is ignored', () => {
     session.write(`lost ${i}`, 'v'.repeat(MIB))
     session.clock.advance(0)
   }
-  session.sender.setState(5, STREAMING)
+  session.sender.setState(5, ReplicaState.Streaming)
   session.sender.noteStateFrame(SlotSet.of([5]))
   session.sender.opened(new FakeLink(session.clock, peer('replica')))
   session.sender.received(
@@ -355,7 +348,7 @@ test('the status of an earlier epoch is ignored', () => {
       status: { complete: SlotSet.of([5]), otherPrimary: new SlotSet() },
     }),
   )
-  assert.is(session.sender.state(5), STREAMING)
+  assert.is(session.sender.state(5), ReplicaState.Streaming)
   assert.not(session.sender.hasReadStateFrame(5))
 })
 
@@ -455,22 +448,22 @@ test('a heartbeat counts as contact, and is acknowledged', () => {
 test('a slot is in sync when the replica reports it after the last state frame', () => {
   const session = connected()
   const { sender, recorder } = session
-  sender.setState(5, STREAMING)
+  sender.setState(5, ReplicaState.Streaming)
   sender.noteStateFrame(SlotSet.of([5]))
   sender.write((frames) => frames.follow(term('primary', 1), SlotSet.of([5]), false))
   assert.not(sender.hasReadStateFrame(5))
   session.clock.advance(10)
   assert.ok(sender.hasReadStateFrame(5))
-  assert.is(sender.state(5), STREAMING)
+  assert.is(sender.state(5), ReplicaState.Streaming)
   recorder.confirmed.add(5)
   session.receivers.statusChanged()
   session.clock.advance(10)
-  assert.is(sender.state(5), IN_SYNC)
+  assert.is(sender.state(5), ReplicaState.InSync)
   assert.ok(sender.inSync(5, session.clock.now()))
   recorder.confirmed.delete(5)
   session.receivers.statusChanged()
   session.clock.advance(10)
-  assert.is(sender.state(5), STREAMING)
+  assert.is(sender.state(5), ReplicaState.Streaming)
   assert.not(sender.inSync(5, session.clock.now()))
 })
 
@@ -478,21 +471,21 @@ test('a status from before the last state frame of the slot is ignored', () => {
   const session = connected()
   const { sender } = session
   session.recorder.confirmed.add(5)
-  sender.setState(5, COMPARING)
+  bringTo(sender, 5, ReplicaState.Comparing)
   sender.noteStateFrame(SlotSet.of([5]))
   sender.write((frames) => frames.check(term('primary', 1), [{ slot: 5, high: 1, low: 1 }]))
   ;(session.out as FakeLink).hold()
   session.receivers.statusChanged()
   session.clock.advance(10)
-  assert.is(sender.state(5), COMPARING)
+  assert.is(sender.state(5), ReplicaState.Comparing)
   assert.not(sender.hasReadStateFrame(5))
   ;(session.out as FakeLink).release()
   session.clock.advance(10)
   assert.ok(sender.hasReadStateFrame(5))
-  assert.is(sender.state(5), COMPARING, 'the acknowledgement had no status')
+  assert.is(sender.state(5), ReplicaState.Comparing, 'the acknowledgement had no status')
   session.receivers.statusChanged()
   session.clock.advance(10)
-  assert.is(sender.state(5), IN_SYNC)
+  assert.is(sender.state(5), ReplicaState.InSync)
 })
 
 test('a status does not put a slot in sync that is not replicated', () => {
@@ -500,7 +493,7 @@ test('a status does not put a slot in sync that is not replicated', () => {
   session.recorder.confirmed.add(5)
   session.receivers.statusChanged()
   session.clock.advance(10)
-  assert.is(session.sender.state(5), NOT_REPLICATED)
+  assert.is(session.sender.state(5), ReplicaState.NotReplicated)
 })
 
 test('the first acknowledgement on each link has a status', () => {
@@ -518,7 +511,7 @@ test('the first acknowledgement on each link has a status', () => {
 
 test('a replica that has not acknowledged for a second is not in sync', () => {
   const session = connected()
-  session.sender.setState(5, IN_SYNC)
+  bringTo(session.sender, 5, ReplicaState.InSync)
   session.sender.received(
     encodeAck({ epoch: 1, sequence: 0, sentMs: 0, status: { complete: SlotSet.of([5]), otherPrimary: new SlotSet() } }),
   )
@@ -527,17 +520,24 @@ test('a replica that has not acknowledged for a second is not in sync', () => {
   assert.not(session.sender.inSync(5, now + 1000))
 })
 
+test('a slot changes its state only in the order of a synchronization', () => {
+  const { sender } = connected()
+  assert.throws(() => sender.setState(1, ReplicaState.InSync), /slot 1 at replica: InSync after NotReplicated/)
+  sender.setState(1, ReplicaState.Streaming)
+  assert.throws(() => sender.setState(1, ReplicaState.SnapshotSent), /SnapshotSent after Streaming/)
+  assert.is(sender.state(1), ReplicaState.Streaming)
+})
+
 test('incompleteSlots has the slots that are replicated and not in sync', () => {
   const { sender, clock } = connected()
   clock.advance(100)
-  sender.setState(1, STREAMING)
+  sender.setState(1, ReplicaState.Streaming)
   assert.is(sender.sinceMs[1], clock.now())
-  sender.setState(2, COMPARING)
-  sender.setState(2, SNAPSHOT_SENT)
-  sender.setState(3, IN_SYNC)
+  bringTo(sender, 2, ReplicaState.SnapshotSent)
+  bringTo(sender, 3, ReplicaState.InSync)
   assert.is(sender.incompleteSlots.size, 2)
-  sender.setState(1, IN_SYNC)
-  sender.setState(2, NOT_REPLICATED)
+  sender.setState(1, ReplicaState.InSync)
+  sender.setState(2, ReplicaState.NotReplicated)
   assert.is(sender.incompleteSlots.size, 0)
 })
 
@@ -571,7 +571,7 @@ test('a replica that follows another primary confirms no write of the slot, star
   const session = connected()
   session.write('before')
   session.clock.advance(5)
-  session.sender.setState(5, IN_SYNC)
+  bringTo(session.sender, 5, ReplicaState.InSync)
   const arrivals: string[] = []
   session.write('k')
   session.sender.onAcknowledged(5, (arrival) => arrivals.push(`5 ${arrival}`))
@@ -580,7 +580,7 @@ test('a replica that follows another primary confirms no write of the slot, star
   session.receivers.statusChanged()
   session.clock.advance(5)
   assert.equal(arrivals, ['6 void', '5 void'])
-  assert.is(session.sender.state(5), NOT_REPLICATED)
+  assert.is(session.sender.state(5), ReplicaState.NotReplicated)
   assert.is(session.otherPrimaryReports, 1)
 })
 

@@ -3,6 +3,8 @@
  * has planned. Then all faults end, and the members must converge in bounded time. The outcome has
  * the violated invariants and the hash of the trace.
  */
+
+import { AssertionError } from 'node:assert'
 import { SLOT_COUNT } from '../../../src/model/slot.ts'
 import { cluster } from '../../support/cluster.ts'
 import { Clients } from './clients.ts'
@@ -48,8 +50,20 @@ const MOVES_MS = 400_000
 /** `QUORUM_TERM_AFTER_MS` and a margin. */
 const QUORUM_TERMS_MS = 15_000
 
-/** Runs one seed. Violations are part of the outcome and are not thrown. */
+/** Runs one seed. Violations and failed assertions are part of the outcome and are not thrown. */
 export function chaos(seed: number, { print = false }: { readonly print?: boolean } = {}): Outcome {
+  try {
+    return runSeed(seed, print)
+  } catch (error) {
+    if (!(error instanceof AssertionError)) throw error
+    // The member would have crashed, and its state is undefined, so the run ends here.
+    const story = [`an assertion failed: ${error.stack}`]
+    const plan = describePlan(planOf(seed))
+    return { seed, violations: [], failed: true, story, plan, trace: 'none', events: 0, virtualMs: 0, answers: {} }
+  }
+}
+
+function runSeed(seed: number, print: boolean): Outcome {
   const plan = planOf(seed)
   const run = cluster({
     nodes: plan.nodes,

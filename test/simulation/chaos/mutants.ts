@@ -265,7 +265,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
       // New copies usually get whole entries, so other versions are rare.
       {
         file: 'replication/stream/sender.ts',
-        find: 'if (this.states[slot] === IN_SYNC) return true',
+        find: 'if (this.#states[slot] === ReplicaState.InSync) return true',
         replace: 'return true',
       },
     ],
