@@ -28,7 +28,8 @@ export interface DiscoverySnapshot {
    */
   readonly wanted: readonly string[]
   /**
-   * False until the source has answered. `candidates` and `wanted` are empty then and mean nothing.
+   * False until the source has responded. `candidates` and `wanted` are empty then and mean
+   * nothing.
    */
   readonly isLoaded: boolean
 }

@@ -7,7 +7,7 @@
  * candidates have no names, except for this member. It is unknown which members are expected or
  * deleted.
  *
- * Empty answers and errors have no effect. If all answers of the last seconds contain only this
+ * Empty responses and errors have no effect. If all responses of the last seconds contain only this
  * member, it counts as alone and may take all slots. The delay is needed because the addresses of
  * pods that start together appear one after the other. Lookups are frequent until another member is
  * known.
@@ -44,7 +44,7 @@ export interface DnsDiscoveryOptions {
   readonly self: string
   /**
    * The advertised host and all other addresses of this machine, to recognize this member in an
-   * answer.
+   * response.
    */
   readonly advertiseHost: string
   readonly ownHosts: readonly string[]
@@ -56,9 +56,9 @@ export interface DnsDiscoveryOptions {
 const ASK_MS = 10_000
 const ASK_ALONE_MS = 1_000
 const MIN_RETRY_MS = 250
-/** If every answer for so long has only this member, it is alone. */
+/** How long all responses must have only this member before it counts as alone. */
 const ALONE_AFTER_MS = 3_000
-/** Longer answers are cut, because every member knows the others. */
+/** Longer responses are cut, because every member knows the others. */
 const MAX_ADDRESSES = 256
 
 export class DnsDiscovery implements Discovery {
@@ -68,7 +68,7 @@ export class DnsDiscovery implements Discovery {
   #timer: Timer | null = null
   #failures = 0
   #told = ''
-  /** Since when all answers have only this member. */
+  /** Since when all responses have only this member. */
   #aloneSinceMs: number | null = null
   #closed = false
 
@@ -103,7 +103,7 @@ export class DnsDiscovery implements Discovery {
     }
     resolver.addresses(dnsName, (error, hosts) => {
       if (error !== null) this.#failed(error)
-      else this.#answered(hosts.slice(0, MAX_ADDRESSES).map((host) => ({ name: host, port: gossipPort })))
+      else this.#found(hosts.slice(0, MAX_ADDRESSES).map((host) => ({ name: host, port: gossipPort })))
     })
   }
 
@@ -114,7 +114,7 @@ export class DnsDiscovery implements Discovery {
   #askTargets(services: readonly Service[], found: readonly Service[]): void {
     const [next, ...rest] = services
     if (next === undefined) {
-      this.#answered(found)
+      this.#found(found)
       return
     }
     if (this.#closed) return
@@ -135,10 +135,10 @@ export class DnsDiscovery implements Discovery {
   }
 
   /** `found` has IP addresses as names. */
-  #answered(found: readonly Service[]): void {
+  #found(found: readonly Service[]): void {
     if (this.#closed) return
     if (found.length === 0) {
-      this.#failed(new Error('the answer has no address'))
+      this.#failed(new Error('the response has no address'))
       return
     }
     this.#failures = 0

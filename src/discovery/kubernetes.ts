@@ -261,7 +261,7 @@ function readBody(
   response.on('data', (chunk: Buffer) => {
     bytes += chunk.length
     if (bytes > maxBytes)
-      call.end({ status: response.statusCode ?? 0, message: `the answer is longer than ${maxBytes} bytes` })
+      call.end({ status: response.statusCode ?? 0, message: `the response is longer than ${maxBytes} bytes` })
     else chunks.push(chunk)
   })
   response.on('error', (error) => call.end({ status: 0, message: error.message }))
@@ -326,7 +326,7 @@ function readPage(body: string): ApiPage | ApiFailure {
     resourceVersion === '' ||
     typeof next !== 'string'
   ) {
-    return { status: 200, message: 'the answer is no list' }
+    return { status: 200, message: 'the response is no list' }
   }
   return { items: list.items, resourceVersion, continueToken: next }
 }

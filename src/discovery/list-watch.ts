@@ -23,14 +23,14 @@ const PAGE_ITEMS = 100
 /** Limit for the pages of a list. */
 const MAX_PAGES = 100
 /** Timeout for a page, and for the start of a watch. */
-const ANSWER_TIMEOUT_MS = 15_000
+const RESPONSE_TIMEOUT_MS = 15_000
 /**
  * Duration of a watch, plus up to `WATCH_JITTER_SECONDS`, so that members do not reconnect
  * together.
  */
 const WATCH_SECONDS = 240
 const WATCH_JITTER_SECONDS = 30
-/** A watch that continues for so long after its end counts as dead. */
+/** Time after its planned end at which a watch counts as dead. */
 const WATCH_GRACE_MS = 15_000
 /** Interval of complete lists, with a random deviation of up to a tenth. */
 const RELIST_MS = 300_000
@@ -106,7 +106,7 @@ export class ListWatch {
   }
 
   #list(continueToken: string, items: unknown[], pages: number): void {
-    this.#expect(ANSWER_TIMEOUT_MS, 'the list was not answered')
+    this.#expect(RESPONSE_TIMEOUT_MS, 'the list got no response')
     this.#call = this.#source.list(this.#collection, PAGE_ITEMS, continueToken, (result) => {
       this.#drop()
       if ('status' in result) this.#retry(result)
@@ -135,7 +135,7 @@ export class ListWatch {
   #watch(resourceVersion: string): void {
     const timeoutSeconds = WATCH_SECONDS + randomBelow(this.#random, WATCH_JITTER_SECONDS + 1)
     const startedAt = this.#clock.now()
-    this.#expect(ANSWER_TIMEOUT_MS, 'the watch was not answered')
+    this.#expect(RESPONSE_TIMEOUT_MS, 'the watch got no response')
     this.#call = this.#source.watch(this.#collection, resourceVersion, timeoutSeconds, {
       opened: () => {
         this.#recovered()

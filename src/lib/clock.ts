@@ -51,7 +51,8 @@ export function coalesced(clock: Clock, delay: number | 'soon', fn: () => void):
 }
 
 /**
- * The longest delay of a timer in Node (2^31 - 1 ms, 24.8 days). A longer one would fire at once.
+ * The longest delay of a timer in Node.js (2^31 - 1 ms, 24.8 days). A longer one would fire at
+ * once.
  */
 const MAX_TIMER_MS = 2 ** 31 - 1
 

@@ -37,7 +37,7 @@ export const bool: Layout<boolean> = {
   write: (writer, value) => writer.u8(value ? 1 : 0),
   read: (reader) => reader.u8() === 1,
 }
-/** See `ByteWriter.text`. */
+/** UTF-8 text of at most 255 bytes, after its length. */
 export const text: Layout<string> = { write: (writer, value) => writer.text(value), read: (reader) => reader.text() }
 /** Bytes after a 32-bit length. */
 export const block: Layout<Buffer> = { write: (writer, value) => writer.block(value), read: (reader) => reader.block() }

@@ -15,7 +15,7 @@ import { MESSAGE_HEADROOM } from './bytes.ts'
 const CHUNK_BYTES = 256 * 1024
 /** A larger message gets memory of its own. */
 const MAX_SHARED_BYTES = CHUNK_BYTES / 2
-const MAX_SPARE = 4
+const MAX_SPARE_CHUNKS = 4
 
 interface Chunk {
   readonly bytes: Buffer
@@ -70,7 +70,7 @@ export class MessagePool {
 
   #recycle(chunk: Chunk): void {
     this.#chunks.delete(chunk.bytes.buffer)
-    if (this.#spare.length >= MAX_SPARE) return
+    if (this.#spare.length >= MAX_SPARE_CHUNKS) return
     chunk.at = 0
     this.#spare.push(chunk)
   }

@@ -10,7 +10,7 @@ import type { Clock } from './clock.ts'
 /** Maximum time for one client, plus one command. */
 export const TIME_SLICE_MS = 2
 /** Number of short steps between two reads of the clock. */
-const STRIDE = 16
+const STEPS_PER_CLOCK_READ = 16
 
 export class TimeSlice {
   readonly #clock: Clock
@@ -29,7 +29,7 @@ export class TimeSlice {
 
   /** For use after each short step. Reads the clock only for every 16th call. */
   over(): boolean {
-    return ++this.#count % STRIDE === 0 && this.overNow()
+    return ++this.#count % STEPS_PER_CLOCK_READ === 0 && this.overNow()
   }
 
   /** For use after each step that may be long. */

@@ -20,6 +20,7 @@
  * The median of an even number is the earlier one. An early clock keeps entries too long, and a
  * late one loses them. Callers pass all times.
  */
+import { AGREEMENT_MS, DEAD_BAND_MS, ENOUGH_CLOCKS, RECONCILED_MS, SETTLE_WAIT_MS, STALE_CLOCK_MS } from './options.ts'
 
 /** The clocks of another member as measured by this one. */
 export interface PeerClock {
@@ -45,7 +46,7 @@ export interface ClockReading {
   /** Monotonic. */
   readonly nowMs: number
   readonly wallMs: number
-  /** Of live members. */
+  /** The clocks of the other live members. */
   readonly peers: readonly PeerClock[]
   /** Number of other live members. */
   readonly live: number
@@ -75,24 +76,6 @@ export interface TimeStats {
   readonly followedTotal: number
   readonly refusedTotal: number
 }
-
-/**
- * Clocks with a smaller difference agree. NTP and measurements over slow networks are more exact.
- */
-export const AGREEMENT_MS = 500
-/**
- * A wall clock that was ignored must come this close before it is used again, so that the state
- * does not alternate.
- */
-const RECONCILED_MS = 250
-/** Smaller differences are ignored, because wall clocks are read in whole ms. */
-const DEAD_BAND_MS = 20
-/** How long a member that has met others waits for their clocks. */
-const SETTLE_WAIT_MS = 2_000
-/** Number of clocks that is sufficient for a median. */
-const ENOUGH_CLOCKS = 5
-/** Older clocks do not count. Every live member reports its clock once per round of probes. */
-const STALE_MS = 120_000
 
 export class ClusterTime {
   #offsetMs: number
@@ -124,7 +107,7 @@ export class ClusterTime {
    * the number of members.
    */
   update(reading: ClockReading): ClockChange | null {
-    const peers = reading.peers.filter(({ heardMs }) => reading.nowMs - heardMs <= STALE_MS)
+    const peers = reading.peers.filter(({ heardMs }) => reading.nowMs - heardMs <= STALE_CLOCK_MS)
     this.#wallOffsetMs = reading.wallMs - reading.nowMs
     const change = this.#settled ? this.#follow(reading, peers) : this.#settle(reading, peers)
     this.#spreadMs = Math.max(0, ...peers.map(({ clockOffsetMs }) => Math.abs(clockOffsetMs - this.#offsetMs)))

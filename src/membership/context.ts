@@ -20,6 +20,6 @@ export interface Context {
   readonly awareness: Awareness
   /** Runs `fn` as a turn of this member, or not at all after it is closed. */
   readonly turn: (fn: () => void) => void
-  /** The same after `ms`. */
+  /** Runs `fn` as a turn of this member after `ms`, unless it is closed by then. */
   readonly later: (ms: number, fn: () => void) => Timer
 }

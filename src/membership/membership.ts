@@ -18,7 +18,7 @@ export interface MemberMeta {
   /** The UID of the pod. Empty outside Kubernetes. */
   readonly uid: string
   readonly zone: string
-  /** The member is stopping: it transfers its slots, gets no new ones, and still answers. */
+  /** The member is stopping: it transfers its slots, gets no new ones, and still responds. */
   readonly leaving: boolean
   /** The member does not return (scaled down or removed), so it leaves the ring at once. */
   readonly decommissioned: boolean

@@ -14,7 +14,7 @@ export const PROBE_INTERVAL_MS = 500
  */
 export const MIN_PROBE_TIMEOUT_MS = 200
 export const MAX_PROBE_TIMEOUT_MS = 400
-/** Number of members that are asked to probe a member that did not answer. */
+/** Number of members that are asked to probe a member that did not respond. */
 export const INDIRECT_PROBES = 3
 /**
  * Multiplied with log10(max(10, members)) and the probe interval, this is the shortest time for a
@@ -26,14 +26,14 @@ export const SUSPICION_MULTIPLIER = 3
 export const SUSPICION_MAX_MULTIPLIER = 4
 export const GOSSIP_INTERVAL_MS = 100
 /** Number of members that get each gossip round. */
-export const GOSSIP_PEERS = 3
+export const GOSSIP_FANOUT = 3
 /** Each member sends an update this many times ceil(log10(members + 1)) times. */
 export const RETRANSMIT_MULTIPLIER = 4
 export const PUSH_PULL_INTERVAL_MS = 15_000
 /** For a push/pull, and for a ping over TCP. */
 export const EXCHANGE_TIMEOUT_MS = 2_000
 /**
- * One dead member and the seeds that never answered are contacted again after this time, or up to
+ * One dead member and the seeds that never responded are contacted again after this time, or up to
  * twice that.
  */
 export const ANNOUNCE_INTERVAL_MS = 5_000
@@ -53,8 +53,8 @@ export const HINT_INTERVAL_MS = 200
 export const MAX_ROUND_TRIP_MS = 500
 
 /**
- * The first interval between two contacts with a seed that does not answer, in ms. It doubles up to
- * the second number. Higher: fewer packets. Lower: a new member joins sooner.
+ * The first interval between two contacts with a seed that does not respond, in ms. It doubles up
+ * to the second number. Higher: fewer packets. Lower: a new member joins sooner.
  */
 export const FIRST_SEED_DELAY_MS = 100
 export const MAX_SEED_DELAY_MS = 2_000
@@ -66,10 +66,10 @@ export const MAX_SEED_DELAY_MS = 2_000
 export const JOIN_PROBES = 7
 
 /**
- * A member that leaves tells so many members in each round. Higher: the others learn it sooner, and
- * more packets are sent.
+ * Number of members that a leaving member tells in each round. Higher: the others learn it sooner,
+ * and more packets are sent.
  */
-export const LEAVE_PEERS = 10
+export const LEAVE_FANOUT = 10
 export const LEAVE_ROUNDS = 4
 /** Longest time between two rounds. Lower: a burst of lost packets can hit all rounds. */
 export const LEAVE_INTERVAL_MS = 100
@@ -90,3 +90,34 @@ export const LAG_POINT_MS = 250
  * ack, and the nack may arrive too late.
  */
 export const NACK_SHARE = 0.8
+
+// Limits
+
+/** Longer lists of seeds are cut, because every member knows the others. */
+export const MAX_SEEDS = 256
+/** Limit for concurrent contacts with seeds. */
+export const MAX_ANNOUNCEMENTS = 16
+/** Limit for pings on behalf of other members. Further requests are ignored. */
+export const MAX_RELAYED_PINGS = 256
+/** Number of recent round trips from which the probe timeout follows. */
+export const ROUND_TRIPS_KEPT = 64
+
+// Cluster time
+
+/**
+ * Clocks with a smaller difference agree. NTP and measurements over slow networks are more exact.
+ */
+export const AGREEMENT_MS = 500
+/**
+ * A wall clock that was ignored must come this close before it is used again, so that the state
+ * does not alternate.
+ */
+export const RECONCILED_MS = 250
+/** Smaller differences are ignored, because wall clocks are read in whole ms. */
+export const DEAD_BAND_MS = 20
+/** How long a member that has met others waits for their clocks. */
+export const SETTLE_WAIT_MS = 2_000
+/** Number of clocks that is sufficient for a median. */
+export const ENOUGH_CLOCKS = 5
+/** Older clocks do not count. Every live member reports its clock once per round of probes. */
+export const STALE_CLOCK_MS = 120_000

@@ -2,7 +2,7 @@
  * SWIM (Das, Gupta, Motivala, DSN 2002) with suspicion, refutation and Lifeguard (arXiv
  * 1707.00788).
  *
- * In every probe interval, one member is pinged (prober.ts). A member that does not answer is
+ * In every probe interval, one member is pinged (prober.ts). A member that does not respond is
  * suspected, and declared dead if it does not refute this in time (member-states.ts, suspicion.ts).
  * Updates travel with pings and acks, and in gossip rounds to a few random members
  * (dissemination.ts). A push/pull exchanges all records. It introduces new members, repairs what
@@ -39,9 +39,10 @@ import {
   GOSSIP_INTERVAL_MS,
   HINT_INTERVAL_MS,
   JOIN_PROBES,
+  LEAVE_FANOUT,
   LEAVE_INTERVAL_MS,
-  LEAVE_PEERS,
   LEAVE_ROUNDS,
+  MAX_ANNOUNCEMENTS,
   PAUSE_MS,
   PROBE_INTERVAL_MS,
   PUSH_PULL_INTERVAL_MS,
@@ -65,13 +66,10 @@ export interface SwimParts {
   readonly events: MembershipEvents
   /** Number of messages that were rejected because of their signature. */
   readonly unsignedTotal?: () => number
-  /** See `Swim.keysDiffer`. */
+  /** Whether a member has recently responded with none of this member's keys. */
   readonly keysDiffer?: () => boolean
   readonly logger: Logger
 }
-
-/** Limit for concurrent contacts with seeds. */
-const MAX_ANNOUNCEMENTS = 16
 
 export class Swim {
   readonly #context: Context
@@ -130,7 +128,7 @@ export class Swim {
     this.#seeds = new Seeds(random)
   }
 
-  /** Another member has answered in the last 15 s, but with none of this member's keys. */
+  /** Another member has responded in the last 15 s, but with none of this member's keys. */
   get keysDiffer(): boolean {
     return this.#parts.keysDiffer?.() ?? false
   }
@@ -297,7 +295,7 @@ export class Swim {
       for (const done of this.#left) done()
       return
     }
-    for (const { address } of list.sampleLive(LEAVE_PEERS)) this.#sendRecord(address, own.record)
+    for (const { address } of list.sampleLive(LEAVE_FANOUT)) this.#sendRecord(address, own.record)
     this.#later(intervalMs, () => this.#announceLeave(rounds - 1, intervalMs))
   }
 
@@ -381,7 +379,7 @@ export class Swim {
       if (this.#phase === 'closed') return
       switch (message.type) {
         case 'ping':
-          this.#answerPing(message, from)
+          this.#respondToPing(message, from)
           break
         case 'ping-request':
           this.#prober.relay(from, message)
@@ -417,7 +415,7 @@ export class Swim {
     if (target !== undefined) this.#prober.probe(target, false)
   }
 
-  #answerPing({ sequence, target, source }: Ping, from: Address): void {
+  #respondToPing({ sequence, target, source }: Ping, from: Address): void {
     const { list, own } = this.#context
     if (!isSameMember(target, own.record)) {
       // The ping was meant for an earlier process, or for another member with this address.
@@ -470,8 +468,8 @@ export class Swim {
     const { list } = this.#context
     const self = this.self()
     if (address === self.address || name === self.name) return true
-    const answered = name === undefined ? undefined : list.get(name)
-    return (answered !== undefined && isLive(answered)) || list.live().some((member) => member.address === address)
+    const responder = name === undefined ? undefined : list.get(name)
+    return (responder !== undefined && isLive(responder)) || list.live().some((member) => member.address === address)
   }
 
   /**

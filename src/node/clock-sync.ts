@@ -1,15 +1,17 @@
 /**
- * Clock synchronisation of one node. `ClusterTime` decides which time the node uses. This class
+ * Clock synchronisation of one member. `ClusterTime` decides which time the member uses. This class
  * passes the result to the hybrid clock, to membership, which tells other members, and to the log.
  */
 
 import type { Clock } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
-import { AGREEMENT_MS, type ClockChange, ClusterTime, type TimeStats } from '../membership/cluster-time.ts'
+import { type ClockChange, ClusterTime, type TimeStats } from '../membership/cluster-time.ts'
 import type { Swim } from '../membership/index.ts'
+import { AGREEMENT_MS } from '../membership/options.ts'
 import type { HybridClock } from '../model/hybrid-clock.ts'
 import { isLive } from '../model/member-state.ts'
 import type { ClusterMembers } from './cluster-members.ts'
+import { CLOCK_CHECK_MS, SKEW_DECAY } from './options.ts'
 
 export interface ClockSyncOptions {
   readonly clock: Clock
@@ -18,14 +20,6 @@ export interface ClockSyncOptions {
   readonly members: ClusterMembers
   readonly logger: Logger
 }
-
-/** Interval of the checks after the clock has settled. Before that, every call checks. */
-const CHECK_MS = 1_000
-/**
- * How fast an earlier skew is forgotten. Versions written by a member that has left still have its
- * clock.
- */
-const SKEW_DECAY = 0.85
 
 export class ClockSync {
   readonly #parts: ClockSyncOptions
@@ -38,7 +32,7 @@ export class ClockSync {
     this.#time = new ClusterTime(parts.clock.now(), parts.clock.wallMs())
   }
 
-  /** Until this is true, the node creates no stamps. */
+  /** Until this is true, the member creates no stamps. */
   get settled(): boolean {
     return this.#time.settled
   }
@@ -51,7 +45,7 @@ export class ClockSync {
   tick(): void {
     const { clock, hybrid, members, membership } = this.#parts
     const nowMs = clock.now()
-    if (this.settled && nowMs - this.#checkedMs < CHECK_MS) return
+    if (this.settled && nowMs - this.#checkedMs < CLOCK_CHECK_MS) return
     this.#checkedMs = nowMs
     let live = 0
     let known = 0

@@ -1,5 +1,5 @@
 /**
- * Cluster members: which members this node expects, sees, and knows to be gone.
+ * Cluster members: the members that this one expects, sees, and knows to be gone.
  *
  * Membership knows the live members, and discovery the expected ones. This class combines both into
  * the cluster view. `node.ts` passes it their events, and decides when a new view is created.
@@ -12,6 +12,7 @@ import { isLive } from '../model/member-state.ts'
 import { ClusterView, type Presence, RingMembers } from '../placement/index.ts'
 import type { Members } from '../replication/index.ts'
 import type { FeatureLevel } from './feature-level.ts'
+import { MAX_UNKNOWN_PROCESSES, NOT_RUNNING_MS, UNKNOWN_PROCESS_MS } from './options.ts'
 
 export interface ClusterMembersOptions {
   readonly name: string
@@ -32,15 +33,6 @@ export interface ClusterMembersOptions {
   /** How long an absent member stays on the ring. Default: `REJOIN_GRACE_MS`. */
   readonly rejoinGraceMs?: number
 }
-
-/**
- * The Kubernetes API reports one or two seconds late that a container runs. Its reports that others
- * do not run count after this time.
- */
-const NOT_RUNNING_MS = 5_000
-/** A process that no member has heard of for so long counts as ended. */
-const UNKNOWN_MS = 10_000
-const MAX_UNKNOWN = 1000
 
 export class ClusterMembers implements Members {
   /** The result of the last `refreshView`. */
@@ -196,8 +188,8 @@ export class ClusterMembers implements Members {
 
   #isUnknownTooLong(id: string): boolean {
     const sinceMs = this.#unknownSinceMs.get(id)
-    if (sinceMs !== undefined) return this.#clock.now() - sinceMs > UNKNOWN_MS
-    if (this.#unknownSinceMs.size >= MAX_UNKNOWN) this.#unknownSinceMs.clear()
+    if (sinceMs !== undefined) return this.#clock.now() - sinceMs > UNKNOWN_PROCESS_MS
+    if (this.#unknownSinceMs.size >= MAX_UNKNOWN_PROCESSES) this.#unknownSinceMs.clear()
     this.#unknownSinceMs.set(id, this.#clock.now())
     return false
   }

@@ -19,7 +19,7 @@ import { isLive } from '../model/member-state.ts'
 export interface FeatureLevelParts {
   readonly membership: Pick<Swim, 'members' | 'updateMeta'>
   readonly logger: Logger
-  /** See `ClusterMembers`. */
+  /** Tells whether an expected member is missing. */
   readonly members: { isAnyMissing(): boolean }
   /** The highest level that this member supports. */
   readonly supportedLevel: number

@@ -1,5 +1,5 @@
 /**
- * Cluster info of one node: combines the members from membership and the copies from replication
+ * Cluster info of one member: combines the members from membership and the copies from replication
  * for the cache. It also keeps the addresses that operators have registered as seeds.
  */
 
@@ -10,6 +10,7 @@ import { NO_PORTS, type ProtocolPorts } from '../model/client-ports.ts'
 import { isLive } from '../model/member-state.ts'
 import type { Replication } from '../replication/index.ts'
 import type { Address } from '../transport/transport.ts'
+import { MAX_REGISTERED_SEEDS } from './options.ts'
 
 export interface NodeClusterInfoParts {
   /** `NodeOptions.advertiseDomain` */
@@ -23,9 +24,6 @@ export interface NodeClusterInfoParts {
   /** `manualSeeds` has changed. */
   readonly registeredChanged: () => void
 }
-
-/** One reachable seed is enough, because every member knows the others. */
-const MAX_REGISTERED = 64
 
 export class NodeClusterInfo implements ClusterInfo {
   readonly #parts: NodeClusterInfoParts
@@ -47,7 +45,7 @@ export class NodeClusterInfo implements ClusterInfo {
     this.#changes++
   }
 
-  /** The protocol servers of this node listen on these ports. */
+  /** The protocol servers of this member listen on these ports. */
   announce(ports: ProtocolPorts): void {
     this.#ports = ports
     this.#parts.membership.updateMeta({ protocolPorts: ports })
@@ -100,7 +98,8 @@ export class NodeClusterInfo implements ClusterInfo {
     if (met) return 'met'
     if (!this.#mayContact(target)) return 'refused'
     this.#registered.delete(address)
-    for (const oldest of this.#registered) if (this.#registered.size >= MAX_REGISTERED) this.#registered.delete(oldest)
+    for (const oldest of this.#registered)
+      if (this.#registered.size >= MAX_REGISTERED_SEEDS) this.#registered.delete(oldest)
     this.#registered.add(address)
     registeredChanged()
     return 'asked'

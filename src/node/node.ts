@@ -1,6 +1,6 @@
 /**
- * One node: creates membership, discovery, replication, store and cache, and connects them.
- * `main.ts` runs it over real sockets, the simulation over a network in memory.
+ * Node: the core of one member. It creates membership, discovery, replication, store and cache, and
+ * connects them. `main.ts` runs it over real sockets, the simulation over a network in memory.
  *
  * `cluster-members.ts` combines membership and discovery into the cluster view for replication.
  * When routes change, replication notifies the cache. The subsystems do not know each other.
@@ -47,6 +47,7 @@ import { ClockSync } from './clock-sync.ts'
 import { ClusterMembers, type ClusterMembersOptions } from './cluster-members.ts'
 import { FeatureLevel } from './feature-level.ts'
 import { NodeClusterInfo } from './node-cluster-info.ts'
+import { GIVE_UP_MS, TOMBSTONE_MS, TRANSFER_CHECK_MS } from './options.ts'
 import { PeerReachability } from './peer-reachability.ts'
 
 export interface NodeOptions extends ClusterMembersOptions {
@@ -74,13 +75,13 @@ export interface NodeParts {
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
-  /** Creates the membership of this node. Called once, by the constructor. */
+  /** Creates the membership of this member. Called once, by the constructor. */
   readonly membership: (self: OwnIdentity, events: MembershipEvents) => Swim
   readonly streams: StreamTransport
   readonly discovery: Discovery
   /** A newer process with the same name runs, so this one must exit. */
   readonly replaced: () => void
-  /** The node was scaled down and is expected again. It must stop in order and be restarted. */
+  /** The member was scaled down and is expected again. It must stop in order and be restarted. */
   readonly scaledUpAgain: () => void
 }
 
@@ -98,11 +99,6 @@ export interface NodeStats {
   readonly draining: boolean
   readonly featureLevel: number
 }
-
-const TOMBSTONE_MS = 15 * 60 * 1000
-/** A stop gives up finding a new owner for its slots this long before its deadline. */
-const GIVE_UP_MS = 5_000
-const TRANSFER_CHECK_MS = 20
 
 export class Node {
   readonly cache: Cache
@@ -127,7 +123,7 @@ export class Node {
   #evictionPolicy: EvictionPolicy
   #leaving = false
   #decommissioned = false
-  /** Kubernetes does not expect this node. */
+  /** Kubernetes does not expect this member. */
   #scaledDown = false
   #ready = false
   #memberChangesTotal = 0
@@ -262,7 +258,7 @@ export class Node {
     })
   }
 
-  /** Becomes true when all assigned slots are in sync, and stays true until the node stops. */
+  /** Becomes true when all assigned slots are in sync, and stays true until the member stops. */
   ready(): { readonly ok: boolean; readonly reason: string } {
     const unreached = this.#reach.describe()
     const state = this.#ready ? 'ready' : this.#notReadyReason()
@@ -287,7 +283,7 @@ export class Node {
   }
 
   /**
-   * Begins to transfer all slots. The node still answers requests. May be called again, also with
+   * Begins to transfer all slots. The member still serves requests. May be called again, also with
    * `decommissioned`.
    */
   leave(decommissioned: boolean): void {
@@ -500,15 +496,15 @@ export class Node {
     }
     if (isLive(member)) {
       this.#members.memberUp(name, meta.decommissioned)
-      this.#replication.peerPresent({ name, generation })
+      this.#replication.memberPresent({ name, generation })
       this.#links.keep({ name, generation }, meta.peerAddress)
       this.#viewSoon()
-      this.#replication.peerTableVersion({ name, generation }, meta.tableVersion)
+      this.#replication.memberTableVersion({ name, generation }, meta.tableVersion)
     } else if (previous === undefined || isLive(previous)) {
       this.#members.memberDown(member)
       this.#links.drop(name)
       this.#refreshView()
-      this.#replication.peerGone(name)
+      this.#replication.memberGone(name)
     }
   }
 
@@ -524,8 +520,8 @@ export class Node {
   }
 
   /**
-   * Handles what Kubernetes says about this pod. A node that was scaled down cannot take its slots
-   * back, so it restarts when it is expected again.
+   * Handles what Kubernetes says about this pod. A member that was scaled down cannot take its
+   * slots back, so it restarts when it is expected again.
    */
   #handleOwnPod(stopping: boolean, wanted: boolean): void {
     if (stopping || !wanted) this.leave(!wanted)
@@ -571,7 +567,7 @@ export class Node {
   }
 
   /**
-   * Requires that the node has met another member or may start alone, that no member has rejected
+   * Requires that this member has met another one or may start alone, that no member has rejected
    * its keys, that its clock has settled, and that its streams reach most members.
    */
   #mayStartFailover(): boolean {

@@ -12,12 +12,7 @@ import type { Logger } from '../lib/logger.ts'
 import type { Swim } from '../membership/index.ts'
 import type { Calls } from '../transport/calls.ts'
 import type { Address } from '../transport/transport.ts'
-
-/**
- * How long streams may fail before the member reports it. Streams to a crashed member fail until
- * gossip has detected the crash.
- */
-const PATIENCE_MS = 10_000
+import { STREAM_FAILURE_MS } from './options.ts'
 
 export interface PeerReachabilityParts {
   readonly clock: Clock
@@ -42,7 +37,7 @@ export class PeerReachability {
   #live = 0
   #most = false
   #hasReached = false
-  #fewSinceMs = -1
+  #fewSinceMs: number | null = null
 
   constructor(parts: PeerReachabilityParts) {
     this.#parts = parts
@@ -96,11 +91,11 @@ export class PeerReachability {
   /** `margin` is above 0 if most members are reached. */
   #update(margin: number, nowMs: number): void {
     if (margin > 0) this.#most = true
-    if (margin >= 0) this.#fewSinceMs = -1
+    if (margin >= 0) this.#fewSinceMs = null
     else {
-      if (this.#fewSinceMs < 0) this.#fewSinceMs = nowMs
+      this.#fewSinceMs ??= nowMs
       // A member that has never reached another one has no stream that could recover.
-      if (!this.#hasReached || nowMs - this.#fewSinceMs >= PATIENCE_MS) this.#most = false
+      if (!this.#hasReached || nowMs - this.#fewSinceMs >= STREAM_FAILURE_MS) this.#most = false
     }
   }
 
@@ -115,7 +110,7 @@ export class PeerReachability {
   #fails(peer: string, address: Address, nowMs: number): void {
     const failure = this.#failures.get(peer)
     if (failure === undefined) this.#failures.set(peer, { sinceMs: nowMs, address, reported: false })
-    else if (!failure.reported && nowMs - failure.sinceMs >= PATIENCE_MS) {
+    else if (!failure.reported && nowMs - failure.sinceMs >= STREAM_FAILURE_MS) {
       failure.address = address
       failure.reported = true
       this.#parts.logger.warn(

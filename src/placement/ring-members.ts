@@ -14,7 +14,7 @@
 
 import { REJOIN_GRACE_MS } from './options.ts'
 
-const MAX_MISSING = 4096
+const MAX_MISSING_MEMBERS = 4096
 
 export type Absence = 'stopped' | 'crashed' | 'for-good'
 
@@ -79,7 +79,7 @@ export class RingMembers {
   missing(nowMs: number): string[] {
     const onRing = new Set(this.names(nowMs))
     for (const name of this.#crashed)
-      if (this.#unwanted(name) || this.#crashed.size > MAX_MISSING) this.#crashed.delete(name)
+      if (this.#unwanted(name) || this.#crashed.size > MAX_MISSING_MEMBERS) this.#crashed.delete(name)
     return [...this.#crashed].filter((name) => !onRing.has(name)).sort()
   }
 

@@ -12,7 +12,7 @@ import { contiguousOrders } from './contiguous-slots.ts'
 import { numberZones, spreadOverZones, type ZoneNumbers } from './zone-order.ts'
 
 /** Number of rings to cache. A member that returns needs the old ring again. */
-const MAX_REMEMBERED = 64
+const MAX_CACHED_RINGS = 64
 const remembered = new Map<string, Ring>()
 
 export class Ring {
@@ -49,7 +49,7 @@ export class Ring {
     let ring = remembered.get(id)
     if (ring === undefined) {
       ring = new Ring(sorted, zones)
-      if (remembered.size >= MAX_REMEMBERED) remembered.delete(remembered.keys().next().value as string)
+      if (remembered.size >= MAX_CACHED_RINGS) remembered.delete(remembered.keys().next().value as string)
       remembered.set(id, ring)
     }
     return ring

@@ -31,14 +31,14 @@ export function sameTerm(a: Term | null, b: Term | null): boolean {
 /**
  * Recently decoded terms. Thousands of slots share a term, and equal objects are compared faster.
  */
-const RECENT = 64
+const MAX_RECENT_TERMS = 64
 const recent: Term[] = []
 let oldest = 0
 
 function remember(term: Term): void {
   if (recent.includes(term)) return
   recent[oldest] = term
-  oldest = (oldest + 1) % RECENT
+  oldest = (oldest + 1) % MAX_RECENT_TERMS
 }
 
 export function encodeTerm(writer: ByteWriter, term: Term): void {

@@ -65,7 +65,7 @@ export class LocalReplicas implements ReceiverEvents {
   readonly #receivers = new Map<string, ReplicationReceiver>()
   #evictedMs = Number.NEGATIVE_INFINITY
   readonly #found = new Entry()
-  readonly #place = new EntryHandle()
+  readonly #handle = new EntryHandle()
   readonly #commands = new CommandRunner()
   /** By key, as latin1. */
   readonly #requested = new Map<string, EntryRequest>()
@@ -96,19 +96,19 @@ export class LocalReplicas implements ReceiverEvents {
 
   // Frames of the streams.
 
-  lookUpBatch(run: RequestBatch): void {
-    this.#context.store.lookUpBatch(run)
+  lookUpBatch(batch: RequestBatch): void {
+    this.#context.store.lookUpBatch(batch)
   }
 
-  entry(receiver: ReplicationReceiver, entry: Entry, run: RequestBatch, i: number): number {
-    const slot = run.slot[i] as number
+  entry(receiver: ReplicationReceiver, entry: Entry, batch: RequestBatch, i: number): number {
+    const slot = batch.slot[i] as number
     const { hybrid, store, table, watermarks } = this.#context
     // A late entry of a former primary. It may have been deleted since. If not, the former primary
     // sends it again after it has received the purge watermark.
     if (this.#streams.last(slot) !== receiver && watermarks.mayBeDeleted(entry, slot)) return -1
-    store.handleAt(run, i, hybrid.physicalMs(), this.#place)
-    const outcome = this.apply(entry, slot, this.#place)
-    this.#answered(entry)
+    store.handleAt(batch, i, hybrid.physicalMs(), this.#handle)
+    const outcome = this.apply(entry, slot, this.#handle)
+    this.#endRequest(entry)
     // The owner of a slot does not acknowledge an entry of a deposed primary that it discards.
     return outcome === 'full' || (outcome === 'stale' && table.isPrimary(slot)) ? slot : -1
   }
@@ -119,7 +119,7 @@ export class LocalReplicas implements ReceiverEvents {
     const { store, table, watermarks } = this.#context
     if (this.#streams.last(slot) !== receiver && watermarks.mayBeDeleted(entry, slot)) return -1
     const found = this.#found
-    const isKnown = store.peek(key, keyStart, keyEnd, found, slot, this.#place)
+    const isKnown = store.peek(key, keyStart, keyEnd, found, slot, this.#handle)
     if (isKnown && compareVersions(found, entry) >= 0) return table.isPrimary(slot) ? slot : -1
     const { collection } = this.#commands
     if (!isKnown || compareVersions(found, delta) !== 0 || !this.#commands.follow(delta, found)) {
@@ -131,7 +131,7 @@ export class LocalReplicas implements ReceiverEvents {
     entry.setValue(collection.buffer, collection.start, collection.end)
     // An entry that is sent on must not refer to the store.
     if (table.role(slot) !== Role.None) entry.setValue(Buffer.from(entry.valueBytes()))
-    return this.apply(entry, slot, this.#place, delta) === 'full' ? slot : -1
+    return this.apply(entry, slot, this.#handle, delta) === 'full' ? slot : -1
   }
 
   #requestEntry(receiver: ReplicationReceiver, key: Buffer, slot: number): void {
@@ -141,7 +141,7 @@ export class LocalReplicas implements ReceiverEvents {
     this.#context.calls.tell(receiver.peer.name, CallKind.ResendEntry, key)
   }
 
-  #answered({ key, keyStart, keyEnd }: Entry): void {
+  #endRequest({ key, keyStart, keyEnd }: Entry): void {
     if (this.#requested.size > 0) this.#requested.delete(key.toString('latin1', keyStart, keyEnd))
   }
 
@@ -161,7 +161,7 @@ export class LocalReplicas implements ReceiverEvents {
     if (isSame && this.#found.tombstone) watermarks.raise(slotOf(key, keyStart, keyEnd), entry)
     if (isSame) replicaDropped(this.#found)
     store.drop(key, keyStart, keyEnd, entry)
-    this.#answered(entry)
+    this.#endRequest(entry)
   }
 
   touched({ key, keyStart, keyEnd }: Entry): void {
@@ -196,7 +196,7 @@ export class LocalReplicas implements ReceiverEvents {
     this.#context.changes.received(buffer, start, end, event, origin)
   }
 
-  /** See `ReplicationReceiver.changesUntilMs`. */
+  /** Until when this member has all changes of `owner`, in ms of the clock, or `-Infinity`. */
   changesUntilMs(owner: PeerIdentity): number {
     const receiver = this.#receivers.get(owner.name)
     return receiver?.peer.generation === owner.generation ? receiver.changesUntilMs : Number.NEGATIVE_INFINITY
@@ -210,11 +210,12 @@ export class LocalReplicas implements ReceiverEvents {
   }
 
   /**
-   * Applies an entry of a stream or snapshot. `place` is the result of a lookup that was just made.
+   * Applies an entry of a stream or snapshot. `handle` is the result of a lookup that was just
+   * made.
    */
-  apply(entry: Entry, slot: number, place?: EntryHandle, delta?: Delta): ApplyResult {
+  apply(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): ApplyResult {
     this.#context.hybrid.observe(entry)
-    const outcome = this.#context.store.apply(entry, this.#context.hybrid.physicalMs(), slot, place, delta)
+    const outcome = this.#context.store.apply(entry, this.#context.hybrid.physicalMs(), slot, handle, delta)
     this.#context.table.copyReceived(slot)
     const role = this.#context.table.role(slot)
     if (role === Role.Primary || role === Role.Migrating) {
@@ -432,7 +433,7 @@ export class LocalReplicas implements ReceiverEvents {
    */
   markSilentOutOfSync(nowMs: number): void {
     const { members, table } = this.#context
-    // Some requests or their answers may have been lost.
+    // Some requests or their responses may have been lost.
     for (const [name, { receiver, slot, atMs }] of this.#requested) {
       if (nowMs - atMs < CALL_TIMEOUT_MS) continue
       this.#requested.delete(name)

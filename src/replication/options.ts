@@ -25,7 +25,7 @@ export const OFFER_SCAN_MS = 250
 
 // Calls to other members
 
-/** A live member answers within this time. Lower: calls fail on busy machines. */
+/** A live member responds within this time. Lower: calls fail on busy machines. */
 export const CALL_TIMEOUT_MS = 1000
 /**
  * Wait before a failed call of a failover or fence is repeated. Lower: more calls to a busy member.
@@ -51,7 +51,7 @@ export const FLUSH_BYTES = 64 * 1024
  * for transfers on a slow network.
  */
 export const IN_SYNC_MS = 1000
-/** The primary sends one of so many reads to its replicas. Lower: better eviction, more traffic. */
+/** Reads per read hint that the primary sends. Lower: better eviction, more traffic. */
 export const READ_HINT_INTERVAL = 32
 /** Read hints that wait for a message. Further hints are dropped. */
 export const MAX_READ_HINT_BYTES = 16 * 1024
@@ -81,7 +81,7 @@ export const MAX_SNAPSHOT_RETRY_MS = 5 * 60_000
 /** Wait before a replica that follows another primary is told again to follow this one. */
 export const REFOLLOW_MS = 500
 /**
- * After so long a silence, the copies of a live member are assigned to others. Lower: short
+ * Silence of a live member after which its copies are assigned to others. Lower: short
  * interruptions move data. Higher: new writes have fewer copies for longer.
  */
 export const UNREACHABLE_AFTER_MS = 30_000
@@ -112,7 +112,7 @@ export const MAX_COMPARED_ENTRIES = 256 * 1024
 /** A replica with a larger backlog is not compared. */
 export const MAX_COMPARE_BACKLOG_BYTES = 1024 * 1024
 /**
- * A member that evicted an entry of a copy ignores differences for so long. A snapshot would only
+ * How long a member ignores differences after it evicted an entry of a copy. A snapshot would only
  * make it evict other entries. Lower: more snapshots to full members.
  */
 export const EVICTING_MS = 5 * 60_000
@@ -120,26 +120,26 @@ export const EVICTING_MS = 5 * 60_000
 // Copies on this member
 
 /**
- * After so long a silence of a live primary, its copies are not in sync. It must be longer than the
+ * Silence of a live primary after which its copies are not in sync. It must be longer than the
  * detection of a crash, so that the replica of a dying primary can take over.
  */
 export const PRIMARY_SILENCE_MS = 5000
 /** Wait before a copy is sent again to an owner that had no memory for some of its entries. */
 export const FULL_OWNER_MS = 30_000
-/** Unassigned copies are deleted after all replicas have been in sync for so long. */
+/** How long all replicas must have been in sync before unassigned copies are deleted. */
 export const DELETE_COPY_AFTER_MS = 10_000
 /** How long the owner then waits for the last acknowledgements. Below `CALL_TIMEOUT_MS`. */
 export const IN_SYNC_BEFORE_DELETE_MS = 500
 /** Entries of deleted copies that are removed in one turn, which takes one or two ms. */
-export const DELETED_PER_TURN = 512
+export const DELETED_ENTRIES_PER_TURN = 512
 
 // Transfer of ownership
 
 /** The target accepts a transfer only within this time. Below `TAKE_BACK_MS` on all members. */
 export const ACCEPT_WITHIN_MS = 1000
-/** The target of a transfer checks so often whether the entries that it has requested are there. */
+/** Period in which the target of a transfer checks whether its requested entries have arrived. */
 export const ENTRY_CHECK_MS = 2
-/** After so long without a confirmation, the old owner asks whether it may take the slots back. */
+/** Wait for a confirmation before the old owner asks whether it may take the slots back. */
 export const TAKE_BACK_MS = 2000
 /**
  * How long a copy must have been in sync before its slot moves back to the preferred owner. Lower:
@@ -148,40 +148,40 @@ export const TAKE_BACK_MS = 2000
 export const IN_SYNC_BEFORE_RETURN_MS = 5000
 /** Backlog of a target, for which requests wait during the transfer. Higher: longer waits. */
 export const MAX_OFFER_BACKLOG_BYTES = 256 * 1024
-/** The same for a member that is stopping and cannot wait for a smaller backlog. */
+/** Backlog of a target if this member is stopping and cannot wait for a smaller one. */
 export const MAX_LEAVING_BACKLOG_BYTES = 16 * 1024 * 1024
 
 // Failover
 
-/** A candidate leaves a slot to a better copy for so long before it asks again. */
+/** How long a candidate leaves a slot to a better copy before it asks again. */
 export const YIELD_TO_BETTER_COPY_MS = 500
 /** A better candidate that does not take over is passed after this time. */
 export const TURN_MS = 10_000
-/** A minority waits so long before it takes over, so that a majority can answer. */
+/** Delay before a member in a minority takes over slots, so that a majority can respond. */
 export const MINORITY_WAIT_MS = 5000
 /**
  * A transfer that this member could not accept. After this time, its sender has taken the slots
  * back, or this member takes them over. Above `TAKE_BACK_MS`.
  */
 export const IDLE_TRANSFER_MS = 3000
-/** A live member that does not answer for so long is left out, and the term is a minority term. */
+/** Wait for a live member's response. Without it, the candidate takes a minority term. */
 export const MAX_ROUND_MS = 10_000
 /**
- * A candidate waits so long for entries of other copies, and then serves without them. Higher:
+ * How long a candidate waits for entries of other copies before it serves without them. Higher:
  * longer outages. It must be shorter than requests wait.
  */
 export const FETCH_WAIT_MS = 2000
-/** Slots in one fetch. After a broken link, only fetches without an answer are repeated. */
+/** Slots in one fetch. After a broken link, only fetches without a response are repeated. */
 export const FETCH_SLOTS = 256
 /** Time to send the slots of one fetch. A broken link ends it at once. */
 export const FETCH_TIMEOUT_MS = 10 * 60_000
-/** A primary with a minority term takes a quorum term after it has seen a majority for so long. */
+/** How long a primary with a minority term must see a majority before it takes a quorum term. */
 export const QUORUM_TERM_AFTER_MS = 10_000
 
 // Change stream
 
 /**
- * A primary that has not confirmed its changes for so long may have made others. Listeners of this
+ * Time without a confirmation after which a primary may have unreported changes. Listeners of this
  * member are then told that anything may have changed. Higher: clients keep old values for longer.
  * Lower: busy members and slow links empty the caches of clients.
  */
@@ -191,21 +191,21 @@ export const OBSERVE_LINGER_MS = 10_000
 
 // Fence
 
-/** An event loop that was blocked for so long may have lost its slots. */
+/** Pause of the event loop after which this member may have lost its slots. */
 export const STALL_MS = 1000
 /**
  * Time to read what arrived while the event loop was blocked. Writes of clients are refused
  * meanwhile.
  */
 export const AFTER_STALL_MS = 100
-/** After so long without any acknowledgement, this member may be isolated. Above `BEAT_MS`. */
+/** Time without any acknowledgement after which this member may be isolated. Above `BEAT_MS`. */
 export const ISOLATED_MS = 1000
-/** The fence opens after this time even if members do not answer. Higher: longer outages. */
+/** The fence opens after this time even if members do not respond. Higher: longer outages. */
 export const FENCE_MS = 500
 /**
- * After so long an absence, this member was declared dead and its slots were taken over. The
- * missing answer may then be the one that says so, so the fence waits longer. New connections take
- * up to a second on a busy machine.
+ * Absence after which this member was probably declared dead and lost its slots. The
+ * missing response may then be the one that says so, so the fence waits longer. New connections
+ * take up to a second on a busy machine.
  */
 export const LONG_PAUSE_MS = 2500
 export const LONG_FENCE_MS = 2000
@@ -227,14 +227,14 @@ export const TABLE_RETRY_MS = 1000
 /** Period of checkpoints on disk. Higher: more entries are merged after all members restart. */
 export const CHECKPOINT_MS = 5000
 /**
- * Checkpoints stay held for so long after the last absent member has returned. Lower: a member that
+ * How long checkpoints stay held after the last absent member has returned. Lower: a member that
  * connects slowly discards entries that only its disk has.
  */
 export const HOLD_CHECKPOINT_MS = 10_000
 /** Time for the merge of restored copies after their members have returned. */
 export const RESTORED_MERGE_MS = 60_000
 /** Entries of unassigned restored copies that are examined in one turn. Lower: a later merge. */
-export const RESTORED_PER_REVIEW = 20_000
+export const RESTORED_ENTRIES_PER_REVIEW = 20_000
 
 // Tombstones
 
@@ -254,3 +254,10 @@ export const TAG_RULES_MS = 400
 
 /** Each rule takes 16 bytes. Higher: more is repeated after a call has failed. */
 export const TAG_RULES_PER_CALL = 4096
+
+// Limits of bookkeeping
+
+/** Offers whose result the target of a transfer remembers, for owners that ask later. */
+export const MAX_REMEMBERED_OFFERS = 1000
+/** Last owners of lost slots to remember. The slots of a forgotten owner stay lost. */
+export const MAX_LOST_OWNERS = 64

@@ -95,7 +95,7 @@ export class Replication {
   #lastBeatMs = 0
   #lastReviewMs = 0
   #lastOfferScanMs = 0
-  #majoritySinceMs = -1
+  #majoritySinceMs: number | null = null
   #writesMayWaitUntilMs = 0
   #deposed = new Map<Term, SlotSet>()
   #deposedTotal = 0
@@ -175,7 +175,7 @@ export class Replication {
     return this.#table.isPrimary(slot) && !this.#fence.isFenced && !this.#table.lockedSlots.has(slot)
   }
 
-  /** See `SlotOwnership.lockSlots`. */
+  /** Locked slots execute no requests and are not transferred. */
   lockSlots(slots: Iterable<number>): void {
     for (const slot of slots) this.#table.lockedSlots.add(slot)
   }
@@ -188,7 +188,7 @@ export class Replication {
     return this.#table.lockedSlots.size > 0
   }
 
-  /** See `Admission` in `src/cache`. */
+  /** What to do with a request for the slot now. `fetch`: execute it after `fetchKeys`. */
   admission(slot: number): 'execute' | 'fetch' | 'wait' | 'forward' {
     if (this.executes(slot)) return this.#failoverFetch.isIncomplete(slot) ? 'fetch' : 'execute'
     return this.route(slot) === null || this.#transfer.isImporting(slot, this.#context.clock.now()) ? 'wait' : 'forward'
@@ -218,7 +218,7 @@ export class Replication {
     return this.#fence.isFenced
   }
 
-  /** See `SlotOwnership.wasPaused`. */
+  /** Whether the process was just paused, so that the requests read now have an unknown age. */
   get wasPaused(): boolean {
     return this.#fence.wasPaused
   }
@@ -228,7 +228,7 @@ export class Replication {
     return this.#table.needsMerge(slot)
   }
 
-  /** See `LocalReplicas.staleMs`. */
+  /** Maximum age of this member's copy in ms. Infinite if it is not in sync, or while fenced. */
   staleMs(slot: number): number {
     return this.#fence.isFenced
       ? Number.POSITIVE_INFINITY
@@ -239,7 +239,7 @@ export class Replication {
     return this.#context.members.refusesWrites
   }
 
-  /** See `SlotOwnership.writesMayWait`. */
+  /** Whether writes may be waiting at a member that is or was recently unreachable. */
   get writesMayWait(): boolean {
     return this.#context.clock.turn() < this.#writesMayWaitUntilMs || this.#context.checkpoints.expectsMerge
   }
@@ -277,14 +277,14 @@ export class Replication {
    * Applies an entry of a slot that this member is primary of, and streams it to the replicas. The
    * caller sets the version.
    */
-  write(entry: Entry, slot: number, place?: EntryHandle, delta?: Delta): ApplyResult {
+  write(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): ApplyResult {
     this.writes.note(entry.key, entry.keyStart, entry.keyEnd)
-    const result = this.#replicas.write(entry, slot, place, delta)
+    const result = this.#replicas.write(entry, slot, handle, delta)
     if (this.#changes.isObserved && result === 'applied') this.#changes.report(entry, entry.event)
     return result
   }
 
-  /** See `ChangeStream.observe`. */
+  /** Reports the changes of keys on all members. Returns a function that removes the listener. */
   observe(listener: ChangeListener, ready: () => void): () => void {
     return this.#changes.observe(listener, ready)
   }
@@ -348,7 +348,7 @@ export class Replication {
     return tombstone ? this.#watermarks.mayPurge(slot) : this.#table.isPrimary(slot)
   }
 
-  /** See `LostSlots.lostMs`. */
+  /** When the slot was last taken over without an in-sync copy, in ms since 1970, or 0. */
   lostMs(slot: number): number {
     return this.#lostSlots.lostMs(slot)
   }
@@ -366,7 +366,7 @@ export class Replication {
     return this.#table.primaryVersion
   }
 
-  /** See `SlotTable`. */
+  /** Increases whenever a slot changes its owner. */
   get ownerVersion(): number {
     return this.#table.ownerVersion
   }
@@ -390,14 +390,14 @@ export class Replication {
     this.#routesSoon()
   }
 
-  peerPresent(peer: PeerIdentity): void {
-    this.#lostSlots.peerPresent(peer)
-    this.#replicas.peerPresent(peer)
+  memberPresent(peer: PeerIdentity): void {
+    this.#lostSlots.memberPresent(peer)
+    this.#replicas.memberPresent(peer)
   }
 
-  peerGone(name: string): void {
+  memberGone(name: string): void {
     this.#watermarks.onMemberGone(name)
-    this.#replicas.peerGone(name)
+    this.#replicas.memberGone(name)
     this.#routingTables.forget(name)
     this.#tagRules.forget(name)
     this.#failover.markDirty()
@@ -405,7 +405,7 @@ export class Replication {
   }
 
   /** Gossip has announced the version of a member's routing table. */
-  peerTableVersion(peer: PeerIdentity, version: number): void {
+  memberTableVersion(peer: PeerIdentity, version: number): void {
     this.#routingTables.onVersionAnnounced(peer, version)
   }
 
@@ -526,7 +526,7 @@ export class Replication {
       /** Time since the slowest replica with a backlog acknowledged anything. */
       lagSeconds: lagMs / 1000,
       replicaSlotsOutOfSync,
-      /** Live members that could not be reached for so long that others got their slots. */
+      /** Live members that cannot be reached, and whose slots were assigned to others. */
       unreachableReplicas: this.#replicas.unreachable,
       snapshotBytesTotal: this.#replicas.snapshotTotals.bytes,
       snapshotEntriesTotal: this.#replicas.snapshotTotals.entries,
@@ -630,10 +630,10 @@ export class Replication {
 
   #replaceMinorityTerms(nowMs: number): void {
     if (this.#view.quorum() !== 'most') {
-      this.#majoritySinceMs = -1
+      this.#majoritySinceMs = null
       return
     }
-    if (this.#majoritySinceMs < 0) this.#majoritySinceMs = nowMs
+    this.#majoritySinceMs ??= nowMs
     if (nowMs - this.#majoritySinceMs < QUORUM_TERM_AFTER_MS) return
     const minority = new SlotSet()
     for (const [term, slots] of this.#table.primariesByTerm()) if (!term.hasQuorum) minority.addAll(slots)

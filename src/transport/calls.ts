@@ -7,7 +7,7 @@
  * A call fails with `unreachable` if it was certainly not sent, `lost` if it may have arrived
  * (broken connection or timeout), `busy` if too much is queued for the member, and `refused` if the
  * receiver does not know the kind or cannot read the body. A body that exceeds a message fails with
- * `too large` before it is sent, and a response with `answer too large` after the request was
+ * `too large` before it is sent, and a response with `response too large` after the request was
  * executed. Other calls on the connection are not affected.
  */
 
@@ -18,7 +18,7 @@ import type { Logger } from '../lib/logger.ts'
 import type { Link, LinkHandlers, LinkUser, PeerIdentity } from './links.ts'
 import { MAX_MESSAGE_BYTES } from './transport.ts'
 
-export type CallFailure = 'unreachable' | 'lost' | 'busy' | 'refused' | 'too large' | 'answer too large'
+export type CallFailure = 'unreachable' | 'lost' | 'busy' | 'refused' | 'too large' | 'response too large'
 /**
  * Called once, in a later turn unless the call fails with `unreachable`, `busy` or `too large`. The
  * body is valid until the function returns. If it throws a `MalformedError`, it is called again
@@ -133,7 +133,7 @@ export class Calls implements LinkUser {
     for (const listener of this.#openers) listener(link.peer)
     return {
       message: (message) =>
-        this.#read(link, message, (_kind, shape, number, body) => outbox.answered(shape, number, body)),
+        this.#read(link, message, (_kind, shape, number, body) => outbox.receiveResponse(shape, number, body)),
       closed: () => {
         if (this.#outboxes.get(link.peer.name) === outbox) this.#outboxes.delete(link.peer.name)
         this.#failedTotal += outbox.fail()
@@ -162,7 +162,7 @@ export class Calls implements LinkUser {
       return
     }
     try {
-      handler(link.peer, body, shape === Shape.Call ? (answer) => outbox.answer(kind, number, answer) : null)
+      handler(link.peer, body, shape === Shape.Call ? (response) => outbox.respond(kind, number, response) : null)
     } catch (error) {
       if (!(error instanceof MalformedError)) throw error
       this.#logger.warn(
@@ -193,7 +193,7 @@ export class Calls implements LinkUser {
   }
 }
 
-/** The calls of this turn to one member, and the callbacks of unanswered calls. */
+/** The calls of this turn to one member, and the callbacks of pending calls. */
 class Outbox {
   readonly #link: Link
   readonly #clock: Clock
@@ -236,7 +236,7 @@ class Outbox {
     this.put(kind, Shape.Call, number, body)
   }
 
-  answer(kind: number, number: number, body: Buffer): void {
+  respond(kind: number, number: number, body: Buffer): void {
     if (body.length <= MAX_BODY_BYTES) {
       this.put(kind, Shape.Response, number, body)
       return
@@ -258,13 +258,13 @@ class Outbox {
     })
   }
 
-  answered(shape: number, number: number, body: Buffer): void {
+  receiveResponse(shape: number, number: number, body: Buffer): void {
     const pending = this.#pending.get(number)
     if (pending === undefined) return
     this.#pending.delete(number)
     pending.timer.cancel()
     if (shape !== Shape.Response) {
-      pending.done(shape === Shape.ResponseTooLarge ? 'answer too large' : 'refused', null)
+      pending.done(shape === Shape.ResponseTooLarge ? 'response too large' : 'refused', null)
       return
     }
     try {
@@ -276,7 +276,7 @@ class Outbox {
     }
   }
 
-  /** The connection broke: all unanswered calls fail with `lost`. Returns their number. */
+  /** The connection broke: all pending calls fail with `lost`. Returns their number. */
   fail(): number {
     this.#closed = true
     const waiting = [...this.#pending.values()]

@@ -168,7 +168,7 @@ export class GrpcStreams implements StreamTransport {
     this.#server.forceShutdown()
   }
 
-  /** Without an answer, the next attempt uses plaintext instead of TLS, or the other way round. */
+  /** Without a response, the next attempt uses plaintext instead of TLS, or the other way round. */
   #chooseNext(call: Duplex, to: Address, wasSecure: boolean): void {
     const failed = (): void => {
       if (wasSecure) this.#plaintext.add(to)

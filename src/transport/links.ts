@@ -29,7 +29,10 @@ export interface PeerIdentity {
 export interface Link {
   readonly peer: PeerIdentity
   readonly channel: Channel
-  /** See `MessageStream.send`. */
+  /**
+   * Queues a message. With `headroom` free bytes before it, the message is not copied and must not
+   * change until it is acknowledged.
+   */
   send(message: Buffer, headroom?: number): void
   readonly queuedBytes: number
   /**
@@ -143,8 +146,8 @@ export class Links {
   }
 
   /**
-   * Reads and answers a handshake. Returns `null` if it was rejected. Only the log of this member
-   * contains the details.
+   * Reads a handshake and responds to it. Returns `null` if it was rejected. Only the log of this
+   * member contains the details.
    */
   #believe(message: Buffer, stream: MessageStream): PeerIdentity | null {
     const self = this.#options.self()

@@ -9,7 +9,7 @@
  * Only members that are not suspected are called in this way. The connections of a crashed member
  * may still look open.
  *
- * A relay that could not forward a call is not used again for that receiver for `SHUN_MS`.
+ * A relay that could not forward a call is not used again for that receiver for `AVOID_RELAY_MS`.
  */
 import { ByteReader, ByteWriter, MalformedError } from '../lib/bytes.ts'
 import type { Clock } from '../lib/clock.ts'
@@ -18,8 +18,8 @@ import { CallKind } from '../model/call-kind.ts'
 import type { CallDone, CallFailure, CallHandler, Calls } from './calls.ts'
 import type { PeerIdentity } from './links.ts'
 
-const SHUN_MS = 500
-const MAX_SHUNNED = 4096
+const AVOID_RELAY_MS = 500
+const MAX_AVOIDED_RELAYS = 4096
 /**
  * The caller waits longer than the relay by this time, to receive the failure of a forwarded call.
  */
@@ -28,7 +28,7 @@ const MARGIN_MS = 50
 const MAX_TIMEOUT_MS = 60_000
 
 /** First byte of a response: the receiver's response follows, or how the call failed. */
-const ANSWERED = 0
+const SUCCEEDED = 0
 const FAILURES: readonly (CallFailure | null)[] = [
   null,
   'unreachable',
@@ -36,7 +36,7 @@ const FAILURES: readonly (CallFailure | null)[] = [
   'busy',
   'refused',
   'too large',
-  'answer too large',
+  'response too large',
 ]
 
 export interface RelayOptions {
@@ -60,11 +60,11 @@ export class Relay {
   readonly #random: Random
   readonly #others: () => Iterable<PeerIdentity>
   /** By receiver: the relay of the last successful call. */
-  readonly #ways = new Map<string, string>()
+  readonly #lastRelays = new Map<string, string>()
   /** By relay and receiver: when it may be used again. */
-  readonly #shunnedUntilMs = new Map<string, number>()
-  #detouredTotal = 0
-  #passedTotal = 0
+  readonly #avoidedUntilMs = new Map<string, number>()
+  #relayedTotal = 0
+  #forwardedTotal = 0
 
   constructor({ calls, clock, random, others }: RelayOptions) {
     this.#calls = calls
@@ -72,7 +72,7 @@ export class Relay {
     this.#random = random
     this.#others = others
     calls.handle(CallKind.Relay, (_from, body, respond) => {
-      if (respond !== null) this.#pass(body, respond)
+      if (respond !== null) this.#forward(body, respond)
     })
   }
 
@@ -88,25 +88,25 @@ export class Relay {
     }
     const others = [...this.#others()]
     const to = others.find((other) => other.name === name)
-    const way = to === undefined ? undefined : this.#wayTo(name, others)
+    const via = to === undefined ? undefined : this.#chooseRelay(name, others)
     // Without a relay, the call fails like any call without a connection.
-    if (to === undefined || way === undefined) this.#calls.call(name, kind, body, timeoutMs, done)
-    else this.#detour(way, to, kind, body, timeoutMs, done)
+    if (to === undefined || via === undefined) this.#calls.call(name, kind, body, timeoutMs, done)
+    else this.#callVia(via, to, kind, body, timeoutMs, done)
   }
 
   /** Whether a call to the member could be sent, directly or through another member. */
   reaches(name: string): boolean {
     if (this.#calls.isOpen(name)) return true
     const others = [...this.#others()]
-    return others.some((other) => other.name === name) && this.#waysTo(name, others).length > 0
+    return others.some((other) => other.name === name) && this.#relaysTo(name, others).length > 0
   }
 
   stats(): RelayStats {
-    return { relayedTotal: this.#detouredTotal, servedForOthersTotal: this.#passedTotal }
+    return { relayedTotal: this.#relayedTotal, servedForOthersTotal: this.#forwardedTotal }
   }
 
-  #detour(way: string, to: PeerIdentity, kind: number, body: Buffer, timeoutMs: number, done: CallDone): void {
-    this.#detouredTotal++
+  #callVia(via: string, to: PeerIdentity, kind: number, body: Buffer, timeoutMs: number, done: CallDone): void {
+    this.#relayedTotal++
     const envelope = new ByteWriter(body.length + 64)
       .text(to.name)
       .u48(to.generation)
@@ -114,49 +114,49 @@ export class Relay {
       .u32(timeoutMs)
       .block(body)
       .toBuffer()
-    this.#calls.call(way, CallKind.Relay, envelope, timeoutMs + MARGIN_MS, (failure, answer) => {
-      if (answer === null) {
+    this.#calls.call(via, CallKind.Relay, envelope, timeoutMs + MARGIN_MS, (failure, response) => {
+      if (response === null) {
         // A member without support for envelopes has not forwarded the call.
         done(failure === 'refused' ? 'unreachable' : failure, null)
         return
       }
-      const reader = new ByteReader(answer)
+      const reader = new ByteReader(response)
       const result = reader.u8()
-      if (result === ANSWERED) {
-        this.#ways.set(to.name, way)
-        done(null, answer.subarray(1))
+      if (result === SUCCEEDED) {
+        this.#lastRelays.set(to.name, via)
+        done(null, response.subarray(1))
         return
       }
       const passed = FAILURES[result]
       if (passed === undefined || passed === null) throw new MalformedError(`there is no failure ${result}`)
-      if (passed === 'unreachable') this.#shun(way, to.name)
+      if (passed === 'unreachable') this.#avoid(via, to.name)
       done(passed, null)
     })
   }
 
   /** The relay of the last call, or any other suitable member. */
-  #wayTo(name: string, others: readonly PeerIdentity[]): string | undefined {
-    const open = this.#waysTo(name, others)
-    const known = this.#ways.get(name)
+  #chooseRelay(name: string, others: readonly PeerIdentity[]): string | undefined {
+    const open = this.#relaysTo(name, others)
+    const known = this.#lastRelays.get(name)
     if (open.some((other) => other.name === known)) return known
     return open[Math.floor(this.#random.next() * open.length)]?.name
   }
 
-  #waysTo(name: string, others: readonly PeerIdentity[]): PeerIdentity[] {
+  #relaysTo(name: string, others: readonly PeerIdentity[]): PeerIdentity[] {
     const nowMs = this.#clock.now()
     return others.filter((other) => {
       if (other.name === name || !this.#calls.isOpen(other.name)) return false
-      return (this.#shunnedUntilMs.get(`${other.name} ${name}`) ?? Number.NEGATIVE_INFINITY) <= nowMs
+      return (this.#avoidedUntilMs.get(`${other.name} ${name}`) ?? Number.NEGATIVE_INFINITY) <= nowMs
     })
   }
 
-  #shun(way: string, name: string): void {
-    if (this.#shunnedUntilMs.size >= MAX_SHUNNED) this.#shunnedUntilMs.clear()
-    this.#shunnedUntilMs.set(`${way} ${name}`, this.#clock.now() + SHUN_MS)
+  #avoid(via: string, name: string): void {
+    if (this.#avoidedUntilMs.size >= MAX_AVOIDED_RELAYS) this.#avoidedUntilMs.clear()
+    this.#avoidedUntilMs.set(`${via} ${name}`, this.#clock.now() + AVOID_RELAY_MS)
   }
 
   /** Throws `MalformedError`. */
-  #pass(envelope: Buffer, respond: (answer: Buffer) => void): void {
+  #forward(envelope: Buffer, respond: (response: Buffer) => void): void {
     const reader = new ByteReader(envelope)
     const name = reader.text()
     const generation = reader.u48()
@@ -164,15 +164,15 @@ export class Relay {
     const timeoutMs = Math.min(reader.u32(), MAX_TIMEOUT_MS)
     const body = reader.block()
     // Another process than the expected one lacks the state that the call refers to.
-    const well = [...this.#others()].some((other) => other.name === name && other.generation === generation)
-    if (kind === CallKind.Relay || !well || this.#calls.identityOf(name) !== generation) {
+    const isAlive = [...this.#others()].some((other) => other.name === name && other.generation === generation)
+    if (kind === CallKind.Relay || !isAlive || this.#calls.identityOf(name) !== generation) {
       respond(encodeFailure('unreachable'))
       return
     }
-    this.#passedTotal++
-    this.#calls.call(name, kind, body, timeoutMs, (failure, answer) => {
-      if (answer === null) respond(encodeFailure(failure as CallFailure))
-      else respond(new ByteWriter(answer.length + 1).u8(ANSWERED).raw(answer).toBuffer())
+    this.#forwardedTotal++
+    this.#calls.call(name, kind, body, timeoutMs, (failure, response) => {
+      if (response === null) respond(encodeFailure(failure as CallFailure))
+      else respond(new ByteWriter(response.length + 1).u8(SUCCEEDED).raw(response).toBuffer())
     })
   }
 }

@@ -26,12 +26,12 @@ export interface TcpOptions {
   readonly inboundTimeoutMs?: number
 }
 
-type Handler = (message: Buffer, from: Address, respond: (answer: Buffer) => void) => void
+type Handler = (message: Buffer, from: Address, respond: (response: Buffer) => void) => void
 
 const MAX_MESSAGE_BYTES = 4 * 1024 * 1024
 const LENGTH_BYTES = 4
 const DEFAULT_INBOUND_TIMEOUT_MS = 10_000
-const MAX_INBOUND = 64
+const MAX_INBOUND_CONNECTIONS = 64
 /** Limit for incomplete messages, and for complete ones without a response. */
 const MAX_INBOUND_BYTES = 16 * 1024 * 1024
 
@@ -47,7 +47,7 @@ export class TcpExchanges implements ExchangeTransport {
     this.#options = options
     this.#server = createServer({ noDelay: true }, (socket) => this.#accept(socket))
     this.#inbound = new UntrustedConnections(options.clock, {
-      maxConnections: MAX_INBOUND,
+      maxConnections: MAX_INBOUND_CONNECTIONS,
       maxBytes: MAX_INBOUND_BYTES,
       maxBytesEach: LENGTH_BYTES + MAX_MESSAGE_BYTES,
       timeoutMs: options.inboundTimeoutMs ?? DEFAULT_INBOUND_TIMEOUT_MS,
@@ -92,10 +92,10 @@ export class TcpExchanges implements ExchangeTransport {
       if (!this.#closed) done(...result)
     }
     const timer = this.#options.clock.after(timeoutMs, () =>
-      finish(new Error(`no answer within ${timeoutMs} ms`), null),
+      finish(new Error(`no response within ${timeoutMs} ms`), null),
     )
     socket.on('error', (error) => finish(error, null))
-    socket.on('close', () => finish(new Error('the connection ended without an answer'), null))
+    socket.on('close', () => finish(new Error('the connection ended without a response'), null))
     readMessage(socket, finish)
     writeMessage(socket, message)
   }
@@ -123,15 +123,15 @@ export class TcpExchanges implements ExchangeTransport {
         socket.destroy()
         return
       }
-      let answered = false
-      this.#handle?.(message, from, (answer) => {
-        if (answered || socket.destroyed) return
-        answered = true
-        if (answer.length > MAX_MESSAGE_BYTES) {
+      let responded = false
+      this.#handle?.(message, from, (response) => {
+        if (responded || socket.destroyed) return
+        responded = true
+        if (response.length > MAX_MESSAGE_BYTES) {
           socket.destroy()
           return
         }
-        writeMessage(socket, answer)
+        writeMessage(socket, response)
         socket.end()
       })
     })

@@ -41,7 +41,7 @@ export interface ExchangeTransport {
    * Sets the single handler. It responds by calling `respond` once. Otherwise the exchange times
    * out.
    */
-  onExchange(handle: (message: Buffer, from: Address, respond: (answer: Buffer) => void) => void): void
+  onExchange(handle: (message: Buffer, from: Address, respond: (response: Buffer) => void) => void): void
 }
 
 /** Separate channels, so that snapshots delay neither requests nor heartbeats. */

@@ -283,7 +283,7 @@ export class FakeNetwork {
    */
   readonly failing = new Map<
     string,
-    'unreachable' | 'busy' | 'lost' | 'answer lost' | 'refused' | 'too large' | 'answer too large'
+    'unreachable' | 'busy' | 'lost' | 'answer lost' | 'refused' | 'too large' | 'response too large'
   >()
 
   constructor(clock: FakeClock) {
@@ -320,7 +320,7 @@ export class FakeNetwork {
           const copy = Buffer.from(answer)
           this.clock.after(DELAY_MS, () => {
             if (failure === 'answer lost') finish('lost', null)
-            else if (failure === 'answer too large') finish(failure, null)
+            else if (failure === 'response too large') finish(failure, null)
             else finish(null, copy)
           })
         })

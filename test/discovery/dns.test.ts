@@ -21,7 +21,7 @@ class FakeResolver implements DnsResolver {
   readonly asked: string[] = []
   readonly hosts = new Map<string, readonly string[] | null>()
   readonly records = new Map<string, readonly Service[] | null>()
-  answers = true
+  responds = true
   inFlight = 0
   maxInFlight = 0
   readonly #clock: FakeClock
@@ -31,25 +31,25 @@ class FakeResolver implements DnsResolver {
   }
 
   addresses(name: string, done: (error: Error | null, hosts: readonly string[]) => void): void {
-    this.#answer(name, this.hosts.get(name) ?? null, done)
+    this.#response(name, this.hosts.get(name) ?? null, done)
   }
 
   services(name: string, done: (error: Error | null, services: readonly Service[]) => void): void {
-    this.#answer(name, this.records.get(name) ?? null, done)
+    this.#response(name, this.records.get(name) ?? null, done)
   }
 
-  #answer<T>(
+  #response<T>(
     name: string,
-    answer: readonly T[] | null,
+    response: readonly T[] | null,
     done: (error: Error | null, found: readonly T[]) => void,
   ): void {
     this.asked.push(name)
     this.maxInFlight = Math.max(this.maxInFlight, ++this.inFlight)
-    if (!this.answers) return
+    if (!this.responds) return
     this.#clock.after(5, () => {
       this.inFlight--
-      if (answer === null) done(new Error('ENOTFOUND'), [])
-      else done(null, answer)
+      if (response === null) done(new Error('ENOTFOUND'), [])
+      else done(null, response)
     })
   }
 }
@@ -141,12 +141,12 @@ test('added and removed addresses are reported', () => {
 })
 
 for (const [what, silence] of [
-  ['an empty answer', (resolver: FakeResolver) => void resolver.hosts.set(NAME, [])],
+  ['an empty response', (resolver: FakeResolver) => void resolver.hosts.set(NAME, [])],
   ['an error', (resolver: FakeResolver) => void resolver.hosts.set(NAME, null)],
   [
     'silence',
     (resolver: FakeResolver) => {
-      resolver.answers = false
+      resolver.responds = false
     },
   ],
 ] as const) {

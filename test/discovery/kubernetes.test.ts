@@ -247,7 +247,7 @@ for (const [what, break410] of [
     (server: FakeApiServer) =>
       server.send('pods', JSON.stringify({ type: 'ERROR', object: { code: 410, message: 'too old' } })),
   ],
-  ['as the answer to the next watch', (server: FakeApiServer) => server.endWatches('pods')],
+  ['as the response to the next watch', (server: FakeApiServer) => server.endWatches('pods')],
 ] as const) {
   watched(`410 ${what} leads to a list, which finds the missed changes`, async (world, server) => {
     break410(server)
@@ -527,7 +527,7 @@ scenario('an error of a listener is logged, and later events are still reported'
 
 for (const [what, reach] of [
   [
-    'before the first answer',
+    'before the first response',
     (world: World) => {
       world.server.intercept = () => true
       return world.until('both requests', () => world.server.requests.length === 2)

@@ -211,10 +211,10 @@ for (const [what, ownerReferences] of [
 ] as const) {
   test(`a pod owned by ${what} is ignored`, () => {
     const subject = heardPicture()
-    const stranger = podObject('stranger', 'uid-s', { metadata: { ownerReferences } })
-    assert.equal(subject.podSeen(stranger), { changed: false, gone: [] })
-    assert.equal(subject.podsListed([SELF, OTHER, stranger]), { changed: false, gone: [], believed: true })
-    assert.equal(subject.podDeleted(stranger), { changed: false, gone: [] })
+    const foreign = podObject('foreign', 'uid-s', { metadata: { ownerReferences } })
+    assert.equal(subject.podSeen(foreign), { changed: false, gone: [] })
+    assert.equal(subject.podsListed([SELF, OTHER, foreign]), { changed: false, gone: [], believed: true })
+    assert.equal(subject.podDeleted(foreign), { changed: false, gone: [] })
   })
 }
 

@@ -1,6 +1,6 @@
 /**
  * A member that sends only what the test requests, and records everything that it receives. It does
- * not answer exchanges by itself.
+ * not respond to exchanges by itself.
  */
 
 import type { MemberRecord } from '../../src/membership/record.ts'
@@ -56,21 +56,21 @@ export class ScriptedNode {
   }
 
   exchange(to: SwimNode, message: ExchangeMessage): ExchangeMessage | null {
-    let answered: ExchangeMessage | null = null
+    let responded: ExchangeMessage | null = null
     this.#transports.exchanges.exchange(
       `${to.host.name}:${PORT}`,
       this.#codec.encodeExchange(message),
       1_000,
-      (_error, answer) => {
-        const decoded = answer === null ? null : this.#codec.decodeExchange(answer)
-        answered = decoded?.ok ? decoded.value : null
+      (_error, response) => {
+        const decoded = response === null ? null : this.#codec.decodeExchange(response)
+        responded = decoded?.ok ? decoded.value : null
       },
     )
     this.#cluster.clock.advance(10)
-    return answered
+    return responded
   }
 
-  /** From now on, answers every ping as `as`. */
+  /** From now on, responds to every ping as `as`. */
   ackPings(to: SwimNode, as: MemberRecord = this.record): void {
     this.onMessages = (messages) => {
       for (const message of messages)

@@ -127,7 +127,7 @@ test('rank is the inverse of at, and the number of names for an unknown one', ()
   const ring = Ring.of(names(4))
   for (let slot = 0; slot < SLOT_COUNT; slot += 101) {
     for (let rank = 0; rank < 4; rank++) assert.is(ring.rank(slot, ring.at(slot, rank)), rank)
-    assert.is(ring.rank(slot, 'stranger'), 4)
+    assert.is(ring.rank(slot, 'unknown'), 4)
   }
 })
 

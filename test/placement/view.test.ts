@@ -17,7 +17,7 @@ interface Situation {
   readonly away?: readonly string[]
   readonly leaving?: readonly string[]
   readonly gone?: readonly string[]
-  readonly strangers?: readonly string[]
+  readonly offRing?: readonly string[]
   readonly missing?: readonly string[]
   readonly replicas?: number
 }
@@ -27,13 +27,13 @@ function view({
   away = [],
   leaving = [],
   gone: confirmedGone = [],
-  strangers = [],
+  offRing = [],
   missing = [],
   replicas = 1,
 }: Situation): ClusterView {
   const input: ViewInput = {
     ringNames: ring,
-    present: [...ring, ...strangers]
+    present: [...ring, ...offRing]
       .filter((name) => !away.includes(name))
       .map((name) => ({ name, generation: 7, leaving: leaving.includes(name) })),
     confirmedGone: confirmedGone,
@@ -72,7 +72,7 @@ test('there are no more assigned members than names', () => {
 })
 
 test('an unknown name is not assigned', () => {
-  const all = view({ replicas: 2, strangers: ['z'] })
+  const all = view({ replicas: 2, offRing: ['z'] })
   for (const slot of SLOTS) {
     assert.not(all.isAssigned(slot, 'z'))
     assert.not(all.isAssigned(slot, 'nobody'))
@@ -80,7 +80,7 @@ test('an unknown name is not assigned', () => {
 })
 
 test('an unknown name is not assigned either if there are fewer names than copies', () => {
-  const small = view({ ring: ['a', 'b'], replicas: 3, strangers: ['z'], leaving: ['z'] })
+  const small = view({ ring: ['a', 'b'], replicas: 3, offRing: ['z'], leaving: ['z'] })
   for (const slot of SLOTS) {
     assert.not(small.isAssigned(slot, 'z'))
     assert.not(small.isAssigned(slot, 'nobody'))
@@ -194,7 +194,7 @@ test('if a primary cannot reach a member, the next one becomes the replica inste
 })
 
 test('a name that is not on the ring is neither a new owner nor a replica', () => {
-  const scaled = view({ ring: ['a', 'b'], strangers: ['z'], replicas: 3 })
+  const scaled = view({ ring: ['a', 'b'], offRing: ['z'], replicas: 3 })
   for (const slot of SLOTS) {
     assert.not(scaled.replicaMembers(slot, 'a').includes('z'))
     assert.is(
@@ -245,7 +245,7 @@ const SIGHTS: readonly (readonly [string, Situation, Quorum])[] = [
   ['a leaving member is seen as well as any other', { ring: ['a', 'b'], leaving: ['b'] }, 'most'],
   [
     'members off the ring do not count',
-    { ring: ['a', 'b', 'c', 'd'], away: ['a', 'b', 'c'], strangers: ['x', 'y', 'z'] },
+    { ring: ['a', 'b', 'c', 'd'], away: ['a', 'b', 'c'], offRing: ['x', 'y', 'z'] },
     'few',
   ],
   ['names known gone that are not on the ring do not count', { away: ['a', 'b', 'c'], gone: ['x', 'y'] }, 'few'],

@@ -268,17 +268,17 @@ export class FakeCalls implements PeerCalls {
     }
     this.#network.log.push(`${this.identity.name}>${name} ${kind}`)
     let finished = false
-    const finish = (failure: string | null, answer: Buffer | null): void => {
+    const finish = (failure: string | null, response: Buffer | null): void => {
       if (finished) return
       finished = true
       timer.cancel()
-      done(failure, answer)
+      done(failure, response)
     }
     const timer = this.#clock.after(timeoutMs, () => finish('lost', null))
     this.#deliver(name, () => {
       const handler = to.handlers.get(kind)
       if (handler === undefined) to.#deliver(this.identity.name, () => finish('refused', null))
-      else handler(this.identity, body, (answer) => to.#deliver(this.identity.name, () => finish(null, answer)))
+      else handler(this.identity, body, (response) => to.#deliver(this.identity.name, () => finish(null, response)))
     })
   }
 

@@ -167,7 +167,7 @@ test('a change is confirmed when the requested entry has arrived, and refused if
 })
 
 test('a member that takes a slot over first waits for the entries that it has requested', () => {
-  for (const isAnswered of [true, false]) {
+  for (const hasResponse of [true, false]) {
     const scene = new Scene().streamed(EARLIER, 'v').compared(EARLIER, true)
     const sender = scene.of(EARLIER.name)
     const slots = SlotSet.of([SLOT])
@@ -183,12 +183,12 @@ test('a member that takes a slot over first waits for the entries that it has re
     sender.write((frames) => frames.transfer(number, term('me', 300), slots))
     scene.pass(100)
     assert.not(scene.table.isPrimary(SLOT))
-    if (isAnswered) sender.writeEntry(evicted)
+    if (hasResponse) sender.writeEntry(evicted)
     scene.pass(10)
-    assert.is(scene.table.isPrimary(SLOT), isAnswered)
-    assert.is(scene.store.slotEntries(SLOT), isAnswered ? 2 : 1)
+    assert.is(scene.table.isPrimary(SLOT), hasResponse)
+    assert.is(scene.store.slotEntries(SLOT), hasResponse ? 2 : 1)
     scene.pass(2000)
-    assert.is(scene.table.isPrimary(SLOT), isAnswered, 'without an answer, the former owner takes the slot back')
+    assert.is(scene.table.isPrimary(SLOT), hasResponse, 'without a response, the former owner takes the slot back')
   }
 })
 

@@ -1,4 +1,6 @@
-/** Waiting in real time. No test depends on the speed of the machine, so limits only detect hangs. */
+/**
+ * Waiting in real time. No test depends on the speed of the machine, so limits only detect hangs.
+ */
 import { setTimeout as sleep } from 'node:timers/promises'
 
 /** The limit for anything that must happen: a reply, a start, an exit. */

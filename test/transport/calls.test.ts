@@ -96,7 +96,7 @@ function item(kind: number, shape: number, number: number, body: string = ''): B
   return new ByteWriter().u8(kind).u8(shape).u32(number).block(Buffer.from(body)).toBuffer()
 }
 
-test('a call is answered, and the handler knows the caller', () => {
+test('a call gets a response, and the handler knows the caller', () => {
   const { clock, a, b } = pair()
   b.handle(7, (from, body, respond) => respond?.(Buffer.from(`${from.name} said ${body}`)))
   const asked = ask(a, 'b', 7, 'hello')
@@ -186,7 +186,7 @@ test('a response over the limit fails only its own call, and the link continues'
     asked.map(({ outcome, times }) => [outcome.length < 20 ? outcome : '', times]),
     [
       ['\0\0\0', 1],
-      ['answer too large', 1],
+      ['response too large', 1],
       ['\0\0\0\0', 1],
     ],
   )
@@ -197,8 +197,8 @@ test('responses may arrive in any order', () => {
   const { clock, a, b } = pair()
   const waiting: (() => void)[] = []
   b.handle(7, (_from, body, respond) => {
-    const answer = Buffer.from(`re ${body}`)
-    waiting.push(() => respond?.(answer))
+    const response = Buffer.from(`re ${body}`)
+    waiting.push(() => respond?.(response))
   })
   const asked = ['x', 'y', 'z'].map((text) => ask(a, 'b', 7, text))
   clock.advance(10)
@@ -266,7 +266,7 @@ test('an unknown kind of call is refused', () => {
   assert.equal(asked, { outcome: 'refused', times: 1 })
 })
 
-test('a malformed body is refused, and the others in the message are answered', () => {
+test('a malformed body is refused, and the others in the message get a response', () => {
   const { clock, a, b, back } = pair()
   b.handle(7, (_from, body, respond) => respond?.(Buffer.from(new ByteReader(body).text())))
   const good = ask(a, 'b', 7, '\x02ok')

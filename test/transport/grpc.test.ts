@@ -72,7 +72,7 @@ test('a stream carries messages in both directions, in order', () =>
     await until(() => arrived[0]?.[1].messages.length === 100, 'all that was sent to arrive')
     const far = (arrived[0] as (typeof arrived)[0])[1]
     for (let i = 0; i < 100; i++) far.stream?.send(Buffer.from(`back ${i}`))
-    await until(() => near.messages.length === 100, 'all answers to arrive')
+    await until(() => near.messages.length === 100, 'all responses to arrive')
     assert.equal(
       far.messages.map(String),
       Array.from({ length: 100 }, (_, i) => `out ${i}`),
@@ -269,14 +269,14 @@ test('a process can exit when its transports are closed', async () => {
     for (const channel of ['request', 'replication', 'bulk']) {
       const stream = a.dial('127.0.0.1:' + port, channel, {
         message() {
-          if (++answers === 3) { a.close(); b.close(); console.log('closed') }
+          if (++responses === 3) { a.close(); b.close(); console.log('closed') }
         },
         closed() {},
       })
       stream.send(Buffer.from('x'))
     }
     a.dial('127.0.0.1:1', 'request', { message() {}, closed() {} })
-    var answers = 0
+    var responses = 0
   `
   const { error, stdout } = await new Promise<{ error: Error | null; stdout: string }>((resolve) => {
     execFile(process.execPath, ['--input-type=module', '-e', script], { timeout: PATIENCE_MS }, (failure, output) => {
@@ -359,7 +359,7 @@ test('the header is written before the message if there is space, otherwise the 
 })
 
 /** A call to the peer port by another client, which sends only `body`. */
-function strange(port: number, body: Buffer): { readonly closed: () => boolean; readonly end: () => void } {
+function connectAsOutsider(port: number, body: Buffer): { readonly closed: () => boolean; readonly end: () => void } {
   const session = connectHttp2(`http://127.0.0.1:${port}`)
   session.on('error', () => {})
   const call = session.request({
@@ -385,8 +385,8 @@ test('before the handshake, a long message closes the connection when half of it
   const streams = new GrpcStreams(new SystemClock())
   streams.onStream(() => new End())
   const port = await streams.listen('127.0.0.1', 0)
-  const stranger = strange(port, prefixed(Buffer.alloc(60_000), false, 60 * 1024 * 1024))
-  await until(stranger.closed, 'the connection to be closed')
+  const outsider = connectAsOutsider(port, prefixed(Buffer.alloc(60_000), false, 60 * 1024 * 1024))
+  await until(outsider.closed, 'the connection to be closed')
   streams.close()
 })
 
@@ -398,10 +398,10 @@ test('a compressed message is not decompressed', async () => {
     return end
   })
   const port = await streams.listen('127.0.0.1', 0)
-  const stranger = strange(port, prefixed(gzipSync(encodePayload(Buffer.alloc(50 * 1024 * 1024))), true))
+  const outsider = connectAsOutsider(port, prefixed(gzipSync(encodePayload(Buffer.alloc(50 * 1024 * 1024))), true))
   await until(() => end.closings.length === 1, 'the stream to be refused')
   assert.equal(end.messages, [])
-  stranger.end()
+  outsider.end()
   streams.close()
 })
 

@@ -111,15 +111,15 @@ function connected(): Pair {
 }
 
 /** A raw stream without `Links`, which sends any data and records the responses. */
-function raw(from: Party, to: Party, first: Buffer, clock: FakeClock): { stream: MessageStream; answers: Buffer[] } {
-  const answers: Buffer[] = []
+function raw(from: Party, to: Party, first: Buffer, clock: FakeClock): { stream: MessageStream; responses: Buffer[] } {
+  const responses: Buffer[] = []
   const stream = from.streams.dial(address(to), 'replication', {
-    message: (message) => answers.push(message),
+    message: (message) => responses.push(message),
     closed: () => {},
   })
   stream.send(first)
   clock.advance(50)
-  return { stream, answers }
+  return { stream, responses }
 }
 
 interface Hello {
@@ -144,8 +144,8 @@ function hello({
   return writer.raw(more ?? Buffer.alloc(0)).toBuffer()
 }
 
-function verdict(answer: Buffer | undefined): { accepted: boolean; protocol?: number; why?: string } {
-  const reader = new ByteReader(answer as Buffer)
+function verdict(response: Buffer | undefined): { accepted: boolean; protocol?: number; why?: string } {
+  const reader = new ByteReader(response as Buffer)
   assert.is(reader.raw(4).toString(), 'JKDW')
   return reader.u8() === 0 ? { accepted: true, protocol: reader.u8() } : { accepted: false, why: reader.text() }
 }
@@ -212,7 +212,7 @@ test('a rejection does not reveal the cluster, the member or its process, and th
     { cluster: 'secretive', to: { name: 'hidden', generation: 1 } },
     { max: 0 },
   ]) {
-    const told = verdict(raw(a, b, hello(fields), clock).answers[0]).why as string
+    const told = verdict(raw(a, b, hello(fields), clock).responses[0]).why as string
     for (const secret of ['secretive', 'hidden', '987654']) assert.not(told.includes(secret), told)
   }
   assert.match(b.warnings[0] as string, /secretive/)
@@ -226,7 +226,7 @@ test('a hello with a name that is not UTF-8 is rejected', () => {
     const bytes = hello({})
     // The only or the last byte of the text.
     bytes[bytes.indexOf(Buffer.of(at.length, ...Buffer.from(at))) + at.length] = 0xff
-    assert.equal(verdict(raw(a, b, bytes, clock).answers[0]), { accepted: false, why: 'no hello' })
+    assert.equal(verdict(raw(a, b, bytes, clock).responses[0]), { accepted: false, why: 'no hello' })
   }
   assert.equal(b.heard, [])
 })
@@ -235,16 +235,16 @@ for (const [what, fields, refusal] of HELLOS) {
   test(`a hello: ${what} is ${refusal === null ? 'accepted' : 'rejected with the reason'}`, () => {
     const { clock, a, b } = pair()
     b.use('replication')
-    const { answers } = raw(a, b, hello(fields), clock)
-    assert.is(answers.length, 1)
+    const { responses } = raw(a, b, hello(fields), clock)
+    assert.is(responses.length, 1)
     assert.is(b.introductions, refusal === null ? 1 : 0)
-    const answer = verdict(answers[0])
+    const response = verdict(responses[0])
     if (refusal === null) {
-      assert.equal(answer, { accepted: true, protocol: PROTOCOL_MAX })
+      assert.equal(response, { accepted: true, protocol: PROTOCOL_MAX })
       assert.equal(b.heard, ['accepted replication x/99'])
     } else {
-      assert.not(answer.accepted)
-      assert.match(answer.why as string, refusal)
+      assert.not(response.accepted)
+      assert.match(response.why as string, refusal)
       assert.equal(b.heard, [])
     }
   })
@@ -255,12 +255,12 @@ test('a hello that is truncated at any byte is rejected, and the member continue
   b.use('replication')
   const whole = hello({})
   for (let length = 0; length < whole.length; length++) {
-    const { answers, stream } = raw(a, b, whole.subarray(0, length), clock)
-    assert.not(verdict(answers[0]).accepted, `${length} bytes`)
+    const { responses, stream } = raw(a, b, whole.subarray(0, length), clock)
+    assert.not(verdict(responses[0]).accepted, `${length} bytes`)
     stream.close()
   }
   assert.equal(b.heard, [])
-  assert.ok(verdict(raw(a, b, whole, clock).answers[0]).accepted)
+  assert.ok(verdict(raw(a, b, whole, clock).responses[0]).accepted)
 })
 
 test('a stream of an unknown process is accepted', () => {

@@ -24,7 +24,7 @@ interface Member {
   readonly relay: Relay
   /** The received calls in order. */
   readonly asked: string[]
-  answers: boolean
+  responds: boolean
 }
 
 /** Members with links of 1 ms that the test opens and breaks. */
@@ -87,11 +87,11 @@ class Trio {
         .map(({ identity }) => identity)
         .filter((other) => other.name !== name && !this.suspected.has(other.name))
     const relay = new Relay({ calls, clock: this.clock, random: new SeededRandom(1), others })
-    const member: Member = { identity: { name, generation: 1 }, calls, relay, asked: [], answers: true }
+    const member: Member = { identity: { name, generation: 1 }, calls, relay, asked: [], responds: true }
     relay.handle(KIND, (from, body, respond) => {
       member.asked.push(`${from.name}: ${body}`)
       if (`${body}` === 'unreadable') new ByteReader(Buffer.alloc(0)).u8()
-      if (member.answers) respond?.(Buffer.from(`${name} did ${body}`))
+      if (member.responds) respond?.(Buffer.from(`${name} did ${body}`))
     })
     return member
   }
@@ -195,7 +195,7 @@ for (const where of ['before the relay', 'behind the relay'] as const) {
   test(`if a link breaks ${where}, the call is lost and not repeated`, () => {
     const trio = new Trio()
     const { a, b, c, clock } = trio
-    b.answers = false
+    b.responds = false
     trio.open(a, c)
     trio.open(c, b)
     const asked = trio.ask(a, 'b', 'x')
@@ -213,7 +213,7 @@ for (const where of ['before the relay', 'behind the relay'] as const) {
 test('a relayed call has a slightly longer timeout than a direct one', () => {
   const trio = new Trio()
   const { a, b, c, clock } = trio
-  b.answers = false
+  b.responds = false
   trio.open(a, c)
   trio.open(c, b)
   const asked = trio.ask(a, 'b', 'x')

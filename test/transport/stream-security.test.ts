@@ -1,4 +1,4 @@
-/** Streams with member keys, and strangers without them, over real sockets. */
+/** Streams with member keys, and outsiders without them, over real sockets. */
 import { spawn } from 'node:child_process'
 import { hkdfSync } from 'node:crypto'
 import { once } from 'node:events'
@@ -54,14 +54,14 @@ class Echo {
 /** Sends one message and returns its echo, or the reason why the stream was closed. */
 async function ask(from: GrpcStreams, port: number, message: Buffer = Buffer.from('hello')): Promise<string> {
   let stream: MessageStream | undefined
-  const answer = new Promise<string>((resolve) => {
+  const response = new Promise<string>((resolve) => {
     stream = from.dial(`127.0.0.1:${port}`, 'request', {
       message: (echo) => resolve(echo.equals(message) ? 'echo' : 'another message'),
       closed: (reason) => resolve(`closed: ${reason}`),
     })
   })
   stream?.send(message)
-  const outcome = await answer
+  const outcome = await response
   stream?.close()
   return outcome
 }
@@ -190,15 +190,15 @@ withOpenssl('certificates of an own authority replace the keys, if they have the
   }
   const member = own(authority, 'members.flock')
   assert.is(await attempts(own(authority, 'members.flock'), member), 1)
-  const strangers: readonly (readonly [string, StreamSecurity])[] = [
+  const outsiders: readonly (readonly [string, StreamSecurity])[] = [
     ['another name', own(authority, 'web.flock')],
     ['another authority', own(other, 'members.flock')],
     ['a member key instead of a certificate', security([OLD])],
     ['plaintext', security([])],
   ]
-  for (const [what, stranger] of strangers) {
-    assert.is(await attempts(stranger, member, 1), 0, `from ${what}`)
-    assert.is(await attempts(member, stranger, 1), 0, `to ${what}`)
+  for (const [what, outsider] of outsiders) {
+    assert.is(await attempts(outsider, member, 1), 0, `from ${what}`)
+    assert.is(await attempts(member, outsider, 1), 0, `to ${what}`)
   }
   const introduced = own(authority, 'members.flock', authority, false)
   assert.is(await attempts(introduced, security([OLD], false)), 2, 'plaintext while certificates are introduced')
@@ -214,15 +214,15 @@ withOpenssl('certificates of an own authority replace the keys, if they have the
   echo.streams.close()
 })
 
-test('a stranger cannot fill the memory or block members', async () => {
+test('an outsider cannot fill the memory or block members', async () => {
   const echo = await new Echo(security([OLD])).listen()
-  const strangers = Array.from({ length: 200 }, () => connect(echo.port, '127.0.0.1').on('error', () => {}))
+  const outsiders = Array.from({ length: 200 }, () => connect(echo.port, '127.0.0.1').on('error', () => {}))
   // The beginning of a TLS record of 16 KiB with a handshake message of 16 MiB.
-  for (const stranger of strangers)
-    stranger.write(Buffer.concat([Buffer.from('160301400001ffffff', 'hex'), Buffer.alloc(50_000)]))
+  for (const outsider of outsiders)
+    outsider.write(Buffer.concat([Buffer.from('160301400001ffffff', 'hex'), Buffer.alloc(50_000)]))
   const dialler = new GrpcStreams(new SystemClock(), security([OLD]))
   assert.is(await ask(dialler, echo.port), 'echo')
-  for (const stranger of strangers) await ended(stranger)
+  for (const outsider of outsiders) await ended(outsider)
   dialler.close()
   echo.streams.close()
 })

@@ -27,16 +27,16 @@ async function open(options: Partial<TcpOptions> = {}): Promise<TcpExchanges> {
 
 interface Outcome {
   readonly error: Error | null
-  readonly answer: Buffer | null
+  readonly response: Buffer | null
 }
 
 function ask(from: TcpExchanges, to: string, message: Buffer): Promise<Outcome> {
   // Timers of the clock do not keep the process running, so the test needs its own.
   const hold = setTimeout(() => {}, 2 * PATIENCE_MS)
   return new Promise((resolve) => {
-    from.exchange(to, message, PATIENCE_MS, (error, answer) => {
+    from.exchange(to, message, PATIENCE_MS, (error, response) => {
       clearTimeout(hold)
-      resolve({ error, answer })
+      resolve({ error, response })
     })
   })
 }
@@ -68,10 +68,10 @@ async function between(
   }
 }
 
-test('a request is answered', () =>
+test('a request gets a response', () =>
   between(async (a, b) => {
-    assert.equal(await ask(a, b.address(), Buffer.from('hello')), { error: null, answer: Buffer.from('re: hello') })
-    assert.equal(await ask(a, b.address(), Buffer.alloc(0)), { error: null, answer: Buffer.from('re: ') })
+    assert.equal(await ask(a, b.address(), Buffer.from('hello')), { error: null, response: Buffer.from('re: hello') })
+    assert.equal(await ask(a, b.address(), Buffer.alloc(0)), { error: null, response: Buffer.from('re: ') })
   }))
 
 test('large messages are exchanged in parallel', () =>
@@ -79,7 +79,7 @@ test('large messages are exchanged in parallel', () =>
     const sizes = Array.from({ length: 20 }, (_, i) => i * 100_000)
     const outcomes = await Promise.all(sizes.map((size) => ask(a, b.address(), Buffer.alloc(size, 1))))
     assert.equal(
-      outcomes.map(({ answer }) => answer?.length),
+      outcomes.map(({ response }) => response?.length),
       sizes.map((size) => size + 4),
     )
   }))
@@ -115,7 +115,7 @@ test('a response over 4 MiB is an error', () =>
 
 test('a missing response is an error, and a late one is ignored', () =>
   between(async (a, b) => {
-    let late: ((answer: Buffer) => void) | undefined
+    let late: ((response: Buffer) => void) | undefined
     b.onExchange((_message, _from, respond) => {
       late = respond
     })
@@ -125,7 +125,7 @@ test('a missing response is an error, and a late one is ignored', () =>
       a.exchange(b.address(), Buffer.from('x'), 50, (error, _) => {
         calls++
         clearTimeout(hold)
-        assert.match(error?.message as string, /no answer within 50 ms/)
+        assert.match(error?.message as string, /no response within 50 ms/)
         resolve()
       })
     })

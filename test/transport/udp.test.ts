@@ -55,16 +55,16 @@ test('a packet over the limit is a RangeError', async () => {
 
 test('a received packet over the limit is dropped', async () => {
   const [a, b] = [await open(), await open()]
-  const stranger = createSocket('udp4')
+  const outsider = createSocket('udp4')
   try {
     const { host, port } = parseAddress(b.address()) as { host: string; port: number }
     const lengths: number[] = []
     b.onPacket((packet) => lengths.push(packet.length))
-    await new Promise<void>((resolve) => stranger.send(Buffer.alloc(1401), port, host, () => resolve()))
+    await new Promise<void>((resolve) => outsider.send(Buffer.alloc(1401), port, host, () => resolve()))
     await received(a, b, Buffer.from('after it'))
     assert.equal(lengths, [])
   } finally {
-    stranger.close()
+    outsider.close()
     await Promise.all([a.close(), b.close()])
   }
 })
@@ -114,9 +114,9 @@ if (Object.values(networkInterfaces()).every((addresses) => addresses?.every(({ 
       const { port } = parseAddress(both.address()) as { port: number }
       assert.is(from, `127.0.0.1:${port}`)
       both.onPacket((packet, sender) => both.send(sender, packet))
-      const answered = new Promise<Buffer>((resolve) => four.onPacket(resolve))
+      const responded = new Promise<Buffer>((resolve) => four.onPacket(resolve))
       four.send(from, Buffer.from('from IPv4'))
-      assert.is(String(await answered), 'from IPv4')
+      assert.is(String(await responded), 'from IPv4')
     } finally {
       await Promise.all([both.close(), four.close()])
     }

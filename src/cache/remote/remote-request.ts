@@ -192,12 +192,12 @@ export function errorAfterFailure(
   writes: boolean,
   repeatable: boolean,
 ): CacheError | null {
-  if (failure === 'answer too large' && writes)
+  if (failure === 'response too large' && writes)
     return new CacheError(
       'OUTCOME_UNKNOWN',
       'it was executed, but its response is too large for one message between members',
     )
-  if (failure === 'too large' || failure === 'answer too large')
+  if (failure === 'too large' || failure === 'response too large')
     return new CacheError('MESSAGE_TOO_LARGE', 'it is too large for one message between members: nothing was written')
   if (failure !== 'lost' || repeatable) return null
   const broke = `the link to ${name} broke before it answered`

@@ -2,11 +2,11 @@
  * Awareness: how well this member itself works (local health of Lifeguard, LHA-Probe).
  *
  * The score is 0 for a healthy member, and at most 3. It rises when probes fail without the
- * expected nacks, when the member has to refute a suspicion, and when its event loop lags. Answered
- * probes lower it. The probe interval is multiplied by the score plus one, so that a slow member
- * takes longer before it suspects others.
+ * expected nacks, when the member has to refute a suspicion, and when its event loop lags.
+ * Successful probes lower it. The probe interval is multiplied by the score plus one, so that a
+ * slow member takes longer before it suspects others.
  *
- * The limit in Lifeguard is 7. A member would then need 18 s of answered probes to recover, and a
+ * The limit in Lifeguard is 7. A member would then need 18 s of successful probes to recover, and a
  * member that was isolated for a moment starts at the limit. In a test with five members that were
  * isolated one after the other, the last ones were detected only after 6 to 8 s. With a limit of 3,
  * recovery takes 5 s.

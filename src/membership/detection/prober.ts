@@ -4,7 +4,7 @@
  *
  * A probe starts with a ping. Without an ack in time, it continues with pings through other
  * members, and with a ping over TCP in case only UDP is blocked. The probe fails if its interval
- * ends without any ack. A relay that gets no answer sends a nack. If nacks are missing too, the
+ * ends without any ack. A relay that gets no response sends a nack. If nacks are missing too, the
  * problem is probably on this side, and the awareness score rises.
  */
 import type { Timer } from '../../lib/clock.ts'
@@ -15,9 +15,11 @@ import type { Gossiper } from '../gossip/gossiper.ts'
 import {
   INDIRECT_PROBES,
   MAX_PROBE_TIMEOUT_MS,
+  MAX_RELAYED_PINGS,
   MIN_PROBE_TIMEOUT_MS,
   NACK_SHARE,
   PROBE_INTERVAL_MS,
+  ROUND_TRIPS_KEPT,
 } from '../options.ts'
 import type { PeerClocks } from '../peer-clocks.ts'
 import { isSameMember, type MemberIdentity, type MemberRecord } from '../record.ts'
@@ -45,9 +47,6 @@ interface Relayed {
   readonly timers: Timer[]
 }
 
-const ROUND_TRIPS_KEPT = 64
-/** Limit for pings on behalf of other members. Further requests are ignored. */
-const MAX_RELAYED = 256
 const MAX_SEQUENCE = 2 ** 32
 const MAX_NACK_AFTER_MS = 0xffff
 
@@ -116,7 +115,7 @@ export class Prober {
 
   /** Sends a ping on behalf of another member. */
   relay(requester: Address, request: PingRequest): void {
-    if (this.#relayed.size >= MAX_RELAYED) return
+    if (this.#relayed.size >= MAX_RELAYED_PINGS) return
     const { later } = this.#context
     const sequence = this.#nextSequence()
     const relayed: Relayed = { requester, request, timers: [] }

@@ -18,7 +18,7 @@ export class Refutation {
   readonly #gossiper: Gossiper
   #superseded = false
   /** `declaredDead` was reported for incarnations up to this one. */
-  #declaredDeadIncarnation = -1
+  #declaredDeadIncarnation: number | null = null
   refutationsTotal = 0
 
   constructor(context: Context, gossiper: Gossiper) {
@@ -65,7 +65,8 @@ export class Refutation {
       this.#gossiper.promptly()
     }
     const declaredDead = update.state === 'dead' || update.state === 'left'
-    if (!declaredDead || update.incarnation <= this.#declaredDeadIncarnation) return
+    const isReported = this.#declaredDeadIncarnation !== null && update.incarnation <= this.#declaredDeadIncarnation
+    if (!declaredDead || isReported) return
     this.#declaredDeadIncarnation = update.incarnation
     logger.warn({ incarnation: update.incarnation }, 'refuted: this member had been declared dead')
     events.declaredDead()

@@ -38,7 +38,7 @@ export class Suspicion {
     return true
   }
 
-  /** This process was paused, so missing answers are no evidence. */
+  /** This process was paused, so missing responses are no evidence. */
   extendDeadline(nowMs: number): void {
     this.#notBeforeMs = nowMs + this.#shortestMs
   }

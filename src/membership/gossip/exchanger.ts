@@ -1,9 +1,9 @@
 /**
  * Exchanger: push/pull and pings over TCP.
  *
- * In a push/pull, both sides send all their records. The answer is sent after merging, because two
- * members with different records would not agree otherwise. Exchanges of an unknown type, which
- * later versions may add, are not answered.
+ * In a push/pull, both sides send all their records. The response is sent after merging, because
+ * two members with different records would not agree otherwise. Exchanges of an unknown type, which
+ * later versions may add, get no response.
  */
 import type { Address } from '../../transport/transport.ts'
 import type { Context } from '../context.ts'
@@ -40,33 +40,33 @@ export class Exchanger {
           this.#merge(asked)
           respond(codec.encodeExchange(this.#state(list.all())))
         } else if (asked?.type === 'ping') {
-          respond(codec.encodeExchange(this.#answerTo(asked.target, asked.sequence)))
+          respond(codec.encodeExchange(this.#responseTo(asked.target, asked.sequence)))
         }
       })
     })
   }
 
   /**
-   * Exchanges all records with a member. `done` gets the name of the member that answered, or
+   * Exchanges all records with a member. `done` gets the name of the member that responded, or
    * undefined.
    */
   pushPull(to: Address, done: (name: string | undefined) => void): void {
-    this.#exchange(to, this.#state(this.#context.list.all()), EXCHANGE_TIMEOUT_MS, (answer) => {
-      if (answer?.type === 'push-pull') this.#merge(answer)
-      done(answer?.type === 'push-pull' ? answer.source.name : undefined)
+    this.#exchange(to, this.#state(this.#context.list.all()), EXCHANGE_TIMEOUT_MS, (response) => {
+      if (response?.type === 'push-pull') this.#merge(response)
+      done(response?.type === 'push-pull' ? response.source.name : undefined)
     })
   }
 
-  /** Calls `answered` if this process of the target answers in time. */
-  ping(target: MemberRecord, timeoutMs: number, answered: (ack: Ack) => void): void {
+  /** Calls `onAck` if this process of the target responds in time. */
+  ping(target: MemberRecord, timeoutMs: number, onAck: (ack: Ack) => void): void {
     const ping: ExchangeMessage = { type: 'ping', sequence: 0, target, source: this.#context.own.record }
-    this.#exchange(target.address, ping, timeoutMs, (answer) => {
-      if (answer?.type === 'ack' && isSameMember(answer.from, target)) answered(answer)
-      else if (answer?.type === 'push-pull') this.#merge(answer)
+    this.#exchange(target.address, ping, timeoutMs, (response) => {
+      if (response?.type === 'ack' && isSameMember(response.from, target)) onAck(response)
+      else if (response?.type === 'push-pull') this.#merge(response)
     })
   }
 
-  #answerTo(target: MemberIdentity, sequence: number): ExchangeMessage {
+  #responseTo(target: MemberIdentity, sequence: number): ExchangeMessage {
     const self = this.#context.own.record
     return isSameMember(target, self) ? { type: 'ack', sequence, from: self, ...this.#clocks.own() } : this.#state([])
   }
@@ -80,11 +80,11 @@ export class Exchanger {
     to: Address,
     message: ExchangeMessage,
     timeoutMs: number,
-    done: (answer: ExchangeMessage | null) => void,
+    done: (response: ExchangeMessage | null) => void,
   ): void {
     const { codec, exchanges, turn } = this.#context
-    exchanges.exchange(to, codec.encodeExchange(message), timeoutMs, (_error, answer) => {
-      turn(() => done(answer === null ? null : this.#decode(answer, to)))
+    exchanges.exchange(to, codec.encodeExchange(message), timeoutMs, (_error, response) => {
+      turn(() => done(response === null ? null : this.#decode(response, to)))
     })
   }
 

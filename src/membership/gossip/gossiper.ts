@@ -7,7 +7,7 @@
  */
 import type { Address } from '../../transport/transport.ts'
 import type { Context } from '../context.ts'
-import { GOSSIP_PEERS, PROMPT_GOSSIP_INTERVAL_MS } from '../options.ts'
+import { GOSSIP_FANOUT, PROMPT_GOSSIP_INTERVAL_MS } from '../options.ts'
 import type { MemberRecord } from '../record.ts'
 import { encodeMessage, type GossipMessage, MAX_MESSAGES, PACKET_HEAD_BYTES } from '../wire/codec.ts'
 import { Dissemination, retransmitLimit } from './dissemination.ts'
@@ -55,7 +55,7 @@ export class Gossiper {
 
   round(): void {
     if (this.#update.size === 0) return
-    for (const member of this.#context.list.sampleLive(GOSSIP_PEERS)) {
+    for (const member of this.#context.list.sampleLive(GOSSIP_FANOUT)) {
       if (this.#update.size > 0) this.send(member.address)
     }
   }

@@ -2,13 +2,13 @@
  * Seeds: addresses of possible members, and when to contact each of them.
  *
  * A new seed is contacted at once, then after 100, 200, 400 ms and so on up to 2 s until a member
- * answers. After this member has joined, the interval is 5 to 10 s, so that the sides of a
+ * responds. After this member has joined, the interval is 5 to 10 s, so that the sides of a
  * partition find each other again. All intervals are random within limits, so that pods that start
  * together do not act together. A seed is skipped while its member is live. Callers pass the time.
  */
 import type { Random } from '../../lib/random.ts'
 import type { Address } from '../../transport/transport.ts'
-import { ANNOUNCE_INTERVAL_MS, FIRST_SEED_DELAY_MS, MAX_SEED_DELAY_MS } from '../options.ts'
+import { ANNOUNCE_INTERVAL_MS, FIRST_SEED_DELAY_MS, MAX_SEED_DELAY_MS, MAX_SEEDS } from '../options.ts'
 
 interface Seed {
   readonly address: Address
@@ -17,13 +17,10 @@ interface Seed {
   /** A contact is in progress. */
   busy: boolean
   /**
-   * The last member that answered there. A seed can be a host name, which is no member's address.
+   * The last member that responded there. A seed can be a host name, which is no member's address.
    */
   name: string | undefined
 }
-
-/** Longer lists are cut, because every member knows the others. */
-const MAX_SEEDS = 256
 
 export class Seeds {
   readonly #random: Random
@@ -60,7 +57,7 @@ export class Seeds {
     return due
   }
 
-  /** A contact has ended. `name` is the member that answered. */
+  /** A contact has ended. `name` is the member that responded. */
   tried(address: Address, name: string | undefined, joined: boolean, nowMs: number): void {
     const seed = this.#seeds.get(address)
     if (seed === undefined) return

@@ -16,7 +16,7 @@ import type { SecretKeys } from '../../lib/secret-keys.ts'
 export const CODE_BYTES = 16
 
 /** The purpose is part of the signature, so that a packet cannot be used as an exchange. */
-export type Purpose = 'packet' | 'question' | 'answer'
+export type Purpose = 'packet' | 'request' | 'response'
 
 export class KeyRing {
   /** False while messages of members without keys must be accepted. */

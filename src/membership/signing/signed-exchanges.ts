@@ -1,13 +1,13 @@
 /**
  * Signed exchanges: an exchange transport with signatures (see key-ring.ts).
  *
- *     question   message | nonce 8 bytes | code 16 bytes
- *     answer     message | code 16 bytes, which covers the code of the question
+ *     request    message | nonce 8 bytes | code 16 bytes
+ *     response   message | code 16 bytes, which covers the code of the request
  *
- * The nonce makes each question unique, and an answer is valid for its question only. Recorded
- * answers are therefore useless. A recorded question can be repeated, and its answer contains
- * nothing that the attacker could not read on the network. The answer to a question without a valid
- * code is empty. An answer without one counts as a failed exchange.
+ * The nonce makes each request unique, and a response is valid for its request only. Recorded
+ * responses are therefore useless. A recorded request can be repeated, and its response contains
+ * nothing that the attacker could not read on the network. The response to a request without a
+ * valid code is empty. A response without one counts as a failed exchange.
  */
 
 import { NO_BYTES } from '../../lib/bytes.ts'
@@ -37,39 +37,39 @@ export class SignedExchanges implements ExchangeTransport {
   }
 
   /**
-   * Questions and answers without a valid code. They are dropped, or accepted if the key ring does
+   * Requests and responses without a valid code. They are dropped, or accepted if the key ring does
    * not verify.
    */
   get unsignedTotal(): number {
     return this.#unsignedTotal
   }
 
-  /** Whether an answer was rejected within the last 15 s. */
+  /** Whether a response was rejected within the last 15 s. */
   get keysDiffer(): boolean {
     return this.#clock.now() - this.#rejectedMs < KEYS_DIFFER_MS
   }
 
   exchange(to: Address, message: Buffer, timeoutMs: number, done: Done<Buffer, Error>): void {
-    const question = Buffer.concat([message, this.#nonce()])
-    const code = this.#ring.sign('question', question)
-    this.#inner.exchange(to, Buffer.concat([question, code]), timeoutMs, (error, signed) => {
+    const request = Buffer.concat([message, this.#nonce()])
+    const code = this.#ring.sign('request', request)
+    this.#inner.exchange(to, Buffer.concat([request, code]), timeoutMs, (error, signed) => {
       if (error !== null) {
         done(error, null)
         return
       }
-      const { content, proven } = this.#open('answer', signed, code)
-      // An empty answer is a rejection, also for a member without keys.
+      const { content, proven } = this.#open('response', signed, code)
+      // An empty response is a rejection, also for a member without keys.
       if (proven || (!this.#ring.verifies && content.length > 0)) done(null, content)
       else {
         this.#rejectedMs = this.#clock.now()
-        done(new Error('the answer bears no code of a key that is known here'), null)
+        done(new Error('the response bears no code of a key that is known here'), null)
       }
     })
   }
 
-  onExchange(handle: (message: Buffer, from: Address, respond: (answer: Buffer) => void) => void): void {
+  onExchange(handle: (message: Buffer, from: Address, respond: (response: Buffer) => void) => void): void {
     this.#inner.onExchange((signed, from, respond) => {
-      const { content, proven } = this.#open('question', signed, NO_BYTES)
+      const { content, proven } = this.#open('request', signed, NO_BYTES)
       if (!proven && this.#ring.verifies) {
         respond(NO_BYTES)
         return
@@ -77,13 +77,15 @@ export class SignedExchanges implements ExchangeTransport {
       const message = proven ? content.subarray(0, Math.max(0, content.length - NONCE_BYTES)) : content
       // A sender without keys has sent no code and ignores ours.
       const asked = proven ? signed.subarray(content.length) : Buffer.alloc(CODE_BYTES)
-      handle(message, from, (answer) => respond(Buffer.concat([answer, this.#ring.sign('answer', answer, asked)])))
+      handle(message, from, (response) =>
+        respond(Buffer.concat([response, this.#ring.sign('response', response, asked)])),
+      )
     })
   }
 
   /** Returns the message, or everything if the code is not valid. */
   #open(
-    purpose: 'question' | 'answer',
+    purpose: 'request' | 'response',
     signed: Buffer,
     context: Buffer,
   ): { readonly content: Buffer; readonly proven: boolean } {

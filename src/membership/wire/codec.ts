@@ -92,9 +92,9 @@ const TYPE_BY_NUMBER = new Map<number, MessageType>(
 )
 
 const BODIES = {
-  /** Only the process `target` answers with an ack. */
+  /** Only the process `target` responds with an ack. */
   ping: struct({ sequence: u32, target: identity, source: identity }),
-  /** A relay sends a nack if it has no answer after `nackAfterMs`. */
+  /** A relay sends a nack if it has no response after `nackAfterMs`. */
   'ping-request': struct({ sequence: u32, target: identity, address: text, nackAfterMs: u16 }),
   ack,
   nack: struct({ sequence: u32 }),

@@ -40,7 +40,7 @@ export interface ChangeStreamParts {
   readonly self: () => PeerIdentity
   readonly clock: Clock
   readonly table: Pick<SlotTable, 'owners' | 'ownerVersion'>
-  /** See `ReplicationReceiver.changesUntilMs`. */
+  /** Until when this member has all changes of `owner`, in ms of the clock, or `-Infinity`. */
   readonly changesUntilMs: (owner: PeerIdentity) => number
   /** Sends the other members an acknowledgement soon. */
   readonly acknowledge: () => void
@@ -55,8 +55,8 @@ export class ChangeStream {
   #waiting: Waiting[] = []
   /** The streams to members that observe this one. */
   #observers: readonly ChangeObserver[] = []
-  /** Since when this member observes the others, in ms of the clock. -1 if it does not. */
-  #sinceMs = -1
+  /** Since when this member observes the others, in ms of the clock. `null` if it does not. */
+  #sinceMs: number | null = null
   #lastUsedMs = 0
   #isComplete = false
   #ownerVersion = 0
@@ -72,7 +72,7 @@ export class ChangeStream {
 
   /** Whether this member observes the others. */
   get observes(): boolean {
-    return this.#sinceMs >= 0
+    return this.#sinceMs !== null
   }
 
   /**
@@ -145,7 +145,7 @@ export class ChangeStream {
     this.#begin(nowMs)
     if (this.#listeners.size + this.#waiting.length > 0) this.#lastUsedMs = nowMs
     else if (nowMs - this.#lastUsedMs >= OBSERVE_LINGER_MS) {
-      this.#sinceMs = -1
+      this.#sinceMs = null
       this.#isComplete = false
     }
   }
@@ -153,7 +153,7 @@ export class ChangeStream {
   /** Whether each member with slots has confirmed its changes of the last `GAP_MS`. */
   #hasAllChanges(nowMs: number): boolean {
     const { self, table, changesUntilMs } = this.#parts
-    const fromMs = Math.max(this.#sinceMs, nowMs - GAP_MS)
+    const fromMs = Math.max(this.#sinceMs ?? 0, nowMs - GAP_MS)
     return table
       .owners()
       .every((owner) => owner.slots.size === 0 || sameProcess(owner, self()) || changesUntilMs(owner) >= fromMs)

@@ -27,7 +27,7 @@ import type { SlotStore } from './slot-store.ts'
 import type { SlotTable } from './slot-table.ts'
 import type { WatermarkTable } from './watermark-table.ts'
 
-/** See `ReplicationOptions`. */
+/** The part of `ReplicationOptions` that checkpoints need. */
 interface CheckpointOptions {
   readonly clock: Clock
   readonly hybrid: HybridClock

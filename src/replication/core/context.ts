@@ -63,7 +63,10 @@ export interface Context extends ReplicationOptions {
    * members.
    */
   readonly leaving: () => boolean
-  /** See `Fence`. Must be checked with every event, which may be the first one after a pause. */
+  /**
+   * Whether this member must not act as an owner. Must be checked with every event, which may be
+   * the first one after a pause.
+   */
   readonly isFenced: () => boolean
   /** Calls `routesChanged` at the end of the turn. */
   readonly routesChangedSoon: () => void

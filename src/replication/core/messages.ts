@@ -130,7 +130,7 @@ export function encodeSlotStatus(slots: SlotSet, statusOf: (slot: number) => Slo
   return writer.toBuffer()
 }
 
-/** By slot. Slots that were not requested or not answered are absent. */
+/** By slot. Slots that are not in the response are absent. */
 export function decodeSlotStatus(body: Buffer): Map<number, SlotStatus> {
   const reader = new ByteReader(body)
   const statuses = new Map<number, SlotStatus>()

@@ -15,7 +15,10 @@ export function sameProcess(a: PeerIdentity | null, b: PeerIdentity | null): boo
 
 export interface PeerLink {
   readonly peer: PeerIdentity
-  /** See `MessageStream.send` in `src/transport`. */
+  /**
+   * Queues a message. With `headroom` free bytes before it, the message is not copied and must not
+   * change until it is acknowledged.
+   */
   send(message: Buffer, headroom?: number): void
   /** Closes the connection. The `closed` event follows in a later turn of the event loop. */
   close(): void

@@ -15,10 +15,10 @@ export type ApplyResult = 'applied' | 'same' | 'stale' | 'full'
 export interface SlotStore {
   readonly log: StoreLog | null
   readonly highestStamp: Stamp
-  apply(entry: Entry, nowMs: number, slot?: number, place?: EntryHandle, delta?: Delta): ApplyResult
-  lookUpBatch(run: RequestBatch): void
-  handleAt(run: RequestBatch, i: number, nowMs: number, place: EntryHandle): boolean
-  peek(key: Buffer, start: number, end: number, into: Entry, slot?: number, place?: EntryHandle): boolean
+  apply(entry: Entry, nowMs: number, slot?: number, handle?: EntryHandle, delta?: Delta): ApplyResult
+  lookUpBatch(batch: RequestBatch): void
+  handleAt(batch: RequestBatch, i: number, nowMs: number, handle: EntryHandle): boolean
+  peek(key: Buffer, start: number, end: number, into: Entry, slot?: number, handle?: EntryHandle): boolean
   touch(key: Buffer, start: number, end: number, nowMs: number, uses: number): void
   sampleReads(every: number, listener: (entry: Entry, slot: number) => void): void
   drop(key: Buffer, start: number, end: number, version: Version): boolean

@@ -12,7 +12,7 @@ import { compareStamps, type Stamp, ZERO_STAMP } from '../../model/version.ts'
 export type PurgeWatermarksBySlot = ReadonlyMap<number, Stamp>
 
 export class WatermarkTable {
-  /** Of all slots. */
+  /** The time of the highest watermark of all slots. */
   highestMs = 0
   readonly #ms = new Float64Array(SLOT_COUNT)
   readonly #counters = new Uint16Array(SLOT_COUNT)

@@ -2,7 +2,7 @@
  * Failover: takes over slots whose owner is gone, or that never had one.
  *
  * 1. The candidate asks every live member for its term, copy and position, and waits until each one
- * has answered or is gone.
+ * has responded or is gone.
  *
  * 2. The member with the best copy takes over. An in-sync copy is better than an incomplete one.
  * Then the further position wins, then the preference order. The other candidates wait
@@ -12,7 +12,7 @@
  * 3. Before the new primary executes requests, it fetches the entries that other copies have and it
  * lacks (`sync/failover-fetch.ts`).
  *
- * A slot without any term is taken only when every expected member has answered that it has none,
+ * A slot without any term is taken only when every expected member has responded that it has none,
  * or is known not to run. After `startWaitMs` the candidate continues without the missing members,
  * under a minority term.
  *
@@ -59,8 +59,8 @@ interface Round {
   readonly slots: SlotSet
   readonly startedMs: number
   readonly waiting: Set<string>
-  readonly answers: Map<string, ReadonlyMap<number, SlotStatus>>
-  /** A live member did not answer. */
+  readonly responses: Map<string, ReadonlyMap<number, SlotStatus>>
+  /** A live member did not respond. */
   silent: boolean
 }
 
@@ -80,10 +80,10 @@ export class Failover {
   #attempt = 0
   #notBeforeMs = 0
   /**
-   * Since when every round has left slots to better candidates, in ms of the clock. -1 if the last
-   * round left none.
+   * Since when every round has left slots to better candidates, in ms of the clock. `null` if the
+   * last round left none.
    */
-  #yieldingSinceMs = -1
+  #yieldingSinceMs: number | null = null
   #dirty = true
   failedOverTotal = 0
 
@@ -132,25 +132,25 @@ export class Failover {
   }
 
   /**
-   * Asks all live members about `slots`. Calls `done` with their answers and the number of missing
-   * answers when all have answered or failed, or after `timeoutMs`.
+   * Asks all live members about `slots`. Calls `done` with their responses and the number of
+   * missing responses when all have responded or failed, or after `timeoutMs`.
    */
   query(
     slots: SlotSet,
     timeoutMs: number,
-    done: (answers: readonly ReadonlyMap<number, SlotStatus>[], missing: number) => void,
+    done: (responses: readonly ReadonlyMap<number, SlotStatus>[], missing: number) => void,
   ): void {
     const { relayedCalls, self, view } = this.#context
-    const answers: ReadonlyMap<number, SlotStatus>[] = []
+    const responses: ReadonlyMap<number, SlotStatus>[] = []
     const names = [...view().present()].map((member) => member.name).filter((name) => name !== self().name)
     let open = names.length
     const finish = (): void => {
-      if (--open === 0) done(answers, names.length - answers.length)
+      if (--open === 0) done(responses, names.length - responses.length)
     }
-    if (open === 0) done(answers, 0)
+    if (open === 0) done(responses, 0)
     for (const name of names) {
       querySlotStatus(relayedCalls, name, slots, timeoutMs, (statuses) => {
-        if (statuses !== null) answers.push(statuses)
+        if (statuses !== null) responses.push(statuses)
         finish()
       })
     }
@@ -203,7 +203,13 @@ export class Failover {
 
   #ask(nowMs: number): void {
     assert(this.#round === null, 'a round of failover began during another one')
-    this.#round = { slots: this.#unownedSlots, startedMs: nowMs, waiting: new Set(), answers: new Map(), silent: false }
+    this.#round = {
+      slots: this.#unownedSlots,
+      startedMs: nowMs,
+      waiting: new Set(),
+      responses: new Map(),
+      silent: false,
+    }
     this.#advance(this.#round, nowMs)
   }
 
@@ -212,7 +218,7 @@ export class Failover {
     querySlotStatus(relayedCalls, name, round.slots, CALL_TIMEOUT_MS, (statuses) => {
       if (this.#context.isFenced() || this.#round !== round || !round.waiting.has(name)) return
       if (statuses !== null) {
-        round.answers.set(name, statuses)
+        round.responses.set(name, statuses)
         round.waiting.delete(name)
         this.#advance(round, clock.now())
       } else {
@@ -228,7 +234,7 @@ export class Failover {
     for (const name of round.waiting) if (view.generationOf(name) === undefined) round.waiting.delete(name)
     for (const { name } of view.present()) {
       // Members that joined during the round.
-      if (name === this.#context.self().name || round.waiting.has(name) || round.answers.has(name)) continue
+      if (name === this.#context.self().name || round.waiting.has(name) || round.responses.has(name)) continue
       round.waiting.add(name)
       this.#askOne(round, name)
     }
@@ -246,9 +252,9 @@ export class Failover {
     if (!this.#context.mayStartFailover()) return
     const { calls, table, view, logger, watermarks } = this.#context
     const present = view()
-    for (const [name, answer] of round.answers) {
+    for (const [name, response] of round.responses) {
       const replaced = new Map<Term, SlotSet>()
-      for (const [slot, status] of answer) {
+      for (const [slot, status] of response) {
         watermarks.raise(slot, status.watermark)
         if (status.term === null) continue
         table.adopt(slot, status.term)
@@ -265,7 +271,7 @@ export class Failover {
     const quorumSlots = new SlotSet()
     const minoritySlots = new SlotSet()
     const waits = { unknown: 0, few: 0, better: 0 }
-    const yieldedMs = this.#yieldingSinceMs < 0 ? 0 : nowMs - this.#yieldingSinceMs
+    const yieldedMs = this.#yieldingSinceMs === null ? 0 : nowMs - this.#yieldingSinceMs
     for (const slot of round.slots) {
       if (!this.#unownedSlots.has(slot)) continue
       const waitedMs = nowMs - (this.#unownedSinceMs[slot] as number)
@@ -277,8 +283,8 @@ export class Failover {
       else if ((unowned ? unknownMembers.length > 0 : quorum !== 'most') || round.silent) minoritySlots.add(slot)
       else quorumSlots.add(slot)
     }
-    if (waits.better === 0) this.#yieldingSinceMs = -1
-    else if (this.#yieldingSinceMs < 0) this.#yieldingSinceMs = nowMs
+    if (waits.better === 0) this.#yieldingSinceMs = null
+    else this.#yieldingSinceMs ??= nowMs
     if (waits.unknown + waits.few > 0) logger.debug({ ...waits, unknownMembers }, 'failover postponed')
     for (const slots of this.#byCheckpoint(quorumSlots)) this.#takeOver(round, slots, true)
     for (const slots of this.#byCheckpoint(minoritySlots)) this.#takeOver(round, slots, false)
@@ -305,8 +311,8 @@ export class Failover {
     const own = this.#status(slot)
     let best = { name: self, status: own }
     let better = 0
-    for (const [name, answer] of round.answers) {
-      const status = answer.get(slot)
+    for (const [name, response] of round.responses) {
+      const status = response.get(slot)
       if (status === undefined) continue
       if (this.#isBetter(slot, name, status, self, own)) better++
       if (this.#isBetter(slot, name, status, best.name, best.status)) best = { name, status }
@@ -336,8 +342,8 @@ export class Failover {
       const mine = this.#status(slot)
       const isInSync = rankOf(mine, table.term(slot)) >= CopyState.InSync
       let anyInSync = isInSync || table.wasInSync(slot)
-      for (const [name, answer] of round.answers) {
-        const theirs = answer.get(slot)
+      for (const [name, response] of round.responses) {
+        const theirs = response.get(slot)
         if (theirs === undefined || theirs.copy === CopyState.None) continue
         anyInSync ||= rankOf(theirs, table.term(slot)) >= CopyState.InSync
         if (isInSync && compareStamps(theirs.position, mine.position) <= 0) continue

@@ -4,8 +4,8 @@
  *
  * A process that was paused, or that no member has acknowledged for a while, does not know whether
  * its slots were taken over. It asks the others for their terms, and continues when all have
- * answered, or after `FENCE_MS` (`LONG_FENCE_MS` after a long absence). After a silence it asks
- * twice: when the silence is noticed, and when it ends, because only then can the others answer.
+ * responded, or after `FENCE_MS` (`LONG_FENCE_MS` after a long absence). After a silence it asks
+ * twice: when the silence is noticed, and when it ends, because only then can the others respond.
  */
 import type { SlotSet } from '../../model/slot-set.ts'
 import type { Context } from '../core/context.ts'
@@ -43,7 +43,7 @@ export class Fence {
     return this.wasPaused || this.#context.clock.turn() < this.#untilMs
   }
 
-  /** See `SlotOwnership.wasPaused`. */
+  /** Whether the process was just paused, so that the requests read now have an unknown age. */
   get wasPaused(): boolean {
     const nowMs = this.#context.clock.turn()
     this.#notice(nowMs)
@@ -105,9 +105,9 @@ export class Fence {
 
   #ask(slots: SlotSet, untilMs: number): void {
     const { clock, table } = this.#context
-    this.#failover.query(slots, untilMs - clock.now(), (answers, missing) => {
-      for (const answer of answers) {
-        for (const [slot, { term }] of answer) if (term !== null) table.adopt(slot, term)
+    this.#failover.query(slots, untilMs - clock.now(), (responses, missing) => {
+      for (const response of responses) {
+        for (const [slot, { term }] of response) if (term !== null) table.adopt(slot, term)
       }
       if (this.#untilMs !== untilMs) return
       if (missing > 0) {

@@ -7,9 +7,7 @@
 import type { SlotSet } from '../../model/slot-set.ts'
 import type { Context } from '../core/context.ts'
 import type { PeerIdentity } from '../core/peers.ts'
-
-/** Number of last owners to remember. The slots of an owner that is forgotten stay lost. */
-const MAX_OWNERS = 64
+import { MAX_LOST_OWNERS } from '../options.ts'
 
 export class LostSlots {
   lostTotal = 0
@@ -30,7 +28,7 @@ export class LostSlots {
       this.lostTotal++
       const id = idOf(owner)
       this.#byOwner.set(id, (this.#byOwner.get(id) ?? new Map<number, number>()).set(slot, nowMs))
-      if (this.#byOwner.size > MAX_OWNERS) this.#byOwner.delete(this.#byOwner.keys().next().value as string)
+      if (this.#byOwner.size > MAX_LOST_OWNERS) this.#byOwner.delete(this.#byOwner.keys().next().value as string)
     }
   }
 
@@ -42,7 +40,7 @@ export class LostSlots {
   }
 
   /** A member is alive. */
-  peerPresent(peer: PeerIdentity): void {
+  memberPresent(peer: PeerIdentity): void {
     const slots = this.#byOwner.get(idOf(peer))?.size
     if (slots === undefined) return
     this.#byOwner.delete(idOf(peer))

@@ -2,17 +2,17 @@
  * Ownership transfer: moves slots from a live primary to another member. No write is lost, and
  * requests wait for one round trip.
  *
- * 1. The primary offers a batch of slots. The target answers with a new number and the slots that
+ * 1. The primary offers a batch of slots. The target responds with a new number and the slots that
  * it has in sync.
  *
  * 2. The primary stops executing requests for these slots, and writes a transfer record with a new
  * term into the streams of all replicas, after the last write.
  *
  * 3. The target becomes primary when it reads the record, but only within `ACCEPT_WITHIN_MS` of its
- * answer.
+ * response.
  *
  * 4. If the target does not confirm within `TAKE_BACK_MS`, the old primary asks. It takes the slots
- * back under a new term only after the target has answered that it will not accept them. So a slot
+ * back under a new term only after the target has responded that it will not accept them. So a slot
  * never has two primaries.
  */
 
@@ -32,12 +32,11 @@ import {
   IN_SYNC_BEFORE_RETURN_MS,
   MAX_LEAVING_BACKLOG_BYTES,
   MAX_OFFER_BACKLOG_BYTES,
+  MAX_REMEMBERED_OFFERS,
   TAKE_BACK_MS,
 } from '../options.ts'
 import type { Replicas } from '../replicas/replicas.ts'
 import type { SlotStreams } from '../stream/slot-streams.ts'
-
-const MAX_REMEMBERED_REQUESTS = 1000
 
 interface PendingTransfer {
   readonly number: number
@@ -59,7 +58,7 @@ export class OwnershipTransfer {
   readonly #context: Context
   readonly #replicas: Replicas
   readonly #streams: Pick<SlotStreams, 'transferred'>
-  /** Targets with an unanswered offer. */
+  /** Targets with a pending offer. */
   readonly #offered = new Set<string>()
   #pendingTransfers: PendingTransfer[] = []
   /** By number: offers that this member has accepted as a target. */
@@ -259,15 +258,15 @@ export class OwnershipTransfer {
     return unconfirmed
   }
 
-  /** Asks a silent target, through a third member if necessary, until it answers or is gone. */
+  /** Asks a silent target, through a third member if necessary, until it responds or is gone. */
   #ask(transfer: PendingTransfer): void {
     transfer.asking = true
     const { relayedCalls, logger } = this.#context
     const body = new ByteWriter(4).u32(transfer.number).toBuffer()
-    relayedCalls.call(transfer.target.name, CallKind.TransferStatus, body, CALL_TIMEOUT_MS, (failure, answer) => {
+    relayedCalls.call(transfer.target.name, CallKind.TransferStatus, body, CALL_TIMEOUT_MS, (failure, response) => {
       transfer.asking = false
-      if (failure !== null || answer === null) return
-      this.onTaken(decodeSlotSet(answer), transfer.term)
+      if (failure !== null || response === null) return
+      this.onTaken(decodeSlotSet(response), transfer.term)
       const slots = this.#unconfirmed(transfer)
       if (slots.size === 0) return
       this.revertedTotal += slots.size
@@ -287,8 +286,7 @@ export class OwnershipTransfer {
     const number = this.#nextNumber++
     if (accepted.size > 0) this.#awaited.set(number, accepted)
     this.#requests.set(number, { from, atMs: clock.now(), taken: null })
-    if (this.#requests.size > MAX_REMEMBERED_REQUESTS)
-      this.#requests.delete(this.#requests.keys().next().value as number)
+    if (this.#requests.size > MAX_REMEMBERED_OFFERS) this.#requests.delete(this.#requests.keys().next().value as number)
     const writer = new ByteWriter(64).u32(number)
     accepted.encode(writer)
     return writer.toBuffer()

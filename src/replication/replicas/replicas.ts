@@ -100,9 +100,9 @@ export class Replicas {
     return snapshots?.peer.generation === peer.generation ? snapshots : undefined
   }
 
-  peerPresent(peer: PeerIdentity): void {
+  memberPresent(peer: PeerIdentity): void {
     if (this.sender(peer) !== undefined) return
-    this.peerGone(peer.name)
+    this.memberGone(peer.name)
     const { clock, hybrid, store } = this.#context
     this.#senders.set(
       peer.name,
@@ -118,7 +118,7 @@ export class Replicas {
     this.markDirty()
   }
 
-  peerGone(name: string): void {
+  memberGone(name: string): void {
     this.#senders.get(name)?.close()
     this.#senders.delete(name)
     this.#assignments.sendersChanged()
@@ -136,8 +136,8 @@ export class Replicas {
    * Applies an entry of a slot that this member is primary of, and streams it to the replicas. The
    * caller sets the version. `delta`: how the value follows from the previous one.
    */
-  write(entry: Entry, slot: number, place?: EntryHandle, delta?: Delta): ApplyResult {
-    const outcome = this.#context.store.apply(entry, this.#context.hybrid.physicalMs(), slot, place, delta)
+  write(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): ApplyResult {
+    const outcome = this.#context.store.apply(entry, this.#context.hybrid.physicalMs(), slot, handle, delta)
     if (outcome === 'applied') {
       this.append(entry, slot, delta)
       this.#context.store.log?.commit()

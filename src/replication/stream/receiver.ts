@@ -40,9 +40,9 @@ import {
 
 export interface ReceiverEvents {
   /** Entries with these keys follow, in this order. */
-  lookUpBatch(run: RequestBatch): void
+  lookUpBatch(batch: RequestBatch): void
   /** Applies entry `i` of the batch. Returns its slot if there was no memory for it, else -1. */
-  entry(receiver: ReplicationReceiver, entry: Entry, run: RequestBatch, i: number): number
+  entry(receiver: ReplicationReceiver, entry: Entry, batch: RequestBatch, i: number): number
   /** Applies a change to the value of an entry. Returns the same as `entry`. */
   delta(receiver: ReplicationReceiver, entry: Entry, delta: Delta): number
   dropped(entry: Entry): void
@@ -60,9 +60,9 @@ export interface ReceiverEvents {
   /** The stream has lost frames, so the slots that it covered are incomplete. */
   gap(receiver: ReplicationReceiver): void
   statusFor(receiver: ReplicationReceiver): ReplicaStatus
-  /** See `StreamAck.awaited`. */
+  /** Slots with entries that this member has requested as a whole and not received yet. */
   readonly awaited: SlotSet | null
-  /** See `StreamAck.observes`. */
+  /** Whether this member wants to learn of all changes of keys. */
   readonly observes: boolean
   /** The key `buffer[start, end)` of the primary has changed. See `ChangeStream.received`. */
   changed(buffer: Buffer, start: number, end: number, event: number, origin: string): void
@@ -77,7 +77,7 @@ export class ReplicationReceiver {
   readonly #entry = new Entry()
   readonly #delta = new Delta()
   /** The keys of the next entries. */
-  readonly #run = new RequestBatch()
+  readonly #batch = new RequestBatch()
   /** The body of the present frame. */
   readonly #body = new ByteReader(NO_BYTES)
   #link: PeerLink | null = null
@@ -99,7 +99,7 @@ export class ReplicationReceiver {
    * `-Infinity` while the primary does not report them.
    */
   changesUntilMs = Number.NEGATIVE_INFINITY
-  /** Of the present message. */
+  /** The progress that the present message reports. */
   #progress: Progress = NO_PROGRESS
   #statusDue = true
   readonly #ackSoon: () => void
@@ -203,16 +203,16 @@ export class ReplicationReceiver {
   }
 
   #frames(reader: ByteReader): void {
-    const run = this.#run
+    const batch = this.#batch
     while (reader.remaining > 0) {
-      const count = readAhead(reader, run)
-      if (count > 0) this.#events.lookUpBatch(run)
+      const count = readAhead(reader, batch)
+      if (count > 0) this.#events.lookUpBatch(batch)
       for (let i = 0; i < count; i++) {
         const start = reader.at + FRAME_HEADER_BYTES
-        const end = run.end[i] as number
+        const end = batch.end[i] as number
         reader.skip(end - reader.at)
         const entry = decodeEntry(this.#body.over(reader.buffer, start, end), this.#entry)
-        this.refuse(this.#events.entry(this, entry, run, i))
+        this.refuse(this.#events.entry(this, entry, batch, i))
       }
       if (count > 0) continue
       const type = reader.u8()
@@ -289,7 +289,7 @@ export class ReplicationReceiver {
 }
 
 /** Reads the keys of the next complete entries, and the ends of their frames. */
-function readAhead({ buffer, at, remaining }: ByteReader, run: RequestBatch): number {
+function readAhead({ buffer, at, remaining }: ByteReader, batch: RequestBatch): number {
   const end = at + remaining
   let i = 0
   while (i < BATCH_CAPACITY && end - at >= FRAME_HEADER_BYTES && buffer[at] === FrameType.Entry) {
@@ -297,14 +297,14 @@ function readAhead({ buffer, at, remaining }: ByteReader, run: RequestBatch): nu
     const next = start + buffer.readUInt32BE(at + 1)
     const key = next <= end ? keyStartAt(buffer, start, next) : -1
     if (key < 0) break
-    run.keyStart[i] = key
-    run.keyEnd[i] = keyEndAt(buffer, key)
-    run.end[i] = next
+    batch.keyStart[i] = key
+    batch.keyEnd[i] = keyEndAt(buffer, key)
+    batch.end[i] = next
     at = next
     i++
   }
-  run.buffer = buffer
-  run.count = i
+  batch.buffer = buffer
+  batch.count = i
   return i
 }
 

@@ -114,7 +114,7 @@ export class ReplicationSender {
   readonly #waiting: Waiting[] = []
   /** In ascending order of the sequence. */
   readonly #ackWaiters = new Set<AckWaiter>()
-  /** See `hasPrevious`: keys, as latin1. */
+  /** Keys whose whole entry was sent to a copy that is not in sync, as latin1. */
   readonly #sentWhole = new Set<string>()
   /** Slots that this member no longer owns and that may still have waiters. */
   #lost: SlotSet | null = null
@@ -166,7 +166,7 @@ export class ReplicationSender {
     return nowMs - Math.max(this.lastAckMs, this.#beganMs)
   }
 
-  /** The same while something waits for an acknowledgement, else 0. */
+  /** Time since the last acknowledgement if there is a backlog, else 0. */
   lagMs(nowMs: number): number {
     return this.backlogBytes > 0 ? this.silentMs(nowMs) : 0
   }
@@ -318,7 +318,7 @@ export class ReplicationSender {
     this.#flushSoon()
   }
 
-  /** See `FrameWriter.change`. */
+  /** Reports a change to an observing member. `null`: any key may have changed. */
   writeChange(entry: Entry | null, event: number): void {
     if (this.#closed) return
     this.#frames.change(entry, event)

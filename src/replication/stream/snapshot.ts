@@ -130,7 +130,7 @@ export class SnapshotSender {
     this.#writer.u8(PROTOCOL_MIN).u8(PROTOCOL_MAX).u32(number)
     while (this.#jobs.length > finished.length && this.#hasRoom) {
       const job = this.#jobs[finished.length] as SnapshotJob
-      if (this.#run(job)) finished.push(job)
+      if (this.#addEntries(job)) finished.push(job)
     }
     const jobs = this.#jobs.slice(0, finished.length + (this.#position === null ? 0 : 1))
     this.#jobs.splice(0, finished.length)
@@ -147,7 +147,7 @@ export class SnapshotSender {
   }
 
   /** Adds entries of one slot. Returns true if the slot is complete. */
-  #run(job: SnapshotJob): boolean {
+  #addEntries(job: SnapshotJob): boolean {
     const start = this.#writer
       .u16(job.slot)
       .u8(job.isMirror === true ? IS_MIRROR : 0)

@@ -24,7 +24,7 @@ import { CopyState, decodeDeletable, encodeSlotSet } from '../core/messages.ts'
 import { type PeerIdentity, sameProcess } from '../core/peers.ts'
 import { querySlotStatus } from '../core/slot-query.ts'
 import { Role } from '../core/slot-table.ts'
-import { CALL_TIMEOUT_MS, DELETED_PER_TURN, FULL_OWNER_MS, RESTORED_PER_REVIEW } from '../options.ts'
+import { CALL_TIMEOUT_MS, DELETED_ENTRIES_PER_TURN, FULL_OWNER_MS, RESTORED_ENTRIES_PER_REVIEW } from '../options.ts'
 import type { Replicas } from '../replicas/replicas.ts'
 import type { SlotStreams } from '../stream/slot-streams.ts'
 import type { PurgeWatermarks } from '../tombstones/purge-watermark.ts'
@@ -162,7 +162,7 @@ export class CopyMerge {
   /** Unassigned copies get no snapshot, which would decide about their restored entries. */
   #reviewRestored(slots: SlotSet): void {
     const { checkpoints, store } = this.#context
-    let most = RESTORED_PER_REVIEW
+    let most = RESTORED_ENTRIES_PER_REVIEW
     for (const slot of slots) {
       if (most <= 0) break
       if (!checkpoints.mayNeedMerge(slot) || !this.#isUnassigned(slot)) continue
@@ -171,10 +171,10 @@ export class CopyMerge {
     }
   }
 
-  /** Removes entries of deleted copies, `DELETED_PER_TURN` in this turn. */
+  /** Removes entries of deleted copies, `DELETED_ENTRIES_PER_TURN` in this turn. */
   #remove(): void {
     const { clock, store, table } = this.#context
-    let most = DELETED_PER_TURN
+    let most = DELETED_ENTRIES_PER_TURN
     for (const slot of this.#deleted) {
       if (most <= 0) break
       // If the slot has a copy again, new entries cannot be told from old ones.

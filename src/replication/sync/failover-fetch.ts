@@ -1,10 +1,10 @@
 /**
  * Failover fetch: brings a candidate the entries that other copies have and it lacks.
  *
- * Each member with such entries sends them as snapshots, and answers when they have arrived. A slot
- * is ready when all these members have answered or are gone. After `FETCH_WAIT_MS`, which is less
- * than a request waits, the candidate takes over the other slots as well. They are incomplete: the
- * fetch continues, and until it ends, each key is fetched from the missing copies before it is
+ * Each member with such entries sends them as snapshots, and responds when they have arrived. A
+ * slot is ready when all these members have responded or are gone. After `FETCH_WAIT_MS`, which is
+ * less than a request waits, the candidate takes over the other slots as well. They are incomplete:
+ * the fetch continues, and until it ends, each key is fetched from the missing copies before it is
  * used. Such calls go around a broken link, which snapshots do not.
  */
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
@@ -146,9 +146,9 @@ export class FailoverFetch {
     const writer = encodeStamp(new ByteWriter(64), since)
     needed.encode(writer)
     encodePurgeWatermarks(writer, watermarks.forSlots(needed))
-    calls.call(name, CallKind.FetchSlots, writer.toBuffer(), FETCH_TIMEOUT_MS, (failure, answer) => {
+    calls.call(name, CallKind.FetchSlots, writer.toBuffer(), FETCH_TIMEOUT_MS, (failure, response) => {
       const isGone = generation === undefined || view().generationOf(name) !== generation
-      if (isGone || (failure === null && answer?.[0] === 1)) this.#arrived(fetch, needed)
+      if (isGone || (failure === null && response?.[0] === 1)) this.#arrived(fetch, needed)
       else clock.after(RETRY_MS, () => this.#fetch(fetch, needed))
     })
   }

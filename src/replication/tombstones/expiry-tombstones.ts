@@ -24,9 +24,10 @@ export class ExpiryTombstones {
   readonly #context: Context
   readonly #replicas: Copies
   /**
-   * Since when all expected members have been reachable, in ms of the clock. -1 while one is not.
+   * Since when all expected members have been reachable, in ms of the clock. `null` while one is
+   * not.
    */
-  #allReachableSinceMs = -1
+  #allReachableSinceMs: number | null = null
   #expired: { readonly entry: Entry; readonly slot: number }[] = []
   #closed = false
 
@@ -44,8 +45,8 @@ export class ExpiryTombstones {
       this.#context.view().allPresent &&
       this.#replicas.allHeardFrom(nowMs) &&
       this.#context.members.unknown().length === 0
-    if (!allReachable) this.#allReachableSinceMs = -1
-    else if (this.#allReachableSinceMs < 0) this.#allReachableSinceMs = nowMs
+    if (!allReachable) this.#allReachableSinceMs = null
+    else this.#allReachableSinceMs ??= nowMs
   }
 
   /**
@@ -94,7 +95,7 @@ export class ExpiryTombstones {
     const nowMs = clock.now()
     const ageMs = hybrid.physicalMs() - ms
     const neededMs = ageMs + UNASSIGNED_COPY_MS
-    if (this.#allReachableSinceMs < 0 || nowMs - this.#allReachableSinceMs < neededMs || !view().allPresent)
+    if (this.#allReachableSinceMs === null || nowMs - this.#allReachableSinceMs < neededMs || !view().allPresent)
       return false
     return (
       this.#replicas.inSyncForMs(slot, nowMs) >= neededMs && this.#replicas.allAcknowledgedSince(slot, ageMs, nowMs)

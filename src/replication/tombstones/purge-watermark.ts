@@ -21,7 +21,7 @@ import { CONTACT_GAP_MS, LONGEST_WAIT_MS } from '../options.ts'
 import type { Replicas } from '../replicas/replicas.ts'
 import type { SlotStreams } from '../stream/slot-streams.ts'
 
-/** See `RoutingTableBroadcast`. */
+/** The routing tables that other members have published. */
 export interface RoutingTables {
   /** Fetches the slots of a member. Calls `done` once, with true if they are known. */
   fetch(peer: PeerIdentity, done: (isRead: boolean) => void): void
@@ -77,17 +77,17 @@ export class PurgeWatermarks {
     const { store, table, watermarks } = this.#context
     const watermark = watermarks.of(slot)
     if (watermark.ms < this.#inSyncMs(slot) || watermark.ms === 0) return 0
-    const doubtful: Entry[] = []
+    const stale: Entry[] = []
     if (table.hasCopy(slot) || store.slotEntries(slot) > 0) {
       store.scanSlot(slot, null, (entry) => {
-        if (watermarks.mayBeDeleted(entry, slot)) doubtful.push(entry.copy(false))
+        if (watermarks.mayBeDeleted(entry, slot)) stale.push(entry.copy(false))
         return true
       })
     }
-    for (const entry of doubtful) store.drop(entry.key, entry.keyStart, entry.keyEnd, entry)
-    this.staleEntriesDiscardedTotal += doubtful.length
+    for (const entry of stale) store.drop(entry.key, entry.keyStart, entry.keyEnd, entry)
+    this.staleEntriesDiscardedTotal += stale.length
     this.#syncedMs[slot] = watermark.ms + 1
-    return doubtful.length
+    return stale.length
   }
 
   /** Restored copies have seen the tombstones up to their checkpoints. */

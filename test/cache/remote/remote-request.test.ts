@@ -147,7 +147,7 @@ test('an operation that was never executed fails with TRY_AGAIN', () => {
 })
 
 test('an operation that is too large for a message fails immediately, with the matching error', () => {
-  const told = (failure: 'too large' | 'answer too large', code: Op): string => {
+  const told = (failure: 'too large' | 'response too large', code: Op): string => {
     const { a, clock, network } = trio()
     network.failing.set('b', failure)
     const asked = a.run(code, 'k', '1')
@@ -156,8 +156,8 @@ test('an operation that is too large for a message fails immediately, with the m
     return asked.outcome
   }
   assert.is(told('too large', Op.Set), 'MESSAGE_TOO_LARGE')
-  assert.is(told('answer too large', Op.Get), 'MESSAGE_TOO_LARGE')
-  assert.is(told('answer too large', Op.Set), 'OUTCOME_UNKNOWN')
+  assert.is(told('response too large', Op.Get), 'MESSAGE_TOO_LARGE')
+  assert.is(told('response too large', Op.Set), 'OUTCOME_UNKNOWN')
 })
 
 test('a request with the wrong slot for its keys is rejected without being executed', () => {

@@ -17,15 +17,15 @@ import { record } from '../samples.ts'
 const test = suite('signing')
 
 type Receive = (packet: Buffer, from: Address) => void
-type Handle = (message: Buffer, from: Address, respond: (answer: Buffer) => void) => void
+type Handle = (message: Buffer, from: Address, respond: (response: Buffer) => void) => void
 
 /** Delivers to its only receiver immediately, with changes by the test. */
 class Loop implements PacketTransport, ExchangeTransport {
   readonly maxPacketBytes = 1400
   readonly sent: Buffer[] = []
-  readonly answers: Buffer[] = []
+  readonly responses: Buffer[] = []
   changed: (bytes: Buffer) => Buffer = (bytes) => bytes
-  answerChanged: (bytes: Buffer) => Buffer = (bytes) => bytes
+  responseChanged: (bytes: Buffer) => Buffer = (bytes) => bytes
   #receive: Receive = () => {}
   #handle: Handle = () => {}
 
@@ -40,13 +40,13 @@ class Loop implements PacketTransport, ExchangeTransport {
 
   exchange(_to: Address, message: Buffer, _timeoutMs: number, done: Done<Buffer, Error>): void {
     this.sent.push(message)
-    let answered = false
-    this.#handle(this.changed(message), 'a:1', (answer) => {
-      answered = true
-      this.answers.push(answer)
-      done(null, this.answerChanged(answer))
+    let responded = false
+    this.#handle(this.changed(message), 'a:1', (response) => {
+      responded = true
+      this.responses.push(response)
+      done(null, this.responseChanged(response))
     })
-    if (!answered) done(new Error('no answer'), null)
+    if (!responded) done(new Error('no response'), null)
   }
 
   onExchange(handle: Handle): void {
@@ -170,8 +170,8 @@ function exchanges(caller: KeyRing, callee: KeyRing): { loop: Loop; ask: () => s
   const signed = new SignedExchanges(loop, caller, new SeededRandom(2), new FakeClock())
   const ask = (): string => {
     let outcome = 'nothing'
-    signed.exchange('b:1', MESSAGE, 100, (error, answer) => {
-      outcome = error === null ? `${answer}` : `error: ${error.message}`
+    signed.exchange('b:1', MESSAGE, 100, (error, response) => {
+      outcome = error === null ? `${response}` : `error: ${error.message}`
     })
     return outcome
   }
@@ -184,7 +184,7 @@ test('a request and its response are accepted with the same key', () => {
 })
 
 test('a request with another key gets an empty response, which says that the keys differ', () => {
-  assert.match(exchanges(ring([OLD]), ring([NEW])).ask(), /^error: the answer bears no code/)
+  assert.match(exchanges(ring([OLD]), ring([NEW])).ask(), /^error: the response bears no code/)
 })
 
 test('a changed or truncated response fails the exchange', () => {
@@ -194,8 +194,8 @@ test('a changed or truncated response fails the exchange', () => {
     () => Buffer.alloc(0),
     (bytes: Buffer) => Buffer.concat([Buffer.from('x'), bytes.subarray(1)]),
   ]) {
-    loop.answerChanged = changed
-    assert.match(ask(), /^error: the answer bears no code/)
+    loop.responseChanged = changed
+    assert.match(ask(), /^error: the response bears no code/)
   }
   assert.is(forged(), 3)
 })
@@ -203,9 +203,9 @@ test('a changed or truncated response fails the exchange', () => {
 test('a recorded response is not accepted for a later request with the same content', () => {
   const { loop, ask } = exchanges(ring([OLD]), ring([OLD]))
   assert.is(ask(), 're: a packet')
-  const recorded = loop.answers[0] as Buffer
-  loop.answerChanged = () => recorded
-  assert.match(ask(), /^error: the answer bears no code/)
+  const recorded = loop.responses[0] as Buffer
+  loop.responseChanged = () => recorded
+  assert.match(ask(), /^error: the response bears no code/)
 })
 
 test('without verification, members with and without keys can exchange in both directions', () => {
@@ -223,16 +223,16 @@ test('without verification, members with and without keys can exchange in both d
     assert.equal(read(message), decoded)
     respond(push)
   })
-  let answer: Buffer | null = null
+  let response: Buffer | null = null
   new SignedExchanges(keyless, ring([OLD], false), new SeededRandom(1), new FakeClock()).exchange(
     'b:1',
     push,
     100,
     (_error, bytes) => {
-      answer = bytes
+      response = bytes
     },
   )
-  assert.equal(answer, push)
+  assert.equal(response, push)
 
   // And the other way round.
   new SignedExchanges(keyless, ring([OLD], false), new SeededRandom(1), new FakeClock()).onExchange(

@@ -16,7 +16,7 @@ interface Scene {
 }
 
 /**
- * A member that has joined through a scripted node and sees it alive. The scripted node answers
+ * A member that has joined through a scripted node and sees it alive. The scripted node responds to
  * pings only on request.
  */
 function scene(uid?: string): Scene {
@@ -44,7 +44,7 @@ test('a ping for this process is acknowledged', () => {
   ])
 })
 
-test('a ping for another process or name is answered with the current record instead of an ack', () => {
+test('a ping for another process or name gets the current record instead of an ack', () => {
   const { cluster, node, scripted } = scene()
   cluster.clock.advance(1_000)
   for (const target of [
@@ -56,8 +56,8 @@ test('a ping for another process or name is answered with the current record ins
     cluster.clock.advance(4)
     assert.is(scripted.heard('ack').length, 0)
     assert.ok(scripted.heard('member').some(({ record }) => record.name === 'a-0' && record.state === 'alive'))
-    const answer = scripted.exchange(node, { type: 'ping', sequence: 1, target, source: scripted.record })
-    assert.is(answer?.type, 'push-pull')
+    const response = scripted.exchange(node, { type: 'ping', sequence: 1, target, source: scripted.record })
+    assert.is(response?.type, 'push-pull')
   }
   assert.is(
     scripted.exchange(node, { type: 'ping', sequence: 1, target: own(node), source: scripted.record })?.type,
@@ -305,10 +305,10 @@ for (const nacks of [true, false]) {
 }
 
 test('a relay forwards the ack, or sends a nack after the timeout', () => {
-  for (const answers of [true, false]) {
+  for (const responds of [true, false]) {
     const { cluster, node, scripted } = scene()
     const target = new ScriptedNode(cluster, 't-0')
-    if (answers) target.ackPings(node)
+    if (responds) target.ackPings(node)
     scripted.say(node, {
       type: 'ping-request',
       sequence: 99,
@@ -321,9 +321,9 @@ test('a relay forwards the ack, or sends a nack after the timeout', () => {
     cluster.clock.advance(30)
     assert.equal(
       scripted.heard('ack'),
-      answers ? [{ type: 'ack', sequence: 99, from: { name: 't-0', generation: 500 } }] : [],
+      responds ? [{ type: 'ack', sequence: 99, from: { name: 't-0', generation: 500 } }] : [],
     )
-    assert.equal(scripted.heard('nack'), answers ? [] : [{ type: 'nack', sequence: 99 }])
+    assert.equal(scripted.heard('nack'), responds ? [] : [{ type: 'nack', sequence: 99 }])
   }
 })
 

@@ -136,17 +136,17 @@ test('after two seconds the slot is taken anyway, and keys are read through unti
   scene.clock.advance(2100)
   assert.is(scene.table.role(SLOT), Role.Primary)
   assert.ok(scene.failoverFetch.isIncomplete(SLOT))
-  let answered = 0
-  scene.failoverFetch.fetchKeys([Buffer.from('k')], SLOT, () => answered++)
-  assert.is(answered, 0)
+  let responded = 0
+  scene.failoverFetch.fetchKeys([Buffer.from('k')], SLOT, () => responded++)
+  assert.is(responded, 0)
   scene.clock.advance(10)
-  assert.equal([answered, ...scene.found], [1, '7 k=beyond'])
+  assert.equal([responded, ...scene.found], [1, '7 k=beyond'])
   scene.onFetched?.()
   scene.clock.advance(10)
   assert.not(scene.failoverFetch.isIncomplete(SLOT))
   assert.not(scene.failoverFetch.isFetching)
-  scene.failoverFetch.fetchKeys([Buffer.from('k')], SLOT, () => answered++)
-  assert.is(answered, 2)
+  scene.failoverFetch.fetchKeys([Buffer.from('k')], SLOT, () => responded++)
+  assert.is(responded, 2)
 })
 
 test('the fetch ends if an incomplete slot gets another owner', () => {

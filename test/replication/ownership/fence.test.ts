@@ -23,7 +23,7 @@ interface Scene {
   acknowledging: boolean
   lastAckMs: number
   queries: number
-  answer: (missing?: number) => void
+  response: (missing?: number) => void
   tickFor(ms: number): void
 }
 
@@ -43,7 +43,7 @@ function scene(): Scene {
       {
         query: (_slots, _timeoutMs, done) => {
           made.queries++
-          made.answer = (missing = 0) => done([], missing)
+          made.response = (missing = 0) => done([], missing)
         },
         cancelAll: () => {},
       },
@@ -51,7 +51,7 @@ function scene(): Scene {
     acknowledging: true,
     lastAckMs: Number.NEGATIVE_INFINITY,
     queries: 0,
-    answer: () => {},
+    response: () => {},
     tickFor: (ms) => {
       for (let passed = 0; passed < ms; passed += TICK_MS) {
         clock.advance(TICK_MS)
@@ -69,34 +69,34 @@ test('a member whose event loop runs is not fenced', () => {
   assert.is(s.queries, 0)
 })
 
-test('a pause of a second fences the member before its next tick, until the others have answered and the old input was read', () => {
+test('a pause of a second fences the member before its next tick, until the others have responded and the old input was read', () => {
   const s = scene()
   s.tickFor(200)
   s.clock.advance(1_000)
   assert.is(s.fence.isFenced, true)
   assert.is(s.queries, 1)
-  s.answer()
+  s.response()
   s.clock.advance(99)
   assert.equal([s.fence.isFenced, s.fence.wasPaused], [true, true])
   s.clock.advance(1)
   assert.equal([s.fence.isFenced, s.fence.wasPaused], [false, false])
 })
 
-test('the member stays fenced if a peer did not answer, and asks again', () => {
+test('the member stays fenced if a peer did not respond, and asks again', () => {
   const s = scene()
   s.tickFor(200)
   s.clock.advance(1_000)
   assert.is(s.fence.isFenced, true)
-  s.answer(1)
+  s.response(1)
   assert.is(s.fence.isFenced, true)
   s.clock.advance(100)
   assert.is(s.queries, 2)
   assert.is(s.fence.isFenced, true)
-  s.answer()
+  s.response()
   assert.is(s.fence.isFenced, false)
 })
 
-test('after a pause that is long enough for a failover, the member waits longer for a missing answer', () => {
+test('after a pause that is long enough for a failover, the member waits longer for a missing response', () => {
   for (const [awayMs, fenceMs] of [
     [2_000, FENCE_MS],
     [4_000, 2_000],
@@ -105,7 +105,7 @@ test('after a pause that is long enough for a failover, the member waits longer 
     s.tickFor(500)
     s.clock.advance(awayMs)
     assert.ok(s.fence.isFenced)
-    s.answer(1)
+    s.response(1)
     s.tickFor(fenceMs - TICK_MS)
     assert.ok(s.fence.isFenced, `${awayMs} ms`)
     s.tickFor(TICK_MS)
@@ -121,7 +121,7 @@ test('the member also waits longer if no peer has acknowledged anything for that
   s.tickFor(4_000)
   s.acknowledging = true
   s.tickFor(TICK_MS)
-  s.answer(1)
+  s.response(1)
   s.tickFor(1_900)
   assert.ok(s.fence.isFenced)
   s.tickFor(100)
@@ -144,7 +144,7 @@ test('the silence of all peers fences the member once when it is noticed and onc
   s.acknowledging = true
   s.tickFor(50)
   assert.is(s.fence.isFenced, true)
-  s.answer()
+  s.response()
   assert.is(s.fence.isFenced, false)
   s.tickFor(10_000)
   assert.is(s.queries, 2)

@@ -168,7 +168,7 @@ class Scene {
 
   constructor() {
     this.see([])
-    this.a.replicas.peerPresent(peer('b'))
+    this.a.replicas.memberPresent(peer('b'))
     const sender = this.sender
     const receivers = new ReplicationReceiver(peer('a'), this.clock, this.b.localReplicas())
     this.out = new FakeLink(this.clock, peer('b'), (message) => receivers.received(message))
@@ -255,15 +255,15 @@ class Scene {
 
 /** Sends a transfer offer. Returns the transfer number and the accepted slots. */
 function offer(scene: Scene, slots: SlotSet, from: 'a' | 'b' = 'a'): { number: number; accepted: number[] } {
-  let answer: { number: number; accepted: number[] } | null = null
+  let response: { number: number; accepted: number[] } | null = null
   const [caller, callee] = from === 'a' ? [scene.a, 'b'] : [scene.b, 'a']
   caller.calls.call(callee, CallKind.TransferOffer, encodeSlotSet(slots), 1000, (failure, body) => {
     assert.is(failure, null)
     const reader = new ByteReader(body as Buffer)
-    answer = { number: reader.u32(), accepted: [...SlotSet.decode(reader)] }
+    response = { number: reader.u32(), accepted: [...SlotSet.decode(reader)] }
   })
   scene.clock.advance(3)
-  return answer as unknown as { number: number; accepted: number[] }
+  return response as unknown as { number: number; accepted: number[] }
 }
 
 function confirm(scene: Scene, number: number): number[] {
@@ -455,7 +455,7 @@ test('a target accepts only slots that are in sync under the term of the offerin
   assert.equal(offer(scene, SlotSet.of([complete])).accepted, [])
 })
 
-test('every offer is answered with a fresh number', () => {
+test('every offer gets a response with a fresh number', () => {
   const scene = new Scene().owning(OF_A)
   const numbers = Array.from({ length: 5 }, () => offer(scene, SlotSet.of(OF_A)).number)
   assert.is(new Set(numbers).size, 5)
@@ -602,7 +602,7 @@ test('if the target took a part of a batch, only the rest is taken back', () => 
   assert.is(scene.a.transfer.revertedTotal, rest.length)
 })
 
-test('a slot that is lost before the target answers is not transferred', () => {
+test('a slot that is lost before the target responds is not transferred', () => {
   const scene = new Scene().owning(OF_A)
   scene.leave()
   scene.clock.runUntilTrue(() => scene.count(CallKind.TransferOffer) === 1, 500, 'an offer', 0.25)

@@ -2,7 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SlotSet } from '../../../src/model/slot-set.ts'
-import { DELETED_PER_TURN } from '../../../src/replication/options.ts'
+import { DELETED_ENTRIES_PER_TURN } from '../../../src/replication/options.ts'
 import { entry, term } from '../fakes.ts'
 import { EARLIER, KEY, LATER, Scene, SLOT } from '../replica-scene.ts'
 
@@ -124,11 +124,17 @@ function removals(scene: Scene, then: (times: number) => void = () => {}): numbe
 }
 
 test('a large copy counts as deleted at once, and its entries are removed in several turns', () => {
-  const scene = large(4 * DELETED_PER_TURN + 7)
+  const scene = large(4 * DELETED_ENTRIES_PER_TURN + 7)
   let turns = 0
   const removed = removals(scene, () => turns++)
   scene.review(1)
-  assert.equal(removed, [DELETED_PER_TURN, DELETED_PER_TURN, DELETED_PER_TURN, DELETED_PER_TURN, 7])
+  assert.equal(removed, [
+    DELETED_ENTRIES_PER_TURN,
+    DELETED_ENTRIES_PER_TURN,
+    DELETED_ENTRIES_PER_TURN,
+    DELETED_ENTRIES_PER_TURN,
+    7,
+  ])
   assert.is(turns, removed.length)
   assert.not(scene.hasCopy)
 })
@@ -141,17 +147,17 @@ const USES: readonly (readonly [string, (scene: Scene) => void])[] = [
 
 for (const [what, use] of USES) {
   test(`the entries of a deleted copy are no longer removed after ${what}`, () => {
-    const scene = large(4 * DELETED_PER_TURN)
+    const scene = large(4 * DELETED_ENTRIES_PER_TURN)
     const removed = removals(scene, (times) => times === 2 && use(scene))
     scene.copyMerge.review()
     scene.pass(500)
-    assert.equal(removed, [DELETED_PER_TURN, DELETED_PER_TURN])
-    assert.ok(scene.store.slotEntries(SLOT) >= 2 * DELETED_PER_TURN)
+    assert.equal(removed, [DELETED_ENTRIES_PER_TURN, DELETED_ENTRIES_PER_TURN])
+    assert.ok(scene.store.slotEntries(SLOT) >= 2 * DELETED_ENTRIES_PER_TURN)
   })
 }
 
 test('a copy that was not removed completely because an entry arrived is deleted later', () => {
-  const scene = large(4 * DELETED_PER_TURN)
+  const scene = large(4 * DELETED_ENTRIES_PER_TURN)
   const arriving = entry(`{${KEY}}news`, 'w', 200, 0, 'other')
   removals(scene, (times) => times === 2 && scene.localReplicas.apply(arriving, SLOT))
   scene.copyMerge.review()

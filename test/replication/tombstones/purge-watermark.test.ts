@@ -39,7 +39,7 @@ class Scene {
     lastAckMs: Number.NEGATIVE_INFINITY,
   }
   /** Requests for routing tables that have no response yet. */
-  readonly asked: { readonly peer: PeerIdentity; readonly answer: (isRead: boolean) => void }[] = []
+  readonly asked: { readonly peer: PeerIdentity; readonly response: (isRead: boolean) => void }[] = []
   present = ['me', 'other']
 
   constructor() {
@@ -65,7 +65,7 @@ class Scene {
       context,
       { all: () => [this.other as unknown as ReplicationSender].values(), inSyncForMs: () => 0 },
       { of: () => null },
-      { fetch: (of, answer) => this.asked.push({ peer: of, answer }) },
+      { fetch: (of, response) => this.asked.push({ peer: of, response }) },
     )
   }
 
@@ -86,9 +86,9 @@ class Scene {
     return this
   }
 
-  /** Answers all open requests for routing tables. */
-  answered(): this {
-    for (const { answer } of this.asked.splice(0)) answer(true)
+  /** Responds to all open requests for routing tables. */
+  responded(): this {
+    for (const { response } of this.asked.splice(0)) response(true)
     return this
   }
 
@@ -105,32 +105,32 @@ class Scene {
 }
 
 test('a deposed primary discards its entries if tombstones were purged after its last contact with the new owner', () => {
-  const scene = new Scene().owned().review(3, true).answered().review(10, true)
+  const scene = new Scene().owned().review(3, true).responded().review(10, true)
   const lastHeardMs = scene.hybrid.physicalMs()
   scene.review(20, false)
   assert.is(scene.deposed(lastHeardMs + 5000), 1)
-  const inSync = new Scene().owned().review(3, true).answered().review(20, true)
+  const inSync = new Scene().owned().review(3, true).responded().review(20, true)
   assert.is(inSync.deposed(inSync.hybrid.physicalMs() - 15_000), 0, 'the member had seen the deletion')
 })
 
 test('a deletion that waited for a new owner has a version from before the last contact, and the copy has not seen it', () => {
-  const scene = new Scene().owned().review(3, true).answered().review(20, true)
+  const scene = new Scene().owned().review(3, true).responded().review(20, true)
   const lastHeardMs = scene.hybrid.physicalMs()
   scene.review(20, false)
   assert.is(scene.deposed(lastHeardMs - 5000), 1)
 })
 
 test('an acknowledgement after a silence counts only when the routing table of that member has been read', () => {
-  for (const answered of [false, true]) {
-    const scene = new Scene().owned().review(3, true).answered().review(10, true).review(20, false)
+  for (const responded of [false, true]) {
+    const scene = new Scene().owned().review(3, true).responded().review(10, true).review(20, false)
     const deletedMs = scene.hybrid.physicalMs() - 15_000
     scene.review(1, true)
     assert.equal(
       scene.asked.map((one) => one.peer.name),
       ['other'],
     )
-    if (answered) scene.answered().review(1, true)
-    assert.is(scene.deposed(deletedMs), answered ? 0 : 1)
+    if (responded) scene.responded().review(1, true)
+    assert.is(scene.deposed(deletedMs), responded ? 0 : 1)
   }
 })
 
@@ -142,7 +142,7 @@ test('a candidate with an incomplete copy is no more in sync than that copy, unt
     const scene = new Scene()
     scene.present = [...present]
     scene.watermarks.beforeTakeover(SLOT)
-    scene.owned().review(3, true).answered()
+    scene.owned().review(3, true).responded()
     const deletedMs = scene.hybrid.physicalMs()
     scene.review(20, true)
     assert.is(scene.deposed(deletedMs), discarded)

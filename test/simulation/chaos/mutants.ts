@@ -128,7 +128,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'replication/ownership/failover.ts',
-        find: 'if (name === this.#context.self().name || round.waiting.has(name) || round.answers.has(name)) continue',
+        find: 'if (name === this.#context.self().name || round.waiting.has(name) || round.responses.has(name)) continue',
         replace: 'continue',
       },
     ],
@@ -345,7 +345,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'replication/core/change-stream.ts',
-        find: 'const fromMs = Math.max(this.#sinceMs, nowMs - GAP_MS)',
+        find: 'const fromMs = Math.max(this.#sinceMs ?? 0, nowMs - GAP_MS)',
         replace: 'const fromMs = this.#sinceMs',
       },
     ],

@@ -1,0 +1,42 @@
+/** Tunable numbers of `Node` and its parts. Times are in ms. */
+
+// Store
+
+/** Default lifetime of a tombstone. Lower: less memory, and purge watermarks rise sooner. */
+export const TOMBSTONE_MS = 15 * 60 * 1000
+
+// Stopping
+
+/** A stop gives up finding a new owner for its slots this long before its deadline. */
+export const GIVE_UP_MS = 5_000
+/** Period in which a stopping member checks whether all its slots are transferred. */
+export const TRANSFER_CHECK_MS = 20
+
+// Other members
+
+/**
+ * The Kubernetes API reports one or two seconds late that a container runs. Its reports that others
+ * do not run count after this time.
+ */
+export const NOT_RUNNING_MS = 5_000
+/** Time after which a process that no member has heard of counts as ended. */
+export const UNKNOWN_PROCESS_MS = 10_000
+/** Limit for the unknown processes that are remembered. */
+export const MAX_UNKNOWN_PROCESSES = 1000
+/** One reachable seed is enough, because every member knows the others. */
+export const MAX_REGISTERED_SEEDS = 64
+/**
+ * How long streams may fail before the member reports it. Streams to a crashed member fail until
+ * gossip has detected the crash.
+ */
+export const STREAM_FAILURE_MS = 10_000
+
+// Clock
+
+/** Interval of the checks after the clock has settled. Before that, every call checks. */
+export const CLOCK_CHECK_MS = 1_000
+/**
+ * How fast an earlier skew is forgotten. Versions written by a member that has left still have its
+ * clock.
+ */
+export const SKEW_DECAY = 0.85
