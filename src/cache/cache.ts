@@ -16,10 +16,10 @@
  * `keepsOrder` returned true.
  */
 import type { Bytes } from '../lib/bytes.ts'
-import type { Timing } from '../lib/timing.ts'
 import type { Entry, ValueKind } from '../model/entry.ts'
 import type { CacheError, Done } from '../model/errors.ts'
 import type { ChangeListener } from '../model/key-event.ts'
+import type { Timing } from '../model/timing.ts'
 import type { Limits } from './context.ts'
 import type { BatchReplies } from './execute/batch-runner.ts'
 import type { AckMode, KeyGroup, OnOutcome, Operation, OperationBatch, Outcome, Requester } from './operation.ts'

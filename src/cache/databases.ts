@@ -8,12 +8,12 @@
 
 import { type Bytes, NO_BYTES } from '../lib/bytes.ts'
 import { forEachInSlices } from '../lib/time-slice.ts'
-import type { Timing } from '../lib/timing.ts'
 import type { Entry } from '../model/entry.ts'
 import { type CacheError, type Done, mapDone } from '../model/errors.ts'
 import type { ChangeListener } from '../model/key-event.ts'
 import { BELOW_DATABASE_0, clientKey, DATABASES, PREFIX_BYTES, storedKey } from '../model/stored-key.ts'
 import { hashTag } from '../model/tags.ts'
+import type { Timing } from '../model/timing.ts'
 import type {
   AtomicHandler,
   AtomicRequest,

@@ -9,35 +9,38 @@
 
 import { NO_BYTES } from '../lib/bytes.ts'
 import { type BitsOf, type CodeOf, codes, flags, tableOf } from '../lib/codes.ts'
-import type { Timing } from '../lib/timing.ts'
 import { type Entry, NEVER } from '../model/entry.ts'
 import { CacheError, type ErrorCode } from '../model/errors.ts'
 import { Item, ValueKind } from '../model/item.ts'
 import { BATCH_CAPACITY, RequestBatch } from '../model/request-batch.ts'
 import { slotOf, slotOfClientKey } from '../model/slot.ts'
+import type { Timing } from '../model/timing.ts'
 import type { Version } from '../model/version.ts'
 
 export const Op = codes('Op', {
-  /** Returns the entry and counts as an access for eviction. See `Flag.NoValue` and `Flag.NoTouch`. */
+  /**
+   * Returns the entry and counts as an access for eviction. See `Flag.NoValue` and `Flag.NoTouch`.
+   */
   Get: 1,
   /**
-   * Stores `value` as `kind`, with the given expiry and condition. `Flag.WantOld` returns the replaced
-   * entry. For a collection, `offset` can be a number of `model/key-event.ts` instead of `EVENT_SET`.
-   * `tags` replace those of the entry, except with `Flag.KeepTags`. All other operations keep them.
-   * OBJECT with the flag `Flag.NoValue` returns the list of tags as its value.
+   * Stores `value` as `kind`, with the given expiry and condition. `Flag.WantOld` returns the
+   * replaced entry. For a collection, `offset` can be a number of `model/key-event.ts` instead of
+   * `EVENT_SET`. `tags` replace those of the entry, except with `Flag.KeepTags`. All other
+   * operations keep them. OBJECT with the flag `Flag.NoValue` returns the list of tags as its
+   * value.
    */
   Set: 2,
   /** `Flag.WantOld` returns the deleted entry. Deleting a missing key changes nothing. */
   Delete: 3,
   /**
-   * Changes or removes (`ExpiryMode.None`) the expiry. A past time deletes the key. `Flag.WantOld` returns
-   * the entry as it was.
+   * Changes or removes (`ExpiryMode.None`) the expiry. A past time deletes the key. `Flag.WantOld`
+   * returns the entry as it was.
    */
   Expire: 4,
   /**
-   * Adds the decimal integer in `value` to the stored one (default 0), both with 64 bits. The result
-   * is a JSON number, and is returned. `ExpiryMode.None` keeps the expiry. With `Flag.KeepOldExpiry`, a new
-   * expiry applies only if there is none.
+   * Adds the decimal integer in `value` to the stored one (default 0), both with 64 bits. The
+   * result is a JSON number, and is returned. `ExpiryMode.None` keeps the expiry. With
+   * `Flag.KeepOldExpiry`, a new expiry applies only if there is none.
    */
   Increment: 5,
   /** The same for fractions, with the 80-bit arithmetic of Redis. */
@@ -50,15 +53,16 @@ export const Op = codes('Op', {
    */
   SetRange: 8,
   /**
-   * Moves the entry with its expiry to the key in `value`. `Condition.IfAbsent` requires that this key is
-   * free. `KEY_NOT_FOUND` if there is no entry.
+   * Moves the entry with its expiry to the key in `value`. `Condition.IfAbsent` requires that this
+   * key is free. `KEY_NOT_FOUND` if there is no entry.
    */
   Rename: 9,
   /** Like RENAME, but the entry stays, and a missing entry is no error. */
   Copy: 10,
   /**
    * For transactions: requires that the key is free (`Condition.IfAbsent`) or has not changed
-   * (`Condition.IfUnchanged`). Otherwise `written` is false, and the next `offset` operations are skipped.
+   * (`Condition.IfUnchanged`). Otherwise `written` is false, and the next `offset` operations are
+   * skipped.
    */
   Require: 11,
   /**
@@ -74,8 +78,8 @@ export const Op = codes('Op', {
   BitField: 13,
   /**
    * Executes a command that reads or writes a collection: `value` is the command (see
-   * `collections/runner.ts`). The outcome has its number in `length` and its strings in the value of
-   * `entry`.
+   * `collections/runner.ts`). The outcome has its number in `length` and its strings in the value
+   * of `entry`.
    */
   ReadCollection: 14,
   WriteCollection: 15,
@@ -137,9 +141,9 @@ export const Condition = codes('Condition', {
   /** There is an expiry, and the new one is earlier. */
   IfVolatileAndEarlier: 9,
   /**
-   * For REQUIRE: a read would return the version in `ms`, `counter` and `writer`, and a live entry if
-   * and only if the flag `Flag.WasLive` is set. The version of a deleted entry may have been forgotten
-   * since.
+   * For REQUIRE: a read would return the version in `ms`, `counter` and `writer`, and a live entry
+   * if and only if the flag `Flag.WasLive` is set. The version of a deleted entry may have been
+   * forgotten since.
    */
   IfUnchanged: 10,
   /**
@@ -338,8 +342,8 @@ export interface Outcome {
   readonly frequency: number
   /**
    * The version of the key after the operation, also of a deleted one. `ms` is 0 if it is unknown.
-   * With `existed`, it shows whether a key has changed: see `Condition.IfUnchanged`. A GET sets it only with
-   * the flag `Flag.NoValue` or `Flag.NoTouch`, or if it found an entry.
+   * With `existed`, it shows whether a key has changed: see `Condition.IfUnchanged`. A GET sets it
+   * only with the flag `Flag.NoValue` or `Flag.NoTouch`, or if it found an entry.
    */
   readonly ms: number
   readonly counter: number

@@ -27,7 +27,9 @@ export const ListCommand = codes('ListCommand', {
   Trim: 58,
   /** Replaces an element: position, element. */
   Set: 59,
-  /** Inserts an element: `before` or `after`, the element there, the new one. `count`: the length. */
+  /**
+   * Inserts an element: `before` or `after`, the element there, the new one. `count`: the length.
+   */
   Insert: 60,
   /**
    * Removes equal elements: how many at most, and the element. A negative number of them begins at
@@ -35,9 +37,9 @@ export const ListCommand = codes('ListCommand', {
    */
   Remove: 61,
   /**
-   * Returns positions of an element: the element, the number of the first wanted occurrence, how many
-   * positions at most, how many elements to examine at most. A negative occurrence counts from the
-   * end, and 0 is no limit.
+   * Returns positions of an element: the element, the number of the first wanted occurrence, how
+   * many positions at most, how many elements to examine at most. A negative occurrence counts from
+   * the end, and 0 is no limit.
    */
   Positions: 62,
 })

@@ -72,7 +72,9 @@ export const RangeOption = flags('RangeOption', {
   BelowMax: 32,
 })
 
-/** The first byte of a limit for `RangeBy.Lex`: `-`, `+`, or `[` before a member. Else it is `(`. */
+/**
+ * The first byte of a limit for `RangeBy.Lex`: `-`, `+`, or `[` before a member. Else it is `(`.
+ */
 const BELOW_ALL = 0x2d
 const ABOVE_ALL = 0x2b
 const INCLUSIVE = 0x5b
@@ -182,9 +184,9 @@ interface Range {
 
 /**
  * Reads a range: options, minimum, maximum, and optionally the number of members to skip and the
- * maximum number of members. Ranks can be negative: they count from the end. With `RangeBy.Lex`, all
- * members should have the same score, and the limits have the form of ZRANGEBYLEX. O(leaves + items
- * of a leaf).
+ * maximum number of members. Ranks can be negative: they count from the end. With `RangeBy.Lex`,
+ * all members should have the same score, and the limits have the form of ZRANGEBYLEX. O(leaves +
+ * items of a leaf).
  */
 function rangeOf(call: Call): Range {
   const { args } = call

@@ -11,7 +11,7 @@
  */
 import type { Clock } from '../lib/clock.ts'
 import { type Logger, SILENT } from '../lib/logger.ts'
-import type { Timing } from '../lib/timing.ts'
+import type { Timing } from '../model/timing.ts'
 import { MAX_LOGGED_BYTES, SlowLog, type SlowRequest } from './slow-log.ts'
 
 /** Valid during the call of `RequestLog.add`. */

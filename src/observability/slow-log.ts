@@ -5,7 +5,7 @@
  * One slow pipeline replaces all entries. So the slowest request of each second is also kept, for
  * Top.
  */
-import type { Phases } from '../lib/timing.ts'
+import type { Phases } from '../model/timing.ts'
 
 /** Keys and arguments are cut at this length, as in Redis. */
 export const MAX_LOGGED_BYTES = 128

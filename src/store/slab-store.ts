@@ -21,12 +21,12 @@
 
 import assert from 'node:assert/strict'
 import { NO_BYTES } from '../lib/bytes.ts'
-import { KeySampler } from '../lib/key-sampler.ts'
 import type { Random } from '../lib/random.ts'
 import type { Delta } from '../model/delta.ts'
 import { Entry, INVALIDATED, NEVER } from '../model/entry.ts'
 import type { EntryHandle } from '../model/entry-handle.ts'
 import type { InvalidationRule } from '../model/invalidation-rule.ts'
+import { KeySampler } from '../model/key-sampler.ts'
 import type { RequestBatch } from '../model/request-batch.ts'
 import { slotOf } from '../model/slot.ts'
 import type { StoreLog } from '../model/store-log.ts'

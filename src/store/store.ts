@@ -11,11 +11,11 @@
  */
 
 import type { Bytes } from '../lib/bytes.ts'
-import type { KeySampler } from '../lib/key-sampler.ts'
 import type { Delta } from '../model/delta.ts'
 import type { Entry } from '../model/entry.ts'
 import type { EntryHandle } from '../model/entry-handle.ts'
 import type { InvalidationRule } from '../model/invalidation-rule.ts'
+import type { KeySampler } from '../model/key-sampler.ts'
 import type { RequestBatch } from '../model/request-batch.ts'
 import type { StoreLog } from '../model/store-log.ts'
 import type { TagRule } from '../model/tags.ts'

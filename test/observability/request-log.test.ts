@@ -1,7 +1,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SILENT } from '../../src/lib/logger.ts'
-import { Timing } from '../../src/lib/timing.ts'
+import { Timing } from '../../src/model/timing.ts'
 import { RequestLog } from '../../src/observability/request-log.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 

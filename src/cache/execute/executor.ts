@@ -5,8 +5,8 @@
  * acknowledgement does not arrive in time, the write stays, and the error says so.
  */
 
-import type { Timing } from '../../lib/timing.ts'
 import { CacheError, type Done, ERRORS, type ErrorCode } from '../../model/errors.ts'
+import type { Timing } from '../../model/timing.ts'
 import { AckMode, copyOutcome, type OnOutcome, Op, type Operation, type Outcome, operationRow } from '../operation.ts'
 import type { SlotOwnership } from '../ownership.ts'
 import { writesRefused } from './operation-check.ts'

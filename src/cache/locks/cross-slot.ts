@@ -16,9 +16,9 @@
  */
 
 import type { ValueOf } from '../../lib/layout.ts'
-import type { Timing } from '../../lib/timing.ts'
 import { CacheError } from '../../model/errors.ts'
 import { slotOf } from '../../model/slot.ts'
+import type { Timing } from '../../model/timing.ts'
 import type { Context } from '../context.ts'
 import { OperationRunner } from '../execute/operation-runner.ts'
 import { AckMode, LATE_MS, type Requester } from '../operation.ts'

@@ -52,7 +52,9 @@ function writeValue(writer: ByteWriter, entry: Entry): void {
   writer.block(entry.value, entry.valueStart, entry.valueEnd)
 }
 
-/** After `ResponseStatus.Value`. `entry` has the requested key, and refers to the reader afterwards. */
+/**
+ * After `ResponseStatus.Value`. `entry` has the requested key, and refers to the reader afterwards.
+ */
 export function readValue(reader: ByteReader, entry: Entry, into: Result): Outcome {
   const flags = reader.u8()
   readVersion(reader, into.clear())

@@ -4,8 +4,8 @@
  */
 
 import { ByteReader, ByteWriter, NO_BYTES } from '../../lib/bytes.ts'
-import type { Timing } from '../../lib/timing.ts'
 import type { Done } from '../../model/errors.ts'
+import type { Timing } from '../../model/timing.ts'
 import { type Op, Operation, type Outcome, operationRow, type Requester } from '../operation.ts'
 import { FULL_BATCH_BYTES } from '../options.ts'
 import { MAX_BATCH_OPERATIONS } from './batch-messages.ts'

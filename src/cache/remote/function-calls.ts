@@ -7,10 +7,10 @@
 
 import { ByteWriter } from '../../lib/bytes.ts'
 import { block, decode, encode, list, struct, text, u8, u16, u32 } from '../../lib/layout.ts'
-import { Timing } from '../../lib/timing.ts'
 import { CallKind } from '../../model/call-kind.ts'
 import { CacheError } from '../../model/errors.ts'
 import { databaseOf } from '../../model/stored-key.ts'
+import { Timing } from '../../model/timing.ts'
 import type { AtomicHandler, AtomicRequest } from '../cache.ts'
 import type { Context } from '../context.ts'
 import type { Executor } from '../execute/executor.ts'

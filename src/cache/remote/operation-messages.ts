@@ -7,7 +7,6 @@ import { ByteReader, ByteWriter, copyBytes, MalformedError } from '../../lib/byt
 import { codes } from '../../lib/codes.ts'
 import { type Layout, nullable } from '../../lib/layout.ts'
 import { NameCache } from '../../lib/name-cache.ts'
-import type { Timing } from '../../lib/timing.ts'
 import { CallKind } from '../../model/call-kind.ts'
 import { Entry } from '../../model/entry.ts'
 import { decodeEntry, encodeEntry } from '../../model/entry-codec.ts'
@@ -15,6 +14,7 @@ import { CacheError, ERRORS, type ErrorCode } from '../../model/errors.ts'
 import { ValueKind } from '../../model/item.ts'
 import { encodeStamp } from '../../model/stamp-codec.ts'
 import { decodeTags, encodeTags } from '../../model/tags.ts'
+import type { Timing } from '../../model/timing.ts'
 import { decodeTerm, encodeTerm, type Term } from '../../placement/index.ts'
 import {
   AckMode,
@@ -201,7 +201,9 @@ const HAS_ENTRY = 4
 const FAILED = 8
 const DESCRIBED = 16
 
-/** After `ResponseStatus.Done` of an operation, and after each index in the answer to a transaction. */
+/**
+ * After `ResponseStatus.Done` of an operation, and after each index in the answer to a transaction.
+ */
 export function writeOutcome(writer: ByteWriter, outcome: Outcome): void {
   const { error, existed, written, entry, length, idleMs, frequency, writer: author } = outcome
   const described = idleMs >= 0 || frequency >= 0

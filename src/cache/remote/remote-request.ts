@@ -5,10 +5,10 @@
  */
 
 import { type ByteReader, ByteWriter } from '../../lib/bytes.ts'
-import type { Timing } from '../../lib/timing.ts'
 import { CallKind } from '../../model/call-kind.ts'
 import { CacheError, type Done } from '../../model/errors.ts'
 import { leaseKey } from '../../model/stored-key.ts'
+import type { Timing } from '../../model/timing.ts'
 import { type Executor, type Finished, reportOutcome } from '../execute/executor.ts'
 import {
   isIdempotent,

@@ -13,10 +13,10 @@
 
 import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
 import { coalesced } from '../../lib/clock.ts'
-import { Timing } from '../../lib/timing.ts'
 import { CallKind } from '../../model/call-kind.ts'
 import { CacheError, type Done } from '../../model/errors.ts'
 import { SlotSet } from '../../model/slot-set.ts'
+import { Timing } from '../../model/timing.ts'
 import type { Term } from '../../placement/index.ts'
 import type { Context } from '../context.ts'
 import type { Counters } from '../counters.ts'

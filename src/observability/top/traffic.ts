@@ -4,8 +4,8 @@
  * high rates cost at most some hundred samples a second.
  */
 import type { Clock, Timer } from '../../lib/clock.ts'
-import type { KeySampler } from '../../lib/key-sampler.ts'
 import type { Random } from '../../lib/random.ts'
+import type { KeySampler } from '../../model/key-sampler.ts'
 import { type Departure, type MissReason, NO_MISSES } from '../../model/removal-reason.ts'
 import { nameOf, prefixesOf } from './key-names.ts'
 import { SENT_ROWS, WINDOW_MS } from './options.ts'

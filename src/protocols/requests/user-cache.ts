@@ -17,8 +17,8 @@ import type {
 import { Flag, Op, type Operation, type Outcome } from '../../cache/operation.ts'
 import { showAsJson } from '../../collections/index.ts'
 import type { Bytes } from '../../lib/bytes.ts'
-import type { Timing } from '../../lib/timing.ts'
 import { CacheError, type Done, mapDone } from '../../model/errors.ts'
+import type { Timing } from '../../model/timing.ts'
 import { explainKey } from './explain-key.ts'
 import type { KeyExplanation } from './key-facts.ts'
 

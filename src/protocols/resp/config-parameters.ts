@@ -32,7 +32,9 @@ interface Configurable {
   readonly cluster: boolean
 }
 
-/** Returns the parameters of the server, followed by `settings`, those of the rest of the member. */
+/**
+ * Returns the parameters of the server, followed by `settings`, those of the rest of the member.
+ */
 export function configParameters(
   { limits, trace, tracking, events, cluster }: Configurable,
   settings: RedisSettings,

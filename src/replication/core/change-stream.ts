@@ -24,8 +24,8 @@ import type { SlotTable } from './slot-table.ts'
 /** The stream to a member that observes this one. */
 export interface ChangeObserver {
   /**
-   * `null`: many keys have changed. The bytes of the entry are copied. For `EventCode.Invalidated`, the
-   * key is a prefix.
+   * `null`: many keys have changed. The bytes of the entry are copied. For `EventCode.Invalidated`,
+   * the key is a prefix.
    */
   writeChange(entry: Entry | null, event: number): void
 }

@@ -18,7 +18,9 @@ import { type CodeOf, codes } from '../../lib/codes.ts'
 import { FreeLists, SIZE_SHIFT } from './free-lists.ts'
 import { PAGE_UNITS, Segments, UNIT_BYTES } from './segments.ts'
 
-/** The content of a block, which tells who can move it. `BlockType.Held` blocks must stay in place. */
+/**
+ * The content of a block, which tells who can move it. `BlockType.Held` blocks must stay in place.
+ */
 export const BlockType = codes('BlockType', {
   Entry: 0,
   Bucket: 1,
@@ -98,8 +100,8 @@ export class Arena extends Segments {
   }
 
   /**
-   * A block of type `BlockType.Held` with at least `units`, or 0. Its content is undefined except for
-   * the first word.
+   * A block of type `BlockType.Held` with at least `units`, or 0. Its content is undefined except
+   * for the first word.
    */
   allocate(units: number): number {
     if (units > this.sharedUnits) return this.#allocateOwn(units)

@@ -20,8 +20,8 @@ const MAX_ATTEMPTS = 10
 export type WriteDone = Done<string | null>
 
 /**
- * `operation` is a SET, DELETE or EXPIRE without a condition, or has `Condition.IfLease`. Its buffers must
- * stay unchanged until `done` is called.
+ * `operation` is a SET, DELETE or EXPIRE without a condition, or has `Condition.IfLease`. Its
+ * buffers must stay unchanged until `done` is called.
  */
 export function writeIf(cache: UserCache, operation: Operation, preconditions: Preconditions, done: WriteDone): void {
   const isUnconditional = preconditions.ifMatch === null && preconditions.ifNoneMatch === null

@@ -9,7 +9,7 @@
  * on purpose, such as WAIT, is not slow.
  */
 import type { Clock } from '../../../lib/clock.ts'
-import type { Timing } from '../../../lib/timing.ts'
+import type { Timing } from '../../../model/timing.ts'
 import { RequestLog } from '../../../observability/request-log.ts'
 import { MAX_LOGGED_BYTES } from '../../../observability/slow-log.ts'
 import type { Arguments } from '../wire/arguments.ts'

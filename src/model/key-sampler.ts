@@ -5,7 +5,7 @@
  * samples, so a million keys give about 480 samples. Gaps are random, because every n-th key of a
  * repeated sequence would always be the same one.
  */
-import type { Random } from './random.ts'
+import type { Random } from '../lib/random.ts'
 
 /** `count` is the number of keys that the sample stands for. `key` is valid during the call. */
 type Listener = (key: Buffer, count: number) => void

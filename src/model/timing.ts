@@ -5,7 +5,7 @@
  * `execute`, and the cache changes the phase only if the request has to wait. A request with
  * several operations is in the phase that one of them entered last.
  */
-import type { Clock } from './clock.ts'
+import type { Clock } from '../lib/clock.ts'
 
 type Phase = 'queue' | 'forward' | 'execute' | 'replicate'
 
