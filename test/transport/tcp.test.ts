@@ -155,7 +155,7 @@ test('a connection that closes without a response is an immediate error', () =>
     b.onExchange(() => void b.close())
     const { error } = await ask(a, b.address(), Buffer.from('x'))
     assert.ok(error)
-    assert.not.match(error.message, 'no answer within')
+    assert.not.match(error.message, 'no response within')
   }))
 
 test('a client that sends too slowly is disconnected', () => {
