@@ -115,7 +115,9 @@ export class Processes {
     await until(async () => (await fetch(`${adminUrl}/readyz`)).ok, `${name} to be ready`)
   }
 
-  /** Waits until every slot has a replica in sync, and the members hold two copies of `keys` keys. */
+  /**
+   * Waits until every slot has a replica in sync, and the members hold two copies of `keys` keys.
+   */
   async replicated(keys: number): Promise<void> {
     const [{ url }] = [...this.members.values()] as [Process]
     await until(async () => {

@@ -1,5 +1,6 @@
 /**
- * `helm upgrade` with other values, with the next feature level, and with an image that does not start.
+ * `helm upgrade` with other values, with the next feature level, and with an image that does not
+ * start.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { FEATURE_LEVEL } from '../../../src/model/peer-protocol.ts'

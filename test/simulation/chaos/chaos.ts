@@ -7,22 +7,22 @@
 import { AssertionError } from 'node:assert'
 import { SLOT_COUNT } from '../../../src/model/slot.ts'
 import { cluster } from '../../support/cluster.ts'
-import { Clients } from './clients.ts'
-import { Collections } from './collections.ts'
 import { DataWatch } from './data-watch.ts'
 import { Faults } from './faults.ts'
-import { Fillers } from './fillers.ts'
-import { Fleeting } from './fleeting.ts'
-import { Impatient } from './impatient.ts'
-import { NearCaches } from './near-caches.ts'
 import { OwnershipWatch } from './ownership-watch.ts'
 import { describePlan, planOf } from './plan.ts'
-import { Scripts } from './scripts.ts'
 import { Trace } from './trace.ts'
-import { Transfers } from './transfers.ts'
 import { Verdict, type Violation } from './verdict.ts'
 import { Volumes } from './volumes.ts'
-import { Watchers } from './watchers.ts'
+import { AbandonedWrites } from './workloads/abandoned-writes.ts'
+import { Clients } from './workloads/clients.ts'
+import { Collections } from './workloads/collections.ts'
+import { ExpiringKeys } from './workloads/expiring-keys.ts'
+import { LeasedFills } from './workloads/leased-fills.ts'
+import { NearCaches } from './workloads/near-caches.ts'
+import { Scripts } from './workloads/scripts.ts'
+import { Transfers } from './workloads/transfers.ts'
+import { Watchers } from './workloads/watchers.ts'
 
 export interface Outcome {
   readonly seed: number
@@ -77,14 +77,14 @@ function runSeed(seed: number, print: boolean): Outcome {
   const trace = new Trace(run, print)
   const faults = new Faults(run, plan, trace)
   const clients = new Clients(run, plan, trace, verdict)
-  const fleeting = new Fleeting(run, plan, { clients, trace, verdict })
-  const impatient = new Impatient(run, plan, { trace, verdict })
+  const expiringKeys = new ExpiringKeys(run, plan, { clients, trace, verdict })
+  const abandonedWrites = new AbandonedWrites(run, plan, { trace, verdict })
   const transfers = new Transfers(run, plan, { clients, trace, verdict })
   const scripts = new Scripts(run, plan, { clients, trace, verdict })
   const collections = new Collections(run, plan, { clients, trace, verdict })
   const nearCaches = new NearCaches(run, plan, { trace, verdict })
-  const fillers = new Fillers(run, plan, { clients, trace, verdict })
-  const watchers = new Watchers(run, plan, { fillers, verdict })
+  const leasedFills = new LeasedFills(run, plan, { clients, trace, verdict })
+  const watchers = new Watchers(run, plan, { leasedFills, verdict })
   const ownership = new OwnershipWatch(run, plan, faults, verdict)
   const data = new DataWatch(run, plan, { clients, faults, trace, verdict })
   const volumes = plan.disks ? new Volumes(run, plan, { trace, verdict }) : null
@@ -93,7 +93,7 @@ function runSeed(seed: number, print: boolean): Outcome {
       volumes?.started(instance)
       ownership.started(instance)
       data.started(instance)
-      if (plan.impatient) impatient.started(instance)
+      if (plan.abandonedWrites) abandonedWrites.started(instance)
       if (plan.scripts) scripts.started(instance)
     },
     ended(instance) {
@@ -112,13 +112,13 @@ function runSeed(seed: number, print: boolean): Outcome {
     verdict.broken('members converge', `after the start: ${run.disagreement()}`)
   }
   clients.start()
-  fleeting.start()
-  impatient.start()
+  expiringKeys.start()
+  abandonedWrites.start()
   transfers.start()
   scripts.start()
   collections.start()
   nearCaches.start()
-  fillers.start()
+  leasedFills.start()
   watchers.start()
   run.clock.advance(QUIET_MS)
   faults.begin()
@@ -128,13 +128,13 @@ function runSeed(seed: number, print: boolean): Outcome {
     verdict.broken('members converge', `a planned change does not end\n${run.describe()}`)
   run.clock.advance(AFTER_HEAL_MS)
   clients.stop()
-  fleeting.stop()
-  impatient.stop()
+  expiringKeys.stop()
+  abandonedWrites.stop()
   transfers.stop()
   scripts.stop()
   collections.stop()
   nearCaches.stop()
-  fillers.stop()
+  leasedFills.stop()
   const evicting = plan.kind === 'pressure'
   // All members may agree during a transfer: the target has taken the slots, and the former owner
   // does not know yet (seed 79).
@@ -146,7 +146,7 @@ function runSeed(seed: number, print: boolean): Outcome {
     scripts.idle &&
     collections.idle &&
     nearCaches.idle &&
-    fillers.idle &&
+    leasedFills.idle &&
     !moving() &&
     run.disagreement(evicting) === null &&
     membershipDisagreement(run.instances.values()) === null
@@ -159,12 +159,12 @@ function runSeed(seed: number, print: boolean): Outcome {
   if (within(CONVERGE_MS, settled, 250)) {
     data.judge()
     clients.judge()
-    fleeting.judge()
+    expiringKeys.judge()
     transfers.judge()
     scripts.judge()
     collections.judge()
     nearCaches.judge()
-    fillers.judge()
+    leasedFills.judge()
     if (!within(QUORUM_TERMS_MS, () => minoritySlots(run.instances.values()) === 0, 250)) {
       verdict.broken(
         'minority terms end',

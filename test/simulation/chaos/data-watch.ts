@@ -11,14 +11,14 @@ import { SLOT_COUNT } from '../../../src/model/slot.ts'
 import { compareStamps } from '../../../src/model/version.ts'
 import { sameTerm } from '../../../src/placement/index.ts'
 import type { Cluster, Instance } from '../../support/cluster.ts'
-import { CLIENTS, type Clients, type KeyHistory } from './clients.ts'
 import type { Faults } from './faults.ts'
-import { FILLED } from './fillers.ts'
-import { FLEETING, FLEETING_CLIENTS } from './fleeting.ts'
-import { GIVEN_UP } from './impatient.ts'
 import type { Plan } from './plan.ts'
 import type { Trace } from './trace.ts'
 import type { Verdict } from './verdict.ts'
+import { MAX_ABANDONED_WRITES } from './workloads/abandoned-writes.ts'
+import { CLIENTS, type Clients, type KeyHistory } from './workloads/clients.ts'
+import { EXPIRING_KEY_CLIENTS, EXPIRING_PREFIX } from './workloads/expiring-keys.ts'
+import { FILL_PREFIX } from './workloads/leased-fills.ts'
 
 const LOOK_MS = 250
 /**
@@ -36,7 +36,7 @@ const IN_SYNC_MS = 1_500
  * A request waits at most twice: at the member that received it and at the primary. Abandoned
  * requests wait too.
  */
-const MAX_QUEUED = 8 * (CLIENTS + FLEETING_CLIENTS) + GIVEN_UP
+const MAX_QUEUED = 8 * (CLIENTS + EXPIRING_KEY_CLIENTS) + MAX_ABANDONED_WRITES
 /** A change is on disk after a second, and the time that a write and a sync take. */
 const SYNCED_MS = 2000
 /** More than all clients of a run write. */
@@ -250,7 +250,7 @@ export class DataWatch {
    */
   #mayBeForgotten(entry: Entry): boolean {
     const key = entry.keyBytes().toString()
-    if (key.startsWith(FLEETING) || key.includes(FILLED)) return true
+    if (key.startsWith(EXPIRING_PREFIX) || key.includes(FILL_PREFIX)) return true
     for (const { node } of this.#cluster.instances.values())
       if (entry.ms <= node.internals.store.rules.latestMs(entry.key, entry.keyStart, entry.keyEnd)) return true
     if (this.#plan.lifetimes.tombstoneMs === undefined) return false

@@ -314,7 +314,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     seed: 187,
   },
   'leases-never-end': {
-    consequence: 'nobody computes a value whose filler has died, and late fillers store theirs',
+    consequence: 'nobody computes a value whose lease holder has died, and late holders store theirs',
     rewrites: [{ file: 'cache/execute/lease-entries.ts', find: 'lease.expiresAtMs = expiresAtMs', replace: '' }],
     seed: 187,
   },

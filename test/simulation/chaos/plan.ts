@@ -50,7 +50,7 @@ export interface Strictness {
 
 export interface Plan {
   readonly seed: number
-  readonly kind: 'planned' | 'crashes' | 'pressure' | 'exile' | 'fleeting' | 'blackout' | 'mixed'
+  readonly kind: 'planned' | 'crashes' | 'pressure' | 'exile' | 'expiry' | 'blackout' | 'mixed'
   readonly nodes: number
   readonly replicas: number
   readonly maxMemoryBytes: number
@@ -65,7 +65,7 @@ export interface Plan {
   /** Duration of a partition at the start. 0 for none. */
   readonly dividedMs: number
   /** Clients that abandon slow writes, and write again through another member. */
-  readonly impatient: boolean
+  readonly abandonedWrites: boolean
   /** Clients with transactions over several slots. */
   readonly transfers: boolean
   /** Clients that run scripts. */
@@ -75,7 +75,7 @@ export interface Plan {
   /** Clients that keep values in their own memory. */
   readonly nearCaches: boolean
   /** Clients that compute values under leases, and clients that watch their keys. */
-  readonly fillers: boolean
+  readonly leasedFills: boolean
   /** Members have volumes (`volumes.ts`). */
   readonly disks: boolean
   readonly faults: readonly Fault[]
@@ -111,9 +111,9 @@ const AMPLE_BYTES = 64 * 1024 * 1024
 const RARE = 16
 const EXILE_SEED = 10
 /** As many seeds have clients whose keys expire, and that flush the cache. */
-const FLEETING_SEED = 3
-/** One of so many seeds, the last of them, has impatient clients. */
-const IMPATIENT = 8
+const EXPIRY_SEED = 3
+/** The last seed in each group of this size has clients that abandon writes. */
+const ABANDONED_WRITES_EVERY = 8
 /** Three of sixteen seeds have transfers between slots: planned, crashes and mixed. */
 const TRANSFER_SEEDS: readonly number[] = [1, 11, 14]
 /** Four of 32 seeds run scripts: two planned, crashes and mixed. */
@@ -123,7 +123,7 @@ const COLLECTION_SEEDS: readonly number[] = [6, 13, 17, 18, 27]
 /** Five of 32 seeds have clients with near caches: planned, crashes, pressure and two mixed. */
 const NEAR_CACHE_SEEDS: readonly number[] = [8, 20, 21, 25, 27]
 /** Eight of 64 seeds have leases and watches: planned, two of crashes and five mixed. */
-const FILLER_SEEDS: readonly number[] = [2, 16, 30, 43, 47, 49, 54, 59]
+const LEASED_FILL_SEEDS: readonly number[] = [2, 16, 30, 43, 47, 49, 54, 59]
 /** Eight of 64 seeds have volumes: two planned, two of crashes, pressure, mixed, and these two. */
 const BLACKOUT_SEEDS: readonly number[] = [38, 48]
 const DISK_SEEDS: readonly number[] = [33, 37, 43, 46, 49, 59, ...BLACKOUT_SEEDS]
@@ -136,7 +136,7 @@ const BESIDE_BLACKOUT: readonly FaultKind[] = ['reset', 'platform-away', 'blacko
 
 function kindOf(seed: number): Plan['kind'] {
   if (seed % RARE === EXILE_SEED) return 'exile'
-  if (seed % RARE === FLEETING_SEED) return 'fleeting'
+  if (seed % RARE === EXPIRY_SEED) return 'expiry'
   if (BLACKOUT_SEEDS.includes(seed % (4 * RARE))) return 'blackout'
   return KINDS[seed % KINDS.length] as Plan['kind']
 }
@@ -149,7 +149,7 @@ export function planOf(seed: number): Plan {
   const kind = kindOf(seed)
   const exile = kind === 'exile'
   const blackout = kind === 'blackout'
-  const impatient = seed % IMPATIENT === IMPATIENT - 1
+  const abandonedWrites = seed % ABANDONED_WRITES_EVERY === ABANDONED_WRITES_EVERY - 1
   const nodes = often(0.6) ? 3 : whole(exile || blackout ? 3 : 2, 5)
   const skewed = often(kind === 'planned' ? 0.5 : 0.25)
   const wallOffsetsMs = Array.from({ length: nodes + 2 }, () => {
@@ -177,7 +177,7 @@ export function planOf(seed: number): Plan {
     const lastsMs = often(0.3) ? between(50, 1000) : between(1000, 14_000)
     // A member does not notice a pause of less than a second, nor that its input was abandoned
     // meanwhile.
-    const forMs = impatient && fault === 'pause' ? Math.max(lastsMs, 1100) : lastsMs
+    const forMs = abandonedWrites && fault === 'pause' ? Math.max(lastsMs, 1100) : lastsMs
     const drawn = { kind: fault, atMs, forMs, draw: random.next(), secondDraw: random.next() }
     // A long partition into three parts is a known limit (docs/concepts/consistency.md).
     if (!exile || nodes > 3 || fault !== 'pair') faults.push(drawn)
@@ -214,12 +214,12 @@ export function planOf(seed: number): Plan {
     wallOffsetsMs,
     staggerMs: often(0.5) ? 0 : between(0, 600),
     dividedMs,
-    impatient,
+    abandonedWrites,
     transfers: TRANSFER_SEEDS.includes(seed % RARE),
     scripts: SCRIPT_SEEDS.includes(seed % (2 * RARE)),
     collections: COLLECTION_SEEDS.includes(seed % (2 * RARE)),
     nearCaches: NEAR_CACHE_SEEDS.includes(seed % (2 * RARE)),
-    fillers: FILLER_SEEDS.includes(seed % (4 * RARE)),
+    leasedFills: LEASED_FILL_SEEDS.includes(seed % (4 * RARE)),
     disks: DISK_SEEDS.includes(seed % (4 * RARE)),
     faults,
     chaosMs: Math.max(...faults.map((fault) => fault.atMs + fault.forMs)),

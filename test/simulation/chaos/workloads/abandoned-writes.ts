@@ -1,28 +1,28 @@
 /**
- * Impatient clients: each one writes its own key again and again. If a response takes too long, the
- * client gives up the write and writes the next value through another member. Half of the clients
- * also close their connection, which the member notices.
+ * Abandoned writes: each client writes its own key again and again. If a response takes too long,
+ * the client gives up the write and writes the next value through another member. Half of the
+ * clients also close their connection, which the member notices.
  *
  * Every write is checked when a primary executes it. A write that was given up must not replace a
  * newer one that was acknowledged.
  */
-import { LATE_MS, Op, type Requester } from '../../../src/cache/operation.ts'
-import { SeededRandom } from '../../../src/lib/random.ts'
-import { Entry } from '../../../src/model/entry.ts'
-import { MAX_SKEW_MS } from '../../../src/model/hybrid-clock.ts'
-import type { Version } from '../../../src/model/version.ts'
-import type { Cluster, Instance } from '../../support/cluster.ts'
-import { operationOf } from '../../support/operations.ts'
-import type { FaultKind, Plan } from './plan.ts'
-import type { Trace } from './trace.ts'
-import type { Verdict } from './verdict.ts'
+import { LATE_MS, Op, type Requester } from '../../../../src/cache/operation.ts'
+import { SeededRandom } from '../../../../src/lib/random.ts'
+import { Entry } from '../../../../src/model/entry.ts'
+import { MAX_SKEW_MS } from '../../../../src/model/hybrid-clock.ts'
+import type { Version } from '../../../../src/model/version.ts'
+import type { Cluster, Instance } from '../../../support/cluster.ts'
+import { operationOf } from '../../../support/operations.ts'
+import type { FaultKind, Plan } from '../plan.ts'
+import type { Trace } from '../trace.ts'
+import type { Verdict } from '../verdict.ts'
 
 const CLIENTS = 8
 /**
  * The most writes that can wait after they were given up: one every 300 ms for 5 s, for each
  * client.
  */
-export const GIVEN_UP: number = CLIENTS * 17
+export const MAX_ABANDONED_WRITES: number = CLIENTS * 17
 const INTERVAL_MS = 100
 const MIN_TIMEOUT_MS = 300
 const MAX_TIMEOUT_MS = 1500
@@ -42,15 +42,15 @@ interface Step {
   status: 'under way' | 'acknowledged' | 'over'
 }
 
-interface ImpatientParts {
+interface AbandonedWritesParts {
   readonly trace: Trace
   readonly verdict: Verdict
 }
 
-export class Impatient {
+export class AbandonedWrites {
   readonly #cluster: Cluster
   readonly #plan: Plan
-  readonly #parts: ImpatientParts
+  readonly #parts: AbandonedWritesParts
   readonly #random: SeededRandom
   /** By key. A value is the index of its step. */
   readonly #steps = new Map<string, Step[]>()
@@ -59,7 +59,7 @@ export class Impatient {
   readonly #shortestMs: number
   #writing = false
 
-  constructor(cluster: Cluster, plan: Plan, parts: ImpatientParts) {
+  constructor(cluster: Cluster, plan: Plan, parts: AbandonedWritesParts) {
     this.#cluster = cluster
     this.#plan = plan
     this.#parts = parts
@@ -68,7 +68,7 @@ export class Impatient {
   }
 
   start(): void {
-    if (!this.#plan.impatient) return
+    if (!this.#plan.abandonedWrites) return
     this.#writing = true
     for (let client = 0; client < CLIENTS; client++) {
       const key = `${KEY_PREFIX}${client}`

@@ -3,16 +3,16 @@
  * to a list, or sets a field of its own in a hash, and some delete a field again. So each number
  * must be there exactly once, or not at all.
  */
-import { AckMode, Op, Operation, type Outcome } from '../../../src/cache/operation.ts'
-import { HashCommand, ListCommand, putString, StringReader, stringBytes } from '../../../src/collections/index.ts'
-import { SeededRandom } from '../../../src/lib/random.ts'
-import type { CacheError } from '../../../src/model/errors.ts'
-import type { Cluster } from '../../support/cluster.ts'
+import { AckMode, Op, Operation, type Outcome } from '../../../../src/cache/operation.ts'
+import { HashCommand, ListCommand, putString, StringReader, stringBytes } from '../../../../src/collections/index.ts'
+import { SeededRandom } from '../../../../src/lib/random.ts'
+import type { CacheError } from '../../../../src/model/errors.ts'
+import type { Cluster } from '../../../support/cluster.ts'
+import type { Plan } from '../plan.ts'
+import type { Trace } from '../trace.ts'
+import type { Verdict } from '../verdict.ts'
 import { ClientLoop, TIMEOUT_MS } from './client-loop.ts'
 import type { Clients } from './clients.ts'
-import type { Plan } from './plan.ts'
-import type { Trace } from './trace.ts'
-import type { Verdict } from './verdict.ts'
 
 const LISTS = ['list-0', 'list-1']
 const HASHES = ['hash-0', 'hash-1']

@@ -1,25 +1,25 @@
 /**
- * Fillers: clients that cache the records of a database under leases. A client with a token reads
- * the record, computes for some time, and stores the value. It may be too slow, or die. Other
+ * Leased fills: clients that cache the records of a database under leases. A client with a token
+ * reads the record, computes for some time, and stores the value. It may be too slow, or die. Other
  * clients change a record, and then delete its key or invalidate its prefix or its tag.
  *
  * Each record is used for a few seconds only, so what a failure did to its key is still there at
  * rest. Runs with wrong clocks are not judged.
  */
-import { AckMode, Condition, Op, type Operation } from '../../../src/cache/operation.ts'
-import { SeededRandom } from '../../../src/lib/random.ts'
-import { tagList } from '../../../src/model/tags.ts'
-import { askForLease } from '../../../src/protocols/requests/lease-reads.ts'
-import type { Cluster, Instance } from '../../support/cluster.ts'
-import { Asked, deleteOf, operationOf, setOf, type Told } from '../../support/operations.ts'
+import { AckMode, Condition, Op, type Operation } from '../../../../src/cache/operation.ts'
+import { SeededRandom } from '../../../../src/lib/random.ts'
+import { tagList } from '../../../../src/model/tags.ts'
+import { askForLease } from '../../../../src/protocols/requests/lease-reads.ts'
+import type { Cluster, Instance } from '../../../support/cluster.ts'
+import { Asked, deleteOf, operationOf, setOf, type Told } from '../../../support/operations.ts'
+import type { Plan } from '../plan.ts'
+import type { Trace } from '../trace.ts'
+import type { Verdict } from '../verdict.ts'
 import { ClientLoop, TIMEOUT_MS } from './client-loop.ts'
 import type { Clients } from './clients.ts'
-import type { Plan } from './plan.ts'
-import type { Trace } from './trace.ts'
-import type { Verdict } from './verdict.ts'
 
-/** How their keys begin. */
-export const FILLED = 'filled-'
+/** The prefix of their keys. */
+export const FILL_PREFIX = 'filled-'
 /** Many clients wait during a failure, and others must go on. */
 const LOOPS = 3
 /** Longer than a failover. */
@@ -61,23 +61,23 @@ interface Row {
   readonly fills: Span[]
 }
 
-interface FillersParts {
+interface LeasedFillsParts {
   readonly clients: Clients
   readonly trace: Trace
   readonly verdict: Verdict
 }
 
-export class Fillers {
+export class LeasedFills {
   readonly #cluster: Cluster
   readonly #plan: Plan
-  readonly #parts: FillersParts
+  readonly #parts: LeasedFillsParts
   readonly #random: SeededRandom
   readonly #loop: ClientLoop
   readonly #rows = new Map<number, Row>()
   /** Computations that have ended. The next free client stores their values. */
   readonly #computed: (() => void)[] = []
 
-  constructor(cluster: Cluster, plan: Plan, parts: FillersParts) {
+  constructor(cluster: Cluster, plan: Plan, parts: LeasedFillsParts) {
     this.#cluster = cluster
     this.#plan = plan
     this.#parts = parts
@@ -92,7 +92,7 @@ export class Fillers {
   }
 
   start(): void {
-    if (this.#plan.fillers) for (let i = 0; i < LOOPS; i++) this.#loop.start()
+    if (this.#plan.leasedFills) for (let i = 0; i < LOOPS; i++) this.#loop.start()
   }
 
   stop(): void {
@@ -105,7 +105,7 @@ export class Fillers {
 
   /** At rest, when all leases have ended. */
   judge(): void {
-    if (!this.#plan.fillers || !this.#plan.strict.ordered) return
+    if (!this.#plan.leasedFills || !this.#plan.strict.ordered) return
     this.#cluster.clock.advance(LEASE_MS + CLOCK_DOUBT_MS)
     for (const row of this.#rows.values()) {
       this.#execute(leaseOf(row), (told, { sentMs }) => {
@@ -114,7 +114,7 @@ export class Fillers {
           this.#parts.verdict.broken('leases end', `${row.key} has no value and no free lease at rest`)
       })
     }
-    this.#cluster.runUntil(() => this.idle, 2 * TIMEOUT_MS, 'the keys of fillers to be read')
+    this.#cluster.runUntil(() => this.idle, 2 * TIMEOUT_MS, 'the keys of the leased fills to be read')
   }
 
   #next(): void {
@@ -238,7 +238,7 @@ export class Fillers {
 }
 
 function keyOf(number: number): string {
-  return `${FILLED}${number}:`
+  return `${FILL_PREFIX}${number}:`
 }
 
 function leaseOf({ key }: Row): Operation {

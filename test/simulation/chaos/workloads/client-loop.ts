@@ -2,8 +2,8 @@
  * Client loop: a few clients that each send a request to a random member and, some time after the
  * response, the next one.
  */
-import type { Random } from '../../../src/lib/random.ts'
-import type { Cluster, Instance } from '../../support/cluster.ts'
+import type { Random } from '../../../../src/lib/random.ts'
+import type { Cluster, Instance } from '../../../support/cluster.ts'
 
 const CLIENTS = 4
 const INTERVAL_MS = 150

@@ -8,15 +8,15 @@
  * a partition does not know of it.
  */
 
-import type { FlushResult } from '../../../src/cache/cache.ts'
-import { AckMode, ExpiryMode } from '../../../src/cache/operation.ts'
-import { tagList } from '../../../src/model/tags.ts'
-import type { Cluster, Instance } from '../../support/cluster.ts'
-import { getOf, setOf } from '../../support/operations.ts'
+import type { FlushResult } from '../../../../src/cache/cache.ts'
+import { AckMode, ExpiryMode } from '../../../../src/cache/operation.ts'
+import { tagList } from '../../../../src/model/tags.ts'
+import type { Cluster, Instance } from '../../../support/cluster.ts'
+import { getOf, setOf } from '../../../support/operations.ts'
+import type { Plan } from '../plan.ts'
+import type { Trace } from '../trace.ts'
+import type { Verdict } from '../verdict.ts'
 import type { Clients } from './clients.ts'
-import type { Plan } from './plan.ts'
-import type { Trace } from './trace.ts'
-import type { Verdict } from './verdict.ts'
 
 const INTERVAL_MS = 60
 const KEYS = 40
@@ -31,9 +31,9 @@ const TAG_SHARE = 0.05
 /** Each write has one of these, whatever the previous value had. Empty: no tag. */
 const TAGS = ['', 'a', 'b']
 /** The maximum number of requests in flight. */
-export const FLEETING_CLIENTS = 4
+export const EXPIRING_KEY_CLIENTS = 4
 /** The prefix of their keys. */
-export const FLEETING = 'fleeting-'
+export const EXPIRING_PREFIX = 'fleeting-'
 const TIMEOUT_MS = 8000
 /** A flush may also remove writes of the following 250 ms. */
 const FLUSH_MARGIN_MS = 500
@@ -60,16 +60,16 @@ interface Removal {
   readonly reachedAll: boolean
 }
 
-interface FleetingParts {
+interface ExpiringKeysParts {
   readonly clients: Clients
   readonly trace: Trace
   readonly verdict: Verdict
 }
 
-export class Fleeting {
+export class ExpiringKeys {
   readonly #cluster: Cluster
   readonly #plan: Plan
-  readonly #parts: FleetingParts
+  readonly #parts: ExpiringKeysParts
   /** By value. Each write has a unique value. */
   readonly #written = new Map<string, Written>()
   /** Flushes and invalidations that were answered. */
@@ -77,14 +77,14 @@ export class Fleeting {
   #writing = false
   #inFlight = 0
 
-  constructor(cluster: Cluster, plan: Plan, parts: FleetingParts) {
+  constructor(cluster: Cluster, plan: Plan, parts: ExpiringKeysParts) {
     this.#cluster = cluster
     this.#plan = plan
     this.#parts = parts
   }
 
   start(): void {
-    if (this.#plan.kind !== 'fleeting') return
+    if (this.#plan.kind !== 'expiry') return
     this.#writing = true
     this.#later()
   }
@@ -95,16 +95,16 @@ export class Fleeting {
 
   /** Reads every key after the run, when all TTLs have passed. */
   judge(): void {
-    if (this.#plan.kind !== 'fleeting') return
+    if (this.#plan.kind !== 'expiry') return
     this.#cluster.clock.advance(LONGEST_MS + CLOCK_SKEW_MS)
     for (let key = 0; key < KEYS; key++) this.#read(key, true)
-    this.#cluster.runUntil(() => this.#inFlight === 0, 2 * TIMEOUT_MS, 'fleeting keys to be read')
+    this.#cluster.runUntil(() => this.#inFlight === 0, 2 * TIMEOUT_MS, 'expiring keys to be read')
   }
 
   #act(): void {
     if (!this.#writing) return
     this.#later()
-    if (this.#inFlight >= FLEETING_CLIENTS) return
+    if (this.#inFlight >= EXPIRING_KEY_CLIENTS) return
     const { random } = this.#cluster
     const draw = random.next()
     const key = Math.floor(random.next() * KEYS)
@@ -269,5 +269,5 @@ export class Fleeting {
 }
 
 function nameOf(key: number): string {
-  return `${FLEETING}${key}`
+  return `${EXPIRING_PREFIX}${key}`
 }

@@ -7,14 +7,14 @@
  * writes ascending numbers and sometimes deletes it. A doomed key is written and then deleted, both
  * with `ack=replica`. Counters are incremented by all clients.
  */
-import { AckMode, Op, type Operation } from '../../../src/cache/operation.ts'
-import { slotOf } from '../../../src/model/slot.ts'
-import { sameTerm } from '../../../src/placement/index.ts'
-import type { Cluster, Instance } from '../../support/cluster.ts'
-import { deleteOf, getOf, operationOf, setOf } from '../../support/operations.ts'
-import type { Plan } from './plan.ts'
-import type { Trace } from './trace.ts'
-import type { Verdict } from './verdict.ts'
+import { AckMode, Op, type Operation } from '../../../../src/cache/operation.ts'
+import { slotOf } from '../../../../src/model/slot.ts'
+import { sameTerm } from '../../../../src/placement/index.ts'
+import type { Cluster, Instance } from '../../../support/cluster.ts'
+import { deleteOf, getOf, operationOf, setOf } from '../../../support/operations.ts'
+import type { Plan } from '../plan.ts'
+import type { Trace } from '../trace.ts'
+import type { Verdict } from '../verdict.ts'
 
 /** `refused`: an error that says that nothing was executed. */
 type Fate = 'under way' | 'acknowledged' | 'refused' | 'unknown'

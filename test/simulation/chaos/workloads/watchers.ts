@@ -1,22 +1,22 @@
 /**
- * Watchers: one client at each member keeps copies of the keys of the fillers, and drops them when
- * its watch reports a change, an invalidation or a reset. The clients read slowly, so changes wait
- * in batches. No client may keep a value for long after its member would read another one.
+ * Watchers: one client at each member keeps copies of the keys of the leased fills, and drops them
+ * when its watch reports a change, an invalidation or a reset. The clients read slowly, so changes
+ * wait in batches. No client may keep a value for long after its member would read another one.
  */
-import type { User } from '../../../src/access/index.ts'
-import { type Change, KeyWatches } from '../../../src/protocols/requests/key-watches.ts'
-import { accessWith } from '../../support/access.ts'
-import type { Cluster, Instance } from '../../support/cluster.ts'
-import { FILLED, type Fillers } from './fillers.ts'
+import type { User } from '../../../../src/access/index.ts'
+import { type Change, KeyWatches } from '../../../../src/protocols/requests/key-watches.ts'
+import { accessWith } from '../../../support/access.ts'
+import type { Cluster, Instance } from '../../../support/cluster.ts'
+import type { Plan } from '../plan.ts'
+import type { Verdict } from '../verdict.ts'
+import { FILL_PREFIX, type LeasedFills } from './leased-fills.ts'
 import { findOutdated, type Kept, LOOK_EVERY_MS, replyOf } from './near-caches.ts'
-import type { Plan } from './plan.ts'
-import type { Verdict } from './verdict.ts'
 
 /** The time that a client needs for a batch. */
 const READ_MS = 40
 
 interface WatchersParts {
-  readonly fillers: Fillers
+  readonly leasedFills: LeasedFills
   readonly verdict: Verdict
 }
 
@@ -35,7 +35,7 @@ export class Watchers {
   }
 
   start(): void {
-    if (this.#plan.fillers) this.#look()
+    if (this.#plan.leasedFills) this.#look()
   }
 
   #look(): void {
@@ -46,7 +46,7 @@ export class Watchers {
       const kept = this.#clients.get(instance)
       if (!kept) continue
       findOutdated(this.#cluster, instance, kept, this.#parts.verdict)
-      for (const key of this.#parts.fillers.keys) {
+      for (const key of this.#parts.leasedFills.keys) {
         const reply = kept.has(key) ? null : replyOf(this.#cluster, instance, key)
         if (reply !== null) kept.set(key, { reply, wrongSinceMs: -1 })
       }
@@ -65,6 +65,6 @@ export class Watchers {
     }
     this.#clients.set(instance, null)
     const watches = new KeyWatches({ access, cache: node.cache, clock })
-    clock.run(() => watches.start(Buffer.from(FILLED), access.user('default') as User, { write, end: () => {} }))
+    clock.run(() => watches.start(Buffer.from(FILL_PREFIX), access.user('default') as User, { write, end: () => {} }))
   }
 }

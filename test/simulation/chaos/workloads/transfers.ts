@@ -3,15 +3,15 @@
  * at once. The sum of all accounts is always 0. Without lost responses, each account has exactly
  * what was acknowledged.
  */
-import { AckMode, Op } from '../../../src/cache/operation.ts'
-import { SeededRandom } from '../../../src/lib/random.ts'
-import type { Cluster } from '../../support/cluster.ts'
-import { getOf, operationOf } from '../../support/operations.ts'
+import { AckMode, Op } from '../../../../src/cache/operation.ts'
+import { SeededRandom } from '../../../../src/lib/random.ts'
+import type { Cluster } from '../../../support/cluster.ts'
+import { getOf, operationOf } from '../../../support/operations.ts'
+import type { Plan } from '../plan.ts'
+import type { Trace } from '../trace.ts'
+import type { Verdict } from '../verdict.ts'
 import { ClientLoop, TIMEOUT_MS } from './client-loop.ts'
 import type { Clients } from './clients.ts'
-import type { Plan } from './plan.ts'
-import type { Trace } from './trace.ts'
-import type { Verdict } from './verdict.ts'
 
 const ACCOUNTS = 5
 /** Errors that say that nothing was written. */
