@@ -4,7 +4,7 @@
  * read the answer.
  */
 
-import { type ByteReader, ByteWriter } from '../../lib/bytes.ts'
+import { type ByteReader, ByteWriter, MalformedError } from '../../lib/bytes.ts'
 import { CallKind } from '../../model/call-kind.ts'
 import { CacheError, type Done } from '../../model/errors.ts'
 import { leaseKey } from '../../model/stored-key.ts'
@@ -136,6 +136,7 @@ export function transactionRequest(
     onAnswer: (reader: ByteReader) => {
       const outcomes: [number, Outcome][] = []
       for (let left = reader.u32(); left > 0; left--) outcomes.push([reader.u32(), readOutcome(reader)])
+      if (outcomes.some(([index]) => index >= list.length)) throw new MalformedError('an outcome without an operation')
       readTiming(reader, parts.timing)
       for (const [index, outcome] of outcomes) each(index, outcome)
       done(null)
