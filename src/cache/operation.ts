@@ -12,22 +12,18 @@ import { type BitsOf, type CodeOf, codes, flags, tableOf } from '../lib/codes.ts
 import { type Entry, NEVER } from '../model/entry.ts'
 import { CacheError, type ErrorCode } from '../model/errors.ts'
 import { Item, ValueKind } from '../model/item.ts'
+import type { EventCode } from '../model/key-event.ts'
 import { BATCH_CAPACITY, RequestBatch } from '../model/request-batch.ts'
 import { slotOf, slotOfClientKey } from '../model/slot.ts'
 import type { Timing } from '../model/timing.ts'
 import type { Version } from '../model/version.ts'
 
 export const Op = codes('Op', {
-  /**
-   * Returns the entry and counts as an access for eviction. See `Flag.NoValue` and `Flag.NoTouch`.
-   */
+  /** Returns the entry and counts as an access for eviction. */
   Get: 1,
   /**
-   * Stores `value` as `kind`, with the given expiry and condition. `Flag.WantOld` returns the
-   * replaced entry. For a collection, `offset` can be a number of `model/key-event.ts` instead of
-   * `EVENT_SET`. `tags` replace those of the entry, except with `Flag.KeepTags`. All other
-   * operations keep them. OBJECT with the flag `Flag.NoValue` returns the list of tags as its
-   * value.
+   * Stores `value` as `kind`, with the given expiry and condition. `Flag.WantOld` returns the replaced
+   * entry. `tags` replace those of the entry, except with `Flag.KeepTags`. All other operations keep them.
    */
   Set: 2,
   /** `Flag.WantOld` returns the deleted entry. Deleting a missing key changes nothing. */
@@ -43,7 +39,7 @@ export const Op = codes('Op', {
    * `Flag.KeepOldExpiry`, a new expiry applies only if there is none.
    */
   Increment: 5,
-  /** The same for fractions, with the 80-bit arithmetic of Redis. */
+  /** Adds a fraction as `Increment` adds an integer, with the 80-bit arithmetic of Redis. */
   IncrementFloat: 6,
   /** Appends `value`. The result is a string with the same expiry. */
   Append: 7,
@@ -61,14 +57,10 @@ export const Op = codes('Op', {
   Copy: 10,
   /**
    * For transactions: requires that the key is free (`Condition.IfAbsent`) or has not changed
-   * (`Condition.IfUnchanged`). Otherwise `written` is false, and the next `offset` operations are
-   * skipped.
+   * (`Condition.IfUnchanged`). Otherwise the next `skipCount` operations are skipped.
    */
   Require: 11,
-  /**
-   * Information about the entry: `length` is its memory, with `idleMs` and `frequency`. Does not
-   * count as an access.
-   */
+  /** Returns `Outcome.usage`. Does not count as an access. */
   Describe: 12,
   /**
    * Reads and changes integers at bit positions of the value. `value` is a list of
@@ -78,21 +70,20 @@ export const Op = codes('Op', {
   BitField: 13,
   /**
    * Executes a command that reads or writes a collection: `value` is the command (see
-   * `collections/runner.ts`). The outcome has its number in `length` and its strings in the value
-   * of `entry`.
+   * `collections/runner.ts`). The outcome has its number in `count` and its strings in the value of
+   * `entry`.
    */
   ReadCollection: 14,
   WriteCollection: 15,
   /**
-   * Returns the entry. If it is missing or expires within `offset` ms, and nobody has the lease of
-   * the key, grants the lease until the given expiry: `written` is true, and the version of the
-   * outcome is the token. With `Condition.IfLease`, ends the lease instead.
+   * Returns the entry. If it is missing or expires within `refreshMs`, and nobody has the lease of
+   * the key, grants the lease until the given expiry and returns its `token`. With `Condition.IfLease`, ends the lease instead.
    */
   Lease: 16,
 })
 export type Op = CodeOf<typeof Op>
 
-/** Limit for the `offset` of LEASE: 30 days. */
+/** Limit for `Operation.refreshMs`: 30 days. */
 export const MAX_REFRESH_MS = 2_592_000_000
 
 /** Whether the entry expires within `refreshMs`. */
@@ -147,7 +138,7 @@ export const Condition = codes('Condition', {
    */
   IfUnchanged: 10,
   /**
-   * For SET and DELETE: the value equals the first `offset` bytes of `value`. SET stores the other
+   * For SET and DELETE: the value equals the first `comparedBytes` of `value`. SET stores the other
    * bytes.
    */
   IfEqual: 11,
@@ -158,11 +149,13 @@ export type Condition = CodeOf<typeof Condition>
 
 /** Options of an operation. */
 export const Flag = flags('Flag', {
+  /** Returns the entry as it was before the write. */
   WantOld: 1,
-  /** Returns the entry without its value. `length` is the size of the value. */
+  /** For GET: returns the entry without its value. `Outcome.length` is still the size of the value. */
   NoValue: 2,
   /** Does not count as an access for eviction. */
   NoTouch: 4,
+  /** For `Condition.IfUnchanged`: the key had a live entry. */
   WasLive: 8,
   /** The operation was received at `receivedMs` or later. */
   MaybeLater: 16,
@@ -174,6 +167,8 @@ export const Flag = flags('Flag', {
   KeepOldExpiry: 128,
   /** For SET: the entry keeps its tags. */
   KeepTags: 256,
+  /** For DESCRIBE: returns an entry whose value is the list of tags. */
+  WantTags: 512,
 })
 export type Flags = BitsOf<'Flag'>
 
@@ -224,7 +219,16 @@ export class Operation extends Item {
   expiry: ExpiryMode = ExpiryMode.None
   expiryMs = 0
   ack: AckMode = AckMode.Local
+  /** For SET_RANGE: the first byte to overwrite. */
   offset = 0
+  /** For REQUIRE: the number of following operations that depend on it. */
+  skipCount = 0
+  /** For `Condition.IfEqual`: the length of the expected value, with which `value` begins. */
+  comparedBytes = 0
+  /** For LEASE: an entry that expires within this time is due for a refresh. */
+  refreshMs = 0
+  /** For SET: what observers are told. `null`: that the key was set. */
+  event: EventCode | null = null
   /** For reads: a replica may answer if its copy is at most so old. 0: only the primary. */
   maxStaleMs = 0
   /**
@@ -267,6 +271,10 @@ export class Operation extends Item {
     this.ack = AckMode.Local
     this.kind = ValueKind.String
     this.offset = 0
+    this.skipCount = 0
+    this.comparedBytes = 0
+    this.refreshMs = 0
+    this.event = null
     this.maxStaleMs = 0
     this.batch = 0
     this.receivedMs = 0
@@ -306,6 +314,10 @@ export class Operation extends Item {
     copy.ack = this.ack
     copy.kind = this.kind
     copy.offset = this.offset
+    copy.skipCount = this.skipCount
+    copy.comparedBytes = this.comparedBytes
+    copy.refreshMs = this.refreshMs
+    copy.event = this.event
     copy.maxStaleMs = this.maxStaleMs
     copy.receivedMs = this.receivedMs
     copy.requester = this.requester
@@ -317,6 +329,15 @@ export class Operation extends Item {
   }
 }
 
+/** What an entry costs, and how it is used. */
+export interface Usage {
+  readonly memoryBytes: number
+  /** Time since the last access. `null` if the eviction policy does not track it. */
+  readonly idleMs: number | null
+  /** The access counter of an LFU policy. `null` with other policies. */
+  readonly frequency: number | null
+}
+
 /**
  * The result of an operation. Reused: valid until the callback returns or calls the cache again.
  */
@@ -325,21 +346,20 @@ export interface Outcome {
   readonly error: ErrorCode | null
   /** Whether the key had a live entry before. */
   readonly existed: boolean
-  /** Whether something was written. False if the condition was not met or nothing changed. */
+  /** Whether the key or its lease was written. False if the condition was not met or nothing changed. */
   readonly written: boolean
   /** The requested entry, or `null`. Valid until the callback returns. */
   readonly entry: Entry | null
-  /**
-   * Size of the value after the operation in bytes. 0 without one. For the commands of
-   * collections: the number that they return.
-   */
+  /** Size of the value after the operation in bytes. 0 without one. */
   readonly length: number
-  /**
-   * For OBJECT: time since the last access, and the access frequency as the eviction policy counts
-   * it. -1 if the policy does not keep it.
-   */
-  readonly idleMs: number
-  readonly frequency: number
+  /** For the commands of collections: the number that the command returns. */
+  readonly count: number
+  /** For REQUIRE: whether its condition holds. */
+  readonly requirementMet: boolean
+  /** For DESCRIBE, if the key has a live entry. */
+  readonly usage: Usage | null
+  /** For LEASE: the token, if the lease was granted. */
+  readonly token: Version | null
   /**
    * The version of the key after the operation, also of a deleted one. `ms` is 0 if it is unknown.
    * With `existed`, it shows whether a key has changed: see `Condition.IfUnchanged`. A GET sets it
@@ -357,8 +377,10 @@ export class Result implements Outcome {
   written = false
   entry: Entry | null = null
   length = 0
-  idleMs = -1
-  frequency = -1
+  count = 0
+  requirementMet = false
+  usage: Usage | null = null
+  token: Version | null = null
   ms = 0
   counter = 0
   writer = ''
@@ -369,8 +391,10 @@ export class Result implements Outcome {
     this.written = false
     this.entry = null
     this.length = 0
-    this.idleMs = -1
-    this.frequency = -1
+    this.count = 0
+    this.requirementMet = false
+    this.usage = null
+    this.token = null
     this.ms = 0
     this.counter = 0
     this.writer = ''
@@ -402,15 +426,17 @@ export class OperationBatch extends RequestBatch {
 
 /** A copy that owns its bytes and stays valid. */
 export function copyOutcome(outcome: Outcome): Outcome {
-  const { error, existed, written, entry, length, idleMs, frequency, ms, counter, writer } = outcome
+  const { error, existed, written, entry, length, count, requirementMet, usage, token, ms, counter, writer } = outcome
   return {
     error,
     existed,
     written,
     entry: entry === null ? null : entry.copy(),
     length,
-    idleMs,
-    frequency,
+    count,
+    requirementMet,
+    usage,
+    token,
     ms,
     counter,
     writer,

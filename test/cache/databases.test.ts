@@ -178,8 +178,9 @@ test('an invalidated tag does not cover a lease that follows in the same millise
   const tags = [Buffer.from('t')]
   const fill = setOf('k', 'v', { condition: Condition.IfLease }).setTags(tagList(tags))
   cache.invalidate({ tags }, (error, _) => assert.is(error, null))
-  cache.execute(operationOf(Op.Lease, 'k').setExpiry(ExpiryMode.In, 1000), (_error, token) => {
-    if (token !== null) fill.setVersion(token.ms, token.counter, token.writer)
+  cache.execute(operationOf(Op.Lease, 'k').setExpiry(ExpiryMode.In, 1000), (_error, outcome) => {
+    const token = outcome?.token
+    if (token) fill.setVersion(token.ms, token.counter, token.writer)
   })
   ask(cache, fill)
   assert.is(ask(cache, getOf('k')).told?.entry?.value, 'v')

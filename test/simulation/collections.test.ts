@@ -23,7 +23,7 @@ function execute(run: Cluster, instance: Instance, code: number, members: readon
   let count: number | null = null
   instance.clock.run(() =>
     instance.node.cache.execute(operation, (_error, outcome) => {
-      count = outcome?.length ?? -1
+      count = outcome?.count ?? -1
     }),
   )
   run.runUntil(() => count !== null, 10_000, 'the response')

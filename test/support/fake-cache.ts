@@ -361,7 +361,16 @@ function isMet({ condition, counter }: Operation, old: Held | undefined): boolea
 function outcomeOf(held: Held | undefined, fields: Pick<Outcome, 'existed' | 'written' | 'entry'>): Outcome {
   const version =
     held === undefined ? { ms: 0, counter: 0, writer: '' } : { ms: FAKE_MS, counter: held.counter, writer: FAKE_WRITER }
-  return { error: null, length: held?.value.length ?? 0, idleMs: -1, frequency: -1, ...version, ...fields }
+  return {
+    error: null,
+    length: held?.value.length ?? 0,
+    count: 0,
+    requirementMet: false,
+    usage: null,
+    token: null,
+    ...version,
+    ...fields,
+  }
 }
 
 /** Lends an entry in the middle of a larger buffer during the callback, as the store does. */

@@ -3,7 +3,7 @@
  * values are UTF-8 text in operations, and strings with one character for each byte in results.
  */
 import type { Cache } from '../../src/cache/cache.ts'
-import { Op, Operation, type Outcome } from '../../src/cache/operation.ts'
+import { Op, Operation, type Outcome, type Usage } from '../../src/cache/operation.ts'
 import type { ValueKind } from '../../src/model/entry.ts'
 import type { CacheError, ErrorCode } from '../../src/model/errors.ts'
 import type { Version } from '../../src/model/version.ts'
@@ -19,6 +19,10 @@ export type Change = Partial<
     | 'maxStaleMs'
     | 'kind'
     | 'offset'
+    | 'skipCount'
+    | 'comparedBytes'
+    | 'refreshMs'
+    | 'event'
     | 'ms'
     | 'counter'
     | 'writer'
@@ -63,8 +67,10 @@ export interface Told {
   readonly written: boolean
   readonly entry: ToldEntry | null
   readonly length: number
-  readonly idleMs: number
-  readonly frequency: number
+  readonly count: number
+  readonly requirementMet: boolean
+  readonly usage: Usage | null
+  readonly token: Version | null
   /** The version of the key. `0-0/` if unknown. */
   readonly version: string
   readonly ms: number
@@ -73,7 +79,7 @@ export interface Told {
 }
 
 function tell(outcome: Outcome): Told {
-  const { error, existed, written, entry, length, idleMs, frequency, ms, counter, writer } = outcome
+  const { error, existed, written, entry, length, count, requirementMet, usage, token, ms, counter, writer } = outcome
   const told =
     entry === null
       ? null
@@ -90,8 +96,10 @@ function tell(outcome: Outcome): Told {
     written,
     entry: told,
     length,
-    idleMs,
-    frequency,
+    count,
+    requirementMet,
+    usage,
+    token,
     version: textOf(outcome),
     ms,
     counter,

@@ -197,7 +197,7 @@ export class OperationRunner {
     for (let i = 0; i < list.length; i++) {
       const operation = list[i] as Operation
       const outcome = this.run(operation, slotOf(operation.key, operation.keyStart, operation.keyEnd))
-      const skipped = operation.code === Op.Require && !outcome.written ? operation.offset : 0
+      const skipped = operation.code === Op.Require && !outcome.requirementMet ? operation.skipCount : 0
       if (operationRow(operation.code)?.writes && outcome.error === null) {
         asked = true
         wrote ||= outcome.written
@@ -298,7 +298,7 @@ export class OperationRunner {
     const entry = this.#written
     entry.setValue(
       value,
-      operation.condition === Condition.IfEqual ? valueStart + operation.offset : valueStart,
+      operation.condition === Condition.IfEqual ? valueStart + operation.comparedBytes : valueStart,
       valueEnd,
     )
     return this.#write(operation, slot, operation.kind, expiresAtMs, old)
@@ -405,7 +405,7 @@ export class OperationRunner {
           : this.#delta.set(found, effect, 0, effect.length)
       this.#write(operation, slot, collection.kind, this.#expiryKept(), answer, delta)
     }
-    this.#result.length = count
+    this.#result.count = count
     return this.#result
   }
 
@@ -460,14 +460,15 @@ export class OperationRunner {
     // Counts as an access for eviction.
     this.#store.get(key, 0, key.length, this.#nowMs, found, slot, this.handle)
     const current = this.#known ? found : null
-    const isFresh = this.#live && !needsRefresh(found, operation.offset, this.#nowMs)
+    const isFresh = this.#live && !needsRefresh(found, operation.refreshMs, this.#nowMs)
     if (isFresh || this.#leases.tokenOf(key, current) !== null) return this.#unwritten(this.#live ? found : null)
     // The write of the lease may move or evict the entry.
     result.entry = this.#live ? found.copy() : null
     const token = this.#leases.grant(key, slot, current, this.#expiryOf(operation))
     if (token === null) return this.#fail('OUT_OF_MEMORY')
     result.written = true
-    return result.versionOf(token)
+    result.token = { ms: token.ms, counter: token.counter, writer: token.writer }
+    return result
   }
 
   #hasLease(operation: Operation): boolean {
@@ -476,7 +477,7 @@ export class OperationRunner {
   }
 
   #require(operation: Operation): Outcome {
-    this.#result.written = this.#holds(operation, NEVER)
+    this.#result.requirementMet = this.#holds(operation, NEVER)
     return this.#result
   }
 
@@ -484,11 +485,9 @@ export class OperationRunner {
     const facts = this.#store.describe(key, keyStart, keyEnd, this.#nowMs)
     const result = this.#result
     if (!this.#live || facts === null) return result
-    result.length = facts.bytes
-    result.idleMs = facts.idleMs ?? -1
-    result.frequency = facts.frequency ?? -1
+    result.usage = { memoryBytes: facts.bytes, idleMs: facts.idleMs, frequency: facts.frequency }
     const { tags, tagsStart, tagsLength } = this.found
-    if ((flags & Flag.NoValue) !== 0)
+    if ((flags & Flag.WantTags) !== 0)
       result.entry = this.#answer
         .setKey(key, keyStart, keyEnd)
         .setValue(Buffer.from(tags.subarray(tagsStart, tagsStart + tagsLength)))
@@ -657,7 +656,7 @@ export class OperationRunner {
 }
 
 /** What observers are told of a write that has stored a value. */
-function eventOf({ code, expiry, kind, offset }: Operation): number {
+function eventOf({ code, expiry, event }: Operation): EventCode {
   switch (code) {
     case Op.Expire:
       return expiry === ExpiryMode.None ? EventCode.Persist : EventCode.Expire
@@ -672,7 +671,7 @@ function eventOf({ code, expiry, kind, offset }: Operation): number {
     case Op.BitField:
       return EventCode.SetBits
     default:
-      if (isCollection(kind) && offset !== 0) return offset
+      if (event !== null) return event
       return expiry === ExpiryMode.In || expiry === ExpiryMode.At ? EventCode.SetWithExpiry : EventCode.Set
   }
 }
@@ -687,11 +686,11 @@ function lastingUntil(expiresAtMs: number): number {
   return expiresAtMs === NEVER ? Number.POSITIVE_INFINITY : expiresAtMs
 }
 
-/** An operation of another member can have any `offset`. */
-function hasValue(found: Entry, { value, valueStart, valueEnd, offset }: Operation): boolean {
+/** An operation of another member can have any `comparedBytes`. */
+function hasValue(found: Entry, { value, valueStart, valueEnd, comparedBytes }: Operation): boolean {
   return (
-    valueStart + offset <= valueEnd &&
-    value.compare(found.value, found.valueStart, found.valueEnd, valueStart, valueStart + offset) === 0
+    valueStart + comparedBytes <= valueEnd &&
+    value.compare(found.value, found.valueStart, found.valueEnd, valueStart, valueStart + comparedBytes) === 0
   )
 }
 

@@ -26,7 +26,7 @@ export function maxReplyBytes(list: readonly Operation[], lengthOf: ValueLength,
     const { code, flags, key, keyStart, keyEnd, value, valueStart, valueEnd, condition, expiry, offset } = operation
     const given = valueEnd - valueStart
     if (code === Op.Require) {
-      certain &&= operation.offset === 0
+      certain &&= operation.skipCount === 0
       continue
     }
     if (code === Op.Increment || code === Op.IncrementFloat) {

@@ -12,27 +12,20 @@ import { Entry } from '../../model/entry.ts'
 import { decodeEntry, encodeEntry } from '../../model/entry-codec.ts'
 import { CacheError, ERRORS, type ErrorCode } from '../../model/errors.ts'
 import { ValueKind } from '../../model/item.ts'
+import type { EventCode } from '../../model/key-event.ts'
 import { encodeStamp } from '../../model/stamp-codec.ts'
 import { decodeTags, encodeTags } from '../../model/tags.ts'
 import type { Timing } from '../../model/timing.ts'
 import { decodeTerm, encodeTerm, type Term } from '../../placement/index.ts'
-import {
-  AckMode,
-  Condition,
-  ExpiryMode,
-  MAX_EXPIRY_MS,
-  type Op,
-  Operation,
-  type Outcome,
-  Result,
-} from '../operation.ts'
+import { AckMode, Condition, ExpiryMode, MAX_EXPIRY_MS, Op, Operation, type Outcome, Result } from '../operation.ts'
 
 const HAS_EXPIRY = 1
 const HAS_VERSION = 2
-const HAS_OFFSET = 4
-const MAX_OFFSET = 0xffffffff
+const HAS_ARGUMENT = 4
+const MAX_ARGUMENT = 0xffffffff
 const HAS_ACK = 8
 const HAS_TAGS = 16
+const HAS_COMPARED = 32
 /**
  * Size of an operation without optional fields: code, presence bits, kind, flags, condition, and
  * the lengths of key and value.
@@ -93,6 +86,29 @@ function namesVersion(condition: Condition): boolean {
   )
 }
 
+/** Fields that belong to one code each share their place in messages. 0 is not sent. */
+function argumentOf(operation: Operation): number {
+  switch (operation.code) {
+    case Op.Set:
+      return operation.event ?? 0
+    case Op.SetRange:
+      return operation.offset
+    case Op.Require:
+      return operation.skipCount
+    case Op.Lease:
+      return operation.refreshMs
+    default:
+      return 0
+  }
+}
+
+function setArgument(operation: Operation, argument: number): void {
+  if (operation.code === Op.Set) operation.event = argument as EventCode
+  else if (operation.code === Op.SetRange) operation.offset = argument
+  else if (operation.code === Op.Require) operation.skipCount = argument
+  else if (operation.code === Op.Lease) operation.refreshMs = argument
+}
+
 /** The last bytes are the key, the length of the value, and the value. */
 export function writeOperation(writer: ByteWriter, operation: Operation): void {
   const {
@@ -103,7 +119,7 @@ export function writeOperation(writer: ByteWriter, operation: Operation): void {
     expiryMs,
     ack,
     kind,
-    offset,
+    comparedBytes,
     key,
     keyStart,
     keyEnd,
@@ -112,10 +128,12 @@ export function writeOperation(writer: ByteWriter, operation: Operation): void {
     valueEnd,
   } = operation
   const named = namesVersion(condition)
+  const argument = argumentOf(operation)
   const present =
     (expiry === ExpiryMode.None ? 0 : HAS_EXPIRY) |
     (named || operation.origin !== '' ? HAS_VERSION : 0) |
-    (offset === 0 ? 0 : HAS_OFFSET) |
+    (argument === 0 ? 0 : HAS_ARGUMENT) |
+    (comparedBytes === 0 ? 0 : HAS_COMPARED) |
     (ack === AckMode.Local ? 0 : HAS_ACK) |
     (operation.tagsLength === 0 ? 0 : HAS_TAGS)
   if (present === 0) {
@@ -126,7 +144,8 @@ export function writeOperation(writer: ByteWriter, operation: Operation): void {
   if ((present & HAS_EXPIRY) !== 0) writer.u8(expiry).f64(expiryMs)
   if ((present & HAS_VERSION) !== 0) encodeStamp(writer, operation).text(named ? operation.writer : operation.origin)
   // A larger offset is beyond the largest value anyway.
-  if ((present & HAS_OFFSET) !== 0) writer.u32(Math.min(offset, MAX_OFFSET))
+  if ((present & HAS_ARGUMENT) !== 0) writer.u32(Math.min(argument, MAX_ARGUMENT))
+  if ((present & HAS_COMPARED) !== 0) writer.u32(comparedBytes)
   if ((present & HAS_ACK) !== 0) writer.u8(ack)
   if ((present & HAS_TAGS) !== 0) encodeTags(writer, operation)
   writer.block(key, keyStart, keyEnd).block(value, valueStart, valueEnd)
@@ -182,7 +201,8 @@ export function readOperation(reader: ByteReader, operation: Operation): Operati
     operation.setVersion(reader.u48(), reader.u16(), reader.text())
     if (!namesVersion(operation.condition)) operation.origin = operation.writer
   }
-  if ((present & HAS_OFFSET) !== 0) operation.offset = reader.u32()
+  if ((present & HAS_ARGUMENT) !== 0) setArgument(operation, reader.u32())
+  if ((present & HAS_COMPARED) !== 0) operation.comparedBytes = reader.u32()
   if ((present & HAS_ACK) !== 0) operation.ack = reader.u8() === AckMode.All ? AckMode.All : AckMode.Replica
   if ((present & HAS_TAGS) !== 0) decodeTags(reader, operation)
   const keyBytes = reader.u32()
@@ -199,24 +219,37 @@ export const EXISTED = 1
 export const WRITTEN = 2
 const HAS_ENTRY = 4
 const FAILED = 8
-const DESCRIBED = 16
+const HAS_USAGE = 16
+const HAS_COUNT = 32
+const HAS_TOKEN = 64
+const REQUIREMENT_MET = 128
+/** Stands for `null` in the numbers of a usage. */
+const NOT_TRACKED = -1
 
 /**
  * After `ResponseStatus.Done` of an operation, and after each index in the answer to a transaction.
  */
 export function writeOutcome(writer: ByteWriter, outcome: Outcome): void {
-  const { error, existed, written, entry, length, idleMs, frequency, writer: author } = outcome
-  const described = idleMs >= 0 || frequency >= 0
+  const { error, existed, written, entry, length, count, requirementMet, usage, token, writer: author } = outcome
   writer.u8(
     (existed ? EXISTED : 0) |
       (written ? WRITTEN : 0) |
       (entry === null ? 0 : HAS_ENTRY) |
       (error === null ? 0 : FAILED) |
-      (described ? DESCRIBED : 0),
+      (usage === null ? 0 : HAS_USAGE) |
+      (count === 0 ? 0 : HAS_COUNT) |
+      (token === null ? 0 : HAS_TOKEN) |
+      (requirementMet ? REQUIREMENT_MET : 0),
   )
   if (error !== null) writer.text(error)
   encodeStamp(writer.u32(length), outcome).text(author)
-  if (described) writer.f64(idleMs).f64(frequency)
+  if (count !== 0) writer.u32(count)
+  if (usage !== null)
+    writer
+      .u32(usage.memoryBytes)
+      .f64(usage.idleMs ?? NOT_TRACKED)
+      .f64(usage.frequency ?? NOT_TRACKED)
+  if (token !== null) encodeStamp(writer, token).text(token.writer)
   if (entry !== null) encodeEntry(writer, entry, true, false)
 }
 
@@ -228,10 +261,20 @@ export function readOutcome(reader: ByteReader, into: Result = new Result()): Ou
   into.error = (bits & FAILED) !== 0 ? errorCode(reader.text()) : null
   into.length = reader.u32()
   readVersion(reader, into)
-  into.idleMs = (bits & DESCRIBED) !== 0 ? reader.f64() : -1
-  into.frequency = (bits & DESCRIBED) !== 0 ? reader.f64() : -1
+  into.requirementMet = (bits & REQUIREMENT_MET) !== 0
+  into.count = (bits & HAS_COUNT) !== 0 ? reader.u32() : 0
+  into.usage =
+    (bits & HAS_USAGE) !== 0
+      ? { memoryBytes: reader.u32(), idleMs: readTracked(reader), frequency: readTracked(reader) }
+      : null
+  into.token = (bits & HAS_TOKEN) !== 0 ? { ms: reader.u48(), counter: reader.u16(), writer: reader.text() } : null
   into.entry = (bits & HAS_ENTRY) !== 0 ? decodeEntry(reader, new Entry()) : null
   return into
+}
+
+function readTracked(reader: ByteReader): number | null {
+  const value = reader.f64()
+  return value === NOT_TRACKED ? null : value
 }
 
 const WRITERS = new NameCache()

@@ -61,7 +61,7 @@ export function explainKey(
       version: formatVersion(outcome),
     }
     const describe = new Operation().reset(Op.Describe).setKey(key)
-    describe.flags = Flag.NoValue
+    describe.flags = Flag.WantTags
     cache.execute(describe, (failure, object) => {
       if (failure !== null) done(failure, null)
       else
@@ -71,8 +71,8 @@ export function explainKey(
           value: {
             ...value,
             tags: tagsOf(object.entry),
-            memoryBytes: object.length,
-            idleMs: object.idleMs < 0 ? null : Math.round(object.idleMs),
+            memoryBytes: object.usage?.memoryBytes ?? 0,
+            idleMs: object.usage?.idleMs == null ? null : Math.round(object.usage.idleMs),
           },
         })
     })

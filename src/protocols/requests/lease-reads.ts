@@ -97,7 +97,7 @@ export class LeaseReads {
     const operation = askForLease(new Operation().reset(Op.Lease).setKey(request.key), request)
     operation.requester = request.requester
     this.#cache.select(request.database).execute(operation, (error, outcome) => {
-      const token = outcome?.written ? { ms: outcome.ms, counter: outcome.counter, writer: outcome.writer } : null
+      const token = outcome?.token ?? null
       done({ error, entry: outcome?.entry?.copy() ?? null, token })
     })
   }
@@ -162,7 +162,7 @@ export function askForLease(
   operation: Operation,
   { leaseMs, refreshMs }: Pick<LeaseRequest, 'leaseMs' | 'refreshMs'>,
 ): Operation {
-  operation.offset = refreshMs
+  operation.refreshMs = refreshMs
   operation.ack = AckMode.Replica
   return operation.setExpiry(ExpiryMode.In, leaseMs)
 }

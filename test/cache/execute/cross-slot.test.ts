@@ -103,23 +103,23 @@ test('a condition skips the given number of operations at most', () => {
   const cluster = new CacheCluster(['a'])
   const cache = cluster.cache('a')
   ask(cache, setOf('{t}k', 'v'))
-  for (const [offset, wanted] of [
+  for (const [skipCount, wanted] of [
     [0, [0, 1, 2]],
     [1, [0, 2]],
     [2, [0]],
     [9, [0]],
     [2 ** 32 - 1, [0]],
   ] as const) {
-    const demand = operationOf(Op.Require, '{t}k', '', { condition: Condition.IfAbsent, offset })
+    const demand = operationOf(Op.Require, '{t}k', '', { condition: Condition.IfAbsent, skipCount })
     const asked = askTransaction(cache, [demand, getOf('{t}k'), getOf('{t}k')])
-    assert.equal([...asked.told.keys()], [...wanted], `${offset}`)
-    assert.is(asked.told.get(0)?.written, false)
+    assert.equal([...asked.told.keys()], [...wanted], `${skipCount}`)
+    assert.is(asked.told.get(0)?.requirementMet, false)
     const met = askTransaction(cache, [
-      operationOf(Op.Require, '{t}none', '', { condition: Condition.IfAbsent, offset }),
+      operationOf(Op.Require, '{t}none', '', { condition: Condition.IfAbsent, skipCount }),
       getOf('{t}k'),
     ])
     assert.equal([...met.told.keys()], [0, 1])
-    assert.is(met.told.get(0)?.written, true)
+    assert.is(met.told.get(0)?.requirementMet, true)
   }
 })
 

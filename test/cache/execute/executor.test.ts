@@ -163,7 +163,7 @@ test('a transaction without a replica is rejected, unless it only reads', () => 
 test('a transaction with a failed condition waits for the operations that were executed', () => {
   const { b } = followed()
   b.put('k', 'taken')
-  const demand = (left: number) => operationOf(Op.Require, 'k', '', { condition: Condition.IfAbsent, offset: left })
+  const demand = (left: number) => operationOf(Op.Require, 'k', '', { condition: Condition.IfAbsent, skipCount: left })
   const nothing = b.transact([demand(1), setOf('k', '1', REPLICA)])
   assert.is(nothing.state, 'done')
   const something = b.transact([demand(1), setOf('k', '1', REPLICA), setOf('k', '2', REPLICA)])

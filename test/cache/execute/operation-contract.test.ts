@@ -185,7 +185,7 @@ for (const state of Object.keys(STATES)) {
         writer,
       })
     }
-    const met = (pair: Pair, operation: Operation, what: string): boolean => pair.run(operation, what)?.written ?? false
+    const met = (pair: Pair, operation: Operation, what: string): boolean => pair.run(operation, what)?.requirementMet ?? false
     const fresh = (): Pair => {
       const pair = new Pair()
       STATES[state]?.(pair, 'a')
@@ -311,7 +311,7 @@ test('random operations match the model, and each write has a larger version', (
 
 test('random transactions match the model, including conditions and skipped operations', () => {
   const demands = fc.record({
-    offset: fc.nat(3),
+    skipCount: fc.nat(3),
     condition: fc.constantFrom(Condition.IfAbsent, Condition.IfUnchanged),
     flags: fc.constantFrom(0, Flag.WasLive),
   })
@@ -325,8 +325,8 @@ test('random transactions match the model, including conditions and skipped oper
           pair.clock.advance(300)
           const list = transaction.map((part) => {
             if (!Array.isArray(part)) return nameVersion(pair, part)
-            const [step, { offset, condition, flags }] = part
-            const demand = operationOf(Op.Require, step.operation.key, '', { condition, flags, offset })
+            const [step, { skipCount, condition, flags }] = part
+            const demand = operationOf(Op.Require, step.operation.key, '', { condition, flags, skipCount })
             return nameVersion(pair, { ...step, operation: demand })
           })
           pair.transact(list)

@@ -2,12 +2,14 @@
  * Returned entries refer to memory of the store. They must stay valid while the store grows, moves
  * or evicts entries. Operations without enough memory must have no partial effect.
  */
+
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Database } from '../../../src/cache/databases.ts'
 import { Condition, ExpiryMode, Flag, Op, Operation } from '../../../src/cache/operation.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { ValueKind } from '../../../src/model/entry.ts'
+import { EventCode } from '../../../src/model/key-event.ts'
 import type { EvictionPolicy } from '../../../src/store/index.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { localCache } from '../../support/local-cache.ts'
@@ -268,17 +270,23 @@ test('DESCRIBE returns the size and the idle time of an entry, and does not chan
   const described = (): Told | null => ask(cache, operationOf(Op.Describe, 'k')).told
   const first = described()
   // Includes its share of the indexes, which is large for the first entry of a slot.
-  assert.ok(first !== null && first.length > 1000 && first.length < 8000, `${first?.length} bytes`)
-  assert.equal([first?.existed, first?.written, first?.entry, first?.frequency], [true, false, null, -1])
-  assert.ok((first?.idleMs ?? 0) > 100_000 && (first?.idleMs ?? 0) <= 121_000, `${first?.idleMs} ms`)
+  assert.ok(
+    first?.usage && first.usage.memoryBytes > 1000 && first.usage.memoryBytes < 8000,
+    `${first?.usage?.memoryBytes} bytes`,
+  )
+  assert.equal([first?.existed, first?.written, first?.entry, first?.usage?.frequency], [true, false, null, null])
+  assert.ok(
+    (first?.usage?.idleMs ?? 0) > 100_000 && (first?.usage?.idleMs ?? 0) <= 121_000,
+    `${first?.usage?.idleMs} ms`,
+  )
   clock.advance(60_000)
-  assert.ok((described()?.idleMs ?? 0) > 160_000)
+  assert.ok((described()?.usage?.idleMs ?? 0) > 160_000)
   ask(cache, getOf('k', { flags: Flag.NoTouch }))
-  assert.ok((described()?.idleMs ?? 0) > 160_000)
+  assert.ok((described()?.usage?.idleMs ?? 0) > 160_000)
   ask(cache, getOf('k'))
-  assert.ok((described()?.idleMs ?? 99_999) < 2000, `${described()?.idleMs} ms`)
+  assert.ok((described()?.usage?.idleMs ?? 99_999) < 2000, `${described()?.usage?.idleMs} ms`)
   const { told } = ask(cache, operationOf(Op.Describe, 'none'))
-  assert.equal([told?.existed, told?.length, told?.idleMs, told?.frequency], [false, 0, -1, -1])
+  assert.equal([told?.existed, told?.length, told?.usage], [false, 0, null])
 })
 
 test('reset clears all fields of an operation', () => {
@@ -289,6 +297,10 @@ test('reset clears all fields of an operation', () => {
     expiryMs: 5,
     kind: ValueKind.Json,
     offset: 9,
+    skipCount: 8,
+    comparedBytes: 7,
+    refreshMs: 6,
+    event: EventCode.SortStore,
     ms: 1,
     counter: 2,
     writer: 'w',
@@ -305,6 +317,10 @@ test('a copy of an operation is equal and owns its bytes', () => {
     expiryMs: 5,
     kind: ValueKind.Json,
     offset: 9,
+    skipCount: 8,
+    comparedBytes: 7,
+    refreshMs: 6,
+    event: EventCode.SortStore,
     ms: 1,
     counter: 2,
     writer: 'w',

@@ -21,6 +21,7 @@ export interface Expected {
   readonly error: ErrorCode | null
   readonly existed: boolean
   readonly written: boolean
+  readonly requirementMet?: boolean
   readonly entry: {
     readonly key: string
     readonly value: string
@@ -76,7 +77,7 @@ export class OperationModel {
       case Op.Get:
         return this.#get(operation, key, live, before)
       case Op.Require:
-        return unwritten(live, before, { written: this.#met(operation, key, live, nowMs) })
+        return unwritten(live, before, { requirementMet: this.#met(operation, key, live, nowMs) })
       case Op.Rename:
       case Op.Copy:
         return this.#move(operation, key, live, before, nowMs)

@@ -53,7 +53,8 @@ export class Pair {
       { existed, written, length, entry },
       what,
     )
-    assert.equal([told.idleMs, told.frequency], [-1, -1], what)
+    assert.is(told.requirementMet, expected.requirementMet ?? false, what)
+    assert.equal([told.count, told.usage, told.token], [0, null, null], what)
     if (expected.version !== 'new' && expected.version !== 'unsaid')
       assert.equal(plainVersion(told), plainVersion(expected.version), what)
     this.#adopt(expected.changed, what)
@@ -73,7 +74,7 @@ export class Pair {
       const operation = operations[i] as Operation
       const one = this.model.run(operation, this.nowMs)
       expected.push([i, one])
-      if (operation.code === Op.Require && !one.written) i += operation.offset
+      if (operation.code === Op.Require && !one.requirementMet) i += operation.skipCount
     }
     assert.equal(
       told.map(([i, { error, existed, written, length, entry }]) => ({

@@ -58,7 +58,7 @@ function randomOperation(random: SeededRandom): Operation {
     () => operationOf(Op.Increment, '{k}n', '1'),
     () => operationOf(Op.IncrementFloat, '{k}n', '1e4000'),
     () => operationOf(Op.Describe, key),
-    () => operationOf(Op.Require, key, '', { condition: Condition.IfAbsent, offset: Math.floor(random.next() * 4) }),
+    () => operationOf(Op.Require, key, '', { condition: Condition.IfAbsent, skipCount: Math.floor(random.next() * 4) }),
   ])()
 }
 

@@ -67,8 +67,8 @@ test('a requirement that is not met leaves all members unchanged', () => {
   const [one, two, three] = keysOfAll(cluster)
   ask(cluster.cache('a'), setOf(three, 'taken'))
   cluster.clock.advance(10)
-  const free = (key: string, offset: number) =>
-    operationOf(Op.Require, key, '', { condition: Condition.IfAbsent, offset })
+  const free = (key: string, skipCount: number) =>
+    operationOf(Op.Require, key, '', { condition: Condition.IfAbsent, skipCount })
   const asked = askTransaction(cluster.cache('a'), [free(one, 3), free(three, 2), setOf(one, 'v'), setOf(two, 'v')])
   cluster.clock.advance(50)
   assert.equal([asked.state, [...asked.told.keys()]], ['done', [0, 1]])

@@ -4,7 +4,7 @@ import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { ScanQuery } from '../../../src/cache/cache.ts'
-import { AckMode, Condition, ExpiryMode, Op, Operation, type Outcome } from '../../../src/cache/operation.ts'
+import { AckMode, Condition, ExpiryMode, Op, Operation, type Outcome, Result } from '../../../src/cache/operation.ts'
 import { CURSOR_SCAN, SCAN } from '../../../src/cache/remote/call-table.ts'
 import {
   decodeRequest,
@@ -20,6 +20,7 @@ import { decode, encode } from '../../../src/lib/layout.ts'
 import { CallKind } from '../../../src/model/call-kind.ts'
 import { Entry, ValueKind } from '../../../src/model/entry.ts'
 import { CacheError, ERRORS, type ErrorCode } from '../../../src/model/errors.ts'
+import { EventCode } from '../../../src/model/key-event.ts'
 import { fill, type Held, read } from '../../store/held.ts'
 
 const test = suite('cache messages')
@@ -42,7 +43,7 @@ const names = fc.string({ maxLength: 63 })
 /** Key and value are in the middle of a larger buffer, as in the input of a client. */
 const operations: fc.Arbitrary<Operation> = fc
   .record({
-    code: u8,
+    code: fc.oneof(fc.constantFrom(...Object.values(Op)), u8),
     flags: u16,
     condition: fc.oneof(fc.constantFrom(...NAMING), u8),
     expiry: fc.constantFrom(...EXPIRIES),
@@ -51,7 +52,8 @@ const operations: fc.Arbitrary<Operation> = fc
       fc.double({ min: -(2 ** 47), max: 2 ** 47, noNaN: true }),
     ),
     kind: fc.constantFrom(ValueKind.String, ValueKind.Json),
-    offset: fc.oneof(fc.constant(0), u32),
+    argument: fc.oneof(fc.constant(0), u32),
+    comparedBytes: fc.oneof(fc.constant(0), u32),
     ack: fc.constantFrom(AckMode.Local, AckMode.Replica, AckMode.All),
     key: bytes,
     value: bytes,
@@ -59,9 +61,13 @@ const operations: fc.Arbitrary<Operation> = fc
     counter: u16,
     writer: names,
   })
-  .map(({ code, key, value, ...rest }) => {
+  .map(({ code, key, value, argument, ...rest }) => {
     const all = Buffer.concat([Buffer.from('<<'), key, Buffer.from('|'), value, Buffer.from('>>')])
     const operation = new Operation().reset(code as Op).setKey(all, 2, 2 + key.length)
+    if (code === Op.SetRange) operation.offset = argument
+    if (code === Op.Require) operation.skipCount = argument
+    if (code === Op.Lease) operation.refreshMs = argument
+    if (code === Op.Set && argument > 0) operation.event = EventCode.SortStore
     return Object.assign(operation.setValue(all, 3 + key.length, 3 + key.length + value.length), rest)
   })
 
@@ -76,6 +82,10 @@ function meaning(operation: Operation): object {
     ack,
     kind,
     offset,
+    skipCount,
+    comparedBytes,
+    refreshMs,
+    event,
     key,
     keyStart,
     keyEnd,
@@ -94,6 +104,10 @@ function meaning(operation: Operation): object {
     ack,
     kind,
     offset,
+    skipCount,
+    comparedBytes,
+    refreshMs,
+    event,
     key: Buffer.from(key.subarray(keyStart, keyEnd)),
     value: Buffer.from(value.subarray(valueStart, valueEnd)),
     version,
@@ -107,12 +121,10 @@ const outcomes: fc.Arbitrary<{ outcome: Outcome; entry: Held | null }> = fc
       existed: fc.boolean(),
       written: fc.boolean(),
       length: u32,
-      described: fc.option(
-        fc.record(
-          { idleMs: fc.integer({ min: -1, max: 2 ** 48 }), frequency: fc.integer({ min: -1, max: 255 }) },
-          plain,
-        ),
-      ),
+      count: fc.oneof(fc.constant(0), u32),
+      requirementMet: fc.boolean(),
+      usage: fc.option(fc.record({ memoryBytes: u32, idleMs: fc.option(u48), frequency: fc.option(u8) }, plain)),
+      token: fc.option(fc.record({ ms: stampMs, counter: u16, writer: names }, plain)),
       ms: stampMs,
       counter: u16,
       writer: names,
@@ -134,10 +146,9 @@ const outcomes: fc.Arbitrary<{ outcome: Outcome; entry: Held | null }> = fc
     },
     plain,
   )
-  .map(({ described, entry, ...rest }) => ({
+  .map(({ entry, ...rest }) => ({
     outcome: {
       ...rest,
-      ...(described ?? { idleMs: -1, frequency: -1 }),
       entry: entry === null ? null : fill(new Entry(), entry),
     },
     entry,
@@ -167,19 +178,6 @@ const held = (key: string, value: string): Held => ({
   counter: 6,
   writer: 'w',
 })
-
-class NoOutcome implements Outcome {
-  readonly error = null
-  readonly existed = true
-  readonly written = false
-  readonly entry = null
-  readonly length = 0
-  readonly idleMs = -1
-  readonly frequency = -1
-  readonly ms = 0
-  readonly counter = 0
-  readonly writer = ''
-}
 
 const waits = fc.record({ waitedMs: fc.nat(), sentMs: fc.nat() }, { noNullPrototype: true })
 
@@ -270,7 +268,7 @@ test('an invalid expiry or expiry mode is malformed', () => {
 
 test('an offset above 32 bits is decoded as one that is out of range', () => {
   for (const offset of [2 ** 32 - 1, 2 ** 32, 2 ** 32 + 5, 2 ** 53]) {
-    const operation = new Operation().reset(Op.Set).setKey(Buffer.from('k'))
+    const operation = new Operation().reset(Op.SetRange).setKey(Buffer.from('k'))
     operation.offset = offset
     assert.is(
       decodeRequest(CallKind.Operation, encodeRequest(CallKind.Operation, [operation], 1, 5)).operations[0]?.offset,
@@ -330,7 +328,8 @@ test('a message that is truncated at any byte is malformed', () => {
     .setValue(Buffer.from('value'))
     .setExpiry(ExpiryMode.In, 5)
   operation.condition = Condition.IfVersion
-  operation.offset = 7
+  operation.comparedBytes = 7
+  operation.event = EventCode.SortStore
   operation.setVersion(1, 2, 'writer')
   const entry = fill(new Entry(), held('a', 'one'))
   const outcome: Outcome = {
@@ -339,8 +338,10 @@ test('a message that is truncated at any byte is malformed', () => {
     written: true,
     entry,
     length: 3,
-    idleMs: 4,
-    frequency: 5,
+    count: 2,
+    requirementMet: true,
+    usage: { memoryBytes: 9, idleMs: 4, frequency: 5 },
+    token: { ms: 8, counter: 9, writer: 't' },
     ms: 6,
     counter: 7,
     writer: 'w',
@@ -377,7 +378,7 @@ test('a length never exceeds the received data', () => {
   const single = encodeRequest(CallKind.Operation, [operation], 9, 5000)
   const many = encodeRequest(CallKind.Transaction, [operation], 9, 5000)
   const outcome = new ByteWriter()
-  writeOutcome(outcome, { ...new NoOutcome(), entry: fill(new Entry(), held('a', 'one')) })
+  writeOutcome(outcome, { ...new Result(), entry: fill(new Entry(), held('a', 'one')) })
   const cases: readonly (readonly [Buffer, (body: Buffer) => unknown])[] = [
     [single, (body) => decodeRequest(CallKind.Operation, body)],
     [many, (body) => decodeRequest(CallKind.Transaction, body)],

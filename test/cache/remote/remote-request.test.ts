@@ -218,7 +218,7 @@ test('a transaction is executed at the primary, and its results are in order', (
   const { a, b, clock, network } = trio()
   b.put('k', '1')
   const list = [
-    operationOf(Op.Require, 'k', '', { condition: Condition.IfAbsent, offset: 2 }),
+    operationOf(Op.Require, 'k', '', { condition: Condition.IfAbsent, skipCount: 2 }),
     setOf('k', 'left out'),
     setOf('{k}2', 'left out'),
     operationOf(Op.Increment, 'k', '41'),
@@ -308,7 +308,7 @@ for (const [what, list] of [
   ['reads alone', () => [getOf('k'), getOf('{k}2')]],
   [
     'reads under a demand',
-    () => [operationOf(Op.Require, 'k', '', { condition: Condition.IfAbsent, offset: 1 }), getOf('k')],
+    () => [operationOf(Op.Require, 'k', '', { condition: Condition.IfAbsent, skipCount: 1 }), getOf('k')],
   ],
   [
     'plain sets',
@@ -333,7 +333,7 @@ for (const [what, list] of [
   ['a conditional set', () => [setOf('k', 'v', { condition: Condition.IfAbsent })]],
   [
     'a demand and a set',
-    () => [operationOf(Op.Require, 'k', '', { condition: Condition.IfAbsent, offset: 1 }), setOf('k', 'v')],
+    () => [operationOf(Op.Require, 'k', '', { condition: Condition.IfAbsent, skipCount: 1 }), setOf('k', 'v')],
   ],
   // The second execution would read the write of the first one.
   ['a get and a set', () => [getOf('k'), setOf('k', 'v')]],
@@ -390,8 +390,10 @@ function encodedOutcome(index: number): Buffer {
     written: false,
     entry: null,
     length: 0,
-    idleMs: -1,
-    frequency: -1,
+    count: 0,
+    requirementMet: false,
+    usage: null,
+    token: null,
     ms: 0,
     counter: 0,
     writer: '',

@@ -165,7 +165,7 @@ export function executeCommand(
       const operation = operations[i] as Operation
       const outcome = copyOutcome(execute(operation))
       outcomes[i] = outcome
-      if (operation.code === Op.Require && !outcome.written) i += operation.offset
+      if (operation.code === Op.Require && !outcome.requirementMet) i += operation.skipCount
     }
     action.answer(reply, outcomes, args)
   }

@@ -201,7 +201,7 @@ export class TransactionRun {
       parts.push(prepare(queued, operations, this.#cache))
     }
     for (let i = required; i < operations.length; i++) this.#options.adapt(operations[i] as Operation)
-    for (let i = 0; i < required; i++) (operations[i] as Operation).offset = operations.length - i - 1
+    for (let i = 0; i < required; i++) (operations[i] as Operation).skipCount = operations.length - i - 1
     const outcomes: (SavedOutcome | null)[] = new Array(operations.length).fill(null)
     const lost = new Set<number>()
     const save = (index: number, outcome: Outcome): void => {
@@ -214,7 +214,7 @@ export class TransactionRun {
       this.#held += bytes
     }
     const finish = (errors: readonly (CacheError | null)[]): void => {
-      if (first && outcomes.slice(0, required).some((outcome) => outcome?.written === false)) {
+      if (first && outcomes.slice(0, required).some((outcome) => outcome?.requirementMet === false)) {
         this.#reply.nilArray()
         next(false)
         return

@@ -17,6 +17,7 @@ import type { Trace } from '../trace.ts'
 import type { Verdict } from '../verdict.ts'
 import { ClientLoop, TIMEOUT_MS } from './client-loop.ts'
 import type { Clients } from './clients.ts'
+import { formatVersion, type Version } from '../../../src/model/version.ts'
 
 /** The prefix of their keys. */
 export const FILL_PREFIX = 'filled-'
@@ -39,7 +40,7 @@ interface Span {
 }
 
 interface Lease extends Span {
-  readonly token: Told
+  readonly token: Version
   /** The member of the client's connection. */
   readonly instance: Instance | null
   /** The process that granted it, if it still ran at the response. */
@@ -110,7 +111,7 @@ export class LeasedFills {
     for (const row of this.#rows.values()) {
       this.#execute(leaseOf(row), (told, { sentMs }) => {
         if (told?.entry) this.#judgeValue(row, told.entry.value, sentMs)
-        else if (told?.written !== true)
+        else if (told?.token == null)
           this.#parts.verdict.broken('leases end', `${row.key} has no value and no free lease at rest`)
       })
     }
@@ -131,8 +132,8 @@ export class LeasedFills {
     this.#execute(leaseOf(row), (told, span, instance) => {
       // In a partition, the other side has not heard of a change yet.
       if (told?.entry && this.#plan.strict.oneExecutor) this.#judgeValue(row, told.entry.value, span.sentMs)
-      if (told?.written !== true) return
-      const lease = { ...span, token: told, instance, grantor: this.#cluster.instances.get(told.writer) }
+      if (told?.token == null) return
+      const lease = { ...span, token: told.token, instance, grantor: this.#cluster.instances.get(told.token.writer) }
       for (const other of row.leases) this.#judgeLeases(row, other, lease)
       row.leases.push(lease)
       if (this.#random.next() < DYING_SHARE) return
@@ -192,7 +193,7 @@ export class LeasedFills {
     if ([...row.changes, ...row.fills].some(({ answeredMs }) => answeredMs + CLOCK_DOUBT_MS >= fromMs)) return
     this.#parts.verdict.broken(
       'one lease at a time',
-      `${row.key} has the leases ${one.token.version} and ${other.token.version}`,
+      `${row.key} has the leases ${formatVersion(one.token)} and ${formatVersion(other.token)}`,
     )
   }
 

@@ -38,7 +38,7 @@ export function applySetOptions(args: Arguments, operation: Operation, command: 
     } else if (args.is(i, 'IFEQ') && condition === Condition.Always && i + 1 < args.count) {
       const expected = args.bytes(++i)
       operation.condition = Condition.IfEqual
-      operation.offset = expected.length
+      operation.comparedBytes = expected.length
       operation.setValue(Buffer.concat([expected, operation.valueBytes()]))
     } else if (args.is(i, 'IFVERSION') && condition === Condition.Always && i + 1 < args.count) {
       requireVersion(operation, args, ++i)

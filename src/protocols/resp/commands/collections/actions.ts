@@ -94,7 +94,7 @@ export function storeCollection(
   const operation = on(new Operation(), length === 0 ? Op.Delete : Op.Set, args, i)
   if (length > 0) {
     operation.setValue(buffer, start, end).kind = kind
-    operation.offset = event
+    operation.event = event
   }
   execute(operation)
   return length
@@ -127,8 +127,8 @@ export function resultsOf({ entry }: Outcome): StringReader {
 }
 
 /** Replies with the returned number. */
-export function answerCount(reply: ReplyWriter, { length }: Outcome): void {
-  reply.integer(length)
+export function answerCount(reply: ReplyWriter, { count }: Outcome): void {
+  reply.integer(count)
 }
 
 /** Replies with the next string, which can be null. */

@@ -226,7 +226,7 @@ export const LIST_COMMANDS: readonly CommandRow[] = [
     syntax: 'key <BEFORE | AFTER> pivot element',
     action: collectionAction(
       ListCommand.Insert,
-      (reply, { existed, written, length }) => reply.integer(existed && !written ? -1 : length),
+      (reply, { existed, written, count }) => reply.integer(existed && !written ? -1 : count),
       (args) => {
         if (!args.is(2, 'BEFORE') && !args.is(2, 'AFTER')) throw new ReplyError(SYNTAX_ERROR)
       },

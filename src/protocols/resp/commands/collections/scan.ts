@@ -31,7 +31,7 @@ export function scanAction(
     },
     answer: (reply: ReplyWriter, outcome: Outcome) => {
       reply.array(2)
-      reply.text(String(outcome.length))
+      reply.text(String(outcome.count))
       write(reply, resultsOf(outcome))
     },
   }

@@ -95,7 +95,7 @@ function rangeAction(form?: Form): OneOperation {
     prepare: (args, operation) =>
       void prepareStrings(args, operation, KEY_AT, SortedSetCommand.Range, ...rangeArguments(args, MIN_AT, form)),
     answer: (reply, outcome) => {
-      const hasScores = resultsOf(outcome).count() > outcome.length
+      const hasScores = resultsOf(outcome).count() > outcome.count
       if (hasScores) answerScored(reply, outcome)
       else answerStrings(reply, outcome)
     },

@@ -75,7 +75,7 @@ const ADD: OneOperation = {
   answer: (reply, outcome) => {
     const results = resultsOf(outcome)
     if (results.hasMore) writeScore(reply, results)
-    else reply.integer(outcome.length)
+    else reply.integer(outcome.count)
   },
 }
 
@@ -135,7 +135,7 @@ function rankAction(command: string, options: number): OneOperation {
         return
       }
       if (hasScore) reply.array(2)
-      reply.integer(outcome.length)
+      reply.integer(outcome.count)
       if (hasScore) answerScore(reply, outcome)
     },
   }

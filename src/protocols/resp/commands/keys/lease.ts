@@ -69,8 +69,7 @@ export const LEASE_COMMANDS: readonly CommandRow[] = [
     action: {
       kind: 'one',
       prepare: (args, operation) => void askForLease(on(operation, Op.Lease, args, 1), readTimes(args, 3)),
-      answer: (reply, outcome) =>
-        answer(reply, { error: null, entry: outcome.entry, token: outcome.written ? outcome : null }),
+      answer: (reply, outcome) => answer(reply, { error: null, entry: outcome.entry, token: outcome.token }),
     },
   },
   {

@@ -4,7 +4,7 @@
  * ENCODING returns what Redis would use by default, for tools that ask. Jackdaw stores all values
  * of a type in the same way.
  */
-import { Flag, Op, type Operation, type Outcome } from '../../../../cache/operation.ts'
+import { Flag, Op, type Operation } from '../../../../cache/operation.ts'
 import { Collection } from '../../../../collections/index.ts'
 import { type Entry, isCollection } from '../../../../model/entry.ts'
 import { ValueKind } from '../../../../model/item.ts'
@@ -45,13 +45,9 @@ function prepareUsage(args: Arguments, operation: Operation): void {
   }
 }
 
-/**
- * Replies with one number about a key. If it is negative, it is not tracked, and the reply is
- * `refusal`.
- */
-function answerFact(reply: ReplyWriter, { existed }: Outcome, fact: number, refusal: string): void {
-  if (!existed) reply.nil()
-  else if (fact < 0) reply.error(refusal)
+/** Replies with one number about a key, or with `refusal` if the number is not tracked. */
+function answerFact(reply: ReplyWriter, fact: number | null, refusal: string): void {
+  if (fact === null) reply.error(refusal)
   else reply.integer(fact)
 }
 
@@ -111,7 +107,7 @@ const OBJECT_SUBCOMMANDS: readonly CommandRow[] = [
     action: {
       kind: 'one',
       prepare: describe,
-      answer: (reply, outcome) => answerFact(reply, outcome, outcome.frequency, NO_FREQUENCY),
+      answer: (reply, { usage }) => (usage === null ? reply.nil() : answerFact(reply, usage.frequency, NO_FREQUENCY)),
     },
   },
   {
@@ -127,7 +123,10 @@ const OBJECT_SUBCOMMANDS: readonly CommandRow[] = [
     action: {
       kind: 'one',
       prepare: describe,
-      answer: (reply, outcome) => answerFact(reply, outcome, Math.floor(outcome.idleMs / 1000), NO_IDLE_TIME),
+      answer: (reply, { usage }) =>
+        usage === null
+          ? reply.nil()
+          : answerFact(reply, usage.idleMs === null ? null : Math.floor(usage.idleMs / 1000), NO_IDLE_TIME),
     },
   },
   {
@@ -143,7 +142,7 @@ const OBJECT_SUBCOMMANDS: readonly CommandRow[] = [
     action: {
       kind: 'one',
       prepare: describe,
-      answer: (reply, outcome) => answerFact(reply, outcome, 1, ''),
+      answer: (reply, { existed }) => (existed ? reply.integer(1) : reply.nil()),
     },
   },
   helpRow('OBJECT', 'generic', '6.2.0', [
@@ -180,6 +179,6 @@ export const MEMORY_USAGE: CommandRow = {
   action: {
     kind: 'one',
     prepare: prepareUsage,
-    answer: (reply, outcome) => answerFact(reply, outcome, outcome.length, ''),
+    answer: (reply, { usage }) => (usage === null ? reply.nil() : reply.integer(usage.memoryBytes)),
   },
 }

@@ -68,7 +68,7 @@ function prepareMsetnx(args: Arguments): Operation[] {
   const demands = sets.map(({ key, keyStart, keyEnd }, i) => {
     const demand = new Operation().reset(Op.Require).setKey(key, keyStart, keyEnd)
     demand.condition = Condition.IfAbsent
-    demand.offset = 2 * sets.length - 1 - i
+    demand.skipCount = 2 * sets.length - 1 - i
     return demand
   })
   return [...demands, ...sets]

@@ -174,7 +174,7 @@ const SINGLE: readonly CommandRow[] = [
       kind: 'one',
       prepare: (args, operation) => {
         withValue(on(operation, Op.Delete, args, 1), args, VALUE_AT).condition = Condition.IfEqual
-        operation.offset = args.length(VALUE_AT)
+        operation.comparedBytes = args.length(VALUE_AT)
       },
       answer: answerWritten,
     },
