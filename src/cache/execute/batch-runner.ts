@@ -129,10 +129,11 @@ export class BatchRunner {
     if (this.#check.refusalOf(operation) !== null || !this.#largeWrites.mayBegin(operation.bytes)) return -1
     const operations = this.#operations
     const slot = run.slot[i] as number
+    const { found, handle } = operations.state
     const outcome =
       code === Op.Get
         ? operations.run(operation, slot)
-        : operations.runFound(operation, slot, this.#context.store.peekAt(run, i, operations.found, operations.handle))
+        : operations.runFound(operation, slot, this.#context.store.peekAt(run, i, found, handle))
     if (outcome.error !== null) return -1
     this.#counters.count(code)
     this.#counters.countHit(code, outcome)

@@ -229,7 +229,11 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   'late-writes-replace': {
     consequence: 'a write that waited, and that its client gave up, replaces what was acknowledged meanwhile',
     rewrites: [
-      { file: 'cache/execute/operation-runner.ts', find: 'if (this.isSuperseded(operation))', replace: 'if (false)' },
+      {
+        file: 'cache/execute/operation-runner.ts',
+        find: 'if (this.#lateWrites.isSuperseded(operation, state.lateMs))',
+        replace: 'if (false)',
+      },
     ],
     seed: 39,
   },

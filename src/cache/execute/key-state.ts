@@ -1,0 +1,96 @@
+/** Key state: what an operation finds under its key, and whether that meets its condition. */
+import { Entry, NEVER } from '../../model/entry.ts'
+import { EntryHandle } from '../../model/entry-handle.ts'
+import type { Version } from '../../model/version.ts'
+import { Condition, Flag, type Operation } from '../operation.ts'
+
+/** The result of a lookup. Reused, and valid until the store changes. */
+export class KeyState {
+  /** The stored entry, if the key is `known`. Refers to memory of the store. */
+  readonly found: Entry = new Entry()
+  readonly handle: EntryHandle = new EntryHandle()
+  slot = 0
+  /** The time of the lookup, in ms since 1970. */
+  nowMs = 0
+  /** The store has an entry for the key, possibly a tombstone or an expired one. */
+  known = false
+  /** The entry is neither deleted nor expired. */
+  live = false
+  /** If the operation is a late write: the time of its version. Otherwise 0. */
+  lateMs = 0
+
+  /** Completes the state after the store has filled `found` and `handle`. */
+  set(slot: number, known: boolean, nowMs: number): this {
+    this.slot = slot
+    this.nowMs = nowMs
+    this.known = known
+    this.live = known && !this.found.tombstone && !this.found.isExpired(nowMs)
+    return this
+  }
+
+  /** The entry that a write replaces, live or not. */
+  get stored(): Entry | null {
+    return this.known ? this.found : null
+  }
+
+  /** The expiry of the live entry. `NEVER` without one. */
+  get expiresAtMs(): number {
+    return this.live ? this.found.expiresAtMs : NEVER
+  }
+}
+
+/**
+ * Whether the condition of an operation holds. `newExpiryMs` is the expiry that EXPIRE would set.
+ * `lease` is the token of the key's valid lease, which only `Condition.IfLease` needs.
+ */
+export function conditionHolds(
+  operation: Operation,
+  { found, known, live }: KeyState,
+  newExpiryMs: number,
+  lease: Version | null,
+): boolean {
+  switch (operation.condition) {
+    case Condition.Always:
+      return true
+    case Condition.IfAbsent:
+      return !live
+    case Condition.IfPresent:
+      return live
+    case Condition.IfVersion:
+      return live && isVersion(found, operation)
+    case Condition.UnlessVersion:
+      return !live || !isVersion(found, operation)
+    case Condition.IfEqual:
+      return live && hasValue(found, operation)
+    case Condition.IfLease:
+      return lease !== null && isVersion(lease, operation)
+    case Condition.IfPersistent:
+      return live && found.expiresAtMs === NEVER
+    case Condition.IfVolatile:
+      return live && found.expiresAtMs !== NEVER
+    case Condition.IfLater:
+      return live && lastingUntil(newExpiryMs) > lastingUntil(found.expiresAtMs)
+    case Condition.IfEarlier:
+      return live && lastingUntil(newExpiryMs) < lastingUntil(found.expiresAtMs)
+    case Condition.IfVolatileAndEarlier:
+      return live && found.expiresAtMs !== NEVER && lastingUntil(newExpiryMs) < found.expiresAtMs
+    case Condition.IfUnchanged:
+      return live === ((operation.flags & Flag.WasLive) !== 0) && (!known || isVersion(found, operation))
+    default:
+      return false
+  }
+}
+
+function lastingUntil(expiresAtMs: number): number {
+  return expiresAtMs === NEVER ? Number.POSITIVE_INFINITY : expiresAtMs
+}
+
+/** An operation of another member can have any `comparedBytes`. */
+function hasValue(found: Entry, { value, valueStart, valueEnd, comparedBytes }: Operation): boolean {
+  const end = valueStart + comparedBytes
+  return end <= valueEnd && value.compare(found.value, found.valueStart, found.valueEnd, valueStart, end) === 0
+}
+
+function isVersion(found: Version, { ms, counter, writer }: Operation): boolean {
+  return found.ms === ms && found.counter === counter && found.writer === writer
+}
