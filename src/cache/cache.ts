@@ -139,6 +139,53 @@ export interface FlushResult {
  */
 export type Subscriber = (channel: Buffer, message: Buffer) => number
 
+/** Services of the cluster that belong to no database. */
+export interface Cluster {
+  /**
+   * True if this member is the only one. Then all calls of a `Cache` except `scan` and writes of
+   * large values call back immediately.
+   */
+  readonly alone: boolean
+
+  /** Increases whenever a slot changes its owner, as far as known here. */
+  readonly ownerVersion: number
+
+  /**
+   * Delivers a message to the subscribers on all members, at most once, and returns their number.
+   * `PARTLY_PUBLISHED` if a member did not confirm the message. The text of the error says how many
+   * received it.
+   */
+  publish(channel: Buffer, message: Buffer, done: Done<number>): void
+
+  /** Receives the messages of all members. Returns a function that ends the subscription. */
+  subscribe(subscriber: Subscriber): () => void
+
+  /**
+   * Reports the changes of all keys of all databases and members to `listener`, until the returned
+   * function is called. `ready` is called when the reports begin: during this call if this member
+   * hears of all changes already, else within a second. What is read after `ready` is followed by a
+   * report if it changes, or by a reset, within little more than a second.
+   *
+   * A report can overtake the outcome of a read that another member executes. So a listener that
+   * keeps values must discard those whose key was reported while they were being read.
+   */
+  observe(listener: ChangeListener, ready: () => void): () => void
+
+  /**
+   * Waits until `wanted` replicas have everything that was written to these slots, or until
+   * `timeoutMs` have passed. Returns the smallest number of replicas among the slots. `since` is
+   * the value of `ownerVersion` before the first of the writes. A slot that has changed its owner
+   * since then may have lost the write and counts as 0.
+   */
+  confirm(
+    slots: Iterable<number>,
+    since: number,
+    wanted: number,
+    timeoutMs: number,
+    done: (replicas: number) => void,
+  ): void
+}
+
 /** One database of the cache. */
 export interface Cache {
   readonly limits: Limits
@@ -146,20 +193,14 @@ export interface Cache {
   /** The members and the slots that they serve. */
   readonly topology: Topology
 
-  /**
-   * True if this member is the only one. Then all calls
-   * except `scan` and writes of large values call back immediately.
-   */
-  readonly alone: boolean
+  /** Shared by all databases. */
+  readonly cluster: Cluster
 
   /** Whether this member has memory for a further small value, or may evict others. */
   readonly hasRoom: boolean
 
   /** Milliseconds since 1970 by the clock that decides about expiry. */
   readonly nowMs: number
-
-  /** Increases whenever a slot changes its owner, as far as known here. */
-  readonly ownerVersion: number
 
   /** The `error` of an outcome becomes the error of `done`. */
   execute(operation: Operation, done: Done<Outcome>): void
@@ -239,39 +280,4 @@ export interface Cache {
 
   /** The number of keys of a group. Reads all keys with the prefix, and for tags all keys. */
   count(group: KeyGroup, done: Done<number>): void
-
-  /**
-   * Delivers a message to the subscribers on all members, at most once, and returns their number.
-   * `PARTLY_PUBLISHED` if a member did not confirm the message. The text of the error says how many
-   * received it.
-   */
-  publish(channel: Buffer, message: Buffer, done: Done<number>): void
-
-  /**
-   * Waits until `wanted` replicas have everything that was written to these slots, or until
-   * `timeoutMs` have passed. Returns the smallest number of replicas among the slots. `since` is
-   * the value of `ownerVersion` before the first of the writes. A slot that has changed its owner
-   * since then may have lost the write and counts as 0.
-   */
-  confirm(
-    slots: Iterable<number>,
-    since: number,
-    wanted: number,
-    timeoutMs: number,
-    done: (replicas: number) => void,
-  ): void
-
-  /**
-   * Reports the changes of all keys of all databases and members to `listener`, until the returned
-   * function is called. `ready` is called when the reports begin: during this call if this member
-   * hears of all changes already, else within a second. What is read after `ready` is followed by a
-   * report if it changes, or by a reset, within little more than a second.
-   *
-   * A report can overtake the outcome of a read that another member executes. So a listener that
-   * keeps values must discard those whose key was reported while they were being read.
-   */
-  observe(listener: ChangeListener, ready: () => void): () => void
-
-  /** Receives the messages of all members. Returns a function that ends the subscription. */
-  subscribe(subscriber: Subscriber): () => void
 }

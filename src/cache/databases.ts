@@ -7,17 +7,20 @@
  */
 
 import { type Bytes, NO_BYTES } from '../lib/bytes.ts'
+import type { Clock } from '../lib/clock.ts'
 import { forEachInSlices } from '../lib/time-slice.ts'
 import type { Entry } from '../model/entry.ts'
 import { type CacheError, type Done, mapDone } from '../model/errors.ts'
-import type { ChangeListener } from '../model/key-event.ts'
+import type { HybridClock } from '../model/hybrid-clock.ts'
 import { BELOW_DATABASE_0, clientKey, DATABASES, PREFIX_BYTES, storedKey } from '../model/stored-key.ts'
 import { hashTag } from '../model/tags.ts'
 import type { Timing } from '../model/timing.ts'
+import type { Store } from '../store/index.ts'
 import type {
   AtomicHandler,
   AtomicRequest,
   Cache,
+  Cluster,
   Execute,
   FlushResult,
   KeyGroup,
@@ -28,11 +31,14 @@ import type {
   SetManyResult,
   SetRequest,
   SlotPage,
-  Subscriber,
 } from './cache.ts'
 import type { ClusterCache } from './cluster-cache.ts'
 import type { BatchReplies } from './execute/batch-runner.ts'
+import type { OperationCheck } from './execute/operation-check.ts'
 import { AckMode, ExpiryMode, type OnOutcome, Op, Operation, type OperationBatch, type Outcome } from './operation.ts'
+import type { ClusterCommands } from './remote/cluster-commands.ts'
+import type { CursorScan } from './scan/cursor-scan.ts'
+import type { OrderedScan } from './scan/ordered-scan.ts'
 import type { Topology } from './topology/topology.ts'
 
 /** The client's key of an entry, in place. */
@@ -44,35 +50,44 @@ function restoreKey(entry: Entry): Entry {
 export class Database implements Cache {
   readonly limits: Limits
   readonly topology: Topology
+  readonly cluster: Cluster
   readonly #cache: ClusterCache
+  readonly #clock: Clock
+  readonly #hybrid: HybridClock
+  readonly #store: Store
+  readonly #check: OperationCheck
+  readonly #commands: ClusterCommands
+  readonly #orderedScan: OrderedScan
+  readonly #cursorScan: CursorScan
   readonly #index: number
   /** Databases for Redis clients, which may use an empty key. */
   readonly #selected: Database[]
   readonly #isSelected: boolean
 
   constructor(cache: ClusterCache, index: number = 0, selected: Database[] | null = null) {
-    this.limits = cache.context.limits
+    const { limits, clock, hybrid, store } = cache.context
+    this.limits = limits
     this.topology = cache.topology
+    this.cluster = cache.commands
     this.#cache = cache
+    this.#clock = clock
+    this.#hybrid = hybrid
+    this.#store = store
+    this.#check = cache.check
+    this.#commands = cache.commands
+    this.#orderedScan = cache.orderedScan
+    this.#cursorScan = cache.cursorScan
     this.#index = index
     this.#selected = selected ?? []
     this.#isSelected = selected !== null
   }
 
-  get alone(): boolean {
-    return this.#cache.context.ownership.otherMembers().length === 0
-  }
-
   get hasRoom(): boolean {
-    return this.#cache.context.store.hasRoom(this.nowMs)
+    return this.#store.hasRoom(this.nowMs)
   }
 
   get nowMs(): number {
-    return this.#cache.context.hybrid.physicalMs()
-  }
-
-  get ownerVersion(): number {
-    return this.#cache.context.ownership.ownerVersion
+    return this.#hybrid.physicalMs()
   }
 
   select(database: number): Cache {
@@ -133,10 +148,10 @@ export class Database implements Cache {
     let refusal: CacheError | null = null
     const check = (request: SetRequest): boolean => {
       this.#storeKeys(setOf(scratch, request))
-      refusal = this.#cache.check.refusalOf(scratch)
+      refusal = this.#check.refusalOf(scratch)
       return refusal === null
     }
-    forEachInSlices(this.#cache.context.clock, requests, check, () => {
+    forEachInSlices(this.#clock, requests, check, () => {
       if (refusal === null) this.#setChecked(requests, done, timing)
       else done(refusal, null)
     })
@@ -164,12 +179,12 @@ export class Database implements Cache {
       })
       return true
     }
-    forEachInSlices(this.#cache.context.clock, requests.entries(), execute, () => {})
+    forEachInSlices(this.#clock, requests.entries(), execute, () => {})
   }
 
   scan({ prefix, suffix, after, values }: ScanQuery): Scan {
     const wholeDatabase = prefix.length === 0 && this.#index === 0
-    const scan = this.#cache.orderedScan.scan({
+    const scan = this.#orderedScan.scan({
       prefix: wholeDatabase ? prefix : this.#bytes(prefix),
       suffix,
       after: after === null ? (wholeDatabase ? BELOW_DATABASE_0 : null) : this.#bytes(after),
@@ -182,70 +197,48 @@ export class Database implements Cache {
   }
 
   scanSlots(cursor: number, count: number, done: Done<SlotPage>): void {
-    this.#cache.cursorScan.page(cursor, count, this.#index, mapDone(done, restoreKeys))
+    this.#cursorScan.page(cursor, count, this.#index, mapDone(done, restoreKeys))
   }
 
   exportSlots(cursor: number, done: Done<SlotPage>): void {
-    this.#cache.cursorScan.exportPage(cursor, done)
+    this.#cursorScan.exportPage(cursor, done)
   }
 
   size(done: Done<number>): void {
-    this.#cache.commands.sizes(mapDone(done, (sizes) => sizes[this.#index] ?? 0))
+    this.#commands.sizes(mapDone(done, (sizes) => sizes[this.#index] ?? 0))
   }
 
   randomKey(done: Done<Buffer | null>): void {
-    this.#cache.commands.randomKey(
+    this.#commands.randomKey(
       this.#index,
       mapDone(done, (key) => (key === null ? null : clientKey(key))),
     )
   }
 
   flush(done: Done<FlushResult>): void {
-    this.#cache.commands.flush(this.#index, done)
+    this.#commands.flush(this.#index, done)
   }
 
   flushAll(done: Done<FlushResult>): void {
-    this.#cache.commands.flush(DATABASES, done)
+    this.#commands.flush(DATABASES, done)
   }
 
   invalidate(group: KeyGroup, done: Done<FlushResult>): void {
-    const refusal = this.#cache.check.refusalOfGroup(group)
+    const refusal = this.#check.refusalOfGroup(group)
     if (refusal !== null) done(refusal, null)
-    else if ('tags' in group) this.#cache.commands.invalidateTags(this.#hashes(group.tags), done)
-    else this.#cache.commands.invalidate(storedKey(this.#index, group), done)
+    else if ('tags' in group) this.#commands.invalidateTags(this.#hashes(group.tags), done)
+    else this.#commands.invalidate(storedKey(this.#index, group), done)
   }
 
   count(group: KeyGroup, done: Done<number>): void {
-    const refusal = this.#cache.check.refusalOfGroup(group)
+    const refusal = this.#check.refusalOfGroup(group)
     if (refusal !== null) done(refusal, null)
-    else if ('tags' in group) this.#cache.commands.count({ prefix: NO_BYTES, hashes: this.#hashes(group.tags) }, done)
-    else this.#cache.commands.count({ prefix: storedKey(this.#index, group), hashes: [] }, done)
+    else if ('tags' in group) this.#commands.count({ prefix: NO_BYTES, hashes: this.#hashes(group.tags) }, done)
+    else this.#commands.count({ prefix: storedKey(this.#index, group), hashes: [] }, done)
   }
 
   #hashes(tags: readonly Buffer[]): number[] {
     return tags.map((tag) => hashTag(this.#index, tag))
-  }
-
-  publish(channel: Buffer, message: Buffer, done: Done<number>): void {
-    this.#cache.commands.publish(channel, message, done)
-  }
-
-  confirm(
-    slots: Iterable<number>,
-    since: number,
-    wanted: number,
-    timeoutMs: number,
-    done: (replicas: number) => void,
-  ): void {
-    this.#cache.commands.confirm(slots, since, wanted, timeoutMs, done)
-  }
-
-  observe(listener: ChangeListener, ready: () => void): () => void {
-    return this.#cache.context.ownership.observe(listener, ready)
-  }
-
-  subscribe(subscriber: Subscriber): () => void {
-    return this.#cache.commands.subscribe(subscriber)
   }
 
   /** Sets the stored keys of an operation. Has no effect on an operation that has them. */

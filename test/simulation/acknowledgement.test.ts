@@ -310,9 +310,15 @@ test('WAIT counts the replicas of slots on all members, and returns the current 
   ): { replicas: number; tookMs: number } => {
     const startedMs = run.clock.now()
     let counted: number | null = null
-    instance.node.cache.confirm(slots, instance.node.cache.ownerVersion, wanted, timeoutMs, (replicas) => {
-      counted = replicas
-    })
+    instance.node.cache.cluster.confirm(
+      slots,
+      instance.node.cache.cluster.ownerVersion,
+      wanted,
+      timeoutMs,
+      (replicas) => {
+        counted = replicas
+      },
+    )
     run.runUntil(() => counted !== null, timeoutMs + 2000, 'the count', 1)
     return { replicas: counted ?? -1, tookMs: run.clock.now() - startedMs }
   }
@@ -349,13 +355,13 @@ test('WAIT does not confirm a write that was lost with its primary, but confirms
   const slots = [slotOf(Buffer.from(key))]
   const count = (since: number): number => {
     let counted: number | null = null
-    caller.node.cache.confirm(slots, since, 1, 1000, (replicas) => {
+    caller.node.cache.cluster.confirm(slots, since, 1, 1000, (replicas) => {
       counted = replicas
     })
     run.runUntil(() => counted !== null, 3000, 'the count', 1)
     return counted ?? -1
   }
-  const before = caller.node.cache.ownerVersion
+  const before = caller.node.cache.cluster.ownerVersion
   assert.is(written(run, caller, setOf(key, 'confirmed'))(), 'ok')
   assert.ok(count(before) >= 1)
   for (const other of ['jackdaw-0', 'jackdaw-2', 'jackdaw-3']) run.network.cut(primary.host, run.instance(other).host)
@@ -366,7 +372,7 @@ test('WAIT does not confirm a write that was lost with its primary, but confirms
   run.clock.advance(15_000)
   assert.is(readBack(run, caller, key), 'confirmed', 'the later write is lost')
   assert.is(count(before), 0)
-  const since = caller.node.cache.ownerVersion
+  const since = caller.node.cache.cluster.ownerVersion
   assert.is(written(run, caller, setOf(key, 'again'))(), 'ok')
   assert.ok(count(since) >= 1)
   assert.is(count(before), 0, 'the earlier write is still not confirmed')

@@ -17,7 +17,7 @@ const test = suite('simulation: changes')
 function observe(instance: Instance): string[] {
   const events: string[] = []
   instance.clock.run(() =>
-    instance.node.cache.observe(
+    instance.node.cache.cluster.observe(
       {
         changed: (key, _database, { notifications }) => events.push(`${key} ${notifications.map(({ name }) => name)}`),
         invalidated: (prefix) => events.push(`${prefix}* invalidated`),

@@ -248,7 +248,7 @@ test('tag: observers hear of each key once, or get a reset if the members take t
   write(run, 'many', 'v', { keys: 1500 })
   const told: string[] = []
   const listener = { changed: (key: string) => told.push(key), invalidated: () => {}, reset: () => told.push('reset') }
-  instances[0].node.cache.observe(listener, () => {})
+  instances[0].node.cache.cluster.observe(listener, () => {})
   run.clock.advance(2000)
   told.length = 0
   invalidate(run, instances[1], GROUPS.tag('few'))

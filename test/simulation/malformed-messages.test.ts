@@ -60,8 +60,8 @@ function sendRandomRequest(run: Cluster, random: Random): void {
     () => cache.exportSlots(0, ignore),
     () => cache.size(ignore),
     () => cache.randomKey(ignore),
-    () => cache.publish(Buffer.from('channel'), Buffer.from('message'), ignore),
-    () => cache.confirm([1, 2, 3], 0, 1, 100, ignore),
+    () => cache.cluster.publish(Buffer.from('channel'), Buffer.from('message'), ignore),
+    () => cache.cluster.confirm([1, 2, 3], 0, 1, 100, ignore),
     () => random.next() < 0.1 && cache.flush(ignore),
   ]
   requests[randomBelow(random, requests.length)]?.()

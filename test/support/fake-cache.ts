@@ -6,6 +6,7 @@
 import * as assert from 'node:assert/strict'
 import type {
   Cache,
+  Cluster,
   FlushResult,
   KeyGroup,
   Limits,
@@ -48,7 +49,14 @@ const WIPED = 0x58
 export class FakeCache implements Cache {
   readonly limits: Limits
   readonly topology = new FakeTopology()
-  readonly alone = true
+  readonly cluster: Cluster = {
+    alone: true,
+    ownerVersion: 0,
+    publish: () => assert.fail('messages are not faked'),
+    subscribe: () => assert.fail('messages are not faked'),
+    observe: () => () => {},
+    confirm: (_slots, _since, _wanted, _timeoutMs, done) => done(0),
+  }
   readonly hasRoom = true
   readonly nowMs = FAKE_MS
   readonly held = new Map<string, Held>()
@@ -70,7 +78,6 @@ export class FakeCache implements Cache {
   openScans = 0
   readonly scans: ScanQuery[] = []
   pagesServed = 0
-  readonly ownerVersion = 0
   /** Number of executed operations, including reads. */
   executed = 0
   /** Members that a flush does not reach. */
@@ -223,28 +230,6 @@ export class FakeCache implements Cache {
 
   randomKey(): void {
     assert.fail('random keys are not faked')
-  }
-
-  publish(): void {
-    assert.fail('messages are not faked')
-  }
-
-  observe(): () => void {
-    return () => {}
-  }
-
-  confirm(
-    _slots: Iterable<number>,
-    _since: number,
-    _wanted: number,
-    _timeoutMs: number,
-    done: (replicas: number) => void,
-  ): void {
-    done(0)
-  }
-
-  subscribe(): () => void {
-    assert.fail('messages are not faked')
   }
 
   scan(query: ScanQuery): Scan {

@@ -7,11 +7,12 @@ import { NO_BYTES } from '../../lib/bytes.ts'
 import { Entry } from '../../model/entry.ts'
 import { CacheError, type Done, mapDone } from '../../model/errors.ts'
 import type { InvalidationRule } from '../../model/invalidation-rule.ts'
+import type { ChangeListener } from '../../model/key-event.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { DATABASES } from '../../model/stored-key.ts'
 import { hashTags, MAX_TAGS, type TagRule } from '../../model/tags.ts'
 import { compareStamps, laterStamp, MAX_COUNTER, type Stamp } from '../../model/version.ts'
-import type { FlushResult, Subscriber } from '../cache.ts'
+import type { Cluster, FlushResult, Subscriber } from '../cache.ts'
 import type { Context } from '../context.ts'
 import { writesRefused } from '../execute/operation-check.ts'
 import { FLUSH_MARGIN_MS } from '../operation.ts'
@@ -32,7 +33,7 @@ interface CountQuery {
 /** By database. */
 type Sizes = readonly number[]
 
-export class ClusterCommands {
+export class ClusterCommands implements Cluster {
   readonly #context: Context
   readonly #fanOut: FanOut
   readonly #subscribers = new Set<Subscriber>()
@@ -192,6 +193,18 @@ export class ClusterCommands {
     })
   }
 
+  get alone(): boolean {
+    return this.#context.ownership.otherMembers().length === 0
+  }
+
+  get ownerVersion(): number {
+    return this.#context.ownership.ownerVersion
+  }
+
+  observe(listener: ChangeListener, ready: () => void): () => void {
+    return this.#context.ownership.observe(listener, ready)
+  }
+
   publish(channel: Buffer, message: Buffer, done: Done<number>): void {
     const { ownership, clock } = this.#context
     let receivers = this.#deliver(channel, message)
@@ -218,7 +231,7 @@ export class ClusterCommands {
     })
   }
 
-  /** See `Cache.confirm`. Each member counts for the slots that it serves. */
+  /** Each member counts for the slots that it serves. */
   confirm(
     slots: Iterable<number>,
     since: number,

@@ -5,7 +5,7 @@
  * The requests for a key are tried in the order in which they came, one after the other, until one
  * of them finds nothing. So the first client is served first, among those of this member.
  */
-import type { Cache } from '../../cache/cache.ts'
+import type { Cluster } from '../../cache/cache.ts'
 import type { Clock } from '../../lib/clock.ts'
 import type { ChangeListener, KeyEvent } from '../../model/key-event.ts'
 
@@ -42,15 +42,15 @@ interface Queue {
 }
 
 export class KeyWaiters implements ChangeListener {
-  readonly #cache: Pick<Cache, 'observe'>
+  readonly #cluster: Pick<Cluster, 'observe'>
   readonly #clock: Clock
   readonly #mayHelp: (event: KeyEvent) => boolean
   readonly #queues = new Map<string, Queue>()
   #stopObserving: (() => void) | null = null
 
   /** `mayHelp`: whether requests are tried again after such an event. */
-  constructor(cache: Pick<Cache, 'observe'>, clock: Clock, mayHelp: (event: KeyEvent) => boolean) {
-    this.#cache = cache
+  constructor(cluster: Pick<Cluster, 'observe'>, clock: Clock, mayHelp: (event: KeyEvent) => boolean) {
+    this.#cluster = cluster
     this.#clock = clock
     this.#mayHelp = mayHelp
   }
@@ -70,7 +70,7 @@ export class KeyWaiters implements ChangeListener {
     }
     // The request of a client that names no keys fails.
     if (names.length === 0) void this.#attempt(waiter)
-    this.#stopObserving ??= this.#cache.observe(this, () => this.reset())
+    this.#stopObserving ??= this.#cluster.observe(this, () => this.reset())
     return async () => {
       this.#remove(waiter)
       return (await waiter.last) === 'done'

@@ -38,7 +38,7 @@ export interface WatchOutput {
 
 interface WatchParts {
   readonly access: AccessControl
-  readonly cache: Pick<Cache, 'observe' | 'limits'>
+  readonly cache: Pick<Cache, 'cluster' | 'limits'>
   readonly clock: Clock
 }
 
@@ -67,7 +67,7 @@ export class KeyWatches {
     // A gRPC client can send its request long after its login.
     if (access.configured && access.user(user.name) !== user) throw usersChanged()
     const watch = new Watch(prefix.toString('latin1'), user, output, clock)
-    const stopObserving = cache.observe(watch, () => watch.reset())
+    const stopObserving = cache.cluster.observe(watch, () => watch.reset())
     const stop = (): void => {
       this.#watches.delete(output)
       stopObserving()

@@ -67,7 +67,7 @@ export class LeaseReads {
   constructor(cache: Cache, clock: Clock) {
     this.#cache = cache
     this.#clock = clock
-    this.#changes = new KeyWaiters(cache, clock, ({ cause }) => cause === 'set')
+    this.#changes = new KeyWaiters(cache.cluster, clock, ({ cause }) => cause === 'set')
   }
 
   /** Calls `done` once, during this call or later. */

@@ -169,15 +169,15 @@ export class RespServer {
     this.#startedMs = options.clock.now()
     const table = new CommandTable(COMMANDS)
     this.#pubsub = new PubSub(options.clock)
-    this.#tracking = new KeyTracking(options.cache, options.clock)
-    this.#keyspaceEvents = new KeyspaceEvents(options.cache, this.#pubsub, options.notifyKeyspaceEvents ?? '')
+    this.#tracking = new KeyTracking(options.cache.cluster, options.clock)
+    this.#keyspaceEvents = new KeyspaceEvents(options.cache.cluster, this.#pubsub, options.notifyKeyspaceEvents ?? '')
     this.#requestPool = new InFlightRequestPool(this.#errorStats, options.clock)
     this.#trace = new CommandTrace(options.clock, options.requests)
     this.#commandStats = new CommandStats(options.clock, table.all, options.observe)
     this.#redirects = new ClusterRedirects(options.cache.topology)
-    this.#scripts = new ScriptCache(options.cache)
+    this.#scripts = new ScriptCache(options.cache.cluster)
     this.#atomic = new AtomicCommands(table, options.logger, options.clientMemory.limits.connectionBytes)
-    this.#waiters = new KeyWaiters(options.cache, options.clock, ({ cause }) => cause === 'set')
+    this.#waiters = new KeyWaiters(options.cache.cluster, options.clock, ({ cause }) => cause === 'set')
     this.#leases = new LeaseReads(options.cache, options.clock)
     this.#scriptRunner = new ScriptRunner({
       cache: options.cache,
@@ -191,7 +191,7 @@ export class RespServer {
     })
     this.#context = this.#buildContext(table, false, options.tls)
     this.#clusterContext = this.#buildContext(table, true, options.clusterTls)
-    this.#unsubscribe = options.cache.subscribe((channel, message) => {
+    this.#unsubscribe = options.cache.cluster.subscribe((channel, message) => {
       if (!channel.equals(MEMBER_CHANNEL)) return this.#pubsub.deliver(channel, message)
       this.#scripts.receive(message)
       this.#keyspaceEvents.receive(message)

@@ -12,8 +12,8 @@ import { CacheCluster } from '../cache-cluster.ts'
 const test = suite('cross slot')
 
 test('a member is alone if it knows no other member', () => {
-  assert.is(new CacheCluster(['a']).cache('a').alone, true)
-  assert.is(new CacheCluster().cache('a').alone, false)
+  assert.is(new CacheCluster(['a']).cache('a').cluster.alone, true)
+  assert.is(new CacheCluster().cache('a').cluster.alone, false)
 })
 
 test('keys of one slot may be renamed at its primary', () => {

@@ -185,7 +185,8 @@ for (const state of Object.keys(STATES)) {
         writer,
       })
     }
-    const met = (pair: Pair, operation: Operation, what: string): boolean => pair.run(operation, what)?.requirementMet ?? false
+    const met = (pair: Pair, operation: Operation, what: string): boolean =>
+      pair.run(operation, what)?.requirementMet ?? false
     const fresh = (): Pair => {
       const pair = new Pair()
       STATES[state]?.(pair, 'a')

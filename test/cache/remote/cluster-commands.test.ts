@@ -368,7 +368,7 @@ test('a message reaches all subscribers once, and their number is returned', () 
   const heard: string[] = []
   const ends = NAMES.flatMap((name) =>
     [1, 2].map((i) =>
-      cluster.cache(name).subscribe((channel, message) => {
+      cluster.cache(name).cluster.subscribe((channel, message) => {
         heard.push(`${name}${i} ${channel} ${message}`)
         return i
       }),
@@ -416,7 +416,7 @@ test('a message reaches all subscribers once, and their number is returned', () 
 test('a message waits for an unreachable member, and is sent to it once', () => {
   const cluster = new CacheCluster()
   let heard = 0
-  cluster.cache('c').subscribe(() => {
+  cluster.cache('c').cluster.subscribe(() => {
     heard++
     return 1
   })
@@ -452,7 +452,7 @@ test('a member that leaves while a message is sent to it does not count as missi
     const cluster = new CacheCluster()
     cluster.network.failing.set('c', failure)
     const answers: string[] = []
-    cluster.cache('b').subscribe(() => 2)
+    cluster.cache('b').cluster.subscribe(() => 2)
     cluster
       .cache('a')
       .publish(Buffer.from('news'), Buffer.from('text'), (error, receivers) =>
@@ -472,7 +472,7 @@ function confirmed(
   since: number = 0,
 ): number {
   return cluster.wait<number>((done) =>
-    cluster.cache(by).confirm(slots, since, wanted, 500, (replicas) => done(null, replicas)),
+    cluster.cache(by).cluster.confirm(slots, since, wanted, 500, (replicas) => done(null, replicas)),
   ) as number
 }
 
@@ -518,7 +518,7 @@ test('the number of replicas is 0 if the slot was transferred after the write', 
   assert.is(confirmed(cluster, [1, 2], 1, 'a', 4), 0, 'a write before the transfer, at another primary')
   assert.is(confirmed(cluster, [0], 1, 'a', 4), 0, 'a write before the transfer, with the primary here')
   assert.is(confirmed(cluster, [2, 3], 1, 'a', 4), 1)
-  assert.is(cluster.cache('a').ownerVersion, 7)
+  assert.is(cluster.cache('a').cluster.ownerVersion, 7)
 })
 
 test('only the process that is known as the primary can count replicas', () => {
@@ -546,7 +546,7 @@ test('without subscribers, a message reaches nobody, immediately on a single mem
     .cache('a')
     .publish(Buffer.from('c'), Buffer.alloc(0), (error, receivers) => counts.push(error === null ? receivers : -1))
   assert.equal(counts, [0])
-  alone.cache('a').subscribe((channel, message) => {
+  alone.cache('a').cluster.subscribe((channel, message) => {
     assert.equal([channel.toString(), message.length], ['c', 0])
     return 1
   })

@@ -47,8 +47,8 @@ function watching(prefix: string, keys: string = '~*') {
 function observed() {
   const { cache } = localCache()
   const observers = new Set<unknown>()
-  const observe = cache.observe.bind(cache)
-  cache.observe = (listener, ready) => {
+  const observe = cache.cluster.observe.bind(cache.cluster)
+  cache.cluster.observe = (listener, ready) => {
     const stop = observe(listener, ready)
     observers.add(listener)
     return () => {

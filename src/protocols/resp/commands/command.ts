@@ -140,7 +140,7 @@ export interface AtomicCommand {
    * be called again if nothing could be stored. `execute` throws a `CacheError` if an operation
    * fails. Its outcome is valid until the next one.
    */
-  readonly run: (args: Arguments, execute: Execute, reply: ReplyWriter, cache: Pick<Cache, 'alone'>) => void
+  readonly run: (args: Arguments, execute: Execute, reply: ReplyWriter, cache: Pick<Cache, 'cluster'>) => void
   /**
    * For a command that blocks while its reply is null: how long at most. 0 for no limit. Throws
    * `ReplyError`. In transactions and scripts, the command replies null at once.

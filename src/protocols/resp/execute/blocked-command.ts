@@ -92,7 +92,7 @@ function partsOf(call: AtomicCall, keys: readonly Buffer[]): AtomicCall[] {
   const [{ command, args }] = call.commands as [AtomicCall['commands'][0]]
   const [first, last] = command.row.keys
   const takesFirstFound = first === KEYS_BEFORE_LAST[0] && last === KEYS_BEFORE_LAST[1]
-  if (!takesFirstFound || call.session.cache.alone || keys.length > MAX_PARTS) return [call]
+  if (!takesFirstFound || call.session.cache.cluster.alone || keys.length > MAX_PARTS) return [call]
   if (new Set(keys.map((key) => slotOfClientKey(key))).size === 1) return [call]
   return keys.map((_, i) => {
     const part = new Arguments()

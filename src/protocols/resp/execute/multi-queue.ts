@@ -53,9 +53,9 @@ export class MultiQueue {
   }
 
   /** Queues a command with a copy of its arguments. Throws `ReplyError` if it is over a limit. */
-  add(command: ResolvedCommand, args: Arguments, cache: Pick<Cache, 'alone' | 'hasRoom'>): void {
+  add(command: ResolvedCommand, args: Arguments, cache: Pick<Cache, 'cluster' | 'hasRoom'>): void {
     // With several members, another one may have the key and memory for it. EXEC finds out.
-    if (command.row.flags.includes('denyoom') && cache.alone && !cache.hasRoom) {
+    if (command.row.flags.includes('denyoom') && cache.cluster.alone && !cache.hasRoom) {
       throw new ReplyError(failureText('OUT_OF_MEMORY', Op.Get))
     }
     const operations = command.action.kind === 'many' ? args.count - 1 : 0

@@ -236,7 +236,7 @@ export class TransactionRun {
         finish(new Array(operations.length).fill(error))
       }
     }
-    const oneSlot = operations.length === 0 || this.#cache.alone || isOnOneSlot(operations)
+    const oneSlot = operations.length === 0 || this.#cache.cluster.alone || isOnOneSlot(operations)
     if (operations.length === 0) finish([])
     else if (!oneSlot && !this.#options.severalSlots) executed(new CacheError('CROSS_SLOT', CROSS_SLOT))
     else if (!oneSlot && required === 0 && !parts.some(({ spansSlots }) => spansSlots))
@@ -310,7 +310,7 @@ function prepare(queued: Queued, operations: Operation[], cache: Cache): Part {
       for (const operation of action.prepare(args, cache.limits)) operations.push(operation)
     }
     const atomic = action.kind === 'one' || (action.kind === 'many' && action.atomic)
-    const spansSlots = atomic && !cache.alone && !isOnOneSlot(operations.slice(from))
+    const spansSlots = atomic && !cache.cluster.alone && !isOnOneSlot(operations.slice(from))
     return { queued, from, to: operations.length, refused: null, spansSlots }
   } catch (error) {
     if (!(error instanceof ReplyError)) throw error

@@ -6,8 +6,9 @@
  * started later, asks the others. These messages take the way of PUBLISH, on a channel that clients
  * cannot subscribe to.
  */
+
 import { hash } from 'node:crypto'
-import type { Cache } from '../../../cache/cache.ts'
+import type { Cluster } from '../../../cache/cache.ts'
 import { parseScript, type Script } from '../../../scripting/index.ts'
 import { MEMBER_CHANNEL } from '../session/pubsub.ts'
 
@@ -31,14 +32,14 @@ interface Stored {
 }
 
 export class ScriptCache {
-  readonly #cache: Cache
+  readonly #cluster: Cluster
   /** By SHA-1. */
   readonly #scripts = new Map<string, Stored>()
   #bytes = 0
   #loadedBytes = 0
 
-  constructor(cache: Cache) {
-    this.#cache = cache
+  constructor(cluster: Cluster) {
+    this.#cluster = cluster
   }
 
   get count(): number {
@@ -63,16 +64,16 @@ export class ScriptCache {
 
   /** Stores a correct script at all members that can be reached. The others ask for it. */
   load(body: Buffer, done: () => void): void {
-    this.#cache.publish(MEMBER_CHANNEL, message(LOAD, body), done)
+    this.#cluster.publish(MEMBER_CHANNEL, message(LOAD, body), done)
   }
 
   /** Asks the other members for a script that is not known here. */
   fetch(sha: string, done: (script: Script | undefined) => void): void {
-    this.#cache.publish(MEMBER_CHANNEL, message(WANTED, Buffer.from(sha)), () => done(this.get(sha)))
+    this.#cluster.publish(MEMBER_CHANNEL, message(WANTED, Buffer.from(sha)), () => done(this.get(sha)))
   }
 
   flush(done: () => void): void {
-    this.#cache.publish(MEMBER_CHANNEL, message(FLUSH), done)
+    this.#cluster.publish(MEMBER_CHANNEL, message(FLUSH), done)
   }
 
   /** Handles a message on `MEMBER_CHANNEL`. */
@@ -84,7 +85,7 @@ export class ScriptCache {
     } else if (type === WANTED) {
       const stored = this.#scripts.get(body.toString('latin1'))
       if (stored !== undefined)
-        this.#cache.publish(MEMBER_CHANNEL, message(stored.loaded ? LOAD : KEEP, stored.script.body), () => {})
+        this.#cluster.publish(MEMBER_CHANNEL, message(stored.loaded ? LOAD : KEEP, stored.script.body), () => {})
     } else if (type === FLUSH) {
       this.#scripts.clear()
       this.#bytes = 0

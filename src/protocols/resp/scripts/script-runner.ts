@@ -152,7 +152,7 @@ export class ScriptRunner implements Scripts {
       return
     }
     const readOnly = call.readOnly || flags?.has('no-writes') === true
-    if (!readOnly && flags?.has('allow-oom') === false && cache.alone && !cache.hasRoom) {
+    if (!readOnly && flags?.has('allow-oom') === false && cache.cluster.alone && !cache.hasRoom) {
       done(errorReply("OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'"))
       return
     }
@@ -233,9 +233,9 @@ export class ScriptRunner implements Scripts {
     const [first] = keys as [Buffer]
     const slot = slotOfClientKey(first)
     if (keys.every((key) => slotOfClientKey(key) === slot))
-      return (args, i) => slotOfClientKey(args.buffer, args.start(i), args.end(i)) === slot || cache.alone
+      return (args, i) => slotOfClientKey(args.buffer, args.start(i), args.end(i)) === slot || cache.cluster.alone
     const declared = new Set(keys.map((key) => key.toString('latin1')))
-    return (args, i) => declared.has(args.text(i, 'latin1')) || cache.alone
+    return (args, i) => declared.has(args.text(i, 'latin1')) || cache.cluster.alone
   }
 
   /** Executes a command of an atomic script. */

@@ -8,7 +8,7 @@
  *
  * Messages are sent at the end of the turn, so a client that changes a key gets its reply first.
  */
-import type { Cache } from '../../../cache/cache.ts'
+import type { Cluster } from '../../../cache/cache.ts'
 import type { Clock } from '../../../lib/clock.ts'
 import type { ChangeListener, KeyEvent } from '../../../model/key-event.ts'
 import { TrackedClient, type TrackedSession, type TrackingOptions } from './tracked-client.ts'
@@ -29,7 +29,7 @@ interface Prefix {
 }
 
 export class KeyTracking implements ChangeListener {
-  readonly #cache: Pick<Cache, 'observe'>
+  readonly #cluster: Pick<Cluster, 'observe'>
   readonly #clock: Clock
   /** By the number of their connection. */
   readonly #clients = new Map<number, TrackedClient>()
@@ -50,8 +50,8 @@ export class KeyTracking implements ChangeListener {
   #isObserving = false
   #waiting: (() => void)[] = []
 
-  constructor(cache: Pick<Cache, 'observe'>, clock: Clock) {
-    this.#cache = cache
+  constructor(cluster: Pick<Cluster, 'observe'>, clock: Clock) {
+    this.#cluster = cluster
     this.#clock = clock
   }
 
@@ -102,7 +102,7 @@ export class KeyTracking implements ChangeListener {
     }
     if (this.#isObserving) ready()
     else this.#waiting.push(ready)
-    this.#stop ??= this.#cache.observe(this, () => {
+    this.#stop ??= this.#cluster.observe(this, () => {
       this.#isObserving = true
       for (const next of this.#waiting.splice(0)) next()
     })

@@ -7,7 +7,7 @@
  * members, because a client may subscribe through another one. A member that has started since
  * then asks the others before its first subscription.
  */
-import type { Cache } from '../../../cache/cache.ts'
+import type { Cluster } from '../../../cache/cache.ts'
 import type { ChangeListener, KeyEvent } from '../../../model/key-event.ts'
 import { MEMBER_CHANNEL, type PubSub } from './pubsub.ts'
 
@@ -21,7 +21,7 @@ const FLAGS_ARE = 'E'
 const WHICH_FLAGS = 'Q'
 
 export class KeyspaceEvents implements ChangeListener {
-  readonly #cache: Pick<Cache, 'observe' | 'publish'>
+  readonly #cluster: Pick<Cluster, 'observe' | 'publish'>
   readonly #pubsub: PubSub
   #flags: ReadonlySet<string>
   /** The flags are those of a CONFIG SET. */
@@ -32,8 +32,8 @@ export class KeyspaceEvents implements ChangeListener {
   #isObserving = false
   #waiting: (() => void)[] = []
 
-  constructor(cache: Pick<Cache, 'observe' | 'publish'>, pubsub: PubSub, flags: string) {
-    this.#cache = cache
+  constructor(cluster: Pick<Cluster, 'observe' | 'publish'>, pubsub: PubSub, flags: string) {
+    this.#cluster = cluster
     this.#pubsub = pubsub
     this.#flags = parse(flags)
   }
@@ -87,7 +87,7 @@ export class KeyspaceEvents implements ChangeListener {
   reset(): void {}
 
   #tell(message: string, done: () => void): void {
-    this.#cache.publish(MEMBER_CHANNEL, Buffer.from(message), done)
+    this.#cluster.publish(MEMBER_CHANNEL, Buffer.from(message), done)
   }
 
   get #isWanted(): boolean {
@@ -100,7 +100,7 @@ export class KeyspaceEvents implements ChangeListener {
       return
     }
     this.#waiting.push(ready)
-    this.#stop ??= this.#cache.observe(this, () => {
+    this.#stop ??= this.#cluster.observe(this, () => {
       this.#isObserving = true
       for (const next of this.#waiting.splice(0)) next()
     })

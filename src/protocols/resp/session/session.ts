@@ -301,9 +301,9 @@ export class Session implements Requester {
   }
 
   /** Call this before a write starts. */
-  writes(cache: Pick<Cache, 'ownerVersion'>): void {
+  writes(cache: Pick<Cache, 'cluster'>): void {
     if (this.unconfirmedSince >= 0) return
-    this.unconfirmedSince = cache.ownerVersion
+    this.unconfirmedSince = cache.cluster.ownerVersion
     this.askedSince = -1
   }
 

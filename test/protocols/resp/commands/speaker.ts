@@ -125,7 +125,7 @@ export class Speaker {
       ack: AckMode.Local,
       requester: null,
       origin: '',
-      run: (execute) => executeCommand({ action }, args, execute, reply, { alone: this.alone } as Cache),
+      run: (execute) => executeCommand({ action }, args, execute, reply, { cluster: { alone: this.alone } } as Cache),
       encode: () => NO_BYTES,
       onResult: () => {},
       done: () => {},

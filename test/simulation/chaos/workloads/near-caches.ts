@@ -65,7 +65,7 @@ class Server {
       cluster: false,
       trace: new CommandTrace(clock),
       sessions: new Map(),
-      tracking: new KeyTracking(cache, clock),
+      tracking: new KeyTracking(cache.cluster, clock),
       pause: null,
     } as unknown as RespServerState
     this.#context = {

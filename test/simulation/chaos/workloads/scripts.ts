@@ -90,7 +90,7 @@ export class Scripts {
       trace: new CommandTrace(instance.clock),
     } as unknown as RespServerState
     const session = (): Session => scriptSession(server, cache, 'default')
-    const scripts = new ScriptCache(cache)
+    const scripts = new ScriptCache(cache.cluster)
     const runner = new ScriptRunner({
       cache,
       engine: this.#engine,

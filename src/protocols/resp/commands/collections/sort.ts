@@ -127,7 +127,7 @@ function sorts(mayStore: boolean): AtomicCommand['run'] {
     const { by, get, storeAt, isAlpha, isDescending, start, count } = optionsOf(args, mayStore)
     const slot = slotOfClientKey(args.buffer, args.start(1), args.end(1))
     const isOneSlot = storeAt === 0 || slotOfClientKey(args.buffer, args.start(storeAt), args.end(storeAt)) === slot
-    const mayRead = (key: Buffer): boolean => cache.alone || (isOneSlot && slotOfClientKey(key) === slot)
+    const mayRead = (key: Buffer): boolean => cache.cluster.alone || (isOneSlot && slotOfClientKey(key) === slot)
     let bytes = 0
     const lookup = (pattern: string): Lookup => {
       const find = lookupOf(pattern, args, execute, mayRead)

@@ -243,7 +243,7 @@ function publish(call: Call): void {
   let later: DeferredReply | null = null
   let answered = false
   session.publishing = true
-  cache.publish(channel, args.copy(2), (error, receivers) => {
+  cache.cluster.publish(channel, args.copy(2), (error, receivers) => {
     answered = true
     const reply = later === null ? call.reply : later.reply
     if (error === null) reply.integer(receivers)

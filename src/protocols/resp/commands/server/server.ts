@@ -190,9 +190,9 @@ function wait(call: Call): void {
   let later: DeferredReply | null = null
   let answered = false
   const limitMs = timeoutMs === 0 ? MAX_WAIT_MS : Math.min(timeoutMs, MAX_WAIT_MS)
-  cache.confirm(
+  cache.cluster.confirm(
     slots,
-    since < 0 ? cache.ownerVersion : since,
+    since < 0 ? cache.cluster.ownerVersion : since,
     Math.min(Math.max(wanted, 0), MAX_REPLICAS),
     limitMs,
     (replicas) => {
