@@ -21,7 +21,7 @@ import type { CacheError, Done } from '../model/errors.ts'
 import type { ChangeListener } from '../model/key-event.ts'
 import type { Timing } from '../model/timing.ts'
 import type { Limits } from './context.ts'
-import type { BatchReplies } from './execute/batch-runner.ts'
+import type { BatchResponses } from './execute/batch-runner.ts'
 import type { AckMode, KeyGroup, OnOutcome, Operation, OperationBatch, Outcome, Requester } from './operation.ts'
 import type { Topology } from './topology/topology.ts'
 
@@ -31,8 +31,8 @@ export type {
   ClusterMember,
   ClusterReport,
   ClusterSnapshot,
-  Departure,
   MemberReport,
+  Removal,
   SlotRange,
   Topology,
 } from './topology/topology.ts'
@@ -208,7 +208,7 @@ export interface Cache {
   /**
    * Whether `execute` would now execute the operation after all unanswered ones of the same caller
    * on the same slot. The operation must have the `batch` of the latest of them. If false, the
-   * caller must wait for the answers.
+   * caller must wait for the responses.
    */
   keepsOrder(operation: Operation): boolean
 
@@ -217,7 +217,7 @@ export interface Cache {
    * number of executed requests. The keys and values of plain reads and writes must be within the
    * limits. `each` gets the outcomes of operations.
    */
-  executeBatch(run: OperationBatch, answers: BatchReplies, each: OnOutcome): number
+  executeBatch(batch: OperationBatch, responses: BatchResponses, each: OnOutcome): number
 
   /**
    * Executes operations in order and without interruption, on keys of any slots. An operation that

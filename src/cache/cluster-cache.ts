@@ -3,7 +3,7 @@ import { slotOf } from '../model/slot.ts'
 import type { AtomicHandler, AtomicRequest, Execute } from './cache.ts'
 import type { Context } from './context.ts'
 import { type CacheStats, Counters } from './counters.ts'
-import { type BatchReplies, BatchRunner } from './execute/batch-runner.ts'
+import { type BatchResponses, BatchRunner } from './execute/batch-runner.ts'
 import { Executor, reportOutcome, strongestAck, unchangedError } from './execute/executor.ts'
 import { LargeWrites } from './execute/large-writes.ts'
 import { OperationCheck, unknownAge } from './execute/operation-check.ts'
@@ -141,8 +141,8 @@ export class ClusterCache {
     return route !== null && route !== 'here' && this.#batches.takes(operation, route)
   }
 
-  executeBatch(run: OperationBatch, answers: BatchReplies, each: OnOutcome): number {
-    return this.#runs.execute(run, answers, each)
+  executeBatch(batch: OperationBatch, responses: BatchResponses, each: OnOutcome): number {
+    return this.#runs.execute(batch, responses, each)
   }
 
   transact(operations: readonly Operation[], each: OnOutcome, done: (error: CacheError | null) => void): void {

@@ -33,7 +33,7 @@ import type {
   SlotPage,
 } from './cache.ts'
 import type { ClusterCache } from './cluster-cache.ts'
-import type { BatchReplies } from './execute/batch-runner.ts'
+import type { BatchResponses } from './execute/batch-runner.ts'
 import type { OperationCheck } from './execute/operation-check.ts'
 import { AckMode, ExpiryMode, type OnOutcome, Op, Operation, type OperationBatch, type Outcome } from './operation.ts'
 import type { ClusterCommands } from './remote/cluster-commands.ts'
@@ -105,14 +105,14 @@ export class Database implements Cache {
     return this.#cache.keepsOrder(operation)
   }
 
-  executeBatch(run: OperationBatch, answers: BatchReplies, each: OnOutcome): number {
+  executeBatch(batch: OperationBatch, responses: BatchResponses, each: OnOutcome): number {
     if (this.#index !== 0) return 0
-    const { buffer, count, keyStart, keyEnd } = run
+    const { buffer, count, keyStart, keyEnd } = batch
     let plain = 0
     while (plain < count && buffer[keyStart[plain] as number] !== 0 && keyEnd[plain] !== keyStart[plain]) plain++
-    run.count = plain
-    const executed = this.#cache.executeBatch(run, answers, each)
-    run.count = count
+    batch.count = plain
+    const executed = this.#cache.executeBatch(batch, responses, each)
+    batch.count = count
     return executed
   }
 

@@ -22,8 +22,9 @@ export const Op = codes('Op', {
   /** Returns the entry and counts as an access for eviction. */
   Get: 1,
   /**
-   * Stores `value` as `kind`, with the given expiry and condition. `Flag.WantOld` returns the replaced
-   * entry. `tags` replace those of the entry, except with `Flag.KeepTags`. All other operations keep them.
+   * Stores `value` as `kind`, with the given expiry and condition. `Flag.WantOld` returns the
+   * replaced entry. `tags` replace those of the entry, except with `Flag.KeepTags`. All other
+   * operations keep them.
    */
   Set: 2,
   /** `Flag.WantOld` returns the deleted entry. Deleting a missing key changes nothing. */
@@ -77,7 +78,8 @@ export const Op = codes('Op', {
   WriteCollection: 15,
   /**
    * Returns the entry. If it is missing or expires within `refreshMs`, and nobody has the lease of
-   * the key, grants the lease until the given expiry and returns its `token`. With `Condition.IfLease`, ends the lease instead.
+   * the key, grants the lease until the given expiry and returns its `token`. With
+   * `Condition.IfLease`, ends the lease instead.
    */
   Lease: 16,
 })
@@ -151,7 +153,9 @@ export type Condition = CodeOf<typeof Condition>
 export const Flag = flags('Flag', {
   /** Returns the entry as it was before the write. */
   WantOld: 1,
-  /** For GET: returns the entry without its value. `Outcome.length` is still the size of the value. */
+  /**
+   * For GET: returns the entry without its value. `Outcome.length` is still the size of the value.
+   */
   NoValue: 2,
   /** Does not count as an access for eviction. */
   NoTouch: 4,
@@ -229,7 +233,7 @@ export class Operation extends Item {
   refreshMs = 0
   /** For SET: what observers are told. `null`: that the key was set. */
   event: EventCode | null = null
-  /** For reads: a replica may answer if its copy is at most so old. 0: only the primary. */
+  /** For reads: the maximum staleness of a replica that may respond. 0: only the primary. */
   maxStaleMs = 0
   /**
    * Set by `Cache.execute` if it does not answer at once: the number of the batch that takes the
@@ -346,7 +350,10 @@ export interface Outcome {
   readonly error: ErrorCode | null
   /** Whether the key had a live entry before. */
   readonly existed: boolean
-  /** Whether the key or its lease was written. False if the condition was not met or nothing changed. */
+  /**
+   * Whether the key or its lease was written. False if the condition was not met or nothing
+   * changed.
+   */
   readonly written: boolean
   /** The requested entry, or `null`. Valid until the callback returns. */
   readonly entry: Entry | null

@@ -35,7 +35,7 @@ export const MAX_BATCHED_BYTES = 16 * 1024
  */
 export const FULL_BATCH_BYTES = 256 * 1024
 /**
- * With so many unanswered batches to one member, the next one collects operations for up to this
+ * With this many unanswered batches to one member, the next one collects operations for up to this
  * time. So batches grow with the load. Higher limit: more messages, and one costs as much as dozens
  * of operations.
  */
@@ -45,7 +45,7 @@ export const MAX_HELD_MS = 20
  * No further operation of a batch is started above this answer size. The last value may exceed it.
  * Lower: more operations are sent again alone.
  */
-export const MAX_BATCH_ANSWER_BYTES = 512 * 1024
+export const MAX_BATCH_RESPONSE_BYTES = 512 * 1024
 
 // Transactions over several slots.
 
@@ -110,8 +110,8 @@ export const SEARCH_STEPS = 2000
 export const MAX_PART_ENTRIES = 512
 export const MAX_PART_BYTES = 256 * 1024
 /**
- * A page of a cursor scan ends after so many examined entries, even with few keys, or at this size.
- * Tombstones and expired entries cost as much as others.
+ * A page of a cursor scan ends after this many examined entries, even with few keys, or at this
+ * size. Tombstones and expired entries cost as much as others.
  */
 export const MAX_LOOKED_AT = 10_000
 export const MAX_PAGE_BYTES = 1024 * 1024

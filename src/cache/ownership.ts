@@ -71,7 +71,7 @@ export interface SlotOwnership {
   write(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): 'applied' | 'same' | 'stale' | 'full'
   /** Applies an invalidation rule here, and later on the other members. */
   invalidate(rule: InvalidationRule): void
-  /** See `Cluster.observe`. */
+  /** Reports changes of all keys to `listener`, with the guarantees of `Cluster.observe`. */
   observe(listener: ChangeListener, ready: () => void): () => void
   /** Whether any replica could acknowledge a write of the slot. */
   hasReplica(slot: number): boolean

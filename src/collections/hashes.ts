@@ -26,9 +26,9 @@ export const HashCommand = codes('HashCommand', {
   /** Adds an integer to a field, or a fraction: field, amount. Returns the sum. */
   Increment: 7,
   IncrementFloat: 8,
-  /** See `scanItems`. */
+  /** Returns a page of items, with the arguments of `scanItems`. */
   Scan: 9,
-  /** See `randomItems`. */
+  /** Returns random items, with the arguments of `randomItems`. */
   Random: 10,
 })
 export type HashCommand = CodeOf<typeof HashCommand>

@@ -13,7 +13,7 @@ export const ListCommand = codes('ListCommand', {
   /** Adds elements at the start or at the end, one after the other. `count`: the new length. */
   PushLeft: 50,
   PushRight: 51,
-  /** The same, only if the list exists. `count`: the length. */
+  /** Adds elements like a push, but only if the list exists. `count`: the length. */
   ExtendLeft: 52,
   ExtendRight: 53,
   /** Removes and returns elements from the start or the end: the number of them, default 1. */

@@ -19,9 +19,9 @@ export const SetCommand = codes('SetCommand', {
   Length: 33,
   /** Returns all members. */
   All: 34,
-  /** See `scanItems`. */
+  /** Returns a page of items, with the arguments of `scanItems`. */
   Scan: 35,
-  /** See `randomItems`. */
+  /** Returns random items, with the arguments of `randomItems`. */
   Random: 36,
   /** Removes and returns members, with the arguments of `SetCommand.Random`. */
   Pop: 37,

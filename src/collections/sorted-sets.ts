@@ -35,9 +35,9 @@ export const SortedSetCommand = codes('SortedSetCommand', {
   RemoveRange: 86,
   /** Removes a range and returns its members. */
   Pop: 87,
-  /** See `scanItems`. */
+  /** Returns a page of items, with the arguments of `scanItems`. */
   Scan: 88,
-  /** See `randomItems`. */
+  /** Returns random items, with the arguments of `randomItems`. */
   Random: 89,
 })
 export type SortedSetCommand = CodeOf<typeof SortedSetCommand>
@@ -230,7 +230,10 @@ function indexOfScore({ args, collection }: Call, orEqual: boolean): number {
   return items.index
 }
 
-/** The same for members. `isMax`: the next argument is a maximum, which can include itself. */
+/**
+ * The position of a limit on members. `isMax`: the next argument is a maximum, which can include
+ * itself.
+ */
 function indexOfMember({ args, collection }: Call, isMax: boolean): number {
   const { buffer, items } = collection
   const { start, end } = args.next()

@@ -11,7 +11,7 @@ import type { Item } from './item.ts'
 
 const MAX_INTEGER = 2n ** 63n - 1n
 const MIN_INTEGER = -(2n ** 63n)
-/** Numbers with so many characters, and their sums, fit into a double. */
+/** Numbers of up to this length, and their sums, fit into a double. */
 const SHORT_DIGITS = 15
 const LONGEST_INTEGER = 20
 
@@ -78,11 +78,11 @@ const MIN_EXPONENT = -16_445
 const MAX_EXPONENT = 16_383 - 63
 /** Beyond these powers of ten, a number is infinite or zero. */
 const MAX_DECIMAL_EXPONENT = 5_000
-/** Redis prints so many digits after the point, without trailing zeros. */
+/** Digits after the point that Redis prints, without trailing zeros. */
 const PRINTED_DIGITS = 17
 const MAX_TEXT = 5 * 1024
 
-/** The same for fractions. */
+/** Adds the values of two items as fractions. `stored` is `null` for 0. */
 export function addFloat(stored: Item | null, amount: Item): Buffer | ErrorCode {
   const base = stored === null ? { mantissa: 0n, exponent: 0 } : parseFloat80(stored.valueBytes())
   const added = parseFloat80(amount.valueBytes())

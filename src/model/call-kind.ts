@@ -66,7 +66,7 @@ export const CallKind = {
   InvalidateTags: 39,
   MemberStats: 40,
   Decommission: 41,
-  Departure: 42,
+  Removal: 42,
 
   // Observability. The bodies are JSON.
 

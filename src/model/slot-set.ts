@@ -11,7 +11,7 @@ const WORDS = BITMAP_BYTES / 4
 const WHOLE_BITMAP = 0xffff
 export class SlotSet {
   readonly #bits = new Uint8Array(BITMAP_BYTES)
-  /** The same memory as words, for operations on whole sets. */
+  /** A view of the bits as words, for operations on whole sets. */
   readonly #words = new Uint32Array(this.#bits.buffer)
   #size = 0
 

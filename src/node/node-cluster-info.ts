@@ -3,7 +3,7 @@
  * for the cache. It also keeps the addresses that operators have registered as seeds.
  */
 
-import type { ClusterInfo, ClusterMember, CopyInfo, Departure, JoinResult, ReplicaStats } from '../cache/index.ts'
+import type { ClusterInfo, ClusterMember, CopyInfo, JoinResult, Removal, ReplicaStats } from '../cache/index.ts'
 import { type HostAndPort, isLoopback, parseAddress } from '../lib/address.ts'
 import type { Member, Swim } from '../membership/index.ts'
 import { NO_PORTS, type ProtocolPorts } from '../model/client-ports.ts'
@@ -20,7 +20,7 @@ export interface NodeClusterInfoParts {
   readonly leaving: () => boolean
   readonly ready: () => boolean
   readonly decommission: () => void
-  readonly departureOf: ClusterInfo['departureOf']
+  readonly removalOf: ClusterInfo['removalOf']
   /** `manualSeeds` has changed. */
   readonly registeredChanged: () => void
 }
@@ -84,8 +84,8 @@ export class NodeClusterInfo implements ClusterInfo {
     return this.#parts.ready()
   }
 
-  departureOf(key: Buffer): Departure {
-    return this.#parts.departureOf(key)
+  removalOf(key: Buffer): Removal {
+    return this.#parts.removalOf(key)
   }
 
   join(address: Address): JoinResult {

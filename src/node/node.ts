@@ -107,7 +107,7 @@ export class Node {
   readonly #clock: Clock
   readonly #membership: Swim
   readonly #store: Store
-  readonly #departed: RemovedKeys
+  readonly #removed: RemovedKeys
   readonly #maintenance: Maintenance
   readonly #links: Links
   readonly #calls: Calls
@@ -167,20 +167,20 @@ export class Node {
       logger,
       onTrouble: (name) => this.#membership.hintUnreachable(name),
     })
-    this.#departed = new RemovedKeys(options.maxMemoryBytes, this.#hybrid.physicalMs())
+    this.#removed = new RemovedKeys(options.maxMemoryBytes, this.#hybrid.physicalMs())
     this.#store = createStore(
       {
         maxMemoryBytes: options.maxMemoryBytes,
         evictionPolicy: options.evictionPolicy,
         tombstoneMs: options.tombstoneMs ?? TOMBSTONE_MS,
         onTagInvalidated: (entry, slot) => {
-          this.#noteDeparture(entry)
+          this.#noteRemoval(entry)
           this.#replication.onEntryInvalidated(entry, slot)
         },
-        reservedBytes: this.#departed.bytes,
+        reservedBytes: this.#removed.bytes,
         onInvalidated: (entry) => this.#noteInvalidation(entry),
         onDrop: (entry, slot, reason) => {
-          this.#noteDeparture(entry)
+          this.#noteRemoval(entry)
           this.#replication.onEntryDropped(entry, slot, reason === 'evicted')
         },
       },
@@ -199,7 +199,7 @@ export class Node {
       mayStartFailover: () => this.#mayStartFailover(),
       startWaitMs: options.startWaitMs,
       routesChanged: () => this.#cache.routesChanged(),
-      replicaDropped: (entry) => this.#noteDeparture(entry),
+      replicaDropped: (entry) => this.#noteRemoval(entry),
       tablePublished: (tableVersion) => this.#membership.updateMeta({ tableVersion }),
     })
     this.#clusterInfo = new NodeClusterInfo({
@@ -208,10 +208,10 @@ export class Node {
       replication: this.#replication,
       leaving: () => this.#leaving,
       ready: () => this.#ready && !this.#leaving,
-      departureOf: (key) =>
+      removalOf: (key) =>
         absenceOf(
           this.#store,
-          this.#departed,
+          this.#removed,
           key,
           this.#replication.lostMs(slotOf(key, 0, key.length)),
           this.#hybrid.physicalMs(),
@@ -413,15 +413,15 @@ export class Node {
   }
 
   /** Remembers why an entry was removed. */
-  #noteDeparture({ key, keyStart, keyEnd, tombstone, expiresAtMs, ms, writer }: Entry): void {
+  #noteRemoval({ key, keyStart, keyEnd, tombstone, expiresAtMs, ms, writer }: Entry): void {
     if (databaseOf(key, keyStart) === LEASES) return
     const nowMs = this.#hybrid.physicalMs()
     const isExpired = expiresAtMs !== NEVER && expiresAtMs <= nowMs
-    if (expiresAtMs === INVALIDATED) this.#departed.add(key, keyStart, keyEnd, 'invalidated', nowMs)
+    if (expiresAtMs === INVALIDATED) this.#removed.add(key, keyStart, keyEnd, 'invalidated', nowMs)
     else if (!tombstone)
-      this.#departed.add(key, keyStart, keyEnd, isExpired ? 'expired' : 'evicted', isExpired ? expiresAtMs : nowMs)
+      this.#removed.add(key, keyStart, keyEnd, isExpired ? 'expired' : 'evicted', isExpired ? expiresAtMs : nowMs)
     // Tombstones of expired entries have no writer.
-    else if (writer !== '') this.#departed.add(key, keyStart, keyEnd, 'deleted', ms)
+    else if (writer !== '') this.#removed.add(key, keyStart, keyEnd, 'deleted', ms)
   }
 
   /** Flushed entries get no records, which would replace all others. Their rule stays. */
@@ -429,8 +429,8 @@ export class Node {
     const { key, keyStart, keyEnd, ms } = entry
     const { rules } = this.#store
     if (ms <= rules.databaseMs(databaseOf(key, keyStart))) return
-    if (entry.tombstone) this.#noteDeparture(entry)
-    else this.#departed.add(key, keyStart, keyEnd, 'invalidated', rules.highest.ms)
+    if (entry.tombstone) this.#noteRemoval(entry)
+    else this.#removed.add(key, keyStart, keyEnd, 'invalidated', rules.highest.ms)
   }
 
   #identity(): PeerIdentity {

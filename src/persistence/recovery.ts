@@ -48,10 +48,10 @@ const SPARE = 1.25
 
 /** What recovery needs of the store. */
 export interface RecoveredStore {
-  apply(entry: Entry, nowMs: number, slot?: number, place?: EntryHandle): string
-  peek(key: Buffer, start: number, end: number, into: Entry, slot?: number, place?: EntryHandle): boolean
-  lookUpBatch(run: RequestBatch): void
-  handleAt(run: RequestBatch, i: number, nowMs: number, place: EntryHandle): boolean
+  apply(entry: Entry, nowMs: number, slot?: number, handle?: EntryHandle): string
+  peek(key: Buffer, start: number, end: number, into: Entry, slot?: number, handle?: EntryHandle): boolean
+  lookUpBatch(batch: RequestBatch): void
+  handleAt(batch: RequestBatch, i: number, nowMs: number, handle: EntryHandle): boolean
   drop(key: Buffer, start: number, end: number, version: Entry): boolean
   dropSlot(slot: number, most: number): number
   stats(): { readonly maxBytes: number }
@@ -89,7 +89,7 @@ export class Recovery {
   readonly #entries = Array.from({ length: BATCH_CAPACITY }, () => new Entry())
   readonly #keys = new RequestBatch()
   readonly #found = new Entry()
-  readonly #place = new EntryHandle()
+  readonly #handle = new EntryHandle()
   readonly #delta = new Delta()
   readonly #commands = new CommandRunner()
   readonly #damaged = new Map<string, number>()
@@ -216,7 +216,7 @@ export class Recovery {
     const keys = this.#keys
     this.#store.lookUpBatch(keys)
     for (let i = 0; i < keys.count; i++) {
-      this.#store.handleAt(keys, i, this.#nowMs, this.#place)
+      this.#store.handleAt(keys, i, this.#nowMs, this.#handle)
       this.#apply(this.#entries[i] as Entry, keys.slot[i])
     }
     keys.count = 0
@@ -235,9 +235,9 @@ export class Recovery {
     if (!this.#mayHaveGap && this.#damaged.size === 0) this.#checkpoints.set(checkpoints)
   }
 
-  /** An older version must not stay if there is no room for this one. `#place` has its key. */
+  /** An older version must not stay if there is no room for this one. `#handle` has its key. */
   #apply(entry: Entry, slot?: number): void {
-    if (this.#store.apply(entry, this.#nowMs, slot, this.#place) !== 'full') return
+    if (this.#store.apply(entry, this.#nowMs, slot, this.#handle) !== 'full') return
     this.#refused++
     const { key, keyStart, keyEnd } = entry
     const found = this.#found
@@ -250,7 +250,7 @@ export class Recovery {
     const delta = decodeDelta(reader, this.#delta)
     const found = this.#found
     const { key, keyStart, keyEnd } = entry
-    if (!this.#store.peek(key, keyStart, keyEnd, found, undefined, this.#place) || compareVersions(found, entry) >= 0)
+    if (!this.#store.peek(key, keyStart, keyEnd, found, undefined, this.#handle) || compareVersions(found, entry) >= 0)
       return
     if (compareVersions(found, delta) !== 0 || !this.#commands.follow(delta, found)) return
     const { collection } = this.#commands

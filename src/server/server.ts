@@ -173,7 +173,7 @@ export class Server {
       slowLog: requests.slowLog,
       samplers: node.samplers,
       isPrimary: (slot) => node.isPrimary(slot),
-      departureOf: (key) => node.clusterInfo.departureOf(key),
+      removalOf: (key) => node.clusterInfo.removalOf(key),
       clients: protocolServers.clientMemory,
     })
     registerMissMetrics(metrics, () => top.misses)

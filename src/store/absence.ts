@@ -1,12 +1,12 @@
 /**
  * Absence: why a key is not in the store of this member. The evidence is a tombstone or an expired
- * entry, the departed keys, the invalidation rules, and the loss of the key's slot.
+ * entry, the removed keys, the invalidation rules, and the loss of the key's slot.
  */
 
 import { Entry, INVALIDATED } from '../model/entry.ts'
-import { type Departure, laterDeparture, PRECISION_MS } from '../model/removal-reason.ts'
+import { laterRemoval, PRECISION_MS, type Removal } from '../model/removal-reason.ts'
 import { databaseOf } from '../model/stored-key.ts'
-import type { RemovedKeys } from './departed-keys.ts'
+import type { RemovedKeys } from './removed-keys.ts'
 import type { Store } from './store.ts'
 
 /**
@@ -16,9 +16,9 @@ import type { Store } from './store.ts'
 const BULK_REASON_MS = 60 * 60_000
 
 /** `lostMs` is when the slot of the key was lost in a failover, or 0. O(1). */
-export function absenceOf(store: Store, departed: RemovedKeys, key: Buffer, lostMs: number, nowMs: number): Departure {
+export function absenceOf(store: Store, removed: RemovedKeys, key: Buffer, lostMs: number, nowMs: number): Removal {
   const found = new Entry()
-  // An invalidated entry moves to the departed keys during this call.
+  // An invalidated entry moves to the removed keys during this call.
   if (store.peek(key, 0, key.length, found)) {
     // Tombstones of expired entries have no writer.
     if (found.tombstone && found.writer !== '') return { reason: 'deleted', ms: found.ms }
@@ -26,13 +26,13 @@ export function absenceOf(store: Store, departed: RemovedKeys, key: Buffer, lost
     if (found.expiresAtMs === INVALIDATED) return { reason: 'invalidated', ms: nowMs }
     if (found.isExpired(nowMs)) return { reason: 'expired', ms: found.expiresAtMs }
   }
-  const recorded = departed.find(key)
+  const recorded = removed.find(key)
   const flushedMs = Math.max(0, store.rules.databaseMs(databaseOf(key, 0)))
   const ruleMs = store.rules.latestMs(key, 0, key.length)
   // A prefix can have more keys than there are records.
   const mayBeForgotten = recorded.reason === null && ruleMs > flushedMs && ruleMs < recorded.ms + PRECISION_MS
-  const single: Departure = mayBeForgotten ? { reason: 'invalidated', ms: ruleMs } : recorded
-  const bulk: Departure = lostMs > flushedMs ? { reason: 'lost', ms: lostMs } : { reason: 'flushed', ms: flushedMs }
-  if (bulk.ms < single.ms || laterDeparture(single, bulk) === single) return single
+  const single: Removal = mayBeForgotten ? { reason: 'invalidated', ms: ruleMs } : recorded
+  const bulk: Removal = lostMs > flushedMs ? { reason: 'lost', ms: lostMs } : { reason: 'flushed', ms: flushedMs }
+  if (bulk.ms < single.ms || laterRemoval(single, bulk) === single) return single
   return nowMs - bulk.ms < BULK_REASON_MS ? bulk : { reason: null, ms: bulk.ms }
 }

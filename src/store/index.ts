@@ -4,9 +4,9 @@ import { SlabStore } from './slab-store.ts'
 import type { Store, StoreOptions } from './store.ts'
 
 export { absenceOf } from './absence.ts'
-export { RemovedKeys } from './departed-keys.ts'
 export { Maintenance } from './maintenance.ts'
 export { EVICTION_SAMPLES } from './options.ts'
+export { RemovedKeys } from './removed-keys.ts'
 export type {
   ApplyOutcome,
   DropReason,

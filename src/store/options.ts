@@ -28,10 +28,10 @@ export const SEGMENTS = 64
 export const MIN_SEGMENT_BYTES = 64 * 1024
 export const MAX_SEGMENT_BYTES = 4 * 1024 * 1024
 /**
- * The part of the memory limit for the records of departed keys. Higher: `EXPLAIN` knows older
+ * The part of the memory limit for the records of removed keys. Higher: `EXPLAIN` knows older
  * removals.
  */
-export const DEPARTED_SHARE = 1 / 1024
+export const REMOVED_SHARE = 1 / 1024
 
 // Background work.
 
@@ -58,6 +58,6 @@ export const KEPT_SHARE = 1 / 8
  */
 export const KEPT_PREFIX_RULES = 1000
 export const MAX_PREFIX_RULES = 3000
-/** The same for tags. Higher: more memory on the heap. */
+/** The number of invalidation rules for tags that are kept. Higher: more memory on the heap. */
 export const KEPT_TAG_RULES = 50_000
 export const MAX_TAG_RULES = 100_000

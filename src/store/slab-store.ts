@@ -164,11 +164,11 @@ export class SlabStore implements Store {
     nowMs: number,
     into: Entry,
     slot: number = slotOf(key, start, end),
-    place?: EntryHandle,
+    handle?: EntryHandle,
   ): boolean {
     const { tables } = this.#indexes
-    const known = place !== undefined && place.revision === this.#revision
-    const address = known ? place.address : tables.find(slot, this.#indexes.hashOf(key, start, end), key, start, end)
+    const known = handle !== undefined && handle.revision === this.#revision
+    const address = known ? handle.address : tables.find(slot, this.#indexes.hashOf(key, start, end), key, start, end)
     if (this.#read(address, slot, nowMs, into)) return true
     this.misses.note(key, start, end)
     return false
@@ -209,40 +209,40 @@ export class SlabStore implements Store {
     end: number,
     into: Entry,
     slot: number = slotOf(key, start, end),
-    place?: EntryHandle,
+    handle?: EntryHandle,
   ): boolean {
     const hash = this.#indexes.hashOf(key, start, end)
-    const address = this.#forChange(this.#indexes.tables.find(slot, hash, key, start, end), hash, place)
+    const address = this.#forChange(this.#indexes.tables.find(slot, hash, key, start, end), hash, handle)
     if (address === 0) return false
     this.#indexes.records.readInto(address, into)
     return true
   }
 
-  lookUpBatch(run: RequestBatch): void {
-    this.#finder.find(run)
-    run.revision = this.#revision
+  lookUpBatch(batch: RequestBatch): void {
+    this.#finder.find(batch)
+    batch.revision = this.#revision
   }
 
-  getAt(run: RequestBatch, i: number, nowMs: number, into: Entry): boolean {
-    if (this.#read(this.#addressAt(run, i), run.slot[i] as number, nowMs, into)) return true
-    this.misses.note(run.buffer, run.keyStart[i] as number, run.keyEnd[i] as number)
+  getAt(batch: RequestBatch, i: number, nowMs: number, into: Entry): boolean {
+    if (this.#read(this.#addressAt(batch, i), batch.slot[i] as number, nowMs, into)) return true
+    this.misses.note(batch.buffer, batch.keyStart[i] as number, batch.keyEnd[i] as number)
     return false
   }
 
-  peekAt(run: RequestBatch, i: number, into: Entry, place: EntryHandle): boolean {
-    const address = this.#forChange(this.#addressAt(run, i), run.hash[i] as number, place)
+  peekAt(batch: RequestBatch, i: number, into: Entry, handle: EntryHandle): boolean {
+    const address = this.#forChange(this.#addressAt(batch, i), batch.hash[i] as number, handle)
     if (address === 0) return false
     this.#indexes.records.readInto(address, into)
     return true
   }
 
-  handleAt(run: RequestBatch, i: number, nowMs: number, place: EntryHandle): boolean {
+  handleAt(batch: RequestBatch, i: number, nowMs: number, handle: EntryHandle): boolean {
     const { records } = this.#indexes
-    const address = this.#forChange(this.#addressAt(run, i), run.hash[i] as number, place)
-    place.live = address !== 0 && records.isLive(address, nowMs)
+    const address = this.#forChange(this.#addressAt(batch, i), batch.hash[i] as number, handle)
+    handle.live = address !== 0 && records.isLive(address, nowMs)
     if (address === 0) return false
-    place.ms = records.msOf(address)
-    place.counter = records.counterOf(address)
+    handle.ms = records.msOf(address)
+    handle.counter = records.counterOf(address)
     return true
   }
 
@@ -250,15 +250,15 @@ export class SlabStore implements Store {
     entry: Entry,
     nowMs: number,
     slot: number = slotOf(entry.key, entry.keyStart, entry.keyEnd),
-    place?: EntryHandle,
+    handle?: EntryHandle,
     delta?: Delta,
   ): ApplyOutcome {
     const { tables, records, writers } = this.#indexes
     if (this.#indexes.rules.covers(entry.key, entry.keyStart, entry.keyEnd, entry.ms, entry.counter)) return 'stale'
-    const known = place !== undefined && place.revision === this.#revision
-    const hash = known ? place.hash : this.#indexes.hashOf(entry.key, entry.keyStart, entry.keyEnd)
+    const known = handle !== undefined && handle.revision === this.#revision
+    const hash = known ? handle.hash : this.#indexes.hashOf(entry.key, entry.keyStart, entry.keyEnd)
     const old = known
-      ? place.address
+      ? handle.address
       : this.#withoutInvisible(tables.find(slot, hash, entry.key, entry.keyStart, entry.keyEnd))
     if (old !== 0) {
       const order = records.compareVersion(old, entry.ms, entry.counter, entry.writer)
@@ -510,9 +510,9 @@ export class SlabStore implements Store {
   }
 
   /** Looks the key up again if the store has changed. */
-  #addressAt(run: RequestBatch, i: number): number {
-    if (run.revision === this.#revision) return run.address[i] as number
-    const { buffer, keyStart, keyEnd, slot, hash } = run
+  #addressAt(batch: RequestBatch, i: number): number {
+    if (batch.revision === this.#revision) return batch.address[i] as number
+    const { buffer, keyStart, keyEnd, slot, hash } = batch
     return this.#indexes.tables.find(
       slot[i] as number,
       hash[i] as number,
@@ -621,13 +621,13 @@ export class SlabStore implements Store {
     return 0
   }
 
-  /** `#withoutInvisible`, whose result `place` keeps for `apply`. */
-  #forChange(found: number, hash: number, place: EntryHandle | undefined): number {
+  /** `#withoutInvisible`, whose result `handle` keeps for `apply`. */
+  #forChange(found: number, hash: number, handle: EntryHandle | undefined): number {
     const address = this.#withoutInvisible(found)
-    if (place === undefined) return address
-    place.hash = hash
-    place.address = address
-    place.revision = this.#revision
+    if (handle === undefined) return address
+    handle.hash = hash
+    handle.address = address
+    handle.revision = this.#revision
     return address
   }
 

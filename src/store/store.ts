@@ -151,7 +151,7 @@ export interface Store {
    * unchanged, for a missing, deleted or expired key. The slot, and the position from a `peek` at
    * this key, can be passed. O(1).
    */
-  get(key: Buffer, start: number, end: number, nowMs: number, into: Entry, slot?: number, place?: EntryHandle): boolean
+  get(key: Buffer, start: number, end: number, nowMs: number, into: Entry, slot?: number, handle?: EntryHandle): boolean
 
   /** The keys for which `get` and `getAt` have returned true, and false. */
   readonly hits: KeySampler
@@ -168,24 +168,24 @@ export interface Store {
 
   /**
    * Returns whatever is stored for a key, including tombstones and expired entries. Does not count
-   * as an access. `place` keeps the position for `apply`. O(1).
+   * as an access. `handle` keeps the position for `apply`. O(1).
    */
-  peek(key: Buffer, start: number, end: number, into: Entry, slot?: number, place?: EntryHandle): boolean
+  peek(key: Buffer, start: number, end: number, into: Entry, slot?: number, handle?: EntryHandle): boolean
 
   /** Looks up the keys of a batch together, which is faster than one by one. O(keys). */
-  lookUpBatch(run: RequestBatch): void
+  lookUpBatch(batch: RequestBatch): void
 
   /** `get` for request `i` after `lookUpBatch`. O(1). */
-  getAt(run: RequestBatch, i: number, nowMs: number, into: Entry): boolean
+  getAt(batch: RequestBatch, i: number, nowMs: number, into: Entry): boolean
 
   /** `peek` for request `i`. O(1). */
-  peekAt(run: RequestBatch, i: number, into: Entry, place: EntryHandle): boolean
+  peekAt(batch: RequestBatch, i: number, into: Entry, handle: EntryHandle): boolean
 
   /**
-   * `peek` for request `i`, only for use with `apply`: `place` has the stamp of the stored entry.
+   * `peek` for request `i`, only for use with `apply`: `handle` has the stamp of the stored entry.
    * O(1).
    */
-  handleAt(run: RequestBatch, i: number, nowMs: number, place: EntryHandle): boolean
+  handleAt(batch: RequestBatch, i: number, nowMs: number, handle: EntryHandle): boolean
 
   /**
    * Stores the entry unless the key has the same or a later version, or a rule covers it (last
@@ -193,7 +193,7 @@ export interface Store {
    * others. The slot, and the position from a `peek` at this key, can be passed. The value can be
    * that of the stored entry, changed in place. `delta` is for the log. O(1).
    */
-  apply(entry: Entry, nowMs: number, slot?: number, place?: EntryHandle, delta?: Delta): ApplyOutcome
+  apply(entry: Entry, nowMs: number, slot?: number, handle?: EntryHandle, delta?: Delta): ApplyOutcome
 
   /**
    * Makes room for an entry of `bytes` (key and value), which is applied next. A large entry can

@@ -31,7 +31,7 @@ function setting(
     leaving: () => false,
     ready: () => true,
     decommission: () => {},
-    departureOf: () => ({ reason: null, ms: 0 }),
+    removalOf: () => ({ reason: null, ms: 0 }),
     registeredChanged: () => changes++,
   })
   return { clusterInfo, changes: () => changes, events }

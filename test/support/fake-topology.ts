@@ -8,9 +8,9 @@ import type {
   ClusterMember,
   ClusterReport,
   ClusterSnapshot,
-  Departure,
   JoinResult,
   MemberStats,
+  Removal,
   SlotRange,
   Topology,
 } from '../../src/cache/topology/topology.ts'
@@ -70,7 +70,7 @@ export class FakeTopology implements Topology {
   decommissionedName: string | null = 'fake'
   #snapshot: ClusterSnapshot | null = null
 
-  departureOf(_key: Buffer, done: (departure: Departure) => void): void {
+  removalOf(_key: Buffer, done: (removal: Removal) => void): void {
     done({ reason: null, ms: 0 })
   }
 
@@ -132,7 +132,7 @@ export function singleMemberInfo(name: string): ClusterInfo {
     isInSync: () => true,
     isMigrating: () => false,
     replicas: () => [],
-    departureOf: () => ({ reason: null, ms: 0 }),
+    removalOf: () => ({ reason: null, ms: 0 }),
     ready: () => true,
     join: () => 'asked',
     removeSeed: () => false,

@@ -19,7 +19,7 @@ import type { OperationCheck } from './operation-check.ts'
 import type { OperationRunner } from './operation-runner.ts'
 
 /** Receives the results of a batch in order. */
-export interface BatchReplies {
+export interface BatchResponses {
   /**
    * A GET has found the value `bytes[start, end)` of `entry`, which is valid during the call.
    */
@@ -63,18 +63,21 @@ export class BatchRunner {
   }
 
   /** Returns the number of executed requests. `each` gets the outcomes of operations. */
-  execute(run: OperationBatch, answers: BatchReplies, each: OnOutcome): number {
-    const { count, slot, valueStart, valueEnd } = run
+  execute(batch: OperationBatch, responses: BatchResponses, each: OnOutcome): number {
+    const { count, slot, valueStart, valueEnd } = batch
     const ownership = this.#context.ownership
     if (ownership.fenced || ownership.hasIncompleteSlots || ownership.hasLockedSlots) return 0
     // If another member serves the first key, it usually serves the others too.
-    if (count === 0 || !ownership.isPrimary(slotOf(run.buffer, run.keyStart[0] as number, run.keyEnd[0] as number)))
+    if (
+      count === 0 ||
+      !ownership.isPrimary(slotOf(batch.buffer, batch.keyStart[0] as number, batch.keyEnd[0] as number))
+    )
       return 0
     const mayWrite = !ownership.refusesWrites
     const nowMs = this.#context.hybrid.physicalMs()
     const found = this.#found
     this.#written.writer = this.#context.name()
-    this.#context.store.lookUpBatch(run)
+    this.#context.store.lookUpBatch(batch)
     let hits = 0
     let sets = 0
     let operations = 0
@@ -82,21 +85,21 @@ export class BatchRunner {
     while (i < count && ownership.isPrimary(slot[i] as number)) {
       let bytes = 0
       if ((valueStart[i] as number) >= 0) {
-        if (!mayWrite || !this.#set(run, i, nowMs)) break
+        if (!mayWrite || !this.#set(batch, i, nowMs)) break
         sets++
-        answers.ok(this.#written, this.#handle.live)
+        responses.ok(this.#written, this.#handle.live)
         bytes = (valueEnd[i] as number) - (valueStart[i] as number)
       } else if (valueStart[i] === IS_OPERATION) {
-        bytes = this.#operate(run, i, each)
+        bytes = this.#operate(batch, i, each)
         if (bytes < 0) break
         operations++
-      } else if (this.#context.store.getAt(run, i, nowMs, found)) {
+      } else if (this.#context.store.getAt(batch, i, nowMs, found)) {
         if (isCollection(found.kind)) break
         hits++
         bytes = found.valueEnd - found.valueStart
-        answers.bulk(found.value, found.valueStart, found.valueEnd, found)
+        responses.bulk(found.value, found.valueStart, found.valueEnd, found)
       } else {
-        answers.nil()
+        responses.nil()
       }
       i++
       if (bytes >= LONG_BYTES) break
@@ -109,31 +112,31 @@ export class BatchRunner {
   }
 
   /** False, without any change, if there is no memory or not yet. */
-  #set(run: OperationBatch, i: number, nowMs: number): boolean {
-    const { buffer } = run
-    if (!this.#largeWrites.mayBegin((run.valueEnd[i] as number) - (run.keyStart[i] as number))) return false
+  #set(batch: OperationBatch, i: number, nowMs: number): boolean {
+    const { buffer } = batch
+    if (!this.#largeWrites.mayBegin((batch.valueEnd[i] as number) - (batch.keyStart[i] as number))) return false
     const handle = this.#handle
     const entry = this.#written
-    const held = this.#context.store.handleAt(run, i, nowMs, handle)
-    entry.setKey(buffer, run.keyStart[i] as number, run.keyEnd[i] as number)
-    entry.setValue(buffer, run.valueStart[i] as number, run.valueEnd[i] as number)
+    const held = this.#context.store.handleAt(batch, i, nowMs, handle)
+    entry.setKey(buffer, batch.keyStart[i] as number, batch.keyEnd[i] as number)
+    entry.setValue(buffer, batch.valueStart[i] as number, batch.valueEnd[i] as number)
     entry.event = handle.live ? EventCode.Set : EventCode.Set + EVENT_NEW_KEY
     this.#context.hybrid.stamp(entry, this.#context.store.rules.highest, held ? handle : null)
-    return this.#context.ownership.write(entry, run.slot[i] as number, handle) !== 'full'
+    return this.#context.ownership.write(entry, batch.slot[i] as number, handle) !== 'full'
   }
 
   /** Returns the size of the result, or -1, without any change, after an error. */
-  #operate(run: OperationBatch, i: number, each: OnOutcome): number {
-    const operation = run.operations[i] as Operation
+  #operate(batch: OperationBatch, i: number, each: OnOutcome): number {
+    const operation = batch.operations[i] as Operation
     const { code } = operation
     if (this.#check.refusalOf(operation) !== null || !this.#largeWrites.mayBegin(operation.bytes)) return -1
     const operations = this.#operations
-    const slot = run.slot[i] as number
+    const slot = batch.slot[i] as number
     const { found, handle } = operations.state
     const outcome =
       code === Op.Get
         ? operations.run(operation, slot)
-        : operations.runFound(operation, slot, this.#context.store.peekAt(run, i, found, handle))
+        : operations.runFound(operation, slot, this.#context.store.peekAt(batch, i, found, handle))
     if (outcome.error !== null) return -1
     this.#counters.count(code)
     this.#counters.countHit(code, outcome)

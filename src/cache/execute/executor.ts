@@ -66,9 +66,9 @@ export class Executor {
     this.#ownership.waitForAck(slot, false, Math.min(confirmMs, LEASE_CONFIRM_MS), () => done(null, saved))
   }
 
-  /** See `OperationRunner.answerBytes`. */
-  answerBytes(list: readonly Operation[]): number {
-    return this.#operations.answerBytes(list)
+  /** The maximum size of the results, computed before any operation runs. */
+  responseBytes(list: readonly Operation[]): number {
+    return this.#operations.responseBytes(list)
   }
 
   /**

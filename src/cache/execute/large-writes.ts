@@ -34,7 +34,7 @@ export class LargeWrites {
     this.#turn = new TimeSlice(context.clock)
   }
 
-  /** Whether a write of an entry of so many bytes may be executed now. If not, it has to `wait`. */
+  /** Whether a write of this size may be executed now. If not, it has to `wait`. */
   mayBegin(bytes: number): boolean {
     return bytes < LARGE_BYTES || (this.#waiting.length === 0 && this.#makeRoom(bytes))
   }

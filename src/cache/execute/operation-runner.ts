@@ -41,7 +41,7 @@ import type { SlotOwnership } from '../ownership.ts'
 import { conditionHolds, KeyState } from './key-state.ts'
 import { LateWrites, succeedsIfSuperseded } from './late-writes.ts'
 import { LeaseEntries } from './lease-entries.ts'
-import { maxReplyBytes, type ValueLength } from './transaction-size.ts'
+import { maxResponseBytes, type ValueLength } from './transaction-size.ts'
 
 /** The store, or the entries of a transaction over several slots. */
 type Entries = Pick<Store, 'get' | 'peek' | 'describe' | 'hasRoom' | 'rules' | 'tagRules' | 'mayHaveLeases'>
@@ -207,14 +207,14 @@ export class OperationRunner {
   }
 
   /** The maximum size of the results, computed before any operation runs. */
-  answerBytes(list: readonly Operation[]): number {
+  responseBytes(list: readonly Operation[]): number {
     const found = this.#other
     const nowMs = this.#hybrid.physicalMs()
     const lengthOf: ValueLength = (key, start, end) => {
       const known = this.#store.peek(key, start, end, found)
       return known && !found.tombstone && !found.isExpired(nowMs) ? found.valueEnd - found.valueStart : 0
     }
-    return maxReplyBytes(list, lengthOf, this.#maxValueBytes)
+    return maxResponseBytes(list, lengthOf, this.#maxValueBytes)
   }
 
   #lookUp({ key, keyStart, keyEnd }: Operation, slot: number): KeyState {

@@ -17,7 +17,7 @@ const FRACTION_BYTES = 5200
 /** Size of the value of a key. 0 for none. */
 export type ValueLength = (key: Buffer, start: number, end: number) => number
 
-export function maxReplyBytes(list: readonly Operation[], lengthOf: ValueLength, maxValueBytes: number): number {
+export function maxResponseBytes(list: readonly Operation[], lengthOf: ValueLength, maxValueBytes: number): number {
   let bytes = list.length * OUTCOME_BYTES
   if (!list.some(returnsEntry)) return bytes
   const sizes = new Sizes(lengthOf)

@@ -26,7 +26,7 @@ import { LOCK_MS, MAX_LOCK_WAIT_MS, MAX_LOCKED_KEYS, TRANSACTION_RETRY_MS } from
 import { LOCK, type Reply, UNLOCK } from '../remote/call-table.ts'
 import { type CallDone, gather, MemberCalls } from '../remote/member-calls.ts'
 import { LockedEntries } from './locked-entries.ts'
-import type { LockReply, SlotLocks } from './slot-locks.ts'
+import type { LockResponse, SlotLocks } from './slot-locks.ts'
 
 export interface CrossSlotRequest {
   /** The keys that `run` may use. */
@@ -130,9 +130,9 @@ export class CrossSlotTransactions {
     }
     const [name, keys] = next
     const waitMs = i === 0 ? Math.min(MAX_LOCK_WAIT_MS, attempt.deadlineMs - this.#context.clock.now()) : LOCK_MS / 2
-    const locked: CallDone<LockReply> = (_failure, reply) => {
+    const locked: CallDone<LockResponse> = (_failure, reply) => {
       if (reply === null || reply === 'refused') {
-        // The lock may have been granted although its answer was lost.
+        // The lock may have been granted although its response was lost.
         this.#abort(attempt, i + 1, null)
       } else if (reply instanceof CacheError) {
         this.#abort(attempt, i, reply)

@@ -31,7 +31,7 @@ import { gather, MemberCalls } from '../remote/member-calls.ts'
 /** Fetches of single keys end within this time. */
 const FETCH_MS = 1000
 
-export type LockReply = ValueOf<typeof LOCK.response>
+export type LockResponse = ValueOf<typeof LOCK.response>
 
 interface LockRequest {
   readonly id: string
@@ -39,7 +39,7 @@ interface LockRequest {
   readonly slots: ReadonlySet<number>
   readonly ack: number
   readonly deadlineMs: number
-  readonly respond: (reply: LockReply) => void
+  readonly respond: (reply: LockResponse) => void
 }
 
 interface Lock {
@@ -69,7 +69,7 @@ export class SlotLocks {
   lock(
     from: string,
     { number, waitMs, ack, keys }: ValueOf<typeof LOCK.request>,
-    respond: (reply: LockReply) => void,
+    respond: (reply: LockResponse) => void,
   ): void {
     const deadlineMs = this.#context.clock.now() + Math.min(waitMs, MAX_LOCK_WAIT_MS)
     const slots = new Set(keys.map((key) => slotOf(key)))

@@ -4,11 +4,11 @@
  *     call      u16 n | u32 ms that the first has waited | u48 time, in ms since 1970 |
  *               n x (u16 slot | operation, as in a call of kind 20)
  *     answer    n x (u8 result | data), in the order of the call
- *       0 done      outcome, as in the answer of kind 20
+ *       0 done      outcome, as in the response of kind 20
  *       1 value     u8 flags (1 JSON, 4 expires) | stamp | text writer |
  *                   [u48 expiry, ms since 1970] | u32 length | value: a GET that found an entry
- *       2 refused   as in the answer of kind 20
- *       3 error     as in the answer of kind 20
+ *       2 refused   as in the response of kind 20
+ *       3 error     as in the response of kind 20
  *       4 retry     not executed: must be sent as a single request
  *
  * Further bytes are ignored. A member that does not know this kind returns a failure and executes
@@ -19,7 +19,7 @@ import { type Entry, isCollection, NEVER, ValueKind } from '../../model/entry.ts
 import { BATCH_CAPACITY, NO_VALUE, type RequestBatch } from '../../model/request-batch.ts'
 import { slotOf } from '../../model/slot.ts'
 import { encodeStamp } from '../../model/stamp-codec.ts'
-import type { BatchReplies } from '../execute/batch-runner.ts'
+import type { BatchResponses } from '../execute/batch-runner.ts'
 import { Flag, Op, type Operation, type Outcome, type Result } from '../operation.ts'
 import { EXISTED, ResponseStatus, readVersion, WRITTEN, writeOutcome } from './operation-messages.ts'
 
@@ -29,7 +29,7 @@ export const MAX_BATCH_OPERATIONS = 2048
 const JSON_VALUE = 1
 const EXPIRES = 4
 
-export function writeAnswer(writer: ByteWriter, operation: Operation, outcome: Outcome): void {
+export function writeResponse(writer: ByteWriter, operation: Operation, outcome: Outcome): void {
   const { entry } = outcome
   // The flags of a GET change its response.
   if (
@@ -68,7 +68,7 @@ export function readValue(reader: ByteReader, entry: Entry, into: Result): Outco
 }
 
 /** Writes the results of a command batch in the same form as those of single operations. */
-export class PeerBatchReplies implements BatchReplies {
+export class MemberBatchResponses implements BatchResponses {
   writer: ByteWriter
 
   constructor(writer: ByteWriter) {
@@ -103,11 +103,11 @@ const LENGTH_BYTES = 4
 const PLAIN_KEY_AT = CONDITION_AT + 1 + LENGTH_BYTES
 
 /**
- * Fills `run` with up to `count` operations from `buffer[at]` on, as long as they are plain reads
+ * Fills `batch` with up to `count` operations from `buffer[at]` on, as long as they are plain reads
  * and writes in their stated slots. `readOperation` handles the first other one. Returns their
  * number.
  */
-export function readCommandBatch(buffer: Buffer, at: number, count: number, run: RequestBatch): number {
+export function readCommandBatch(buffer: Buffer, at: number, count: number, batch: RequestBatch): number {
   const most = Math.min(count, BATCH_CAPACITY)
   let i = 0
   for (; i < most; i++) {
@@ -127,14 +127,14 @@ export function readCommandBatch(buffer: Buffer, at: number, count: number, run:
     const valueStart = keyEnd + LENGTH_BYTES
     const valueEnd = valueStart + buffer.readUInt32BE(keyEnd)
     if (valueEnd > buffer.length) break
-    run.keyStart[i] = keyAt
-    run.keyEnd[i] = keyEnd
-    run.valueStart[i] = writes ? valueStart : NO_VALUE
-    run.valueEnd[i] = writes ? valueEnd : NO_VALUE
-    run.end[i] = valueEnd
+    batch.keyStart[i] = keyAt
+    batch.keyEnd[i] = keyEnd
+    batch.valueStart[i] = writes ? valueStart : NO_VALUE
+    batch.valueEnd[i] = writes ? valueEnd : NO_VALUE
+    batch.end[i] = valueEnd
     at = valueEnd
   }
-  run.buffer = buffer
-  run.count = i
+  batch.buffer = buffer
+  batch.count = i
   return i
 }

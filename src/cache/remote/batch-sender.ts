@@ -39,21 +39,21 @@ export class BatchSender {
   /** The batches of this turn, one per member. */
   #collecting: Batch[] = []
   readonly #idle: Batch[] = []
-  /** Reused for each operation of an answer. */
+  /** Reused for each operation of a response. */
   readonly #outcome = new Result()
   readonly #value = new Entry()
   /** By member: number of unanswered batches. */
   readonly #underWay = new Map<string, number>()
-  readonly #departSoon: () => void
-  readonly #departLater: () => void
+  readonly #sendCollectedSoon: () => void
+  readonly #sendCollectedLater: () => void
   #lastNumber = 0
 
   constructor(context: Context, router: RequestRouter, counters: Counters) {
     this.#context = context
     this.#router = router
     this.#counters = counters
-    this.#departSoon = coalesced(context.clock, 'soon', () => this.#depart())
-    this.#departLater = coalesced(context.clock, MAX_HELD_MS, () => this.#depart())
+    this.#sendCollectedSoon = coalesced(context.clock, 'soon', () => this.#sendCollected())
+    this.#sendCollectedLater = coalesced(context.clock, MAX_HELD_MS, () => this.#sendCollected())
   }
 
   /**
@@ -71,7 +71,7 @@ export class BatchSender {
     if (batch === undefined) {
       batch = this.#open(name, this.#context.clock.turn() + this.#context.forwardTimeoutMs)
       this.#collecting.push(batch)
-      this.#departSoon()
+      this.#sendCollectedSoon()
     }
     operation.timing?.forward(name, this.#context.clock.turn())
     batch.add(operation, slot, done)
@@ -114,7 +114,7 @@ export class BatchSender {
    * Sends all batches except those for members with too many unanswered ones. These follow after an
    * answer or `MAX_HELD_MS`.
    */
-  #depart(): void {
+  #sendCollected(): void {
     const heldBeforeMs = this.#context.clock.turn() - MAX_HELD_MS
     const leaving = this.#collecting
     this.#collecting = []
@@ -123,7 +123,7 @@ export class BatchSender {
       if (underWay >= MAX_UNDER_WAY && batch.receivedMs > heldBeforeMs) this.#collecting.push(batch)
       else this.#dispatch(batch)
     }
-    if (this.#collecting.length > 0) this.#departLater()
+    if (this.#collecting.length > 0) this.#sendCollectedLater()
   }
 
   #dispatch(batch: Batch): void {
@@ -150,10 +150,10 @@ export class BatchSender {
     const underWay = (this.#underWay.get(name) ?? 0) - 1
     if (underWay > 0) this.#underWay.set(name, underWay)
     else this.#underWay.delete(name)
-    if (this.#collecting.length > 0) this.#departSoon()
+    if (this.#collecting.length > 0) this.#sendCollectedSoon()
   }
 
-  /** Throws `MalformedError`. Operations without an answer count as lost. */
+  /** Throws `MalformedError`. Operations without a response count as lost. */
   #read(batch: Batch, body: Buffer): void {
     const reader = new ByteReader(body)
     const { count } = batch
@@ -232,7 +232,7 @@ export class BatchSender {
       retry.inFlight--
       if (error === null) done(null, outcome)
       else done(error, null)
-      // In a later turn, because the rest of the answer may add to the queue.
+      // In a later turn, because the rest of the response may add to the queue.
       if (retry.inFlight === 0) this.#context.clock.soon(() => this.#retryQueue(retry))
     })
     begin(request)

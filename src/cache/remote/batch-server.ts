@@ -4,8 +4,8 @@
  *
  * An operation is executed if this member is primary of its slot. Consecutive reads and writes
  * without options are looked up together, like those of a client. Operations that would have to
- * wait are returned for a single request, and so are the remaining ones when the answer has reached
- * its maximum size.
+ * wait are returned for a single request, and so are the remaining ones when the response has
+ * reached its maximum size.
  */
 
 import { ByteReader, ByteWriter, MalformedError } from '../../lib/bytes.ts'
@@ -16,8 +16,8 @@ import type { Counters } from '../counters.ts'
 import type { BatchRunner } from '../execute/batch-runner.ts'
 import type { Executor } from '../execute/executor.ts'
 import { AckMode, errorOfForwarded, LATE_MS, Operation, OperationBatch, type Outcome } from '../operation.ts'
-import { MAX_BATCH_ANSWER_BYTES } from '../options.ts'
-import { PeerBatchReplies, readCommandBatch, writeAnswer } from './batch-messages.ts'
+import { MAX_BATCH_RESPONSE_BYTES } from '../options.ts'
+import { MemberBatchResponses, readCommandBatch, writeResponse } from './batch-messages.ts'
 import { KNOWN_TERM, ResponseStatus, readOperation, writeError } from './operation-messages.ts'
 
 const KEPT_BYTES = 1024 * 1024
@@ -29,8 +29,8 @@ export class BatchServer {
   readonly #context: Context
   readonly #executor: Executor
   readonly #operation = new Operation()
-  #answer = new ByteWriter(MAX_BATCH_ANSWER_BYTES / 8)
-  readonly #answers = new PeerBatchReplies(this.#answer)
+  #answer = new ByteWriter(MAX_BATCH_RESPONSE_BYTES / 8)
+  readonly #answers = new MemberBatchResponses(this.#answer)
   readonly #runs: BatchRunner
   readonly #run = new OperationBatch()
   /** Number of the next operations to execute one by one. */
@@ -38,7 +38,7 @@ export class BatchServer {
   readonly #counters: Counters
   readonly #done: Done<Outcome> = (error, outcome) => {
     if (error !== null) writeError(this.#answer, error)
-    else if (outcome !== null) writeAnswer(this.#answer, this.#operation, outcome)
+    else if (outcome !== null) writeResponse(this.#answer, this.#operation, outcome)
   }
 
   /**
@@ -67,7 +67,7 @@ export class BatchServer {
     }
     respond(answer.view())
     if (answer.capacity > KEPT_BYTES) {
-      this.#answer = new ByteWriter(MAX_BATCH_ANSWER_BYTES / 8)
+      this.#answer = new ByteWriter(MAX_BATCH_RESPONSE_BYTES / 8)
       this.#answers.writer = this.#answer
     }
   }
@@ -105,7 +105,7 @@ export class BatchServer {
   #runOf(reader: ByteReader, left: number): number {
     const run = this.#run
     const count =
-      this.#answer.length > MAX_BATCH_ANSWER_BYTES ? 0 : readCommandBatch(reader.buffer, reader.at, left, run)
+      this.#answer.length > MAX_BATCH_RESPONSE_BYTES ? 0 : readCommandBatch(reader.buffer, reader.at, left, run)
     const executed = count === 0 ? 0 : this.#runs.execute(run, this.#answers, NO_OPERATIONS)
     if (executed > 0) reader.skip((run.end[executed - 1] as number) - reader.at)
     if (executed < count) this.#single = executed === 0 ? count : 1
@@ -126,7 +126,7 @@ export class BatchServer {
     if (admission === 'forward') {
       this.#counters.refusedTotal++
       KNOWN_TERM.write(answer.u8(ResponseStatus.Refused), ownership.term(slot))
-    } else if (admission !== 'execute' || operation.ack !== AckMode.Local || answer.length > MAX_BATCH_ANSWER_BYTES) {
+    } else if (admission !== 'execute' || operation.ack !== AckMode.Local || answer.length > MAX_BATCH_RESPONSE_BYTES) {
       answer.u8(ResponseStatus.RetrySingle)
     } else {
       this.#executor.run(operation, slot, 0, this.#done)

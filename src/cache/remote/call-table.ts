@@ -28,7 +28,7 @@ import { Entry } from '../../model/entry.ts'
 import { decodeEntry, encodeEntry } from '../../model/entry-codec.ts'
 import { CacheError } from '../../model/errors.ts'
 import { decodeRule, encodeRule } from '../../model/invalidation-rule.ts'
-import type { Departure } from '../../model/removal-reason.ts'
+import type { Removal } from '../../model/removal-reason.ts'
 import { decodeStamp, encodeStamp } from '../../model/stamp-codec.ts'
 import { decodeTagRules, encodeTagRules } from '../../model/tags.ts'
 import type { ScanQuery } from '../cache.ts'
@@ -190,7 +190,7 @@ export const MEMBER_STATS = call(
 /** The receiver leaves permanently. */
 export const DECOMMISSION = call(CallKind.Decommission, nothing, nothing)
 /** When and why the receiver has removed a stored key, as JSON. */
-export const DEPARTURE = call<Buffer, Departure>(CallKind.Departure, rest, {
-  write: (writer, departure) => writer.raw(Buffer.from(JSON.stringify(departure))),
+export const REMOVAL = call<Buffer, Removal>(CallKind.Removal, rest, {
+  write: (writer, removal) => writer.raw(Buffer.from(JSON.stringify(removal))),
   read: (reader) => JSON.parse(rest.read(reader).toString()),
 })

@@ -18,7 +18,7 @@ import { writesRefused } from '../execute/operation-check.ts'
 import { FLUSH_MARGIN_MS } from '../operation.ts'
 import { ASK_MS, COUNT_STEPS, PUBLISH_RETRY_MS } from '../options.ts'
 import { CLOCK, COUNT, FLUSH, INVALIDATE, INVALIDATE_TAGS, PUBLISH, RANDOM_KEY, SIZE, WAIT } from './call-table.ts'
-import type { FanOut, MemberAnswer, Question } from './fan-out.ts'
+import type { FanOut, MemberResponse, Question } from './fan-out.ts'
 import { type Call, gather, MemberCalls } from './member-calls.ts'
 
 /** Limit for the time that another member may let this one wait for replicas. */
@@ -268,14 +268,14 @@ export class ClusterCommands implements Cluster {
    * Chooses among the remaining members. If all keys of a member have expired, another one is
    * chosen.
    */
-  #sampleFrom(database: number, sizes: readonly MemberAnswer<Sizes>[], done: Done<Buffer | null>): void {
+  #sampleFrom(database: number, sizes: readonly MemberResponse<Sizes>[], done: Done<Buffer | null>): void {
     const keys = sum(sizes.map(({ answer }) => answer[database] ?? 0))
     if (keys === 0) {
       done(null, null)
       return
     }
     const sampled = sample(sizes, database, this.#context.random.next() * keys)
-    const answered: Done<readonly MemberAnswer<Buffer | null>[]> = (error, answers) => {
+    const answered: Done<readonly MemberResponse<Buffer | null>[]> = (error, answers) => {
       if (error !== null) done(error, null)
       // The member is no longer part of the plan.
       else if (answers[0] === undefined) this.randomKey(database, done)
@@ -358,7 +358,7 @@ export class ClusterCommands implements Cluster {
 }
 
 /** The member that has the key with this index, counted over all members. */
-function sample(sizes: readonly MemberAnswer<Sizes>[], database: number, index: number): string | null {
+function sample(sizes: readonly MemberResponse<Sizes>[], database: number, index: number): string | null {
   let below = 0
   for (const { name, answer } of sizes) {
     below += answer[database] ?? 0
@@ -367,7 +367,7 @@ function sample(sizes: readonly MemberAnswer<Sizes>[], database: number, index: 
   return null
 }
 
-function totalSizes(sizes: readonly MemberAnswer<Sizes>[]): Sizes {
+function totalSizes(sizes: readonly MemberResponse<Sizes>[]): Sizes {
   return Array.from({ length: DATABASES }, (_, database) => sum(sizes.map(({ answer }) => answer[database] ?? 0)))
 }
 

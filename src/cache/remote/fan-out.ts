@@ -28,11 +28,11 @@ interface FanOutPlan {
 /** A question that every member answers for the slots that it is primary of. */
 export interface Question<Query, Answer> {
   readonly call: FanOutCall<Query, Answer>
-  /** The answer of this member, immediately or later. `refused` if it must be asked again. */
+  /** The response of this member, immediately or later. `refused` if it must be asked again. */
   readonly answer: (query: Query, done: (answer: Answer | 'refused') => void) => void
 }
 
-export interface MemberAnswer<Answer> {
+export interface MemberResponse<Answer> {
   /** `null` for this member. */
   readonly name: string | null
   readonly answer: Answer
@@ -42,7 +42,7 @@ export class FanOut {
   readonly #context: Context
   readonly #calls: MemberCalls
   #plan: FanOutPlan | null = null
-  #unplannedFor = -1
+  #unplannedFor: number | null = null
   #unplannedMs = 0
 
   constructor(context: Context) {
@@ -91,21 +91,21 @@ export class FanOut {
   }
 
   /**
-   * Asks the members of one plan, except those that `isAsked` excludes, and returns their answers.
-   * Makes new plans until one was valid for all, or until the timeout. Immediate if this member has
-   * all slots. The name of this member is `null`.
+   * Asks the members of one plan, except those that `isAsked` excludes, and returns their
+   * responses. Makes new plans until one was valid for all, or until the timeout. Immediate if this
+   * member has all slots. The name of this member is `null`.
    */
   ask<Query, Answer>(
     question: Question<Query, Answer>,
     query: Query,
-    done: Done<readonly MemberAnswer<Answer>[]>,
+    done: Done<readonly MemberResponse<Answer>[]>,
     isAsked: (name: string | null) => boolean = () => true,
   ): void {
     const { clock, forwardTimeoutMs } = this.#context
     const deadlineMs = clock.now() + forwardTimeoutMs
     const askMember = (
       { name, primaryVersion }: FanOutMember,
-      asked: (answer: MemberAnswer<Answer> | null) => void,
+      asked: (answer: MemberResponse<Answer> | null) => void,
     ): void => {
       const replied = (answer: Reply<Answer>): void =>
         asked(answer === 'refused' || answer instanceof CacheError ? null : { name, answer })
@@ -132,7 +132,7 @@ export class FanOut {
     attempt()
   }
 
-  /** Refuses unless the plan with this version stays valid until the answer is known. */
+  /** Refuses unless the plan with this version stays valid until the response is known. */
   #answerHere<Query, Answer>(
     question: Question<Query, Answer>,
     query: Query,

@@ -2,7 +2,7 @@
  * Function calls: atomic requests whose keys are in one slot travel to its primary as bytes, and
  * the `AtomicHandler` there executes them. So they cost one message and lock no slot.
  *
- * The answer is `u8 0 | u32 length | result | timing`, or an error or refusal as for operations.
+ * The response is `u8 0 | u32 length | result | timing`, or an error or refusal as for operations.
  */
 
 import { ByteWriter } from '../../lib/bytes.ts'
@@ -17,7 +17,7 @@ import type { Executor } from '../execute/executor.ts'
 import type { OperationRunner } from '../execute/operation-runner.ts'
 import type { AckMode, Operation, Outcome } from '../operation.ts'
 import { encodeError, ResponseStatus, readTiming, TIMING_BYTES, writeTiming } from './operation-messages.ts'
-import { MAX_ANSWER_BYTES } from './remote-request.ts'
+import { MAX_RESPONSE_BYTES } from './remote-request.ts'
 import type { RequestRouter } from './request-router.ts'
 
 const REQUEST = struct({ slot: u16, timeoutMs: u32, ack: u8, keys: list(u32, block), body: block, origin: text })
@@ -88,7 +88,7 @@ export class FunctionCalls {
       }
       this.#executor.runFunction(run, slot, ack as AckMode, confirmMs, timing, (error) => {
         if (error !== null) respond(encodeError(error, timing))
-        else if (result.length > MAX_ANSWER_BYTES)
+        else if (result.length > MAX_RESPONSE_BYTES)
           fail(new CacheError('OUTCOME_UNKNOWN', 'it was executed, but its result is too large'))
         else
           respond(

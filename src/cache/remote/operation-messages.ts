@@ -227,7 +227,8 @@ const REQUIREMENT_MET = 128
 const NOT_TRACKED = -1
 
 /**
- * After `ResponseStatus.Done` of an operation, and after each index in the answer to a transaction.
+ * After `ResponseStatus.Done` of an operation, and after each index in the response to a
+ * transaction.
  */
 export function writeOutcome(writer: ByteWriter, outcome: Outcome): void {
   const { error, existed, written, entry, length, count, requirementMet, usage, token, writer: author } = outcome
@@ -286,7 +287,7 @@ export function readVersion(reader: ByteReader, into: Result): void {
   into.writer = WRITERS.nameAt(reader.buffer, reader.skip(length), length)
 }
 
-/** First byte of the answer to an operation or a scan. */
+/** First byte of the response to an operation or a scan. */
 export const ResponseStatus = codes('ResponseStatus', {
   Done: 0,
   /** In a batch: a GET has found an entry, which follows in a short form. */
@@ -317,7 +318,7 @@ export const TIMING_BYTES = 12
 const MAX_PHASE_US = 0xffffffff
 
 /**
- * Ends the answer to a single request with the phases at the primary.
+ * Ends the response to a single request with the phases at the primary.
  *
  *     u32 µs queue | u32 µs execute | u32 µs replicate
  */

@@ -1,7 +1,7 @@
 /**
  * Remote request: a request that the request router brings to the primary of its slot. The router
  * does not know its content. The request can be executed here, be encoded for another member, and
- * read the answer.
+ * read the response.
  */
 
 import { type ByteReader, ByteWriter, MalformedError } from '../../lib/bytes.ts'
@@ -36,7 +36,7 @@ import {
  * Limit for the results of a transaction for another member. One value of the largest size fits,
  * and it is well below the largest message.
  */
-export const MAX_ANSWER_BYTES = 33 * 1024 * 1024
+export const MAX_RESPONSE_BYTES = 33 * 1024 * 1024
 
 export type Respond = (answer: Buffer) => void
 
@@ -71,7 +71,8 @@ export interface RemoteRequest extends Request {
   possiblyApplied: boolean
   encode(patienceMs: number, nowMs: number, sentMs: number): Buffer
   /**
-   * Another member has executed it. Reads the answer after its first byte. Throws `MalformedError`.
+   * Another member has executed it. Reads the response after its first byte. Throws
+   * `MalformedError`.
    */
   onAnswer(reader: ByteReader): void
 }
@@ -146,7 +147,7 @@ export function transactionRequest(
   return request
 }
 
-/** A request of another member. `respond` gets the answer. */
+/** A request of another member. `respond` gets the response. */
 export function peerRequest(
   { kind, operations, slot }: DecodedRequest,
   executor: Executor,
@@ -155,9 +156,9 @@ export function peerRequest(
 ): Request {
   const parts = partsOf(kind, operations, slot)
   const execute = (confirmMs: number): void => {
-    const bytes = executor.answerBytes(operations)
-    if (kind === CallKind.Transaction && bytes > MAX_ANSWER_BYTES) {
-      const why = `the transaction may answer ${bytes} bytes, over the limit of ${MAX_ANSWER_BYTES} at another member: nothing was executed`
+    const bytes = executor.responseBytes(operations)
+    if (kind === CallKind.Transaction && bytes > MAX_RESPONSE_BYTES) {
+      const why = `the transaction may answer ${bytes} bytes, over the limit of ${MAX_RESPONSE_BYTES} at another member: nothing was executed`
       fail(new CacheError('MESSAGE_TOO_LARGE', why))
       return
     }
@@ -220,7 +221,7 @@ export function possiblyApplied(code: Op, done: Done<Outcome>): Done<Outcome> {
 }
 
 /**
- * The answer to a repeated DELETE that found nothing: its own first attempt may have deleted the
+ * The response to a repeated DELETE that found nothing: its own first attempt may have deleted the
  * key.
  */
 function gone(): CacheError {
@@ -230,7 +231,7 @@ function gone(): CacheError {
   )
 }
 
-/** The answer if a later attempt failed and an earlier one may have been executed. */
+/** The response if a later attempt failed and an earlier one may have been executed. */
 function doubted(error: CacheError): CacheError {
   if (error.row.touched !== 'no') return error
   return new CacheError('OUTCOME_UNKNOWN', 'the response was lost: the write may have been executed', { cause: error })

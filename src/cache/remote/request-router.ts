@@ -1,5 +1,5 @@
 /**
- * Request router: brings requests to the primary of their slot, and the answers back.
+ * Request router: brings requests to the primary of their slot, and the responses back.
  *
  * A request is executed here, sent to the primary, or queued while the slot has no primary that can
  * be reached. Queued requests are tried again when routes change, and at intervals, until

@@ -67,7 +67,7 @@ export class CursorScan {
     this.#export = fanOut.serve(EXPORT, (cursor, done) => this.#page(cursor, EXPORTED, done))
   }
 
-  /** See `Cache.scanSlots`. */
+  /** Returns a page of about `count` keys of one database, without values. */
   page(cursor: number, count: number, database: number, done: Done<SlotPage>): void {
     // Cursors that no member has returned are limited to 32 bits.
     this.#fanOut.ask(this.#question, { cursor: Math.min(cursor, END), count, database }, (error, answers) => {
@@ -83,7 +83,7 @@ export class CursorScan {
     })
   }
 
-  /** See `Cache.exportSlots`. */
+  /** Returns a page of the entries of all databases, with values and stored keys. */
   exportPage(cursor: number, done: Done<SlotPage>): void {
     const from = Math.min(cursor, END - 1)
     const { ownership } = this.#context

@@ -13,7 +13,7 @@ import type { Scan, ScanQuery } from '../cache.ts'
 import type { Context } from '../context.ts'
 import { MAX_PART_BYTES, MAX_PART_ENTRIES, SEARCH_STEPS } from '../options.ts'
 import { SCAN } from '../remote/call-table.ts'
-import type { FanOut, MemberAnswer, Question } from '../remote/fan-out.ts'
+import type { FanOut, MemberResponse, Question } from '../remote/fan-out.ts'
 
 /**
  * One member's part of a page: entries above `after`, and the last key that was examined, or `null`
@@ -79,7 +79,7 @@ export class OrderedScan {
 }
 
 /** The entries up to the key that all members have reached, in order. */
-function merge(parts: readonly MemberAnswer<PartialPage>[]): PartialPage {
+function merge(parts: readonly MemberResponse<PartialPage>[]): PartialPage {
   const ends = parts.flatMap(({ answer }) => answer.scannedTo ?? [])
   const scannedTo = ends.sort(Buffer.compare)[0] ?? null
   const entries = parts

@@ -48,10 +48,10 @@ export class ScanBuffer {
   /** By slot, oldest first. */
   readonly #kept = new Map<number, BufferedRange>()
   /** The version of this member's primary slots when the buffers were built. */
-  #primaryVersion = -1
+  #primaryVersion: number | null = null
   readonly #waiting: Waiting[] = []
   /** The slot that is being examined, or -1, and whether the result is only for one page. */
-  #looking = -1
+  #looking: number | null = null
   #isOutdated = false
   readonly #sweepLater: () => void
 
@@ -77,7 +77,7 @@ export class ScanBuffer {
       done(null)
     } else {
       this.#waiting.push({ from, parts, done })
-      if (this.#looking < 0) this.#lookNext()
+      if (this.#looking === null) this.#lookNext()
     }
   }
 
@@ -96,7 +96,7 @@ export class ScanBuffer {
 
   #lookNext(): void {
     const next = this.#waiting.shift()
-    this.#looking = next === undefined ? -1 : slotOfCursor(next.from)
+    this.#looking = next === undefined ? null : slotOfCursor(next.from)
     this.#isOutdated = false
     if (next !== undefined) this.#look(next)
   }

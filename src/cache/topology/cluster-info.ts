@@ -1,5 +1,5 @@
 /** What the cache needs to describe the cluster: members, copies and the state of replication. */
-import type { ClusterMember, CopyInfo, Departure, JoinResult, ReplicaStats } from './topology.ts'
+import type { ClusterMember, CopyInfo, JoinResult, Removal, ReplicaStats } from './topology.ts'
 
 export interface ClusterInfo {
   /** Changes whenever the result of `members` or `copies` may change. */
@@ -25,7 +25,7 @@ export interface ClusterInfo {
   ready(): boolean
 
   /** When and why this member has removed the stored key. */
-  departureOf(key: Buffer): Departure
+  removalOf(key: Buffer): Removal
 
   join(address: string): JoinResult
 

@@ -6,12 +6,12 @@
 import { formatAddress } from '../../lib/address.ts'
 import { CacheError, type Done } from '../../model/errors.ts'
 import { isLive } from '../../model/member-state.ts'
-import { laterDeparture } from '../../model/removal-reason.ts'
+import { laterRemoval } from '../../model/removal-reason.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { clientKey, databaseOf } from '../../model/stored-key.ts'
 import type { Context } from '../context.ts'
 import { DECOMMISSION_MS, MAX_SNAPSHOT_AGE_MS, MEMBER_STATS_MS } from '../options.ts'
-import { DECOMMISSION, DEPARTURE, MEMBER_STATS } from '../remote/call-table.ts'
+import { DECOMMISSION, MEMBER_STATS, REMOVAL } from '../remote/call-table.ts'
 import { type Call, MemberCalls } from '../remote/member-calls.ts'
 import type { ClusterInfo } from './cluster-info.ts'
 import { clusterReport } from './cluster-report.ts'
@@ -20,9 +20,9 @@ import type {
   ClusterReport,
   ClusterSnapshot,
   CopyInfo,
-  Departure,
   JoinResult,
   MemberStats,
+  Removal,
   SlotRange,
   Topology,
 } from './topology.ts'
@@ -34,7 +34,7 @@ export class ClusterTopology implements Topology {
   readonly #context: Context
   readonly #clusterInfo: ClusterInfo
   readonly #calls: MemberCalls
-  #routeVersion = -1
+  #routeVersion: number | null = null
   #clusterInfoVersion = ''
   #version = 0
   #snapshot: ClusterSnapshot | null = null
@@ -48,7 +48,7 @@ export class ClusterTopology implements Topology {
     this.#context = context
     this.#clusterInfo = clusterInfo
     calls.handle(MEMBER_STATS, (_request, respond) => respond(this.#ownStats()))
-    calls.handle(DEPARTURE, (key, respond) => respond(clusterInfo.departureOf(key)))
+    calls.handle(REMOVAL, (key, respond) => respond(clusterInfo.removalOf(key)))
     calls.handle(DECOMMISSION, (_request, respond) => respond(clusterInfo.decommission()))
   }
 
@@ -124,9 +124,9 @@ export class ClusterTopology implements Topology {
     )
   }
 
-  departureOf(key: Buffer, done: (departure: Departure) => void): void {
-    const own = this.#clusterInfo.departureOf(key)
-    this.#askOthers(DEPARTURE, key, (others) => done([...others.values()].reduce(laterDeparture, own)))
+  removalOf(key: Buffer, done: (removal: Removal) => void): void {
+    const own = this.#clusterInfo.removalOf(key)
+    this.#askOthers(REMOVAL, key, (others) => done([...others.values()].reduce(laterRemoval, own)))
   }
 
   join(address: string): JoinResult {

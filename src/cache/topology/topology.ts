@@ -10,9 +10,9 @@
 import type { ProtocolPorts } from '../../model/client-ports.ts'
 import type { Done } from '../../model/errors.ts'
 import type { MemberState } from '../../model/member-state.ts'
-import type { Departure } from '../../model/removal-reason.ts'
+import type { Removal } from '../../model/removal-reason.ts'
 
-export type { Departure } from '../../model/removal-reason.ts'
+export type { Removal } from '../../model/removal-reason.ts'
 
 export interface ClusterMember {
   readonly name: string
@@ -169,7 +169,7 @@ export interface Topology {
   listKeysHere(slot: number, count: number): Buffer[]
 
   /** Asks all live members when and why a stored key was removed. Takes up to a second. */
-  departureOf(key: Buffer, done: (departure: Departure) => void): void
+  removalOf(key: Buffer, done: (removal: Removal) => void): void
 
   /**
    * The snapshot with the statistics of every live member, within a second. `withRanges` adds the

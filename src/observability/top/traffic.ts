@@ -6,7 +6,7 @@
 import type { Clock, Timer } from '../../lib/clock.ts'
 import type { Random } from '../../lib/random.ts'
 import type { KeySampler } from '../../model/key-sampler.ts'
-import { type Departure, type MissReason, NO_MISSES } from '../../model/removal-reason.ts'
+import { type MissReason, NO_MISSES, type Removal } from '../../model/removal-reason.ts'
 import { nameOf, prefixesOf } from './key-names.ts'
 import { SENT_ROWS, WINDOW_MS } from './options.ts'
 import { type Figures, type Row, sumRows, Tally } from './tally.ts'
@@ -25,7 +25,7 @@ export interface TrafficParts {
   readonly clock: Clock
   readonly random: Random
   readonly samplers: Readonly<Record<Use, KeySampler>>
-  readonly departureOf: (key: Buffer) => Departure
+  readonly removalOf: (key: Buffer) => Removal
   /** See `ClientMemory`. */
   readonly clients: {
     onClose: (client: ClientGroup) => void
@@ -113,7 +113,7 @@ export class Traffic {
     addSample(keys.of(name), use, count)
     for (const prefix of prefixesOf(name)) addSample(prefixes.of(prefix), use, count)
     if (use !== 'misses') return
-    this.#lastReason = this.#parts.departureOf(key).reason ?? 'unknown'
+    this.#lastReason = this.#parts.removalOf(key).reason ?? 'unknown'
     this.misses[this.#lastReason] += count
     addSample(missed.of(name), this.#lastReason, count)
   }

@@ -3,7 +3,7 @@
  * itself is not read.
  */
 
-import type { Cache, Departure, Topology } from '../../cache/cache.ts'
+import type { Cache, Removal, Topology } from '../../cache/cache.ts'
 import { Flag, Op, Operation } from '../../cache/operation.ts'
 import { tableOf } from '../../lib/codes.ts'
 import { durationOf } from '../../lib/words.ts'
@@ -46,8 +46,8 @@ export function explainKey(
       return
     }
     if (entry === null) {
-      cache.topology.departureOf(storedKey(database, key), (departure) =>
-        done(null, { ...place, value: null, absence: { ...departure, text: textOf(departure, cache.nowMs) } }),
+      cache.topology.removalOf(storedKey(database, key), (removal) =>
+        done(null, { ...place, value: null, absence: { ...removal, text: textOf(removal, cache.nowMs) } }),
       )
       return
     }
@@ -83,7 +83,7 @@ function tagsOf(list: Entry | null): string[] {
   return list === null ? [] : tagNames(new Entry().setTags(list.valueBytes())).map(String)
 }
 
-function textOf({ reason, ms }: Departure, nowMs: number): string {
+function textOf({ reason, ms }: Removal, nowMs: number): string {
   const ago = `${durationOf(Math.max(1000, nowMs - ms))} ago`
   switch (reason) {
     case 'evicted':

@@ -1,5 +1,5 @@
 /** What clients are told about keys, besides their values. The console uses the same types. */
-import type { DepartureReason } from '../../model/removal-reason.ts'
+import type { RemovalReason } from '../../model/removal-reason.ts'
 
 /** The types of Redis, and `json` for strings that were written as JSON. */
 export type ShownType = 'string' | 'json' | 'list' | 'set' | 'hash' | 'zset'
@@ -27,7 +27,7 @@ export interface KeyList {
 /** Why a key does not exist. */
 export interface Absence {
   /** `null`: no member has removed the key after `ms`. */
-  readonly reason: DepartureReason | null
+  readonly reason: RemovalReason | null
   /** In ms since 1970, to the second. */
   readonly ms: number
   /** The same as a sentence, with what helps. */

@@ -116,7 +116,7 @@ export class Evictor {
     return arena.chargeOf(units) + forIndexes + this.#reserveUnits <= arena.limitUnits
   }
 
-  /** The same while the replaced entry still exists. */
+  /** Whether a block of `units` fits while the replaced entry still exists. */
   fitsWithOld(units: number, old: number): boolean {
     const { arena } = this.#indexes
     if (this.#eviction.scope !== 'all' || units <= arena.sizeOf(old)) return true

@@ -33,12 +33,12 @@ export class BatchLookup {
   }
 
   /** Sets slot, hash and address of each request. The address is 0 for a missing key. */
-  find(run: RequestBatch): void {
-    this.#hash(run)
-    this.#touchBuckets(run)
-    this.#seekPairs(run)
-    this.#touchRecords(run)
-    this.#confirm(run)
+  find(batch: RequestBatch): void {
+    this.#hash(batch)
+    this.#touchBuckets(batch)
+    this.#seekPairs(batch)
+    this.#touchRecords(batch)
+    this.#confirm(batch)
   }
 
   #hash({ buffer, count, keyStart, keyEnd, slot, hash }: RequestBatch): void {

@@ -20,7 +20,7 @@ export class BulkOrder {
   readonly #mostInGroup: number
   /** The addresses, each followed by four bytes of its key. */
   readonly #words: Uint32Array<ArrayBuffer>
-  /** The same memory. Its native sort compares the bytes of the keys first. */
+  /** A 64-bit view of the words. Its native sort compares the bytes of the keys first. */
   readonly #pairs: BigUint64Array
 
   constructor(records: RecordLayout, comparator: KeyComparator, addresses: Uint32Array, mostInGroup: number) {

@@ -117,7 +117,7 @@ export class Indexes {
     return tagRules.covers(this.#shown)
   }
 
-  /** The same as `isInvalidated`, and faster for most entries. */
+  /** A form of `isInvalidated` that is faster for most entries. */
   isInvisible(address: number): boolean {
     for (const prefix of this.invisible)
       if (this.records.keyBeginsWith(address, prefix)) return this.isInvalidated(address)

@@ -5,7 +5,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ClusterCache } from '../../../src/cache/cluster-cache.ts'
-import type { BatchReplies } from '../../../src/cache/execute/batch-runner.ts'
+import type { BatchResponses } from '../../../src/cache/execute/batch-runner.ts'
 import { ExpiryMode, IS_OPERATION, Op, type Operation, OperationBatch } from '../../../src/cache/operation.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { BATCH_CAPACITY, NO_VALUE } from '../../../src/model/request-batch.ts'
@@ -70,7 +70,7 @@ function execute(
   requests: readonly Request[],
 ): { readonly executed: number; readonly answers: (string | null)[] } {
   const answers: (string | null)[] = []
-  const replies: BatchReplies = {
+  const replies: BatchResponses = {
     bulk: (bytes, start, end) => answers.push(bytes.toString('utf8', start, end)),
     nil: () => answers.push(null),
     ok: () => answers.push('OK'),
@@ -181,7 +181,7 @@ test('a batch executes operations between reads and writes, and stops before one
     run.valueStart[i] = IS_OPERATION
   }
   const answers: string[] = []
-  const replies: BatchReplies = {
+  const replies: BatchResponses = {
     bulk: (bytes, start, end) => answers.push(bytes.toString('utf8', start, end)),
     nil: () => assert.unreachable(),
     ok: () => answers.push('OK'),

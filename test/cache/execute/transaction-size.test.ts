@@ -4,10 +4,10 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { maxReplyBytes } from '../../../src/cache/execute/transaction-size.ts'
+import { maxResponseBytes } from '../../../src/cache/execute/transaction-size.ts'
 import { Condition, ExpiryMode, Flag, Op, type Operation } from '../../../src/cache/operation.ts'
 import { encodeRequest, ResponseStatus, readError } from '../../../src/cache/remote/operation-messages.ts'
-import { MAX_ANSWER_BYTES } from '../../../src/cache/remote/remote-request.ts'
+import { MAX_RESPONSE_BYTES } from '../../../src/cache/remote/remote-request.ts'
 import { ByteReader } from '../../../src/lib/bytes.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
 import { encodeFieldAccesses, type FieldAccess, FieldAction, Overflow } from '../../../src/model/bit-field.ts'
@@ -82,7 +82,7 @@ test('the response is never longer than predicted, for 300 random transactions',
       const found = three.b.get(key.toString('latin1', start, end)).outcome
       return found.startsWith('hit ') ? found.length - 4 : 0
     }
-    const bound = maxReplyBytes(list, lengthOf, 16 * MIB)
+    const bound = maxResponseBytes(list, lengthOf, 16 * MIB)
     const answer = answerOf(three, list)
     assert.is(answer[0], ResponseStatus.Done, `seed ${seed}`)
     assert.ok(answer.length <= bound, `seed ${seed}: ${answer.length} bytes, and ${bound} were found`)
@@ -91,14 +91,14 @@ test('the response is never longer than predicted, for 300 random transactions',
 
 test('values that the transaction itself writes count with their exact size', () => {
   const lengths = () => 10 * MIB
-  const bytes = maxReplyBytes(
+  const bytes = maxResponseBytes(
     [setOf('k', 'v'.repeat(1000)), getOf('k'), getOf('k', { flags: Flag.NoValue })],
     lengths,
     16 * MIB,
   )
   assert.ok(bytes >= 1000 && bytes < 2000, `${bytes}`)
   assert.ok(
-    maxReplyBytes([setOf('k', 'v', { condition: Condition.IfAbsent }), getOf('k')], lengths, 16 * MIB) > 10 * MIB,
+    maxResponseBytes([setOf('k', 'v', { condition: Condition.IfAbsent }), getOf('k')], lengths, 16 * MIB) > 10 * MIB,
   )
 })
 
@@ -107,7 +107,7 @@ test('without reads, no key is looked up', () => {
     throw new Error('looked')
   }
   const list = [setOf('k', 'v'), deleteOf('k'), operationOf(Op.Append, 'k', 'v'), operationOf(Op.Require, 'k')]
-  assert.ok(maxReplyBytes(list, look, MIB) < 1000)
+  assert.ok(maxResponseBytes(list, look, MIB) < 1000)
 })
 
 test('a transaction with a response that is too large for a message is rejected before it runs, with the limit', () => {
@@ -120,7 +120,7 @@ test('a transaction with a response that is too large for a message is rejected 
   assert.is(reader.u8(), ResponseStatus.Error)
   const { code, message } = readError(reader)
   assert.is(code, 'MESSAGE_TOO_LARGE')
-  assert.match(message, `over the limit of ${MAX_ANSWER_BYTES}`)
+  assert.match(message, `over the limit of ${MAX_RESPONSE_BYTES}`)
   assert.match(message, 'nothing was executed')
   assert.is(three.b.written.length, before)
   assert.ok(answerOf(three, reads.slice(0, 32)).length > 32 * MIB, 'below the limit it is answered')

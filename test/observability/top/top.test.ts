@@ -30,7 +30,7 @@ function started(withTop = 3) {
       random: new SeededRandom(1),
       nowMs: () => node.cache.nowMs,
       isPrimary: (slot) => node.isPrimary(slot),
-      departureOf: (key) => clusterInfo.departureOf(key),
+      removalOf: (key) => clusterInfo.removalOf(key),
     })
     top.start()
     return { node, top, clients, slowLog, clock }

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { assetPath } from '../../../lib/asset-path.ts'
 import { NO_BYTES } from '../../../lib/bytes.ts'
 import { CacheError } from '../../../model/errors.ts'
-import { DEPARTURE_REASONS } from '../../../model/removal-reason.ts'
+import { REMOVAL_REASONS } from '../../../model/removal-reason.ts'
 import type { Exchange } from '../exchange.ts'
 import { HTML_TYPE, JSON_FORM, JSON_TYPE } from '../request/media-type.ts'
 import {
@@ -124,7 +124,7 @@ const EXPLANATION_SCHEMA = {
       type: ['object', 'null'],
       required: ['reason', 'ms', 'text'],
       properties: {
-        reason: { type: ['string', 'null'], enum: [...DEPARTURE_REASONS, null] },
+        reason: { type: ['string', 'null'], enum: [...REMOVAL_REASONS, null] },
         ms: { type: 'integer' },
         text: { type: 'string' },
       },

@@ -10,6 +10,7 @@ import { AckMode, Condition, Op, type Operation } from '../../../../src/cache/op
 import { SeededRandom } from '../../../../src/lib/random.ts'
 import { tagList } from '../../../../src/model/tags.ts'
 import { askForLease } from '../../../../src/protocols/requests/lease-reads.ts'
+import { formatVersion, type Version } from '../../../src/model/version.ts'
 import type { Cluster, Instance } from '../../../support/cluster.ts'
 import { Asked, deleteOf, operationOf, setOf, type Told } from '../../../support/operations.ts'
 import type { Plan } from '../plan.ts'
@@ -17,7 +18,6 @@ import type { Trace } from '../trace.ts'
 import type { Verdict } from '../verdict.ts'
 import { ClientLoop, TIMEOUT_MS } from './client-loop.ts'
 import type { Clients } from './clients.ts'
-import { formatVersion, type Version } from '../../../src/model/version.ts'
 
 /** The prefix of their keys. */
 export const FILL_PREFIX = 'filled-'

@@ -1,5 +1,5 @@
 /**
- * Departed keys: when and why keys were removed without a request of a client, and deletions whose
+ * Removed keys: when and why keys were removed without a request of a client, and deletions whose
  * tombstone is gone. `EXPLAIN` asks for them.
  *
  * Only a fingerprint of each key is kept, in buckets of eight. If a bucket is full, its oldest
@@ -8,9 +8,9 @@
  */
 
 import type { Bytes } from '../lib/bytes.ts'
-import type { Departure } from '../model/removal-reason.ts'
+import type { Removal } from '../model/removal-reason.ts'
 import { HalfSipHash } from './indexes/half-sip-hash.ts'
-import { DEPARTED_SHARE } from './options.ts'
+import { REMOVED_SHARE } from './options.ts'
 
 /** The reasons that concern a single key. They fit into two bits. */
 const REASONS = ['evicted', 'expired', 'deleted', 'invalidated'] as const
@@ -30,7 +30,7 @@ export class RemovedKeys {
 
   /** `nowMs` is the time from which on all removals are reported. */
   constructor(maxMemoryBytes: number, nowMs: number) {
-    const buckets = Math.floor((maxMemoryBytes * DEPARTED_SHARE) / BUCKET_WORDS / Uint32Array.BYTES_PER_ELEMENT)
+    const buckets = Math.floor((maxMemoryBytes * REMOVED_SHARE) / BUCKET_WORDS / Uint32Array.BYTES_PER_ELEMENT)
     this.#sinceMs = nowMs
     this.#buckets = Math.min(MAX_BUCKETS, Math.max(1, buckets))
     this.#words = new Uint32Array(this.#buckets * BUCKET_WORDS)
@@ -58,7 +58,7 @@ export class RemovedKeys {
   }
 
   /** The last removal of a key, or the time since which it was not removed. */
-  find(key: Bytes): Departure {
+  find(key: Bytes): Removal {
     const words = this.#words
     const hash = HASH.of(key, 0, key.length)
     const first = this.#bucketOf(hash)
