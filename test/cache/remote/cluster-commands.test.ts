@@ -378,7 +378,7 @@ test('a message reaches all subscribers once, and their number is returned', () 
     const counts: (number | string)[] = []
     cluster
       .cache(by)
-      .publish(Buffer.from('news'), Buffer.from('text'), (error, receivers) =>
+      .cluster.publish(Buffer.from('news'), Buffer.from('text'), (error, receivers) =>
         counts.push(error === null ? receivers : error.message),
       )
     cluster.clock.advance(2000)
@@ -424,7 +424,7 @@ test('a message waits for an unreachable member, and is sent to it once', () => 
   const publish = (): void => {
     cluster
       .cache('a')
-      .publish(Buffer.from('news'), Buffer.from('text'), (error, receivers) =>
+      .cluster.publish(Buffer.from('news'), Buffer.from('text'), (error, receivers) =>
         answers.push(error?.code ?? `${receivers}`),
       )
   }
@@ -455,7 +455,7 @@ test('a member that leaves while a message is sent to it does not count as missi
     cluster.cache('b').cluster.subscribe(() => 2)
     cluster
       .cache('a')
-      .publish(Buffer.from('news'), Buffer.from('text'), (error, receivers) =>
+      .cluster.publish(Buffer.from('news'), Buffer.from('text'), (error, receivers) =>
         answers.push(error?.code ?? `${receivers}`),
       )
     cluster.network.members.delete('c')
@@ -544,7 +544,9 @@ test('without subscribers, a message reaches nobody, immediately on a single mem
   const counts: number[] = []
   alone
     .cache('a')
-    .publish(Buffer.from('c'), Buffer.alloc(0), (error, receivers) => counts.push(error === null ? receivers : -1))
+    .cluster.publish(Buffer.from('c'), Buffer.alloc(0), (error, receivers) =>
+      counts.push(error === null ? receivers : -1),
+    )
   assert.equal(counts, [0])
   alone.cache('a').cluster.subscribe((channel, message) => {
     assert.equal([channel.toString(), message.length], ['c', 0])
@@ -552,7 +554,9 @@ test('without subscribers, a message reaches nobody, immediately on a single mem
   })
   alone
     .cache('a')
-    .publish(Buffer.from('c'), Buffer.alloc(0), (error, receivers) => counts.push(error === null ? receivers : -1))
+    .cluster.publish(Buffer.from('c'), Buffer.alloc(0), (error, receivers) =>
+      counts.push(error === null ? receivers : -1),
+    )
   assert.equal(counts, [0, 1])
 })
 

@@ -60,7 +60,7 @@ test('in a cluster, BLPOP tries keys of several slots one by one, and those of o
     asked.push(request.keys.join('+'))
     atomically(request)
   }
-  Object.defineProperty(cache, 'alone', { value: false })
+  Object.defineProperty(cache.cluster, 'alone', { value: false })
   const server = await start({ cache })
   const client = await server.client()
   await client.ask('RPUSH b 1\nRPUSH c 2\nBLPOP a b c 0', ':1\r\n:1\r\n*2\r\n$1\r\nb\r\n$1\r\n1\r\n')

@@ -6,7 +6,7 @@
 import { connect, type Socket } from 'node:net'
 import type { Test } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { Cache } from '../../../src/cache/cache.ts'
+import type { Cache, Cluster } from '../../../src/cache/cache.ts'
 import type { Operation, Outcome } from '../../../src/cache/operation.ts'
 import { SILENT } from '../../../src/lib/logger.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
@@ -202,8 +202,19 @@ export function fullCache(): Cache {
   return cache
 }
 
+/** Returns the cache with some services of its cluster replaced. */
+export function withCluster(real: Cache, replacements: Partial<Cluster>): Cache {
+  const cluster = new Proxy(real.cluster, {
+    get: (target, wanted) => {
+      const value = Reflect.get(wanted in replacements ? replacements : target, wanted) as unknown
+      return typeof value === 'function' ? value.bind(target) : value
+    },
+  })
+  return withMethod(real, 'cluster', cluster)
+}
+
 /** The same cache, but for one member. With another `execute` nothing is executed past it. */
-export function withMethod<Name extends 'alone' | 'execute' | 'confirm' | 'publish' | 'transact'>(
+export function withMethod<Name extends 'cluster' | 'execute' | 'transact'>(
   real: Cache,
   name: Name,
   replacement: Cache[Name],

@@ -1,11 +1,10 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { Cache } from '../../../src/cache/cache.ts'
 import { Flag } from '../../../src/cache/operation.ts'
 import { SLOT_COUNT, slotOf } from '../../../src/model/slot.ts'
 import { COMMANDS } from '../../../src/protocols/resp/index.ts'
 import { localCache } from '../../support/local-cache.ts'
-import { gatewaysOf, withMethod } from './harness.ts'
+import { gatewaysOf, withCluster, withMethod } from './harness.ts'
 
 const test = suite('protocols/resp/server-commands')
 
@@ -170,10 +169,12 @@ test('TIME, WAIT, LOLWUT and ECHO answer', async () => {
 
 test('WAIT asks for all slots at first, then for those the client has written to since', async () => {
   const asked: number[][] = []
-  const cache = withMethod(localCache().cache, 'confirm', (slots, _since, wanted, timeoutMs, done) => {
-    asked.push([...slots])
-    assert.is(timeoutMs, 50)
-    done(wanted)
+  const cache = withCluster(localCache().cache, {
+    confirm: (slots, _since, wanted, timeoutMs, done) => {
+      asked.push([...slots])
+      assert.is(timeoutMs, 50)
+      done(wanted)
+    },
   })
   const client = await (await start({ cache })).client()
   await client.ask(
@@ -191,14 +192,13 @@ test('WAIT counts from the first unconfirmed write, repeats that until the clien
   let replicas = 1
   const real = localCache().cache
   let ownerVersion = 3
-  const confirming = withMethod(real, 'confirm', (_slots, since, _wanted, _timeoutMs, done) => {
-    asked.push(since)
-    done(replicas)
-  })
-  const cache: Cache = new Proxy(confirming, {
-    get: (target, wanted) => {
-      if (wanted === 'select') return () => cache
-      return wanted === 'ownerVersion' ? ownerVersion : Reflect.get(target, wanted, target)
+  const cache = withCluster(real, {
+    get ownerVersion() {
+      return ownerVersion
+    },
+    confirm: (_slots, since, _wanted, _timeoutMs, done) => {
+      asked.push(since)
+      done(replicas)
     },
   })
   const server = await start({ cache })

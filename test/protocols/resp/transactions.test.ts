@@ -4,7 +4,7 @@ import type { Cache } from '../../../src/cache/cache.ts'
 import { CacheError } from '../../../src/model/errors.ts'
 import { localCache } from '../../support/local-cache.ts'
 import { until } from '../../support/until.ts'
-import { fullCache, gatewaysOf, HeldCache, withMethod } from './harness.ts'
+import { fullCache, gatewaysOf, HeldCache, withCluster, withMethod } from './harness.ts'
 
 const test = suite('protocols/resp/transactions')
 
@@ -23,7 +23,7 @@ function cacheOfCluster(isAway: (key: string) => boolean): { cache: Cache; trans
     if (isAway(String(keys[0]))) done(new CacheError('TRY_AGAIN', 'nobody serves it'))
     else real.transact(operations, each, done)
   }
-  return { cache: withMethod(withMethod(real, 'transact', transact), 'alone', false), transactions }
+  return { cache: withCluster(withMethod(real, 'transact', transact), { alone: false }), transactions }
 }
 
 test('EXEC returns the replies of the queued commands in order', async () => {
@@ -100,7 +100,7 @@ test('without memory for new values, MULTI queues only commands that need none',
 })
 
 test('with several members, EXEC finds that there is no memory, and executes nothing', async () => {
-  const client = await (await start({ cache: withMethod(fullCache(), 'alone', false) })).client()
+  const client = await (await start({ cache: withCluster(fullCache(), { alone: false }) })).client()
   const refused = `-EXECABORT Transaction discarded because of: ${OOM}\r\n`
   await client.ask('MULTI\nDEL n\nSET {n}m 2\nEXEC\nGET n', `+OK\r\n+QUEUED\r\n+QUEUED\r\n${refused}$1\r\n1\r\n`)
 })

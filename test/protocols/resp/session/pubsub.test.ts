@@ -1,10 +1,10 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { Cache } from '../../../../src/cache/cache.ts'
+import type { Cluster } from '../../../../src/cache/cache.ts'
 import { CacheError } from '../../../../src/model/errors.ts'
 import { localCache } from '../../../support/local-cache.ts'
 import { until } from '../../../support/until.ts'
-import { gatewaysOf, withMethod } from '../harness.ts'
+import { gatewaysOf, withCluster } from '../harness.ts'
 
 const test = suite('protocols/resp/pubsub')
 
@@ -131,9 +131,9 @@ test('messages that EXEC publishes reach the client itself, after the reply and 
 
 test('a message that did not reach every member gets its own error, alone and in a transaction', async () => {
   const real = localCache().cache
-  const publish: Cache['publish'] = (_channel, _message, done) =>
+  const publish: Cluster['publish'] = (_channel, _message, done) =>
     done(new CacheError('PARTLY_PUBLISHED', 'delivered to 3'), null)
-  const cache = withMethod(real, 'publish', publish)
+  const cache = withCluster(real, { publish })
   const client = await (await start({ cache })).client()
   await client.ask(
     'PUBLISH a hi\nMULTI\nPUBLISH a hi\nEXEC',
