@@ -8,6 +8,7 @@ import type { Clock, Timer } from '../../src/lib/clock.ts'
 interface Due {
   readonly at: number
   readonly order: number
+  /** `null` after the timer has run or was cancelled. */
   fn: (() => void) | null
 }
 
@@ -18,7 +19,9 @@ export class FakeClock implements Clock {
   #now = 0
   #order = 0
   /** A binary heap by (at, order). */
-  readonly #heap: Due[] = []
+  #heap: Due[] = []
+  /** Number of cancelled timers that are still in the heap. */
+  #cancelled = 0
   /** Called after every event, so that simulations can check invariants. */
   observer: (() => void) | null = null
 
@@ -37,20 +40,16 @@ export class FakeClock implements Clock {
   after(ms: number, fn: () => void): Timer {
     const due: Due = { at: this.#now + Math.max(0, ms), order: this.#order++, fn }
     this.#push(due)
-    return {
-      cancel: () => {
-        due.fn = null
-      },
-    }
+    return { cancel: () => this.#cancel(due) }
   }
 
   soon(fn: () => void): void {
     this.after(0, fn)
   }
 
-  /** Number of pending timers. O(timers). */
+  /** Number of pending timers. */
   get pending(): number {
-    return this.#heap.reduce((sum, { fn }) => sum + (fn === null ? 0 : 1), 0)
+    return this.#heap.length - this.#cancelled
   }
 
   /** Runs all timers of the next `ms`. */
@@ -64,8 +63,13 @@ export class FakeClock implements Clock {
       if (next === undefined || next.at > end) break
       this.#pop()
       this.#now = Math.max(this.#now, next.at)
-      if (next.fn === null) continue
-      next.fn()
+      const { fn } = next
+      if (fn === null) {
+        this.#cancelled--
+        continue
+      }
+      next.fn = null
+      fn()
       this.observer?.()
     }
     this.#now = Math.max(this.#now, end)
@@ -81,6 +85,16 @@ export class FakeClock implements Clock {
       if (this.#now >= end) throw new Error(`${what}: not so after ${limitMs} ms of virtual time`)
       this.advance(stepMs)
     }
+  }
+
+  /** Most timers are timeouts that get cancelled. Removing them in bulk keeps the heap small. */
+  #cancel(due: Due): void {
+    if (due.fn === null) return
+    due.fn = null
+    if (++this.#cancelled < 0.75 * this.#heap.length) return
+    // A sorted array is a heap.
+    this.#heap = this.#heap.filter(({ fn }) => fn !== null).sort((a, b) => (before(a, b) ? -1 : 1))
+    this.#cancelled = 0
   }
 
   #push(due: Due): void {

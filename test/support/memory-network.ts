@@ -87,11 +87,11 @@ export class MemoryNetwork {
 
   /** @internal */
   blocks(from: string, to: string): boolean {
-    return this.#blocked.has(`${from}>${to}`)
+    return this.#blocked.size > 0 && this.#blocked.has(`${from}>${to}`)
   }
 
   passes(from: string, to: string): boolean {
-    return !this.#cuts.has(`${from}>${to}`)
+    return this.#cuts.size === 0 || !this.#cuts.has(`${from}>${to}`)
   }
 
   /**
