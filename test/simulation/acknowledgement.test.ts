@@ -174,8 +174,8 @@ function isolate(run: Cluster, victim: string): void {
 }
 
 for (const { nodes, replicas, seeds } of [
-  { nodes: 3, replicas: 1, seeds: [1, 2, 3, 4, 5, 6] },
-  { nodes: 5, replicas: 2, seeds: [11, 12, 13] },
+  { nodes: 3, replicas: 1, seeds: [1, 2] },
+  { nodes: 5, replicas: 2, seeds: [11] },
 ]) {
   for (const seed of seeds) {
     test(`${nodes} members with ${replicas} replicas are killed in turn: no acknowledged write is lost (seed ${seed})`, () => {

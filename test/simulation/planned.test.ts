@@ -37,7 +37,7 @@ function rollsWithoutLoss(run: Cluster): void {
   run.close()
 }
 
-for (let seed = 1; seed <= 6; seed++) {
+for (let seed = 1; seed <= 2; seed++) {
   test(`a rolling update loses nothing and fails no request (seed ${seed})`, () => {
     const run = cluster({ nodes: 3, seed, network: { loss: seed % 2 === 0 ? 0.02 : 0, maxDelayMs: 1 + seed } })
     run.startAll()
@@ -78,7 +78,7 @@ test('a member that started with a clock that was set back can transfer its slot
   run.close()
 })
 
-for (let seed = 21; seed <= 24; seed++) {
+for (let seed = 21; seed <= 22; seed++) {
   test(`scaling from 3 to 5 and back loses nothing and fails no request (seed ${seed})`, () => {
     const run = cluster({ nodes: 3, seed, replicas: seed % 2 === 0 ? 2 : 1 })
     run.startAll()

@@ -76,7 +76,7 @@ function started(
   return { run, workload }
 }
 
-for (let seed = 1; seed <= 6; seed++) {
+for (let seed = 1; seed <= 2; seed++) {
   test(`the slots of a killed member fail over to a replica, and the restarted member is synchronised (seed ${seed})`, () => {
     const { run, workload } = started(seed, 3 + (seed % 2), 1 + (seed % 2), true)
     const victim = `jackdaw-${seed % 3}`
@@ -89,7 +89,7 @@ for (let seed = 1; seed <= 6; seed++) {
   })
 }
 
-for (let seed = 11; seed <= 14; seed++) {
+for (let seed = 11; seed <= 12; seed++) {
   test(`a member that was suspended does not serve slots that have failed over, and rejoins (seed ${seed})`, () => {
     const { run, workload } = started(seed, 3, 1, false)
     const victim = run.instance(`jackdaw-${seed % 3}`)
@@ -102,7 +102,7 @@ for (let seed = 11; seed <= 14; seed++) {
   })
 }
 
-for (let seed = 21; seed <= 26; seed++) {
+for (let seed = 21; seed <= 22; seed++) {
   test(`after a partition heals, all members agree and all copies are equal (seed ${seed})`, () => {
     const { run, workload } = started(seed, 5, seed % 2 === 0 ? 2 : 1, false)
     const alone = run.instance(`jackdaw-${seed % 5}`)

@@ -443,6 +443,17 @@ test('nothing is offered while the stream has a large backlog', () => {
   assert.equal(scene.roles(scene.b, OF_A), [Role.Primary])
 })
 
+test('an offer that gets no response transfers nothing, and is repeated', () => {
+  const scene = new Scene().owning(OF_A)
+  scene.network.cut.add('a>b')
+  scene.leave()
+  scene.clock.advance(5000)
+  assert.equal(scene.roles(scene.a, OF_A), [Role.Primary])
+  scene.network.cut.delete('a>b')
+  scene.clock.advance(5000)
+  assert.equal(scene.roles(scene.b, OF_A), [Role.Primary])
+})
+
 test('a target accepts only slots that are in sync under the term of the offering member, and none while it leaves', () => {
   const scene = new Scene().owning(OF_A)
   const [complete, partial, foreign, own] = OF_A as [number, number, number, number, number]
