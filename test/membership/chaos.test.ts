@@ -5,11 +5,12 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Random, randomBelow, SeededRandom } from '../../src/lib/random.ts'
+import { rounds } from '../support/rounds.ts'
 import { SwimCluster, type SwimNode } from './swim-cluster.ts'
 
 const test = suite('chaos')
 
-const SEEDS = 60
+const SEEDS = rounds(6, 60)
 const NAMES = ['a-0', 'a-1', 'a-2', 'a-3', 'a-4']
 const CHAOS_MS = 40_000
 const PEACE_MS = 25_000

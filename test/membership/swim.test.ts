@@ -4,6 +4,7 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { rounds } from '../support/rounds.ts'
 import { PORT, SwimCluster, type SwimNode } from './swim-cluster.ts'
 
 const test = suite('swim')
@@ -53,7 +54,7 @@ test('a single member has not joined, and joins when its seed appears', () => {
 
 for (const count of [3, 4, 5]) {
   test(`a crash of one of ${count} members is known to all within 4 s, for 40 seeds`, () => {
-    for (let seed = 0; seed < 40; seed++) {
+    for (let seed = 0; seed < rounds(8, 40); seed++) {
       const cluster = new SwimCluster(seed)
       const nodes = cluster.startAll(count)
       cluster.clock.advance(1_000 + seed * 37)
@@ -100,7 +101,7 @@ test('a hint about a crashed member leads to a suspicion within 500 ms', () => {
 })
 
 test('a member that was suspended for 1.5 s refutes the suspicion and is not declared dead', () => {
-  for (let seed = 0; seed < 20; seed++) {
+  for (let seed = 0; seed < rounds(4, 20); seed++) {
     const cluster = new SwimCluster(seed)
     const nodes = cluster.startAll(5)
     const sleeper = nodes[seed % 5] as SwimNode
@@ -131,7 +132,7 @@ test('a member that was suspended for 20 s learns that it was declared dead, ret
 })
 
 test('with 20 % packet loss for a minute, none of 5 members is declared dead', () => {
-  for (let seed = 0; seed < 6; seed++) {
+  for (let seed = 0; seed < rounds(2, 6); seed++) {
     const cluster = new SwimCluster(seed)
     const nodes = cluster.startAll(5)
     cluster.network.options = { ...cluster.network.options, loss: 0.2, duplication: 0.05 }
@@ -143,7 +144,7 @@ test('with 20 % packet loss for a minute, none of 5 members is declared dead', (
 
 test('with 20 % packet loss and without the fallback to TCP, members are suspected and refute it', () => {
   let refutations = 0
-  for (let seed = 0; seed < 6; seed++) {
+  for (let seed = 0; seed < rounds(2, 6); seed++) {
     const cluster = new SwimCluster(seed)
     const nodes = cluster.startAll(5)
     cluster.exchangesPass = false
@@ -168,7 +169,7 @@ test('if no packets arrive, probes use exchanges over TCP', () => {
 })
 
 test('a partition declares the other side dead, and heals within 12 s of its end', () => {
-  for (let seed = 0; seed < 8; seed++) {
+  for (let seed = 0; seed < rounds(2, 8); seed++) {
     const cluster = new SwimCluster(seed)
     const nodes = cluster.startAll(5)
     const [few, many] = [nodes.slice(0, 2), nodes.slice(2)]
@@ -216,7 +217,7 @@ test('a cut in one direction among 5 members kills nobody, because others relay 
 })
 
 test('a member that was isolated has declared all others dead, and convinces nobody when it returns', () => {
-  for (let seed = 1; seed <= 10; seed++) {
+  for (let seed = 1; seed <= rounds(2, 10); seed++) {
     const cluster = new SwimCluster(seed)
     const nodes = cluster.startAll(4)
     const [mute, ...others] = nodes as [SwimNode, ...SwimNode[]]

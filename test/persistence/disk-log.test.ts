@@ -10,6 +10,7 @@ import { DiskLog, type SyncMode } from '../../src/persistence/disk-log.ts'
 import { type Recovered, Recovery } from '../../src/persistence/recovery.ts'
 import { createStore, type Store } from '../../src/store/index.ts'
 import { FakeClock } from '../support/fake-clock.ts'
+import { rounds } from '../support/rounds.ts'
 import { FakeDisk } from './fake-disk.ts'
 
 const test = suite('persistence')
@@ -64,7 +65,7 @@ function key(random: Random): string {
 }
 
 test('everything that was synced survives power cuts at any time, and nothing older returns', async () => {
-  for (let seed = 1; seed <= 40; seed++) {
+  for (let seed = 1; seed <= rounds(4, 40); seed++) {
     const random = new SeededRandom(seed)
     let clock = new FakeClock()
     let current = await Process.start(clock, new FakeDisk(clock))

@@ -45,7 +45,7 @@ interface Step {
  * Returns the suite for `.run()`. `limitBytes` is the memory limit for tests that reach it. A few
  * of their values fill it, so a store that allocates large blocks needs a higher one.
  */
-export function storeSuite(name: string, make: MakeStore, limitBytes: number = 16 * 1024): Test {
+export function storeSuite(name: string, make: MakeStore, limitBytes: number = 16 * 1024, numRuns: number = 700): Test {
   const test = suite(name)
 
   const histories: readonly (readonly [string, number, EvictionPolicy, boolean])[] = [
@@ -64,7 +64,7 @@ export function storeSuite(name: string, make: MakeStore, limitBytes: number = 1
           for (const { run } of steps) run(trial)
           trial.finish(make, empty)
         }),
-        { numRuns: 700, includeErrorInReport: true },
+        { numRuns, includeErrorInReport: true },
       )
     })
   }

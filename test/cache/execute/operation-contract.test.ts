@@ -3,6 +3,7 @@
  * on every state of a key, with every condition, expiry and flag, and in random sequences. The
  * results are compared with a simple model.
  */
+import '../../support/few-slots.ts'
 import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -10,6 +11,7 @@ import { Condition, ExpiryMode, Flag, Op, type Operation } from '../../../src/ca
 import { ValueKind } from '../../../src/model/entry.ts'
 import { EPOCH_MS } from '../../support/fake-clock.ts'
 import { type Change, deleteOf, getOf, operationOf, setOf, type Told } from '../../support/operations.ts'
+import { rounds } from '../../support/rounds.ts'
 import { KEYS, MAX_VALUE_BYTES, Pair } from './operation-pair.ts'
 
 const test = suite('operation contract')
@@ -306,7 +308,7 @@ test('random operations match the model, and each write has a larger version', (
         pair.run(nameVersion(pair, step))
       }
     }),
-    { numRuns: 400 },
+    { numRuns: rounds(40, 400) },
   )
 })
 
@@ -334,7 +336,7 @@ test('random transactions match the model, including conditions and skipped oper
         }
       },
     ),
-    { numRuns: 300 },
+    { numRuns: rounds(30, 300) },
   )
 })
 

@@ -2,7 +2,7 @@
  * Returned entries refer to memory of the store. They must stay valid while the store grows, moves
  * or evicts entries. Operations without enough memory must have no partial effect.
  */
-
+import '../../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Database } from '../../../src/cache/databases.ts'

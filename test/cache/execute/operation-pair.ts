@@ -23,7 +23,9 @@ export class Pair {
   last: Version = ZERO
 
   constructor() {
-    this.cache = localCache({ clock: this.clock, limits: { maxKeyBytes: 64, maxValueBytes: MAX_VALUE_BYTES } }).cache
+    const limits = { maxKeyBytes: 64, maxValueBytes: MAX_VALUE_BYTES }
+    // Tests create thousands of pairs, and a small store is created much faster.
+    this.cache = localCache({ clock: this.clock, limits, maxMemoryBytes: 4 * 1024 * 1024 }).cache
   }
 
   get nowMs(): number {

@@ -1,4 +1,5 @@
 /** Transactions over several slots of several members. */
+import '../../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { AckMode, Condition, ExpiryMode, Op } from '../../../src/cache/operation.ts'

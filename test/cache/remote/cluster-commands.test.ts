@@ -2,6 +2,7 @@
  * Commands for the whole cluster: count, random key, flush and publish, also with unreachable
  * members.
  */
+import '../../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { FlushResult } from '../../../src/cache/cache.ts'

@@ -10,6 +10,7 @@ import { CallKind } from '../../../src/model/call-kind.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { type Asked, type Change, getOf, operationOf, setOf } from '../../support/operations.ts'
 import { OrderedCaller } from '../../support/ordered-caller.ts'
+import { rounds } from '../../support/rounds.ts'
 import { CacheCluster } from '../cache-cluster.ts'
 import { term } from '../trio.ts'
 
@@ -156,7 +157,7 @@ function drawn(random: SeededRandom, i: number): Operation {
 }
 
 test('while the slot is transferred and links break, operations of a caller are executed in order, and at most once if required', () => {
-  for (let seed = 1; seed <= 100; seed++) {
+  for (let seed = 1; seed <= rounds(10, 100); seed++) {
     const random = new SeededRandom(seed)
     const all = cluster()
     const log: number[] = []

@@ -1,8 +1,10 @@
 /** The monitor of a virtual cluster: what the console says about members, failures and copies. */
 
+import '../../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { NO_MISSES } from '../../../src/model/removal-reason.ts'
+import { SLOT_COUNT } from '../../../src/model/slot.ts'
 import type { Node } from '../../../src/node/node.ts'
 import { CopyProgress } from '../../../src/observability/overview/copy-progress.ts'
 import type { Counters } from '../../../src/observability/overview/history.ts'
@@ -86,7 +88,7 @@ test('the verdict and the events follow a failure and the return of the member',
   )
   assert.is(
     healthy.slots.reduce((sum, { slots }) => sum + slots, 0),
-    16_384,
+    SLOT_COUNT,
   )
   assert.ok((healthy.samples[last]?.length ?? 0) >= 2)
   assert.equal(seen(first, healthy.samples[first]?.at(-1)?.[0]).samples[last], [])

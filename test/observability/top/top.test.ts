@@ -1,5 +1,6 @@
 /** Top on a virtual cluster: hot keys, misses, memory by prefix and clients. */
 
+import '../../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ExpiryMode, Op, Operation } from '../../../src/cache/operation.ts'

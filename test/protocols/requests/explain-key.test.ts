@@ -1,4 +1,5 @@
 /** Why a key is gone, as every member of a cluster explains it. */
+import '../../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ExpiryMode } from '../../../src/cache/operation.ts'
