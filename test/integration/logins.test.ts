@@ -5,11 +5,11 @@ import { join } from 'node:path'
 import { status } from '@grpc/grpc-js'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { jackdaw } from '../cli/command-line.ts'
 import { type Failure, GrpcClient } from '../protocols/grpc/grpc-client.ts'
 import { LineClient } from '../protocols/text/line-client.ts'
 import { type Process, Processes } from '../support/processes.ts'
 import { until } from '../support/until.ts'
+import { jackdaw } from './cli/command-line.ts'
 
 const test = suite('integration: logins')
 

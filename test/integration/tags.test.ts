@@ -5,10 +5,10 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { JackdawClient } from '../../src/client/index.ts'
-import { jackdaw } from '../cli/command-line.ts'
 import { httpServer } from '../protocols/http/harness.ts'
 import { localCache } from '../support/local-cache.ts'
 import { respClient } from '../support/resp-server.ts'
+import { jackdaw } from './cli/command-line.ts'
 
 const test = suite('integration: tags')
 

@@ -9,12 +9,12 @@ import { Cluster, Redis } from 'ioredis'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { JackdawClient } from '../../src/client/index.ts'
-import { jackdaw } from '../cli/command-line.ts'
 import { GrpcClient } from '../protocols/grpc/grpc-client.ts'
 import { TestCa } from '../support/certificates.ts'
 import { kill, type LoneMember, startLoneMember, stop } from '../support/lone-member.ts'
 import { missing, skipIf } from '../support/skip.ts'
 import { PATIENCE_MS, PATIENT_CLIENT, until } from '../support/until.ts'
+import { jackdaw } from './cli/command-line.ts'
 
 const test = skipIf(missing('openssl', 'curl', 'redis-cli'), suite('integration/tls'))
 

@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { jackdaw } from '../cli/command-line.ts'
 import { httpServer } from '../protocols/http/harness.ts'
 import { call } from '../support/http-client.ts'
 import { localCache } from '../support/local-cache.ts'
 import { respClient } from '../support/resp-server.ts'
+import { jackdaw } from './cli/command-line.ts'
 
 const test = suite('integration: export and import')
 

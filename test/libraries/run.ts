@@ -232,7 +232,7 @@ async function testOldestNode(): Promise<void> {
   const install = await run(['npm', 'install', '--no-audit', '--no-fund', '--prefix', 'oldest', `node@${version}`])
   process.env['README_NODE'] = `${CACHE}/oldest/node_modules/node/bin/node`
   const { succeeded, output } = install.succeeded
-    ? await run([process.execPath, `${ROOT}/test/client/readme.test.ts`])
+    ? await run([process.execPath, `${ROOT}/test/integration/client-readme.test.ts`])
     : install
   total[succeeded ? 'passed' : 'failed']++
   console.log(`${succeeded ? 'ok   ' : 'FAIL '} client for Node.js ${version}${succeeded ? '' : `\n${output}`}`)

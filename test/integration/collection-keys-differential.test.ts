@@ -1,7 +1,7 @@
 /** Commands of all types, on collections. */
 import { suite } from 'uvu'
-import { RedisTwin } from '../../../../support/redis-twin.ts'
-import { missing, skipIf } from '../../../../support/skip.ts'
+import { RedisTwin } from '../support/redis-twin.ts'
+import { missing, skipIf } from '../support/skip.ts'
 
 const test = suite('resp: collections and other commands')
 

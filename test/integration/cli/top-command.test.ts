@@ -1,8 +1,8 @@
 /** The command `top` and the metric of misses, with a real member. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { call } from '../support/http-client.ts'
-import { kill, startLoneMember } from '../support/lone-member.ts'
+import { call } from '../../support/http-client.ts'
+import { kill, startLoneMember } from '../../support/lone-member.ts'
 import { jackdaw } from './command-line.ts'
 
 const test = suite('cli: top')

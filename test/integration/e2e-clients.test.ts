@@ -4,8 +4,8 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { type Process, Processes } from '../../support/processes.ts'
-import { type CountingClient, grpcClient, respClient, textClient } from './clients.ts'
+import { type CountingClient, grpcClient, respClient, textClient } from '../e2e/clients/clients.ts'
+import { type Process, Processes } from '../support/processes.ts'
 
 const HOST = '127.0.0.1'
 const test = suite('clients of all protocols')

@@ -1,9 +1,9 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { randomBelow, SeededRandom } from '../../../../../src/lib/random.ts'
-import { RedisTwin } from '../../../../support/redis-twin.ts'
-import { missing, skipIf } from '../../../../support/skip.ts'
-import { Speaker } from '../speaker.ts'
+import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
+import { Speaker } from '../protocols/resp/commands/speaker.ts'
+import { RedisTwin } from '../support/redis-twin.ts'
+import { missing, skipIf } from '../support/skip.ts'
 
 const test = suite('resp: hashes')
 

@@ -4,9 +4,9 @@ import { Redis } from 'ioredis'
 import { createClient } from 'redis'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { accessWith } from '../../support/access.ts'
-import { missing, skipIf } from '../../support/skip.ts'
-import { type Running, startGateway } from './harness.ts'
+import { type Running, startGateway } from '../protocols/resp/harness.ts'
+import { accessWith } from '../support/access.ts'
+import { missing, skipIf } from '../support/skip.ts'
 
 const test = suite('protocols/resp/stock-clients')
 

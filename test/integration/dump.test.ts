@@ -1,10 +1,10 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { crc64 } from '../../../../../src/rdb/crc64.ts'
-import { type Argument, elementsOf } from '../../../../support/raw-resp.ts'
-import { RedisTwin } from '../../../../support/redis-twin.ts'
-import { missing, skipIf } from '../../../../support/skip.ts'
-import { Speaker } from '../speaker.ts'
+import { crc64 } from '../../src/rdb/crc64.ts'
+import { Speaker } from '../protocols/resp/commands/speaker.ts'
+import { type Argument, elementsOf } from '../support/raw-resp.ts'
+import { RedisTwin } from '../support/redis-twin.ts'
+import { missing, skipIf } from '../support/skip.ts'
 
 const test = suite('resp: DUMP and RESTORE')
 

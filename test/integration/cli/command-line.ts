@@ -1,9 +1,9 @@
 /** Runs `jackdaw` as a process without a terminal. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { PATIENCE_MS } from '../support/until.ts'
+import { PATIENCE_MS } from '../../support/until.ts'
 
-const MAIN = new URL('../../src/cli/main.ts', import.meta.url).pathname
+const MAIN = new URL('../../../src/cli/main.ts', import.meta.url).pathname
 
 export interface Ended {
   readonly code: number | null

@@ -1,11 +1,11 @@
 /** The command `cluster` with a server that returns a scripted report. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { clusterReport } from '../../src/cache/topology/cluster-report.ts'
-import type { ClusterSnapshot } from '../../src/cache/topology/topology.ts'
-import { SLOT_COUNT } from '../../src/model/slot.ts'
-import { bulk, ScriptedServer } from '../client/scripted-server.ts'
-import { clusterMember, memberFigures } from '../support/fake-topology.ts'
+import { clusterReport } from '../../../src/cache/topology/cluster-report.ts'
+import type { ClusterSnapshot } from '../../../src/cache/topology/topology.ts'
+import { SLOT_COUNT } from '../../../src/model/slot.ts'
+import { bulk, ScriptedServer } from '../../client/scripted-server.ts'
+import { clusterMember, memberFigures } from '../../support/fake-topology.ts'
 import { type Ended, jackdaw } from './command-line.ts'
 
 const test = suite('cli: cluster')

@@ -2,13 +2,13 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Server } from 'node:net'
 import { dirname } from 'node:path'
-import { readEntries } from '../../src/cli/dump-entries.ts'
-import { dumpLines, openExport } from '../../src/cli/export.ts'
-import { importEntries } from '../../src/cli/import.ts'
-import { JackdawClient } from '../../src/client/index.ts'
-import { localCache } from '../support/local-cache.ts'
-import { RedisServer } from '../support/redis-server.ts'
-import { respClient } from '../support/resp-server.ts'
+import { readEntries } from '../../../src/cli/dump-entries.ts'
+import { dumpLines, openExport } from '../../../src/cli/export.ts'
+import { importEntries } from '../../../src/cli/import.ts'
+import { JackdawClient } from '../../../src/client/index.ts'
+import { localCache } from '../../support/local-cache.ts'
+import { RedisServer } from '../../support/redis-server.ts'
+import { respClient } from '../../support/resp-server.ts'
 
 /** A server, with a client for each database. */
 export class Peer {

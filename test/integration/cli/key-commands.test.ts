@@ -1,7 +1,7 @@
 /** `incr`, `ttl` and `expire`; several keys, versions, and searches with values. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { type Entries, memory, ScriptedServer } from '../client/scripted-server.ts'
+import { type Entries, memory, ScriptedServer } from '../../client/scripted-server.ts'
 import { jackdaw } from './command-line.ts'
 
 const test = suite('cli: key commands')

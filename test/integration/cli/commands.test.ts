@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { deadAddress, type Entries, memory, type Script, ScriptedServer } from '../client/scripted-server.ts'
-import { NOT_LINUX, skipIf } from '../support/skip.ts'
+import { deadAddress, type Entries, memory, type Script, ScriptedServer } from '../../client/scripted-server.ts'
+import { NOT_LINUX, skipIf } from '../../support/skip.ts'
 import { type Ended, type Invocation, jackdaw } from './command-line.ts'
 
 const test = suite('cli: commands')
