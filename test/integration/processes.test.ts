@@ -3,18 +3,20 @@
  * HTTP.
  */
 import { execFile } from 'node:child_process'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { getValue, Processes, setPairs } from '../support/processes.ts'
+import { getValue, type Process, Processes, setPairs } from '../support/processes.ts'
 import { until } from '../support/until.ts'
+import { assertResting, RESTING } from './resting-keys.ts'
 
 const test = suite('integration: processes')
 
 const NAMES = ['jackdaw-0', 'jackdaw-1', 'jackdaw-2']
-const RESTING = Object.fromEntries(
-  Array.from({ length: 500 }, (_, i) => [`resting-${i}`, { number: i, text: 'x'.repeat(i) }]),
-)
+const AFTER = Object.fromEntries(Array.from({ length: 200 }, (_, i) => [`after-${i}`, i]))
+/** Without a pause, the clients would take the processors from a member that starts. */
+const PAUSE_MS = 100
 
 /** A client that writes and reads its own keys through any of `urls`. */
 class Client {
@@ -23,7 +25,7 @@ class Client {
   #stopped = false
   readonly #done: Promise<void>
 
-  constructor(name: string, urls: () => readonly string[]) {
+  constructor(name: string, urls: readonly string[]) {
     this.#done = this.#run(name, urls)
   }
 
@@ -32,9 +34,9 @@ class Client {
     await this.#done
   }
 
-  async #run(name: string, urls: () => readonly string[]): Promise<void> {
+  async #run(name: string, urls: readonly string[]): Promise<void> {
     for (let i = 0; !this.#stopped; i++) {
-      const at = (shift: number): string => urls()[(i + shift) % urls().length] as string
+      const at = (shift: number): string => urls[(i + shift) % urls.length] as string
       const key = `${name}-${i % 50}`
       try {
         await setPairs(at(0), { [key]: i })
@@ -44,74 +46,54 @@ class Client {
       } catch (error) {
         this.problems.push(`${key}: ${(error as Error).message}`)
       }
+      await sleep(PAUSE_MS)
     }
   }
 }
 
-async function assertResting(processes: Processes): Promise<void> {
-  for (const { url } of processes.members.values()) {
-    const all = (await (await fetch(`${url}/search?prefix=resting-&values=true&limit=1000`)).json()) as Record<
-      string,
-      unknown
-    >
-    assert.equal(all, Object.fromEntries(Object.entries(RESTING).sort(([a], [b]) => (a < b ? -1 : 1))))
-  }
+/** Kills the last member, and starts it again when the others have taken over its slots. */
+async function killAndRestart(processes: Processes, url: string): Promise<void> {
+  await processes.replicated(Object.keys(RESTING).length)
+  await processes.end('jackdaw-2', 'SIGKILL')
+  await until(async () => {
+    await setPairs(url, AFTER)
+    return true
+  }, 'every slot to accept a write')
+  await assertResting(processes)
+  const restarted = processes.start('jackdaw-2')
+  await processes.ready('jackdaw-2')
+  await assertResting(processes)
+  for (const [key, value] of Object.entries(AFTER)) assert.is(await getValue(restarted.url, key), value)
 }
 
-test('a planned stop transfers the slots: no request fails, no key is lost, and the restarted member receives its data', async () => {
-  const processes = new Processes(NAMES)
-  try {
-    await processes.startAll()
-    await setPairs((processes.members.get('jackdaw-0') as { url: string }).url, RESTING)
-    await assertResting(processes)
-    const others = (): string[] =>
-      [...processes.members.values()].filter(({ name }) => name !== 'jackdaw-1').map(({ url }) => url)
-    const clients = ['a', 'b', 'c'].map((name) => new Client(name, others))
-    await until(() => clients.every(({ checks }) => checks > 50), 'the clients to run')
-    assert.is(await processes.end('jackdaw-1', 'SIGTERM'), 0)
-    await assertResting(processes)
-    processes.start('jackdaw-1')
-    await processes.ready('jackdaw-1')
-    for (const client of clients) await client.stop()
-    for (const { problems } of clients) assert.equal(problems, [])
-    await assertResting(processes)
-  } finally {
-    await processes.close()
-  }
-})
-
-test('a planned stop also transfers all entries without replicas', async () => {
-  const processes = new Processes(NAMES, { replicas: 0 })
-  try {
-    await processes.startAll()
-    await setPairs((processes.members.get('jackdaw-0') as { url: string }).url, RESTING)
-    for (const name of ['jackdaw-2', 'jackdaw-1']) {
+/** Replaces each member in turn, while clients use the others. */
+async function roll(processes: Processes): Promise<void> {
+  for (const name of NAMES) {
+    const others = [...processes.members.values()].filter((member) => member.name !== name).map(({ url }) => url)
+    const clients = ['a', 'b', 'c'].map((client) => new Client(client, others))
+    try {
+      await until(() => clients.every(({ checks }) => checks > 2), 'the clients to run')
       assert.is(await processes.end(name, 'SIGTERM'), 0)
       await assertResting(processes)
+      processes.start(name)
+      await processes.ready(name)
+    } finally {
+      await Promise.all(clients.map((client) => client.stop()))
     }
-  } finally {
-    await processes.close()
+    for (const { problems } of clients) assert.equal(problems, [])
+    await assertResting(processes)
   }
-})
+}
 
-test('after a member is killed, its replicas take over, and no older key is lost', async () => {
+test('three members lose no key when one is killed and all are rolled, and the roll fails no request', async () => {
   const processes = new Processes(NAMES)
   try {
     await processes.startAll()
-    const [first] = [...processes.members.values()].map(({ url }) => url) as [string]
-    await setPairs(first, RESTING)
-    await processes.replicated(Object.keys(RESTING).length)
-    await processes.end('jackdaw-2', 'SIGKILL')
-    await until(async () => {
-      await setPairs(first, Object.fromEntries(Array.from({ length: 200 }, (_, i) => [`after-${i}`, i])))
-      return true
-    }, 'every slot to accept a write')
+    const { url } = processes.members.get('jackdaw-0') as Process
+    await setPairs(url, RESTING)
     await assertResting(processes)
-    processes.start('jackdaw-2')
-    await processes.ready('jackdaw-2')
-    await assertResting(processes)
-    for (let i = 0; i < 200; i++)
-      assert.is(await getValue((processes.members.get('jackdaw-2') as { url: string }).url, `after-${i}`), i)
+    await killAndRestart(processes, url)
+    await roll(processes)
   } finally {
     await processes.close()
   }

@@ -1,6 +1,6 @@
 /**
- * Chaos, seeds 1 to 50: see chaos/chaos.ts.
+ * Chaos, seeds 1 to 32: see chaos/chaos.ts.
  */
 import { chaosSuite } from './chaos/suite.ts'
 
-chaosSuite(1, 50).run()
+chaosSuite(1, 32).run()

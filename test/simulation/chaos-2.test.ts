@@ -1,6 +1,7 @@
 /**
- * Chaos, seeds 51 to 100: see chaos/chaos.ts.
+ * Chaos, seeds 33 to 48: see chaos/chaos.ts. `npm test` runs these, because they include runs with
+ * volumes.
  */
 import { chaosSuite } from './chaos/suite.ts'
 
-chaosSuite(51, 100).run()
+chaosSuite(33, 48).run()

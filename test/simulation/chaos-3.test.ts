@@ -1,6 +1,6 @@
 /**
- * Chaos, seeds 101 to 150: see chaos/chaos.ts.
+ * Chaos, seeds 49 to 124: see chaos/chaos.ts.
  */
 import { chaosSuite } from './chaos/suite.ts'
 
-chaosSuite(101, 150).run()
+chaosSuite(49, 124).run()

@@ -1,6 +1,6 @@
 /**
- * Chaos, seeds 151 to 200: see chaos/chaos.ts.
+ * Chaos, seeds 125 to 200: see chaos/chaos.ts.
  */
 import { chaosSuite } from './chaos/suite.ts'
 
-chaosSuite(151, 200).run()
+chaosSuite(125, 200).run()

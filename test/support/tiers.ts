@@ -1,7 +1,7 @@
 /**
  * Which test files run in which tier.
  *
- * - `quick` (`npm test`): unit tests, and the files of `ALSO_QUICK`. It needs only Node.js.
+ * - `quick` (`npm test`): unit tests except `NOT_QUICK`, and `ALSO_QUICK`. It needs only Node.js.
  * - `all` (`npm run test:all`): every file, with the full number of seeds (`rounds.ts`).
  * - `added`: what `all` adds to `quick`, for a run that has done `quick` already.
  *
@@ -21,7 +21,46 @@ const SLOW = [
 ]
 
 /** The slow files that belong to `quick` all the same, so that it covers every part. */
-const ALSO_QUICK = ['test/integration/processes.test.ts']
+export const ALSO_QUICK = [
+  'test/simulation/chaos-2.test.ts',
+  'test/simulation/changes.test.ts',
+  'test/simulation/collections.test.ts',
+  'test/simulation/copies.test.ts',
+  'test/simulation/merge-crash.test.ts',
+  'test/simulation/partition.test.ts',
+  'test/simulation/topology.test.ts',
+  'test/integration/processes.test.ts',
+  'test/integration/cli/cluster-command.test.ts',
+  'test/integration/collections.test.ts',
+  'test/integration/data-dir.test.ts',
+  'test/integration/transfer.test.ts',
+]
+
+/** Unit tests that take several seconds, mostly to reach a limit. Others cover their parts. */
+export const NOT_QUICK = [
+  'test/cache/execute/large-writes.test.ts',
+  'test/cache/scan/cursor-scan.test.ts',
+  'test/cache/scan/export.test.ts',
+  'test/collections/refused.test.ts',
+  'test/discovery/dns-node.test.ts',
+  'test/placement/ring.test.ts',
+  'test/protocols/connections/client-memory.test.ts',
+  'test/protocols/grpc/grpc-server.test.ts',
+  'test/protocols/grpc/limits.test.ts',
+  'test/protocols/http/connection.test.ts',
+  'test/protocols/http/limits.test.ts',
+  'test/protocols/http/routes/scan-response.test.ts',
+  'test/protocols/resp/commands/keys/keyspace.test.ts',
+  'test/protocols/resp/limits.test.ts',
+  'test/protocols/resp/pubsub-turns.test.ts',
+  'test/protocols/resp/turns.test.ts',
+  'test/protocols/slow-clients.test.ts',
+  'test/protocols/text/limits.test.ts',
+  'test/store/indexes/sorted-index.test.ts',
+  'test/store/slab-store.test.ts',
+  'test/store/tag-rules.test.ts',
+  'test/support/runner.test.ts',
+]
 
 /**
  * Returns paths below `root`, the slowest first. If there are filters, the result has the files of
@@ -29,7 +68,8 @@ const ALSO_QUICK = ['test/integration/processes.test.ts']
  */
 export function testFiles(root: string, tier: Tier, filters: readonly string[]): string[] {
   const rank = (file: string): number => [...SLOW, ''].findIndex((prefix) => file.startsWith(prefix))
-  const isQuick = (file: string): boolean => rank(file) === SLOW.length || ALSO_QUICK.includes(file)
+  const isQuick = (file: string): boolean =>
+    rank(file) === SLOW.length ? !NOT_QUICK.includes(file) : ALSO_QUICK.includes(file)
   const hasRounds = (file: string): boolean => readFileSync(`${root}${file}`, 'utf8').includes('/support/rounds.ts')
   const isChosen = (file: string): boolean => {
     if (filters.length > 0) return filters.some((filter) => file.includes(filter))

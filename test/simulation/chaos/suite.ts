@@ -1,6 +1,4 @@
-/**
- * The seeds of `npm test`, as suites. Several test files share them, so that they run in parallel.
- */
+/** Seeds as suites. Several test files share them, so that they run in parallel. */
 import '../../support/few-slots.ts'
 import { suite, type Test } from 'uvu'
 import * as assert from 'uvu/assert'

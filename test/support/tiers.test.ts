@@ -1,0 +1,27 @@
+import { fileURLToPath } from 'node:url'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { ALSO_QUICK, NOT_QUICK, type Tier, testFiles } from './tiers.ts'
+
+const test = suite('tiers')
+
+const ROOT = fileURLToPath(new URL('../..', import.meta.url))
+
+function filesOf(tier: Tier, ...filters: readonly string[]): string[] {
+  return testFiles(ROOT, tier, filters)
+}
+
+test('quick and added together have all files', () => {
+  assert.equal([...new Set([...filesOf('quick'), ...filesOf('added')])].sort(), filesOf('all').sort())
+})
+
+test('every file that is listed by name exists', () => {
+  const all = filesOf('all')
+  for (const file of [...ALSO_QUICK, ...NOT_QUICK]) assert.ok(all.includes(file), file)
+})
+
+test('a filter finds files of any tier', () => {
+  assert.equal(filesOf('quick', 'simulation/mutants'), ['test/simulation/mutants.test.ts'])
+})
+
+test.run()
