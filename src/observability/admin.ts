@@ -6,6 +6,7 @@
  * not help a member that waits for others. `/readyz` and `/startupz` return the state of the node,
  * 503 with a reason if it is not ready. `/metrics` has the Prometheus text format.
  */
+import { once } from 'node:events'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { Logger } from '../lib/logger.ts'
@@ -64,14 +65,9 @@ export class AdminServer {
   }
 
   /** Returns the port. Port 0 selects a free one. Rejects if the port is taken. */
-  listen(host: string, port: number): Promise<number> {
-    return new Promise((resolve, reject) => {
-      this.#server.once('error', reject)
-      this.#server.listen({ host, port }, () => {
-        this.#server.off('error', reject)
-        resolve((this.#server.address() as AddressInfo).port)
-      })
-    })
+  async listen(host: string, port: number): Promise<number> {
+    await once(this.#server.listen({ host, port }), 'listening')
+    return (this.#server.address() as AddressInfo).port
   }
 
   /** Closes all connections. May be called twice. */

@@ -1,11 +1,14 @@
 import { Server } from 'node:net'
+import { setImmediate } from 'node:timers/promises'
 
 /**
- * Closes a listener and calls `done` when its last connection has ended. The kernel would reset
+ * Closes a listener and resolves when its last connection has ended. The kernel would reset
  * connections that wait to be accepted, and requests in them would be lost. So they are accepted
  * first, in one more turn of the event loop.
  */
-export function stopListening(server: Server, done: () => void): void {
+export async function stopListening(server: Server): Promise<void> {
+  await setImmediate()
+  await setImmediate()
   // The `close` method of an HTTP server would also close idle connections.
-  setImmediate(() => setImmediate(() => Server.prototype.close.call(server, () => done())))
+  await new Promise((resolve) => Server.prototype.close.call(server, resolve))
 }

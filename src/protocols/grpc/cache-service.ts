@@ -2,13 +2,16 @@
  * Cache service: the calls of cache.proto. Each one translates a request for the cache and
  * the result for the client.
  */
+
+import assert from 'node:assert/strict'
 import type { ServerWritableStream } from '@grpc/grpc-js'
 import type { Limits } from '../../cache/cache.ts'
 import { Condition, ExpiryMode, Flag, MAX_REFRESH_MS, Op, Operation } from '../../cache/operation.ts'
-import { CacheError, type Done, mapDone } from '../../model/errors.ts'
+import { promised, run } from '../../cache/promises.ts'
+import { CacheError, type Done } from '../../model/errors.ts'
 import { tagList } from '../../model/tags.ts'
 import type { KeyWatches } from '../requests/key-watches.ts'
-import { type LeaseReads, MAX_LEASE_MS, releaseOf } from '../requests/lease-reads.ts'
+import { type LeaseReads, type LeaseResult, MAX_LEASE_MS, releaseOf } from '../requests/lease-reads.ts'
 import { deleteInParallel, executeInParallel } from '../requests/parallel-operations.ts'
 import { keyNotFound, type UserCache } from '../requests/user-cache.ts'
 import {
@@ -47,7 +50,7 @@ import {
   type WatchRequest,
   type WatchResponse,
 } from './messages.ts'
-import { type Caller, type Methods, unary } from './method.ts'
+import { type Caller, hotUnary, type Methods, unary } from './method.ts'
 import { type SearchCall, SearchStream, type SearchStreamOptions } from './search-stream.ts'
 import { statusOf } from './status.ts'
 
@@ -80,34 +83,22 @@ export class CacheService {
 
   methods(): Methods {
     return {
-      Get: unary<GetRequest, GetResponse>('get', (request, done, caller) => this.#get(request, done, caller)),
-      Set: unary<SetRequest, SetResponse>('set', (request, done, caller) => this.#set(request, done, caller)),
-      Delete: unary<DeleteRequest, DeleteResponse>('del', (request, done, caller) =>
-        this.#delete(request, done, caller),
-      ),
-      Increment: unary<IncrementRequest, IncrementResponse>('incrby', (request, done, caller) =>
-        this.#increment(request, done, caller),
-      ),
-      Expire: unary<ExpireRequest, object>('pexpire', (request, done, caller) => this.#expire(request, done, caller)),
-      GetLease: unary<GetLeaseRequest, GetLeaseResponse>('getlease', (request, done, caller) =>
-        this.#getLease(request, done, caller),
-      ),
-      DeleteLease: unary<DeleteLeaseRequest, DeleteLeaseResponse>('dellease', (request, done, caller) =>
-        this.#deleteLease(request, done, caller),
-      ),
-      GetMany: unary<GetManyRequest, GetManyResponse>('get', (request, done, caller) =>
+      Get: hotUnary<GetRequest, GetResponse>('get', (request, done, caller) => this.#get(request, done, caller)),
+      Set: hotUnary<SetRequest, SetResponse>('set', (request, done, caller) => this.#set(request, done, caller)),
+      Delete: unary<DeleteRequest>('del', (request, caller) => this.#delete(request, caller)),
+      Increment: unary<IncrementRequest>('incrby', (request, caller) => this.#increment(request, caller)),
+      Expire: unary<ExpireRequest>('pexpire', (request, caller) => this.#expire(request, caller)),
+      GetLease: unary<GetLeaseRequest>('getlease', (request, caller) => this.#getLease(request, caller)),
+      DeleteLease: unary<DeleteLeaseRequest>('dellease', (request, caller) => this.#deleteLease(request, caller)),
+      GetMany: hotUnary<GetManyRequest, GetManyResponse>('get', (request, done, caller) =>
         this.#getMany(request, done, caller),
       ),
-      SetMany: unary<SetManyRequest, object>('set', (request, done, caller) => this.#setMany(request, done, caller)),
-      DeleteMany: unary<DeleteManyRequest, DeleteManyResponse>('del', (request, done, caller) =>
-        this.#deleteMany(request, done, caller),
-      ),
+      SetMany: hotUnary<SetManyRequest, object>('set', (request, done, caller) => this.#setMany(request, done, caller)),
+      DeleteMany: unary<DeleteManyRequest>('del', (request, caller) => this.#deleteMany(request, caller)),
       Watch: { permission: 'search', run: (call: WatchCall, cache) => this.#watch(call, cache) },
       Search: { permission: 'search', run: (call: SearchCall, cache) => this.#search(call, cache) },
-      Flush: unary<object, FlushResponse>('flushall', (_request, done, { cache }) => cache.flush(done)),
-      Invalidate: unary<InvalidateRequest, InvalidateResponse>('invalidate', (request, done, caller) =>
-        this.#invalidate(request, done, caller),
-      ),
+      Flush: unary('flushall', (_request, { cache }) => promised<FlushResponse>((done) => cache.flush(done))),
+      Invalidate: unary<InvalidateRequest>('invalidate', (request, caller) => this.#invalidate(request, caller)),
     }
   }
 
@@ -146,64 +137,50 @@ export class CacheService {
     })
   }
 
-  #delete({ key, if_version, ack }: DeleteRequest, done: Done<DeleteResponse>, caller: Caller): void {
+  async #delete({ key, if_version, ack }: DeleteRequest, caller: Caller): Promise<DeleteResponse> {
     const operation = new Operation().reset(Op.Delete).setKey(key)
     operation.ack = readAck(ack)
     operation.requester = caller
     if (if_version !== null) requireVersion(operation, 'if_version', if_version)
-    caller.cache.execute(operation, (error, outcome) => {
-      if (error !== null) done(error, null)
-      else if (!outcome.written && operation.condition !== Condition.Always) done(notMet(), null)
-      else done(null, { existed: outcome.existed })
-    })
+    const { written, existed } = await run(caller.cache, operation)
+    if (!written && if_version !== null) throw notMet()
+    return { existed }
   }
 
-  #increment({ key, by = '1', ttl_ms, ack }: IncrementRequest, done: Done<IncrementResponse>, caller: Caller): void {
+  async #increment({ key, by = '1', ttl_ms, ack }: IncrementRequest, caller: Caller): Promise<IncrementResponse> {
     const operation = new Operation().reset(Op.Increment).setKey(key).setValue(Buffer.from(by))
     if (ttl_ms !== undefined) operation.setExpiry(ExpiryMode.In, readTtlMs(ttl_ms)).flags = Flag.KeepOldExpiry
     operation.ack = readAck(ack)
     operation.requester = caller
-    caller.cache.execute(operation, (error, outcome) => {
-      if (error !== null) done(error, null)
-      else done(null, { value: String(outcome.entry?.valueBytes()) })
-    })
+    const { entry } = await run(caller.cache, operation)
+    assert.ok(entry !== null, 'an increment returns the new value')
+    return { value: entry.valueBytes().toString() }
   }
 
-  #expire({ key, ttl_ms, ack }: ExpireRequest, done: Done<object>, caller: Caller): void {
+  async #expire({ key, ttl_ms, ack }: ExpireRequest, caller: Caller): Promise<object> {
     const operation = new Operation().reset(Op.Expire).setKey(key)
     if (ttl_ms !== undefined) operation.setExpiry(ExpiryMode.In, readTtlMs(ttl_ms))
     operation.ack = readAck(ack)
     operation.requester = caller
-    caller.cache.execute(operation, (error, outcome) => {
-      if (error !== null) done(error, null)
-      else if (outcome.existed) done(null, {})
-      else done(keyNotFound(), null)
-    })
+    const { existed } = await run(caller.cache, operation)
+    if (!existed) throw keyNotFound()
+    return {}
   }
 
-  #getLease(
-    { key, lease_ms, wait_ms, refresh_ms }: GetLeaseRequest,
-    done: Done<GetLeaseResponse>,
-    caller: Caller,
-  ): void {
+  async #getLease({ key, lease_ms, wait_ms, refresh_ms }: GetLeaseRequest, caller: Caller): Promise<GetLeaseResponse> {
     const leaseMs = readMs('lease_ms', lease_ms, 1, MAX_LEASE_MS)
     const waitMs = readMs('wait_ms', wait_ms, 0, MAX_LEASE_MS)
     const refreshMs = readMs('refresh_ms', refresh_ms, 0, MAX_REFRESH_MS)
     caller.cache.checkLease(key)
-    this.#leases.read(
-      { database: 0, key, leaseMs, waitMs, refreshMs, requester: caller },
-      ({ error, entry, token }) => {
-        if (error !== null) done(error, null)
-        else done(null, { entry: entry && { ...entryMessage(entry), key }, token })
-      },
-    )
+    const request = { database: 0, key, leaseMs, waitMs, refreshMs, requester: caller }
+    const { error, entry, token } = await new Promise<LeaseResult>((resolve) => this.#leases.read(request, resolve))
+    if (error !== null) throw error
+    return { entry: entry && { ...entryMessage(entry), key }, token }
   }
 
-  #deleteLease({ key, token }: DeleteLeaseRequest, done: Done<DeleteLeaseResponse>, { cache }: Caller): void {
-    cache.execute(
-      releaseOf(key, readVersion('token', token)),
-      mapDone(done, ({ written }) => ({ ended: written })),
-    )
+  async #deleteLease({ key, token }: DeleteLeaseRequest, { cache }: Caller): Promise<DeleteLeaseResponse> {
+    const { written } = await run(cache, releaseOf(key, readVersion('token', token)))
+    return { ended: written }
   }
 
   #getMany({ keys, max_stale_ms }: GetManyRequest, done: Done<GetManyResponse>, { cache }: Caller): void {
@@ -251,18 +228,9 @@ export class CacheService {
     })
   }
 
-  #deleteMany({ keys, ack }: DeleteManyRequest, done: Done<DeleteManyResponse>, caller: Caller): void {
-    deleteInParallel(
-      caller.cache,
-      this.#searchOptions.clock,
-      checkCount(keys),
-      readAck(ack),
-      caller,
-      (error, deleted) => {
-        if (error === null) done(null, { deleted })
-        else done(error, null)
-      },
-    )
+  async #deleteMany({ keys, ack }: DeleteManyRequest, caller: Caller): Promise<DeleteManyResponse> {
+    const { clock } = this.#searchOptions
+    return { deleted: await deleteInParallel(caller.cache, clock, checkCount(keys), readAck(ack), caller) }
   }
 
   #watch(call: WatchCall, { user }: UserCache): void {
@@ -283,15 +251,10 @@ export class CacheService {
     call.on('cancelled', stop)
   }
 
-  #invalidate({ prefix, tags, dry_run }: InvalidateRequest, done: Done<InvalidateResponse>, { cache }: Caller): void {
+  async #invalidate({ prefix, tags, dry_run }: InvalidateRequest, { cache }: Caller): Promise<InvalidateResponse> {
     if (prefix.length > 0 === tags.length > 0) throw new CacheError('QUERY_INVALID', 'send either prefix or tags')
     const group = tags.length > 0 ? { tags } : prefix
-    if (dry_run)
-      cache.count(
-        group,
-        mapDone(done, (keys) => ({ keys })),
-      )
-    else cache.invalidate(group, done)
+    return dry_run ? { keys: await cache.count(group) } : cache.invalidate(group)
   }
 
   #search(call: SearchCall, cache: UserCache): void {

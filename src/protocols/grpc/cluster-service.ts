@@ -1,8 +1,10 @@
 /**
  * Cluster service: the calls of cluster.proto.
  */
+
 import type { ClusterReport, MemberReport, Topology } from '../../cache/cache.ts'
-import { CacheError, type Done } from '../../model/errors.ts'
+import { promised } from '../../cache/promises.ts'
+import { CacheError } from '../../model/errors.ts'
 import { type Methods, unary } from './method.ts'
 
 interface DescribeRequest {
@@ -27,22 +29,20 @@ export class ClusterService {
   methods(): Methods {
     const topology = this.#topology
     return {
-      Describe: unary('cluster|report', ({ ranges }: DescribeRequest, done: Done<object>) =>
-        topology.report(ranges, (report) => done(null, reportMessage(report))),
+      Describe: unary('cluster|report', async ({ ranges }: DescribeRequest) =>
+        reportMessage(await new Promise((resolve) => topology.report(ranges, resolve))),
       ),
-      Register: unary('cluster|join', ({ address }: RegisterRequest, done: Done<object>) => {
+      Register: unary('cluster|join', async ({ address }: RegisterRequest) => {
         const joining = topology.join(address)
-        if (joining === 'malformed') done(new CacheError('QUERY_INVALID', 'address must be host:port'), null)
-        else if (joining === 'refused')
-          done(new CacheError('QUERY_INVALID', 'the port must be the gossip port of this member'), null)
-        else done(null, { met: joining === 'met' })
+        if (joining === 'malformed') throw new CacheError('QUERY_INVALID', 'address must be host:port')
+        if (joining === 'refused')
+          throw new CacheError('QUERY_INVALID', 'the port must be the gossip port of this member')
+        return { met: joining === 'met' }
       }),
-      Unregister: unary('cluster|retire', ({ member }: UnregisterRequest, done: Done<object>) =>
-        topology.decommission(member, (error, name) => {
-          if (error === null) done(null, { name: name ?? '' })
-          else done(error, null)
-        }),
-      ),
+      Unregister: unary('cluster|retire', async ({ member }: UnregisterRequest) => {
+        const name = await promised<string | null>((done) => topology.decommission(member, done))
+        return { name: name ?? '' }
+      }),
     }
   }
 }

@@ -3,6 +3,7 @@
  * connection over the limit receives a GOAWAY frame. Clients then try another address, or try again
  * later.
  */
+import { once } from 'node:events'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import type { Clock } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
@@ -52,17 +53,12 @@ export class Listener {
     return this.#sockets.size
   }
 
-  listen(host: string, port: number): Promise<number> {
-    return new Promise((resolve, reject) => {
-      this.#server.once('error', reject)
-      this.#server.listen({ host, port }, () => {
-        this.#server.off('error', reject)
-        this.#server.on('error', (error) =>
-          this.#options.logger.warn({ error: error.message }, 'grpc: a connection could not be accepted'),
-        )
-        resolve((this.#server.address() as AddressInfo).port)
-      })
-    })
+  async listen(host: string, port: number): Promise<number> {
+    await once(this.#server.listen({ host, port }), 'listening')
+    this.#server.on('error', (error) =>
+      this.#options.logger.warn({ error: error.message }, 'grpc: a connection could not be accepted'),
+    )
+    return (this.#server.address() as AddressInfo).port
   }
 
   /** Accepts no more connections. Resolves when the last one has closed. */

@@ -29,35 +29,49 @@ type Call = ServerUnaryCall<never, unknown> & ServerWritableStream<never, unknow
 
 export interface Method {
   readonly permission: Permission
-  /** May throw `CacheError`. A stream of responses has no `callback`. */
-  readonly run: (call: Call, cache: UserCache, callback?: sendUnaryData<unknown>) => void
+  /** May throw, or reject with, `CacheError`. A stream of responses has no `callback`. */
+  readonly run: (call: Call, cache: UserCache, callback?: sendUnaryData<unknown>) => void | Promise<void>
 }
 
 /** By the names in the proto file. */
 export type Methods = Readonly<Record<string, Method>>
 
 /** A method with one request and one response. */
-export function unary<Request, Response>(
+export function unary<Request>(
+  permission: Permission,
+  handle: (request: Request, caller: Caller) => Promise<object>,
+): Method {
+  return {
+    permission,
+    run: async (call, cache, callback) => {
+      const response = await handle(call.request, callerOf(call, cache))
+      callback?.(null, response)
+    },
+  }
+}
+
+/** Like `unary`, without a promise, for the reads and writes of values. */
+export function hotUnary<Request, Response>(
   permission: Permission,
   handle: (request: Request, done: Done<Response>, caller: Caller) => void,
 ): Method {
   return {
     permission,
     run: (call, cache, callback) => {
-      const caller: Caller = {
-        cache,
-        get gone() {
-          return call.cancelled
-        },
+      const done: Done<Response> = (error, response) => {
+        if (error !== null) callback?.(statusOf(error))
+        else callback?.(null, response)
       }
-      handle(
-        call.request,
-        (error, response) => {
-          if (error !== null) callback?.(statusOf(error))
-          else callback?.(null, response)
-        },
-        caller,
-      )
+      handle(call.request, done, callerOf(call, cache))
+    },
+  }
+}
+
+function callerOf(call: Call, cache: UserCache): Caller {
+  return {
+    cache,
+    get gone() {
+      return call.cancelled
     },
   }
 }
@@ -101,7 +115,8 @@ export function implementationOf(
         else callback(statusOf(error))
       }
       try {
-        run(call, cache, callback)
+        const running = run(call, cache, callback)
+        if (running instanceof Promise) running.catch(fail)
       } catch (error) {
         fail(error)
       }

@@ -164,7 +164,7 @@ export class HttpServer {
   #answerLast(lingerMs: number): Promise<void> {
     return new Promise((resolve) => {
       const timer = this.#clock.after(lingerMs, resolve)
-      stopListening(this.#app.server, () => {
+      void stopListening(this.#app.server).then(() => {
         timer.cancel()
         resolve()
       })
@@ -272,7 +272,8 @@ export class HttpServer {
             if (name in request.headers)
               throw new CacheError('REQUEST_INVALID', `this route does not support the header ${name}: see /docs`)
           }
-          route.handle(exchange, bodyOf(route, request))
+          const handling = route.handle(exchange, bodyOf(route, request))
+          if (handling instanceof Promise) handling.catch((error) => exchange.fail(error))
         } catch (error) {
           exchange.fail(error)
         }

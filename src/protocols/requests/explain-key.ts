@@ -1,6 +1,7 @@
 /**
  * Where a key is and what is stored under it, for `GET /explain/{key}` and the console. The value
- * itself is not read.
+ * itself is not read. The result comes by callback, because a script can call EXPLAIN and then
+ * needs the reply at once.
  */
 
 import type { Cache, Removal, Topology } from '../../cache/cache.ts'
@@ -40,11 +41,8 @@ export function explainKey(
   const read = new Operation().reset(Op.Get).setKey(key)
   read.flags = Flag.NoValue | Flag.NoTouch | Flag.AnyType
   cache.execute(read, (error, outcome) => {
-    const entry = outcome?.entry ?? null
-    if (error !== null) {
-      done(error, null)
-      return
-    }
+    if (error !== null) return done(error, null)
+    const { entry } = outcome
     if (entry === null) {
       cache.topology.removalOf(storedKey(database, key), (removal) =>
         done(null, { ...place, value: null, absence: { ...removal, text: textOf(removal, cache.nowMs) } }),

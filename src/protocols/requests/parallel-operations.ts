@@ -6,7 +6,7 @@ import type { Cache } from '../../cache/cache.ts'
 import { type AckMode, Op, Operation, type Outcome, type Requester } from '../../cache/operation.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { TimeSlice } from '../../lib/time-slice.ts'
-import type { CacheError, Done } from '../../model/errors.ts'
+import type { CacheError } from '../../model/errors.ts'
 
 /**
  * Operations that may be unanswered at a time, and that are begun in one turn of the event loop.
@@ -64,15 +64,14 @@ export function executeInParallel(
   beginEach(clock, operations.length, begin, () => done(failed, failedOperation, partly))
 }
 
-/** Deletes keys, each by itself. `done` gets the number of those that existed. */
+/** Deletes keys, each by itself. Returns the number of those that existed. */
 export function deleteInParallel(
   cache: Pick<Cache, 'execute' | 'keepsOrder'>,
   clock: Clock,
   keys: readonly Buffer[],
   ack: AckMode,
   requester: Requester,
-  done: Done<number>,
-): void {
+): Promise<number> {
   const operations = keys.map((key) => {
     const operation = new Operation().reset(Op.Delete).setKey(key)
     operation.ack = ack
@@ -83,8 +82,8 @@ export function deleteInParallel(
   const count = (_index: number, { existed }: Outcome): void => {
     if (existed) deleted++
   }
-  executeInParallel(cache, clock, operations, count, (error) =>
-    error === null ? done(null, deleted) : done(error, null),
+  return new Promise((resolve, reject) =>
+    executeInParallel(cache, clock, operations, count, (error) => (error === null ? resolve(deleted) : reject(error))),
   )
 }
 

@@ -3,6 +3,7 @@
  * keys that the user may not use fail, and scans omit keys that the user may not read. Collections
  * are returned as JSON. The RESP server checks keys itself, because its commands have several keys.
  */
+
 import type { User } from '../../access/index.ts'
 import type {
   Cache,
@@ -15,6 +16,7 @@ import type {
   SetRequest,
 } from '../../cache/cache.ts'
 import { Flag, Op, type Operation, type Outcome } from '../../cache/operation.ts'
+import { promised } from '../../cache/promises.ts'
 import { showAsJson } from '../../collections/index.ts'
 import type { Bytes } from '../../lib/bytes.ts'
 import { CacheError, type Done, mapDone } from '../../model/errors.ts'
@@ -108,9 +110,9 @@ export class UserCache {
     return { next: (done) => scan.next(mapDone(done, visible)), close: () => scan.close() }
   }
 
-  explain(key: Buffer, done: Done<KeyExplanation>): void {
-    if (this.user.mayRead(key)) explainKey(this.#cache, 0, key, done)
-    else done(this.#refuse(key, 0, key.length), null)
+  async explain(key: Buffer): Promise<KeyExplanation> {
+    if (!this.user.mayRead(key)) throw this.#refuse(key, 0, key.length)
+    return promised((done) => explainKey(this.#cache, 0, key, done))
   }
 
   /** Throws `PERMISSION_DENIED` unless the user may read all keys. */
@@ -124,27 +126,25 @@ export class UserCache {
     this.#cache.flush(done)
   }
 
-  invalidate(group: KeyGroup, done: Done<FlushResult>): void {
-    const refusal = this.#refusalOf(group)
-    if (refusal === null) this.#cache.invalidate(group, done)
-    else done(refusal, null)
+  async invalidate(group: KeyGroup): Promise<FlushResult> {
+    this.#checkGroup(group)
+    return promised((done) => this.#cache.invalidate(group, done))
   }
 
-  count(group: KeyGroup, done: Done<number>): void {
-    const refusal = this.#refusalOf(group)
-    if (refusal === null) this.#cache.count(group, done)
-    else done(refusal, null)
+  async count(group: KeyGroup): Promise<number> {
+    this.#checkGroup(group)
+    return promised((done) => this.#cache.count(group, done))
   }
 
   /** The user must be allowed to write all keys with the prefix. Any key can have a tag. */
-  #refusalOf(group: KeyGroup): CacheError | null {
-    if (!('tags' in group)) return this.user.mayWritePrefix(group) ? null : this.#refuse(group, 0, group.length)
-    if (this.user.writesAllKeys) return null
-    this.#denied('key', '*')
-    return new CacheError(
-      'PERMISSION_DENIED',
-      `the user '${this.user.name}' may not write all keys, and any key can have a tag`,
-    )
+  #checkGroup(group: KeyGroup): void {
+    if (!('tags' in group)) {
+      if (!this.user.mayWritePrefix(group)) throw this.#refuse(group, 0, group.length)
+    } else if (!this.user.writesAllKeys) {
+      this.#denied('key', '*')
+      const reason = `the user '${this.user.name}' may not write all keys, and any key can have a tag`
+      throw new CacheError('PERMISSION_DENIED', reason)
+    }
   }
 
   #refuse(key: Bytes, start: number, end: number): CacheError {

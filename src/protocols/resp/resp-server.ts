@@ -11,6 +11,7 @@
  * commands, a few at a time, so that the clients do not all reconnect at the same moment.
  */
 
+import { once } from 'node:events'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import type { AccessControl } from '../../access/index.ts'
 import type { Cache, ClusterMember } from '../../cache/cache.ts'
@@ -235,9 +236,7 @@ export class RespServer {
     this.#leases.close()
     this.#checkTimer?.cancel()
     this.#pause.end()
-    const closed = Promise.all(
-      [this.#server, this.#clusterServer].map((server) => new Promise<void>((done) => stopListening(server, done))),
-    )
+    const closed = Promise.all([stopListening(this.#server), stopListening(this.#clusterServer)])
     const stepMs = graceMs / 2 / CLOSE_STEPS
     const share = Math.ceil(this.#connections.size / CLOSE_STEPS)
     const timers = Array.from({ length: 2 * CLOSE_STEPS }, (_, step) =>
@@ -284,15 +283,10 @@ export class RespServer {
     }
   }
 
-  #listen(server: Server, host: string, port: number): Promise<number> {
-    return new Promise((resolve, reject) => {
-      server.once('error', reject)
-      server.listen({ host, port, backlog: BACKLOG }, () => {
-        server.off('error', reject)
-        server.on('error', (error) => this.#options.logger.warn({ err: error }, 'a RESP listener failed'))
-        resolve(portOf(server))
-      })
-    })
+  async #listen(server: Server, host: string, port: number): Promise<number> {
+    await once(server.listen({ host, port, backlog: BACKLOG }), 'listening')
+    server.on('error', (error) => this.#options.logger.warn({ err: error }, 'a RESP listener failed'))
+    return portOf(server)
   }
 
   #buildServer(context: ConnectionContext, tls: ClientTls | undefined): Server {

@@ -11,6 +11,7 @@
  * it is idle, so that clients reconnect elsewhere. `close()` accepts no more connections and
  * finishes the current commands.
  */
+import { once } from 'node:events'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import type { AccessControl } from '../../access/index.ts'
 import type { Cache } from '../../cache/cache.ts'
@@ -80,18 +81,13 @@ export class TextServer {
   }
 
   /** Returns the port. Port 0 selects a free one. Rejects if the port is taken. */
-  listen(host: string, port: number): Promise<number> {
-    return new Promise((resolve, reject) => {
-      this.#server.once('error', reject)
-      this.#server.listen({ host, port }, () => {
-        this.#server.off('error', reject)
-        this.#server.on('error', (error) =>
-          this.#options.logger.warn({ error: error.message }, 'telnet: a connection could not be accepted'),
-        )
-        this.#startSweep()
-        resolve((this.#server.address() as AddressInfo).port)
-      })
-    })
+  async listen(host: string, port: number): Promise<number> {
+    await once(this.#server.listen({ host, port }), 'listening')
+    this.#server.on('error', (error) =>
+      this.#options.logger.warn({ error: error.message }, 'telnet: a connection could not be accepted'),
+    )
+    this.#startSweep()
+    return (this.#server.address() as AddressInfo).port
   }
 
   /** Closes connections when they are idle. New connections are still accepted. */
@@ -104,17 +100,13 @@ export class TextServer {
   /**
    * Accepts no more connections, finishes current commands, and aborts the rest after `graceMs`.
    */
-  close(graceMs: number): Promise<void> {
+  async close(graceMs: number): Promise<void> {
     const deadline = this.#options.clock.after(graceMs, () => this.#cut())
     for (const session of this.#sessions) session.end()
-    return new Promise((resolve) => {
-      stopListening(this.#server, () => {
-        deadline.cancel()
-        this.#sweep?.cancel()
-        this.#sweep = null
-        resolve()
-      })
-    })
+    await stopListening(this.#server)
+    deadline.cancel()
+    this.#sweep?.cancel()
+    this.#sweep = null
   }
 
   /** Size of the responses that clients have not read. O(connections). */

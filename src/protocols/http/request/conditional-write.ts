@@ -5,8 +5,10 @@
  * is read and compared here, and the write requires exactly this version. If another client has
  * written in between, both steps are repeated.
  */
+
 import { Condition, ExpiryMode, Flag, Op, Operation, type Outcome } from '../../../cache/operation.ts'
-import { CacheError, type Done } from '../../../model/errors.ts'
+import { run } from '../../../cache/promises.ts'
+import { CacheError } from '../../../model/errors.ts'
 import { keyNotFound, type UserCache } from '../../requests/user-cache.ts'
 import { formatEntityTag, meetsIfMatch, meetsIfNoneMatch, type Preconditions } from './entity-tag.ts'
 
@@ -16,78 +18,58 @@ import { formatEntityTag, meetsIfMatch, meetsIfNoneMatch, type Preconditions } f
  */
 const MAX_ATTEMPTS = 10
 
-/** `tag` is the entity tag of the new value, or `null` if there is none. */
-export type WriteDone = Done<string | null>
-
 /**
  * `operation` is a SET, DELETE or EXPIRE without a condition, or has `Condition.IfLease`. Its
- * buffers must stay unchanged until `done` is called.
+ * buffers must stay unchanged until the promise is settled. Returns the entity tag of the new
+ * value, or `null` if there is none.
  */
-export function writeIf(cache: UserCache, operation: Operation, preconditions: Preconditions, done: WriteDone): void {
-  const isUnconditional = preconditions.ifMatch === null && preconditions.ifNoneMatch === null
-  if (operation.condition === Condition.IfLease) {
-    if (isUnconditional)
-      write(cache, operation, done, () => done(new CacheError('PRECONDITION_FAILED', 'the lease has ended'), null))
-    else
-      done(
-        new CacheError('REQUEST_INVALID', 'Cache-Lease-Token cannot be combined with If-Match or If-None-Match'),
-        null,
-      )
-  } else if (isUnconditional) write(cache, operation, done, () => done(null, null))
-  else attempt(cache, operation, preconditions, MAX_ATTEMPTS, done)
-}
-
-function attempt(
+export async function writeIf(
   cache: UserCache,
   operation: Operation,
   preconditions: Preconditions,
-  attempts: number,
-  done: WriteDone,
-): void {
+): Promise<string | null> {
+  const isUnconditional = preconditions.ifMatch === null && preconditions.ifNoneMatch === null
+  const needsLease = operation.condition === Condition.IfLease
+  if (isUnconditional) {
+    const outcome = await write(cache, operation)
+    if (outcome === null && needsLease) throw new CacheError('PRECONDITION_FAILED', 'the lease has ended')
+    return outcome === null ? null : newTag(operation, outcome)
+  }
+  if (needsLease)
+    throw new CacheError('REQUEST_INVALID', 'Cache-Lease-Token cannot be combined with If-Match or If-None-Match')
+  for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
+    const found = await readVersion(cache, operation)
+    const current = found.existed ? formatEntityTag(found) : null
+    if (!meetsIfMatch(preconditions, current) || !meetsIfNoneMatch(preconditions, current)) {
+      const reason = current === null ? 'no value is stored under the key' : `the value has the version ${current}`
+      throw new CacheError('PRECONDITION_FAILED', reason)
+    }
+    if (current === null && operation.code === Op.Delete) return null
+    if (current === null && operation.code === Op.Expire) throw keyNotFound()
+    operation.condition = current === null ? Condition.IfAbsent : Condition.IfVersion
+    operation.setVersion(found.ms, found.counter, found.writer)
+    const outcome = await write(cache, operation)
+    if (outcome !== null) return newTag(operation, outcome)
+  }
+  throw new CacheError('TRY_AGAIN', 'other clients write the key too often to check its version')
+}
+
+function readVersion(cache: UserCache, operation: Operation): Promise<Outcome> {
   const get = new Operation().setKey(operation.key, operation.keyStart, operation.keyEnd)
   get.flags = Flag.NoValue | Flag.NoTouch
   get.code = Op.Get
-  cache.execute(get, (error, found) => {
-    if (error !== null) {
-      done(error, null)
-      return
-    }
-    const current = found.existed ? formatEntityTag(found) : null
-    if (!meetsIfMatch(preconditions, current) || !meetsIfNoneMatch(preconditions, current)) {
-      done(
-        new CacheError(
-          'PRECONDITION_FAILED',
-          current === null ? 'no value is stored under the key' : `the value has the version ${current}`,
-        ),
-        null,
-      )
-      return
-    }
-    if (current === null && operation.code === Op.Delete) {
-      done(null, null)
-      return
-    }
-    if (current === null && operation.code === Op.Expire) {
-      done(keyNotFound(), null)
-      return
-    }
-    operation.condition = current === null ? Condition.IfAbsent : Condition.IfVersion
-    operation.setVersion(found.ms, found.counter, found.writer)
-    write(cache, operation, done, () => {
-      if (attempts > 1) attempt(cache, operation, preconditions, attempts - 1, done)
-      else done(new CacheError('TRY_AGAIN', 'other clients write the key too often to check its version'), null)
-    })
-  })
+  return run(cache, get)
 }
 
-function write(cache: UserCache, operation: Operation, done: WriteDone, unwritten: () => void): void {
-  cache.execute(operation, (error, outcome) => {
-    if (error !== null) done(error, null)
-    else if (operation.code === Op.Expire && !outcome.existed) done(keyNotFound(), null)
-    else if (outcome.written || keepsExpiry(operation, outcome))
-      done(null, operation.code === Op.Delete ? null : formatEntityTag(outcome))
-    else unwritten()
-  })
+/** Returns `null` if nothing was written. */
+async function write(cache: UserCache, operation: Operation): Promise<Outcome | null> {
+  const outcome = await run(cache, operation)
+  if (operation.code === Op.Expire && !outcome.existed) throw keyNotFound()
+  return outcome.written || keepsExpiry(operation, outcome) ? outcome : null
+}
+
+function newTag({ code }: Operation, outcome: Outcome): string | null {
+  return code === Op.Delete ? null : formatEntityTag(outcome)
 }
 
 /** The entry had no expiry, and is to have none. */

@@ -109,17 +109,9 @@ function getPairs({ cache, outputBufferLimitBytes }: RouteParts, exchange: Excha
   )
 }
 
-function deleteKeys(maxKeyBytes: number, exchange: Exchange, body: Buffer): void {
+async function deleteKeys(maxKeyBytes: number, exchange: Exchange, body: Buffer): Promise<void> {
   const ack = exchange.parameter(ACK) ?? AckMode.Local
-  deleteInParallel(
-    exchange.cache,
-    exchange.context.clock,
-    readKeys(body, maxKeyBytes),
-    ack,
-    exchange,
-    (error, deleted) => {
-      if (error !== null) exchange.fail(error)
-      else exchange.send(200, JSON_TYPE, `{"deleted":${deleted}}`)
-    },
-  )
+  const keys = readKeys(body, maxKeyBytes)
+  const deleted = await deleteInParallel(exchange.cache, exchange.context.clock, keys, ack, exchange)
+  exchange.send(200, JSON_TYPE, `{"deleted":${deleted}}`)
 }

@@ -2,6 +2,7 @@
  * Cluster routes: `GET /cluster` describes the members, `POST /register` joins other members, and
  * `DELETE /register/{address}` decommissions one.
  */
+import { promised } from '../../../cache/promises.ts'
 import { CacheError } from '../../../model/errors.ts'
 import type { JsonScanner } from '../../requests/json-scanner.ts'
 import type { Exchange } from '../exchange.ts'
@@ -259,11 +260,10 @@ function register({ cache }: RouteParts, exchange: Exchange, body: Buffer): void
   exchange.send(met ? 200 : 202, JSON_TYPE, JSON.stringify({ address, state: met ? 'member' : 'asked' }))
 }
 
-function unregister({ cache }: RouteParts, exchange: Exchange): void {
-  cache.topology.decommission(exchange.key(MAX_ADDRESS_BYTES).toString(), (error, member) => {
-    if (error !== null) exchange.fail(error)
-    else exchange.send(202, JSON_TYPE, JSON.stringify({ member, state: member === null ? 'forgotten' : 'leaving' }))
-  })
+async function unregister({ cache }: RouteParts, exchange: Exchange): Promise<void> {
+  const address = exchange.key(MAX_ADDRESS_BYTES).toString()
+  const member = await promised<string | null>((done) => cache.topology.decommission(address, done))
+  exchange.send(202, JSON_TYPE, JSON.stringify({ member, state: member === null ? 'forgotten' : 'leaving' }))
 }
 
 function readAddress(body: Buffer): string {

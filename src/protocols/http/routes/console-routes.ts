@@ -225,7 +225,7 @@ export function consoleRoutes(parts: RouteParts): Route[] {
           suffix: exchange.parameter(SUFFIX) ?? NO_BYTES,
           after,
         }
-        sendKeyList(exchange, query, exchange.parameter(LIMIT) ?? DEFAULT_LIMIT, parts.cache.nowMs)
+        return sendKeyList(exchange, query, exchange.parameter(LIMIT) ?? DEFAULT_LIMIT, parts.cache.nowMs)
       },
     },
     {
@@ -245,11 +245,10 @@ export function consoleRoutes(parts: RouteParts): Route[] {
         },
       ],
       errors: CACHE_ERRORS,
-      handle: (exchange) =>
-        exchange.cache.explain(exchange.key(maxKeyBytes), (error, explanation) => {
-          if (error !== null) exchange.fail(error)
-          else exchange.send(200, JSON_TYPE, JSON.stringify(explanation))
-        }),
+      handle: async (exchange) => {
+        const explanation = await exchange.cache.explain(exchange.key(maxKeyBytes))
+        exchange.send(200, JSON_TYPE, JSON.stringify(explanation))
+      },
     },
     {
       method: 'GET',
@@ -296,16 +295,13 @@ export function consoleRoutes(parts: RouteParts): Route[] {
   ]
 }
 
-function sendFile(exchange: Exchange, folder: string): void {
+async function sendFile(exchange: Exchange, folder: string): Promise<void> {
   const name = pathOf(exchange.target).slice(prefixOf(exchange.route).length)
   const type = ASSETS.get(name)
   if (type === undefined) throw new CacheError('ROUTE_NOT_FOUND', `the files are ${FILES.join(', ')}`)
   // Browsers ask again after an update of the server.
   exchange.header('x-content-type-options', 'nosniff').header('cache-control', 'no-cache')
-  readFile(join(folder, name)).then(
-    (bytes) => exchange.send(200, type, bytes),
-    (cause: unknown) => exchange.fail(cause),
-  )
+  exchange.send(200, type, await readFile(join(folder, name)))
 }
 
 function assetFolder(): string {

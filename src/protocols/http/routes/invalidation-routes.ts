@@ -34,21 +34,16 @@ export const INVALIDATION_ROUTES: readonly Route[] = [
   },
 ]
 
-function invalidate(exchange: Exchange): void {
+async function invalidate(exchange: Exchange): Promise<void> {
   const prefix = exchange.parameter(PREFIX)
   const tags = exchange.parameter(TAGS)
   if ((prefix === null) === (tags === null)) throw new CacheError('QUERY_INVALID', 'send either prefix or tags')
   const group = prefix === null ? { tags: tags ?? [] } : Buffer.from(prefix)
   if (exchange.parameter(DRY_RUN) === true) {
-    exchange.cache.count(group, (error, keys) => {
-      if (error !== null) exchange.fail(error)
-      else exchange.send(200, JSON_TYPE, JSON.stringify({ keys }))
-    })
+    exchange.send(200, JSON_TYPE, JSON.stringify({ keys: await exchange.cache.count(group) }))
     return
   }
-  exchange.cache.invalidate(group, (error, result) => {
-    if (error !== null) exchange.fail(error)
-    else if (result.unreached.length === 0) exchange.sendNothing(204)
-    else exchange.send(200, JSON_TYPE, JSON.stringify({ unreached: result.unreached }))
-  })
+  const { unreached } = await exchange.cache.invalidate(group)
+  if (unreached.length === 0) exchange.sendNothing(204)
+  else exchange.send(200, JSON_TYPE, JSON.stringify({ unreached }))
 }

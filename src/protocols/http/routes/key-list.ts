@@ -2,10 +2,11 @@
  * Key list: the first keys with a prefix and a suffix, with their types and times to live, and how
  * many there are. The search ends after `MAX_COUNTED` keys, so that its cost has a limit.
  */
+
 import { isUtf8 } from 'node:buffer'
 import type { ScanPage, ScanQuery } from '../../../cache/cache.ts'
+import { promised } from '../../../cache/promises.ts'
 import { type Entry, NEVER } from '../../../model/entry.ts'
-import type { Done } from '../../../model/errors.ts'
 import { shownType } from '../../requests/explain-key.ts'
 import type { KeyList, ListedKey } from '../../requests/key-facts.ts'
 import type { Exchange } from '../exchange.ts'
@@ -14,11 +15,15 @@ import { JSON_TYPE } from '../request/media-type.ts'
 const MAX_COUNTED = 10_000
 
 /** `nowMs` is cluster time. */
-export function sendKeyList(exchange: Exchange, query: Omit<ScanQuery, 'values'>, limit: number, nowMs: number): void {
+export async function sendKeyList(
+  exchange: Exchange,
+  query: Omit<ScanQuery, 'values'>,
+  limit: number,
+  nowMs: number,
+): Promise<void> {
   const scan = exchange.cache.scan({ ...query, values: false })
   const shown: ListedKey[] = []
   let count = 0
-  let last: Buffer | null = null
   const add = (entry: Entry): void => {
     count++
     const key = entry.keyBytes()
@@ -30,30 +35,28 @@ export function sendKeyList(exchange: Exchange, query: Omit<ScanQuery, 'values'>
       type: shownType(kind),
       expiresInMs: expiresAtMs === NEVER ? null : expiresAtMs - nowMs,
     })
-    last = Buffer.from(key)
   }
-  const received: Done<ScanPage> = (error, page) => {
-    if (error !== null) {
-      scan.close()
-      exchange.fail(error)
-      return
+  let isComplete = false
+  try {
+    for (;;) {
+      const page = await promised<ScanPage>((done) => scan.next(done))
+      for (const entry of page.entries) add(entry)
+      isComplete = page.done
+      if (isComplete || count >= MAX_COUNTED || exchange.gone) break
+      await new Promise<void>((resolve) => exchange.context.clock.soon(resolve))
     }
-    for (const entry of page.entries) add(entry)
-    if (!page.done && count < MAX_COUNTED && !exchange.gone) {
-      exchange.context.clock.soon(() => scan.next(received))
-      return
-    }
+  } finally {
     scan.close()
-    const hasMore = count > shown.length || !page.done
-    const { user } = exchange.cache
-    const list: KeyList = {
-      keys: shown,
-      count,
-      isComplete: page.done,
-      cursor: hasMore && last !== null ? last.toString('base64url') : null,
-      mayWrite: user.mayRun('set') && (user.writesAllKeys || shown.some(({ key }) => user.mayWrite(Buffer.from(key)))),
-    }
-    exchange.send(200, JSON_TYPE, JSON.stringify(list))
   }
-  scan.next(received)
+  const last = shown.at(-1)
+  const hasMore = count > shown.length || !isComplete
+  const { user } = exchange.cache
+  const list: KeyList = {
+    keys: shown,
+    count,
+    isComplete,
+    cursor: hasMore && last !== undefined ? Buffer.from(last.key).toString('base64url') : null,
+    mayWrite: user.mayRun('set') && (user.writesAllKeys || shown.some(({ key }) => user.mayWrite(Buffer.from(key)))),
+  }
+  exchange.send(200, JSON_TYPE, JSON.stringify(list))
 }

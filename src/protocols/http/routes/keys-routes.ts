@@ -5,6 +5,7 @@
 
 import type { Limits } from '../../../cache/cache.ts'
 import { AckMode, ExpiryMode, Op, Operation, type Outcome } from '../../../cache/operation.ts'
+import { run } from '../../../cache/promises.ts'
 import { ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
 import { Entry, ValueKind } from '../../../model/entry.ts'
 import type { JsonScanner } from '../../requests/json-scanner.ts'
@@ -92,7 +93,10 @@ export function keysRoutes(parts: RouteParts): Route[] {
       parameters: [key, ACK],
       answers: [{ status: 204, description: 'The key does not exist now.', contents: [] }],
       errors: WRITE_ERRORS,
-      handle: (exchange) => remove(limits, exchange, () => exchange.sendNothing(204)),
+      handle: async (exchange) => {
+        await remove(limits, exchange)
+        exchange.sendNothing(204)
+      },
     },
     {
       method: 'POST',
@@ -158,8 +162,10 @@ export function keysRoutes(parts: RouteParts): Route[] {
         },
       ],
       errors: WRITE_ERRORS,
-      handle: (exchange) =>
-        remove(limits, exchange, ({ existed }) => exchange.send(200, JSON_TYPE, `{"deleted":${existed}}`)),
+      handle: async (exchange) => {
+        const { existed } = await remove(limits, exchange)
+        exchange.send(200, JSON_TYPE, `{"deleted":${existed}}`)
+      },
     },
   ]
 }
@@ -208,14 +214,11 @@ function read(limits: Limits, exchange: Exchange, format: (key: Buffer, entry: E
   })
 }
 
-function remove(limits: Limits, exchange: Exchange, done: (outcome: Outcome) => void): void {
+function remove(limits: Limits, exchange: Exchange): Promise<Outcome> {
   const operation = new Operation().reset(Op.Delete).setKey(exchange.key(limits.maxKeyBytes))
   operation.ack = exchange.parameter(ACK) ?? AckMode.Local
   operation.requester = exchange
-  exchange.cache.execute(operation, (error, outcome) => {
-    if (error !== null) exchange.fail(error)
-    else done(outcome)
-  })
+  return run(exchange.cache, operation)
 }
 
 function recordOf(key: Buffer, entry: Entry): Buffer {

@@ -3,8 +3,10 @@
  * everything.
  */
 
+import assert from 'node:assert/strict'
 import type { SetManyResult } from '../../../cache/cache.ts'
 import { AckMode, ExpiryMode, Flag, Op, Operation } from '../../../cache/operation.ts'
+import { run } from '../../../cache/promises.ts'
 import { ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
 import type { Entry } from '../../../model/entry.ts'
 import { CacheError } from '../../../model/errors.ts'
@@ -216,17 +218,16 @@ function set({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
   readNext()
 }
 
-function increment({ cache }: RouteParts, exchange: Exchange): void {
+async function increment({ cache }: RouteParts, exchange: Exchange): Promise<void> {
   const by = Buffer.from(exchange.parameter(BY) ?? '1')
   const operation = new Operation().reset(Op.Increment).setKey(exchange.key(cache.limits.maxKeyBytes)).setValue(by)
   const ttlMs = exchange.parameter(TTL)
   if (ttlMs !== null) operation.setExpiry(ExpiryMode.In, ttlMs).flags = Flag.KeepOldExpiry
   operation.ack = exchange.parameter(ACK) ?? AckMode.Local
   operation.requester = exchange
-  exchange.cache.execute(operation, (error, outcome) => {
-    if (error !== null || outcome.entry === null) exchange.fail(error)
-    else exchange.send(200, JSON_TYPE, outcome.entry.valueBytes().toString())
-  })
+  const { entry } = await run(exchange.cache, operation)
+  assert.ok(entry !== null, 'an increment returns the new value')
+  exchange.send(200, JSON_TYPE, entry.valueBytes().toString())
 }
 
 function search({ outputBufferLimitBytes }: RouteParts, cursor: Parameter<Buffer>, exchange: Exchange): void {

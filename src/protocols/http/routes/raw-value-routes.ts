@@ -6,7 +6,9 @@
  */
 
 import { isUtf8 } from 'node:buffer'
+import type { FlushResult } from '../../../cache/cache.ts'
 import { AckMode, Condition, ExpiryMode, Flag, Op, Operation } from '../../../cache/operation.ts'
+import { promised } from '../../../cache/promises.ts'
 import { NO_BYTES } from '../../../lib/bytes.ts'
 import { type Entry, NEVER, ValueKind } from '../../../model/entry.ts'
 import { CacheError } from '../../../model/errors.ts'
@@ -206,7 +208,7 @@ function sendEntry(cache: RouteParts['cache'], exchange: Exchange, entry: Entry,
   }
 }
 
-function put({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
+async function put({ cache }: RouteParts, exchange: Exchange, body: Buffer): Promise<void> {
   const { maxKeyBytes, maxValueBytes } = cache.limits
   const operation = new Operation().reset(Op.Set).setKey(exchange.key(maxKeyBytes)).setValue(body)
   if (mediaTypeOf(exchange.reply.request.headers['content-type']) === JSON_FORM) {
@@ -230,13 +232,11 @@ function put({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
   if (body.length > maxValueBytes) {
     throw new CacheError('VALUE_TOO_LARGE', `the value has ${body.length} bytes, over maxValueBytes (${maxValueBytes})`)
   }
-  writeIf(exchange.cache, operation, preconditions, (error, tag) => {
-    if (error !== null) exchange.fail(error)
-    else exchange.header('etag', tag ?? '').sendText(200, 'OK')
-  })
+  const tag = await writeIf(exchange.cache, operation, preconditions)
+  exchange.header('etag', tag ?? '').sendText(200, 'OK')
 }
 
-function expire({ cache }: RouteParts, exchange: Exchange): void {
+async function expire({ cache }: RouteParts, exchange: Exchange): Promise<void> {
   const operation = new Operation().reset(Op.Expire).setKey(exchange.key(cache.limits.maxKeyBytes))
   if (exchange.text(NEW_TTL) === null) throw new CacheError('TTL_INVALID', 'ttl is missing: send a duration, or none')
   const ttlMs = exchange.parameter(NEW_TTL)
@@ -244,31 +244,25 @@ function expire({ cache }: RouteParts, exchange: Exchange): void {
   operation.ack = exchange.parameter(ACK) ?? AckMode.Local
   operation.requester = exchange
   operation.receivedMs = exchange.context.clock.now()
-  writeIf(exchange.cache, operation, preconditionsOf(exchange), (error, tag) => {
-    if (error !== null) exchange.fail(error)
-    else exchange.header('etag', tag ?? '').sendNothing(204)
-  })
+  const tag = await writeIf(exchange.cache, operation, preconditionsOf(exchange))
+  exchange.header('etag', tag ?? '').sendNothing(204)
 }
 
-function remove({ cache }: RouteParts, exchange: Exchange): void {
+async function remove({ cache }: RouteParts, exchange: Exchange): Promise<void> {
   const key = exchange.key(cache.limits.maxKeyBytes)
   const token = exchange.parameter(LEASE_TOKEN)
   const operation = token === null ? new Operation().reset(Op.Delete).setKey(key) : releaseOf(key, token)
   operation.ack = exchange.parameter(ACK) ?? AckMode.Local
   operation.requester = exchange
   operation.receivedMs = exchange.context.clock.now()
-  writeIf(exchange.cache, operation, preconditionsOf(exchange), (error, _) => {
-    if (error !== null) exchange.fail(error)
-    else exchange.sendNothing(204)
-  })
+  await writeIf(exchange.cache, operation, preconditionsOf(exchange))
+  exchange.sendNothing(204)
 }
 
-function flush(exchange: Exchange): void {
-  exchange.cache.flush((error, result) => {
-    if (error !== null) exchange.fail(error)
-    else if (result.unreached.length === 0) exchange.sendNothing(204)
-    else exchange.send(200, JSON_TYPE, JSON.stringify({ unreached: result.unreached }))
-  })
+async function flush(exchange: Exchange): Promise<void> {
+  const { unreached } = await promised<FlushResult>((done) => exchange.cache.flush(done))
+  if (unreached.length === 0) exchange.sendNothing(204)
+  else exchange.send(200, JSON_TYPE, JSON.stringify({ unreached }))
 }
 
 function preconditionsOf(exchange: Exchange): Preconditions {

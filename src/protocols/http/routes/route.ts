@@ -43,8 +43,8 @@ export interface RouteAnswer {
   readonly headers?: Readonly<Record<string, string>>
 }
 
-/** May throw `CacheError`. `body` is empty for a route without a body. */
-export type Handler = (exchange: Exchange, body: Buffer) => void
+/** May throw, or reject with, `CacheError`. `body` is empty for a route without a body. */
+export type Handler = (exchange: Exchange, body: Buffer) => void | Promise<void>
 
 export interface Route {
   readonly method: Method

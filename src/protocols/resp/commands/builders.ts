@@ -106,18 +106,23 @@ export function answerWritten(reply: ReplyWriter, { written }: Outcome): void {
   reply.integer(written ? 1 : 0)
 }
 
-/** Replies when `begin` calls its argument, which is now or later. */
-export function replyWhen(call: Call, begin: (ready: () => void) => void, answer: (reply: ReplyWriter) => void): void {
-  let isReady = false
+/**
+ * Replies with the result that `start` passes to its callback, during the call or later. Commands
+ * use no promises, because a script with keys needs the reply before the command returns.
+ */
+export function replyWhen<T = void>(
+  call: Call,
+  start: (done: (result: T) => void) => void,
+  write: (reply: ReplyWriter, result: T) => void,
+): void {
+  let isDone = false
   let later: DeferredReply | null = null
-  begin(() => {
-    isReady = true
-    if (later === null) return
-    answer(later.reply)
-    later.finish()
+  start((result) => {
+    isDone = true
+    write(later?.reply ?? call.reply, result)
+    later?.finish()
   })
-  if (isReady) answer(call.reply)
-  else later = call.later()
+  if (!isDone) later = call.later()
 }
 
 /** For commands that are no operation on a key. */

@@ -227,14 +227,13 @@ export class Session implements Requester {
    */
   writtenSlots: Set<number> | null = null
   /**
-   * The cache's `ownerVersion` before the first write that no WAIT has covered; -1 if there is
-   * none.
+   * The cache's `ownerVersion` before the first write that no WAIT has covered, if any.
    */
-  unconfirmedSince = -1
+  unconfirmedSince: number | null = null
   /**
-   * The same for writes that a WAIT has covered but not confirmed. It is reset by the next write.
+   * `unconfirmedSince` of the last WAIT, if no replica confirmed it. The next write resets it.
    */
-  askedSince = -1
+  askedSince: number | null = null
   /** `null` unless CLIENT TRACKING is on. */
   tracking: TrackedClient | null = null
   /** Subscribed channels and patterns, as latin1 strings. */
@@ -302,9 +301,9 @@ export class Session implements Requester {
 
   /** Call this before a write starts. */
   writes(cache: Pick<Cache, 'cluster'>): void {
-    if (this.unconfirmedSince >= 0) return
+    if (this.unconfirmedSince !== null) return
     this.unconfirmedSince = cache.cluster.ownerVersion
-    this.askedSince = -1
+    this.askedSince = null
   }
 
   /**

@@ -33,13 +33,7 @@ function waitForLease(call: Call): void {
   const { args, session } = call
   const waitMs = milliseconds(args, 3, 'the wait', 1, MAX_LEASE_MS)
   const request = { ...readTimes(args, 4), waitMs, database: session.database, key: args.copy(1), requester: session }
-  let result: LeaseResult
-  const read = (ready: () => void): void =>
-    session.server.leases.read(request, (found) => {
-      result = found
-      ready()
-    })
-  replyWhen(call, read, (reply) => answer(reply, result))
+  replyWhen<LeaseResult>(call, (done) => session.server.leases.read(request, done), answer)
 }
 
 function answer(reply: ReplyWriter, { error, entry, token }: LeaseResult): void {

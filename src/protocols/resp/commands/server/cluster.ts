@@ -5,8 +5,8 @@
 import { SLOT_COUNT, slotOfClientKey } from '../../../../model/slot.ts'
 import { NOT_AN_INTEGER, ReplyError } from '../../wire/reply-error.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
-import { containerRow, directRows, helpRow } from '../builders.ts'
-import type { Call, CommandFlag, CommandRow, DeferredReply, SessionCommand } from '../command.ts'
+import { containerRow, directRows, helpRow, replyWhen } from '../builders.ts'
+import type { Call, CommandFlag, CommandRow, SessionCommand } from '../command.ts'
 import { INFO, NODES, nodeId, OWNERS, type RenderedReply, SHARDS, SLOTS } from './cluster-replies.ts'
 
 const PLAIN: readonly CommandFlag[] = ['loading', 'stale']
@@ -148,15 +148,11 @@ function report(call: Call): void {
   const { args, cache } = call
   const withRanges = args.count === 3 && args.is(2, 'RANGES')
   if (args.count > 2 && !withRanges) throw new ReplyError('ERR syntax error')
-  let later: DeferredReply | null = null
-  let answered = false
-  cache.topology.report(withRanges, (told) => {
-    answered = true
-    const reply = later === null ? call.reply : later.reply
-    reply.verbatim('txt', JSON.stringify(told))
-    later?.finish()
-  })
-  if (!answered) later = call.later()
+  replyWhen<object>(
+    call,
+    (done) => cache.topology.report(withRanges, done),
+    (reply, told) => reply.verbatim('txt', JSON.stringify(told)),
+  )
 }
 
 function slotArgument(args: Call['args'], invalid: string): number {

@@ -4,7 +4,7 @@
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError } from '../../wire/reply-error.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
-import { COUNTED_KEYS, containerRow, directRows, helpRow, reads, updates } from '../builders.ts'
+import { COUNTED_KEYS, containerRow, directRows, helpRow, reads, replyWhen, updates } from '../builders.ts'
 import type { Call, CommandRow } from '../command.ts'
 
 const HELP = [
@@ -71,7 +71,7 @@ function evaluate(call: Call, isSha: boolean, readOnly: boolean): void {
   if (count < 0) throw new ReplyError("ERR Number of keys can't be negative")
   const keys = range(args, 3, 3 + count)
   const script = { session, script: args.bytes(1), isSha, keys, args: range(args, 3 + count), readOnly }
-  answerLater<Buffer>(
+  replyWhen<Buffer>(
     call,
     (done) => session.server.scripts.run(script, done),
     (reply, bytes) => {
@@ -82,7 +82,7 @@ function evaluate(call: Call, isSha: boolean, readOnly: boolean): void {
 }
 
 function load(call: Call): void {
-  answerLater<string>(
+  replyWhen<string>(
     call,
     (done) => call.session.server.scripts.load(call.args.bytes(2), done),
     (reply, sha) => reply.text(sha),
@@ -91,7 +91,7 @@ function load(call: Call): void {
 
 function exists(call: Call): void {
   const shas = range(call.args, 2).map((sha) => sha.toString('latin1'))
-  answerLater<readonly boolean[]>(
+  replyWhen<readonly boolean[]>(
     call,
     (done) => call.session.server.scripts.exist(shas, done),
     (reply, known) => {
@@ -105,27 +105,11 @@ function flush(call: Call): void {
   const { args } = call
   if (args.count > 3 || (args.count === 3 && !args.is(2, 'SYNC') && !args.is(2, 'ASYNC')))
     throw new ReplyError('ERR SCRIPT FLUSH only support SYNC|ASYNC option')
-  answerLater<void>(
+  replyWhen<void>(
     call,
     (done) => call.session.server.scripts.flush(done),
     (reply) => reply.ok(),
   )
-}
-
-/** Writes the result of `start`, which comes during the call or later. */
-function answerLater<T>(
-  call: Call,
-  start: (done: (result: T) => void) => void,
-  write: (reply: Call['reply'], result: T) => void,
-): void {
-  let later: ReturnType<Call['later']> | null = null
-  let answered = false
-  start((result) => {
-    answered = true
-    write(later?.reply ?? call.reply, result)
-    later?.finish()
-  })
-  if (!answered) later = call.later()
 }
 
 /** The arguments from `first` on, before `end`, as views. */

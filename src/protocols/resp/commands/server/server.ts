@@ -9,8 +9,8 @@ import { NOT_AN_INTEGER, ReplyError, SYNTAX_ERROR } from '../../wire/reply-error
 import type { ReplyWriter } from '../../wire/reply-writer.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
 import { patternArgument } from '../arguments/name-argument.ts'
-import { containerRow, directRows, helpRow, writeHelp } from '../builders.ts'
-import type { Call, CommandFlag, CommandRow, DeferredReply } from '../command.ts'
+import { containerRow, directRows, helpRow, replyWhen, writeHelp } from '../builders.ts'
+import type { Call, CommandFlag, CommandRow } from '../command.ts'
 
 /** Limit for one CONFIG GET. */
 const MAX_PATTERNS = 256
@@ -184,26 +184,20 @@ function wait(call: Call): void {
   const written = session.writtenSlots
   const slots = written === null || written.size === 0 ? allSlots() : [...written]
   session.writtenSlots ??= new Set()
-  const since = Math.max(session.unconfirmedSince, session.askedSince)
+  // A write resets `askedSince`, so at most one of the two is set.
+  const since = session.unconfirmedSince ?? session.askedSince
   session.askedSince = since
-  session.unconfirmedSince = -1
-  let later: DeferredReply | null = null
-  let answered = false
+  session.unconfirmedSince = null
+  const replicas = Math.min(Math.max(wanted, 0), MAX_REPLICAS)
   const limitMs = timeoutMs === 0 ? MAX_WAIT_MS : Math.min(timeoutMs, MAX_WAIT_MS)
-  cache.cluster.confirm(
-    slots,
-    since < 0 ? cache.cluster.ownerVersion : since,
-    Math.min(Math.max(wanted, 0), MAX_REPLICAS),
-    limitMs,
-    (replicas) => {
-      answered = true
-      if (replicas > 0) session.askedSince = -1
-      const reply = later === null ? call.reply : later.reply
-      reply.integer(replicas)
-      later?.finish()
+  replyWhen<number>(
+    call,
+    (done) => cache.cluster.confirm(slots, since ?? cache.cluster.ownerVersion, replicas, limitMs, done),
+    (reply, confirmed) => {
+      if (confirmed > 0) session.askedSince = null
+      reply.integer(confirmed)
     },
   )
-  if (!answered) later = call.later()
 }
 
 function allSlots(): number[] {
