@@ -147,7 +147,7 @@ function commandRows({ name, syntax, summary, action }: CommandRow): string[][] 
 function routes(): string {
   const rows = routeTable().flatMap(({ path, methods }) =>
     [...methods.values()].map((route) => {
-      const responses = route.answers.map(({ status, description }) => `${status}: ${description}`).join(' ')
+      const responses = route.responses.map(({ status, description }) => `${status}: ${description}`).join(' ')
       const parameters = route.parameters.map(({ name }) => code(name)).join(', ')
       return [
         code(`${route.method} ${path}`),

@@ -43,8 +43,8 @@ export class AccessControl {
   readonly log: AccessLog
   /** Until `replace` is called. */
   readonly #everybody: User
-  /** May not administrate. */
-  readonly #visitor: User
+  /** The user of clients on other machines while no users are configured. May not administrate. */
+  readonly #remoteUser: User
   /** Compared with the passwords of unknown users, so that they take as long as others. */
   readonly #nobody: User
   readonly #protectedMode: boolean
@@ -59,7 +59,7 @@ export class AccessControl {
     this.#read = read
     this.log = new AccessLog(clock, logger)
     this.#everybody = parseUsers(ALL_RIGHTS, commands)[0] as User
-    this.#visitor = parseUsers(`${ALL_RIGHTS} -@admin ${READING}`, commands)[0] as User
+    this.#remoteUser = parseUsers(`${ALL_RIGHTS} -@admin ${READING}`, commands)[0] as User
     this.#nobody = parseUsers(`user nobody #${'0'.repeat(64)}`, commands)[0] as User
     this.#protectedMode = protectedMode
     this.#users = new Map([[DEFAULT_USER, this.#everybody]])
@@ -151,14 +151,14 @@ export class AccessControl {
    * runs on this machine, see `isSameMachine`.
    */
   anonymous(local: boolean): User | null {
-    if (!this.#configured && !local) return this.#protectedMode ? null : this.#visitor
+    if (!this.#configured && !local) return this.#protectedMode ? null : this.#remoteUser
     const user = this.user(DEFAULT_USER)
     return user?.rules.withoutPassword === true ? user : null
   }
 
   /** Whether the command changes the member or removes all keys. The log has a line for each. */
   administrates(command: string): boolean {
-    return !this.#visitor.mayRun(command) || command.startsWith('flush')
+    return !this.#remoteUser.mayRun(command) || command.startsWith('flush')
   }
 }
 

@@ -5,8 +5,8 @@
  * password. `ACL LOG` also shows the refused key and the name of a failed login. Equal refusals
  * within a minute are one entry and one line, and so are logins of one user from one host.
  *
- * Failed logins are slowed down: after 10 of one address, each further one waits so long that one a
- * second is answered. Successful logins never wait, because all clients behind a proxy have one
+ * Failed logins are slowed down: after 10 of one address, responses to further ones are limited to
+ * one a second. Successful logins never wait, because all clients behind a proxy have one
  * address.
  */
 import type { Clock } from '../lib/clock.ts'
@@ -51,13 +51,13 @@ const MAX_REFUSALS = 128
 /** Equal refusals, and equal log lines, within this time are one. */
 const SAME_MS = 60_000
 /** Longer names and keys are cut. */
-const MAX_SHOWN = 128
+const MAX_SHOWN_CHARS = 128
 
 const FREE_FAILURES = 10
 const FAILURE_INTERVAL_MS = 1000
 const MAX_DELAY_MS = 10_000
 /** Limit for the hosts with failures, and for the log lines. */
-const MAX_REMEMBERED = 10_000
+const MAX_TABLE_ENTRIES = 10_000
 
 export class AccessLog {
   readonly #clock: Clock
@@ -105,7 +105,7 @@ export class AccessLog {
       this.#logger.info({ audit: true, ...shown(client), user }, 'login')
   }
 
-  /** Returns the time in ms after which the client may get its answer, at most 10 s. */
+  /** Returns the time in ms after which the client may get its response, at most 10 s. */
   loginFailed(client: LoggedClient, user: string): number {
     this.#counters[client.protocol].failed++
     this.#refuse(client, user, 'auth', 'AUTH', 'toplevel')
@@ -185,13 +185,13 @@ export class AccessLog {
 
 /** A copy, because a slice would keep the whole text in memory. */
 function shortened(text: string): string {
-  return Buffer.from(text.slice(0, MAX_SHOWN)).toString()
+  return Buffer.from(text.slice(0, MAX_SHOWN_CHARS)).toString()
 }
 
 /** Keeps the entries that were set last. */
 function remember(table: Map<string, number>, name: string, ms: number): void {
   table.delete(name)
-  if (table.size >= MAX_REMEMBERED) table.delete(table.keys().next().value as string)
+  if (table.size >= MAX_TABLE_ENTRIES) table.delete(table.keys().next().value as string)
   table.set(name, ms)
 }
 

@@ -3,8 +3,8 @@
  * them differently from client ports.
  *
  * `/livez` returns 200 while the event loop runs. It checks nothing else, because a restart does
- * not help a member that waits for others. `/readyz` and `/startupz` return the state of the node,
- * 503 with a reason if it is not ready. `/metrics` has the Prometheus text format.
+ * not help a member that waits for others. `/readyz` and `/startupz` return the state of the
+ * member, 503 with a reason if it is not ready. `/metrics` has the Prometheus text format.
  */
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
@@ -59,7 +59,7 @@ export class AdminServer {
     ])
     this.#server = createServer(
       { requestTimeout: REQUEST_TIMEOUT_MS, headersTimeout: REQUEST_TIMEOUT_MS },
-      (request, response) => this.#answer(request, response),
+      (request, response) => this.#respond(request, response),
     )
     options.limitClients(this.#server)
   }
@@ -78,7 +78,7 @@ export class AdminServer {
     })
   }
 
-  #answer(request: IncomingMessage, response: ServerResponse): void {
+  #respond(request: IncomingMessage, response: ServerResponse): void {
     const page = this.#pages.get(request.url?.split('?', 1)[0] ?? '')
     if (page === undefined) {
       send(response, 404, TEXT, 'not found\n')

@@ -11,8 +11,8 @@
 import { write, writeSync } from 'node:fs'
 import { NO_BYTES } from '../lib/bytes.ts'
 
-/** In characters, about 5,000 lines. */
-const MAX_WAITING = 1024 * 1024
+/** About 5,000 lines. */
+const MAX_WAITING_CHARS = 1024 * 1024
 const RETRY_MS = 100
 /** Maximum delay of the exit if a pipe is full. */
 const LAST_LINES_MS = 1000
@@ -37,7 +37,7 @@ export class LogOutput {
   }
 
   write(line: string): void {
-    if (this.#waiting.length + line.length > MAX_WAITING) {
+    if (this.#waiting.length + line.length > MAX_WAITING_CHARS) {
       this.lostLinesTotal++
       this.#unreported++
       return

@@ -4,7 +4,7 @@
  * The subsystems have plain counters. A metric has a name, a help text, and a function that reads
  * such a counter when Prometheus scrapes. Names begin with `jackdaw_`, counters end with `_total`,
  * and values have base units. Each instance has its own registry, so that tests can run several
- * nodes in one process.
+ * members in one process.
  */
 import { Counter, collectDefaultMetrics, Gauge, type Metric, Registry } from 'prom-client'
 import { Histogram } from './histogram.ts'

@@ -26,7 +26,7 @@ export interface SlowRequest {
   readonly args: readonly string[]
   readonly clientAddress: string
   readonly clientName: string
-  /** See `Timing.forwardedTo`. */
+  /** The member that the request was forwarded to, or an empty string. */
   readonly forwardedTo: string
   readonly durationMs: number
   readonly phases: Phases

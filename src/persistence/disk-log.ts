@@ -83,7 +83,7 @@ export class DiskLog implements StoreLog {
   /** The snapshot that is being written. */
   #snapshot: Snapshot | null = null
   #snapshotMs = 0
-  #unsyncedSinceMs = -1
+  #unsyncedSinceMs: number | null = null
   #syncing = false
   #snapshotsTotal = 0
   #failuresTotal = 0
@@ -107,7 +107,7 @@ export class DiskLog implements StoreLog {
 
   stats(): DiskLogStats {
     return {
-      behindMs: this.#unsyncedSinceMs < 0 ? 0 : this.#parts.clock.now() - this.#unsyncedSinceMs,
+      behindMs: this.#unsyncedSinceMs === null ? 0 : this.#parts.clock.now() - this.#unsyncedSinceMs,
       behindBytes: this.#batch.bytes + this.#spare.bytes,
       logBytes: this.#logBytes,
       snapshotBytes: this.#snapshotBytes,
@@ -218,7 +218,7 @@ export class DiskLog implements StoreLog {
       batch.reset()
       return
     }
-    if (this.#unsyncedSinceMs < 0) this.#unsyncedSinceMs = this.#parts.clock.now()
+    this.#unsyncedSinceMs ??= this.#parts.clock.now()
     if (batch.bytes >= BATCH_BYTES) this.#write()
     else this.#writeSoon()
   }
@@ -239,7 +239,7 @@ export class DiskLog implements StoreLog {
     })
     this.#batch.reset()
     if (!isWritten) return
-    this.#unsyncedSinceMs = -1
+    this.#unsyncedSinceMs = null
     this.#written(bytes.length)
   }
 
@@ -266,7 +266,7 @@ export class DiskLog implements StoreLog {
       if (file === this.#file) {
         if (error !== null) this.#failed(error)
         else this.#written(bytes.length)
-        if (this.#parts.sync === 'no') this.#unsyncedSinceMs = -1
+        if (this.#parts.sync === 'no') this.#unsyncedSinceMs = null
       }
       if (this.#rewriteDue) this.rewrite()
       if (this.#batch.bytes >= BATCH_BYTES || this.#closed !== null) this.#write()
@@ -307,7 +307,7 @@ export class DiskLog implements StoreLog {
       if (this.#closed !== null) return
       if (this.#file === null && this.#snapshot === null && clock.now() >= this.#retryMs)
         this.#tryTo(() => this.#retry())
-      if (sync === 'everysec' && this.#unsyncedSinceMs >= 0 && !this.#syncing) this.#syncFile()
+      if (sync === 'everysec' && this.#unsyncedSinceMs !== null && !this.#syncing) this.#syncFile()
       this.#scheduleTick()
     })
   }
@@ -323,7 +323,7 @@ export class DiskLog implements StoreLog {
       if (file !== this.#file) this.#unsyncedSinceMs = startedMs
       else if (error !== null) this.#failed(error)
       // Changes that were written since the start of the sync may not be on disk.
-      else this.#unsyncedSinceMs = this.#batch.bytes > 0 || this.#writing || bytes !== this.#logBytes ? startedMs : -1
+      else this.#unsyncedSinceMs = this.#batch.bytes > 0 || this.#writing || bytes !== this.#logBytes ? startedMs : null
     })
   }
 

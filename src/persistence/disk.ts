@@ -24,7 +24,7 @@ export interface DiskFile {
   write(bytes: Buffer, done: DiskDone): void
   /** Makes sure that all written bytes survive a power cut. */
   sync(done: DiskDone): void
-  /** The same, while nothing else runs. They throw on failure. */
+  /** Blocking forms of `write` and `sync`. They throw on failure. */
   writeNow(bytes: Buffer): void
   syncNow(): void
   /** After the operations in progress. */

@@ -74,7 +74,7 @@ export class Persistence {
     return this.#log.rewrite()
   }
 
-  /** See `StoreLog`. */
+  /** Holds commits back until `commitDeferred`, so that a pipeline needs one sync. */
   deferCommits(): void {
     this.#log.deferCommits()
   }

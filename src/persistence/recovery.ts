@@ -69,9 +69,9 @@ export interface Recovered {
   readonly refused: number
   /** Bytes that could not be read, by file. */
   readonly damaged: ReadonlyMap<string, number>
-  /** See `StoreLog.checkpoints`. Those behind a gap in the files do not count. */
+  /** The checkpoint of each slot. Checkpoints behind a gap in the files do not count. */
   readonly checkpoints: Float64Array
-  /** See `StoreLog.featureLevel`. */
+  /** The feature level that the files record. */
   readonly featureLevel: number
 }
 

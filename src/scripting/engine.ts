@@ -22,13 +22,13 @@ export interface ScriptEngineOptions {
 
 /** A longer script is stopped. The time in which it waits for other members does not count. */
 const MAX_RUN_MS = 500
-/** Of one script: its values, arguments and reply. */
+/** Memory limit of one script: its values, arguments and reply. */
 const MAX_MEMORY_BYTES = 64 * 1024 * 1024
 /** A larger instance is not used again. */
 const MAX_IDLE_BYTES = 8 * 1024 * 1024
 const MAX_IDLE_INSTANCES = 4
 /** Scripts that wait for other members at a time. Each has the memory of an instance. */
-const MAX_STARTED = 32
+const MAX_STARTED_SCRIPTS = 32
 
 export class ScriptEngine {
   readonly #options: ScriptEngineOptions
@@ -40,7 +40,7 @@ export class ScriptEngine {
   readonly #queue: (() => void)[] = []
   /** Loaded for the first script. */
   #module: WebAssembly.Module | null = null
-  /** Of the last script of `run`. */
+  /** Executes the commands of the script that `run` started last. */
   #call: ScriptHost['call'] = () => NO_BYTES
   #startedMs = 0
   readonly #host: ScriptHost
@@ -81,11 +81,11 @@ export class ScriptEngine {
   }
 
   /**
-   * As `run`, for commands that are answered later. Other scripts run while this one waits. If too
+   * Runs a script whose commands may reply later. Other scripts run while this one waits. If too
    * many wait, it begins later.
    */
   async start(input: ScriptInput, call: (request: Buffer, protocol: Protocol) => Promise<Buffer>): Promise<Buffer> {
-    if (this.#started === MAX_STARTED) await new Promise<void>((resolve) => this.#queue.push(resolve))
+    if (this.#started === MAX_STARTED_SCRIPTS) await new Promise<void>((resolve) => this.#queue.push(resolve))
     else this.#started++
     try {
       return await this.#startNow(input, call)

@@ -139,14 +139,14 @@ export class LuaInstance {
     return null
   }
 
-  /** Runs a compiled script and returns its reply in RESP. The host must answer at once. */
+  /** Runs a compiled script and returns its reply in RESP. The host must reply at once. */
   run(input: ScriptInput, host: ScriptHost): Buffer {
     this.#host = host
     const { keys, args, protocol } = input
     return this.#output(this.#exports.run(this.#pass(input), keys.length, args.length, protocol))
   }
 
-  /** As `run`, for a host that may answer later. */
+  /** Runs a compiled script whose host may reply later. */
   async start(input: ScriptInput, host: ScriptHost): Promise<Buffer> {
     this.#host = host
     const { keys, args, protocol } = input
@@ -182,16 +182,16 @@ export class LuaInstance {
 
   #call(at: number, length: number, protocol: Protocol): number {
     const reply = (this.#host as ScriptHost).call(this.#heap, at, at + length, protocol)
-    if (Buffer.isBuffer(reply)) return this.#answer(reply)
+    if (Buffer.isBuffer(reply)) return this.#passReply(reply)
     this.#pending = reply
     return -1
   }
 
   async #wait(): Promise<number> {
-    return this.#answer(await (this.#pending as Promise<Buffer>))
+    return this.#passReply(await (this.#pending as Promise<Buffer>))
   }
 
-  #answer(reply: Buffer): number {
+  #passReply(reply: Buffer): number {
     const at = this.#reserve(reply.length)
     reply.copy(this.#heap, at)
     return reply.length

@@ -33,11 +33,11 @@ export interface ProtocolServersOptions {
   readonly requests: RequestLog
   readonly tls: ProtocolTls
   readonly ready: () => { readonly ok: boolean; readonly reason: string }
-  /** The sections of INFO about the node, and the parameters of CONFIG. */
+  /** The sections of INFO about the member, and the parameters of CONFIG. */
   readonly info: () => readonly InfoSection[]
   readonly settings: RedisSettings
   readonly snapshots: Snapshots | null
-  /** See `RouteParts.overview`. */
+  /** The state of the cluster, for the console. */
   readonly overview: HttpServerOptions['overview']
   readonly top: AskTop
 }
@@ -49,7 +49,7 @@ export interface ProtocolServersOptions {
 const HTTP_IDLE_MS = 100_000
 
 export class ProtocolServers {
-  /** See `Observers.durations`. */
+  /** Number of requests by duration, for the buckets of `LATENCY_BOUNDS`. */
   readonly durations: () => number[]
   readonly #access: AccessControl
   readonly #options: Options

@@ -1,6 +1,6 @@
 /**
- * The node as Redis clients see it: sections of INFO and parameters of CONFIG, under the names that
- * Redis tools expect.
+ * The member as Redis clients see it: sections of INFO and parameters of CONFIG, under the names
+ * that Redis tools expect.
  */
 import { totalmem } from 'node:os'
 import { type Options, parseSize } from '../config/index.ts'

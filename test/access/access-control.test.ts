@@ -13,12 +13,12 @@ const SECRET = Buffer.from('secret')
 test('without configuration: any client may use all keys, and only clients on this machine may administrate', () => {
   const access = accessWith()
   assert.ok(access.anonymous(true)?.mayRun('config|set'))
-  const stranger = access.anonymous(false)
+  const remote = access.anonymous(false)
   for (const command of ['get', 'set', 'flushall', 'config|get', 'client|list', 'eval'])
-    assert.ok(stranger?.mayRun(command), command)
+    assert.ok(remote?.mayRun(command), command)
   for (const command of ['config|set', 'client|kill', 'client|pause', 'cluster|join', 'debug'])
-    assert.not(stranger?.mayRun(command), command)
-  assert.ok(stranger?.readsAllKeys && stranger.writesAllKeys)
+    assert.not(remote?.mayRun(command), command)
+  assert.ok(remote?.readsAllKeys && remote.writesAllKeys)
 })
 
 test('in protected mode, clients of other machines need a login, and hear how to get in', () => {

@@ -22,8 +22,8 @@ user web on >web-password ~session:* +@read +@write -@dangerous
 
 /** `use` gets a function that opens a client. */
 async function scene(use: (open: (auth?: Credentials) => JackdawClient) => Promise<void>): Promise<void> {
-  const gateway = respClient({ cache: localCache().cache, access: accessWith(USERS) })
-  const addresses = [`127.0.0.1:${await gateway.listen('127.0.0.1', 0)}`]
+  const server = respClient({ cache: localCache().cache, access: accessWith(USERS) })
+  const addresses = [`127.0.0.1:${await server.listen('127.0.0.1', 0)}`]
   const clients: JackdawClient[] = []
   try {
     await use((auth) => {
@@ -34,7 +34,7 @@ async function scene(use: (open: (auth?: Credentials) => JackdawClient) => Promi
     })
   } finally {
     for (const client of clients) client.destroy()
-    await gateway.close(0)
+    await server.close(0)
   }
 }
 

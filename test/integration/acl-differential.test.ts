@@ -47,7 +47,7 @@ const STRICTER: ReadonlySet<string> = new Set(['bitfield', 'sort', 'sort_ro'])
 
 interface Context {
   redis: RedisServer
-  gateway: RespServer
+  server: RespServer
   access: AccessControl
   port: number
 }
@@ -60,13 +60,13 @@ const test = skipIf(
 test.before(async (context) => {
   context.redis = await RedisServer.start()
   context.access = accessWith('user default on nopass ~* &* +@all')
-  context.gateway = respClient({ cache: localCache().cache, access: context.access })
-  context.port = await context.gateway.listen('127.0.0.1', 0)
+  context.server = respClient({ cache: localCache().cache, access: context.access })
+  context.port = await context.server.listen('127.0.0.1', 0)
 })
 
-test.after(async ({ redis, gateway }) => {
+test.after(async ({ redis, server }) => {
   await redis?.close()
-  await gateway?.close(0)
+  await server?.close(0)
 })
 
 test('each command is in the same categories', async ({ redis }) => {

@@ -10,7 +10,7 @@ import { localCache } from '../support/local-cache.ts'
 import { skipIf } from '../support/skip.ts'
 
 interface Context {
-  gateway: HttpServer
+  server: HttpServer
   port: number
   browser: Browser
 }
@@ -45,14 +45,14 @@ async function execute(
 }
 
 test.before(async (context) => {
-  context.gateway = httpServer({ cache: localCache().cache })
-  context.port = await context.gateway.listen('127.0.0.1', 0)
+  context.server = httpServer({ cache: localCache().cache })
+  context.port = await context.server.listen('127.0.0.1', 0)
   context.browser = await Browser.start()
 })
 
-test.after(async ({ gateway, browser }) => {
+test.after(async ({ server, browser }) => {
   await browser.close()
-  await gateway.close(0)
+  await server.close(0)
 })
 
 test('every route is listed, and Execute sends the form and shows the response', async ({ browser, port }) => {
@@ -92,14 +92,14 @@ test('the pages send no requests to other hosts', ({ browser, port }) => {
 })
 
 test('the page opens without a login, and its requests make the browser ask for one', async ({ browser }) => {
-  const gateway = httpServer({ cache: localCache().cache, access: accessWith('user web on >a-password ~* +@all') })
+  const server = httpServer({ cache: localCache().cache, access: accessWith('user web on >a-password ~* +@all') })
   try {
     await browser.logIn('web', 'a-password')
-    await browser.open(`http://127.0.0.1:${await gateway.listen('127.0.0.1', 0)}/docs`)
+    await browser.open(`http://127.0.0.1:${await server.listen('127.0.0.1', 0)}/docs`)
     await browser.until('document.querySelectorAll(".opblock").length > 10')
     assert.equal(await execute(browser, 'pairs-setPairs'), ['200', '{"set":4}'])
   } finally {
-    await gateway.close(0)
+    await server.close(0)
   }
 })
 

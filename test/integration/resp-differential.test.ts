@@ -21,7 +21,7 @@ import { CONVERSATIONS } from './resp-conversations.ts'
 
 interface Context {
   redis: RedisServer
-  gateway: RespServer
+  server: RespServer
   port: number
 }
 
@@ -62,13 +62,13 @@ const test = skipIf(missing('redis-server'), suite<Context>('resp: differential'
 
 test.before(async (context) => {
   context.redis = await RedisServer.start()
-  context.gateway = respClient({ cache: localCache().cache })
-  context.port = await context.gateway.listen('127.0.0.1', 0)
+  context.server = respClient({ cache: localCache().cache })
+  context.port = await context.server.listen('127.0.0.1', 0)
 })
 
-test.after(async ({ redis, gateway }) => {
+test.after(async ({ redis, server }) => {
   await redis?.close()
-  await gateway?.close(0)
+  await server?.close(0)
 })
 
 for (const protocol of [2, 3]) {

@@ -4,7 +4,7 @@ import { Redis } from 'ioredis'
 import { createClient } from 'redis'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { type Running, startGateway } from '../protocols/resp/harness.ts'
+import { type Running, startServer } from '../protocols/resp/harness.ts'
 import { accessWith } from '../support/access.ts'
 import { missing, skipIf } from '../support/skip.ts'
 
@@ -13,7 +13,7 @@ const test = suite('protocols/resp/stock-clients')
 let running: Running | null = null
 
 test.before.each(async () => {
-  running = await startGateway()
+  running = await startServer()
 })
 
 test.after.each(async () => {
@@ -149,7 +149,7 @@ for (const [name, ping] of Object.entries(PINGS)) {
   skipIf(name === 'redis-cli' ? missing(name) : null, test)(
     `${name} logs in, and reports wrong and missing passwords`,
     async () => {
-      const { port, close } = await startGateway({ access: accessWith('user web on >secret ~* &* +@all') })
+      const { port, close } = await startServer({ access: accessWith('user web on >secret ~* &* +@all') })
       const reply = (login: string): Promise<string> =>
         ping(`redis://${login}127.0.0.1:${port}`).catch((error: Error) => error.message)
       try {

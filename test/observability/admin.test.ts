@@ -42,7 +42,7 @@ test.after.each(async ({ admin }) => {
   await admin.close()
 })
 
-test('the three probes return the state of the node with a reason', async (context) => {
+test('the three probes return the state of the member with a reason', async (context) => {
   const probe = async (path: string): Promise<string> => {
     const { status, text } = await call(context.port, path)
     return `${status} ${text}`

@@ -9,10 +9,10 @@ import { FakeCache } from '../support/fake-cache.ts'
 import { SteppedClock } from '../support/fake-clock.ts'
 import { localCache } from '../support/local-cache.ts'
 import { steady, until } from '../support/until.ts'
-import { withGateway as withGrpc } from './grpc/running.ts'
+import { withServer as withGrpc } from './grpc/running.ts'
 import { httpServer } from './http/harness.ts'
-import { startGateway } from './resp/harness.ts'
-import { withGateway as withText } from './text/running.ts'
+import { startServer } from './resp/harness.ts'
+import { withServer as withText } from './text/running.ts'
 
 const test = suite('abandoned requests')
 
@@ -49,9 +49,9 @@ async function askAndLeave(port: number, request: string, { requesters }: DeafCa
 
 test('HTTP: the client closes the connection during a write', async () => {
   const cache = new DeafCache()
-  const gateway = httpServer({ cache })
+  const server = httpServer({ cache })
   try {
-    const port = await gateway.listen('127.0.0.1', 0)
+    const port = await server.listen('127.0.0.1', 0)
     const head = 'HTTP/1.1\r\nhost: a\r\n'
     const json = (body: string): string =>
       `${head}content-type: application/json\r\ncontent-length: ${body.length}\r\n\r\n${body}`
@@ -66,7 +66,7 @@ test('HTTP: the client closes the connection during a write', async () => {
   } finally {
     // The connection of a waiting request is not read, and does not keep the process running.
     cache.end()
-    await gateway.close(0)
+    await server.close(0)
   }
 })
 
@@ -76,7 +76,7 @@ test('RESP: the client closes the connection during several commands', async () 
   cache.select = () => cache
   cache.executeBatch = () => 0
   cache.execute = (operation, done) => deaf.execute(operation, done)
-  const running = await startGateway({ cache })
+  const running = await startServer({ cache })
   try {
     await askAndLeave(running.port, 'SET k v\r\nSET other v\r\n', deaf)
     assert.equal(
@@ -102,7 +102,7 @@ test('RESP: commands that waited behind others count as received at the same tim
       late: receivedMs > 0 && clock.now() - receivedMs >= LATE_MS && (flags & Flag.MaybeLater) !== 0,
       done,
     })
-  const running = await startGateway({ cache, clock })
+  const running = await startServer({ cache, clock })
   const answer = (): void => asked.at(-1)?.done(new CacheError('TRY_AGAIN', 'in vain'), null)
   try {
     const client = await running.client()

@@ -10,10 +10,10 @@ import { CacheError, type ErrorCode, publicCode } from '../../src/model/errors.t
 import { FakeCache } from '../support/fake-cache.ts'
 import { call } from '../support/http-client.ts'
 import type { Failure } from './grpc/grpc-client.ts'
-import { withGateway as withGrpc } from './grpc/running.ts'
+import { withServer as withGrpc } from './grpc/running.ts'
 import { httpServer } from './http/harness.ts'
-import { startGateway } from './resp/harness.ts'
-import { withGateway as withText } from './text/running.ts'
+import { startServer } from './resp/harness.ts'
+import { withServer as withText } from './text/running.ts'
 
 const test = suite('doubtful primary')
 
@@ -55,9 +55,9 @@ for (const { code, message, http, resp, grpc } of DOUBTS) {
   }
 
   test(`${code} over HTTP is ${http} with the stable code`, async () => {
-    const gateway = httpServer({ cache: failing() })
+    const server = httpServer({ cache: failing() })
     try {
-      const port = await gateway.listen('127.0.0.1', 0)
+      const port = await server.listen('127.0.0.1', 0)
       for (const [path, options] of [
         ['/v1/k', { method: 'PUT', body: 'v' }],
         ['/v1/keys/k', { method: 'DELETE' }],
@@ -72,13 +72,13 @@ for (const { code, message, http, resp, grpc } of DOUBTS) {
         )
       }
     } finally {
-      await gateway.close(100)
+      await server.close(100)
     }
   })
 
   test(`${code} over RESP is an error with the prefix ${resp}`, async () => {
     // This test publishes no messages.
-    const running = await startGateway({ cache: Object.assign(failing(), { subscribe: () => () => {} }) })
+    const running = await startServer({ cache: Object.assign(failing(), { subscribe: () => () => {} }) })
     try {
       const client = await running.client()
       for (const command of ['SET k v', 'INCR k', 'APPEND k v', 'GETDEL k'])

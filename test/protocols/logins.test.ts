@@ -23,9 +23,9 @@ import { accessWith, INDEX } from '../support/access.ts'
 import { FakeCache } from '../support/fake-cache.ts'
 import { PATIENCE_MS } from '../support/until.ts'
 import type { Failure } from './grpc/grpc-client.ts'
-import { withGateway as withGrpc } from './grpc/running.ts'
+import { withServer as withGrpc } from './grpc/running.ts'
 import { httpServer } from './http/harness.ts'
-import { withGateway as withText } from './text/running.ts'
+import { withServer as withText } from './text/running.ts'
 
 const test = suite('logins')
 
@@ -47,8 +47,8 @@ interface Http {
 async function withHttp(use: (http: Http) => Promise<void>): Promise<void> {
   const access = accessWith(USERS)
   const cache = new FakeCache()
-  const gateway: HttpServer = httpServer({ cache, access })
-  const port = await gateway.listen('127.0.0.1', 0)
+  const server: HttpServer = httpServer({ cache, access })
+  const port = await server.listen('127.0.0.1', 0)
   const ask = async (path: string, login?: string, options: RequestInit = {}): Promise<string> => {
     const headers = {
       connection: 'close',
@@ -61,7 +61,7 @@ async function withHttp(use: (http: Http) => Promise<void>): Promise<void> {
   try {
     await use({ access, cache, port, ask })
   } finally {
-    await gateway.close(100)
+    await server.close(100)
   }
 }
 

@@ -10,9 +10,9 @@ import { FakeCache } from '../support/fake-cache.ts'
 import { call } from '../support/http-client.ts'
 import { localCache } from '../support/local-cache.ts'
 import type { Failure } from './grpc/grpc-client.ts'
-import { withGateway as withGrpc } from './grpc/running.ts'
+import { withServer as withGrpc } from './grpc/running.ts'
 import { httpServer } from './http/harness.ts'
-import { startGateway } from './resp/harness.ts'
+import { startServer } from './resp/harness.ts'
 
 const test = suite('maximum staleness')
 
@@ -21,9 +21,9 @@ test('HTTP: max-stale is a duration of at most a day, on every route that reads 
   cache.put('k', 'v')
   const heard: number[] = []
   cache.before = ({ maxStaleMs }) => heard.push(maxStaleMs)
-  const gateway = httpServer({ cache })
+  const server = httpServer({ cache })
   try {
-    const port = await gateway.listen('127.0.0.1', 0)
+    const port = await server.listen('127.0.0.1', 0)
     for (const path of ['/get/k', '/keys/k', '/v1/keys/k', '/v1/k']) {
       for (const [text, ms] of [
         ['', 0],
@@ -42,7 +42,7 @@ test('HTTP: max-stale is a duration of at most a day, on every route that reads 
     }
     assert.equal(heard, [])
   } finally {
-    await gateway.close(100)
+    await server.close(100)
   }
 })
 
@@ -74,7 +74,7 @@ test("RESP: READONLY uses the member's default, CLIENT MAXSTALE sets a value, an
     for (const operation of operations) told(operation)
     transact.call(cache, operations, each, done)
   }
-  const running = await startGateway({ cache, maxStaleMs: 700 })
+  const running = await startServer({ cache, maxStaleMs: 700 })
   try {
     const client = await running.client()
     const get = async (command: string, reply: string): Promise<void> =>

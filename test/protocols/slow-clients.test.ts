@@ -41,10 +41,10 @@ interface Protocol {
 const RESP: Protocol = {
   name: 'RESP',
   start: async (memory) => {
-    const gateway = respClient({ cache: localCache({ maxMemoryBytes: 256 * MIB }).cache, clientMemory: memory })
-    const port = await gateway.listen('127.0.0.1', 0)
-    const executed = (): number => gateway.stats().commandsTotal['get'] ?? 0
-    return { port, executed, close: () => gateway.close(0) }
+    const server = respClient({ cache: localCache({ maxMemoryBytes: 256 * MIB }).cache, clientMemory: memory })
+    const port = await server.listen('127.0.0.1', 0)
+    const executed = (): number => server.stats().commandsTotal['get'] ?? 0
+    return { port, executed, close: () => server.close(0) }
   },
   set: (key, value) => `*3\r\n$3\r\nSET\r\n$${key.length}\r\n${key}\r\n$${value.length}\r\n${value}\r\n`,
   get: (key) => `*2\r\n$3\r\nGET\r\n$${key.length}\r\n${key}\r\n`,
@@ -57,9 +57,9 @@ const TEXT: Protocol = {
   start: async (memory) => {
     const options = { clock: new SystemClock(), logger: SILENT, observe: () => {}, maxClients: 1000 }
     const { cache } = localCache({ maxMemoryBytes: 256 * MIB })
-    const gateway = new TextServer({ access: accessWith(), ...options, cache, idleTimeoutMs: 0, clientMemory: memory })
-    const port = await gateway.listen('127.0.0.1', 0)
-    return { port, executed: () => gateway.stats().commandsTotal.get, close: () => gateway.close(0) }
+    const server = new TextServer({ access: accessWith(), ...options, cache, idleTimeoutMs: 0, clientMemory: memory })
+    const port = await server.listen('127.0.0.1', 0)
+    return { port, executed: () => server.stats().commandsTotal.get, close: () => server.close(0) }
   },
   set: (key, value) => `SET ${key} ${value}\n`,
   get: (key) => `GET ${key}\n`,

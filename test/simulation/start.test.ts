@@ -7,7 +7,7 @@ import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SLOT_COUNT } from '../../src/model/slot.ts'
-import { startGateway } from '../protocols/resp/harness.ts'
+import { startServer } from '../protocols/resp/harness.ts'
 import type { Cluster, Instance } from '../support/cluster.ts'
 import { cluster, get, set } from '../support/cluster.ts'
 
@@ -142,7 +142,7 @@ test('two of three expected members serve collections, databases, tags and inval
   const { node } = run.start('jackdaw-0')
   run.start('jackdaw-1')
   run.untilReady(40_000)
-  const server = await startGateway({ cache: node.cache })
+  const server = await startServer({ cache: node.cache })
   // The client is on a real socket, and the members need virtual time to respond.
   const stepping = setInterval(() => run.clock.advance(10), 1)
   try {

@@ -5,7 +5,7 @@
 import { type Agent, type IncomingHttpHeaders, type OutgoingHttpHeaders, request } from 'node:http'
 import { connect } from 'node:net'
 
-export interface Answer {
+export interface HttpResponse {
   readonly status: number
   readonly headers: IncomingHttpHeaders
   readonly body: Buffer
@@ -20,7 +20,7 @@ export interface Call {
 }
 
 /** Rejects if the connection breaks before the response is complete. */
-export function call(port: number, path: string, options: Call = {}): Promise<Answer> {
+export function call(port: number, path: string, options: Call = {}): Promise<HttpResponse> {
   const { method = options.body === undefined ? 'GET' : 'POST', headers = {}, body, agent = false } = options
   return new Promise((resolve, reject) => {
     const outgoing = request({ host: '127.0.0.1', port, path, method, headers, agent }, (incoming) => {

@@ -1,4 +1,4 @@
-/** Sends the same commands to redis-server and to a gateway, and compares the replies. */
+/** Sends the same commands to redis-server and to Jackdaw, and compares the replies. */
 import type { RespServer } from '../../src/protocols/resp/index.ts'
 import { localCache } from './local-cache.ts'
 import { type Argument, encodeCommand, RawClient } from './raw-resp.ts'
@@ -17,26 +17,26 @@ const alikeByName: Alike = ([name], wanted, answered) => alike(likenessOf(name a
 
 export class RedisTwin {
   readonly #redis: RedisServer
-  readonly #gateway: RespServer
+  readonly #server: RespServer
   readonly theirs: RawClient
   readonly ours: RawClient
   readonly #sent: string[] = []
 
-  private constructor(redis: RedisServer, gateway: RespServer, theirs: RawClient, ours: RawClient) {
+  private constructor(redis: RedisServer, server: RespServer, theirs: RawClient, ours: RawClient) {
     this.#redis = redis
-    this.#gateway = gateway
+    this.#server = server
     this.theirs = theirs
     this.ours = ours
   }
 
   static async start(protocol: 2 | 3 = 2): Promise<RedisTwin> {
     const redis = await RedisServer.start()
-    const gateway = respClient({ cache: localCache().cache })
-    const port = await gateway.listen('127.0.0.1', 0)
+    const server = respClient({ cache: localCache().cache })
+    const port = await server.listen('127.0.0.1', 0)
     const theirs = await RawClient.connect({ path: redis.path })
     const ours = await RawClient.connect({ port, host: '127.0.0.1' })
     for (const client of [theirs, ours]) await client.ask('HELLO', String(protocol))
-    return new RedisTwin(redis, gateway, theirs, ours)
+    return new RedisTwin(redis, server, theirs, ours)
   }
 
   /**
@@ -67,7 +67,7 @@ export class RedisTwin {
   async close(): Promise<void> {
     this.theirs.close()
     this.ours.close()
-    await this.#gateway.close(0)
+    await this.#server.close(0)
     await this.#redis.close()
   }
 }

@@ -6,7 +6,7 @@ export const SHOWN_ROWS = 10
 export const SENT_ROWS = 50
 /** Rates cover one to two windows. Longer windows are more exact, and show changes later. */
 export const WINDOW_MS = 15_000
-/** A survey examines so many entries at a time. Requests of clients wait meanwhile. */
+/** Entries that a survey examines at a time. Requests of clients wait meanwhile. */
 export const SURVEY_STEPS = 500
 /** The pause between these batches. A shorter one takes a larger share of the CPU. */
 export const SURVEY_PAUSE_MS = 5

@@ -25,7 +25,7 @@ export interface SurveyParts {
   /** Cluster time. */
   readonly nowMs: () => number
   readonly isPrimary: (slot: number) => boolean
-  /** See `Store`. */
+  /** The part of the store that a survey reads. */
   readonly store: {
     scanSlot(slot: number, from: number | null, visit: (entry: Entry) => boolean): number | null
     slotEntries(slot: number): number

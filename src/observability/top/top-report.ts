@@ -74,7 +74,7 @@ export interface SlowCommand {
   readonly key: string
   readonly client: string
   readonly durationMs: number
-  /** See `Phases`. */
+  /** This and the next fields divide the duration into the `Phases` of the request. */
   readonly queueMs: number
   readonly forwardMs: number
   readonly executeMs: number
@@ -98,7 +98,7 @@ export interface TopReport {
   readonly memory: readonly PrefixMemory[]
   readonly largestKeys: readonly LargeKey[]
   readonly clients: readonly ClientGroup[]
-  /** Of the entries of the last 15 minutes that are still in the slow logs. */
+  /** The slowest commands of the last 15 minutes that are still in the slow logs. */
   readonly slowest: readonly SlowCommand[]
 }
 

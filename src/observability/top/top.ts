@@ -38,12 +38,12 @@ export class Top {
     )
   }
 
-  /** See `Traffic.misses`. */
+  /** The misses of this member, by reason. */
   get misses(): Readonly<Record<MissReason, number>> {
     return { ...this.#traffic.misses }
   }
 
-  /** See `AskTop`. */
+  /** Asks all live members for their figures, and merges them. */
   report(done: (report: TopReport) => void): void {
     const { self, calls, clusterInfo } = this.#parts
     const others = clusterInfo.members().filter((member) => member.name !== self && isLive(member))

@@ -26,7 +26,7 @@ export interface TrafficParts {
   readonly random: Random
   readonly samplers: Readonly<Record<Use, KeySampler>>
   readonly removalOf: (key: Buffer) => Removal
-  /** See `ClientMemory`. */
+  /** The part of `ClientMemory` that reports the clients. */
   readonly clients: {
     onClose: (client: ClientGroup) => void
     collect(withIdle: boolean): readonly ClientGroup[]

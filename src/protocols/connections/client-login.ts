@@ -57,7 +57,7 @@ export class ClientLogin {
   readonly #isLocal: boolean
   readonly #certificateName: string
   /** The version of the users by which `#cache` was found. */
-  #version = -1
+  #version: number | null = null
   #header: string | undefined
   /** `null`: the client has not logged in. */
   #name: string | null = null

@@ -58,7 +58,7 @@ export interface ClientMemoryLimits {
  */
 const PAUSE_SHARE = 1 / 4
 const MAX_WAIT_MS = 100
-const MAX_NAME_LENGTH = 100
+const MAX_NAME_CHARS = 100
 
 export class ClientMemory {
   readonly limits: ClientMemoryLimits
@@ -205,13 +205,13 @@ export class ClientAccount {
     return (this.client.requests ?? 0) - this.#collectedRequests
   }
 
-  /** See `ClientMemory.collect`. */
+  /** Returns the figures of this client for `ClientMemory.collect`. */
   collect(): ClientGroup {
     const { description, name = '' } = this.client
     const [protocol = '', host = ''] = description.slice(0, description.lastIndexOf(':')).split(' ')
     const requests = this.newRequests
     this.#collectedRequests += requests
-    return { protocol, host, name: name.slice(0, MAX_NAME_LENGTH), connections: 1, requests, bufferedBytes: this.bytes }
+    return { protocol, host, name: name.slice(0, MAX_NAME_CHARS), connections: 1, requests, bufferedBytes: this.bytes }
   }
 
   /** Must be called when the connection has closed. */

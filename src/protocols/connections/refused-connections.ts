@@ -11,7 +11,7 @@ import type { Socket } from 'node:net'
 import type { Clock } from '../../lib/clock.ts'
 
 const LINGER_MS = 1000
-const MAX_LINGERING = 32
+const MAX_LINGERING_SOCKETS = 32
 
 export class RefusedConnections {
   readonly #clock: Clock
@@ -26,7 +26,7 @@ export class RefusedConnections {
   add(socket: Socket): void {
     socket.on('error', () => socket.destroy())
     socket.end(this.#error)
-    if (this.#lingering.size === MAX_LINGERING) {
+    if (this.#lingering.size === MAX_LINGERING_SOCKETS) {
       socket.destroySoon()
       return
     }

@@ -3,8 +3,8 @@
  *
  * It limits the number of connections, the calls on each connection and their memory
  * (connection.ts), the size of a message, the time for a request to arrive and for a response to be
- * read, and the time without a call or without an answer to a ping. The rate of pings by clients is
- * not limited.
+ * read, and the time without a call or without a response to a ping. The rate of pings by clients
+ * is not limited.
  *
  * A stop has two steps. After `drain()`, the health service reports NOT_SERVING, and all calls are
  * still served. `close()` accepts no more connections, sends GOAWAY to clients, and finishes the
@@ -64,7 +64,7 @@ const HEALTH_SERVICE = 'grpc.health.v1.Health'
 const MESSAGE_MARGIN_BYTES = 1024
 /** Maximum number of calls at a time on one connection. Clients queue further calls. */
 const MAX_CONCURRENT_CALLS = 100
-/** A connection without an answer is closed after the sum of both. */
+/** A connection without a response is closed after the sum of both. */
 const PING_MS = 30_000
 const PING_TIMEOUT_MS = 10_000
 const PROTO_FILES = ['proto/jackdaw/cache/v1/cache.proto', 'proto/jackdaw/cluster/v1/cluster.proto'] as const

@@ -30,7 +30,7 @@ export interface Absence {
   readonly reason: RemovalReason | null
   /** In ms since 1970, to the second. */
   readonly ms: number
-  /** The same as a sentence, with what helps. */
+  /** The reason as a sentence, with advice. */
   readonly text: string
 }
 

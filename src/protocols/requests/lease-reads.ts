@@ -46,7 +46,7 @@ const NOTHING: LeaseResult = { error: null, entry: null, token: null }
 
 interface Waiter {
   readonly request: LeaseRequest
-  /** Removes the waiter from its group, and answers the client. */
+  /** Removes the waiter from its group, and responds to the client. */
   readonly finish: LeaseDone
 }
 

@@ -9,7 +9,7 @@ import { TimeSlice } from '../../lib/time-slice.ts'
 import type { CacheError } from '../../model/errors.ts'
 
 /**
- * Operations that may be unanswered at a time, and that are begun in one turn of the event loop.
+ * Operations that may be in progress at a time, and that are begun in one turn of the event loop.
  */
 const SLICE = 500
 
@@ -18,7 +18,7 @@ const TOUCHED = ['no', 'maybe', 'yes'] as const
 
 /**
  * Executes each operation by itself, wherever its key is; those on one slot in order. `done` is
- * called once, when all are answered: with the first of the errors that leave most changed, the
+ * called once, when all have finished: with the first of the errors that leave most changed, the
  * kind of operation that met it, and whether another of the operations has written something.
  */
 export function executeInParallel(
@@ -28,13 +28,13 @@ export function executeInParallel(
   each: (index: number, outcome: Outcome) => void,
   done: (error: CacheError | null, operation: Op, partly: boolean) => void,
 ): void {
-  /** By slot: the number of unanswered operations, and the latest one. */
+  /** By slot: the number of operations in progress, and the latest one. */
   const slots = new Map<number, { open: number; latest: Operation }>()
   const receivedMs = clock.now()
   let failed: CacheError | null = null
   let failedOperation: Op = Op.Get
   let partly = false
-  const begin = (index: number, answered: () => void): boolean => {
+  const begin = (index: number, onFinish: () => void): boolean => {
     const operation = operations[index] as Operation
     operation.receivedMs ||= receivedMs
     const slot = operation.slot
@@ -57,7 +57,7 @@ export function executeInParallel(
         failed = error
         failedOperation = operation.code
       }
-      answered()
+      onFinish()
     })
     return true
   }
@@ -106,12 +106,12 @@ export function executeBySlot(
     else indices.push(index)
   }
   const groups = [...slots.values()]
-  const begin = (group: number, answered: () => void): boolean => {
+  const begin = (group: number, onFinish: () => void): boolean => {
     const indices = groups[group] as number[]
     const own = indices.map((index) => operations[index] as Operation)
     const finish = (error: CacheError | null): void => {
       for (const index of indices) errors[index] = error
-      answered()
+      onFinish()
     }
     if (own.length > 1) {
       cache.transact(own, (i, outcome) => each(indices[i] as number, outcome), finish)
@@ -133,13 +133,13 @@ export function worse(error: CacheError, than: CacheError | null): boolean {
 }
 
 /**
- * Calls `begin` for 0 to `count - 1`, as long as fewer than `SLICE` are unanswered. `begin` answers
- * false if it has to wait for an earlier one, and is called again for the same index.
+ * Calls `begin` for 0 to `count - 1`, as long as fewer than `SLICE` are in progress. `begin`
+ * returns false if it has to wait for an earlier one, and is called again for the same index.
  */
 function beginEach(
   clock: Clock,
   count: number,
-  begin: (index: number, answered: () => void) => boolean,
+  begin: (index: number, onFinish: () => void) => boolean,
   done: () => void,
 ): void {
   let open = 0
@@ -148,7 +148,7 @@ function beginEach(
   let yielded = false
   let finished = false
   const turn = new TimeSlice(clock)
-  const answered = (): void => {
+  const onFinish = (): void => {
     open--
     if (!starting && !yielded) start()
   }
@@ -163,7 +163,7 @@ function beginEach(
         break
       }
       open++
-      if (!begin(next, answered)) {
+      if (!begin(next, onFinish)) {
         open--
         break
       }

@@ -26,7 +26,7 @@ import type { KeyExplanation } from './key-facts.ts'
 
 export class UserCache {
   readonly user: User
-  /** Of a cache from `forRequest`: the first key that the request has used. */
+  /** The first key that the request has used. Set only in a cache from `forRequest`. */
   firstKey: Buffer | null = null
   #timing: Timing | null = null
   readonly #cache: Cache
@@ -39,7 +39,7 @@ export class UserCache {
     this.#denied = denied
   }
 
-  /** The same cache for one request, whose operations are measured with `timing`. */
+  /** Returns a copy for one request, whose operations are measured with `timing`. */
   forRequest(timing: Timing): UserCache {
     const cache = new UserCache(this.#cache, this.user, this.#denied)
     cache.#timing = timing
@@ -71,7 +71,7 @@ export class UserCache {
     if (this.#timing !== null) this.#timing.isBlocking = true
   }
 
-  /** See `Cache.keepsOrder`. */
+  /** Whether `execute` would keep the operation behind earlier ones on its slot. */
   keepsOrder(operation: Operation): boolean {
     return this.#cache.keepsOrder(operation)
   }

@@ -57,8 +57,8 @@ export interface ConnectionContext extends DispatcherContext {
  */
 const HALF_REQUEST_MS = 30_000
 /** Limits for clients that have to log in and have not done so. */
-const MAX_STRANGER_INPUT_BYTES = 16 * 1024
-const STRANGER_IDLE_MS = 10_000
+const MAX_UNAUTHENTICATED_INPUT_BYTES = 16 * 1024
+const UNAUTHENTICATED_IDLE_MS = 10_000
 /** Time for the client to close its side after the server has closed its own. */
 const LINGER_MS = 5_000
 /** While a command waits for earlier ones, the socket is read up to this amount of input. */
@@ -327,7 +327,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
       this.#refuse('ERR Protocol error: the client did not send the complete command in time')
     } else if (
       this.#mayBeIdle() &&
-      silentMs >= (this.session.user === null ? STRANGER_IDLE_MS : idleTimeoutMs || Number.POSITIVE_INFINITY)
+      silentMs >= (this.session.user === null ? UNAUTHENTICATED_IDLE_MS : idleTimeoutMs || Number.POSITIVE_INFINITY)
     ) {
       counters.idleKills++
       this.destroy()
@@ -396,7 +396,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     this.source.push(shared, length)
     this.#work(true, continues)
     this.source.own()
-    if (this.session.user === null && this.inputBytes > MAX_STRANGER_INPUT_BYTES) {
+    if (this.session.user === null && this.inputBytes > MAX_UNAUTHENTICATED_INPUT_BYTES) {
       this.#refuse('ERR Protocol error: the request is too large for a client that has not logged in')
     }
   }

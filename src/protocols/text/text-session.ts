@@ -48,7 +48,7 @@ const PAUSE_BYTES = 256 * 1024
 /** Maximum size of one read. Node may read several times in one turn of the event loop. */
 const READ_BYTES = 64 * 1024
 /** Maximum length of a line of a client that has to log in and has not done so. */
-const MAX_STRANGER_LINE_BYTES = 16 * 1024
+const MAX_UNAUTHENTICATED_LINE_BYTES = 16 * 1024
 /** How long the client may take to close its side. */
 const LINGER_MS = 2_000
 
@@ -106,7 +106,7 @@ export class TextSession implements MemoryClient, Requester {
   readonly #outcomeDone: Done<Outcome> = (error, outcome) => {
     if (error !== null) this.#fail(error)
     else this.#writeOutcome(outcome)
-    this.#answered()
+    this.#responded()
   }
   readonly #written = (error?: Error | null): void => this.#outputLeft(error)
 
@@ -200,7 +200,11 @@ export class TextSession implements MemoryClient, Requester {
     const began = !this.#reader.partial
     this.#reader.push(chunk)
     this.#work(continues)
-    if (this.#reader.partialBytes > MAX_STRANGER_LINE_BYTES && this.#login.isRequired && this.#state === 'open') {
+    if (
+      this.#reader.partialBytes > MAX_UNAUTHENTICATED_LINE_BYTES &&
+      this.#login.isRequired &&
+      this.#state === 'open'
+    ) {
       this.#error('The line is too long for a client that has not logged in')
       this.end()
     }
@@ -309,13 +313,13 @@ export class TextSession implements MemoryClient, Requester {
       const http = isOfHttp(bytes, start, end)
       if (http) this.#state = 'ending'
       this.#error(http ? 'This is not an HTTP server' : command.problem)
-      this.#answered()
+      this.#responded()
       return
     }
     const refusal = this.#login.refusalOf(command.permission)
     if (refusal !== null) {
       this.#fail(refusal)
-      this.#answered()
+      this.#responded()
       return
     }
     switch (command.name) {
@@ -335,14 +339,14 @@ export class TextSession implements MemoryClient, Requester {
         this.#flushCache()
         break
       case 'ping':
-        this.#answer(PONG)
+        this.#respond(PONG)
         break
       case 'auth':
         this.#logIn(bytes)
         break
       case 'exit':
         this.#state = 'ending'
-        this.#answer(GOODBYE)
+        this.#respond(GOODBYE)
         break
     }
   }
@@ -364,7 +368,7 @@ export class TextSession implements MemoryClient, Requester {
     this.#login.login(name, bytes.subarray(valueStart, valueEnd), (error) => {
       if (error === null) this.#out.raw(OK)
       else this.#fail(error)
-      this.#answered()
+      this.#responded()
     })
   }
 
@@ -393,14 +397,14 @@ export class TextSession implements MemoryClient, Requester {
         this.#error(
           `Flushed, but these members did not respond, so their keys may come back: ${result.unreached.join(', ')}`,
         )
-      this.#answered()
+      this.#responded()
     })
   }
 
   #refuseLine(): void {
     this.#command.name = 'other'
     this.#error(`The line is longer than ${this.#context.maxLineBytes} bytes`)
-    this.#answered()
+    this.#responded()
   }
 
   #list(): void {
@@ -431,7 +435,7 @@ export class TextSession implements MemoryClient, Requester {
     if (page.done) {
       this.#scan = null
       if (this.#listed === 0) this.#out.raw(NO_KEYS)
-      this.#answered()
+      this.#responded()
       return
     }
     this.#flush()
@@ -446,12 +450,12 @@ export class TextSession implements MemoryClient, Requester {
       this.#context.counters.brokenListingsTotal++
       this.#state = 'ending'
     }
-    this.#answered()
+    this.#responded()
   }
 
-  #answer(bytes: Buffer): void {
+  #respond(bytes: Buffer): void {
     this.#out.raw(bytes)
-    this.#answered()
+    this.#responded()
   }
 
   #fail({ message }: CacheError): void {
@@ -464,7 +468,7 @@ export class TextSession implements MemoryClient, Requester {
   }
 
   /** The response to the current command is complete. */
-  #answered(): void {
+  #responded(): void {
     const { clock, counters, requests } = this.#context
     const now = clock.now()
     this.requests++

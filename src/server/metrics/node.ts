@@ -1,5 +1,5 @@
 /**
- * Metrics of one node. Each one reads a counter of a subsystem when it is scraped. The help text
+ * Metrics of one member. Each one reads a counter of a subsystem when it is scraped. The help text
  * says what is not included.
  */
 import type { Clock } from '../../lib/clock.ts'

@@ -25,8 +25,8 @@ export class Peer {
   }
 
   static async jackdaw(): Promise<Peer> {
-    const gateway = respClient({ cache: localCache().cache })
-    return new Peer(await gateway.listen('127.0.0.1', 0), () => gateway.close(0))
+    const server = respClient({ cache: localCache().cache })
+    return new Peer(await server.listen('127.0.0.1', 0), () => server.close(0))
   }
 
   /** The client connects to ports only. */

@@ -26,7 +26,7 @@ const test = suite('client memory')
 const open: { close(graceMs: number): Promise<void> }[] = []
 
 test.after.each(async () => {
-  for (const gateway of open.splice(0)) await gateway.close(0)
+  for (const server of open.splice(0)) await server.close(0)
 })
 
 class FakeClient implements MemoryClient {
@@ -196,9 +196,9 @@ async function flood(
 
 test('RESP: clients with half a value receive an error and are closed', async () => {
   const memory = clientMemory({ totalBytes: LIMIT })
-  const gateway = respClient({ cache: localCache().cache, clientMemory: memory })
-  open.push(gateway)
-  const port = await gateway.listen('127.0.0.1', 0)
+  const server = respClient({ cache: localCache().cache, clientMemory: memory })
+  open.push(server)
+  const port = await server.listen('127.0.0.1', 0)
   await flood(
     port,
     memory,
@@ -211,9 +211,9 @@ test('RESP: clients with half a value receive an error and are closed', async ()
 
 test('RESP: commands queued by MULTI count, and are released after the transaction', async () => {
   const memory = clientMemory({ totalBytes: LIMIT })
-  const gateway = respClient({ cache: localCache().cache, clientMemory: memory })
-  open.push(gateway)
-  const port = await gateway.listen('127.0.0.1', 0)
+  const server = respClient({ cache: localCache().cache, clientMemory: memory })
+  open.push(server)
+  const port = await server.listen('127.0.0.1', 0)
   const value = Buffer.concat([
     Buffer.from(`*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$${HALF.length}\r\n`),
     HALF,
@@ -232,9 +232,9 @@ test('RESP: commands queued by MULTI count, and are released after the transacti
 test('HTTP: incomplete bodies are answered with 503, and nothing is written', async () => {
   const memory = clientMemory({ totalBytes: LIMIT })
   const { cache } = localCache()
-  const gateway = httpServer({ cache, clientMemory: memory, maxBodyBytes: 2 * MIB })
-  open.push(gateway)
-  const port = await gateway.listen('127.0.0.1', 0)
+  const server = httpServer({ cache, clientMemory: memory, maxBodyBytes: 2 * MIB })
+  open.push(server)
+  const port = await server.listen('127.0.0.1', 0)
   await flood(
     port,
     memory,
@@ -249,9 +249,9 @@ test('HTTP: incomplete bodies are answered with 503, and nothing is written', as
 test('HTTP: a client that received this error may reuse the connection after its body has arrived', async () => {
   const memory = clientMemory({ totalBytes: MIB })
   const { cache } = localCache()
-  const gateway = httpServer({ cache, clientMemory: memory, maxBodyBytes: 4 * MIB })
-  open.push(gateway)
-  const port = await gateway.listen('127.0.0.1', 0)
+  const server = httpServer({ cache, clientMemory: memory, maxBodyBytes: 4 * MIB })
+  open.push(server)
+  const port = await server.listen('127.0.0.1', 0)
   const client = new Client(port)
   const body = Buffer.alloc(2 * MIB, 'x')
   client.socket.write(`PUT /v1/k HTTP/1.1\r\nHost: x\r\nContent-Length: ${body.length}\r\n\r\n`)
@@ -265,15 +265,15 @@ test('HTTP: a client that received this error may reuse the connection after its
 test('text: clients with incomplete lines receive an error and are closed', async () => {
   const memory = clientMemory({ totalBytes: LIMIT })
   const options = { clock: new SystemClock(), logger: SILENT, observe: () => {}, maxClients: 100 }
-  const gateway = new TextServer({
+  const server = new TextServer({
     access: accessWith(),
     ...options,
     cache: localCache().cache,
     idleTimeoutMs: 0,
     clientMemory: memory,
   })
-  open.push(gateway)
-  const port = await gateway.listen('127.0.0.1', 0)
+  open.push(server)
+  const port = await server.listen('127.0.0.1', 0)
   await flood(
     port,
     memory,
@@ -287,15 +287,15 @@ test('text: clients with incomplete lines receive an error and are closed', asyn
 test('gRPC: connections with incomplete messages are closed', async () => {
   const memory = clientMemory({ totalBytes: LIMIT })
   const options = { clock: new SystemClock(), logger: SILENT, observe: () => {}, maxClients: 100, ready: () => true }
-  const gateway = new GrpcServer({
+  const server = new GrpcServer({
     access: accessWith(),
     ...options,
     cache: localCache().cache,
     idleTimeoutMs: 0,
     clientMemory: memory,
   })
-  open.push(gateway)
-  const port = await gateway.listen('127.0.0.1', 0)
+  open.push(server)
+  const port = await server.listen('127.0.0.1', 0)
   const sessions = Array.from({ length: CLIENTS }, () => connectHttp2(`http://127.0.0.1:${port}`))
   for (const session of sessions) {
     session.on('error', () => {})

@@ -23,12 +23,12 @@ import { until } from '../../support/until.ts'
 const test = skipIf(missing('openssl'), suite('protocols/client-tls'))
 
 let ca: TestCa
-let stranger: TestCa
+let otherCa: TestCa
 let trusted: Buffer
 
 test.before(() => {
   ca = new TestCa()
-  stranger = new TestCa('stranger')
+  otherCa = new TestCa('other')
   trusted = readFileSync(ca.file)
 })
 
@@ -66,13 +66,13 @@ async function withPort(
   const tls = tlsWith(options)
   const common = { clock: new SystemClock(), logger: SILENT }
   const limits = { clientMemory: clientMemory(), maxClients: 10, idleTimeoutMs: 0 }
-  const gateway = new TextServer({ access, ...common, ...limits, cache: new FakeCache(), observe: () => {}, tls })
-  const port = await gateway.listen('127.0.0.1', 0)
+  const server = new TextServer({ access, ...common, ...limits, cache: new FakeCache(), observe: () => {}, tls })
+  const port = await server.listen('127.0.0.1', 0)
   try {
     await use(port, tls)
   } finally {
     tls.destroy()
-    await gateway.close(100)
+    await server.close(100)
   }
 }
 
@@ -100,7 +100,7 @@ test('a port that requires TLS serves clients that trust its CA', async () => {
   await withPort({}, async (port, tls) => {
     assert.is(await pingOnce(secure(port)), 'PONG')
     assert.is(await pingOnce(secure(port, { maxVersion: 'TLSv1.2' })), 'PONG')
-    assert.match(await pingOnce(secure(port, { ca: readFileSync(stranger.file) })), /UNABLE_TO_VERIFY|SELF_SIGNED/)
+    assert.match(await pingOnce(secure(port, { ca: readFileSync(otherCa.file) })), /UNABLE_TO_VERIFY|SELF_SIGNED/)
     assert.not.match(await pingOnce(connectPlain(port, '127.0.0.1')), /PONG/)
     assert.is(tls.plainConnectionsTotal, 0)
   })
@@ -151,7 +151,7 @@ test('a new certificate is for new connections, and open ones continue', async (
 })
 
 test('client certificates are checked if there are any, and may be required', async () => {
-  const [known, unknown] = [keysOf(ca), keysOf(stranger)]
+  const [known, unknown] = [keysOf(ca), keysOf(otherCa)]
   await withPort({ clientCertificates: 'optional' }, async (port) => {
     assert.is(await pingOnce(secure(port)), 'PONG')
     assert.is(await pingOnce(secure(port, known)), 'PONG')
@@ -175,8 +175,8 @@ test('the name in a client certificate is the user', async () => {
 test('the name in a client certificate is the Redis user', async () => {
   const access = accessWith('user default on nopass +acl|whoami\nuser client on +acl|whoami')
   const tls = tlsWith({ clientCertificates: 'optional' })
-  const gateway = respClient({ cache: localCache().cache, access, tls })
-  const port = await gateway.listen('127.0.0.1', 0)
+  const server = respClient({ cache: localCache().cache, access, tls })
+  const port = await server.listen('127.0.0.1', 0)
   const userOf = (options: ConnectionOptions): Promise<string> => pingOnce(secure(port, options), 'ACL WHOAMI\r\n')
   try {
     assert.is(await userOf({}), '$7\r\ndefault')
@@ -185,21 +185,21 @@ test('the name in a client certificate is the Redis user', async () => {
     assert.match(await userOf(keysOf(ca)), /^-NOAUTH/)
   } finally {
     tls.destroy()
-    await gateway.close(100)
+    await server.close(100)
   }
 })
 
 test('a short reply over TLS uses no memory after it was sent', async () => {
   const memory = clientMemory()
   const tls = tlsWith({})
-  const gateway = respClient({ cache: localCache().cache, clientMemory: memory, tls })
-  const client = secure(await gateway.listen('127.0.0.1', 0))
+  const server = respClient({ cache: localCache().cache, clientMemory: memory, tls })
+  const client = secure(await server.listen('127.0.0.1', 0))
   try {
     assert.match(await ping(client, `ECHO ${'x'.repeat(5000)}\r\n`), /^\$5000/)
     assert.equal([memory.inputBytes, memory.outputBytes], [0, 0])
   } finally {
     client.destroy()
-    await gateway.close(100)
+    await server.close(100)
   }
 })
 

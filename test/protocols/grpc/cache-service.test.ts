@@ -21,7 +21,7 @@ import { FakeClock } from '../../support/fake-clock.ts'
 import { localCache } from '../../support/local-cache.ts'
 import { HOUR_MS, until } from '../../support/until.ts'
 import { type Failure, GrpcClient } from './grpc-client.ts'
-import { CACHE, failuresOf, withGateway } from './running.ts'
+import { CACHE, failuresOf, withServer } from './running.ts'
 
 const test = suite('grpc cache service')
 
@@ -34,7 +34,7 @@ function keysOf(messages: readonly SearchResponse[]): string[] {
 }
 
 test('Get returns the bytes, the type and the version that Set has stored', () =>
-  withGateway({}, async ({ client, observed, gateway }) => {
+  withServer({}, async ({ client, observed, server }) => {
     assert.equal(await client.call<SetResponse>('Set', { key, value }), { existed: false, version: version(1) })
     const found = await client.call<GetResponse>('Get', { key })
     assert.equal(found, { value, kind: 'KIND_STRING', version: version(1), expires_at_ms: 0 })
@@ -45,20 +45,20 @@ test('Get returns the bytes, the type and the version that Set has stored', () =
     assert.is((await client.call<GetResponse>('Get', { key })).kind, 'KIND_JSON')
     await until(() => observed.length === 4)
     assert.equal(observed, ['set', 'get', 'set', 'get'])
-    const { get, set, other } = gateway.stats().callsTotal
+    const { get, set, other } = server.stats().callsTotal
     assert.equal({ get, set, other }, { get: 2, set: 2, other: 0 })
-    assert.equal(failuresOf(gateway.stats()), {})
+    assert.equal(failuresOf(server.stats()), {})
   }))
 
 test('a missing key is NOT_FOUND with the stable error code', () =>
-  withGateway({}, async ({ client, gateway }) => {
+  withServer({}, async ({ client, server }) => {
     const { code, name } = await client.call<Failure>('Get', { key })
     assert.equal({ code, name }, { code: status.NOT_FOUND, name: 'key_not_found' })
-    assert.equal(failuresOf(gateway.stats()), { NOT_FOUND: 1 })
+    assert.equal(failuresOf(server.stats()), { NOT_FOUND: 1 })
   }))
 
 test('Delete returns whether the key existed', () =>
-  withGateway({}, async ({ client, cache }) => {
+  withServer({}, async ({ client, cache }) => {
     cache.put('k', 'v')
     assert.equal(await client.call('Delete', { key: Buffer.from('k') }), { existed: true })
     assert.equal(await client.call('Delete', { key: Buffer.from('k') }), { existed: false })
@@ -66,7 +66,7 @@ test('Delete returns whether the key existed', () =>
   }))
 
 test('a condition that is not met is FAILED_PRECONDITION without a write, and false is no condition', () =>
-  withGateway({}, async ({ client, cache }) => {
+  withServer({}, async ({ client, cache }) => {
     const k = Buffer.from('k')
     const refused = async (method: string, request: object): Promise<void> => {
       const { code, name } = await client.call<Failure>(method, { key: k, value, ...request })
@@ -90,13 +90,13 @@ test('a condition that is not met is FAILED_PRECONDITION without a write, and fa
   }))
 
 /** With a real cache of one member on a clock of its own. */
-function withLocalGateway(use: (running: { client: GrpcClient; clock: FakeClock }) => Promise<void>): Promise<void> {
+function withLocalServer(use: (running: { client: GrpcClient; clock: FakeClock }) => Promise<void>): Promise<void> {
   const clock = new FakeClock()
-  return withGateway({ cache: localCache({ clock }).cache }, ({ client }) => use({ client, clock }))
+  return withServer({ cache: localCache({ clock }).cache }, ({ client }) => use({ client, clock }))
 }
 
 test('a counter has all digits of a 64-bit integer, and keeps its first TTL', () =>
-  withLocalGateway(async ({ client, clock }) => {
+  withLocalServer(async ({ client, clock }) => {
     const k = Buffer.from('visits')
     assert.equal(await client.call('Increment', { key: k, ttl_ms: 5000 }), { value: 1 })
     clock.advance(3000)
@@ -108,7 +108,7 @@ test('a counter has all digits of a 64-bit integer, and keeps its first TTL', ()
   }))
 
 test('Expire sets and removes the time to live', () =>
-  withLocalGateway(async ({ client }) => {
+  withLocalServer(async ({ client }) => {
     const k = Buffer.from('k')
     const expiresAtMs = async (): Promise<number> =>
       Number((await client.call<GetResponse>('Get', { key: k })).expires_at_ms)
@@ -122,7 +122,7 @@ test('Expire sets and removes the time to live', () =>
   }))
 
 test('Set can keep the TTL and the tags of the old value', () =>
-  withLocalGateway(async ({ client }) => {
+  withLocalServer(async ({ client }) => {
     const tags = [Buffer.from('t')]
     for (const keep_ttl of [true, false]) {
       for (const keep_tags of [true, false]) {
@@ -137,7 +137,7 @@ test('Set can keep the TTL and the tags of the old value', () =>
 
 test('one client gets the lease, and waiting ones get its value or the end of the server', () => {
   const { cache, stats } = localCache({ clock: new FakeClock() })
-  return withGateway({ cache }, async ({ client, gateway }) => {
+  return withServer({ cache }, async ({ client, server }) => {
     const lease = (request = {}) =>
       client.call<GetLeaseResponse & Failure>('GetLease', { key, lease_ms: 1000, ...request })
     const { token: released } = await lease()
@@ -161,13 +161,13 @@ test('one client gets the lease, and waiting ones get its value or the end of th
     const gets = stats().getsTotal
     const last = lease(other)
     await until(() => stats().getsTotal > gets)
-    await gateway.close(HOUR_MS)
+    await server.close(HOUR_MS)
     assert.is((await last).name, 'try_again')
   })
 })
 
 test('several keys are set, read and deleted in one call', () =>
-  withLocalGateway(async ({ client }) => {
+  withLocalServer(async ({ client }) => {
     const [a, b, none] = ['a', 'b', 'none'].map((name) => Buffer.from(name))
     const pairs = [
       { key: b, value: Buffer.from('[1]'), kind: 'KIND_JSON' },
@@ -199,7 +199,7 @@ test('several keys are set, read and deleted in one call', () =>
   }))
 
 test('the acknowledgement mode is passed with each write', () =>
-  withGateway({}, async ({ client, cache }) => {
+  withServer({}, async ({ client, cache }) => {
     for (const request of [{}, { ack: 'ACK_LOCAL' }, { ack: 'ACK_REPLICA' }, { ack: 'ACK_ALL' }]) {
       await client.call('Set', { key, value, ...request })
       await client.call('Delete', { key, ...request })
@@ -217,7 +217,7 @@ test('the acknowledgement mode is passed with each write', () =>
   }))
 
 test('missing replicas and missing acknowledgements have their own status', () =>
-  withGateway({}, async ({ client, cache }) => {
+  withServer({}, async ({ client, cache }) => {
     for (const [cause, expected] of [
       ['NO_REPLICAS', { code: status.UNAVAILABLE, name: 'no_replicas' }],
       ['NOT_CONFIRMED', { code: status.DEADLINE_EXCEEDED, name: 'not_confirmed' }],
@@ -231,7 +231,7 @@ test('missing replicas and missing acknowledgements have their own status', () =
   }))
 
 test('an invalid version is rejected', () =>
-  withGateway({}, async ({ client, cache }) => {
+  withServer({}, async ({ client, cache }) => {
     for (const wrong of [
       { ms: 2 ** 48, counter: 1, writer: 'a' },
       { ms: 1, counter: 2 ** 16, writer: 'a' },
@@ -243,7 +243,7 @@ test('an invalid version is rejected', () =>
   }))
 
 test('a TTL is stored, and one of 0 or above ten years is rejected', () =>
-  withGateway({}, async ({ client, cache }) => {
+  withServer({}, async ({ client, cache }) => {
     await client.call('Set', { key: Buffer.from('a'), value, ttl_ms: 1500 })
     await client.call('Set', { key: Buffer.from('b'), value })
     assert.is(cache.held.get('a')?.ttlMs, 1500)
@@ -256,7 +256,7 @@ test('a TTL is stored, and one of 0 or above ten years is rejected', () =>
   }))
 
 test('JSON is validated and stored unchanged', () =>
-  withGateway({}, async ({ client, cache }) => {
+  withServer({}, async ({ client, cache }) => {
     const text = ' {"n": 12345678901234567890, "x": 1.0}\n'
     await client.call('Set', { key: Buffer.from('k'), value: Buffer.from(text), kind: 'KIND_JSON' })
     assert.is(cache.held.get('k')?.value.toString(), text)
@@ -275,7 +275,7 @@ test('JSON is validated and stored unchanged', () =>
   }))
 
 test('each error of the cache has its status and its code', () =>
-  withGateway({}, async ({ client, cache }) => {
+  withServer({}, async ({ client, cache }) => {
     for (const code of Object.keys(ERRORS) as ErrorCode[]) {
       cache.failure = new CacheError(code, 'a sentence')
       const expected: Failure = { code: ERRORS[code].grpc, details: 'a sentence', name: publicCode(code) }
@@ -288,7 +288,7 @@ test('each error of the cache has its status and its code', () =>
   }))
 
 test('Flush deletes all keys and returns the members that did not respond', () =>
-  withGateway({}, async ({ client, cache }) => {
+  withServer({}, async ({ client, cache }) => {
     cache.put('k', 'v')
     assert.equal(await client.call('Flush'), { unreached: [] })
     assert.is(cache.held.size, 0)
@@ -297,7 +297,7 @@ test('Flush deletes all keys and returns the members that did not respond', () =
   }))
 
 test('Search returns the keys by prefix and suffix in order, with or without values', () =>
-  withGateway({}, async ({ client, cache }) => {
+  withServer({}, async ({ client, cache }) => {
     for (const name of ['b:2:x', 'a:1:x', 'a:2:y', 'a:0:x']) cache.put(name, `value of ${name}`)
     const all = await client.collect<SearchResponse>('Search', {})
     assert.equal(keysOf(all.messages), ['a:0:x', 'a:1:x', 'a:2:y', 'b:2:x'])
@@ -315,7 +315,7 @@ test('Search returns the keys by prefix and suffix in order, with or without val
   }))
 
 test('Search with a limit returns a cursor if there are more keys', () =>
-  withGateway({}, async ({ client, cache }) => {
+  withServer({}, async ({ client, cache }) => {
     const names = Array.from({ length: 10 }, (_, i) => `key${i}`)
     for (const name of names) cache.put(name, '')
     cache.pageSize = 3
@@ -336,7 +336,7 @@ test('Search with a limit returns a cursor if there are more keys', () =>
   }))
 
 test('a large search has small messages, each with a cursor except the last one', () =>
-  withGateway({}, async ({ client, cache }) => {
+  withServer({}, async ({ client, cache }) => {
     for (let i = 0; i < 300; i++) cache.put(`key${String(i).padStart(3, '0')}`, Buffer.alloc(2000, 'x'))
     cache.put('large', Buffer.alloc(1024 * 1024, 'y'))
     const { messages, failure } = await client.collect<SearchResponse>('Search', { values: true })
@@ -349,7 +349,7 @@ test('a large search has small messages, each with a cursor except the last one'
   }))
 
 test('a search that fails later ends with the error', () =>
-  withGateway({}, async ({ client, cache }) => {
+  withServer({}, async ({ client, cache }) => {
     for (let i = 0; i < 300; i++) cache.put(`key${i}`, Buffer.alloc(2000, 'x'))
     cache.pageSize = 100
     cache.failingPage = 2
@@ -373,8 +373,8 @@ test('the service works with a real cache, including limits and expiry', async (
     maxClients: 10,
     idleTimeoutMs: 0,
   }
-  const gateway = new GrpcServer(options)
-  const client = new GrpcClient(await gateway.listen('127.0.0.1', 0), CACHE, 'cache.proto')
+  const server = new GrpcServer(options)
+  const client = new GrpcClient(await server.listen('127.0.0.1', 0), CACHE, 'cache.proto')
   const k = Buffer.from('12345678')
   const beforeMs = cache.nowMs
   assert.is((await client.call<SetResponse>('Set', { key: k, value, ttl_ms: 60_000 })).existed, false)
@@ -405,7 +405,7 @@ test('the service works with a real cache, including limits and expiry', async (
   assert.equal(await client.call('Flush'), { unreached: [] })
   assert.is((await client.call<Failure>('Get', { key: k })).name, 'key_not_found')
   client.close()
-  await gateway.close(100)
+  await server.close(100)
 })
 
 test.run()

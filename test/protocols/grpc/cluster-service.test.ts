@@ -6,14 +6,14 @@ import { CacheError } from '../../../src/model/errors.ts'
 import { SLOT_COUNT } from '../../../src/model/slot.ts'
 import { clusterMember, memberFigures } from '../../support/fake-topology.ts'
 import type { Failure } from './grpc-client.ts'
-import { withGateway } from './running.ts'
+import { withServer } from './running.ts'
 
 const test = suite('grpc: cluster service')
 
 const CLUSTER = 'jackdaw.cluster.v1.Cluster'
 
 test('Describe returns the same report as GET /cluster', () =>
-  withGateway({}, async ({ cache, connect, gateway }) => {
+  withServer({}, async ({ cache, connect, server }) => {
     const { topology } = cache
     topology.members = [
       clusterMember('fake'),
@@ -49,11 +49,11 @@ test('Describe returns the same report as GET /cluster', () =>
     assert.equal(other?.['addresses'], { ...known, resp: '', cluster: '', text: '', grpc: '' })
     const plain = await client.call<{ members: { ranges: unknown[] }[] }>('Describe')
     assert.equal(plain.members[0]?.ranges, [])
-    assert.is(gateway.stats().callsTotal.describe, 2)
+    assert.is(server.stats().callsTotal.describe, 2)
   }))
 
 test('Register and Unregister return the result or the reason of a failure', () =>
-  withGateway({}, async ({ cache, connect }) => {
+  withServer({}, async ({ cache, connect }) => {
     const { topology } = cache
     const client = connect(CLUSTER, 'cluster.proto')
     assert.equal(await client.call('Register', { address: '10.0.0.8:7946' }), { met: false })

@@ -18,10 +18,10 @@ import { clientMemory } from '../../support/client-memory.ts'
 import { FakeCache } from '../../support/fake-cache.ts'
 import { FakeClock, SteppedClock } from '../../support/fake-clock.ts'
 import { HOUR_MS, steady, until } from '../../support/until.ts'
-import { type Failure, type GrpcClient } from './grpc-client.ts'
-import { CACHE, failuresOf, type Running, withGateway } from './running.ts'
+import type { Failure, GrpcClient } from './grpc-client.ts'
+import { CACHE, failuresOf, type Running, withServer } from './running.ts'
 
-const test = suite('grpc gateway')
+const test = suite('grpc server')
 
 const HEALTH = 'grpc.health.v1.Health'
 const CLUSTER = 'jackdaw.cluster.v1.Cluster'
@@ -53,21 +53,21 @@ function health({ connect }: Running): GrpcClient {
 
 test('a health check returns the current readiness for the server and each service', () => {
   let ready = false
-  return withGateway({ ready: () => ready }, async (running) => {
+  return withServer({ ready: () => ready }, async (running) => {
     const client = health(running)
     assert.equal(await client.call('Check'), { status: 'NOT_SERVING' })
     ready = true
     assert.equal(await client.call('Check'), { status: 'SERVING' })
     assert.equal(await client.call('Check', { service: CACHE }), { status: 'SERVING' })
     assert.is((await client.call<Failure>('Check', { service: 'other' })).code, status.NOT_FOUND)
-    running.gateway.drain()
+    running.server.drain()
     assert.equal(await client.call('Check'), { status: 'NOT_SERVING' })
   })
 })
 
 test('a watch reports every change, including the drain, and ends when the server closes', () => {
   let ready = false
-  return withGateway({ ready: () => ready }, async (running) => {
+  return withServer({ ready: () => ready }, async (running) => {
     const told: string[] = []
     let ended = false
     const watch = health(running).stream('Watch', { service: CACHE }, { deadline: Number.POSITIVE_INFINITY })
@@ -79,16 +79,16 @@ test('a watch reports every change, including the drain, and ends when the serve
     await until(() => told.length === 1)
     ready = true
     await until(() => told.length === 2)
-    running.gateway.drain()
+    running.server.drain()
     await until(() => told.length === 3)
     assert.equal(told, ['NOT_SERVING', 'SERVING', 'NOT_SERVING'])
-    await running.gateway.close(HOUR_MS)
+    await running.server.close(HOUR_MS)
     await until(() => ended)
   })
 })
 
 test('a watch of an unknown service reports SERVICE_UNKNOWN', () =>
-  withGateway({}, async (running) => {
+  withServer({}, async (running) => {
     const watch = health(running).stream('Watch', { service: 'other' })
     watch.on('error', () => {})
     const first = await new Promise((resolve) => watch.on('data', resolve))
@@ -98,7 +98,7 @@ test('a watch of an unknown service reports SERVICE_UNKNOWN', () =>
 
 for (const version of ['v1', 'v1alpha']) {
   test(`reflection ${version} lists the services, and a client can be built from their descriptions`, () =>
-    withGateway({}, async ({ connect }) => {
+    withServer({}, async ({ connect }) => {
       const file = join(REFLECTION_FOLDER, `grpc/reflection/${version}/reflection.proto`)
       const stream = connect(`grpc.reflection.${version}.ServerReflection`, file).stream('ServerReflectionInfo')
       // The stream ends with an error, which is checked below.
@@ -125,7 +125,7 @@ for (const version of ['v1', 'v1alpha']) {
 }
 
 test('a message over the limit is rejected, and the connection continues', () =>
-  withGateway({}, async ({ client, cache }) => {
+  withServer({}, async ({ client, cache }) => {
     const value = Buffer.alloc(1024 * 1024)
     assert.is(
       (await client.call<Failure>('Set', { key, value: Buffer.alloc(value.length + 4096) })).code,
@@ -136,7 +136,7 @@ test('a message over the limit is rejected, and the connection continues', () =>
   }))
 
 test('connections over maxClients receive GOAWAY, and the others are served', () =>
-  withGateway({ maxClients: 1 }, async ({ client, cache, gateway, connect, port }) => {
+  withServer({ maxClients: 1 }, async ({ client, cache, server, connect, port }) => {
     cache.put('k', 'v')
     await client.call('Get', { key })
     const refused = await connect(CACHE, 'cache.proto').call<Failure>('Get', { key })
@@ -150,13 +150,13 @@ test('connections over maxClients receive GOAWAY, and the others are served', ()
     assert.is(Buffer.from(word).toString(), 'too many clients')
     session.destroy()
     assert.is((await client.call<{ kind: string }>('Get', { key })).kind, 'KIND_STRING')
-    assert.ok(gateway.stats().rejectedTotal >= 2)
-    assert.is(gateway.stats().connections, 1)
+    assert.ok(server.stats().rejectedTotal >= 2)
+    assert.is(server.stats().connections, 1)
   }))
 
 test('an incomplete request fails after the timeout, and others on the connection are served', () => {
   const clock = new SteppedClock()
-  return withGateway({ clock, idleTimeoutMs: HOUR_MS }, async ({ gateway, port }) => {
+  return withServer({ clock, idleTimeoutMs: HOUR_MS }, async ({ server, port }) => {
     const session = connectHttp2(`http://127.0.0.1:${port}`)
     const path = `/${CACHE}/Get`
     const head = { ':method': 'POST', ':path': path, 'content-type': 'application/grpc', te: 'trailers' }
@@ -168,7 +168,7 @@ test('an incomplete request fails after the timeout, and others on the connectio
     const [headers] = await once(half, 'response')
     assert.is(Number(headers['grpc-status']), status.INVALID_ARGUMENT)
     assert.is(headers['jackdaw-code'], 'request_timeout')
-    assert.is(gateway.stats().timeoutsTotal, 1)
+    assert.is(server.stats().timeoutsTotal, 1)
     const whole = session.request(head)
     whole.end(Buffer.from([0, 0, 0, 0, 3, 0x0a, 1, 0x6b]))
     const answer = await new Promise<Record<string, string>>((resolve) =>
@@ -181,7 +181,7 @@ test('an incomplete request fails after the timeout, and others on the connectio
 
 test('incomplete requests and silent connections end even without an idle timeout', async () => {
   const clock = new FakeClock()
-  await withGateway({ clock }, async ({ gateway, port }) => {
+  await withServer({ clock }, async ({ server, port }) => {
     const silent = connectTcp(port, '127.0.0.1')
     const session = connectHttp2(`http://127.0.0.1:${port}`)
     const half = session.request({
@@ -197,7 +197,7 @@ test('incomplete requests and silent connections end even without an idle timeou
     // One timer of each connection, one of the request.
     await until(() => clock.pending === 3)
     clock.advance(31_000)
-    await until(() => gateway.stats().connections === 1)
+    await until(() => server.stats().connections === 1)
     clock.advance(64_000)
     assert.is((await answered)['jackdaw-code'], 'request_timeout')
     session.destroy()
@@ -206,19 +206,19 @@ test('incomplete requests and silent connections end even without an idle timeou
 })
 
 test('a connection without calls closes after the idle timeout', () =>
-  withGateway({ idleTimeoutMs: 200 }, async ({ gateway, port }) => {
+  withServer({ idleTimeoutMs: 200 }, async ({ server, port }) => {
     const session = connectHttp2(`http://127.0.0.1:${port}`)
     const silent = connectTcp(port, '127.0.0.1')
     silent.on('error', () => {}).resume()
     await until(() => silent.closed && (session.closed || session.destroyed))
-    await until(() => gateway.stats().connections === 0)
+    await until(() => server.stats().connections === 0)
     session.destroy()
     silent.destroy()
   }))
 
 test('a search pauses while its client does not read, and fails after the idle timeout', () => {
   const clock = new SteppedClock()
-  return withGateway({ clock, idleTimeoutMs: HOUR_MS }, async ({ port, cache, gateway }) => {
+  return withServer({ clock, idleTimeoutMs: HOUR_MS }, async ({ port, cache, server }) => {
     for (let i = 0; i < 300; i++) cache.put(`key${i}`, Buffer.alloc(50_000, 'x'))
     cache.pageSize = 1
     // The client of grpc-js buffers all messages, so the test uses plain HTTP/2.
@@ -236,7 +236,7 @@ test('a search pauses while its client does not read, and fails after the idle t
     assert.is(cache.openScans, 1)
     clock.advance(HOUR_MS)
     await until(() => cache.openScans === 0)
-    assert.is(gateway.stats().timeoutsTotal, 1)
+    assert.is(server.stats().timeoutsTotal, 1)
     let trailers: Record<string, unknown> = {}
     stream.on('trailers', (got) => {
       trailers = got
@@ -248,7 +248,7 @@ test('a search pauses while its client does not read, and fails after the idle t
 })
 
 test('a search whose client does not read ends at its deadline and reports it', () =>
-  withGateway({}, async ({ port, cache, client }) => {
+  withServer({}, async ({ port, cache, client }) => {
     for (let i = 0; i < 300; i++) cache.put(`key${i}`, Buffer.alloc(50_000, 'x'))
     cache.pageSize = 1
     const session = connectHttp2(`http://127.0.0.1:${port}`)
@@ -265,7 +265,7 @@ test('a search whose client does not read ends at its deadline and reports it', 
   }))
 
 test('a search continues when its client reads again', () =>
-  withGateway({}, async ({ client, cache }) => {
+  withServer({}, async ({ client, cache }) => {
     for (let i = 0; i < 300; i++) cache.put(`key${i}`, Buffer.alloc(50_000, 'x'))
     cache.pageSize = 7
     const stream = client.stream('Search', { values: true })
@@ -280,7 +280,7 @@ test('a search continues when its client reads again', () =>
   }))
 
 test('a search that is cancelled or reaches its deadline ends the scan', () =>
-  withGateway({}, async ({ port, client, cache, gateway }) => {
+  withServer({}, async ({ port, client, cache, server }) => {
     for (let i = 0; i < 100; i++) cache.put(`key${i}`, '')
     cache.pageSize = 1
     cache.hold()
@@ -299,12 +299,12 @@ test('a search that is cancelled or reaches its deadline ends the scan', () =>
     assert.is(Number(headers['grpc-status']), status.DEADLINE_EXCEEDED)
     assert.is(cache.waiting, waiting + 1)
     await until(() => cache.openScans === 0)
-    await until(() => gateway.stats().callsTotal.search === 2)
-    assert.equal(failuresOf(gateway.stats()), { CANCELLED: 2 })
+    await until(() => server.stats().callsTotal.search === 2)
+    assert.equal(failuresOf(server.stats()), { CANCELLED: 2 })
   }))
 
 test('an unknown call is UNIMPLEMENTED', () =>
-  withGateway({}, async ({ port }) => {
+  withServer({}, async ({ port }) => {
     const session = connectHttp2(`http://127.0.0.1:${port}`)
     const call = session.request({
       ':method': 'POST',
@@ -321,26 +321,26 @@ test('an unknown call is UNIMPLEMENTED', () =>
   }))
 
 test('close finishes the current calls, accepts no new ones, and resolves after the last one', () =>
-  withGateway({}, async ({ client, cache, gateway, connect }) => {
+  withServer({}, async ({ client, cache, server, connect }) => {
     cache.put('k', 'v')
     cache.hold()
     const busy = client.call<{ kind: string }>('Get', { key })
     await until(() => cache.waiting === 1)
-    const closing = gateway.close(HOUR_MS)
+    const closing = server.close(HOUR_MS)
     const refused = await connect(CACHE, 'cache.proto').call<Failure>('Get', { key }, { deadline: Date.now() + 500 })
     assert.ok([status.UNAVAILABLE, status.DEADLINE_EXCEEDED].includes(refused.code))
     cache.release()
     assert.is((await busy).kind, 'KIND_STRING')
     await closing
-    await until(() => gateway.stats().connections === 0)
+    await until(() => server.stats().connections === 0)
   }))
 
 test('close aborts calls after the grace period', () =>
-  withGateway({}, async ({ client, cache, gateway }) => {
+  withServer({}, async ({ client, cache, server }) => {
     cache.hold()
     const stuck = client.call<Failure>('Get', { key })
     await until(() => cache.waiting === 1)
-    await gateway.close(50)
+    await server.close(50)
     assert.is((await stuck).code, status.UNAVAILABLE)
   }))
 

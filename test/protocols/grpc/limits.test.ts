@@ -4,7 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { clientMemory } from '../../support/client-memory.ts'
 import { steady, until } from '../../support/until.ts'
-import { CACHE, type Running, withGateway } from './running.ts'
+import { CACHE, type Running, withServer } from './running.ts'
 
 const test = suite('grpc limits')
 
@@ -44,7 +44,7 @@ function settled({ cache }: Running): Promise<number> {
 
 test('unread responses delay only further requests of the same connection, until they are read', () => {
   const memory = clientMemory()
-  return withGateway({ clientMemory: memory }, async (running) => {
+  return withServer({ clientMemory: memory }, async (running) => {
     const { cache, client, port } = running
     cache.put('k', Buffer.alloc(MIB, 'x'))
     const session = await open(port)
@@ -68,7 +68,7 @@ test('unread responses delay only further requests of the same connection, until
 })
 
 test('no requests are executed after the client has disconnected', () =>
-  withGateway({}, async (running) => {
+  withServer({}, async (running) => {
     const { cache, port } = running
     cache.put('k', Buffer.alloc(MIB, 'x'))
     const session = await open(port)
@@ -79,7 +79,7 @@ test('no requests are executed after the client has disconnected', () =>
   }))
 
 test('an unread page of a search does not delay other calls of the connection', () =>
-  withGateway({}, async (running) => {
+  withServer({}, async (running) => {
     const { cache, port } = running
     for (let i = 0; i < 5; i++) cache.put(`k${i}`, Buffer.alloc(MIB, 'x'))
     cache.put('k', 'v')
@@ -97,7 +97,7 @@ test('an unread page of a search does not delay other calls of the connection', 
 
 test('if all clients together leave too much unread, the largest connection is closed', () => {
   const memory = clientMemory({ totalBytes: 5 * MIB })
-  return withGateway({ clientMemory: memory }, async ({ cache, client, port }) => {
+  return withServer({ clientMemory: memory }, async ({ cache, client, port }) => {
     cache.put('k', Buffer.alloc(MIB, 'x'))
     const sessions: ClientHttp2Session[] = []
     for (let i = 0; i < 9; i++) {
@@ -119,7 +119,7 @@ test('the number of concurrent calls depends on the memory limit of a connection
     [10 * MIB, 9],
     [1000 * MIB, 100],
   ] as const) {
-    await withGateway({ clientMemory: clientMemory({ connectionBytes }) }, async ({ port }) => {
+    await withServer({ clientMemory: clientMemory({ connectionBytes }) }, async ({ port }) => {
       const session = await open(port)
       assert.is(session.remoteSettings.maxConcurrentStreams, calls)
       session.destroy()
@@ -129,7 +129,7 @@ test('the number of concurrent calls depends on the memory limit of a connection
 
 test('a message in frames of one byte counts with its real memory', () => {
   const memory = clientMemory()
-  return withGateway({ clientMemory: memory }, async ({ port }) => {
+  return withServer({ clientMemory: memory }, async ({ port }) => {
     const session = await open(port)
     const set = begin(session, `/${CACHE}/Set`)
     set.write(Buffer.from([0, 0, 1, 0, 0]))
@@ -141,7 +141,7 @@ test('a message in frames of one byte counts with its real memory', () => {
 })
 
 test('a stream of requests is read no faster than its responses', () =>
-  withGateway({}, async ({ port }) => {
+  withServer({}, async ({ port }) => {
     const session = await open(port)
     const stream = begin(session, '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo')
     // list_services: ""

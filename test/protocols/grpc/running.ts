@@ -12,7 +12,7 @@ export const CACHE = 'jackdaw.cache.v1.Cache'
 
 export interface Running {
   readonly cache: FakeCache
-  readonly gateway: GrpcServer
+  readonly server: GrpcServer
   readonly port: number
   readonly client: GrpcClient
   /** The calls of `observe`. */
@@ -20,7 +20,7 @@ export interface Running {
   readonly connect: (service: string, file: string, options?: object) => GrpcClient
 }
 
-export async function withGateway(
+export async function withServer(
   options: Partial<GrpcServerOptions>,
   use: (running: Running) => Promise<void>,
 ): Promise<void> {
@@ -40,8 +40,8 @@ export async function withGateway(
     clientMemory: clientMemory(),
     idleTimeoutMs: 0,
   }
-  const gateway = new GrpcServer({ ...defaults, ...options })
-  const port = await gateway.listen('127.0.0.1', 0)
+  const server = new GrpcServer({ ...defaults, ...options })
+  const port = await server.listen('127.0.0.1', 0)
   const clients: GrpcClient[] = []
   const connect = (service: string, file: string, clientOptions: object = {}): GrpcClient => {
     const client = new GrpcClient(port, service, file, clientOptions)
@@ -49,10 +49,10 @@ export async function withGateway(
     return client
   }
   try {
-    await use({ cache, gateway, port, client: connect(CACHE, 'cache.proto'), observed, connect })
+    await use({ cache, server, port, client: connect(CACHE, 'cache.proto'), observed, connect })
   } finally {
     for (const client of clients) client.close()
-    await gateway.close(100)
+    await server.close(100)
   }
 }
 

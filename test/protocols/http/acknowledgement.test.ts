@@ -5,12 +5,12 @@ import { AckMode } from '../../../src/cache/operation.ts'
 import { CacheError } from '../../../src/model/errors.ts'
 import type { HttpServer } from '../../../src/protocols/http/index.ts'
 import { FakeCache } from '../../support/fake-cache.ts'
-import { type Answer, call } from '../../support/http-client.ts'
+import { call, type HttpResponse } from '../../support/http-client.ts'
 import { httpServer } from './harness.ts'
 
 interface Context {
   cache: FakeCache
-  gateway: HttpServer
+  server: HttpServer
   port: number
 }
 
@@ -32,20 +32,20 @@ const WRITES: readonly (readonly [method: string, path: string, body: string])[]
 
 test.before.each(async (context) => {
   context.cache = new FakeCache()
-  context.gateway = httpServer({ cache: context.cache })
-  context.port = await context.gateway.listen('127.0.0.1', 0)
+  context.server = httpServer({ cache: context.cache })
+  context.port = await context.server.listen('127.0.0.1', 0)
 })
 
-test.after.each(async ({ gateway }) => {
-  await gateway.close(0)
+test.after.each(async ({ server }) => {
+  await server.close(0)
 })
 
-function send(port: number, method: string, path: string, ack: string, body: string): Promise<Answer> {
+function send(port: number, method: string, path: string, ack: string, body: string): Promise<HttpResponse> {
   const url = ack === '' ? path : `${path}${path.includes('?') ? '&' : '?'}${ack}`
   return call(port, url, body === '' ? { method } : { method, body })
 }
 
-function code(answer: Answer): string {
+function code(answer: HttpResponse): string {
   return `${answer.status} ${JSON.parse(answer.text).error.code}`
 }
 

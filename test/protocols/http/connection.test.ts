@@ -14,12 +14,12 @@ import { httpServer } from './harness.ts'
 const test = suite('http connection')
 
 /** Closed after each test. */
-const gateways: HttpServer[] = []
+const servers: HttpServer[] = []
 const sockets: Socket[] = []
 
 test.after.each(async () => {
   for (const socket of sockets.splice(0)) socket.destroy()
-  for (const gateway of gateways.splice(0)) await gateway.close(0)
+  for (const server of servers.splice(0)) await server.close(0)
 })
 
 const HOST = 'Host: x\r\n'
@@ -28,9 +28,9 @@ const get = (key: string, fields: string = HOST): string => `GET /get/${key} HTT
 async function start(options: Partial<HttpServerOptions> = {}): Promise<{ cache: FakeCache; port: number }> {
   const cache = new FakeCache()
   cache.put('k', 'three')
-  const gateway = httpServer({ cache, ...options })
-  gateways.push(gateway)
-  return { cache, port: await gateway.listen('127.0.0.1', 0) }
+  const server = httpServer({ cache, ...options })
+  servers.push(server)
+  return { cache, port: await server.listen('127.0.0.1', 0) }
 }
 
 /** A client that reads only on demand. */

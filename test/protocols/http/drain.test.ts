@@ -11,28 +11,28 @@ import { httpServer } from './harness.ts'
 
 const test = suite('drain')
 
-async function start(): Promise<{ cache: FakeCache; gateway: HttpServer; port: number }> {
+async function start(): Promise<{ cache: FakeCache; server: HttpServer; port: number }> {
   const cache = new FakeCache()
   cache.put('k', 'v')
-  const gateway = httpServer({ cache, maxBodyBytes: 1024 })
-  return { cache, gateway, port: await gateway.listen('127.0.0.1', 0) }
+  const server = httpServer({ cache, maxBodyBytes: 1024 })
+  return { cache, server, port: await server.listen('127.0.0.1', 0) }
 }
 
 test('connections stay open between requests until the drain begins', async () => {
-  const { gateway, port } = await start()
+  const { server, port } = await start()
   const agent = new Agent({ keepAlive: true, maxSockets: 1 })
   for (let i = 0; i < 3; i++) assert.is((await call(port, '/get/k', { agent })).headers.connection, 'keep-alive')
-  gateway.drain()
+  server.drain()
   const last = await call(port, '/get/k', { agent })
   assert.is(last.text, '"v"')
   assert.is(last.headers.connection, 'close')
   agent.destroy()
-  await gateway.close(100)
+  await server.close(100)
 })
 
 test('during the drain, new connections are accepted, and each response closes its connection', async () => {
-  const { cache, gateway, port } = await start()
-  gateway.drain()
+  const { cache, server, port } = await start()
+  server.drain()
   assert.is((await call(port, '/set', { body: '{"a":1}' })).status, 200)
   assert.is(cache.held.size, 2)
   const agent = new Agent({ keepAlive: true })
@@ -51,40 +51,40 @@ test('during the drain, new connections are accepted, and each response closes i
   const tooLarge = await call(port, '/set', { body: 'x'.repeat(2000), agent })
   assert.is(`${tooLarge.status} ${tooLarge.headers.connection}`, '413 close')
   agent.destroy()
-  await gateway.close(100)
+  await server.close(100)
 })
 
 test('a streamed response also closes its connection', async () => {
-  const { cache, gateway, port } = await start()
+  const { cache, server, port } = await start()
   for (let i = 0; i < 200; i++) cache.put(`k${i}`, 'x'.repeat(1000))
   cache.pageSize = 10
-  gateway.drain()
+  server.drain()
   const agent = new Agent({ keepAlive: true })
   assert.is((await call(port, '/', { agent })).headers.connection, 'close')
   agent.destroy()
-  await gateway.close(100)
+  await server.close(100)
 })
 
 test('a current request is answered, and closes its connection', async () => {
-  const { cache, gateway, port } = await start()
+  const { cache, server, port } = await start()
   cache.hold()
   const agent = new Agent({ keepAlive: true })
   const answer = call(port, '/get/k', { agent })
   await until(() => cache.waiting === 1)
-  gateway.drain()
+  server.drain()
   cache.release()
   assert.is((await answer).headers.connection, 'close')
   agent.destroy()
-  await gateway.close(100)
+  await server.close(100)
 })
 
 test('close finishes current responses and accepts no more connections', async () => {
-  const { cache, gateway, port } = await start()
+  const { cache, server, port } = await start()
   cache.hold()
   const answer = call(port, '/get/k')
   await until(() => cache.waiting === 1)
   let closed = false
-  const closing = gateway.close(5000).then(() => {
+  const closing = server.close(5000).then(() => {
     closed = true
   })
   let refused: unknown
@@ -102,7 +102,7 @@ test('close finishes current responses and accepts no more connections', async (
 })
 
 test('a request that still arrives during close is served', async () => {
-  const { gateway, port } = await start()
+  const { server, port } = await start()
   let received = ''
   const socket = connect(port, '127.0.0.1', () => socket.write('GET /get/k HTTP/1.1\r\n'))
   socket.on('data', (chunk) => {
@@ -110,7 +110,7 @@ test('a request that still arrives during close is served', async () => {
   })
   const ended = new Promise((resolve) => socket.on('close', resolve))
   await new Promise((resolve) => setTimeout(resolve, 20))
-  const closing = gateway.close(5000)
+  const closing = server.close(5000)
   await new Promise((resolve) => setTimeout(resolve, 20))
   socket.write('Host: x\r\n\r\n')
   await ended
@@ -119,7 +119,7 @@ test('a request that still arrives during close is served', async () => {
 })
 
 test('requests that arrive on idle connections during close are served', async () => {
-  const { gateway, port } = await start()
+  const { server, port } = await start()
   const request = 'GET /get/k HTTP/1.1\r\nHost: x\r\n\r\n'
   const open = async (first: string, answer: RegExp): Promise<() => Promise<string>> => {
     let received = ''
@@ -142,14 +142,14 @@ test('requests that arrive on idle connections during close are served', async (
     await open(`POST /set HTTP/1.1\r\nHost: x\r\nContent-Length: 7\r\n\r\n{"a":1}`, /\}$/),
   ]
   await new Promise((resolve) => setTimeout(resolve, 20))
-  const closing = gateway.close(5000)
+  const closing = server.close(5000)
   await new Promise((resolve) => setTimeout(resolve, 20))
   for (const ask of again) assert.match(await ask(), /^HTTP\/1.1 200 OK\r\n.*connection: close\r\n.*"v"$/is)
   await closing
 })
 
 test('close ends idle connections immediately, and the others after the grace period', async () => {
-  const { cache, gateway, port } = await start()
+  const { cache, server, port } = await start()
   const idle = raw(port, 'GET /get/k HTTP/1.1\r\nHost: x\r\n\r\n')
   const silent = connect(port, '127.0.0.1')
   const silentClosed = new Promise((resolve) => silent.on('close', resolve))
@@ -161,19 +161,19 @@ test('close ends idle connections immediately, and the others after the grace pe
   )
   await until(() => cache.waiting >= 1)
   cache.later = false
-  await gateway.close(50)
+  await server.close(50)
   assert.is(await stuck, 'cut')
   await silentClosed
   await idle.catch(() => '')
 })
 
 test('close works before listen', async () => {
-  const gateway = httpServer({ cache: new FakeCache() })
-  await gateway.close(100)
+  const server = httpServer({ cache: new FakeCache() })
+  await server.close(100)
 })
 
 test('a port in use is an error', async () => {
-  const { gateway, port } = await start()
+  const { server, port } = await start()
   const other = httpServer({ cache: new FakeCache() })
   let code: unknown
   await other.listen('127.0.0.1', port).catch((error: { code?: string }) => {
@@ -181,7 +181,7 @@ test('a port in use is an error', async () => {
   })
   assert.is(code, 'EADDRINUSE')
   await other.close(0)
-  await gateway.close(0)
+  await server.close(0)
 })
 
 test.run()

@@ -7,35 +7,35 @@ import { ValueKind } from '../../../src/model/entry.ts'
 import { CacheError } from '../../../src/model/errors.ts'
 import type { HttpServer } from '../../../src/protocols/http/index.ts'
 import { FakeCache } from '../../support/fake-cache.ts'
-import { type Answer, call, raw } from '../../support/http-client.ts'
+import { call, type HttpResponse, raw } from '../../support/http-client.ts'
 import { httpServer } from './harness.ts'
 
 interface Context {
   cache: FakeCache
-  gateway: HttpServer
+  server: HttpServer
   port: number
   observed: [route: string, status: number, seconds: number][]
 }
 
 const MAX_BODY_BYTES = 16 * 1024
-const test = suite<Context>('http gateway')
+const test = suite<Context>('http server')
 
 test.before.each(async (context) => {
   context.cache = new FakeCache()
   context.observed = []
-  context.gateway = httpServer({
+  context.server = httpServer({
     cache: context.cache,
     observe: (route, status, seconds) => context.observed.push([route, status, seconds]),
     maxBodyBytes: MAX_BODY_BYTES,
   })
-  context.port = await context.gateway.listen('127.0.0.1', 0)
+  context.port = await context.server.listen('127.0.0.1', 0)
 })
 
-test.after.each(async ({ gateway }) => {
-  await gateway.close(0)
+test.after.each(async ({ server }) => {
+  await server.close(0)
 })
 
-function errorOf(answer: Answer): string {
+function errorOf(answer: HttpResponse): string {
   assert.is(answer.headers['content-type'], 'application/json; charset=utf-8')
   const { error } = JSON.parse(answer.text)
   assert.type(error.message, 'string')
@@ -318,7 +318,7 @@ test('unknown paths are 404, and known ones list their methods', async ({ port }
   }
 })
 
-test('invalid HTTP is answered with JSON, and the connection is closed', async ({ port, gateway }) => {
+test('invalid HTTP is answered with JSON, and the connection is closed', async ({ port, server }) => {
   for (const input of [
     'hello\r\n\r\n',
     'GET /get/ü HTTP/1.1\r\n\r\n',
@@ -330,7 +330,7 @@ test('invalid HTTP is answered with JSON, and the connection is closed', async (
       /^HTTP\/1.1 400 Bad Request\r\n.*Connection: close\r\n.*{"error":{"code":"request_invalid","message":"[^"]+"}}$/s,
     )
   }
-  assert.is(gateway.stats().malformedTotal, 3)
+  assert.is(server.stats().malformedTotal, 3)
 })
 
 test('the paths of the admin port say where they are', async ({ port }) => {
@@ -348,7 +348,7 @@ test('/ redirects browsers to the console and returns the pairs to other clients
   }
 })
 
-test('responses are counted by route and status, with their latency', async ({ port, cache, gateway, observed }) => {
+test('responses are counted by route and status, with their latency', async ({ port, cache, server, observed }) => {
   const startedMs = performance.now()
   cache.put('k', 'v')
   await call(port, '/get/k')
@@ -357,7 +357,7 @@ test('responses are counted by route and status, with their latency', async ({ p
   await call(port, '/set', { body: 'x', headers: { 'content-type': 'image/png' } })
   await call(port, '/nowhere')
   await call(port, '/')
-  const { requestsTotal } = gateway.stats()
+  const { requestsTotal } = server.stats()
   assert.equal(requestsTotal['/get/{key}'], { '2xx': 1, '3xx': 0, '4xx': 1, '5xx': 0 })
   assert.equal(requestsTotal['/set'], { '2xx': 1, '3xx': 0, '4xx': 1, '5xx': 0 })
   assert.is(requestsTotal.other['4xx'], 1)

@@ -16,11 +16,11 @@ const LIVE = `GET /live HTTP/1.1\r\n${HOST}\r\n`
 
 async function start(
   options: Partial<HttpServerOptions>,
-): Promise<{ cache: FakeCache; gateway: HttpServer; port: number }> {
+): Promise<{ cache: FakeCache; server: HttpServer; port: number }> {
   const cache = new FakeCache()
   cache.put('k', 'v')
-  const gateway = httpServer({ cache, ...options })
-  return { cache, gateway, port: await gateway.listen('127.0.0.1', 0) }
+  const server = httpServer({ cache, ...options })
+  return { cache, server, port: await server.listen('127.0.0.1', 0) }
 }
 
 function open(port: number): Promise<Socket> {
@@ -31,15 +31,15 @@ function open(port: number): Promise<Socket> {
 }
 
 test('connections over maxClients are answered with 503, closed and counted', async () => {
-  const { gateway, port } = await start({ maxClients: 2 })
+  const { server, port } = await start({ maxClients: 2 })
   const [first, second] = [await open(port), await open(port)]
-  await until(() => gateway.stats().connections === 2)
+  await until(() => server.stats().connections === 2)
   const refused = await raw(port, GET)
   assert.match(
     refused,
     /^HTTP\/1.1 503 Service Unavailable\r\nConnection: close\r\n.*"code":"too_many_clients","message":"maxClients \(2\)/s,
   )
-  assert.is(gateway.stats().refusedConnectionsTotal, 1)
+  assert.is(server.stats().refusedConnectionsTotal, 1)
   let answer = ''
   first.on('data', (chunk) => {
     answer += chunk
@@ -47,36 +47,36 @@ test('connections over maxClients are answered with 503, closed and counted', as
   first.write(GET)
   await until(() => answer.endsWith('"v"'))
   second.destroy()
-  await until(() => gateway.stats().connections === 1)
+  await until(() => server.stats().connections === 1)
   assert.is((await call(port, '/get/k')).status, 200)
   first.destroy()
-  await gateway.close(0)
+  await server.close(0)
 })
 
 test('a flood of rejected connections is closed without a response, and leaves nothing behind', async () => {
-  const { gateway, port } = await start({ maxClients: 1 })
+  const { server, port } = await start({ maxClients: 1 })
   const kept = await open(port)
-  await until(() => gateway.stats().connections === 1)
+  await until(() => server.stats().connections === 1)
   const flood = await Promise.all(Array.from({ length: 200 }, () => open(port)))
-  await until(() => gateway.stats().refusedConnectionsTotal === 200)
+  await until(() => server.stats().refusedConnectionsTotal === 200)
   for (const socket of flood) socket.resume().end()
   await until(() => flood.every((socket) => socket.closed))
   kept.destroy()
-  await gateway.close(0)
+  await server.close(0)
 })
 
 test('a connection is closed after the idle timeout', async () => {
-  const { gateway, port } = await start({ idleTimeoutMs: 100 })
+  const { server, port } = await start({ idleTimeoutMs: 100 })
   for (const request of [GET, LIVE]) {
     const startedMs = performance.now()
     assert.match(await raw(port, request), /^HTTP\/1.1 200 OK\r\n/)
     assert.ok(performance.now() - startedMs >= 99)
   }
-  await gateway.close(0)
+  await server.close(0)
 })
 
 test('a connection that is used or waits for a response is not idle', async () => {
-  const { cache, gateway, port } = await start({ idleTimeoutMs: 150 })
+  const { cache, server, port } = await start({ idleTimeoutMs: 150 })
   const socket = await open(port)
   let received = ''
   socket.on('data', (chunk) => {
@@ -93,11 +93,11 @@ test('a connection that is used or waits for a response is not idle', async () =
   cache.release()
   await until(() => received.split('"v"').length === 8)
   socket.destroy()
-  await gateway.close(0)
+  await server.close(0)
 })
 
 test('a client that does not read a pipeline uses the memory of one response, and later receives all', async () => {
-  const { cache, gateway, port } = await start({})
+  const { cache, server, port } = await start({})
   cache.put('large', 'x'.repeat(1_000_000))
   for (const target of ['/get/large', '/v1/large']) {
     cache.executed = 0
@@ -122,22 +122,22 @@ test('a client that does not read a pipeline uses the memory of one response, an
     assert.is(cache.executed, 101)
     socket.destroy()
   }
-  await gateway.close(0)
+  await server.close(0)
 })
 
 test('a scan is streamed in parts of outputBufferLimitBytes, which also limits a page', async () => {
-  const { cache, gateway, port } = await start({ outputBufferLimitBytes: 4096 })
+  const { cache, server, port } = await start({ outputBufferLimitBytes: 4096 })
   for (let i = 0; i < 100; i++) cache.put(`key-${i}`, 'x'.repeat(1000))
   cache.pageSize = 1
   const page = await call(port, '/search?values=true&limit=100')
   assert.equal(Object.keys(JSON.parse(page.text)), ['k', 'key-0', 'key-1', 'key-10', 'key-11', 'key-12'])
   assert.match(String(page.headers['link']), 'cursor=')
   assert.is(Object.keys(JSON.parse((await call(port, '/')).text)).length, 101)
-  await gateway.close(0)
+  await server.close(0)
 })
 
 test('an incomplete request is answered with 408 after the timeout', async () => {
-  const { gateway, port } = await start({ idleTimeoutMs: 200 })
+  const { server, port } = await start({ idleTimeoutMs: 200 })
   assert.match(
     await raw(port, 'GET /get/k HTTP/1.1\r\nHost'),
     /^HTTP\/1.1 408 Request Timeout\r\n.*"code":"request_timeout"/s,
@@ -148,7 +148,7 @@ test('an incomplete request is answered with 408 after the timeout', async () =>
   )
   const unused = await open(port)
   await new Promise((resolve) => unused.resume().on('close', resolve))
-  await gateway.close(0)
+  await server.close(0)
 })
 
 test.run()

@@ -10,10 +10,10 @@ import { FakeClock } from '../../support/fake-clock.ts'
 import { localCache } from '../../support/local-cache.ts'
 import { deleteOf, setOf } from '../../support/operations.ts'
 import { until } from '../../support/until.ts'
-import { withGateway } from '../grpc/running.ts'
+import { withServer } from '../grpc/running.ts'
 import { httpServer } from '../http/harness.ts'
 
-const test = suite('gateway: key watches')
+const test = suite('server: key watches')
 const ignore = (): void => {}
 
 function watching(prefix: string, keys: string = '~*') {
@@ -125,7 +125,7 @@ test('HTTP: a watch ends with its client, and with a complete response at a stop
 
 test('gRPC: a watch ends with its client, and with UNAVAILABLE at a stop', () => {
   const { cache, observers } = observed()
-  return withGateway({ cache }, async ({ client, gateway }) => {
+  return withServer({ cache }, async ({ client, server }) => {
     const watch = () => client.stream('Watch', { prefix: Buffer.from('a') }, { deadline: Infinity })
     const cancelled = watch().on('error', ignore)
     await once(cancelled, 'data')
@@ -138,7 +138,7 @@ test('gRPC: a watch ends with its client, and with UNAVAILABLE at a stop', () =>
     await once(stream, 'data')
     for (const key of ['b', 'aä']) cache.execute(setOf(key, 'v'), ignore)
     await until(() => told.length === 2, 'the change')
-    const [[error]] = await Promise.all([once(stream, 'error'), gateway.close(60_000)])
+    const [[error]] = await Promise.all([once(stream, 'error'), server.close(60_000)])
     assert.equal(
       [told, error.code, error.details],
       [['CAUSE_RESET ', 'CAUSE_SET aä'], status.UNAVAILABLE, 'this member is stopping'],

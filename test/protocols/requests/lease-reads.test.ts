@@ -11,7 +11,7 @@ import { respClient } from '../../support/resp-server.ts'
 import { until } from '../../support/until.ts'
 import { httpServer } from '../http/harness.ts'
 
-const test = suite('gateway: lease reads')
+const test = suite('server: lease reads')
 
 const USERS = `
 user default on nopass ~* +@all

@@ -7,14 +7,14 @@ import type { SlotOwnership } from '../../../src/cache/ownership.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { localCache } from '../../support/local-cache.ts'
 import { until } from '../../support/until.ts'
-import { gatewaysOf, type Running } from './harness.ts'
+import { type Running, serversOf } from './harness.ts'
 
 const test = suite('protocols/resp/acknowledgement')
 
 const NO_REPLICAS = '-NOREPLICAS Not enough good replicas to write.\r\n'
 const NOT_CONFIRMED = '-NOTCONFIRMED written, but the replicas did not acknowledge it in time\r\n'
 
-const open = gatewaysOf(test)
+const open = serversOf(test)
 
 function start(confirm?: SlotOwnership['waitForAck']): Promise<Running> {
   return open({ cache: localCache(confirm === undefined ? {} : { confirm }).cache })

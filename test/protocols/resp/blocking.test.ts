@@ -4,11 +4,11 @@ import * as assert from 'uvu/assert'
 import { SystemClock } from '../../../src/lib/clock.ts'
 import { SteppedClock } from '../../support/fake-clock.ts'
 import { localCache } from '../../support/local-cache.ts'
-import { type Client, gatewaysOf, type Running } from './harness.ts'
+import { type Client, type Running, serversOf } from './harness.ts'
 
 const test = suite('protocols/resp/blocking')
 
-const start = gatewaysOf(test)
+const start = serversOf(test)
 
 const NOTHING = '*-1\r\n'
 
@@ -152,7 +152,7 @@ test('a server that stops ends the waits', async () => {
   const clock = new SteppedClock()
   const server = await start({ clock })
   const worker = await waiting(server, 'BLPOP a 0')
-  const closed = server.gateway.close(1000)
+  const closed = server.resp.close(1000)
   clock.advance(0)
   assert.match(await worker.readTo('\r\n'), /^-UNBLOCKED force unblock/)
   clock.advance(900)

@@ -6,7 +6,7 @@ import type { Cache } from '../../../src/cache/cache.ts'
 import { SLOT_COUNT, slotOf } from '../../../src/model/slot.ts'
 import { clusterMember, FakeTopology, memberFigures } from '../../support/fake-topology.ts'
 import { localCache } from '../../support/local-cache.ts'
-import { Client, type Running, startGateway } from './harness.ts'
+import { Client, type Running, startServer } from './harness.ts'
 
 const test = suite('protocols/resp/cluster')
 
@@ -19,7 +19,7 @@ test.after.each(async () => {
   await running.close()
 })
 
-/** A gateway that listens on both ports, with a real cache and a fake topology. */
+/** A server that listens on both ports, with a real cache and a fake topology. */
 async function start(topology: FakeTopology): Promise<{ plain: Client; cluster: Client; cache: Cache }> {
   const { cache } = localCache()
   const faked: Cache = new Proxy(cache, {
@@ -32,8 +32,8 @@ async function start(topology: FakeTopology): Promise<{ plain: Client; cluster: 
       return typeof value === 'function' ? value.bind(target) : value
     },
   })
-  running = await startGateway({ cache: faked })
-  const port = await running.gateway.listenForClusterClients('127.0.0.1', 0)
+  running = await startServer({ cache: faked })
+  const port = await running.resp.listenForClusterClients('127.0.0.1', 0)
   clients = [await running.client(), await Client.connect(port)]
   const [plain, cluster] = clients as [Client, Client]
   return { plain, cluster, cache: faked }
@@ -62,7 +62,7 @@ test('a key of another member is redirected on the cluster port only', async () 
   // The format of client libraries, which is parsed in batches.
   cluster.send('*2\r\n$3\r\nGET\r\n$4\r\nnear\r\n*2\r\n$3\r\nGET\r\n$3\r\nfar\r\n*2\r\n$3\r\nGET\r\n$4\r\nnear\r\n')
   await cluster.expect(`$1\r\n1\r\n${moved('far')}$1\r\n1\r\n`)
-  assert.is(running.gateway.stats().redirectsTotal, 3)
+  assert.is(running.resp.stats().redirectsTotal, 3)
 })
 
 test('replies keep their order around a redirect', async () => {

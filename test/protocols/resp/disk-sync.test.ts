@@ -21,8 +21,8 @@ test('commits are deferred while a pipeline writes, but never while replies are 
       isDeferred = false
     },
   }
-  const gateway = respClient({ cache, snapshots })
-  const client = await RawClient.connect({ host: '127.0.0.1', port: await gateway.listen('127.0.0.1', 0) })
+  const resp = respClient({ cache, snapshots })
+  const client = await RawClient.connect({ host: '127.0.0.1', port: await resp.listen('127.0.0.1', 0) })
   await client.ask('SET', 'large', 'x'.repeat(1_000_000))
   const seen = new Set<string>()
   const noted = <F extends (...args: never[]) => unknown>(what: string, method: F): F =>
@@ -39,7 +39,7 @@ test('commits are deferred while a pipeline writes, but never while replies are 
   await client.exchange([Buffer.concat([encodeCommand(['SET', 'a', '1']), encodeCommand(['GET', 'large'])])], 2)
   Socket.prototype.write = write
   client.close()
-  await gateway.close(0)
+  await resp.close(0)
   assert.equal([...seen].sort(), ['change deferred', 'reply at once'])
 })
 

@@ -7,10 +7,10 @@ import * as assert from 'uvu/assert'
 import { localCache } from '../../support/local-cache.ts'
 import { encodeCommand } from '../../support/raw-resp.ts'
 import { until } from '../../support/until.ts'
-import { type Client, gatewaysOf, HeldCache, type Running } from './harness.ts'
+import { type Client, HeldCache, type Running, serversOf } from './harness.ts'
 
 const test = suite('protocols/resp/forwarded-runs')
-const start = gatewaysOf(test)
+const start = serversOf(test)
 
 /** Requests for `far…` keys wait for the test. All others are answered immediately. */
 async function startHeld(): Promise<{ held: HeldCache; server: Running; client: Client }> {
@@ -70,7 +70,7 @@ test('each request is counted once', async () => {
   await client.expect('+OK\r\n+OK\r\n$-1\r\n$1\r\n2\r\n')
   client.send(sent('CLIENT INFO', 'PING'))
   assert.match(await client.readTo('+PONG\r\n'), / tot-cmds=5\s/, 'these, and the one that asks')
-  const { commandsTotal } = server.gateway.stats()
+  const { commandsTotal } = server.resp.stats()
   assert.equal([commandsTotal['get'], commandsTotal['set']], [2, 2])
 })
 

@@ -1,5 +1,5 @@
 /**
- * A gateway over a real cache of one node, clients that speak bytes, and a cache whose answers a
+ * A server over a real cache of one member, clients that speak bytes, and a cache whose answers a
  * test holds back.
  */
 
@@ -19,23 +19,23 @@ import { setOf } from '../../support/operations.ts'
 import { PATIENCE_MS } from '../../support/until.ts'
 
 export interface Running {
-  readonly gateway: RespServer
+  readonly resp: RespServer
   readonly cache: Cache
   readonly port: number
   readonly errors: string[]
   client(): Promise<Client>
-  /** Closes the gateway and all clients. */
+  /** Closes the server and all clients. */
   close(): Promise<void>
 }
 
-export async function startGateway(options: Partial<RespServerOptions> = {}): Promise<Running> {
+export async function startServer(options: Partial<RespServerOptions> = {}): Promise<Running> {
   const local = localCache()
   const errors: string[] = []
   const settings = new Map([
     ['maxmemory', '1024'],
     ['save', ''],
   ])
-  const gateway = new RespServer({
+  const resp = new RespServer({
     access: accessWith(undefined, local.clock),
     cache: local.cache,
     clock: local.clock,
@@ -58,10 +58,10 @@ export async function startGateway(options: Partial<RespServerOptions> = {}): Pr
     },
     ...options,
   })
-  const port = await gateway.listen('127.0.0.1', 0)
+  const port = await resp.listen('127.0.0.1', 0)
   const clients: Client[] = []
   return {
-    gateway,
+    resp,
     cache: options.cache ?? local.cache,
     port,
     errors,
@@ -72,16 +72,16 @@ export async function startGateway(options: Partial<RespServerOptions> = {}): Pr
     },
     close: async () => {
       for (const client of clients) client.destroy()
-      await gateway.close(50)
+      await resp.close(50)
     },
   }
 }
 
 /**
- * Starts a gateway for a test of the suite. After each test its gateway is closed, and nothing may
+ * Starts a server for a test of the suite. After each test its server is closed, and nothing may
  * have been logged as an error.
  */
-export function gatewaysOf(test: Test): (options?: Partial<RespServerOptions>) => Promise<Running> {
+export function serversOf(test: Test): (options?: Partial<RespServerOptions>) => Promise<Running> {
   let running: Running | null = null
   test.after.each(async () => {
     const errors = running?.errors ?? []
@@ -90,7 +90,7 @@ export function gatewaysOf(test: Test): (options?: Partial<RespServerOptions>) =
     assert.equal(errors, [])
   })
   return async (options = {}) => {
-    running = await startGateway(options)
+    running = await startServer(options)
     return running
   }
 }

@@ -6,11 +6,11 @@ import { clientMemory } from '../../support/client-memory.ts'
 import { FakeClock, SteppedClock } from '../../support/fake-clock.ts'
 import { localCache } from '../../support/local-cache.ts'
 import { until } from '../../support/until.ts'
-import { gatewaysOf, HeldCache } from './harness.ts'
+import { HeldCache, serversOf } from './harness.ts'
 
 const test = suite('protocols/resp/limits')
 
-const start = gatewaysOf(test)
+const start = serversOf(test)
 
 /** Records the longest delay of a timer. */
 class RecordingClock extends SteppedClock {
@@ -38,9 +38,9 @@ test('a client over the limit gets an error and is disconnected, and is accepted
   third.send('HELLO 3\r\n'.repeat(100))
   await third.expect('-ERR max number of clients reached\r\n')
   await third.closed()
-  assert.is(server.gateway.stats().rejectedTotal, 1)
+  assert.is(server.resp.stats().rejectedTotal, 1)
   second.destroy()
-  await until(() => server.gateway.stats().connections === 1, 'one has left')
+  await until(() => server.resp.stats().connections === 1, 'one has left')
   await (await server.client()).ask('PING', '+PONG\r\n')
   await first.ask('CONFIG GET maxclients\nCONFIG SET maxclients 1', '*2\r\n$10\r\nmaxclients\r\n$1\r\n2\r\n+OK\r\n')
 })
@@ -62,9 +62,9 @@ test('input is paused for a client that does not read, and it gets all replies i
       .join('')
       .repeat(rounds),
   )
-  await until(() => (server.gateway.stats().commandsTotal['get'] ?? 0) > 0, 'some are executed')
+  await until(() => (server.resp.stats().commandsTotal['get'] ?? 0) > 0, 'some are executed')
   await new Promise((resolve) => setTimeout(resolve, 50))
-  const executed = server.gateway.stats().commandsTotal['get'] ?? 0
+  const executed = server.resp.stats().commandsTotal['get'] ?? 0
   assert.ok(executed < (rounds * values.length) / 2, `${executed} were executed`)
   // Others are served, in slabs of their own.
   const other = await server.client()
@@ -85,7 +85,7 @@ test('input is paused for a client that does not read, and it gets all replies i
   client.socket.resume()
   await until(() => bytes === rounds * round.length, 'all are answered')
   assert.is(harmed, 0)
-  assert.is(server.gateway.stats().evictedTotal, 0)
+  assert.is(server.resp.stats().evictedTotal, 0)
 })
 
 test('a subscriber that does not read is cut off at the limit, and others are not', async () => {
@@ -96,13 +96,13 @@ test('a subscriber that does not read is cut off at the limit, and others are no
   for (const client of [slow, fast]) await client.ask('SUBSCRIBE a', '*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n')
   slow.socket.pause()
   const message = 'm'.repeat(100_000)
-  for (let i = 0; i < 200 && server.gateway.stats().evictedTotal === 0; i++) {
+  for (let i = 0; i < 200 && server.resp.stats().evictedTotal === 0; i++) {
     publisher.send(`*3\r\n$7\r\nPUBLISH\r\n$1\r\na\r\n$${message.length}\r\n${message}\r\n`)
     await publisher.readTo('\r\n')
     await fast.expect(`*3\r\n$7\r\nmessage\r\n$1\r\na\r\n$${message.length}\r\n${message}\r\n`)
   }
-  assert.is(server.gateway.stats().evictedTotal, 1)
-  await until(() => server.gateway.stats().subscribers === 1, 'the slow one is gone')
+  assert.is(server.resp.stats().evictedTotal, 1)
+  await until(() => server.resp.stats().subscribers === 1, 'the slow one is gone')
 })
 
 test('one command whose reply alone would be over the limit is answered with an error', async () => {
@@ -114,7 +114,7 @@ test('one command whose reply alone would be over the limit is answered with an 
   await client.ask(`MGET${' k'.repeat(50)}`, TOO_LARGE)
   await client.ask(`MGET${' k'.repeat(10)}`, `*10\r\n${bulk(value).repeat(10)}`)
   await client.ask('STRLEN k', ':100000\r\n')
-  assert.is(server.gateway.stats().evictedTotal, 0)
+  assert.is(server.resp.stats().evictedTotal, 0)
 })
 
 test('EXEC answers what fits, and an error for each value that does not', async () => {
@@ -156,7 +156,7 @@ test('a reply that grows over the limit is an error, and the connection stays op
     await client.ask(`MSET${Array.from({ length: 60 }, (_, i) => ` ${name}${from + i} v`).join('')}`, '+OK\r\n')
   }
   await client.ask('KEYS *\nPING', `${TOO_LARGE.replace('1048576', '262144')}+PONG\r\n`)
-  assert.is(server.gateway.stats().evictedTotal, 0)
+  assert.is(server.resp.stats().evictedTotal, 0)
 })
 
 test('more keys than fit into the output limit are refused before memory is allocated', async () => {
@@ -226,7 +226,7 @@ test('POST and Host: end the connection with a warning, once a minute', async ()
   }
   assert.is(warnings.length, 1)
   assert.match(warnings[0] as string, 'cross-protocol')
-  assert.is(server.gateway.stats().protocolErrorsTotal, 4)
+  assert.is(server.resp.stats().protocolErrorsTotal, 4)
   await (await server.client()).ask('GET a\nGET POST', '$-1\r\n$-1\r\n')
 })
 
@@ -241,7 +241,7 @@ test('an idle client is disconnected, and a subscriber is not', async () => {
   await idle.closed()
   const other = await server.client()
   await other.ask('PUBLISH a x', ':1\r\n')
-  assert.is(server.gateway.stats().idleKillsTotal, 1)
+  assert.is(server.resp.stats().idleKillsTotal, 1)
 })
 
 test('a client that reads its replies slowly is not idle, but one that reads none is', async () => {
@@ -264,14 +264,14 @@ test('a client that reads its replies slowly is not idle, but one that reads non
     await until(() => got >= round * 10_000_000, 'more has been read')
     client.socket.pause()
     clock.advance(4_000)
-    assert.is(server.gateway.stats().idleKillsTotal, 0, `after ${got} bytes`)
+    assert.is(server.resp.stats().idleKillsTotal, 0, `after ${got} bytes`)
   }
-  assert.ok(server.gateway.outputBytes > 0)
+  assert.ok(server.resp.outputBytes > 0)
   clock.advance(12_000)
-  assert.is(server.gateway.stats().idleKillsTotal, 1)
+  assert.is(server.resp.stats().idleKillsTotal, 1)
   client.socket.resume()
   await client.closed()
-  await until(() => server.gateway.outputBytes === 0, 'nothing waits')
+  await until(() => server.resp.outputBytes === 0, 'nothing waits')
 })
 
 test('without a timeout, idle clients stay connected', async () => {
@@ -295,11 +295,11 @@ test('a command that stalls half-way is refused and dropped', async () => {
   client.send('PING\r\n*2\r\n$3\r\nGET\r\n$5\r\nab')
   await client.expect('+PONG\r\n')
   clock.advance(29_000)
-  assert.is(server.gateway.stats().halfRequestKillsTotal, 0)
+  assert.is(server.resp.stats().halfRequestKillsTotal, 0)
   clock.advance(2_000)
   await client.expect(LATE)
   await client.closed()
-  assert.is(server.gateway.stats().halfRequestKillsTotal, 1)
+  assert.is(server.resp.stats().halfRequestKillsTotal, 1)
 })
 
 test('a command that trickles in byte by byte is refused, but the same pauses between commands are allowed', async () => {
@@ -312,7 +312,7 @@ test('a command that trickles in byte by byte is refused, but the same pauses be
     slow.send(toSlow)
     steady.send(toSteady)
     sent += toSlow.length + toSteady.length
-    await until(() => server.gateway.stats().bytesInTotal === sent, 'all has come')
+    await until(() => server.resp.stats().bytesInTotal === sent, 'all has come')
   }
   await sendAll('*2\r\n$3\r\nGET\r\n$9\r\na', '*1\r\n$4\r\nPI')
   for (let at = 0; at < 3; at++) {
@@ -324,7 +324,7 @@ test('a command that trickles in byte by byte is refused, but the same pauses be
   await slow.expect(LATE)
   await slow.closed()
   await steady.ask('NG', '+PONG\r\n')
-  assert.is(server.gateway.stats().halfRequestKillsTotal, 1)
+  assert.is(server.resp.stats().halfRequestKillsTotal, 1)
 })
 
 test('a large value over a slow link gets enough time', async () => {
@@ -335,7 +335,7 @@ test('a large value over a slow link gets enough time', async () => {
   client.send(head)
   for (let pieces = 1; pieces <= 10; pieces++) {
     client.send('v'.repeat(100_000))
-    await until(() => server.gateway.stats().bytesInTotal === head.length + pieces * 100_000, 'a piece has come')
+    await until(() => server.resp.stats().bytesInTotal === head.length + pieces * 100_000, 'a piece has come')
     clock.advance(5_000)
   }
   await client.ask('', '+OK\r\n')
@@ -356,7 +356,7 @@ test('a command over a limit is refused alone, and the others on its connection 
     `*${1 + 2 * 9}\r\n$4\r\nMSET\r\n${Array.from({ length: 9 }, (_, i) => `${bulk(`k${i}`)}${large}`).join('')}EXISTS k0\r\n`,
   )
   await client.expect('-ERR the command is over 8388608 bytes (maxBodyBytes)\r\n:0\r\n')
-  assert.is(server.gateway.stats().protocolErrorsTotal, 0)
+  assert.is(server.resp.stats().protocolErrorsTotal, 0)
 })
 
 test('a command over a limit breaks its transaction, and is answered in its turn', async () => {
@@ -395,7 +395,7 @@ test('close lets clients finish first', async () => {
   const server = await start({ clock })
   const client = await server.client()
   await client.ask('PING', '+PONG\r\n')
-  const closed = server.gateway.close(2_000)
+  const closed = server.resp.close(2_000)
   clock.advance(1_900)
   await client.closed()
   await closed
@@ -406,8 +406,8 @@ test('requests in flight are still answered when close begins', async () => {
   const server = await start({ clock, debugCommands: true })
   const client = await server.client()
   client.send('DEBUG SLEEP 0.2\r\n')
-  await until(() => server.gateway.stats().bytesInTotal > 0, 'the request to be in flight')
-  const closed = server.gateway.close(3_000)
+  await until(() => server.resp.stats().bytesInTotal > 0, 'the request to be in flight')
+  const closed = server.resp.close(3_000)
   clock.advance(200)
   await client.expect('+OK\r\n')
   clock.advance(2_700)
@@ -427,7 +427,7 @@ test('command durations are observed, and the commands of a pipeline share one',
   const client = await server.client()
   await client.ask('SET a 1\nGET a\nGET a\nCLIENT ID', '+OK\r\n$1\r\n1\r\n$1\r\n1\r\n:1\r\n')
   assert.equal(Object.fromEntries(observed), { set: 1, get: 2, 'client|id': 1 })
-  assert.equal(server.gateway.stats().commandsTotal, { get: 2, set: 1, 'client|id': 1 })
+  assert.equal(server.resp.stats().commandsTotal, { get: 2, set: 1, 'client|id': 1 })
 })
 
 test.run()

@@ -3,11 +3,11 @@ import * as assert from 'uvu/assert'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { localCache } from '../../support/local-cache.ts'
 import { until } from '../../support/until.ts'
-import { type Client, gatewaysOf, HeldCache, type Running } from './harness.ts'
+import { type Client, HeldCache, type Running, serversOf } from './harness.ts'
 
 const test = suite('protocols/resp/monitoring')
 
-const start = gatewaysOf(test)
+const start = serversOf(test)
 
 /** A client in MONITOR mode. Its lines are returned without the time. */
 async function monitorOf(server: Running): Promise<{ client: Client; lines: (count: number) => Promise<string[]> }> {
@@ -73,7 +73,7 @@ test('MONITOR ends with RESET and with the connection', async () => {
   first.client.send('RESET\r\n')
   await first.client.readTo('+RESET\r\n')
   second.client.destroy()
-  await until(() => server.gateway.stats().connections === 2, 'the monitor is closed')
+  await until(() => server.resp.stats().connections === 2, 'the monitor is closed')
   await client.ask('SET a 1', '+OK\r\n')
   await first.client.ask('PING', '+PONG\r\n')
 })

@@ -5,10 +5,10 @@ import { parseUsers } from '../../../src/access/index.ts'
 import { SystemClock } from '../../../src/lib/clock.ts'
 import { COMMANDS } from '../../../src/protocols/resp/index.ts'
 import { accessWith, INDEX } from '../../support/access.ts'
-import { gatewaysOf } from './harness.ts'
+import { serversOf } from './harness.ts'
 
 const test = suite('protocols/resp/permissions')
-const start = gatewaysOf(test)
+const start = serversOf(test)
 
 const NOAUTH = '-NOAUTH Authentication required.\r\n'
 const WRONGPASS = '-WRONGPASS invalid username-password pair or user is disabled.\r\n'

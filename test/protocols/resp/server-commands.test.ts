@@ -4,11 +4,11 @@ import { Flag } from '../../../src/cache/operation.ts'
 import { SLOT_COUNT, slotOf } from '../../../src/model/slot.ts'
 import { COMMANDS } from '../../../src/protocols/resp/index.ts'
 import { localCache } from '../../support/local-cache.ts'
-import { gatewaysOf, withCluster, withMethod } from './harness.ts'
+import { serversOf, withCluster, withMethod } from './harness.ts'
 
 const test = suite('protocols/resp/server-commands')
 
-const start = gatewaysOf(test)
+const start = serversOf(test)
 
 test('INFO returns all sections in order, or the requested ones', async () => {
   const server = await start()
@@ -34,7 +34,7 @@ test('INFO returns all sections in order, or the requested ones', async () => {
   await client.ask('CONFIG RESETSTAT', '+OK\r\n')
   client.send('INFO everything\r\nPING\r\n')
   assert.not.match(await client.readTo('+PONG\r\n'), /cmdstat_set/)
-  assert.is(server.gateway.stats().commandsTotal['set'], 1)
+  assert.is(server.resp.stats().commandsTotal['set'], 1)
 })
 
 test('INFO counts the errors that clients get, also late ones and those of scripts and transactions', async () => {
@@ -61,7 +61,7 @@ test('only clients that ask for it are notified to reconnect before a stop, in b
   await current.readTo('modules\r\n*0\r\n')
   await current.ask(`${ask} none`, '+OK\r\n')
   await other.ask(`${ask} none\nCLIENT MAINT_NOTIFICATIONS OFF`, '+OK\r\n+OK\r\n')
-  server.gateway.drain(5900)
+  server.resp.drain(5900)
   await old.expect('>4\r\n$6\r\nMOVING\r\n:1\r\n:5\r\n$-1\r\n')
   await current.expect('>4\r\n$6\r\nMOVING\r\n:1\r\n:5\r\n_\r\n')
   await other.ask('PING', '+PONG\r\n')

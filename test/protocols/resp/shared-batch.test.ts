@@ -2,10 +2,10 @@
 import { suite } from 'uvu'
 import { localCache } from '../../support/local-cache.ts'
 import { until } from '../../support/until.ts'
-import { bulks, gatewaysOf, HeldCache } from './harness.ts'
+import { bulks, HeldCache, serversOf } from './harness.ts'
 
 const test = suite('protocols/resp/shared batch')
-const start = gatewaysOf(test)
+const start = serversOf(test)
 
 test('a connection in the middle of a command does not execute the last batch of another one', async () => {
   const held = new HeldCache(localCache().cache, (key) => key === 'slow')

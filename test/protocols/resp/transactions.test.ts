@@ -4,11 +4,11 @@ import type { Cache } from '../../../src/cache/cache.ts'
 import { CacheError } from '../../../src/model/errors.ts'
 import { localCache } from '../../support/local-cache.ts'
 import { until } from '../../support/until.ts'
-import { fullCache, gatewaysOf, HeldCache, withCluster, withMethod } from './harness.ts'
+import { fullCache, HeldCache, serversOf, withCluster, withMethod } from './harness.ts'
 
 const test = suite('protocols/resp/transactions')
 
-const start = gatewaysOf(test)
+const start = serversOf(test)
 
 /**
  * A cache that treats slots as a cluster does; those of some keys are not served. `transactions`
@@ -106,9 +106,9 @@ test('with several members, EXEC finds that there is no memory, and executes not
 })
 
 test('the same key can be watched in several databases', async () => {
-  const gateways = await start()
-  const client = await gateways.client()
-  const other = await gateways.client()
+  const servers = await start()
+  const client = await servers.client()
+  const other = await servers.client()
   await client.ask('WATCH a\nSELECT 1\nWATCH a', '+OK\r\n+OK\r\n+OK\r\n')
   await other.ask('SELECT 1\nSET a 1', '+OK\r\n+OK\r\n')
   await client.ask('MULTI\nPING\nEXEC', '+OK\r\n+QUEUED\r\n*-1\r\n')

@@ -6,11 +6,11 @@ import { SystemClock } from '../../../src/lib/clock.ts'
 import { forEachInSlices } from '../../../src/lib/time-slice.ts'
 import { executeInParallel } from '../../../src/protocols/requests/parallel-operations.ts'
 import { localCache } from '../../support/local-cache.ts'
-import { type Client, gatewaysOf, type Running } from './harness.ts'
+import { type Client, type Running, serversOf } from './harness.ts'
 
 const test = suite('protocols/resp/turns')
 
-const start = gatewaysOf(test)
+const start = serversOf(test)
 
 /** Time passes only when a test adds to it, and `soon` callbacks wait for the test. */
 class SteppedClock extends SystemClock {
@@ -40,7 +40,7 @@ test('a pipeline of costly commands yields to other clients, and keeps its order
   const rounds = 100
   busy.send(Array.from({ length: rounds }, (_, i) => `LCS a b LEN\r\nECHO ${i}\r\n`).join(''))
   await other.ask('PING', '+PONG\r\n')
-  const executed = server.gateway.stats().commandsTotal['lcs'] ?? 0
+  const executed = server.resp.stats().commandsTotal['lcs'] ?? 0
   assert.ok(executed < rounds / 2, `${executed} were executed before`)
   await busy.expect(Array.from({ length: rounds }, (_, i) => `:999\r\n$${String(i).length}\r\n${i}\r\n`).join(''))
 })
@@ -59,7 +59,7 @@ test('a transaction of costly commands yields to other clients between its repli
   await busy.ask(`MULTI\n${'LCS a b LEN\n'.repeat(rounds)}ECHO end`, `+OK\r\n${queued}`)
   busy.send('EXEC\r\n')
   await other.ask('PING', '+PONG\r\n')
-  assert.is(server.gateway.stats().commandsTotal['echo'], undefined, 'the last is not executed yet')
+  assert.is(server.resp.stats().commandsTotal['echo'], undefined, 'the last is not executed yet')
   await busy.expect(`*${rounds + 1}\r\n${':999\r\n'.repeat(rounds)}$3\r\nend\r\n`)
 })
 
@@ -70,7 +70,7 @@ test('a transaction of commands that are not cache operations yields to other cl
   await busy.ask(`MULTI\n${'COMMAND LIST\n'.repeat(rounds)}ECHO end`, `+OK\r\n${queued}`)
   busy.send('EXEC\r\n')
   await other.ask('PING', '+PONG\r\n')
-  assert.is(server.gateway.stats().commandsTotal['echo'], undefined, 'the last is not executed yet')
+  assert.is(server.resp.stats().commandsTotal['echo'], undefined, 'the last is not executed yet')
   await busy.readTo('$3\r\nend\r\n')
 })
 

@@ -12,21 +12,21 @@ import { FakeClock, SteppedClock } from '../../support/fake-clock.ts'
 import { HOUR_MS, steady, until } from '../../support/until.ts'
 import { LineClient } from './line-client.ts'
 
-const test = suite('text gateway limits')
+const test = suite('text server limits')
 
 interface Running {
   readonly cache: FakeCache
-  readonly gateway: TextServer
+  readonly server: TextServer
   readonly client: () => LineClient
 }
 
-async function withGateway(
+async function withServer(
   options: Partial<TextServerOptions>,
   use: (running: Running) => Promise<void>,
 ): Promise<void> {
   const cache = new FakeCache({ maxKeyBytes: 64, maxValueBytes: 4 * 1024 * 1024 })
   const defaults = { maxClients: 10, clientMemory: clientMemory(), idleTimeoutMs: 0 }
-  const gateway = new TextServer({
+  const server = new TextServer({
     access: accessWith(),
     cache,
     clock: new SystemClock(),
@@ -35,7 +35,7 @@ async function withGateway(
     ...defaults,
     ...options,
   })
-  const port = await gateway.listen('127.0.0.1', 0)
+  const port = await server.listen('127.0.0.1', 0)
   const clients: LineClient[] = []
   const client = (): LineClient => {
     const made = new LineClient(port)
@@ -43,15 +43,15 @@ async function withGateway(
     return made
   }
   try {
-    await use({ cache, gateway, client })
+    await use({ cache, server, client })
   } finally {
     for (const made of clients) made.close()
-    await gateway.close(100)
+    await server.close(100)
   }
 }
 
 test('clients over maxClients receive an error, and a free place can be used again', () =>
-  withGateway({ maxClients: 2 }, async ({ client, gateway }) => {
+  withServer({ maxClients: 2 }, async ({ client, server }) => {
     const first = client()
     const second = client()
     assert.equal(await first.send('PING\n').lines(1), ['PONG'])
@@ -61,14 +61,14 @@ test('clients over maxClients receive an error, and a free place can be used aga
     assert.is(third.ended, 'closed')
     assert.equal(await first.send('PING\n').lines(1), ['PONG'])
     first.close()
-    await until(() => gateway.stats().connections === 1)
+    await until(() => server.stats().connections === 1)
     assert.equal(await client().send('PING\n').lines(1), ['PONG'])
-    const { rejectedTotal, connectionsTotal } = gateway.stats()
+    const { rejectedTotal, connectionsTotal } = server.stats()
     assert.equal({ rejectedTotal, connectionsTotal }, { rejectedTotal: 1, connectionsTotal: 3 })
   }))
 
 test('an HTTP client is disconnected after its first line', () =>
-  withGateway({}, async ({ client }) => {
+  withServer({}, async ({ client }) => {
     for (const line of ['POST / HTTP/1.1', 'GET / HTTP/1.0', 'hOST: example.org']) {
       assert.is(await client().send(`${line}\r\nSET a 1\r\n`).rest(), 'ERROR: This is not an HTTP server\n')
     }
@@ -81,7 +81,7 @@ test('an HTTP client is disconnected after its first line', () =>
   }))
 
 test('a line over the limit is rejected once, and the next one is served', () =>
-  withGateway({}, async ({ client, cache, gateway }) => {
+  withServer({}, async ({ client, cache, server }) => {
     const one = client()
     one.send('SET k ')
     const piece = Buffer.alloc(1024 * 1024, 'x')
@@ -91,11 +91,11 @@ test('a line over the limit is rejected once, and the next one is served', () =>
     assert.match(refusal ?? '', /^ERROR: The line is longer than \d+ bytes$/)
     assert.is(pong, 'PONG')
     assert.is(cache.held.size, 0)
-    assert.is(gateway.stats().commandsTotal.other, 1)
+    assert.is(server.stats().commandsTotal.other, 1)
   }))
 
 test('a line of the maximum length is served, with all of its key and value escaped', () =>
-  withGateway({}, async ({ client, cache }) => {
+  withServer({}, async ({ client, cache }) => {
     const { maxKeyBytes, maxValueBytes } = cache.limits
     const one = client().send(`SET ${'\\n'.repeat(maxKeyBytes)} ${'\\n'.repeat(maxValueBytes)}\r\n`)
     assert.equal(await one.lines(1), ['OK'])
@@ -103,7 +103,7 @@ test('a line of the maximum length is served, with all of its key and value esca
   }))
 
 test('commands of a client that does not read wait, and other clients are served', () =>
-  withGateway({}, async ({ client, cache, gateway }) => {
+  withServer({}, async ({ client, cache, server }) => {
     cache.put('big', Buffer.alloc(100_000, 'x'))
     const slow = client()
     assert.equal(await slow.send('PING\n').lines(1), ['PONG'])
@@ -112,16 +112,16 @@ test('commands of a client that does not read wait, and other clients are served
     await until(() => cache.executed > 0)
     await steady(() => cache.executed)
     assert.ok(cache.executed < 300, `${cache.executed} executed for a client that reads nothing`)
-    assert.ok(gateway.outputBytes >= 100_000)
+    assert.ok(server.outputBytes >= 100_000)
     assert.equal(await client().send('PING\n').lines(1), ['PONG'])
     slow.socket.resume()
     await slow.until(() => slow.receivedBytes === 'PONG\n'.length + 300 * 100_001)
     assert.is(cache.executed, 300)
-    await until(() => gateway.outputBytes === 0)
+    await until(() => server.outputBytes === 0)
   }))
 
 test('KEYS pauses while its client does not read, and ends with the connection', () =>
-  withGateway({}, async ({ client, cache }) => {
+  withServer({}, async ({ client, cache }) => {
     for (let i = 0; i < 60_000; i++) cache.put(`${i}`.padStart(64, 'k'), '')
     cache.pageSize = 100
     const slow = client()
@@ -137,7 +137,7 @@ test('KEYS pauses while its client does not read, and ends with the connection',
 
 test('a client that exceeds its output limit is disconnected and counted', () => {
   const memory = clientMemory({ connectionBytes: 512 * 1024 })
-  return withGateway({ clientMemory: memory }, async ({ client, cache, gateway }) => {
+  return withServer({ clientMemory: memory }, async ({ client, cache, server }) => {
     cache.put('big', Buffer.alloc(4_000_000, 'x'))
     const slow = client()
     slow.socket.pause()
@@ -147,13 +147,13 @@ test('a client that exceeds its output limit is disconnected and counted', () =>
     await until(() => slow.ended !== null)
     assert.is(slow.ended, 'reset')
     assert.equal(await client().send('PING\n').lines(1), ['PONG'])
-    await until(() => gateway.stats().connections === 1)
+    await until(() => server.stats().connections === 1)
   })
 })
 
 test('an incomplete line fails even without an idle timeout, unless it continues to arrive', async () => {
   const clock = new FakeClock()
-  await withGateway({ clock }, async ({ client, gateway }) => {
+  await withServer({ clock }, async ({ client, server }) => {
     const half = client().send('SET a x')
     const large = client().send('SET b ')
     const resting = client().send('PING\n')
@@ -163,23 +163,23 @@ test('an incomplete line fails even without an idle timeout, unless it continues
       if (at < 6) half.send('x')
       large.send('y'.repeat(100_000))
       sent += 100_000 + (at < 6 ? 1 : 0)
-      await until(() => gateway.stats().readBytesTotal === sent)
+      await until(() => server.stats().readBytesTotal === sent)
       clock.advance(5_000)
     }
     clock.advance(2_000)
     assert.is(await half.rest(), 'ERROR: The line did not end in time\n')
     assert.equal(await large.send('\n').lines(1), ['OK'])
     assert.equal(await resting.send('PING\n').lines(1), ['PONG'])
-    assert.is(gateway.stats().timeoutsTotal, 1)
+    assert.is(server.stats().timeoutsTotal, 1)
   })
 })
 
 test('idle connections are closed, and used ones are not', async () => {
   const clock = new SteppedClock()
-  await withGateway({ clock, idleTimeoutMs: 200 }, async ({ client, gateway }) => {
+  await withServer({ clock, idleTimeoutMs: 200 }, async ({ client, server }) => {
     const idle = client()
     const lively = client()
-    await until(() => gateway.stats().connections === 2)
+    await until(() => server.stats().connections === 2)
     for (let i = 0; i < 8; i++) {
       assert.equal(await lively.send('PING\n').lines(1), ['PONG'])
       clock.advance(60)
@@ -187,17 +187,17 @@ test('idle connections are closed, and used ones are not', async () => {
     assert.is(await idle.rest(), '')
     assert.is(idle.ended, 'closed')
     assert.is(lively.ended, null)
-    assert.is(gateway.stats().timeoutsTotal, 1)
+    assert.is(server.stats().timeoutsTotal, 1)
   })
 })
 
 test('an incomplete line fails, even if single bytes arrive', async () => {
   const clock = new SteppedClock()
-  await withGateway({ clock, idleTimeoutMs: 200 }, async ({ client, gateway }) => {
+  await withServer({ clock, idleTimeoutMs: 200 }, async ({ client, server }) => {
     const dripping = client()
     for (let sent = 1; sent <= 10; sent++) {
       dripping.send('x')
-      await until(() => gateway.stats().readBytesTotal === sent)
+      await until(() => server.stats().readBytesTotal === sent)
       clock.advance(20)
     }
     assert.is(await dripping.rest(), 'ERROR: The line did not end in time\n')
@@ -206,7 +206,7 @@ test('an incomplete line fails, even if single bytes arrive', async () => {
 
 test('a client that waits for the cache is not idle', async () => {
   const clock = new SteppedClock()
-  await withGateway({ clock, idleTimeoutMs: 100 }, async ({ client, cache, gateway }) => {
+  await withServer({ clock, idleTimeoutMs: 100 }, async ({ client, cache, server }) => {
     cache.put('k', 'v')
     cache.hold()
     const waiting = client().send('GET k\n')
@@ -214,28 +214,28 @@ test('a client that waits for the cache is not idle', async () => {
     clock.advance(300)
     cache.release()
     assert.equal(await waiting.send('PING\n').lines(2), ['v', 'PONG'])
-    assert.is(gateway.stats().timeoutsTotal, 0)
+    assert.is(server.stats().timeoutsTotal, 0)
   })
 })
 
 test('a client that does not read its response is disconnected after the idle timeout', async () => {
   const clock = new SteppedClock()
-  await withGateway({ clock, idleTimeoutMs: 200 }, async ({ client, cache, gateway }) => {
+  await withServer({ clock, idleTimeoutMs: 200 }, async ({ client, cache, server }) => {
     cache.put('big', Buffer.alloc(4_000_000, 'x'))
     const slow = client()
     slow.socket.pause()
     slow.send('GET big\n'.repeat(5))
-    await until(() => gateway.outputBytes > 0)
+    await until(() => server.outputBytes > 0)
     await until(() => {
       clock.advance(200)
-      return gateway.stats().timeoutsTotal === 1
+      return server.stats().timeoutsTotal === 1
     })
-    await until(() => gateway.stats().connections === 0)
+    await until(() => server.stats().connections === 0)
   })
 })
 
 test('EXIT ends a pipeline, and later commands are not executed', () =>
-  withGateway({}, async ({ client, cache }) => {
+  withServer({}, async ({ client, cache }) => {
     const one = client().send('SET a 1\nEXIT\nSET b 2\n')
     one.send('SET c 3\n'.repeat(1000))
     assert.is(await one.rest(), 'OK\nGoodbye!\n')
@@ -244,7 +244,7 @@ test('EXIT ends a pipeline, and later commands are not executed', () =>
   }))
 
 test('a client that closes its side still receives its responses', () =>
-  withGateway({}, async ({ client, cache }) => {
+  withServer({}, async ({ client, cache }) => {
     cache.later = true
     cache.put('k', 'v')
     const one = client()
@@ -253,14 +253,14 @@ test('a client that closes its side still receives its responses', () =>
   }))
 
 test('during the drain, busy connections are served, idle ones are closed, and new ones are accepted', () =>
-  withGateway({}, async ({ client, gateway, cache }) => {
+  withServer({}, async ({ client, server, cache }) => {
     cache.put('k', 'v')
     const resting = client()
     assert.equal(await resting.send('PING\n').lines(1), ['PONG'])
     cache.hold()
     const busy = client().send('GET k\n')
     await until(() => cache.waiting === 1)
-    gateway.drain()
+    server.drain()
     assert.is(await resting.rest(), '')
     assert.is(resting.ended, 'closed')
     assert.equal(await client().send('PING\n').lines(1), ['PONG'])
@@ -269,14 +269,14 @@ test('during the drain, busy connections are served, idle ones are closed, and n
   }))
 
 test('close finishes current commands, closes idle connections, and aborts the rest after the grace period', () =>
-  withGateway({}, async ({ client, gateway, cache }) => {
+  withServer({}, async ({ client, server, cache }) => {
     cache.put('k', 'v')
     const idle = client()
     assert.equal(await idle.send('PING\n').lines(1), ['PONG'])
     cache.hold()
     const busy = client().send('GET k\nGET k\n')
     await until(() => cache.waiting === 1)
-    const closing = gateway.close(HOUR_MS)
+    const closing = server.close(HOUR_MS)
     assert.is(await idle.rest(), '')
     cache.release()
     assert.is(await busy.rest(), 'v\n')
@@ -284,19 +284,19 @@ test('close finishes current commands, closes idle connections, and aborts the r
   }))
 
 test('close aborts commands after the grace period', () =>
-  withGateway({}, async ({ client, gateway, cache }) => {
+  withServer({}, async ({ client, server, cache }) => {
     cache.hold()
     const stuck = client().send('KEYS\n')
     await until(() => cache.waiting === 1)
-    await gateway.close(50)
+    await server.close(50)
     await until(() => stuck.ended !== null)
     assert.is(stuck.ended, 'reset')
     assert.is(cache.openScans, 0)
   }))
 
 test('close works before listen, and a port in use is an error', async () => {
-  await withGateway({}, async ({ gateway }) => {
-    assert.is(gateway.stats().connections, 0)
+  await withServer({}, async ({ server }) => {
+    assert.is(server.stats().connections, 0)
     const options = {
       clock: new SystemClock(),
       logger: SILENT,

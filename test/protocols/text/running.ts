@@ -11,19 +11,19 @@ import { LineClient } from './line-client.ts'
 
 export interface Running {
   readonly cache: FakeCache
-  readonly gateway: TextServer
+  readonly server: TextServer
   readonly port: number
   readonly client: LineClient
   readonly observed: string[]
 }
 
-export async function withGateway(
+export async function withServer(
   use: (running: Running) => Promise<void>,
   cache: FakeCache = new FakeCache(),
   access: AccessControl = accessWith(),
 ): Promise<void> {
   const observed: string[] = []
-  const gateway = new TextServer({
+  const server = new TextServer({
     access,
     cache,
     clock: new SystemClock(),
@@ -33,12 +33,12 @@ export async function withGateway(
     maxClients: 10,
     idleTimeoutMs: 0,
   })
-  const port = await gateway.listen('127.0.0.1', 0)
+  const port = await server.listen('127.0.0.1', 0)
   const client = new LineClient(port)
   try {
-    await use({ cache, gateway, port, client, observed })
+    await use({ cache, server, port, client, observed })
   } finally {
     client.close()
-    await gateway.close(100)
+    await server.close(100)
   }
 }

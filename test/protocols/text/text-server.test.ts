@@ -10,9 +10,9 @@ import { clientMemory } from '../../support/client-memory.ts'
 import { FakeCache } from '../../support/fake-cache.ts'
 import { localCache } from '../../support/local-cache.ts'
 import { LineClient } from './line-client.ts'
-import { withGateway } from './running.ts'
+import { withServer } from './running.ts'
 
-const test = suite('text gateway')
+const test = suite('text server')
 
 const UNKNOWN = 'ERROR: Unknown command. Use GET, SET, DELETE, KEYS, FLUSH, PING, AUTH or EXIT'
 const USAGE_GET = 'ERROR: GET takes one key without white space'
@@ -63,7 +63,7 @@ const CONVERSATION: readonly (readonly [line: string, answer: string])[] = [
   ['SET k v', 'OK'],
   ['EXIT', 'Goodbye!'],
 ]
-const ANSWERS = `${CONVERSATION.map(([, answer]) => answer).join('\n')}\n`
+const RESPONSES = `${CONVERSATION.map(([, answer]) => answer).join('\n')}\n`
 
 for (const [name, end] of [
   ['LF', '\n'],
@@ -72,7 +72,7 @@ for (const [name, end] of [
   const sent = CONVERSATION.map(([line]) => line + end).join('')
 
   test(`every line that ends with ${name} has a response`, () =>
-    withGateway(async ({ client }) => {
+    withServer(async ({ client }) => {
       for (const [line, answer] of CONVERSATION) {
         const lines = await client.send(line + end).lines(answer.split('\n').length)
         assert.is(lines.join('\n'), answer, line)
@@ -82,24 +82,24 @@ for (const [name, end] of [
     }))
 
   test(`lines that end with ${name} in one chunk are answered in order`, () =>
-    withGateway(async ({ client }) => {
+    withServer(async ({ client }) => {
       client.send(`${sent}PING${end}`)
-      assert.is(await client.rest(), ANSWERS)
+      assert.is(await client.rest(), RESPONSES)
       assert.is(client.ended, 'closed')
     }))
 
   test(`lines that end with ${name} are answered in order if the cache responds later`, () => {
     const cache = new FakeCache()
     cache.later = true
-    return withGateway(async ({ client }) => {
+    return withServer(async ({ client }) => {
       client.send(`${sent}PING${end}`)
-      assert.is(await client.rest(), ANSWERS)
+      assert.is(await client.rest(), RESPONSES)
     }, cache)
   })
 }
 
 test('the responses do not depend on the chunks of the input', () =>
-  withGateway(async ({ client, cache }) => {
+  withServer(async ({ client, cache }) => {
     const sent = Buffer.from('\xff\xfd\x03SET k a\\nb\r\nGET k\nKEYS\r\nDELETE k\nGET k\n', 'latin1')
     client.socket.setNoDelay(true)
     for (let at = 1; at < sent.length; at++) {
@@ -112,7 +112,7 @@ test('the responses do not depend on the chunks of the input', () =>
   }))
 
 test('a thousand commands in one write are answered in order', () =>
-  withGateway(async ({ client, gateway, observed }) => {
+  withServer(async ({ client, server, observed }) => {
     let sent = ''
     for (let i = 0; i < 500; i++) sent += `SET key${i % 7} value ${i}\nGET key${i % 7}\n`
     const lines = await client.send(sent).lines(1000)
@@ -120,7 +120,7 @@ test('a thousand commands in one write are answered in order', () =>
       assert.is(lines[2 * i], 'OK')
       assert.is(lines[2 * i + 1], `value ${i}`)
     }
-    const { commandsTotal, readBytesTotal, writtenBytesTotal, errorsTotal, connections } = gateway.stats()
+    const { commandsTotal, readBytesTotal, writtenBytesTotal, errorsTotal, connections } = server.stats()
     assert.is(commandsTotal.set, 500)
     assert.is(commandsTotal.get, 500)
     assert.is(readBytesTotal, sent.length)
@@ -132,7 +132,7 @@ test('a thousand commands in one write are answered in order', () =>
   }))
 
 test('values may have any bytes except line breaks', () =>
-  withGateway(async ({ client, cache }) => {
+  withServer(async ({ client, cache }) => {
     const bytes = Buffer.from([...Array(256).keys()].filter((byte) => byte !== 0x0a && byte !== 0x0d))
     client.send(Buffer.concat([Buffer.from('SET k '), bytes, Buffer.from('\nGET k\n')]))
     await client.until(() => client.received.length >= 3 + bytes.length + 1)
@@ -141,7 +141,7 @@ test('values may have any bytes except line breaks', () =>
   }))
 
 test('values of other protocols fit into one line: strings are escaped, JSON is not', () =>
-  withGateway(async ({ client, cache }) => {
+  withServer(async ({ client, cache }) => {
     cache.put('lines', 'a\r\nb\\n')
     cache.put('json', '{\n  "a": "x\\ny"\r\n}', ValueKind.Json)
     cache.put('number', '12345678901234567890', ValueKind.Json)
@@ -152,18 +152,18 @@ test('values of other protocols fit into one line: strings are escaped, JSON is 
   }))
 
 test('an error of the cache is a message, and the next line is served', () =>
-  withGateway(async ({ client, cache, gateway }) => {
+  withServer(async ({ client, cache, server }) => {
     cache.failure = new CacheError('OUT_OF_MEMORY', 'the memory is full')
     client.send('SET k v\nGET k\nDELETE k\nFLUSH\nKEYS\nPING\n')
     assert.equal(await client.lines(6), [...Array(5).fill('ERROR: The memory is full'), 'PONG'])
-    assert.is(gateway.stats().errorsTotal, 5)
+    assert.is(server.stats().errorsTotal, 5)
     cache.failure = null
     cache.unreached = ['b', 'c']
     assert.match((await client.send('FLUSH\n').lines(1))[0] ?? '', /^ERROR: .*b, c$/)
   }))
 
 test('KEYS returns an error if it fails at the start, and closes the connection if it fails later', () =>
-  withGateway(async ({ client, cache, gateway }) => {
+  withServer(async ({ client, cache, server }) => {
     for (const key of ['a', 'b', 'c']) cache.put(key, '')
     cache.pageSize = 1
     cache.failingPage = 0
@@ -171,12 +171,12 @@ test('KEYS returns an error if it fails at the start, and closes the connection 
     cache.failingPage = 2
     client.send('KEYS\nPING\n')
     assert.is(await client.rest(), 'a\nb\nERROR: A member was lost\n')
-    assert.is(gateway.stats().brokenListingsTotal, 1)
+    assert.is(server.stats().brokenListingsTotal, 1)
     assert.is(cache.openScans, 0)
   }))
 
 test('KEYS with many pages is complete and in order, and later commands wait for it', () =>
-  withGateway(async ({ client, cache }) => {
+  withServer(async ({ client, cache }) => {
     const keys = Array.from({ length: 5000 }, (_, i) => `key${String(i).padStart(5, '0')}`)
     for (const key of keys) cache.put(key, 'v')
     cache.pageSize = 37
@@ -185,7 +185,7 @@ test('KEYS with many pages is complete and in order, and later commands wait for
   }))
 
 test('KEYS loses no key if a page needs many writes', () =>
-  withGateway(async ({ client, cache }) => {
+  withServer(async ({ client, cache }) => {
     const keys = Array.from({ length: 5000 }, (_, i) => String(i).padStart(60, 'k'))
     for (const key of keys) cache.put(key, 'v')
     cache.pageSize = 5000
@@ -194,7 +194,7 @@ test('KEYS loses no key if a page needs many writes', () =>
 
 test('the server works with a real cache, including limits of keys and values', async () => {
   const { cache, clock } = localCache({ limits: { maxKeyBytes: 8, maxValueBytes: 16 } })
-  const gateway = new TextServer({
+  const server = new TextServer({
     access: accessWith(),
     cache,
     clock,
@@ -204,7 +204,7 @@ test('the server works with a real cache, including limits of keys and values', 
     maxClients: 10,
     idleTimeoutMs: 0,
   })
-  const client = new LineClient(await gateway.listen('127.0.0.1', 0))
+  const client = new LineClient(await server.listen('127.0.0.1', 0))
   client.send(
     `SET 123456789 v\nSET 12345678 ${'v'.repeat(17)}\nKEYS\nSET 12345678 ${'\\n'.repeat(16)}\nGET 12345678\nKEYS\nFLUSH\nKEYS\n`,
   )
@@ -213,7 +213,7 @@ test('the server works with a real cache, including limits of keys and values', 
   assert.match(lines[1] ?? '', /^ERROR: /)
   assert.equal(lines.slice(2), ['No keys found', 'OK', '\\n'.repeat(16), '12345678', 'OK', 'No keys found'])
   client.close()
-  await gateway.close(100)
+  await server.close(100)
 })
 
 test.run()

@@ -21,7 +21,7 @@ import type { IncomingMessage } from 'node:http'
 import { CacheError } from '../../../model/errors.ts'
 
 const SAFE_METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS', 'TRACE'])
-/** The same expression as in Node. */
+/** The expression with which Node.js recognizes `Expect: 100-continue`. */
 const CONTINUE = /(?:^|\W)100-continue(?:$|\W)/i
 
 /** Host and port as in RFC 3986. The host may be empty. */

@@ -36,7 +36,7 @@ export function batchRoutes(parts: RouteParts): Route[] {
       description: 'Keys without a value are omitted.',
       parameters: [MAX_STALE],
       body,
-      answers: [
+      responses: [
         {
           status: 200,
           description: 'The keys that exist, with their values.',
@@ -56,7 +56,7 @@ export function batchRoutes(parts: RouteParts): Route[] {
       description: 'After an error, some of the keys may have been deleted. Send the request again.',
       parameters: [ACK],
       body,
-      answers: [
+      responses: [
         {
           status: 200,
           description: 'The keys do not exist now. `deleted` is the number of those that existed.',

@@ -175,7 +175,7 @@ export function clusterRoutes(parts: RouteParts): Route[] {
       description:
         'Each live member reports its own `figures`. They are `null` if a member does not respond within a second. `unservedSlots` is the number of slots without a primary, `uncopiedSlots` the number of slots without an in-sync replica.',
       parameters: [RANGES],
-      answers: [
+      responses: [
         {
           status: 200,
           description: 'The members.',
@@ -202,7 +202,7 @@ export function clusterRoutes(parts: RouteParts): Route[] {
         types: [JSON_FORM],
         contents: [{ type: JSON_FORM, schema: ADDRESS_BODY, example: { address: ADDRESS_EXAMPLE } }],
       },
-      answers: [
+      responses: [
         {
           status: 200,
           description: 'A member with this address is already in the cluster.',
@@ -231,7 +231,7 @@ export function clusterRoutes(parts: RouteParts): Route[] {
       description:
         'The member transfers all its slots and receives no new ones. It forwards requests to the others until it is stopped. After a restart, it joins again. On Kubernetes, scale the StatefulSet instead.',
       parameters: [ADDRESS],
-      answers: [
+      responses: [
         {
           status: 202,
           description:

@@ -158,7 +158,7 @@ export function consoleRoutes(parts: RouteParts): Route[] {
       tag: 'console',
       summary: 'Returns the web console',
       parameters: [],
-      answers: [
+      responses: [
         {
           status: 200,
           description: 'The page.',
@@ -182,7 +182,7 @@ export function consoleRoutes(parts: RouteParts): Route[] {
       description:
         'The state of the cluster in words and figures, recent events, and the history of each member. The fields can change with each release. `GET /cluster` is stable.',
       parameters: [AFTER],
-      answers: [
+      responses: [
         {
           status: 200,
           description: 'The overview.',
@@ -210,7 +210,7 @@ export function consoleRoutes(parts: RouteParts): Route[] {
       summary: 'Returns keys with their types, for the console',
       description: 'The fields can change with each release. `GET /search` is stable.',
       parameters: [PREFIX, SUFFIX, LIMIT, cursor],
-      answers: [
+      responses: [
         {
           status: 200,
           description: 'The keys.',
@@ -236,7 +236,7 @@ export function consoleRoutes(parts: RouteParts): Route[] {
       tag: 'keys',
       summary: 'Returns where a key is and what is stored under it, without the value',
       parameters: [keyParameter(maxKeyBytes)],
-      answers: [
+      responses: [
         {
           status: 200,
           description:
@@ -260,7 +260,7 @@ export function consoleRoutes(parts: RouteParts): Route[] {
       description:
         'Only for users who may read all keys. Rates are per second. The fields can change with each release.',
       parameters: [],
-      answers: [
+      responses: [
         {
           status: 200,
           description:
@@ -282,7 +282,7 @@ export function consoleRoutes(parts: RouteParts): Route[] {
       tag: 'console',
       summary: 'Returns a file of the console',
       parameters: [FILE],
-      answers: [
+      responses: [
         {
           status: 200,
           description: 'The file.',

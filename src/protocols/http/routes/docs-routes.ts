@@ -93,7 +93,7 @@ export function docsRoutes(routes: readonly Route[], version: string): Route[] {
       tag: 'documents',
       summary: 'Returns this OpenAPI document',
       parameters: [],
-      answers: [
+      responses: [
         {
           status: 200,
           description: 'OpenAPI 3.1.',
@@ -111,7 +111,7 @@ export function docsRoutes(routes: readonly Route[], version: string): Route[] {
       tag: 'documents',
       summary: 'Returns a web page to read and try all routes',
       parameters: [],
-      answers: [{ status: 200, description: 'The page.', contents: [page] }],
+      responses: [{ status: 200, description: 'The page.', contents: [page] }],
       errors: [],
       handle: (exchange) => exchange.header('content-security-policy', POLICY).send(200, HTML_TYPE, PAGE),
     },
@@ -123,7 +123,7 @@ export function docsRoutes(routes: readonly Route[], version: string): Route[] {
       tag: 'documents',
       summary: 'Returns a file of the page at `/docs`',
       parameters: [FILE],
-      answers: [
+      responses: [
         {
           status: 200,
           description: 'The file.',

@@ -5,7 +5,7 @@ import { JSON_TYPE } from '../request/media-type.ts'
 import { DRY_RUN, PREFIX, TAGS } from '../request/parameter.ts'
 import { CHANGE_ERRORS, type Route } from './route.ts'
 
-const ANSWER = {
+const RESPONSE = {
   type: 'object',
   properties: { unreached: { type: 'array', items: { type: 'string' } }, keys: { type: 'integer', minimum: 0 } },
 }
@@ -20,13 +20,13 @@ export const INVALIDATION_ROUTES: readonly Route[] = [
     summary: 'Deletes all keys with a prefix or a tag',
     description: 'After the response, no member returns a value of these keys that was written before the request.',
     parameters: [PREFIX, TAGS, DRY_RUN],
-    answers: [
+    responses: [
       { status: 204, description: 'The keys were deleted.', contents: [] },
       {
         status: 200,
         description:
           'With `dryrun`: `keys` is the number of keys. Otherwise, `unreached` lists members that did not respond. They delete the keys before they serve other members again.',
-        contents: [{ type: 'application/json', schema: ANSWER, example: { unreached: ['jackdaw-2'] } }],
+        contents: [{ type: 'application/json', schema: RESPONSE, example: { unreached: ['jackdaw-2'] } }],
       },
     ],
     errors: ['KEY_INVALID', 'QUERY_INVALID', ...CHANGE_ERRORS],

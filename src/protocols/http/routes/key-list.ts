@@ -1,6 +1,6 @@
 /**
  * Key list: the first keys with a prefix and a suffix, with their types and times to live, and how
- * many there are. The search ends after `MAX_COUNTED` keys, so that its cost has a limit.
+ * many there are. The search ends after `MAX_COUNTED_KEYS` keys, so that its cost has a limit.
  */
 
 import { isUtf8 } from 'node:buffer'
@@ -12,7 +12,7 @@ import type { KeyList, ListedKey } from '../../requests/key-facts.ts'
 import type { Exchange } from '../exchange.ts'
 import { JSON_TYPE } from '../request/media-type.ts'
 
-const MAX_COUNTED = 10_000
+const MAX_COUNTED_KEYS = 10_000
 
 /** `nowMs` is cluster time. */
 export async function sendKeyList(
@@ -42,7 +42,7 @@ export async function sendKeyList(
       const page = await promised<ScanPage>((done) => scan.next(done))
       for (const entry of page.entries) add(entry)
       isComplete = page.done
-      if (isComplete || count >= MAX_COUNTED || exchange.gone) break
+      if (isComplete || count >= MAX_COUNTED_KEYS || exchange.gone) break
       await new Promise<void>((resolve) => exchange.context.clock.soon(resolve))
     }
   } finally {

@@ -60,7 +60,7 @@ export function keysRoutes(parts: RouteParts): Route[] {
         types: [JSON_FORM],
         contents: recordContents,
       },
-      answers: [
+      responses: [
         {
           status: 201,
           description: 'The key and the value.',
@@ -79,7 +79,7 @@ export function keysRoutes(parts: RouteParts): Route[] {
       tag: 'keys',
       summary: 'Returns a key and its JSON value',
       parameters: [key, MAX_STALE],
-      answers: [{ status: 200, description: 'The key and the value.', contents: recordContents }],
+      responses: [{ status: 200, description: 'The key and the value.', contents: recordContents }],
       errors: ['KEY_NOT_FOUND', ...CACHE_ERRORS],
       handle: (exchange) => read(limits, exchange, recordOf),
     },
@@ -91,7 +91,7 @@ export function keysRoutes(parts: RouteParts): Route[] {
       tag: 'keys',
       summary: 'Deletes a key',
       parameters: [key, ACK],
-      answers: [{ status: 204, description: 'The key does not exist now.', contents: [] }],
+      responses: [{ status: 204, description: 'The key does not exist now.', contents: [] }],
       errors: WRITE_ERRORS,
       handle: async (exchange) => {
         await remove(limits, exchange)
@@ -112,7 +112,7 @@ export function keysRoutes(parts: RouteParts): Route[] {
         types: [JSON_FORM],
         contents: base64Contents,
       },
-      answers: [
+      responses: [
         {
           status: 200,
           description: 'The value was stored.',
@@ -136,7 +136,7 @@ export function keysRoutes(parts: RouteParts): Route[] {
       tag: 'base64',
       summary: 'Returns a value in base64',
       parameters: [key, MAX_STALE],
-      answers: [{ status: 200, description: 'The value in base64.', contents: base64Contents }],
+      responses: [{ status: 200, description: 'The value in base64.', contents: base64Contents }],
       errors: ['KEY_NOT_FOUND', ...CACHE_ERRORS],
       handle: (exchange) => read(limits, exchange, base64Of),
     },
@@ -148,7 +148,7 @@ export function keysRoutes(parts: RouteParts): Route[] {
       tag: 'base64',
       summary: 'Deletes a key',
       parameters: [key, ACK],
-      answers: [
+      responses: [
         {
           status: 200,
           description: 'The key does not exist now. `deleted` is `true` if it existed.',

@@ -3,7 +3,7 @@
 import { ERRORS, type ErrorCode, publicCode } from '../../../model/errors.ts'
 import { JSON_FORM } from '../request/media-type.ts'
 import type { Parameter, Schema } from '../request/parameter.ts'
-import type { Content, Route, RouteAnswer } from './route.ts'
+import type { Content, Route, RouteResponse } from './route.ts'
 
 const TAGS: readonly { readonly name: string; readonly description: string }[] = [
   { name: 'pairs', description: 'Keys with JSON values.' },
@@ -118,7 +118,7 @@ function operationOf(route: Route): Record<string, unknown> {
   }
 }
 
-/** The same responses without bodies. */
+/** The operation for HEAD: the responses of the GET route, without bodies. */
 function headOf(route: Route): Record<string, unknown> {
   const operation = operationOf(route)
   const responses = Object.entries(operation['responses'] as Record<string, { description: string; headers?: unknown }>)
@@ -149,7 +149,7 @@ function parameterOf({
 
 function responsesOf(route: Route): Record<string, unknown> {
   const responses: Record<string, unknown> = {}
-  for (const answer of route.answers) responses[answer.status] = answerOf(answer)
+  for (const response of route.responses) responses[response.status] = responseOf(response)
   for (const [status, codes] of errorsOf(route)) {
     const success = responses[status] as { description: string } | undefined
     const meanings = codes.map((code) => `\`${publicCode(code)}\`: ${ERRORS[code].meaning}`).join(' ')
@@ -159,7 +159,7 @@ function responsesOf(route: Route): Record<string, unknown> {
   return responses
 }
 
-function answerOf({ description, contents, headers }: RouteAnswer): Record<string, unknown> {
+function responseOf({ description, contents, headers }: RouteResponse): Record<string, unknown> {
   return {
     description,
     ...(contents.length === 0

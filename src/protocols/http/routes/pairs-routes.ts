@@ -71,7 +71,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
       description:
         'A value that is not UTF-8 is returned as `{"$base64":"..."}`. With `Accept: text/plain` or `application/octet-stream`, the response is the raw bytes.',
       parameters: [keyParameter(limits.maxKeyBytes), MAX_STALE],
-      answers: [
+      responses: [
         {
           status: 200,
           description: 'The value.',
@@ -96,7 +96,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
         'Numbers keep their digits. `{"$base64":"..."}` sets bytes. All pairs are validated before the first one is written. If some pairs then cannot be written or acknowledged, the response is an error that lists their keys.',
       parameters: [TTL, CACHE_TAG, ACK],
       body: { description: 'Keys and values.', required: true, types: [JSON_FORM], contents: [ALL] },
-      answers: [
+      responses: [
         {
           status: 200,
           description: 'The number of keys that were set.',
@@ -122,7 +122,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
       description:
         'A missing key counts as 0. `ttl` applies only if the value has no TTL, so the counter starts again when the time is over.',
       parameters: [keyParameter(limits.maxKeyBytes), BY, TTL, ACK],
-      answers: [
+      responses: [
         {
           status: 200,
           description: 'The sum. It can have more digits than a JavaScript number.',
@@ -142,7 +142,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
       description:
         'A key must match both `prefix` and `suffix`. Without either, all keys match. The response is streamed unless `limit` is given.',
       parameters: [PREFIX, SUFFIX, LIMIT, cursor, VALUES],
-      answers: [
+      responses: [
         {
           status: 200,
           description: 'An array of keys. With `values=true`, an object of keys and values.',
@@ -163,7 +163,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
       description:
         'The response is streamed. With `Accept: text/html`, as browsers send it, the response redirects to the web console.',
       parameters: [],
-      answers: [
+      responses: [
         {
           status: 200,
           description: 'All keys and values.',

@@ -15,7 +15,7 @@ export function probeRoutes({ ready }: RouteParts): Route[] {
     tag: 'probes',
     summary: 'Checks whether this member responds',
     parameters: [],
-    answers: [{ status: 200, description: 'The member responds.', contents: [text('OK')] }],
+    responses: [{ status: 200, description: 'The member responds.', contents: [text('OK')] }],
     errors: [],
     handle: (exchange) => exchange.sendText(200, 'OK'),
   })
@@ -27,7 +27,7 @@ export function probeRoutes({ ready }: RouteParts): Route[] {
     tag: 'probes',
     summary: 'Checks whether this member is ready',
     parameters: [],
-    answers: [
+    responses: [
       {
         status: 200,
         description: 'All assigned slots are in sync, and the member is not stopping.',

@@ -41,8 +41,8 @@ import {
   type Content,
   type Method,
   type Route,
-  type RouteAnswer,
   type RouteParts,
+  type RouteResponse,
   WRITE_ERRORS,
 } from './route.ts'
 
@@ -52,7 +52,7 @@ const TAG = { ETag: 'The version of the value: `"ms-counter-writer"`.' }
 const RESERVED =
   'Encode a slash as `%2F`, because paths below `/v1/keys/` are other routes. The keys `ping` and `readiness` are at `/get/{key}` and `/keys/{key}`.'
 const TTL_HEADER = 'x-jackdaw-ttl-ms'
-const GONE: RouteAnswer = { status: 204, description: 'The key does not exist now.', contents: [] }
+const GONE: RouteResponse = { status: 204, description: 'The key does not exist now.', contents: [] }
 
 export function textRoutes(parts: RouteParts): Route[] {
   const { limits } = parts.cache
@@ -73,7 +73,7 @@ export function textRoutes(parts: RouteParts): Route[] {
       types: [OCTETS_TYPE, JSON_FORM],
       contents: [content],
     },
-    answers: [{ status: 200, description: 'The value was stored.', contents: [OK], headers: TAG }],
+    responses: [{ status: 200, description: 'The value was stored.', contents: [OK], headers: TAG }],
     errors: ['PRECONDITION_FAILED', 'VALUE_TOO_LARGE', 'OUT_OF_MEMORY', ...BODY_ERRORS, ...WRITE_ERRORS],
     handle: (exchange, body) => put(parts, exchange, body),
   })
@@ -85,7 +85,7 @@ export function textRoutes(parts: RouteParts): Route[] {
     tag: 'texts',
     summary: 'Deletes all keys',
     parameters: [],
-    answers: [
+    responses: [
       { status: 204, description: 'All keys were deleted.', contents: [] },
       {
         status: 200,
@@ -116,7 +116,7 @@ export function textRoutes(parts: RouteParts): Route[] {
       description:
         'The content type is `application/json` for JSON, `text/plain` for strings, and `application/octet-stream` for strings that are not UTF-8.',
       parameters: [key, MAX_STALE, IF_MATCH, IF_NONE_MATCH, LEASE],
-      answers: [
+      responses: [
         {
           status: 200,
           description: 'The value.',
@@ -149,7 +149,7 @@ export function textRoutes(parts: RouteParts): Route[] {
       operationId: 'patchTtl',
       summary: 'Changes the time to live of a value',
       parameters: [key, NEW_TTL, ACK, IF_MATCH, IF_NONE_MATCH],
-      answers: [{ status: 204, description: 'The value has this time to live now.', contents: [], headers: TAG }],
+      responses: [{ status: 204, description: 'The value has this time to live now.', contents: [], headers: TAG }],
       errors: ['KEY_NOT_FOUND', 'PRECONDITION_FAILED', 'OUT_OF_MEMORY', ...WRITE_ERRORS],
       handle: (exchange) => expire(parts, exchange),
     },
@@ -160,7 +160,7 @@ export function textRoutes(parts: RouteParts): Route[] {
       operationId: 'deleteValue',
       summary: 'Deletes a key',
       parameters: [key, ACK, IF_MATCH, IF_NONE_MATCH, LEASE_TOKEN],
-      answers: [GONE],
+      responses: [GONE],
       errors: ['PRECONDITION_FAILED', ...WRITE_ERRORS],
       handle: (exchange) => remove(parts, exchange),
     },

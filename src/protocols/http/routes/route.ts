@@ -35,7 +35,7 @@ export interface RouteBody {
   readonly required: boolean
 }
 
-export interface RouteAnswer {
+export interface RouteResponse {
   readonly status: number
   readonly description: string
   readonly contents: readonly Content[]
@@ -59,7 +59,7 @@ export interface Route {
   readonly description?: string
   readonly parameters: readonly Parameter<unknown>[]
   readonly body?: RouteBody
-  readonly answers: readonly RouteAnswer[]
+  readonly responses: readonly RouteResponse[]
   /** In addition to `EVERY_ROUTE` and the errors of the parameters. */
   readonly errors: readonly ErrorCode[]
   readonly handle: Handler
@@ -83,7 +83,7 @@ export interface RouteParts {
    * begins after a step, 0 for all of it.
    */
   readonly overview: (afterStep: number, done: (overview: object) => void) => void
-  /** See `AskTop`. */
+  /** Calls `done` with the report of `GET /top` for the whole cluster. */
   readonly top: (done: (report: object) => void) => void
   /** Maximum size of unread responses for each connection. */
   readonly outputBufferLimitBytes: number

@@ -30,7 +30,7 @@ const CHUNK_BYTES = 64 * 1024
 /** A response with `limit` ends at this size, and links to the next page. */
 const MAX_GATHERED_BYTES = 4 * 1024 * 1024
 
-export interface ScanAnswerOptions {
+export interface ScanResponseOptions {
   /** True: an object of keys and values. False: an array of keys. */
   readonly values: boolean
   /** Maximum number of entries, or `null` for a streamed response. */
@@ -44,7 +44,7 @@ export interface ScanAnswerOptions {
 export class ScanResponse {
   readonly #exchange: Exchange
   readonly #scan: Scan
-  readonly #options: ScanAnswerOptions
+  readonly #options: ScanResponseOptions
   readonly #chunkBytes: number
   readonly #gatheredBytes: number
   readonly #out = new ByteWriter()
@@ -54,7 +54,7 @@ export class ScanResponse {
   #streaming = false
   #over = false
 
-  constructor(exchange: Exchange, scan: Scan, options: ScanAnswerOptions) {
+  constructor(exchange: Exchange, scan: Scan, options: ScanResponseOptions) {
     this.#exchange = exchange
     this.#scan = scan
     this.#options = options

@@ -22,7 +22,7 @@ export function watchRoutes(parts: RouteParts): Route[] {
       description:
         'Each event has a `cause`: `set`, `delete`, `expire` or `evict` with a `key`, `invalidate` with a `prefix`, or `reset`. After `reset`, which is also the first event, any key may have changed. The response ends when the member stops or its users change. Then send the request again.',
       parameters: [PREFIX],
-      answers: [
+      responses: [
         {
           status: 200,
           description: 'The events. Read them as a stream.',

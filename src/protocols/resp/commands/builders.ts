@@ -88,21 +88,21 @@ export function withValue(operation: Operation, args: Arguments, i: number): Ope
   return operation.setValue(args.buffer, args.start(i), args.end(i))
 }
 
-export function answerOk(reply: ReplyWriter): void {
+export function replyOk(reply: ReplyWriter): void {
   reply.ok()
 }
 
 /** Replies with the value, or null if the key does not exist. */
-export function answerValue(reply: ReplyWriter, { entry }: Outcome): void {
+export function replyValue(reply: ReplyWriter, { entry }: Outcome): void {
   if (entry === null) reply.nil()
   else reply.bulk(entry.value, entry.valueStart, entry.valueEnd)
 }
 
-export function answerLength(reply: ReplyWriter, { length }: Outcome): void {
+export function replyLength(reply: ReplyWriter, { length }: Outcome): void {
   reply.integer(length)
 }
 
-export function answerWritten(reply: ReplyWriter, { written }: Outcome): void {
+export function replyWritten(reply: ReplyWriter, { written }: Outcome): void {
   reply.integer(written ? 1 : 0)
 }
 

@@ -104,12 +104,12 @@ export interface OneOperation {
   readonly kind: 'one'
   /** Fills in the operation. Its bytes may be views of the arguments. Throws `ReplyError`. */
   readonly prepare: (args: Arguments, operation: Operation) => void
-  /** Set if `answer` uses `nowMs`, which is 0 otherwise. */
+  /** Set if `writeReply` uses `nowMs`, which is 0 otherwise. */
   readonly needsTime?: true
-  /** Whether `answer` reads the arguments. If this is missing, `answer` may get none. */
+  /** Whether `writeReply` reads the arguments. If this is missing, `writeReply` may get none. */
   readonly needsArguments?: (args: Arguments) => boolean
   /** Writes exactly one reply. `nowMs` is the cluster time in ms since 1970. */
-  readonly answer: (reply: ReplyWriter, outcome: Outcome, args: Arguments, nowMs: number) => void
+  readonly writeReply: (reply: ReplyWriter, outcome: Outcome, args: Arguments, nowMs: number) => void
 }
 
 /** A copy of an outcome, valid after the callback. */
@@ -129,7 +129,7 @@ export interface ManyOperations {
    */
   readonly prepare: (args: Arguments, limits: Limits) => Operation[]
   /** `outcomes[i]` is `null` if operation `i` was not executed. */
-  readonly answer: (reply: ReplyWriter, outcomes: readonly (SavedOutcome | null)[], args: Arguments) => void
+  readonly writeReply: (reply: ReplyWriter, outcomes: readonly (SavedOutcome | null)[], args: Arguments) => void
 }
 
 /** A command whose operations depend on the results of earlier ones. */

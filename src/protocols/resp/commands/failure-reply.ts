@@ -52,7 +52,7 @@ export function failureText(error: ErrorCode, operation: Op): string {
  * Writes an error reply if one of the outcomes failed, and returns whether it did. `operation` is
  * the code of the operations that can fail.
  */
-export function answeredFailure(
+export function repliedWithFailure(
   reply: ReplyWriter,
   outcomes: readonly (SavedOutcome | null)[],
   operation: Op,

@@ -157,7 +157,7 @@ export function executeCommand(
     const outcome = execute(operation)
     if (outcome.error !== null)
       reply.error(errorText(new CacheError(outcome.error, ERRORS[outcome.error].meaning), operation.code))
-    else action.answer(reply, outcome, args, action.needsTime === true ? cache.nowMs : 0)
+    else action.writeReply(reply, outcome, args, action.needsTime === true ? cache.nowMs : 0)
   } else if (action.kind === 'many') {
     const operations = action.prepare(args, cache.limits)
     const outcomes: (SavedOutcome | null)[] = new Array(operations.length).fill(null)
@@ -167,7 +167,7 @@ export function executeCommand(
       outcomes[i] = outcome
       if (operation.code === Op.Require && !outcome.requirementMet) i += operation.skipCount
     }
-    action.answer(reply, outcomes, args)
+    action.writeReply(reply, outcomes, args)
   }
 }
 

@@ -12,7 +12,7 @@
 import assert from 'node:assert/strict'
 import type { User } from '../../../access/index.ts'
 import type { Cache } from '../../../cache/cache.ts'
-import { copyOutcome, type Outcome, AckMode, Op } from '../../../cache/operation.ts'
+import { AckMode, copyOutcome, Op, type Outcome } from '../../../cache/operation.ts'
 import type { CacheError } from '../../../model/errors.ts'
 import type { KeyWaiters } from '../../requests/key-waiters.ts'
 import { executeInParallel } from '../../requests/parallel-operations.ts'
@@ -257,7 +257,7 @@ export class Dispatcher {
     const reply = this.#output.reply()
     const executed = this.#cache.executeBatch(batch, reply, (i, outcome) => {
       const { action } = batch.commandOf(i)
-      ;(action as OneOperation).answer(
+      ;(action as OneOperation).writeReply(
         reply,
         outcome,
         NO_ARGUMENTS,
@@ -492,7 +492,7 @@ export class Dispatcher {
       if (this.#closed) return
       const reply = later === null ? this.#writerFor(silent) : later.reply
       if (error === null && held > maxReplyBytes) reply.error(replyTooLarge(maxReplyBytes))
-      else if (error === null) action.answer(reply, outcomes, args)
+      else if (error === null) action.writeReply(reply, outcomes, args)
       else reply.error(errorText(error, operation, partly))
       later?.finish()
     }
@@ -556,7 +556,7 @@ export class Dispatcher {
       args,
       reply: silent ? this.#context.nowhere : collector.reply,
       finish: () => {
-        // A command that failed after `later` has already been answered.
+        // A command that failed after `later` already has its reply.
         if (this.#closed || this.#deferred !== later) return
         this.#deferred = null
         if (collector.bytes > maxReplyBytes) this.#output.reply().error(replyTooLarge(maxReplyBytes))

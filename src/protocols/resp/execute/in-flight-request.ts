@@ -21,9 +21,9 @@ import { BufferedReply } from './buffered-reply.ts'
 export const NO_ARGUMENTS = new Arguments()
 
 /** More idle requests are released after a burst. Each takes one or two KiB. */
-const MAX_IDLE = 2048
+const MAX_IDLE_REQUESTS = 2048
 
-type RequestState = 'idle' | 'running' | 'late' | 'answered'
+type RequestState = 'idle' | 'running' | 'late' | 'finished'
 
 /** Receives the result of the operation. */
 export interface RequestOwner {
@@ -98,6 +98,6 @@ export class InFlightRequestPool {
     request.owner = null
     request.state = 'idle'
     request.release()
-    if (this.#idle.length < MAX_IDLE) this.#idle.push(request)
+    if (this.#idle.length < MAX_IDLE_REQUESTS) this.#idle.push(request)
   }
 }

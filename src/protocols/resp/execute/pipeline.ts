@@ -35,7 +35,7 @@ import type { CommandStats } from './command-stats.ts'
 import { type InFlightRequest, type InFlightRequestPool, NO_ARGUMENTS, type RequestOwner } from './in-flight-request.ts'
 
 /** Limit for operations of one client that are in progress at the same time. */
-const MAX_IN_FLIGHT = 128
+const MAX_IN_FLIGHT_OPERATIONS = 128
 const SLOT_MASK = 0xff
 
 /** The part of the connection that executes commands. */
@@ -139,19 +139,19 @@ export class Pipeline implements RequestOwner {
   }
 
   /** Same as `begin` for request `i` of a batch. */
-  beginAt(run: CommandBatch, i: number): boolean {
+  beginAt(batch: CommandBatch, i: number): boolean {
     const request = this.#spare ?? this.#context.requestPool.take(this)
     this.#spare = request
-    const { buffer, keyStart, keyEnd, valueStart, valueEnd } = run
+    const { buffer, keyStart, keyEnd, valueStart, valueEnd } = batch
     const valueAt = valueStart[i] as number
     if (valueAt === IS_OPERATION) {
-      request.operation = run.exchange(i, request.operation)
+      request.operation = batch.exchange(i, request.operation)
     } else {
       const operation = request.operation.reset(valueAt === NO_VALUE ? Op.Get : Op.Set)
       operation.setKey(buffer, keyStart[i] as number, keyEnd[i] as number)
       if (valueAt !== NO_VALUE) operation.setValue(buffer, valueAt, valueEnd[i] as number)
     }
-    return this.#start(request, run.commandOf(i), NO_ARGUMENTS, false)
+    return this.#start(request, batch.commandOf(i), NO_ARGUMENTS, false)
   }
 
   /** Starts the prepared operation. */
@@ -174,7 +174,7 @@ export class Pipeline implements RequestOwner {
     const timing = isTimed ? request.timing.start() : request.timing.start(this.#commandStats.startedMs)
     operation.timing = timing
     this.#cache.execute(operation, request.done)
-    if (isAnswered(request)) {
+    if (isFinished(request)) {
       if (isTimed && timing.update().durationMs >= this.#trace.thresholdMs) {
         this.#trace.finished(this.#session, command, args, clientKey(operation.keyBytes()), timing)
       }
@@ -207,7 +207,8 @@ export class Pipeline implements RequestOwner {
   #mayBegin(next: InFlightRequest): boolean {
     const { operation } = next
     // An operation on two keys runs alone, because only the slots of first keys are counted.
-    if (this.#inFlight >= MAX_IN_FLIGHT || hasTwoKeys(next) || hasTwoKeys(this.#head as InFlightRequest)) return false
+    if (this.#inFlight >= MAX_IN_FLIGHT_OPERATIONS || hasTwoKeys(next) || hasTwoKeys(this.#head as InFlightRequest))
+      return false
     const slot = operation.slot
     next.slot = slot
     if (this.#slotCounts === null || this.#slotCounts[slot & SLOT_MASK] === 0) return true
@@ -243,7 +244,7 @@ export class Pipeline implements RequestOwner {
 
   arrived(request: InFlightRequest, result: Outcome | CacheError): void {
     const late = request.state === 'late'
-    request.state = 'answered'
+    request.state = 'finished'
     if (this.#closed) return
     if (late) {
       this.#inFlight--
@@ -255,10 +256,10 @@ export class Pipeline implements RequestOwner {
       }
     }
     if (late ? request === this.#head : this.#head === null) {
-      this.#answer(request, request.silent ? this.#context.nowhere : this.#output.reply(), result)
+      this.#writeReply(request, request.silent ? this.#context.nowhere : this.#output.reply(), result)
     } else {
       const held = request.held.open(this.#session.protocol)
-      this.#answer(request, request.silent ? this.#context.nowhere : held.reply, result)
+      this.#writeReply(request, request.silent ? this.#context.nowhere : held.reply, result)
       request.isHeld = true
       this.#heldReplyBytes += held.bytes
     }
@@ -267,13 +268,13 @@ export class Pipeline implements RequestOwner {
     this.#output.proceed()
   }
 
-  #answer(request: InFlightRequest, reply: ReplyWriter, result: Outcome | CacheError): void {
+  #writeReply(request: InFlightRequest, reply: ReplyWriter, result: Outcome | CacheError): void {
     if (result instanceof CacheError) {
       reply.error(errorText(result, request.operation.code))
       return
     }
     const action = (request.command as ResolvedCommand).action as OneOperation
-    action.answer(reply, result, request.args, action.needsTime === true ? this.#cache.nowMs : 0)
+    action.writeReply(reply, result, request.args, action.needsTime === true ? this.#cache.nowMs : 0)
   }
 
   /** The reply of the request was written. */
@@ -285,7 +286,7 @@ export class Pipeline implements RequestOwner {
   /** Sends the first replies of the list, up to the first operation that is still in progress. */
   #advance(): void {
     let request = this.#head
-    while (request !== null && request.state === 'answered') {
+    while (request !== null && request.state === 'finished') {
       if (request.isHeld) {
         this.#heldReplyBytes -= request.held.bytes
         request.held.moveTo(this.#output.reply())
@@ -330,6 +331,6 @@ function hasTwoKeys({ operation }: InFlightRequest): boolean {
 }
 
 /** A function, because TypeScript does not know that a call can change the state. */
-function isAnswered(request: InFlightRequest): boolean {
-  return request.state === 'answered'
+function isFinished(request: InFlightRequest): boolean {
+  return request.state === 'finished'
 }

@@ -68,7 +68,7 @@ export interface TransactionOptions {
   readonly runDirect: RunDirect
   readonly atomic: AtomicCommands
   readonly done: () => void
-  /** What is answered may be as large as this in all. */
+  /** Limit for all replies together. */
   readonly maxReplyBytes: number
   /** The queue is that of EXEC, not a command of a script. */
   readonly isExec: boolean
@@ -84,7 +84,7 @@ export class TransactionRun {
   readonly #queue: readonly Queued[]
   readonly #reply: ReplyWriter
   readonly #turn: TimeSlice
-  /** For values, in addition to what every command may answer. */
+  /** Room for values, in addition to the small reply that every command may have. */
   readonly #maxHeldBytes: number
   #at = 0
   #begun = false
@@ -103,7 +103,7 @@ export class TransactionRun {
     return this.#options.session.cache
   }
 
-  /** Goes on for as long as answers come at once; without recursion, for a queue may be long. */
+  /** Continues while results come at once. Uses a loop, because a queue may be long. */
   run(): void {
     this.#turn.begin()
     for (;;) {
@@ -220,11 +220,11 @@ export class TransactionRun {
         return
       }
       if (first) this.#reply.array(this.#queue.length)
-      const answer = (part: Part): boolean => {
-        this.#answer(part, operations, outcomes, lost, errors)
+      const writeReply = (part: Part): boolean => {
+        this.#writeReply(part, operations, outcomes, lost, errors)
         return !this.#options.gone()
       }
-      forEachInSlices(this.#options.clock, parts, answer, () => next(true))
+      forEachInSlices(this.#options.clock, parts, writeReply, () => next(true))
     }
     const executed = (error: CacheError | null): void => {
       if (first && error !== null) {
@@ -244,7 +244,7 @@ export class TransactionRun {
     else this.#cache.transact(operations, save, executed)
   }
 
-  #answer(
+  #writeReply(
     part: Part,
     operations: readonly Operation[],
     outcomes: readonly (SavedOutcome | null)[],
@@ -266,14 +266,14 @@ export class TransactionRun {
     } else if (lost.size > 0 && isAnyOf(lost, from, to)) {
       this.#reply.error(replyTooLarge(this.#options.maxReplyBytes))
     } else if (action.kind === 'many') {
-      action.answer(this.#reply, outcomes.slice(from, to), queued.args)
+      action.writeReply(this.#reply, outcomes.slice(from, to), queued.args)
     } else if (action.kind === 'one') {
       const outcome = outcomes[from] as SavedOutcome
       if (outcome.error !== null) {
         const failure = new CacheError(outcome.error, ERRORS[outcome.error].meaning)
         this.#reply.error(errorText(failure, (operations[from] as Operation).code))
       } else {
-        action.answer(this.#reply, outcome, queued.args, action.needsTime === true ? this.#cache.nowMs : 0)
+        action.writeReply(this.#reply, outcome, queued.args, action.needsTime === true ? this.#cache.nowMs : 0)
       }
     }
   }

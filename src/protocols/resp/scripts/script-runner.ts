@@ -2,7 +2,7 @@
  * ScriptRunner: runs scripts for EVAL and EVALSHA.
  *
  * A script with keys is one atomic request: the cache runs it without interruption on the declared
- * keys, and each `redis.call` is answered at once. A script without keys may call commands on any
+ * keys, and each `redis.call` returns at once. A script without keys may call commands on any
  * key, and each of its calls is a request of its own.
  */
 import type { Cache, Execute } from '../../../cache/cache.ts'
@@ -40,7 +40,7 @@ export interface ScriptRunnerOptions {
   readonly logger: Logger
   /** Stands for the client of another member who has this user. */
   readonly session: (user: string) => Session
-  /** Of the reply to one command of a script. */
+  /** Limit for the reply to one command of a script. */
   readonly maxReplyBytes: number
 }
 
@@ -71,7 +71,7 @@ const WRONG_ARITY = 'ERR Wrong number of args calling Redis command from script'
 
 export class ScriptRunner implements Scripts {
   readonly #options: ScriptRunnerOptions
-  /** For commands that are answered at once. */
+  /** For commands that reply at once. */
   readonly #reply = new CommandReply()
   readonly #args = new Arguments()
 
@@ -217,7 +217,7 @@ export class ScriptRunner implements Scripts {
   #runAtomically(input: ScriptInput, context: Context): Buffer {
     try {
       return this.#options.engine.run(input, (memory, start, end, protocol) =>
-        this.#answer(context, argumentsOf(memory, start, end, this.#args), protocol),
+        this.#commandAtOnce(context, argumentsOf(memory, start, end, this.#args), protocol),
       )
     } catch (error) {
       return this.#failure(error)
@@ -239,12 +239,12 @@ export class ScriptRunner implements Scripts {
   }
 
   /** Executes a command of an atomic script. */
-  #answer(context: Context, args: Arguments, protocol: Protocol): Buffer {
-    let answer: Buffer | null = null
+  #commandAtOnce(context: Context, args: Arguments, protocol: Protocol): Buffer {
+    let result: Buffer | null = null
     this.#command(context, args, this.#reply.open(protocol), (reply) => {
-      answer = reply
+      result = reply
     })
-    if (answer !== null) return answer
+    if (result !== null) return result
     // The message is on its way, and the number of its receivers is not known yet.
     if (args.is(0, 'PUBLISH')) return Buffer.from(':0\r\n')
     return errorReply('ERR This Redis command waits for other members and is not allowed from script with keys')
@@ -323,7 +323,7 @@ function argumentsOf(memory: Buffer, start: number, end: number, args: Arguments
   return args
 }
 
-/** As `resolveCommand`, with the errors that Redis has for scripts. */
+/** Calls `resolveCommand`, and throws the errors that Redis has for scripts. */
 function resolved(table: CommandTable, args: Arguments): ResolvedCommand {
   const found = table.find(args)
   if (found === undefined) throw new ReplyError(UNKNOWN_COMMAND)

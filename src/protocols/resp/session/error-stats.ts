@@ -4,7 +4,7 @@
 
 /** Scripts can reply with any word. Errors with further words count in the total only. */
 const MAX_CODES = 128
-const MAX_CODE_LENGTH = 64
+const MAX_CODE_CHARS = 64
 
 export class ErrorStats {
   readonly #byCode = new Map<string, number>()
@@ -21,7 +21,7 @@ export class ErrorStats {
   /** `text` is the error reply without its type byte. */
   count(text: string): void {
     this.#total++
-    const code = /^\S*/.exec(text)?.[0].slice(0, MAX_CODE_LENGTH) ?? ''
+    const code = /^\S*/.exec(text)?.[0].slice(0, MAX_CODE_CHARS) ?? ''
     const known = this.#byCode.get(code)
     if (known !== undefined || this.#byCode.size < MAX_CODES) this.#byCode.set(code, (known ?? 0) + 1)
   }

@@ -148,7 +148,7 @@ export interface RespServerState {
   readonly settings: RedisSettings
   /** `null`: the member has no data directory. */
   readonly snapshots: Snapshots | null
-  /** See `AskTop`. */
+  /** Calls `done` with the report of TOP for the whole cluster. */
   readonly top: (done: (report: object) => void) => void
   readonly debugCommands: boolean
   /** Maximum age in ms of the data that READONLY clients read. */
@@ -175,7 +175,7 @@ export class Session implements Requester {
   readonly createdAtMs: number
   readonly server: RespServerState
   readonly control: SessionControl
-  /** Of the command in progress. The single operations of the pipeline have their own. */
+  /** Measures the command in progress. The single operations of the pipeline have their own. */
   readonly timing: Timing
   /** The client runs on this machine. */
   readonly local: boolean

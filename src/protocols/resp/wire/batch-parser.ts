@@ -17,10 +17,10 @@ export interface BatchLimits {
 /** Parses commands other than plain GET and SET. */
 export interface OperationParser {
   /**
-   * Parses the command at `run.buffer[at, to)` as request `i`. Returns the offset behind it, or -1
-   * if it does not belong in the batch.
+   * Parses the command at `batch.buffer[at, to)` as request `i`. Returns the offset behind it, or
+   * -1 if it does not belong in the batch.
    */
-  parse(run: RequestBatch, at: number, to: number, i: number): number
+  parse(batch: RequestBatch, at: number, to: number, i: number): number
 }
 
 const CR = 0x0d
@@ -49,19 +49,19 @@ export function parseBatch(
   from: number,
   to: number,
   limits: BatchLimits,
-  run: RequestBatch,
+  batch: RequestBatch,
   operations: OperationParser | null = null,
 ): void {
   const { maxKeyBytes, maxValueBytes } = limits
-  const { keyStart, keyEnd, valueStart, valueEnd } = run
-  run.buffer = buffer
+  const { keyStart, keyEnd, valueStart, valueEnd } = batch
+  batch.buffer = buffer
   let count = 0
   for (let at = from; count < BATCH_CAPACITY && at + NAME_BYTES + LEAST_ARGUMENT_BYTES <= to; count++) {
     const kind = kindOf(buffer, at)
     if (kind === 0) {
-      at = operations === null ? -1 : operations.parse(run, at, to, count)
+      at = operations === null ? -1 : operations.parse(batch, at, to, count)
       if (at < 0) break
-      run.end[count] = at
+      batch.end[count] = at
       continue
     }
     at = argument(buffer, at + NAME_BYTES, to, maxKeyBytes, keyStart, keyEnd, count)
@@ -72,9 +72,9 @@ export function parseBatch(
     } else {
       valueStart[count] = NO_VALUE
     }
-    run.end[count] = at
+    batch.end[count] = at
   }
-  run.count = count
+  batch.count = count
 }
 
 /**

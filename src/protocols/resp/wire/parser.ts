@@ -134,7 +134,7 @@ export class Parser {
     else this.#carry(piece, length)
   }
 
-  /** The same for a piece that is never overwritten. */
+  /** Adds input that is never overwritten, so it need not be copied. */
   pushOwned(piece: Buffer): void {
     if (this.#unreadStart === this.#unreadEnd) this.#take(piece, piece.length, false)
     else this.#carry(piece, piece.length)
@@ -160,13 +160,13 @@ export class Parser {
    * Reads the commands at the start of the input into `run`, as far as they belong in a batch, and
    * returns their number. They remain in the input until `passed` is called.
    */
-  readBatch(limits: BatchLimits, run: RequestBatch, operations: OperationParser | null = null): number {
+  readBatch(limits: BatchLimits, batch: RequestBatch, operations: OperationParser | null = null): number {
     // `run` may still have the requests of another connection.
-    run.count = 0
+    batch.count = 0
     if (this.#missingArguments >= 0) return 0
     this.#commandStart = this.#unreadStart
-    parseBatch(this.#input, this.#unreadStart, this.#unreadEnd, limits, run, operations)
-    return run.count
+    parseBatch(this.#input, this.#unreadStart, this.#unreadEnd, limits, batch, operations)
+    return batch.count
   }
 
   /** Removes the executed requests of a batch, which end at `end`. */

@@ -7,12 +7,12 @@ import type { HttpServer } from '../../../../src/protocols/http/index.ts'
 import { INDEX, userWith } from '../../../support/access.ts'
 import { FakeCache } from '../../../support/fake-cache.ts'
 import { FakeClock } from '../../../support/fake-clock.ts'
-import { type Answer, call, raw } from '../../../support/http-client.ts'
+import { call, type HttpResponse, raw } from '../../../support/http-client.ts'
 import { httpServer } from '../harness.ts'
 
 interface Context {
   cache: FakeCache
-  gateway: HttpServer
+  server: HttpServer
   port: number
 }
 
@@ -20,15 +20,15 @@ const test = suite<Context>('request guard')
 
 test.before.each(async (context) => {
   context.cache = new FakeCache()
-  context.gateway = httpServer({ cache: context.cache })
-  context.port = await context.gateway.listen('127.0.0.1', 0)
+  context.server = httpServer({ cache: context.cache })
+  context.port = await context.server.listen('127.0.0.1', 0)
 })
 
-test.after.each(async ({ gateway }) => {
-  await gateway.close(0)
+test.after.each(async ({ server }) => {
+  await server.close(0)
 })
 
-function verdictOf({ status, text }: Answer): string {
+function verdictOf({ status, text }: HttpResponse): string {
   return status === 403 ? JSON.parse(text).error.code : String(status)
 }
 

@@ -3,13 +3,13 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { HttpServer } from '../../../../src/protocols/http/index.ts'
 import { FakeClock } from '../../../support/fake-clock.ts'
-import { type Answer, call } from '../../../support/http-client.ts'
+import { call, type HttpResponse } from '../../../support/http-client.ts'
 import { localCache } from '../../../support/local-cache.ts'
 import { httpServer } from '../harness.ts'
 
 interface Context {
   clock: FakeClock
-  gateway: HttpServer
+  server: HttpServer
   port: number
 }
 
@@ -17,15 +17,15 @@ const test = suite<Context>('batch routes')
 
 test.before.each(async (context) => {
   context.clock = new FakeClock()
-  context.gateway = httpServer({ cache: localCache({ clock: context.clock }).cache, outputBufferLimitBytes: 1000 })
-  context.port = await context.gateway.listen('127.0.0.1', 0)
+  context.server = httpServer({ cache: localCache({ clock: context.clock }).cache, outputBufferLimitBytes: 1000 })
+  context.port = await context.server.listen('127.0.0.1', 0)
 })
 
-test.after.each(async ({ gateway }) => {
-  await gateway.close(0)
+test.after.each(async ({ server }) => {
+  await server.close(0)
 })
 
-function code(answer: Answer): string {
+function code(answer: HttpResponse): string {
   return `${answer.status} ${JSON.parse(answer.text).error.code}`
 }
 

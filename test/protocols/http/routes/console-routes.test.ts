@@ -8,16 +8,16 @@ import { call } from '../../../support/http-client.ts'
 import { localCache } from '../../../support/local-cache.ts'
 import { httpServer } from '../harness.ts'
 
-const test = suite<{ gateway: HttpServer; port: number }>('console routes')
+const test = suite<{ server: HttpServer; port: number }>('console routes')
 
 test.before.each(async (context) => {
   const access = accessWith('user default on nopass ~* +@all\nuser reader on >pass %R~a* +search +explain +top +set')
-  context.gateway = httpServer({ cache: localCache().cache, access })
-  context.port = await context.gateway.listen('127.0.0.1', 0)
+  context.server = httpServer({ cache: localCache().cache, access })
+  context.port = await context.server.listen('127.0.0.1', 0)
   await call(context.port, '/set?ttl=1h', { body: '{"a1":{"x":1},"a2":"text","b1":3}' })
 })
 
-test.after.each(({ gateway }) => gateway.close(0))
+test.after.each(({ server }) => server.close(0))
 
 const LOGIN = { headers: { authorization: `Basic ${Buffer.from('reader:pass').toString('base64')}` } }
 

@@ -9,9 +9,9 @@ const test = suite('invalidation routes')
 
 test('POST /invalidate deletes the keys with a prefix, or counts them', async () => {
   const cache = new FakeCache()
-  const gateway = httpServer({ cache })
+  const server = httpServer({ cache })
   try {
-    const port = await gateway.listen('127.0.0.1', 0)
+    const port = await server.listen('127.0.0.1', 0)
     const ask = async (query: string): Promise<string> => {
       const { status, text } = await call(port, `/invalidate${query}`, { method: 'POST' })
       return `${status} ${status < 400 ? text : JSON.parse(text).error.code}`
@@ -28,7 +28,7 @@ test('POST /invalidate deletes the keys with a prefix, or counts them', async ()
     cache.failure = new CacheError('TRY_AGAIN', 'nobody')
     assert.is(await ask('?prefix=user:'), '503 try_again')
   } finally {
-    await gateway.close(0)
+    await server.close(0)
   }
 })
 

@@ -3,12 +3,12 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { HttpServer } from '../../../../src/protocols/http/index.ts'
 import { FakeCache } from '../../../support/fake-cache.ts'
-import { type Answer, call } from '../../../support/http-client.ts'
+import { call, type HttpResponse } from '../../../support/http-client.ts'
 import { httpServer } from '../harness.ts'
 
 interface Context {
   cache: FakeCache
-  gateway: HttpServer
+  server: HttpServer
   port: number
 }
 
@@ -17,15 +17,15 @@ const MAX_VALUE_BYTES = 1024 * 1024
 
 test.before.each(async (context) => {
   context.cache = new FakeCache({ maxKeyBytes: 64, maxValueBytes: MAX_VALUE_BYTES })
-  context.gateway = httpServer({ cache: context.cache, maxBodyBytes: 2 * MAX_VALUE_BYTES })
-  context.port = await context.gateway.listen('127.0.0.1', 0)
+  context.server = httpServer({ cache: context.cache, maxBodyBytes: 2 * MAX_VALUE_BYTES })
+  context.port = await context.server.listen('127.0.0.1', 0)
 })
 
-test.after.each(async ({ gateway }) => {
-  await gateway.close(0)
+test.after.each(async ({ server }) => {
+  await server.close(0)
 })
 
-function code(answer: Answer): string {
+function code(answer: HttpResponse): string {
   return `${answer.status} ${JSON.parse(answer.text).error.code}`
 }
 

@@ -42,7 +42,7 @@ interface Document {
 
 interface Context {
   cache: FakeCache
-  gateway: HttpServer
+  server: HttpServer
   port: number
   document: Document
 }
@@ -51,13 +51,13 @@ const test = suite<Context>('openapi')
 
 test.before.each(async (context) => {
   context.cache = new FakeCache()
-  context.gateway = httpServer({ cache: context.cache })
-  context.port = await context.gateway.listen('127.0.0.1', 0)
+  context.server = httpServer({ cache: context.cache })
+  context.port = await context.server.listen('127.0.0.1', 0)
   context.document = JSON.parse((await call(context.port, '/openapi.json')).text)
 })
 
-test.after.each(async ({ gateway }) => {
-  await gateway.close(0)
+test.after.each(async ({ server }) => {
+  await server.close(0)
 })
 
 function operations({ paths }: Document): [path: string, method: string, operation: Operation][] {
@@ -226,8 +226,8 @@ const REQUESTS: Readonly<Record<string, readonly [path: string, options?: Call]>
 
 test('responses have the documented status, type and schema', async ({ document }) => {
   const cache = Object.defineProperty(localCache().cache, 'topology', { value: new FakeTopology() })
-  const gateway = httpServer({ cache })
-  const port = await gateway.listen('127.0.0.1', 0)
+  const server = httpServer({ cache })
+  const port = await server.listen('127.0.0.1', 0)
   const ajv = new Ajv2020({ strict: false, validateFormats: false })
   ajv.addSchema({ $id: 'document', ...closed(document) })
   const pointerTo = (...names: string[]): string =>
@@ -253,7 +253,7 @@ test('responses have the documented status, type and schema', async ({ document 
     const value = type === 'application/json' ? JSON.parse(text) : text
     assert.ok(ajv.validate(schema, value), `${operationId}: ${ajv.errorsText()} in ${text.slice(0, 500)}`)
   }
-  await gateway.close(0)
+  await server.close(0)
 })
 
 /** The document without the freedom to add properties, so that undocumented ones are found. */

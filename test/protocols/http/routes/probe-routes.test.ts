@@ -9,8 +9,8 @@ const test = suite('probe routes')
 
 test('liveness is always 200, and readiness has a reason if it fails', async () => {
   let ready = { ok: false, reason: 'the slots are not complete yet' }
-  const gateway = httpServer({ cache: new FakeCache(), ready: () => ready })
-  const port = await gateway.listen('127.0.0.1', 0)
+  const server = httpServer({ cache: new FakeCache(), ready: () => ready })
+  const port = await server.listen('127.0.0.1', 0)
   for (const method of ['GET', 'HEAD']) {
     for (const path of ['/live', '/v1/ping']) assert.is((await call(port, path, { method })).status, 200)
   }
@@ -24,7 +24,7 @@ test('liveness is always 200, and readiness has a reason if it fails', async () 
     const answer = await call(port, path)
     assert.is(`${answer.status} ${answer.text}`, '200 OK')
   }
-  await gateway.close(0)
+  await server.close(0)
 })
 
 test.run()

@@ -7,13 +7,13 @@ import { CacheError } from '../../../../src/model/errors.ts'
 import type { HttpServer } from '../../../../src/protocols/http/index.ts'
 import { FAKE_MS, FAKE_WRITER, FakeCache } from '../../../support/fake-cache.ts'
 import { FakeClock } from '../../../support/fake-clock.ts'
-import { type Answer, call } from '../../../support/http-client.ts'
+import { call, type HttpResponse } from '../../../support/http-client.ts'
 import { localCache } from '../../../support/local-cache.ts'
 import { httpServer } from '../harness.ts'
 
 interface Context {
   cache: FakeCache
-  gateway: HttpServer
+  server: HttpServer
   port: number
 }
 
@@ -21,15 +21,15 @@ const test = suite<Context>('text routes')
 
 test.before.each(async (context) => {
   context.cache = new FakeCache()
-  context.gateway = httpServer({ cache: context.cache })
-  context.port = await context.gateway.listen('127.0.0.1', 0)
+  context.server = httpServer({ cache: context.cache })
+  context.port = await context.server.listen('127.0.0.1', 0)
 })
 
-test.after.each(async ({ gateway }) => {
-  await gateway.close(0)
+test.after.each(async ({ server }) => {
+  await server.close(0)
 })
 
-function code(answer: Answer): string {
+function code(answer: HttpResponse): string {
   return `${answer.status} ${JSON.parse(answer.text).error.code}`
 }
 
@@ -127,7 +127,7 @@ test('ttl, or else max-age, sets the TTL', async ({ port, cache }) => {
 
 test('JSON is stored as JSON, and is updated under a condition', async ({ port, cache }) => {
   const json = { 'content-type': 'Application/JSON; charset=utf-8' }
-  const put = (body: string, headers = {}): Promise<Answer> =>
+  const put = (body: string, headers = {}): Promise<HttpResponse> =>
     call(port, '/v1/p', { method: 'PUT', body, headers: { ...json, ...headers } })
   assert.is((await put('\ufeff {"price":5} ')).status, 200)
   const read = await call(port, '/v1/p')
@@ -149,9 +149,9 @@ test('JSON is stored as JSON, and is updated under a condition', async ({ port, 
 
 test('the TTL of a value is returned, changed and removed', async () => {
   const clock = new FakeClock()
-  const gateway = httpServer({ cache: localCache({ clock }).cache })
-  const port = await gateway.listen('127.0.0.1', 0)
-  const patch = (query: string, headers = {}): Promise<Answer> =>
+  const server = httpServer({ cache: localCache({ clock }).cache })
+  const port = await server.listen('127.0.0.1', 0)
+  const patch = (query: string, headers = {}): Promise<HttpResponse> =>
     call(port, `/v1/k${query}`, { method: 'PATCH', headers })
   const left = async (): Promise<unknown> => (await call(port, '/v1/k', { method: 'HEAD' })).headers['x-jackdaw-ttl-ms']
   assert.is(code(await patch('?ttl=5')), '404 key_not_found')
@@ -169,14 +169,14 @@ test('the TTL of a value is returned, changed and removed', async () => {
     assert.is(await left(), undefined)
   }
   for (const query of ['', '?ttl=', '?ttl=0', '?ttl=x']) assert.is(code(await patch(query)), '400 ttl_invalid', query)
-  await gateway.close(0)
+  await server.close(0)
 })
 
 test('a write can keep the TTL and the tags of the old value', async () => {
   const clock = new FakeClock()
-  const gateway = httpServer({ cache: localCache({ clock }).cache })
-  const port = await gateway.listen('127.0.0.1', 0)
-  const put = (query: string, headers = {}): Promise<Answer> =>
+  const server = httpServer({ cache: localCache({ clock }).cache })
+  const port = await server.listen('127.0.0.1', 0)
+  const put = (query: string, headers = {}): Promise<HttpResponse> =>
     call(port, `/v1/k?${query}`, { method: 'PUT', body: 'v', headers })
   for (const [query, ttlMs, keys] of [
     ['keep=ttl,tags', '4000', 1],
@@ -196,7 +196,7 @@ test('a write can keep the TTL and the tags of the old value', async () => {
   }
   for (const query of ['keep=', 'keep=all', 'keep=ttl&ttl=5', 'keep=tags'])
     assert.is(code(await put(query, { 'cache-tag': 't' })), '400 query_invalid', query)
-  await gateway.close(0)
+  await server.close(0)
 })
 
 test('conditional reads return 304 or 412', async ({ port, cache }) => {
@@ -261,8 +261,8 @@ test('conditional writes check the version', async ({ port, cache }) => {
 
 test('conditional writes check the version of a list', async () => {
   const { cache, store } = localCache()
-  const gateway = httpServer({ cache })
-  const port = await gateway.listen('127.0.0.1', 0)
+  const server = httpServer({ cache })
+  const port = await server.listen('127.0.0.1', 0)
   const list = new Entry().setKey(Buffer.from('k')).setVersion(1, 0, 'm')
   list.kind = ValueKind.List
   // The kind and the number of items.
@@ -276,7 +276,7 @@ test('conditional writes check the version of a list', async () => {
     assert.is((await call(port, `/v1/k${query}`, { method, headers: { 'if-match': '"a"' } })).status, 412, method)
   const { etag } = (await call(port, '/v1/k')).headers
   assert.is((await call(port, '/v1/k', { method: 'DELETE', headers: { 'if-match': etag } })).status, 204)
-  await gateway.close(0)
+  await server.close(0)
 })
 
 test('the condition is checked again if another client writes in between', async ({ port, cache }) => {

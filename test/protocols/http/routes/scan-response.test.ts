@@ -7,13 +7,13 @@ import * as assert from 'uvu/assert'
 import { ValueKind } from '../../../../src/model/entry.ts'
 import type { HttpServer } from '../../../../src/protocols/http/index.ts'
 import { FakeCache } from '../../../support/fake-cache.ts'
-import { type Answer, call, raw } from '../../../support/http-client.ts'
+import { call, type HttpResponse, raw } from '../../../support/http-client.ts'
 import { until } from '../../../support/until.ts'
 import { httpServer } from '../harness.ts'
 
 interface Context {
   cache: FakeCache
-  gateway: HttpServer
+  server: HttpServer
   port: number
 }
 
@@ -21,12 +21,12 @@ const test = suite<Context>('scan response')
 
 test.before.each(async (context) => {
   context.cache = new FakeCache()
-  context.gateway = httpServer({ cache: context.cache })
-  context.port = await context.gateway.listen('127.0.0.1', 0)
+  context.server = httpServer({ cache: context.cache })
+  context.port = await context.server.listen('127.0.0.1', 0)
 })
 
-test.after.each(async ({ gateway }) => {
-  await gateway.close(0)
+test.after.each(async ({ server }) => {
+  await server.close(0)
 })
 
 function fill(cache: FakeCache, count: number, value: string): Record<string, string> {
@@ -40,7 +40,7 @@ function fill(cache: FakeCache, count: number, value: string): Record<string, st
 }
 
 /** Returns the URL of the next page. */
-function nextOf(answer: Answer): string | undefined {
+function nextOf(answer: HttpResponse): string | undefined {
   const { link } = answer.headers
   return /^<(.+)>; rel="next"$/.exec(String(link))?.[1]
 }
@@ -102,7 +102,7 @@ test('a streamed response has this count in a trailer, except with HTTP/1.0', as
   assert.match(old, /^HTTP\/1.1 200 OK\r\n(?!.*skipped-keys).*"\}$/s)
 })
 
-test('a large response is streamed completely', async ({ port, cache, gateway }) => {
+test('a large response is streamed completely', async ({ port, cache, server }) => {
   const all = fill(cache, 2000, 'x'.repeat(200))
   cache.pageSize = 37
   for (const later of [false, true]) {
@@ -112,7 +112,7 @@ test('a large response is streamed completely', async ({ port, cache, gateway })
     assert.is(answer.headers.vary, 'accept')
     assert.equal(JSON.parse(answer.text), all)
   }
-  assert.is(gateway.stats().requestsTotal['/']['2xx'], 2)
+  assert.is(server.stats().requestsTotal['/']['2xx'], 2)
 })
 
 test('pages without entries do not end the scan', async ({ port, cache }) => {
@@ -131,7 +131,7 @@ test('a scan that fails before the first byte returns an error', async ({ port, 
   assert.is(JSON.parse(answer.text).error.code, 'try_again')
 })
 
-test('a scan that fails later resets the connection', async ({ port, cache, gateway }) => {
+test('a scan that fails later resets the connection', async ({ port, cache, server }) => {
   fill(cache, 1000, 'x'.repeat(400))
   cache.pageSize = 250
   cache.failingPage = 3
@@ -145,7 +145,7 @@ test('a scan that fails later resets the connection', async ({ port, cache, gate
     }
     assert.is((broken as { code?: string } | undefined)?.code, 'ECONNRESET')
   }
-  assert.is(gateway.stats().brokenStreamsTotal, 2)
+  assert.is(server.stats().brokenStreamsTotal, 2)
   assert.is(cache.openScans, 0)
 })
 

@@ -1,5 +1,5 @@
 /**
- * Speaker: calls the handlers of commands directly, on a real cache of one node, and returns the
+ * Speaker: calls the handlers of commands directly, on a real cache of one member, and returns the
  * encoded replies. The parser, sockets and MULTI are tested elsewhere.
  */
 import type { Cache } from '../../../../src/cache/cache.ts'
@@ -91,7 +91,7 @@ export class Speaker {
       else {
         // The pipeline does the same for asynchronous replies.
         const kept = action.needsArguments?.(args) ? args : new Arguments()
-        action.answer(reply, outcome as Outcome, kept, action.needsTime === true ? this.local.cache.nowMs : 0)
+        action.writeReply(reply, outcome as Outcome, kept, action.needsTime === true ? this.local.cache.nowMs : 0)
       }
     })
   }
@@ -115,7 +115,7 @@ export class Speaker {
       }
     }
     if (failure !== null) reply.error(errorText(failure, operations[0]?.code ?? Op.Get))
-    else action.answer(reply, outcomes, args)
+    else action.writeReply(reply, outcomes, args)
   }
 
   #atomic(action: AtomicCommand, args: Arguments, reply: ReplyWriter): void {

@@ -3,10 +3,10 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SeededRandom } from '../../../../src/lib/random.ts'
 import { accessWith } from '../../../support/access.ts'
-import { bulks, gatewaysOf, startGateway } from '../harness.ts'
+import { bulks, serversOf, startServer } from '../harness.ts'
 
 const test = suite('protocols/resp/execute command batch')
-const start = gatewaysOf(test)
+const start = serversOf(test)
 
 const KEYS = ['a', 'b', 'c', '{a}d', 'missing']
 const WORDS = ['1', '2', '-3', 'x', 'longer than the others', '', 'v'.repeat(300)]
@@ -65,7 +65,7 @@ const COMMANDS: readonly string[] = [
 
 test('pipelined commands have the same results as commands without batches', async () => {
   const batched = await start()
-  const single = await startGateway()
+  const single = await startServer()
   const clients = [await batched.client(), await single.client()] as const
   // Commands of such a client are executed one by one.
   await clients[1].ask('CLIENT NO-TOUCH ON', '+OK\r\n')
@@ -84,8 +84,8 @@ test('pipelined commands have the same results as commands without batches', asy
     }
     assert.is(replies[0], replies[1], `round ${round}: ${JSON.stringify(commands)}`)
   }
-  const { 'client|no-touch': _, ...commandsTotal } = single.gateway.stats().commandsTotal
-  assert.equal(batched.gateway.stats().commandsTotal, commandsTotal)
+  const { 'client|no-touch': _, ...commandsTotal } = single.resp.stats().commandsTotal
+  assert.equal(batched.resp.stats().commandsTotal, commandsTotal)
   await single.close()
 })
 

@@ -12,10 +12,10 @@ import { localCache } from '../../../support/local-cache.ts'
 import { operationOf } from '../../../support/operations.ts'
 import { encodeCommand } from '../../../support/raw-resp.ts'
 import { until } from '../../../support/until.ts'
-import { gatewaysOf, HeldCache } from '../harness.ts'
+import { HeldCache, serversOf } from '../harness.ts'
 
 const test = suite('protocols/resp/execute/slot-order')
-const start = gatewaysOf(test)
+const start = serversOf(test)
 
 /** Member `b` serves everything. */
 function cluster(): CacheCluster {

@@ -8,12 +8,12 @@ import { CacheCluster } from '../../../cache/cache-cluster.ts'
 import { accessWith } from '../../../support/access.ts'
 import { type Argument, RawClient } from '../../../support/raw-resp.ts'
 import { respClient } from '../../../support/resp-server.ts'
-import { fullCache, gatewaysOf } from '../harness.ts'
+import { fullCache, serversOf } from '../harness.ts'
 
 const UNLOCK = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end"
 
 const test = suite('protocols/resp/scripts')
-const start = gatewaysOf(test)
+const start = serversOf(test)
 
 type Ask = (...args: Argument[]) => Promise<string>
 
@@ -131,19 +131,19 @@ test('a script in a transaction runs in its turn', () =>
     [['EXEC'], '*3\r\n+OK\r\n:2\r\n$1\r\n2\r\n'],
   ]))
 
-/** Three members with a gateway each. `users` is their ACL file. */
+/** Three members with a server each. `users` is their ACL file. */
 async function withMembers(
   run: (asks: readonly Ask[], cluster: CacheCluster) => Promise<void>,
   users?: string,
 ): Promise<void> {
   const cluster = new CacheCluster()
-  const gateways: RespServer[] = []
+  const servers: RespServer[] = []
   const clients: RawClient[] = []
   const asks: Ask[] = []
   for (const name of ['a', 'b', 'c']) {
-    const gateway = respClient({ cache: cluster.cache(name), access: accessWith(users) })
-    gateways.push(gateway)
-    const { ask, client } = await connectClient(await gateway.listen('127.0.0.1', 0))
+    const resp = respClient({ cache: cluster.cache(name), access: accessWith(users) })
+    servers.push(resp)
+    const { ask, client } = await connectClient(await resp.listen('127.0.0.1', 0))
     clients.push(client)
     asks.push(async (...args) => {
       let reply: string | null = null
@@ -162,7 +162,7 @@ async function withMembers(
     await run(asks, cluster)
   } finally {
     for (const client of clients) client.close()
-    await Promise.all(gateways.map((gateway) => gateway.close(0)))
+    await Promise.all(servers.map((server) => server.close(0)))
   }
 }
 

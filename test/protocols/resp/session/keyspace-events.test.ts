@@ -4,11 +4,11 @@ import { EventCode, keyEvent } from '../../../../src/model/key-event.ts'
 import { KeyspaceEvents } from '../../../../src/protocols/resp/session/keyspace-events.ts'
 import { PubSub, type Receiver } from '../../../../src/protocols/resp/session/pubsub.ts'
 import { FakeClock } from '../../../support/fake-clock.ts'
-import { gatewaysOf, type Running } from '../harness.ts'
+import { type Running, serversOf } from '../harness.ts'
 
 const test = suite('protocols/resp/keyspace-events')
 
-const start = gatewaysOf(test)
+const start = serversOf(test)
 
 /** Runs the commands, and returns `key: event` for each notification before that for `end`. */
 async function eventsOf(

@@ -4,11 +4,11 @@ import type { Cluster } from '../../../../src/cache/cache.ts'
 import { CacheError } from '../../../../src/model/errors.ts'
 import { localCache } from '../../../support/local-cache.ts'
 import { until } from '../../../support/until.ts'
-import { gatewaysOf, withCluster } from '../harness.ts'
+import { serversOf, withCluster } from '../harness.ts'
 
 const test = suite('protocols/resp/pubsub')
 
-const start = gatewaysOf(test)
+const start = serversOf(test)
 
 test('messages reach the subscribers of the channel and of matching patterns', async () => {
   const server = await start()
@@ -28,7 +28,7 @@ test('messages reach the subscribers of the channel and of matching patterns', a
       '*4\r\n$8\r\npmessage\r\n$2\r\nn*\r\n$7\r\nnothing\r\n$1\r\nx\r\n',
     ].join(''),
   )
-  assert.is(server.gateway.stats().messagesTotal, 3)
+  assert.is(server.resp.stats().messagesTotal, 3)
 })
 
 test('a RESP2 subscriber may send only a few commands', async () => {
@@ -81,7 +81,7 @@ test('the subscriptions of a client end when it disconnects', async () => {
   await listener.readTo(':2\r\n')
   await publisher.ask('PUBLISH a x', ':2\r\n')
   listener.destroy()
-  await until(() => server.gateway.stats().connections === 1, 'the connection to close')
+  await until(() => server.resp.stats().connections === 1, 'the connection to close')
   await publisher.ask('PUBLISH a x\nPUBSUB NUMPAT', ':0\r\n:0\r\n')
 })
 

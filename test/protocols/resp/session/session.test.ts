@@ -3,11 +3,11 @@ import * as assert from 'uvu/assert'
 import { FakeClock } from '../../../support/fake-clock.ts'
 import { localCache } from '../../../support/local-cache.ts'
 import { until } from '../../../support/until.ts'
-import { gatewaysOf, HeldCache, type Running } from '../harness.ts'
+import { HeldCache, type Running, serversOf } from '../harness.ts'
 
 const test = suite('protocols/resp/session')
 
-const start = gatewaysOf(test)
+const start = serversOf(test)
 
 async function startHeld(holds: (key: string) => boolean): Promise<{ held: HeldCache; server: Running }> {
   const held = new HeldCache(localCache().cache, holds)
@@ -171,7 +171,7 @@ test('a client that leaves before its reply does no harm', async () => {
   client.send('GET far\r\nMGET far2\r\n')
   await until(() => held.keys().length === 1, 'the request to reach the cache')
   client.socket.resetAndDestroy()
-  await until(() => server.gateway.stats().connections === 0, 'the connection to close')
+  await until(() => server.resp.stats().connections === 0, 'the connection to close')
   held.release('far')
   await (await server.client()).ask('PING', '+PONG\r\n')
 })
@@ -203,7 +203,7 @@ test('a protocol error is reported after the earlier replies, and closes the con
   held.release('far')
   await client.expect("$-1\r\n-ERR Protocol error: expected '$', got '!'\r\n")
   await client.closed()
-  assert.is(server.gateway.stats().protocolErrorsTotal, 1)
+  assert.is(server.resp.stats().protocolErrorsTotal, 1)
 })
 
 test('unknown subcommands, and wrong numbers of their arguments, are named as in Redis', async () => {

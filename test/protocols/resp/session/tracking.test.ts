@@ -2,11 +2,11 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { accessWith } from '../../../support/access.ts'
 import { localCache } from '../../../support/local-cache.ts'
-import { type Client, gatewaysOf, HeldCache, type Running } from '../harness.ts'
+import { type Client, HeldCache, type Running, serversOf } from '../harness.ts'
 
 const test = suite('protocols/resp/tracking')
 
-const start = gatewaysOf(test)
+const start = serversOf(test)
 
 async function resp3(server: Running): Promise<Client> {
   const client = await server.client()

@@ -5,7 +5,7 @@ import { NOT_A_FLOAT, ReplyError } from '../../wire/reply-error.ts'
 const MINUS = 0x2d
 const POINT = 0x2e
 const ZERO = 0x30
-/** A double represents every integer with so many digits. */
+/** A double represents every integer with up to this number of digits. */
 const EXACT_DIGITS = 15
 
 const DECIMAL = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i

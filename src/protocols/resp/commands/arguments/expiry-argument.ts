@@ -36,7 +36,7 @@ export function expiryUnit(args: Arguments, i: number): ExpiryUnit | null {
 const MAX_EXPIRY_MS = 2 ** 47
 /** The longest TTL. Added to any time before the year 2109, it stays below `MAX_EXPIRY_MS`. */
 const MAX_LIFE_MS = MAX_EXPIRY_MS - 2 ** 42
-/** The same limits in Redis. */
+/** The limits of Redis for an expiry time. */
 const MAX_REDIS_MS = 2n ** 63n - 1n
 const MAX_REDIS_LIFE_MS = MAX_REDIS_MS - 2n ** 42n
 /** Smaller values overflow 64 bits when they are converted to milliseconds. */

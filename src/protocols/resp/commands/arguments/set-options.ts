@@ -12,7 +12,7 @@ import { parseVersion } from '../../../../model/version.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
 import type { ReplyWriter } from '../../wire/reply-writer.ts'
-import { answerValue } from '../builders.ts'
+import { replyValue } from '../builders.ts'
 import { type ExpiryUnit, expiryUnit, setExpiry } from './expiry-argument.ts'
 import { integerArgument } from './integer-argument.ts'
 import { tagArguments } from './tag-arguments.ts'
@@ -96,11 +96,11 @@ export function hasSetOptions({ count }: Arguments): boolean {
  * Replies with the old value after GET, otherwise with OK, or null if the condition was not met. An
  * expiry in the past also counts as success.
  */
-export function answerSet(reply: ReplyWriter, outcome: Outcome, args: Arguments): void {
+export function replySet(reply: ReplyWriter, outcome: Outcome, args: Arguments): void {
   let refused = false
   for (let i = OPTIONS_AT; i < args.count; i++) {
     if (args.is(i, 'GET')) {
-      answerValue(reply, outcome)
+      replyValue(reply, outcome)
       return
     }
     if (args.is(i, 'NX')) refused = outcome.existed

@@ -107,7 +107,7 @@ function codeOf(command: CommandCode): Op {
 /** A command that passes its arguments on unchanged. `check` throws `ReplyError`. */
 export function collectionAction(
   code: CommandCode,
-  answer: OneOperation['answer'],
+  writeReply: OneOperation['writeReply'],
   check?: (args: Arguments) => void,
 ): OneOperation {
   return {
@@ -116,7 +116,7 @@ export function collectionAction(
       check?.(args)
       prepareCommand(args, operation, code)
     },
-    answer,
+    writeReply,
   }
 }
 
@@ -127,52 +127,52 @@ export function resultsOf({ entry }: Outcome): StringReader {
 }
 
 /** Replies with the returned number. */
-export function answerCount(reply: ReplyWriter, { count }: Outcome): void {
+export function replyCount(reply: ReplyWriter, { count }: Outcome): void {
   reply.integer(count)
 }
 
 /** Replies with the next string, which can be null. */
-export function answerNext(reply: ReplyWriter, results: StringReader): void {
+export function replyNext(reply: ReplyWriter, results: StringReader): void {
   const { isNull, start, end } = results.next()
   if (isNull) reply.nil()
   else reply.bulk(results.buffer, start, end)
 }
 
 /** Replies with the only string, which can be null. */
-export function answerString(reply: ReplyWriter, outcome: Outcome): void {
-  answerNext(reply, resultsOf(outcome))
+export function replyString(reply: ReplyWriter, outcome: Outcome): void {
+  replyNext(reply, resultsOf(outcome))
 }
 
 /** Replies 1 if the only string is not null, else 0. */
-export function answerExists(reply: ReplyWriter, outcome: Outcome): void {
+export function replyExists(reply: ReplyWriter, outcome: Outcome): void {
   reply.integer(resultsOf(outcome).next().isNull ? 0 : 1)
 }
 
 export function writeStrings(reply: ReplyWriter, results: StringReader): void {
   reply.array(results.count())
-  while (results.hasMore) answerNext(reply, results)
+  while (results.hasMore) replyNext(reply, results)
 }
 
-export function answerStrings(reply: ReplyWriter, outcome: Outcome): void {
+export function replyStrings(reply: ReplyWriter, outcome: Outcome): void {
   writeStrings(reply, resultsOf(outcome))
 }
 
 /** Replies with a set of strings. */
-export function answerSet(reply: ReplyWriter, outcome: Outcome): void {
+export function replySet(reply: ReplyWriter, outcome: Outcome): void {
   const results = resultsOf(outcome)
   reply.set(results.count())
-  while (results.hasMore) answerNext(reply, results)
+  while (results.hasMore) replyNext(reply, results)
 }
 
 /** Replies with a map of strings. */
-export function answerMap(reply: ReplyWriter, outcome: Outcome): void {
+export function replyMap(reply: ReplyWriter, outcome: Outcome): void {
   const results = resultsOf(outcome)
   reply.map(results.count() / 2)
-  while (results.hasMore) answerNext(reply, results)
+  while (results.hasMore) replyNext(reply, results)
 }
 
 /** Replies with pairs of strings: nested in RESP3, as a flat array in RESP2. */
-export function answerPairs(reply: ReplyWriter, outcome: Outcome): void {
+export function replyPairs(reply: ReplyWriter, outcome: Outcome): void {
   const results = resultsOf(outcome)
   if (reply.protocol === 2) {
     writeStrings(reply, results)
@@ -181,8 +181,8 @@ export function answerPairs(reply: ReplyWriter, outcome: Outcome): void {
   reply.array(results.count() / 2)
   while (results.hasMore) {
     reply.array(2)
-    answerNext(reply, results)
-    answerNext(reply, results)
+    replyNext(reply, results)
+    replyNext(reply, results)
   }
 }
 

@@ -4,17 +4,17 @@ import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError, wrongNumberOfArguments } from '../../wire/reply-error.ts'
 import { parseDouble } from '../arguments/double-argument.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
-import { answerOk, ONE_KEY, probes, reads, updates, writes } from '../builders.ts'
+import { ONE_KEY, probes, reads, replyOk, updates, writes } from '../builders.ts'
 import type { CommandRow, OneOperation } from '../command.ts'
 import {
-  answerCount,
-  answerExists,
-  answerMap,
-  answerPairs,
-  answerString,
-  answerStrings,
   collectionAction,
   prepareStrings,
+  replyCount,
+  replyExists,
+  replyMap,
+  replyPairs,
+  replyString,
+  replyStrings,
   resultsOf,
 } from './actions.ts'
 import { randomAction } from './random.ts'
@@ -32,7 +32,7 @@ function partsAction(parts: number): OneOperation {
     kind: 'one',
     prepare: (args, operation) =>
       void prepareStrings(args, operation, 1, HashCommand.Scan, parts, 0, Number.MAX_SAFE_INTEGER),
-    answer: answerStrings,
+    writeReply: replyStrings,
   }
 }
 
@@ -47,7 +47,7 @@ export const HASH_COMMANDS: readonly CommandRow[] = [
     since: '2.0.0',
     complexity: 'O(N) with the number of fields.',
     syntax: 'key field value [field value ...]',
-    action: collectionAction(HashCommand.Set, answerCount, checkPairs('hset')),
+    action: collectionAction(HashCommand.Set, replyCount, checkPairs('hset')),
   },
   {
     name: 'HMSET',
@@ -59,7 +59,7 @@ export const HASH_COMMANDS: readonly CommandRow[] = [
     since: '2.0.0',
     complexity: 'O(N) with the number of fields.',
     syntax: 'key field value [field value ...]',
-    action: collectionAction(HashCommand.Set, answerOk, checkPairs('hmset')),
+    action: collectionAction(HashCommand.Set, replyOk, checkPairs('hmset')),
   },
   {
     name: 'HSETNX',
@@ -71,7 +71,7 @@ export const HASH_COMMANDS: readonly CommandRow[] = [
     since: '2.0.0',
     complexity: 'O(1)',
     syntax: 'key field value',
-    action: collectionAction(HashCommand.SetNew, answerCount),
+    action: collectionAction(HashCommand.SetNew, replyCount),
   },
   {
     name: 'HGET',
@@ -83,7 +83,7 @@ export const HASH_COMMANDS: readonly CommandRow[] = [
     since: '2.0.0',
     complexity: 'O(1)',
     syntax: 'key field',
-    action: collectionAction(HashCommand.Get, answerString),
+    action: collectionAction(HashCommand.Get, replyString),
   },
   {
     name: 'HMGET',
@@ -95,7 +95,7 @@ export const HASH_COMMANDS: readonly CommandRow[] = [
     since: '2.0.0',
     complexity: 'O(N) with the number of fields.',
     syntax: 'key field [field ...]',
-    action: collectionAction(HashCommand.Get, answerStrings),
+    action: collectionAction(HashCommand.Get, replyStrings),
   },
   {
     name: 'HEXISTS',
@@ -107,7 +107,7 @@ export const HASH_COMMANDS: readonly CommandRow[] = [
     since: '2.0.0',
     complexity: 'O(1)',
     syntax: 'key field',
-    action: collectionAction(HashCommand.Get, answerExists),
+    action: collectionAction(HashCommand.Get, replyExists),
   },
   {
     name: 'HDEL',
@@ -119,7 +119,7 @@ export const HASH_COMMANDS: readonly CommandRow[] = [
     since: '2.0.0',
     complexity: 'O(N) with the number of fields.',
     syntax: 'key field [field ...]',
-    action: collectionAction(HashCommand.Delete, answerCount),
+    action: collectionAction(HashCommand.Delete, replyCount),
   },
   {
     name: 'HLEN',
@@ -131,7 +131,7 @@ export const HASH_COMMANDS: readonly CommandRow[] = [
     since: '2.0.0',
     complexity: 'O(1)',
     syntax: 'key',
-    action: collectionAction(HashCommand.Length, answerCount),
+    action: collectionAction(HashCommand.Length, replyCount),
   },
   {
     name: 'HGETALL',
@@ -143,7 +143,7 @@ export const HASH_COMMANDS: readonly CommandRow[] = [
     since: '2.0.0',
     complexity: 'O(N) with the number of fields.',
     syntax: 'key',
-    action: collectionAction(HashCommand.All, answerMap),
+    action: collectionAction(HashCommand.All, replyMap),
   },
   {
     name: 'HKEYS',
@@ -194,7 +194,7 @@ export const HASH_COMMANDS: readonly CommandRow[] = [
     since: '6.2.0',
     complexity: 'O(N) with the number of returned fields.',
     syntax: 'key [count [WITHVALUES]]',
-    action: randomAction(HashCommand.Random, answerStrings, 'WITHVALUES', answerPairs),
+    action: randomAction(HashCommand.Random, replyStrings, 'WITHVALUES', replyPairs),
   },
   {
     name: 'HSCAN',
@@ -238,7 +238,7 @@ export const HASH_COMMANDS: readonly CommandRow[] = [
     since: '2.6.0',
     complexity: 'O(1)',
     syntax: 'key field increment',
-    action: collectionAction(HashCommand.IncrementFloat, answerString, (args) => {
+    action: collectionAction(HashCommand.IncrementFloat, replyString, (args) => {
       if (Math.abs(parseDouble(args.buffer, args.start(3), args.end(3)) ?? 0) === Infinity)
         throw new ReplyError('ERR value is NaN or Infinity')
     }),

@@ -6,7 +6,7 @@ import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
 import type { ReplyWriter } from '../../wire/reply-writer.ts'
 import { COUNTED_KEYS, KEYS_BEFORE_LAST, MOVED_KEYS, updates } from '../builders.ts'
 import type { AtomicCommand, CommandRow } from '../command.ts'
-import { answerNext, blocks, runCommand, writeStrings } from './actions.ts'
+import { blocks, replyNext, runCommand, writeStrings } from './actions.ts'
 import { popFirst, popOptions } from './several-keys.ts'
 
 function isLeft(args: Arguments, i: number): boolean {
@@ -48,7 +48,7 @@ function popsSeveral(countAt: number): AtomicCommand['run'] {
 function popsFirst(code: CommandCode): AtomicCommand['run'] {
   return (args, execute, reply) => {
     const pop = (i: number): StringReader => runCommand(execute, args, i, code)
-    popFirst(args, reply, [1, args.count - 1], 2, pop, (elements) => answerNext(reply, elements))
+    popFirst(args, reply, [1, args.count - 1], 2, pop, (elements) => replyNext(reply, elements))
   }
 }
 

@@ -6,9 +6,9 @@ import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError, SYNTAX_ERROR, wrongNumberOfArguments } from '../../wire/reply-error.ts'
 import type { ReplyWriter } from '../../wire/reply-writer.ts'
 import { countArgument, integerArgument, MAX_INTEGER, MIN_INTEGER } from '../arguments/integer-argument.ts'
-import { answerOk, ONE_KEY, probes, reads, updates, writes } from '../builders.ts'
+import { ONE_KEY, probes, reads, replyOk, updates, writes } from '../builders.ts'
 import type { CommandRow, OneOperation } from '../command.ts'
-import { answerCount, answerNext, answerStrings, collectionAction, prepareStrings, resultsOf } from './actions.ts'
+import { collectionAction, prepareStrings, replyCount, replyNext, replyStrings, resultsOf } from './actions.ts'
 
 const NEGATIVE = 'ERR value is out of range, must be positive'
 const RANK_ZERO =
@@ -26,9 +26,9 @@ function pops(code: CommandCode, name: string): OneOperation {
   const action = collectionAction(
     code,
     (reply, outcome, args) => {
-      if (args.count > 2 && outcome.existed) answerStrings(reply, outcome)
+      if (args.count > 2 && outcome.existed) replyStrings(reply, outcome)
       else if (args.count > 2) reply.nilArray()
-      else answerFirst(reply, outcome)
+      else replyFirst(reply, outcome)
     },
     (args) => {
       if (args.count > 3) throw new ReplyError(wrongNumberOfArguments(name))
@@ -39,9 +39,9 @@ function pops(code: CommandCode, name: string): OneOperation {
 }
 
 /** Replies with the first string, or null if there is none. */
-function answerFirst(reply: ReplyWriter, outcome: Outcome): void {
+function replyFirst(reply: ReplyWriter, outcome: Outcome): void {
   const results = resultsOf(outcome)
-  if (results.hasMore) answerNext(reply, results)
+  if (results.hasMore) replyNext(reply, results)
   else reply.nil()
 }
 
@@ -68,7 +68,7 @@ const POSITIONS: OneOperation = {
     prepareStrings(args, operation, 1, ListCommand.Positions, args.bytes(2), rank, count, longest)
   },
   needsArguments: wantsPositions,
-  answer: (reply, outcome, args) => {
+  writeReply: (reply, outcome, args) => {
     const results = resultsOf(outcome)
     const isArray = wantsPositions(args)
     if (isArray) reply.array(results.count())
@@ -97,7 +97,7 @@ export const LIST_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(N) with the number of added elements.',
     syntax: 'key element [element ...]',
-    action: collectionAction(ListCommand.PushLeft, answerCount),
+    action: collectionAction(ListCommand.PushLeft, replyCount),
   },
   {
     name: 'RPUSH',
@@ -109,7 +109,7 @@ export const LIST_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(N) with the number of added elements.',
     syntax: 'key element [element ...]',
-    action: collectionAction(ListCommand.PushRight, answerCount),
+    action: collectionAction(ListCommand.PushRight, replyCount),
   },
   {
     name: 'LPUSHX',
@@ -121,7 +121,7 @@ export const LIST_COMMANDS: readonly CommandRow[] = [
     since: '2.2.0',
     complexity: 'O(N) with the number of added elements.',
     syntax: 'key element [element ...]',
-    action: collectionAction(ListCommand.ExtendLeft, answerCount),
+    action: collectionAction(ListCommand.ExtendLeft, replyCount),
   },
   {
     name: 'RPUSHX',
@@ -133,7 +133,7 @@ export const LIST_COMMANDS: readonly CommandRow[] = [
     since: '2.2.0',
     complexity: 'O(N) with the number of added elements.',
     syntax: 'key element [element ...]',
-    action: collectionAction(ListCommand.ExtendRight, answerCount),
+    action: collectionAction(ListCommand.ExtendRight, replyCount),
   },
   {
     name: 'LPOP',
@@ -169,7 +169,7 @@ export const LIST_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(1)',
     syntax: 'key',
-    action: collectionAction(ListCommand.Length, answerCount),
+    action: collectionAction(ListCommand.Length, replyCount),
   },
   {
     name: 'LINDEX',
@@ -187,7 +187,7 @@ export const LIST_COMMANDS: readonly CommandRow[] = [
         const index = integerArgument(args, 2)
         prepareStrings(args, operation, 1, ListCommand.Range, index, index)
       },
-      answer: answerFirst,
+      writeReply: replyFirst,
     },
   },
   {
@@ -200,7 +200,7 @@ export const LIST_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(S / 100 + N) with the first position and the number of elements.',
     syntax: 'key start stop',
-    action: collectionAction(ListCommand.Range, answerStrings, checkIntegers(2, 3)),
+    action: collectionAction(ListCommand.Range, replyStrings, checkIntegers(2, 3)),
   },
   {
     name: 'LSET',
@@ -212,7 +212,7 @@ export const LIST_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(N / 100) with the length of the list.',
     syntax: 'key index element',
-    action: collectionAction(ListCommand.Set, answerOk, checkIntegers(2, 2)),
+    action: collectionAction(ListCommand.Set, replyOk, checkIntegers(2, 2)),
   },
   {
     name: 'LINSERT',
@@ -242,7 +242,7 @@ export const LIST_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(N) with the length of the list.',
     syntax: 'key count element',
-    action: collectionAction(ListCommand.Remove, answerCount, checkIntegers(2, 2)),
+    action: collectionAction(ListCommand.Remove, replyCount, checkIntegers(2, 2)),
   },
   {
     name: 'LTRIM',
@@ -254,7 +254,7 @@ export const LIST_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(N / 100) with the length of the list.',
     syntax: 'key start stop',
-    action: collectionAction(ListCommand.Trim, answerOk, checkIntegers(2, 3)),
+    action: collectionAction(ListCommand.Trim, replyOk, checkIntegers(2, 3)),
   },
   {
     name: 'LPOS',

@@ -6,7 +6,7 @@ import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
 import { integerArgument, MAX_INTEGER } from '../arguments/integer-argument.ts'
 import type { OneOperation } from '../command.ts'
-import { answerString, prepareStrings, resultsOf } from './actions.ts'
+import { prepareStrings, replyString, resultsOf } from './actions.ts'
 
 const COUNT_AT = 2
 /** A negative count returns items repeatedly, so it must be limited. */
@@ -22,14 +22,14 @@ function countOf(args: Arguments): number {
 }
 
 /**
- * `code` is a command like `SetCommand.Random`. `answerMany` replies if there is a count, and
- * `answerPairs` if WITHVALUES or WITHSCORES follows: `pairs` is this word.
+ * `code` is a command like `SetCommand.Random`. `replyMany` replies if there is a count, and
+ * `replyPairs` if WITHVALUES or WITHSCORES follows: `pairs` is this word.
  */
 export function randomAction(
   code: CommandCode,
-  answerMany: OneOperation['answer'],
+  replyMany: OneOperation['writeReply'],
   pairs: string | null = null,
-  answerPairs: OneOperation['answer'] = answerMany,
+  replyPairs: OneOperation['writeReply'] = replyMany,
 ): OneOperation {
   return {
     kind: 'one',
@@ -48,10 +48,10 @@ export function randomAction(
       )
     },
     needsArguments: ({ count }) => count > COUNT_AT,
-    answer: (reply, outcome, args, nowMs) => {
-      if (args.count > COUNT_AT + 1) answerPairs(reply, outcome, args, nowMs)
-      else if (args.count > COUNT_AT) answerMany(reply, outcome, args, nowMs)
-      else if (resultsOf(outcome).hasMore) answerString(reply, outcome)
+    writeReply: (reply, outcome, args, nowMs) => {
+      if (args.count > COUNT_AT + 1) replyPairs(reply, outcome, args, nowMs)
+      else if (args.count > COUNT_AT) replyMany(reply, outcome, args, nowMs)
+      else if (resultsOf(outcome).hasMore) replyString(reply, outcome)
       else reply.nil()
     },
   }

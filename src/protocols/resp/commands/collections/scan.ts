@@ -29,7 +29,7 @@ export function scanAction(
       })
       prepareStrings(args, operation, 1, code, parts, cursor, count, ...(pattern === null ? [] : [pattern]))
     },
-    answer: (reply: ReplyWriter, outcome: Outcome) => {
+    writeReply: (reply: ReplyWriter, outcome: Outcome) => {
       reply.array(2)
       reply.text(String(outcome.count))
       write(reply, resultsOf(outcome))

@@ -3,11 +3,11 @@ import { SetCommand } from '../../../../collections/index.ts'
 import { countArgument } from '../arguments/integer-argument.ts'
 import { ONE_KEY, probes, reads, updates, writes } from '../builders.ts'
 import type { CommandRow, OneOperation } from '../command.ts'
-import { answerCount, answerExists, answerSet, answerStrings, collectionAction, resultsOf } from './actions.ts'
+import { collectionAction, replyCount, replyExists, replySet, replyStrings, resultsOf } from './actions.ts'
 import { randomAction } from './random.ts'
 import { scanAction } from './scan.ts'
 
-const pop = randomAction(SetCommand.Pop, answerSet)
+const pop = randomAction(SetCommand.Pop, replySet)
 const POP: OneOperation = {
   ...pop,
   prepare: (args, operation) => {
@@ -27,7 +27,7 @@ export const SET_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(N) with the number of members.',
     syntax: 'key member [member ...]',
-    action: collectionAction(SetCommand.Add, answerCount),
+    action: collectionAction(SetCommand.Add, replyCount),
   },
   {
     name: 'SREM',
@@ -39,7 +39,7 @@ export const SET_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(N) with the number of members.',
     syntax: 'key member [member ...]',
-    action: collectionAction(SetCommand.Remove, answerCount),
+    action: collectionAction(SetCommand.Remove, replyCount),
   },
   {
     name: 'SISMEMBER',
@@ -51,7 +51,7 @@ export const SET_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(1)',
     syntax: 'key member',
-    action: collectionAction(SetCommand.Has, answerExists),
+    action: collectionAction(SetCommand.Has, replyExists),
   },
   {
     name: 'SMISMEMBER',
@@ -79,7 +79,7 @@ export const SET_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(N) with the number of members.',
     syntax: 'key',
-    action: collectionAction(SetCommand.All, answerSet),
+    action: collectionAction(SetCommand.All, replySet),
   },
   {
     name: 'SCARD',
@@ -91,7 +91,7 @@ export const SET_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(1)',
     syntax: 'key',
-    action: collectionAction(SetCommand.Length, answerCount),
+    action: collectionAction(SetCommand.Length, replyCount),
   },
   {
     name: 'SPOP',
@@ -115,7 +115,7 @@ export const SET_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(N) with the number of returned members.',
     syntax: 'key [count]',
-    action: randomAction(SetCommand.Random, answerStrings),
+    action: randomAction(SetCommand.Random, replyStrings),
   },
   {
     name: 'SSCAN',

@@ -24,7 +24,7 @@ import { doubleArgument } from '../arguments/double-argument.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
 import { COUNTED_KEYS, KEYS_BEFORE_LAST, ONE_KEY, reads, TWO_KEYS, updates } from '../builders.ts'
 import type { AtomicCommand, CommandRow } from '../command.ts'
-import { answerNext, blocks, runCommand, sourceAt, storeCollection } from './actions.ts'
+import { blocks, replyNext, runCommand, sourceAt, storeCollection } from './actions.ts'
 import { limitOption, popFirst, popOptions } from './several-keys.ts'
 import { writeScore, writeScored } from './sorted-set.ts'
 import { rangeArguments } from './sorted-set-range.ts'
@@ -142,7 +142,7 @@ function popsFirst(options: number): AtomicCommand['run'] {
     const pop = (i: number): StringReader =>
       runCommand(execute, args, i, SortedSetCommand.Pop, RangeBy.Rank | RangeOption.WithScores | options, 0, 0)
     popFirst(args, reply, [1, args.count - 1], 3, pop, (members) => {
-      answerNext(reply, members)
+      replyNext(reply, members)
       writeScore(reply, members)
     })
   }

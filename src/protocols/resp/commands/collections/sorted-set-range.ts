@@ -6,8 +6,8 @@ import { doubleBytes, parseDouble } from '../arguments/double-argument.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
 import { ONE_KEY, reads, writes } from '../builders.ts'
 import type { CommandRow, OneOperation } from '../command.ts'
-import { answerCount, answerStrings, prepareStrings, resultsOf } from './actions.ts'
-import { answerScored } from './sorted-set.ts'
+import { prepareStrings, replyCount, replyStrings, resultsOf } from './actions.ts'
+import { replyScored } from './sorted-set.ts'
 
 const KEY_AT = 1
 const MIN_AT = 2
@@ -94,10 +94,10 @@ function rangeAction(form?: Form): OneOperation {
     kind: 'one',
     prepare: (args, operation) =>
       void prepareStrings(args, operation, KEY_AT, SortedSetCommand.Range, ...rangeArguments(args, MIN_AT, form)),
-    answer: (reply, outcome) => {
+    writeReply: (reply, outcome) => {
       const hasScores = resultsOf(outcome).count() > outcome.count
-      if (hasScores) answerScored(reply, outcome)
-      else answerStrings(reply, outcome)
+      if (hasScores) replyScored(reply, outcome)
+      else replyStrings(reply, outcome)
     },
   }
 }
@@ -108,7 +108,7 @@ function countAction(code: CommandCode, by: By): OneOperation {
     kind: 'one',
     prepare: (args, operation) =>
       prepareStrings(args, operation, KEY_AT, code, ...limitsOf(args, by, MIN_AT, MIN_AT + 1)),
-    answer: answerCount,
+    writeReply: replyCount,
   }
 }
 

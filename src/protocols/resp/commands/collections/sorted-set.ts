@@ -16,7 +16,7 @@ import { doubleArgument } from '../arguments/double-argument.ts'
 import { countArgument } from '../arguments/integer-argument.ts'
 import { ONE_KEY, on, probes, reads, updates, writes } from '../builders.ts'
 import type { CommandRow, OneOperation } from '../command.ts'
-import { answerCount, answerStrings, collectionAction, commandWriter, prepareStrings, resultsOf } from './actions.ts'
+import { collectionAction, commandWriter, prepareStrings, replyCount, replyStrings, resultsOf } from './actions.ts'
 import { SCORE_BYTES, SMALL_INTEGER_BYTES } from './command-writer.ts'
 import { randomAction } from './random.ts'
 import { scanAction } from './scan.ts'
@@ -72,7 +72,7 @@ const ADD: OneOperation = {
     if (options !== 0) checkOptions(options, pairs)
     prepareAdd(args, operation, options, at)
   },
-  answer: (reply, outcome) => {
+  writeReply: (reply, outcome) => {
     const results = resultsOf(outcome)
     if (results.hasMore) writeScore(reply, results)
     else reply.integer(outcome.count)
@@ -86,7 +86,7 @@ export function writeScore(reply: ReplyWriter, results: StringReader): void {
   else reply.double(results.buffer.readDoubleLE(results.start))
 }
 
-function answerScore(reply: ReplyWriter, outcome: Outcome): void {
+function replyScore(reply: ReplyWriter, outcome: Outcome): void {
   writeScore(reply, resultsOf(outcome))
 }
 
@@ -103,7 +103,7 @@ export function writeScored(reply: ReplyWriter, results: StringReader, isFlat: b
 }
 
 /** Replies with members and their scores: pairs in RESP3, a flat array in RESP2. */
-export function answerScored(reply: ReplyWriter, outcome: Outcome): void {
+export function replyScored(reply: ReplyWriter, outcome: Outcome): void {
   writeScored(reply, resultsOf(outcome), reply.protocol === 2)
 }
 
@@ -126,7 +126,7 @@ function rankAction(command: string, options: number): OneOperation {
       prepareStrings(args, operation, KEY_AT, SortedSetCommand.Rank, options, args.bytes(OPTIONS_AT))
     },
     needsArguments: ({ count }) => count > OPTIONS_AT + 1,
-    answer: (reply, outcome, args) => {
+    writeReply: (reply, outcome, args) => {
       const hasScore = args.count > OPTIONS_AT + 1
       const results = resultsOf(outcome)
       if (results.next().isNull) {
@@ -136,7 +136,7 @@ function rankAction(command: string, options: number): OneOperation {
       }
       if (hasScore) reply.array(2)
       reply.integer(outcome.count)
-      if (hasScore) answerScore(reply, outcome)
+      if (hasScore) replyScore(reply, outcome)
     },
   }
 }
@@ -161,7 +161,7 @@ function popAction(options: number): OneOperation {
       )
     },
     needsArguments: ({ count }) => count > OPTIONS_AT,
-    answer: (reply, outcome, args) =>
+    writeReply: (reply, outcome, args) =>
       writeScored(reply, resultsOf(outcome), reply.protocol === 2 || args.count <= OPTIONS_AT),
   }
 }
@@ -192,7 +192,7 @@ export const SORTED_SET_COMMANDS: readonly CommandRow[] = [
     action: {
       kind: 'one',
       prepare: (args, operation) => prepareAdd(args, operation, AddOption.Increment, OPTIONS_AT),
-      answer: answerScore,
+      writeReply: replyScore,
     },
   },
   {
@@ -205,7 +205,7 @@ export const SORTED_SET_COMMANDS: readonly CommandRow[] = [
     since: '1.2.0',
     complexity: 'O(log N) for each member.',
     syntax: 'key member [member ...]',
-    action: collectionAction(SortedSetCommand.Remove, answerCount),
+    action: collectionAction(SortedSetCommand.Remove, replyCount),
   },
   {
     name: 'ZSCORE',
@@ -217,7 +217,7 @@ export const SORTED_SET_COMMANDS: readonly CommandRow[] = [
     since: '1.2.0',
     complexity: 'O(log N) with the number of members.',
     syntax: 'key member',
-    action: collectionAction(SortedSetCommand.Scores, answerScore),
+    action: collectionAction(SortedSetCommand.Scores, replyScore),
   },
   {
     name: 'ZMSCORE',
@@ -273,7 +273,7 @@ export const SORTED_SET_COMMANDS: readonly CommandRow[] = [
       kind: 'one',
       prepare: (args, operation) =>
         prepareStrings(args, operation, KEY_AT, SortedSetCommand.Count, RangeBy.Rank, 0, -1),
-      answer: answerCount,
+      writeReply: replyCount,
     },
   },
   {
@@ -310,7 +310,7 @@ export const SORTED_SET_COMMANDS: readonly CommandRow[] = [
     since: '6.2.0',
     complexity: 'O(N) with the number of returned members.',
     syntax: 'key [count [WITHSCORES]]',
-    action: randomAction(SortedSetCommand.Random, answerStrings, 'WITHSCORES', answerScored),
+    action: randomAction(SortedSetCommand.Random, replyStrings, 'WITHSCORES', replyScored),
   },
   {
     name: 'ZSCAN',

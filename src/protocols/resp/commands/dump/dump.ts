@@ -69,7 +69,7 @@ export const DUMP_COMMANDS: readonly CommandRow[] = [
       prepare: (args, operation) => {
         on(operation, Op.Get, args, 1).flags = Flag.AnyType
       },
-      answer: (reply, { entry }) => {
+      writeReply: (reply, { entry }) => {
         if (entry === null) reply.nil()
         else reply.bulk(dumpValue(entry))
       },

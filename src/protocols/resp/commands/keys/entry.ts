@@ -16,8 +16,8 @@ import { isJson, MAX_DEPTH } from '../../../requests/json-scanner.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError } from '../../wire/reply-error.ts'
 import type { ReplyWriter } from '../../wire/reply-writer.ts'
-import { answerSet, applySetOptions, hasSetOptions, requireVersion } from '../arguments/set-options.ts'
-import { answerWritten, ONE_KEY, on, reads, sets, withValue, writes } from '../builders.ts'
+import { applySetOptions, hasSetOptions, replySet, requireVersion } from '../arguments/set-options.ts'
+import { ONE_KEY, on, reads, replyWritten, sets, withValue, writes } from '../builders.ts'
 import type { CommandRow } from '../command.ts'
 import { NO_EXPIRY, remainingMs } from './expire.ts'
 
@@ -32,7 +32,7 @@ function prepareSetJson(args: Arguments, operation: Operation): void {
   if (!isJson(args.bytes(VALUE_AT))) throw new ReplyError(NOT_JSON)
 }
 
-function answerEntry(reply: ReplyWriter, { entry }: Outcome, _args: Arguments, nowMs: number): void {
+function replyEntry(reply: ReplyWriter, { entry }: Outcome, _args: Arguments, nowMs: number): void {
   if (entry === null) {
     reply.nil()
     return
@@ -60,7 +60,7 @@ export const ENTRY_COMMANDS: readonly CommandRow[] = [
       kind: 'one',
       needsTime: true,
       prepare: (args, operation) => void on(operation, Op.Get, args, 1),
-      answer: answerEntry,
+      writeReply: replyEntry,
     },
   },
   {
@@ -75,7 +75,7 @@ export const ENTRY_COMMANDS: readonly CommandRow[] = [
     complexity: 'O(N) with the length of the value.',
     syntax:
       'key json [NX | XX | IFEQ comparison-value | IFVERSION version | IFLEASE token] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL] [TAGS numtags tag [tag ...] | KEEPTAGS]',
-    action: { kind: 'one', prepare: prepareSetJson, needsArguments: hasSetOptions, answer: answerSet },
+    action: { kind: 'one', prepare: prepareSetJson, needsArguments: hasSetOptions, writeReply: replySet },
   },
   {
     name: 'DELIFVERSION',
@@ -90,7 +90,7 @@ export const ENTRY_COMMANDS: readonly CommandRow[] = [
     action: {
       kind: 'one',
       prepare: (args, operation) => requireVersion(on(operation, Op.Delete, args, 1), args, 2),
-      answer: answerWritten,
+      writeReply: replyWritten,
     },
   },
 ]

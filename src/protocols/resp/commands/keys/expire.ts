@@ -16,7 +16,7 @@ import {
   SECONDS_FROM_NOW,
   setAnyExpiry,
 } from '../arguments/expiry-argument.ts'
-import { answerWritten, ONE_KEY, on, reads, writes } from '../builders.ts'
+import { ONE_KEY, on, reads, replyWritten, writes } from '../builders.ts'
 import type { CommandRow, OneOperation } from '../command.ts'
 
 const OPTIONS_AT = 3
@@ -51,7 +51,7 @@ function expire(unit: ExpiryUnit, command: string): OneOperation {
       if (args.count > OPTIONS_AT) operation.condition = conditionOf(args)
       setAnyExpiry(operation, args, 2, unit, command)
     },
-    answer: answerWritten,
+    writeReply: replyWritten,
   }
 }
 
@@ -63,7 +63,7 @@ function look(amount: (expiresAtMs: number, nowMs: number) => number): OneOperat
     prepare: (args, operation) => {
       on(operation, Op.Get, args, 1).flags = Flag.NoValue | Flag.NoTouch
     },
-    answer: (reply, { entry }, _args, nowMs) => {
+    writeReply: (reply, { entry }, _args, nowMs) => {
       if (entry === null) reply.integer(NO_KEY)
       else reply.integer(entry.expiresAtMs === NEVER ? NO_EXPIRY : amount(entry.expiresAtMs, nowMs))
     },
@@ -193,7 +193,7 @@ export const EXPIRE_COMMANDS: readonly CommandRow[] = [
       prepare: (args, operation) => {
         on(operation, Op.Expire, args, 1).setExpiry(ExpiryMode.None).condition = Condition.IfVolatile
       },
-      answer: answerWritten,
+      writeReply: replyWritten,
     },
   },
 ]

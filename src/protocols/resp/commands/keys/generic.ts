@@ -6,17 +6,7 @@ import { DATABASES } from '../../../../model/stored-key.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
-import {
-  answerOk,
-  answerWritten,
-  COPIED_KEYS,
-  MOVED_KEYS,
-  ONE_KEY,
-  on,
-  probes,
-  updates,
-  withValue,
-} from '../builders.ts'
+import { COPIED_KEYS, MOVED_KEYS, ONE_KEY, on, probes, replyOk, replyWritten, updates, withValue } from '../builders.ts'
 import type { CommandRow } from '../command.ts'
 import { MULTIPLE_GENERIC_COMMANDS } from '../strings/multiple.ts'
 import { EXPIRE_COMMANDS } from './expire.ts'
@@ -77,7 +67,7 @@ const SINGLE: readonly CommandRow[] = [
       prepare: (args, operation) => {
         on(operation, Op.Get, args, 1).flags = Flag.NoValue | Flag.NoTouch
       },
-      answer: (reply, { entry }) => reply.simple(entry === null ? 'none' : typeName(entry.kind)),
+      writeReply: (reply, { entry }) => reply.simple(entry === null ? 'none' : typeName(entry.kind)),
     },
   },
   {
@@ -93,7 +83,7 @@ const SINGLE: readonly CommandRow[] = [
     action: {
       kind: 'one',
       prepare: (args, operation) => void transfer(Op.Rename, args, operation),
-      answer: answerOk,
+      writeReply: replyOk,
     },
   },
   {
@@ -111,7 +101,7 @@ const SINGLE: readonly CommandRow[] = [
       prepare: (args, operation) => {
         transfer(Op.Rename, args, operation).condition = Condition.IfAbsent
       },
-      answer: answerWritten,
+      writeReply: replyWritten,
     },
   },
   {
@@ -124,7 +114,7 @@ const SINGLE: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(N) with the length of the value.',
     syntax: 'key db',
-    action: { kind: 'one', prepare: prepareMove, answer: answerWritten },
+    action: { kind: 'one', prepare: prepareMove, writeReply: replyWritten },
   },
   {
     name: 'COPY',
@@ -136,7 +126,7 @@ const SINGLE: readonly CommandRow[] = [
     since: '6.2.0',
     complexity: 'O(N) with the length of the value.',
     syntax: 'source destination [DB destination-db] [REPLACE]',
-    action: { kind: 'one', prepare: prepareCopy, answer: answerWritten },
+    action: { kind: 'one', prepare: prepareCopy, writeReply: replyWritten },
   },
 ]
 

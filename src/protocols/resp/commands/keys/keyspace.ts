@@ -19,7 +19,7 @@ import { typeName } from './type-name.ts'
 /** Limit for the reply of KEYS: half of the default output limit of a connection. */
 const MAX_KEYS_BYTES = 16 * 1024 * 1024
 
-/** RANDOMKEY draws so many keys before it searches for one that the user may read. */
+/** Keys that RANDOMKEY draws before it searches for one that the user may read. */
 const MAX_DRAWS = 20
 
 /** Larger values of COUNT have the same effect. */
@@ -158,7 +158,8 @@ const flush = (all: boolean): SessionCommand => ({
       if (error !== null) return finishWithError(later, error)
       const { unreached } = result
       if (unreached.length === 0) later.reply.ok()
-      else later.reply.error(`ERR flushed, but ${unreached.join(', ')} did not answer: what they hold may come back`)
+      else
+        later.reply.error(`ERR flushed, but ${unreached.join(', ')} did not writeReply: what they hold may come back`)
       later.finish()
     })
   },

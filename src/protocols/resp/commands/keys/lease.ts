@@ -11,7 +11,7 @@ import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
 import type { ReplyWriter } from '../../wire/reply-writer.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
 import { requireLease } from '../arguments/set-options.ts'
-import { answerWritten, ONE_KEY, on, replyWhen, updates, writes } from '../builders.ts'
+import { ONE_KEY, on, replyWhen, replyWritten, updates, writes } from '../builders.ts'
 import type { Call, CommandRow } from '../command.ts'
 import { errorText } from '../outcome-reply.ts'
 
@@ -33,10 +33,10 @@ function waitForLease(call: Call): void {
   const { args, session } = call
   const waitMs = milliseconds(args, 3, 'the wait', 1, MAX_LEASE_MS)
   const request = { ...readTimes(args, 4), waitMs, database: session.database, key: args.copy(1), requester: session }
-  replyWhen<LeaseResult>(call, (done) => session.server.leases.read(request, done), answer)
+  replyWhen<LeaseResult>(call, (done) => session.server.leases.read(request, done), writeReply)
 }
 
-function answer(reply: ReplyWriter, { error, entry, token }: LeaseResult): void {
+function writeReply(reply: ReplyWriter, { error, entry, token }: LeaseResult): void {
   if (error !== null) {
     reply.error(errorText(error, Op.Lease))
     return
@@ -63,7 +63,7 @@ export const LEASE_COMMANDS: readonly CommandRow[] = [
     action: {
       kind: 'one',
       prepare: (args, operation) => void askForLease(on(operation, Op.Lease, args, 1), readTimes(args, 3)),
-      answer: (reply, outcome) => answer(reply, { error: null, entry: outcome.entry, token: outcome.token }),
+      writeReply: (reply, outcome) => writeReply(reply, { error: null, entry: outcome.entry, token: outcome.token }),
     },
   },
   {
@@ -91,7 +91,7 @@ export const LEASE_COMMANDS: readonly CommandRow[] = [
     action: {
       kind: 'one',
       prepare: (args, operation) => requireLease(on(operation, Op.Lease, args, 1), args, 2),
-      answer: answerWritten,
+      writeReply: replyWritten,
     },
   },
 ]

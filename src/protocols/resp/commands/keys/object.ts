@@ -46,7 +46,7 @@ function prepareUsage(args: Arguments, operation: Operation): void {
 }
 
 /** Replies with one number about a key, or with `refusal` if the number is not tracked. */
-function answerFact(reply: ReplyWriter, fact: number | null, refusal: string): void {
+function replyFact(reply: ReplyWriter, fact: number | null, refusal: string): void {
   if (fact === null) reply.error(refusal)
   else reply.integer(fact)
 }
@@ -88,7 +88,7 @@ const OBJECT_SUBCOMMANDS: readonly CommandRow[] = [
       prepare: (args, operation) => {
         on(operation, Op.Get, args, KEY_AT).flags = Flag.NoTouch | Flag.AnyType
       },
-      answer: (reply, { entry }) => {
+      writeReply: (reply, { entry }) => {
         if (entry === null) reply.nil()
         else reply.text(encodingOf(entry))
       },
@@ -107,7 +107,8 @@ const OBJECT_SUBCOMMANDS: readonly CommandRow[] = [
     action: {
       kind: 'one',
       prepare: describe,
-      answer: (reply, { usage }) => (usage === null ? reply.nil() : answerFact(reply, usage.frequency, NO_FREQUENCY)),
+      writeReply: (reply, { usage }) =>
+        usage === null ? reply.nil() : replyFact(reply, usage.frequency, NO_FREQUENCY),
     },
   },
   {
@@ -123,10 +124,10 @@ const OBJECT_SUBCOMMANDS: readonly CommandRow[] = [
     action: {
       kind: 'one',
       prepare: describe,
-      answer: (reply, { usage }) =>
+      writeReply: (reply, { usage }) =>
         usage === null
           ? reply.nil()
-          : answerFact(reply, usage.idleMs === null ? null : Math.floor(usage.idleMs / 1000), NO_IDLE_TIME),
+          : replyFact(reply, usage.idleMs === null ? null : Math.floor(usage.idleMs / 1000), NO_IDLE_TIME),
     },
   },
   {
@@ -142,7 +143,7 @@ const OBJECT_SUBCOMMANDS: readonly CommandRow[] = [
     action: {
       kind: 'one',
       prepare: describe,
-      answer: (reply, { existed }) => (existed ? reply.integer(1) : reply.nil()),
+      writeReply: (reply, { existed }) => (existed ? reply.integer(1) : reply.nil()),
     },
   },
   helpRow('OBJECT', 'generic', '6.2.0', [
@@ -179,6 +180,6 @@ export const MEMORY_USAGE: CommandRow = {
   action: {
     kind: 'one',
     prepare: prepareUsage,
-    answer: (reply, { usage }) => (usage === null ? reply.nil() : reply.integer(usage.memoryBytes)),
+    writeReply: (reply, { usage }) => (usage === null ? reply.nil() : reply.integer(usage.memoryBytes)),
   },
 }

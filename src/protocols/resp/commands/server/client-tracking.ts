@@ -6,7 +6,7 @@
 import type { TrackedClient, TrackingOptions } from '../../session/tracked-client.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
-import { answerOk, directRows, replyWhen } from '../builders.ts'
+import { directRows, replyOk, replyWhen } from '../builders.ts'
 import type { Call, CommandFlag, CommandRow } from '../command.ts'
 
 const FLAGS: readonly CommandFlag[] = ['noscript', 'loading', 'stale']
@@ -67,7 +67,7 @@ function track(call: Call): void {
   }
   if (!args.is(2, 'ON')) throw new ReplyError(SYNTAX_ERROR)
   refuse(options, prefixes, session.tracking)
-  replyWhen(call, (ready) => session.server.tracking.turnOn(session, options, prefixes, ready), answerOk)
+  replyWhen(call, (ready) => session.server.tracking.turnOn(session, options, prefixes, ready), replyOk)
 }
 
 function readOptions({ args, session }: Call): TrackingOptions & { readonly prefixes: readonly string[] } {

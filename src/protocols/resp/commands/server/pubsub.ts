@@ -241,17 +241,17 @@ function publish(call: Call): void {
   const channel = args.copy(1)
   if (channel.equals(MEMBER_CHANNEL)) throw new ReplyError('ERR this channel is reserved for scripts')
   let later: DeferredReply | null = null
-  let answered = false
+  let replied = false
   session.publishing = true
   cache.cluster.publish(channel, args.copy(2), (error, receivers) => {
-    answered = true
+    replied = true
     const reply = later === null ? call.reply : later.reply
     if (error === null) reply.integer(receivers)
     else reply.error(errorText(error, Op.Get))
     later?.finish()
   })
   session.publishing = false
-  if (!answered) later = call.later()
+  if (!replied) later = call.later()
 }
 
 function listChannels(call: Call): void {

@@ -20,7 +20,7 @@ const HELP = [
 
 /** Begins an error reply. */
 const DASH = 0x2d
-const MAX_ERROR_CODE = 100
+const MAX_ERROR_CODE_BYTES = 100
 
 const row = directRows('scripting', () => 'Depends on the script.')
 
@@ -76,7 +76,7 @@ function evaluate(call: Call, isSha: boolean, readOnly: boolean): void {
     (done) => session.server.scripts.run(script, done),
     (reply, bytes) => {
       reply.raw(bytes)
-      if (bytes[0] === DASH) reply.errors?.count(bytes.toString('latin1', 1, MAX_ERROR_CODE))
+      if (bytes[0] === DASH) reply.errors?.count(bytes.toString('latin1', 1, MAX_ERROR_CODE_BYTES))
     },
   )
 }

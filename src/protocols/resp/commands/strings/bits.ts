@@ -58,7 +58,7 @@ function prepareSetBit(args: Arguments, operation: Operation): void {
   on(operation, Op.BitField, args, 1).setValue(encodeFieldAccesses([access]))
 }
 
-function answerSetBit(reply: ReplyWriter, { entry }: Outcome): void {
+function replySetBit(reply: ReplyWriter, { entry }: Outcome): void {
   const { value, valueStart, valueEnd } = entry as Entry
   reply.integerText(value, valueStart, valueEnd - 1)
 }
@@ -178,7 +178,7 @@ function prepareBitCount(args: Arguments, operation: Operation): void {
   readValue(args, operation)
 }
 
-function answerBitCount(reply: ReplyWriter, outcome: Outcome, args: Arguments): void {
+function replyBitCount(reply: ReplyWriter, outcome: Outcome, args: Arguments): void {
   const value = bytesOf(outcome)
   let { start, end } = rangeOf(args, 2, value.length)
   if (args.count > 3 && isBackwards(args)) end = start
@@ -202,7 +202,7 @@ function prepareBitPos(args: Arguments, operation: Operation): void {
   readValue(args, operation)
 }
 
-function answerBitPos(reply: ReplyWriter, outcome: Outcome, args: Arguments): void {
+function replyBitPos(reply: ReplyWriter, outcome: Outcome, args: Arguments): void {
   const bit = Number(integerArgument(args, 2))
   if (outcome.entry === null) {
     reply.integer(bit === 0 ? 0 : -1)
@@ -264,7 +264,7 @@ export const BIT_COMMANDS: readonly CommandRow[] = [
     since: '2.2.0',
     complexity: 'O(N) with the length of the value.',
     syntax: 'key offset value',
-    action: { kind: 'one', prepare: prepareSetBit, answer: answerSetBit },
+    action: { kind: 'one', prepare: prepareSetBit, writeReply: replySetBit },
   },
   {
     name: 'GETBIT',
@@ -283,7 +283,7 @@ export const BIT_COMMANDS: readonly CommandRow[] = [
         readValue(args, operation)
       },
       needsArguments: () => true,
-      answer: (reply, outcome, args) => reply.integer(bitAt(bytesOf(outcome), offsetArgument(args, 2))),
+      writeReply: (reply, outcome, args) => reply.integer(bitAt(bytesOf(outcome), offsetArgument(args, 2))),
     },
   },
   {
@@ -296,7 +296,7 @@ export const BIT_COMMANDS: readonly CommandRow[] = [
     since: '2.6.0',
     complexity: 'O(N) with the length of the range.',
     syntax: 'key [start end [BYTE | BIT]]',
-    action: { kind: 'one', prepare: prepareBitCount, needsArguments: () => true, answer: answerBitCount },
+    action: { kind: 'one', prepare: prepareBitCount, needsArguments: () => true, writeReply: replyBitCount },
   },
   {
     name: 'BITPOS',
@@ -308,7 +308,7 @@ export const BIT_COMMANDS: readonly CommandRow[] = [
     since: '2.8.7',
     complexity: 'O(N) with the length of the range.',
     syntax: 'key bit [start [end [BYTE | BIT]]]',
-    action: { kind: 'one', prepare: prepareBitPos, needsArguments: () => true, answer: answerBitPos },
+    action: { kind: 'one', prepare: prepareBitPos, needsArguments: () => true, writeReply: replyBitPos },
   },
   {
     name: 'BITOP',
@@ -337,7 +337,7 @@ export const BIT_COMMANDS: readonly CommandRow[] = [
     action: {
       kind: 'one',
       prepare: prepareBitField,
-      answer: (reply, outcome) => writeResults(reply, bytesOf(outcome)),
+      writeReply: (reply, outcome) => writeResults(reply, bytesOf(outcome)),
     },
   },
   {
@@ -354,7 +354,7 @@ export const BIT_COMMANDS: readonly CommandRow[] = [
       kind: 'one',
       prepare: prepareReadOnlyBitField,
       needsArguments: () => true,
-      answer: (reply, outcome, args) => {
+      writeReply: (reply, outcome, args) => {
         writeResults(
           reply,
           Buffer.from(accessFields(encodeFieldAccesses(fieldAccesses(args)), bytesOf(outcome)).results),

@@ -10,7 +10,7 @@ import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
 import type { ReplyWriter } from '../../wire/reply-writer.ts'
 import { type ExpiryUnit, expiryUnit, setExpiry } from '../arguments/expiry-argument.ts'
-import { answerValue, on } from '../builders.ts'
+import { on, replyValue } from '../builders.ts'
 
 const OPTIONS_AT = 2
 /** There is no option. */
@@ -31,10 +31,10 @@ export function prepareGetex(args: Arguments, operation: Operation): void {
   else if (fault(args, amountAt, operation) !== null) on(operation, Op.Get, args, 1).flags = Flag.NoValue | Flag.NoTouch
 }
 
-export function answerGetex(reply: ReplyWriter, outcome: Outcome, args: Arguments): void {
+export function replyGetex(reply: ReplyWriter, outcome: Outcome, args: Arguments): void {
   const amountAt = outcome.entry === null ? NO_OPTION : option(args)
   const text = amountAt > 0 ? fault(args, amountAt, scratch) : null
-  if (text === null) answerValue(reply, outcome)
+  if (text === null) replyValue(reply, outcome)
   else reply.error(text)
 }
 

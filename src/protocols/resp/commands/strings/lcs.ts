@@ -13,7 +13,7 @@ import type { ReplyWriter } from '../../wire/reply-writer.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
 import { on, reads, TWO_KEYS } from '../builders.ts'
 import type { CommandRow, SavedOutcome } from '../command.ts'
-import { answeredFailure } from '../failure-reply.ts'
+import { repliedWithFailure } from '../failure-reply.ts'
 
 /** Limit for the product of the two lengths. */
 const MAX_CELLS = 1024 * 1024
@@ -51,12 +51,12 @@ function optionsOf(args: Arguments): Options {
   return options
 }
 
-function answer(reply: ReplyWriter, outcomes: readonly (SavedOutcome | null)[], args: Arguments): void {
+function writeReply(reply: ReplyWriter, outcomes: readonly (SavedOutcome | null)[], args: Arguments): void {
   if (outcomes.some((outcome) => outcome?.error === 'WRONG_TYPE')) {
     reply.error('ERR The specified keys must contain string values')
     return
   }
-  if (answeredFailure(reply, outcomes, Op.Get)) return
+  if (repliedWithFailure(reply, outcomes, Op.Get)) return
   const [a, b] = outcomes.map((outcome) => outcome?.entry?.valueBytes() ?? NO_BYTES) as [Buffer, Buffer]
   const options = optionsOf(args)
   if (a.length * b.length > MAX_CELLS) {
@@ -66,7 +66,7 @@ function answer(reply: ReplyWriter, outcomes: readonly (SavedOutcome | null)[], 
   const table = lengths(a, b)
   const length = table[table.length - 1] as number
   if (options.lengthOnly) reply.integer(length)
-  else if (options.ranges) answerMatches(reply, matches(a, b, table), length, options)
+  else if (options.ranges) replyMatches(reply, matches(a, b, table), length, options)
   else reply.bulk(subsequence(a, b, table, length))
 }
 
@@ -135,7 +135,7 @@ function matches(a: Buffer, b: Buffer, table: ArrayLike<number>): Match[] {
   return found
 }
 
-function answerMatches(reply: ReplyWriter, found: readonly Match[], length: number, options: Options): void {
+function replyMatches(reply: ReplyWriter, found: readonly Match[], length: number, options: Options): void {
   const long = found.filter(({ aFirst, aLast }) => aLast - aFirst + 1 >= options.minMatchLength)
   reply.map(2)
   reply.text('matches')
@@ -171,6 +171,6 @@ export const LCS: CommandRow = {
       optionsOf(args)
       return [on(new Operation(), Op.Get, args, 1), on(new Operation(), Op.Get, args, 2)]
     },
-    answer,
+    writeReply,
   },
 }

@@ -10,9 +10,9 @@ import { Condition, Flag, type Flags, Op, Operation, type Outcome } from '../../
 import { isCollection } from '../../../../model/entry.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError, wrongNumberOfArguments } from '../../wire/reply-error.ts'
-import { ALL_KEYS, answerValue, on, PAIRED_KEYS, probes, reads, withValue, writes } from '../builders.ts'
+import { ALL_KEYS, on, PAIRED_KEYS, probes, reads, replyValue, withValue, writes } from '../builders.ts'
 import type { CommandRow, ManyOperations } from '../command.ts'
-import { answeredFailure } from '../failure-reply.ts'
+import { repliedWithFailure } from '../failure-reply.ts'
 
 /**
  * Applies one operation to every key and replies with the number of outcomes that `counts` accepts.
@@ -22,8 +22,8 @@ function counting(code: Op, flags: Flags, counts: (outcome: Outcome) => boolean)
     kind: 'many',
     atomic: false,
     prepare: (args) => onEach(args, code, flags),
-    answer: (reply, outcomes) => {
-      if (answeredFailure(reply, outcomes, code)) return
+    writeReply: (reply, outcomes) => {
+      if (repliedWithFailure(reply, outcomes, code)) return
       reply.integer(outcomes.reduce((count, outcome) => (outcome !== null && counts(outcome) ? count + 1 : count), 0))
     },
   }
@@ -92,12 +92,12 @@ export const MULTIPLE_STRING_COMMANDS: readonly CommandRow[] = [
       kind: 'many',
       atomic: false,
       prepare: (args) => onEach(args, Op.Get, Flag.AnyType),
-      answer: (reply, outcomes) => {
-        if (answeredFailure(reply, outcomes, Op.Get)) return
+      writeReply: (reply, outcomes) => {
+        if (repliedWithFailure(reply, outcomes, Op.Get)) return
         reply.array(outcomes.length)
         for (const outcome of outcomes) {
           if (outcome?.entry == null || isCollection(outcome.entry.kind)) reply.nil()
-          else answerValue(reply, outcome)
+          else replyValue(reply, outcome)
         }
       },
     },
@@ -116,8 +116,8 @@ export const MULTIPLE_STRING_COMMANDS: readonly CommandRow[] = [
       kind: 'many',
       atomic: false,
       prepare: prepareMset,
-      answer: (reply, outcomes) => {
-        if (!answeredFailure(reply, outcomes, Op.Set)) reply.ok()
+      writeReply: (reply, outcomes) => {
+        if (!repliedWithFailure(reply, outcomes, Op.Set)) reply.ok()
       },
     },
   },
@@ -135,8 +135,8 @@ export const MULTIPLE_STRING_COMMANDS: readonly CommandRow[] = [
       kind: 'many',
       atomic: true,
       prepare: prepareMsetnx,
-      answer: (reply, outcomes) => {
-        if (!answeredFailure(reply, outcomes, Op.Set)) reply.integer(outcomes.at(-1) === null ? 0 : 1)
+      writeReply: (reply, outcomes) => {
+        if (!repliedWithFailure(reply, outcomes, Op.Set)) reply.integer(outcomes.at(-1) === null ? 0 : 1)
       },
     },
   },

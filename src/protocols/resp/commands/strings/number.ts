@@ -9,7 +9,7 @@ import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
 import type { ReplyWriter } from '../../wire/reply-writer.ts'
 import { expiryUnit, MILLISECONDS_FROM_NOW, SECONDS_FROM_NOW, setExpiry } from '../arguments/expiry-argument.ts'
 import { integerArgument, MIN_INTEGER } from '../arguments/integer-argument.ts'
-import { answerValue, ONE_KEY, on, updates, withValue } from '../builders.ts'
+import { ONE_KEY, on, replyValue, updates, withValue } from '../builders.ts'
 import type { CommandRow } from '../command.ts'
 
 const PLUS_ONE = Buffer.from('1')
@@ -30,7 +30,7 @@ function subtract(args: Arguments, operation: Operation): void {
   else operation.setValue(Buffer.from(String(-amount)))
 }
 
-function answerSum(reply: ReplyWriter, { entry }: Outcome): void {
+function replySum(reply: ReplyWriter, { entry }: Outcome): void {
   const { value, valueStart, valueEnd } = entry as Entry
   reply.integerText(value, valueStart, valueEnd)
 }
@@ -54,9 +54,9 @@ function prepareIncrex(args: Arguments, operation: Operation): void {
   else withValue(operation, args, amountAt)
 }
 
-function answerIncrex(reply: ReplyWriter, outcome: Outcome, args: Arguments): void {
+function replyIncrex(reply: ReplyWriter, outcome: Outcome, args: Arguments): void {
   reply.array(2)
-  answerSum(reply, outcome)
+  replySum(reply, outcome)
   for (let i = 2; i < args.count; i++) {
     if (!args.is(i, 'BYINT')) continue
     reply.integer(integerArgument(args, i + 1))
@@ -76,7 +76,7 @@ export const NUMBER_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(1)',
     syntax: 'key',
-    action: { kind: 'one', prepare: addOne(PLUS_ONE), answer: answerSum },
+    action: { kind: 'one', prepare: addOne(PLUS_ONE), writeReply: replySum },
   },
   {
     name: 'DECR',
@@ -88,7 +88,7 @@ export const NUMBER_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(1)',
     syntax: 'key',
-    action: { kind: 'one', prepare: addOne(MINUS_ONE), answer: answerSum },
+    action: { kind: 'one', prepare: addOne(MINUS_ONE), writeReply: replySum },
   },
   {
     name: 'INCRBY',
@@ -103,7 +103,7 @@ export const NUMBER_COMMANDS: readonly CommandRow[] = [
     action: {
       kind: 'one',
       prepare: (args, operation) => void withValue(on(operation, Op.Increment, args, 1), args, 2),
-      answer: answerSum,
+      writeReply: replySum,
     },
   },
   {
@@ -116,7 +116,7 @@ export const NUMBER_COMMANDS: readonly CommandRow[] = [
     since: '1.0.0',
     complexity: 'O(1)',
     syntax: 'key decrement',
-    action: { kind: 'one', prepare: subtract, answer: answerSum },
+    action: { kind: 'one', prepare: subtract, writeReply: replySum },
   },
   {
     name: 'INCREX',
@@ -129,7 +129,7 @@ export const NUMBER_COMMANDS: readonly CommandRow[] = [
     since: '8.8.0',
     complexity: 'O(1)',
     syntax: 'key [BYINT increment] [EX seconds | PX milliseconds] [ENX]',
-    action: { kind: 'one', prepare: prepareIncrex, needsArguments: () => true, answer: answerIncrex },
+    action: { kind: 'one', prepare: prepareIncrex, needsArguments: () => true, writeReply: replyIncrex },
   },
   {
     name: 'INCRBYFLOAT',
@@ -144,7 +144,7 @@ export const NUMBER_COMMANDS: readonly CommandRow[] = [
     action: {
       kind: 'one',
       prepare: (args, operation) => void withValue(on(operation, Op.IncrementFloat, args, 1), args, 2),
-      answer: answerValue,
+      writeReply: replyValue,
     },
   },
 ]

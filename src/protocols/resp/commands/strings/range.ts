@@ -7,7 +7,7 @@ import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError } from '../../wire/reply-error.ts'
 import type { ReplyWriter } from '../../wire/reply-writer.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
-import { answerLength, ONE_KEY, on, reads, withValue, writes } from '../builders.ts'
+import { ONE_KEY, on, reads, replyLength, withValue, writes } from '../builders.ts'
 import type { CommandRow, OneOperation } from '../command.ts'
 import { STRING_TOO_LONG } from '../failure-reply.ts'
 
@@ -36,7 +36,7 @@ function prepareGetRange(args: Arguments, operation: Operation): void {
   on(operation, Op.Get, args, 1)
 }
 
-function answerGetRange(reply: ReplyWriter, { entry }: Outcome, args: Arguments): void {
+function replyGetRange(reply: ReplyWriter, { entry }: Outcome, args: Arguments): void {
   const first = integerArgument(args, 2)
   const last = integerArgument(args, 3)
   const length = entry === null ? 0 : entry.valueEnd - entry.valueStart
@@ -51,7 +51,7 @@ const GET_RANGE: OneOperation = {
   kind: 'one',
   prepare: prepareGetRange,
   needsArguments: () => true,
-  answer: answerGetRange,
+  writeReply: replyGetRange,
 }
 
 export const RANGE_COMMANDS: readonly CommandRow[] = [
@@ -68,7 +68,7 @@ export const RANGE_COMMANDS: readonly CommandRow[] = [
     action: {
       kind: 'one',
       prepare: (args, operation) => void withValue(on(operation, Op.Append, args, 1), args, 2),
-      answer: answerLength,
+      writeReply: replyLength,
     },
   },
   {
@@ -81,7 +81,7 @@ export const RANGE_COMMANDS: readonly CommandRow[] = [
     since: '2.2.0',
     complexity: 'O(N) with the length of the result.',
     syntax: 'key offset value',
-    action: { kind: 'one', prepare: prepareSetRange, answer: answerLength },
+    action: { kind: 'one', prepare: prepareSetRange, writeReply: replyLength },
   },
   {
     name: 'GETRANGE',

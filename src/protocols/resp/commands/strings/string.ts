@@ -6,16 +6,16 @@ import { Condition, Flag, Op, type Operation } from '../../../../cache/operation
 import { isCollection } from '../../../../model/entry.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { type ExpiryUnit, MILLISECONDS_FROM_NOW, SECONDS_FROM_NOW, setExpiry } from '../arguments/expiry-argument.ts'
-import { answerSet, applySetOptions, hasSetOptions } from '../arguments/set-options.ts'
+import { applySetOptions, hasSetOptions, replySet } from '../arguments/set-options.ts'
 import {
-  answerLength,
-  answerOk,
-  answerValue,
-  answerWritten,
   ONE_KEY,
   on,
   probes,
   reads,
+  replyLength,
+  replyOk,
+  replyValue,
+  replyWritten,
   sets,
   updates,
   withValue,
@@ -24,7 +24,7 @@ import {
 import type { CommandRow } from '../command.ts'
 import { failureText } from '../failure-reply.ts'
 import { BIT_COMMANDS } from './bits.ts'
-import { answerGetex, prepareGetex } from './getex.ts'
+import { prepareGetex, replyGetex } from './getex.ts'
 import { LCS } from './lcs.ts'
 import { MULTIPLE_STRING_COMMANDS } from './multiple.ts'
 import { NUMBER_COMMANDS } from './number.ts'
@@ -58,7 +58,7 @@ const SINGLE: readonly CommandRow[] = [
     action: {
       kind: 'one',
       prepare: (args, operation) => void on(operation, Op.Get, args, 1),
-      answer: answerValue,
+      writeReply: replyValue,
     },
   },
   {
@@ -79,7 +79,7 @@ const SINGLE: readonly CommandRow[] = [
         if (args.count > 3) applySetOptions(args, operation)
       },
       needsArguments: hasSetOptions,
-      answer: answerSet,
+      writeReply: replySet,
     },
   },
   {
@@ -97,7 +97,7 @@ const SINGLE: readonly CommandRow[] = [
       prepare: (args, operation) => {
         set(args, operation).condition = Condition.IfAbsent
       },
-      answer: (reply, { existed }) => reply.integer(existed ? 0 : 1),
+      writeReply: (reply, { existed }) => reply.integer(existed ? 0 : 1),
     },
   },
   {
@@ -110,7 +110,7 @@ const SINGLE: readonly CommandRow[] = [
     since: '2.0.0',
     complexity: 'O(1)',
     syntax: 'key seconds value',
-    action: { kind: 'one', prepare: setExpiring(SECONDS_FROM_NOW, 'setex'), answer: answerOk },
+    action: { kind: 'one', prepare: setExpiring(SECONDS_FROM_NOW, 'setex'), writeReply: replyOk },
   },
   {
     name: 'PSETEX',
@@ -122,7 +122,7 @@ const SINGLE: readonly CommandRow[] = [
     since: '2.6.0',
     complexity: 'O(1)',
     syntax: 'key milliseconds value',
-    action: { kind: 'one', prepare: setExpiring(MILLISECONDS_FROM_NOW, 'psetex'), answer: answerOk },
+    action: { kind: 'one', prepare: setExpiring(MILLISECONDS_FROM_NOW, 'psetex'), writeReply: replyOk },
   },
   {
     name: 'GETSET',
@@ -139,7 +139,7 @@ const SINGLE: readonly CommandRow[] = [
       prepare: (args, operation) => {
         set(args, operation).flags = Flag.WantOld
       },
-      answer: answerValue,
+      writeReply: replyValue,
     },
   },
   {
@@ -157,7 +157,7 @@ const SINGLE: readonly CommandRow[] = [
       prepare: (args, operation) => {
         on(operation, Op.Delete, args, 1).flags = Flag.WantOld
       },
-      answer: answerValue,
+      writeReply: replyValue,
     },
   },
   {
@@ -176,7 +176,7 @@ const SINGLE: readonly CommandRow[] = [
         withValue(on(operation, Op.Delete, args, 1), args, VALUE_AT).condition = Condition.IfEqual
         operation.comparedBytes = args.length(VALUE_AT)
       },
-      answer: answerWritten,
+      writeReply: replyWritten,
     },
   },
   {
@@ -189,7 +189,7 @@ const SINGLE: readonly CommandRow[] = [
     since: '6.2.0',
     complexity: 'O(1)',
     syntax: 'key [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | PERSIST]',
-    action: { kind: 'one', prepare: prepareGetex, needsArguments: () => true, answer: answerGetex },
+    action: { kind: 'one', prepare: prepareGetex, needsArguments: () => true, writeReply: replyGetex },
   },
   {
     name: 'STRLEN',
@@ -206,9 +206,9 @@ const SINGLE: readonly CommandRow[] = [
       prepare: (args, operation) => {
         on(operation, Op.Get, args, 1).flags = Flag.NoValue
       },
-      answer: (reply, outcome) => {
+      writeReply: (reply, outcome) => {
         if (outcome.entry !== null && isCollection(outcome.entry.kind)) reply.error(failureText('WRONG_TYPE', Op.Get))
-        else answerLength(reply, outcome)
+        else replyLength(reply, outcome)
       },
     },
   },

@@ -1,9 +1,9 @@
 import { suite } from 'uvu'
 import { accessWith } from '../../../../support/access.ts'
-import { gatewaysOf } from '../../harness.ts'
+import { serversOf } from '../../harness.ts'
 
 const test = suite('resp: EXPORT')
-const start = gatewaysOf(test)
+const start = serversOf(test)
 
 const NO_KEY = '-NOPERM this user has no permissions to access one of the keys used as arguments\r\n'
 
