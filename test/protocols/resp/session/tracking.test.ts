@@ -2,6 +2,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { accessWith } from '../../../support/access.ts'
 import { localCache } from '../../../support/local-cache.ts'
+import { until } from '../../../support/until.ts'
 import { type Client, HeldCache, type Running, serversOf } from '../harness.ts'
 
 const test = suite('protocols/resp/tracking')
@@ -51,7 +52,7 @@ test('a change that overtakes the reply of a read is reported again after the re
   await reader.ask('CLIENT TRACKING ON', '+OK\r\n')
   // The reply for `near` waits for the one for `far`.
   reader.send('GET far\r\nGET near\r\n')
-  await reader.until(() => held.keys().length === 1, 'the read')
+  await until(() => held.keys().length === 1, 'the read')
   await writer.ask('SET near new', '+OK\r\n')
   await reader.expect(invalidate('near'))
   held.release('far')
