@@ -99,7 +99,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: '',
       },
     ],
-    seed: 24,
+    seed: 657,
   },
   'eviction-ends-in-sync': {
     consequence: 'the copies of a full member are never in sync, so a rolling update stops',
@@ -273,7 +273,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'return true',
       },
     ],
-    seed: 178,
+    seed: 38,
   },
   'invalidation-not-repeated': {
     consequence: 'a client keeps an old value permanently if the report of its change overtakes the reply that has it',
