@@ -99,7 +99,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: '',
       },
     ],
-    seed: 657,
+    seed: 1011,
   },
   'eviction-ends-in-sync': {
     consequence: 'the copies of a full member are never in sync, so a rolling update stops',
