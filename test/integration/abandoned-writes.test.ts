@@ -15,7 +15,7 @@ const test = suite('integration: abandoned writes')
 
 const NAMES = ['jackdaw-0', 'jackdaw-1', 'jackdaw-2'] as const
 const LOST = 'jackdaw-2'
-const GIVE_UP_MS = 300
+const GIVE_UP_MS = 600
 const KEYS = 150
 /** Longer than a request may wait for a new primary. */
 const SETTLED_MS = 5500
@@ -26,9 +26,12 @@ const WAYS = ['HTTP, closed', 'HTTP, left open', 'RESP, shared connection'] as c
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
 const portOf = ({ url }: Process): number => Number(new URL(url).port)
 
-/** Waits for `GIVE_UP_MS`, and until the member has read the request. */
+/**
+ * Waits until the member has read a request that was sent, and then for `GIVE_UP_MS`. The member
+ * accepts connections in order, but may read them in any order within one turn of its event loop.
+ */
 async function patience(port: number): Promise<void> {
-  await Promise.all([pause(GIVE_UP_MS), call(port, '/live')])
+  for (let turn = 0; turn < 2; turn++) await call(port, '/live')
   await pause(GIVE_UP_MS)
 }
 
@@ -39,7 +42,7 @@ async function putAndGiveUp(port: number, key: string, close: boolean): Promise<
     outgoing.on('response', (incoming) => incoming.resume().on('end', resolve))
     outgoing.on('error', () => resolve())
   })
-  outgoing.end('first')
+  await new Promise<void>((resolve) => outgoing.end('first', resolve))
   await Promise.race([answered, patience(port)])
   if (close) outgoing.destroy()
 }
@@ -69,7 +72,7 @@ async function staleKeys(signal: 'SIGKILL' | 'SIGSTOP'): Promise<string[]> {
       keys.map(async (key, i) => {
         const way = WAYS[i % WAYS.length]
         if (way === 'RESP, shared connection') {
-          shared.write(encodeCommand(['SET', key, 'first']))
+          await new Promise((resolve) => shared.write(encodeCommand(['SET', key, 'first']), resolve))
           await patience(portOf(first))
         } else {
           await putAndGiveUp(portOf(first), key, way === 'HTTP, closed')
