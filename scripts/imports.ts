@@ -13,7 +13,7 @@ const ALLOWED: Readonly<Record<string, string>> = {
   console: 'protocols observability placement model lib npm:preact npm:uplot',
   server: 'node protocols observability cache persistence membership discovery store transport access config model lib',
   node: 'cache replication membership discovery store placement transport model lib',
-  protocols: 'observability cache collections access scripting rdb model lib npm:@grpc npm:fastify npm:negotiator',
+  protocols: 'observability cache collections access scripting rdb model lib npm:@grpc npm:negotiator',
   observability: 'cache model lib npm:pino npm:prom-client npm:@opentelemetry',
   cache: 'store collections placement model lib',
   replication: 'collections placement model lib',

@@ -21,8 +21,8 @@ export class TimeSlice {
     this.#clock = clock
   }
 
-  begin(): this {
-    this.#untilMs = this.#clock.now() + TIME_SLICE_MS
+  begin(nowMs: number = this.#clock.now()): this {
+    this.#untilMs = nowMs + TIME_SLICE_MS
     this.#count = 0
     return this
   }

@@ -3,7 +3,6 @@
  * together. Each of them uses only the cache.
  */
 
-import type { Server as NodeHttpServer } from 'node:http'
 import type { AccessControl } from '../access/index.ts'
 import type { Cache } from '../cache/index.ts'
 import type { Options } from '../config/index.ts'
@@ -16,7 +15,7 @@ import type { RequestLog } from '../observability/request-log.ts'
 import type { AskTop } from '../observability/top/top-report.ts'
 import { ClientMemory } from '../protocols/connections/client-memory.ts'
 import { GrpcServer } from '../protocols/grpc/index.ts'
-import { HttpConnection, HttpServer, type HttpServerOptions, interposeConnections } from '../protocols/http/index.ts'
+import { HttpServer, type HttpServerOptions } from '../protocols/http/index.ts'
 import { type InfoSection, type RedisSettings, RespServer, type Snapshots } from '../protocols/resp/index.ts'
 import { TextServer } from '../protocols/text/index.ts'
 import { type OutputBytes, type ProtocolStats, registerProtocolMetrics } from './metrics/protocols.ts'
@@ -162,14 +161,6 @@ export class ProtocolServers {
     const deadline = this.#clock.after(graceMs, () => this.#tls.destroy())
     await Promise.all(this.#all().map((server) => server.close(graceMs)))
     deadline.cancel()
-  }
-
-  /**
-   * Applies the limits for clients to another HTTP server: one request at a time, and the shared
-   * memory limit.
-   */
-  limitClients(server: NodeHttpServer): void {
-    interposeConnections(server, (socket) => new HttpConnection(socket, this.#clock, this.clientMemory))
   }
 
   stats(): ProtocolStats {

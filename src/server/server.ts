@@ -14,11 +14,12 @@ import type { Logger } from '../lib/logger.ts'
 import type { Random } from '../lib/random.ts'
 import type { ProtocolPorts } from '../model/client-ports.ts'
 import { Node } from '../node/node.ts'
-import { AdminServer, Metrics, type ProbeResult } from '../observability/index.ts'
+import { Metrics } from '../observability/index.ts'
 import { type Counters, Monitor, Top } from '../observability/overview/index.ts'
 import { RequestLog } from '../observability/request-log.ts'
 import type { Tracing } from '../observability/tracing.ts'
 import { Persistence } from '../persistence/index.ts'
+import { AdminServer, type ProbeResult } from '../protocols/http/index.ts'
 import { GrpcStreams } from '../transport/grpc.ts'
 import { Gossip } from './gossip-port.ts'
 import { MemberKeys } from './member-keys.ts'
@@ -195,7 +196,8 @@ export class Server {
     const admin = new AdminServer({
       metrics,
       logger,
-      limitClients: (server) => protocolServers.limitClients(server),
+      clock,
+      clientMemory: protocolServers.clientMemory,
       health: {
         ready,
         started: () => ({ ok: true, reason: 'the listeners are bound' }),

@@ -1,5 +1,5 @@
 /**
- * Time limit for the arrival of a request, for protocol servers without a library that has one.
+ * Time limits for clients that are slow to send a request or to close their connection.
  *
  * Each request has a base time. Large requests over slow links get more time for each byte that has
  * arrived, based on a minimum rate. A client that sends single bytes therefore cannot extend its
@@ -8,6 +8,17 @@
 const GRACE_MS = 30_000
 /** 16 KiB per second. */
 const LEAST_BYTES_PER_MS = 16.384
+
+/** Time for the client to close its side after the server has closed its own. */
+export const LINGER_MS = 5_000
+
+/**
+ * Whether to give up a request of which `bytes` have arrived in `takenMs`, and none in the last
+ * `silentMs`. An idle timeout above 0 shortens the allowed silence.
+ */
+export function isRequestLate(bytes: number, takenMs: number, silentMs: number, idleTimeoutMs: number): boolean {
+  return silentMs >= Math.min(idleTimeoutMs || GRACE_MS, GRACE_MS) || takenMs >= requestDeadlineMs(bytes)
+}
 
 /** Returns the limit in ms for a request of which `bytes` bytes have arrived. */
 export function requestDeadlineMs(bytes: number): number {

@@ -9,6 +9,5 @@ import { setImmediate } from 'node:timers/promises'
 export async function stopListening(server: Server): Promise<void> {
   await setImmediate()
   await setImmediate()
-  // The `close` method of an HTTP server would also close idle connections.
-  await new Promise((resolve) => Server.prototype.close.call(server, resolve))
+  await new Promise((resolve) => server.close(resolve))
 }

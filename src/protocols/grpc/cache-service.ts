@@ -13,7 +13,7 @@ import { tagList } from '../../model/tags.ts'
 import type { KeyWatches } from '../requests/key-watches.ts'
 import { type LeaseReads, type LeaseResult, MAX_LEASE_MS, releaseOf } from '../requests/lease-reads.ts'
 import { deleteInParallel, executeInParallel } from '../requests/parallel-operations.ts'
-import { keyNotFound, type UserCache } from '../requests/user-cache.ts'
+import { KEY_NOT_FOUND, type UserCache } from '../requests/user-cache.ts'
 import {
   type DeleteLeaseRequest,
   type DeleteLeaseResponse,
@@ -109,7 +109,7 @@ export class CacheService {
       if (error !== null) {
         done(error, null)
       } else if (outcome.entry === null) {
-        done(keyNotFound(), null)
+        done(KEY_NOT_FOUND, null)
       } else {
         const { key: _, ...found } = entryMessage(outcome.entry)
         done(null, found)
@@ -163,7 +163,7 @@ export class CacheService {
     operation.ack = readAck(ack)
     operation.requester = caller
     const { existed } = await run(caller.cache, operation)
-    if (!existed) throw keyNotFound()
+    if (!existed) throw KEY_NOT_FOUND
     return {}
   }
 

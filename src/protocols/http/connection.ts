@@ -1,383 +1,453 @@
 /**
- * HTTP connection: a stream between the client's socket and Node's HTTP server. It passes one
- * request at a time to Node.
+ * HTTP connection: one client's socket. It passes one request at a time to its handler, and frames
+ * the response (RFC 9112). So responses are in order, and a pipeline waits as bytes.
  *
- * Node parses all input that it reads, and keeps an object of several kilobytes for each pipelined
- * request. A pipeline of 150,000 small requests would block the process for minutes. So pipelined
- * input waits here as bytes. Node receives it in pieces that end where a request may end: after the
- * body if its length is known, otherwise after an empty line, which ends every head and every
- * chunked body. The next piece follows when the response has been sent: immediately while the time
- * slice lasts, otherwise in a later turn of the event loop, so that other clients are served too.
+ * The limits are those of RESP connections. If a client does not read its responses, its requests
+ * are not executed, but its input is still read. Input, the body and output count as client memory,
+ * whose limits close the connection. `check` closes a connection that is idle or too slow.
  *
- * Small responses of one time slice are sent in one write. Thousands of small packets would fill
- * the receive buffer of a client that writes before it reads. Its kernel then also drops the
- * acknowledgements in these packets, and can send no more requests.
- *
- * The rules of `ClientMemory` apply. While the client does not read its responses, its input is
- * still read and counted. While the member executes a request, reading pauses.
+ * After malformed input, the rest is dropped, because it could belong to another client of a proxy.
  */
-import assert from 'node:assert/strict'
-import type { Server, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import { Duplex } from 'node:stream'
 import { TLSSocket } from 'node:tls'
+import { buffers, MIN_POOLED_BYTES } from '../../lib/buffer-pool.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { TimeSlice } from '../../lib/time-slice.ts'
-import type { ClientLogin } from '../connections/client-login.ts'
+import { CacheError, type Done } from '../../model/errors.ts'
 import type { ClientAccount, ClientMemory, MemoryClient } from '../connections/client-memory.ts'
-import { type ClientTls, protectedBy } from '../connections/client-tls.ts'
+import { isRequestLate, LINGER_MS } from '../connections/request-timeout.ts'
+import { type SocketReader, sentBytes } from '../connections/shared-read-buffer.ts'
 import { WaitingInput } from '../connections/waiting-input.ts'
-import type { BodyConnection } from './request/body-reader.ts'
+import { errorResponse } from './error-response.ts'
+import { RequestParser } from './wire/parser.ts'
+import type { HttpRequest } from './wire/request.ts'
+import { RequestBody } from './wire/request-body.ts'
+import type { ResponseBuffer, ResponseSink } from './wire/response-buffer.ts'
+import { type HeadEndings, headerLine, statusLine } from './wire/response-head.ts'
 
-interface Piece {
-  readonly chunk: Buffer | string
-  readonly encoding: BufferEncoding
+/** Shared by the connections of a listener. */
+export interface ConnectionContext {
+  readonly clock: Clock
+  readonly clientMemory: ClientMemory
+  readonly reader: SocketReader
+  readonly output: ResponseBuffer
+  readonly endings: HeadEndings
+  readonly maxHeadBytes: number
+  readonly idleTimeoutMs: number
+  readonly counters: { malformedTotal: number }
+  /**
+   * Returns the handler of a new connection. It is called for the head of each request, must not
+   * throw, and must respond exactly once, now or later.
+   */
+  readonly handlerOf: (connection: HttpConnection) => () => void
+  /** `draining`: each response ends its connection. `closing`: idle connections are closed too. */
+  state: 'open' | 'draining' | 'closing'
 }
 
-type Done = (error?: Error | null) => void
-
-/** Maximum input that waits while the member executes a request of this connection. */
-const MAX_WAITING_BYTES = 64 * 1024
-
 /**
- * Maximum size of a piece. Node calls the server for each chunk of a chunked body, however small,
- * so a piece takes up to 10 ms.
+ * - `head`: waits for a request, or for the rest of its head.
+ * - `serving`: waits for the handler.
+ * - `body`: receives the body for the handler.
+ * - `discarding`: the response has been sent, and the rest of the body is dropped.
+ * - `ended`: the server has closed its side, and drops input until the client closes its own. A
+ *   socket that is closed with unread input is reset, and the client could lose the response.
  */
-const PIECE_BYTES = 16 * 1024
-/** Responses are sent before the end of the time slice if they exceed this size. */
-const MAX_GATHERED_BYTES = 64 * 1024
-/** Node rejects longer heads. */
-const MAX_HEAD_BYTES = 32 * 1024
+type State = 'head' | 'serving' | 'body' | 'discarding' | 'ended' | 'closed'
 
-const EMPTY_LINE = '\r\n\r\n'
+/** While a request is served, the socket is read up to this amount of input. */
+const MAX_WAITING_INPUT_BYTES = 64 * 1024
+/** No request begins while the socket has not accepted this many bytes. */
+const MAX_UNSENT_BYTES = 64 * 1024
 
-export class HttpConnection extends Duplex implements MemoryClient, BodyConnection {
-  readonly #socket: Socket
-  readonly #clock: Clock
-  readonly #account: ClientAccount
-  /** Input that Node has not received yet: `#input`, followed by `#waitingInput`. */
-  #input: Buffer = NO_BYTES
-  readonly #waitingInput = new WaitingInput()
-  /** Size of the current request's body, while it is received or executed. */
-  #bodyBytes = 0
-  /**
-   * Bytes of the current request's body that Node has not received yet. 0 without a
-   * `Content-Length`.
-   */
-  #missingBytes = 0
-  /** Bytes of an incomplete head that Node has received and holds. */
-  #headBytes = 0
-  /** How many bytes of an empty line the last piece ended with. */
-  #matched = 0
-  #response: ServerResponse | null = null
-  /** Node is ready for the next piece. */
-  #wanted = false
-  #scheduled = false
-  #inputEnded = false
-  #ignoring = false
-  /** `ClientMemory` has paused this connection. */
-  #held = false
-  #writeDone: Done = () => {}
-  readonly #slice: TimeSlice
-  /** Responses that are sent together. */
-  readonly #gathered: Piece[] = []
-  #gatheredBytes = 0
-  /** Set while a body arrives. Rejects the request. */
-  refuseBody: ((reason: string) => void) | null = null
-  /** `null` for connections of the admin port. */
-  login: ClientLogin | null = null
-  /** The `User-Agent` of the first request. */
+export class HttpConnection implements MemoryClient, ResponseSink {
+  readonly socket: Socket
+  readonly request: HttpRequest
+  /** For Top: the `User-Agent`, and the number of requests. Set by the handler. */
   name = ''
   requests = 0
+  /** Called if the connection closes before the current response has ended. */
+  onAbort: (() => void) | null = null
+  readonly #context: ConnectionContext
+  readonly #parser: RequestParser
+  readonly #account: ClientAccount
+  readonly #timeSlice: TimeSlice
+  readonly #handle: () => void
+  #state: State = 'head'
+  /** Input that is not parsed yet: `#input` from `#at` on, followed by `#waitingInput`. */
+  #input = NO_BYTES
+  #at = 0
+  readonly #waitingInput = new WaitingInput()
+  readonly #body = new RequestBody()
+  #maxBodyBytes = 0
+  #bodyDone: Done<Buffer> = () => {}
+  #isBodyTooLarge = false
+  /** The client sends its body only after `100 Continue`. */
+  #expectsContinue = false
+  /** Header lines of the current response. */
+  #headers = ''
+  /** How the body of a response in progress is sent: in chunks, until the close, or not (HEAD). */
+  #stream: 'chunked' | 'plain' | 'omitted' | null = null
+  #working = false
+  /** Work continues at the end of this turn of the event loop. */
+  #yielded = false
+  /** The last read filled the buffer, so the next one may follow in the same turn. */
+  #lastReadFull = false
+  /** Reading is paused because the input of all clients exceeds its memory limit. */
+  #inputHeld = false
+  #inputEnded = false
+  /** By `Clock.now`: the last traffic, and the first byte of the current request. */
+  #activeMs: number
+  #requestSinceMs = 0
+  /** Bytes sent at the last check, to see whether the client reads. */
+  #sentBytes = 0
 
-  constructor(socket: Socket, clock: Clock, clientMemory: ClientMemory) {
-    super({ allowHalfOpen: true, decodeStrings: false, readableHighWaterMark: 0 })
-    this.#socket = socket
-    this.#clock = clock
-    this.#slice = new TimeSlice(clock)
-    this.#account = clientMemory.open(this)
-    socket.on('data', (chunk: Buffer) => this.#received(chunk))
-    socket.on('end', () => {
+  constructor(accepted: Socket, context: ConnectionContext) {
+    this.socket = context.reader.adopt(accepted, (shared, length, isFull) => this.#onData(shared, length, isFull))
+    this.#context = context
+    this.#parser = new RequestParser(context.maxHeadBytes, (part) => this.#onBody(part))
+    this.request = this.#parser.request
+    this.#account = context.clientMemory.open(this)
+    this.#timeSlice = new TimeSlice(context.clock)
+    this.#activeMs = context.clock.now()
+    this.#handle = context.handlerOf(this)
+    this.socket.on('end', () => {
       this.#inputEnded = true
-      this.#next()
+      this.#proceed()
     })
-    socket.on('timeout', () => {
-      if (!this.#isExecuting) this.emit('timeout')
-    })
-    socket.on('error', (error) => this.destroy(error))
-    socket.on('close', () => this.destroy())
+    // 'close' follows every error.
+    this.socket.on('error', () => {})
+    this.socket.on('close', () => this.#onClose())
   }
 
   get description(): string {
-    return `http ${this.#socket.remoteAddress}:${this.#socket.remotePort}`
-  }
-
-  /** Whether the client has sent anything. */
-  get used(): boolean {
-    return this.#socket.bytesRead > 0
+    return `http ${this.socket.remoteAddress}:${this.socket.remotePort}`
   }
 
   /** Whether the client has closed its side of the connection. */
   get gone(): boolean {
-    return this.#inputEnded || this.destroyed
+    return this.#inputEnded || this.#state === 'closed'
   }
 
-  /** The current response. */
-  get response(): ServerResponse | null {
-    return this.#response
+  /** Bytes of responses that the socket has not accepted. */
+  get outputBytes(): number {
+    return this.socket.writableLength
+  }
+
+  /**
+   * Receives the body, which is valid until the response has ended. Fails with `BODY_TOO_LARGE` or
+   * `TOO_MUCH_INPUT`. If the body is malformed or late, the connection responds by itself, and
+   * `done` is not called. A handler that responds without this call discards the body.
+   */
+  readBody(maxBytes: number, done: Done<Buffer>): void {
+    if (this.#state !== 'serving') return
+    const { state, missingBytes } = this.#parser
+    if (state === 'complete') return done(null, NO_BYTES)
+    if (missingBytes > maxBytes) return done(bodyTooLarge(maxBytes), null)
+    if (this.#expectsContinue) this.#context.output.append(this, `${statusLine(100)}\r\n`, NO_BYTES)
+    this.#expectsContinue = false
+    this.#maxBodyBytes = missingBytes || maxBytes
+    this.#isBodyTooLarge = false
+    this.#bodyDone = done
+    this.#state = 'body'
+    this.#proceed()
+  }
+
+  /** Adds a header to the current response. */
+  header(name: string, value: string): void {
+    this.#headers += headerLine(name, value)
+  }
+
+  /** Sends a response. The body is copied. `type` is `null` for a response without content. */
+  respond(status: number, type: string | null, body: Buffer): void {
+    if (this.#state !== 'serving' || this.#stream !== null) return
+    const typeLine = type === null ? '' : `content-type: ${type}\r\n`
+    const lengthLine = status === 204 || status === 304 ? '' : `content-length: ${body.length}\r\n`
+    const head = this.#head(status, typeLine + lengthLine)
+    this.#context.output.append(this, head, this.request.method === 'HEAD' ? NO_BYTES : body)
+    this.#finish()
+  }
+
+  /** Begins a response of unknown length with status 200. `trailer`: the name of its trailer. */
+  beginStream(type: string, trailer: string | null): void {
+    if (this.#state !== 'serving') return
+    const { method, version } = this.request
+    this.#stream = method === 'HEAD' ? 'omitted' : version === '1.1' ? 'chunked' : 'plain'
+    if (this.#stream === 'plain') this.request.keepAlive = false
+    if (this.#stream === 'chunked') {
+      if (trailer !== null) this.header('trailer', trailer)
+      this.header('transfer-encoding', 'chunked')
+    }
+    this.#context.output.append(this, this.#head(200, headerLine('content-type', type)), NO_BYTES)
+    this.#proceed()
+  }
+
+  /**
+   * Sends a part of a stream, which is copied. Calls `sent` in a later turn of the event loop, when
+   * the socket has accepted the part. Does nothing after the end of the stream.
+   */
+  write(part: Buffer, sent?: () => void): void {
+    if (this.#stream === null) return
+    const { output, clock } = this.#context
+    if (this.#stream === 'plain') output.append(this, '', part)
+    else if (this.#stream === 'chunked' && part.length > 0) {
+      output.append(this, `${part.length.toString(16)}\r\n`, part, '\r\n')
+    }
+    output.flush()
+    if (sent !== undefined) this.socket.write(NO_BYTES, () => clock.soon(sent))
+    this.#proceed()
+  }
+
+  /** Ends a stream. The trailer is omitted if the response has no chunks. */
+  endStream(trailer?: readonly [name: string, value: string]): void {
+    if (this.#stream === null) return
+    if (this.#stream === 'chunked') {
+      this.#context.output.append(this, `0\r\n${trailer === undefined ? '' : headerLine(...trailer)}\r\n`, NO_BYTES)
+    }
+    this.#stream = null
+    this.#finish()
+  }
+
+  /** Resets a connection with an incomplete response, which the client could take for complete. */
+  destroy(): void {
+    if (this.#state === 'closed') return
+    this.#context.output.flush()
+    if (this.#stream !== null || this.outputBytes > 0) this.socket.resetAndDestroy()
+    else this.socket.destroy()
+    this.#state = 'closed'
+    this.#stream = null
   }
 
   evict(reason: string): void {
-    if (this.refuseBody === null) this.destroy()
-    else this.refuseBody(reason)
+    if (this.#state === 'body' && this.outputBytes === 0) this.#endBody(new CacheError('TOO_MUCH_INPUT', reason))
+    else this.destroy()
   }
 
   holdInput(held: boolean): void {
-    this.#held = held
-    this.#regulate()
+    this.#inputHeld = held
+    this.#activeMs = this.#context.clock.now()
+    this.#updateReading()
   }
 
-  /** Whether the client uses TLS. Fastify reads this property. */
-  get encrypted(): boolean {
-    return this.#socket instanceof TLSSocket
+  take(buffer: Buffer, length: number): boolean {
+    const { socket } = this
+    if (!socket.writable) return true
+    const bytes = buffer.subarray(0, length)
+    // A small write that has to wait is copied, so that it does not occupy a whole buffer. Over
+    // TLS, every write ends later.
+    if (length < MIN_POOLED_BYTES && (socket.writableLength > 0 || socket instanceof TLSSocket)) {
+      socket.write(Buffer.from(bytes), this.#onWritten)
+      return true
+    }
+    // A callback would cost each write a tick.
+    socket.write(bytes)
+    if (socket.writableLength === 0) return true
+    socket.write(NO_BYTES, (error) => {
+      if (!error && !socket.destroyed) buffers.release(buffer)
+      this.#onWritten()
+    })
+    return false
   }
 
-  /** Called by the server for each request, while Node parses it. */
-  begin(response: ServerResponse): void {
-    this.#response = response
-    if (this.login !== null && this.requests++ === 0) this.name = response.req.headers['user-agent'] ?? ''
-    this.#missingBytes = Number(response.req.headers['content-length'] ?? 0)
-    response.on('close', this.#answered)
-  }
-
-  /** Drops waiting and future input. */
-  ignoreInput(): void {
-    this.#ignoring = true
-    this.#dropInput()
-  }
-
-  /** Sets the memory that the request's body uses. Reset to 0 when the response has been sent. */
-  holdBody(bytes: number): void {
-    this.#bodyBytes = bytes
-    this.#reportMemory()
-  }
-
-  /** Node calls these methods because it expects a socket. */
-  setTimeout(ms: number): this {
-    this.#socket.setTimeout(ms)
-    return this
-  }
-
-  destroySoon(): void {
-    this.end(() => this.destroy())
-  }
-
-  resetAndDestroy(): this {
-    this.#socket.resetAndDestroy()
-    return this
-  }
-
-  override _read(): void {
-    this.#wanted = true
-    this.#schedule()
-  }
-
-  override _write(chunk: Buffer | string, encoding: BufferEncoding, done: Done): void {
-    this._writev([{ chunk, encoding }], done)
-  }
-
-  override _writev(pieces: Piece[], done: Done): void {
-    let bytes = this.#gatheredBytes
-    for (const { chunk } of pieces) bytes += chunk.length
-    // A response may wait for the responses to the next requests.
-    const mayWait = this.#inputBytes > 0 && this.#socket.writableLength === 0 && bytes <= MAX_GATHERED_BYTES
-    if (mayWait && this.#gathered.length === 0) this.#clock.soon(() => this.#flush())
-    this.#gathered.push(...pieces)
-    this.#gatheredBytes = bytes
-    if (mayWait) {
-      done()
+  /** Closes the connection if it is idle, or its client is too slow to send, read or close. */
+  check(nowMs: number): void {
+    const { idleTimeoutMs, state: serverState } = this.#context
+    const { requestBytes } = this.#parser
+    if (this.outputBytes > 0) {
+      const sent = sentBytes(this.socket)
+      if (sent !== this.#sentBytes) this.#activeMs = nowMs
+      this.#sentBytes = sent
+      if (nowMs - this.#activeMs >= idleTimeoutMs) this.destroy()
       return
     }
-    this.#writeDone = done
-    this.#flush(this.#written)
-    this.#regulate()
+    if (this.#state === 'serving' || this.#state === 'closed' || this.#inputHeld || this.#yielded) return
+    const silentMs = nowMs - this.#activeMs
+    if (this.#state === 'ended' || requestBytes === 0) {
+      if (serverState === 'closing' || silentMs >= (this.#state === 'ended' ? LINGER_MS : idleTimeoutMs)) this.destroy()
+    } else if (isRequestLate(requestBytes, nowMs - this.#requestSinceMs, silentMs, idleTimeoutMs)) {
+      this.#refuse(new CacheError('REQUEST_TIMEOUT', 'the client did not send the complete request in time'))
+    }
   }
 
-  /** Sends all waiting responses in one write. */
-  #flush(written?: Done): void {
-    const pieces = this.#gathered
-    const last = pieces.pop()
-    if (last === undefined) return
-    const socket = this.#socket
-    socket.cork()
-    for (const { chunk, encoding } of pieces) socket.write(chunk, encoding)
-    socket.write(last.chunk, last.encoding, written)
-    socket.uncork()
-    pieces.length = 0
-    this.#gatheredBytes = 0
-  }
-
-  override _final(done: Done): void {
-    this.#flush()
-    this.#socket.end(done)
-  }
-
-  override _destroy(error: Error | null, done: (error: Error | null) => void): void {
-    this.#dropInput()
-    this.#flush()
-    // The client could mistake a truncated response for a complete one.
-    if (this.outputBytes > 0) this.#socket.resetAndDestroy()
-    else this.#socket.destroy()
-    this.#account.close()
-    done(error)
-  }
-
-  readonly #written: Done = (error) => {
-    this.#writeDone(error)
-    this.#regulate()
-  }
-
-  readonly #answered = (): void => {
-    this.#response = null
-    this.#bodyBytes = 0
-    if (this.#slice.overNow()) this.#schedule()
-    else this.#next()
-    this.#regulate()
-  }
-
-  /** Whether the client waits for the member, and not the member for the client. */
-  get #isExecuting(): boolean {
-    return this.#response?.req.complete === true && this.outputBytes === 0
-  }
-
-  #received(chunk: Buffer): void {
-    if (this.#ignoring) return
-    if (this.#inputBytes === 0) this.#input = chunk
-    else this.#waitingInput.push(chunk, 0, chunk.length)
-    this.#slice.begin()
-    if (!this.#scheduled) this.#next()
-    this.#regulate()
+  #onData(shared: Buffer, length: number, isFull: boolean): void {
+    if (this.#state === 'ended' || this.#state === 'closed') return
+    this.#activeMs = this.#context.clock.now()
+    if (this.#inputBytes > 0) {
+      this.#waitingInput.push(shared, 0, length)
+    } else {
+      this.#input = length === shared.length ? shared : shared.subarray(0, length)
+      this.#at = 0
+      // Reads of one turn share one time slice.
+      if (!this.#lastReadFull) this.#timeSlice.begin(this.#activeMs)
+      this.#lastReadFull = isFull
+      if (!this.#yielded) this.#work()
+      if (this.#at < this.#input.length) this.#waitingInput.push(shared, this.#at, length)
+      this.#input = NO_BYTES
+      this.#at = 0
+    }
+    this.#settle()
   }
 
   get #inputBytes(): number {
-    return this.#input.length + this.#waitingInput.heldBytes
+    return this.#input.length - this.#at + this.#waitingInput.heldBytes
+  }
+
+  /** Whether the connection waits for input, and not for the handler or for the client to read. */
+  get #wantsInput(): boolean {
+    const state = this.#state
+    return state === 'head' ? this.outputBytes < MAX_UNSENT_BYTES : state === 'body' || state === 'discarding'
+  }
+
+  /** Parses input and serves requests, until one has to wait or the time slice is over. */
+  #work(): void {
+    const parser = this.#parser
+    this.#working = true
+    for (let pieces = 0; this.#wantsInput && this.#inputBytes > 0; pieces++) {
+      if (pieces > 0 && this.#timeSlice.overNow()) break
+      if (this.#at === this.#input.length) {
+        this.#input = this.#waitingInput.shift() ?? NO_BYTES
+        this.#at = 0
+      }
+      if (parser.requestBytes === 0) this.#requestSinceMs = this.#activeMs
+      this.#at = parser.parse(this.#input, this.#at)
+      this.#advance()
+    }
+    this.#working = false
+  }
+
+  /** Acts on what the parser has found. */
+  #advance(): void {
+    const { state } = this.#parser
+    if (state === 'malformed') {
+      this.#refuse(new CacheError('REQUEST_INVALID', 'this is not an HTTP/1.1 request'))
+    } else if (state === 'head-too-long') {
+      this.#refuse(new CacheError('REQUEST_INVALID', 'the request line and headers are too long'))
+    } else if (this.#state === 'body') {
+      if (this.#isBodyTooLarge) this.#endBody(bodyTooLarge(this.#maxBodyBytes))
+      else if (state === 'complete') this.#endBody(null)
+    } else if (this.#state === 'discarding') {
+      if (state === 'complete') this.#nextRequest()
+    } else if (state !== 'head') {
+      const { request } = this
+      this.#expectsContinue = state === 'body' && request.version === '1.1' && request.header('expect') !== undefined
+      this.#state = 'serving'
+      this.#handle()
+    }
+  }
+
+  #onBody(part: Buffer): void {
+    if (this.#state !== 'body') return
+    this.#isBodyTooLarge ||= this.#body.length + part.length > this.#maxBodyBytes
+    if (!this.#isBodyTooLarge) this.#body.append(part, this.#maxBodyBytes)
+  }
+
+  #endBody(error: CacheError | null): void {
+    this.#state = 'serving'
+    if (error === null) this.#bodyDone(null, this.#body.bytes)
+    else this.#bodyDone(error, null)
+  }
+
+  /** Returns the head of the response, and decides whether the connection stays open after it. */
+  #head(status: number, lines: string): string {
+    const { state, endings } = this.#context
+    // A client that has not been told to continue may send its body or the next request.
+    if (state !== 'open' || this.#expectsContinue) this.request.keepAlive = false
+    const head = statusLine(status) + this.#headers + lines + endings.get(this.request.keepAlive)
+    this.#headers = ''
+    return head
+  }
+
+  /** Called at the end of a response. */
+  #finish(): void {
+    this.onAbort = null
+    this.#body.release()
+    if (!this.request.keepAlive) this.#end()
+    else if (this.#parser.state === 'complete') this.#nextRequest()
+    else this.#state = 'discarding'
+    this.#proceed()
+  }
+
+  #nextRequest(): void {
+    this.#parser.next()
+    this.#state = 'head'
+  }
+
+  /** Ends the connection because of its input. */
+  #refuse(error: CacheError): void {
+    this.#context.counters.malformedTotal++
+    if (this.#state !== 'discarding') this.#context.output.append(this, errorResponse(error), NO_BYTES)
+    this.#body.release()
+    this.#end()
+    this.#proceed()
+  }
+
+  #end(): void {
+    this.#context.output.flush()
+    this.#state = 'ended'
+    this.#dropInput()
+    this.socket.end()
   }
 
   #dropInput(): void {
     this.#input = NO_BYTES
+    this.#at = 0
     this.#waitingInput.clear()
   }
 
-  /** Other connections are served before the next piece. */
-  #schedule(): void {
-    if (this.#scheduled || (this.#inputBytes === 0 && !this.#inputEnded)) return
-    this.#scheduled = true
-    this.#clock.soon(() => {
-      this.#scheduled = false
-      this.#slice.begin()
-      this.#next()
-      this.#regulate()
+  readonly #onWritten = (): void => this.#proceed()
+
+  /** Called after an event other than input. The next request never begins within the caller. */
+  #proceed(): void {
+    if (this.#working) return
+    this.#activeMs = this.#context.clock.now()
+    this.#settle()
+  }
+
+  /** Sends the responses, plans further work, and reports the memory. */
+  #settle(): void {
+    if (this.#state === 'closed') return
+    this.#context.output.flush()
+    if (this.#wantsInput && !this.#yielded) {
+      if (this.#inputBytes > 0) this.#yield()
+      else if (this.#inputEnded && this.#parser.requestBytes === 0) this.#end()
+      else if (this.#inputEnded) this.#refuse(new CacheError('REQUEST_INVALID', 'the request is incomplete'))
+    }
+    this.#updateReading()
+    const headBytes = this.#state === 'head' ? this.#parser.requestBytes : 0
+    this.#account.update(this.#inputBytes + headBytes + this.#body.heldBytes, this.outputBytes)
+  }
+
+  #yield(): void {
+    this.#yielded = true
+    this.#context.clock.soon(() => {
+      this.#yielded = false
+      this.#timeSlice.begin()
+      this.#work()
+      this.#proceed()
     })
   }
 
-  /** Passes the next piece to Node, unless a complete request waits for its response. */
-  #next(): void {
-    if (!this.#wanted || this.#ignoring || this.destroyed || this.#response?.req.complete === true) return
-    if (this.#input.length === 0) this.#input = this.#waitingInput.shift() ?? NO_BYTES
-    const input = this.#input
-    if (input.length > 0) {
-      const end = this.#endOfPiece(input)
-      this.#input = end === input.length ? NO_BYTES : input.subarray(end)
-      this.#wanted = false
-      this.push(input.subarray(0, end))
-    } else if (this.#inputEnded) {
-      this.push(null)
-    }
+  /**
+   * Pauses reading while this member has work to do for the client. Unread responses are no reason
+   * to pause: a client that writes before it reads would wait forever.
+   */
+  #updateReading(): void {
+    const isBehind = this.#inputBytes > MAX_WAITING_INPUT_BYTES && (this.#yielded || this.outputBytes === 0)
+    if ((isBehind || this.#inputHeld) && this.#state !== 'ended') this.socket.pause()
+    else if (this.socket.isPaused()) this.socket.resume()
   }
 
-  #endOfPiece(input: Buffer): number {
-    if (this.#missingBytes > 0) {
-      const end = Math.min(this.#missingBytes, input.length)
-      this.#missingBytes -= end
-      return end
-    }
-    const emptyLineEnd = this.#emptyLineEnd(input)
-    if (emptyLineEnd !== -1 && emptyLineEnd <= PIECE_BYTES) {
-      this.#matched = 0
-      this.#headBytes = 0
-      return emptyLineEnd
-    }
-    const end = Math.min(input.length, PIECE_BYTES)
-    const last =
-      EMPTY_LINE.slice(0, this.#matched) + input.toString('latin1', Math.max(0, end - EMPTY_LINE.length), end)
-    this.#matched = [3, 2, 1].find((length) => last.endsWith(EMPTY_LINE.slice(0, length))) ?? 0
-    this.#headBytes = this.#response === null ? Math.min(this.#headBytes + end, MAX_HEAD_BYTES) : 0
-    return end
-  }
-
-  /** Returns the end of the first empty line, which may have begun in the previous piece, or -1. */
-  #emptyLineEnd(input: Buffer): number {
-    if (this.#matched > 0) {
-      const seam = EMPTY_LINE.slice(0, this.#matched) + input.toString('latin1', 0, EMPTY_LINE.length - 1)
-      const at = seam.indexOf(EMPTY_LINE)
-      if (at !== -1) return at + EMPTY_LINE.length - this.#matched
-    }
-    const at = input.indexOf(EMPTY_LINE)
-    return at === -1 ? -1 : at + EMPTY_LINE.length
-  }
-
-  /** Bytes of responses that the client's socket has not accepted. */
-  get outputBytes(): number {
-    const { writableLength } = this.#socket
-    return writableLength === 0 ? 0 : Math.max(writableLength, this.writableLength)
-  }
-
-  /** Reading pauses only while the member executes requests. */
-  #regulate(): void {
-    if (this.destroyed) return
-    const isBusy = this.#inputBytes > MAX_WAITING_BYTES && this.outputBytes === 0
-    if (isBusy || this.#held) this.#socket.pause()
-    else if (this.#socket.isPaused()) this.#socket.resume()
-    this.#reportMemory()
-  }
-
-  #reportMemory(): void {
-    if (!this.destroyed) this.#account.update(this.#inputBytes + this.#headBytes + this.#bodyBytes, this.outputBytes)
+  /** The body is not released, because the handler may still use it. */
+  #onClose(): void {
+    this.#state = 'closed'
+    this.#stream = null
+    this.#dropInput()
+    this.#parser.close()
+    this.#account.close()
+    this.onAbort?.()
   }
 }
 
-/** Node calls the connection a socket. */
-export function connectionOf(socket: Socket): HttpConnection {
-  assert(socket instanceof HttpConnection)
-  return socket
-}
-
-/** The login of a connection that is not of the admin port. */
-export function loginOf(socket: Socket): ClientLogin {
-  const { login } = connectionOf(socket)
-  assert(login !== null)
-  return login
-}
-
-/**
- * Passes each connection that `accept` returns to `server` instead of the socket. `accept` returns
- * `null` for a rejected connection.
- */
-export function interposeConnections(
-  server: Server,
-  accept: (socket: Socket) => HttpConnection | null,
-  tls?: ClientTls,
-): void {
-  const [serve, ...others] = server.listeners('connection')
-  assert(serve !== undefined && others.length === 0)
-  server.removeAllListeners('connection')
-  server.on(
-    'connection',
-    protectedBy(tls, (socket) => {
-      const connection = accept(socket)
-      if (connection !== null) serve.call(server, connection as unknown as Socket)
-    }),
-  )
-  server.prependListener('request', (_request, response) => connectionOf(response.req.socket).begin(response))
+function bodyTooLarge(maxBytes: number): CacheError {
+  return new CacheError('BODY_TOO_LARGE', `the body is over maxBodyBytes (${maxBytes})`)
 }

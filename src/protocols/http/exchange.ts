@@ -1,102 +1,173 @@
 /**
- * Exchange: one request and its response. Every response is sent through this class, which counts
- * it, sets the common headers, and adds `Connection: close` while the server drains.
+ * Exchange: the current request of a connection and its response, as routes see them. It checks the
+ * request, logs the client in, and calls the route. Every response is sent through this class,
+ * which counts it.
+ *
+ * A connection serves one request at a time and has one exchange for all of them. So a route must
+ * not use the exchange, its operation or the body after the response.
  */
-
 import * as assert from 'node:assert/strict'
-import type { OutgoingHttpHeaders } from 'node:http'
-import type { FastifyReply } from 'fastify'
-import type { Requester } from '../../cache/operation.ts'
-import type { Clock } from '../../lib/clock.ts'
+import { type Op, Operation, type Requester } from '../../cache/operation.ts'
+import { NO_BYTES } from '../../lib/bytes.ts'
 import type { Logger } from '../../lib/logger.ts'
-import { CacheError } from '../../model/errors.ts'
+import { CacheError, type Done } from '../../model/errors.ts'
 import { Timing } from '../../model/timing.ts'
 import type { RequestLog } from '../../observability/request-log.ts'
+import { ClientLogin, type ClientLoginParts, type LoginDone } from '../connections/client-login.ts'
 import type { UserCache } from '../requests/user-cache.ts'
-import { connectionOf, loginOf } from './connection.ts'
+import type { HttpConnection } from './connection.ts'
 import { errorBody, toCacheError } from './error-response.ts'
 import type { HttpCounters, HttpRoute } from './http-stats.ts'
 import { JSON_TYPE, TEXT_TYPE } from './request/media-type.ts'
 import type { Parameter } from './request/parameter.ts'
-import { keyOf, localTarget, prefixOf, Query } from './request/request-target.ts'
-
-/** Above this size, copying costs more than a second write. */
-const SMALL_BYTES = 4096
+import { RequestGuard } from './request/request-guard.ts'
+import { keyOf, localTarget, pathOf, Query } from './request/request-target.ts'
+import { bodyOf, type CheckedRoute, refusalOfHead } from './request/route-check.ts'
+import type { HttpRequest } from './wire/request.ts'
 
 /** Browsers then ask for user and password, also for requests of `/docs` (RFC 7617). */
 const CHALLENGE = 'Basic realm="Jackdaw", charset="UTF-8"'
+const PUBLIC_NAME =
+  'protected mode: without a password, this member is not served under a public name. Use localhost or an IP address, ' +
+  'set a password (--password-file or --acl-file), or let everybody in with --protected-mode=off'
+
+/** What an exchange needs of a route. */
+export interface ServedRoute extends CheckedRoute {
+  /** The part of the path before its parameter. */
+  readonly prefix: string
+  readonly handle: (exchange: Exchange, body: Buffer) => void | Promise<void>
+}
 
 /** Shared by all exchanges of a server. */
-export interface ExchangeContext {
-  readonly clock: Clock
+export interface ExchangeContext extends ClientLoginParts {
   readonly logger: Logger
   readonly counters: HttpCounters
   readonly requests: RequestLog
-  /** True after `drain()`. */
-  draining: boolean
-}
-
-/** The part of a route that an exchange needs. */
-export interface ExchangeRoute {
-  readonly path: HttpRoute
-  readonly parameters: readonly Parameter<unknown>[]
+  readonly maxBodyBytes: number
+  /** Returns the route of a request. Otherwise it responds and returns `null`. */
+  readonly routeOf: (exchange: Exchange) => ServedRoute | null
 }
 
 export class Exchange implements Requester {
   readonly context: ExchangeContext
-  /** The route in metrics. */
-  readonly route: HttpRoute
-  readonly reply: FastifyReply
-  readonly #route: ExchangeRoute | null
+  readonly request: HttpRequest
+  /** The path of the request, still encoded. */
+  path = ''
+  readonly #connection: HttpConnection
+  readonly #login: ClientLogin
+  readonly #guard = new RequestGuard()
   readonly #timing: Timing
-  #cache: UserCache | null = null
+  readonly #operation = new Operation()
+  #route: ServedRoute | null = null
   #query: Query | null = null
+  #cache: UserCache | null = null
+  /** The cache of the login from which `#cache` was made. */
+  #loginCache: UserCache | null = null
+  #usesCache = false
 
-  /** `route` is `null` if no route matched. */
-  constructor(context: ExchangeContext, route: ExchangeRoute | null, reply: FastifyReply) {
+  constructor(context: ExchangeContext, connection: HttpConnection) {
     this.context = context
-    this.route = route?.path ?? 'other'
-    this.reply = reply
-    this.#route = route
-    this.#timing = new Timing(context.clock).start()
+    this.request = connection.request
+    this.#connection = connection
+    this.#login = new ClientLogin(context, 'http', connection.socket)
+    this.#timing = new Timing(context.clock)
   }
 
-  /** Path and query of the request, as the client sent them. */
-  get target(): string {
-    return localTarget(this.reply.request.raw.url ?? '')
+  /** Begins the request whose head has arrived. */
+  readonly begin = (): void => {
+    const { request, context } = this
+    if (this.#connection.requests++ === 0) this.#connection.name = request.header('user-agent') ?? ''
+    request.target = localTarget(request.target)
+    this.path = pathOf(request.target)
+    this.#route = this.#query = null
+    this.#usesCache = false
+    this.#timing.start()
+    const refusal = this.#guard.refusalOf(request)
+    if (refusal !== null) {
+      // The input after an ambiguous request could belong to another client of a proxy.
+      if (refusal.code === 'REQUEST_INVALID') request.keepAlive = false
+      return this.fail(refusal)
+    }
+    const route = context.routeOf(this)
+    this.#route = route
+    if (route === null) return
+    if (route.permission !== null && context.access.isProtected && this.#guard.isPublicName) {
+      return this.fail(new CacheError('PERMISSION_DENIED', PUBLIC_NAME))
+    }
+    this.#login.authorize(request.header('authorization'), route.permission, this.#onLogin)
+  }
+
+  readonly #onLogin: LoginDone = (error) => {
+    const route = this.#served
+    const refusal = error ?? refusalOfHead(route, this.request)
+    if (refusal !== null) this.fail(refusal)
+    else if (route.method === 'GET') this.#handle(NO_BYTES)
+    else this.#connection.readBody(this.context.maxBodyBytes, this.#onBody)
+  }
+
+  readonly #onBody: Done<Buffer> = (error, body) => {
+    // The time that a client needs to send its body does not make the request slow.
+    this.#timing.start()
+    if (error === null) this.#handle(body)
+    else this.fail(error)
+  }
+
+  #handle(body: Buffer): void {
+    const route = this.#served
+    try {
+      if (route.permission !== null && this.path !== this.request.target) {
+        this.#query = new Query(this.request.target, route.parameters)
+      }
+      const handling = route.handle(this, bodyOf(route, this.request, body))
+      if (handling instanceof Promise) handling.catch((error) => this.fail(error))
+    } catch (error) {
+      this.fail(error)
+    }
+  }
+
+  get #served(): ServedRoute {
+    assert.ok(this.#route !== null)
+    return this.#route
+  }
+
+  /** The route in metrics. */
+  get route(): HttpRoute {
+    return this.#route?.path ?? 'other'
+  }
+
+  /** The part of the path that the parameter of the route matches, still encoded. */
+  get pathParameter(): string {
+    return this.path.slice(this.#served.prefix.length)
   }
 
   get gone(): boolean {
-    return connectionOf(this.reply.request.raw.socket).gone
+    return this.#connection.gone
+  }
+
+  get isHead(): boolean {
+    return this.request.method === 'HEAD'
   }
 
   /** The cache as the user may use it. */
   get cache(): UserCache {
-    const { cache } = loginOf(this.reply.request.raw.socket)
-    if (this.#cache?.user !== cache.user) this.#cache = cache.forRequest(this.#timing)
+    const { cache } = this.#login
+    if (this.#cache === null || cache !== this.#loginCache) {
+      this.#cache = cache.forRequest(this.#timing)
+      this.#loginCache = cache
+    }
+    if (!this.#usesCache) this.#cache.firstKey = null
+    this.#usesCache = true
     return this.#cache
   }
 
-  get isHead(): boolean {
-    return this.reply.request.raw.method === 'HEAD'
+  /** Returns the key in the path. Throws `KEY_INVALID`. */
+  key(maxBytes: number = this.context.cache.limits.maxKeyBytes): Buffer {
+    return keyOf(this.pathParameter, maxBytes)
   }
 
-  /** Returns the key in the path. */
-  key(maxKeyBytes: number): Buffer {
-    return keyOf(this.target, prefixOf(this.route), maxKeyBytes)
-  }
-
-  /** Throws `QUERY_INVALID` if the query has a parameter that the route does not have. */
-  refuseUnknownParameters(): void {
-    if (!this.target.includes('?')) return
-    this.#query ??= new Query(this.target)
-    const known = (this.#route?.parameters ?? [])
-      .filter((parameter) => parameter.in === 'query')
-      .map(({ name }) => name)
-    const unknown = this.#query.names.find((name) => !known.includes(name))
-    if (unknown === undefined) return
-    const hint = known.length === 0 ? 'this path has none' : `this path has ${known.join(', ')}`
-    throw new CacheError('QUERY_INVALID', `there is no parameter ${JSON.stringify(unknown)}: ${hint}`)
+  /** Returns an operation on the key in the path. Each call reuses the same object. */
+  operation(code: Op): Operation {
+    return this.#operation.reset(code).setKey(this.key())
   }
 
   /** Returns a parameter of the route, or `null` if the request does not have it. */
@@ -107,27 +178,21 @@ export class Exchange implements Requester {
 
   /** Returns the decoded text of a parameter without validating it. */
   text(parameter: Parameter<unknown>): string | null {
-    assert.ok(this.#route?.parameters.includes(parameter), `${parameter.name} is not documented for ${this.route}`)
-    if (parameter.in === 'header') {
-      const header = this.reply.request.headers[parameter.name.toLowerCase()]
-      return header === undefined ? null : String(header)
-    }
-    this.#query ??= new Query(this.target)
-    return this.#query.text(parameter.name)
+    if (!this.#served.parameters.includes(parameter))
+      assert.fail(`${parameter.name} is not documented for ${this.route}`)
+    if (parameter.in === 'header') return this.request.header(parameter.name) ?? null
+    return this.#query?.text(parameter.name) ?? null
   }
 
   header(name: string, value: string): this {
-    this.reply.header(name, value)
+    this.#connection.header(name, value)
     return this
   }
 
+  /** The body is copied. */
   send(status: number, type: string, body: Buffer | string): void {
-    this.#announceClose()
-    // Node writes a string together with the head, which halves the cost of a small response. JSON
-    // is always UTF-8.
-    const text = type === JSON_TYPE && body.length <= SMALL_BYTES ? body.toString() : body
-    this.reply.code(status).header('content-type', type).send(text)
     this.#count(status)
+    this.#connection.respond(status, type, typeof body === 'string' ? Buffer.from(body) : body)
   }
 
   sendText(status: number, text: string): void {
@@ -136,21 +201,20 @@ export class Exchange implements Requester {
 
   /** For responses without a body, such as 204 and 304. */
   sendNothing(status: number): void {
-    this.#announceClose()
-    this.reply.code(status).send()
     this.#count(status)
+    this.#connection.respond(status, null, NO_BYTES)
   }
 
-  /**
-   * Starts a response of unknown length. The caller writes the body to `reply.raw`, and ends or
-   * destroys it.
-   */
-  beginStream(type: string): void {
-    this.#announceClose()
-    const headers = this.reply.header('content-type', type).getHeaders() as OutgoingHttpHeaders
-    this.reply.hijack()
-    this.reply.raw.writeHead(200, headers)
+  /** Starts a response of unknown length, which the caller must end or destroy. */
+  beginStream(type: string, trailer: string | null = null): ResponseStream {
     this.#count(200)
+    this.#connection.beginStream(type, trailer)
+    return this.#connection
+  }
+
+  /** `stop` is called if the connection closes before the response has ended. */
+  onAbort(stop: () => void): void {
+    this.#connection.onAbort = stop
   }
 
   fail(cause: unknown): void {
@@ -161,26 +225,25 @@ export class Exchange implements Requester {
     this.send(error.row.http, JSON_TYPE, errorBody(error))
   }
 
-  #announceClose(): void {
-    if (this.context.draining) this.reply.header('connection', 'close')
-  }
-
   #count(status: number): void {
     const { counters, requests } = this.context
+    const { request, route } = this
     const { durationMs } = this.#timing.update()
-    counters.count(this.route, status, durationMs / 1000)
+    counters.count(route, status, durationMs / 1000)
     // Probes and pages do not use the cache. Top must not fill the slow log that it shows.
-    if (this.#cache === null || this.route === '/top') return
-    const { method, socket, headers } = this.reply.request.raw
-    if (durationMs < requests.thresholdMs && !(requests.isTracing && 'traceparent' in headers)) return
+    if (!this.#usesCache || route === '/top') return
+    const traceparent = requests.isTracing ? request.header('traceparent') : undefined
+    if (durationMs < requests.thresholdMs && traceparent === undefined) return
     requests.add({
       protocol: 'http',
-      command: `${method} ${this.route}`,
-      key: this.#cache.firstKey,
-      clientAddress: loginOf(socket).address,
+      command: `${request.method} ${route}`,
+      key: this.#cache?.firstKey ?? null,
+      clientAddress: this.#login.address,
       timing: this.#timing,
       status,
-      headers,
+      headers: { traceparent, tracestate: request.header('tracestate') },
     })
   }
 }
+
+export type ResponseStream = Pick<HttpConnection, 'write' | 'endStream' | 'destroy'>

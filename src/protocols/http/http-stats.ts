@@ -60,10 +60,7 @@ export class HttpCounters {
   readonly #requests = Object.fromEntries(
     HTTP_ROUTES.map((route) => [route, { '2xx': 0, '3xx': 0, '4xx': 0, '5xx': 0 }]),
   ) as Record<HttpRoute, Record<StatusClass, number>>
-  malformedTotal = 0
   brokenStreamsTotal = 0
-  connections = 0
-  refusedConnectionsTotal = 0
 
   constructor(observe: ObserveRequest) {
     this.#observe = observe
@@ -74,14 +71,8 @@ export class HttpCounters {
     this.#observe(route, status, seconds)
   }
 
-  stats(): HttpStats {
-    return {
-      requestsTotal: this.#requests,
-      malformedTotal: this.malformedTotal,
-      brokenStreamsTotal: this.brokenStreamsTotal,
-      connections: this.connections,
-      refusedConnectionsTotal: this.refusedConnectionsTotal,
-    }
+  stats(): Pick<HttpStats, 'requestsTotal' | 'brokenStreamsTotal'> {
+    return { requestsTotal: this.#requests, brokenStreamsTotal: this.brokenStreamsTotal }
   }
 }
 

@@ -1,40 +1,98 @@
 /**
- * Listener: wraps each connection of the HTTP server in an `HttpConnection`, and rejects
- * connections over `maxClients` with a 503 response.
+ * HTTP listener: accepts the connections of one port, checks their time limits, and closes them.
+ * Connections over `maxClients` get a 503 response.
+ *
+ * A stop has two steps. After `drain()`, all requests are still served, but each response says
+ * `Connection: close`, so that clients and proxies reconnect elsewhere. `close()` accepts no more
+ * connections and finishes the current requests.
  */
-import type { Server } from 'node:http'
-import type { Socket } from 'node:net'
+import { once } from 'node:events'
+import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
+import type { Timer } from '../../lib/clock.ts'
+import type { Logger } from '../../lib/logger.ts'
 import { CacheError } from '../../model/errors.ts'
-import { ClientLogin, type ClientLoginParts } from '../connections/client-login.ts'
-import type { ClientMemory } from '../connections/client-memory.ts'
-import type { ClientTls } from '../connections/client-tls.ts'
+import { type ClientTls, protectedBy } from '../connections/client-tls.ts'
 import { RefusedConnections } from '../connections/refused-connections.ts'
-import { HttpConnection, interposeConnections } from './connection.ts'
+import { EVENT_READER, SharedReadBuffer } from '../connections/shared-read-buffer.ts'
+import { stopListening } from '../connections/stop-listening.ts'
+import { type ConnectionContext, HttpConnection } from './connection.ts'
 import { errorResponse } from './error-response.ts'
-import type { ExchangeContext } from './exchange.ts'
+import { ResponseBuffer } from './wire/response-buffer.ts'
+import { HeadEndings } from './wire/response-head.ts'
 
-export interface ListenerOptions {
-  readonly context: ExchangeContext
-  readonly loginParts: ClientLoginParts
-  readonly clientMemory: ClientMemory
-  readonly tls: ClientTls | undefined
+export interface ListenerOptions
+  extends Pick<ConnectionContext, 'clock' | 'clientMemory' | 'maxHeadBytes' | 'idleTimeoutMs' | 'handlerOf'> {
+  readonly logger: Logger
   readonly maxClients: number
+  readonly tls?: ClientTls | undefined
 }
 
-export class Listener {
+/** Interval of the checks of time limits, unless a quarter of the idle timeout is shorter. */
+const CHECK_MS = 1000
+/** After the listener is closed, requests may still arrive on idle connections. */
+const LAST_REQUESTS_MS = 500
+/** Interval in which connections are closed afterwards, as they become idle. */
+const CLOSING_CHECK_MS = 20
+
+export class HttpListener {
   readonly #options: ListenerOptions
+  readonly #context: ConnectionContext
+  readonly #server: Server
   readonly #refused: RefusedConnections
   readonly #connections = new Set<HttpConnection>()
+  readonly #counters = { malformedTotal: 0, refusedConnectionsTotal: 0 }
+  #checkTimer: Timer | null = null
 
   constructor(options: ListenerOptions) {
+    const { clock, idleTimeoutMs, maxClients, tls } = options
+    const tooMany = new CacheError('TOO_MANY_CLIENTS', `maxClients (${maxClients}) connections are open`)
     this.#options = options
-    const error = new CacheError('TOO_MANY_CLIENTS', `maxClients (${options.maxClients}) connections are open`)
-    this.#refused = new RefusedConnections(options.context.clock, errorResponse(error))
+    this.#context = {
+      ...options,
+      reader: tls === undefined ? new SharedReadBuffer() : EVENT_READER,
+      output: new ResponseBuffer(),
+      endings: new HeadEndings(clock, idleTimeoutMs),
+      counters: this.#counters,
+      state: 'open',
+    }
+    this.#refused = new RefusedConnections(clock, errorResponse(tooMany))
+    this.#server = createServer(
+      { allowHalfOpen: true, noDelay: true, pauseOnConnect: tls === undefined },
+      protectedBy(tls, (socket) => this.#accept(socket)),
+    )
   }
 
-  /** Handles all new connections of `server`. */
-  attach(server: Server): void {
-    interposeConnections(server, (socket) => this.#accept(socket), this.#options.tls)
+  /** Returns the port. Port 0 selects a free one. Rejects if the port is taken. */
+  async listen(host: string, port: number): Promise<number> {
+    await once(this.#server.listen({ host, port }), 'listening')
+    this.#server.on('error', (error) => this.#options.logger.warn({ err: error }, 'an HTTP listener failed'))
+    this.#checkEvery(Math.min(CHECK_MS, this.#options.idleTimeoutMs / 4))
+    return (this.#server.address() as AddressInfo).port
+  }
+
+  /** Closes connections after their next response. New connections are still accepted. */
+  drain(): void {
+    if (this.#context.state === 'open') this.#context.state = 'draining'
+  }
+
+  /** Accepts no more connections, finishes current requests, and aborts them after `graceMs`. */
+  async close(graceMs: number): Promise<void> {
+    const { clock } = this.#options
+    this.drain()
+    const closing = clock.after(Math.min(LAST_REQUESTS_MS, graceMs / 2), () => {
+      this.#context.state = 'closing'
+      this.#checkEvery(CLOSING_CHECK_MS)
+    })
+    const deadline = clock.after(graceMs, () => {
+      this.#refused.destroy()
+      for (const connection of this.#connections) connection.destroy()
+    })
+    await stopListening(this.#server)
+    for (const timer of [closing, deadline, this.#checkTimer]) timer?.cancel()
+  }
+
+  stats(): { connections: number; malformedTotal: number; refusedConnectionsTotal: number } {
+    return { connections: this.#connections.size, ...this.#counters }
   }
 
   /** Size of the responses that clients have not read. O(connections). */
@@ -44,22 +102,24 @@ export class Listener {
     return sum
   }
 
-  #accept(socket: Socket): HttpConnection | null {
-    const { context, loginParts, clientMemory, maxClients } = this.#options
-    const { counters, clock } = context
-    if (counters.connections >= maxClients) {
-      counters.refusedConnectionsTotal++
+  #accept(socket: Socket): void {
+    if (this.#connections.size >= this.#options.maxClients) {
+      this.#counters.refusedConnectionsTotal++
       this.#refused.add(socket)
-      return null
+      return
     }
-    counters.connections++
-    const connection = new HttpConnection(socket, clock, clientMemory)
-    connection.login = new ClientLogin(loginParts, 'http', socket)
+    const connection = new HttpConnection(socket, this.#context)
     this.#connections.add(connection)
-    socket.once('close', () => {
-      counters.connections--
-      this.#connections.delete(connection)
+    connection.socket.on('close', () => this.#connections.delete(connection))
+  }
+
+  #checkEvery(intervalMs: number): void {
+    const { clock } = this.#options
+    this.#checkTimer?.cancel()
+    this.#checkTimer = clock.after(intervalMs, () => {
+      const nowMs = clock.now()
+      for (const connection of this.#connections) connection.check(nowMs)
+      this.#checkEvery(intervalMs)
     })
-    return connection
   }
 }

@@ -153,6 +153,5 @@ export class UserCache {
   }
 }
 
-export function keyNotFound(): CacheError {
-  return new CacheError('KEY_NOT_FOUND', 'no value is stored under the key')
-}
+/** One object for all misses, because the stack trace of an error costs more than a request. */
+export const KEY_NOT_FOUND = new CacheError('KEY_NOT_FOUND', 'no value is stored under the key')

@@ -16,14 +16,14 @@ import { formatAddress } from '../../lib/address.ts'
 import { TimeSlice } from '../../lib/time-slice.ts'
 import type { ClientAccount, ClientMemory, MemoryClient } from '../connections/client-memory.ts'
 import { certificateName } from '../connections/client-tls.ts'
-import { requestDeadlineMs } from '../connections/request-timeout.ts'
+import { isRequestLate, LINGER_MS } from '../connections/request-timeout.ts'
+import { type SocketReader, sentBytes } from '../connections/shared-read-buffer.ts'
 import { WaitingInput } from '../connections/waiting-input.ts'
 import { Dispatcher, type DispatcherContext } from './execute/dispatcher.ts'
 import type { Output } from './execute/pipeline.ts'
 import type { BufferUser, ReplyBufferPool } from './reply-buffer-pool.ts'
 import type { Receiver } from './session/pubsub.ts'
 import { type RespServerState, Session, type SessionControl } from './session/session.ts'
-import { type SocketReader, sentBytes } from './shared-read-buffer.ts'
 import { COMMAND, CROSS_PROTOCOL, NEEDS_MORE, Parser, type ParserLimits } from './wire/parser.ts'
 import type { ReplySink, ReplyWriter } from './wire/reply-writer.ts'
 
@@ -51,16 +51,9 @@ export interface ConnectionContext extends DispatcherContext {
   readonly left: (connection: Connection) => void
 }
 
-/**
- * A command of which no further bytes arrive for this long is given up, or after `idleTimeoutMs` if
- * that is shorter. See also `requestDeadlineMs`.
- */
-const HALF_REQUEST_MS = 30_000
 /** Limits for clients that have to log in and have not done so. */
 const MAX_UNAUTHENTICATED_INPUT_BYTES = 16 * 1024
 const UNAUTHENTICATED_IDLE_MS = 10_000
-/** Time for the client to close its side after the server has closed its own. */
-const LINGER_MS = 5_000
 /** While a command waits for earlier ones, the socket is read up to this amount of input. */
 const MAX_WAITING_INPUT_BYTES = 64 * 1024
 /** If more messages wait for a reply, they are sent before it. */
@@ -319,10 +312,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     const silentMs = nowMs - this.session.lastActiveMs
     if (this.#state === 'ended') {
       if (nowMs - this.#endedMs >= LINGER_MS) this.destroy()
-    } else if (
-      this.#hasPartialCommand() &&
-      (silentMs >= Math.min(idleTimeoutMs || HALF_REQUEST_MS, HALF_REQUEST_MS) || this.#isPartialTooLong(nowMs))
-    ) {
+    } else if (this.#hasPartialCommand() && this.#isPartialLate(nowMs, silentMs)) {
       counters.halfRequestKills++
       this.#refuse('ERR Protocol error: the client did not send the complete command in time')
     } else if (
@@ -597,14 +587,13 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     return this.source.partial && !stopped && this.#dispatcher.idle
   }
 
-  /** Whether the incomplete command takes longer than `requestDeadlineMs` allows for its size. */
-  #isPartialTooLong(nowMs: number): boolean {
+  #isPartialLate(nowMs: number, silentMs: number): boolean {
     const { ended, arrivedBytes } = this.source
     if (ended !== this.#partialCommand) {
       this.#partialCommand = ended
       this.#partialSinceMs = nowMs
     }
-    return nowMs - this.#partialSinceMs >= requestDeadlineMs(arrivedBytes)
+    return isRequestLate(arrivedBytes, nowMs - this.#partialSinceMs, silentMs, this.#context.idleTimeoutMs())
   }
 
   #mayBeIdle(): boolean {

@@ -292,7 +292,7 @@ test('a client that waits for 100 Continue receives it, unless its body is too l
 test('unknown paths are 404, and known ones list their methods', async ({ port }) => {
   for (const path of ['/gets', '/sets', '/set/', '/search/x', '/favicon.ico', '/%ff']) {
     const answer = errorOf(await call(port, path))
-    assert.is(answer, path === '/%ff' ? '400 key_invalid' : '404 route_not_found', path)
+    assert.is(answer, '404 route_not_found', path)
   }
   const cases: [method: string, path: string, allow: string][] = [
     ['GET', '/set', 'POST, OPTIONS'],

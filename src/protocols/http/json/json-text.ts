@@ -6,7 +6,7 @@
  * converted to JavaScript strings.
  */
 import { isUtf8 } from 'node:buffer'
-import type { ByteWriter } from '../../../lib/bytes.ts'
+import { ByteWriter } from '../../../lib/bytes.ts'
 import { type Entry, ValueKind } from '../../../model/entry.ts'
 
 const QUOTE = 0x22
@@ -21,15 +21,56 @@ const ESCAPED: readonly (Buffer | undefined)[] = Array.from({ length: 256 }, (_,
     : undefined,
 )
 
+/** After this many bytes without an escape, the search continues four bytes at a time. */
+const SHORT_RUN_BYTES = 256
+/** A larger buffer is not kept between two values. */
+const MAX_KEPT_BYTES = 4 * 1024 * 1024
+
+let reused = new ByteWriter()
+
+/** Returns the value of an entry as JSON. The bytes are valid until the next call. */
+export function valueAsJson(entry: Entry): Buffer {
+  if (entry.kind === ValueKind.Json) return entry.valueBytes()
+  const out = reused
+  out.reset()
+  appendValue(out, entry)
+  if (out.capacity > MAX_KEPT_BYTES) reused = new ByteWriter()
+  return out.view()
+}
+
+/** Returns the position of the first byte that needs an escape, or `end`. */
+function firstEscaped(bytes: Buffer, start: number, end: number): number {
+  for (let at = start; at < end; at++) {
+    if (at === start + SHORT_RUN_BYTES) at = skipPlainWords(bytes, at, end - 1)
+    const byte = bytes[at] as number
+    if (byte < 0x20 || byte === QUOTE || byte === BACKSLASH) return at
+  }
+  return end
+}
+
+/**
+ * Skips words of four bytes that need no escape. A subtraction sets the high bit of a byte that is
+ * below the subtrahend ("Bit Twiddling Hacks": determine if a word has a byte less than n).
+ */
+function skipPlainWords(bytes: Buffer, start: number, end: number): number {
+  const words = new DataView(bytes.buffer, bytes.byteOffset, end)
+  let at = start
+  for (; at + 4 <= end; at += 4) {
+    const word = words.getInt32(at, true)
+    // The first term finds control characters and quotes: 0x22 ^ 0x02 is 0x20.
+    const found = ((word ^ 0x02020202) - 0x21212121) | ((word ^ 0x5c5c5c5c) - 0x01010101)
+    if ((found & ~word & 0x80808080) !== 0) break
+  }
+  return at
+}
+
 /** Appends valid UTF-8 as a JSON string. */
 export function appendString(out: ByteWriter, bytes: Buffer, start: number, end: number): void {
   out.u8(QUOTE)
   let copied = start
-  for (let at = start; at < end; at++) {
-    const byte = bytes[at] as number
-    if (byte >= 0x20 && byte !== QUOTE && byte !== BACKSLASH) continue
+  for (let at = firstEscaped(bytes, start, end); at < end; at = firstEscaped(bytes, at + 1, end)) {
     if (at > copied) out.raw(bytes, copied, at)
-    out.raw(ESCAPED[byte] as Buffer)
+    out.raw(ESCAPED[bytes[at] as number] as Buffer)
     copied = at + 1
   }
   if (end > copied) out.raw(bytes, copied, end)

@@ -9,7 +9,7 @@
 import { Condition, ExpiryMode, Flag, Op, Operation, type Outcome } from '../../../cache/operation.ts'
 import { run } from '../../../cache/promises.ts'
 import { CacheError } from '../../../model/errors.ts'
-import { keyNotFound, type UserCache } from '../../requests/user-cache.ts'
+import { KEY_NOT_FOUND, type UserCache } from '../../requests/user-cache.ts'
 import { formatEntityTag, meetsIfMatch, meetsIfNoneMatch, type Preconditions } from './entity-tag.ts'
 
 /**
@@ -45,7 +45,7 @@ export async function writeIf(
       throw new CacheError('PRECONDITION_FAILED', reason)
     }
     if (current === null && operation.code === Op.Delete) return null
-    if (current === null && operation.code === Op.Expire) throw keyNotFound()
+    if (current === null && operation.code === Op.Expire) throw KEY_NOT_FOUND
     operation.condition = current === null ? Condition.IfAbsent : Condition.IfVersion
     operation.setVersion(found.ms, found.counter, found.writer)
     const outcome = await write(cache, operation)
@@ -64,7 +64,7 @@ function readVersion(cache: UserCache, operation: Operation): Promise<Outcome> {
 /** Returns `null` if nothing was written. */
 async function write(cache: UserCache, operation: Operation): Promise<Outcome | null> {
   const outcome = await run(cache, operation)
-  if (operation.code === Op.Expire && !outcome.existed) throw keyNotFound()
+  if (operation.code === Op.Expire && !outcome.existed) throw KEY_NOT_FOUND
   return outcome.written || keepsExpiry(operation, outcome) ? outcome : null
 }
 

@@ -16,5 +16,6 @@ export const DEFAULT_BODY_TYPES: readonly string[] = ['application/x-www-form-ur
 
 /** Returns the type in a `Content-Type` header, in lower case and without parameters. */
 export function mediaTypeOf(header: string | undefined): string {
+  if (header === JSON_FORM) return header
   return ((header ?? '').split(';', 1)[0] ?? '').trim().toLowerCase()
 }

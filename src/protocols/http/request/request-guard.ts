@@ -2,7 +2,7 @@
  * Request guard: rejects requests before routing. It rejects ambiguous requests, unknown
  * expectations, and writes by web pages of another origin.
  *
- * An ambiguous request may be used for request smuggling. Node's parser already rejects duplicate
+ * An ambiguous request may be used for request smuggling. The parser already rejects duplicate
  * lengths, a length together with `Transfer-Encoding`, bare line feeds and folded lines. The guard
  * also rejects versions other than 1.0 and 1.1, a missing, duplicate or invalid `Host` (RFC 9112,
  * section 3.2), transfer encodings other than `chunked`, and any transfer encoding in HTTP/1.0
@@ -17,66 +17,53 @@
  * takes the cache for the origin of the page. The `Host` header still has the name, so members that
  * serve only their own machine accept no names that can be in the public DNS.
  */
-import type { IncomingMessage } from 'node:http'
 import { CacheError } from '../../../model/errors.ts'
+import type { HttpRequest } from '../wire/request.ts'
 
 const SAFE_METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS', 'TRACE'])
-/** The expression with which Node.js recognizes `Expect: 100-continue`. */
-const CONTINUE = /(?:^|\W)100-continue(?:$|\W)/i
 
 /** Host and port as in RFC 3986. The host may be empty. */
 const HOST = /^(?:\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._~!$&'()*+,;=%-]*)(?::[0-9]*)?$/
 /** An IPv6 address, an IPv4 address, or a name that is not in the public DNS. */
 const LOCAL_HOST = /^(?:\[.*\]|[\d.]+|[^.]*|.*\.localhost)(?::\d*)?$/i
 
-function isHost(value: string): boolean {
-  return HOST.test(value)
-}
+/** Checks the requests of one connection, which normally repeat their `Host`. */
+export class RequestGuard {
+  /** Whether the last valid `Host` has a dot and is not `*.localhost` (RFC 6761). */
+  isPublicName = false
+  #host = ''
 
-/** Returns the reason to reject a request, or `null`. */
-export function refusalOf(request: IncomingMessage): CacheError | null {
-  const { method = 'GET', httpVersion, headers } = request
-  const { host, origin, expect } = headers
-  const ambiguity = ambiguityOf(request)
-  if (ambiguity !== null) return new CacheError('REQUEST_INVALID', ambiguity)
-  if (httpVersion === '1.1' && expect !== undefined && !CONTINUE.test(expect)) {
-    return new CacheError('REQUEST_INVALID', 'the only supported Expect header is 100-continue')
+  /** Returns the reason to reject a request, or `null`. */
+  refusalOf(request: HttpRequest): CacheError | null {
+    const ambiguity = this.#ambiguityOf(request)
+    if (ambiguity !== null) return new CacheError('REQUEST_INVALID', ambiguity)
+    const expect = request.header('expect')
+    if (request.version === '1.1' && expect !== undefined && expect.toLowerCase() !== '100-continue') {
+      return new CacheError('REQUEST_INVALID', 'the only supported Expect header is 100-continue')
+    }
+    if (SAFE_METHODS.has(request.method)) return null
+    const origin = request.header('origin')
+    if (request.header('sec-fetch-site') !== 'cross-site' && (origin === undefined || isOf(origin, this.#host)))
+      return null
+    return new CacheError('FORBIDDEN', 'web pages of another origin cannot change data')
   }
-  if (SAFE_METHODS.has(method)) return null
-  if (headers['sec-fetch-site'] !== 'cross-site' && (origin === undefined || isOf(origin, host ?? ''))) return null
-  return new CacheError('FORBIDDEN', 'web pages of another origin cannot change data')
-}
 
-/** Whether `host`, with or without a port, has a dot and is not `*.localhost` (RFC 6761). */
-export function isPublicName(host: string): boolean {
-  return !LOCAL_HOST.test(host)
-}
-
-function ambiguityOf({ httpVersion, headers, rawHeaders }: IncomingMessage): string | null {
-  if (httpVersion !== '1.1' && httpVersion !== '1.0') return 'the version is neither HTTP/1.1 nor HTTP/1.0'
-  const { host, 'transfer-encoding': encoding } = headers
-  if (host === undefined) {
-    if (httpVersion === '1.1') return 'an HTTP/1.1 request needs a Host header'
-  } else if (countOf('host', rawHeaders) > 1) {
-    return 'the Host header is given more than once'
-  } else if (!isHost(host)) {
-    return 'the Host header is not a valid host'
+  #ambiguityOf(request: HttpRequest): string | null {
+    const { version } = request
+    if (version !== '1.1' && version !== '1.0') return 'the version is neither HTTP/1.1 nor HTTP/1.0'
+    const host = request.header('host') ?? (version === '1.0' ? '' : null)
+    if (host === null) return 'an HTTP/1.1 request needs a Host header'
+    if (host !== this.#host) {
+      // Several values are joined with a space, which no host contains.
+      if (!HOST.test(host)) return 'the Host header is not a valid host, or is given more than once'
+      this.#host = host
+      this.isPublicName = !LOCAL_HOST.test(host)
+    }
+    const encoding = request.header('transfer-encoding')
+    if (encoding === undefined) return null
+    if (version === '1.0') return 'HTTP/1.0 has no Transfer-Encoding'
+    return encoding.toLowerCase() === 'chunked' ? null : 'the only supported Transfer-Encoding is chunked'
   }
-  if (encoding === undefined) return null
-  if (httpVersion === '1.0') return 'HTTP/1.0 has no Transfer-Encoding'
-  return encoding.toLowerCase() === 'chunked' ? null : 'the only supported Transfer-Encoding is chunked'
-}
-
-/**
- * `rawHeaders` contains names and values in turn. Node's `headersDistinct` would copy all headers.
- */
-function countOf(name: string, rawHeaders: readonly string[]): number {
-  let count = 0
-  for (let i = 0; i < rawHeaders.length; i += 2) {
-    const candidate = rawHeaders[i] as string
-    if (candidate.length === name.length && candidate.toLowerCase() === name) count++
-  }
-  return count
 }
 
 /**

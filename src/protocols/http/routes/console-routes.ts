@@ -19,7 +19,6 @@ import {
   PREFIX,
   SUFFIX,
 } from '../request/parameter.ts'
-import { pathOf, prefixOf } from '../request/request-target.ts'
 import { sendKeyList } from './key-list.ts'
 import { CACHE_ERRORS, type Route, type RouteParts } from './route.ts'
 
@@ -246,7 +245,7 @@ export function consoleRoutes(parts: RouteParts): Route[] {
       ],
       errors: CACHE_ERRORS,
       handle: async (exchange) => {
-        const explanation = await exchange.cache.explain(exchange.key(maxKeyBytes))
+        const explanation = await exchange.cache.explain(exchange.key())
         exchange.send(200, JSON_TYPE, JSON.stringify(explanation))
       },
     },
@@ -296,7 +295,7 @@ export function consoleRoutes(parts: RouteParts): Route[] {
 }
 
 async function sendFile(exchange: Exchange, folder: string): Promise<void> {
-  const name = pathOf(exchange.target).slice(prefixOf(exchange.route).length)
+  const name = exchange.pathParameter
   const type = ASSETS.get(name)
   if (type === undefined) throw new CacheError('ROUTE_NOT_FOUND', `the files are ${FILES.join(', ')}`)
   // Browsers ask again after an update of the server.

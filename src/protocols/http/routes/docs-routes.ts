@@ -14,7 +14,6 @@ import { CacheError } from '../../../model/errors.ts'
 import type { Exchange } from '../exchange.ts'
 import { HTML_TYPE, JSON_TYPE } from '../request/media-type.ts'
 import type { Parameter } from '../request/parameter.ts'
-import { pathOf, prefixOf } from '../request/request-target.ts'
 import { openApiText } from './openapi.ts'
 import type { Route } from './route.ts'
 
@@ -140,7 +139,7 @@ export function docsRoutes(routes: readonly Route[], version: string): Route[] {
 }
 
 function sendFile(exchange: Exchange, folder: string): void {
-  const name = pathOf(exchange.target).slice(prefixOf(exchange.route).length)
+  const name = exchange.pathParameter
   const type = ASSETS.get(name)
   if (name === '') {
     exchange.header('location', '/docs').sendNothing(308)

@@ -9,7 +9,7 @@ import { run } from '../../../cache/promises.ts'
 import { ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
 import { Entry, ValueKind } from '../../../model/entry.ts'
 import type { JsonScanner } from '../../requests/json-scanner.ts'
-import { keyNotFound } from '../../requests/user-cache.ts'
+import { KEY_NOT_FOUND } from '../../requests/user-cache.ts'
 import type { Exchange } from '../exchange.ts'
 import { type ObjectSchema, readMembers, readText } from '../json/json-members.ts'
 import { checkLength, decodeBase64, readKey, readValue } from '../json/json-pairs.ts'
@@ -81,7 +81,7 @@ export function keysRoutes(parts: RouteParts): Route[] {
       parameters: [key, MAX_STALE],
       responses: [{ status: 200, description: 'The key and the value.', contents: recordContents }],
       errors: ['KEY_NOT_FOUND', ...CACHE_ERRORS],
-      handle: (exchange) => read(limits, exchange, recordOf),
+      handle: (exchange) => read(exchange, recordOf),
     },
     {
       method: 'DELETE',
@@ -94,7 +94,7 @@ export function keysRoutes(parts: RouteParts): Route[] {
       responses: [{ status: 204, description: 'The key does not exist now.', contents: [] }],
       errors: WRITE_ERRORS,
       handle: async (exchange) => {
-        await remove(limits, exchange)
+        await remove(exchange)
         exchange.sendNothing(204)
       },
     },
@@ -138,7 +138,7 @@ export function keysRoutes(parts: RouteParts): Route[] {
       parameters: [key, MAX_STALE],
       responses: [{ status: 200, description: 'The value in base64.', contents: base64Contents }],
       errors: ['KEY_NOT_FOUND', ...CACHE_ERRORS],
-      handle: (exchange) => read(limits, exchange, base64Of),
+      handle: (exchange) => read(exchange, base64Of),
     },
     {
       method: 'DELETE',
@@ -163,7 +163,7 @@ export function keysRoutes(parts: RouteParts): Route[] {
       ],
       errors: WRITE_ERRORS,
       handle: async (exchange) => {
-        const { existed } = await remove(limits, exchange)
+        const { existed } = await remove(exchange)
         exchange.send(200, JSON_TYPE, `{"deleted":${existed}}`)
       },
     },
@@ -181,7 +181,7 @@ function create(limits: Limits, schema: ObjectSchema, exchange: Exchange, body: 
 }
 
 function setBase64(limits: Limits, schema: ObjectSchema, exchange: Exchange, body: Buffer): void {
-  const key = exchange.key(limits.maxKeyBytes)
+  const key = exchange.key()
   const scanner = readMembers(body, schema).get('value') as JsonScanner
   readText(scanner, 'value')
   const value = decodeBase64(scanner)
@@ -203,19 +203,19 @@ function store(exchange: Exchange, key: Buffer, value: Buffer, kind: ValueKind, 
   })
 }
 
-function read(limits: Limits, exchange: Exchange, format: (key: Buffer, entry: Entry) => Buffer): void {
-  const key = exchange.key(limits.maxKeyBytes)
+function read(exchange: Exchange, format: (key: Buffer, entry: Entry) => Buffer): void {
+  const key = exchange.key()
   const operation = new Operation().reset(Op.Get).setKey(key)
   operation.maxStaleMs = exchange.parameter(MAX_STALE) ?? 0
   exchange.cache.execute(operation, (error, outcome) => {
     if (error !== null) exchange.fail(error)
-    else if (outcome.entry === null) exchange.fail(keyNotFound())
+    else if (outcome.entry === null) exchange.fail(KEY_NOT_FOUND)
     else exchange.send(200, JSON_TYPE, format(key, outcome.entry))
   })
 }
 
-function remove(limits: Limits, exchange: Exchange): Promise<Outcome> {
-  const operation = new Operation().reset(Op.Delete).setKey(exchange.key(limits.maxKeyBytes))
+function remove(exchange: Exchange): Promise<Outcome> {
+  const operation = exchange.operation(Op.Delete)
   operation.ack = exchange.parameter(ACK) ?? AckMode.Local
   operation.requester = exchange
   return run(exchange.cache, operation)

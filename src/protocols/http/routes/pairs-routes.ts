@@ -5,17 +5,17 @@
 
 import assert from 'node:assert/strict'
 import type { SetManyResult } from '../../../cache/cache.ts'
-import { AckMode, ExpiryMode, Flag, Op, Operation } from '../../../cache/operation.ts'
+import { AckMode, ExpiryMode, Flag, Op } from '../../../cache/operation.ts'
 import { run } from '../../../cache/promises.ts'
 import { ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
 import type { Entry } from '../../../model/entry.ts'
 import { CacheError } from '../../../model/errors.ts'
 import { COMMA } from '../../requests/json-scanner.ts'
-import { keyNotFound } from '../../requests/user-cache.ts'
+import { KEY_NOT_FOUND } from '../../requests/user-cache.ts'
 import { errorObject } from '../error-response.ts'
 import type { Exchange } from '../exchange.ts'
 import { PairReader } from '../json/json-pairs.ts'
-import { appendString, appendValue } from '../json/json-text.ts'
+import { appendString, valueAsJson } from '../json/json-text.ts'
 import { preferred } from '../request/accept.ts'
 import { JSON_FORM, JSON_TYPE, OCTETS_TYPE, TEXT_TYPE, VALUE_FORMS } from '../request/media-type.ts'
 import {
@@ -83,7 +83,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
         },
       ],
       errors: ['KEY_NOT_FOUND', ...CACHE_ERRORS],
-      handle: (exchange) => get(parts, exchange),
+      handle: (exchange) => get(exchange),
     },
     {
       method: 'POST',
@@ -130,7 +130,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
         },
       ],
       errors: ['NOT_AN_INTEGER', 'OVERFLOW', 'WRONG_TYPE', 'OUT_OF_MEMORY', ...WRITE_ERRORS],
-      handle: (exchange) => increment(parts, exchange),
+      handle: (exchange) => increment(exchange),
     },
     {
       method: 'GET',
@@ -183,13 +183,13 @@ export function pairsRoutes(parts: RouteParts): Route[] {
   ]
 }
 
-function get({ cache }: RouteParts, exchange: Exchange): void {
-  const operation = new Operation().reset(Op.Get).setKey(exchange.key(cache.limits.maxKeyBytes))
+function get(exchange: Exchange): void {
+  const operation = exchange.operation(Op.Get)
   operation.maxStaleMs = exchange.parameter(MAX_STALE) ?? 0
   exchange.header('vary', 'accept')
   exchange.cache.execute(operation, (error, outcome) => {
     if (error !== null) exchange.fail(error)
-    else if (outcome.entry === null) exchange.fail(keyNotFound())
+    else if (outcome.entry === null) exchange.fail(KEY_NOT_FOUND)
     else sendValue(exchange, outcome.entry)
   })
 }
@@ -218,9 +218,9 @@ function set({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
   readNext()
 }
 
-async function increment({ cache }: RouteParts, exchange: Exchange): Promise<void> {
+async function increment(exchange: Exchange): Promise<void> {
   const by = Buffer.from(exchange.parameter(BY) ?? '1')
-  const operation = new Operation().reset(Op.Increment).setKey(exchange.key(cache.limits.maxKeyBytes)).setValue(by)
+  const operation = exchange.operation(Op.Increment).setValue(by)
   const ttlMs = exchange.parameter(TTL)
   if (ttlMs !== null) operation.setExpiry(ExpiryMode.In, ttlMs).flags = Flag.KeepOldExpiry
   operation.ack = exchange.parameter(ACK) ?? AckMode.Local
@@ -243,7 +243,7 @@ function search({ outputBufferLimitBytes }: RouteParts, cursor: Parameter<Buffer
 
 function all({ outputBufferLimitBytes }: RouteParts, exchange: Exchange): void {
   exchange.header('vary', 'accept')
-  if (preferred(exchange.reply.request.headers.accept, PAGE_FORMS) === 'text/html') {
+  if (preferred(exchange.request.header('accept'), PAGE_FORMS) === 'text/html') {
     exchange.header('location', '/console').sendNothing(302)
     return
   }
@@ -256,16 +256,10 @@ function all({ outputBufferLimitBytes }: RouteParts, exchange: Exchange): void {
   }).start()
 }
 
-/** The entry is valid only during the call, so its bytes are copied. */
 function sendValue(exchange: Exchange, entry: Entry): void {
-  const form = preferred(exchange.reply.request.headers.accept, VALUE_FORMS)
-  if (form === JSON_FORM) {
-    const text = new ByteWriter(entry.valueEnd - entry.valueStart + 16)
-    appendValue(text, entry)
-    exchange.send(200, JSON_TYPE, text.view())
-  } else {
-    exchange.send(200, form === 'text/plain' ? TEXT_TYPE : form, Buffer.from(entry.valueBytes()))
-  }
+  const form = preferred(exchange.request.header('accept'), VALUE_FORMS)
+  if (form === JSON_FORM) exchange.send(200, JSON_TYPE, valueAsJson(entry))
+  else exchange.send(200, form === 'text/plain' ? TEXT_TYPE : form, entry.valueBytes())
 }
 
 function sendResult(exchange: Exchange, result: SetManyResult): void {

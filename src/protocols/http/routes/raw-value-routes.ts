@@ -7,14 +7,14 @@
 
 import { isUtf8 } from 'node:buffer'
 import type { FlushResult } from '../../../cache/cache.ts'
-import { AckMode, Condition, ExpiryMode, Flag, Op, Operation } from '../../../cache/operation.ts'
+import { AckMode, Condition, ExpiryMode, Flag, Op } from '../../../cache/operation.ts'
 import { promised } from '../../../cache/promises.ts'
 import { NO_BYTES } from '../../../lib/bytes.ts'
 import { type Entry, NEVER, ValueKind } from '../../../model/entry.ts'
 import { CacheError } from '../../../model/errors.ts'
 import { formatVersion } from '../../../model/version.ts'
 import { releaseOf } from '../../requests/lease-reads.ts'
-import { keyNotFound } from '../../requests/user-cache.ts'
+import { KEY_NOT_FOUND } from '../../requests/user-cache.ts'
 import type { Exchange } from '../exchange.ts'
 import { readBodyValue } from '../json/json-pairs.ts'
 import { writeIf } from '../request/conditional-write.ts'
@@ -151,7 +151,7 @@ export function textRoutes(parts: RouteParts): Route[] {
       parameters: [key, NEW_TTL, ACK, IF_MATCH, IF_NONE_MATCH],
       responses: [{ status: 204, description: 'The value has this time to live now.', contents: [], headers: TAG }],
       errors: ['KEY_NOT_FOUND', 'PRECONDITION_FAILED', 'OUT_OF_MEMORY', ...WRITE_ERRORS],
-      handle: (exchange) => expire(parts, exchange),
+      handle: (exchange) => expire(exchange),
     },
     {
       ...shared,
@@ -162,7 +162,7 @@ export function textRoutes(parts: RouteParts): Route[] {
       parameters: [key, ACK, IF_MATCH, IF_NONE_MATCH, LEASE_TOKEN],
       responses: [GONE],
       errors: ['PRECONDITION_FAILED', ...WRITE_ERRORS],
-      handle: (exchange) => remove(parts, exchange),
+      handle: (exchange) => remove(exchange),
     },
     flushRoute('DELETE', 'flush'),
     flushRoute('POST', 'postFlush'),
@@ -171,23 +171,23 @@ export function textRoutes(parts: RouteParts): Route[] {
 
 function get({ cache, leases }: RouteParts, exchange: Exchange): void {
   const preconditions = preconditionsOf(exchange)
-  const key = exchange.key(cache.limits.maxKeyBytes)
   const maxStaleMs = exchange.parameter(MAX_STALE) ?? 0
   const lease = exchange.parameter(LEASE)
   if (lease === null) {
-    const operation = new Operation().reset(Op.Get).setKey(key)
+    const operation = exchange.operation(Op.Get)
     operation.maxStaleMs = maxStaleMs
     exchange.cache.execute(operation, (error, outcome) => {
       if (error !== null) exchange.fail(error)
-      else if (outcome.entry === null) exchange.fail(keyNotFound())
+      else if (outcome.entry === null) exchange.fail(KEY_NOT_FOUND)
       else sendEntry(cache, exchange, outcome.entry, preconditions)
     })
     return
   }
+  const key = exchange.key()
   exchange.cache.checkLease(key)
   leases.read({ ...lease, database: 0, key, requester: exchange }, ({ error, entry, token }) => {
     if (token !== null) exchange.header(LEASE_TOKEN.name, formatVersion(token)).header('cache-control', 'no-store')
-    if (entry === null) exchange.fail(error ?? keyNotFound())
+    if (entry === null) exchange.fail(error ?? KEY_NOT_FOUND)
     else sendEntry(cache, exchange, entry, preconditions)
   })
 }
@@ -202,16 +202,16 @@ function sendEntry(cache: RouteParts['cache'], exchange: Exchange, entry: Entry,
   } else if (!meetsIfNoneMatch(preconditions, tag)) {
     exchange.sendNothing(304)
   } else {
-    const value = Buffer.from(entry.valueBytes())
+    const value = entry.valueBytes()
     const type = entry.kind === ValueKind.Json ? JSON_TYPE : isUtf8(value) ? TEXT_TYPE : OCTETS_TYPE
     exchange.header('x-content-type-options', 'nosniff').send(200, type, value)
   }
 }
 
 async function put({ cache }: RouteParts, exchange: Exchange, body: Buffer): Promise<void> {
-  const { maxKeyBytes, maxValueBytes } = cache.limits
-  const operation = new Operation().reset(Op.Set).setKey(exchange.key(maxKeyBytes)).setValue(body)
-  if (mediaTypeOf(exchange.reply.request.headers['content-type']) === JSON_FORM) {
+  const { maxValueBytes } = cache.limits
+  const operation = exchange.operation(Op.Set).setValue(body)
+  if (mediaTypeOf(exchange.request.header('content-type')) === JSON_FORM) {
     const { value, kind } = readBodyValue(body, maxValueBytes, operation.key)
     operation.setValue(value).kind = kind
   }
@@ -236,8 +236,8 @@ async function put({ cache }: RouteParts, exchange: Exchange, body: Buffer): Pro
   exchange.header('etag', tag ?? '').sendText(200, 'OK')
 }
 
-async function expire({ cache }: RouteParts, exchange: Exchange): Promise<void> {
-  const operation = new Operation().reset(Op.Expire).setKey(exchange.key(cache.limits.maxKeyBytes))
+async function expire(exchange: Exchange): Promise<void> {
+  const operation = exchange.operation(Op.Expire)
   if (exchange.text(NEW_TTL) === null) throw new CacheError('TTL_INVALID', 'ttl is missing: send a duration, or none')
   const ttlMs = exchange.parameter(NEW_TTL)
   if (ttlMs !== null) operation.setExpiry(ExpiryMode.In, ttlMs)
@@ -248,10 +248,9 @@ async function expire({ cache }: RouteParts, exchange: Exchange): Promise<void> 
   exchange.header('etag', tag ?? '').sendNothing(204)
 }
 
-async function remove({ cache }: RouteParts, exchange: Exchange): Promise<void> {
-  const key = exchange.key(cache.limits.maxKeyBytes)
+async function remove(exchange: Exchange): Promise<void> {
   const token = exchange.parameter(LEASE_TOKEN)
-  const operation = token === null ? new Operation().reset(Op.Delete).setKey(key) : releaseOf(key, token)
+  const operation = token === null ? exchange.operation(Op.Delete) : releaseOf(exchange.key(), token)
   operation.ack = exchange.parameter(ACK) ?? AckMode.Local
   operation.requester = exchange
   operation.receivedMs = exchange.context.clock.now()

@@ -1,5 +1,6 @@
 /** Route table: all routes by path. */
 
+import type { ServedRoute } from '../exchange.ts'
 import { batchRoutes } from './batch-routes.ts'
 import { clusterRoutes } from './cluster-routes.ts'
 import { consoleRoutes } from './console-routes.ts'
@@ -9,21 +10,31 @@ import { keysRoutes } from './keys-routes.ts'
 import { pairsRoutes } from './pairs-routes.ts'
 import { probeRoutes } from './probe-routes.ts'
 import { textRoutes } from './raw-value-routes.ts'
-import { allowOf, type Method, type Route, type RouteParts } from './route.ts'
+import { allowOf, type Route, type RouteParts } from './route.ts'
 import { watchRoutes } from './watch-routes.ts'
-
-/** The methods that Fastify supports by default. */
-const METHODS = ['GET', 'HEAD', 'POST', 'PUT', 'PATCH', 'DELETE', 'OPTIONS', 'TRACE'] as const
 
 export interface RoutePath {
   readonly path: string
-  readonly methods: ReadonlyMap<Method, Route>
-  /** Methods of Fastify that the path does not support. */
-  readonly others: string[]
+  /** The part of the path before its parameter. Empty if it has none. */
+  readonly prefix: string
+  readonly methods: ReadonlyMap<string, Route & ServedRoute>
+  /** The `Allow` header. */
+  readonly allow: string
+}
+
+/** The target of `OPTIONS *`. */
+const WHOLE_SERVER: RoutePath = {
+  path: '*',
+  prefix: '',
+  methods: new Map(),
+  allow: allowOf(['GET', 'POST', 'PUT', 'PATCH', 'DELETE']),
 }
 
 export class RouteTable {
   readonly paths: readonly RoutePath[]
+  readonly #plain: ReadonlyMap<string, RoutePath>
+  /** Paths with a parameter, the longest prefix first. */
+  readonly #templates: readonly RoutePath[]
 
   constructor(parts: RouteParts, version: string) {
     const documented = [
@@ -38,20 +49,18 @@ export class RouteTable {
       ...consoleRoutes(parts),
     ]
     this.paths = byPath([...documented, ...docsRoutes(documented, version)])
+    this.#plain = new Map(
+      [WHOLE_SERVER, ...this.paths].filter(({ prefix }) => prefix === '').map((at) => [at.path, at]),
+    )
+    this.#templates = this.paths.filter(({ prefix }) => prefix !== '').sort((a, b) => b.prefix.length - a.prefix.length)
   }
 
-  /**
-   * Returns the `Allow` header for the path of a request, or `null` if no route matches. The
-   * longest prefix wins.
-   */
-  allowAt(path: string): string | null {
-    if (path === '*') return METHODS.filter((method) => method !== 'TRACE').join(', ')
-    let best: RoutePath | null = null
-    for (const candidate of this.paths) {
-      if (candidate.path === path) return allowOf(candidate.methods.keys())
-      if (isUnder(candidate.path, path) && (best === null || candidate.path.length > best.path.length)) best = candidate
-    }
-    return best === null ? null : allowOf(best.methods.keys())
+  /** Finds the routes for the path of a request, which is compared without decoding. */
+  find(path: string): RoutePath | undefined {
+    const plain = this.#plain.get(path)
+    if (plain !== undefined) return plain
+    for (const template of this.#templates) if (isUnder(template, path)) return template
+    return undefined
   }
 }
 
@@ -61,26 +70,16 @@ export function routeTable(): readonly RoutePath[] {
   return new RouteTable({ cache } as RouteParts, '').paths
 }
 
-/** Whether `path` matches a template that ends in a parameter. */
-function isUnder(documented: string, path: string): boolean {
-  const at = documented.indexOf('{')
-  if (at === -1 || !path.startsWith(documented.slice(0, at))) return false
-  return documented.endsWith('{key}') || !path.slice(at).includes('/')
+/** Only a key may contain slashes. */
+function isUnder({ prefix, path: template }: RoutePath, path: string): boolean {
+  if (path.charCodeAt(1) !== prefix.charCodeAt(1) || !path.startsWith(prefix)) return false
+  return template.endsWith('{key}') || !path.includes('/', prefix.length)
 }
 
-function byPath(routes: readonly Route[]): RoutePath[] {
-  const paths = new Map<string, Map<Method, Route>>()
-  for (const route of routes) {
-    const methods = paths.get(route.path) ?? new Map<Method, Route>()
-    paths.set(route.path, methods.set(route.method, route))
-  }
-  return [...paths].map(([path, methods]) => ({
-    path,
-    methods,
-    others: METHODS.filter((method) => !has(methods, method)),
-  }))
-}
-
-function has(methods: ReadonlyMap<Method, Route>, method: string): boolean {
-  return methods.has(method as Method) || (method === 'HEAD' && methods.has('GET'))
+function byPath(all: readonly Route[]): RoutePath[] {
+  return [...Map.groupBy(all, ({ path }) => path)].map(([path, routes]) => {
+    const prefix = path.slice(0, Math.max(0, path.indexOf('{')))
+    const methods = new Map(routes.map((route) => [route.method, { ...route, prefix }]))
+    return { path, prefix, methods, allow: allowOf(methods.keys()) }
+  })
 }

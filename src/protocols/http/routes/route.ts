@@ -1,6 +1,6 @@
 /**
- * Route: one path and method as data. The server registers these rows, validates requests with
- * them, and generates the `Allow` header and the OpenAPI document from them.
+ * Route: one path and method as data. The server finds and validates requests with these rows,
+ * and generates the `Allow` header and the OpenAPI document from them.
  *
  * Every GET route also supports HEAD, and every path supports OPTIONS, without rows of their own.
  */
@@ -107,11 +107,6 @@ export const BODY_ERRORS: readonly ErrorCode[] = [
 export const ANY_JSON: Schema = { $ref: '#/components/schemas/Json' }
 export const BINARY: Schema = { type: 'string', format: 'binary' }
 export const PAIRS: Schema = { $ref: '#/components/schemas/Pairs' }
-
-/** Returns the path in Fastify's syntax. */
-export function patternOf(path: string): string {
-  return path.replace('{key}', '*').replace('{address}', ':address').replace('{file}', ':file')
-}
 
 /** Returns the `Allow` header for these methods. */
 export function allowOf(methods: Iterable<Method>): string {

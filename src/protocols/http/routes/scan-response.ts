@@ -19,7 +19,7 @@ import { ByteWriter } from '../../../lib/bytes.ts'
 import type { Entry } from '../../../model/entry.ts'
 import type { CacheError } from '../../../model/errors.ts'
 import { CLOSE_BRACE, CLOSE_BRACKET, COLON, COMMA, OPEN_BRACE, OPEN_BRACKET } from '../../requests/json-scanner.ts'
-import type { Exchange } from '../exchange.ts'
+import type { Exchange, ResponseStream } from '../exchange.ts'
 import { appendString, appendValue } from '../json/json-text.ts'
 import { JSON_TYPE } from '../request/media-type.ts'
 
@@ -51,7 +51,7 @@ export class ScanResponse {
   #count = 0
   #skipped = 0
   #lastKey: Buffer | null = null
-  #streaming = false
+  #stream: ResponseStream | null = null
   #over = false
 
   constructor(exchange: Exchange, scan: Scan, options: ScanResponseOptions) {
@@ -64,7 +64,7 @@ export class ScanResponse {
   }
 
   start(): void {
-    this.#exchange.reply.raw.on('close', () => this.#end())
+    this.#exchange.onAbort(() => this.#end())
     this.#next()
   }
 
@@ -105,15 +105,14 @@ export class ScanResponse {
   }
 
   #finish(more: boolean): void {
-    const { raw } = this.#exchange.reply
     this.#out.u8(this.#options.values ? CLOSE_BRACE : CLOSE_BRACKET)
-    if (this.#streaming) {
-      if (this.#hasTrailer) raw.addTrailers({ [SKIPPED_KEYS_HEADER]: String(this.#skipped) })
-      raw.end(this.#out.toBuffer())
+    if (this.#stream !== null) {
+      this.#stream.write(this.#out.view())
+      this.#stream.endStream([SKIPPED_KEYS_HEADER, String(this.#skipped)])
     } else {
       if (this.#skipped > 0) this.#exchange.header(SKIPPED_KEYS_HEADER, String(this.#skipped))
       if (more && this.#lastKey !== null) this.#exchange.header('link', this.#options.linkAfter(this.#lastKey))
-      this.#exchange.send(200, JSON_TYPE, this.#out.toBuffer())
+      this.#exchange.send(200, JSON_TYPE, this.#out.view())
     }
     this.#end()
   }
@@ -123,38 +122,27 @@ export class ScanResponse {
    * page is requested in a new turn of the event loop, so that other requests are served.
    */
   #flush(): void {
-    const { reply, context, isHead } = this.#exchange
+    const { context, isHead } = this.#exchange
     if (this.#options.limit !== null || this.#out.length < this.#chunkBytes) {
       context.clock.soon(() => this.#next())
       return
     }
-    if (!this.#streaming) {
-      this.#streaming = true
-      if (this.#hasTrailer) this.#exchange.header('trailer', SKIPPED_KEYS_HEADER)
-      this.#exchange.beginStream(JSON_TYPE)
-    }
+    this.#stream ??= this.#exchange.beginStream(JSON_TYPE, SKIPPED_KEYS_HEADER)
     if (isHead) {
-      reply.raw.end()
+      this.#stream.endStream()
       this.#end()
       return
     }
-    const accepted = reply.raw.write(this.#out.toBuffer())
+    this.#stream.write(this.#out.view(), () => this.#next())
     this.#out.reset()
-    if (accepted) context.clock.soon(() => this.#next())
-    else reply.raw.once('drain', () => this.#next())
-  }
-
-  /** Trailers need a chunked body: HTTP/1.0 has none, and neither has the response to HEAD. */
-  get #hasTrailer(): boolean {
-    return this.#exchange.reply.request.raw.httpVersion === '1.1' && !this.#exchange.isHead
   }
 
   #fail(error: CacheError): void {
-    const { reply, context } = this.#exchange
-    if (this.#streaming) {
+    const { context } = this.#exchange
+    if (this.#stream !== null) {
       context.counters.brokenStreamsTotal++
       context.logger.warn({ code: error.code, route: this.#exchange.route }, 'response aborted: scan failed')
-      reply.raw.socket?.resetAndDestroy()
+      this.#stream.destroy()
     } else {
       this.#exchange.fail(error)
     }

@@ -38,21 +38,20 @@ export function watchRoutes(parts: RouteParts): Route[] {
 }
 
 function watch({ watches }: RouteParts, exchange: Exchange): void {
-  const { raw } = exchange.reply
   const stop = watches.start(Buffer.from(exchange.parameter(PREFIX) ?? NO_BYTES), exchange.cache.user, {
-    write: (changes, sent) => raw.write(changes.map(eventOf).join('') || HEARTBEAT, sent),
-    end: () => raw.end(),
+    write: (changes, sent) => stream.write(Buffer.from(changes.map(eventOf).join('') || HEARTBEAT), sent),
+    end: () => stream.endStream(),
   })
-  raw.on('close', stop)
+  exchange.onAbort(stop)
   // The next request should reach another member. nginx would otherwise buffer the events.
-  exchange
-    .header('connection', 'close')
+  exchange.request.keepAlive = false
+  const stream = exchange
     .header('x-accel-buffering', 'no')
     .header('cache-control', 'no-store')
     .beginStream(EVENT_STREAM)
-  if (!exchange.isHead && !raw.destroyed) return
+  if (!exchange.isHead) return
   stop()
-  raw.end()
+  stream.endStream()
 }
 
 /** Keys that are not UTF-8 are omitted, as in a search. A prefix may end within a character. */

@@ -1,40 +1,32 @@
-import type { Server } from 'node:http'
 import { connect } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { SystemClock } from '../../src/lib/clock.ts'
-import { SILENT } from '../../src/lib/logger.ts'
-import { AdminServer } from '../../src/observability/admin.ts'
-import { Metrics } from '../../src/observability/metric-registry.ts'
-import { HttpConnection, interposeConnections } from '../../src/protocols/http/index.ts'
-import { clientMemory } from '../support/client-memory.ts'
-import { call, raw } from '../support/http-client.ts'
-import { until } from '../support/until.ts'
+import { SystemClock } from '../../../src/lib/clock.ts'
+import { SILENT } from '../../../src/lib/logger.ts'
+import { Metrics } from '../../../src/observability/metric-registry.ts'
+import { AdminServer } from '../../../src/protocols/http/index.ts'
+import { clientMemory } from '../../support/client-memory.ts'
+import { call, raw } from '../../support/http-client.ts'
+import { until } from '../../support/until.ts'
 
 interface Context {
   admin: AdminServer
   metrics: Metrics
   port: number
-  /** Number of requests that the server has parsed. */
-  requests: number
   ready: { ok: boolean; reason: string }
   started: { ok: boolean; reason: string }
 }
 
 const test = suite<Context>('admin')
 
+const PARTS = { clock: new SystemClock(), logger: SILENT, clientMemory: clientMemory() }
+
 test.before.each(async (context) => {
   context.ready = { ok: false, reason: 'slots are being filled' }
   context.started = { ok: false, reason: 'joining' }
   context.metrics = new Metrics('1')
   const health = { ready: () => context.ready, started: () => context.started }
-  context.requests = 0
-  const limitClients = (server: Server): void => {
-    // The same as in src/server/protocol-servers.ts.
-    interposeConnections(server, (socket) => new HttpConnection(socket, new SystemClock(), clientMemory()))
-    server.on('request', () => context.requests++)
-  }
-  context.admin = new AdminServer({ metrics: context.metrics, health, logger: SILENT, limitClients })
+  context.admin = new AdminServer({ metrics: context.metrics, health, ...PARTS })
   context.port = await context.admin.listen('127.0.0.1', 0)
 })
 
@@ -75,7 +67,7 @@ test('a pipeline of requests for metrics does not delay a probe', async (context
   assert.ok(collected < 500, `collected ${collected} times before the probe was answered`)
   socket.destroy()
   assert.is((await call(port, '/livez')).status, 200)
-  assert.ok(context.requests < 1000, `${context.requests} requests were parsed before the probes were answered`)
+  assert.ok(collected < 1000, `collected ${collected} times before the second probe was answered`)
 })
 
 test('concurrent requests for metrics share one collection', async ({ port, metrics }) => {
@@ -114,8 +106,7 @@ test('a port in use is an error, and close ends every connection', async ({ admi
   const other = new AdminServer({
     metrics,
     health: { ready: () => verdict, started: () => verdict },
-    logger: SILENT,
-    limitClients: () => {},
+    ...PARTS,
   })
   let code: unknown
   await other.listen('127.0.0.1', port).catch((error: { code?: string }) => {

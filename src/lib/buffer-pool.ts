@@ -1,0 +1,46 @@
+/**
+ * Buffer pool: reuses large buffers.
+ *
+ * V8 counts memory outside its heap, and marks the whole heap each time some tens of megabytes have
+ * been allocated. With values of 1 MB, that costs several times as much as the requests themselves.
+ * Small buffers are cheap, because Node cuts them from a shared one.
+ */
+
+/** Smaller buffers are not reused. */
+export const MIN_POOLED_BYTES = 32 * 1024
+/** Memory that unused buffers may keep. */
+const MAX_IDLE_BYTES = 16 * 1024 * 1024
+/** There are 2^3 sizes between two powers of two, so a buffer wastes at most an eighth. */
+const SIZE_BITS = 3
+
+export class BufferPool {
+  /** Unused buffers, the least recently used first. */
+  readonly #idle: Buffer[] = []
+  #idleBytes = 0
+
+  /** Returns a buffer of at least `bytes` bytes, with arbitrary content. */
+  take(bytes: number): Buffer {
+    if (bytes < MIN_POOLED_BYTES) return Buffer.allocUnsafe(bytes)
+    const step = 2 ** (31 - Math.clz32(bytes) - SIZE_BITS)
+    const size = Math.ceil(bytes / step) * step
+    const index = this.#idle.findLastIndex(({ length }) => length === size)
+    return index === -1 ? Buffer.allocUnsafeSlow(size) : this.#remove(index)
+  }
+
+  /** Returns a buffer from `take` to the pool. Nothing may use it or a view of it afterwards. */
+  release(buffer: Buffer): void {
+    if (buffer.length < MIN_POOLED_BYTES || buffer.length > MAX_IDLE_BYTES) return
+    this.#idle.push(buffer)
+    this.#idleBytes += buffer.length
+    while (this.#idleBytes > MAX_IDLE_BYTES) this.#remove(0)
+  }
+
+  #remove(index: number): Buffer {
+    const [buffer] = this.#idle.splice(index, 1) as [Buffer]
+    this.#idleBytes -= buffer.length
+    return buffer
+  }
+}
+
+/** The pool of this process. */
+export const buffers = new BufferPool()

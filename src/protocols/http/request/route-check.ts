@@ -1,0 +1,61 @@
+/** Route check: refuses headers and bodies that the route of a request cannot honour. */
+import { NO_BYTES } from '../../../lib/bytes.ts'
+import { CacheError } from '../../../model/errors.ts'
+import type { Permission } from '../../connections/client-login.ts'
+import type { HttpRoute } from '../http-stats.ts'
+import type { HttpRequest } from '../wire/request.ts'
+import { LEASE, LEASE_TOKEN } from './lease.ts'
+import { DEFAULT_BODY_TYPES, JSON_FORM, mediaTypeOf } from './media-type.ts'
+import { CACHE_TAG, IF_MATCH, IF_NONE_MATCH, type Parameter } from './parameter.ts'
+
+/** The part of a `Route` against which requests are checked. */
+export interface CheckedRoute {
+  readonly method: string
+  readonly path: HttpRoute
+  readonly permission: Permission | null
+  readonly parameters: readonly Parameter<unknown>[]
+  readonly body?: { readonly types: readonly string[] }
+}
+
+/**
+ * A route must refuse these headers unless it supports them. If it ignored them, a write would lose
+ * its condition or its tags. A read may ignore conditions, which browsers and proxies send.
+ */
+const READ_HEADERS: readonly Parameter<unknown>[] = [LEASE]
+const WRITE_HEADERS: readonly Parameter<unknown>[] = [IF_MATCH, IF_NONE_MATCH, LEASE, LEASE_TOKEN, CACHE_TAG]
+
+const BYTE_ORDER_MARK = Buffer.from('\ufeff')
+/** Some libraries send this with every POST. */
+const EMPTY_JSON = /^(?:\{\}|null)?$/
+
+/** Returns `null` if the body may be read and the route may be called. */
+export function refusalOfHead({ method, parameters, body }: CheckedRoute, request: HttpRequest): CacheError | null {
+  for (const header of method === 'GET' ? READ_HEADERS : WRITE_HEADERS) {
+    if (request.header(header.name) === undefined || parameters.includes(header)) continue
+    const name = header.name.toLowerCase()
+    return new CacheError('REQUEST_INVALID', `this route does not support the header ${name}: see /docs`)
+  }
+  if (body === undefined) return null
+  if ((request.header('content-encoding')?.toLowerCase() ?? 'identity') !== 'identity') {
+    return new CacheError('MEDIA_TYPE_UNSUPPORTED', 'send the body as it is, without a content encoding')
+  }
+  const type = mediaTypeOf(request.header('content-type'))
+  if (type === '' || body.types.includes(type) || DEFAULT_BODY_TYPES.includes(type)) return null
+  return new CacheError('MEDIA_TYPE_UNSUPPORTED', `send ${body.types.join(' or ')}, or no content type`)
+}
+
+/**
+ * Returns the body without a byte order mark, which some Windows tools write before JSON (RFC 8259,
+ * section 8.1). Throws `BODY_INVALID` if the route has no body: `POST /flush` with a prefix in the
+ * body would delete all keys.
+ */
+export function bodyOf({ body: expected }: CheckedRoute, request: HttpRequest, body: Buffer): Buffer {
+  if (body.length === 0) return body
+  if (expected === undefined) {
+    if (EMPTY_JSON.test(body.toString('latin1', 0, 5))) return NO_BYTES
+    throw new CacheError('BODY_INVALID', 'this route has no body: see /docs for its parameters')
+  }
+  if (body[0] !== BYTE_ORDER_MARK[0] || !BYTE_ORDER_MARK.equals(body.subarray(0, 3))) return body
+  const isJson = expected.types[0] === JSON_FORM || mediaTypeOf(request.header('content-type')) === JSON_FORM
+  return isJson ? body.subarray(3) : body
+}

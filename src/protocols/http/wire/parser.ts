@@ -1,0 +1,161 @@
+/**
+ * Request parser: reads HTTP/1.1 requests (RFC 9112), one at a time, with llhttp in strict mode.
+ *
+ * llhttp is the `HTTPParser` of Node, which is not a documented interface. Only this file uses it,
+ * and parser.test.ts fails if a new version of Node changes it
+ * (docs/decisions/0041-http-on-net.md).
+ *
+ * llhttp parses all input that it gets, and a pipeline can have thousands of requests. So it gets
+ * pieces that end where a request may end: after a body of known length, or after an empty line.
+ * Only llhttp decides whether the request does end there. If it begins another request within a
+ * piece, the input counts as malformed.
+ */
+import { HttpRequest } from './request.ts'
+
+/** What this file uses of `HTTPParser`. Callbacks are stored under the numbers `kOn...`. */
+interface NodeParser {
+  initialize(type: number, resource: object, maxHeadBytes: number, lenientFlags: number): void
+  /** Returns the number of bytes that were parsed. */
+  execute(input: Buffer): number | NodeJS.ErrnoException
+  close(): void
+  [callback: number]: ((...values: never[]) => unknown) | null
+}
+
+type Constant = 'REQUEST' | 'kLenientNone' | 'kOnHeaders' | 'kOnHeadersComplete' | 'kOnBody' | 'kOnMessageComplete'
+
+const { HTTPParser, methods } = process.getBuiltinModule('node:_http_common') as {
+  readonly HTTPParser: Readonly<Record<Constant, number>> & (new () => NodeParser)
+  /** The methods by their numbers in llhttp. */
+  readonly methods: readonly string[]
+}
+
+/** llhttp calls back for each chunk of a body, however small, so a piece takes up to 10 ms. */
+const MAX_PIECE_BYTES = 16 * 1024
+const EMPTY_LINE = Buffer.from('\r\n\r\n')
+const CR = 0x0d
+const LF = 0x0a
+
+/** What the parser waits for. After `complete` it needs `next`, and the errors are final. */
+export type ParserState = 'head' | 'body' | 'complete' | 'malformed' | 'head-too-long'
+
+export class RequestParser {
+  /** Valid from the end of its head until the end of the next head. */
+  readonly request = new HttpRequest()
+  state: ParserState = 'head'
+  /** Input of the current request so far, without empty lines before it. */
+  requestBytes = 0
+  /** What is missing of a body with a `Content-Length`, and otherwise 0. */
+  missingBytes = 0
+  readonly #parser = new HTTPParser()
+  readonly #maxHeadBytes: number
+  readonly #onBody: (bytes: Buffer) => void
+  /** llhttp reports a head with many headers in parts. */
+  #earlyFields: string[] = []
+  #earlyTarget = ''
+  #isUpgrade = false
+
+  /**
+   * `onBody` gets each part of a body. The bytes are valid during the call, which must not throw.
+   */
+  constructor(maxHeadBytes: number, onBody: (bytes: Buffer) => void) {
+    this.#maxHeadBytes = maxHeadBytes
+    this.#onBody = onBody
+    this.#parser[HTTPParser.kOnHeaders] = this.#onHeaders
+    this.#parser[HTTPParser.kOnHeadersComplete] = this.#onHead
+    this.#parser[HTTPParser.kOnMessageComplete] = this.#onComplete
+    this.#initialize()
+  }
+
+  /**
+   * Parses one piece of `input`, from `start` on, and returns the end of the piece. A piece never
+   * goes beyond the end of a head or of a request. The state must be `head` or `body`.
+   */
+  parse(input: Buffer, start: number): number {
+    const isPlainBody = this.missingBytes > 0
+    const end = isPlainBody ? Math.min(start + this.missingBytes, input.length) : endOfPiece(input, start)
+    const piece = end - start === input.length ? input : input.subarray(start, end)
+    if (this.requestBytes > 0 || piece.length > 2 || (piece[0] !== CR && piece[0] !== LF)) {
+      this.requestBytes += piece.length
+    }
+    if (isPlainBody) {
+      this.missingBytes -= piece.length
+      this.#onBody(piece)
+    }
+    const parsed = this.#parser.execute(piece)
+    if (parsed !== piece.length) {
+      this.state = typeof parsed === 'object' && parsed.code === 'HPE_HEADER_OVERFLOW' ? 'head-too-long' : 'malformed'
+    }
+    return end
+  }
+
+  /** Continues with the next request. The state must be `complete`. */
+  next(): void {
+    this.state = 'head'
+    this.requestBytes = 0
+    // After a request for another protocol, Node reports no errors any more.
+    if (this.#isUpgrade) this.#initialize()
+  }
+
+  /** Frees the memory of llhttp. The parser must not be used afterwards. */
+  close(): void {
+    this.#parser.close()
+  }
+
+  #initialize(): void {
+    this.#parser.initialize(HTTPParser.REQUEST, {}, this.#maxHeadBytes, HTTPParser.kLenientNone)
+  }
+
+  /** Also called for trailers, which are ignored. */
+  readonly #onHeaders = (fields: readonly string[], target: string): void => {
+    if (this.state !== 'head') return
+    this.#earlyFields.push(...fields)
+    this.#earlyTarget += target
+  }
+
+  readonly #onHead = (
+    major: number,
+    minor: number,
+    fields: readonly string[] | undefined,
+    method: number,
+    target: string | undefined,
+    _status: undefined,
+    _reason: undefined,
+    isUpgrade: boolean,
+    keepAlive: boolean,
+  ): number => {
+    if (this.state !== 'head') {
+      this.state = 'malformed'
+      return 0
+    }
+    const { request } = this
+    // The list lacks the methods that follow those of RTSP in llhttp.
+    request.method = methods[method] ?? 'OTHER'
+    request.target = target ?? this.#earlyTarget
+    request.version = major === 1 && minor === 1 ? '1.1' : `${major}.${minor}`
+    // The input after CONNECT is not HTTP.
+    request.keepAlive = keepAlive && request.method !== 'CONNECT'
+    request.fields = fields ?? this.#earlyFields
+    if (fields === undefined) {
+      this.#earlyFields = []
+      this.#earlyTarget = ''
+    }
+    this.#isUpgrade = isUpgrade
+    this.missingBytes = Number(request.header('content-length') ?? 0)
+    // Node copies each part of a body into a new buffer. Only chunks need that.
+    this.#parser[HTTPParser.kOnBody] = this.missingBytes > 0 ? null : this.#onBody
+    this.state = 'body'
+    return 0
+  }
+
+  readonly #onComplete = (): void => {
+    this.state = this.state === 'body' && this.missingBytes === 0 ? 'complete' : 'malformed'
+  }
+}
+
+/** Returns the end of the first empty line. A line break at `start` may complete an earlier one. */
+function endOfPiece(input: Buffer, start: number): number {
+  if (input[start] === LF) return start + 1
+  if (input[start] === CR && input[start + 1] === LF) return start + 2
+  const at = input.indexOf(EMPTY_LINE, start)
+  return Math.min(at === -1 ? input.length : at + EMPTY_LINE.length, start + MAX_PIECE_BYTES)
+}

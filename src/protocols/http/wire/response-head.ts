@@ -1,0 +1,47 @@
+/** The lines of a response head (RFC 9112, sections 4 and 5). */
+import { STATUS_CODES } from 'node:http'
+import type { Clock } from '../../../lib/clock.ts'
+
+const STATUS_LINES = new Map(
+  Object.entries(STATUS_CODES).map(([status, reason]) => [Number(status), `HTTP/1.1 ${status} ${reason}\r\n`]),
+)
+const NOT_IN_VALUE = /[^\t\x20-\x7e]+/g
+
+export function statusLine(status: number): string {
+  return STATUS_LINES.get(status) ?? `HTTP/1.1 ${status} \r\n`
+}
+
+/** Percent-encodes all characters but printable ASCII, so that no value can end its line. */
+export function headerLine(name: string, value: string): string {
+  return `${name}: ${value.replace(NOT_IN_VALUE, percentEncoded)}\r\n`
+}
+
+function percentEncoded(text: string): string {
+  return encodeURIComponent(text.toWellFormed())
+}
+
+/** The last lines of each head: the date, whether the connection stays open, and the empty line. */
+export class HeadEndings {
+  readonly #clock: Clock
+  readonly #keepAliveLines: string
+  #second = 0
+  #keepAlive = ''
+  #close = ''
+
+  constructor(clock: Clock, idleTimeoutMs: number) {
+    this.#clock = clock
+    this.#keepAliveLines = `connection: keep-alive\r\nkeep-alive: timeout=${Math.floor(idleTimeoutMs / 1000)}`
+  }
+
+  get(keepAlive: boolean): string {
+    const second = Math.floor(this.#clock.wallMs() / 1000)
+    if (second !== this.#second || this.#close === '') {
+      const date = `date: ${new Date(second * 1000).toUTCString()}`
+      this.#second = second
+      // `join` returns a flat string, which is faster to copy.
+      this.#keepAlive = [date, this.#keepAliveLines, '\r\n'].join('\r\n')
+      this.#close = [date, 'connection: close', '\r\n'].join('\r\n')
+    }
+    return keepAlive ? this.#keepAlive : this.#close
+  }
+}
