@@ -13,6 +13,7 @@ import { TLSSocket } from 'node:tls'
 import { isSameMachine } from '../../access/index.ts'
 import { LATE_MS } from '../../cache/operation.ts'
 import { formatAddress } from '../../lib/address.ts'
+import { buffers } from '../../lib/buffer-pool.ts'
 import { TimeSlice } from '../../lib/time-slice.ts'
 import type { ClientAccount, ClientMemory, MemoryClient } from '../connections/client-memory.ts'
 import { certificateName } from '../connections/client-tls.ts'
@@ -21,7 +22,7 @@ import { type SocketReader, sentBytes } from '../connections/shared-read-buffer.
 import { WaitingInput } from '../connections/waiting-input.ts'
 import { Dispatcher, type DispatcherContext } from './execute/dispatcher.ts'
 import type { Output } from './execute/pipeline.ts'
-import type { BufferUser, ReplyBufferPool } from './reply-buffer-pool.ts'
+import { type BufferUser, type ReplyBufferPool, SLAB_BYTES } from './reply-buffer-pool.ts'
 import type { Receiver } from './session/pubsub.ts'
 import { type RespServerState, Session, type SessionControl } from './session/session.ts'
 import { COMMAND, CROSS_PROTOCOL, NEEDS_MORE, Parser, type ParserLimits } from './wire/parser.ts'
@@ -340,19 +341,38 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     if (this.#state === 'closed' || socket.destroyed) return true
     this.#context.server.snapshots?.commitDeferred()
     this.#context.counters.bytesOut += end
-    // A write that has to wait is copied, so that a client that does not read occupies at most one
-    // reply buffer. Over TLS, every write ends later, and would occupy one for some replies.
-    const isCopied = socket.writableLength > 0 || this.#encrypted
-    if (isCopied) socket.write(Buffer.from(buffer.subarray(0, end)))
-    else socket.write(buffer.subarray(0, end))
-    const left = this.#unsentBytes
-    if (left > 0) {
+    const isFree = end > SLAB_BYTES ? this.#writeLarge(buffer, end) : this.#write(buffer, end)
+    if (this.#unsentBytes > 0) {
       if (socket.writableNeedDrain) this.#throttled = true
       // Reported at once, because one message can be written to many subscribers in one event-loop
       // turn.
       this.#reportMemory()
     }
-    return isCopied || left === 0
+    return isFree
+  }
+
+  /** Returns whether the buffer may be overwritten at once. */
+  #write(buffer: Buffer, end: number): boolean {
+    const socket = this.#socket
+    // A write that has to wait is copied, so that a client that does not read occupies at most one
+    // reply buffer. Over TLS, every write ends later, and would occupy one for some replies.
+    const isCopied = socket.writableLength > 0 || this.#encrypted
+    if (isCopied) socket.write(Buffer.from(buffer.subarray(0, end)))
+    else socket.write(buffer.subarray(0, end))
+    return isCopied || socket.writableLength === 0
+  }
+
+  /**
+   * Same as `#write` for a buffer from the buffer pool. If the write has to wait, it releases it.
+   */
+  #writeLarge(buffer: Buffer, end: number): boolean {
+    const socket = this.#socket
+    // The callback never runs within `write`.
+    socket.write(buffer.subarray(0, end), (error) => {
+      if (!isFree && !error && !socket.destroyed) buffers.release(buffer)
+    })
+    const isFree = socket.writableLength === 0
+    return isFree
   }
 
   /** Discards unexecuted input and closes the connection with an error. */
@@ -385,7 +405,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     this.#lastReadFull = isFull
     this.source.push(shared, length)
     this.#work(true, continues)
-    this.source.own()
+    this.source.detach()
     if (this.session.user === null && this.inputBytes > MAX_UNAUTHENTICATED_INPUT_BYTES) {
       this.#refuse('ERR Protocol error: the request is too large for a client that has not logged in')
     }

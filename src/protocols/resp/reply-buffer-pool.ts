@@ -13,7 +13,7 @@
 import { NOWHERE } from './execute/buffered-reply.ts'
 import { type ErrorCounter, type Protocol, type ReplySink, ReplyWriter } from './wire/reply-writer.ts'
 
-const SLAB_BYTES = 64 * 1024
+export const SLAB_BYTES = 64 * 1024
 /** More buffers exist only while more connections cannot return theirs. */
 const MAX_SLABS = 16
 

@@ -1,10 +1,13 @@
 /**
  * Parser: reads RESP arrays of bulk strings and inline commands from a stream of chunks.
  *
- * A command within one chunk is parsed in place and allocates nothing. The chunk is borrowed; `own`
- * copies what is needed for longer. An incomplete command is moved to a buffer that doubles in size
- * as the rest arrives, and parsing continues where it stopped. So a command of n bytes costs O(n),
- * however it is split. Every length is checked against its limit before memory is allocated.
+ * A command within one chunk is parsed in place and allocates nothing. An incomplete command is
+ * moved to a buffer that doubles in size as the rest arrives, and parsing continues where it
+ * stopped. So a command of n bytes costs O(n), however it is split. Every length is checked against
+ * its limit before memory is allocated.
+ *
+ * The bytes of a command are valid until the parser continues: a chunk is borrowed, and a large
+ * buffer returns to the buffer pool. A command that needs its bytes for longer calls `own`.
  *
  * A command over a limit is skipped, and `refusal` has its error reply; the next commands are
  * executed. After `MALFORMED` the connection must be closed, because the rest of the input cannot
@@ -12,6 +15,7 @@
  *
  * Inline commands are split into words and quoted as in Redis (see inline.ts).
  */
+import { buffers, MIN_POOLED_BYTES } from '../../../lib/buffer-pool.ts'
 import { NO_BYTES } from '../../../lib/bytes.ts'
 import type { RequestBatch } from '../../../model/request-batch.ts'
 import { Arguments } from './arguments.ts'
@@ -78,6 +82,8 @@ export class Parser {
   #isCarried = false
   /** Whether `#input` is borrowed and may be overwritten after the call. */
   #isBorrowed = false
+  /** Whether `#input` returns to the buffer pool when it has been read. */
+  #isPooled = false
   /**
    * Start of the command found last, or of the current one. The bytes before it are no longer
    * needed.
@@ -126,8 +132,8 @@ export class Parser {
   }
 
   /**
-   * Adds the input `piece[0, length)`. The piece is borrowed: call `own` before it is overwritten,
-   * or to keep arguments that point into it.
+   * Adds the input `piece[0, length)`. The piece is borrowed: call `detach` before it is
+   * overwritten.
    */
   push(piece: Buffer, length: number = piece.length): void {
     if (this.#unreadStart === this.#unreadEnd) this.#take(piece, length, true)
@@ -140,15 +146,22 @@ export class Parser {
     else this.#carry(piece, piece.length)
   }
 
-  /** Copies unread input and the command found last, if they are in a borrowed piece. */
+  /** Keeps the bytes of the command found last valid for as long as something refers to them. */
   own(): void {
+    this.detach()
+    this.#isPooled = false
+  }
+
+  /** Copies unread input and the command found last, if they are in a borrowed piece. */
+  detach(): void {
     if (!this.#isBorrowed) return
     this.#isBorrowed = false
     const from = this.#commandStart
-    const own = Buffer.allocUnsafeSlow(this.#unreadEnd - from)
+    const own = allocate(this.#unreadEnd - from)
     this.#input.copy(own, 0, from, this.#unreadEnd)
     if (this.args.buffer === this.#input) this.args.rebase(own, from)
     this.#input = own
+    this.#isPooled = own.length >= MIN_POOLED_BYTES
     this.#unreadStart -= from
     this.#position -= from
     this.#unreadEnd -= from
@@ -203,7 +216,7 @@ export class Parser {
     return this.#ended()
   }
 
-  /** Discards all input. */
+  /** Discards all input. Its buffer is not reused, because a command may be running. */
   clear(): void {
     this.#drop()
     this.#missingArguments = -1
@@ -217,6 +230,7 @@ export class Parser {
     this.#unreadEnd = 0
     this.#isCarried = false
     this.#isBorrowed = false
+    this.#isPooled = false
     this.#commandStart = 0
   }
 
@@ -227,6 +241,10 @@ export class Parser {
   #commandHeader(): number {
     for (;;) {
       if (this.#unreadStart === this.#unreadEnd) {
+        if (this.#isPooled) {
+          this.args.reset(NO_BYTES)
+          buffers.release(this.#input)
+        }
         this.clear()
         return NEEDS_MORE
       }
@@ -364,6 +382,7 @@ export class Parser {
     this.#searchedTo = 0
     this.#isCarried = false
     this.#isBorrowed = shared
+    this.#isPooled = false
     this.#commandStart = 0
   }
 
@@ -379,20 +398,27 @@ export class Parser {
       while (capacity < needed) capacity *= 2
       // The capacity at least doubles, so that a command is copied only a few times. Lengths were
       // checked before, so it stays below twice the limit.
-      const grown = Buffer.allocUnsafeSlow(capacity)
+      const grown = allocate(capacity)
       this.#input.copy(grown, 0, this.#unreadStart, this.#unreadEnd)
       if (this.#missingArguments >= 0) this.args.rebase(grown, this.#unreadStart)
       this.#position -= this.#unreadStart
       this.#searchedTo -= this.#unreadStart
       this.#unreadStart = 0
       this.#commandStart = 0
+      if (this.#isPooled) buffers.release(this.#input)
       this.#input = grown
+      this.#isPooled = capacity >= MIN_POOLED_BYTES
       this.#unreadEnd = held
       this.#isCarried = true
       this.#isBorrowed = false
     }
     this.#unreadEnd += piece.copy(this.#input, this.#unreadEnd, 0, length)
   }
+}
+
+/** A small buffer has its own memory, so that an idle connection does not keep a shared one. */
+function allocate(bytes: number): Buffer {
+  return bytes < MIN_POOLED_BYTES ? Buffer.allocUnsafeSlow(bytes) : buffers.take(bytes)
 }
 
 function printable(byte: number): string {

@@ -2,12 +2,14 @@
  * ReplyWriter: writes RESP2 or RESP3 replies into one reused buffer.
  *
  * A full buffer goes to the sink. If the sink cannot finish with it at once, the sink keeps it and
- * the writer allocates a new one. A value longer than the buffer gets a buffer of its own size. So
+ * the writer allocates a new one. A value longer than the buffer gets one from the buffer pool. So
  * a reply costs one copy of its bytes and, while the client reads, no allocation.
  *
  * RESP3 types that RESP2 lacks (maps, sets, doubles, ...) are written as arrays and bulk strings to
  * RESP2 clients: `protocol` decides.
  */
+import { buffers } from '../../../lib/buffer-pool.ts'
+
 export type Protocol = 2 | 3
 
 /** Counts error replies. */
@@ -18,7 +20,7 @@ export interface ErrorCounter {
 export interface ReplySink {
   /**
    * Takes `buffer[0, end)`. Returns true if the buffer may be overwritten at once, false if the
-   * sink keeps it.
+   * sink keeps it. The sink may then release it to the buffer pool.
    */
   take(buffer: Buffer, end: number): boolean
 }
@@ -50,7 +52,8 @@ export class ReplyWriter {
   protocol: Protocol = 2
   /** `null` for replies that no client gets. */
   readonly errors: ErrorCounter | null
-  readonly #slabBytes: number
+  #ownSlab: Buffer
+  /** The buffer in use: `#ownSlab`, or a larger one from the buffer pool. */
   #slab: Buffer
   #at = 0
   #sink: ReplySink
@@ -58,8 +61,8 @@ export class ReplyWriter {
   constructor(sink: ReplySink, slabBytes: number, errors: ErrorCounter | null = null) {
     this.#sink = sink
     this.errors = errors
-    this.#slabBytes = slabBytes
-    this.#slab = Buffer.allocUnsafeSlow(slabBytes)
+    this.#ownSlab = Buffer.allocUnsafeSlow(slabBytes)
+    this.#slab = this.#ownSlab
   }
 
   /** Bytes in the buffer that were not flushed yet. */
@@ -78,8 +81,12 @@ export class ReplyWriter {
     if (this.#at === 0) return
     const end = this.#at
     this.#at = 0
-    const free = this.#sink.take(this.#slab, end)
-    if (!free || this.#slab.length !== this.#slabBytes) this.#slab = Buffer.allocUnsafeSlow(this.#slabBytes)
+    if (this.#sink.take(this.#slab, end)) {
+      this.#releaseLarge()
+      return
+    }
+    if (this.#slab === this.#ownSlab) this.#ownSlab = Buffer.allocUnsafeSlow(this.#ownSlab.length)
+    this.#slab = this.#ownSlab
   }
 
   /** Moves the written bytes to `target`. */
@@ -87,14 +94,14 @@ export class ReplyWriter {
     if (this.#at === 0) return
     target.raw(this.#slab, 0, this.#at)
     this.#at = 0
-    if (this.#slab.length !== this.#slabBytes) this.#slab = Buffer.allocUnsafeSlow(this.#slabBytes)
+    this.#releaseLarge()
   }
 
   /** Removes the written bytes and returns them. They are valid until the next write. */
   withdraw(): Buffer {
     const written = this.#slab.subarray(0, this.#at)
     this.#at = 0
-    if (this.#slab.length !== this.#slabBytes) this.#slab = Buffer.allocUnsafeSlow(this.#slabBytes)
+    this.#slab = this.#ownSlab
     return written
   }
 
@@ -228,7 +235,13 @@ export class ReplyWriter {
   #reserve(bytes: number): void {
     if (this.#at + bytes <= this.#slab.length) return
     this.flush()
-    if (bytes > this.#slab.length) this.#slab = Buffer.allocUnsafeSlow(bytes)
+    if (bytes > this.#slab.length) this.#slab = buffers.take(bytes)
+  }
+
+  #releaseLarge(): void {
+    if (this.#slab === this.#ownSlab) return
+    buffers.release(this.#slab)
+    this.#slab = this.#ownSlab
   }
 
   /** A type byte and an integer from 0 to 2^31 - 1. */

@@ -148,7 +148,7 @@ test('no batch starts in the middle of a command', () => {
   parser.push(Buffer.from('*2\r\n$4\r\nECHO\r\n'))
   assert.is(parser.readBatch(LIMITS, run), 0)
   parser.next()
-  parser.own()
+  parser.detach()
   parser.push(Buffer.from(`$${bulks('GET', 'k').length}\r\n${bulks('GET', 'k')}\r\n`))
   assert.is(parser.readBatch(LIMITS, run), 0)
   assert.is(parser.next(), COMMAND)

@@ -26,7 +26,7 @@ function parse(pieces: readonly Buffer[], limits = LIMITS): string[][] {
       if (refusal !== null) commands.push([refusal])
       else commands.push(Array.from({ length: args.count }, (_, i) => args.text(i, 'latin1')))
     }
-    parser.own()
+    parser.detach()
   }
   return commands
 }
@@ -96,7 +96,7 @@ test('the shared buffer may be overwritten after arguments, later commands and p
     const shared = Buffer.from(input)
     parser.push(shared)
     for (let found = 0; found < owned; found++) parser.next()
-    parser.own()
+    parser.detach()
     shared.fill('!')
     if (owned < 4) assert.is(parser.args.text(1), ['first', 'second', 'third'][owned - 1])
     const rest = []
