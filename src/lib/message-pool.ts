@@ -10,10 +10,11 @@
  * A message may be freed when it was acknowledged on the only link that it was sent over. Another
  * link may still refer to it, even if that link is broken.
  */
+import { buffers } from './buffer-pool.ts'
 import { MESSAGE_HEADROOM } from './bytes.ts'
 
 const CHUNK_BYTES = 256 * 1024
-/** A larger message gets memory of its own. */
+/** A larger message gets a buffer of its own from the buffer pool. */
 const MAX_SHARED_BYTES = CHUNK_BYTES / 2
 const MAX_SPARE_CHUNKS = 4
 
@@ -28,13 +29,19 @@ interface Chunk {
 export class MessagePool {
   /** Chunks in use, by their memory, including the one that is being filled. */
   readonly #chunks = new Map<ArrayBufferLike, Chunk>()
+  /** Buffers of large messages that have not been freed, by their memory. */
+  readonly #large = new Map<ArrayBufferLike, Buffer>()
   readonly #spare: Chunk[] = []
   #filling: Chunk | null = null
 
   /** Allocates `length` bytes, after `MESSAGE_HEADROOM` unused bytes. */
   allocate(length: number): Buffer {
     const needed = MESSAGE_HEADROOM + length
-    if (needed > MAX_SHARED_BYTES) return Buffer.allocUnsafeSlow(needed).subarray(MESSAGE_HEADROOM)
+    if (needed > MAX_SHARED_BYTES) {
+      const buffer = buffers.take(needed)
+      this.#large.set(buffer.buffer, buffer)
+      return buffer.subarray(MESSAGE_HEADROOM, needed)
+    }
     const chunk = this.#chunkFor(needed)
     const at = chunk.at + MESSAGE_HEADROOM
     chunk.at = at + length
@@ -45,7 +52,13 @@ export class MessagePool {
   /** The message is no longer used. */
   free(message: Buffer): void {
     const chunk = this.#chunks.get(message.buffer)
-    if (chunk === undefined || --chunk.held > 0) return
+    if (chunk === undefined) {
+      const large = this.#large.get(message.buffer)
+      this.#large.delete(message.buffer)
+      if (large !== undefined) buffers.release(large)
+      return
+    }
+    if (--chunk.held > 0) return
     if (chunk === this.#filling) chunk.at = 0
     else this.#recycle(chunk)
   }
@@ -56,6 +69,7 @@ export class MessagePool {
    */
   detach(): void {
     this.#chunks.clear()
+    this.#large.clear()
     this.#filling = null
   }
 

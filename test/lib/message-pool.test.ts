@@ -63,6 +63,19 @@ test('a large message has its own memory', () => {
   assert.ok(large.byteOffset >= MESSAGE_HEADROOM)
 })
 
+test('the memory of a large message is reused after it is freed, but not after a broken link', () => {
+  const memory = new MessagePool()
+  const first = memory.allocate(500_000)
+  assert.ok(memory.allocate(500_000).buffer !== first.buffer)
+  memory.free(first)
+  const second = memory.allocate(500_001)
+  assert.ok(second.buffer === first.buffer)
+  assert.is(second.length, 500_001)
+  memory.detach()
+  memory.free(second)
+  assert.ok(memory.allocate(500_000).buffer !== first.buffer)
+})
+
 test('after a broken link, memory that it may refer to is not reused', () => {
   const memory = new MessagePool()
   const held = filled(memory, 100, 9)
