@@ -22,8 +22,10 @@ const WARM_SECONDS = 1
 const REQUEST_LIMIT_MS = 30_000
 /** With its quotes, a JSON string of 100 bytes. */
 export const HTTP_VALUE = 'x'.repeat(98)
+const LARGE_VALUE_BYTES = 1_000_000
 
 const GET_KEY = '`GET /get/{key}`'
+const GET_LARGE = `${GET_KEY} of 1 MB`
 const GET_ALL = `\`GET /\` of ${FEW_PAIRS} pairs`
 
 export interface HttpSubjects {
@@ -47,6 +49,7 @@ export async function measureHttp(
   const load = { seconds: plan.quick ? 1 : SECONDS, connections: CONNECTIONS }
   const all: HttpLoad = { ...load, path: '/' }
   const key: HttpLoad = { ...load, path: '/', pathsFile }
+  const large: HttpLoad = { ...load, path: '/get/large' }
   await measureInTurn('HTTP', plan, subjects, async (server, subject) => {
     await setPairs(server, 0, FEW_PAIRS)
     if (subject === jackdaw) {
@@ -57,6 +60,10 @@ export async function measureHttp(
     await expectValue(server)
     await wrk(server, { ...key, seconds: WARM_SECONDS })
     samples.add(GET_KEY, subject.name, await wrk(server, key))
+    if (subject === ceiling) return
+    await post(server, { large: 'x'.repeat(LARGE_VALUE_BYTES - 2) })
+    await wrk(server, { ...large, seconds: WARM_SECONDS })
+    samples.add(GET_LARGE, subject.name, await wrk(server, large))
   })
   const row = (what: string, subject: Subject, against: Subject | null): string[] => [
     `${subject.name}, ${what}`,
@@ -75,10 +82,12 @@ export async function measureHttp(
     title: 'HTTP: GET of a key',
     text:
       `wrk on one core, ${CONNECTIONS} persistent connections, ${KEYS.toLocaleString('en')} keys in random order, responses of 100 B. nginx stores no keys. It ` +
-      'always returns the same 100 B and shows the limit of the machine. Goal: 1.3 x Go.',
+      'always returns the same 100 B and shows the limit of the machine. Goal: 1.3 x Go, and 0.3 x Go for 1 MB.',
     head: ['', 'requests/s', 'x Go net/http', 'p99, ms', 'CPU µs per request'],
     rows: [
       ...subjects.map((subject) => row(GET_KEY, subject, subject === rival ? null : rival)),
+      ...(rival === null ? [] : [row(GET_LARGE, rival, null)]),
+      row(GET_LARGE, jackdaw, rival),
       row(GET_ALL, jackdaw, null),
     ],
     notes,
@@ -87,6 +96,10 @@ export async function measureHttp(
 
 async function setPairs(server: ServerProcess, from: number, count: number): Promise<void> {
   const pairs = Object.fromEntries(Array.from({ length: count }, (_, i) => [mixedKey(from + i), HTTP_VALUE]))
+  await post(server, pairs)
+}
+
+async function post(server: ServerProcess, pairs: Record<string, string>): Promise<void> {
   const response = await request(server, '/set', {
     method: 'POST',
     headers: { 'content-type': 'application/json' },

@@ -1,9 +1,9 @@
 /**
- * Compares RESP with redis-server: GET and SET, with and without pipelines, changes of collections
- * with up to 100,000 items, and a script, with redis-benchmark as the load.
+ * Compares RESP with redis-server: GET and SET, with and without pipelines and of large values,
+ * changes of collections with up to 100,000 items, and a script, with redis-benchmark as the load.
  */
 import { hash } from 'node:crypto'
-import { loadScript, redisBenchmark, type Sample } from './load.ts'
+import { loadScript, type RespLoad, redisBenchmark, type Sample } from './load.ts'
 import { Loader, REDIS } from './loader.ts'
 import { decimals, ratioText, type Section, thousands } from './report.ts'
 import { measureInTurn, type Plan, Samples } from './rounds.ts'
@@ -12,6 +12,7 @@ import type { ServerProcess, Subject } from './server-process.ts'
 const CONNECTIONS = 50
 const KEYS = 100_000
 const VALUE_BYTES = 100
+const LARGE_VALUES = { keys: 20, valueBytes: 1_000_000 }
 const WARM_SHARE = 0.25
 
 interface Kind {
@@ -48,6 +49,15 @@ const KINDS: readonly Kind[] = [
   { name: 'EVALSHA, pipeline 16', command: UNLOCK_COMMAND, pipeline: 16, requests: 350_000, quickRequests: 80_000 },
 ]
 
+/** Measured last, because they overwrite some of the small values. */
+const LARGE_KINDS: readonly Kind[] = ['SET', 'GET'].map((command) => ({
+  name: `${command} of 1 MB`,
+  command,
+  pipeline: 1,
+  requests: 4_000,
+  quickRequests: 1_000,
+}))
+
 /** The first subject is compared with the second one, if there is one. */
 export async function measureResp(
   plan: Plan,
@@ -57,19 +67,16 @@ export async function measureResp(
   const samples = new Samples<Sample>()
   const requestsOf = (kind: Kind): number => (plan.quick ? kind.quickRequests : kind.requests)
   await measureInTurn('RESP', plan, subjects, async (server, { name }) => {
-    const run = ({ command, pipeline }: Kind, requests: number): Promise<Sample> =>
-      redisBenchmark(server, {
-        command,
-        pipeline,
-        requests,
-        connections: CONNECTIONS,
-        keys: KEYS,
-        valueBytes: VALUE_BYTES,
-      })
+    const measure = async (kinds: readonly Kind[], values: Pick<RespLoad, 'keys' | 'valueBytes'>): Promise<void> => {
+      const run = ({ command, pipeline }: Kind, requests: number): Promise<Sample> =>
+        redisBenchmark(server, { command, pipeline, requests, connections: CONNECTIONS, ...values })
+      for (const kind of kinds) await run(kind, Math.ceil(requestsOf(kind) * WARM_SHARE))
+      for (const kind of kinds) samples.add(kind.name, name, await run(kind, requestsOf(kind)))
+    }
     await fill(server)
     await loadScript(server, UNLOCK)
-    for (const kind of KINDS) await run(kind, Math.ceil(requestsOf(kind) * WARM_SHARE))
-    for (const kind of KINDS) samples.add(kind.name, name, await run(kind, requestsOf(kind)))
+    await measure(KINDS, { keys: KEYS, valueBytes: VALUE_BYTES })
+    await measure(LARGE_KINDS, LARGE_VALUES)
   })
   const [subject, rival] = subjects.map(({ name }) => name) as [string, string?]
   const names = rival === undefined ? [subject] : [rival, subject]
@@ -84,7 +91,8 @@ export async function measureResp(
       'Requests per second, the ratio of both servers (median, minimum and maximum of the rounds), p99 in ms, ' +
       'and CPU time of the server in µs per request. EVALSHA runs the script with which lock libraries release a lock. ' +
       'HSET to LPUSH use one collection with up to 100,000 items. ' +
-      'Goal: a ratio of at least 1.0, of 0.6 for collections, and of 0.4 for EVALSHA.',
+      `The rows for 1 MB use ${LARGE_VALUES.keys} keys. ` +
+      'Goal: a ratio of at least 1.0, of 0.6 for collections, of 0.4 for EVALSHA, and of 0.3 for 1 MB.',
     head: [
       '',
       ...each((name) => `${name}, requests/s`),
@@ -92,7 +100,7 @@ export async function measureResp(
       ...each((name) => `p99, ${name}`),
       ...each((name) => `CPU, ${name}`),
     ],
-    rows: KINDS.map(({ name: what }) => [
+    rows: [...KINDS, ...LARGE_KINDS].map(({ name: what }) => [
       what,
       ...each((name) => thousands(samples.median(what, name, perSecond))),
       ...(rival === undefined ? [] : [ratioText(samples.ratio(what, subject, rival, perSecond))]),
