@@ -429,6 +429,8 @@ export const IS_OPERATION = -2
 export class OperationBatch extends RequestBatch {
   /** By request, for those with `IS_OPERATION`. */
   readonly operations: Operation[] = Array.from({ length: BATCH_CAPACITY }, () => new Operation())
+  /** Plain reads also return collections, as with `Flag.AnyType`. */
+  anyType = false
 }
 
 /** A copy that owns its bytes and stays valid. */

@@ -66,6 +66,8 @@ test("RESP: READONLY uses the member's default, CLIENT MAXSTALE sets a value, an
   }
   const { execute, transact } = cache
   cache.select = () => cache
+  // Batches execute only keys of this member, where staleness has no effect.
+  cache.executeBatch = () => 0
   cache.execute = (operation, done) => {
     told(operation)
     execute.call(cache, operation, done)

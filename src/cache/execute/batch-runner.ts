@@ -94,7 +94,7 @@ export class BatchRunner {
         if (bytes < 0) break
         operations++
       } else if (this.#context.store.getAt(batch, i, nowMs, found)) {
-        if (isCollection(found.kind)) break
+        if (isCollection(found.kind) && !batch.anyType) break
         hits++
         bytes = found.valueEnd - found.valueStart
         responses.bulk(found.value, found.valueStart, found.valueEnd, found)

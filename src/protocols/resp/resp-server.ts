@@ -39,6 +39,7 @@ import { NOWHERE } from './execute/buffered-reply.ts'
 import { CommandBatch } from './execute/command-batch.ts'
 import { CommandStats, type ObserveRespCommand } from './execute/command-stats.ts'
 import { InFlightRequestPool } from './execute/in-flight-request.ts'
+import { KeyBatch } from './execute/key-batch.ts'
 import { ClusterRedirects } from './execute/redirects.ts'
 import { ReplyBufferPool } from './reply-buffer-pool.ts'
 import type { RespStats } from './resp-stats.ts'
@@ -328,6 +329,7 @@ export class RespServer {
       reader: tls === undefined ? this.#readBuffer : EVENT_READER,
       writers: new ReplyBufferPool(this.#errorStats),
       batch: new CommandBatch(table, cache.limits),
+      keyBatch: new KeyBatch(),
       counters: this.#counters,
       parserLimits: {
         maxBulkBytes: Math.max(maxValueBytes, maxKeyBytes),

@@ -117,19 +117,32 @@ export interface SavedOutcome extends Outcome {
   readonly entry: Entry | null
 }
 
+/** The arguments are keys to read, or keys and values to set, without options. */
+export type PlainAccess = 'get' | 'set'
+
 /** A command of several operations. */
 export interface ManyOperations {
   readonly kind: 'many'
   /** True: the operations are one transaction. False: they are executed independently. */
   readonly atomic: boolean
+  /** If set, the first keys may be executed in batches instead. See `key-batch.ts`. */
+  readonly plain?: PlainAccess
   /**
    * Returns the operations, whose bytes may be views of the arguments. Throws `ReplyError`. A
    * command that writes and is not atomic checks its arguments against `limits`, so that it writes
    * nothing if one of them is refused.
    */
   readonly prepare: (args: Arguments, limits: Limits) => Operation[]
-  /** `outcomes[i]` is `null` if operation `i` was not executed. */
-  readonly writeReply: (reply: ReplyWriter, outcomes: readonly (SavedOutcome | null)[], args: Arguments) => void
+  /**
+   * `outcomes[i]` is `null` if operation `i` was not executed. Keys that were executed in batches
+   * have no outcomes. Their encoded values are in `batched`.
+   */
+  readonly writeReply: (
+    reply: ReplyWriter,
+    outcomes: readonly (SavedOutcome | null)[],
+    args: Arguments,
+    batched?: Pick<ReplyWriter, 'moveTo'>,
+  ) => void
 }
 
 /** A command whose operations depend on the results of earlier ones. */

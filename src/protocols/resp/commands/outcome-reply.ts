@@ -3,6 +3,7 @@
  */
 import { Op, type Outcome } from '../../../cache/operation.ts'
 import type { Logger } from '../../../lib/logger.ts'
+import type { Entry } from '../../../model/entry.ts'
 import { CacheError, type ErrorCode } from '../../../model/errors.ts'
 import { ReplyError } from '../wire/reply-error.ts'
 import type { ReplyWriter } from '../wire/reply-writer.ts'
@@ -33,7 +34,12 @@ const FRAME_BYTES = 32
 
 /** Memory of a saved outcome. It is at least the size of its reply. */
 export function outcomeBytes(outcome: Outcome): number {
-  return FRAME_BYTES + (outcome.entry === null ? 0 : outcome.entry.bytes)
+  return entryBytes(outcome.entry)
+}
+
+/** `outcomeBytes` of an outcome with this entry. */
+export function entryBytes(entry: Entry | null): number {
+  return FRAME_BYTES + (entry === null ? 0 : entry.bytes)
 }
 
 /** Replaces a reply that exceeds the output limit. */

@@ -9,13 +9,15 @@ const SLAB_BYTES = 512
 
 export class BufferedReply implements ReplySink {
   readonly #errors: ErrorCounter | null
+  readonly #slabBytes: number
   #reply: ReplyWriter | null = null
   readonly #chunks: Buffer[] = []
   #bytes = 0
   #limitBytes = Number.POSITIVE_INFINITY
 
-  constructor(errors: ErrorCounter | null = null) {
+  constructor(errors: ErrorCounter | null = null, slabBytes: number = SLAB_BYTES) {
     this.#errors = errors
+    this.#slabBytes = slabBytes
   }
 
   /**
@@ -29,7 +31,7 @@ export class BufferedReply implements ReplySink {
   }
 
   get reply(): ReplyWriter {
-    this.#reply ??= new ReplyWriter(this, SLAB_BYTES, this.#errors)
+    this.#reply ??= new ReplyWriter(this, this.#slabBytes, this.#errors)
     return this.#reply
   }
 

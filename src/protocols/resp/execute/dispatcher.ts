@@ -16,7 +16,14 @@ import { AckMode, copyOutcome, Op, type Outcome } from '../../../cache/operation
 import type { CacheError } from '../../../model/errors.ts'
 import type { KeyWaiters } from '../../requests/key-waiters.ts'
 import { executeInParallel } from '../../requests/parallel-operations.ts'
-import type { Call, DeferredReply, ManyOperations, OneOperation, SavedOutcome } from '../commands/command.ts'
+import type {
+  Call,
+  DeferredReply,
+  ManyOperations,
+  OneOperation,
+  PlainAccess,
+  SavedOutcome,
+} from '../commands/command.ts'
 import { type CommandTable, type ResolvedCommand, resolveCommand } from '../commands/command-table.ts'
 import { keyAfter } from '../commands/key-positions.ts'
 import { errorText, outcomeBytes, replyTooLarge, writeCacheError } from '../commands/outcome-reply.ts'
@@ -36,6 +43,7 @@ import type { CommandBatch } from './command-batch.ts'
 import type { CommandStats } from './command-stats.ts'
 import { runDirect, runOf } from './direct-command.ts'
 import { NO_ARGUMENTS } from './in-flight-request.ts'
+import type { KeyBatch } from './key-batch.ts'
 import { execAbortOf, MultiQueue, NOT_QUEUED } from './multi-queue.ts'
 import { adaptTo, type Output, Pipeline, type PipelineContext, rememberKeys } from './pipeline.ts'
 import type { ClusterRedirects } from './redirects.ts'
@@ -45,6 +53,8 @@ export interface DispatcherContext extends PipelineContext {
   readonly table: CommandTable
   /** Shared by all connections: it is filled and executed within one call. */
   readonly batch: CommandBatch
+  /** Shared in the same way. */
+  readonly keyBatch: KeyBatch
   /**
    * Limit for all commands of a transaction. Each command counts its arguments, plus 400 bytes for
    * itself and for each of its keys.
@@ -61,6 +71,8 @@ export interface DispatcherContext extends PipelineContext {
 
 /** The time slice is checked after a reply of this length. */
 const LONG_BYTES = 4096
+
+const NO_OUTCOMES: readonly SavedOutcome[] = []
 
 export class Dispatcher {
   readonly #session: Session
@@ -457,7 +469,8 @@ export class Dispatcher {
       const { maxReplyBytes, maxTransactionBytes } = this.#context
       // An atomic command runs without a pause, so the limit for transactions applies too.
       checkKeyCount(command, args, action.atomic ? Math.min(maxReplyBytes, maxTransactionBytes) : maxReplyBytes)
-      this.#many(action, command.writes, args, silent)
+      if (action.plain !== undefined && this.#takesBatches) this.#manyInBatches(action, action.plain, args)
+      else this.#many(action, command.writes, args, silent, 0)
     } else if (action.kind === 'atomic') {
       checkArgumentCount(args)
       this.#commandStats.count(command.id)
@@ -469,18 +482,30 @@ export class Dispatcher {
     }
   }
 
+  /** Executes the first keys of a command in batches, and the remaining ones as operations. */
+  #manyInBatches(action: ManyOperations, access: PlainAccess, args: Arguments): void {
+    const { keyBatch, maxReplyBytes } = this.#context
+    const writes = access === 'set'
+    const executed = keyBatch.execute(this.#cache, args, access, this.#session.protocol)
+    if (writes && executed > 0) this.#session.writes(this.#cache)
+    if (executed * (writes ? 2 : 1) === args.count - 1 && keyBatch.heldBytes <= maxReplyBytes)
+      action.writeReply(this.#output.reply(), NO_OUTCOMES, args, keyBatch.values)
+    else this.#many(action, writes, args, false, executed)
+  }
+
   /**
    * Executes a command of several operations: atomically, or in parallel with the operations of
-   * each slot in order.
+   * each slot in order. The key batch has just executed the first `executed` keys.
    */
-  #many(action: ManyOperations, writes: boolean, args: Arguments, silent: boolean): void {
-    const operations = action.prepare(args, this.#cache.limits)
+  #many(action: ManyOperations, writes: boolean, args: Arguments, silent: boolean, executed: number): void {
+    const { keyBatch, maxReplyBytes } = this.#context
+    const batched = executed > 0 && !writes ? keyBatch.takeValues() : undefined
+    let held = executed > 0 ? keyBatch.heldBytes : 0
+    const operations = action.prepare(args, this.#cache.limits).slice(executed)
     for (const operation of operations) adaptTo(this.#session, operation, writes, this.#cache)
     const outcomes: (SavedOutcome | null)[] = new Array(operations.length).fill(null)
     let later: DeferredReply | null = null
     let finished = false
-    const { maxReplyBytes } = this.#context
-    let held = 0
     const save = (index: number, outcome: Outcome): void => {
       if (this.#closed || held > maxReplyBytes) return
       held += outcomeBytes(outcome)
@@ -492,8 +517,8 @@ export class Dispatcher {
       if (this.#closed) return
       const reply = later === null ? this.#writerFor(silent) : later.reply
       if (error === null && held > maxReplyBytes) reply.error(replyTooLarge(maxReplyBytes))
-      else if (error === null) action.writeReply(reply, outcomes, args)
-      else reply.error(errorText(error, operation, partly))
+      else if (error === null) action.writeReply(reply, outcomes, args, batched)
+      else reply.error(errorText(error, operation, partly || (writes && executed > 0)))
       later?.finish()
     }
     if (action.atomic)

@@ -91,10 +91,12 @@ export const MULTIPLE_STRING_COMMANDS: readonly CommandRow[] = [
     action: {
       kind: 'many',
       atomic: false,
+      plain: 'get',
       prepare: (args) => onEach(args, Op.Get, Flag.AnyType),
-      writeReply: (reply, outcomes) => {
+      writeReply: (reply, outcomes, args, batched) => {
         if (repliedWithFailure(reply, outcomes, Op.Get)) return
-        reply.array(outcomes.length)
+        reply.array(args.count - 1)
+        batched?.moveTo(reply)
         for (const outcome of outcomes) {
           if (outcome?.entry == null || isCollection(outcome.entry.kind)) reply.nil()
           else replyValue(reply, outcome)
@@ -115,6 +117,7 @@ export const MULTIPLE_STRING_COMMANDS: readonly CommandRow[] = [
     action: {
       kind: 'many',
       atomic: false,
+      plain: 'set',
       prepare: prepareMset,
       writeReply: (reply, outcomes) => {
         if (!repliedWithFailure(reply, outcomes, Op.Set)) reply.ok()
