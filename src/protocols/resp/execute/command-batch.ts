@@ -69,11 +69,10 @@ export class CommandBatch extends OperationBatch implements OperationParser {
   }
 
   parse(_run: OperationBatch, at: number, to: number, i: number): number {
-    const end = this.#parseArguments(at, to, i)
+    const end = this.#parseCommand(at, to, i)
     if (end < 0) return -1
     const args = this.#args
-    const command = this.#table.find(args)
-    if (command === undefined || !command.isBatched || !command.accepts(args.count)) return -1
+    const command = this.#commands[i] as ResolvedCommand
     const { action } = command
     if (action.kind !== 'one' || action.needsArguments?.(args)) return -1
     if (this.#limitedUser !== null && denialOf(this.#limitedUser, command, args) !== null) return -1
@@ -86,15 +85,17 @@ export class CommandBatch extends OperationBatch implements OperationParser {
     }
     // A batch cannot wait for replicas.
     if (operation.ack !== AckMode.Local) return -1
-    this.#commands[i] = command
     this.keyStart[i] = operation.keyStart
     this.keyEnd[i] = operation.keyEnd
     this.valueStart[i] = IS_OPERATION
     return end
   }
 
-  /** Returns the offset behind the command, or -1. Uses the positions of request `i`. */
-  #parseArguments(from: number, to: number, i: number): number {
+  /**
+   * Returns the offset behind the command, or -1 as soon as its name shows that it does not belong
+   * in a batch. Sets the command of request `i`, and uses its positions.
+   */
+  #parseCommand(from: number, to: number, i: number): number {
     const { buffer, keyStart, keyEnd } = this
     if (buffer[from] !== STAR) return -1
     let at = from + 1
@@ -110,10 +111,14 @@ export class CommandBatch extends OperationBatch implements OperationParser {
     const end = Math.min(to, from + MAX_COMMAND_BYTES)
     const args = this.#args
     args.reset(buffer)
-    for (; count > 0; count--) {
+    for (let k = 0; k < count; k++) {
       at = argument(buffer, at, end, this.#limits.maxValueBytes, keyStart, keyEnd, i)
       if (at < 0) return -1
       args.add(keyStart[i] as number, keyEnd[i] as number)
+      if (k > 0) continue
+      const command = this.#table.find(args)
+      if (command === undefined || !command.isBatched || !command.accepts(count)) return -1
+      this.#commands[i] = command
     }
     return at
   }
