@@ -8,7 +8,7 @@
 
 import { type Bytes, NO_BYTES } from '../lib/bytes.ts'
 import type { Clock } from '../lib/clock.ts'
-import { forEachInSlices } from '../lib/time-slice.ts'
+import { forEachInSlices, TimeSlice } from '../lib/time-slice.ts'
 import type { Entry } from '../model/entry.ts'
 import { type CacheError, type Done, mapDone } from '../model/errors.ts'
 import type { HybridClock } from '../model/hybrid-clock.ts'
@@ -34,12 +34,15 @@ import type {
 } from './cache.ts'
 import type { ClusterCache } from './cluster-cache.ts'
 import type { BatchResponses } from './execute/batch-runner.ts'
+import { executeListStart } from './execute/list-batch.ts'
 import type { OperationCheck } from './execute/operation-check.ts'
 import { AckMode, ExpiryMode, type OnOutcome, Op, Operation, type OperationBatch, type Outcome } from './operation.ts'
 import type { ClusterCommands } from './remote/cluster-commands.ts'
 import type { CursorScan } from './scan/cursor-scan.ts'
 import type { OrderedScan } from './scan/ordered-scan.ts'
 import type { Topology } from './topology/topology.ts'
+
+const NO_KEYS: readonly Buffer[] = []
 
 /** The client's key of an entry, in place. */
 function restoreKey(entry: Entry): Entry {
@@ -63,6 +66,9 @@ export class Database implements Cache {
   /** Databases for Redis clients, which may use an empty key. */
   readonly #selected: Database[]
   readonly #isSelected: boolean
+  /** Reused by `setMany`. */
+  readonly #checked = new Operation()
+  readonly #checkSlice: TimeSlice
 
   constructor(cache: ClusterCache, index: number = 0, selected: Database[] | null = null) {
     const { limits, clock, hybrid, store } = cache.context
@@ -71,6 +77,7 @@ export class Database implements Cache {
     this.cluster = cache.commands
     this.#cache = cache
     this.#clock = clock
+    this.#checkSlice = new TimeSlice(clock)
     this.#hybrid = hybrid
     this.#store = store
     this.#check = cache.check
@@ -144,20 +151,31 @@ export class Database implements Cache {
   }
 
   setMany(requests: readonly SetRequest[], done: Done<SetManyResult>, timing: Timing | null = null): void {
-    const scratch = new Operation()
-    let refusal: CacheError | null = null
-    const check = (request: SetRequest): boolean => {
-      this.#storeKeys(setOf(scratch, request))
-      refusal = this.#check.refusalOf(scratch)
-      return refusal === null
-    }
-    forEachInSlices(this.#clock, requests, check, () => {
-      if (refusal === null) this.#setChecked(requests, done, timing)
-      else done(refusal, null)
-    })
+    this.#checkAndSet(requests, 0, done, timing)
   }
 
-  #setChecked(requests: readonly SetRequest[], done: Done<SetManyResult>, timing: Timing | null): void {
+  /** The requests before `from` have been checked. */
+  #checkAndSet(requests: readonly SetRequest[], from: number, done: Done<SetManyResult>, timing: Timing | null): void {
+    const slice = this.#checkSlice.begin()
+    const operation = this.#checked
+    let refusal: CacheError | null = null
+    let to = from
+    while (to < requests.length && refusal === null && !slice.over()) {
+      this.#storeKeys(setOf(operation, requests[to++] as SetRequest))
+      refusal = this.#check.refusalOf(operation)
+    }
+    operation.reset(Op.Set)
+    if (refusal !== null) done(refusal, null)
+    else if (to < requests.length) this.#clock.soon(() => this.#checkAndSet(requests, to, done, timing))
+    else {
+      const set = executeListStart(this, requests, setOf)
+      if (set === requests.length) done(null, { set, failed: NO_KEYS, unconfirmed: NO_KEYS, error: null })
+      else this.#setEach(requests.slice(set), set, done, timing)
+    }
+  }
+
+  /** Writes the requests that remain after `set` others. */
+  #setEach(requests: readonly SetRequest[], set: number, done: Done<SetManyResult>, timing: Timing | null): void {
     let open = requests.length
     let firstError: CacheError | null = null
     const errors: (CacheError | null)[] = []
@@ -165,9 +183,8 @@ export class Database implements Cache {
       if (open > 0) return
       const failed = requests.filter((_, i) => errors[i] !== null).map(({ key }) => key)
       const unconfirmed = requests.filter((_, i) => errors[i]?.code === 'NOT_CONFIRMED').map(({ key }) => key)
-      done(null, { set: requests.length - failed.length, failed, unconfirmed, error: firstError })
+      done(null, { set: set + requests.length - failed.length, failed, unconfirmed, error: firstError })
     }
-    finish()
     const execute = ([i, request]: [number, SetRequest]): boolean => {
       const operation = setOf(new Operation(), request)
       operation.timing = timing

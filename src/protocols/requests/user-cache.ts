@@ -15,7 +15,8 @@ import type {
   SetManyResult,
   SetRequest,
 } from '../../cache/cache.ts'
-import { Flag, Op, type Operation, type Outcome } from '../../cache/operation.ts'
+import { executeListStart } from '../../cache/execute/list-batch.ts'
+import { Flag, type OnOutcome, Op, type Operation, type Outcome } from '../../cache/operation.ts'
 import { promised } from '../../cache/promises.ts'
 import { showAsJson } from '../../collections/index.ts'
 import type { Bytes } from '../../lib/bytes.ts'
@@ -83,6 +84,23 @@ export class UserCache {
       if (error !== null) return done(error, null)
       if (hasValue && outcome.entry !== null) showAsJson(outcome.entry)
       done(null, outcome)
+    })
+  }
+
+  /**
+   * Reads keys in order, as long as the user may read them and this member can answer at once.
+   * Returns their number. The caller reads the rest with `execute`.
+   */
+  getListStart(keys: readonly Buffer[], each: OnOutcome): number {
+    if (this.#timing !== null) this.firstKey ??= keys[0] ?? null
+    const prepare = (operation: Operation, key: Buffer): Operation | null => {
+      if (!this.user.mayRead(key)) return null
+      operation.reset(Op.Get).setKey(key).flags = Flag.AnyType
+      return operation
+    }
+    return executeListStart(this.#cache, keys, prepare, (index, outcome) => {
+      if (outcome.entry !== null) showAsJson(outcome.entry)
+      each(index, outcome)
     })
   }
 

@@ -49,7 +49,8 @@ export class PairReader {
   readonly #ack: AckMode
   readonly #requester: Requester | null
   readonly #scanner: JsonScanner
-  readonly #indexes = new Map<string, number>()
+  /** The position of each key in `requests`. `null` while there is at most one. */
+  #indexes: Map<string, number> | null = null
   #begun = false
   /** Keys and values may be views of the body. Complete when `read` has returned true. */
   readonly requests: SetRequest[] = []
@@ -100,11 +101,20 @@ export class PairReader {
     const key = readKey(scanner, this.#limits.maxKeyBytes)
     scanner.expect(COLON, 'a colon')
     const { value, kind } = readValue(scanner, this.#body, this.#limits.maxValueBytes, key)
+    const index = this.#indexOf(key)
+    if (index === MAX_PAIRS) throw new CacheError('BODY_TOO_LARGE', `the body has more than ${MAX_PAIRS} pairs`)
+    this.requests[index] = { key, value, kind, ttlMs: this.#ttlMs, ack: this.#ack, requester: this.#requester }
+  }
+
+  /** Returns the position of an earlier pair with the key, or the next free one. */
+  #indexOf(key: Buffer): number {
+    const first = this.requests[0]
+    if (first === undefined) return 0
+    this.#indexes ??= new Map([[first.key.toString('latin1'), 0]])
     const name = key.toString('latin1')
     const index = this.#indexes.get(name) ?? this.requests.length
-    if (index === MAX_PAIRS) throw new CacheError('BODY_TOO_LARGE', `the body has more than ${MAX_PAIRS} pairs`)
     this.#indexes.set(name, index)
-    this.requests[index] = { key, value, kind, ttlMs: this.#ttlMs, ack: this.#ack, requester: this.#requester }
+    return index
   }
 
   #ended(): true {

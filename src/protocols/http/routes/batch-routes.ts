@@ -4,7 +4,7 @@
  *
  * Each key is read or deleted by itself, so other clients can write in between.
  */
-import { AckMode, Op, Operation } from '../../../cache/operation.ts'
+import { AckMode, type OnOutcome, Op, Operation } from '../../../cache/operation.ts'
 import { ByteWriter } from '../../../lib/bytes.ts'
 import { CacheError } from '../../../model/errors.ts'
 import { CLOSE_BRACE, COLON, COMMA, OPEN_BRACE } from '../../requests/json-scanner.ts'
@@ -78,26 +78,28 @@ export function batchRoutes(parts: RouteParts): Route[] {
 function getPairs({ cache, outputBufferLimitBytes }: RouteParts, exchange: Exchange, body: Buffer): void {
   const keys = readKeys(body, cache.limits.maxKeyBytes)
   const maxStaleMs = exchange.parameter(MAX_STALE) ?? 0
-  const operations = keys.map((key) => {
+  const out = new ByteWriter().u8(OPEN_BRACE)
+  let fits = true
+  const append: OnOutcome = (index, { entry }) => {
+    const key = keys[index] as Buffer
+    if (entry === null || !fits) return
+    fits = out.length + key.length + entry.valueEnd - entry.valueStart <= outputBufferLimitBytes
+    if (!fits) return
+    if (out.length > 1) out.u8(COMMA)
+    appendString(out, key, 0, key.length)
+    appendValue(out.u8(COLON), entry)
+  }
+  const read = exchange.cache.getListStart(keys, append)
+  const operations = keys.slice(read).map((key) => {
     const operation = new Operation().reset(Op.Get).setKey(key)
     operation.maxStaleMs = maxStaleMs
     return operation
   })
-  const out = new ByteWriter().u8(OPEN_BRACE)
-  let fits = true
   executeInParallel(
     exchange.cache,
     exchange.context.clock,
     operations,
-    (index, { entry }) => {
-      const key = keys[index] as Buffer
-      if (entry === null || !fits) return
-      fits = out.length + key.length + entry.valueEnd - entry.valueStart <= outputBufferLimitBytes
-      if (!fits) return
-      if (out.length > 1) out.u8(COMMA)
-      appendString(out, key, 0, key.length)
-      appendValue(out.u8(COLON), entry)
-    },
+    (index, outcome) => append(read + index, outcome),
     (error) => {
       if (error !== null) exchange.fail(error)
       else if (fits) exchange.send(200, JSON_TYPE, out.u8(CLOSE_BRACE).toBuffer())

@@ -199,23 +199,24 @@ function set({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {
   const ack = exchange.parameter(ACK) ?? AckMode.Local
   const tags = exchange.parameter(CACHE_TAG)
   if (body.length === 0) throw new CacheError('BODY_INVALID', 'the body is empty: send a JSON object of pairs')
-  const reader = new PairReader(body, ttlMs, cache.limits, ack, exchange)
-  const readNext = (): void => {
-    try {
-      if (!reader.read()) exchange.context.clock.soon(readNext)
-      else
-        exchange.cache.setMany(
-          tags === null ? reader.requests : reader.requests.map((request) => ({ ...request, tags })),
-          (error, result) => {
-            if (error !== null) exchange.fail(error)
-            else sendResult(exchange, result)
-          },
-        )
-    } catch (error) {
-      exchange.fail(error)
+  readAndSet(exchange, new PairReader(body, ttlMs, cache.limits, ack, exchange), tags)
+}
+
+/** Reads one slice of the body in each turn of the event loop, and then sets the pairs. */
+function readAndSet(exchange: Exchange, reader: PairReader, tags: Buffer | null): void {
+  try {
+    if (!reader.read()) {
+      exchange.context.clock.soon(() => readAndSet(exchange, reader, tags))
+      return
     }
+    const requests = tags === null ? reader.requests : reader.requests.map((request) => ({ ...request, tags }))
+    exchange.cache.setMany(requests, (error, result) => {
+      if (error !== null) exchange.fail(error)
+      else sendResult(exchange, result)
+    })
+  } catch (error) {
+    exchange.fail(error)
   }
-  readNext()
 }
 
 async function increment(exchange: Exchange): Promise<void> {

@@ -1,0 +1,68 @@
+/**
+ * List batch: executes the start of a list of reads or writes with `Cache.executeBatch`, in reused
+ * operations. The caller executes the rest one by one, which also reports all errors.
+ */
+import { BATCH_CAPACITY } from '../../model/request-batch.ts'
+import type { Cache } from '../cache.ts'
+import { AckMode, IS_OPERATION, type OnOutcome, Op, type Operation, OperationBatch } from '../operation.ts'
+import type { BatchResponses } from './batch-runner.ts'
+
+/** Limits for one call, so that it needs no time slices. */
+const MAX_OPERATIONS = 256
+const MAX_BYTES = 128 * 1024
+const KEY_BYTES = 16 * 1024
+
+const NO_PLAIN_REQUESTS: BatchResponses = { bulk: () => {}, nil: () => {}, ok: () => {} }
+
+/** Filled and executed within one call. A batch looks up keys in one buffer, so they are copied. */
+const batch = new OperationBatch()
+batch.buffer = Buffer.allocUnsafeSlow(KEY_BYTES)
+batch.valueStart.fill(IS_OPERATION)
+
+/**
+ * Executes items in order, as long as this member can answer them at once, and returns their
+ * number. `prepare` resets an operation for an item, or returns `null` to stop before it. `each`
+ * must not call the cache.
+ */
+export function executeListStart<Item>(
+  cache: Pick<Cache, 'executeBatch'>,
+  items: readonly Item[],
+  prepare: (operation: Operation, item: Item) => Operation | null,
+  each: OnOutcome | null = null,
+): number {
+  const end = Math.min(items.length, MAX_OPERATIONS)
+  let executed = 0
+  let bytes = 0
+  const eachInList: OnOutcome = (i, outcome) => each?.(executed + i, outcome)
+  while (executed < end) {
+    const wanted = Math.min(end - executed, BATCH_CAPACITY)
+    batch.count = 0
+    while (batch.count < wanted) {
+      const operation = prepare(batch.operations[batch.count] as Operation, items[executed + batch.count] as Item)
+      if (operation === null) break
+      bytes += operation.bytes
+      if (bytes > MAX_BYTES || !add(operation)) break
+    }
+    const count = cache.executeBatch(batch, NO_PLAIN_REQUESTS, eachInList)
+    // The operations must not keep the request in memory.
+    for (let i = 0; i < wanted; i++) batch.operations[i]?.reset(Op.Get)
+    executed += count
+    if (count < wanted) break
+  }
+  return executed
+}
+
+/** Returns false if the operation does not belong in the batch. */
+function add(operation: Operation): boolean {
+  // A batch cannot wait for replicas.
+  if (operation.ack !== AckMode.Local) return false
+  const { key, keyStart, keyEnd } = operation
+  const { buffer, count } = batch
+  let at = count === 0 ? 0 : (batch.keyEnd[count - 1] as number)
+  if (at + keyEnd - keyStart > KEY_BYTES) return false
+  batch.keyStart[count] = at
+  for (let i = keyStart; i < keyEnd; i++) buffer[at++] = key[i] as number
+  batch.keyEnd[count] = at
+  batch.count++
+  return true
+}
