@@ -56,6 +56,8 @@ export function coalesced(clock: Clock, delay: number | 'soon', fn: () => void):
  */
 const MAX_TIMER_MS = 2 ** 31 - 1
 
+const RESOLVED = Promise.resolve()
+
 /** The clock of the machine. Its timers do not keep the process running. */
 export class SystemClock implements Clock {
   #turn = 0
@@ -73,7 +75,8 @@ export class SystemClock implements Clock {
     if (!this.#fresh) {
       this.#turn = performance.now()
       this.#fresh = true
-      queueMicrotask(this.#expire)
+      // `queueMicrotask` costs several times as much, because it creates an `AsyncResource`.
+      void RESOLVED.then(this.#expire)
     }
     return this.#turn
   }

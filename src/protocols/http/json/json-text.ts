@@ -21,8 +21,9 @@ const ESCAPED: readonly (Buffer | undefined)[] = Array.from({ length: 256 }, (_,
     : undefined,
 )
 
-/** After this many bytes without an escape, the search continues four bytes at a time. */
-const SHORT_RUN_BYTES = 256
+/** After this many bytes without an escape, the search continues in blocks. */
+const SHORT_RUN_BYTES = 512
+const MAX_BLOCK_BYTES = 16 * 1024
 /** A larger buffer is not kept between two values. */
 const MAX_KEPT_BYTES = 4 * 1024 * 1024
 
@@ -41,7 +42,7 @@ export function valueAsJson(entry: Entry): Buffer {
 /** Returns the position of the first byte that needs an escape, or `end`. */
 function firstEscaped(bytes: Buffer, start: number, end: number): number {
   for (let at = start; at < end; at++) {
-    if (at === start + SHORT_RUN_BYTES) at = skipPlainWords(bytes, at, end - 1)
+    if (at === start + SHORT_RUN_BYTES) at = skipPlainBlocks(bytes, at, end - 1)
     const byte = bytes[at] as number
     if (byte < 0x20 || byte === QUOTE || byte === BACKSLASH) return at
   }
@@ -49,19 +50,34 @@ function firstEscaped(bytes: Buffer, start: number, end: number): number {
 }
 
 /**
- * Skips words of four bytes that need no escape. A subtraction sets the high bit of a byte that is
- * below the subtrahend ("Bit Twiddling Hacks": determine if a word has a byte less than n).
+ * Skips blocks that need no escape, and returns a position of at most `end`. No block is larger
+ * than the plain bytes before it, so a block that has an escape at most doubles the work.
  */
-function skipPlainWords(bytes: Buffer, start: number, end: number): number {
-  const words = new DataView(bytes.buffer, bytes.byteOffset, end)
-  let at = start
-  for (; at + 4 <= end; at += 4) {
-    const word = words.getInt32(at, true)
-    // The first term finds control characters and quotes: 0x22 ^ 0x02 is 0x20.
-    const found = ((word ^ 0x02020202) - 0x21212121) | ((word ^ 0x5c5c5c5c) - 0x01010101)
-    if ((found & ~word & 0x80808080) !== 0) break
+function skipPlainBlocks(bytes: Buffer, start: number, end: number): number {
+  // Words must be aligned. The bytes just before `start` are plain.
+  let at = start - ((bytes.byteOffset + start) % 4)
+  for (let size = SHORT_RUN_BYTES; at + size <= end; size = Math.min(2 * size, MAX_BLOCK_BYTES)) {
+    const block = bytes.subarray(at, at + size)
+    if (block.includes(QUOTE) || block.includes(BACKSLASH)) break
+    if (hasControlByte(new Int32Array(block.buffer, block.byteOffset, size / 4))) break
+    at += size
   }
-  return at
+  return Math.max(start, at)
+}
+
+/**
+ * "Bit Twiddling Hacks": determine if a word has a byte less than n. Reads four words at a time.
+ */
+function hasControlByte(words: Int32Array): boolean {
+  let found = 0
+  for (let i = 0; i < words.length; i += 4) {
+    const a = words[i] as number
+    const b = words[i + 1] as number
+    const c = words[i + 2] as number
+    const d = words[i + 3] as number
+    found |= ((a - 0x20202020) & ~a) | ((b - 0x20202020) & ~b) | ((c - 0x20202020) & ~c) | ((d - 0x20202020) & ~d)
+  }
+  return (found & 0x80808080) !== 0
 }
 
 /** Appends valid UTF-8 as a JSON string. */

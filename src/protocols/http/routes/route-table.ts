@@ -32,9 +32,8 @@ const WHOLE_SERVER: RoutePath = {
 
 export class RouteTable {
   readonly paths: readonly RoutePath[]
-  readonly #plain: ReadonlyMap<string, RoutePath>
-  /** Paths with a parameter, the longest prefix first. */
-  readonly #templates: readonly RoutePath[]
+  /** By the second character of the path. Plain paths come first, then the longest prefix. */
+  readonly #byInitial: ReadonlyMap<number, readonly RoutePath[]>
 
   constructor(parts: RouteParts, version: string) {
     const documented = [
@@ -49,18 +48,14 @@ export class RouteTable {
       ...consoleRoutes(parts),
     ]
     this.paths = byPath([...documented, ...docsRoutes(documented, version)])
-    this.#plain = new Map(
-      [WHOLE_SERVER, ...this.paths].filter(({ prefix }) => prefix === '').map((at) => [at.path, at]),
-    )
-    this.#templates = this.paths.filter(({ prefix }) => prefix !== '').sort((a, b) => b.prefix.length - a.prefix.length)
+    const rankOf = ({ prefix }: RoutePath): number => (prefix === '' ? Number.MIN_SAFE_INTEGER : -prefix.length)
+    const ordered = [WHOLE_SERVER, ...this.paths].sort((a, b) => rankOf(a) - rankOf(b))
+    this.#byInitial = Map.groupBy(ordered, ({ path }) => initialOf(path))
   }
 
   /** Finds the routes for the path of a request, which is compared without decoding. */
   find(path: string): RoutePath | undefined {
-    const plain = this.#plain.get(path)
-    if (plain !== undefined) return plain
-    for (const template of this.#templates) if (isUnder(template, path)) return template
-    return undefined
+    return this.#byInitial.get(initialOf(path))?.find((candidate) => matches(candidate, path))
   }
 }
 
@@ -70,9 +65,15 @@ export function routeTable(): readonly RoutePath[] {
   return new RouteTable({ cache } as RouteParts, '').paths
 }
 
+/** Hashing the whole path would cost more than the few comparisons that remain. */
+function initialOf(path: string): number {
+  return path.length < 2 ? 0 : path.charCodeAt(1)
+}
+
 /** Only a key may contain slashes. */
-function isUnder({ prefix, path: template }: RoutePath, path: string): boolean {
-  if (path.charCodeAt(1) !== prefix.charCodeAt(1) || !path.startsWith(prefix)) return false
+function matches({ prefix, path: template }: RoutePath, path: string): boolean {
+  if (prefix === '') return path === template
+  if (!path.startsWith(prefix)) return false
   return template.endsWith('{key}') || !path.includes('/', prefix.length)
 }
 

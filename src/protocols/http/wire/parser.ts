@@ -53,6 +53,7 @@ export class RequestParser {
   #earlyFields: string[] = []
   #earlyTarget = ''
   #isUpgrade = false
+  #wantsChunks = false
 
   /**
    * `onBody` gets each part of a body. The bytes are valid during the call, which must not throw.
@@ -142,7 +143,9 @@ export class RequestParser {
     this.#isUpgrade = isUpgrade
     this.missingBytes = Number(request.header('content-length') ?? 0)
     // Node copies each part of a body into a new buffer. Only chunks need that.
-    this.#parser[HTTPParser.kOnBody] = this.missingBytes > 0 ? null : this.#onBody
+    const wantsChunks = this.missingBytes === 0
+    if (wantsChunks !== this.#wantsChunks) this.#parser[HTTPParser.kOnBody] = wantsChunks ? this.#onBody : null
+    this.#wantsChunks = wantsChunks
     this.state = 'body'
     return 0
   }

@@ -5,6 +5,7 @@ import type { Clock } from '../../../lib/clock.ts'
 const STATUS_LINES = new Map(
   Object.entries(STATUS_CODES).map(([status, reason]) => [Number(status), `HTTP/1.1 ${status} ${reason}\r\n`]),
 )
+const PRINTABLE = /^[\t\x20-\x7e]*$/
 const NOT_IN_VALUE = /[^\t\x20-\x7e]+/g
 
 export function statusLine(status: number): string {
@@ -13,7 +14,7 @@ export function statusLine(status: number): string {
 
 /** Percent-encodes all characters but printable ASCII, so that no value can end its line. */
 export function headerLine(name: string, value: string): string {
-  return `${name}: ${value.replace(NOT_IN_VALUE, percentEncoded)}\r\n`
+  return `${name}: ${PRINTABLE.test(value) ? value : value.replace(NOT_IN_VALUE, percentEncoded)}\r\n`
 }
 
 function percentEncoded(text: string): string {

@@ -21,6 +21,15 @@ test('every character is escaped as by JSON.stringify', () => {
     assert.is(quoted(text), JSON.stringify(text))
 })
 
+test('an escape is found at each position of a long text', () => {
+  for (const special of ['"', '\\', '\0', '\x1f']) {
+    for (let at = 500; at < 2200; at++) {
+      const text = `${'é !'.repeat(at).slice(0, at)}${special}${'x'.repeat(at % 3 === 0 ? 0 : 3000)}`
+      assert.ok(quoted(text) === JSON.stringify(text), `${JSON.stringify(special)} at ${at}`)
+    }
+  }
+})
+
 test('any string value can be returned and set again, also if it is not UTF-8', () => {
   void fc.assert(
     fc.property(
