@@ -30,6 +30,7 @@ export const ALSO_QUICK = [
   'test/simulation/partition.test.ts',
   'test/simulation/topology.test.ts',
   'test/integration/processes.test.ts',
+  'test/integration/allocation.test.ts',
   'test/integration/cli/cluster-command.test.ts',
   'test/integration/collections.test.ts',
   'test/integration/data-dir.test.ts',
