@@ -1,5 +1,5 @@
 /**
- * The second part of `npm run test:libraries`: generates clients from `/openapi.json` (TypeScript,
+ * `npm run test:generated`: generates clients from `/openapi.json` (TypeScript,
  * Python) and from `proto/` (Python, Go) with the usual generators, and calls every route and
  * method of a member with them.
  *
