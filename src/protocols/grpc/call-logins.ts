@@ -33,8 +33,8 @@ export class CallLogins {
       done(null)
       return
     }
-    const login = this.#connections.loginOf(peer)
-    if (login === null) {
+    const login = this.#connections.get(peer)?.login
+    if (login === undefined) {
       done(new CacheError('TRY_AGAIN', 'the connection has closed'))
       return
     }

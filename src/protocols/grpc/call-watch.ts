@@ -1,9 +1,11 @@
 /**
  * Call watch: an interceptor for all calls. It counts and measures them, reports their memory, and
  * ends a call if its request does not arrive in time.
+ *
+ * The size of a response is not known before the call is executed, and other members may answer
+ * many reads at once. If the connection is congested by then, the response to a read is dropped,
+ * and the read is repeated when the client has caught up.
  */
-import assert from 'node:assert/strict'
-import type { ServerHttp2Stream } from 'node:http2'
 import {
   ServerInterceptingCall,
   type ServerInterceptingCallInterface,
@@ -13,7 +15,8 @@ import {
 import type { Clock } from '../../lib/clock.ts'
 import { CacheError } from '../../model/errors.ts'
 import type { CallLogins } from './call-logins.ts'
-import type { CallMemory, Connections } from './connection.ts'
+import { CallMemory } from './call-memory.ts'
+import type { Connections } from './connection.ts'
 import { type GrpcCounters, methodOf } from './grpc-stats.ts'
 import { statusOf } from './status.ts'
 
@@ -30,6 +33,9 @@ type Method = Parameters<ServerInterceptor>[0]
 type Listener = Parameters<ServerInterceptingCall['start']>[0]
 type Status = Parameters<ServerInterceptingCall['sendStatus']>[0]
 
+/** Methods without side effects whose responses can be large. */
+const READS = new Set(['/jackdaw.cache.v1.Cache/Get', '/jackdaw.cache.v1.Cache/GetMany'])
+
 export function watchCalls(context: WatchContext): ServerInterceptor {
   return (method, call) => new WatchedCall(call, method, context)
 }
@@ -41,6 +47,8 @@ class WatchedCall extends ServerInterceptingCall {
   readonly #memory: CallMemory
   readonly #startMs: number
   #stopWaiting = (): void => {}
+  /** Executes the request again. Only for reads, and only once. */
+  #repeat: (() => void) | null = null
   #ended = false
   /** A message is being sent to the client. */
   #sending = false
@@ -49,13 +57,10 @@ class WatchedCall extends ServerInterceptingCall {
 
   constructor(call: ServerInterceptingCallInterface, method: Method, context: WatchContext) {
     super(call)
-    // grpc-js has no public API for the amount of unread output.
-    const { stream } = call as unknown as { readonly stream?: ServerHttp2Stream }
-    assert(stream !== undefined, 'grpc-js keeps the stream of a call elsewhere')
     this.#path = method.path
     this.#isRequestStream = method.requestStream
     this.#context = context
-    this.#memory = context.connections.begin(stream, call.getPeer(), method.responseStream)
+    this.#memory = new CallMemory(call, context.connections.get(call.getPeer()), method.responseStream)
     this.#startMs = context.clock.now()
     if (!method.requestStream) this.#expectRequest()
   }
@@ -75,7 +80,9 @@ class WatchedCall extends ServerInterceptingCall {
       },
       onReceiveHalfClose: () => {
         this.#stopWaiting()
-        this.#memory.execute(() => listener.onReceiveHalfClose())
+        const run = (): void => listener.onReceiveHalfClose()
+        if (READS.has(this.#path)) this.#repeat = run
+        this.#memory.execute(run)
       },
       // Also called after the status. Called alone if the client, its deadline or its connection
       // ended the call.
@@ -88,10 +95,16 @@ class WatchedCall extends ServerInterceptingCall {
 
   override startRead(): void {
     if (this.#sending && this.#isRequestStream) this.#readWaits = true
-    else super.startRead()
+    else this.#memory.startRead()
   }
 
   override sendMessage(message: unknown, callback: () => void): void {
+    const repeat = this.#repeat
+    this.#repeat = null
+    if (repeat !== null && !this.#ended && this.#memory.isCongested) {
+      this.#memory.executeAlone(repeat)
+      return
+    }
     this.#sending = true
     super.sendMessage(message, () => {
       this.#sending = false
@@ -99,14 +112,13 @@ class WatchedCall extends ServerInterceptingCall {
       callback()
       if (!this.#readWaits) return
       this.#readWaits = false
-      super.startRead()
+      this.#memory.startRead()
     })
     this.#memory.reportOutput()
   }
 
   override sendStatus(sent: Status): void {
     this.#end(sent.code)
-    this.#memory.releaseInput()
     super.sendStatus(sent)
   }
 
@@ -124,6 +136,7 @@ class WatchedCall extends ServerInterceptingCall {
   #end(code: number): void {
     if (this.#ended) return
     this.#ended = true
+    this.#memory.end()
     this.#stopWaiting()
     const { counters, clock } = this.#context
     counters.count(methodOf(this.#path), code, (clock.now() - this.#startMs) / 1000)

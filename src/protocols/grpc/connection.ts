@@ -6,23 +6,24 @@
  * further requests wait. Streams of responses do not count for this, because a client may read one
  * page and make another call before it reads the next page.
  */
-import type { ServerHttp2Stream } from 'node:http2'
 import type { Socket } from 'node:net'
 import type { Clock } from '../../lib/clock.ts'
 import { ClientLogin, type ClientLoginParts } from '../connections/client-login.ts'
 import type { ClientAccount, ClientMemory, MemoryClient } from '../connections/client-memory.ts'
-
-/**
- * Memory of each DATA frame in addition to its data. grpc-js keeps a Buffer for each frame until
- * the message is complete.
- */
-const FRAME_BYTES = 128
+import { Budget } from './budget.ts'
 
 /** If a client leaves more than this unread, its requests are not executed. */
 const PAUSE_BYTES = 256 * 1024
+/**
+ * Share of a connection's limit for large requests, and again for unread responses. The rest is for
+ * the flow control windows of paused calls, and for one message above the share.
+ */
+const LARGE_SHARE = 1 / 4
 
-class Connection implements MemoryClient {
+export class Connection implements MemoryClient {
   readonly login: ClientLogin
+  /** For the calls with large messages. */
+  readonly budget: Budget
   readonly #socket: Socket
   readonly #clock: Clock
   readonly #account: ClientAccount
@@ -33,9 +34,11 @@ class Connection implements MemoryClient {
   #unaryBytes = 0
   readonly #waiting: (() => void)[] = []
   #scheduled = false
+  #decompressed: Promise<unknown> = Promise.resolve()
 
   constructor(socket: Socket, loginParts: ClientLoginParts, clientMemory: ClientMemory) {
     this.login = new ClientLogin(loginParts, 'grpc', socket)
+    this.budget = new Budget(clientMemory.limits.connectionBytes * LARGE_SHARE)
     this.#socket = socket
     this.#clock = loginParts.clock
     this.#account = clientMemory.open(this)
@@ -49,19 +52,35 @@ class Connection implements MemoryClient {
     return `grpc ${nameOf(this.#socket)}`
   }
 
+  get isClosed(): boolean {
+    return this.#socket.destroyed
+  }
+
+  /** Further responses would bring the connection near its limit. */
+  get isCongested(): boolean {
+    return this.#unaryBytes > this.budget.limitBytes
+  }
+
   evict(): void {
     this.#socket.destroy()
   }
 
   /** Calls `run` once the client has read enough of its responses. */
   execute(run: () => void): void {
-    this.requests++
     if (this.#waiting.length === 0 && this.#unaryBytes < PAUSE_BYTES) {
       run()
     } else {
       this.#waiting.push(run)
       this.#schedule()
     }
+  }
+
+  /** Runs one decompression at a time, because the size of a result is not known in advance. */
+  decompress(run: () => Promise<Buffer>): Promise<Buffer> {
+    const result = this.#decompressed.then(run)
+    const ignore = (): void => {}
+    this.#decompressed = result.then(ignore, ignore)
+    return result
   }
 
   change(inputDelta: number, outputDelta: number, isStream: boolean): void {
@@ -112,59 +131,11 @@ export class Connections {
     socket.once('close', () => this.#connections.delete(name))
   }
 
-  /** Returns `null` if the connection has closed. */
-  loginOf(peer: string): ClientLogin | null {
-    return this.#connections.get(peer)?.login ?? null
-  }
-
-  /** Called when a call has begun. `peer` is the client's address in the format of grpc-js. */
-  begin(stream: ServerHttp2Stream, peer: string, isStream: boolean): CallMemory {
-    return new CallMemory(stream, this.#connections.get(peer) ?? null, isStream)
-  }
-}
-
-/** The memory of one call. */
-export class CallMemory {
-  readonly #stream: ServerHttp2Stream
-  readonly #connection: Connection | null
-  readonly #isStream: boolean
-  #inputBytes = 0
-  #outputBytes = 0
-
-  /** `connection` is `null` if it has closed. `isStream`: the response is a stream. */
-  constructor(stream: ServerHttp2Stream, connection: Connection | null, isStream: boolean) {
-    this.#stream = stream
-    this.#connection = connection
-    this.#isStream = isStream
-    stream.on('data', (frame: Buffer) => this.#report(this.#inputBytes + frame.length + FRAME_BYTES, this.#outputBytes))
-    stream.once('close', () => this.#report(0, 0))
-  }
-
-  /** Calls `run` when the request may be executed, or never if the call ends first. */
-  execute(run: () => void): void {
-    const runOpen = (): void => {
-      if (!this.#stream.closed) run()
-    }
-    if (this.#connection === null) runOpen()
-    else this.#connection.execute(runOpen)
-  }
-
-  /** The request, or its last message, is no longer needed. */
-  releaseInput(): void {
-    this.#report(0, this.#outputBytes)
-  }
-
-  /** Must be called when a part of the response was written, and when it was sent. */
-  reportOutput(): void {
-    this.#report(this.#inputBytes, this.#stream.closed ? 0 : this.#stream.writableLength)
-  }
-
-  #report(inputBytes: number, outputBytes: number): void {
-    const inputDelta = inputBytes - this.#inputBytes
-    const outputDelta = outputBytes - this.#outputBytes
-    this.#inputBytes = inputBytes
-    this.#outputBytes = outputBytes
-    if (inputDelta !== 0 || outputDelta !== 0) this.#connection?.change(inputDelta, outputDelta, this.#isStream)
+  /**
+   * `peer` is the client's address in the format of grpc-js. `null` if the connection has closed.
+   */
+  get(peer: string): Connection | null {
+    return this.#connections.get(peer) ?? null
   }
 }
 

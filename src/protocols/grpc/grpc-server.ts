@@ -109,12 +109,7 @@ export class GrpcServer {
         watchCalls({ counters: this.#counters, clock, connections: this.#connections, logins, requestTimeoutMs }),
       ],
       'grpc.max_receive_message_length': maxMessageBytes,
-      // Each call holds one message at a time. With this limit, the calls of a client fit into the
-      // memory limit of a connection.
-      'grpc.max_concurrent_streams': Math.min(
-        MAX_CONCURRENT_CALLS,
-        Math.floor(clientMemory.limits.connectionBytes / maxMessageBytes),
-      ),
+      'grpc.max_concurrent_streams': MAX_CONCURRENT_CALLS,
       'grpc.keepalive_time_ms': PING_MS,
       'grpc.keepalive_timeout_ms': PING_TIMEOUT_MS,
       'grpc.enable_channelz': 0,

@@ -105,6 +105,6 @@ export class GrpcClient {
   }
 }
 
-export function failureOf(error: ServiceError): Failure {
+function failureOf(error: ServiceError): Failure {
   return { code: error.code, details: error.details, name: String(error.metadata.get('jackdaw-code')[0] ?? '') }
 }

@@ -1,14 +1,17 @@
 /** Memory limits of the gRPC server, over HTTP/2 connections whose clients read only on demand. */
 import { type ClientHttp2Session, type ClientHttp2Stream, connect } from 'node:http2'
+import { buffer } from 'node:stream/consumers'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { clientMemory } from '../../support/client-memory.ts'
 import { steady, until } from '../../support/until.ts'
+import type { Failure } from './grpc-client.ts'
 import { CACHE, type Running, withServer } from './running.ts'
 
 const test = suite('grpc limits')
 
 const MIB = 1024 * 1024
+const CALLS = 100
 const key = Buffer.from('k')
 
 function message(payload: Buffer): Buffer {
@@ -19,22 +22,28 @@ function message(payload: Buffer): Buffer {
 
 const GET_K = message(Buffer.from([0x0a, 1, 0x6b]))
 
-function begin(session: ClientHttp2Session, path: string): ClientHttp2Stream {
+function begin(session: ClientHttp2Session, path: string, metadata: object = {}): ClientHttp2Stream {
   const stream = session.request({
     ':method': 'POST',
     ':path': path,
     'content-type': 'application/grpc',
     te: 'trailers',
+    ...metadata,
   })
   stream.on('error', () => {})
   return stream.pause()
 }
 
 async function open(port: number): Promise<ClientHttp2Session> {
-  const session = connect(`http://127.0.0.1:${port}`)
+  // In MB. Node's default of 10 resets streams while the client has more than that to send.
+  const session = connect(`http://127.0.0.1:${port}`, { maxSessionMemory: 1000 })
   session.on('error', () => {})
   await new Promise((resolve) => session.once('remoteSettings', resolve))
   return session
+}
+
+function concurrently<T>(call: () => Promise<T>): Promise<T[]> {
+  return Promise.all(Array.from({ length: CALLS }, call))
 }
 
 /** Waits until no more calls are executed, and returns their number. */
@@ -114,17 +123,115 @@ test('if all clients together leave too much unread, the largest connection is c
   })
 })
 
-test('the number of concurrent calls depends on the memory limit of a connection', async () => {
-  for (const [connectionBytes, calls] of [
-    [10 * MIB, 9],
-    [1000 * MIB, 100],
-  ] as const) {
-    await withServer({ clientMemory: clientMemory({ connectionBytes }) }, async ({ port }) => {
+test('100 calls are in flight on one connection, even if only three maximal messages fit its limit', () =>
+  withServer({ clientMemory: clientMemory({ connectionBytes: 4 * MIB }) }, async ({ cache, client, port }) => {
+    const session = await open(port)
+    assert.is(session.remoteSettings.maxConcurrentStreams, CALLS)
+    session.destroy()
+    cache.put('k', 'v')
+    cache.hold()
+    const responses = concurrently(() => client.call<{ value: Buffer }>('Get', { key }))
+    await until(() => cache.waiting === CALLS)
+    cache.release()
+    for (const { value } of await responses) assert.is(String(value), 'v')
+  }))
+
+test('100 large writes at once are slowed down', () => {
+  const memory = clientMemory({ connectionBytes: 32 * MIB })
+  return withServer({ clientMemory: memory }, async ({ cache, client }) => {
+    const value = Buffer.alloc(MIB, 'x')
+    cache.hold()
+    const responses = concurrently(() => client.call<Partial<Failure>>('Set', { key, value }))
+    await until(() => cache.waiting >= 7)
+    await steady(() => memory.inputBytes)
+    assert.is(cache.waiting, 7)
+    cache.release()
+    for (const { details } of await responses) assert.is(details, undefined)
+    assert.is(memory.evictedTotal, 0)
+    await until(() => memory.inputBytes === 0)
+  })
+})
+
+test('100 large responses at once are slowed down, whether the client reads them or not', () => {
+  const memory = clientMemory({ connectionBytes: 32 * MIB })
+  return withServer({ clientMemory: memory }, async ({ cache, port }) => {
+    cache.put('k', Buffer.alloc(MIB, 'x'))
+    cache.later = true
+    cache.hold()
+    const session = await open(port)
+    const calls = Array.from({ length: CALLS }, () => begin(session, `/${CACHE}/Get`).end(GET_K))
+    await until(() => cache.waiting === CALLS)
+    cache.release()
+    await steady(() => memory.outputBytes)
+    assert.is(memory.evictedTotal, 0)
+    assert.ok(memory.outputBytes < 10 * MIB)
+    const sizes = await Promise.all(calls.map(async (call) => (await buffer(call)).length))
+    for (const size of sizes) assert.is(Math.floor(size / MIB), 1)
+    assert.ok(cache.executed < 2 * CALLS, 'a read is repeated at most once')
+    await until(() => memory.inputBytes + memory.outputBytes === 0)
+    session.destroy()
+  })
+})
+
+test('100 unread pages of searches close the connection', () => {
+  const memory = clientMemory({ connectionBytes: 32 * MIB })
+  return withServer({ clientMemory: memory }, async ({ cache, port }) => {
+    cache.put('k', Buffer.alloc(MIB, 'x'))
+    const session = await open(port)
+    // values: true
+    for (let i = 0; i < CALLS; i++) begin(session, `/${CACHE}/Search`).end(message(Buffer.from([0x28, 1])))
+    await until(() => session.destroyed)
+    assert.is(memory.evictedTotal, 1)
+  })
+})
+
+test('100 incomplete large requests count with their buffered frames, and delay no small call', () => {
+  const memory = clientMemory({ connectionBytes: 32 * MIB, totalBytes: 32 * MIB })
+  return withServer({ clientMemory: memory }, async ({ cache, port }) => {
+    const incomplete = message(Buffer.alloc(MIB)).subarray(0, -1)
+    const flood = async (): Promise<ClientHttp2Session> => {
       const session = await open(port)
-      assert.is(session.remoteSettings.maxConcurrentStreams, calls)
-      session.destroy()
-    })
-  }
+      for (let i = 1; i < CALLS; i++) begin(session, `/${CACHE}/Set`).write(incomplete)
+      return session
+    }
+    const first = await flood()
+    // Eight requests are read. The others have filled at least their windows.
+    await until(() => memory.inputBytes > 13 * MIB)
+    begin(first, `/${CACHE}/Get`).end(GET_K)
+    await until(() => cache.executed === 1)
+    await steady(() => memory.inputBytes)
+    assert.is(memory.evictedTotal, 0)
+    const others = [await flood(), await flood()]
+    await until(() => memory.evictedTotal > 0)
+    for (const session of [first, ...others]) session.destroy()
+    await until(() => memory.inputBytes === 0)
+  })
+})
+
+test('a large request is discarded if its call has already ended', () =>
+  withServer({}, async ({ port }) => {
+    const session = await open(port)
+    const set = begin(session, `/${CACHE}/Set`, { 'grpc-timeout': '1m' })
+    await new Promise((resolve) => set.once('response', resolve))
+    set.end(message(Buffer.alloc(MIB))).resume()
+    await until(() => set.closed)
+    session.destroy()
+  }))
+
+test('compressed requests count with their decompressed size', () => {
+  const memory = clientMemory({ connectionBytes: 8 * MIB })
+  return withServer({ clientMemory: memory }, async ({ cache, connect: connectClient }) => {
+    const gzip = connectClient(CACHE, 'cache.proto', { 'grpc.default_compression_algorithm': 2 })
+    const value = Buffer.alloc(MIB, 'x')
+    await gzip.call('Set', { key, value })
+    assert.ok(cache.held.get('k')?.value.equals(value))
+    cache.hold()
+    const responses = concurrently(() => gzip.call('Set', { key, value }))
+    await until(() => memory.evictedTotal > 0)
+    assert.ok(cache.waiting <= 8 * memory.evictedTotal)
+    cache.release()
+    await responses
+  })
 })
 
 test('a message in frames of one byte counts with its real memory', () => {
