@@ -4,6 +4,7 @@
  */
 
 import { connect, type Socket } from 'node:net'
+import { connect as connectTls } from 'node:tls'
 import type { Test } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Cache, Cluster } from '../../../src/cache/cache.ts'
@@ -23,7 +24,8 @@ export interface Running {
   readonly cache: Cache
   readonly port: number
   readonly errors: string[]
-  client(): Promise<Client>
+  /** With `ca`, the client uses TLS. */
+  client(ca?: Buffer): Promise<Client>
   /** Closes the server and all clients. */
   close(): Promise<void>
 }
@@ -65,8 +67,8 @@ export async function startServer(options: Partial<RespServerOptions> = {}): Pro
     cache: options.cache ?? local.cache,
     port,
     errors,
-    client: async () => {
-      const client = await Client.connect(port)
+    client: async (ca) => {
+      const client = await Client.connect(port, ca)
       clients.push(client)
       return client
     },
@@ -124,12 +126,14 @@ export class Client {
     })
   }
 
-  static connect(port: number): Promise<Client> {
+  static connect(port: number, ca?: Buffer): Promise<Client> {
     return new Promise((resolve, reject) => {
-      const socket = connect({ host: '127.0.0.1', port, noDelay: true }, () => {
+      const options = { host: '127.0.0.1', port, noDelay: true }
+      const connected = (): void => {
         socket.off('error', reject)
         resolve(new Client(socket))
-      })
+      }
+      const socket = ca === undefined ? connect(options, connected) : connectTls({ ...options, ca }, connected)
       socket.once('error', reject)
     })
   }

@@ -2,10 +2,17 @@
  * Large values reuse their buffers, and no buffer is released while something refers to it. Each
  * released buffer is overwritten at once here, so a premature release changes a value.
  */
+import { readFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { buffers } from '../../../src/lib/buffer-pool.ts'
+import { parseCertificate } from '../../../src/lib/certificate.ts'
+import { SystemClock } from '../../../src/lib/clock.ts'
+import { SILENT } from '../../../src/lib/logger.ts'
+import { ClientTls } from '../../../src/protocols/connections/client-tls.ts'
+import { TestCa } from '../../support/certificates.ts'
 import { localCache } from '../../support/local-cache.ts'
+import { missing, skipIf } from '../../support/skip.ts'
 import { until } from '../../support/until.ts'
 import { bulks, type Client, HeldCache, type Running, serversOf } from './harness.ts'
 
@@ -106,9 +113,8 @@ test('a blocked command keeps its arguments', async () => {
   await blocked.expect(bulks('list', 'item'))
 })
 
-test('replies and messages stay intact until a slow client has read them', async () => {
-  const server = await start()
-  const [reader, subscriber, writer] = [await server.client(), await server.client(), await server.client()]
+async function readSlowly(server: Running, ca?: Buffer): Promise<void> {
+  const [reader, subscriber, writer] = [await server.client(ca), await server.client(ca), await server.client(ca)]
   const values = Array.from({ length: 12 }, (_, i) => largeValue(`${i}`))
   await subscriber.ask('SUBSCRIBE news', '*3\r\n$9\r\nsubscribe\r\n$4\r\nnews\r\n:1\r\n')
   reader.socket.pause()
@@ -124,6 +130,26 @@ test('replies and messages stay intact until a slow client has read them', async
     await reader.expect(bulk(value))
     await subscriber.expect(bulks('message', 'news', value))
   }
+}
+
+test('replies and messages stay intact until a slow client has read them', async () => {
+  await readSlowly(await start())
+})
+
+skipIf(missing('openssl'), test)('replies and messages stay intact over TLS', async () => {
+  const ca = new TestCa()
+  const { cert, key } = ca.issue('member')
+  const texts = [cert, key, ca.file].map((path) => readFileSync(path, 'utf8'))
+  const tls = new ClientTls({
+    clock: new SystemClock(),
+    logger: SILENT,
+    certificate: parseCertificate(texts, Date.now()),
+    allowsPlain: false,
+    clientCertificates: 'none',
+    protocol: undefined,
+    maxConnections: 10,
+  })
+  await readSlowly(await start({ tls }), readFileSync(ca.file))
 })
 
 test.run()
