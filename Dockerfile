@@ -25,9 +25,9 @@ WORKDIR /app
 COPY --from=build /build/dist ./
 # `kubectl exec jackdaw-0 -- jackdaw get some-key`
 RUN ln -s /app/jackdaw-cli.js /usr/local/bin/jackdaw
-# Node's compile cache is filled here, because the root file system is read-only in a pod. A portable
-# cache works for every user id, but not with NODE_COMPILE_CACHE_READONLY (Node 26.15). Node creates
-# its files for their owner only.
+# Node's compile cache is filled here, because the root file system is read-only in a pod. A
+# portable cache works for every user id, but not with NODE_COMPILE_CACHE_READONLY (Node 26.15).
+# Node creates its files for their owner only.
 ENV NODE_COMPILE_CACHE=/app/compile-cache \
     NODE_COMPILE_CACHE_PORTABLE=1
 RUN node main.js --version && node jackdaw-cli.js --version && chmod -R a+rX compile-cache
