@@ -42,8 +42,8 @@ export const FULL_BATCH_BYTES = 256 * 1024
 export const MAX_UNDER_WAY = 2
 export const MAX_HELD_MS = 20
 /**
- * No further operation of a batch is started above this answer size. The last value may exceed it.
- * Lower: more operations are sent again alone.
+ * No further operation of a batch is started above this response size. The last value may exceed
+ * it. Lower: more operations are sent again alone.
  */
 export const MAX_BATCH_RESPONSE_BYTES = 512 * 1024
 

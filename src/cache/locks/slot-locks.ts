@@ -108,12 +108,12 @@ export class SlotLocks {
       }
       lock.timer.cancel()
       lock.timer = clock.after(LOCK_MS, () => this.#release(id))
-      this.#answer(request)
+      this.#respond(request)
     })
     return true
   }
 
-  #answer({ id, keys, respond }: LockRequest): void {
+  #respond({ id, keys, respond }: LockRequest): void {
     const { store } = this.#context
     const found = new Entry()
     let bytes = 0

@@ -3,7 +3,7 @@
  *
  *     call      u16 n | u32 ms that the first has waited | u48 time, in ms since 1970 |
  *               n x (u16 slot | operation, as in a call of kind 20)
- *     answer    n x (u8 result | data), in the order of the call
+ *     response  n x (u8 result | data), in the order of the call
  *       0 done      outcome, as in the response of kind 20
  *       1 value     u8 flags (1 JSON, 4 expires) | stamp | text writer |
  *                   [u48 expiry, ms since 1970] | u32 length | value: a GET that found an entry

@@ -184,7 +184,7 @@ export class BatchSender {
     } else if (how === ResponseStatus.RetrySingle) {
       this.#retry(batch, batch.done(i), (request) => this.#router.run(request, batch.deadlineMs))
     } else {
-      throw new MalformedError(`there is no answer ${how}`)
+      throw new MalformedError(`there is no response ${how}`)
     }
   }
 

@@ -29,16 +29,16 @@ export class BatchServer {
   readonly #context: Context
   readonly #executor: Executor
   readonly #operation = new Operation()
-  #answer = new ByteWriter(MAX_BATCH_RESPONSE_BYTES / 8)
-  readonly #answers = new MemberBatchResponses(this.#answer)
+  #response = new ByteWriter(MAX_BATCH_RESPONSE_BYTES / 8)
+  readonly #responses = new MemberBatchResponses(this.#response)
   readonly #runs: BatchRunner
   readonly #run = new OperationBatch()
   /** Number of the next operations to execute one by one. */
   #single = 0
   readonly #counters: Counters
   readonly #done: Done<Outcome> = (error, outcome) => {
-    if (error !== null) writeError(this.#answer, error)
-    else if (outcome !== null) writeResponse(this.#answer, this.#operation, outcome)
+    if (error !== null) writeError(this.#response, error)
+    else if (outcome !== null) writeResponse(this.#response, this.#operation, outcome)
   }
 
   /**
@@ -55,9 +55,9 @@ export class BatchServer {
     })
   }
 
-  #serve(body: Buffer, respond: (answer: Buffer) => void): void {
-    const answer = this.#answer
-    answer.reset()
+  #serve(body: Buffer, respond: (response: Buffer) => void): void {
+    const response = this.#response
+    response.reset()
     const { log } = this.#context.store
     log?.deferCommits()
     try {
@@ -65,10 +65,10 @@ export class BatchServer {
     } finally {
       log?.commitDeferred()
     }
-    respond(answer.view())
-    if (answer.capacity > KEPT_BYTES) {
-      this.#answer = new ByteWriter(MAX_BATCH_RESPONSE_BYTES / 8)
-      this.#answers.writer = this.#answer
+    respond(response.view())
+    if (response.capacity > KEPT_BYTES) {
+      this.#response = new ByteWriter(MAX_BATCH_RESPONSE_BYTES / 8)
+      this.#responses.writer = this.#response
     }
   }
 
@@ -105,8 +105,8 @@ export class BatchServer {
   #runOf(reader: ByteReader, left: number): number {
     const run = this.#run
     const count =
-      this.#answer.length > MAX_BATCH_RESPONSE_BYTES ? 0 : readCommandBatch(reader.buffer, reader.at, left, run)
-    const executed = count === 0 ? 0 : this.#runs.execute(run, this.#answers, NO_OPERATIONS)
+      this.#response.length > MAX_BATCH_RESPONSE_BYTES ? 0 : readCommandBatch(reader.buffer, reader.at, left, run)
+    const executed = count === 0 ? 0 : this.#runs.execute(run, this.#responses, NO_OPERATIONS)
     if (executed > 0) reader.skip((run.end[executed - 1] as number) - reader.at)
     if (executed < count) this.#single = executed === 0 ? count : 1
     else this.#single = count === 0 ? 1 : 0
@@ -115,19 +115,23 @@ export class BatchServer {
 
   #one(slot: number): void {
     const operation = this.#operation
-    const answer = this.#answer
+    const response = this.#response
     const { ownership } = this.#context
     const error = errorOfForwarded(operation, slot)
     if (error !== null) {
-      writeError(answer, error)
+      writeError(response, error)
       return
     }
     const admission = ownership.admission(slot)
     if (admission === 'forward') {
       this.#counters.refusedTotal++
-      KNOWN_TERM.write(answer.u8(ResponseStatus.Refused), ownership.term(slot))
-    } else if (admission !== 'execute' || operation.ack !== AckMode.Local || answer.length > MAX_BATCH_RESPONSE_BYTES) {
-      answer.u8(ResponseStatus.RetrySingle)
+      KNOWN_TERM.write(response.u8(ResponseStatus.Refused), ownership.term(slot))
+    } else if (
+      admission !== 'execute' ||
+      operation.ack !== AckMode.Local ||
+      response.length > MAX_BATCH_RESPONSE_BYTES
+    ) {
+      response.u8(ResponseStatus.RetrySingle)
     } else {
       this.#executor.run(operation, slot, 0, this.#done)
     }

@@ -50,10 +50,10 @@ function reply<T>(layout: Layout<T>): Layout<Reply<T>> {
       else layout.write(writer.u8(ResponseStatus.Done), value)
     },
     read: (reader) => {
-      const answer = reader.u8()
-      return answer === ResponseStatus.Done
+      const status = reader.u8()
+      return status === ResponseStatus.Done
         ? layout.read(reader)
-        : answer === ResponseStatus.Error
+        : status === ResponseStatus.Error
           ? readError(reader)
           : 'refused'
     },
@@ -64,14 +64,17 @@ function reply<T>(layout: Layout<T>): Layout<Reply<T>> {
  * A query about the slots that the receiver is primary of (see `fan-out.ts`). The receiver refuses
  * it unless its routing table has this version.
  */
-export type FanOutCall<Query, Answer> = Call<{ readonly primaryVersion: number; readonly query: Query }, Reply<Answer>>
+export type FanOutCall<Query, Response> = Call<
+  { readonly primaryVersion: number; readonly query: Query },
+  Reply<Response>
+>
 
-function fanOut<Query, Answer>(
+function fanOut<Query, Response>(
   kind: CallKind,
   query: Layout<Query>,
-  answer: Layout<Answer>,
-): FanOutCall<Query, Answer> {
-  return call(kind, struct({ primaryVersion: u48, query }), reply(answer))
+  result: Layout<Response>,
+): FanOutCall<Query, Response> {
+  return call(kind, struct({ primaryVersion: u48, query }), reply(result))
 }
 
 const stamp = { write: encodeStamp, read: decodeStamp }

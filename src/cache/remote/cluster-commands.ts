@@ -73,9 +73,9 @@ export class ClusterCommands implements Cluster {
 
   /** Chooses a member by its number of keys, then one of its keys. */
   randomKey(database: number, done: Done<Buffer | null>): void {
-    this.#fanOut.ask(this.#sizes, undefined, (error, answers) => {
+    this.#fanOut.ask(this.#sizes, undefined, (error, responses) => {
       if (error !== null) done(error, null)
-      else this.#sampleFrom(database, answers, done)
+      else this.#sampleFrom(database, responses, done)
     })
   }
 
@@ -134,7 +134,7 @@ export class ClusterCommands implements Cluster {
     this.#fanOut.ask(
       this.#countOf,
       query,
-      mapDone(done, (answers) => sum(answers.map(({ answer }) => answer))),
+      mapDone(done, (responses) => sum(responses.map(({ response }) => response))),
     )
   }
 
@@ -269,17 +269,17 @@ export class ClusterCommands implements Cluster {
    * chosen.
    */
   #sampleFrom(database: number, sizes: readonly MemberResponse<Sizes>[], done: Done<Buffer | null>): void {
-    const keys = sum(sizes.map(({ answer }) => answer[database] ?? 0))
+    const keys = sum(sizes.map(({ response }) => response[database] ?? 0))
     if (keys === 0) {
       done(null, null)
       return
     }
     const sampled = sample(sizes, database, this.#context.random.next() * keys)
-    const answered: Done<readonly MemberResponse<Buffer | null>[]> = (error, answers) => {
+    const answered: Done<readonly MemberResponse<Buffer | null>[]> = (error, responses) => {
       if (error !== null) done(error, null)
       // The member is no longer part of the plan.
-      else if (answers[0] === undefined) this.randomKey(database, done)
-      else if (answers[0].answer !== null) done(null, answers[0].answer)
+      else if (responses[0] === undefined) this.randomKey(database, done)
+      else if (responses[0].response !== null) done(null, responses[0].response)
       else {
         const others = sizes.filter(({ name }) => name !== sampled)
         this.#sampleFrom(database, others, done)
@@ -360,15 +360,15 @@ export class ClusterCommands implements Cluster {
 /** The member that has the key with this index, counted over all members. */
 function sample(sizes: readonly MemberResponse<Sizes>[], database: number, index: number): string | null {
   let below = 0
-  for (const { name, answer } of sizes) {
-    below += answer[database] ?? 0
+  for (const { name, response } of sizes) {
+    below += response[database] ?? 0
     if (index < below) return name
   }
   return null
 }
 
 function totalSizes(sizes: readonly MemberResponse<Sizes>[]): Sizes {
-  return Array.from({ length: DATABASES }, (_, database) => sum(sizes.map(({ answer }) => answer[database] ?? 0)))
+  return Array.from({ length: DATABASES }, (_, database) => sum(sizes.map(({ response }) => response[database] ?? 0)))
 }
 
 function sum(numbers: readonly number[]): number {

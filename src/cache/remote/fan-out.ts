@@ -26,16 +26,16 @@ interface FanOutPlan {
 }
 
 /** A question that every member answers for the slots that it is primary of. */
-export interface Question<Query, Answer> {
-  readonly call: FanOutCall<Query, Answer>
+export interface Question<Query, Response> {
+  readonly call: FanOutCall<Query, Response>
   /** The response of this member, immediately or later. `refused` if it must be asked again. */
-  readonly answer: (query: Query, done: (answer: Answer | 'refused') => void) => void
+  readonly response: (query: Query, done: (response: Response | 'refused') => void) => void
 }
 
-export interface MemberResponse<Answer> {
+export interface MemberResponse<Response> {
   /** `null` for this member. */
   readonly name: string | null
-  readonly answer: Answer
+  readonly response: Response
 }
 
 export class FanOut {
@@ -51,13 +51,13 @@ export class FanOut {
   }
 
   /** Answers this call of other members. Returns the question for `ask`. */
-  serve<Query, Answer>(
-    call: FanOutCall<Query, Answer>,
-    answer: Question<Query, Answer>['answer'],
-  ): Question<Query, Answer> {
-    const question = { call, answer }
+  serve<Query, Response>(
+    call: FanOutCall<Query, Response>,
+    response: Question<Query, Response>['response'],
+  ): Question<Query, Response> {
+    const question = { call, response }
     this.#calls.handle(call, ({ query, primaryVersion }, respond) =>
-      this.#answerHere(question, query, primaryVersion, respond),
+      this.#respondHere(question, query, primaryVersion, respond),
     )
     return question
   }
@@ -95,24 +95,24 @@ export class FanOut {
    * responses. Makes new plans until one was valid for all, or until the timeout. Immediate if this
    * member has all slots. The name of this member is `null`.
    */
-  ask<Query, Answer>(
-    question: Question<Query, Answer>,
+  ask<Query, Response>(
+    question: Question<Query, Response>,
     query: Query,
-    done: Done<readonly MemberResponse<Answer>[]>,
+    done: Done<readonly MemberResponse<Response>[]>,
     isAsked: (name: string | null) => boolean = () => true,
   ): void {
     const { clock, forwardTimeoutMs } = this.#context
     const deadlineMs = clock.now() + forwardTimeoutMs
     const askMember = (
       { name, primaryVersion }: FanOutMember,
-      asked: (answer: MemberResponse<Answer> | null) => void,
+      asked: (response: MemberResponse<Response> | null) => void,
     ): void => {
-      const replied = (answer: Reply<Answer>): void =>
-        asked(answer === 'refused' || answer instanceof CacheError ? null : { name, answer })
-      if (name === null) this.#answerHere(question, query, primaryVersion, replied)
+      const replied = (response: Reply<Response>): void =>
+        asked(response === 'refused' || response instanceof CacheError ? null : { name, response })
+      if (name === null) this.#respondHere(question, query, primaryVersion, replied)
       else {
         this.#calls.call(name, question.call, { primaryVersion, query }, forwardTimeoutMs, (failure, reply) =>
-          replied(failure === null ? (reply as Reply<Answer>) : 'refused'),
+          replied(failure === null ? (reply as Reply<Response>) : 'refused'),
         )
       }
     }
@@ -125,23 +125,23 @@ export class FanOut {
       const members = this.#makePlan()?.members.filter(({ name }) => isAsked(name))
       if (members === undefined) retry()
       else
-        gather(members, askMember, (answers) =>
-          answers.every((answer) => answer !== null) ? done(null, answers) : retry(),
+        gather(members, askMember, (responses) =>
+          responses.every((response) => response !== null) ? done(null, responses) : retry(),
         )
     }
     attempt()
   }
 
   /** Refuses unless the plan with this version stays valid until the response is known. */
-  #answerHere<Query, Answer>(
-    question: Question<Query, Answer>,
+  #respondHere<Query, Response>(
+    question: Question<Query, Response>,
     query: Query,
     primaryVersion: number,
-    done: (answer: Answer | 'refused') => void,
+    done: (response: Response | 'refused') => void,
   ): void {
     const isCurrent = (): boolean =>
       primaryVersion === this.#context.ownership.primaryVersion && !this.#context.ownership.fenced
-    if (isCurrent()) question.answer(query, (answer) => done(isCurrent() ? answer : 'refused'))
+    if (isCurrent()) question.response(query, (response) => done(isCurrent() ? response : 'refused'))
     else done('refused')
   }
 }

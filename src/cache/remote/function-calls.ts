@@ -63,7 +63,7 @@ export class FunctionCalls {
           done,
         ),
       encode: (timeoutMs) => encode(REQUEST, { slot, timeoutMs, ack, keys, body: request.encode(), origin }),
-      onAnswer: (reader) => {
+      onResponse: (reader) => {
         onResult(reader.block())
         readTiming(reader, timing)
         done(null)
@@ -73,7 +73,7 @@ export class FunctionCalls {
   }
 
   /** Executes a request of another member. */
-  #serve(request: Buffer, timing: Timing, respond: (answer: Buffer) => void): void {
+  #serve(request: Buffer, timing: Timing, respond: (response: Buffer) => void): void {
     const { slot, timeoutMs, ack, keys, body, origin } = decode(REQUEST, request)
     const { handler } = this
     const [first] = keys

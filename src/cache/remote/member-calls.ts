@@ -44,11 +44,11 @@ export class MemberCalls {
     timeoutMs: number,
     done: (byName: Map<string, R>) => void,
   ): void {
-    const ask = (name: string, asked: (answers: [string, R][]) => void): void =>
+    const ask = (name: string, asked: (results: [string, R][]) => void): void =>
       this.call(name, call, request, timeoutMs, (_failure, response) =>
         asked(response === null ? [] : [[name, response]]),
       )
-    gather(names, ask, (answers) => done(new Map(answers.flat())))
+    gather(names, ask, (results) => done(new Map(results.flat())))
   }
 }
 

@@ -38,7 +38,7 @@ import {
  */
 export const MAX_RESPONSE_BYTES = 33 * 1024 * 1024
 
-export type Respond = (answer: Buffer) => void
+export type Respond = (response: Buffer) => void
 
 /** A request that can be executed here. */
 export interface Request {
@@ -74,7 +74,7 @@ export interface RemoteRequest extends Request {
    * Another member has executed it. Reads the response after its first byte. Throws
    * `MalformedError`.
    */
-  onAnswer(reader: ByteReader): void
+  onResponse(reader: ByteReader): void
 }
 
 /** What all requests with operations on one slot have. The operations own their bytes. */
@@ -109,7 +109,7 @@ export function operationRequest(
   const request: RemoteRequest = Object.assign(partsOf(CallKind.Operation, [operation], slot), {
     isIdempotent: isIdempotent(operation),
     execute: (confirmMs: number) => executor.run(operation, slot, confirmMs, finish),
-    onAnswer: (reader: ByteReader) => {
+    onResponse: (reader: ByteReader) => {
       const outcome = readOutcome(reader)
       readTiming(reader, operation.timing)
       reportOutcome(outcome, finish)
@@ -134,7 +134,7 @@ export function transactionRequest(
     // requirement would see later writes, and a repeated DELETE finds nothing.
     isIdempotent: !parts.writes || list.every((operation) => operation.code === Op.Set && isIdempotent(operation)),
     execute: (confirmMs: number) => executor.runAll(list, slot, confirmMs, each, finish),
-    onAnswer: (reader: ByteReader) => {
+    onResponse: (reader: ByteReader) => {
       const outcomes: [number, Outcome][] = []
       for (let left = reader.u32(); left > 0; left--) outcomes.push([reader.u32(), readOutcome(reader)])
       if (outcomes.some(([index]) => index >= list.length)) throw new MalformedError('an outcome without an operation')
@@ -158,26 +158,26 @@ export function peerRequest(
   const execute = (confirmMs: number): void => {
     const bytes = executor.responseBytes(operations)
     if (kind === CallKind.Transaction && bytes > MAX_RESPONSE_BYTES) {
-      const why = `the transaction may answer ${bytes} bytes, over the limit of ${MAX_RESPONSE_BYTES} at another member: nothing was executed`
+      const why = `the transaction may return ${bytes} bytes, over the limit of ${MAX_RESPONSE_BYTES} at another member: nothing was executed`
       fail(new CacheError('MESSAGE_TOO_LARGE', why))
       return
     }
-    const answer = new ByteWriter(bytes + TIMING_BYTES).u8(ResponseStatus.Done)
+    const out = new ByteWriter(bytes + TIMING_BYTES).u8(ResponseStatus.Done)
     const done: Finished = (error) =>
-      respond(error === null ? writeTiming(answer, parts.timing).view() : encodeError(error, parts.timing))
+      respond(error === null ? writeTiming(out, parts.timing).view() : encodeError(error, parts.timing))
     if (kind === CallKind.Operation) {
       executor.run(operations[0] as Operation, slot, confirmMs, (error, outcome) => {
-        if (outcome !== null) writeOutcome(answer, outcome)
+        if (outcome !== null) writeOutcome(out, outcome)
         done(error)
       })
       return
     }
-    const countAt = answer.length
+    const countAt = out.length
     let count = 0
-    answer.u32(0)
+    out.u32(0)
     const each: OnOutcome = (index, outcome) => {
-      writeOutcome(answer.u32(index), outcome)
-      answer.patchU32(countAt, ++count)
+      writeOutcome(out.u32(index), outcome)
+      out.patchU32(countAt, ++count)
     }
     executor.runAll(operations, slot, confirmMs, each, done)
   }

@@ -260,10 +260,10 @@ export class RequestRouter {
 
   #answered(pending: Pending, request: RemoteRequest, body: Buffer): void {
     const reader = new ByteReader(body)
-    const answer = reader.u8()
-    if (answer === ResponseStatus.Done) {
-      request.onAnswer(reader)
-    } else if (answer === ResponseStatus.Error) {
+    const response = reader.u8()
+    if (response === ResponseStatus.Done) {
+      request.onResponse(reader)
+    } else if (response === ResponseStatus.Error) {
       const error = readError(reader)
       readTiming(reader, request.timing)
       request.fail(error)
@@ -298,7 +298,7 @@ export class RequestRouter {
   #timedOut(request: Request): void {
     this.#counters.timedOutTotal++
     request.fail(
-      new CacheError('TRY_AGAIN', `no member could answer for the key within ${this.#context.forwardTimeoutMs} ms`),
+      new CacheError('TRY_AGAIN', `no member could response for the key within ${this.#context.forwardTimeoutMs} ms`),
     )
   }
 
@@ -306,7 +306,7 @@ export class RequestRouter {
    * A request of another member. It is executed if this member is primary, waits if this member may
    * be about to become primary, and is refused otherwise.
    */
-  #serve(request: DecodedRequest, respond: (answer: Buffer) => void): void {
+  #serve(request: DecodedRequest, respond: (response: Buffer) => void): void {
     const { operations, slot, timeoutMs, waitedMs, sentMs } = request
     const [error] = operations.flatMap((operation) => errorOfForwarded(operation, slot) ?? [])
     if (error !== undefined) {
@@ -337,7 +337,7 @@ export class RequestRouter {
   }
 
   /** Responds to a request that was not executed here. */
-  refusal(slot: number, respond: (answer: Buffer) => void): (error: CacheError) => void {
+  refusal(slot: number, respond: (response: Buffer) => void): (error: CacheError) => void {
     return (error) => {
       const writer = new ByteWriter(64)
       if (error.code !== 'TRY_AGAIN' && error.code !== 'BUSY') writeError(writer, error)

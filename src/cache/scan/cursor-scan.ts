@@ -70,15 +70,15 @@ export class CursorScan {
   /** Returns a page of about `count` keys of one database, without values. */
   page(cursor: number, count: number, database: number, done: Done<SlotPage>): void {
     // Cursors that no member has returned are limited to 32 bits.
-    this.#fanOut.ask(this.#question, { cursor: Math.min(cursor, END), count, database }, (error, answers) => {
+    this.#fanOut.ask(this.#question, { cursor: Math.min(cursor, END), count, database }, (error, responses) => {
       if (error !== null) {
         done(error, null)
         return
       }
-      const end = answers.reduce((least, { answer }) => Math.min(least, answer.end), END)
+      const end = responses.reduce((least, { response }) => Math.min(least, response.end), END)
       const entries: Entry[] = []
-      for (const { answer } of answers)
-        for (const { position, entry } of answer.found) if (position < end) entries.push(entry)
+      for (const { response } of responses)
+        for (const { position, entry } of response.found) if (position < end) entries.push(entry)
       done(null, { entries, cursor: end === END ? 0 : end })
     })
   }
@@ -91,11 +91,11 @@ export class CursorScan {
     this.#fanOut.ask(
       this.#export,
       from,
-      (error, answers) => {
+      (error, responses) => {
         if (error !== null) done(error, null)
-        else if (answers[0] === undefined) done(new CacheError('TRY_AGAIN', 'the slot has just moved'), null)
+        else if (responses[0] === undefined) done(new CacheError('TRY_AGAIN', 'the slot has just moved'), null)
         else {
-          const { found, end } = answers[0].answer
+          const { found, end } = responses[0].response
           done(null, { entries: found.map(({ entry }) => entry), cursor: end === END ? 0 : end })
         }
       },

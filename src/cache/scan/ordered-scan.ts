@@ -80,10 +80,10 @@ export class OrderedScan {
 
 /** The entries up to the key that all members have reached, in order. */
 function merge(parts: readonly MemberResponse<PartialPage>[]): PartialPage {
-  const ends = parts.flatMap(({ answer }) => answer.scannedTo ?? [])
+  const ends = parts.flatMap(({ response }) => response.scannedTo ?? [])
   const scannedTo = ends.sort(Buffer.compare)[0] ?? null
   const entries = parts
-    .flatMap(({ answer }) => answer.entries)
+    .flatMap(({ response }) => response.entries)
     .filter(
       ({ key, keyStart, keyEnd }) =>
         scannedTo === null || compareBytes(key, keyStart, keyEnd, scannedTo, 0, scannedTo.length) <= 0,

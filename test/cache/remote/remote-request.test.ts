@@ -374,7 +374,7 @@ test('a malformed response reports no results before it throws', () => {
     () => told.push(-1),
   )
   assert.throws(
-    () => request.onAnswer(new ByteReader(body, 1)),
+    () => request.onResponse(new ByteReader(body, 1)),
     (error: Error) => error instanceof MalformedError,
   )
   assert.equal(told, [])
