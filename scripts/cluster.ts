@@ -98,13 +98,7 @@ function startNode(name: string, i: number): ChildProcess {
   const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)
   const child = spawn(
     process.execPath,
-    [
-      ...NODE_FLAGS,
-      `--import=${new URL('compile-cache.js', import.meta.url)}`,
-      new URL('../src/main.ts', import.meta.url).pathname,
-      ...args,
-      ...passedOn,
-    ],
+    [...NODE_FLAGS, new URL('start.js', import.meta.url).pathname, ...args, ...passedOn],
     {
       stdio: ['ignore', 'inherit', 'inherit'],
       // The terminal sends Ctrl-C to its process group. A second signal would end a member at once.
