@@ -58,7 +58,9 @@ export class ClientLogin {
   readonly #certificateName: string
   /** The version of the users by which `#cache` was found. */
   #version: number | null = null
+  /** The last accepted header, and the version of the users that accepted it. */
   #header: string | undefined
+  #headerVersion: number | null = null
   /** `null`: the client has not logged in. */
   #name: string | null = null
   #cache: UserCache | null = null
@@ -100,12 +102,15 @@ export class ClientLogin {
       return
     }
     const { access } = this.#parts
-    if (header === this.#header && access.version === this.#version) {
+    if (header === this.#header && access.version === this.#headerVersion) {
       done(this.refusalOf(permission))
       return
     }
     const loggedIn: LoginDone = (error) => {
-      if (error === null) this.#header = header
+      if (error === null) {
+        this.#header = header
+        this.#headerVersion = access.version
+      }
       done(error ?? this.refusalOf(permission))
     }
     if (header === undefined || !access.configured) {

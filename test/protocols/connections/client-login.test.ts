@@ -54,6 +54,16 @@ test('the password is checked once for a repeated header, and again after a chan
   assert.is(access.log.counters.http.anonymous, 0)
 })
 
+test('an old password ends also if the users change during a request', () => {
+  const access = accessWith('user web on >old ~* +get')
+  const login = loginOf(access, ELSEWHERE)
+  assert.equal(refusals(login, ['get'], 'Bearer old'), [undefined])
+  access.replace(accessWith('user web on >new ~* +get').users)
+  // An HTTP request asks for the cache when its body has arrived.
+  assert.is(login.cache.user.name, 'web')
+  assert.equal(refusals(login, ['get'], 'Bearer old'), ['UNAUTHENTICATED'])
+})
+
 test('requests without a login are counted, so that operators know when they can require one', () => {
   const access = accessWith('user default on nopass ~* +get\nuser web on >password ~* +get')
   const login = loginOf(access, ELSEWHERE)
