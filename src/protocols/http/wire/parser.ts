@@ -31,6 +31,8 @@ const { HTTPParser, methods } = process.getBuiltinModule('node:_http_common') as
 
 /** llhttp calls back for each chunk of a body, however small, so a piece takes up to 10 ms. */
 const MAX_PIECE_BYTES = 16 * 1024
+/** Names and values. Each takes memory, but llhttp counts only their bytes. */
+const MAX_FIELDS = 2 * 1000
 const EMPTY_LINE = Buffer.from('\r\n\r\n')
 const CR = 0x0d
 const LF = 0x0a
@@ -85,6 +87,8 @@ export class RequestParser {
     const parsed = this.#parser.execute(piece)
     if (parsed !== piece.length) {
       this.state = typeof parsed === 'object' && parsed.code === 'HPE_HEADER_OVERFLOW' ? 'head-too-long' : 'malformed'
+    } else if (this.#earlyFields.length > MAX_FIELDS || this.request.fields.length > MAX_FIELDS) {
+      this.state = 'head-too-long'
     }
     return end
   }

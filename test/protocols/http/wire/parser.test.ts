@@ -100,6 +100,13 @@ test('the limit applies to each head by itself', () => {
   assert.equal(parseParts([...head(MAX_HEAD_BYTES)]), ['head-too-long'])
 })
 
+test('a head has at most 1000 headers, however short they are', () => {
+  const head = (headers: number): string => `GET / HTTP/1.1\r\n${'a:\r\n'.repeat(headers)}\r\n`
+  assert.is(parseParts([head(1000).repeat(2)]).length, 2)
+  assert.equal(parseParts([head(1001)]), ['head-too-long'])
+  assert.equal(parseParts([head(1100).slice(0, -2)]), ['head-too-long'])
+})
+
 test('the parser is strict', () => {
   const post = 'POST / HTTP/1.1\r\n'
   const chunked = `${post}Transfer-Encoding: chunked\r\n\r\n`
