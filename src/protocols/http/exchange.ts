@@ -155,7 +155,6 @@ export class Exchange implements Requester {
       this.#cache = cache.forRequest(this.#timing)
       this.#loginCache = cache
     }
-    if (!this.#usesCache) this.#cache.firstKey = null
     this.#usesCache = true
     return this.#cache
   }
@@ -230,6 +229,9 @@ export class Exchange implements Requester {
     const { request, route } = this
     const { durationMs } = this.#timing.update()
     counters.count(route, status, durationMs / 1000)
+    const key = this.#cache?.firstKey ?? null
+    // The key may be a part of the body, which an idle connection must not keep.
+    if (this.#cache !== null) this.#cache.firstKey = null
     // Probes and pages do not use the cache. Top must not fill the slow log that it shows.
     if (!this.#usesCache || route === '/top') return
     const traceparent = requests.isTracing ? request.header('traceparent') : undefined
@@ -237,7 +239,7 @@ export class Exchange implements Requester {
     requests.add({
       protocol: 'http',
       command: `${request.method} ${route}`,
-      key: this.#cache?.firstKey ?? null,
+      key,
       clientAddress: this.#login.address,
       timing: this.#timing,
       status,

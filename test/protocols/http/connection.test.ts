@@ -1,4 +1,5 @@
 /** Pipelines over real sockets: responses are in order, and memory is limited. */
+import { once } from 'node:events'
 import { connect, Socket } from 'node:net'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
@@ -228,6 +229,26 @@ test('the memory of a body with chunks of one byte is counted', async () => {
   await until(() => memory.inputBytes > length, 'the body arrives')
   assert.is((await call(port, '/live')).status, 200)
   assert.ok(heldMemory() - before < 20 * length, `${(heldMemory() - before) / length} bytes for each byte`)
+})
+
+test('an idle connection does not keep the value of its last request', async () => {
+  const bytes = 500_000
+  const cache = new FakeCache({ maxKeyBytes: 64, maxValueBytes: 2 * bytes })
+  const { port } = await start({ cache, maxBodyBytes: 2 * bytes })
+  // With an escape, the value is not a part of a pooled buffer.
+  const body = JSON.stringify(`${'x'.repeat(bytes)}\n`)
+  const put = `PUT /v1/k HTTP/1.1\r\n${HOST}Content-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n${body}`
+  const connections = 20
+  const before = heldMemory()
+  for (let i = 0; i < connections; i++) {
+    const socket = open(port).resume()
+    socket.write(put)
+    assert.match(String(await once(socket, 'data')), '200 OK')
+  }
+  // Buffers are freed some time after the garbage collection that finds them.
+  heldMemory()
+  const kept = (heldMemory() - before) / connections
+  assert.ok(kept < bytes / 2, `${kept} bytes for each connection`)
 })
 
 test('no more large responses are produced after their client has disconnected', async () => {

@@ -7,7 +7,7 @@
 
 import { isUtf8 } from 'node:buffer'
 import type { FlushResult } from '../../../cache/cache.ts'
-import { AckMode, Condition, ExpiryMode, Flag, Op } from '../../../cache/operation.ts'
+import { AckMode, Condition, ExpiryMode, Flag, Op, Operation } from '../../../cache/operation.ts'
 import { promised } from '../../../cache/promises.ts'
 import { NO_BYTES } from '../../../lib/bytes.ts'
 import { type Entry, NEVER, ValueKind } from '../../../model/entry.ts'
@@ -210,7 +210,8 @@ function sendEntry(cache: RouteParts['cache'], exchange: Exchange, entry: Entry,
 
 async function put({ cache }: RouteParts, exchange: Exchange, body: Buffer): Promise<void> {
   const { maxValueBytes } = cache.limits
-  const operation = exchange.operation(Op.Set).setValue(body)
+  // The operation of the exchange would keep the value while the connection is idle.
+  const operation = new Operation().reset(Op.Set).setKey(exchange.key()).setValue(body)
   if (mediaTypeOf(exchange.request.header('content-type')) === JSON_FORM) {
     const { value, kind } = readBodyValue(body, maxValueBytes, operation.key)
     operation.setValue(value).kind = kind
