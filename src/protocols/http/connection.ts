@@ -142,11 +142,15 @@ export class HttpConnection implements MemoryClient, ResponseSink {
   readBody(maxBytes: number, done: Done<Buffer>): void {
     if (this.#state !== 'serving') return
     const { state, missingBytes } = this.#parser
-    if (state === 'complete') return done(null, NO_BYTES)
-    if (missingBytes > maxBytes) return done(bodyTooLarge(maxBytes), null)
+    if (state === 'complete') done(null, NO_BYTES)
+    else if (missingBytes > maxBytes) done(bodyTooLarge(maxBytes), null)
+    else this.#beginBody(missingBytes || maxBytes, done)
+  }
+
+  #beginBody(maxBytes: number, done: Done<Buffer>): void {
     if (this.#expectsContinue) this.#context.output.append(this, `${statusLine(100)}\r\n`, NO_BYTES)
     this.#expectsContinue = false
-    this.#maxBodyBytes = missingBytes || maxBytes
+    this.#maxBodyBytes = maxBytes
     this.#isBodyTooLarge = false
     this.#bodyDone = done
     this.#state = 'body'
@@ -275,17 +279,20 @@ export class HttpConnection implements MemoryClient, ResponseSink {
     if (this.#inputBytes > 0) {
       this.#waitingInput.push(shared, 0, length)
     } else {
-      this.#input = length === shared.length ? shared : shared.subarray(0, length)
-      this.#at = 0
+      this.#setInput(length === shared.length ? shared : shared.subarray(0, length))
       // Reads of one turn share one time slice.
       if (!this.#lastReadFull) this.#timeSlice.begin(this.#activeMs)
       this.#lastReadFull = isFull
       if (!this.#yielded) this.#work()
-      if (this.#at < this.#input.length) this.#waitingInput.push(shared, this.#at, length)
-      this.#input = NO_BYTES
-      this.#at = 0
+      if (this.#input.length > 0) this.#waitingInput.push(shared, this.#at, length)
+      this.#setInput(NO_BYTES)
     }
     this.#settle()
+  }
+
+  #setInput(input: Buffer): void {
+    this.#input = input
+    this.#at = 0
   }
 
   get #inputBytes(): number {
@@ -304,12 +311,10 @@ export class HttpConnection implements MemoryClient, ResponseSink {
     this.#working = true
     for (let pieces = 0; this.#wantsInput && this.#inputBytes > 0; pieces++) {
       if (pieces > 0 && this.#timeSlice.overNow()) break
-      if (this.#at === this.#input.length) {
-        this.#input = this.#waitingInput.shift() ?? NO_BYTES
-        this.#at = 0
-      }
+      if (this.#input.length === 0) this.#setInput(this.#waitingInput.shift() ?? NO_BYTES)
       if (parser.requestBytes === 0) this.#requestSinceMs = this.#activeMs
       this.#at = parser.parse(this.#input, this.#at)
+      if (this.#at === this.#input.length) this.#setInput(NO_BYTES)
       this.#advance()
     }
     this.#working = false
@@ -389,8 +394,7 @@ export class HttpConnection implements MemoryClient, ResponseSink {
   }
 
   #dropInput(): void {
-    this.#input = NO_BYTES
-    this.#at = 0
+    this.#setInput(NO_BYTES)
     this.#waitingInput.clear()
   }
 
