@@ -8,7 +8,7 @@ import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { promisify } from 'node:util'
 import { freePorts } from '../support/free-ports.ts'
 import { kill } from '../support/lone-member.ts'
-import { type Process } from '../support/processes.ts'
+import type { Process } from '../support/processes.ts'
 import { until } from '../support/until.ts'
 
 const WAIT_MS = 120_000

@@ -5,7 +5,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { NODE_FLAGS } from '../../scripts/node-flags.ts'
-import { type ClusterReport } from '../../src/cache/cache.ts'
+import type { ClusterReport } from '../../src/cache/cache.ts'
 import { freePorts } from './free-ports.ts'
 import { until } from './until.ts'
 

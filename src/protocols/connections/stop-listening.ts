@@ -1,4 +1,4 @@
-import { Server } from 'node:net'
+import type { Server } from 'node:net'
 import { setImmediate } from 'node:timers/promises'
 
 /**

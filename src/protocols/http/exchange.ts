@@ -86,13 +86,15 @@ export class Exchange implements Requester {
     if (refusal !== null) {
       // The input after an ambiguous request could belong to another client of a proxy.
       if (refusal.code === 'REQUEST_INVALID') request.keepAlive = false
-      return this.fail(refusal)
+      this.fail(refusal)
+      return
     }
     const route = context.routeOf(this)
     this.#route = route
     if (route === null) return
     if (route.permission !== null && context.access.isProtected && this.#guard.isPublicName) {
-      return this.fail(new CacheError('PERMISSION_DENIED', PUBLIC_NAME))
+      this.fail(new CacheError('PERMISSION_DENIED', PUBLIC_NAME))
+      return
     }
     this.#login.authorize(request.header('authorization'), route.permission, this.#onLogin)
   }
