@@ -10,7 +10,6 @@
  */
 import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
-import { buffers, MIN_POOLED_BYTES } from '../../lib/buffer-pool.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { TimeSlice } from '../../lib/time-slice.ts'
@@ -233,24 +232,21 @@ export class HttpConnection implements MemoryClient, ResponseSink {
     this.#updateReading()
   }
 
-  take(buffer: Buffer, length: number): boolean {
+  take(bytes: Buffer, release?: () => void): boolean {
     const { socket } = this
     if (!socket.writable) return true
-    const bytes = buffer.subarray(0, length)
-    // A small write that has to wait is copied, so that it does not occupy a whole buffer. Over
-    // TLS, every write ends later.
-    if (length < MIN_POOLED_BYTES && (socket.writableLength > 0 || socket instanceof TLSSocket)) {
-      socket.write(Buffer.from(bytes), this.#onWritten)
-      return true
-    }
+    // A write that has to wait is copied, so that it does not occupy the shared buffer. Over TLS,
+    // every write ends later.
+    const isCopied = release === undefined && (socket.writableLength > 0 || socket instanceof TLSSocket)
     // A callback would cost each write a tick.
-    socket.write(bytes)
+    socket.write(isCopied ? Buffer.from(bytes) : bytes)
     if (socket.writableLength === 0) return true
+    this.#context.clock.soon(() => this.#settle())
     socket.write(NO_BYTES, (error) => {
-      if (!error && !socket.destroyed) buffers.release(buffer)
-      this.#onWritten()
+      if (!error && !socket.destroyed) release?.()
+      this.#proceed()
     })
-    return false
+    return isCopied
   }
 
   /** Closes the connection if it is idle, or its client is too slow to send, read or close. */
@@ -398,8 +394,6 @@ export class HttpConnection implements MemoryClient, ResponseSink {
     this.#waitingInput.clear()
   }
 
-  readonly #onWritten = (): void => this.#proceed()
-
   /** Called after an event other than input. The next request never begins within the caller. */
   #proceed(): void {
     if (this.#working) return
@@ -407,10 +401,9 @@ export class HttpConnection implements MemoryClient, ResponseSink {
     this.#settle()
   }
 
-  /** Sends the responses, plans further work, and reports the memory. */
+  /** Plans further work and reports the memory. */
   #settle(): void {
     if (this.#state === 'closed') return
-    this.#context.output.flush()
     if (this.#wantsInput && !this.#yielded) {
       if (this.#inputBytes > 0) this.#yield()
       else if (this.#inputEnded && this.#parser.requestBytes === 0) this.#end()

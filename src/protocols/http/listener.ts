@@ -50,7 +50,7 @@ export class HttpListener {
     this.#context = {
       ...options,
       reader: tls === undefined ? new SharedReadBuffer() : EVENT_READER,
-      output: new ResponseBuffer(),
+      output: new ResponseBuffer(clock),
       endings: new HeadEndings(clock, idleTimeoutMs),
       counters: this.#counters,
       state: 'open',

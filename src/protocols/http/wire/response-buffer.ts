@@ -1,50 +1,73 @@
 /**
- * Response buffer: collects responses, so that those to a pipeline leave in one write. Thousands of
- * small packets would fill the receive buffer of a client that writes before it reads.
+ * Response buffer: collects the responses of all connections of a listener, and sends them at the
+ * end of the event-loop turn, as Redis does.
  *
- * All connections of a listener share the buffer. It holds the bytes of one connection at a time,
- * which flushes them before it returns to the event loop.
+ * Responses to a pipeline then leave in one write. Writes to other connections follow each other
+ * without a pause, so a proxy on the same machine is woken once and not for each response.
  */
-import { buffers } from '../../../lib/buffer-pool.ts'
+import { buffers, MIN_POOLED_BYTES } from '../../../lib/buffer-pool.ts'
+import { type Clock, coalesced } from '../../../lib/clock.ts'
 
 const BUFFER_BYTES = 64 * 1024
 
 export interface ResponseSink {
   /**
-   * Sends `buffer[0, length)`. Returns false if the sink keeps the buffer. It must then release the
-   * buffer to the pool.
+   * Sends `bytes`, and returns false if it still refers to them. It then calls `release`, if
+   * given, when it no longer does. Must not append to the buffer.
    */
-  take(buffer: Buffer, length: number): boolean
+  take(bytes: Buffer, release?: () => void): boolean
 }
 
 export class ResponseBuffer {
-  #buffer = buffers.take(BUFFER_BYTES)
+  #buffer = Buffer.allocUnsafeSlow(BUFFER_BYTES)
   #length = 0
-  #sink: ResponseSink | null = null
+  /** The parts of the buffer in order: the sink and the end of each. */
+  readonly #sinks: (ResponseSink | null)[] = []
+  readonly #ends: number[] = []
+  #parts = 0
+  readonly #flushSoon: () => void
+
+  constructor(clock: Clock) {
+    this.#flushSoon = coalesced(clock, 'soon', () => this.flush())
+  }
 
   /** Appends `before` and `after` as Latin-1, and between them a copy of `body`. */
   append(sink: ResponseSink, before: string, body: Buffer, after: string = ''): void {
     const bytes = before.length + body.length + after.length
-    if (sink !== this.#sink || this.#length + bytes > this.#buffer.length) this.flush()
-    if (bytes > this.#buffer.length) this.#exchangeFor(bytes)
-    this.#sink = sink
-    const buffer = this.#buffer
-    const bodyAt = this.#length + buffer.write(before, this.#length, 'latin1')
-    buffer.set(body, bodyAt)
-    if (after !== '') buffer.write(after, bodyAt + body.length, 'latin1')
-    this.#length += bytes
+    if (bytes >= MIN_POOLED_BYTES) {
+      this.#sendLarge(sink, before, body, after)
+      return
+    }
+    if (this.#length + bytes > BUFFER_BYTES) this.flush()
+    this.#length = writeTo(this.#buffer, this.#length, before, body, after)
+    if (this.#parts === 0 || this.#sinks[this.#parts - 1] !== sink) this.#sinks[this.#parts++] = sink
+    this.#ends[this.#parts - 1] = this.#length
+    this.#flushSoon()
   }
 
   flush(): void {
-    const length = this.#length
-    if (length === 0) return
-    this.#length = 0
-    if (this.#sink?.take(this.#buffer, length) === false) this.#buffer = buffers.take(BUFFER_BYTES)
-    else if (this.#buffer.length > BUFFER_BYTES) this.#exchangeFor(BUFFER_BYTES)
+    let isFree = true
+    for (let i = 0, start = 0; i < this.#parts; i++) {
+      const end = this.#ends[i] as number
+      if (this.#sinks[i]?.take(this.#buffer.subarray(start, end)) === false) isFree = false
+      this.#sinks[i] = null
+      start = end
+    }
+    this.#parts = this.#length = 0
+    if (!isFree) this.#buffer = Buffer.allocUnsafeSlow(BUFFER_BYTES)
   }
 
-  #exchangeFor(bytes: number): void {
-    buffers.release(this.#buffer)
-    this.#buffer = buffers.take(bytes)
+  #sendLarge(sink: ResponseSink, before: string, body: Buffer, after: string): void {
+    this.flush()
+    const buffer = buffers.take(before.length + body.length + after.length)
+    const release = (): void => buffers.release(buffer)
+    if (sink.take(buffer.subarray(0, writeTo(buffer, 0, before, body, after)), release)) release()
   }
+}
+
+/** Returns the end of the written bytes. */
+function writeTo(buffer: Buffer, at: number, before: string, body: Buffer, after: string): number {
+  const bodyAt = at + buffer.write(before, at, 'latin1')
+  buffer.set(body, bodyAt)
+  return bodyAt + body.length + (after === '' ? 0 : buffer.write(after, bodyAt + body.length, 'latin1'))
 }
