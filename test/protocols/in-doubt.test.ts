@@ -77,8 +77,7 @@ for (const { code, message, http, resp, grpc } of DOUBTS) {
   })
 
   test(`${code} over RESP is an error with the prefix ${resp}`, async () => {
-    // This test publishes no messages.
-    const running = await startServer({ cache: Object.assign(failing(), { subscribe: () => () => {} }) })
+    const running = await startServer({ cache: failing() })
     try {
       const client = await running.client()
       for (const command of ['SET k v', 'INCR k', 'APPEND k v', 'GETDEL k'])

@@ -9,7 +9,7 @@ import { slotOf } from '../../src/model/slot.ts'
 import { SlotSet } from '../../src/model/slot-set.ts'
 import { ZERO_STAMP } from '../../src/model/version.ts'
 import { ClusterView, type Term } from '../../src/placement/index.ts'
-import { CopyState, decodeSlotSet, encodeSlotSet, encodeSlotStatus } from '../../src/replication/core/messages.ts'
+import { CopyState, decodeSlotSet, encodeDeletable, encodeSlotStatus } from '../../src/replication/core/messages.ts'
 import { SlotTable } from '../../src/replication/core/slot-table.ts'
 import { LocalReplicas } from '../../src/replication/local-replicas.ts'
 import { OwnershipTransfer } from '../../src/replication/ownership/transfer.ts'
@@ -75,7 +75,9 @@ export class Scene {
     })
     for (const name of ['one', 'other']) {
       const calls = this.network.join(peer(name))
-      calls.handle(CallKind.MayDeleteCopy, (_from, _body, respond) => respond?.(encodeSlotSet(SlotSet.of([SLOT]))))
+      calls.handle(CallKind.MayDeleteCopy, (_from, _body, respond) =>
+        respond?.(encodeDeletable(SlotSet.of([SLOT]), new Map())),
+      )
       calls.handle(CallKind.SlotStatus, (_from, body, respond) => {
         const owner = this.table.term(SLOT)
         const copy = owner?.name === name ? CopyState.Primary : CopyState.None

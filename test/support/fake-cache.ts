@@ -53,7 +53,7 @@ export class FakeCache implements Cache {
     alone: true,
     ownerVersion: 0,
     publish: () => assert.fail('messages are not faked'),
-    subscribe: () => assert.fail('messages are not faked'),
+    subscribe: () => () => {},
     observe: () => () => {},
     confirm: (_slots, _since, _wanted, _timeoutMs, done) => done(0),
   }
