@@ -112,7 +112,8 @@ test('this server sees the same requests as node:http, or refuses', async () => 
     request.push = (part: Buffer | null) => (part === null ? push(null) : parts.push(part) > 0)
     const { method = '', url = '', httpVersion, rawHeaders } = request
     theirs.push(() => (request.complete ? describe(method, url, httpVersion, rawHeaders, Buffer.concat(parts)) : null))
-    request.on('end', () => response.writeHead(204).end()).resume()
+    // Without a length, Node would close the connection after a request older than HTTP/1.1.
+    request.on('end', () => response.writeHead(204, { 'content-length': 0 }).end()).resume()
   })
   const ourPort = await listener.listen('127.0.0.1', 0)
   await once(server.listen(0, '127.0.0.1'), 'listening')
