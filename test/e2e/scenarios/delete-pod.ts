@@ -26,13 +26,12 @@ const STOPPED = 'stopped: all slots transferred'
 export const podDeleted: Scenario = {
   name: 'deleting a pod fails no request and loses no key, and the pod transfers its slots before SIGTERM',
   timeoutMs: 300_000,
+  long: true,
   async run(context) {
     const { kube, client, settings, note } = context
     const checked = await whileChecking(settings.ingressUrl, { maxKeys: 2_000, listed: null }, () =>
       underLoad(context, sideReads('GET, pods deleted'), async () => {
-        const pods = await kube.pods()
-        // In the short test, only the first and the last pod.
-        for (const pod of settings.full ? pods : [pods[0], pods.at(-1)]) await deleteInOrder(context, pod ?? '')
+        for (const pod of await kube.pods()) await deleteInOrder(context, pod)
       }),
     )
     note('checked while pods were deleted', `${checked.writes} writes and ${checked.reads} reads`)

@@ -118,6 +118,7 @@ async function requireSteady(rule: string, holds: () => Promise<boolean>): Promi
 export const badImage: Scenario = {
   name: 'a rollout of an image that does not exist stops at one pod, the others serve, and helm rollback ends it',
   timeoutMs: 300_000,
+  long: true,
   async run(context) {
     const { settings, note } = context
     await withRelease(context, NAMESPACE, {}, async (release) => {
