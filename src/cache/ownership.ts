@@ -43,10 +43,12 @@ export interface SlotOwnership {
    * They may also be on its disk.
    */
   readonly writesMayWait: boolean
-  /**
-   * Whether writes are rejected: this member is in a minority partition and configured to do so.
-   */
+  /** Whether writes are rejected: with `partition=refuse`, no majority confirms this member. */
   readonly refusesWrites: boolean
+  /** Whether `executes` may be false for a primary slot, because no majority has confirmed it. */
+  readonly hasUnconfirmedSlots: boolean
+  /** Whether this member may write to the slot now, also if it is locked. */
+  acceptsWrites(slot: number): boolean
   /** Maximum age of the replica of the slot here, in ms. Infinite without a usable one. */
   staleMs(slot: number): number
   /** The names of all other live members. */

@@ -350,8 +350,8 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     type: { kind: 'choice', values: ['serve', 'refuse'] },
     fallback: 'serve',
     doc:
-      'Accept (`serve`) or reject (`refuse`) writes while this member sees less than half of the cluster. Accepted writes are merged later: the newest ' +
-      'write of a key wins. Reads are always served.',
+      'Accept (`serve`) or reject (`refuse`) writes while this member reaches no majority of the expected members. With `serve`, the writes of all sides ' +
+      'are merged later. With `refuse` on all members, two members never accept writes for one key at the same time. Reads are always served.',
   },
   startWaitMs: {
     type: { kind: 'integer', unit: 'ms', min: 1000, max: 3_600_000 },

@@ -36,6 +36,8 @@ export const CallKind = {
   ResendEntry: 12,
   /** Rules for tags that the receiver may have missed. */
   TagRules: 13,
+  /** Returns which slots the receiver confirms to their primary, and the voters that it knows. */
+  ConfirmSlots: 17,
 
   // Requests that are forwarded to the primary of their slot, by `cache/remote/`.
 

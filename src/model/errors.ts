@@ -183,7 +183,7 @@ export const ERRORS = {
     'CLUSTERDOWN',
     GRPC_UNAVAILABLE,
     'no',
-    'With `partition=refuse`, a member that sees less than half of the cluster refuses writes.',
+    'With `partition=refuse`, a member that reaches no majority of the cluster refuses writes.',
   ),
   TOO_MANY_CLIENTS: row(
     503,

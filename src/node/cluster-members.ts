@@ -10,16 +10,15 @@ import type { Clock } from '../lib/clock.ts'
 import type { Member, Swim } from '../membership/index.ts'
 import { isLive } from '../model/member-state.ts'
 import { ClusterView, type Presence, RingMembers } from '../placement/index.ts'
-import type { Members } from '../replication/index.ts'
+import type { ListedVoters, Members } from '../replication/index.ts'
 import type { FeatureLevel } from './feature-level.ts'
 import { MAX_UNKNOWN_PROCESSES, NOT_RUNNING_MS, UNKNOWN_PROCESS_MS } from './options.ts'
+import { VoterList } from './voter-list.ts'
 
 export interface ClusterMembersOptions {
   readonly name: string
   /** Number of copies in addition to the primary. */
   readonly replicas: number
-  /** What happens to writes in a minority partition. */
-  readonly partition: 'serve' | 'refuse'
   /**
    * How long a starting member waits for expected members that it cannot reach, before it serves
    * without them.
@@ -43,6 +42,7 @@ export class ClusterMembers implements Members {
   readonly #clock: Clock
   readonly #membership: Swim
   readonly #ring: RingMembers
+  readonly #voters: VoterList
   /** UIDs of deleted pods. */
   readonly #deletedUids = new Set<string>()
   /** By name and generation of unknown processes: when they were first asked for. */
@@ -58,10 +58,18 @@ export class ClusterMembers implements Members {
     this.#membership = membership
     this.#ring = new RingMembers(options.rejoinGraceMs)
     this.#ring.memberUp(options.name, false)
+    this.#voters = new VoterList({
+      membership,
+      usesKubernetes: options.usesKubernetes,
+      startWaitMs: options.startWaitMs,
+      isConfirmedGone: (member) => this.isConfirmedGone(member),
+      nameOf: (candidate) => this.#nameOf(candidate),
+    })
   }
 
   memberUp(name: string, decommissioned: boolean): void {
     this.#ring.memberUp(name, decommissioned)
+    this.#voters.memberUp(name)
   }
 
   memberDown(member: Member): void {
@@ -71,6 +79,7 @@ export class ClusterMembers implements Members {
 
   discovered(snapshot: DiscoverySnapshot): void {
     this.#snapshot = snapshot
+    this.#voters.discovered(snapshot, this.#clock.now())
     if (!snapshot.isLoaded) return
     this.#discoveredMs = Math.min(this.#discoveredMs, this.#clock.now())
     if (this.#options.usesKubernetes) this.#ring.setExpectedMembers((name) => !snapshot.wanted.includes(name))
@@ -109,15 +118,13 @@ export class ClusterMembers implements Members {
     }
     const nowMs = this.#clock.now()
     const names = this.#ring.names(nowMs)
-    // A member that serves alone and has met nobody counts the expected members as missing, and is
-    // therefore a minority.
-    const missing = [...this.#ring.missing(nowMs), ...(this.#membership.joined ? [] : this.unknown())]
     this.#viewedNames = names.join()
     this.view = new ClusterView({
       ringNames: names.filter((name) => !unsupported.has(name)),
       present,
       confirmedGone,
-      missing,
+      missing: this.#ring.missing(nowMs),
+      expected: this.unknown(),
       replicas: this.#options.replicas,
       // Only gossip counts, because members hear from Kubernetes at different times. An absent
       // member keeps its last zone.
@@ -125,8 +132,8 @@ export class ClusterMembers implements Members {
     })
   }
 
-  get refusesWrites(): boolean {
-    return this.#options.partition === 'refuse' && this.view.isMinority
+  voters(): ListedVoters {
+    return this.#voters.list(this.#clock.now())
   }
 
   /** Whether the member has left, or Kubernetes has deleted its pod. */
@@ -203,9 +210,9 @@ export class ClusterMembers implements Members {
     else if (this.#options.usesKubernetes)
       for (const name of wanted) if (!candidates.some((candidate) => candidate.name === name)) notRunning.add(name)
     return [...new Set([...wanted, ...others])].filter((name) => {
-      if (notRunning.has(name) || this.view.generationOf(name) !== undefined) return false
+      if (notRunning.has(name) || name === this.#options.name) return false
       const member = this.#membership.member(name)
-      return member === undefined || !this.isConfirmedGone(member)
+      return member === undefined || !(isLive(member) || this.isConfirmedGone(member))
     })
   }
 

@@ -58,6 +58,8 @@ export interface NodeOptions extends ClusterMembersOptions {
   readonly peerAddress: Address
   /** Clients reach each member at `NAME.DOMAIN`. Default: at the host of its gossip address. */
   readonly advertiseDomain?: string | null
+  /** What happens to writes without a majority. */
+  readonly partition: 'serve' | 'refuse'
   readonly podUid: string
   readonly zone: string
   readonly maxMemoryBytes: number
@@ -195,6 +197,7 @@ export class Node {
       calls: this.#calls,
       relayedCalls: this.#relay,
       members,
+      partition: options.partition,
       reach: this.#reach,
       mayStartFailover: () => this.#mayStartFailover(),
       startWaitMs: options.startWaitMs,
@@ -554,15 +557,9 @@ export class Node {
     this.#viewTimer?.cancel()
     this.#viewTimer = null
     const members = this.#members
-    const refusedWrites = members.refusesWrites
     // The level depends on the view, and the view on the level.
     do members.refreshView(this.#leaving, this.#featureLevel)
     while (this.#featureLevel.update())
-    if (members.refusesWrites !== refusedWrites) {
-      const seen = [...members.view.present()].length
-      if (refusedWrites) this.#parts.logger.info({ seen }, 'majority reachable: accepting writes')
-      else this.#parts.logger.warn({ seen }, 'minority partition: refusing writes')
-    }
     this.#replication.setView(members.view)
   }
 

@@ -27,6 +27,8 @@ export interface ViewInput {
    * partition. Default: none.
    */
   readonly missing?: Iterable<string>
+  /** Other names that are expected and may be running, met or not. Default: none. */
+  readonly expected?: Iterable<string>
   /** R: number of copies in addition to the primary. */
   readonly replicas: number
   /** The last zone of each name, empty for none. Default: no zones. */
@@ -36,15 +38,16 @@ export interface ViewInput {
 const NOBODY: ReadonlySet<string> = new Set()
 
 /**
- * How many of the members this one sees. It decides the kind of a new term, and whether a failover
- * has to wait.
+ * How many of the members this one sees. `most`: more than half of the expected members, met or
+ * not. New terms are quorum terms then. `few`: less than half of those that it has met. Failovers
+ * wait then, because a majority may still be there.
  */
 export type Quorum = 'most' | 'half' | 'few'
 
 export class ClusterView {
   readonly ring: Ring
   readonly replicas: number
-  /** Fewer than half of the members that may be running are live. */
+  /** Fewer than half of the members that were met and may be running are live. */
   readonly isMinority: boolean
   /** All members that may be running are live. */
   readonly allPresent: boolean
@@ -57,11 +60,13 @@ export class ClusterView {
     this.replicas = input.replicas
     for (const member of input.present) this.#present.set(member.name, member)
     this.#confirmedGone = new Set(input.confirmedGone)
-    const { counted, present } = this.#count([...this.ring.names, ...(input.missing ?? [])])
-    this.isMinority = present * 2 < counted
-    this.allPresent = present === counted
     // Missing members count, so that a minority does not become a majority by waiting.
-    this.#quorum = present * 2 > counted ? 'most' : present * 2 === counted ? 'half' : 'few'
+    const met = new Set([...this.ring.names, ...(input.missing ?? [])])
+    const { counted, present } = this.#count(met)
+    const all = this.#count(new Set([...met, ...(input.expected ?? [])]))
+    this.isMinority = present * 2 < counted
+    this.allPresent = all.present === all.counted
+    this.#quorum = all.present * 2 > all.counted ? 'most' : this.isMinority ? 'few' : 'half'
   }
 
   present(): IterableIterator<Presence> {

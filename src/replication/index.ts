@@ -1,7 +1,7 @@
 /**
  * The public interface of replication: ownership of slots, and the streams that copy their entries.
  */
-export type { Members } from './core/context.ts'
+export type { ListedVoters, Members } from './core/context.ts'
 export type { PeerCalls, PeerIdentity } from './core/peers.ts'
 export { TICK_MS } from './options.ts'
 export { Replication, type ReplicationStats, type Route } from './replication.ts'

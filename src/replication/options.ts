@@ -210,6 +210,26 @@ export const FENCE_MS = 500
 export const LONG_PAUSE_MS = 2500
 export const LONG_FENCE_MS = 2000
 
+// Majority lease
+
+/**
+ * How long a confirmation is valid after its request was sent. Higher: an isolated primary accepts
+ * writes for longer, and failovers wait longer. Lower: requests wait on busy machines.
+ */
+export const LEASE_MS = 1000
+/**
+ * How long a member confirms a slot to nobody else. Above `LEASE_MS` on all members, by more than
+ * the rates of their clocks differ.
+ */
+export const PROMISE_MS = 1100
+/** Period of requests for confirmations. Well below `LEASE_MS`. Lower: more messages. */
+export const RENEW_MS = 250
+/**
+ * How long requests wait for a quorum before writes are refused, unless gossip shows a minority
+ * earlier. Below `forwardTimeoutMs`. Lower: short interruptions fail writes.
+ */
+export const REFUSE_AFTER_MS = 2000
+
 // Routing table
 
 /**

@@ -42,6 +42,7 @@ import {
 import { Failover } from './ownership/failover.ts'
 import { Fence } from './ownership/fence.ts'
 import { LostSlots } from './ownership/lost-slots.ts'
+import { MajorityLease } from './ownership/majority-lease.ts'
 import { RoutingTableBroadcast } from './ownership/routing-table.ts'
 import { OwnershipTransfer } from './ownership/transfer.ts'
 import { AckWaiters } from './replicas/ack-waiters.ts'
@@ -84,6 +85,7 @@ export class Replication {
   readonly #lostSlots: LostSlots
   readonly #failover: Failover
   readonly #fence: Fence
+  readonly #lease: MajorityLease
   #view = new ClusterView({ ringNames: [], present: [], confirmedGone: [], replicas: 0 })
   #leaving = false
   #closed = false
@@ -110,6 +112,8 @@ export class Replication {
       },
       publicationChanged: (primaries) => {
         this.#routingTables.changed(primaries)
+        // Second, because members confirm only the slots that they know to be this member's.
+        if (primaries) this.#lease.primariesChanged()
         this.#localReplicas.statusChanged()
       },
       onDeposed: (slot, by) => this.#stepDown(slot, by),
@@ -154,6 +158,7 @@ export class Replication {
     this.#lostSlots = new LostSlots(context)
     this.#failover = new Failover(context, { replicas, streams, watermarks, failoverFetch, lostSlots: this.#lostSlots })
     this.#fence = new Fence(context, replicas, this.#failover)
+    this.#lease = new MajorityLease(context)
     this.replicationInfo = new ReplicationInfo(context, replicas, routingTables)
     const { calls, store } = options
     // Replicas serve reads too, if a client accepts stale values.
@@ -172,7 +177,21 @@ export class Replication {
 
   /** Whether this member may execute requests for the slot now. */
   executes(slot: number): boolean {
-    return this.#table.isPrimary(slot) && !this.#fence.isFenced && !this.#table.lockedSlots.has(slot)
+    return this.#serves(slot) && !this.#table.lockedSlots.has(slot)
+  }
+
+  /** Whether this member may write to the slot now, also if it is locked. */
+  acceptsWrites(slot: number): boolean {
+    return this.#serves(slot) && !this.#lease.refusesWrites
+  }
+
+  #serves(slot: number): boolean {
+    return this.#table.isPrimary(slot) && !this.#fence.isFenced && !this.#lease.delays(slot)
+  }
+
+  /** Whether requests for some slots of this member may have to wait for a majority lease. */
+  get hasUnconfirmedSlots(): boolean {
+    return this.#lease.delaysAny
   }
 
   /** Locked slots execute no requests and are not transferred. */
@@ -236,7 +255,7 @@ export class Replication {
   }
 
   get refusesWrites(): boolean {
-    return this.#context.members.refusesWrites
+    return this.#lease.refusesWrites
   }
 
   /** Whether writes may be waiting at a member that is or was recently unreachable. */
@@ -465,6 +484,7 @@ export class Replication {
   tick(): void {
     const nowMs = this.#context.clock.now()
     this.#fence.tick(nowMs)
+    this.#lease.tick()
     this.#expiryTombstones.flush()
     if (!this.#view.allPresent || !this.#replicas.allHeardFrom(nowMs, HALT_MS))
       this.#writesMayWaitUntilMs = nowMs + LONGEST_WAIT_MS
@@ -499,6 +519,7 @@ export class Replication {
   close(): void {
     this.#closed = true
     this.#failover.close()
+    this.#lease.close()
     this.#expiryTombstones.close()
     this.#copyMerge.close()
     this.#routingTables.close()

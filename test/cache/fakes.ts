@@ -119,6 +119,10 @@ export class FakeMember implements SlotOwnership, CacheCalls {
     for (const slot of slots) this.locked.delete(slot)
   }
 
+  acceptsWrites(slot: number): boolean {
+    return this.isPrimary(slot) && !this.fenced && !this.refusesWrites
+  }
+
   get hasLockedSlots(): boolean {
     return this.locked.size > 0
   }
@@ -135,6 +139,7 @@ export class FakeMember implements SlotOwnership, CacheCalls {
   /** Number of calls of this fake. */
   asked = 0
   refusesWrites = false
+  hasUnconfirmedSlots = false
   wasPaused = false
   writesMayWait = false
   /** Staleness of the copy by slot. Missing slots have no copy. */

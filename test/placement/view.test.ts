@@ -277,6 +277,14 @@ test('members that have lost their place count for majority decisions', () => {
   assert.not(new ClusterView({ ...input, missing: ['c'], confirmedGone: ['c'] }).isMinority)
 })
 
+test('expected members that were never met count for a quorum, but do not make failovers wait', () => {
+  const present = ['a', 'b'].map((name) => ({ name, generation: 1, leaving: false }))
+  const input = { ringNames: ['a', 'b'], present, confirmedGone: [], replicas: 1 }
+  assert.is(new ClusterView({ ...input, expected: ['b', 'c'] }).quorum(), 'most')
+  const view = new ClusterView({ ...input, expected: ['c', 'd', 'e'] })
+  assert.equal([view.quorum(), view.isMinority, view.allPresent], ['half', false, false])
+})
+
 test('all slots have the same number of copies', () => {
   const all = view({ replicas: 2 })
   for (let slot = 0; slot < SLOT_COUNT; slot += 111) assert.is(new Set(all.assignedMembers(slot)).size, 3)

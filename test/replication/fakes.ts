@@ -47,7 +47,7 @@ export const ALL_LIVE: Members = {
   unknown: () => [],
   unreachable: () => [],
   isAnyAbsent: () => false,
-  refusesWrites: false,
+  voters: () => ({ mayRun: new Map(), isLoaded: true }),
 }
 
 /** The context of a member in a healthy cluster. `given` replaces parts of it. */
@@ -62,6 +62,7 @@ export function contextOf(
     relayedCalls: given.calls,
     watermarks: new WatermarkTable(),
     members: ALL_LIVE,
+    partition: 'serve' as const,
     leaving: () => false,
     isFenced: () => false,
     mayStartFailover: () => true,

@@ -104,14 +104,14 @@ test('the minority side refuses a flush', () => {
   run.close()
 })
 
-test('exactly half of the members accept writes, and members that stopped or were scaled down do not count', () => {
+test('two halves refuse writes, and members that stopped or were scaled down do not count', () => {
   const run = cluster({ nodes: 4, seed: 12, node: { partition: 'refuse' } })
   run.startAll()
   run.untilReady()
   const all = [...run.instances.values()]
   partitionOff(run, all.slice(0, 2))
   run.clock.advance(SETTLED_MS)
-  assert.equal(writeAll(run, all, 'x'), new Map([['', 4 * KEYS]]))
+  assert.equal(writeAll(run, all, 'x'), new Map([['PARTITIONED', 4 * KEYS]]))
   run.network.joinAll()
   run.untilAgreed(60_000)
   run.platform.scale(1)

@@ -61,6 +61,8 @@ export function localCache(options: LocalCacheOptions = {}): LocalCache {
       fetchKeys: (_keys, _slot, done) => done(),
       fenced: false,
       refusesWrites: false,
+      hasUnconfirmedSlots: false,
+      acceptsWrites: () => true,
       wasPaused: false,
       writesMayWait: false,
       staleMs: () => Number.POSITIVE_INFINITY,

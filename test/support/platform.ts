@@ -18,6 +18,7 @@ export class Platform {
   #lags = false
   readonly #pods = new Map<string, Pod>()
   readonly #watchers = new Set<Watcher>()
+  readonly #disconnected = new Set<HostClock>()
 
   constructor(replicas: number) {
     this.replicas = replicas
@@ -66,8 +67,15 @@ export class Platform {
     this.#tell()
   }
 
+  /** The process with this clock gets no further lists of pods. */
+  disconnect(clock: HostClock): void {
+    this.#disconnected.add(clock)
+  }
+
   discovery(clock: HostClock): Discovery {
-    return new Watcher(clock, this.#watchers, () => (this.#away ? null : this.#snapshot()))
+    return new Watcher(clock, this.#watchers, () =>
+      this.#away || this.#disconnected.has(clock) ? null : this.#snapshot(),
+    )
   }
 
   #snapshot(): DiscoverySnapshot {

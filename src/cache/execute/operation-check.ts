@@ -88,7 +88,7 @@ function keyRefusal(bytes: number, maxKeyBytes: number): CacheError {
 export function writesRefused(): CacheError {
   return new CacheError(
     'PARTITIONED',
-    'this member sees less than half of the cluster: writes are refused, nothing was written',
+    'no majority of the cluster confirms this member: writes are refused, nothing was written',
   )
 }
 

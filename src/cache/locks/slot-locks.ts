@@ -146,8 +146,7 @@ export class SlotLocks {
     const id = `${from} ${number}`
     const lock = this.#locks.get(id)
     const { ownership } = this.#context
-    const isValid =
-      lock !== undefined && !ownership.fenced && [...lock.slots].every((slot) => ownership.isPrimary(slot))
+    const isValid = lock !== undefined && [...lock.slots].every((slot) => ownership.acceptsWrites(slot))
     if (!isValid) {
       this.#release(id)
       respond('refused')

@@ -21,8 +21,15 @@ export interface Members {
   unreachable(): readonly string[]
   /** Whether an expected member is not live, even if it is known to be stopped. */
   isAnyAbsent(): boolean
-  /** This member is in a minority partition and configured to reject writes there. */
-  readonly refusesWrites: boolean
+  /** The members that are expected or may be running, including this one. */
+  voters(): ListedVoters
+}
+
+export interface ListedVoters {
+  /** By name. False if no process with this name can own slots now. */
+  readonly mayRun: ReadonlyMap<string, boolean>
+  /** Whether discovery has responded. */
+  readonly isLoaded: boolean
 }
 
 export interface ReplicationOptions {
@@ -35,6 +42,8 @@ export interface ReplicationOptions {
   /** Calls that use a third member if the direct connection is broken. */
   readonly relayedCalls: Pick<PeerCalls, 'call'>
   readonly members: Members
+  /** With `refuse`, a primary needs a majority lease. */
+  readonly partition: 'serve' | 'refuse'
   /**
    * Whether a failover may start. Not before the first exchange with another member, unless this
    * member is the only expected one.

@@ -1,0 +1,129 @@
+/**
+ * Electorate: decides which confirmations make a quorum for the majority lease.
+ *
+ * A quorum is more than half of all voters, or all voters that may be running. The second kind lets
+ * one member write while it is scaled to three, or while the other one of two is restarted.
+ *
+ * Two quorums must have a member in common, also while members hear of a change at different times:
+ *
+ * - Each confirmation carries the voters of its sender. A member counts over all that it hears of.
+ * - A new voter adds to the size of the electorate at once. Its confirmations count towards a
+ *   majority only after most earlier voters have listed it, and their older leases have ended.
+ * - A voter that is removed still adds to the size until the leases that it confirmed have ended.
+ * - A process that has just started counts as new, because it does not know what the last process
+ *   with its name has promised. A quorum of all running voters includes whoever holds such a lease.
+ */
+import type { ByteReader, ByteWriter } from '../../lib/bytes.ts'
+import type { ListedVoters } from '../core/context.ts'
+import { PROMISE_MS } from '../options.ts'
+
+export interface Voter {
+  readonly mayRun: boolean
+  /** Its confirmations do not count towards a majority yet. */
+  readonly isNew: boolean
+}
+
+/** The voters as one member knows them. */
+export interface Voters {
+  readonly byName: ReadonlyMap<string, Voter>
+  /** False until discovery has responded: there may be any number of other voters. */
+  readonly isLoaded: boolean
+}
+
+export interface Vote {
+  readonly name: string
+  /** In ms of the clock. */
+  readonly untilMs: number
+  readonly voters: Voters
+}
+
+export class Electorate {
+  /**
+   * By name, in ms of the clock. `countsFromMs` is infinite until most voters list the name, and
+   * `endsMs` while this member lists it.
+   */
+  readonly #known = new Map<string, { countsFromMs: number; endsMs: number }>()
+  readonly #name: string
+  readonly #startedMs: number
+  #isLoaded = false
+
+  constructor(name: string, startedMs: number) {
+    this.#name = name
+    this.#startedMs = startedMs
+  }
+
+  /**
+   * The voters of this member. `votes` are those that it holds, or `null` if it collects none and
+   * therefore cannot tell which voters are new to others.
+   */
+  update({ mayRun, isLoaded }: ListedVoters, votes: readonly Vote[] | null, nowMs: number): Voters {
+    const known = this.#known
+    const countsFromMs = this.#isLoaded && votes !== null ? Number.POSITIVE_INFINITY : Number.NEGATIVE_INFINITY
+    this.#isLoaded ||= isLoaded
+    for (const name of mayRun.keys()) if (!known.has(name)) known.set(name, { countsFromMs, endsMs: nowMs })
+    for (const [name, voter] of known) {
+      voter.endsMs = mayRun.has(name) ? Number.POSITIVE_INFINITY : Math.min(voter.endsMs, nowMs + PROMISE_MS)
+      if (voter.endsMs <= nowMs) known.delete(name)
+    }
+    const earlier = new Set([...known].filter(([, voter]) => voter.countsFromMs <= nowMs).map(([name]) => name))
+    const byName = new Map<string, Voter>()
+    for (const [name, voter] of known) {
+      if (voter.countsFromMs === Number.POSITIVE_INFINITY) {
+        const listing = votes?.filter((vote) => earlier.has(vote.name) && vote.voters.byName.has(name)) ?? []
+        if (listing.length * 2 > earlier.size) voter.countsFromMs = nowMs + PROMISE_MS
+      }
+      const hasJustStarted = name === this.#name && nowMs - this.#startedMs < PROMISE_MS
+      byName.set(name, { mayRun: mayRun.get(name) === true, isNew: hasJustStarted || !earlier.has(name) })
+    }
+    return { byName, isLoaded }
+  }
+}
+
+/** The voters of several members together. A voter may run, or is new, if one of them says so. */
+export function allVoters(lists: readonly Voters[]): Voters {
+  const byName = new Map<string, Voter>()
+  for (const list of lists) {
+    for (const [name, { mayRun, isNew }] of list.byName) {
+      const other = byName.get(name)
+      if (other === undefined || (mayRun && !other.mayRun) || (isNew && !other.isNew))
+        byName.set(name, { mayRun: mayRun || other?.mayRun === true, isNew: isNew || other?.isNew === true })
+    }
+  }
+  return { byName, isLoaded: lists.some(({ isLoaded }) => isLoaded) }
+}
+
+/** Until when the votes of different members are a quorum. Minus infinity if they are none. */
+export function quorumUntilMs({ byName, isLoaded }: Voters, votes: readonly Vote[]): number {
+  if (!isLoaded) return Number.NEGATIVE_INFINITY
+  const untilMs = new Map(votes.map((vote) => [vote.name, vote.untilMs]))
+  const counted: number[] = []
+  let allUntilMs = Number.POSITIVE_INFINITY
+  for (const [name, { mayRun, isNew }] of byName) {
+    const ms = untilMs.get(name)
+    if (ms !== undefined && !isNew) counted.push(ms)
+    if (mayRun) allUntilMs = Math.min(allUntilMs, ms ?? Number.NEGATIVE_INFINITY)
+  }
+  const mostUntilMs = counted.sort((a, b) => b - a)[byName.size >> 1] ?? Number.NEGATIVE_INFINITY
+  return Math.max(mostUntilMs, allUntilMs)
+}
+
+const MAY_RUN = 1
+const IS_NEW = 2
+
+export function encodeVoters(writer: ByteWriter, { byName, isLoaded }: Voters): ByteWriter {
+  writer.u8(isLoaded ? 1 : 0).u16(byName.size)
+  for (const [name, { mayRun, isNew }] of byName) writer.text(name).u8((mayRun ? MAY_RUN : 0) | (isNew ? IS_NEW : 0))
+  return writer
+}
+
+/** Throws a `MalformedError`. */
+export function decodeVoters(reader: ByteReader): Voters {
+  const isLoaded = reader.u8() === 1
+  const byName = new Map<string, Voter>()
+  for (let left = reader.u16(); left > 0; left--) {
+    const name = reader.text()
+    const flags = reader.u8()
+    byName.set(name, { mayRun: (flags & MAY_RUN) !== 0, isNew: (flags & IS_NEW) !== 0 })
+  }
+  return { byName, isLoaded }
+}

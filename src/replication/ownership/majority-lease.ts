@@ -1,0 +1,208 @@
+/**
+ * Majority lease: with `partition=refuse`, a primary executes requests for a slot only while a
+ * quorum has confirmed that slot to it. It follows PaxosLease (Trencseni et al., 2012), by slot.
+ *
+ * 1. Every `RENEW_MS`, and when its slots change, a member asks all members to confirm its slots.
+ *
+ * 2. A member confirms the slots that the caller owns according to its slot table, and promises to
+ * confirm them to nobody else for `PROMISE_MS` (`promises.ts`).
+ *
+ * 3. A confirmation is valid for `LEASE_MS` from the time at which the request was sent, so it ends
+ * before the promise does. Two quorums have a member in common (`electorate.ts`). Two members
+ * therefore never hold one slot at once, whatever gossip, failovers and transfers decide.
+ *
+ * Requests for an unconfirmed slot wait. After a transfer that takes one round trip, because the
+ * old primary has given the slot up. If no quorum responds for long, writes are refused, and reads
+ * are served again. With `partition=serve`, a member asks nobody, and only responds.
+ */
+import { ByteReader, ByteWriter } from '../../lib/bytes.ts'
+import { coalesced } from '../../lib/clock.ts'
+import { CallKind } from '../../model/call-kind.ts'
+import { SlotSet } from '../../model/slot-set.ts'
+import type { Context } from '../core/context.ts'
+import { LEASE_MS, REFUSE_AFTER_MS, RENEW_MS, RETRY_MS } from '../options.ts'
+import {
+  allVoters,
+  decodeVoters,
+  Electorate,
+  encodeVoters,
+  quorumUntilMs,
+  type Vote,
+  type Voters,
+} from './electorate.ts'
+import { Promises } from './promises.ts'
+
+interface Confirmation extends Vote {
+  readonly slots: SlotSet
+}
+
+/** The last request to a member. */
+interface Request {
+  /** The slots that were asked for, and have not been given up since. */
+  readonly slots: SlotSet
+  readonly primaryVersion: number
+  /** When to ask again, in ms of the clock. Infinite until the call has ended. */
+  dueMs: number
+}
+
+export class MajorityLease {
+  /** No quorum responds, so writes are refused instead of waiting. */
+  refusesWrites = false
+  readonly #context: Context
+  readonly #isNeeded: boolean
+  readonly #electorate: Electorate
+  readonly #promises = new Promises()
+  readonly #renewSoon: () => void
+  /** By name, including this member. */
+  readonly #confirmations = new Map<string, Confirmation>()
+  readonly #requests = new Map<string, Request>()
+  #number = 0
+  /** The slots that a quorum has confirmed until at least `#untilMs`, in ms of the clock. */
+  #held = new SlotSet()
+  #untilMs = Number.NEGATIVE_INFINITY
+  /** The `primaryVersion` for which `#held` has all slots, or 0. */
+  #completeVersion = 0
+  #noQuorumSinceMs: number | null = null
+  #closed = false
+
+  constructor(context: Context) {
+    const { calls, clock, partition, self } = context
+    this.#context = context
+    this.#isNeeded = partition === 'refuse'
+    this.#electorate = new Electorate(self().name, clock.now())
+    this.#renewSoon = coalesced(clock, 'soon', () => this.tick())
+    calls.handle(CallKind.ConfirmSlots, (_from, body, respond) => respond?.(this.#confirm(body)))
+  }
+
+  /** Whether requests for a slot of this member must wait for confirmations. O(1). */
+  delays(slot: number): boolean {
+    if (!this.#isNeeded || this.refusesWrites) return false
+    return !this.#held.has(slot) || this.#context.clock.turn() >= this.#untilMs
+  }
+
+  /** Whether `delays` may be true for any slot of this member. O(1). */
+  get delaysAny(): boolean {
+    if (!this.#isNeeded || this.refusesWrites) return false
+    const { clock, table } = this.#context
+    return this.#completeVersion !== table.primaryVersion || clock.turn() >= this.#untilMs
+  }
+
+  primariesChanged(): void {
+    if (this.#isNeeded) this.#renewSoon()
+  }
+
+  tick(): void {
+    if (!this.#isNeeded || this.#closed) return
+    const { clock, table, view } = this.#context
+    const nowMs = clock.now()
+    const slots = table.primarySet()
+    // The next request releases the other slots, so nothing that was confirmed for them may count.
+    for (const earlier of [...this.#confirmations.values(), ...this.#requests.values()]) earlier.slots.retainAll(slots)
+    for (const [name, { untilMs }] of this.#confirmations) if (untilMs <= nowMs) this.#confirmations.delete(name)
+    for (const [name, { dueMs }] of this.#requests) if (dueMs <= nowMs) this.#requests.delete(name)
+    for (const { name } of view().present()) {
+      const last = this.#requests.get(name)
+      if (last === undefined || (Number.isFinite(last.dueMs) && last.primaryVersion !== table.primaryVersion))
+        this.#ask(name, slots, nowMs)
+    }
+    this.#count(slots, nowMs)
+  }
+
+  close(): void {
+    this.#closed = true
+  }
+
+  #ask(name: string, slots: SlotSet, sentMs: number): void {
+    const { relayedCalls, self, table } = this.#context
+    const request = { slots: slots.copy(), primaryVersion: table.primaryVersion, dueMs: Number.POSITIVE_INFINITY }
+    this.#requests.set(name, request)
+    // A relay does not pass on who has called.
+    const writer = new ByteWriter(256)
+      .text(self().name)
+      .u48(self().generation)
+      .u48(++this.#number)
+    slots.encode(writer)
+    const read = (response: Buffer): void => {
+      const reader = new ByteReader(response)
+      const confirmed = SlotSet.decode(reader).retainAll(request.slots)
+      const voters = decodeVoters(reader)
+      this.#confirmations.set(name, { name, untilMs: sentMs + LEASE_MS, voters, slots: confirmed })
+      request.dueMs = sentMs + (confirmed.equals(request.slots) ? RENEW_MS : RETRY_MS)
+    }
+    if (name === self().name) {
+      read(this.#confirm(writer.toBuffer()))
+      return
+    }
+    relayedCalls.call(name, CallKind.ConfirmSlots, writer.toBuffer(), LEASE_MS, (_failure, response) => {
+      request.dueMs = sentMs + RETRY_MS
+      if (response === null) return
+      read(response)
+      if (this.refusesWrites || this.delaysAny || request.primaryVersion !== table.primaryVersion) this.#renewSoon()
+    })
+  }
+
+  /** Responds to a request. Throws a `MalformedError`. */
+  #confirm(request: Buffer): Buffer {
+    const { clock, table } = this.#context
+    const reader = new ByteReader(request)
+    const from = { name: reader.text(), generation: reader.u48() }
+    const [number, claimed, nowMs] = [reader.u48(), SlotSet.decode(reader), clock.now()]
+    const writer = new ByteWriter(256)
+    this.#promises.promise(from, number, claimed, table.ownedBy(from.name, from.generation), nowMs).encode(writer)
+    return encodeVoters(writer, this.#ownVoters(nowMs)).toBuffer()
+  }
+
+  #ownVoters(nowMs: number): Voters {
+    const votes = this.#isNeeded ? [...this.#confirmations.values()] : null
+    return this.#electorate.update(this.#context.members.voters(), votes, nowMs)
+  }
+
+  /** Finds the slots that this member holds now. */
+  #count(slots: SlotSet, nowMs: number): void {
+    const { routesChangedSoon, self, table } = this.#context
+    const all = [...this.#confirmations.values()]
+    const voters = allVoters([this.#ownVoters(nowMs), ...all.map((confirmation) => confirmation.voters)])
+    const held = new SlotSet()
+    let untilMs = Number.POSITIVE_INFINITY
+    for (const group of groupByVotes(slots, all)) {
+      // A quorum of all running voters relies on the promise of a primary to itself.
+      const ownMs = group.votes.find(({ name }) => name === self().name)?.untilMs ?? nowMs
+      const groupMs = Math.min(ownMs, quorumUntilMs(voters, group.votes))
+      if (groupMs <= nowMs) continue
+      held.addAll(group.slots)
+      untilMs = Math.min(untilMs, groupMs)
+    }
+    if (nowMs < this.#untilMs ? !held.equals(this.#held) : held.size > 0) routesChangedSoon()
+    this.#held = held
+    this.#untilMs = untilMs
+    this.#completeVersion = held.equals(slots) ? table.primaryVersion : 0
+    this.#decideRefusal(quorumUntilMs(voters, all) > nowMs, voters, nowMs)
+  }
+
+  #decideRefusal(hasQuorum: boolean, voters: Voters, nowMs: number): void {
+    const { logger, routesChangedSoon, view } = this.#context
+    const sinceMs = hasQuorum ? null : (this.#noQuorumSinceMs ?? nowMs)
+    this.#noQuorumSinceMs = sinceMs
+    const refuses = sinceMs !== null && (view().isMinority || nowMs - sinceMs >= REFUSE_AFTER_MS)
+    if (refuses === this.refusesWrites) return
+    this.refusesWrites = refuses
+    const fields = { confirmedBy: this.#confirmations.size, voters: voters.byName.size }
+    if (refuses) logger.warn(fields, 'minority partition: refusing writes')
+    else logger.info(fields, 'majority reachable: accepting writes')
+    routesChangedSoon()
+  }
+}
+
+/** Divides slots into groups that the same members have confirmed. Usually there is one. */
+function groupByVotes(slots: SlotSet, all: readonly Confirmation[]): { slots: SlotSet; votes: Vote[] }[] {
+  let groups = [{ slots, votes: [] as Vote[] }]
+  for (const confirmation of all) {
+    groups = groups
+      .flatMap((group) => [
+        { slots: group.slots.copy().retainAll(confirmation.slots), votes: [...group.votes, confirmation] },
+        { slots: group.slots.copy().removeAll(confirmation.slots), votes: group.votes },
+      ])
+      .filter((group) => group.slots.size > 0)
+  }
+  return groups
+}
