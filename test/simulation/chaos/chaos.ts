@@ -8,13 +8,15 @@ import { AssertionError } from 'node:assert'
 import { SLOT_COUNT } from '../../../src/model/slot.ts'
 import { cluster } from '../../support/cluster.ts'
 import { DataWatch } from './data-watch.ts'
+import { Exemptions } from './exemptions.ts'
 import { Faults } from './faults.ts'
+import { History } from './history/history.ts'
 import { OwnershipWatch } from './ownership-watch.ts'
 import { describePlan, planOf } from './plan.ts'
+import { Timeline } from './timeline.ts'
 import { Trace } from './trace.ts'
 import { Verdict, type Violation } from './verdict.ts'
 import { Volumes } from './volumes.ts'
-import { AbandonedWrites } from './workloads/abandoned-writes.ts'
 import { Clients } from './workloads/clients.ts'
 import { Collections } from './workloads/collections.ts'
 import { ExpiringKeys } from './workloads/expiring-keys.ts'
@@ -23,6 +25,7 @@ import { NearCaches } from './workloads/near-caches.ts'
 import { Scripts } from './workloads/scripts.ts'
 import { Transfers } from './workloads/transfers.ts'
 import { Watchers } from './workloads/watchers.ts'
+import { WriterWatch } from './writer-watch.ts'
 
 export interface Outcome {
   readonly seed: number
@@ -37,6 +40,8 @@ export interface Outcome {
   readonly virtualMs: number
   /** How requests ended. */
   readonly answers: Readonly<Record<string, number>>
+  /** How often each exemption was needed. */
+  readonly exemptions: Exemptions['used']
 }
 
 const QUIET_MS = 1500
@@ -59,7 +64,18 @@ export function chaos(seed: number, { print = false }: { readonly print?: boolea
     // The member would have crashed, and its state is undefined, so the run ends here.
     const story = [`an assertion failed: ${error.stack}`]
     const plan = describePlan(planOf(seed))
-    return { seed, violations: [], failed: true, story, plan, trace: 'none', events: 0, virtualMs: 0, answers: {} }
+    return {
+      seed,
+      violations: [],
+      failed: true,
+      story,
+      plan,
+      trace: 'none',
+      events: 0,
+      virtualMs: 0,
+      answers: {},
+      exemptions: {},
+    }
   }
 }
 
@@ -70,35 +86,42 @@ function runSeed(seed: number, print: boolean): Outcome {
     seed,
     replicas: plan.replicas,
     network: { loss: plan.loss, duplication: plan.duplication, maxDelayMs: plan.maxDelayMs },
-    node: { maxMemoryBytes: plan.maxMemoryBytes, ...plan.lifetimes },
+    node: { maxMemoryBytes: plan.maxMemoryBytes, partition: plan.partition, ...plan.lifetimes },
     verbose: print,
   })
   const verdict = new Verdict(() => run.clock.now())
   const trace = new Trace(run, print)
   const faults = new Faults(run, plan, trace)
-  const clients = new Clients(run, plan, trace, verdict)
-  const expiringKeys = new ExpiringKeys(run, plan, { clients, trace, verdict })
-  const abandonedWrites = new AbandonedWrites(run, plan, { trace, verdict })
-  const transfers = new Transfers(run, plan, { clients, trace, verdict })
-  const scripts = new Scripts(run, plan, { clients, trace, verdict })
-  const collections = new Collections(run, plan, { clients, trace, verdict })
+  const timeline = new Timeline(run, faults)
+  const exemptions = new Exemptions(plan, timeline)
+  const history = new History(run, verdict)
+  const clients = new Clients(run, plan, { history, timeline, exemptions, trace, verdict })
+  const expiringKeys = new ExpiringKeys(run, plan, { timeline, exemptions, trace, verdict })
+  const transfers = new Transfers(run, plan, { exemptions, trace, verdict })
+  const scripts = new Scripts(run, plan, { exemptions, trace, verdict })
+  const collections = new Collections(run, plan, { exemptions, trace, verdict })
   const nearCaches = new NearCaches(run, plan, { trace, verdict })
-  const leasedFills = new LeasedFills(run, plan, { clients, trace, verdict })
+  const leasedFills = new LeasedFills(run, plan, { exemptions, trace, verdict })
   const watchers = new Watchers(run, plan, { leasedFills, verdict })
   const ownership = new OwnershipWatch(run, plan, faults, verdict)
-  const data = new DataWatch(run, plan, { clients, faults, trace, verdict })
+  const data = new DataWatch(run, plan, { history, timeline, faults, trace, verdict })
   const volumes = plan.disks ? new Volumes(run, plan, { trace, verdict }) : null
+  const writers = plan.partition === 'refuse' ? new WriterWatch(run, faults, verdict) : null
   run.watcher = {
     started(instance) {
       volumes?.started(instance)
       ownership.started(instance)
+      writers?.started(instance)
+      timeline.started(instance)
+      history.started(instance)
       data.started(instance)
-      if (plan.abandonedWrites) abandonedWrites.started(instance)
       if (plan.scripts) scripts.started(instance)
     },
     ended(instance) {
       volumes?.ended(instance)
       ownership.ended(instance)
+      writers?.ended(instance)
+      history.ended(timeline.ended(instance))
       data.ended(instance)
     },
   }
@@ -113,7 +136,6 @@ function runSeed(seed: number, print: boolean): Outcome {
   }
   clients.start()
   expiringKeys.start()
-  abandonedWrites.start()
   transfers.start()
   scripts.start()
   collections.start()
@@ -129,7 +151,6 @@ function runSeed(seed: number, print: boolean): Outcome {
   run.clock.advance(AFTER_HEAL_MS)
   clients.stop()
   expiringKeys.stop()
-  abandonedWrites.stop()
   transfers.stop()
   scripts.stop()
   collections.stop()
@@ -158,7 +179,7 @@ function runSeed(seed: number, print: boolean): Outcome {
   }
   if (within(CONVERGE_MS, settled, 250)) {
     data.judge()
-    clients.judge()
+    clients.readAll()
     expiringKeys.judge()
     transfers.judge()
     scripts.judge()
@@ -181,7 +202,10 @@ function runSeed(seed: number, print: boolean): Outcome {
       `${why} ${CONVERGE_MS} ms after the last fault\n${run.describe()}`,
     )
   }
+  clients.judge()
+  verdict.close()
   const virtualMs = run.clock.now()
+  run.watcher = null
   run.close()
   return {
     seed,
@@ -193,6 +217,7 @@ function runSeed(seed: number, print: boolean): Outcome {
     events: trace.events,
     virtualMs,
     answers: Object.fromEntries(clients.answers),
+    exemptions: exemptions.used,
   }
 }
 

@@ -1,9 +1,7 @@
 /**
- * Checks the data of all members: copies of acknowledged writes, in-sync copies, deleted copies,
- * and queues. The checks run when a process starts or ends, when a copy is deleted, and every
- * `LOOK_MS`.
+ * Checks the data of all members: in-sync copies, deleted copies, and queues. The checks run when a
+ * copy is deleted, and every `LOOK_MS`.
  */
-import { AckMode } from '../../../src/cache/operation.ts'
 import { showAsJson } from '../../../src/collections/index.ts'
 import { Entry, isCollection } from '../../../src/model/entry.ts'
 import { ValueKind } from '../../../src/model/item.ts'
@@ -12,11 +10,12 @@ import { compareStamps } from '../../../src/model/version.ts'
 import { sameTerm } from '../../../src/placement/index.ts'
 import type { Cluster, Instance } from '../../support/cluster.ts'
 import type { Faults } from './faults.ts'
+import type { History } from './history/history.ts'
 import type { Plan } from './plan.ts'
+import { isBelieved, type Timeline } from './timeline.ts'
 import type { Trace } from './trace.ts'
 import type { Verdict } from './verdict.ts'
-import { MAX_ABANDONED_WRITES } from './workloads/abandoned-writes.ts'
-import { CLIENTS, type Clients, type KeyHistory } from './workloads/clients.ts'
+import { MAX_UNDER_WAY } from './workloads/clients.ts'
 import { EXPIRING_KEY_CLIENTS, EXPIRING_PREFIX } from './workloads/expiring-keys.ts'
 import { FILL_PREFIX } from './workloads/leased-fills.ts'
 
@@ -32,13 +31,8 @@ const AWAKE_MS = 1_500
  * A replica counts as in sync for a second after its last acknowledgement, plus the time of a call.
  */
 const IN_SYNC_MS = 1_500
-/**
- * A request waits at most twice: at the member that received it and at the primary. Abandoned
- * requests wait too.
- */
-const MAX_QUEUED = 8 * (CLIENTS + EXPIRING_KEY_CLIENTS) + MAX_ABANDONED_WRITES
-/** A change is on disk after a second, and the time that a write and a sync take. */
-const SYNCED_MS = 2000
+/** A request waits at most twice: at the member that received it and at the primary. */
+const MAX_QUEUED = 2 * MAX_UNDER_WAY + 8 * EXPIRING_KEY_CLIENTS
 /** More than all clients of a run write. */
 const MAX_BACKLOG_BYTES = 4 * 1024 * 1024
 /** The backlog of background comparisons. */
@@ -47,7 +41,8 @@ const REST_BYTES = 16 * 1024
 const MAX_TIMERS = 120
 
 export interface DataWatchParts {
-  readonly clients: Clients
+  readonly history: History
+  readonly timeline: Timeline
   readonly faults: Faults
   readonly trace: Trace
   readonly verdict: Verdict
@@ -56,15 +51,12 @@ export interface DataWatchParts {
 export class DataWatch {
   readonly #cluster: Cluster
   readonly #plan: Plan
-  readonly #clients: Clients
+  readonly #history: History
+  readonly #timeline: Timeline
   readonly #faults: Faults
   readonly #trace: Trace
   readonly #verdict: Verdict
   readonly #ready = new Set<Instance>()
-  /** Some slot has lacked a copy since the start, or since a process ended. */
-  #degraded = true
-  /** At the last check, all members agreed on the primaries, and every slot had all its copies. */
-  #agreed = false
   /** When the last process ended. */
   #endedMs = Number.NEGATIVE_INFINITY
   /**
@@ -77,7 +69,8 @@ export class DataWatch {
   constructor(cluster: Cluster, plan: Plan, parts: DataWatchParts) {
     this.#cluster = cluster
     this.#plan = plan
-    this.#clients = parts.clients
+    this.#history = parts.history
+    this.#timeline = parts.timeline
     this.#faults = parts.faults
     this.#trace = parts.trace
     this.#verdict = parts.verdict
@@ -116,29 +109,10 @@ export class DataWatch {
     }
   }
 
-  /**
-   * A process has ended. Its only copies are lost, which is allowed if the cluster had not
-   * recovered from an earlier failure.
-   */
   ended(instance: Instance): void {
     this.#trace.effect(`${instance.name} at ${instance.host} has ended`)
     this.#ready.delete(instance)
     this.#endedMs = this.#cluster.clock.now()
-    for (const history of this.#clients.histories) {
-      if (this.#plan.kind === 'blackout') {
-        history.excused ||= history.steps.some(({ endedMs }) => endedMs > this.#endedMs - SYNCED_MS)
-        continue
-      }
-      if (isAcknowledged(history)) history.shaken ||= !this.#agreed || this.#faults.cutting
-      // The acknowledgement of a first write may be on its way to the client.
-      else if (history.steps[0]?.fate !== 'under way') continue
-      if (!this.#degraded || history.excused || !this.#isHeld(instance, history)) continue
-      const others = [...this.#cluster.instances.values()].filter((other) => other !== instance)
-      history.excused = !others.some((other) => this.#isHeld(other, history))
-    }
-    // Copies of registers and counters are not tracked, so two failures excuse their loss.
-    if (this.#degraded) this.#clients.memoryLost = true
-    this.#degraded = true
   }
 
   /** Ends the regular checks. All queues must be empty now. */
@@ -175,9 +149,9 @@ export class DataWatch {
         this.#verdict.broken('readiness is stable', `${instance.name} was ready, and is not`)
       if (ready) this.#ready.add(instance)
     }
-    this.#agreed = this.#cluster.disagreement(this.#plan.kind === 'pressure') === null
     // A single member always agrees with itself, but its entries have no copies.
-    if (this.#agreed && instances.size > 1) this.#degraded = false
+    if (instances.size > 1 && this.#cluster.disagreement(this.#plan.kind === 'pressure') === null)
+      this.#timeline.agreed()
     if (this.#plan.kind !== 'pressure') this.#lookForGaps()
   }
 
@@ -232,8 +206,6 @@ export class DataWatch {
     const others = [...this.#cluster.instances.values()].filter((other) => other !== instance)
     const wanted = Math.min(this.#plan.replicas + 1, others.filter((other) => this.#isWanted(other)).length)
     for (const entry of entriesOf(instance, slot)) {
-      // A member whose clock is far ahead purges tombstones at once.
-      if (entry.tombstone && !this.#plan.strict.ordered) continue
       const copies = others.filter((other) => holds(other, entry)).length
       if (copies >= wanted || this.#mayBeForgotten(entry)) continue
       this.#verdict.broken(
@@ -254,8 +226,7 @@ export class DataWatch {
     for (const { node } of this.#cluster.instances.values())
       if (entry.ms <= node.internals.store.rules.latestMs(entry.key, entry.keyStart, entry.keyEnd)) return true
     if (this.#plan.lifetimes.tombstoneMs === undefined) return false
-    const history = this.#clients.histories.find((one) => one.key === key)
-    return history?.steps.some(({ value, fate }) => value === undefined && fate !== 'refused') === true
+    return this.#history.keys.get(key)?.writes.some(({ content }) => content === null) === true
   }
 
   /**
@@ -287,25 +258,6 @@ export class DataWatch {
       }
     }
   }
-
-  /** Whether a member has the last acknowledged value or deletion. */
-  #isHeld({ node }: Instance, { key, steps }: KeyHistory): boolean {
-    const bytes = Buffer.from(key)
-    const found = new Entry()
-    const last = steps.findLast(({ fate }) => fate === 'acknowledged') ?? steps[0]
-    return node.internals.store.peek(bytes, 0, bytes.length, found) && found.tombstone === (last?.value === undefined)
-  }
-}
-
-function isAcknowledged({ kind, steps }: KeyHistory): boolean {
-  return kind !== 'filler' && steps.some(({ fate, ack }) => fate === 'acknowledged' && ack >= AckMode.Replica)
-}
-
-/** Whether `by` sees this process of another member as live. */
-function isBelieved(by: Instance, whom: Instance): boolean {
-  const member = by.node.internals.membership.member(whom.name)
-  if (member?.generation !== whom.node.internals.membership.self().generation) return false
-  return member.state === 'alive' || member.state === 'suspect'
 }
 
 /** Returns copies of the entries. */

@@ -4,11 +4,21 @@
  * while the others are ready.
  */
 import type { Cluster, Instance } from '../../support/cluster.ts'
-import type { Fault, Plan } from './plan.ts'
+import type { Fault, FaultKind, Plan } from './plan.ts'
 import type { Trace } from './trace.ts'
 
 type Cut = (from: string, to: string) => boolean
 
+/** A fault that keeps running members from hearing each other in time. */
+export interface Disturbance {
+  readonly kind: FaultKind
+  /** The members that the fault has selected. */
+  readonly names: readonly string[]
+  readonly fromMs: number
+  readonly toMs: number
+}
+
+const DISTURBING: readonly FaultKind[] = ['pause', 'split', 'deaf', 'one-way', 'pair', 'exile', 'storm', 'blackout']
 const LOOK_MS = 100
 /**
  * After this time, a pod that is not ready no longer delays a stop. The checks at the end report
@@ -18,6 +28,7 @@ const PATIENCE_MS = 90_000
 const HOUR_MS = 3_600_000
 
 export class Faults {
+  readonly disturbances: Disturbance[] = []
   readonly #cluster: Cluster
   readonly #plan: Plan
   readonly #trace: Trace
@@ -28,6 +39,8 @@ export class Faults {
   /** Number of rolling updates, stops and changes of scale in progress. */
   #moves = 0
   #healed = false
+  #stormUntilMs = 0
+  #hadBlackout = false
 
   constructor(cluster: Cluster, plan: Plan, trace: Trace) {
     this.#cluster = cluster
@@ -40,6 +53,7 @@ export class Faults {
     const { nodes, staggerMs, dividedMs, wallOffsetsMs } = this.#plan
     if (dividedMs > 0) {
       const side = (name: string): boolean => Number(name.at(-1)) % 2 === 0
+      this.#note('split', [], dividedMs)
       this.#cutFor(dividedMs, (from, to) => side(from) !== side(to))
     }
     for (let ordinal = 0; ordinal < nodes; ordinal++) {
@@ -85,14 +99,48 @@ export class Faults {
     return instance.clock.paused || this.#cluster.clock.now() - resumedMs < ms
   }
 
-  /** Whether any link is broken. */
-  get cutting(): boolean {
-    return this.#cuts.size > 0
+  get storms(): boolean {
+    return this.#cluster.clock.now() < this.#stormUntilMs
+  }
+
+  /** The member, and those that it can call and hear from, also through others. */
+  sideOf(instance: Instance): Instance[] {
+    const awake = [...this.#cluster.instances.values()].filter(({ clock }) => !clock.paused)
+    const spread = (passes: (one: string, other: string) => boolean): Set<Instance> => {
+      const reached = new Set([instance])
+      for (const one of reached) for (const other of awake) if (passes(one.name, other.name)) reached.add(other)
+      return reached
+    }
+    if (instance.clock.paused) return [instance]
+    const heard = spread((one, other) => !this.isCut(other, one))
+    return [...spread((one, other) => !this.isCut(one, other))].filter((other) => heard.has(other))
+  }
+
+  /** Whether a running member is paused, or a cut or a storm is between two of them. */
+  get separates(): boolean {
+    const instances = [...this.#cluster.instances.values()]
+    if (this.storms) return true
+    return instances.some(
+      (from) => from.clock.paused || instances.some((to) => from !== to && this.isCut(from.name, to.name)),
+    )
+  }
+
+  /** Whether the first members run again after a blackout, while others are missing or not ready. */
+  get isRestarting(): boolean {
+    const { instances, platform } = this.#cluster
+    this.#hadBlackout &&=
+      instances.size < platform.replicas || [...instances.values()].some(({ node }) => !node.ready().ok)
+    return this.#hadBlackout
   }
 
   isCut(from: string, to: string): boolean {
     for (const cut of this.#cuts) if (cut(from, to)) return true
     return false
+  }
+
+  #note(kind: FaultKind, members: readonly (Instance | undefined)[], forMs: number): void {
+    const fromMs = this.#cluster.clock.now()
+    this.disturbances.push({ kind, names: members.flatMap((one) => one?.name ?? []), fromMs, toMs: fromMs + forMs })
   }
 
   #carryOut(fault: Fault): void {
@@ -103,6 +151,10 @@ export class Faults {
       clock.after(fault.forMs, () => {
         if (!this.#healed) fn()
       })
+    }
+    if (DISTURBING.includes(fault.kind)) {
+      const isGeneral = ['split', 'storm', 'blackout'].includes(fault.kind)
+      this.#note(fault.kind, isGeneral ? [] : fault.kind === 'pair' ? [victim, other] : [victim], fault.forMs)
     }
     switch (fault.kind) {
       case 'roll':
@@ -131,6 +183,7 @@ export class Faults {
         })
         break
       case 'blackout':
+        this.#hadBlackout = true
         for (const name of [...this.#cluster.instances.keys()]) this.#cluster.kill(name, true)
         for (let ordinal = 0; ordinal < platform.replicas; ordinal++)
           clock.after(this.#cluster.random.next() * fault.forMs, () => this.#startIfWanted(platform.nameOf(ordinal)))
@@ -159,12 +212,14 @@ export class Faults {
         this.#cutFor(fault.forMs, (from, to) => [from, to].includes(victim.name) && [from, to].includes(other.name))
         break
       case 'reset':
+        this.#note('reset', [victim], 0)
         for (const instance of this.#cluster.instances.values())
           if (victim !== undefined) network.reset(victim.host, instance.host)
         break
       case 'storm': {
         const worst = this.#plan.strict.flawless ? 0.1 : 1
         this.#calm(fault.draw * worst)
+        this.#stormUntilMs = Math.max(this.#stormUntilMs, clock.now() + fault.forMs)
         until(() => this.#calm(0))
         break
       }

@@ -226,28 +226,6 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     ],
     seed: 10,
   },
-  'late-writes-replace': {
-    consequence: 'a write that waited, and that its client gave up, replaces what was acknowledged meanwhile',
-    rewrites: [
-      {
-        file: 'cache/execute/operation-runner.ts',
-        find: 'if (this.#lateWrites.isSuperseded(operation, state.lateMs))',
-        replace: 'if (false)',
-      },
-    ],
-    seed: 39,
-  },
-  'old-input-executed': {
-    consequence: 'a member that was suspended executes writes whose clients have written the keys again since',
-    rewrites: [
-      {
-        file: 'cache/execute/operation-check.ts',
-        find: 'if (writes && ownership.wasPaused) return unknownAge()',
-        replace: '',
-      },
-    ],
-    seed: 7,
-  },
   'slots-not-locked': {
     consequence: 'transactions over several slots see parts of each other, and lose updates',
     rewrites: [{ file: 'cache/locks/slot-locks.ts', find: 'ownership.lockSlots(slots)', replace: '' }],

@@ -44,15 +44,14 @@ export interface Strictness {
   readonly flawless: boolean
   /** No member is partitioned or paused, so no slot has two primaries. */
   readonly oneExecutor: boolean
-  /** All clocks agree: the later write has the larger version, wherever it was made. */
-  readonly ordered: boolean
 }
 
 export interface Plan {
   readonly seed: number
-  readonly kind: 'planned' | 'crashes' | 'pressure' | 'exile' | 'expiry' | 'blackout' | 'mixed'
+  readonly kind: 'planned' | 'crashes' | 'pressure' | 'exile' | 'expiry' | 'blackout' | 'link' | 'mixed'
   readonly nodes: number
   readonly replicas: number
+  readonly partition: 'serve' | 'refuse'
   readonly maxMemoryBytes: number
   /** Shorter times for absent members and tombstones than the defaults. */
   readonly lifetimes: { readonly rejoinGraceMs?: number; readonly tombstoneMs?: number }
@@ -64,8 +63,8 @@ export interface Plan {
   readonly staggerMs: number
   /** Duration of a partition at the start. 0 for none. */
   readonly dividedMs: number
-  /** Clients that abandon slow writes, and write again through another member. */
-  readonly abandonedWrites: boolean
+  /** Clients wait for elements of empty lists, so their members hear of all changes. */
+  readonly blockingPops: boolean
   /** Clients with transactions over several slots. */
   readonly transfers: boolean
   /** Clients that run scripts. */
@@ -112,8 +111,8 @@ const RARE = 16
 const EXILE_SEED = 10
 /** As many seeds have clients whose keys expire, and that flush the cache. */
 const EXPIRY_SEED = 3
-/** The last seed in each group of this size has clients that abandon writes. */
-const ABANDONED_WRITES_EVERY = 8
+/** In as many seeds, one link breaks, and later the member at one of its ends crashes. */
+const LINK_SEED = 7
 /** Three of sixteen seeds have transfers between slots: planned, crashes and mixed. */
 const TRANSFER_SEEDS: readonly number[] = [1, 11, 14]
 /** Four of 32 seeds run scripts: two planned, crashes and mixed. */
@@ -137,6 +136,7 @@ const BESIDE_BLACKOUT: readonly FaultKind[] = ['reset', 'platform-away', 'blacko
 function kindOf(seed: number): Plan['kind'] {
   if (seed % RARE === EXILE_SEED) return 'exile'
   if (seed % RARE === EXPIRY_SEED) return 'expiry'
+  if (seed % RARE === LINK_SEED) return 'link'
   if (BLACKOUT_SEEDS.includes(seed % (4 * RARE))) return 'blackout'
   return KINDS[seed % KINDS.length] as Plan['kind']
 }
@@ -149,8 +149,8 @@ export function planOf(seed: number): Plan {
   const kind = kindOf(seed)
   const exile = kind === 'exile'
   const blackout = kind === 'blackout'
-  const abandonedWrites = seed % ABANDONED_WRITES_EVERY === ABANDONED_WRITES_EVERY - 1
-  const nodes = often(0.6) ? 3 : whole(exile || blackout ? 3 : 2, 5)
+  const link = kind === 'link'
+  const nodes = often(0.6) ? 3 : whole(exile || blackout || link ? 3 : 2, 5)
   const skewed = often(kind === 'planned' ? 0.5 : 0.25)
   const wallOffsetsMs = Array.from({ length: nodes + 2 }, () => {
     if (!skewed) return 0
@@ -170,14 +170,11 @@ export function planOf(seed: number): Plan {
   if (kinds.length === 0) kinds.push(known[whole(0, known.length - 1)] as FaultKind)
   const faults: Fault[] = []
   let atMs = 0
-  const count = kind === 'planned' ? whole(1, 3) : whole(2, 7)
+  const count = link ? 0 : kind === 'planned' ? whole(1, 3) : whole(2, 7)
   for (let i = 0; i < count; i++) {
     atMs += kind === 'crashes' ? between(500, 9000) : between(0, 5000)
     const fault = kinds[whole(0, kinds.length - 1)] as FaultKind
-    const lastsMs = often(0.3) ? between(50, 1000) : between(1000, 14_000)
-    // A member does not notice a pause of less than a second, nor that its input was abandoned
-    // meanwhile.
-    const forMs = abandonedWrites && fault === 'pause' ? Math.max(lastsMs, 1100) : lastsMs
+    const forMs = often(0.3) ? between(50, 1000) : between(1000, 14_000)
     const drawn = { kind: fault, atMs, forMs, draw: random.next(), secondDraw: random.next() }
     // A long partition into three parts is a known limit (docs/concepts/consistency.md).
     if (!exile || nodes > 3 || fault !== 'pair') faults.push(drawn)
@@ -190,6 +187,19 @@ export function planOf(seed: number): Plan {
       draw: random.next(),
       secondDraw: random.next(),
     })
+  if (link) {
+    // Equal draws select the same member.
+    const [draw, brokenMs, crashMs, forMs] = [
+      random.next(),
+      between(2000, 6000),
+      between(500, 12_000),
+      between(500, 8000),
+    ]
+    faults.push(
+      { kind: 'pair', atMs: brokenMs, forMs: crashMs + forMs, draw, secondDraw: random.next() },
+      { kind: often(0.5) ? 'crash' : 'silent-crash', atMs: brokenMs + crashMs, forMs, draw, secondDraw: 0 },
+    )
+  }
   if (blackout) {
     // One member is away, mostly for long. It returns when all others restart.
     const crashMs = Math.max(...faults.map((fault) => fault.atMs + fault.forMs)) + between(5000, 15_000)
@@ -214,7 +224,8 @@ export function planOf(seed: number): Plan {
     wallOffsetsMs,
     staggerMs: often(0.5) ? 0 : between(0, 600),
     dividedMs,
-    abandonedWrites,
+    blockingPops: often(0.25),
+    partition: often(0.25) ? 'refuse' : 'serve',
     transfers: TRANSFER_SEEDS.includes(seed % RARE),
     scripts: SCRIPT_SEEDS.includes(seed % (2 * RARE)),
     collections: COLLECTION_SEEDS.includes(seed % (2 * RARE)),
@@ -226,7 +237,6 @@ export function planOf(seed: number): Plan {
     strict: {
       flawless: kind === 'planned',
       oneExecutor: kind === 'planned' || kind === 'crashes',
-      ordered: !skewed && !faults.some((fault) => fault.kind === 'jump'),
     },
   }
 }
@@ -240,7 +250,7 @@ export function describePlan(plan: Plan): string {
   const network = `loss ${loss.toFixed(3)}, doubled ${duplication.toFixed(3)}, delay up to ${maxDelayMs.toFixed(1)} ms`
   const start = `started ${staggerMs.toFixed(0)} ms apart${dividedMs > 0 ? `, divided for ${dividedMs.toFixed(0)} ms` : ''}`
   return [
-    `seed ${seed}: ${kind}, ${nodes} members, ${replicas} replicas, ${network}${offsets}, ${start}`,
+    `seed ${seed}: ${kind}, ${nodes} members, ${replicas} replicas, ${plan.partition}, ${network}${offsets}, ${start}`,
     ...lines,
   ].join('\n')
 }

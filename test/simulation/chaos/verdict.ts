@@ -8,21 +8,24 @@ export const INVARIANTS = {
   'one primary per slot': 'a slot has one primary unless members are partitioned or paused',
   'minorities wait': 'a member in a minority takes over a slot no sooner than 5 s after it has lost its primary',
   'minority terms end': 'when all members see each other again, quorum terms replace the minority terms',
+  'refuse leaves one writer': 'with partition=refuse, two members never accept writes for one slot at the same time',
+  'minorities refuse writes': 'with partition=refuse, a minority of the expected members accepts no write after 1 s',
   'new members ask first': 'a new member does not take a slot that belongs to a member it has not met yet',
   'copies converge': 'after the last fault, all in-sync copies become equal in bounded time, including tombstones',
   'in-sync copies are current':
     'an in-sync copy has every entry that is older than the longest allowed silence of its stream',
-  'ack=replica survives': 'a write that was acknowledged with ack=replica survives any single failure',
-  'ack=replica survives partition and crash': 'the write also survives a failure during a partition or a failover',
-  'deleted stays deleted': 'a key does not return after its deletion was acknowledged with ack=replica',
+  'histories are linearizable': 'while no fault touches a slot, the requests for its keys take effect one at a time',
+  'ack=replica survives': 'a write that was acknowledged with ack=replica, or confirmed by WAIT, survives any crash',
+  'deleted stays deleted': 'a value that was deleted or replaced does not return, nor does anything derived from it',
+  'values stay whole': 'after a partition, a value has all earlier changes, and all those of one side',
+  'crashes undo little': 'a crash undoes only the last moments, or 3 s if a link to a replica was broken',
+  'stale reads keep their limit': 'a read with max-stale has every write that is older than its limit',
+  'elements are popped once': 'no two clients pop the same element, unless a partition or a crash undid the first pop',
   'synced writes survive':
     'with volumes, a write or deletion that is two seconds old survives power cuts, also of all members',
   'foreign volumes are refused': 'no member reads the volume of another one',
-  'abandoned writes lose': 'a write that its client has abandoned does not replace a later, acknowledged one',
   'expired stays expired': 'no read returns an expired value',
   'flushed stays flushed': 'no read returns a value that was acknowledged before a flush or an invalidation began',
-  'deletions of missing keys are confirmed':
-    'a deposed primary does not answer a deletion with ack=replica with "no such key"',
   'planned changes keep replicas': 'during planned changes, replicas acknowledge every write that asks for it',
   'planned changes lose nothing':
     'during planned changes, no request fails, no read is stale and no acknowledged write is lost',
@@ -58,6 +61,7 @@ const MAX_KEPT = 50
 export class Verdict {
   readonly violations: Violation[] = []
   readonly #now: () => number
+  readonly #open: (Violation & { readonly isExempt: () => boolean })[] = []
 
   constructor(now: () => number) {
     this.#now = now
@@ -67,8 +71,20 @@ export class Verdict {
     return this.violations.length > 0
   }
 
-  broken(invariant: Invariant, what: string): void {
-    if (this.violations.length < MAX_KEPT) this.violations.push({ invariant, atMs: this.#now(), what })
+  broken(invariant: Invariant, what: string, atMs: number = this.#now()): void {
+    if (this.violations.length < MAX_KEPT) this.violations.push({ invariant, atMs, what })
+  }
+
+  /** A violation, unless an exemption covers it. That is known only at the end of the run. */
+  brokenUnless(isExempt: () => boolean, invariant: Invariant, what: string): void {
+    this.#open.push({ invariant, atMs: this.#now(), what, isExempt })
+  }
+
+  /** The run has ended. */
+  close(): void {
+    for (const { invariant, atMs, what, isExempt } of this.#open.splice(0))
+      if (!isExempt()) this.broken(invariant, what, atMs)
+    this.violations.sort((a, b) => a.atMs - b.atMs)
   }
 
   describe(): string[] {

@@ -4,6 +4,7 @@
  */
 import type { Random } from '../../../../src/lib/random.ts'
 import type { Cluster, Instance } from '../../../support/cluster.ts'
+import type { Span } from '../timeline.ts'
 
 const CLIENTS = 4
 const INTERVAL_MS = 150
@@ -47,20 +48,22 @@ export class ClientLoop {
   /**
    * `send` runs at a random member that is ready. `done` is called once, with the member and its
    * response. The response is `null` after a timeout, and both are if no member is ready.
-   * If `preferred` is ready, it is the member.
+   * If `preferred` is ready, it is the member. `span` is from now until the response, and does not
+   * end without one.
    */
   ask<Response>(
     send: (instance: Instance, respond: (response: Response) => void) => void,
-    done: (instance: Instance | null, response: Response | null) => void,
+    done: (instance: Instance | null, response: Response | null, span: Span) => void,
     preferred: Instance | null = null,
   ): void {
     const { clock, instances, network } = this.#cluster
+    const span = { fromMs: clock.now(), toMs: Number.POSITIVE_INFINITY }
     const candidates = [...instances.values()].filter(({ accepting, node }) => accepting && node.ready().ok)
     const instance =
       candidates.find((one) => one === preferred) ?? candidates[Math.floor(this.#random.next() * candidates.length)]
     if (instance === undefined) {
       this.later()
-      done(null, null)
+      done(null, null, span)
       return
     }
     this.#open++
@@ -71,7 +74,8 @@ export class ClientLoop {
       timeout.cancel()
       this.#open--
       this.later()
-      done(instance, response)
+      if (response !== null) span.toMs = clock.now()
+      done(instance, response, span)
     }
     const timeout = clock.after(TIMEOUT_MS, () => finish(null))
     const respond = (response: Response): void => {

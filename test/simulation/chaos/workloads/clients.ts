@@ -1,110 +1,93 @@
 /**
- * Clients and their history. Each client sends one request at a time to any member, over a network
- * without faults, and records the response. Reads are checked as they arrive, and all keys at the
- * end.
+ * The clients of every run. They mix all commands of `history/commands.ts` on the same keys, through
+ * any member, over a network without faults. Some wait for each response. Others send on a timer,
+ * so that several requests wait during a failover. All keys are read at the end, and then
+ * `history/check.ts` checks their histories.
  *
- * There are four kinds of keys. Some are written once. A register belongs to one client, which
- * writes ascending numbers and sometimes deletes it. A doomed key is written and then deleted, both
- * with `ack=replica`. Counters are incremented by all clients.
+ * A few keys are busy. The others are used every few seconds, so that what a failure did to them is
+ * not overwritten before it is read.
  */
-import { AckMode, Op, type Operation } from '../../../../src/cache/operation.ts'
-import { slotOf } from '../../../../src/model/slot.ts'
-import { sameTerm } from '../../../../src/placement/index.ts'
+import { AckMode, type Operation, type Outcome } from '../../../../src/cache/operation.ts'
+import { SeededRandom } from '../../../../src/lib/random.ts'
+import type { CacheError } from '../../../../src/model/errors.ts'
+import { formatVersion } from '../../../../src/model/version.ts'
 import type { Cluster, Instance } from '../../../support/cluster.ts'
-import { deleteOf, getOf, operationOf, setOf } from '../../../support/operations.ts'
+import { setOf } from '../../../support/operations.ts'
+import { type CheckParts, checkKey } from '../history/check.ts'
+import { COMMANDS, type Command, type KeyType, LPOP, replyOf, SET } from '../history/commands.ts'
+import type { History, KeyHistory, Request, Response } from '../history/history.ts'
 import type { Plan } from '../plan.ts'
 import type { Trace } from '../trace.ts'
-import type { Verdict } from '../verdict.ts'
 
-/** `refused`: an error that says that nothing was executed. */
-type Fate = 'under way' | 'acknowledged' | 'refused' | 'unknown'
-
-interface Step {
-  /** `undefined` for a deletion. */
-  readonly value: string | undefined
-  readonly ack: AckMode
-  fate: Fate
-  /** When its fate was known, in virtual time. */
-  endedMs: number
-  /** A deletion that was acknowledged and found nothing to delete. */
-  idle: boolean
-}
-
-export interface KeyHistory {
-  readonly key: string
-  readonly kind: 'once' | 'register' | 'doomed' | 'filler'
-  readonly steps: Step[]
-  /**
-   * Two failures destroyed all copies of the acknowledged write before it could be copied again.
-   */
-  excused: boolean
-  /** A member ended during a partition or a failover, after the write was acknowledged. */
-  shaken: boolean
-}
-
-interface Counter {
-  readonly key: string
-  acknowledged: number
-  /** Sent, and not known to be refused. */
-  possible: number
-}
-
-interface Answer {
-  readonly fate: Exclude<Fate, 'under way'>
-  readonly value: string | undefined
-  /** There was an entry when it was executed. */
-  readonly existed: boolean
-  /** Both sides of a partition served the slot at that time. */
-  readonly divided: boolean
-}
-
-export const CLIENTS = 6
-const COUNTERS = 4
-/**
- * In runs with an exile, a doomed key is deleted within this time: while the isolated member still
- * has it.
- */
-const DOOMED_MS = 10_000
-const INTERVAL_MS = 80
+const WAITING_CLIENTS = 3
+const INTERVAL_MS = 90
+const TIMER_MS = 40
 /** Longer than any answer may take. */
 const TIMEOUT_MS = 8000
-const NOT_EXECUTED: ReadonlySet<string> = new Set(['NO_REPLICAS', 'TRY_AGAIN', 'BUSY', 'OUT_OF_MEMORY'])
-const NOTHING = { value: undefined, existed: false, divided: false } as const
+/** The most requests of these clients that wait for a response. */
+export const MAX_UNDER_WAY: number = WAITING_CLIENTS + TIMEOUT_MS / TIMER_MS
+const TYPES: readonly KeyType[] = ['counter', 'counter', 'list', 'hash']
+const ACKS: readonly AckMode[] = [AckMode.Local, AckMode.Local, AckMode.Replica, AckMode.Replica, AckMode.All]
+const STALE_LIMITS_MS = [50, 300, 2000]
+const BUSY_KEYS = 8
+/** Shares of all requests. */
+const NEW_KEY_SHARE = 0.15
+const BUSY_KEY_SHARE = 0.45
+const TRANSACTION_SHARE = 0.08
+/** Shares of the requests for a busy key, of reads, of writes with `ack=local`, and of empty pops. */
+const RETIRE_SHARE = 0.05
+const STALE_SHARE = 0.3
+const WAIT_SHARE = 0.2
+const BLOCK_SHARE = 0.5
+const WAIT_MS = 2000
+const BLOCK_MS = 3000
 const FILLER = 'x'.repeat(4000)
 
+interface ClientsParts extends Omit<CheckParts, 'plan'> {
+  readonly history: History
+  readonly trace: Trace
+}
+
+/** One message of a client: a command, or a transaction of several. */
+interface Message {
+  readonly key: KeyHistory
+  readonly commands: readonly Command[]
+  readonly ack: AckMode
+  readonly maxStaleMs: number
+  /** The client sends `WAIT 1` after the response. */
+  readonly waits: boolean
+}
+
 export class Clients {
-  readonly histories: KeyHistory[] = []
   /** Number of responses by their code. */
   readonly answers = new Map<string, number>()
-  /** Two failures may have destroyed all copies of a slot, so its keys may have older values. */
-  memoryLost = false
   underWay = 0
-  /** Flushes that are under way, or have not reached everybody. */
-  #forgetting = 0
   readonly #cluster: Cluster
   readonly #plan: Plan
-  readonly #trace: Trace
-  readonly #verdict: Verdict
-  readonly #counters: Counter[] = Array.from({ length: COUNTERS }, (_, i) => ({
-    key: `counter-${i}`,
-    acknowledged: 0,
-    possible: 0,
-  }))
+  readonly #parts: ClientsParts
+  readonly #random: SeededRandom
+  readonly #keys: KeyHistory[] = []
+  readonly #busy: KeyHistory[] = []
+  #requests = 0
   #writing = false
 
-  constructor(cluster: Cluster, plan: Plan, trace: Trace, verdict: Verdict) {
+  constructor(cluster: Cluster, plan: Plan, parts: ClientsParts) {
     this.#cluster = cluster
     this.#plan = plan
-    this.#trace = trace
-    this.#verdict = verdict
+    this.#parts = parts
+    this.#random = new SeededRandom(plan.seed ^ 0xc11e)
   }
 
   start(): void {
     this.#writing = true
-    for (let client = 0; client < CLIENTS; client++) {
-      const register = this.#history(`register-${client}`, 'register')
-      this.#later(() => this.#act(register))
-    }
+    const loop = (): void => this.#after(INTERVAL_MS, () => this.#act(loop))
+    const timer = (): void =>
+      this.#after(TIMER_MS, () => {
+        timer()
+        this.#act(() => {})
+      })
+    for (let client = 0; client < WAITING_CLIENTS; client++) loop()
+    timer()
   }
 
   /** Sends no more requests. Those in progress continue. */
@@ -112,283 +95,252 @@ export class Clients {
     this.#writing = false
   }
 
-  /** A flush begins. Writes before it and during it may be missing at the end. */
-  beginForgetting(): void {
-    this.#forgetting++
-    this.memoryLost = true
-    for (const history of this.histories) history.excused = true
-  }
-
-  endForgetting(): void {
-    this.#forgetting--
-  }
-
-  /** Reads and checks every key at the end, through all members in turn. */
-  judge(): void {
-    let turn = 0
-    for (const history of this.histories) {
-      this.#ask('last read', getOf(history.key), turn++, ({ fate, value }) => {
-        if (fate !== 'acknowledged') this.#verdict.broken('members converge', `${history.key} cannot be read at rest`)
-        else this.#judgeKey(history, value)
+  /** Reads every key at the end. */
+  readAll(): void {
+    for (const key of this.#keys)
+      this.#send(plain(key, COMMANDS[key.type].read, AckMode.Local), this.#member(), ({ fate, said }) => {
+        if (fate !== 'acknowledged')
+          this.#parts.verdict.broken('members converge', `${key.key} cannot be read at rest: ${said}`)
       })
-    }
-    for (const counter of this.#counters) {
-      this.#ask('last read', getOf(counter.key), turn++, ({ value }) => this.#judgeCounter(counter, Number(value ?? 0)))
-    }
     this.#cluster.runUntil(() => this.underWay === 0, 2 * TIMEOUT_MS, 'all keys to be read')
   }
 
-  #act(register: KeyHistory): void {
-    if (!this.#writing) return
-    const { random } = this.#cluster
-    const next = (): void => this.#later(() => this.#act(register))
-    const draw = random.next()
-    const { flawless } = this.#plan.strict
-    const ack = flawless && random.next() < 0.5 ? AckMode.Local : AckMode.Replica
-    if (this.#plan.kind === 'pressure' && draw < 0.5)
-      this.#write(this.#history(`filler-${this.histories.length}`, 'filler'), FILLER, AckMode.Local, next)
-    else if (draw < 0.25)
-      this.#write(this.#history(`once-${this.histories.length}`, 'once'), `${random.next()}`, ack, next)
-    else if (draw < 0.5) this.#writeRegister(register, next)
-    else if (draw < 0.65) this.#increment(next)
-    else if (draw < 0.8) this.#doom(next)
-    else this.#read(next)
+  judge(): void {
+    for (const key of this.#keys) checkKey(key, { ...this.#parts, plan: this.#plan })
   }
 
-  #writeRegister(register: KeyHistory, next: () => void): void {
-    const { random } = this.#cluster
-    const acks: readonly AckMode[] = [AckMode.Local, AckMode.Replica, AckMode.All]
-    const ack = acks[Math.floor(random.next() * acks.length)] as AckMode
-    const value = random.next() < 0.2 ? undefined : String(register.steps.length + 1)
-    this.#write(register, value, ack, next)
-  }
-
-  /** Writes a key, and once that is acknowledged deletes it through another member. */
-  #doom(next: () => void): void {
-    const history = this.#history(`doomed-${this.histories.length}`, 'doomed')
-    const late = this.#plan.kind === 'exile' || this.#plan.kind === 'blackout'
-    this.#write(history, 'doomed', AckMode.Replica, (fate) => {
-      const remove = (then: () => void): void => {
-        if (fate === 'acknowledged' && this.#writing) this.#write(history, undefined, AckMode.Replica, then)
-        else then()
-      }
-      if (!late) remove(next)
-      else {
-        this.#cluster.clock.after(this.#cluster.random.next() * DOOMED_MS, () => remove(() => {}))
-        next()
-      }
-    })
-  }
-
-  #write(history: KeyHistory, value: string | undefined, ack: AckMode, next: (fate: Fate) => void): void {
-    const step: Step = { value, ack, fate: 'under way', endedMs: Number.POSITIVE_INFINITY, idle: false }
-    history.steps.push(step)
-    history.excused ||= this.#forgetting > 0
-    const operation = value === undefined ? deleteOf(history.key, { ack }) : setOf(history.key, value, { ack })
-    this.#ask(value === undefined ? 'delete' : 'set', operation, null, ({ fate, existed, divided }) => {
-      step.idle = value === undefined && fate === 'acknowledged' && !existed
-      // The deletion of a missing key on one side of a partition leaves no tombstone, so the value
-      // of the other side may survive.
-      step.fate = step.idle && divided ? 'unknown' : fate
-      step.endedMs = this.#cluster.clock.now()
-      next(fate)
-    })
-  }
-
-  #increment(next: () => void): void {
-    const counter = this.#counters[Math.floor(this.#cluster.random.next() * COUNTERS)] as Counter
-    counter.possible++
-    this.#ask('increment', operationOf(Op.Increment, counter.key, '1', { ack: AckMode.Replica }), null, ({ fate }) => {
-      if (fate === 'acknowledged') counter.acknowledged++
-      if (fate === 'refused') counter.possible--
+  #act(next: () => void): void {
+    const instance = this.#member()
+    if (this.#plan.kind === 'pressure' && this.#often(0.5)) {
+      const filler = setOf(`filler-${++this.#requests}`, FILLER)
+      instance?.clock.run(() => instance.node.cache.execute(filler, () => {}))
+      next()
+      return
+    }
+    const message = this.#nextMessage()
+    this.#send(message, instance, ({ command, response }) => {
+      const isEmpty = command === LPOP && response?.existed === false
+      if (isEmpty && instance !== undefined && this.#plan.blockingPops && this.#often(BLOCK_SHARE))
+        this.#block(message, instance)
       next()
     })
   }
 
-  #read(next: () => void): void {
-    const history = this.histories[Math.floor(this.#cluster.random.next() * this.histories.length)] as KeyHistory
-    const promised = history.steps.findLastIndex(({ fate }) => fate === 'acknowledged')
-    this.#ask('read', getOf(history.key), null, ({ fate, value }) => {
-      next()
-      if (fate !== 'acknowledged') return
-      if (value !== undefined && !history.steps.some((step) => step.value === value)) {
-        this.#verdict.broken('no phantom writes', `${history.key} has ${value}, which was never written`)
-      }
-      if (!this.#plan.strict.flawless || promised === -1) return
-      if (!history.steps.slice(promised).some((step) => step.value === value)) {
-        this.#verdict.broken(
-          'planned changes lose nothing',
-          `a read of ${history.key} answers ${value}: ${storyOf(history)}`,
-        )
-      }
-    })
-  }
-
-  #judgeKey(history: KeyHistory, value: string | undefined): void {
-    const { key, kind, steps, excused } = history
-    const { flawless, ordered } = this.#plan.strict
-    const story = (): string => `${value} at the end: ${storyOf(history)}`
-    if (value !== undefined && !steps.some((step) => step.value === value && step.fate !== 'refused')) {
-      this.#verdict.broken('no phantom writes', `${key} has ${story()}`)
-      return
+  #nextMessage(): Message {
+    const draw = this.#random.next()
+    const ack = this.#pick(ACKS)
+    if (draw < NEW_KEY_SHARE || this.#busy.length < BUSY_KEYS) {
+      const key = this.#parts.history.add(this.#pick(TYPES))
+      this.#keys.push(key)
+      if (this.#busy.length < BUSY_KEYS) this.#busy.push(key)
+      return plain(key, COMMANDS[key.type].first, ack)
     }
-    if (this.#plan.kind === 'pressure' && value === undefined) return
-    const durable = flawless ? AckMode.Local : AckMode.Replica
-    const last = steps.findLastIndex((step) => step.fate === 'acknowledged' && step.ack >= durable)
-    if (last === -1) return
-    // A write without a response may be executed at any later time.
-    const fine = steps.some(
-      (step, i) => step.value === value && (i >= last ? step.fate !== 'refused' : step.fate === 'unknown'),
-    )
-    if (fine) return
-    if (flawless) {
-      this.#verdict.broken('planned changes lose nothing', `${key} has ${story()}`)
-      return
-    }
-    if (excused || (kind === 'register' && (!ordered || this.memoryLost))) return
-    if (this.#plan.kind === 'blackout') this.#verdict.broken('synced writes survive', `${key} has ${story()}`)
-    else if (value !== undefined && steps[last]?.idle)
-      this.#verdict.broken('deletions of missing keys are confirmed', `${key} has ${story()}`)
-    else if (history.shaken) this.#verdict.broken('ack=replica survives partition and crash', `${key} has ${story()}`)
-    else if (value !== undefined && kind === 'doomed')
-      this.#verdict.broken('deleted stays deleted', `${key} has ${story()}`)
-    else this.#verdict.broken('ack=replica survives', `${key} has ${story()}`)
-  }
-
-  #judgeCounter({ key, acknowledged, possible }: Counter, value: number): void {
-    const count = `${key} stands at ${value}; ${acknowledged} increments were acknowledged, ${possible} may have been executed`
-    if (value > possible) this.#verdict.broken('no phantom writes', count)
-    if (value >= acknowledged || this.#plan.kind === 'pressure') return
-    if (this.#plan.strict.flawless) this.#verdict.broken('planned changes lose nothing', count)
-    else if (this.#plan.strict.oneExecutor && !this.memoryLost) this.#verdict.broken('ack=replica survives', count)
-  }
-
-  #history(key: string, kind: KeyHistory['kind']): KeyHistory {
-    const history: KeyHistory = { key, kind, steps: [], excused: false, shaken: false }
-    this.histories.push(history)
-    return history
+    const isBusy = draw < NEW_KEY_SHARE + BUSY_KEY_SHARE
+    const key = this.#pick(isBusy ? this.#busy : this.#keys)
+    if (isBusy && this.#often(RETIRE_SHARE)) this.#busy.splice(this.#busy.indexOf(key), 1)
+    const commands = [this.#pick(COMMANDS[key.type].mix)]
+    if (this.#often(TRANSACTION_SHARE)) commands.push(this.#pick(COMMANDS[key.type].mix))
+    const reads = commands.every(({ effect }) => effect === 'read')
+    const maxStaleMs = reads && this.#often(STALE_SHARE) ? this.#pick(STALE_LIMITS_MS) : 0
+    return { key, commands, ack, maxStaleMs, waits: !reads && ack === AckMode.Local && this.#often(WAIT_SHARE) }
   }
 
   /**
-   * Sends a request to the member with the number `turn`, or to a random one. Request and response
-   * are delayed, and a member that has ended does not respond.
+   * Pops again whenever the member reports a change of the list, as BLPOP does. `KeyWaiters` itself
+   * uses promises, which do not run on virtual time.
    */
-  #ask(what: string, operation: Operation, turn: number | null, done: (answer: Answer) => void): void {
-    const { clock, network, random } = this.#cluster
-    // A Service leads to ready members only. Other clients may use any address.
-    const instances = [...this.#cluster.instances.values()].filter(
-      ({ accepting, node }) => accepting && (!this.#plan.strict.flawless || node.ready().ok),
-    )
-    const instance = instances[turn === null ? Math.floor(random.next() * instances.length) : turn % instances.length]
+  #block({ key, ack }: Message, instance: Instance): void {
+    let state: 'waiting' | 'popping' | 'due' | 'over' = 'waiting'
+    const attempt = (): void => {
+      if (state === 'popping') state = 'due'
+      if (state !== 'waiting' || !this.#writing || !instance.accepting) return
+      state = 'popping'
+      this.#send(plain(key, LPOP, ack), instance, ({ response }) => {
+        const isDue = state === 'due'
+        state = state === 'over' || response?.existed !== false ? 'over' : 'waiting'
+        if (isDue) attempt()
+      })
+    }
+    instance.clock.run(() => {
+      const changed = (name: string): void => (name === key.key ? attempt() : undefined)
+      const stop = instance.node.cache.cluster.observe({ changed, invalidated: () => {}, reset: attempt }, attempt)
+      instance.clock.after(BLOCK_MS, () => {
+        state = 'over'
+        stop()
+      })
+    })
+  }
+
+  /** `done` gets the last request of the message. */
+  #send(message: Message, instance: Instance | undefined, done: (request: Request) => void): void {
+    const { clock } = this.#cluster
+    const requests = this.#record(message, instance)
+    const last = requests.at(-1) as Request
     if (instance === undefined) {
-      clock.after(0, () => done({ fate: 'refused', ...NOTHING }))
+      this.#finish(message, requests, 'no member', 'refused', [])
+      clock.after(0, () => done(last))
       return
     }
+    const { cache } = instance.node
+    const responses: Response[] = []
+    let since = 0
+    const execute = (respond: (error: CacheError | null) => void): void => {
+      const operations = requests.map((request) => operationOf(message.key.key, request))
+      const each = (_: number, outcome: Outcome): void => {
+        const reply = replyOf(message.key.type, outcome)
+        responses.push({ existed: outcome.existed, version: formatVersion(outcome), reply })
+      }
+      since = cache.cluster.ownerVersion
+      if (operations.length > 1) cache.transact(operations, each, respond)
+      else
+        cache.execute(operations[0] as Operation, (error, outcome) => {
+          if (outcome !== null) each(0, outcome)
+          respond(error)
+        })
+    }
+    this.#ask(instance, execute, (error) => {
+      if (error === null) this.#finish(message, requests, 'ok', 'acknowledged', responses)
+      else
+        this.#finish(
+          message,
+          requests,
+          error?.code ?? 'silence',
+          error?.row.touched === 'no' ? 'refused' : 'unknown',
+          [],
+        )
+      if (error === null && message.waits) this.#wait(message.key, requests, instance, since, () => done(last))
+      else done(last)
+    })
+  }
+
+  #wait(
+    { key, slot }: KeyHistory,
+    requests: readonly Request[],
+    instance: Instance,
+    since: number,
+    done: () => void,
+  ): void {
+    if (!instance.accepting) {
+      done()
+      return
+    }
+    const wasAlone = this.#isAlone()
+    this.#ask<number>(
+      instance,
+      (respond) => instance.node.cache.cluster.confirm([slot], since, 1, WAIT_MS, respond),
+      (replicas) => {
+        const what = `${instance.name} answers WAIT 1 after #${requests[0]?.n} of ${key} in slot ${slot} with ${replicas}`
+        this.#parts.trace.effect(what)
+        if (replicas) for (const request of requests) request.isConfirmed = true
+        else if (this.#plan.strict.flawless && !wasAlone && !this.#isAlone())
+          this.#parts.verdict.broken('planned changes keep replicas', what)
+        done()
+      },
+    )
+  }
+
+  #record({ key, commands, ack, maxStaleMs }: Message, instance: Instance | undefined): Request[] {
+    const requests: Request[] = []
+    for (const command of commands)
+      requests.push({
+        n: ++this.#requests,
+        command,
+        ack: command.effect === 'read' ? AckMode.Local : ack,
+        maxStaleMs,
+        follows: requests.at(-1) ?? null,
+        fromMs: this.#cluster.clock.now(),
+        toMs: Number.POSITIVE_INFINITY,
+        through: instance?.name ?? 'nobody',
+        said: 'under way',
+        fate: 'unknown',
+        response: null,
+        isConfirmed: false,
+      })
+    key.requests.push(...requests)
+    return requests
+  }
+
+  #finish(
+    { key }: Message,
+    requests: readonly Request[],
+    said: string,
+    fate: Request['fate'],
+    responses: readonly Response[],
+  ): void {
+    this.answers.set(said, (this.answers.get(said) ?? 0) + 1)
+    for (const [i, request] of requests.entries()) {
+      const { n, command, ack, through } = request
+      const response = responses[i] ?? null
+      const isConfirmed = fate === 'acknowledged' && ack !== AckMode.Local
+      Object.assign(request, { said, fate, response, isConfirmed, toMs: this.#cluster.clock.now() })
+      const what = `${through} answers #${n} ${command.name} of ${key.key} in slot ${key.slot} with ${said}`
+      this.#parts.trace.effect(`${what} ${response?.version ?? ''}`)
+      if (fate === 'acknowledged' || !this.#plan.strict.flawless || through === 'nobody') continue
+      if (said === 'NO_REPLICAS' && this.#isAlone()) continue
+      const isAboutReplicas = said === 'NOT_CONFIRMED' || said === 'NO_REPLICAS'
+      this.#parts.verdict.broken(
+        isAboutReplicas ? 'planned changes keep replicas' : 'planned changes lose nothing',
+        what,
+      )
+    }
+  }
+
+  /** Request and response are delayed. `done` gets `undefined` if no response arrives in time. */
+  #ask<T>(instance: Instance, send: (respond: (response: T) => void) => void, done: (response?: T) => void): void {
+    const { clock, instances, network } = this.#cluster
     let over = false
     this.underWay++
-    const finish = (answer: Answer, said: string): void => {
+    const finish = (response?: T): void => {
       if (over) return
       over = true
       timer.cancel()
       this.underWay--
-      this.answers.set(said, (this.answers.get(said) ?? 0) + 1)
-      this.#trace.effect(
-        `${instance.name} answers ${what} of ${operation.keyBytes()} with ${said} ${answer.value?.slice(0, 20) ?? ''}`,
-      )
-      if (answer.fate !== 'acknowledged' && this.#plan.strict.flawless && !(said === 'NO_REPLICAS' && this.#isAlone()))
-        this.#verdict.broken(
-          said === 'NOT_CONFIRMED' ? 'planned changes keep replicas' : 'planned changes lose nothing',
-          `${what} of ${operation.keyBytes()} at ${instance.name}: ${said}`,
-        )
-      done(answer)
+      done(response)
     }
-    const timer = clock.after(TIMEOUT_MS, () => finish({ fate: 'unknown', ...NOTHING }, 'silence'))
-    clock.after(network.delay(), () => instance.clock.run(() => this.#execute(instance, operation, finish)))
+    const timer = clock.after(TIMEOUT_MS, finish)
+    const respond = (response: T): void => {
+      if (!instance.clock.dead && instances.get(instance.name) === instance)
+        clock.after(network.delay(), () => finish(response))
+    }
+    clock.after(network.delay(), () => instance.clock.run(() => send(respond)))
   }
 
-  #execute(instance: Instance, operation: Operation, finish: (answer: Answer, said: string) => void): void {
-    const slot = slotOf(operation.keyBytes())
-    const contested = this.#executors(slot) > 1
-    const unmerged = this.#needsMerge(slot)
-    instance.node.cache.execute(operation, (error, outcome) => {
-      const value = outcome?.entry?.valueBytes().toString()
-      const existed = outcome?.existed === true
-      if (instance.clock.dead || this.#cluster.instances.get(instance.name) !== instance) return
-      const divided = unmerged || this.#isDivided(slot) || (contested && this.#haveMet(slot))
-      this.#cluster.clock.after(this.#cluster.network.delay(), () => {
-        if (error === null) finish({ fate: 'acknowledged', value, existed, divided }, 'ok')
-        else finish({ fate: NOT_EXECUTED.has(error.code) ? 'refused' : 'unknown', ...NOTHING }, error.code)
-      })
-    })
-  }
-
-  /**
-   * Whether both sides of a partition serve the slot, or have not merged yet. Each side has a
-   * primary and another member that follows its term. A deposed primary without such a member is
-   * not a side.
-   */
-  #isDivided(slot: number): boolean {
-    const instances = [...this.#cluster.instances.values()]
-    if (this.#needsMerge(slot)) return true
-    const sides = instances.filter((instance) => {
-      const { replication } = instance.node.internals
-      const term = replication.term(slot)
-      // A fenced primary counts too.
-      if (term === null || !replication.isPrimary(slot)) return false
-      // A primary with a minority term counts until it learns that it is deposed. Its replicas may
-      // have acknowledged writes and then learned it first.
-      return (
-        !term.hasQuorum ||
-        instances.some((other) => other !== instance && sameTerm(other.node.internals.replication.term(slot), term))
-      )
-    })
-    return sides.length > 1
-  }
-
-  /** Whether any copy of the slot still needs a merge. */
-  #needsMerge(slot: number): boolean {
-    return [...this.#cluster.instances.values()].some(({ node }) => node.internals.replication.needsMerge(slot))
-  }
-
-  #executors(slot: number): number {
-    // A call to a paused member would make it notice the pause too early.
-    return [...this.#cluster.instances.values()].filter(
-      ({ clock, node }) => !clock.paused && node.internals.replication.executes(slot),
-    ).length
-  }
-
-  /**
-   * Whether all members know the same term. A request that arrived during a partition can be
-   * answered after it.
-   */
-  #haveMet(slot: number): boolean {
-    const [first, ...others] = [...this.#cluster.instances.values()].map(({ node }) =>
-      node.internals.replication.term(slot),
+  /** A Service leads to ready members only. Other clients may use any address. */
+  #member(): Instance | undefined {
+    return this.#pick(
+      [...this.#cluster.instances.values()].filter(
+        ({ accepting, node }) => accepting && (!this.#plan.strict.flawless || node.ready().ok),
+      ),
     )
-    return others.every((term) => sameTerm(term, first ?? null))
   }
 
-  /**
-   * Whether fewer than two members are ready and staying. No replica can acknowledge a write then.
-   */
+  /** Whether fewer than two members are ready and staying. No replica can acknowledge a write then. */
   #isAlone(): boolean {
     const instances = [...this.#cluster.instances.values()]
     return instances.filter((instance) => !this.#cluster.isStopping(instance) && instance.node.ready().ok).length < 2
   }
 
-  #later(fn: () => void): void {
-    this.#cluster.clock.after(INTERVAL_MS * (0.5 + this.#cluster.random.next()), fn)
+  #after(meanMs: number, fn: () => void): void {
+    this.#cluster.clock.after(meanMs * (0.5 + this.#random.next()), () => {
+      if (this.#writing) fn()
+    })
+  }
+
+  #often(share: number): boolean {
+    return this.#random.next() < share
+  }
+
+  #pick<T>(items: readonly T[]): T {
+    return items[Math.floor(this.#random.next() * items.length)] as T
   }
 }
 
-const ACKS = ['local', 'replica', 'all']
+function plain(key: KeyHistory, command: Command, ack: AckMode): Message {
+  return { key, commands: [command], ack, maxStaleMs: 0, waits: false }
+}
 
-function storyOf({ steps }: KeyHistory): string {
-  return steps
-    .slice(-6)
-    .map(
-      ({ value, ack, fate, idle }) =>
-        `${value === undefined ? 'delete' : `set ${value.slice(0, 20)}`} (${ACKS[ack]}) ${fate}${idle ? ', found nothing' : ''}`,
-    )
-    .join(', ')
+function operationOf(key: string, { command, n, ack, maxStaleMs }: Request): Operation {
+  // The value of a SET names its request, and without an origin it takes the path of plain writes.
+  const origin = command === SET || command.effect === 'read' ? '' : String(n)
+  return Object.assign(command.operation(key, n), { ack, maxStaleMs, origin })
 }

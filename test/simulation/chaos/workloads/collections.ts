@@ -8,11 +8,12 @@ import { HashCommand, ListCommand, putString, StringReader, stringBytes } from '
 import { SeededRandom } from '../../../../src/lib/random.ts'
 import type { CacheError } from '../../../../src/model/errors.ts'
 import type { Cluster } from '../../../support/cluster.ts'
+import type { Exemptions } from '../exemptions.ts'
 import type { Plan } from '../plan.ts'
+import type { Span } from '../timeline.ts'
 import type { Trace } from '../trace.ts'
 import type { Verdict } from '../verdict.ts'
 import { ClientLoop, TIMEOUT_MS } from './client-loop.ts'
-import type { Clients } from './clients.ts'
 
 const LISTS = ['list-0', 'list-1']
 const HASHES = ['hash-0', 'hash-1']
@@ -26,6 +27,8 @@ interface Run {
   fate: Fate
   /** Of the deletion of the field. */
   deleted: Fate | null
+  /** Of the last acknowledged request. */
+  span: Span
 }
 
 interface Answer {
@@ -34,7 +37,7 @@ interface Answer {
 }
 
 interface CollectionsParts {
-  readonly clients: Clients
+  readonly exemptions: Exemptions
   readonly trace: Trace
   readonly verdict: Verdict
 }
@@ -70,18 +73,18 @@ export class Collections {
 
   /** At rest. */
   judge(): void {
-    if (!this.#plan.collections || this.#plan.kind === 'pressure') return
+    if (!this.#plan.collections) return
     for (const key of LISTS)
-      this.#read(key, ListCommand.Range, [Buffer.from('0'), Buffer.from('-1')], (found) => {
+      this.#read(key, ListCommand.Range, [Buffer.from('0'), Buffer.from('-1')], (found, seen) => {
         for (const [number, run] of this.#runs.entries())
-          if (run.key === key) this.#judgeRun(number, run, found.filter((one) => one === String(number)).length)
+          if (run.key === key) this.#judgeRun(number, run, found.filter((one) => one === String(number)).length, seen)
       })
     for (const key of HASHES) {
       const numbers = [...this.#runs.keys()].filter((number) => this.#runs[number]?.key === key)
       const fields = numbers.map((number) => Buffer.from(String(number)))
-      this.#read(key, HashCommand.Get, fields, (found) => {
+      this.#read(key, HashCommand.Get, fields, (found, seen) => {
         for (const [i, number] of numbers.entries())
-          this.#judgeRun(number, this.#runs[number] as Run, found[i] === null ? 0 : 1)
+          this.#judgeRun(number, this.#runs[number] as Run, found[i] === null ? 0 : 1, seen)
       })
     }
     this.#cluster.runUntil(() => this.idle, 2 * TIMEOUT_MS, 'the collections to be read')
@@ -91,21 +94,20 @@ export class Collections {
     key: string,
     code: number,
     strings: readonly Buffer[],
-    judge: (found: readonly (string | null)[]) => void,
+    judge: (found: readonly (string | null)[], seen: Span) => void,
   ): void {
-    this.#ask(Op.ReadCollection, key, code, strings, (answer) => {
+    this.#ask(Op.ReadCollection, key, code, strings, (answer, span) => {
       if (answer === null || answer.error !== null)
         this.#parts.verdict.broken('members converge', `${key} cannot be read at rest: ${answer?.error?.message}`)
-      else judge(answer.strings)
+      else judge(answer.strings, span)
     })
   }
 
-  #judgeRun(number: number, { key, fate, deleted }: Run, count: number): void {
-    // After a partition, the newest version of each key wins.
-    const mayBeLost = !this.#plan.strict.oneExecutor || this.#parts.clients.memoryLost
-    const isLost = count === 0 && fate === 'acknowledged' && deleted === null && !mayBeLost
-    const isBack = count > 0 && deleted === 'acknowledged' && !mayBeLost
-    if (count > 1 || (count > 0 && fate === 'refused') || isLost || isBack)
+  #judgeRun(number: number, { key, fate, deleted, span }: Run, count: number, seen: Span): void {
+    const isLost = count === 0 && fate === 'acknowledged' && deleted === null
+    const isBack = count > 0 && deleted === 'acknowledged'
+    const isUndone = (isLost || isBack) && !this.#parts.exemptions.ofLoss(key, span, seen)
+    if (count > 1 || (count > 0 && fate === 'refused') || isUndone)
       this.#parts.verdict.broken(
         'collections keep changes',
         `${fate} run ${number} (deletion ${deleted}) is ${count} times in ${key}`,
@@ -119,7 +121,8 @@ export class Collections {
     if (own >= 0 && this.#random.next() < 0.2) {
       const run = this.#runs[own] as Run
       run.deleted = 'unknown'
-      this.#write(run.key, HashCommand.Delete, [Buffer.from(String(own))], (fate) => {
+      this.#write(run.key, HashCommand.Delete, [Buffer.from(String(own))], (fate, span) => {
+        if (fate === 'acknowledged') run.span = span
         run.deleted = fate === 'refused' ? null : fate
       })
       return
@@ -129,6 +132,7 @@ export class Collections {
       key: keys[Math.floor(this.#random.next() * keys.length)] as string,
       fate: 'unknown',
       deleted: null,
+      span: { fromMs: 0, toMs: 0 },
     }
     const number = Buffer.from(String(this.#runs.push(run) - 1))
     const isList = LISTS.includes(run.key)
@@ -136,17 +140,17 @@ export class Collections {
       run.key,
       isList ? ListCommand.PushRight : HashCommand.Set,
       isList ? [number] : [number, VALUE],
-      (fate) => {
-        run.fate = fate
+      (fate, span) => {
+        Object.assign(run, { fate, span })
       },
     )
   }
 
-  #write(key: string, code: number, strings: readonly Buffer[], done: (fate: Fate) => void): void {
-    this.#ask(Op.WriteCollection, key, code, strings, (answer) => {
+  #write(key: string, code: number, strings: readonly Buffer[], done: (fate: Fate, span: Span) => void): void {
+    this.#ask(Op.WriteCollection, key, code, strings, (answer, span) => {
       const error = answer?.error
       const fate = error === null ? 'acknowledged' : error?.row.touched === 'no' ? 'refused' : 'unknown'
-      done(fate)
+      done(fate, span)
       if (this.#plan.strict.flawless && fate !== 'acknowledged' && error?.code !== 'NO_REPLICAS')
         this.#parts.verdict.broken(
           'planned changes lose nothing',
@@ -161,7 +165,7 @@ export class Collections {
     key: string,
     code: number,
     strings: readonly Buffer[],
-    done: (answer: Answer | null) => void,
+    done: (answer: Answer | null, span: Span) => void,
   ): void {
     const command = Buffer.alloc(1 + strings.reduce((sum, { length }) => sum + stringBytes(length), 0), code)
     let at = 1
@@ -174,12 +178,12 @@ export class Collections {
           respond({ error, strings: outcome === null ? [] : stringsOf(outcome) }),
         )
       },
-      (instance, answer) => {
+      (instance, answer, span) => {
         this.#parts.trace.effect(
           `${instance?.name} answers ${strings[0]} in ${key} with ${answer?.error?.code ?? answer?.strings.length}`,
         )
         // Nothing was sent if no member is ready.
-        if (instance !== null) done(answer)
+        if (instance !== null) done(answer, span)
       },
     )
   }

@@ -3,9 +3,9 @@
  * the cache or invalidate a prefix or a tag. An expired, flushed or invalidated value must never be
  * read again, neither during the failures nor afterwards.
  *
- * Only acknowledged writes are checked, and only if all clocks agree. If a flush or an invalidation
- * did not reach all members, it is checked after the failures have ended, because the other side of
- * a partition does not know of it.
+ * Only acknowledged writes are checked. If a flush or an invalidation did not reach all members, it
+ * is checked after the failures have ended, because the other side of a partition does not know of
+ * it.
  */
 
 import type { FlushResult } from '../../../../src/cache/cache.ts'
@@ -13,17 +13,16 @@ import { AckMode, ExpiryMode } from '../../../../src/cache/operation.ts'
 import { tagList } from '../../../../src/model/tags.ts'
 import type { Cluster, Instance } from '../../../support/cluster.ts'
 import { getOf, setOf } from '../../../support/operations.ts'
+import type { Exemptions } from '../exemptions.ts'
 import type { Plan } from '../plan.ts'
+import type { Timeline } from '../timeline.ts'
 import type { Trace } from '../trace.ts'
 import type { Verdict } from '../verdict.ts'
-import type { Clients } from './clients.ts'
 
 const INTERVAL_MS = 60
 const KEYS = 40
 const SHORTEST_MS = 500
 const LONGEST_MS = 6000
-/** If the clocks of the machines agree, the times of the members differ by less than this. */
-const CLOCK_SKEW_MS = 500
 const FLUSH_SHARE = 0.01
 const INVALIDATION_SHARE = 0.03
 const INVALIDATED_READS = 5
@@ -35,8 +34,6 @@ export const EXPIRING_KEY_CLIENTS = 4
 /** The prefix of their keys. */
 export const EXPIRING_PREFIX = 'fleeting-'
 const TIMEOUT_MS = 8000
-/** A flush may also remove writes of the following 250 ms. */
-const FLUSH_MARGIN_MS = 500
 
 interface Written {
   readonly key: number
@@ -61,7 +58,8 @@ interface Removal {
 }
 
 interface ExpiringKeysParts {
-  readonly clients: Clients
+  readonly exemptions: Exemptions
+  readonly timeline: Timeline
   readonly trace: Trace
   readonly verdict: Verdict
 }
@@ -96,7 +94,7 @@ export class ExpiringKeys {
   /** Reads every key after the run, when all TTLs have passed. */
   judge(): void {
     if (this.#plan.kind !== 'expiry') return
-    this.#cluster.clock.advance(LONGEST_MS + CLOCK_SKEW_MS)
+    this.#cluster.clock.advance(LONGEST_MS + SHORTEST_MS)
     for (let key = 0; key < KEYS; key++) this.#read(key, true)
     this.#cluster.runUntil(() => this.#inFlight === 0, 2 * TIMEOUT_MS, 'expiring keys to be read')
   }
@@ -156,17 +154,19 @@ export class ExpiringKeys {
 
   #check(name: string, found: string, value: string, sentMs: number, isFinal: boolean): void {
     const what = `${name}, ${found}`
-    const { verdict } = this.#parts
+    const { exemptions, verdict } = this.#parts
     const written = this.#written.get(value)
     if (written === undefined) {
       verdict.broken('no phantom writes', `${what}, which was never written`)
       return
     }
     const { ttlMs, acknowledgedMs } = written
-    if (!this.#plan.strict.ordered || !Number.isFinite(acknowledgedMs)) return
+    if (!Number.isFinite(acknowledgedMs)) return
     const expiredForMs = sentMs - acknowledgedMs - ttlMs
-    if (ttlMs > 0 && expiredForMs > CLOCK_SKEW_MS) {
-      verdict.broken(
+    const span = { fromMs: written.sentMs, toMs: this.#cluster.clock.now() }
+    if (ttlMs > 0 && expiredForMs > 0) {
+      verdict.brokenUnless(
+        () => exemptions.ofTiming(expiredForMs, span),
         'expired stays expired',
         `${what}, with a TTL of ${ttlMs} ms, ${Math.round(expiredForMs)} ms after it expired`,
       )
@@ -176,9 +176,11 @@ export class ExpiringKeys {
         name.startsWith(prefix) && (tag === '' || tag === written.tag) && beganMs > acknowledgedMs,
     )
     // If it did not reach all members, it can be lost with the member that executed it.
-    const before = removals.find(({ answeredMs, instance, reachedAll }) =>
-      isFinal ? reachedAll || !instance.clock.dead : reachedAll && answeredMs <= sentMs,
-    )
+    const before = removals.find(({ beganMs, answeredMs, instance, reachedAll }) => {
+      if (reachedAll) return answeredMs <= sentMs
+      const span = { fromMs: beganMs, toMs: answeredMs }
+      return isFinal && !instance.clock.dead && !exemptions.ofOrder(name, beganMs - acknowledgedMs, span)
+    })
     if (before !== undefined) {
       const kind =
         before.prefix + before.tag === '' ? 'a flush' : `the invalidation of ${before.tag || `${before.prefix}*`}`
@@ -191,17 +193,17 @@ export class ExpiringKeys {
 
   /** Other clients may lose their earlier writes, and those that they send during the flush. */
   #flush(): void {
-    const { clients, trace } = this.#parts
+    const { timeline, trace } = this.#parts
     const { clock } = this.#cluster
     const beganMs = clock.now()
-    clients.beginForgetting()
+    const span = { fromMs: beganMs, toMs: Number.POSITIVE_INFINITY }
+    timeline.flushes.push(span)
     this.#send((instance, done) =>
       instance.node.cache.flush((error, result) => {
         done()
         trace.effect(`${instance.name} answers flush with ${error?.code ?? 'ok'}`)
-        if (error !== null) return
-        const reachedAll = this.#removed('', beganMs, instance, result)
-        if (reachedAll) clock.after(FLUSH_MARGIN_MS, () => clients.endForgetting())
+        span.toMs = clock.now()
+        if (error === null) this.#removed('', beganMs, instance, result)
       }),
     )
   }
@@ -237,14 +239,13 @@ export class ExpiringKeys {
   }
 
   /**
-   * Records a flush or an invalidation, and returns whether every member has confirmed it. A member
-   * that was unreachable or unknown keeps serving old values until it learns of the removal.
+   * Records a flush or an invalidation. A member that was unreachable or unknown keeps serving old
+   * values until it learns of the removal.
    */
-  #removed(prefix: string, beganMs: number, instance: Instance, result: FlushResult | null, tag: string = ''): boolean {
+  #removed(prefix: string, beganMs: number, instance: Instance, result: FlushResult | null, tag: string = ''): void {
     const knowsAll = instance.node.internals.replication.otherMembers().length + 1 === this.#cluster.instances.size
     const reachedAll = result?.unreached.length === 0 && knowsAll
     this.#removals.push({ prefix, tag, beganMs, answeredMs: this.#cluster.clock.now(), instance, reachedAll })
-    return reachedAll
   }
 
   /**

@@ -4,7 +4,7 @@
  * clients change a record, and then delete its key or invalidate its prefix or its tag.
  *
  * Each record is used for a few seconds only, so what a failure did to its key is still there at
- * rest. Runs with wrong clocks are not judged.
+ * rest.
  */
 import { AckMode, Condition, Op, type Operation } from '../../../../src/cache/operation.ts'
 import { SeededRandom } from '../../../../src/lib/random.ts'
@@ -13,11 +13,12 @@ import { formatVersion, type Version } from '../../../../src/model/version.ts'
 import { askForLease } from '../../../../src/protocols/requests/lease-reads.ts'
 import type { Cluster, Instance } from '../../../support/cluster.ts'
 import { Asked, deleteOf, operationOf, setOf, type Told } from '../../../support/operations.ts'
+import type { Exemptions } from '../exemptions.ts'
 import type { Plan } from '../plan.ts'
+import { type Span, seconds } from '../timeline.ts'
 import type { Trace } from '../trace.ts'
 import type { Verdict } from '../verdict.ts'
 import { ClientLoop, TIMEOUT_MS } from './client-loop.ts'
-import type { Clients } from './clients.ts'
 
 /** The prefix of their keys. */
 export const FILL_PREFIX = 'filled-'
@@ -30,21 +31,17 @@ const RECORDS_IN_USE = 10
 const CHANGE_SHARE = 0.04
 const SLOW_SHARE = 0.6
 const DYING_SHARE = 0.1
-/** The clocks of members agree to within less. */
-const CLOCK_DOUBT_MS = 500
-
-/** A request. Without a response, it may be executed at any later time. */
-interface Span {
-  readonly sentMs: number
-  answeredMs: number
-}
+/** A lease is over at rest this long after its time, whatever the clocks did. */
+const REST_MS = 500
+/** An invalidation also ends the leases of the next moments. */
+const MARGIN_MS = 500
 
 interface Lease extends Span {
   readonly token: Version
+  /** The version of the record that its holder reads. */
+  readonly version: number
   /** The member of the client's connection. */
   readonly instance: Instance | null
-  /** The process that granted it, if it still ran at the response. */
-  readonly grantor: Instance | undefined
 }
 
 interface Change extends Span {
@@ -57,13 +54,15 @@ interface Change extends Span {
 interface Row {
   /** Also the prefix and the tag of the record. */
   readonly key: string
+  /** When it was first used. */
+  readonly fromMs: number
   readonly leases: Lease[]
   readonly changes: Change[]
   readonly fills: Span[]
 }
 
 interface LeasedFillsParts {
-  readonly clients: Clients
+  readonly exemptions: Exemptions
   readonly trace: Trace
   readonly verdict: Verdict
 }
@@ -106,13 +105,17 @@ export class LeasedFills {
 
   /** At rest, when all leases have ended. */
   judge(): void {
-    if (!this.#plan.leasedFills || !this.#plan.strict.ordered) return
-    this.#cluster.clock.advance(LEASE_MS + CLOCK_DOUBT_MS)
+    if (!this.#plan.leasedFills) return
+    this.#cluster.clock.advance(LEASE_MS + REST_MS)
     for (const row of this.#rows.values()) {
-      this.#execute(leaseOf(row), (told, { sentMs }) => {
-        if (told?.entry) this.#judgeValue(row, told.entry.value, sentMs)
+      this.#execute(leaseOf(row), (told, span) => {
+        if (told?.entry) this.#judgeValue(row, told.entry.value, span)
         else if (told?.token == null)
-          this.#parts.verdict.broken('leases end', `${row.key} has no value and no free lease at rest`)
+          this.#parts.verdict.brokenUnless(
+            () => this.#parts.exemptions.ofTiming(REST_MS, { fromMs: row.fromMs, toMs: span.toMs }),
+            'leases end',
+            `${row.key} has no value and no free lease at rest`,
+          )
       })
     }
     this.#cluster.runUntil(() => this.idle, 2 * TIMEOUT_MS, 'the keys of the leased fills to be read')
@@ -121,7 +124,13 @@ export class LeasedFills {
   #next(): void {
     const fill = this.#computed.shift()
     const number = Math.floor(this.#cluster.clock.now() / NEW_RECORD_MS + this.#random.next() * RECORDS_IN_USE)
-    const row = this.#rows.get(number) ?? { key: keyOf(number), leases: [], changes: [], fills: [] }
+    const row = this.#rows.get(number) ?? {
+      key: keyOf(number),
+      fromMs: this.#cluster.clock.now(),
+      leases: [],
+      changes: [],
+      fills: [],
+    }
     this.#rows.set(number, row)
     if (fill !== undefined) fill()
     else if (this.#random.next() < CHANGE_SHARE) this.#change(row)
@@ -130,34 +139,37 @@ export class LeasedFills {
 
   #read(row: Row): void {
     this.#execute(leaseOf(row), (told, span, instance) => {
-      // In a partition, the other side has not heard of a change yet.
-      if (told?.entry && this.#plan.strict.oneExecutor) this.#judgeValue(row, told.entry.value, span.sentMs)
+      if (told?.entry) this.#judgeValue(row, told.entry.value, span)
       if (told?.token == null) return
-      const lease = { ...span, token: told.token, instance, grantor: this.#cluster.instances.get(told.token.writer) }
+      const lease = { ...span, token: told.token, version: row.changes.length, instance }
       for (const other of row.leases) this.#judgeLeases(row, other, lease)
       row.leases.push(lease)
       if (this.#random.next() < DYING_SHARE) return
-      const version = row.changes.length
       const computeMs = this.#random.next() * (this.#random.next() < SLOW_SHARE ? 1.5 * LEASE_MS : 200)
-      this.#cluster.clock.after(computeMs, () => this.#computed.push(() => this.#fill(row, lease, version)))
+      this.#cluster.clock.after(computeMs, () => this.#computed.push(() => this.#fill(row, lease)))
     })
   }
 
-  #fill(row: Row, { token: { ms, counter, writer }, answeredMs, instance }: Lease, version: number): void {
-    const operation = setOf(row.key, String(version), { condition: Condition.IfLease, ms, counter, writer })
-    const judge = (told: Told | null, { sentMs }: Span): void => {
-      const lateMs = Math.round(sentMs - answeredMs - LEASE_MS)
-      if (told?.written && lateMs > CLOCK_DOUBT_MS && this.#plan.strict.ordered)
-        this.#parts.verdict.broken('leases end', `${row.key} is filled ${lateMs} ms after the end of the lease`)
+  #fill(row: Row, lease: Lease): void {
+    const { ms, counter, writer } = lease.token
+    const operation = setOf(row.key, String(lease.version), { condition: Condition.IfLease, ms, counter, writer })
+    const judge = (told: Told | null, { fromMs, toMs }: Span): void => {
+      const lateMs = Math.round(fromMs - lease.toMs - LEASE_MS)
+      if (told?.written && lateMs > 0)
+        this.#parts.verdict.brokenUnless(
+          () => this.#parts.exemptions.ofTiming(lateMs, { fromMs: lease.fromMs, toMs }),
+          'leases end',
+          `${row.key} is filled ${lateMs} ms after the end of the lease`,
+        )
     }
-    row.fills.push(this.#execute(operation.setTags(tagList([Buffer.from(row.key)])), judge, instance))
+    row.fills.push(this.#execute(operation.setTags(tagList([Buffer.from(row.key)])), judge, lease.instance))
   }
 
   #change(row: Row): void {
     const { clock, instances } = this.#cluster
     const change = {
-      sentMs: clock.now(),
-      answeredMs: Number.POSITIVE_INFINITY,
+      fromMs: clock.now(),
+      toMs: Number.POSITIVE_INFINITY,
       version: row.changes.length + 1,
       isConfirmed: false,
     }
@@ -178,35 +190,38 @@ export class LeasedFills {
         this.#parts.trace.effect(
           `${instance?.name} answers change ${change.version} of ${row.key} by ${by} with ${isConfirmed}`,
         )
-        if (isConfirmed) Object.assign(change, { isConfirmed, answeredMs: clock.now() })
+        if (isConfirmed) Object.assign(change, { isConfirmed, toMs: clock.now() })
       },
     )
   }
 
   /** A second lease needs a reason: the first has ended, or another side has granted it. */
   #judgeLeases(row: Row, one: Lease, other: Lease): void {
-    const fromMs = Math.min(one.sentMs, other.sentMs)
-    const toMs = other.answeredMs
-    const { oneExecutor, ordered } = this.#plan.strict
-    if (!ordered || this.#parts.clients.memoryLost || toMs - fromMs > LEASE_MS - CLOCK_DOUBT_MS) return
-    if (!oneExecutor && (one.grantor === undefined || one.grantor !== other.grantor)) return
-    if ([...row.changes, ...row.fills].some(({ answeredMs }) => answeredMs + CLOCK_DOUBT_MS >= fromMs)) return
-    this.#parts.verdict.broken(
+    const { exemptions } = this.#parts
+    const both = { fromMs: Math.min(one.fromMs, other.fromMs), toMs: other.toMs }
+    if ([...row.changes, ...row.fills].some(({ toMs }) => toMs + MARGIN_MS >= both.fromMs)) return
+    this.#parts.verdict.brokenUnless(
+      () =>
+        exemptions.ofTiming(LEASE_MS - (both.toMs - both.fromMs), both) ||
+        (one.token.writer !== other.token.writer && exemptions.ofLoss(row.key, one, both)),
       'one lease at a time',
       `${row.key} has the leases ${formatVersion(one.token)} and ${formatVersion(other.token)}`,
     )
   }
 
-  #judgeValue(row: Row, value: string, sentMs: number): void {
-    if (!this.#plan.strict.ordered || this.#parts.clients.memoryLost) return
-    const missed = row.changes.find(
-      ({ version, isConfirmed, answeredMs }) => isConfirmed && version > Number(value) && answeredMs < sentMs,
-    )
-    if (missed !== undefined)
-      this.#parts.verdict.broken(
+  #judgeValue(row: Row, value: string, seen: Span): void {
+    const { exemptions } = this.#parts
+    const lease = row.leases.findLast(({ version }) => version === Number(value))
+    for (const change of row.changes) {
+      if (!change.isConfirmed || change.version <= Number(value) || change.toMs >= seen.fromMs) continue
+      this.#parts.verdict.brokenUnless(
+        () =>
+          exemptions.ofReplacement(row.key, change, seen) ||
+          exemptions.ofOrder(row.key, change.fromMs - (lease?.toMs ?? 0), change),
         'fills are current',
-        `${row.key} has version ${value} of its record after change ${missed.version}`,
+        `${row.key} has version ${value} of its record after change ${change.version} of ${seconds(change.fromMs)} s`,
       )
+    }
   }
 
   /** `done` gets `null` after an error and without a response. */
@@ -216,7 +231,7 @@ export class LeasedFills {
     through: Instance | null = null,
   ): Span {
     const { clock } = this.#cluster
-    const span = { sentMs: clock.now(), answeredMs: Number.POSITIVE_INFINITY }
+    const span = { fromMs: clock.now(), toMs: Number.POSITIVE_INFINITY }
     const asked = new Asked()
     this.#loop.ask<Told | null>(
       ({ node }, respond) =>
@@ -225,7 +240,7 @@ export class LeasedFills {
           respond(asked.told)
         }),
       (instance, told) => {
-        if (told !== null) span.answeredMs = clock.now()
+        if (told !== null) span.toMs = clock.now()
         const what = `${operation.code === Op.Lease ? 'read' : 'fill'} of ${operation.keyBytes()}`
         this.#parts.trace.effect(
           `${instance?.name} answers ${what} with ${asked.state} ${told?.written} ${told?.version}`,

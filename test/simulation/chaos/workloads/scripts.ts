@@ -17,11 +17,12 @@ import type { RespServerState, Session } from '../../../../src/protocols/resp/se
 import { ScriptEngine } from '../../../../src/scripting/index.ts'
 import { accessWith } from '../../../support/access.ts'
 import type { Cluster, Instance } from '../../../support/cluster.ts'
+import type { Exemptions } from '../exemptions.ts'
 import type { Plan } from '../plan.ts'
+import type { Span } from '../timeline.ts'
 import type { Trace } from '../trace.ts'
 import type { Verdict } from '../verdict.ts'
 import { ClientLoop, TIMEOUT_MS } from './client-loop.ts'
-import type { Clients } from './clients.ts'
 
 /** Appends the argument, if there is one, and returns the values. */
 const SCRIPT = Buffer.from(`
@@ -39,15 +40,16 @@ const GROUPS: readonly (readonly string[])[] = [
   ['script-3a', 'script-3b'],
 ]
 /** Error replies which say that nothing was executed. */
-const UNWRITTEN = /^-(TRYAGAIN|NOREPLICAS) /
+const UNWRITTEN = /^-(TRYAGAIN|NOREPLICAS|CLUSTERDOWN) /
 
 interface Run {
   readonly group: readonly string[]
   status: 'acknowledged' | 'refused' | 'unknown'
+  span: Span
 }
 
 interface ScriptsParts {
-  readonly clients: Clients
+  readonly exemptions: Exemptions
   readonly trace: Trace
   readonly verdict: Verdict
 }
@@ -120,33 +122,34 @@ export class Scripts {
   judge(): void {
     if (!this.#plan.scripts) return
     for (const group of GROUPS)
-      this.#ask(group, null, (reply) => {
+      this.#ask(group, null, (reply, seen) => {
         const values = valuesOf(reply)
         if (values === null)
           this.#parts.verdict.broken('members converge', `${group} cannot be read after the run: ${reply}`)
         else
-          for (const [number, run] of this.#runs.entries()) if (run.group === group) this.#judgeRun(number, run, values)
+          for (const [number, run] of this.#runs.entries())
+            if (run.group === group) this.#judgeRun(number, run, values, seen)
       })
     this.#cluster.runUntil(() => this.idle, 2 * TIMEOUT_MS, 'the keys of scripts to be read')
   }
 
-  #judgeRun(number: number, { group, status }: Run, values: readonly string[][]): void {
+  #judgeRun(number: number, { group, status, span }: Run, values: readonly string[][], seen: Span): void {
     const counts = values.map((numbers) => numbers.filter((one) => one === String(number)).length)
     const most = Math.max(...counts)
-    const least = Math.min(...counts)
-    // After a partition, the newest version of each key wins.
-    const mayBeLost = !this.#plan.strict.oneExecutor || this.#parts.clients.memoryLost
-    const mayBePartial = !isOneSlot(group) && (status === 'unknown' || mayBeLost)
-    const isLost = least === 0 && status === 'acknowledged' && !mayBeLost
-    if (most > 1 || (most > 0 && status === 'refused') || (most > least && !mayBePartial) || isLost)
+    const isLost = (key: string, i: number): boolean =>
+      counts[i] === 0 && !this.#parts.exemptions.ofLoss(key, span, seen)
+    // A script over several slots whose outcome is unknown may have been written in part.
+    const isWhole = status === 'acknowledged' || (most > 0 && isOneSlot(group))
+    if (most > 1 || (most > 0 && status === 'refused') || (isWhole && group.some(isLost)))
       this.#parts.verdict.broken('scripts are atomic', `${status} run ${number} is in ${group}: ${counts} times`)
   }
 
   #next(): void {
     const group = GROUPS[Math.floor(this.#random.next() * GROUPS.length)] as readonly string[]
-    const run: Run = { group, status: 'unknown' }
+    const run: Run = { group, status: 'unknown', span: { fromMs: 0, toMs: 0 } }
     const number = this.#runs.push(run) - 1
-    this.#ask(group, number, (reply) => {
+    this.#ask(group, number, (reply, span) => {
+      run.span = span
       const values = valuesOf(reply)
       if (values !== null) run.status = 'acknowledged'
       else if (UNWRITTEN.test(reply)) run.status = 'refused'
@@ -161,7 +164,7 @@ export class Scripts {
   }
 
   /** Runs the script at any member. `done` gets its reply, or an empty one. */
-  #ask(group: readonly string[], number: number | null, done: (reply: string) => void): void {
+  #ask(group: readonly string[], number: number | null, done: (reply: string, span: Span) => void): void {
     const keys = group.map((key) => Buffer.from(key))
     const args = number === null ? [] : [Buffer.from(String(number))]
     this.#loop.ask<string>(
@@ -176,10 +179,10 @@ export class Scripts {
           respond(reply.toString()),
         )
       },
-      (instance, response) => {
+      (instance, response, span) => {
         const reply = instance === null ? '-TRYAGAIN no member is ready' : (response ?? '')
         this.#parts.trace.effect(`${instance?.name} answers run ${number} on ${group} with ${reply.slice(0, 40)}`)
-        done(reply)
+        done(reply, span)
       },
     )
   }

@@ -7,25 +7,28 @@ import { AckMode, Op } from '../../../../src/cache/operation.ts'
 import { SeededRandom } from '../../../../src/lib/random.ts'
 import type { Cluster } from '../../../support/cluster.ts'
 import { getOf, operationOf } from '../../../support/operations.ts'
+import type { Exemptions } from '../exemptions.ts'
 import type { Plan } from '../plan.ts'
+import type { Span } from '../timeline.ts'
 import type { Trace } from '../trace.ts'
 import type { Verdict } from '../verdict.ts'
 import { ClientLoop, TIMEOUT_MS } from './client-loop.ts'
-import type { Clients } from './clients.ts'
 
 const ACCOUNTS = 5
 /** Errors that say that nothing was written. */
-const UNWRITTEN: ReadonlySet<string> = new Set(['NO_REPLICAS', 'TRY_AGAIN', 'BUSY', 'OUT_OF_MEMORY'])
+const UNWRITTEN: ReadonlySet<string> = new Set(['NO_REPLICAS', 'TRY_AGAIN', 'BUSY', 'OUT_OF_MEMORY', 'PARTITIONED'])
 
 interface Account {
   readonly key: string
   acknowledged: number
   /** The sum of amounts that may have been written. */
   possiblyApplied: number
+  /** The acknowledged transfers. */
+  readonly changes: { readonly amount: number; readonly span: Span }[]
 }
 
 interface TransfersParts {
-  readonly clients: Clients
+  readonly exemptions: Exemptions
   readonly trace: Trace
   readonly verdict: Verdict
 }
@@ -39,6 +42,7 @@ export class Transfers {
     key: `account-${i}`,
     acknowledged: 0,
     possiblyApplied: 0,
+    changes: [],
   }))
   readonly #loop: ClientLoop
 
@@ -65,11 +69,13 @@ export class Transfers {
   /** Checks the accounts after the run. */
   judge(): void {
     if (!this.#plan.transfers) return
-    if (!this.#plan.strict.oneExecutor || this.#parts.clients.memoryLost) return
-    this.#read((values) => {
-      for (const [i, { key, acknowledged, possiblyApplied }] of this.#accounts.entries()) {
+    this.#read((values, seen) => {
+      for (const [i, { key, acknowledged, possiblyApplied, changes }] of this.#accounts.entries()) {
         const value = values[i] as number
-        if (Math.abs(value - acknowledged) > possiblyApplied)
+        const wrongBy = Math.abs(value - acknowledged) - possiblyApplied
+        if (wrongBy <= 0) continue
+        const lost = changes.filter(({ span }) => this.#parts.exemptions.ofLoss(key, span, seen))
+        if (wrongBy > lost.reduce((sum, { amount }) => sum + amount, 0))
           this.#parts.verdict.broken(
             'transactions are atomic',
             `${key} has ${value}; acknowledged ${acknowledged}, possibly applied ${possiblyApplied}`,
@@ -103,25 +109,26 @@ export class Transfers {
       operationOf(Op.Increment, from.key, `${-amount}`, { ack: AckMode.Replica }),
       operationOf(Op.Increment, to.key, `${amount}`, { ack: AckMode.Replica }),
     ]
-    this.#ask(`transfer of ${amount} from ${from.key} to ${to.key}`, list, (error) => {
+    this.#ask(`transfer of ${amount} from ${from.key} to ${to.key}`, list, (error, span) => {
       if (error !== null && !UNWRITTEN.has(error)) return
       for (const account of [from, to]) account.possiblyApplied -= amount
       if (error !== null) return
+      for (const account of [from, to]) account.changes.push({ amount, span })
       from.acknowledged -= amount
       to.acknowledged += amount
     })
   }
 
-  #read(done: (values: readonly number[]) => void): void {
+  #read(done: (values: readonly number[], span: Span) => void): void {
     const values: number[] = []
     const list = this.#accounts.map(({ key }) => getOf(key))
-    this.#ask('read of all accounts', list, (error) => (error === null ? done(values) : undefined), values)
+    this.#ask('read of all accounts', list, (error, span) => (error === null ? done(values, span) : undefined), values)
   }
 
   #ask(
     what: string,
     list: readonly ReturnType<typeof getOf>[],
-    done: (error: string | null) => void,
+    done: (error: string | null, span: Span) => void,
     values: number[] = [],
   ): void {
     this.#loop.ask<{ readonly error: string | null }>(
@@ -133,16 +140,16 @@ export class Transfers {
           },
           (error) => respond({ error: error?.code ?? null }),
         ),
-      (instance, response) => {
+      (instance, response, span) => {
         if (instance === null) {
-          done('TRY_AGAIN')
+          done('TRY_AGAIN', span)
           return
         }
         const error = response === null ? 'silence' : response.error
         this.#parts.trace.effect(`${instance.name} answers ${what} with ${error ?? 'ok'}`)
         if (error !== null && this.#plan.strict.flawless && error !== 'NO_REPLICAS')
           this.#parts.verdict.broken('planned changes lose nothing', `${what} at ${instance.name}: ${error}`)
-        done(error)
+        done(error, span)
       },
     )
   }

@@ -1,0 +1,276 @@
+/**
+ * Exemptions: the only reasons for which a client may miss a write. Each one covers one key or slot
+ * for one span of time, and quotes the sentence of docs/concepts/consistency.md that allows it. They
+ * follow from what has happened (`timeline.ts`), never from the plan of a run. No write may be
+ * missed if all changes are planned.
+ */
+import { AckMode } from '../../../src/cache/operation.ts'
+import { slotOf } from '../../../src/model/slot.ts'
+import { compareVersions } from '../../../src/model/version.ts'
+import { type Change, type Changes, isConfirmed, isDeletion, isFromMissing, type State } from './history/changes.ts'
+import type { KeyHistory, Request, Write } from './history/history.ts'
+import type { Plan } from './plan.ts'
+import type { End, Span, Timeline } from './timeline.ts'
+
+export const EXEMPTIONS = {
+  divided: 'While a slot is divided, each side serves its own copy, until the copies are merged.',
+  'two sides': 'If both sides have changed the same value, the changes of one side are lost.',
+  'created later': 'A value that one side creates for a missing key can replace an earlier write of the other side.',
+  'close writes':
+    'Writes on two sides are unordered if they are closer in time than the clocks of their members differ.',
+  'last moments': 'A crash can undo the writes of its last moments that no replica has confirmed.',
+  'broken link': 'With three or more members, one broken link and one crash undo at most 3 s of such writes.',
+  'only copy': 'After further faults, or with two members, a crash undoes the writes that only this member had.',
+  'two failures':
+    'If a second member ends before the lost copies are replaced, writes that only these two had are lost.',
+  'power cut': 'If all members lose power, the writes of the last 2 s can be lost.',
+  'old volume': 'A write that returns with a volume can replace the changes that were made without it.',
+  purged: 'A member that returns from a partition discards the entries that a purged tombstone may have deleted.',
+  evicted: 'A key that any of its copies has evicted can be missing.',
+  flushed: 'A flush also deletes what is written while it runs, and up to 200 ms later.',
+  repeated: 'A plain `SET` or `DELETE` whose response was lost between members can be executed twice.',
+  clocks: 'An entry or a lease can end earlier or later by as much as the clocks of members differ or step.',
+} as const
+
+export type Exemption = keyof typeof EXEMPTIONS
+
+/** A request has found a state that does not account for a change. */
+export interface Lack {
+  readonly history: KeyHistory
+  readonly changes: Changes
+  readonly change: Change
+  readonly request: Request
+  readonly state: State
+  /** When the state may have been current. */
+  readonly seen: Span
+}
+
+/** More than a message takes if no fault delays it. */
+const LAST_MOMENTS_MS = 100
+const BROKEN_LINK_MS = 3000
+/** A change is on disk after a second, and the time that a write and a sync take. */
+const SYNCED_MS = 2000
+const FLUSH_MARGIN_MS = 200
+/** Clocks are read in whole ms. */
+const ROUNDING_MS = 2
+
+export class Exemptions {
+  /** How often each one was needed. */
+  readonly used: Partial<Record<Exemption, number>> = {}
+  readonly #plan: Plan
+  readonly #timeline: Timeline
+
+  constructor(plan: Plan, timeline: Timeline) {
+    this.#plan = plan
+    this.#timeline = timeline
+  }
+
+  /** Whether a request may miss a change of a key that has a history. */
+  ofLack(lack: Lack): boolean {
+    if (this.#plan.strict.flawless) return false
+    return this.#use(
+      this.#removed(lack) ??
+        this.#overruled(lack, lack.state) ??
+        this.#undone(lack) ??
+        this.#destroyed(lack) ??
+        this.#purged(lack) ??
+        this.#elsewhere(lack),
+    )
+  }
+
+  /** Whether a request during `seen` may miss a confirmed change of a value. For other keys. */
+  ofLoss(key: string, write: Span, seen: Span): boolean {
+    if (this.#plan.strict.flawless) return false
+    const slot = slotOf(Buffer.from(key))
+    if (this.#timeline.isDivided(slot, write)) return this.#use('two sides')
+    // The value was built from a missing key, and the real one can return.
+    if (this.#plan.disks && this.#lostCopies(slot, { fromMs: 0, toMs: write.toMs })) return this.#use('old volume')
+    return this.ofReplacement(key, write, seen)
+  }
+
+  /** Like `ofLoss`, for a write that does not depend on the old value. */
+  ofReplacement(key: string, write: Span, seen: Span): boolean {
+    if (this.#plan.strict.flawless) return false
+    const slot = slotOf(Buffer.from(key))
+    const since = { fromMs: write.fromMs, toMs: seen.toMs }
+    if (this.#wasEvicted(key, since)) return this.#use('evicted')
+    if (this.#wasFlushed(since)) return this.#use('flushed')
+    if (this.#lostCopies(slot, since)) return this.#use('two failures')
+    return this.#use(this.#timeline.isDivided(slot, seen) ? 'divided' : null)
+  }
+
+  /** Whether a write that ended `gapMs` before `later` was sent may count as the newer one. */
+  ofOrder(key: string, gapMs: number, later: Span): boolean {
+    const both = { fromMs: later.fromMs - gapMs, toMs: later.toMs }
+    const isClose = gapMs <= this.#timeline.clockDifferenceMs(both) + ROUNDING_MS
+    return this.#use(isClose && this.#timeline.isDivided(slotOf(Buffer.from(key)), both) ? 'close writes' : null)
+  }
+
+  /** Whether a time to live that ran during the span may be wrong by `byMs`. */
+  ofTiming(byMs: number, span: Span): boolean {
+    return (
+      byMs <= ROUNDING_MS || this.#use(byMs <= this.#timeline.clockDifferenceMs(span) + ROUNDING_MS ? 'clocks' : null)
+    )
+  }
+
+  /** Whether a request may have been executed before this write. */
+  ofRepetition({ request, atMs }: Write): boolean {
+    const timeline = this.#timeline
+    const span = { fromMs: request.fromMs, toMs: atMs }
+    const mayBeLost = timeline.disturbances(span).length > 0 || timeline.lackedCopies(span)
+    return this.#use(
+      mayBeLost && request.command.effect === 'replace' && !this.#plan.strict.flawless ? 'repeated' : null,
+    )
+  }
+
+  #use(exemption: Exemption | null): boolean {
+    if (exemption !== null) this.used[exemption] = (this.used[exemption] ?? 0) + 1
+    return exemption !== null
+  }
+
+  /** The change is on the other side. */
+  #elsewhere({ history, change, request, seen }: Lack): Exemption | null {
+    if (request.ack !== AckMode.Local && this.#hasOneWriter(change, seen)) return null
+    return this.#timeline.isDivided(history.slot, seen) ? 'divided' : null
+  }
+
+  /** Whether the side that may write has had a copy of the change until the end of `seen`. */
+  #hasOneWriter(change: Change, seen: Span): boolean {
+    if (this.#plan.partition !== 'refuse' || !isConfirmed(change)) return false
+    return this.#timeline.keptAllButOne({ fromMs: change.request.fromMs, toMs: seen.toMs })
+  }
+
+  /** An eviction or a flush has removed the value. */
+  #removed({ history, change, state, seen }: Lack): Exemption | null {
+    const { value } = state
+    const missingMs = value === null ? state.atMs : isFromMissing(value) ? value.base.atMs : null
+    if (missingMs !== null && this.#wasEvicted(history.key, { fromMs: change.base.atMs, toMs: missingMs }))
+      return 'evicted'
+    // A member that has not heard of the flush may go on changing a value that it has deleted.
+    return this.#wasFlushed({ fromMs: change.base.request.fromMs, toMs: seen.toMs }) ? 'flushed' : null
+  }
+
+  /** The change has lost a merge against a write that the state comes from. */
+  #overruled(lack: Lack, { value, atMs }: State): Exemption | null {
+    const missingMs = value === null ? atMs : isFromMissing(value) ? value.base.atMs : 0
+    for (const rival of [...(value === null ? [] : [value]), ...lack.changes.deletionsUntil(missingMs)]) {
+      if (rival.write === null || (lack.change.lineage & rival.bit) !== 0n) continue
+      const exemption =
+        lack.change.request.command.effect === 'derive'
+          ? this.#beatsChange(lack, rival)
+          : this.#beatsReplacement(lack, rival)
+      if (exemption !== null) return exemption
+    }
+    return null
+  }
+
+  #beatsChange({ history, changes, change, seen }: Lack, rival: Change): Exemption | null {
+    if (isGuessed(rival) && !isFromMissing(change)) return null
+    // A member that is cut off can still replace the value without a confirmation, for a second.
+    const isReplaced = rival.base !== change.base && !isConfirmed(rival.base)
+    if (!isReplaced && this.#hasOneWriter(change, seen))
+      return rival.atMs < change.atMs ? this.#close(rival.write as Write, change) : null
+    // A change that is in flight when a partition begins reaches only one side.
+    if (this.#timeline.isDivided(history.slot, { fromMs: change.atMs, toMs: change.atMs + LAST_MOMENTS_MS }))
+      return 'two sides'
+    const [unseen] = changes.among(rival.lineage & ~change.accounts)
+    if (unseen === undefined || !this.#plan.disks) return null
+    return this.#timeline.ends.some(({ atMs }) => atMs >= unseen.atMs && atMs <= change.atMs) ? 'old volume' : null
+  }
+
+  #beatsReplacement({ history, change }: Lack, rival: Change): Exemption | null {
+    const [own, other] = [change.write, rival.base.write as Write]
+    if (own === null || isGuessed(rival) || own.instance === other.instance) return null
+    if (compareVersions(other.version, own.version) < 0) return null
+    const both = { fromMs: Math.min(own.atMs, other.atMs), toMs: Math.max(own.atMs, other.atMs) }
+    if (!this.#timeline.isDivided(history.slot, both) && !(this.#plan.disks && this.#timeline.lackedCopies(both)))
+      return null
+    return other.atMs > own.atMs ? 'created later' : this.#close(other, change)
+  }
+
+  /** An earlier write has a version that the clock of the later one had not reached. */
+  #close(earlier: Write, { request, write }: Change): Exemption | null {
+    if (write === null || write.instance === earlier.instance) return null
+    return earlier.version.ms + ROUNDING_MS >= request.fromMs + write.clockMs ? 'close writes' : null
+  }
+
+  /** The primary has ended soon after the change. */
+  #undone({ change, seen }: Lack): Exemption | null {
+    const { write, request, atMs } = change
+    const latestMs = write === null ? request.toMs : atMs
+    for (const end of this.#timeline.ends) {
+      if (end.atMs < Math.floor(atMs) || end.atMs > seen.toMs) continue
+      const ageMs = end.atMs - latestMs
+      if (end.members === 1 && this.#plan.kind === 'blackout' && ageMs <= SYNCED_MS) return 'power cut'
+      if (isConfirmed(change) || (write !== null && write.instance !== end.instance)) continue
+      if (ageMs <= LAST_MOMENTS_MS) return 'last moments'
+      if (ageMs <= BROKEN_LINK_MS && this.#faultsBefore(end, atMs) === 'one link') return 'broken link'
+    }
+    return null
+  }
+
+  /** A process has ended that had the only copy of the change. */
+  #destroyed(lack: Lack): Exemption | null {
+    const { history, changes, change, seen } = lack
+    const keeps = (write: Write): boolean =>
+      (changes.of(write).accounts & change.bit) !== 0n || (write.content === null && isDeletion(change))
+    for (const { end, ended, others } of history.holders) {
+      if (end.atMs < change.atMs || end.atMs > seen.toMs || others.some(keeps)) continue
+      if (!keeps(ended) && this.#overruled(lack, { value: changes.of(ended), atMs: end.atMs }) === null) continue
+      if (!isConfirmed(change) && this.#faultsBefore(end, change.atMs) === 'more') return 'only copy'
+      // In a blackout, the volumes keep the copies.
+      if (end.unrecoveredMs >= change.request.fromMs && this.#plan.kind !== 'blackout') return 'two failures'
+    }
+    return null
+  }
+
+  /** The change was on the other side while a tombstone that is not older was purged. */
+  #purged({ history: { slot }, change, seen }: Lack): Exemption | null {
+    const timeline = this.#timeline
+    const { write, atMs, base } = change
+    if (write === null || isDeletion(change)) return null
+    const isAlone = (untilMs: number): boolean =>
+      timeline.isDivided(slot, { fromMs: atMs, toMs: atMs + LAST_MOMENTS_MS }) ||
+      timeline.ends.some((end) => end.atMs >= atMs && end.atMs <= untilMs)
+    const createdMs = isFromMissing(change) ? 0 : (base.write as Write).version.ms
+    const purges = (timeline.purges[slot] ?? []).filter(
+      ({ stampMs, atMs }) => stampMs >= createdMs && atMs <= seen.toMs,
+    )
+    if (purges.length === 0 || purges.some(({ instance }) => instance === write.instance)) return null
+    return isAlone(seen.toMs) && timeline.isDivided(slot, { fromMs: atMs, toMs: seen.toMs }) ? 'purged' : null
+  }
+
+  /** What else has kept a write of `atMs` from its replicas before the end of a process. */
+  #faultsBefore(end: End, atMs: number): 'none' | 'one link' | 'more' {
+    const span = { fromMs: atMs, toMs: end.atMs }
+    const [first, second] = this.#timeline.disturbances(span)
+    if (second !== undefined || this.#timeline.lackedCopies(span, end)) return 'more'
+    if (first === undefined) return 'none'
+    return (first.kind === 'pair' || first.kind === 'reset') && end.members >= 3 ? 'one link' : 'more'
+  }
+
+  #wasEvicted(key: string, { fromMs, toMs }: Span): boolean {
+    return this.#timeline.evictions.get(key)?.some((atMs) => atMs >= Math.floor(fromMs) && atMs <= toMs) === true
+  }
+
+  /** Whether a flush ran at some time from the sending of a write until a later request. */
+  #wasFlushed({ fromMs, toMs }: Span): boolean {
+    return this.#timeline.flushes.some((flush) => {
+      const lateMs = fromMs - flush.toMs - FLUSH_MARGIN_MS - ROUNDING_MS
+      if (flush.fromMs > toMs) return false
+      return lateMs <= 0 || lateMs <= this.#timeline.clockDifferenceMs({ fromMs: flush.fromMs, toMs: fromMs })
+    })
+  }
+
+  /** Whether two processes ended during the span, the second one with the only copy of the slot. */
+  #lostCopies(slot: number, { fromMs, toMs }: Span): boolean {
+    return this.#timeline.ends.some(
+      ({ atMs, unrecoveredMs, soleCopies }) => unrecoveredMs >= fromMs && atMs <= toMs && soleCopies.has(slot),
+    )
+  }
+}
+
+/** Whether a member built the value from a missing key although it could not know that. */
+function isGuessed(change: Change): boolean {
+  return isFromMissing(change) && change.base.write?.isInMinority === true
+}

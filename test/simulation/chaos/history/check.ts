@@ -1,0 +1,152 @@
+/**
+ * Checks the history of one key.
+ *
+ * 1. Each write and each response is what the model of its command makes of the state that it found.
+ *    A refused request has written nothing, and no request has written twice.
+ * 2. The state that a request found accounts for every change that a client knew of when the
+ *    request was sent. For a write, also for the acknowledged writes that were executed before it.
+ *
+ * Without exemptions, the order of execution then is a linearization (Herlihy and Wing, 1990). Each
+ * missing change needs an exemption of its own. The invariants only name the kind of a violation.
+ */
+import type { Exemptions } from '../exemptions.ts'
+import type { Plan } from '../plan.ts'
+import { seconds, type Timeline } from '../timeline.ts'
+import type { Invariant, Verdict } from '../verdict.ts'
+import { type Change, Changes, isConfirmed, isFromMissing, type State } from './changes.ts'
+import { DEL, LPOP } from './commands.ts'
+import type { KeyHistory, Request, Write } from './history.ts'
+
+export interface CheckParts {
+  readonly plan: Plan
+  readonly timeline: Timeline
+  readonly exemptions: Exemptions
+  readonly verdict: Verdict
+}
+
+interface Finding {
+  readonly invariant: Invariant
+  readonly request: Request
+  readonly what: string
+  /** Other requests that explain it. */
+  readonly marked?: readonly Request[]
+}
+
+/** An acknowledged request whose result depends on the state of its key. */
+interface Observation {
+  readonly request: Request
+  readonly state: State
+  readonly own: Change | undefined
+}
+
+/** Reports the first violation of the key. */
+export function checkKey(history: KeyHistory, parts: CheckParts): void {
+  const finding = new KeyCheck(history, parts).findings().next().value
+  if (finding === undefined) return
+  const { invariant, request, what, marked = [] } = finding
+  const { key, slot } = history
+  parts.verdict.broken(
+    invariant,
+    `#${request.n} ${request.command.name} of ${key} in slot ${slot} ${what}${history.story(request, marked)}` +
+      `\n    ${parts.timeline.describe(slot)}`,
+    request.toMs,
+  )
+}
+
+class KeyCheck {
+  readonly #history: KeyHistory
+  readonly #parts: CheckParts
+  readonly #changes: Changes
+
+  constructor(history: KeyHistory, parts: CheckParts) {
+    this.#history = history
+    this.#parts = parts
+    this.#changes = new Changes(history)
+  }
+
+  *findings(): Generator<Finding, undefined> {
+    for (const write of this.#history.writes) yield* this.#checkWrite(write)
+    const observations: Observation[] = []
+    for (const request of this.#history.requests) yield* this.#checkResponse(request, observations)
+    for (const { request, state } of observations)
+      for (const change of this.#changes.among(state.value?.lineage ?? 0n))
+        change.knownMs = Math.min(change.knownMs, request.toMs)
+    for (const observation of observations) yield* this.#checkObservation(observation)
+  }
+
+  *#checkWrite(write: Write): Generator<Finding> {
+    const { request, found, content } = write
+    const { writes } = this.#history
+    const invariant = 'no phantom writes'
+    if (request.fate === 'refused') yield { invariant, request, what: 'was refused, and has written' }
+    const expected = request.command.apply(found?.content ?? null, request.n)
+    if (String(expected) !== String(content)) yield { invariant, request, what: `should have written [${expected}]` }
+    const isRepeated = writes.find((other) => other.request === request) !== write
+    if (isRepeated && !this.#parts.exemptions.ofRepetition(write))
+      yield { invariant, request, what: 'was executed twice' }
+    const previous = writes.findLast((other) => other.request === request.follows && other.atMs < write.atMs)
+    if (previous !== undefined && found !== (previous.content === null ? null : previous))
+      yield { invariant: 'transactions are atomic', request, what: 'has not found what its transaction wrote' }
+  }
+
+  /** Also adds what the request has found to `observations`. */
+  *#checkResponse(request: Request, observations: Observation[]): Generator<Finding> {
+    const { command, response, n, toMs } = request
+    if (response === null) return
+    if (command.effect === 'replace' && (command !== DEL || response.existed)) return
+    const invariant = 'no phantom writes'
+    const own = this.#changes.all.find((change) => change.request === request && change.isAcknowledged)
+    const read = response.existed && !own?.write ? this.#history.writeOf(response.version) : null
+    if (read === undefined) {
+      yield { invariant, request, what: 'has found a version that nobody wrote' }
+      return
+    }
+    const state = own?.write ? this.#changes.before(own.write) : { value: read && this.#changes.of(read), atMs: toMs }
+    const before = state.value?.write?.content ?? null
+    const reply = command.reply?.(before) ?? []
+    if (String(reply) !== String(response.reply))
+      yield { invariant, request, what: `has returned [${response.reply}] instead of [${reply}]` }
+    if (own === undefined && command.apply(before, n) !== undefined)
+      yield { invariant: 'histories are linearizable', request, what: 'was acknowledged, and has written nothing' }
+    observations.push({ request, state, own })
+  }
+
+  *#checkObservation({ request, state, own }: Observation): Generator<Finding> {
+    const changes = this.#changes
+    const seen = { fromMs: request.fromMs - request.maxStaleMs, toMs: request.toMs }
+    for (const change of changes.among(~changes.accountsOf(state))) {
+      const isLostUpdate =
+        own?.write && change.isAcknowledged && change.atMs < own.atMs && change.request.command.effect === 'derive'
+      if (change.knownMs >= seen.fromMs && !isLostUpdate) continue
+      const lack = { history: this.#history, changes, change, state, seen, request }
+      if (this.#parts.exemptions.ofLack(lack)) continue
+      const { value } = state
+      const found = value === null ? 'no value' : `the value of #${value.request.n}`
+      yield {
+        invariant: this.#invariantOf(request, state, change),
+        request,
+        what: `has found ${found}, without #${change.request.n} of ${seconds(change.atMs)} s`,
+        marked: [change.request, change.base.request, ...(value === null ? [] : [value.request, value.base.request])],
+      }
+    }
+  }
+
+  #invariantOf(request: Request, { value }: State, change: Change): Invariant {
+    const { plan, timeline } = this.#parts
+    const since = { fromMs: change.request.fromMs, toMs: request.toMs }
+    const hasEnds = timeline.ends.some(({ atMs }) => atMs >= since.fromMs && atMs <= since.toMs)
+    const wasDivided = timeline.isDivided(this.#history.slot, since)
+    const { command } = change.request
+    if (request.maxStaleMs > 0) return 'stale reads keep their limit'
+    if (plan.strict.flawless) return 'planned changes lose nothing'
+    if (command === LPOP && request.command === LPOP) return 'elements are popped once'
+    if (wasDivided && value !== null && (isFromMissing(value) || command.effect === 'derive'))
+      return 'values stay whole'
+    if (!hasEnds && !wasDivided) return 'histories are linearizable'
+    if (value !== null && command.effect === 'replace' && (isConfirmed(change) || !hasEnds))
+      return 'deleted stays deleted'
+    if (plan.kind === 'blackout') return 'synced writes survive'
+    if (isConfirmed(change)) return 'ack=replica survives'
+    return hasEnds ? 'crashes undo little' : 'values stay whole'
+  }
+}

@@ -1,0 +1,236 @@
+/**
+ * Timeline: what really happened in a run, and when. It records divided slots, ends of processes,
+ * recoveries, clocks, flushes and removals, and judges nothing. `exemptions.ts` decides with it
+ * what a client may have seen. All times are virtual.
+ *
+ * A slot becomes divided if its members disagree about it while some of them are separated. It
+ * stays divided until all know the same term and no copy needs a merge. A crash alone, or a broken
+ * link to a member that has ended, divides nothing.
+ */
+import { SLOT_COUNT } from '../../../src/model/slot.ts'
+import { sameTerm, type Term } from '../../../src/placement/index.ts'
+import type { Cluster, Instance } from '../../support/cluster.ts'
+import type { Disturbance, Faults } from './faults.ts'
+
+export interface Span {
+  readonly fromMs: number
+  /** Infinite while it lasts. */
+  toMs: number
+}
+
+/** The end of a process, planned or not. */
+export interface End {
+  readonly instance: Instance
+  readonly atMs: number
+  /** The members that ran until then, with this one. */
+  readonly members: number
+  /** The previous end, if the cluster had not recovered from it. Otherwise `-Infinity`. */
+  readonly unrecoveredMs: number
+  /** The slots of which no other member had an equal copy. */
+  readonly soleCopies: ReadonlySet<number>
+}
+
+/** A primary has purged a tombstone with the time `stampMs`. */
+interface Purge {
+  readonly instance: Instance
+  readonly atMs: number
+  readonly stampMs: number
+}
+
+/** The times of the slowest and the fastest member, minus virtual time. */
+interface Clocks {
+  readonly atMs: number
+  readonly lowMs: number
+  readonly highMs: number
+}
+
+const LOOK_MS = 100
+/** A failover that began during a separation ends within this time after it. */
+const AFTER_SEPARATION_MS = 500
+/** Members connect again within this time after a link works again. */
+const RECONNECT_MS = 1500
+
+export function overlap(one: Span, other: Span): boolean {
+  return one.fromMs <= other.toMs && other.fromMs <= one.toMs
+}
+
+export function seconds(ms: number): string {
+  return (ms / 1000).toFixed(3)
+}
+
+export class Timeline {
+  readonly ends: End[] = []
+  /** From the request to the response. Without a response, a flush does not end. */
+  readonly flushes: Span[] = []
+  /** By key: when any member evicted it. */
+  readonly evictions = new Map<string, number[]>()
+  /** By slot. */
+  readonly purges: Purge[][] = Array.from({ length: SLOT_COUNT }, () => [])
+  /** By slot: from the fault that divided it until the merge. */
+  readonly divisions: Span[][] = Array.from({ length: SLOT_COUNT }, () => [])
+  readonly #cluster: Cluster
+  readonly #faults: Faults
+  /** When all members agreed, and every slot had all its copies. */
+  readonly #agreedMs: number[] = []
+  /** When more than one member may have been cut off. */
+  readonly #wideMs: number[] = []
+  readonly #clocks: Clocks[] = []
+  /** By slot: the term that the first member knew at the last look. */
+  readonly #terms: (Term | null)[] = new Array(SLOT_COUNT).fill(null)
+  readonly #divided = new Map<number, Span>()
+  #separatedMs = Number.NEGATIVE_INFINITY
+
+  constructor(cluster: Cluster, faults: Faults) {
+    this.#cluster = cluster
+    this.#faults = faults
+    const look = (): void => {
+      this.#readClocks()
+      this.#findDivisions()
+      cluster.clock.after(LOOK_MS, look)
+    }
+    cluster.clock.after(LOOK_MS, look)
+  }
+
+  started(instance: Instance): void {
+    const { replication } = instance.node.internals
+    const dropped = replication.onEntryDropped.bind(replication)
+    replication.onEntryDropped = (entry, slot, evicted) => {
+      const atMs = this.#cluster.clock.now()
+      const key = entry.keyBytes().toString()
+      if (entry.tombstone) this.purges[slot]?.push({ instance, atMs, stampMs: entry.ms })
+      else if (evicted) this.evictions.set(key, [...(this.evictions.get(key) ?? []), atMs])
+      dropped(entry, slot, evicted)
+    }
+  }
+
+  ended(instance: Instance): End {
+    const atMs = this.#cluster.clock.now()
+    const others = [...this.#cluster.instances.values()].filter((other) => other !== instance)
+    const previousMs = this.ends.at(-1)?.atMs ?? Number.NEGATIVE_INFINITY
+    const unrecoveredMs = this.#recoveredMs(previousMs) > atMs ? previousMs : Number.NEGATIVE_INFINITY
+    const soleCopies = new Set<number>()
+    for (let slot = 0; slot < SLOT_COUNT; slot++) {
+      if (instance.node.internals.store.slotEntries(slot) === 0) continue
+      const digest = digestOf(instance, slot)
+      if (others.every((other) => digestOf(other, slot) !== digest)) soleCopies.add(slot)
+    }
+    const end = { instance, atMs, members: others.length + 1, unrecoveredMs, soleCopies }
+    this.ends.push(end)
+    return end
+  }
+
+  /** Several members agree now, and every slot has all its copies. */
+  agreed(): void {
+    this.#agreedMs.push(this.#cluster.clock.now())
+  }
+
+  isDivided(slot: number, span: Span): boolean {
+    return (this.divisions[slot] as Span[]).some((division) => overlap(division, span))
+  }
+
+  /** The faults of the network and the pauses that had effects during the span. */
+  disturbances(span: Span): Disturbance[] {
+    return this.#faults.disturbances.filter(({ fromMs, toMs }) =>
+      overlap({ fromMs, toMs: this.#recoveredMs(toMs + RECONNECT_MS) }, span),
+    )
+  }
+
+  /** Whether copies were missing during the span, after the start or the end of another process. */
+  lackedCopies(span: Span, except: End | null = null): boolean {
+    const beginnings = [0, ...this.ends.filter((end) => end !== except).map(({ atMs }) => atMs)]
+    return beginnings.some((fromMs) => overlap({ fromMs, toMs: this.#recoveredMs(fromMs) }, span))
+  }
+
+  /** Whether at most one member at a time was cut off during the span, and no copy was missing. */
+  keptAllButOne(span: Span): boolean {
+    const isWide = this.#wideMs.some((ms) => overlap({ fromMs: ms - LOOK_MS, toMs: ms + RECONNECT_MS }, span))
+    return !isWide && !this.lackedCopies(span)
+  }
+
+  /** The largest difference between the clocks of members, or step of one, during the span. */
+  clockDifferenceMs({ fromMs, toMs }: Span): number {
+    let [low, high] = [Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY]
+    for (const { atMs, lowMs, highMs } of this.#clocks) {
+      if (atMs < fromMs - LOOK_MS || atMs > toMs + LOOK_MS) continue
+      low = Math.min(low, lowMs)
+      high = Math.max(high, highMs)
+    }
+    return Math.max(0, high - low)
+  }
+
+  /** What has happened to the slot and the cluster, in one line. */
+  describe(slot: number): string {
+    const during = ({ fromMs, toMs }: Span): string => `${seconds(fromMs)} to ${seconds(toMs)}`
+    return [
+      ...this.#faults.disturbances.map((one) => `${one.kind} ${one.names.join(' ')} ${during(one)}`),
+      ...this.ends.map(({ instance, atMs }) => `${instance.name} ended ${seconds(atMs)}`),
+      ...(this.divisions[slot] as Span[]).map((division) => `slot divided ${during(division)}`),
+      ...this.flushes.map((flush) => `flush ${during(flush)}`),
+    ].join('; ')
+  }
+
+  #recoveredMs(afterMs: number): number {
+    return this.#agreedMs.find((ms) => ms > afterMs) ?? Number.POSITIVE_INFINITY
+  }
+
+  /** Only members whose clocks have settled count: those that are ready, or have slots. */
+  #readClocks(): void {
+    const atMs = this.#cluster.clock.now()
+    const offsets = [...this.#cluster.instances.values()]
+      .filter((instance) => ownsSlots(instance) || (!instance.clock.paused && instance.node.ready().ok))
+      .map(({ node }) => node.cache.nowMs - atMs)
+    this.#clocks.push({ atMs, lowMs: Math.min(...offsets), highMs: Math.max(...offsets) })
+  }
+
+  #findDivisions(): void {
+    const nowMs = this.#cluster.clock.now()
+    const instances = [...this.#cluster.instances.values()]
+    const causes = this.disturbances({ fromMs: nowMs, toMs: nowMs })
+    if (causes.length === 0 && this.#divided.size === 0) return
+    if (this.#faults.storms || instances.every((one) => this.#faults.sideOf(one).length < instances.length - 1))
+      this.#wideMs.push(nowMs)
+    const isDark = this.#faults.isRestarting
+    const doubts = instances.some((by) => instances.some((whom) => by !== whom && !isBelieved(by, whom)))
+    if (this.#faults.separates || isDark || (causes.length > 0 && doubts)) this.#separatedMs = nowMs
+    const fromMs = Math.min(nowMs - LOOK_MS, ...causes.map((cause) => cause.fromMs))
+    for (let slot = 0; slot < SLOT_COUNT; slot++) {
+      const term = instances[0]?.node.internals.replication.term(slot) ?? null
+      const before = this.#terms[slot] ?? null
+      this.#terms[slot] = term
+      const hasMoved = before !== null && !sameTerm(before, term)
+      const division = this.#divided.get(slot)
+      if (!isDark && !hasMoved && instances.every((instance) => isSettled(instance, slot, term))) {
+        if (division !== undefined) division.toMs = nowMs
+        this.#divided.delete(slot)
+      } else if (division === undefined && nowMs - this.#separatedMs <= AFTER_SEPARATION_MS) {
+        const begun = { fromMs, toMs: Number.POSITIVE_INFINITY }
+        this.#divided.set(slot, begun)
+        this.divisions[slot]?.push(begun)
+      }
+    }
+  }
+}
+
+function isSettled({ clock, node }: Instance, slot: number, term: Term | null): boolean {
+  const { replication } = node.internals
+  if (!sameTerm(replication.term(slot), term) || replication.needsMerge(slot)) return false
+  // A call to a paused member would make it notice the pause too early.
+  return clock.paused || !replication.hasIncompleteSlots || replication.admission(slot) !== 'fetch'
+}
+
+function ownsSlots({ node }: Instance): boolean {
+  for (let slot = 0; slot < SLOT_COUNT; slot++) if (node.internals.replication.isPrimary(slot)) return true
+  return false
+}
+
+function digestOf({ node }: Instance, slot: number): string {
+  const { high, low } = node.internals.store.slotDigest(slot)
+  return `${high} ${low}`
+}
+
+/** Whether `by` sees this process of another member as live. */
+export function isBelieved(by: Instance, whom: Instance): boolean {
+  const member = by.node.internals.membership.member(whom.name)
+  if (member?.generation !== whom.node.internals.membership.self().generation) return false
+  return member.state === 'alive' || member.state === 'suspect'
+}

@@ -1,0 +1,73 @@
+/**
+ * Checks each write of a cluster with `partition=refuse`: no other member would accept a write for
+ * its slot, and the network has let its member reach a quorum a moment ago.
+ */
+import type { Cluster, Instance } from '../../support/cluster.ts'
+import type { Faults } from './faults.ts'
+import type { Verdict } from './verdict.ts'
+
+const LOOK_MS = 50
+/** The second of a majority lease, the period of the looks, and the time of a message in a storm. */
+const QUORUM_MS = 1000 + LOOK_MS + 250
+
+export class WriterWatch {
+  readonly #cluster: Cluster
+  readonly #faults: Faults
+  readonly #verdict: Verdict
+  /** When each member could last reach a quorum. */
+  readonly #quorumMs = new Map<Instance, number>()
+  /** The names of the members whose processes have crashed. They count as running. */
+  readonly #crashed = new Set<string>()
+  /** The smallest number of expected members so far. A member may not have heard of a later one. */
+  #expected = Number.POSITIVE_INFINITY
+
+  constructor(cluster: Cluster, faults: Faults, verdict: Verdict) {
+    this.#cluster = cluster
+    this.#faults = faults
+    this.#verdict = verdict
+    const look = (): void => {
+      this.#look()
+      cluster.clock.after(LOOK_MS, look)
+    }
+    look()
+  }
+
+  started(instance: Instance): void {
+    this.#crashed.delete(instance.name)
+    this.#look()
+    const { replication } = instance.node.internals
+    const write = replication.write.bind(replication)
+    replication.write = (entry, slot, ...rest) => {
+      this.#check(instance, slot, `${instance.name} writes ${entry.keyBytes()} in slot ${slot}`)
+      return write(entry, slot, ...rest)
+    }
+  }
+
+  ended(instance: Instance): void {
+    if (!this.#cluster.isStopping(instance)) this.#crashed.add(instance.name)
+    this.#look()
+  }
+
+  #check(instance: Instance, slot: number, what: string): void {
+    const { clock, instances } = this.#cluster
+    for (const other of instances.values()) {
+      // A call to a paused member would make it notice the pause too early.
+      if (other !== instance && !other.clock.paused && other.node.internals.replication.acceptsWrites(slot))
+        this.#verdict.broken('refuse leaves one writer', `${what}, for which ${other.name} accepts writes too`)
+    }
+    const sinceMs = Math.round(clock.now() - (this.#quorumMs.get(instance) ?? Number.NEGATIVE_INFINITY))
+    if (sinceMs > QUORUM_MS)
+      this.#verdict.broken('minorities refuse writes', `${what}, ${sinceMs} ms after it could last reach a quorum`)
+  }
+
+  #look(): void {
+    const { clock, instances, platform } = this.#cluster
+    this.#expected = Math.min(this.#expected, platform.replicas)
+    const hasCrashed = [...this.#crashed].some((name) => platform.ordinalOf(name) < platform.replicas)
+    for (const instance of instances.values()) {
+      const reached = this.#faults.sideOf(instance).length
+      if (2 * reached > this.#expected || (reached === instances.size && !hasCrashed))
+        this.#quorumMs.set(instance, clock.now())
+    }
+  }
+}
