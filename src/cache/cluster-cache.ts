@@ -8,13 +8,13 @@ import { Executor, reportOutcome, strongestAck, unchangedError } from './execute
 import { LargeWrites } from './execute/large-writes.ts'
 import { OperationCheck, unknownAge } from './execute/operation-check.ts'
 import { OperationRunner } from './execute/operation-runner.ts'
+import { KeysRead } from './execute/write-basis.ts'
 import { CrossSlotTransactions } from './locks/cross-slot.ts'
 import { SlotLocks } from './locks/slot-locks.ts'
 import {
   AckMode,
   copyOutcome,
   EXECUTED,
-  LATE_MS,
   type OnOutcome,
   Op,
   type Operation,
@@ -136,7 +136,6 @@ export class ClusterCache {
   keepsOrder(operation: Operation): boolean {
     const { batch, key, keyStart, keyEnd } = operation
     if (batch <= 0) return batch === EXECUTED
-    if (this.#isLate(operation)) return false
     const route = this.#ownership.route(slotOf(key, keyStart, keyEnd))
     return route !== null && route !== 'here' && this.#batches.takes(operation, route)
   }
@@ -176,7 +175,7 @@ export class ClusterCache {
       this.#executor.runAll(operations, slot, this.#confirmMs, counted, done)
       return
     }
-    const list = operations.map((operation) => this.#received(operation))
+    const list = operations.map((operation) => operation.copy())
     if (slots.size === 1) this.#router.run(transactionRequest(list, slot, this.#executor, counted, done))
     else this.#transactAcross(list, counted, done)
   }
@@ -233,11 +232,14 @@ export class ClusterCache {
   }
 
   #executeWith(entries: OperationRunner, origin: string): Execute {
+    const read = new KeysRead()
     return (operation) => {
       operation.origin = origin
       const refusal = this.check.refusalOf(operation)
       if (refusal !== null) throw refusal
       this.#counters.count(operation.code)
+      read.mark(operation)
+      read.add(operation)
       return entries.run(operation, slotOf(operation.key, operation.keyStart, operation.keyEnd))
     }
   }
@@ -258,30 +260,9 @@ export class ClusterCache {
 
   #forward(operation: Operation, slot: number, done: Done<Outcome>): void {
     const route = this.#ownership.route(slot)
-    if (
-      route !== null &&
-      route !== 'here' &&
-      !this.#isLate(operation) &&
-      this.#batches.send(operation, slot, route, done)
-    )
-      return
+    if (route !== null && route !== 'here' && this.#batches.send(operation, slot, route, done)) return
     operation.batch = 0
-    this.#router.run(this.#router.requestFor(this.#received(operation), slot, done))
-  }
-
-  /**
-   * A late operation is sent alone, because a batch contains only the waiting time of its first
-   * operation.
-   */
-  #isLate({ receivedMs }: Operation): boolean {
-    return receivedMs !== 0 && this.context.clock.now() - receivedMs >= LATE_MS
-  }
-
-  /** A copy with the time of receipt. */
-  #received(operation: Operation): Operation {
-    const copy = operation.copy()
-    copy.receivedMs ||= this.context.clock.now()
-    return copy
+    this.#router.run(this.#router.requestFor(operation.copy(), slot, done))
   }
 
   /** Whether this member is primary and has all entries of the slot. */

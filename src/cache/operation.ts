@@ -161,8 +161,8 @@ export const Flag = flags('Flag', {
   NoTouch: 4,
   /** For `Condition.IfUnchanged`: the key had a live entry. */
   WasLive: 8,
-  /** The operation was received at `receivedMs` or later. */
-  MaybeLater: 16,
+  /** For SET and DELETE: its script or transaction has read the key. */
+  AfterRead: 16,
   /** Also returns collections, as they are stored. Without it, they are a `WRONG_TYPE`. */
   AnyType: 64,
   /** For RENAME: a missing entry is no error, but the same key is (MOVE of Redis). */
@@ -194,15 +194,8 @@ export const EXECUTED = -1
 export const MAX_STALE_MS = 86_400_000
 
 /**
- * A write that is executed later than this after its receipt is late, and its client may have given
- * it up. Planned transfers take less time, and clients wait longer.
- */
-export const LATE_MS = 200
-
-/**
  * A flush also deletes entries that are written in this time after it, while it reaches the
- * members. Versions are ahead of the clock by as much. With more than `LATE_MS`, an earlier write
- * would supersede a late one.
+ * members. Versions are ahead of the clock by as much.
  */
 export const FLUSH_MARGIN_MS = 200
 
@@ -243,10 +236,10 @@ export class Operation extends Item {
    */
   batch = 0
   /**
-   * When the member that the client uses received the operation, by `Clock.now` of this member. 0:
-   * just now.
+   * For a write that is repeated after its response was lost: when it was first sent, in ms since
+   * 1970. If it was executed then, it got a later version. Otherwise 0.
    */
-  receivedMs = 0
+  firstSentMs = 0
   requester: Requester | null = null
   /** The stopwatch of the client's request. */
   timing: Timing | null = null
@@ -260,9 +253,9 @@ export class Operation extends Item {
   /** For RENAME and COPY: the database of the second key. `null`: the same. */
   targetDatabase: number | null = null
 
-  /** Whole ms since the receipt. */
-  waitedMs(nowMs: number): number {
-    return this.receivedMs === 0 ? 0 : Math.round(nowMs - this.receivedMs)
+  /** The response to the message with this operation was lost. Sets `firstSentMs`. */
+  lostSince(sentMs: number): void {
+    if (this.code === Op.Set || this.code === Op.Delete) this.firstSentMs ||= sentMs
   }
 
   /** Sets everything except the code to its default. */
@@ -281,7 +274,7 @@ export class Operation extends Item {
     this.event = null
     this.maxStaleMs = 0
     this.batch = 0
-    this.receivedMs = 0
+    this.firstSentMs = 0
     this.requester = null
     this.timing = null
     this.origin = ''
@@ -323,7 +316,7 @@ export class Operation extends Item {
     copy.refreshMs = this.refreshMs
     copy.event = this.event
     copy.maxStaleMs = this.maxStaleMs
-    copy.receivedMs = this.receivedMs
+    copy.firstSentMs = this.firstSentMs
     copy.requester = this.requester
     copy.timing = this.timing
     copy.origin = this.origin
@@ -463,8 +456,6 @@ export interface OperationRow {
   readonly repeatable: boolean
   /** `value` is a second key. */
   readonly twoKeys: boolean
-  /** Adds to the existing value and removes nothing. */
-  readonly adds: boolean
   /** The value must not be a collection. */
   readonly needsString: boolean
   /** May store a new value, which needs memory. */
@@ -478,9 +469,9 @@ const ROWS = tableOf(Op, {
   Set: row('set', { repeatable: true, stores: true }),
   Delete: row('delete', { repeatable: true }),
   Expire: row('expire', {}),
-  Increment: row('increment', { adds: true, needsString: true, stores: true, returnsEntry: true }),
-  IncrementFloat: row('increment-float', { adds: true, needsString: true, stores: true, returnsEntry: true }),
-  Append: row('append', { adds: true, needsString: true, stores: true }),
+  Increment: row('increment', { needsString: true, stores: true, returnsEntry: true }),
+  IncrementFloat: row('increment-float', { needsString: true, stores: true, returnsEntry: true }),
+  Append: row('append', { needsString: true, stores: true }),
   SetRange: row('set-range', { needsString: true, stores: true }),
   Rename: row('rename', { twoKeys: true }),
   Copy: row('copy', { twoKeys: true, stores: true }),
@@ -488,7 +479,7 @@ const ROWS = tableOf(Op, {
   Describe: row('describe', { writes: false, repeatable: true }),
   BitField: row('bit-field', { needsString: true, stores: true, returnsEntry: true }),
   ReadCollection: row('read-collection', { writes: false, repeatable: true, returnsEntry: true }),
-  WriteCollection: row('write-collection', { adds: true, stores: true, returnsEntry: true }),
+  WriteCollection: row('write-collection', { stores: true, returnsEntry: true }),
   // If the first attempt was granted, nobody has its token, and the lease expires.
   Lease: row('lease', { repeatable: true }),
 })
@@ -520,7 +511,6 @@ function row(name: string, properties: Partial<OperationRow>): OperationRow {
     writes: true,
     repeatable: false,
     twoKeys: false,
-    adds: false,
     needsString: false,
     stores: false,
     returnsEntry: false,

@@ -124,3 +124,9 @@ export const WHOLE_SLOT_ENTRIES = 1000
 export const BUFFERED_KEYS = 65_536
 export const BUFFERED_BYTES = 4 * 1024 * 1024
 export const BUFFERED_SLOTS = 4
+
+/**
+ * For how long a request still waits after its client has closed the connection. A client can close
+ * its side and still read the response. Higher: an abandoned write may replace a later one.
+ */
+export const HALF_CLOSE_MS = 200

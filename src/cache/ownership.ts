@@ -39,10 +39,15 @@ export interface SlotOwnership {
    */
   readonly wasPaused: boolean
   /**
-   * Whether writes may be waiting at another member, because one is or was recently unreachable.
-   * They may also be on its disk.
+   * Whether another member may have entries to merge, in memory or on its disk, because one is or
+   * was recently unreachable. The deletion of a missing key needs a tombstone then.
    */
-  readonly writesMayWait: boolean
+  readonly mayMerge: boolean
+  /**
+   * Up to when this primary has all writes of the slot, in ms since 1970. Infinite unless another
+   * member may have served the slot. 0 if it took over without a copy.
+   */
+  completeMs(slot: number): number
   /** Whether writes are rejected: with `partition=refuse`, no majority confirms this member. */
   readonly refusesWrites: boolean
   /** Whether `executes` may be false for a primary slot, because no majority has confirmed it. */

@@ -1,25 +1,25 @@
 /**
  * Encoding of an entry in messages between members, which peer.proto also describes: flags,
- * version, expiry, key, value, tags. The decoded entry refers to the received bytes, so nothing is
+ * version, expiry, key, value, creation stamp, tags. The decoded entry refers to the received bytes, so nothing is
  * copied until the store needs it.
  *
  * Every write is encoded once for each replica and decoded there. So both functions check the
  * bounds once for all fields of fixed size, and allocate nothing.
  */
 
-import { type ByteReader, type ByteWriter, copyBytes } from '../lib/bytes.ts'
+import { type ByteReader, type ByteWriter, copyBytes, MalformedError } from '../lib/bytes.ts'
 import { NameCache } from '../lib/name-cache.ts'
-import { type Entry, NEVER, ValueKind } from './entry.ts'
+import { AT_VERSION, type Entry, NEVER, ValueKind } from './entry.ts'
 import { checkedMs } from './stamp-codec.ts'
 import { decodeTags, encodeTags } from './tags.ts'
 
-const FLAG_JSON = 1
+const FLAG_CREATED = 1
 const FLAG_TOMBSTONE = 2
 const FLAG_EXPIRES = 4
 const FLAG_NEEDS_TOMBSTONE = 8
-/** Three bits for collections: 1 list, 2 set, 3 hash, 4 sorted set. */
-const COLLECTION_SHIFT = 4
-const COLLECTION_BITS = 7 << COLLECTION_SHIFT
+/** Three bits for the `ValueKind`. */
+const KIND_SHIFT = 4
+const KIND_BITS = 7 << KIND_SHIFT
 const FLAG_TAGS = 128
 
 const STAMP_BYTES = 8
@@ -31,12 +31,14 @@ const FIXED_BYTES = 1 + STAMP_BYTES + 1 + 2 + LENGTH_BYTES
 const MAX_NAME_BYTES = 255
 const MAX_KEY_BYTES = 0xffff
 const HIGH = 2 ** 32
+/** Added to the absolute milliseconds of a guessed creation. */
+const GUESS = 2 ** 47
 
 /**
  * Maximum number of bytes that `encodeEntry` adds to key, value and writer of an entry without
  * tags.
  */
-export const ENTRY_OVERHEAD = 24
+export const ENTRY_OVERHEAD = 32
 
 const NAMES = new NameCache()
 
@@ -47,7 +49,7 @@ export function encodeEntry(
   withValue: boolean = true,
   withTags: boolean = withValue,
 ): void {
-  const { key, keyStart, keyEnd, expiresAtMs } = entry
+  const { key, keyStart, keyEnd, expiresAtMs, createdMs } = entry
   const name = NAMES.bytesOf(entry.writer)
   const expires = expiresAtMs !== NEVER
   const keyLength = keyEnd - keyStart
@@ -60,8 +62,7 @@ export function encodeEntry(
   const { buffer } = writer
   const hasTags = withTags && entry.tagsLength > 0
   buffer[at] =
-    (entry.kind <= ValueKind.Json ? entry.kind : (entry.kind - ValueKind.Json) << COLLECTION_SHIFT) |
-    (entry.tombstone ? FLAG_TOMBSTONE : 0)
+    (entry.kind << KIND_SHIFT) | (entry.tombstone ? FLAG_TOMBSTONE : 0) | (createdMs === AT_VERSION ? 0 : FLAG_CREATED)
   if (expires) buffer[at] = (buffer[at] as number) | FLAG_EXPIRES | (entry.needsTombstone ? FLAG_NEEDS_TOMBSTONE : 0)
   if (hasTags) buffer[at] = (buffer[at] as number) | FLAG_TAGS
   putMs(buffer, at + 1, entry.ms)
@@ -85,6 +86,7 @@ export function encodeEntry(
   buffer[at + 2] = valueLength >>> 8
   buffer[at + 3] = valueLength
   if (valueLength > 0) copyBytes(entry.value, entry.valueStart, entry.valueEnd, buffer, at + 4)
+  if (createdMs !== AT_VERSION) encodeCreation(writer, entry)
   if (hasTags) encodeTags(writer, entry)
 }
 
@@ -96,10 +98,7 @@ export function decodeEntry(reader: ByteReader, into: Entry): Entry {
   const { buffer } = reader
   const at = reader.skip(STAMP_BYTES + 2)
   const flags = buffer[at] as number
-  into.kind =
-    (flags & COLLECTION_BITS) === 0
-      ? ((flags & FLAG_JSON) as ValueKind)
-      : collectionKind((flags & COLLECTION_BITS) >>> COLLECTION_SHIFT)
+  into.kind = Math.min((flags & KIND_BITS) >>> KIND_SHIFT, ValueKind.SortedSet) as ValueKind
   into.tombstone = (flags & FLAG_TOMBSTONE) !== 0
   into.needsTombstone = (flags & FLAG_NEEDS_TOMBSTONE) !== 0
   into.ms = checkedMs(msAt(buffer, at + 1))
@@ -114,6 +113,8 @@ export function decodeEntry(reader: ByteReader, into: Entry): Entry {
   const valueLength = reader.u32()
   const valueStart = reader.skip(valueLength)
   into.setValue(buffer, valueStart, valueStart + valueLength)
+  if ((flags & FLAG_CREATED) === 0) into.createdMs = AT_VERSION
+  else decodeCreation(reader, into)
   if ((flags & FLAG_TAGS) === 0) into.tagsLength = 0
   else decodeTags(reader, into)
   return into
@@ -135,8 +136,22 @@ export function keyEndAt(buffer: Buffer, keyStart: number): number {
   return keyStart + (((buffer[keyStart - 2] as number) << 8) | (buffer[keyStart - 1] as number))
 }
 
-function collectionKind(number: number): ValueKind {
-  return Math.min(ValueKind.Json + number, ValueKind.SortedSet) as ValueKind
+function encodeCreation(writer: ByteWriter, { createdMs, createdCounter }: Entry): void {
+  const at = writer.claim(STAMP_BYTES)
+  const { buffer } = writer
+  putMs(buffer, at, createdMs < 0 ? GUESS - createdMs : createdMs)
+  buffer[at + 6] = createdCounter >>> 8
+  buffer[at + 7] = createdCounter
+}
+
+function decodeCreation(reader: ByteReader, into: Entry): void {
+  const { buffer } = reader
+  const at = reader.skip(STAMP_BYTES)
+  const ms = msAt(buffer, at)
+  into.createdMs = ms >= GUESS ? GUESS - ms : ms
+  into.createdCounter = ((buffer[at + 6] as number) << 8) | (buffer[at + 7] as number)
+  // No later write of the key could replace such an entry.
+  if (into.createdMs > into.ms) throw new MalformedError('an entry that was created after its version')
 }
 
 function putMs(buffer: Buffer, at: number, ms: number): void {

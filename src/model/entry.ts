@@ -13,6 +13,8 @@ export { isCollection, ValueKind } from './item.ts'
 export const NEVER = 0
 /** `expiresAtMs` of an entry that has ended because one of its tags was invalidated. */
 export const INVALIDATED = 1
+/** `createdMs` of an entry whose version is its creation stamp. It needs no bytes. */
+export const AT_VERSION = 0
 
 export class Entry extends Item {
   /** The key was deleted. The value is empty. */
@@ -25,6 +27,9 @@ export class Entry extends Item {
    * expiry.
    */
   needsTombstone = false
+  /** The creation stamp of the value (`creation.ts`), or `AT_VERSION`. */
+  createdMs: number = AT_VERSION
+  createdCounter = 0
   /**
    * What observers are told of this write. Neither stored nor encoded.
    */
@@ -53,9 +58,16 @@ export class Entry extends Item {
     copy.tombstone = this.tombstone
     copy.expiresAtMs = this.expiresAtMs
     copy.needsTombstone = this.needsTombstone
+    copy.createdMs = this.createdMs
+    copy.createdCounter = this.createdCounter
     copy.event = this.event
     copy.origin = this.origin
     return copy.setVersion(this.ms, this.counter, this.writer)
+  }
+
+  /** Neither deleted nor expired at `nowMs` (since 1970). */
+  isLive(nowMs: number): boolean {
+    return !this.tombstone && !this.isExpired(nowMs)
   }
 
   /** Whether `nowMs` (since 1970) has reached the expiry. */

@@ -14,8 +14,6 @@ import { MAX_COUNTER, type Stamp } from './version.ts'
 export const MAX_LEAD_MS = 500
 /** The largest difference between the clocks of two synchronized members. */
 export const MAX_SKEW_MS: number = 2 * MAX_LEAD_MS
-/** The maximum of the option `forwardTimeoutMs`. No request waits longer. */
-const MAX_TRANSIT_MS = 60_000
 
 export class HybridClock {
   /** The largest measured difference to the clock of another member. */
@@ -42,15 +40,17 @@ export class HybridClock {
     return ms > this.#heldMs ? ms : this.#heldMs
   }
 
-  /** The time to put into a message to another member. 0 until the clock has settled. */
+  /**
+   * The time for a forwarded request. The receiver passes it (`pass`), so the writes of the request
+   * get later versions. 1 until the clock has settled.
+   */
   sentMs(): number {
-    return this.settled ? this.physicalMs() : 0
+    return this.settled ? this.physicalMs() : 1
   }
 
-  /** How long a message was in transit. 0 if different clocks can explain the delay. */
-  transitMs(sentMs: number): number {
-    const ms = this.physicalMs() - sentMs
-    return sentMs > 0 && this.settled && ms > MAX_SKEW_MS && ms < MAX_TRANSIT_MS ? ms : 0
+  /** Moves the clock above all stamps with these milliseconds, within the limit. */
+  pass(ms: number): void {
+    if (ms >= this.#ms) this.observe({ ms, counter: MAX_COUNTER })
   }
 
   /** Physical time at a time of the monotonic clock. */

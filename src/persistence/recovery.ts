@@ -10,6 +10,7 @@ import { CommandRunner } from '../collections/index.ts'
 import { ByteReader, MalformedError, NO_BYTES } from '../lib/bytes.ts'
 import type { Clock } from '../lib/clock.ts'
 import { TimeSlice } from '../lib/time-slice.ts'
+import { compareEntries } from '../model/creation.ts'
 import { Delta } from '../model/delta.ts'
 import { decodeDelta } from '../model/delta-codec.ts'
 import { Entry } from '../model/entry.ts'
@@ -250,7 +251,7 @@ export class Recovery {
     const delta = decodeDelta(reader, this.#delta)
     const found = this.#found
     const { key, keyStart, keyEnd } = entry
-    if (!this.#store.peek(key, keyStart, keyEnd, found, undefined, this.#handle) || compareVersions(found, entry) >= 0)
+    if (!this.#store.peek(key, keyStart, keyEnd, found, undefined, this.#handle) || compareEntries(found, entry) >= 0)
       return
     if (compareVersions(found, delta) !== 0 || !this.#commands.follow(delta, found)) return
     const { collection } = this.#commands

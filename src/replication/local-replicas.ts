@@ -14,6 +14,7 @@
 import { CommandRunner } from '../collections/index.ts'
 import { ByteWriter } from '../lib/bytes.ts'
 import { CallKind } from '../model/call-kind.ts'
+import { compareEntries } from '../model/creation.ts'
 import type { Delta } from '../model/delta.ts'
 import { Entry } from '../model/entry.ts'
 import { EntryHandle } from '../model/entry-handle.ts'
@@ -105,8 +106,8 @@ export class LocalReplicas implements ReceiverEvents {
     const { hybrid, store, table, watermarks } = this.#context
     // A late entry of a former primary. It may have been deleted since. If not, the former primary
     // sends it again after it has received the purge watermark.
-    if (this.#streams.last(slot) !== receiver && watermarks.mayBeDeleted(entry, slot)) return -1
-    store.handleAt(batch, i, hybrid.physicalMs(), this.#handle)
+    const isKnown = store.handleAt(batch, i, hybrid.physicalMs(), this.#handle)
+    if (this.#streams.last(slot) !== receiver && watermarks.mayBeDeleted(entry, slot, !isKnown)) return -1
     const outcome = this.apply(entry, slot, this.#handle)
     this.#endRequest(entry)
     // The owner of a slot does not acknowledge an entry of a deposed primary that it discards.
@@ -117,10 +118,10 @@ export class LocalReplicas implements ReceiverEvents {
     const { key, keyStart, keyEnd } = entry
     const slot = slotOf(key, keyStart, keyEnd)
     const { store, table, watermarks } = this.#context
-    if (this.#streams.last(slot) !== receiver && watermarks.mayBeDeleted(entry, slot)) return -1
     const found = this.#found
     const isKnown = store.peek(key, keyStart, keyEnd, found, slot, this.#handle)
-    if (isKnown && compareVersions(found, entry) >= 0) return table.isPrimary(slot) ? slot : -1
+    if (this.#streams.last(slot) !== receiver && watermarks.mayBeDeleted(entry, slot, !isKnown)) return -1
+    if (isKnown && compareEntries(found, entry) >= 0) return table.isPrimary(slot) ? slot : -1
     const { collection } = this.#commands
     if (!isKnown || compareVersions(found, delta) !== 0 || !this.#commands.follow(delta, found)) {
       // The copy was evicted, or comes from another primary.

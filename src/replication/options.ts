@@ -13,7 +13,7 @@
 export const TICK_MS = 50
 /**
  * Period of heartbeats and of background comparisons. Higher: `max-stale` reads find older copies.
- * It must stay well below `HALT_MS` and `IN_SYNC_MS`.
+ * It must stay well below `ISOLATED_MS` and `IN_SYNC_MS`.
  */
 export const BEAT_MS = 100
 /** Period of reviews of all slots. Higher: less CPU, later merges and deletions of old copies. */
@@ -88,10 +88,10 @@ export const UNREACHABLE_AFTER_MS = 30_000
 /** A member that is silent for longer may have missed the last changes. */
 export const SILENT_MS = 2000
 /**
- * A member that is silent for longer may have requests waiting, which would get too late a version.
- * Lower: more writes are checked against waiting ones.
+ * For how long after the return of a member it may still send entries to merge. Lower: they may
+ * bring back a key that was deleted meanwhile. Higher: more tombstones.
  */
-export const HALT_MS = 300
+export const MERGE_MS = 10_000
 /**
  * For how long after a silence such requests are expected, and how much older than its execution
  * the version of a write can be. Above the default `forwardTimeoutMs`.

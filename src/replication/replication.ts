@@ -31,9 +31,9 @@ import { LocalReplicas } from './local-replicas.ts'
 import {
   BEAT_MS,
   DELETE_COPY_AFTER_MS,
-  HALT_MS,
   IN_SYNC_BEFORE_DELETE_MS,
-  LONGEST_WAIT_MS,
+  ISOLATED_MS,
+  MERGE_MS,
   OFFER_SCAN_MS,
   QUORUM_TERM_AFTER_MS,
   READ_HINT_INTERVAL,
@@ -98,7 +98,10 @@ export class Replication {
   #lastReviewMs = 0
   #lastOfferScanMs = 0
   #majoritySinceMs: number | null = null
-  #writesMayWaitUntilMs = 0
+  #mayMergeUntilMs = 0
+  #hearsMajority = false
+  /** When this member last heard from a majority, in ms since 1970. */
+  #heardMajorityMs = 0
   #deposed = new Map<Term, SlotSet>()
   #deposedTotal = 0
 
@@ -258,9 +261,15 @@ export class Replication {
     return this.#lease.refusesWrites
   }
 
-  /** Whether writes may be waiting at a member that is or was recently unreachable. */
-  get writesMayWait(): boolean {
-    return this.#context.clock.turn() < this.#writesMayWaitUntilMs || this.#context.checkpoints.expectsMerge
+  /** Whether a member that is or was recently unreachable may have entries to merge. */
+  get mayMerge(): boolean {
+    return this.#context.clock.turn() < this.#mayMergeUntilMs || this.#context.checkpoints.expectsMerge
+  }
+
+  /** Up to when this primary has all writes of the slot, in ms since 1970. Usually infinite. */
+  completeMs(slot: number): number {
+    const heldMs = this.#context.checkpoints.heldMs(slot)
+    return this.#hearsMajority ? heldMs : Math.min(heldMs, this.#heardMajorityMs)
   }
 
   otherMembers(): readonly string[] {
@@ -486,8 +495,7 @@ export class Replication {
     this.#fence.tick(nowMs)
     this.#lease.tick()
     this.#expiryTombstones.flush()
-    if (!this.#view.allPresent || !this.#replicas.allHeardFrom(nowMs, HALT_MS))
-      this.#writesMayWaitUntilMs = nowMs + LONGEST_WAIT_MS
+    this.#noteSilence(nowMs)
     if (nowMs - this.#lastReviewMs >= REVIEW_MS) {
       this.#lastReviewMs = nowMs
       this.#replicas.review(nowMs)
@@ -568,6 +576,15 @@ export class Replication {
       /** Time since all in-sync replicas of this member's slots were last compared. */
       sinceComparedMs,
     }
+  }
+
+  /** Members that cannot be heard may serve the slots of this one. */
+  #noteSilence(nowMs: number): void {
+    const senders = [...this.#replicas.all()]
+    const heard = senders.filter((sender) => sender.silentMs(nowMs) <= ISOLATED_MS).length
+    if (!this.#view.allPresent || heard < senders.length) this.#mayMergeUntilMs = nowMs + MERGE_MS
+    this.#hearsMajority = this.#view.quorum() === 'most' && 2 * (heard + 1) > senders.length + 1
+    if (this.#hearsMajority) this.#heardMajorityMs = this.#context.hybrid.physicalMs()
   }
 
   // Connections to other members.

@@ -1,8 +1,9 @@
 /**
  * The invalidation rules of a store: a stamp for each database, and a limited number of prefixes.
  *
- * An entry at or below the stamp of a rule for its key is invisible, and is not accepted any more.
- * New versions are above all rules (`highest`), so one comparison is enough for a recent entry.
+ * An entry that was created at or before the stamp of a rule for its key is invisible, and is not
+ * accepted any more. New versions are above all rules (`highest`), so one comparison is enough for
+ * a recent value.
  */
 
 import type { Bytes } from '../lib/bytes.ts'
@@ -35,8 +36,9 @@ export class InvalidationRules implements Rules {
     yield* this.prefixes
   }
 
-  /** Whether a version of the key `key[start, end)` is invisible. */
-  covers(key: Bytes, start: number, end: number, ms: number, counter: number): boolean {
+  covers(key: Bytes, start: number, end: number, createdMs: number, counter: number): boolean {
+    // The milliseconds of a guess are negative.
+    const ms = Math.abs(createdMs)
     if (ms > this.#highestMs) return false
     if (isAtOrBelow(ms, counter, this.#flushes[databaseOf(key, start)] as Stamp)) return true
     const rule = this.prefixes.size === 0 ? null : this.prefixes.latest(key, start, end)

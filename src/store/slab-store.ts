@@ -22,6 +22,7 @@
 import assert from 'node:assert/strict'
 import { NO_BYTES } from '../lib/bytes.ts'
 import type { Random } from '../lib/random.ts'
+import { creationCounter, creationMs } from '../model/creation.ts'
 import type { Delta } from '../model/delta.ts'
 import { Entry, INVALIDATED, NEVER } from '../model/entry.ts'
 import type { EntryHandle } from '../model/entry-handle.ts'
@@ -253,15 +254,15 @@ export class SlabStore implements Store {
     handle?: EntryHandle,
     delta?: Delta,
   ): ApplyOutcome {
-    const { tables, records, writers } = this.#indexes
-    if (this.#indexes.rules.covers(entry.key, entry.keyStart, entry.keyEnd, entry.ms, entry.counter)) return 'stale'
+    const { tables, records, rules, writers } = this.#indexes
+    if (rules.covers(entry.key, entry.keyStart, entry.keyEnd, creationMs(entry), creationCounter(entry))) return 'stale'
     const known = handle !== undefined && handle.revision === this.#revision
     const hash = known ? handle.hash : this.#indexes.hashOf(entry.key, entry.keyStart, entry.keyEnd)
     const old = known
       ? handle.address
       : this.#withoutInvisible(tables.find(slot, hash, entry.key, entry.keyStart, entry.keyEnd))
     if (old !== 0) {
-      const order = records.compareVersion(old, entry.ms, entry.counter, entry.writer)
+      const order = records.compareEntry(old, entry)
       if (order === 0) return 'same'
       if (order > 0) return 'stale'
       if (entry.expiresAtMs !== NEVER && !entry.needsTombstone)

@@ -30,7 +30,7 @@ export type DropReason = 'evicted' | 'expired' | 'tombstone-collected'
  *
  * - `applied`: the entry was stored.
  * - `same`: exactly this version was already there.
- * - `stale`: a later version was there, or an invalidation rule covers the entry.
+ * - `stale`: an entry that wins against it was there, or an invalidation rule covers the entry.
  * - `full`: the limit is reached and nothing may be evicted (`noeviction`, or the entry alone
  *   exceeds the limit).
  *
@@ -137,7 +137,7 @@ export interface Rules extends Iterable<InvalidationRule> {
   readonly isFull: boolean
   /** The highest stamp of all rules, or `ZERO_STAMP`. New versions must be above it. */
   readonly highest: Stamp
-  /** Whether a version of the key `key[start, end)` is invisible. */
+  /** Whether an entry of the key `key[start, end)` with this creation stamp is invisible. */
   covers(key: Bytes, start: number, end: number, ms: number, counter: number): boolean
   /** The milliseconds of the last flush of a database. -1 without one. */
   databaseMs(database: number): number
@@ -188,8 +188,8 @@ export interface Store {
   handleAt(batch: RequestBatch, i: number, nowMs: number, handle: EntryHandle): boolean
 
   /**
-   * Stores the entry unless the key has the same or a later version, or a rule covers it (last
-   * writer wins). Copies all bytes. May set `needsTombstone` of the given entry, and may evict
+   * Stores the entry if it wins against the stored one (`model/creation.ts`) and no rule covers
+   * it. Copies all bytes. May set `needsTombstone` of the given entry, and may evict
    * others. The slot, and the position from a `peek` at this key, can be passed. The value can be
    * that of the stored entry, changed in place. `delta` is for the log. O(1).
    */

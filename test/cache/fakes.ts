@@ -141,7 +141,8 @@ export class FakeMember implements SlotOwnership, CacheCalls {
   refusesWrites = false
   hasUnconfirmedSlots = false
   wasPaused = false
-  writesMayWait = false
+  mayMerge = false
+  completeMs = (_slot: number): number => Number.POSITIVE_INFINITY
   /** Staleness of the copy by slot. Missing slots have no copy. */
   readonly stale = new Map<number, number>()
 

@@ -30,6 +30,7 @@ export class Member extends FakeMember {
 
   constructor(name: string, network: FakeNetwork, options: Partial<StoreOptions> = {}) {
     super(name, network, options)
+    this.hybrid.settled = true
     this.#executor = new Executor(new OperationRunner(this.store, this, this.hybrid, () => name, 16 * MIB), this)
     const largeWrites = new LargeWrites(this.context())
     this.router = new RequestRouter(this.context(TIMEOUT_MS), this.#executor, largeWrites, this.counters)

@@ -56,6 +56,16 @@ test('every entry is decoded as it was encoded, into a reused object', () => {
   )
 })
 
+test('a creation stamp takes eight bytes, also for a guess, and must not be later than the version', () => {
+  const decode = (entry: Held): Held => read(decodeEntry(new ByteReader(encode(entry)), new Entry()))
+  for (const ms of [1, SAMPLE.ms, -SAMPLE.ms]) {
+    const entry = { ...SAMPLE, created: { ms, counter: 300 } }
+    assert.equal(decode(entry), entry)
+    assert.is(encode(entry).length, encode(SAMPLE).length + 8)
+  }
+  assert.throws(() => decode({ ...SAMPLE, created: { ms: SAMPLE.ms + 1, counter: 0 } }), /created after/)
+})
+
 test('the flag needsTombstone is sent only for entries that expire', () => {
   for (const [expiresAtMs, outlived, told] of [
     [5000, true, true],
@@ -104,7 +114,7 @@ test('an entry that is truncated at any byte is malformed', () => {
 
 test('the layout matches proto/jackdaw/peer/v1/peer.proto', () => {
   const expected = new ByteWriter()
-    .u8(1 | 4)
+    .u8(16 | 4)
     .u48(SAMPLE.ms)
     .u16(SAMPLE.counter)
     .text(SAMPLE.writer)

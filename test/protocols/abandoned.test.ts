@@ -3,12 +3,11 @@ import { connect } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { SetRequest } from '../../src/cache/cache.ts'
-import { Flag, LATE_MS, type Operation, type Outcome, type Requester } from '../../src/cache/operation.ts'
+import type { Operation, Outcome, Requester } from '../../src/cache/operation.ts'
 import { CacheError, type Done } from '../../src/model/errors.ts'
 import { FakeCache } from '../support/fake-cache.ts'
-import { SteppedClock } from '../support/fake-clock.ts'
 import { localCache } from '../support/local-cache.ts'
-import { steady, until } from '../support/until.ts'
+import { until } from '../support/until.ts'
 import { withServer as withGrpc } from './grpc/running.ts'
 import { httpServer } from './http/harness.ts'
 import { startServer } from './resp/harness.ts'
@@ -85,45 +84,6 @@ test('RESP: the client closes the connection during several commands', async () 
     )
   } finally {
     deaf.end()
-    await running.close()
-  }
-})
-
-test('RESP: commands that waited behind others count as received at the same time', async () => {
-  const clock = new SteppedClock()
-  // A `receivedMs` of 0 means now.
-  clock.advance(1)
-  const { cache } = localCache()
-  const asked: { readonly late: boolean; readonly done: Done<Outcome> }[] = []
-  cache.select = () => cache
-  cache.executeBatch = () => 0
-  cache.execute = ({ receivedMs, flags }, done) =>
-    asked.push({
-      late: receivedMs > 0 && clock.now() - receivedMs >= LATE_MS && (flags & Flag.MaybeLater) !== 0,
-      done,
-    })
-  const running = await startServer({ cache, clock })
-  const answer = (): void => asked.at(-1)?.done(new CacheError('TRY_AGAIN', 'in vain'), null)
-  try {
-    const client = await running.client()
-    client.send('SET k 1\r\n')
-    await until(() => asked.length === 1)
-    client.send('SET k 2\r\nSET k 3\r\n')
-    await steady(() => asked.length)
-    clock.advance(LATE_MS)
-    for (let count = 2; count <= 3; count++) {
-      answer()
-      await until(() => asked.length === count)
-    }
-    answer()
-    client.send('SET k 4\r\n')
-    await until(() => asked.length === 4)
-    answer()
-    assert.equal(
-      asked.map(({ late }) => late),
-      [false, true, true, false],
-    )
-  } finally {
     await running.close()
   }
 })

@@ -228,19 +228,6 @@ test('tag: a rule of the smaller side also covers values that the other side has
   run.close()
 })
 
-test('tag: a write that has waited since before the invalidation is covered by it', () => {
-  const run = started()
-  const [instance] = [...run.instances.values()] as [Instance]
-  const late = setOf('k0', 'old').setTags(tagList([Buffer.from('k')]))
-  late.receivedMs = instance.clock.now()
-  run.clock.advance(2000)
-  invalidate(run, instance, GROUPS.tag('k'))
-  instance.node.cache.execute(late, (error, _) => assert.is(error, null))
-  run.clock.advance(100)
-  assert.equal(read(run, 'k'), ['nothing'])
-  run.close()
-})
-
 test('tag: observers hear of each key once, or get a reset if the members take too long', () => {
   const run = started()
   const instances = [...run.instances.values()] as [Instance, Instance, Instance]

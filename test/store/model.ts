@@ -552,6 +552,10 @@ function stepArbitrary(valueLengths: readonly number[]): fc.Arbitrary<Step> {
   })
   const value = fc.record({ byte: fc.constantFrom('x', '\x00', '\xff'), length: fc.constantFrom(...valueLengths) })
   const lifeMs = fc.option(fc.integer({ min: -2, max: 40 }), { nil: null })
+  // A creation before the version, or a guess.
+  const created = fc.option(fc.record({ agoMs: fc.nat(3), counter: fc.nat(1), sign: fc.constantFrom(1, -1) }), {
+    freq: 2,
+  })
   const few = fc.integer({ min: 1, max: 6 })
   const affix = fc.constantFrom(...AFFIXES)
   const after = fc.option(fc.constantFrom(...KEYS, 'ab\x00', 'zz'), { nil: null })
@@ -560,15 +564,19 @@ function stepArbitrary(valueLengths: readonly number[]): fc.Arbitrary<Step> {
     step(
       20,
       'apply',
-      fc.record({ key, stamp, value, lifeMs, json: fc.boolean(), tombstone: fc.boolean() }),
+      fc.record({ key, stamp, created, value, lifeMs, json: fc.boolean(), tombstone: fc.boolean() }),
       (trial, of) => {
+        const version = versionAt(trial, of.stamp)
         trial.apply({
           key: of.key,
           value: of.tombstone ? '' : of.value.byte.repeat(of.value.length),
           kind: of.json ? ValueKind.Json : ValueKind.String,
           tombstone: of.tombstone,
           expiresAtMs: of.tombstone || of.lifeMs === null ? NEVER : trial.now + of.lifeMs,
-          ...versionAt(trial, of.stamp),
+          ...version,
+          ...(of.created && {
+            created: { ms: of.created.sign * (version.ms - 1 - of.created.agoMs), counter: of.created.counter },
+          }),
         })
       },
     ),

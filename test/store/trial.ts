@@ -176,7 +176,9 @@ export class Trial {
   }
 
   #isInvalidated(held: Held): boolean {
-    return this.#rules.some((rule) => held.key.startsWith(rule.prefix) && compareStamps(held, rule) <= 0)
+    const { ms, counter } = held.created ?? held
+    const created = { ms: Math.abs(ms), counter }
+    return this.#rules.some((rule) => held.key.startsWith(rule.prefix) && compareStamps(created, rule) <= 0)
   }
 
   randomKey(mayPick: (slot: number) => boolean): void {
@@ -375,7 +377,7 @@ export class Trial {
     else if (empty === 'dropSlot') for (const slot of this.#slots) this.dropSlot(slot)
     else if (empty === 'drop') for (const held of [...this.held.values()]) this.drop(held.key, held)
     else {
-      for (const held of [...this.held.values()]) {
+      for (const { created: _, ...held } of [...this.held.values()]) {
         this.apply({
           ...held,
           value: '',
@@ -421,7 +423,8 @@ export class Trial {
   #apply(next: Held, entry: Entry): void {
     const { key } = next
     const old = this.held.get(key)
-    const order = old === undefined ? 1 : compareVersions(next, old)
+    const order =
+      old === undefined ? 1 : compareStamps(next.created ?? next, old.created ?? old) || compareVersions(next, old)
     const before = this.#displaced
     this.#doing = { what: 'apply', key }
     const outcome = this.store.apply(entry, this.now)

@@ -168,7 +168,7 @@ const MESSAGES: Partial<Record<ErrorCode, string>> = {
   NOT_A_NUMBER: 'value is not a decimal number',
   OVERFLOW: 'the sum is out of range',
   VALUE_TOO_LARGE: 'the value would be over the limit',
-  TRY_AGAIN: 'the request had to wait, and the key was written meanwhile: it was not executed',
+  OUTCOME_UNKNOWN: 'the response was lost, and the key has changed since: the write may have been executed',
 }
 
 function noReplicas(): CacheError {

@@ -16,15 +16,13 @@ export class KeyState {
   known = false
   /** The entry is neither deleted nor expired. */
   live = false
-  /** If the operation is a late write: the time of its version. Otherwise 0. */
-  lateMs = 0
 
   /** Completes the state after the store has filled `found` and `handle`. */
   set(slot: number, known: boolean, nowMs: number): this {
     this.slot = slot
     this.nowMs = nowMs
     this.known = known
-    this.live = known && !this.found.tombstone && !this.found.isExpired(nowMs)
+    this.live = known && this.found.isLive(nowMs)
     return this
   }
 

@@ -61,7 +61,7 @@ export class LeaseEntries {
   }
 
   #isLive(lease: Entry): boolean {
-    return !lease.tombstone && !lease.isExpired(this.#hybrid.physicalMs())
+    return lease.isLive(this.#hybrid.physicalMs())
   }
 
   #peek(key: Buffer): Entry | null {

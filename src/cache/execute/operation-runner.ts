@@ -5,7 +5,10 @@
  * nothing. The version of a write is above the versions of the replaced entry, of all earlier
  * writes of this member, and of the last flush.
  *
- * `key-state.ts` checks conditions, and `late-writes.ts` has the rule for writes that had to wait.
+ * `key-state.ts` checks conditions, and `write-basis.ts` gives the creation stamp.
+ *
+ * A SET or DELETE whose response was lost is sent again. If its key was written since the first
+ * attempt, a second execution could undo a later write, so its outcome stays unknown.
  *
  * A value that was computed under a lease is as old as the lease, and gets its version from the
  * token. So a write or a deletion during the computation wins, also if it arrives after the value.
@@ -16,7 +19,7 @@ import { NO_BYTES } from '../../lib/bytes.ts'
 import { addFloat, addInteger } from '../../model/arithmetic.ts'
 import { accessFields, writtenFieldsEnd } from '../../model/bit-field.ts'
 import { Delta, MIN_DELTA_BYTES } from '../../model/delta.ts'
-import { Entry, isCollection, NEVER, ValueKind } from '../../model/entry.ts'
+import { AT_VERSION, Entry, isCollection, NEVER, ValueKind } from '../../model/entry.ts'
 import type { EntryHandle } from '../../model/entry-handle.ts'
 import type { ErrorCode } from '../../model/errors.ts'
 import { type HybridClock, raiseAbove } from '../../model/hybrid-clock.ts'
@@ -39,9 +42,9 @@ import {
 } from '../operation.ts'
 import type { SlotOwnership } from '../ownership.ts'
 import { conditionHolds, KeyState } from './key-state.ts'
-import { LateWrites, succeedsIfSuperseded } from './late-writes.ts'
 import { LeaseEntries } from './lease-entries.ts'
 import { maxResponseBytes, type ValueLength } from './transaction-size.ts'
+import { basisOf, deriveFromAbsent, deriveFromLive, KeysRead } from './write-basis.ts'
 
 /** The store, or the entries of a transaction over several slots. */
 type Entries = Pick<Store, 'get' | 'peek' | 'describe' | 'hasRoom' | 'rules' | 'tagRules' | 'mayHaveLeases'>
@@ -53,7 +56,7 @@ export interface Effect {
 }
 
 /** Receives the writes. */
-type Writes = Pick<SlotOwnership, 'write' | 'writesMayWait'>
+type Writes = Pick<SlotOwnership, 'write' | 'mayMerge' | 'completeMs'>
 
 /** Longer entries that an operation returns and replaces get memory of their own. */
 const OLD_BYTES = 4096
@@ -65,7 +68,6 @@ export class OperationRunner {
   readonly #name: () => string
   readonly #maxValueBytes: number
   readonly #leases: LeaseEntries
-  readonly #lateWrites: LateWrites
   /** The lookup of the current key. A batch fills it before `runFound`. */
   readonly state: KeyState = new KeyState()
   /** The entry of a second key. */
@@ -86,7 +88,6 @@ export class OperationRunner {
     this.#name = name
     this.#maxValueBytes = maxValueBytes
     this.#leases = new LeaseEntries(store, ownership, hybrid, name)
-    this.#lateWrites = new LateWrites(store, hybrid)
   }
 
   /** The fast path of `run(GET)`. `null` for a miss. */
@@ -123,8 +124,7 @@ export class OperationRunner {
     this.#result.clear()
     const state = this.#found(slot, known)
     if (operation.code === Op.Lease) return this.#lease(operation, state)
-    state.lateMs = this.#lateWrites.versionMsOf(operation)
-    if (this.#lateWrites.isSuperseded(operation, state.lateMs)) return this.#superseded(operation, state)
+    if (operation.firstSentMs !== 0 && this.#mayUndo(operation, state)) return this.#fail('OUTCOME_UNKNOWN')
     if (state.live && isCollection(state.found.kind) && needsString(operation)) return this.#fail('WRONG_TYPE')
     switch (operation.code) {
       case Op.Set:
@@ -159,11 +159,12 @@ export class OperationRunner {
   }
 
   /**
-   * Returns why no operation of a transaction may be executed, or `null`: one of them is
-   * superseded, or a value could not be stored.
+   * Returns why no operation of a transaction may be executed, or `null`: one of them must not be
+   * repeated, or a value could not be stored.
    */
-  refusalOf(list: readonly Operation[]): 'TRY_AGAIN' | 'OUT_OF_MEMORY' | null {
-    if (list.some((operation) => this.#lateWrites.isSuperseded(operation))) return 'TRY_AGAIN'
+  refusalOf(list: readonly Operation[]): 'OUTCOME_UNKNOWN' | 'OUT_OF_MEMORY' | null {
+    const repeated = list.filter(({ firstSentMs }) => firstSentMs !== 0)
+    if (repeated.some((one) => this.#mayUndo(one, this.#lookUp(one, one.slot)))) return 'OUTCOME_UNKNOWN'
     const stores = list.some(({ code }) => operationRow(code)?.stores)
     return stores && !this.hasRoom ? 'OUT_OF_MEMORY' : null
   }
@@ -180,8 +181,13 @@ export class OperationRunner {
   runAll(list: readonly Operation[], each: (index: number, outcome: Outcome) => void): Effect {
     let asked = false
     let wrote = false
+    const required = new KeysRead()
     for (let i = 0; i < list.length; i++) {
       const operation = list[i] as Operation
+      // `refusalOf` has checked it, and earlier operations of the list may change the key.
+      operation.firstSentMs = 0
+      required.mark(operation)
+      if (operation.code === Op.Require) required.add(operation)
       const outcome = this.run(operation, slotOf(operation.key, operation.keyStart, operation.keyEnd))
       const skipped = operation.code === Op.Require && !outcome.requirementMet ? operation.skipCount : 0
       if (operationRow(operation.code)?.writes && outcome.error === null) {
@@ -194,16 +200,13 @@ export class OperationRunner {
     return { asked, wrote }
   }
 
-  #superseded(operation: Operation, state: KeyState): Outcome {
-    if (!succeedsIfSuperseded(operation)) return this.#fail('TRY_AGAIN')
-    const result = this.#result
-    const sets = operation.code === Op.Set
-    result.written = sets || state.live
-    result.length = sets ? operation.valueEnd - operation.valueStart : 0
-    // The client must not take the newer value for its own.
-    result.ms = state.lateMs
-    result.counter = 0
-    return result
+  /** Whether the key of a repeated write was changed after its first attempt was sent. */
+  #mayUndo(operation: Operation, { found, known, live }: KeyState): boolean {
+    const { code, key, keyStart, keyEnd, firstSentMs } = operation
+    if (code === Op.Delete) return live && found.ms > firstSentMs
+    if (!known) return this.#store.rules.latestMs(key, keyStart, keyEnd) > firstSentMs
+    const isOwn = live && found.createdMs === AT_VERSION && found.valueBytes().equals(operation.valueBytes())
+    return found.ms > firstSentMs && !isOwn
   }
 
   /** The maximum size of the results, computed before any operation runs. */
@@ -212,7 +215,7 @@ export class OperationRunner {
     const nowMs = this.#hybrid.physicalMs()
     const lengthOf: ValueLength = (key, start, end) => {
       const known = this.#store.peek(key, start, end, found)
-      return known && !found.tombstone && !found.isExpired(nowMs) ? found.valueEnd - found.valueStart : 0
+      return known && found.isLive(nowMs) ? found.valueEnd - found.valueStart : 0
     }
     return maxResponseBytes(list, lengthOf, this.#maxValueBytes)
   }
@@ -386,7 +389,7 @@ export class OperationRunner {
     if (!state.live) return isRename ? this.#fail('KEY_NOT_FOUND') : this.#unwritten(null)
     const other = this.#other
     const known = this.#store.peek(target, 0, target.length, other)
-    const taken = known && !other.tombstone && !other.isExpired(state.nowMs)
+    const taken = known && other.isLive(state.nowMs)
     if ((condition === Condition.IfAbsent && taken) || isSame) return this.#unwritten(null)
     const source = state.found.copy()
     const entry = this.#written
@@ -399,7 +402,7 @@ export class OperationRunner {
       (isRename ? EventCode.RenameTo : isMove ? EventCode.MoveTo : EventCode.CopyTo) + (taken ? 0 : EVENT_NEW_KEY)
     entry.setKey(target).setValue(source.value).copyTags(source)
     // The caller has checked that both keys are in one slot, or that all slots are here.
-    if (!this.#put(operation, state.lateMs, entry, known ? other : null, slotOf(target, 0, target.length)))
+    if (!this.#put(operation, entry, known ? other : null, slotOf(target, 0, target.length)))
       return this.#fail('OUT_OF_MEMORY')
     if (operation.code === Op.Copy) {
       this.#result.written = true
@@ -461,8 +464,8 @@ export class OperationRunner {
   }
 
   /**
-   * Replaces a live entry by a tombstone. Without a live entry, writes a tombstone only if older
-   * writes may be waiting at another member.
+   * Replaces a live entry by a tombstone. Without a live entry, writes a tombstone only if another
+   * member may have a value to merge.
    */
   #writeTombstone(
     operation: Operation,
@@ -472,7 +475,7 @@ export class OperationRunner {
   ): Outcome {
     const result = this.#result
     result.length = 0
-    if (!state.live && !this.#ownership.writesMayWait) {
+    if (!state.live && !this.#ownership.mayMerge) {
       if (this.#store.mayHaveLeases(state.slot)) this.#leases.end(operation.keyBytes(), state.slot)
       result.entry = old
       return result
@@ -484,8 +487,7 @@ export class OperationRunner {
     entry.expiresAtMs = NEVER
     entry.event = event
     entry.setKey(operation.key, operation.keyStart, operation.keyEnd).setValue(NO_BYTES)
-    if (!this.#put(operation, state.lateMs, entry, state.stored, state.slot, state.handle))
-      return this.#fail('OUT_OF_MEMORY')
+    if (!this.#put(operation, entry, state.stored, state.slot, state.handle)) return this.#fail('OUT_OF_MEMORY')
     result.written = true
     result.entry = old
     return result.versionOf(entry)
@@ -514,8 +516,7 @@ export class OperationRunner {
     if (isSet && operation.tagsLength > 0) this.#stampTags(operation, state, entry.copyTags(operation))
     else if (state.live && state.found.tagsLength > 0 && (!isSet || (operation.flags & Flag.KeepTags) !== 0))
       entry.copyTags(state.found)
-    if (!this.#put(operation, state.lateMs, entry, state.stored, state.slot, state.handle, delta))
-      return this.#fail('OUT_OF_MEMORY')
+    if (!this.#put(operation, entry, state.stored, state.slot, state.handle, delta)) return this.#fail('OUT_OF_MEMORY')
     const result = this.#result
     result.written = true
     result.entry = returned
@@ -523,22 +524,21 @@ export class OperationRunner {
     return result.versionOf(entry)
   }
 
-  /** New tags are above their rules, unless the write or its lease is older than one of them. */
+  /** New tags are above their rules, unless their lease is older than one of them. */
   #stampTags(operation: Operation, state: KeyState, entry: Entry): void {
     if (operation.condition === Condition.IfLease) {
       setTagStamp(entry, operation)
       return
     }
-    const stamp = { ms: state.lateMs === 0 ? state.nowMs : state.lateMs, counter: 0 }
+    const stamp = { ms: state.nowMs, counter: 0 }
     const rule = this.#store.tagRules.latest(entry)
-    if (rule !== null && !this.#lateWrites.precedesRule(state.lateMs, rule.ms)) raiseAbove(stamp, rule)
+    if (rule !== null) raiseAbove(stamp, rule)
     setTagStamp(entry, stamp)
   }
 
-  /** Sets the version of the entry and stores it. Returns false if there is no memory. */
+  /** Sets the stamps of the entry and stores it. Returns false if there is no memory. */
   #put(
     operation: Operation,
-    lateMs: number,
     entry: Entry,
     replaced: Entry | null,
     slot: number,
@@ -547,8 +547,11 @@ export class OperationRunner {
   ): boolean {
     const token = operation.condition === Condition.IfLease ? operation : null
     if (token !== null) this.#hybrid.stampAt(token.ms, entry, laterStamp(token, this.#store.rules.highest), replaced)
-    else if (lateMs === 0) this.#hybrid.stamp(entry, this.#store.rules.highest, replaced)
-    else this.#hybrid.stampAt(lateMs, entry, this.#store.rules.highest, replaced)
+    else this.#hybrid.stamp(entry, this.#store.rules.highest, replaced)
+    const basis = basisOf(operation, entry)
+    if (basis === 'nothing') entry.createdMs = AT_VERSION
+    else if (replaced?.isLive(this.state.nowMs)) deriveFromLive(entry, basis, replaced)
+    else deriveFromAbsent(entry, replaced, this.#ownership.completeMs(slot), this.#store.rules)
     entry.writer = this.#name()
     entry.origin = operation.origin
     if (this.#ownership.write(entry, slot, handle, delta) === 'full') return false

@@ -21,8 +21,8 @@ import { slotOf } from '../../model/slot.ts'
 import type { Timing } from '../../model/timing.ts'
 import type { Context } from '../context.ts'
 import { OperationRunner } from '../execute/operation-runner.ts'
-import { AckMode, LATE_MS, type Requester } from '../operation.ts'
-import { LOCK_MS, MAX_LOCK_WAIT_MS, MAX_LOCKED_KEYS, TRANSACTION_RETRY_MS } from '../options.ts'
+import { AckMode, type Requester } from '../operation.ts'
+import { HALF_CLOSE_MS, LOCK_MS, MAX_LOCK_WAIT_MS, MAX_LOCKED_KEYS, TRANSACTION_RETRY_MS } from '../options.ts'
 import { LOCK, type Reply, UNLOCK } from '../remote/call-table.ts'
 import { type CallDone, gather, MemberCalls } from '../remote/member-calls.ts'
 import { LockedEntries } from './locked-entries.ts'
@@ -92,7 +92,7 @@ export class CrossSlotTransactions {
     const entries = new LockedEntries(store, ownership)
     const attempt: Attempt = { request, deadlineMs, lockedMs: 0, number: ++this.#lastNumber, keys, entries }
     this.#lock(attempt, 0, () => {
-      const abandoned = request.requester?.gone === true && clock.now() >= deadlineMs - forwardTimeoutMs + LATE_MS
+      const abandoned = request.requester?.gone === true && clock.now() >= deadlineMs - forwardTimeoutMs + HALF_CLOSE_MS
       // The primaries would refuse to write after the end of a lock, but perhaps not all of them.
       if (abandoned || clock.now() - attempt.lockedMs > LOCK_MS / 2) this.#abort(attempt, attempt.keys.length, null)
       else {
@@ -138,7 +138,7 @@ export class CrossSlotTransactions {
         this.#abort(attempt, i, reply)
       } else {
         if (i === 0) attempt.lockedMs = this.#context.clock.now()
-        attempt.entries.addLocked(reply.entries, reply.leases)
+        attempt.entries.addLocked(reply)
         this.#lock(attempt, i + 1, done)
       }
     }

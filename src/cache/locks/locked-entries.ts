@@ -8,6 +8,7 @@
 import { Entry } from '../../model/entry.ts'
 import type { EntryInfo, Store } from '../../store/index.ts'
 import type { SlotOwnership } from '../ownership.ts'
+import type { Locked } from '../remote/call-table.ts'
 
 /** The memory of an entry in addition to its key and value, for OBJECT. */
 const ENTRY_OVERHEAD_BYTES = 64
@@ -15,24 +16,29 @@ const ENTRY_OVERHEAD_BYTES = 64
 export class LockedEntries
   implements
     Pick<Store, 'get' | 'peek' | 'describe' | 'hasRoom' | 'rules' | 'tagRules'>,
-    Pick<SlotOwnership, 'write' | 'writesMayWait'>
+    Pick<SlotOwnership, 'write' | 'mayMerge' | 'completeMs'>
 {
   /** By key, as latin1. */
   readonly #entries = new Map<string, Entry>()
   readonly #written = new Map<string, Entry>()
   readonly rules: Store['rules']
   readonly tagRules: Store['tagRules']
-  readonly #ownership: Pick<SlotOwnership, 'writesMayWait'>
+  readonly #ownership: Pick<SlotOwnership, 'mayMerge'>
+  readonly #completeMs = new Map<number, number>()
   #hasLeases = false
 
-  constructor({ rules, tagRules }: Pick<Store, 'rules' | 'tagRules'>, ownership: Pick<SlotOwnership, 'writesMayWait'>) {
+  constructor({ rules, tagRules }: Pick<Store, 'rules' | 'tagRules'>, ownership: Pick<SlotOwnership, 'mayMerge'>) {
     this.rules = rules
     this.tagRules = tagRules
     this.#ownership = ownership
   }
 
-  get writesMayWait(): boolean {
-    return this.#ownership.writesMayWait
+  get mayMerge(): boolean {
+    return this.#ownership.mayMerge
+  }
+
+  completeMs(slot: number): number {
+    return this.#completeMs.get(slot) ?? Number.POSITIVE_INFINITY
   }
 
   get hasWrites(): boolean {
@@ -44,8 +50,9 @@ export class LockedEntries
     return this.#written.values()
   }
 
-  /** The entries and leases of a primary. They own their bytes. */
-  addLocked(entries: readonly Entry[], leases: readonly Entry[]): void {
+  /** The response of a primary. Its entries own their bytes. */
+  addLocked({ entries, leases, incomplete }: Locked): void {
+    for (const { slot, completeMs } of incomplete) this.#completeMs.set(slot, completeMs)
     this.#hasLeases ||= leases.length > 0
     for (const entry of [...entries, ...leases])
       this.#entries.set(entry.key.toString('latin1', entry.keyStart, entry.keyEnd), entry)
@@ -63,7 +70,7 @@ export class LockedEntries
 
   get(key: Buffer, start: number, end: number, nowMs: number, into: Entry): boolean {
     const entry = this.#entries.get(key.toString('latin1', start, end))
-    return entry !== undefined && !entry.tombstone && !entry.isExpired(nowMs) && this.peek(key, start, end, into)
+    return entry?.isLive(nowMs) === true && this.peek(key, start, end, into)
   }
 
   describe(key: Buffer, start: number, end: number, nowMs: number): EntryInfo | null {

@@ -113,8 +113,8 @@ export class SlotLocks {
     return true
   }
 
-  #respond({ id, keys, respond }: LockRequest): void {
-    const { store } = this.#context
+  #respond({ id, keys, slots, respond }: LockRequest): void {
+    const { ownership, store } = this.#context
     const found = new Entry()
     let bytes = 0
     const copyOf = (key: Buffer): Entry[] => {
@@ -125,7 +125,10 @@ export class SlotLocks {
     const entries = keys.flatMap(copyOf)
     // Writes of the transaction check and end the leases of their keys.
     const leases = keys.flatMap((key) => (store.mayHaveLeases(slotOf(key)) ? copyOf(leaseKey(key)) : []))
-    if (bytes <= MAX_LOCKED_BYTES) respond({ entries, leases })
+    const incomplete = [...slots]
+      .map((slot) => ({ slot, completeMs: ownership.completeMs(slot) }))
+      .filter(({ completeMs }) => Number.isFinite(completeMs))
+    if (bytes <= MAX_LOCKED_BYTES) respond({ entries, leases, incomplete })
     else {
       this.#release(id)
       respond(

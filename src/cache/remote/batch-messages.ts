@@ -1,7 +1,7 @@
 /**
  * Batch messages: the operations of one turn of the event loop for one member, sent as one call.
  *
- *     call      u16 n | u32 ms that the first has waited | u48 time, in ms since 1970 |
+ *     call      u16 n | u48 time of sending, in ms since 1970 |
  *               n x (u16 slot | operation, as in a call of kind 20)
  *     response  n x (u8 result | data), in the order of the call
  *       0 done      outcome, as in the response of kind 20

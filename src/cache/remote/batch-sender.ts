@@ -87,7 +87,7 @@ export class BatchSender {
   /** Drops unsent operations. */
   close(): void {
     for (const batch of this.#collecting.splice(0)) {
-      batch.body(this.#context.clock.turn(), 0)
+      batch.body(0)
       this.#fail(batch, 'unreachable')
     }
   }
@@ -133,7 +133,7 @@ export class BatchSender {
     this.#context.calls.call(
       name,
       CallKind.Batch,
-      batch.body(this.#context.clock.turn(), this.#context.hybrid.sentMs()),
+      batch.body(this.#context.hybrid.sentMs()),
       batch.deadlineMs - this.#context.clock.turn(),
       (failure, body) => {
         if (body === null) this.#fail(batch, failure ?? 'lost')
@@ -191,6 +191,7 @@ export class BatchSender {
   #fail(batch: Batch, failure: string): void {
     const { name, deadlineMs } = batch
     const lost = failure === 'lost'
+    batch.isLost = lost
     const overwritten = lost ? batch.overwritten() : null
     while (batch.answered < batch.count) {
       const i = batch.answered

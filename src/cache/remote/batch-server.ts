@@ -15,7 +15,7 @@ import type { Context } from '../context.ts'
 import type { Counters } from '../counters.ts'
 import type { BatchRunner } from '../execute/batch-runner.ts'
 import type { Executor } from '../execute/executor.ts'
-import { AckMode, errorOfForwarded, LATE_MS, Operation, OperationBatch, type Outcome } from '../operation.ts'
+import { AckMode, errorOfForwarded, Operation, OperationBatch, type Outcome } from '../operation.ts'
 import { MAX_BATCH_RESPONSE_BYTES } from '../options.ts'
 import { MemberBatchResponses, readCommandBatch, writeResponse } from './batch-messages.ts'
 import { KNOWN_TERM, ResponseStatus, readOperation, writeError } from './operation-messages.ts'
@@ -74,9 +74,8 @@ export class BatchServer {
 
   #execute(reader: ByteReader): void {
     const count = reader.u16()
-    const waitedMs = reader.u32() + this.#context.hybrid.transitMs(reader.u48())
-    // Writes of a late batch must be compared with newer versions.
-    this.#single = waitedMs >= LATE_MS ? count : 0
+    this.#context.hybrid.pass(reader.u48())
+    this.#single = 0
     let left = count
     while (left > 0) {
       if (this.#single === 0) {
@@ -86,7 +85,6 @@ export class BatchServer {
       try {
         const slot = reader.u16()
         readOperation(reader, this.#operation)
-        this.#operation.receivedMs = waitedMs === 0 ? 0 : this.#context.clock.now() - waitedMs
         this.#one(slot)
         left--
         this.#single--

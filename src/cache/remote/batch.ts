@@ -11,6 +11,8 @@ import { FULL_BATCH_BYTES } from '../options.ts'
 import { MAX_BATCH_OPERATIONS } from './batch-messages.ts'
 import { readOperation, writeOperation } from './operation-messages.ts'
 
+const COUNT_BYTES = 2
+const SENT_BYTES = 6
 const SLOT_BYTES = 2
 const LENGTH_BYTES = 4
 /** If a member does not answer, there may be as many batches as waiting clients. */
@@ -39,8 +41,10 @@ export class Batch {
   /** Unique for this member, and above 0. */
   number = 0
   deadlineMs = 0
-  /** When the first operation was received. See `Operation.receivedMs`. */
+  /** When the first operation was received, in ms of the clock. */
   receivedMs = 0
+  /** The response to the message was lost. */
+  isLost = false
   /** Number of answered operations, which are the first ones. */
   answered = 0
   readonly #writer = new ByteWriter(CAPACITY)
@@ -63,7 +67,8 @@ export class Batch {
     this.deadlineMs = deadlineMs
     this.receivedMs = receivedMs
     this.answered = 0
-    this.#writer.u16(0).u32(0).u48(0)
+    this.isLost = false
+    this.#writer.u16(0).u48(0)
     return this
   }
 
@@ -105,14 +110,13 @@ export class Batch {
   }
 
   /**
-   * The message as sent at `nowMs` by the clock, which is `sentMs` in ms since 1970. Nothing can be
-   * added afterwards. Valid until `clear`.
+   * The message with the result of `HybridClock.sentMs`. Nothing can be added afterwards. Valid
+   * until `clear`.
    */
-  body(nowMs: number, sentMs: number): Buffer {
+  body(sentMs: number): Buffer {
     const body = this.#writer.view()
     body.writeUInt16BE(this.count)
-    body.writeUInt32BE(Math.round(nowMs - this.receivedMs), 2)
-    body.writeUIntBE(sentMs, 6, 6)
+    body.writeUIntBE(sentMs, COUNT_BYTES, SENT_BYTES)
     this.sent = body
     return body
   }
@@ -145,7 +149,7 @@ export class Batch {
     )
     operation.requester = this.#requesters[i] as Requester | null
     operation.timing = this.#timings[i] as Timing | null
-    operation.receivedMs = this.receivedMs
+    if (this.isLost) operation.lostSince(this.sent.readUIntBE(COUNT_BYTES, SENT_BYTES))
     return operation.copy()
   }
 

@@ -22,6 +22,7 @@ import {
   u16,
   u32,
   u48,
+  type ValueOf,
 } from '../../lib/layout.ts'
 import { CallKind } from '../../model/call-kind.ts'
 import { Entry } from '../../model/entry.ts'
@@ -146,6 +147,14 @@ export const WAIT = call(
   u32,
 )
 
+const locked = struct({
+  entries: list(u32, entry),
+  leases: list(u32, entry),
+  /** The slots whose `SlotOwnership.completeMs` is finite. */
+  incomplete: list(u32, struct({ slot: u16, completeMs: u48 })),
+})
+export type Locked = ValueOf<typeof locked>
+
 /**
  * Locks the slots of keys for the transaction `number`, and returns the entries and leases that
  * exist. Refused if the caller must find the primaries again.
@@ -153,7 +162,7 @@ export const WAIT = call(
 export const LOCK = call(
   CallKind.Lock,
   struct({ number: u48, waitMs: u32, ack: u8, keys: list(u32, block) }),
-  reply(struct({ entries: list(u32, entry), leases: list(u32, entry) })),
+  reply(locked),
 )
 /**
  * Writes entries, releases the locks, and waits `ackMs` for the replicas. Refused, without any

@@ -26,6 +26,7 @@ const MAX_ARGUMENT = 0xffffffff
 const HAS_ACK = 8
 const HAS_TAGS = 16
 const HAS_COMPARED = 32
+const HAS_FIRST_SENT = 64
 /**
  * Size of an operation without optional fields: code, presence bits, kind, flags, condition, and
  * the lengths of key and value.
@@ -36,28 +37,24 @@ const PLAIN_BYTES = 14
  * A call of kind `CallKind.Operation` or `CallKind.Transaction`:
  *
  *     u16 slot | u32 ms to wait | [u32 n, for a transaction] | n x operation |
- *     u32 ms that it has waited | u48 time of sending, in ms since 1970
+ *     u48 time of sending, in ms since 1970
  */
 export function encodeRequest(
   kind: CallKind,
   operations: readonly Operation[],
   slot: number,
   patienceMs: number,
-  { waitedMs, sentMs }: Waited = { waitedMs: 0, sentMs: 0 },
+  sentMs: number = 0,
 ): Buffer {
   const writer = new ByteWriter(256).u16(slot).u32(Math.max(0, patienceMs))
   if (kind === CallKind.Transaction) writer.u32(operations.length)
   for (const operation of operations) writeOperation(writer, operation)
-  return writer.u32(waitedMs).u48(sentMs).toBuffer()
+  return writer.u48(sentMs).toBuffer()
 }
 
-/** How long a request waited before it was sent, and when it was sent, in ms since 1970. */
-export interface Waited {
-  readonly waitedMs: number
+export interface DecodedRequest {
+  /** The result of `HybridClock.sentMs` at the sender. */
   readonly sentMs: number
-}
-
-export interface DecodedRequest extends Waited {
   readonly kind: CallKind
   readonly slot: number
   /** After this time, the request must not be started. */
@@ -73,7 +70,7 @@ export function decodeRequest(kind: CallKind, body: Buffer): DecodedRequest {
   const operations: Operation[] = []
   for (let left = kind === CallKind.Transaction ? reader.u32() : 1; left > 0; left--)
     operations.push(readOperation(reader, new Operation()))
-  return { kind, slot, timeoutMs, operations, waitedMs: reader.u32(), sentMs: reader.u48() }
+  return { kind, slot, timeoutMs, operations, sentMs: reader.u48() }
 }
 
 /** Other operations have no version, and their origin takes its place in messages. */
@@ -134,6 +131,7 @@ export function writeOperation(writer: ByteWriter, operation: Operation): void {
     (named || operation.origin !== '' ? HAS_VERSION : 0) |
     (argument === 0 ? 0 : HAS_ARGUMENT) |
     (comparedBytes === 0 ? 0 : HAS_COMPARED) |
+    (operation.firstSentMs === 0 ? 0 : HAS_FIRST_SENT) |
     (ack === AckMode.Local ? 0 : HAS_ACK) |
     (operation.tagsLength === 0 ? 0 : HAS_TAGS)
   if (present === 0) {
@@ -146,6 +144,7 @@ export function writeOperation(writer: ByteWriter, operation: Operation): void {
   // A larger offset is beyond the largest value anyway.
   if ((present & HAS_ARGUMENT) !== 0) writer.u32(Math.min(argument, MAX_ARGUMENT))
   if ((present & HAS_COMPARED) !== 0) writer.u32(comparedBytes)
+  if ((present & HAS_FIRST_SENT) !== 0) writer.u48(operation.firstSentMs)
   if ((present & HAS_ACK) !== 0) writer.u8(ack)
   if ((present & HAS_TAGS) !== 0) encodeTags(writer, operation)
   writer.block(key, keyStart, keyEnd).block(value, valueStart, valueEnd)
@@ -203,6 +202,7 @@ export function readOperation(reader: ByteReader, operation: Operation): Operati
   }
   if ((present & HAS_ARGUMENT) !== 0) setArgument(operation, reader.u32())
   if ((present & HAS_COMPARED) !== 0) operation.comparedBytes = reader.u32()
+  if ((present & HAS_FIRST_SENT) !== 0) operation.firstSentMs = reader.u48()
   if ((present & HAS_ACK) !== 0) operation.ack = reader.u8() === AckMode.All ? AckMode.All : AckMode.Replica
   if ((present & HAS_TAGS) !== 0) decodeTags(reader, operation)
   const keyBytes = reader.u32()

@@ -69,7 +69,10 @@ export interface RemoteRequest extends Request {
    * A write was sent and its response lost. Later errors must not claim that it was not executed.
    */
   possiblyApplied: boolean
-  encode(patienceMs: number, nowMs: number, sentMs: number): Buffer
+  /** `sentMs` is the result of `HybridClock.sentMs`. */
+  encode(patienceMs: number, sentMs: number): Buffer
+  /** The response to the message with `sentMs` was lost. */
+  lostSince?(sentMs: number): void
   /**
    * Another member has executed it. Reads the response after its first byte. Throws
    * `MalformedError`.
@@ -89,8 +92,10 @@ function partsOf(kind: CallKind, list: readonly Operation[], slot: number) {
     requester: first?.requester ?? null,
     writes: list.some(({ code }) => operationRow(code)?.writes),
     possiblyApplied: false,
-    encode: (patienceMs: number, nowMs: number, sentMs: number) =>
-      encodeRequest(kind, list, slot, patienceMs, { waitedMs: first?.waitedMs(nowMs) ?? 0, sentMs }),
+    encode: (patienceMs: number, sentMs: number) => encodeRequest(kind, list, slot, patienceMs, sentMs),
+    lostSince: (sentMs: number) => {
+      for (const operation of list) operation.lostSince(sentMs)
+    },
   }
 }
 

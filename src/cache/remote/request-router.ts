@@ -22,8 +22,8 @@ import type { Context } from '../context.ts'
 import type { Counters } from '../counters.ts'
 import type { Executor } from '../execute/executor.ts'
 import type { LargeWrites } from '../execute/large-writes.ts'
-import { errorOfForwarded, LATE_MS, type Operation, type Outcome } from '../operation.ts'
-import { CONFIRM_SHARE, MAX_FETCHING, MAX_QUEUED, MAX_QUEUED_BYTES, QUEUE_RETRY_MS } from '../options.ts'
+import { errorOfForwarded, type Operation, type Outcome } from '../operation.ts'
+import { CONFIRM_SHARE, HALF_CLOSE_MS, MAX_FETCHING, MAX_QUEUED, MAX_QUEUED_BYTES, QUEUE_RETRY_MS } from '../options.ts'
 import {
   type DecodedRequest,
   decodeRequest,
@@ -151,11 +151,9 @@ export class RequestRouter {
 
   #attempt(pending: Pending): void {
     const { request, remote } = pending
-    // A client can close its side and still read the response, so the request may wait for a
-    // moment.
     if (
       remote?.requester?.gone &&
-      this.#context.clock.now() >= pending.deadlineMs - this.#context.forwardTimeoutMs + LATE_MS
+      this.#context.clock.now() >= pending.deadlineMs - this.#context.forwardTimeoutMs + HALF_CLOSE_MS
     ) {
       request.fail(new CacheError('TRY_AGAIN', 'the client has gone, or its deadline has passed'))
       return
@@ -216,18 +214,14 @@ export class RequestRouter {
     }
     request.timing?.forward(name)
     let left = true
-    this.#context.calls.call(
-      name,
-      request.kind,
-      request.encode(leftMs, this.#context.clock.now(), this.#context.hybrid.sentMs()),
-      leftMs,
-      (failure, body) => {
-        // During this call.
-        if (failure === 'unreachable' || failure === 'busy' || failure === 'too large') left = false
-        if (body !== null) this.#answered(pending, request, body)
-        else this.#failed(pending, request, failure, name)
-      },
-    )
+    const sentMs = this.#context.hybrid.sentMs()
+    this.#context.calls.call(name, request.kind, request.encode(leftMs, sentMs), leftMs, (failure, body) => {
+      // During this call.
+      if (failure === 'unreachable' || failure === 'busy' || failure === 'too large') left = false
+      if (failure === 'lost') request.lostSince?.(sentMs)
+      if (body !== null) this.#answered(pending, request, body)
+      else this.#failed(pending, request, failure, name)
+    })
     if (!left) return
     this.#counters.forwardedTotal++
     if (pending.sent) this.#counters.retriedTotal++
@@ -298,7 +292,7 @@ export class RequestRouter {
   #timedOut(request: Request): void {
     this.#counters.timedOutTotal++
     request.fail(
-      new CacheError('TRY_AGAIN', `no member could response for the key within ${this.#context.forwardTimeoutMs} ms`),
+      new CacheError('TRY_AGAIN', `no member could respond for the key within ${this.#context.forwardTimeoutMs} ms`),
     )
   }
 
@@ -307,18 +301,15 @@ export class RequestRouter {
    * be about to become primary, and is refused otherwise.
    */
   #serve(request: DecodedRequest, respond: (response: Buffer) => void): void {
-    const { operations, slot, timeoutMs, waitedMs, sentMs } = request
+    const { operations, slot, timeoutMs, sentMs } = request
     const [error] = operations.flatMap((operation) => errorOfForwarded(operation, slot) ?? [])
     if (error !== undefined) {
       respond(encodeError(error))
       return
     }
-    const allWaitedMs = waitedMs + this.#context.hybrid.transitMs(sentMs)
+    this.#context.hybrid.pass(sentMs)
     const timing = new Timing(this.#context.clock).start()
-    for (const operation of operations) {
-      operation.receivedMs = allWaitedMs === 0 ? 0 : this.#context.clock.now() - allWaitedMs
-      operation.timing = timing
-    }
+    for (const operation of operations) operation.timing = timing
     this.serve(peerRequest(request, this.#executor, respond, this.refusal(slot, respond)), timeoutMs)
   }
 
@@ -327,7 +318,7 @@ export class RequestRouter {
    * request fails.
    */
   serve(request: Request, timeoutMs: number): void {
-    // The other member knows how old the request is, and sends it again.
+    // The other member sends the request again if its client still waits.
     if (this.#context.ownership.wasPaused) {
       request.fail(new CacheError('TRY_AGAIN', 'this member was paused'))
       return

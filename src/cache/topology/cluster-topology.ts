@@ -110,7 +110,7 @@ export class ClusterTopology implements Topology {
     const keys: Buffer[] = []
     if (count === 0) return keys
     this.#context.store.scanSlot(slot, null, (entry) => {
-      const isListed = databaseOf(entry.key, entry.keyStart) === 0 && !entry.tombstone && !entry.isExpired(nowMs)
+      const isListed = databaseOf(entry.key, entry.keyStart) === 0 && entry.isLive(nowMs)
       if (keys.length < count && isListed) keys.push(Buffer.from(clientKey(entry.keyBytes())))
       return keys.length < count
     })

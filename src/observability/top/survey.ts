@@ -102,7 +102,7 @@ class Pass {
     const nowMs = this.#parts.nowMs()
     const until = this.#examined + SURVEY_STEPS
     const visit = (entry: Entry): boolean => {
-      if (!entry.tombstone && !entry.isExpired(nowMs)) this.#count(entry)
+      if (entry.isLive(nowMs)) this.#count(entry)
       return ++this.#examined < until
     }
     while (this.#slot < SLOT_COUNT && this.#examined < until) {

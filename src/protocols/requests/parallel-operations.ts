@@ -30,13 +30,11 @@ export function executeInParallel(
 ): void {
   /** By slot: the number of operations in progress, and the latest one. */
   const slots = new Map<number, { open: number; latest: Operation }>()
-  const receivedMs = clock.now()
   let failed: CacheError | null = null
   let failedOperation: Op = Op.Get
   let partly = false
   const begin = (index: number, onFinish: () => void): boolean => {
     const operation = operations[index] as Operation
-    operation.receivedMs ||= receivedMs
     const slot = operation.slot
     const onSlot = slots.get(slot) ?? { open: 0, latest: operation }
     if (onSlot.open > 0) {

@@ -11,7 +11,6 @@
 import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import { isSameMachine } from '../../access/index.ts'
-import { LATE_MS } from '../../cache/operation.ts'
 import { formatAddress } from '../../lib/address.ts'
 import { buffers } from '../../lib/buffer-pool.ts'
 import { TimeSlice } from '../../lib/time-slice.ts'
@@ -86,9 +85,6 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   #scheduled = false
   /** A parsed command waits for replies to earlier commands. */
   #commandWaiting = false
-  #waitingSinceMs = 0
-  /** It waits for a command that blocks on purpose, such as BLPOP. */
-  #isBehindBlocked = false
   /** The client has not read enough of its replies. */
   #throttled = false
   /** The time slice ended before the input did. Execution continues in the next event-loop turn. */
@@ -484,7 +480,6 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     const { source } = this
     const dispatcher = this.#dispatcher
     const turn = this.#timeSlice
-    const { commandStats } = this.#context
     while (!this.#throttled && !this.#yielded && this.#state === 'open') {
       if (this.#heldMessages.length > 0 && dispatcher.idle) this.#sendHeldMessages()
       if (!this.#commandWaiting && this.#executeBatch()) {
@@ -495,10 +490,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
         const found = source.next()
         if (found === NEEDS_MORE) {
           const waiting = this.#waitingInput.shift()
-          if (waiting === null) {
-            this.session.receivedMs = 0
-            break
-          }
+          if (waiting === null) break
           source.pushOwned(waiting)
           continue
         }
@@ -511,22 +503,11 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
           this.#endWith(`ERR ${source.error}`)
           break
         }
-        this.#waitingSinceMs = commandStats.startedMs
-      } else if (this.#isBehindBlocked) {
-        // The client has asked for this wait, so the commands behind it are not late.
-        this.#waitingSinceMs = commandStats.startedMs
-        this.session.receivedMs = 0
-      } else if (commandStats.startedMs - this.#waitingSinceMs >= LATE_MS) {
-        // The client may have given up the commands that arrived since then.
-        this.session.receivedMs ||= this.#waitingSinceMs
       }
       this.#commandWaiting = !(source.refusal === null
         ? dispatcher.execute(source.args)
         : dispatcher.refuse(source.refusal))
-      if (this.#commandWaiting) {
-        this.#isBehindBlocked = dispatcher.blocked
-        break
-      }
+      if (this.#commandWaiting) break
       if (source.pendingBytes > 0 && (dispatcher.plain ? turn.over() : turn.overNow())) this.#yield()
     }
     if (source.pendingBytes === 0 && dispatcher.idle) dispatcher.release()

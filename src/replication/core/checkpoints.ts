@@ -1,13 +1,14 @@
 /**
- * Checkpoints: decide which entries of a restored copy count. Without a data directory, this module
- * does nothing.
+ * Checkpoints: say up to when a copy has every change. They decide which entries of a restored copy
+ * count, and whether a primary can know that a key is absent.
  *
  * The checkpoint of a slot is the time up to which the copy on disk has every change. A restored
  * copy is behind, so the owner of the slot is right: an entry that the owner lacks was deleted,
  * expired or evicted. The restored copy discards its entries when the owner's snapshot arrives.
  *
  * An owner may lack entries itself, if it took over without an in-sync copy or is in a minority.
- * Its checkpoint is then *held*: it does not advance, and the replicas are told. A restored copy
+ * Its checkpoint is then *held*: it does not advance, and the replicas are told. What the owner
+ * derives from an absent key is as old as the checkpoint (`model/creation.ts`). A restored copy
  * keeps its entries above a held checkpoint and merges them (`sync/copy-merge.ts`). Checkpoints
  * advance again when all expected members have returned. On disk, a held checkpoint follows the
  * purge watermark, because older entries may have been deleted (`tombstones/purge-watermark.ts`).
@@ -32,7 +33,7 @@ interface CheckpointOptions {
   readonly clock: Clock
   readonly hybrid: HybridClock
   readonly store: SlotStore
-  readonly members: { isAnyAbsent(): boolean }
+  readonly members: { isAnyAbsent(): boolean; unknown(): readonly string[] }
 }
 
 export class Checkpoints {
@@ -73,6 +74,11 @@ export class Checkpoints {
     return this.#table.restored.has(slot) ? this.#msOf(slot) : 0
   }
 
+  /** The held checkpoint of the slot in ms since 1970. Infinite if it is not held. */
+  heldMs(slot: number): number {
+    return this.#held.get(slot) ?? Number.POSITIVE_INFINITY
+  }
+
   /** The held checkpoints among these slots, for a replica. */
   heldOf(slots: Iterable<number>): Map<number, Stamp> {
     const held = new Map<number, Stamp>()
@@ -85,18 +91,20 @@ export class Checkpoints {
 
   /** A primary has sent its held checkpoints. */
   hold(held: ReadonlyMap<number, Stamp>): void {
-    if (this.#options.store.log !== null) for (const [slot, { ms }] of held) this.#held.set(slot, ms)
+    for (const [slot, { ms }] of held) this.#held.set(slot, ms)
   }
 
   /** Whether the copy is restored, and may have entries above the held checkpoint of its owner. */
   mayNeedMerge(slot: number): boolean {
-    return this.#table.restored.has(slot) && (this.#held.get(slot) ?? Number.POSITIVE_INFINITY) < this.#newestRestoredMs
+    return this.#table.restored.has(slot) && this.heldMs(slot) < this.#newestRestoredMs
   }
 
   /** This member is about to take over the slot. */
   beforeTakeover(slot: number): void {
-    const { clock, store } = this.#options
-    if (store.log === null || this.#table.wasInSync(slot)) return
+    const { clock, members, store } = this.#options
+    // The first owner of a slot lacks nothing, unless a member has entries on its disk.
+    const isFirst = this.#table.term(slot) === null && store.log === null && members.unknown().length === 0
+    if (isFirst || this.#table.wasInSync(slot)) return
     this.#held.set(slot, this.restoredMs(slot))
     this.#holdUntilMs = clock.now() + HOLD_CHECKPOINT_MS
   }
@@ -104,7 +112,7 @@ export class Checkpoints {
   /** Discards the restored entries for which the owner is right. O(entries of the slot). */
   discardRestored(slot: number): void {
     const { store } = this.#options
-    const heldMs = this.#held.get(slot) ?? Number.POSITIVE_INFINITY
+    const heldMs = this.heldMs(slot)
     // Later entries come from the owner's stream.
     const untilMs = Math.min(heldMs, this.#newestRestoredMs)
     const discarded: Entry[] = []
@@ -128,17 +136,16 @@ export class Checkpoints {
   ): void {
     const { hybrid, members, store } = this.#options
     const table = this.#table
-    if (store.log === null) return
     if (members.isAnyAbsent()) this.#holdUntilMs = nowMs + HOLD_CHECKPOINT_MS
-    if (table.restored.size > 0 || (this.#held.size > 0 && members.isAnyAbsent()))
+    if (table.restored.size > 0 || (store.log !== null && this.#held.size > 0 && members.isAnyAbsent()))
       this.#mergeUntilMs = nowMs + RESTORED_MERGE_MS
     if (view.quorum() !== 'most') {
-      for (let slot = 0; slot < SLOT_COUNT; slot++)
+      for (let slot = 0; slot < SLOT_COUNT && store.log !== null; slot++)
         if (table.wasInSync(slot) && !this.#held.has(slot)) this.#held.set(slot, this.#msOf(slot))
     } else if (nowMs >= this.#holdUntilMs) {
       for (const slot of this.#held.keys()) if (!table.restored.has(slot)) this.#held.delete(slot)
     }
-    if (nowMs - this.#writtenMs < CHECKPOINT_MS) return
+    if (store.log === null || nowMs - this.#writtenMs < CHECKPOINT_MS) return
     this.#writtenMs = nowMs
     const ownMs = hybrid.physicalMs()
     for (const slot of table.inSyncSet()) {

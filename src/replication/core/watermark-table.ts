@@ -3,6 +3,7 @@
  * it. `tombstones/purge-watermark.ts` explains their use.
  */
 import type { ByteReader, ByteWriter } from '../../lib/bytes.ts'
+import { creationCounter, creationMs } from '../../model/creation.ts'
 import type { Entry } from '../../model/entry.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { decodeStamp, encodeStamp } from '../../model/stamp-codec.ts'
@@ -42,11 +43,16 @@ export class WatermarkTable {
     for (const [slot, watermark] of watermarks) this.raise(slot, watermark)
   }
 
-  /** Whether the entry may have been deleted by a tombstone that was purged. */
-  mayBeDeleted(entry: Entry, slot: number): boolean {
-    const ms = this.#ms[slot] as number
-    if (entry.tombstone || entry.ms > ms || ms === 0) return false
-    return entry.ms < ms || entry.counter <= (this.#counters[slot] as number)
+  /**
+   * Whether the entry may have been deleted by a tombstone that was purged. `writerMayLack`: its
+   * primary may never have seen that tombstone, so that it has changed a deleted value.
+   */
+  mayBeDeleted(entry: Entry, slot: number, writerMayLack: boolean): boolean {
+    const ms = writerMayLack ? Math.abs(creationMs(entry)) : entry.ms
+    const purgedMs = this.#ms[slot] as number
+    if (entry.tombstone || ms > purgedMs || purgedMs === 0) return false
+    const counter = writerMayLack ? creationCounter(entry) : entry.counter
+    return ms < purgedMs || counter <= (this.#counters[slot] as number)
   }
 }
 

@@ -7,11 +7,12 @@
  * replaces the expired entry by a tombstone.
  *
  * The version of the tombstone follows from the entry alone: the next stamp, without a writer. It
- * does not replace later writes, and two primaries create the same tombstone.
+ * has the creation stamp of the entry. So it does not replace later writes, and two primaries create the same tombstone.
  *
  * No tombstone is needed if no copy can have missed the entry: all expected members were reachable,
  * all replicas were in sync, and all have acknowledged the entry.
  */
+import { keepCreation } from '../../model/creation.ts'
 import { type Entry, NEVER, ValueKind } from '../../model/entry.ts'
 import { MAX_COUNTER } from '../../model/version.ts'
 import type { Context } from '../core/context.ts'
@@ -78,6 +79,7 @@ export class ExpiryTombstones {
       // The new owner of the slot has the entry too.
       if (!this.#context.table.isPrimary(slot)) continue
       const tombstone = entry.copy(false)
+      keepCreation(tombstone, entry)
       tombstone.tombstone = true
       tombstone.kind = ValueKind.String
       tombstone.expiresAtMs = NEVER

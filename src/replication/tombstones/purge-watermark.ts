@@ -6,6 +6,9 @@
  * since. A copy that was last in sync below the watermark therefore discards these entries before
  * it follows a primary, sends entries, or takes over. It keeps its tombstones.
  *
+ * The other side of a partition may also have changed a value after its deletion. A copy from there
+ * discards the entries that were created at or below the watermark.
+ *
  * The primary raises the watermark when it purges a tombstone, and so does each replica that
  * removes the same tombstone. The primary also sends it before comparisons and transfers. A
  * candidate takes the highest one it receives. A deposed primary and its replicas count as in sync
@@ -41,6 +44,11 @@ export class PurgeWatermarks {
    * entries. Until then it counts as in sync only as far as that copy was.
    */
   readonly #unproven = new Uint8Array(SLOT_COUNT)
+  /**
+   * By slot: the last contact with an owner that this copy has not been merged into yet, in ms since
+   * 1970. Otherwise infinite.
+   */
+  readonly #dividedMs = new Float64Array(SLOT_COUNT).fill(Number.POSITIVE_INFINITY)
   /** By member: the time of its last acknowledgement, in ms since 1970 by the hybrid clock. */
   readonly #contacts = new Map<string, number>()
 
@@ -78,9 +86,10 @@ export class PurgeWatermarks {
     const watermark = watermarks.of(slot)
     if (watermark.ms < this.#inSyncMs(slot) || watermark.ms === 0) return 0
     const stale: Entry[] = []
+    const wasDivided = watermark.ms >= (this.#dividedMs[slot] as number)
     if (table.hasCopy(slot) || store.slotEntries(slot) > 0) {
       store.scanSlot(slot, null, (entry) => {
-        if (watermarks.mayBeDeleted(entry, slot)) stale.push(entry.copy(false))
+        if (watermarks.mayBeDeleted(entry, slot, wasDivided)) stale.push(entry.copy(false))
         return true
       })
     }
@@ -107,10 +116,9 @@ export class PurgeWatermarks {
    * that this member has not seen since their last contact.
    */
   onDeposed(slot: number, by: PeerIdentity): void {
-    this.#syncedMs[slot] = Math.min(
-      this.#inSyncMs(slot),
-      Math.max(0, (this.#contacts.get(by.name) ?? 0) - LONGEST_WAIT_MS),
-    )
+    const contactMs = Math.max(0, (this.#contacts.get(by.name) ?? 0) - LONGEST_WAIT_MS)
+    this.#syncedMs[slot] = Math.min(this.#inSyncMs(slot), contactMs)
+    this.#dividedMs[slot] = Math.min(this.#dividedMs[slot] as number, contactMs)
   }
 
   /** A member was declared dead. Stores the exact time of the last contact. */
@@ -126,6 +134,7 @@ export class PurgeWatermarks {
     this.#forgetRules()
     for (const { peer, lastAckMs } of this.#replicas.all()) this.#contact(peer, lastAckMs)
     for (const slot of table.inSyncSet()) {
+      if (!table.needsMerge(slot)) this.#dividedMs[slot] = Number.POSITIVE_INFINITY
       if (this.#unproven[slot] === 1 && (table.role(slot) === Role.None || this.mayPurge(slot)))
         this.#unproven[slot] = 0
       this.#syncedMs[slot] = Math.max(this.#syncedMs[slot] as number, this.#inSyncMs(slot) - LONGEST_WAIT_MS)

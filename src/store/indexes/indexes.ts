@@ -129,7 +129,8 @@ export class Indexes {
     const { records } = this
     const start = records.keyStart(address)
     const end = start + records.keyLength(address)
-    return this.rules.covers(records.bytesOf(address), start, end, records.msOf(address), records.counterOf(address))
+    const ms = records.creationMsOf(address)
+    return this.rules.covers(records.bytesOf(address), start, end, ms, records.creationCounterOf(address))
   }
 
   /** Memory of an entry including its part of the indexes. O(1). */

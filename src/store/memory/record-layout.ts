@@ -3,16 +3,17 @@
  *
  * Words of 32 bits after the first one of the block: 1 the last access, 2 the milliseconds of the
  * version (low), 3 its milliseconds (high 16 bits) and counter, 4 the length of the value and
- * flags, 5 the length of the key and the writer id. A temporary entry (one that expires, or a
- * tombstone) has four more: the expiry (low, high) and its neighbours in the expiry wheel. The
+ * flags, 5 the length of the key, a flag and the writer id. A temporary entry (one that expires, or
+ * a tombstone) has four more: the expiry (low, high) and its neighbours in the expiry wheel. The
  * bytes of key and value follow.
  *
- * An entry with tags continues at the next word: the number of tags and the length of their list,
- * a link of the tag index for each tag, and the list.
+ * If the creation stamp is not the version, it follows in the next two words. Tags come last: their
+ * number and the length of their list, a link of the tag index for each tag, and the list.
  */
 
 import { type Bytes, compareBytes, copyBytes } from '../../lib/bytes.ts'
-import { type Entry, NEVER, type ValueKind } from '../../model/entry.ts'
+import { creationCounter, creationMs } from '../../model/creation.ts'
+import { AT_VERSION, type Entry, NEVER, type ValueKind } from '../../model/entry.ts'
 import { countTags } from '../../model/tags.ts'
 import type { Arena } from './arena.ts'
 import { SIZE_SHIFT } from './free-lists.ts'
@@ -52,6 +53,11 @@ const TEMPORARY_BIT = 16
 const NEEDS_TOMBSTONE_BIT = 32
 const LENGTH_SHIFT = 6
 
+/** In the word `KEY`, above the length: the record has a creation stamp. */
+const CREATED_BIT = 0x10000
+const WRITER_SHIFT = 17
+const CREATED_WORDS = 2
+
 export const TAG_LINK_WORDS = 3
 
 /** The destination for a stamp. */
@@ -73,17 +79,17 @@ export class RecordLayout {
 
   /** Size of the block for an entry. */
   unitsFor(entry: Entry): number {
-    const header = isTemporary(entry) ? HEADER_BYTES + TEMPORARY_BYTES : HEADER_BYTES
+    const fixed = HEADER_BYTES + (isTemporary(entry) ? TEMPORARY_BYTES : 0) + creationBytes(entry)
     if (entry.tagsLength > 0) {
-      const words = Math.ceil((header + entry.bytes - entry.tagsLength) / 4) + 1 + TAG_LINK_WORDS * countTags(entry)
+      const words = Math.ceil((fixed + entry.bytes - entry.tagsLength) / 4) + 1 + TAG_LINK_WORDS * countTags(entry)
       return Math.ceil((4 * words + entry.tagsLength) / UNIT_BYTES)
     }
-    return Math.ceil((header + entry.bytes) / UNIT_BYTES)
+    return Math.ceil((fixed + entry.bytes) / UNIT_BYTES)
   }
 
   /** The largest block for an entry whose key and value have `bytes`. */
   mostUnitsFor(bytes: number): number {
-    return Math.ceil((HEADER_BYTES + TEMPORARY_BYTES + bytes) / UNIT_BYTES)
+    return Math.ceil((HEADER_BYTES + TEMPORARY_BYTES + 4 * CREATED_WORDS + bytes) / UNIT_BYTES)
   }
 
   /**
@@ -106,7 +112,7 @@ export class RecordLayout {
       (entry.tombstone ? TOMBSTONE_BIT : 0) |
       (temporary ? TEMPORARY_BIT : 0) |
       (temporary && entry.needsTombstone ? NEEDS_TOMBSTONE_BIT : 0)
-    words[at + KEY] = keyLength | (writer << 16)
+    words[at + KEY] = keyLength | (writer << WRITER_SHIFT) | (entry.createdMs === AT_VERSION ? 0 : CREATED_BIT)
     let to = unit * UNIT_BYTES + HEADER_BYTES
     if (temporary) {
       words[at + EXPIRY_LOW] = entry.expiresAtMs
@@ -116,6 +122,7 @@ export class RecordLayout {
     const bytes = arena.bytes[address >>> arena.shift] as Buffer
     copyBytes(entry.key, entry.keyStart, entry.keyEnd, bytes, to)
     copyBytes(entry.value, entry.valueStart, entry.valueEnd, bytes, to + keyLength)
+    if (entry.createdMs !== AT_VERSION) putCreation(words, to + keyLength + valueLength, entry)
     if (entry.tagsLength === 0) return
     const { tags, tagsStart, tagsLength } = entry
     const link = this.firstTagLink(address)
@@ -125,7 +132,7 @@ export class RecordLayout {
   }
 
   /**
-   * Overwrites an entry in place if only version, kind, value and the time of expiry differ: both
+   * Overwrites an entry in place if only stamps, kind, value and the time of expiry differ: both
    * expire or neither does, they have the same writer, and need a block of the same size, or the
    * value is there already. Neither may have tags. Returns false, without any change, otherwise.
    * `replaced` gets the old version.
@@ -140,10 +147,12 @@ export class RecordLayout {
     const valueLength = valueEnd - valueStart
     const expires = entry.expiresAtMs !== NEVER
     const header = expires ? HEADER_BYTES + TEMPORARY_BYTES : HEADER_BYTES
-    const units = (header + keyLength + valueLength + UNIT_BYTES - 1) >>> UNIT_SHIFT
+    const units = (header + keyLength + valueLength + creationBytes(entry) + UNIT_BYTES - 1) >>> UNIT_SHIFT
+    const created = entry.createdMs === AT_VERSION ? 0 : CREATED_BIT
     const hasValue = this.hasValue(address, entry)
     if (
-      key >>> 16 !== writer ||
+      key >>> WRITER_SHIFT !== writer ||
+      (hasValue && (key & CREATED_BIT) !== created) ||
       (!hasValue && ((words[at] as number) >>> SIZE_SHIFT !== units || units > arena.sharedUnits)) ||
       ((words[at + VALUE] as number) & (TEMPORARY_BIT | TOMBSTONE_BIT)) !== (expires ? TEMPORARY_BIT : 0) ||
       ((words[at + VALUE] as number) & TAGGED) === TAGGED ||
@@ -164,6 +173,8 @@ export class RecordLayout {
       words[at + EXPIRY_LOW] = entry.expiresAtMs
       words[at + EXPIRY_HIGH] = Math.floor(entry.expiresAtMs / 2 ** 32)
     }
+    words[at + KEY] = (key & ~CREATED_BIT) | created
+    if (created !== 0) putCreation(words, 4 * at + header + keyLength + valueLength, entry)
     if (!hasValue)
       copyBytes(
         entry.value,
@@ -208,13 +219,18 @@ export class RecordLayout {
     into.needsTombstone = (value & NEEDS_TOMBSTONE_BIT) !== 0
     into.ms = (high & 0xffff) * 2 ** 32 + (words[at + MS_LOW] as number)
     into.counter = high >>> 16
-    into.writer = this.#writers.nameOf(key >>> 16)
+    into.writer = this.#writers.nameOf(key >>> WRITER_SHIFT)
+    into.createdMs = AT_VERSION
+    if ((key & CREATED_BIT) !== 0) {
+      into.createdMs = creationMsAt(words, wordAfter(into.valueEnd))
+      into.createdCounter = (words[wordAfter(into.valueEnd) + 1] as number) & 0xffff
+    }
     into.tagsLength = 0
     if ((value & TAGGED) === TAGGED) this.#readTags(words, into)
   }
 
   #readTags(words: Uint32Array, into: Entry): void {
-    const at = (into.valueEnd + 3) >>> 2
+    const at = wordAfter(into.valueEnd) + creationBytes(into) / 4
     const sizes = words[at] as number
     into.kind = (into.kind - TAGGED) as ValueKind
     into.setTags(into.value, 4 * (at + 1 + TAG_LINK_WORDS * (sizes >>> 16)), sizes & 0xffff)
@@ -226,7 +242,7 @@ export class RecordLayout {
 
   /** The position in `wordsOf`. Only for an entry with tags, like `tagCount`. */
   firstTagLink(address: number): number {
-    return ((this.keyStart(address) + this.keyLength(address) + this.valueLength(address) + 3) >>> 2) + 1
+    return this.#afterValue(address) + (this.#hasCreation(address) ? CREATED_WORDS : 0) + 1
   }
 
   tagCount(address: number): number {
@@ -267,7 +283,7 @@ export class RecordLayout {
   }
 
   writerOf(address: number): number {
-    return this.#word(address, KEY) >>> 16
+    return this.#word(address, KEY) >>> WRITER_SHIFT
   }
 
   /** Milliseconds of the version. */
@@ -278,6 +294,26 @@ export class RecordLayout {
   /** Counter of the version. */
   counterOf(address: number): number {
     return this.#word(address, MS_HIGH) >>> 16
+  }
+
+  /** As `creationMs`. */
+  creationMsOf(address: number): number {
+    if (!this.#hasCreation(address)) return this.msOf(address)
+    return creationMsAt(this.wordsOf(address), this.#afterValue(address))
+  }
+
+  creationCounterOf(address: number): number {
+    if (!this.#hasCreation(address)) return this.counterOf(address)
+    return (this.wordsOf(address)[this.#afterValue(address) + 1] as number) & 0xffff
+  }
+
+  #hasCreation(address: number): boolean {
+    return (this.#word(address, KEY) & CREATED_BIT) !== 0
+  }
+
+  /** The position in `wordsOf`. */
+  #afterValue(address: number): number {
+    return wordAfter(this.keyStart(address) + this.keyLength(address) + this.valueLength(address))
   }
 
   expiryOf(address: number): number {
@@ -306,6 +342,16 @@ export class RecordLayout {
     const flags = this.#word(address, VALUE)
     if ((flags & TEMPORARY_BIT) === 0 || (flags & (TOMBSTONE_BIT | NEEDS_TOMBSTONE_BIT)) !== 0) return true
     return this.expiryOf(address) > expiresAtMs
+  }
+
+  /** Compares a stored entry with another one, like `compareEntries`. */
+  compareEntry(address: number, entry: Entry): number {
+    if (entry.createdMs !== AT_VERSION || this.#hasCreation(address)) {
+      const order =
+        this.creationMsOf(address) - creationMs(entry) || this.creationCounterOf(address) - creationCounter(entry)
+      if (order !== 0) return order
+    }
+    return this.compareVersion(address, entry.ms, entry.counter, entry.writer)
   }
 
   /** Compares the version of an entry with this one, like `compareVersions`. */
@@ -425,6 +471,25 @@ export class RecordLayout {
     const arena = this.#arena
     ;(arena.words[address >>> arena.shift] as Uint32Array)[((address & arena.mask) << 1) + word] = value
   }
+}
+
+function wordAfter(byte: number): number {
+  return (byte + 3) >>> 2
+}
+
+function creationBytes(entry: Entry): number {
+  return entry.createdMs === AT_VERSION ? 0 : 4 * CREATED_WORDS
+}
+
+/** The low 32 bits of the milliseconds, then their signed high 16 bits and the counter. */
+function putCreation(words: Uint32Array, valueEnd: number, { createdMs, createdCounter }: Entry): void {
+  const at = wordAfter(valueEnd)
+  words[at] = createdMs
+  words[at + 1] = (Math.floor(createdMs / 2 ** 32) << 16) | createdCounter
+}
+
+function creationMsAt(words: Uint32Array, at: number): number {
+  return ((words[at + 1] as number) >> 16) * 2 ** 32 + (words[at] as number)
 }
 
 /** Whether the entry is removed after some time. */

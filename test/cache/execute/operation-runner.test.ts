@@ -226,7 +226,7 @@ test('the operation table knows which operations write, have two keys, and may b
     const needsString = (adds && code !== Op.WriteCollection) || new Set<Op>([Op.SetRange, Op.BitField]).has(code)
     const stores = adds || new Set<Op>([Op.Set, Op.SetRange, Op.Copy, Op.BitField]).has(code)
     const returnsEntry = /^(get|increment.*|bit-field|.*-collection)$/.test(name)
-    assert.equal(operationRow(code), { name, writes, repeatable, twoKeys, adds, needsString, stores, returnsEntry })
+    assert.equal(operationRow(code), { name, writes, repeatable, twoKeys, needsString, stores, returnsEntry })
     assert.is(isIdempotent(operationOf(code, 'k')), repeatable)
   }
   for (const code of [0, 17, 99, 255, -1]) assert.is(operationRow(code as Op), undefined)

@@ -391,7 +391,7 @@ test('an operation with a wrong slot is an error, and the others are executed', 
   const scene = three()
   const { a, b, network } = scene
   const { handler, body } = intercepted(scene)
-  body.writeUInt16BE((SLOT + 1) % 16_384, 12)
+  body.writeUInt16BE((SLOT + 1) % 16_384, 8)
   const answers: Buffer[] = []
   handler?.({ name: 'a' }, body, (answer) => answers.push(Buffer.from(answer)))
   assert.is(new ByteReader(answers[0] as Buffer).u8(), 3)

@@ -179,18 +179,18 @@ const held = (key: string, value: string): Held => ({
   writer: 'w',
 })
 
-const waits = fc.record({ waitedMs: fc.nat(), sentMs: fc.nat() }, { noNullPrototype: true })
+const sentTimes = fc.integer({ min: 1, max: 2 ** 47 })
 
 test('an operation is decoded as it was encoded', () => {
   fc.assert(
-    fc.property(operations, u16, fc.nat(), waits, (operation, slot, timeoutMs, waited) => {
+    fc.property(operations, u16, fc.nat(), sentTimes, (operation, slot, timeoutMs, sentMs) => {
       const asked = decodeRequest(
         CallKind.Operation,
-        encodeRequest(CallKind.Operation, [operation], slot, timeoutMs, waited),
+        encodeRequest(CallKind.Operation, [operation], slot, timeoutMs, sentMs),
       )
       assert.equal(
         { ...asked, operations: asked.operations.map(meaning) },
-        { kind: CallKind.Operation, slot, timeoutMs, ...waited, operations: [meaning(operation)] },
+        { kind: CallKind.Operation, slot, timeoutMs, sentMs, operations: [meaning(operation)] },
       )
     }),
   )
@@ -198,14 +198,14 @@ test('an operation is decoded as it was encoded', () => {
 
 test('a transaction is decoded as it was encoded, in the same order', () => {
   fc.assert(
-    fc.property(fc.array(operations, { maxLength: 8 }), u16, fc.nat(), waits, (list, slot, timeoutMs, waited) => {
+    fc.property(fc.array(operations, { maxLength: 8 }), u16, fc.nat(), sentTimes, (list, slot, timeoutMs, sentMs) => {
       const asked = decodeRequest(
         CallKind.Transaction,
-        encodeRequest(CallKind.Transaction, list, slot, timeoutMs, waited),
+        encodeRequest(CallKind.Transaction, list, slot, timeoutMs, sentMs),
       )
       assert.equal(
         { ...asked, operations: asked.operations.map(meaning) },
-        { kind: CallKind.Transaction, slot, timeoutMs, ...waited, operations: list.map(meaning) },
+        { kind: CallKind.Transaction, slot, timeoutMs, sentMs, operations: list.map(meaning) },
       )
     }),
   )

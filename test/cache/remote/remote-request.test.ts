@@ -310,10 +310,7 @@ for (const [what, list] of [
     'reads under a demand',
     () => [operationOf(Op.Require, 'k', '', { condition: Condition.IfAbsent, skipCount: 1 }), getOf('k')],
   ],
-  [
-    'plain sets',
-    () => [setOf('k', 'v'), setOf('{k}2', 'v', { expiry: ExpiryMode.In, expiryMs: 1000 }), setOf('k', 'w')],
-  ],
+  ['plain sets', () => [setOf('k', 'v'), setOf('{k}2', 'v', { expiry: ExpiryMode.In, expiryMs: 1000 })]],
 ] as const) {
   test(`a transaction of ${what} is repeated after a lost response`, () => {
     const { a, clock, network } = trio()

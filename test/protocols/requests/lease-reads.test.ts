@@ -93,7 +93,6 @@ scene(
     const token = await lease()
     clock.advance(10)
     const deletion = deleteOf('k')
-    deletion.receivedMs = clock.now()
     clock.advance(900)
     assert.is(await ask('SET', 'k', 'outdated', 'IFLEASE', token), 'OK')
     cache.execute(deletion, () => {})

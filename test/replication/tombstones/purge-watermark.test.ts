@@ -168,13 +168,22 @@ test('under a minority term no tombstone is purged: an earlier owner with a quor
 
 test('a value at or below the watermark may have been deleted, unlike a tombstone or any entry without a watermark', () => {
   const scene = new Scene()
-  const of = (ms: number, counter: number): boolean => scene.known.mayBeDeleted(entry(KEY, 'v', ms, counter), SLOT)
+  const of = (ms: number, counter: number): boolean =>
+    scene.known.mayBeDeleted(entry(KEY, 'v', ms, counter), SLOT, false)
   assert.not(of(5, 0))
   scene.known.raise(SLOT, { ms: 10, counter: 3 })
   assert.equal([of(9, 9), of(10, 3), of(10, 4), of(11, 0)], [true, true, false, false])
   const tombstone = entry(KEY, '', 9)
   tombstone.tombstone = true
-  assert.not(scene.known.mayBeDeleted(tombstone, SLOT))
+  assert.not(scene.known.mayBeDeleted(tombstone, SLOT, false))
+})
+
+test('a later change of an older value may have been deleted only if its primary may lack the tombstone', () => {
+  const scene = new Scene()
+  scene.known.raise(SLOT, { ms: 10, counter: 3 })
+  const changed = Object.assign(entry(KEY, 'v', 20), { createdMs: 9 })
+  assert.ok(scene.known.mayBeDeleted(changed, SLOT, true))
+  assert.not(scene.known.mayBeDeleted(changed, SLOT, false))
 })
 
 test('an old invalidation rule becomes the purge watermark of all slots, where the others must have it', () => {

@@ -226,7 +226,6 @@ async function put({ cache }: RouteParts, exchange: Exchange, body: Buffer): Pro
   }
   operation.ack = exchange.parameter(ACK) ?? AckMode.Local
   operation.requester = exchange
-  operation.receivedMs = exchange.context.clock.now()
   const preconditions = preconditionsOf(exchange)
   const token = exchange.parameter(LEASE_TOKEN)
   if (token !== null) operation.setVersion(token.ms, token.counter, token.writer).condition = Condition.IfLease
@@ -244,7 +243,6 @@ async function expire(exchange: Exchange): Promise<void> {
   if (ttlMs !== null) operation.setExpiry(ExpiryMode.In, ttlMs)
   operation.ack = exchange.parameter(ACK) ?? AckMode.Local
   operation.requester = exchange
-  operation.receivedMs = exchange.context.clock.now()
   const tag = await writeIf(exchange.cache, operation, preconditionsOf(exchange))
   exchange.header('etag', tag ?? '').sendNothing(204)
 }
@@ -254,7 +252,6 @@ async function remove(exchange: Exchange): Promise<void> {
   const operation = token === null ? exchange.operation(Op.Delete) : releaseOf(exchange.key(), token)
   operation.ack = exchange.parameter(ACK) ?? AckMode.Local
   operation.requester = exchange
-  operation.receivedMs = exchange.context.clock.now()
   await writeIf(exchange.cache, operation, preconditionsOf(exchange))
   exchange.sendNothing(204)
 }

@@ -229,9 +229,8 @@ export class Dispatcher {
    * setting of the client affects them.
    */
   get #takesBatches(): boolean {
-    const { server, database, noTouch, ack, writtenSlots, receivedMs, tracking } = this.#session
+    const { server, database, noTouch, ack, writtenSlots, tracking } = this.#session
     return (
-      receivedMs === 0 &&
       this.#unrestricted &&
       this.#deferred === null &&
       // Keys of other databases are stored with a prefix.

@@ -318,10 +318,6 @@ export function adaptTo(session: Session, operation: Operation, writes: boolean,
   if (!writes) operation.maxStaleMs = session.maxStaleMs
   if (!writes) return
   operation.requester = session
-  if (session.receivedMs !== 0) {
-    operation.receivedMs = session.receivedMs
-    operation.flags |= Flag.MaybeLater
-  }
   session.writes(cache)
   session.writtenSlots?.add(operation.slot)
 }

@@ -186,8 +186,6 @@ export class Session implements Requester {
   lastActiveMs: number
   /** The client has closed its side of the connection. */
   gone = false
-  /** Earliest time when the next command may have been received, if it waited for long; else 0. */
-  receivedMs = 0
   name = ''
   libName = ''
   libVersion = ''
