@@ -1,3 +1,4 @@
+import { buffers } from '../lib/buffer-pool.ts'
 import type { CacheError, Done } from '../model/errors.ts'
 import { slotOf } from '../model/slot.ts'
 import type { AtomicHandler, AtomicRequest, Execute } from './cache.ts'
@@ -262,7 +263,13 @@ export class ClusterCache {
     const route = this.#ownership.route(slot)
     if (route !== null && route !== 'here' && this.#batches.send(operation, slot, route, done)) return
     operation.batch = 0
-    this.#router.run(this.#router.requestFor(operation.copy(), slot, done))
+    const value = buffers.take(operation.valueEnd - operation.valueStart)
+    const request = this.#router.requestFor(operation.copy(value), slot, (error, outcome) => {
+      if (error === null) done(null, outcome)
+      else done(error, null)
+      buffers.release(value)
+    })
+    this.#router.run(request)
   }
 
   /** Whether this member is primary and has all entries of the slot. */

@@ -300,8 +300,8 @@ export class Operation extends Item {
     return this
   }
 
-  /** An independent copy that owns its bytes. */
-  copy(): Operation {
+  /** An independent copy that owns its bytes. Its value is written to the start of `value`. */
+  copy(value: Buffer = Buffer.allocUnsafe(this.valueEnd - this.valueStart)): Operation {
     const copy = new Operation()
       .reset(this.code)
       .setExpiry(this.expiry, this.expiryMs)
@@ -322,7 +322,8 @@ export class Operation extends Item {
     copy.origin = this.origin
     copy.isStored = this.isStored
     copy.targetDatabase = this.targetDatabase
-    return copy.setKey(Buffer.from(this.keyBytes())).setValue(Buffer.from(this.valueBytes())).copyTags(this)
+    const length = this.value.copy(value, 0, this.valueStart, this.valueEnd)
+    return copy.setKey(Buffer.from(this.keyBytes())).setValue(value, 0, length).copyTags(this)
   }
 }
 

@@ -3,9 +3,10 @@
  *
  * All numbers are big-endian. A `ByteReader` throws a `MalformedError` when it would read past the
  * end, and for text that is not UTF-8. Decoders therefore need no checks of their own. A
- * `ByteWriter` doubles its buffer when necessary, and should be reused with `reset`.
+ * `ByteWriter` doubles its buffer when necessary, and should be reused with `reset` or `recycle`.
  */
 import { isUtf8 } from 'node:buffer'
+import { buffers } from './buffer-pool.ts'
 
 export type Bytes = Uint8Array
 
@@ -73,13 +74,15 @@ export function textAt(buffer: Buffer, start: number, length: number): string {
 }
 
 const INITIAL_CAPACITY = 1024
+/** A writer borrows larger buffers from the buffer pool. */
+const MAX_OWN_CAPACITY = 512 * 1024
 
 export class ByteWriter {
   #buffer: Buffer
   #length = 0
 
   constructor(capacity: number = INITIAL_CAPACITY) {
-    this.#buffer = Buffer.allocUnsafe(Math.max(capacity, 16))
+    this.#buffer = allocate(Math.max(capacity, 16))
   }
 
   get length(): number {
@@ -105,6 +108,17 @@ export class ByteWriter {
   /** Removes the content and keeps the memory. Earlier views become invalid. */
   reset(): void {
     this.#length = 0
+  }
+
+  /**
+   * Like `reset`, but returns a large buffer to the buffer pool. Nothing may use an earlier view
+   * afterwards, because others write into it.
+   */
+  recycle(): void {
+    this.#length = 0
+    if (this.#buffer.length <= MAX_OWN_CAPACITY) return
+    buffers.release(this.#buffer)
+    this.#buffer = allocate(INITIAL_CAPACITY)
   }
 
   /** A view of the content, valid until the next write. */
@@ -209,10 +223,14 @@ export class ByteWriter {
     if (needed <= this.#buffer.length) return
     let capacity = this.#buffer.length * 2
     while (capacity < needed) capacity *= 2
-    const grown = Buffer.allocUnsafe(capacity)
+    const grown = allocate(capacity)
     this.#buffer.copy(grown, 0, 0, this.#length)
     this.#buffer = grown
   }
+}
+
+function allocate(capacity: number): Buffer {
+  return capacity > MAX_OWN_CAPACITY ? buffers.take(capacity) : Buffer.allocUnsafe(capacity)
 }
 
 export class ByteReader {

@@ -27,6 +27,7 @@ export type CallFailure = 'unreachable' | 'lost' | 'busy' | 'refused' | 'too lar
 export type CallDone = (failure: CallFailure | null, body: Buffer | null) => void
 /**
  * `respond` is `null` for a notification. Otherwise it must be called once, or the call times out.
+ * It copies the response. The handler may keep `body`, which is a view of the received message.
  */
 export type CallHandler = (from: PeerIdentity, body: Buffer, respond: ((body: Buffer) => void) | null) => void
 
@@ -41,8 +42,6 @@ const MAX_BODY_BYTES = MAX_MESSAGE_BYTES - HEADER_BYTES
 const FLUSH_BYTES = 1024 * 1024
 /** Limit for the bytes queued for one member. Further calls fail with `busy`. */
 const MAX_QUEUED_BYTES = 64 * 1024 * 1024
-/** Size of the buffer that is kept after a larger message. */
-const KEPT_BYTES = 4 * 1024 * 1024
 const OUTBOX_BYTES = 4096
 
 interface Pending {
@@ -199,7 +198,7 @@ class Outbox {
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #sent: () => void
-  #writer = new ByteWriter(OUTBOX_BYTES)
+  readonly #writer = new ByteWriter(OUTBOX_BYTES)
   readonly #pending = new Map<number, Pending>()
   #nextNumber = 1
   #scheduled = false
@@ -292,7 +291,6 @@ class Outbox {
     if (this.#closed || this.#writer.length === 0) return
     this.#sent()
     this.#link.send(this.#writer.view())
-    if (this.#writer.capacity > KEPT_BYTES) this.#writer = new ByteWriter(OUTBOX_BYTES)
-    else this.#writer.reset()
+    this.#writer.recycle()
   }
 }

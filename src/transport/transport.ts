@@ -66,6 +66,7 @@ export interface MessageStream {
 export interface MessageStreamHandlers {
   /** The other side has accepted the stream. Only for outgoing streams. */
   opened?(): void
+  /** The receiver owns the buffer. */
   message(message: Buffer): void
   /** The stream has ended, or could not be opened. Called once. */
   closed(reason: string): void

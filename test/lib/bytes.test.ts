@@ -290,4 +290,17 @@ test('prefixes and suffixes are compared within the range only', () => {
   }
 })
 
+test('a recycled writer passes its large buffer on to the next one, and keeps a small one', () => {
+  const large = Buffer.alloc(1_000_000)
+  const writer = new ByteWriter().raw(large)
+  const { buffer } = writer
+  writer.recycle()
+  assert.ok(new ByteWriter().raw(large).buffer === buffer)
+  const small = writer.raw(Buffer.alloc(100_000)).buffer
+  assert.ok(small !== buffer)
+  writer.recycle()
+  assert.ok(writer.buffer === small)
+  assert.is(writer.length, 0)
+})
+
 test.run()

@@ -38,6 +38,8 @@ const PLAIN_BYTES = 14
  *
  *     u16 slot | u32 ms to wait | [u32 n, for a transaction] | n x operation |
  *     u48 time of sending, in ms since 1970
+ *
+ * Returns a view of `writer`, which must be empty.
  */
 export function encodeRequest(
   kind: CallKind,
@@ -45,11 +47,12 @@ export function encodeRequest(
   slot: number,
   patienceMs: number,
   sentMs: number = 0,
+  writer: ByteWriter = new ByteWriter(),
 ): Buffer {
-  const writer = new ByteWriter(256).u16(slot).u32(Math.max(0, patienceMs))
+  writer.u16(slot).u32(Math.max(0, patienceMs))
   if (kind === CallKind.Transaction) writer.u32(operations.length)
   for (const operation of operations) writeOperation(writer, operation)
-  return writer.u48(sentMs).toBuffer()
+  return writer.u48(sentMs).view()
 }
 
 export interface DecodedRequest {

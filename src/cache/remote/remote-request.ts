@@ -69,8 +69,8 @@ export interface RemoteRequest extends Request {
    * A write was sent and its response lost. Later errors must not claim that it was not executed.
    */
   possiblyApplied: boolean
-  /** `sentMs` is the result of `HybridClock.sentMs`. */
-  encode(patienceMs: number, sentMs: number): Buffer
+  /** `sentMs` is the result of `HybridClock.sentMs`. May return a view of the empty `writer`. */
+  encode(patienceMs: number, sentMs: number, writer: ByteWriter): Buffer
   /** The response to the message with `sentMs` was lost. */
   lostSince?(sentMs: number): void
   /**
@@ -92,7 +92,8 @@ function partsOf(kind: CallKind, list: readonly Operation[], slot: number) {
     requester: first?.requester ?? null,
     writes: list.some(({ code }) => operationRow(code)?.writes),
     possiblyApplied: false,
-    encode: (patienceMs: number, sentMs: number) => encodeRequest(kind, list, slot, patienceMs, sentMs),
+    encode: (patienceMs: number, sentMs: number, writer: ByteWriter) =>
+      encodeRequest(kind, list, slot, patienceMs, sentMs, writer),
     lostSince: (sentMs: number) => {
       for (const operation of list) operation.lostSince(sentMs)
     },
@@ -168,8 +169,10 @@ export function peerRequest(
       return
     }
     const out = new ByteWriter(bytes + TIMING_BYTES).u8(ResponseStatus.Done)
-    const done: Finished = (error) =>
+    const done: Finished = (error) => {
       respond(error === null ? writeTiming(out, parts.timing).view() : encodeError(error, parts.timing))
+      out.recycle()
+    }
     if (kind === CallKind.Operation) {
       executor.run(operations[0] as Operation, slot, confirmMs, (error, outcome) => {
         if (outcome !== null) writeOutcome(out, outcome)

@@ -80,7 +80,7 @@ export class RequestRouter {
     this.#wakeLater = coalesced(context.clock, QUEUE_RETRY_MS, () => this.retryQueued())
     for (const kind of [CallKind.Operation, CallKind.Transaction]) {
       context.calls.handle(kind, (_from, body, respond) => {
-        if (respond !== null) this.#serve(decodeRequest(kind, Buffer.from(body)), respond)
+        if (respond !== null) this.#serve(decodeRequest(kind, kept(body)), respond)
       })
     }
   }
@@ -215,13 +215,15 @@ export class RequestRouter {
     request.timing?.forward(name)
     let left = true
     const sentMs = this.#context.hybrid.sentMs()
-    this.#context.calls.call(name, request.kind, request.encode(leftMs, sentMs), leftMs, (failure, body) => {
+    const writer = new ByteWriter(256)
+    this.#context.calls.call(name, request.kind, request.encode(leftMs, sentMs, writer), leftMs, (failure, body) => {
       // During this call.
       if (failure === 'unreachable' || failure === 'busy' || failure === 'too large') left = false
       if (failure === 'lost') request.lostSince?.(sentMs)
       if (body !== null) this.#answered(pending, request, body)
       else this.#failed(pending, request, failure, name)
     })
+    writer.recycle()
     if (!left) return
     this.#counters.forwardedTotal++
     if (pending.sent) this.#counters.retriedTotal++
@@ -336,6 +338,11 @@ export class RequestRouter {
       respond(writer.view())
     }
   }
+}
+
+/** The body for a request that may wait. A small part must not keep its whole message alive. */
+function kept(body: Buffer): Buffer {
+  return 2 * body.length > body.buffer.byteLength ? body : Buffer.from(body)
 }
 
 function pendingOf(request: Request, remote: RemoteRequest | null, deadlineMs: number): Pending {

@@ -199,7 +199,7 @@ export class FrameWriter {
   }
 
   reset(): void {
-    this.#writer.reset()
+    this.#writer.recycle()
     this.#touches.reset()
     this.#changes.reset()
     this.#writer.claim(MESSAGE_HEADER_BYTES)
