@@ -17,7 +17,7 @@ LABEL org.opencontainers.image.title="Jackdaw" \
 # Entries are stored outside the JavaScript heap and may use 60 % of the container's memory
 # (maxMemoryBytes). The heap may use a part of the rest.
 ENV NODE_ENV=production \
-    NODE_OPTIONS="--max-old-space-size-percentage=25 --max-semi-space-size=2" \
+    NODE_OPTIONS="--max-old-space-size-percentage=25 --max-semi-space-size=2 --expose-gc" \
     JACKDAW_HOST="*" \
     JACKDAW_PROTECTED_MODE=off \
     JACKDAW_DATA_DIR=/data

@@ -7,5 +7,7 @@
  * member that executes forwarded requests spent more than a third of its CPU time on garbage
  * collection. Because of the more frequent collections, an HTTP POST takes 10 % longer. A GET does
  * not.
+ *
+ * With `--expose-gc`, the server can start collections for large values (src/lib/garbage.ts).
  */
-export const NODE_FLAGS: readonly string[] = ['--max-semi-space-size=2']
+export const NODE_FLAGS: readonly string[] = ['--max-semi-space-size=2', '--expose-gc']

@@ -5,6 +5,7 @@
  * been allocated. With values of 1 MB, that costs several times as much as the requests themselves.
  * Small buffers are cheap, because Node cuts them from a shared one.
  */
+import { garbage } from './garbage.ts'
 
 /** Smaller buffers are not reused. */
 export const MIN_POOLED_BYTES = 32 * 1024
@@ -21,6 +22,8 @@ export class BufferPool {
   /** Returns a buffer of at least `bytes` bytes, with arbitrary content. */
   take(bytes: number): Buffer {
     if (bytes < MIN_POOLED_BYTES) return Buffer.allocUnsafe(bytes)
+    // Even if a buffer is reused: a large value can replace a segment of the store.
+    garbage.report(bytes)
     const step = 2 ** (31 - Math.clz32(bytes) - SIZE_BITS)
     const size = Math.ceil(bytes / step) * step
     const index = this.#idle.findLastIndex(({ length }) => length === size)

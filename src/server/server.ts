@@ -10,6 +10,7 @@ import type { Options, OtlpProtocol } from '../config/index.ts'
 import { type Discovery, DnsDiscovery, ownHosts, StaticDiscovery, systemResolver } from '../discovery/index.ts'
 import { formatAddress } from '../lib/address.ts'
 import type { Clock } from '../lib/clock.ts'
+import { garbage, processHeap } from '../lib/garbage.ts'
 import type { Logger } from '../lib/logger.ts'
 import type { Random } from '../lib/random.ts'
 import type { ProtocolPorts } from '../model/client-ports.ts'
@@ -136,6 +137,7 @@ export class Server {
         scaledUpAgain: parts.scaledUpAgain,
       },
     )
+    garbage.watch(processHeap(() => node.store.stats().allocatedBytes))
     const persistence = options.dataDir === null ? null : await openPersistence(options.dataDir, options, node, parts)
     const metrics = new Metrics(version)
     metrics.observeProcess()

@@ -23,6 +23,7 @@ import { loadSync } from '@grpc/proto-loader'
 import { assetPath } from '../lib/asset-path.ts'
 import { MESSAGE_HEADROOM } from '../lib/bytes.ts'
 import type { Clock } from '../lib/clock.ts'
+import { garbage } from '../lib/garbage.ts'
 import { MessagePool } from '../lib/message-pool.ts'
 import { StreamSecurity } from './stream-security.ts'
 import {
@@ -273,6 +274,7 @@ function openStream(
   }
   call.on('data', (message: Buffer) => {
     if (!over) handlers.message(message)
+    garbage.report(message.length)
   })
   call.on('error', (error: Error) => finish(error.message))
   call.on('end', () => finish('ended by the other side'))
@@ -290,6 +292,7 @@ function openStream(
         queuedBytes -= length
         // gRPC has copied the message by now.
         if (pooled !== null) memory.free(pooled)
+        garbage.report(length)
       })
     },
     get queuedBytes() {

@@ -10,6 +10,7 @@
 import assert from 'node:assert/strict'
 import type { ServerHttp2Stream } from 'node:http2'
 import { type ServerInterceptingCallInterface, status } from '@grpc/grpc-js'
+import { garbage } from '../../lib/garbage.ts'
 import type { Reservation } from './budget.ts'
 import type { Connection } from './connection.ts'
 
@@ -178,5 +179,6 @@ export class CallMemory {
     this.#inputBytes += inputDelta
     this.#outputBytes += outputDelta
     if (inputDelta !== 0 || outputDelta !== 0) this.#connection?.change(inputDelta, outputDelta, this.#isStream)
+    garbage.report(Math.abs(inputDelta) + Math.abs(outputDelta))
   }
 }

@@ -1,0 +1,79 @@
+/**
+ * Garbage limit: starts collections before unused buffers take much memory.
+ *
+ * A buffer is outside the heap, and only a garbage collection frees it. V8 waits for about 64 MiB
+ * of them, because a few large values hardly fill its heap. The buffer pool avoids such garbage
+ * where this project allocates. grpc-js cannot use the pool, and makes three copies of a message.
+ *
+ * Code that handles large buffers therefore reports them here. If the memory outside the heap has
+ * grown, the young generation is collected, which takes about a millisecond. If much has survived
+ * such collections, the whole heap is collected. Small values fill the heap fast enough for V8's
+ * own collections to come first.
+ *
+ * Node needs the flag `--expose-gc` for this (scripts/node-flags.ts).
+ */
+import { getHeapStatistics } from 'node:v8'
+
+/** Reported bytes between two measurements, which take a few microseconds each. */
+const MEASURE_BYTES = 256 * 1024
+/** Growth after which the young generation is collected. Lower: more buffers survive. */
+const YOUNG_BYTES = 6 * 1024 * 1024
+/** Survivors after which the whole heap is collected. Lower: more CPU time. */
+const OLD_BYTES = 12 * 1024 * 1024
+/** A large heap takes longer to collect, so survivors may reach this share of it. */
+const OLD_SHARE = 1 / 2
+
+export interface Heap {
+  /** `bufferBytes` is the memory outside the heap, including garbage. */
+  measure(): { readonly heapBytes: number; readonly bufferBytes: number }
+  collect(type: 'minor' | 'major'): void
+}
+
+/** The heap of this process. `storeBytes` returns the size of the store, which is no garbage. */
+export function processHeap(storeBytes: () => number): Heap {
+  return {
+    measure: () => {
+      const { used_heap_size, external_memory } = getHeapStatistics()
+      return { heapBytes: used_heap_size, bufferBytes: external_memory - storeBytes() }
+    },
+    collect: (type) => globalThis.gc?.({ type }),
+  }
+}
+
+export class GarbageLimit {
+  #heap: Heap | null = null
+  #reportedBytes = 0
+  /**
+   * The lowest measurements since the last collection, and since the last major one. One
+   * measurement after a collection is not enough, because another thread frees the buffers.
+   */
+  #youngBaseBytes = Number.POSITIVE_INFINITY
+  #oldBaseBytes = Number.POSITIVE_INFINITY
+
+  /** Reports have no effect before this call. */
+  watch(heap: Heap): void {
+    this.#heap = heap
+  }
+
+  /** Buffers of about this size were allocated or dropped. May collect garbage during the call. */
+  report(bytes: number): void {
+    this.#reportedBytes += bytes
+    if (this.#reportedBytes < MEASURE_BYTES) return
+    this.#reportedBytes = 0
+    if (this.#heap !== null) this.#limit(this.#heap)
+  }
+
+  #limit(heap: Heap): void {
+    const { heapBytes, bufferBytes } = heap.measure()
+    this.#youngBaseBytes = Math.min(this.#youngBaseBytes, bufferBytes)
+    this.#oldBaseBytes = Math.min(this.#oldBaseBytes, bufferBytes)
+    if (bufferBytes - this.#youngBaseBytes < YOUNG_BYTES) return
+    const isMajor = this.#youngBaseBytes - this.#oldBaseBytes >= Math.max(OLD_BYTES, heapBytes * OLD_SHARE)
+    heap.collect(isMajor ? 'major' : 'minor')
+    this.#youngBaseBytes = bufferBytes
+    if (isMajor) this.#oldBaseBytes = bufferBytes
+  }
+}
+
+/** The limit of this process. */
+export const garbage = new GarbageLimit()

@@ -1,0 +1,74 @@
+/** The garbage limit starts a collection when buffers have grown, and the cheap kind first. */
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { GarbageLimit, type Heap, processHeap } from '../../src/lib/garbage.ts'
+
+const test = suite('garbage limit')
+
+const MIB = 1024 * 1024
+
+class FakeHeap implements Heap {
+  heapBytes = 20 * MIB
+  youngBytes = 0
+  oldBytes = 0
+  /** Garbage that no collection has freed yet, at its highest. */
+  peakBytes = 0
+  readonly collections = { minor: 0, major: 0 }
+  readonly #limit = new GarbageLimit()
+
+  constructor() {
+    this.#limit.watch(this)
+  }
+
+  measure(): ReturnType<Heap['measure']> {
+    return { heapBytes: this.heapBytes, bufferBytes: this.youngBytes + this.oldBytes }
+  }
+
+  collect(type: 'minor' | 'major'): void {
+    this.collections[type]++
+    this.youngBytes = 0
+    if (type === 'major') this.oldBytes = 0
+  }
+
+  /** Reports 1000 messages of 1 MiB, each of which leaves this garbage. */
+  run(youngBytes: number, oldBytes: number): this {
+    for (let i = 0; i < 1000; i++) {
+      this.youngBytes += youngBytes
+      this.oldBytes += oldBytes
+      this.peakBytes = Math.max(this.peakBytes, this.youngBytes + this.oldBytes)
+      this.#limit.report(MIB)
+    }
+    return this
+  }
+}
+
+test('traffic that leaves no garbage causes no collection', () => {
+  assert.equal(new FakeHeap().run(0, 0).collections, { minor: 0, major: 0 })
+})
+
+test('short-lived buffers are freed without a major collection', () => {
+  const { peakBytes, collections } = new FakeHeap().run(MIB, 0)
+  assert.ok(peakBytes <= 8 * MIB, `${peakBytes} bytes`)
+  assert.is(collections.major, 0)
+})
+
+test('buffers that survive minor collections are limited too', () => {
+  const { peakBytes, collections } = new FakeHeap().run(MIB / 2, MIB / 2)
+  assert.ok(peakBytes <= 24 * MIB, `${peakBytes} bytes`)
+  assert.ok(collections.major < collections.minor / 2, JSON.stringify(collections))
+})
+
+test('a large heap is collected less often', () => {
+  const large = Object.assign(new FakeHeap(), { heapBytes: 200 * MIB })
+  assert.ok(large.run(0, MIB).collections.major < new FakeHeap().run(0, MIB).collections.major / 4)
+})
+
+test('the memory of the store does not count as growth', () => {
+  const segments: ArrayBuffer[] = []
+  const heap = processHeap(() => segments.reduce((sum, { byteLength }) => sum + byteLength, 0))
+  const before = heap.measure().bufferBytes
+  segments.push(new ArrayBuffer(256 * MIB))
+  assert.ok(Math.abs(heap.measure().bufferBytes - before) < 64 * MIB)
+})
+
+test.run()
