@@ -13,6 +13,8 @@ export interface Term extends Stamp {
   /** The process that took the slot. A restarted member owns nothing. */
   readonly generation: number
   readonly hasQuorum: boolean
+  /** The process that passed the slot on with all its entries. Absent after a failover. */
+  readonly from?: { readonly name: string; readonly generation: number }
 }
 
 /** Positive if `a` wins. `null` loses against any term. */
@@ -49,6 +51,8 @@ export function encodeTerm(writer: ByteWriter, term: Term): void {
     .u48(term.generation)
     .u8(term.hasQuorum ? 1 : 0)
     .text(term.name)
+    .text(term.from?.name ?? '')
+  if (term.from !== undefined) writer.u48(term.from.generation)
 }
 
 /** Throws a `MalformedError`. */
@@ -56,8 +60,11 @@ export function decodeTerm(reader: ByteReader): Term {
   const { ms, counter } = decodeStamp(reader)
   const generation = reader.u48()
   const hasQuorum = reader.u8() === 1
-  const term = { ms, counter, generation, hasQuorum, name: reader.text() }
-  const known = recent.find((other) => other.ms === ms && sameTerm(other, term))
+  const own = { ms, counter, generation, hasQuorum, name: reader.text() }
+  const name = reader.text()
+  const term: Term = name === '' ? own : { ...own, from: { name, generation: reader.u48() } }
+  // Two members that transfer slots in the same millisecond can create equal terms.
+  const known = recent.find((other) => other.ms === ms && sameTerm(other, term) && other.from?.name === term.from?.name)
   if (known !== undefined) return known
   remember(term)
   return term

@@ -112,7 +112,7 @@ export function encodeSlotStatus(slots: SlotSet, statusOf: (slot: number) => Slo
   for (const slot of slots) {
     const status = statusOf(slot)
     const { term, copy, position, watermark } = status
-    const id = `${copy} ${position.ms} ${position.counter} ${watermark.ms} ${watermark.counter} ${term === null ? '' : `${term.ms} ${term.counter} ${term.name} ${term.generation} ${term.hasQuorum}`}`
+    const id = `${copy} ${position.ms} ${position.counter} ${watermark.ms} ${watermark.counter} ${term === null ? '' : `${term.ms} ${term.counter} ${term.name} ${term.generation} ${term.hasQuorum} ${term.from?.name}`}`
     let group = groups.get(id)
     if (group === undefined) {
       group = { status, slots: new SlotSet() }

@@ -404,7 +404,8 @@ export class Failover {
       { slots: taken.size, lost: lostOfThese.size, quorum: hasQuorum },
       'became primary of slots that had none',
     )
-    this.#parts.replicas.markDirty()
+    // Now, because the requests that have waited are executed at the end of this turn.
+    this.#parts.replicas.ownershipTaken(term, taken)
   }
 }
 

@@ -162,14 +162,14 @@ export class OwnershipTransfer {
 
   /**
    * Moves slots of this member to a new term of its own, together with their replicas. Used after a
-   * failed transfer, and to replace a minority term.
+   * failed transfer to `from`, and to replace a minority term.
    */
-  takeNewTerm(slots: SlotSet, hasQuorum: boolean): void {
+  takeNewTerm(slots: SlotSet, hasQuorum: boolean, from: PeerIdentity = this.#context.self()): void {
     const { table } = this.#context
     for (const slot of slots)
       assert(table.isPrimary(slot) || table.role(slot) === Role.Migrating, 'a new term for a slot of another member')
     const self = this.#context.self()
-    const term: Term = { ...this.#stampAbove(slots), ...self, hasQuorum }
+    const term: Term = { ...this.#stampAbove(slots), ...self, hasQuorum, from }
     this.#replicas.writeTransfer(0, term, slots)
     table.batch(() => {
       for (const slot of slots) table.take(slot, term)
@@ -228,7 +228,7 @@ export class OwnershipTransfer {
     // Slots with another kind are sent in a batch of their own.
     const hasQuorum = table.term(first)?.hasQuorum === true
     for (const slot of slots) if (table.term(slot)?.hasQuorum !== hasQuorum) slots.delete(slot)
-    const term: Term = { ...this.#stampAbove(slots), ...target, hasQuorum }
+    const term: Term = { ...this.#stampAbove(slots), ...target, hasQuorum, from: this.#context.self() }
     table.batch(() => {
       for (const slot of slots) table.beginMigration(slot, term)
     })
@@ -271,7 +271,7 @@ export class OwnershipTransfer {
       if (slots.size === 0) return
       this.revertedTotal += slots.size
       logger.warn({ target: transfer.target.name, slots: slots.size }, 'transfer failed: this member is primary again')
-      this.takeNewTerm(slots, transfer.term.hasQuorum)
+      this.takeNewTerm(slots, transfer.term.hasQuorum, transfer.target)
     })
   }
 

@@ -1,6 +1,9 @@
 /**
  * Ack waiters: wait until replicas have received the writes of this member. `ack=replica` needs one
  * replica, `ack=all` needs all that are alive. `WAIT` counts the replicas that are in sync.
+ *
+ * A replica that is leaving may end at any moment. No write is accepted on its account, but it
+ * confirms those that were accepted earlier if there is no other replica.
  */
 import type { Clock, Timer } from '../../lib/clock.ts'
 import { TICK_MS } from '../options.ts'
@@ -18,7 +21,9 @@ export class AckWaiters {
 
   /** Whether any replica could acknowledge a write of this slot. */
   hasReplica(slot: number): boolean {
-    return this.#replicas.of(slot).some((sender) => sender.isOpen && sender.state(slot) !== ReplicaState.NotReplicated)
+    return this.#replicas
+      .of(slot)
+      .some((sender) => !sender.isLeaving && sender.isReachable && sender.state(slot) !== ReplicaState.NotReplicated)
   }
 
   /**
@@ -26,7 +31,8 @@ export class AckWaiters {
    * written to the slot so far; with false as soon as that is impossible, or after `timeoutMs`.
    */
   waitForAck(slot: number, all: boolean, timeoutMs: number, done: (confirmed: boolean) => void): void {
-    const replicas = this.#replicas.of(slot)
+    const staying = this.#replicas.of(slot).filter(({ isLeaving }) => !isLeaving)
+    const replicas = staying.length > 0 ? staying : this.#replicas.of(slot)
     const cancels: (() => void)[] = []
     let open = replicas.length
     let held = 0

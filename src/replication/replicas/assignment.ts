@@ -12,9 +12,9 @@ import type { ReplicationSender } from '../stream/sender.ts'
 export interface Assignment {
   /** The replicas to stream to. */
   readonly replicas: readonly ReplicationSender[]
-  /** Replicas that are assigned to the slot and connected. */
+  /** Replicas that are assigned to the slot, connected and not leaving. */
   readonly assignedReplicas: readonly ReplicationSender[]
-  /** Whether the slot has as many assigned replicas as configured, and all are connected. */
+  /** Whether the slot has as many assigned replicas as configured. */
   readonly isFullyAssigned: boolean
   /** The first available member in preference order, which may be this one. */
   readonly preferredOwner: string | undefined
@@ -61,7 +61,7 @@ export class AssignmentCache {
     const self = this.#context.self().name
     const assigned = view.assignedMembers(slot, this.#unreachable)
     const others = assigned.filter((name) => name !== self)
-    const assignedReplicas = this.#sendersTo(others)
+    const assignedReplicas = this.#sendersTo(others.filter((name) => view.isAvailable(name)))
     const ranked = view.ring.names.map((_, rank) => view.ring.at(slot, rank)).filter((name) => view.isAvailable(name))
     const assignment = {
       replicas: this.#sendersTo(view.replicaMembers(slot, self, this.#unreachable)),

@@ -3,8 +3,8 @@
  * become in sync.
  *
  * `reconcile` compares the streams with the view. A new replica receives every write from the
- * moment it is added. A temporary replica stays until all assigned replicas are in sync. `tick`
- * then brings the copies in sync: it compares digests at one position of the stream, sends a
+ * moment it is added. A temporary or leaving replica stays until all assigned replicas are in sync.
+ * `tick` then brings the copies in sync: it compares digests at one position of the stream, sends a
  * snapshot of the slots that differ, and an in-sync frame after it.
  *
  * If this member cannot stream to a live member for `UNREACHABLE_AFTER_MS`, it assigns its slots to
@@ -261,7 +261,7 @@ export class Replicas {
 
   /**
    * This member has just become primary under `term` and written nothing yet, so new replicas miss
-   * nothing of this term.
+   * nothing of this term. After a transfer, the former owner has all entries and becomes a replica.
    */
   ownershipTaken(term: Term, slots: SlotSet): void {
     const { table } = this.#context
@@ -273,6 +273,7 @@ export class Replicas {
   tick(nowMs: number): void {
     if (this.#dirty) {
       this.#dirty = false
+      for (const [name, sender] of this.#senders) sender.isLeaving = this.#context.view().isLeaving(name)
       this.#reconcile(this.#context.table.primarySet(), null)
     }
     for (const sender of this.#senders.values())
@@ -322,11 +323,13 @@ export class Replicas {
   }
 
   #reconcile(slots: SlotSet, fresh: Term | null): void {
-    const { table } = this.#context
+    const { table, view } = this.#context
     const follow = new Map<ReplicationSender, SlotSet>()
     const unfollow = new Map<ReplicationSender, SlotSet>()
+    const former = fresh?.from !== undefined && view().replicas > 0 ? this.sender(fresh.from) : undefined
     for (const slot of slots.copy().retainAll(table.primarySet())) {
-      const { replicas } = this.#assignments.of(slot)
+      let { replicas } = this.#assignments.of(slot)
+      if (former !== undefined && !replicas.includes(former)) replicas = [...replicas, former]
       const added = replicas.filter((sender) => sender.state(slot) === ReplicaState.NotReplicated)
       if (this.of(slot) === replicas && added.length === 0) continue
       for (const sender of added) addToGroup(follow, sender, slot)
@@ -347,22 +350,22 @@ export class Replicas {
 
   /**
    * Returns the replicas that receive the slot's writes from now on: the assigned ones, and
-   * temporary ones that are still needed. The others are removed.
+   * temporary or leaving ones that are still needed. The others are removed.
    */
   #keep(
     slot: number,
     replicas: readonly ReplicationSender[],
     unfollow: Map<ReplicationSender, SlotSet>,
   ): readonly ReplicationSender[] {
-    const view = this.#context.view()
     let kept = replicas
     for (const sender of this.#bySlot[slot] as readonly ReplicationSender[]) {
       if (replicas.includes(sender)) continue
       const { name } = sender.peer
       const current = this.#senders.get(name) === sender
-      const reached = view.isAvailable(name) && !this.#unreachable.has(name)
-      if (current && sender.state(slot) !== ReplicaState.NotReplicated && reached && !this.#assignedInSync(slot))
-        kept = [...kept, sender]
+      const follows = current && sender.state(slot) !== ReplicaState.NotReplicated && !this.#unreachable.has(name)
+      // The last replica has to confirm the writes that are in progress when it begins to leave.
+      const isLast = sender.isLeaving && replicas.length === 0
+      if (follows && (isLast || !this.#assignedInSync(slot))) kept = [...kept, sender]
       // Also a replica that has followed another primary and may think that this one still streams
       // to it.
       else if (current) addToGroup(unfollow, sender, slot)

@@ -23,6 +23,7 @@ import {
   MAX_BACKLOG_BYTES,
   MAX_SNAPSHOT_RETRY_MS,
   SETTLE_MS,
+  SILENT_MS,
   SNAPSHOT_RETRY_MS,
   STREAM_WINDOW_BYTES,
 } from '../options.ts'
@@ -132,6 +133,8 @@ export class ReplicationSender {
   #echo = 0
   /** The member wants to learn of all changes of keys. */
   isObserver = false
+  /** The member is stopping. `Replicas` sets this when it has added the replacements. */
+  isLeaving = false
   readonly #flushAtEndOfTurn: () => void
   #closed = false
   /** The slots that it follows but does not have in sync. Must not be modified. */
@@ -173,6 +176,12 @@ export class ReplicationSender {
 
   get isOpen(): boolean {
     return this.#link !== null && this.#resumed
+  }
+
+  /** Whether an acknowledgement can be expected: the stream is open, or its member is new. */
+  get isReachable(): boolean {
+    if (this.isOpen) return true
+    return this.lastAckMs === Number.NEGATIVE_INFINITY && this.silentMs(this.#clock.now()) < SILENT_MS
   }
 
   state(slot: number): ReplicaState {
