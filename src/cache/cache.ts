@@ -147,8 +147,8 @@ export interface Cluster {
    */
   readonly alone: boolean
 
-  /** Increases whenever a slot changes its owner, as far as known here. */
-  readonly ownerVersion: number
+  /** When this turn of the event loop began, in ms of a monotonic clock. For `confirm`. */
+  readonly turnMs: number
 
   /**
    * Delivers a message to the subscribers on all members, at most once, and returns their number.
@@ -172,14 +172,14 @@ export interface Cluster {
   observe(listener: ChangeListener, ready: () => void): () => void
 
   /**
-   * Waits until `wanted` replicas have everything that was written to these slots, or until
-   * `timeoutMs` have passed. Returns the smallest number of replicas among the slots. `since` is
-   * the value of `ownerVersion` before the first of the writes. A slot that has changed its owner
-   * since then may have lost the write and counts as 0.
+   * Waits until `wanted` replicas have everything that was written to these slots since `sinceMs`,
+   * or until `timeoutMs` have passed. Returns the smallest number of replicas among the slots.
+   * `sinceMs` is the value of `turnMs` at the first of the writes. A slot that had a failover since
+   * then may have lost the write and counts as 0.
    */
   confirm(
     slots: Iterable<number>,
-    since: number,
+    sinceMs: number,
     wanted: number,
     timeoutMs: number,
     done: (replicas: number) => void,

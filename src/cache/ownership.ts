@@ -93,21 +93,22 @@ export interface SlotOwnership {
    */
   writeNoOp(slot: number): void
   /**
-   * Calls `done` once with the smallest number of replicas among the slots that have everything
-   * that was written here.
+   * Waits until `wanted` replicas of each slot have all writes of the last `ageMs`, or for
+   * `timeoutMs`. Calls `done` once with the spans: at least `i + 1` replicas of each slot have all
+   * writes of the last `spansMs[i]`. `null` as soon as this member is not primary of a slot.
    */
-  countInSyncReplicas(
-    slots: Iterable<number>,
+  replicaSpans(
+    slots: readonly number[],
     wanted: number,
+    ageMs: number,
     timeoutMs: number,
-    done: (replicas: number) => void,
+    done: (spansMs: readonly number[] | null) => void,
   ): void
-  /** Increases whenever a slot changes its owner, as far as known here. */
-  readonly ownerVersion: number
   /**
-   * The value of `ownerVersion` after the last change of the slot's owner. 0 if it never changed.
+   * When this member last learned of a new term of the slot that may lack writes of the one before,
+   * in ms of the clock, or `-Infinity`.
    */
-  ownerChangedAt(slot: number): number
+  failedOverMs(slot: number): number
   readonly routeVersion: number
   readonly primaryVersion: number
   peerPrimaries(name: string): { readonly primaryVersion: number; readonly primary: SlotSet } | undefined

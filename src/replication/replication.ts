@@ -49,7 +49,7 @@ import { AckWaiters } from './replicas/ack-waiters.ts'
 import { Replicas } from './replicas/replicas.ts'
 import { ReplicationInfo } from './replication-info.ts'
 import { closeOnMalformed } from './stream/link-guard.ts'
-import type { ReplicationSender } from './stream/sender.ts'
+import { IN_SYNC_SPAN_MS, type ReplicationSender } from './stream/sender.ts'
 import { SlotStreams } from './stream/slot-streams.ts'
 import { encodeSnapshotAck, readSnapshotMessage } from './stream/snapshot.ts'
 import { CopyMerge } from './sync/copy-merge.ts'
@@ -108,6 +108,7 @@ export class Replication {
   constructor(options: ReplicationOptions) {
     this.#announceRoutesSoon = coalesced(options.clock, 'soon', () => this.#announceRoutes())
     this.#table = new SlotTable({
+      nowMs: () => options.clock.now(),
       isGone: (name, generation) => options.members.isGone(name, generation),
       routesChanged: () => {
         this.#ownersChanged = true
@@ -150,7 +151,7 @@ export class Replication {
     const failoverFetch = new FailoverFetch(context, { replicas, watermarks, localReplicas })
     this.#streams = streams
     this.#replicas = replicas
-    this.#ackWaiters = new AckWaiters(options.clock, replicas)
+    this.#ackWaiters = new AckWaiters(options.clock, replicas, this.#table)
     this.#transfer = transfer
     this.#routingTables = routingTables
     this.#watermarks = watermarks
@@ -340,14 +341,15 @@ export class Replication {
     this.#replicas.writeNoOp(slot)
   }
 
-  /** Calls `done` with the smallest number of in-sync replicas among the slots. */
-  countInSyncReplicas(
-    slots: Iterable<number>,
+  /** See `AckWaiters.spans`. */
+  replicaSpans(
+    slots: readonly number[],
     wanted: number,
+    ageMs: number,
     timeoutMs: number,
-    done: (replicas: number) => void,
+    done: (spansMs: readonly number[] | null) => void,
   ): void {
-    this.#ackWaiters.countInSync(slots, wanted, timeoutMs, done)
+    this.#ackWaiters.spans(slots, wanted, ageMs, timeoutMs, done)
   }
 
   /** The store has removed an entry. If this member is its primary, the replicas remove it too. */
@@ -394,13 +396,8 @@ export class Replication {
     return this.#table.primaryVersion
   }
 
-  /** Increases whenever a slot changes its owner. */
-  get ownerVersion(): number {
-    return this.#table.ownerVersion
-  }
-
-  ownerChangedAt(slot: number): number {
-    return this.#table.ownerChangedAt(slot)
+  failedOverMs(slot: number): number {
+    return this.#table.failedOverMs(slot)
   }
 
   /** The slots that another member has announced to be primary of. */
@@ -630,9 +627,10 @@ export class Replication {
         deletable.add(slot)
     }
     const wanted = this.#view.copyCount - 1
-    this.#ackWaiters.countInSync(deletable, wanted, IN_SYNC_BEFORE_DELETE_MS, (replicas) =>
-      done(replicas >= wanted ? deletable : new SlotSet()),
-    )
+    this.#ackWaiters.spans([...deletable], wanted, IN_SYNC_SPAN_MS, IN_SYNC_BEFORE_DELETE_MS, (spansMs) => {
+      const replicas = spansMs?.filter((spanMs) => spanMs === IN_SYNC_SPAN_MS).length ?? 0
+      done(replicas >= wanted ? deletable : new SlotSet())
+    })
   }
 
   /**

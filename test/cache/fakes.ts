@@ -38,9 +38,8 @@ export class FakeMember implements SlotOwnership, CacheCalls {
   }[] = []
   routeVersion = 1
   primaryVersion = 1
-  ownerVersion = 0
-  /** By slot. */
-  readonly passed = new Map<number, number>()
+  /** By slot: the time of its last failover. */
+  readonly failovers = new Map<number, number>()
   readonly handlers = new Map<number, Parameters<CacheCalls['handle']>[1]>()
   readonly #network: FakeNetwork
 
@@ -131,8 +130,8 @@ export class FakeMember implements SlotOwnership, CacheCalls {
     return this.route(slot) === 'here'
   }
 
-  ownerChangedAt(slot: number): number {
-    return this.passed.get(slot) ?? 0
+  failedOverMs(slot: number): number {
+    return this.failovers.get(slot) ?? Number.NEGATIVE_INFINITY
   }
 
   fenced = false
@@ -219,13 +218,19 @@ export class FakeMember implements SlotOwnership, CacheCalls {
     this.noOps.push(slot)
   }
 
-  countInSyncReplicas(
-    slots: Iterable<number>,
+  /** Since when the replicas have received all writes, in ms of the clock. */
+  followedMs = Number.NEGATIVE_INFINITY
+
+  replicaSpans(
+    slots: readonly number[],
     _wanted: number,
+    _ageMs: number,
     _timeoutMs: number,
-    done: (replicas: number) => void,
+    done: (spansMs: readonly number[] | null) => void,
   ): void {
-    done(Math.min(...[...slots].map((slot) => this.replicas.get(slot) ?? 0)))
+    const length = Math.min(...slots.map((slot) => this.replicas.get(slot) ?? 0))
+    const spansMs = Array.from({ length }, () => this.#network.clock.now() - this.followedMs)
+    done(slots.every((slot) => this.isPrimary(slot)) ? spansMs : null)
   }
 
   write(entry: Entry, slot: number, place?: EntryHandle): 'applied' | 'same' | 'stale' | 'full' {

@@ -32,6 +32,7 @@ export class Scene {
   readonly store = newStore()
   readonly network = new FakeNetwork(this.clock)
   readonly table = new SlotTable({
+    nowMs: () => 0,
     isGone: () => false,
     routesChanged: () => {},
     publicationChanged: () => {},

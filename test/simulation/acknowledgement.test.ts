@@ -302,23 +302,19 @@ test('WAIT counts the replicas of slots on all members, and returns the current 
   run.startAll()
   run.untilReady()
   run.untilAgreed()
+  const firstWriteMs = run.instance('jackdaw-0').node.cache.cluster.turnMs
   const count = (
     instance: Instance,
     slots: Iterable<number>,
     wanted: number,
     timeoutMs: number,
+    sinceMs: number = firstWriteMs,
   ): { replicas: number; tookMs: number } => {
     const startedMs = run.clock.now()
     let counted: number | null = null
-    instance.node.cache.cluster.confirm(
-      slots,
-      instance.node.cache.cluster.ownerVersion,
-      wanted,
-      timeoutMs,
-      (replicas) => {
-        counted = replicas
-      },
-    )
+    instance.node.cache.cluster.confirm(slots, sinceMs, wanted, timeoutMs, (replicas) => {
+      counted = replicas
+    })
     run.runUntil(() => counted !== null, timeoutMs + 2000, 'the count', 1)
     return { replicas: counted ?? -1, tookMs: run.clock.now() - startedMs }
   }
@@ -330,16 +326,19 @@ test('WAIT counts the replicas of slots on all members, and returns the current 
     assert.ok(tookMs < 50, `${tookMs} ms`)
   }
   const caller = run.instance('jackdaw-0')
+  // A slot with a failover would count as 0.
+  const kept = all.filter((slot) => !run.instance('jackdaw-3').node.isPrimary(slot))
   const more = count(caller, all, 3, 300)
   assert.is(more.replicas, 2)
   assert.ok(more.tookMs >= 300 && more.tookMs < 350, `${more.tookMs} ms`)
   run.kill('jackdaw-3')
   run.clock.advance(6000)
   // Hinted-handoff replicas receive new writes but lack the earlier ones.
-  assert.is(count(caller, all, 2, 300).replicas, 1)
-  assert.is(count(caller, all, 1, 300).replicas, 1)
+  assert.is(count(caller, kept, 2, 300).replicas, 1)
+  assert.is(count(caller, kept, 1, 300).replicas, 1)
+  assert.is(count(caller, all, 2, 300, caller.node.cache.cluster.turnMs).replicas, 2)
   run.start('jackdaw-3')
-  const back = count(caller, all, 2, 60_000)
+  const back = count(caller, kept, 2, 60_000)
   assert.is(back.replicas, 2)
   assert.ok(back.tookMs > 300 && back.tookMs < 30_000, `${back.tookMs} ms`)
   run.close()
@@ -361,7 +360,7 @@ test('WAIT does not confirm a write that was lost with its primary, but confirms
     run.runUntil(() => counted !== null, 3000, 'the count', 1)
     return counted ?? -1
   }
-  const before = caller.node.cache.cluster.ownerVersion
+  const before = caller.node.cache.cluster.turnMs
   assert.is(written(run, caller, setOf(key, 'confirmed'))(), 'ok')
   assert.ok(count(before) >= 1)
   for (const other of ['jackdaw-0', 'jackdaw-2', 'jackdaw-3']) run.network.cut(primary.host, run.instance(other).host)
@@ -372,7 +371,7 @@ test('WAIT does not confirm a write that was lost with its primary, but confirms
   run.clock.advance(15_000)
   assert.is(readBack(run, caller, key), 'confirmed', 'the later write is lost')
   assert.is(count(before), 0)
-  const since = caller.node.cache.cluster.ownerVersion
+  const since = caller.node.cache.cluster.turnMs
   assert.is(written(run, caller, setOf(key, 'again'))(), 'ok')
   assert.ok(count(since) >= 1)
   assert.is(count(before), 0, 'the earlier write is still not confirmed')

@@ -51,7 +51,7 @@ export class FakeCache implements Cache {
   readonly topology = new FakeTopology()
   readonly cluster: Cluster = {
     alone: true,
-    ownerVersion: 0,
+    turnMs: 0,
     publish: () => assert.fail('messages are not faked'),
     subscribe: () => () => {},
     observe: () => () => {},

@@ -17,12 +17,10 @@ import type { Context } from '../context.ts'
 import { writesRefused } from '../execute/operation-check.ts'
 import { FLUSH_MARGIN_MS } from '../operation.ts'
 import { ASK_MS, COUNT_STEPS, PUBLISH_RETRY_MS } from '../options.ts'
-import { CLOCK, COUNT, FLUSH, INVALIDATE, INVALIDATE_TAGS, PUBLISH, RANDOM_KEY, SIZE, WAIT } from './call-table.ts'
+import { CLOCK, COUNT, FLUSH, INVALIDATE, INVALIDATE_TAGS, PUBLISH, RANDOM_KEY, SIZE } from './call-table.ts'
 import type { FanOut, MemberResponse, Question } from './fan-out.ts'
 import { type Call, gather, MemberCalls } from './member-calls.ts'
-
-/** Limit for the time that another member may let this one wait for replicas. */
-const MAX_CONFIRM_MS = 3_600_000
+import { ReplicaCount } from './replica-count.ts'
 
 /** The keys with a stored prefix. If there are hashes of tags, only those with one of the tags. */
 interface CountQuery {
@@ -38,6 +36,7 @@ export class ClusterCommands implements Cluster {
   readonly #fanOut: FanOut
   readonly #subscribers = new Set<Subscriber>()
   readonly #calls: MemberCalls
+  readonly #replicaCount: ReplicaCount
   readonly #sizes: Question<void, Sizes>
   readonly #randomKeyOf: Question<number, Buffer | null>
   readonly #countOf: Question<CountQuery, number>
@@ -48,6 +47,7 @@ export class ClusterCommands implements Cluster {
     this.#context = context
     this.#fanOut = fanOut
     this.#calls = calls
+    this.#replicaCount = new ReplicaCount(context)
     this.#sizes = fanOut.serve(SIZE, (_query, done) => done(this.keysHere()))
     this.#randomKeyOf = fanOut.serve(RANDOM_KEY, (database, done) => this.#randomKeyHere(database, done))
     this.#countOf = fanOut.serve(COUNT, (query, done) => this.#countHere(query, done))
@@ -56,14 +56,6 @@ export class ClusterCommands implements Cluster {
     calls.handle(INVALIDATE, (rule, respond) => respond(ownership.invalidate(rule)))
     calls.handle(INVALIDATE_TAGS, ({ latest, rules }, respond) => respond(this.#invalidateTagsHere(latest, rules)))
     calls.handle(PUBLISH, ({ channel, message }, respond) => respond(this.#deliver(channel, message)))
-    calls.handle(WAIT, ({ wanted, timeoutMs, slots, generation }, respond) => {
-      // If the slot has another primary by now, this member has no replicas of it.
-      const isAsked = (slot: number): boolean =>
-        ownership.executes(slot) && (ownership.term(slot)?.generation ?? 0) === generation
-      if (slots.every(isAsked))
-        ownership.countInSyncReplicas(slots, wanted, Math.min(timeoutMs, MAX_CONFIRM_MS), respond)
-      else respond(0)
-    })
   }
 
   /** The number of keys by database. */
@@ -197,8 +189,8 @@ export class ClusterCommands implements Cluster {
     return this.#context.ownership.otherMembers().length === 0
   }
 
-  get ownerVersion(): number {
-    return this.#context.ownership.ownerVersion
+  get turnMs(): number {
+    return this.#context.clock.turn()
   }
 
   observe(listener: ChangeListener, ready: () => void): () => void {
@@ -231,32 +223,14 @@ export class ClusterCommands implements Cluster {
     })
   }
 
-  /** Each member counts for the slots that it serves. */
   confirm(
     slots: Iterable<number>,
-    since: number,
+    sinceMs: number,
     wanted: number,
     timeoutMs: number,
     done: (replicas: number) => void,
   ): void {
-    const { ownership } = this.#context
-    // A slot without a primary has no replicas, and a slot with another primary than before may
-    // have lost the writes.
-    const byRoute = Map.groupBy(slots, (slot) =>
-      ownership.ownerChangedAt(slot) > since ? null : ownership.route(slot),
-    )
-    const count = ([route, own]: [string | null, number[]], counted: (replicas: number) => void): void => {
-      if (route === null) counted(0)
-      else if (route === 'here') ownership.countInSyncReplicas(own, wanted, timeoutMs, counted)
-      else {
-        // The receiver must be the process that is known here. A newer one may have lost the
-        // writes.
-        const generation = Math.min(...own.map((slot) => ownership.term(slot)?.generation ?? 0))
-        const request = { wanted, timeoutMs, slots: own, generation }
-        this.#calls.call(route, WAIT, request, timeoutMs + ASK_MS, (_failure, replicas) => counted(replicas ?? 0))
-      }
-    }
-    gather([...byRoute], count, (counts) => done(counts.length === 0 ? 0 : Math.min(...counts)))
+    this.#replicaCount.count(slots, sinceMs, wanted, timeoutMs, done)
   }
 
   subscribe(subscriber: Subscriber): () => void {

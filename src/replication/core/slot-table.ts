@@ -47,6 +47,8 @@ const ROLE_CHANGES = {
 export type MergedInto = PeerIdentity | 'any' | 'none'
 
 export interface SlotTableEvents {
+  /** The time in ms of the clock. */
+  nowMs(): number
   /** Whether this process of a member has ended. */
   isGone(name: string, generation: number): boolean
   /** The primary of some slot changed, or the first term of a slot became known. */
@@ -101,8 +103,7 @@ export class SlotTable {
   /** Increases with every change of the set of primary slots. */
   primaryVersion = 1
   #pending: PendingEvents | null = null
-  /** By slot: the value of `ownerVersion` at the last change of its owner. */
-  readonly #ownerChangedAt = new Float64Array(SLOT_COUNT)
+  readonly #failedOverMs = new Float64Array(SLOT_COUNT).fill(Number.NEGATIVE_INFINITY)
   /** Increases whenever a slot changes its owner, as far as known. */
   ownerVersion = 0
 
@@ -161,9 +162,12 @@ export class SlotTable {
     return this.#primaries.copy()
   }
 
-  /** The value of `ownerVersion` at the last change of the slot's owner. 0 if it never changed. */
-  ownerChangedAt(slot: number): number {
-    return this.#ownerChangedAt[slot] as number
+  /**
+   * When the slot last got a term that the known owner had not passed on, in ms of the clock, or
+   * `-Infinity`. Earlier writes may be lost.
+   */
+  failedOverMs(slot: number): number {
+    return this.#failedOverMs[slot] as number
   }
 
   isInSync(slot: number): boolean {
@@ -353,11 +357,13 @@ export class SlotTable {
   #setTerm(slot: number, term: Term): void {
     const before = this.term(slot)
     this.#terms[slot] = term
+    if (before !== null && !sameTerm(before, term) && !sameProcess(before, term.from ?? null))
+      this.#failedOverMs[slot] = this.#events.nowMs()
     if (before === null) this.unowned.delete(slot)
     else if (sameProcess(before, term)) return
     else {
       this.#ownerOf(before).slots.delete(slot)
-      this.#ownerChangedAt[slot] = ++this.ownerVersion
+      this.ownerVersion++
     }
     this.#ownerOf(term).slots.add(slot)
   }

@@ -1,22 +1,25 @@
 /**
  * Ack waiters: wait until replicas have received the writes of this member. `ack=replica` needs one
- * replica, `ack=all` needs all that are alive. `WAIT` counts the replicas that are in sync.
+ * replica, `ack=all` needs all that are alive. `WAIT` counts the replicas that have them.
  *
  * A replica that is leaving may end at any moment. No write is accepted on its account, but it
  * confirms those that were accepted earlier if there is no other replica.
  */
 import type { Clock, Timer } from '../../lib/clock.ts'
+import type { SlotTable } from '../core/slot-table.ts'
 import { TICK_MS } from '../options.ts'
-import { ReplicaState } from '../stream/sender.ts'
+import { ReplicaState, type ReplicationSender } from '../stream/sender.ts'
 import type { Replicas } from './replicas.ts'
 
 export class AckWaiters {
   readonly #clock: Clock
   readonly #replicas: Pick<Replicas, 'of'>
+  readonly #table: Pick<SlotTable, 'isPrimary'>
 
-  constructor(clock: Clock, replicas: Pick<Replicas, 'of'>) {
+  constructor(clock: Clock, replicas: Pick<Replicas, 'of'>, table: Pick<SlotTable, 'isPrimary'>) {
     this.#clock = clock
     this.#replicas = replicas
+    this.#table = table
   }
 
   /** Whether any replica could acknowledge a write of this slot. */
@@ -62,47 +65,61 @@ export class AckWaiters {
   }
 
   /**
-   * Calls `done` with the smallest number of in-sync replicas among the slots, as soon as it
-   * reaches `wanted`, or after `timeoutMs`.
+   * Waits until `wanted` replicas of each slot have all writes of the last `ageMs`, or for
+   * `timeoutMs`. Calls `done` once with the spans: at least `i + 1` replicas of each slot have all
+   * writes of the last `spansMs[i]`. `null` as soon as this member is not primary of a slot.
    */
-  countInSync(slots: Iterable<number>, wanted: number, timeoutMs: number, done: (replicas: number) => void): void {
-    const list = [...slots]
-    const behind = new Set(list.flatMap((slot) => this.#replicas.of(slot)))
+  spans(
+    slots: readonly number[],
+    wanted: number,
+    ageMs: number,
+    timeoutMs: number,
+    done: (spansMs: readonly number[] | null) => void,
+  ): void {
+    const behind = new Set(slots.flatMap((slot) => this.#replicas.of(slot)))
     const cancels: (() => void)[] = []
-    const untilMs = this.#clock.now() + timeoutMs
+    const beganMs = this.#clock.now()
     let timer: Timer | null = null
     let over = false
-    const inSyncReplicas = (slot: number): number => {
-      let count = 0
-      for (const sender of this.#replicas.of(slot))
-        if (sender.state(slot) === ReplicaState.InSync && !behind.has(sender)) count++
-      return count
-    }
-    const finish = (): void => {
-      over = true
-      timer?.cancel()
-      for (const cancel of cancels) cancel()
-      done(
-        list.length === 0
-          ? 0
-          : list.reduce((least, slot) => Math.min(least, inSyncReplicas(slot)), Number.POSITIVE_INFINITY),
-      )
-    }
     const look = (): void => {
       if (over) return
       timer?.cancel()
-      const leftMs = untilMs - this.#clock.now()
-      if (leftMs <= 0 || list.every((slot) => inSyncReplicas(slot) >= wanted)) finish()
-      else timer = this.#clock.after(Math.min(TICK_MS, leftMs), look)
+      const nowMs = this.#clock.now()
+      const spansMs = slots.every((slot) => this.#table.isPrimary(slot)) ? this.#spans(slots, behind, nowMs) : null
+      const leftMs = beganMs + timeoutMs - nowMs
+      const isReached = wanted === 0 || (spansMs?.[wanted - 1] ?? -1) >= ageMs + (nowMs - beganMs)
+      if (spansMs !== null && slots.length > 0 && !isReached && leftMs > 0) {
+        timer = this.#clock.after(Math.min(TICK_MS, leftMs), look)
+        return
+      }
+      over = true
+      for (const cancel of cancels) cancel()
+      done(spansMs)
     }
     for (const sender of [...behind]) {
       const cancel = sender.onAllAcknowledged((arrival) => {
-        // A replica that lost its place in the stream counts again when it is in sync.
+        // A replica that lost its place in the stream begins a new span.
         if (arrival !== 'gone') behind.delete(sender)
         if (timer !== null) look()
       })
       cancels.push(cancel)
     }
     look()
+  }
+
+  /** In descending order, without the replicas that are `behind`. */
+  #spans(slots: readonly number[], behind: ReadonlySet<ReplicationSender>, nowMs: number): number[] {
+    let shortest: number[] | null = null
+    for (const slot of slots) {
+      const own = this.#replicas
+        .of(slot)
+        .map((sender) => (behind.has(sender) ? 0 : sender.spanMs(slot, nowMs)))
+        .filter((spanMs) => spanMs > 0)
+        .sort((a, b) => (a > b ? -1 : 1))
+      const before: number[] = shortest ?? own
+      shortest = own.slice(0, before.length).map((spanMs, i) => Math.min(spanMs, before[i] as number))
+      if (shortest.length === 0) break
+    }
+    return shortest ?? []
   }
 }

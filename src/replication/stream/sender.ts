@@ -57,6 +57,9 @@ const NEXT_STATES: Readonly<Record<ReplicaState, readonly ReplicaState[]>> = {
   [ReplicaState.InSync]: [ReplicaState.Streaming],
 }
 
+/** The span of a replica that is in sync: it has all writes, however old. */
+export const IN_SYNC_SPAN_MS = Number.POSITIVE_INFINITY
+
 /** Stamps are whole milliseconds, and older than the message that contains them. */
 const ROUNDING_MS = 20
 
@@ -100,6 +103,8 @@ export class ReplicationSender {
   readonly #states = new Uint8Array(SLOT_COUNT)
   /** By slot: when the present state began, in ms of the clock. */
   readonly sinceMs = new Float64Array(SLOT_COUNT)
+  /** By slot: since when the replica has been sent every write, in ms of the clock. */
+  readonly #followedMs = new Float64Array(SLOT_COUNT)
   /**
    * By slot: the message with the last frame about its state. Reports of the replica count after it
    * has acknowledged that message.
@@ -202,6 +207,8 @@ export class ReplicationSender {
       this.#failedSnapshots[slot] = 0
     } else this.#inSyncSlots.delete(slot)
     if (state <= ReplicaState.Streaming) this.#sentWhole.clear()
+    if (before === ReplicaState.NotReplicated || before === ReplicaState.InSync)
+      this.#followedMs[slot] = this.#clock.now()
     this.#states[slot] = state
     this.sinceMs[slot] = this.#clock.turn()
   }
@@ -216,6 +223,12 @@ export class ReplicationSender {
     if (this.#sentWhole.has(name)) return true
     this.#sentWhole.add(name)
     return false
+  }
+
+  /** For how long the replica has been sent every write of the slot, in ms. 0 if it gets none. */
+  spanMs(slot: number, nowMs: number): number {
+    if (this.#states[slot] === ReplicaState.InSync) return IN_SYNC_SPAN_MS
+    return this.#states[slot] === ReplicaState.NotReplicated ? 0 : nowMs - (this.#followedMs[slot] as number)
   }
 
   /** `setState` for many slots. */
@@ -399,6 +412,7 @@ export class ReplicationSender {
     this.#rejectLost()
     // Before waiters end: a replica that follows another owner acknowledges nothing.
     if (ack.status !== null && ack.epoch === this.#epoch) this.#onStatus(ack.sequence, ack.status)
+    for (const slot of ack.refused ?? []) this.#followedMs[slot] = this.lastAckMs
     this.#release(sequence, ack.refused ?? null, ack.awaited ?? null)
     this.#pump()
     if (ack.observes !== this.isObserver) {

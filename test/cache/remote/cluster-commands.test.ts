@@ -509,17 +509,37 @@ test('the number of replicas is 0 for a slot without a primary, or if the member
   }
 })
 
-test('the number of replicas is 0 if the slot was transferred after the write', () => {
+test('the number of replicas is 0 if the slot had a failover after the write', () => {
   const cluster = new CacheCluster()
   for (const name of NAMES) for (let slot = 0; slot < 6; slot++) cluster.member(name).replicas.set(slot, 1)
-  const caller = cluster.member('a')
-  caller.ownerVersion = 7
-  for (const slot of [0, 1]) caller.passed.set(slot, 5)
-  assert.is(confirmed(cluster, [0, 1, 2], 1, 'a', 5), 1, 'writes after the transfer')
-  assert.is(confirmed(cluster, [1, 2], 1, 'a', 4), 0, 'a write before the transfer, at another primary')
-  assert.is(confirmed(cluster, [0], 1, 'a', 4), 0, 'a write before the transfer, with the primary here')
-  assert.is(confirmed(cluster, [2, 3], 1, 'a', 4), 1)
-  assert.is(cluster.cache('a').cluster.ownerVersion, 7)
+  cluster.clock.advance(1000)
+  for (const slot of [0, 1]) cluster.member('a').failovers.set(slot, 500)
+  assert.is(confirmed(cluster, [0, 1, 2], 1, 'a', 600), 1, 'writes after the failover')
+  assert.is(confirmed(cluster, [1, 2], 1, 'a', 400), 0, 'a write before the failover, at another primary')
+  assert.is(confirmed(cluster, [0], 1, 'a', 400), 0, 'a write before the failover, with the primary here')
+  assert.is(confirmed(cluster, [2, 3], 1, 'a', 400), 1)
+  cluster.member('c').failovers.set(2, 500)
+  assert.is(confirmed(cluster, [2], 1, 'a', 400), 0, 'only the primary knows of the failover')
+})
+
+test('a replica that is not in sync counts for the writes after it was added', () => {
+  const cluster = new CacheCluster()
+  cluster.clock.advance(1000)
+  cluster.member('b').replicas.set(1, 1)
+  cluster.member('b').followedMs = 500
+  for (const by of ['a', 'b']) {
+    assert.is(confirmed(cluster, [1], 1, by, 600), 1)
+    assert.is(confirmed(cluster, [1], 1, by, 500), 0)
+  }
+})
+
+test('if a slot is transferred while replicas are counted, its new primary is asked', () => {
+  const cluster = new CacheCluster()
+  cluster.member('c').replicas.set(1, 1)
+  cluster.member('b').routes.set(1, 'c')
+  cluster.member('c').routes.set(1, 'here')
+  cluster.clock.after(100, () => cluster.member('a').routes.set(1, 'c'))
+  assert.is(confirmed(cluster, [1]), 1)
 })
 
 test('only the process that is known as the primary can count replicas', () => {

@@ -17,6 +17,7 @@ class Observer {
   published = 0
   primariesPublished = 0
   readonly table = new SlotTable({
+    nowMs: () => 0,
     isGone: (name, generation) => this.gone.has(`${name}/${generation}`),
     routesChanged: () => {
       this.routes++

@@ -36,6 +36,7 @@ class Scene {
   onFetched: (() => void) | null = null
   readonly taken: number[] = []
   readonly table = new SlotTable({
+    nowMs: () => 0,
     isGone: (name) => name === 'owner' && this.ownerIsGone,
     routesChanged: () => {},
     publicationChanged: () => {},

@@ -11,6 +11,7 @@ const test = suite('lost slots')
 
 test('slots are found once, and only when the same process of their last owner is back', () => {
   const table = new SlotTable({
+    nowMs: () => 0,
     isGone: () => false,
     routesChanged: () => {},
     publicationChanged: () => {},

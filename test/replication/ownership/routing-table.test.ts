@@ -55,6 +55,7 @@ class Scene {
       routesChangedSoon: () => {},
       tablePublished: () => {},
       table: new SlotTable({
+        nowMs: () => 0,
         isGone: () => false,
         routesChanged: () => {},
         publicationChanged: () => {},

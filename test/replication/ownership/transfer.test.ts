@@ -46,6 +46,7 @@ class Member {
   readonly replicas: Replicas
   readonly transfer: OwnershipTransfer
   readonly table = new SlotTable({
+    nowMs: () => 0,
     isGone: () => false,
     routesChanged: () => {},
     publicationChanged: () => {},

@@ -6,6 +6,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { HybridClock } from '../../../src/model/hybrid-clock.ts'
 import { SlotSet } from '../../../src/model/slot-set.ts'
+import { SILENT_MS } from '../../../src/replication/options.ts'
 import { AckWaiters } from '../../../src/replication/replicas/ack-waiters.ts'
 import { ReplicationReceiver } from '../../../src/replication/stream/receiver.ts'
 import { ReplicaState, ReplicationSender } from '../../../src/replication/stream/sender.ts'
@@ -75,6 +76,11 @@ class Replica {
     }
   }
 
+  /** The replica reports that it had no memory for a write. */
+  refuse(slot: number): void {
+    this.#receivers.refuse(slot)
+  }
+
   /** The replica reports that these slots are in sync. */
   reportInSync(...slots: number[]): void {
     this.#recorder.confirmed = SlotSet.of(slots)
@@ -88,7 +94,12 @@ class Primary {
   replicas: Replica[] = []
   /** The replicas of slots other than `SLOT`. */
   readonly others = new Map<number, Replica[]>()
-  readonly ackWaiters = new AckWaiters(this.clock, { of: (slot) => this.of(slot).map(({ sender }) => sender) })
+  isPrimary = true
+  readonly ackWaiters = new AckWaiters(
+    this.clock,
+    { of: (slot) => this.of(slot).map(({ sender }) => sender) },
+    { isPrimary: () => this.isPrimary },
+  )
 
   /** The replicas start in sync, with open links. */
   constructor(replicas: number) {
@@ -115,9 +126,13 @@ class Primary {
     return { results }
   }
 
-  count(wanted: number, slots: readonly number[] = [SLOT]): { readonly results: number[] } {
+  /** Counts the replicas that have all writes of the last `ageMs`. -1 after a loss of the slot. */
+  count(wanted: number, slots: readonly number[] = [SLOT], ageMs: number = Infinity): { readonly results: number[] } {
     const results: number[] = []
-    this.ackWaiters.countInSync(slots, wanted, TIMEOUT_MS, (replicas) => results.push(replicas))
+    const sinceMs = this.clock.now() - ageMs
+    this.ackWaiters.spans(slots, wanted, ageMs, TIMEOUT_MS, (spansMs) =>
+      results.push(spansMs?.filter((spanMs) => spanMs >= this.clock.now() - sinceMs).length ?? -1),
+    )
     return { results }
   }
 }
@@ -182,6 +197,30 @@ test('hasReplica is true while a replica of the slot is reachable', () => {
   primary.clock.advance(10)
   assert.ok(primary.ackWaiters.hasReplica(SLOT))
   first.is(ReplicaState.NotReplicated)
+  assert.not(primary.ackWaiters.hasReplica(SLOT))
+})
+
+test('hasReplica is true for a new member whose stream is being opened, but not for long', () => {
+  const primary = new Primary(0)
+  const replica = primary.replica('new')
+  replica.disconnect()
+  primary.replicas = [replica]
+  assert.ok(primary.ackWaiters.hasReplica(SLOT))
+  primary.clock.advance(SILENT_MS)
+  assert.not(primary.ackWaiters.hasReplica(SLOT))
+})
+
+test('a replica that is leaving admits no write, and confirms one only if there is no other replica', () => {
+  const primary = new Primary(2)
+  const [leaving, staying] = primary.replicas as [Replica, Replica]
+  leaving.sender.isLeaving = true
+  staying.hold()
+  primary.write()
+  const both = primary.await(false)
+  primary.replicas = [leaving]
+  const alone = primary.await(false)
+  primary.clock.advance(10)
+  assert.equal([both.results, alone.results], [[], [true]])
   assert.not(primary.ackWaiters.hasReplica(SLOT))
 })
 
@@ -412,6 +451,30 @@ test('a replica that lacks earlier writes counts only when it is in sync', () =>
   replica.reportInSync(SLOT)
   primary.clock.advance(100)
   assert.equal(results, [1])
+})
+
+test('a replica that is not in sync counts for later writes, until it has no memory for one', () => {
+  const primary = new Primary(1)
+  const [replica] = primary.replicas as [Replica]
+  replica.is(ReplicaState.Streaming)
+  primary.clock.advance(100)
+  primary.write()
+  const [later, earlier] = [primary.count(1, [SLOT], 90), primary.count(1, [SLOT], 110)]
+  primary.clock.advance(10)
+  assert.equal([later.results, earlier.results], [[1], []])
+  primary.write()
+  replica.refuse(SLOT)
+  const refused = primary.count(1, [SLOT], 50)
+  primary.clock.advance(TIMEOUT_MS + 1)
+  assert.equal([earlier.results, refused.results], [[0], [0]])
+})
+
+test('the count ends when the slot is no longer owned', () => {
+  const primary = new Primary(0)
+  const { results } = primary.count(1)
+  primary.isPrimary = false
+  primary.clock.advance(100)
+  assert.equal(results, [-1])
 })
 
 test('a replica whose stream was reset counts when it is in sync again, and one that left does not', () => {

@@ -48,8 +48,9 @@ class Scene {
       const assigned = view.assignedMembers(slot, unreachable)
       const others = assigned.filter((name) => name !== 'me')
       assert.equal(namesOf(assignment.replicas), met(view.replicaMembers(slot, 'me', unreachable)))
-      assert.equal(namesOf(assignment.assignedReplicas), met(others))
-      assert.is(assignment.isFullyAssigned, assigned.length === view.copyCount && met(others).length === others.length)
+      const staying = met(others).filter((name) => view.isAvailable(name))
+      assert.equal(namesOf(assignment.assignedReplicas), staying)
+      assert.is(assignment.isFullyAssigned, assigned.length === view.copyCount && staying.length === others.length)
       assert.is(
         assignment.preferredOwner,
         view.firstAvailable(slot, () => true),

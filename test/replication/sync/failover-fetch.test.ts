@@ -19,6 +19,7 @@ class Scene {
   readonly clock = new FakeClock()
   readonly network = new FakeNetwork(this.clock)
   readonly table = new SlotTable({
+    nowMs: () => 0,
     isGone: () => false,
     routesChanged: () => {},
     publicationChanged: () => {},

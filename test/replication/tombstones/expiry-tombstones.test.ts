@@ -32,6 +32,7 @@ class Scene {
       replicas: 1,
     })
     const table = new SlotTable({
+      nowMs: () => 0,
       isGone: () => false,
       routesChanged: () => {},
       publicationChanged: () => {},

@@ -26,6 +26,7 @@ class Scene {
   readonly hybrid = new HybridClock(this.clock)
   readonly store = newStore()
   readonly table = new SlotTable({
+    nowMs: () => 0,
     isGone: () => false,
     routesChanged: () => {},
     publicationChanged: () => {},

@@ -224,9 +224,7 @@ export class Session implements Requester {
    * never send WAIT.
    */
   writtenSlots: Set<number> | null = null
-  /**
-   * The cache's `ownerVersion` before the first write that no WAIT has covered, if any.
-   */
+  /** The cluster's `turnMs` at the first write that no WAIT has covered, if any. */
   unconfirmedSince: number | null = null
   /**
    * `unconfirmedSince` of the last WAIT, if no replica confirmed it. The next write resets it.
@@ -300,7 +298,7 @@ export class Session implements Requester {
   /** Call this before a write starts. */
   writes(cache: Pick<Cache, 'cluster'>): void {
     if (this.unconfirmedSince !== null) return
-    this.unconfirmedSince = cache.cluster.ownerVersion
+    this.unconfirmedSince = cache.cluster.turnMs
     this.askedSince = null
   }
 

@@ -173,7 +173,7 @@ function time({ cache, reply }: Call): void {
 
 /**
  * WAIT tracks the slots that a client writes to only after its first WAIT. Before, it waits for the
- * writes of all clients, which takes longer but is correct. If a slot has a new owner since the
+ * writes of all clients, which takes longer but is correct. If a slot had a failover since the
  * first write, the write may be lost. WAIT then returns 0 until the client writes again.
  */
 function wait(call: Call): void {
@@ -192,7 +192,7 @@ function wait(call: Call): void {
   const limitMs = timeoutMs === 0 ? MAX_WAIT_MS : Math.min(timeoutMs, MAX_WAIT_MS)
   replyWhen<number>(
     call,
-    (done) => cache.cluster.confirm(slots, since ?? cache.cluster.ownerVersion, replicas, limitMs, done),
+    (done) => cache.cluster.confirm(slots, since ?? cache.cluster.turnMs, replicas, limitMs, done),
     (reply, confirmed) => {
       if (confirmed > 0) session.askedSince = null
       reply.integer(confirmed)

@@ -1,0 +1,106 @@
+/**
+ * Replica count: how many replicas have the writes of a connection, for the command WAIT.
+ *
+ * The primary of each slot says for how long each replica has received all writes: its span. A
+ * replica counts if its span reaches back to the first write. So a temporary replica counts for new
+ * writes. Members compare durations, not times, and the caller measures the age of the write when
+ * the response has arrived, so a delay can only lower the number.
+ *
+ * A transfer keeps all writes, so the new primary is asked. After a failover they may be lost, and
+ * the number is 0.
+ */
+import type { Context } from '../context.ts'
+import { ASK_MS, QUEUE_RETRY_MS } from '../options.ts'
+import { WAIT } from './call-table.ts'
+import { gather, MemberCalls } from './member-calls.ts'
+
+/** Limit for the time that another member may let this one wait for replicas. */
+const MAX_CONFIRM_MS = 3_600_000
+
+interface Wait {
+  /** When the first write began, in ms of the clock. */
+  readonly sinceMs: number
+  readonly wanted: number
+  readonly deadlineMs: number
+}
+
+interface Question {
+  readonly slots: readonly number[]
+  readonly wanted: number
+  readonly ageMs: number
+  readonly timeoutMs: number
+}
+
+/** `null` if the member is not the primary of all slots, or did not respond. */
+type SpansDone = (spansMs: readonly number[] | null) => void
+
+export class ReplicaCount {
+  readonly #context: Context
+  readonly #calls: MemberCalls
+
+  constructor(context: Context) {
+    const { ownership } = context
+    this.#context = context
+    this.#calls = new MemberCalls(context.calls)
+    this.#calls.handle(WAIT, ({ generation, ...question }, respond) => {
+      // A newer process than the caller knows may have lost the writes.
+      if (question.slots.some((slot) => (ownership.term(slot)?.generation ?? 0) !== generation)) respond(null)
+      else this.#spansHere({ ...question, timeoutMs: Math.min(question.timeoutMs, MAX_CONFIRM_MS) }, respond)
+    })
+  }
+
+  /** See `Cluster.confirm`. */
+  count(slots: Iterable<number>, sinceMs: number, wanted: number, timeoutMs: number, done: (n: number) => void): void {
+    this.#count([...slots], { sinceMs, wanted, deadlineMs: this.#context.clock.now() + timeoutMs }, done)
+  }
+
+  #count(slots: readonly number[], wait: Wait, done: (replicas: number) => void): void {
+    const { ownership } = this.#context
+    if (slots.length === 0 || slots.some((slot) => ownership.failedOverMs(slot) >= wait.sinceMs)) {
+      done(0)
+      return
+    }
+    // A slot that is locked here has no route, but its primary is known.
+    const byRoute = Map.groupBy(slots, (slot) => (ownership.isPrimary(slot) ? 'here' : ownership.route(slot)))
+    gather(
+      [...byRoute],
+      ([route, own], counted: (replicas: number) => void) => this.#countAt(route, own, wait, counted),
+      (counts) => done(Math.min(...counts)),
+    )
+  }
+
+  /** Asks one primary. If the number is too low and time is left, finds the primaries again. */
+  #countAt(route: string | null, slots: readonly number[], wait: Wait, done: (replicas: number) => void): void {
+    const { clock, ownership } = this.#context
+    const { sinceMs, wanted, deadlineMs } = wait
+    const answered: SpansDone = (spansMs) => {
+      const nowMs = clock.now()
+      const replicas = spansMs?.filter((spanMs) => spanMs > nowMs - sinceMs).length ?? 0
+      if (replicas >= wanted || nowMs >= deadlineMs) done(replicas)
+      else clock.after(Math.min(QUEUE_RETRY_MS, deadlineMs - nowMs), () => this.#count(slots, wait, done))
+    }
+    const timeoutMs = Math.max(0, Math.ceil(deadlineMs - clock.now()))
+    const question = { slots, wanted, ageMs: clock.now() - sinceMs, timeoutMs }
+    if (route === null) answered(null)
+    else if (route === 'here') this.#spansHere(question, answered)
+    else {
+      const generation = Math.min(...slots.map((slot) => ownership.term(slot)?.generation ?? 0))
+      this.#calls.call(route, WAIT, { ...question, generation }, timeoutMs + ASK_MS, (_failure, spansMs) =>
+        answered(spansMs),
+      )
+    }
+  }
+
+  #spansHere({ slots, wanted, ageMs, timeoutMs }: Question, done: SpansDone): void {
+    const { clock, ownership } = this.#context
+    if (ownership.fenced) {
+      done(null)
+      return
+    }
+    ownership.replicaSpans(slots, wanted, ageMs, timeoutMs, (spansMs) => {
+      // The caller may not know of the last failover yet.
+      const failedOverMs = slots.reduce((ms, slot) => Math.max(ms, ownership.failedOverMs(slot)), -Infinity)
+      done(spansMs?.map((spanMs) => Math.min(spanMs, clock.now() - failedOverMs)) ?? null)
+    })
+  }
+}
