@@ -230,10 +230,12 @@ export class DataWatch {
   }
 
   /**
-   * Whether Kubernetes expects the member. A member that was scaled down has no assigned copies.
+   * Whether Kubernetes expects the member. A process that was scaled down has no assigned copies,
+   * even if its name is expected again.
    */
   #isWanted(instance: Instance): boolean {
     const { platform } = this.#cluster
+    if (instance.node.internals.membership.self().meta.decommissioned) return false
     return Array.from({ length: platform.replicas }, (_, ordinal) => platform.nameOf(ordinal)).includes(instance.name)
   }
 

@@ -34,6 +34,10 @@ export class ClientLoop {
     this.#active = false
   }
 
+  get isAlone(): boolean {
+    return isAlone(this.#cluster)
+  }
+
   /** All clients have their responses. */
   get idle(): boolean {
     return this.#open === 0
@@ -83,4 +87,9 @@ export class ClientLoop {
     }
     clock.after(network.delay(), () => instance.clock.run(() => send(instance, respond)))
   }
+}
+
+/** Whether fewer than two members are ready and staying. No replica can acknowledge a write then. */
+export function isAlone(cluster: Cluster): boolean {
+  return [...cluster.instances.values()].filter((one) => !cluster.isStopping(one) && one.node.ready().ok).length < 2
 }

@@ -7,6 +7,7 @@
  * A few keys are busy. The others are used every few seconds, so that what a failure did to them is
  * not overwritten before it is read.
  */
+
 import { AckMode, type Operation, type Outcome } from '../../../../src/cache/operation.ts'
 import { SeededRandom } from '../../../../src/lib/random.ts'
 import type { CacheError } from '../../../../src/model/errors.ts'
@@ -18,6 +19,7 @@ import { COMMANDS, type Command, type KeyType, LPOP, replyOf, SET } from '../his
 import type { History, KeyHistory, Request, Response } from '../history/history.ts'
 import type { Plan } from '../plan.ts'
 import type { Trace } from '../trace.ts'
+import { isAlone } from './client-loop.ts'
 
 const WAITING_CLIENTS = 3
 const INTERVAL_MS = 90
@@ -190,7 +192,7 @@ export class Clients {
         const reply = replyOf(message.key.type, outcome)
         responses.push({ existed: outcome.existed, version: formatVersion(outcome), reply })
       }
-      since = cache.cluster.ownerVersion
+      since = cache.cluster.turnMs
       if (operations.length > 1) cache.transact(operations, each, respond)
       else
         cache.execute(operations[0] as Operation, (error, outcome) => {
@@ -224,7 +226,7 @@ export class Clients {
       done()
       return
     }
-    const wasAlone = this.#isAlone()
+    const wasAlone = isAlone(this.#cluster)
     this.#ask<number>(
       instance,
       (respond) => instance.node.cache.cluster.confirm([slot], since, 1, WAIT_MS, respond),
@@ -232,7 +234,7 @@ export class Clients {
         const what = `${instance.name} answers WAIT 1 after #${requests[0]?.n} of ${key} in slot ${slot} with ${replicas}`
         this.#parts.trace.effect(what)
         if (replicas) for (const request of requests) request.isConfirmed = true
-        else if (this.#plan.strict.flawless && !wasAlone && !this.#isAlone())
+        else if (this.#plan.strict.flawless && !wasAlone && !isAlone(this.#cluster))
           this.#parts.verdict.broken('planned changes keep replicas', what)
         done()
       },
@@ -276,7 +278,7 @@ export class Clients {
       const what = `${through} answers #${n} ${command.name} of ${key.key} in slot ${key.slot} with ${said}`
       this.#parts.trace.effect(`${what} ${response?.version ?? ''}`)
       if (fate === 'acknowledged' || !this.#plan.strict.flawless || through === 'nobody') continue
-      if (said === 'NO_REPLICAS' && this.#isAlone()) continue
+      if (said === 'NO_REPLICAS' && isAlone(this.#cluster)) continue
       const isAboutReplicas = said === 'NOT_CONFIRMED' || said === 'NO_REPLICAS'
       this.#parts.verdict.broken(
         isAboutReplicas ? 'planned changes keep replicas' : 'planned changes lose nothing',
@@ -312,12 +314,6 @@ export class Clients {
         ({ accepting, node }) => accepting && (!this.#plan.strict.flawless || node.ready().ok),
       ),
     )
-  }
-
-  /** Whether fewer than two members are ready and staying. No replica can acknowledge a write then. */
-  #isAlone(): boolean {
-    const instances = [...this.#cluster.instances.values()]
-    return instances.filter((instance) => !this.#cluster.isStopping(instance) && instance.node.ready().ok).length < 2
   }
 
   #after(meanMs: number, fn: () => void): void {

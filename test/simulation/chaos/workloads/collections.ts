@@ -151,7 +151,8 @@ export class Collections {
       const error = answer?.error
       const fate = error === null ? 'acknowledged' : error?.row.touched === 'no' ? 'refused' : 'unknown'
       done(fate, span)
-      if (this.#plan.strict.flawless && fate !== 'acknowledged' && error?.code !== 'NO_REPLICAS')
+      const isAlone = error?.code === 'NO_REPLICAS' && this.#loop.isAlone
+      if (this.#plan.strict.flawless && fate !== 'acknowledged' && !isAlone)
         this.#parts.verdict.broken(
           'planned changes lose nothing',
           `${strings[0]} in ${key}: ${error?.message ?? 'no response'}`,

@@ -154,9 +154,7 @@ export class Scripts {
       if (values !== null) run.status = 'acknowledged'
       else if (UNWRITTEN.test(reply)) run.status = 'refused'
       if (!this.#plan.strict.flawless) return
-      // A replica can leave while a script over several slots holds its locks.
-      const isUnconfirmed = reply.startsWith('-NOTCONFIRMED') && !isOneSlot(group)
-      if (values === null && !isUnconfirmed && !reply.startsWith('-NOREPLICAS'))
+      if (values === null && !(reply.startsWith('-NOREPLICAS') && this.#loop.isAlone))
         this.#parts.verdict.broken('planned changes lose nothing', `run ${number} on ${group}: ${reply}`)
       if (values?.some((value) => value.join() !== values[0]?.join()))
         this.#parts.verdict.broken('scripts are atomic', `run ${number} on ${group} sees a part of another one`)

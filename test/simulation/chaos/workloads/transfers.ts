@@ -147,7 +147,7 @@ export class Transfers {
         }
         const error = response === null ? 'silence' : response.error
         this.#parts.trace.effect(`${instance.name} answers ${what} with ${error ?? 'ok'}`)
-        if (error !== null && this.#plan.strict.flawless && error !== 'NO_REPLICAS')
+        if (error !== null && this.#plan.strict.flawless && !(error === 'NO_REPLICAS' && this.#loop.isAlone))
           this.#parts.verdict.broken('planned changes lose nothing', `${what} at ${instance.name}: ${error}`)
         done(error, span)
       },
