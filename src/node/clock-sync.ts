@@ -1,6 +1,7 @@
 /**
  * Clock synchronisation of one member. `ClusterTime` decides which time the member uses. This class
- * passes the result to the hybrid clock, to membership, which tells other members, and to the log.
+ * passes the result to the hybrid clock, the time history, membership, which tells other members,
+ * and the log.
  */
 
 import type { Clock } from '../lib/clock.ts'
@@ -10,12 +11,14 @@ import type { Swim } from '../membership/index.ts'
 import { AGREEMENT_MS } from '../membership/options.ts'
 import type { HybridClock } from '../model/hybrid-clock.ts'
 import { isLive } from '../model/member-state.ts'
+import type { TimeHistory } from '../model/time-history.ts'
 import type { ClusterMembers } from './cluster-members.ts'
 import { CLOCK_CHECK_MS, SKEW_DECAY } from './options.ts'
 
 export interface ClockSyncOptions {
   readonly clock: Clock
   readonly hybrid: HybridClock
+  readonly history: TimeHistory
   readonly membership: Swim
   readonly members: ClusterMembers
   readonly logger: Logger
@@ -43,7 +46,7 @@ export class ClockSync {
 
   /** Must be called often. Checks the clocks when it is time. */
   tick(): void {
-    const { clock, hybrid, members, membership } = this.#parts
+    const { clock, history, hybrid, members, membership } = this.#parts
     const nowMs = clock.now()
     if (this.settled && nowMs - this.#checkedMs < CLOCK_CHECK_MS) return
     this.#checkedMs = nowMs
@@ -71,6 +74,11 @@ export class ClockSync {
       this.#toldMs = own.offsetMs
       hybrid.follow(own.offsetMs)
       membership.setClock(own)
+    }
+    if (this.settled) {
+      // Without a majority, as with two members, another member can keep an earlier time.
+      const behind = peers.filter((peer) => peer.settled && peer.clockOffsetMs < own.offsetMs - AGREEMENT_MS)
+      history.record(nowMs, Math.min(own.offsetMs, ...behind.map((peer) => peer.clockOffsetMs)))
     }
     if (change !== null) this.#log(change)
   }

@@ -24,11 +24,13 @@ import type { Member, MembershipEvents, MembershipStats, OwnIdentity, Swim } fro
 import { NO_PORTS, type ProtocolPorts } from '../model/client-ports.ts'
 import { type Entry, INVALIDATED, NEVER } from '../model/entry.ts'
 import { HybridClock } from '../model/hybrid-clock.ts'
+import { MIN_RULE_MS } from '../model/invalidation-rule.ts'
 import type { KeySampler } from '../model/key-sampler.ts'
 import { isLive } from '../model/member-state.ts'
 import { FEATURE_LEVEL, PROTOCOL_MAX, PROTOCOL_MIN } from '../model/peer-protocol.ts'
 import { slotOf } from '../model/slot.ts'
 import { databaseOf, LEASES } from '../model/stored-key.ts'
+import { TimeHistory } from '../model/time-history.ts'
 import { type PeerIdentity, Replication, type ReplicationStats, TICK_MS } from '../replication/index.ts'
 import {
   absenceOf,
@@ -143,7 +145,16 @@ export class Node {
     this.#membership = this.#makeMembership()
     const members = new ClusterMembers(options, clock, this.#membership)
     this.#members = members
-    this.#clockSync = new ClockSync({ clock, hybrid: this.#hybrid, membership: this.#membership, members, logger })
+    const tombstoneMs = options.tombstoneMs ?? TOMBSTONE_MS
+    const history = new TimeHistory(Math.max(tombstoneMs, MIN_RULE_MS))
+    this.#clockSync = new ClockSync({
+      clock,
+      history,
+      hybrid: this.#hybrid,
+      membership: this.#membership,
+      members,
+      logger,
+    })
     this.#featureLevel = new FeatureLevel({
       membership: this.#membership,
       members,
@@ -174,7 +185,8 @@ export class Node {
       {
         maxMemoryBytes: options.maxMemoryBytes,
         evictionPolicy: options.evictionPolicy,
-        tombstoneMs: options.tombstoneMs ?? TOMBSTONE_MS,
+        tombstoneMs,
+        agedMs: (_nowMs, ageMs) => history.earliestMs(clock.now(), ageMs),
         onTagInvalidated: (entry, slot) => {
           this.#noteRemoval(entry)
           this.#replication.onEntryInvalidated(entry, slot)

@@ -7,7 +7,7 @@
  */
 
 import type { Bytes } from '../lib/bytes.ts'
-import { type InvalidationRule, MIN_RULE_MS } from '../model/invalidation-rule.ts'
+import type { InvalidationRule } from '../model/invalidation-rule.ts'
 import { DATABASE_NUMBERS, DATABASES, databaseOf } from '../model/stored-key.ts'
 import { compareStamps, type Stamp, ZERO_STAMP } from '../model/version.ts'
 import { KEPT_PREFIX_RULES, MAX_PREFIX_RULES } from './options.ts'
@@ -68,13 +68,15 @@ export class InvalidationRules implements Rules {
     return true
   }
 
-  /** See `Store.forgetRules`. */
-  forget(nowMs: number, lifetimeMs: number): Stamp | null {
+  /**
+   * Forgets the rules for prefixes up to `oldMs`, and the oldest of too many up to `spreadMs`.
+   * Returns the highest of their stamps.
+   */
+  forget(oldMs: number, spreadMs: number): Stamp | null {
     let latest: Stamp | null = null
     let left = this.prefixes.size
     for (const rule of [...this.prefixes].sort(compareStamps)) {
-      const ageMs = nowMs - rule.ms
-      if (ageMs < lifetimeMs && (left <= KEPT_PREFIX_RULES || ageMs < MIN_RULE_MS)) break
+      if (rule.ms > oldMs && (left <= KEPT_PREFIX_RULES || rule.ms > spreadMs)) break
       this.prefixes.delete(rule)
       latest = { ms: rule.ms, counter: rule.counter }
       left--

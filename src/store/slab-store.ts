@@ -26,7 +26,7 @@ import { creationCounter, creationMs } from '../model/creation.ts'
 import type { Delta } from '../model/delta.ts'
 import { Entry, INVALIDATED, NEVER } from '../model/entry.ts'
 import type { EntryHandle } from '../model/entry-handle.ts'
-import type { InvalidationRule } from '../model/invalidation-rule.ts'
+import { type InvalidationRule, MIN_RULE_MS } from '../model/invalidation-rule.ts'
 import { KeySampler } from '../model/key-sampler.ts'
 import type { RequestBatch } from '../model/request-batch.ts'
 import { slotOf } from '../model/slot.ts'
@@ -100,6 +100,7 @@ export class SlabStore implements Store {
   #outsider: Buffer = NO_BYTES
   #earlierOutsider: Buffer = NO_BYTES
   readonly #tombstoneMs: number
+  readonly #agedMs: (nowMs: number, ageMs: number) => number
   readonly #reservedBytes: number
   readonly #onInvalidated: StoreOptions['onInvalidated']
   readonly #invalidated = new Entry()
@@ -121,6 +122,7 @@ export class SlabStore implements Store {
     this.#reservedBytes = options.reservedBytes ?? 0
     this.#onInvalidated = options.onInvalidated
     this.#tombstoneMs = options.tombstoneMs
+    this.#agedMs = options.agedMs ?? ((nowMs, ageMs) => nowMs - ageMs)
     this.#maxMemoryBytes = maxMemoryBytes
     this.#indexes = new Indexes(
       arenaBytesFor(maxMemoryBytes - this.#reservedBytes),
@@ -425,7 +427,7 @@ export class SlabStore implements Store {
     this.#revision++
     this.#removeAll(this.#invisible.next(maxSteps))
     const hasTagRules = this.#applyTagRules(maxSteps)
-    const more = this.#sweeper.sweep(nowMs, maxSteps, mayDrop)
+    const more = this.#sweeper.sweep(nowMs, this.#agedMs(nowMs, this.#tombstoneMs), maxSteps, mayDrop)
     const shrinks = this.#evictor.shrink(nowMs, maxSteps)
     this.#clearIfEmpty()
     return more || shrinks || hasTagRules || this.hasHiddenEntries
@@ -460,16 +462,17 @@ export class SlabStore implements Store {
     // The log on disk can have any number of rules.
     const { isOverfull } = tagRules
     this.#applyTagRules(isOverfull ? Number.POSITIVE_INFINITY : TAG_STEPS)
-    if (isOverfull) this.#forgottenMs = Math.max(this.#forgottenMs, tagRules.forget(nowMs, this.#tombstoneMs, 0))
+    if (isOverfull) this.#forgottenMs = Math.max(this.#forgottenMs, tagRules.forget(Number.NEGATIVE_INFINITY, nowMs))
   }
 
   forgetRules(nowMs: number, keepsOld: boolean = false): Stamp | null {
-    const lifetimeMs = keepsOld ? Number.POSITIVE_INFINITY : this.#tombstoneMs
+    const oldMs = keepsOld ? Number.NEGATIVE_INFINITY : this.#agedMs(nowMs, this.#tombstoneMs)
+    const spreadMs = this.#agedMs(nowMs, MIN_RULE_MS)
     const { invisible, rules, tagRules } = this.#indexes
-    const ms = Math.max(this.#forgottenMs, tagRules.forget(nowMs, lifetimeMs))
+    const ms = Math.max(this.#forgottenMs, tagRules.forget(oldMs, spreadMs))
     this.#forgottenMs = 0
     // Entries that wait for their removal must stay invisible.
-    const latest = invisible.length > 0 ? null : rules.forget(nowMs, lifetimeMs)
+    const latest = invisible.length > 0 ? null : rules.forget(oldMs, spreadMs)
     return ms > (latest?.ms ?? 0) ? { ms, counter: 0 } : latest
   }
 

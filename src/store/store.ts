@@ -68,6 +68,11 @@ export interface StoreOptions {
   /** Minimum age of tombstones that `sweep` removes, in ms. */
   readonly tombstoneMs: number
   /**
+   * The highest stamp, in ms, that is certainly `ageMs` old at `nowMs`. Tombstones and rules age by
+   * it. Default: `nowMs - ageMs`, which is right for a clock that never steps.
+   */
+  readonly agedMs?: (nowMs: number, ageMs: number) => number
+  /**
    * Called while the store changes, so it must not call the store. The entry is valid during the
    * call.
    */

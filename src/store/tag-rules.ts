@@ -6,7 +6,6 @@
  */
 
 import { MAX_SKEW_MS } from '../model/hybrid-clock.ts'
-import { MIN_RULE_MS } from '../model/invalidation-rule.ts'
 import type { Item } from '../model/item.ts'
 import { hashTags, MAX_TAGS, type TagRule, tagStamp } from '../model/tags.ts'
 import { compareStamps, type Stamp } from '../model/version.ts'
@@ -79,18 +78,18 @@ export class TagRules {
   }
 
   /**
-   * Forgets applied rules that are older than `lifetimeMs`, and the oldest of too many, if they
-   * have been known for `knownMs`. Returns a time above their stamps, or 0.
+   * Forgets applied rules that were created up to `oldMs`, and the oldest of too many, if they were
+   * learned up to `spreadMs`. Returns a time above their stamps, or 0.
    */
-  forget(nowMs: number, lifetimeMs: number, knownMs: number = MIN_RULE_MS): number {
+  forget(oldMs: number, spreadMs: number): number {
     let aboveMs = 0
     let count = 0
     for (const { hash, ms, number, learnedMs, isReplaced } of this.#rules) {
       if (!isReplaced) {
         // The stamp can come from a wrong clock.
         const createdMs = Math.min(ms, learnedMs + MAX_SKEW_MS)
-        const isKept = nowMs - createdMs < lifetimeMs && this.#byHash.size <= KEPT_TAG_RULES
-        if (isKept || number > this.applied || nowMs - learnedMs < knownMs) break
+        const isKept = createdMs > oldMs && this.#byHash.size <= KEPT_TAG_RULES
+        if (isKept || number > this.applied || learnedMs > spreadMs) break
         this.#byHash.delete(hash)
         aboveMs = Math.max(aboveMs, createdMs + 1)
       }

@@ -155,6 +155,20 @@ scenario('without replicas, a member brings back its slots', { replicas: 0 }, (s
   scene.start(a)
 })
 
+scenario(
+  'a restart with clocks that are an hour ahead purges no tombstone, so a late member brings back its slots',
+  { replicas: 0, node: { tombstoneMs: 120_000 } },
+  (scene, a, b, c) => {
+    scene.kill(a)
+    scene.settle()
+    scene.change()
+    scene.kill(b, c)
+    for (const name of [a, b, c]) scene.run.setWallOffset(name, 3_600_000)
+    scene.start(b, c)
+    scene.start(a)
+  },
+)
+
 scenario('members that start late merge their entries into those of the first', {}, (scene, a, b, c) => {
   scene.kill(a, b, c)
   scene.start(a)

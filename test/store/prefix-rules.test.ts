@@ -2,7 +2,6 @@ import fc from 'fast-check'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { PrefixRule } from '../../src/model/invalidation-rule.ts'
-import { MIN_RULE_MS } from '../../src/model/invalidation-rule.ts'
 import { compareStamps } from '../../src/model/version.ts'
 import { InvalidationRules } from '../../src/store/invalidation-rules.ts'
 import { PrefixRules } from '../../src/store/prefix-rules.ts'
@@ -63,17 +62,16 @@ test('a rule covers versions up to its stamp, in its database only', () => {
 
 test('rules are forgotten after their time, and the oldest of too many earlier', () => {
   const rules = new InvalidationRules()
-  const lifetimeMs = 900_000
   for (let i = 0; i < 3000; i++) {
     assert.not.ok(rules.isFull)
     rules.raise(rule(`p${i}`, 1 + i))
   }
   assert.ok(rules.isFull)
-  assert.is(rules.forget(MIN_RULE_MS, lifetimeMs), null, 'older entries may still arrive')
-  assert.equal(rules.forget(MIN_RULE_MS + 500, lifetimeMs), { ms: 500, counter: 0 })
-  assert.equal(rules.forget(MIN_RULE_MS + 9000, lifetimeMs), { ms: 2000, counter: 0 }, 'a thousand are kept')
-  assert.is(rules.forget(lifetimeMs + 2000, lifetimeMs), null)
-  assert.equal(rules.forget(lifetimeMs + 3000, lifetimeMs), { ms: 3000, counter: 0 })
+  assert.is(rules.forget(0, 0), null, 'older entries may still arrive')
+  assert.equal(rules.forget(0, 500), { ms: 500, counter: 0 })
+  assert.equal(rules.forget(0, 9000), { ms: 2000, counter: 0 }, 'a thousand are kept')
+  assert.is(rules.forget(2000, 9000), null)
+  assert.equal(rules.forget(3000, 9000), { ms: 3000, counter: 0 })
   assert.is(rules.prefixes.size, 0)
   assert.is(compareStamps(rules.highest, { ms: 3000, counter: 0 }), 0, 'new versions stay above all rules')
 })

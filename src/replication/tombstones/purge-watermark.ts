@@ -14,8 +14,13 @@
  * candidate takes the highest one it receives. A deposed primary and its replicas count as in sync
  * until they last heard the new primary. A deletion that waited for its owner has an earlier
  * version, so a copy has seen only the tombstones that are `LONGEST_WAIT_MS` older than that.
+ *
+ * After a step back of cluster time, watermarks lie in the future. A copy that is in sync has seen
+ * their tombstones all the same, although its clock says otherwise. Nothing is purged meanwhile,
+ * because the watermark would not rise.
  */
 import type { Entry } from '../../model/entry.ts'
+import { MAX_SKEW_MS } from '../../model/hybrid-clock.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import type { Context } from '../core/context.ts'
 import type { PeerIdentity } from '../core/peers.ts'
@@ -45,12 +50,12 @@ export class PurgeWatermarks {
    */
   readonly #unproven = new Uint8Array(SLOT_COUNT)
   /**
-   * By slot: the last contact with an owner that this copy has not been merged into yet, in ms since
-   * 1970. Otherwise infinite.
+   * By slot: the last contact with an owner that this copy has not been merged into yet, in ms
+   * since 1970. Otherwise infinite.
    */
   readonly #dividedMs = new Float64Array(SLOT_COUNT).fill(Number.POSITIVE_INFINITY)
-  /** By member: the time of its last acknowledgement, in ms since 1970 by the hybrid clock. */
-  readonly #contacts = new Map<string, number>()
+  /** By member: its last acknowledgement in ms of the clock, and the result of `#timeOf` for it. */
+  readonly #contacts = new Map<string, { readonly ackMs: number; readonly ms: number }>()
 
   constructor(
     context: Context,
@@ -73,7 +78,7 @@ export class PurgeWatermarks {
   mayPurge(slot: number): boolean {
     const { clock, table, view } = this.#context
     if (!table.isPrimary(slot) || table.term(slot)?.hasQuorum !== true || view().quorum() !== 'most') return false
-    return this.#replicas.inSyncForMs(slot, clock.now()) >= 0
+    return !this.#isSetBack() && this.#replicas.inSyncForMs(slot, clock.now()) >= 0
   }
 
   /**
@@ -116,7 +121,7 @@ export class PurgeWatermarks {
    * that this member has not seen since their last contact.
    */
   onDeposed(slot: number, by: PeerIdentity): void {
-    const contactMs = Math.max(0, (this.#contacts.get(by.name) ?? 0) - LONGEST_WAIT_MS)
+    const contactMs = Math.max(0, (this.#contacts.get(by.name)?.ms ?? 0) - LONGEST_WAIT_MS)
     this.#syncedMs[slot] = Math.min(this.#inSyncMs(slot), contactMs)
     this.#dividedMs[slot] = Math.min(this.#dividedMs[slot] as number, contactMs)
   }
@@ -159,12 +164,21 @@ export class PurgeWatermarks {
    * member and have purged tombstones.
    */
   #contact(peer: PeerIdentity, lastAckMs: number): void {
-    const { clock, hybrid } = this.#context
-    if (!Number.isFinite(lastAckMs)) return
-    const heardMs = hybrid.physicalMs() - (clock.now() - lastAckMs)
-    const knownMs = this.#contacts.get(peer.name) ?? Number.NEGATIVE_INFINITY
-    if (heardMs - knownMs < CONTACT_GAP_MS) this.#contacts.set(peer.name, heardMs)
-    else this.#routingTables.fetch(peer, (isRead) => isRead && this.#contacts.set(peer.name, heardMs))
+    const knownMs = this.#contacts.get(peer.name)?.ackMs ?? Number.NEGATIVE_INFINITY
+    if (lastAckMs <= knownMs) return
+    const contact = { ackMs: lastAckMs, ms: this.#timeOf(this.#context.hybrid.physicalAt(lastAckMs)) }
+    if (lastAckMs - knownMs < CONTACT_GAP_MS) this.#contacts.set(peer.name, contact)
+    else this.#routingTables.fetch(peer, (isRead) => isRead && this.#contacts.set(peer.name, contact))
+  }
+
+  /** A recent time, or a time after all watermarks if the clock was set back behind them. */
+  #timeOf(ms: number): number {
+    return this.#isSetBack() ? Math.max(ms, this.#context.watermarks.highestMs + LONGEST_WAIT_MS + 1) : ms
+  }
+
+  #isSetBack(): boolean {
+    const { hybrid, watermarks } = this.#context
+    return watermarks.highestMs > hybrid.physicalMs() + MAX_SKEW_MS
   }
 
   #inSyncMs(slot: number): number {
@@ -172,7 +186,7 @@ export class PurgeWatermarks {
     const role = table.role(slot)
     const holds = role === Role.Primary || role === Role.Migrating
     if (!table.isInSync(slot) || (holds && this.#unproven[slot] === 1)) return this.#syncedMs[slot] as number
-    if (holds) return hybrid.physicalMs()
-    return this.#streams.of(slot)?.position.ms ?? (this.#syncedMs[slot] as number)
+    const ms = holds ? hybrid.physicalMs() : this.#streams.of(slot)?.position.ms
+    return ms === undefined ? (this.#syncedMs[slot] as number) : this.#timeOf(ms)
   }
 }

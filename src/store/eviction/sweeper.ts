@@ -21,16 +21,18 @@ export class Sweeper {
   readonly #evictor: Evictor
   #stepsLeft = 0
   #removed = 0
+  #agedMs = 0
 
   constructor(indexes: Indexes, evictor: Evictor) {
     this.#indexes = indexes
     this.#evictor = evictor
   }
 
-  /** See `Store.sweep`. */
-  sweep(nowMs: number, maxSteps: number, mayDrop: MayDrop): boolean {
+  /** See `Store.sweep`. A tombstone above `agedMs` stays, even if the clock says that it is due. */
+  sweep(nowMs: number, agedMs: number, maxSteps: number, mayDrop: MayDrop): boolean {
     const { volatile, tombstones } = this.#indexes
     this.#stepsLeft = maxSteps
+    this.#agedMs = agedMs
     this.#removeDue(volatile, 'expired', nowMs, mayDrop)
     this.#removeDue(tombstones, 'tombstone-collected', nowMs, mayDrop)
     const forReview = this.#stepsLeft
@@ -64,6 +66,7 @@ export class Sweeper {
   }
 
   #dropIfAllowed(address: number, reason: DropReason, mayDrop: MayDrop): boolean {
+    if (reason === 'tombstone-collected' && this.#indexes.records.msOf(address) > this.#agedMs) return false
     const slot = this.#indexes.slotOfEntry(address)
     if (!mayDrop(slot, reason)) return false
     this.#evictor.drop(address, slot, reason)

@@ -1,0 +1,47 @@
+/**
+ * Time history: tells which stamps are certainly older than a span of monotonic time.
+ *
+ * Stamps come from cluster time, which can step. A stamp that was created within the span is not
+ * below the earliest value that cluster time had in it. After a step forward, earlier stamps
+ * therefore keep their age. After a step back, they count as new until the time is reached again.
+ * Nothing is known about the time before the first record, so a new process finds no old stamps.
+ */
+
+interface Period {
+  /** In monotonic time. It ends where the next period begins. */
+  readonly fromMs: number
+  /** Cluster time minus monotonic time. */
+  readonly offsetMs: number
+}
+
+export class TimeHistory {
+  readonly #longestMs: number
+  readonly #periods: Period[] = []
+
+  /** `longestMs`: the longest span that will be asked for. */
+  constructor(longestMs: number) {
+    this.#longestMs = longestMs
+  }
+
+  /** From the monotonic time `nowMs` on, no member creates stamps with a lower offset. */
+  record(nowMs: number, offsetMs: number): void {
+    const periods = this.#periods
+    if (periods.at(-1)?.offsetMs !== offsetMs) periods.push({ fromMs: nowMs, offsetMs })
+    while ((periods[1]?.fromMs ?? nowMs) < nowMs - this.#longestMs) periods.shift()
+  }
+
+  /**
+   * The earliest cluster time of the `spanMs` before the monotonic time `nowMs`. Minus infinity if
+   * the history is shorter. O(changes of the offset in the span).
+   */
+  earliestMs(nowMs: number, spanMs: number): number {
+    const sinceMs = nowMs - spanMs
+    let earliestMs = Number.POSITIVE_INFINITY
+    for (let i = this.#periods.length - 1; i >= 0; i--) {
+      const { fromMs, offsetMs } = this.#periods[i] as Period
+      earliestMs = Math.min(earliestMs, Math.max(fromMs, sinceMs) + offsetMs)
+      if (fromMs <= sinceMs) return earliestMs
+    }
+    return Number.NEGATIVE_INFINITY
+  }
+}
