@@ -93,10 +93,10 @@ export const SILENT_MS = 2000
  */
 export const MERGE_MS = 10_000
 /**
- * For how long after a silence such requests are expected, and how much older than its execution
- * the version of a write can be. Above the default `forwardTimeoutMs`.
+ * How far the version of a write can be behind the clock of a member that has not received it yet.
+ * Above the difference of two clocks. Higher: copies that return discard or merge more entries.
  */
-export const LONGEST_WAIT_MS = 10_000
+export const VERSION_LAG_MS = 10_000
 
 // Anti-entropy
 

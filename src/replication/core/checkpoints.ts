@@ -23,7 +23,7 @@ import type { HybridClock } from '../../model/hybrid-clock.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
 import type { Stamp } from '../../model/version.ts'
 import type { ClusterView } from '../../placement/index.ts'
-import { CHECKPOINT_MS, HOLD_CHECKPOINT_MS, LONGEST_WAIT_MS, RESTORED_MERGE_MS } from '../options.ts'
+import { CHECKPOINT_MS, HOLD_CHECKPOINT_MS, RESTORED_MERGE_MS, VERSION_LAG_MS } from '../options.ts'
 import type { SlotStore } from './slot-store.ts'
 import type { SlotTable } from './slot-table.ts'
 import type { WatermarkTable } from './watermark-table.ts'
@@ -149,8 +149,8 @@ export class Checkpoints {
     this.#writtenMs = nowMs
     const ownMs = hybrid.physicalMs()
     for (const slot of table.inSyncSet()) {
-      // A write that had to wait arrives later than its version says.
-      const completeMs = Math.floor((table.isPrimary(slot) ? ownMs : streams.position(slot).ms) - LONGEST_WAIT_MS)
+      // A write from a slower clock arrives later than its version says.
+      const completeMs = Math.floor((table.isPrimary(slot) ? ownMs : streams.position(slot).ms) - VERSION_LAG_MS)
       const heldMs = this.#held.get(slot)
       // All held slots use the highest watermark, because each checkpoint needs its own failover.
       const purgedMs = watermarks.of(slot).ms > (heldMs ?? 0) ? Math.min(watermarks.highestMs, completeMs) : 0

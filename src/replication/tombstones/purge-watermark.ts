@@ -12,8 +12,8 @@
  * The primary raises the watermark when it purges a tombstone, and so does each replica that
  * removes the same tombstone. The primary also sends it before comparisons and transfers. A
  * candidate takes the highest one it receives. A deposed primary and its replicas count as in sync
- * until they last heard the new primary. A deletion that waited for its owner has an earlier
- * version, so a copy has seen only the tombstones that are `LONGEST_WAIT_MS` older than that.
+ * until they last heard the new primary. Clocks differ, so a copy has certainly seen only the
+ * tombstones that are `VERSION_LAG_MS` older than that.
  *
  * After a step back of cluster time, watermarks lie in the future. A copy that is in sync has seen
  * their tombstones all the same, although its clock says otherwise. Nothing is purged meanwhile,
@@ -25,7 +25,7 @@ import { SLOT_COUNT } from '../../model/slot.ts'
 import type { Context } from '../core/context.ts'
 import type { PeerIdentity } from '../core/peers.ts'
 import { Role } from '../core/slot-table.ts'
-import { CONTACT_GAP_MS, LONGEST_WAIT_MS } from '../options.ts'
+import { CONTACT_GAP_MS, VERSION_LAG_MS } from '../options.ts'
 import type { Replicas } from '../replicas/replicas.ts'
 import type { SlotStreams } from '../stream/slot-streams.ts'
 
@@ -121,7 +121,7 @@ export class PurgeWatermarks {
    * that this member has not seen since their last contact.
    */
   onDeposed(slot: number, by: PeerIdentity): void {
-    const contactMs = Math.max(0, (this.#contacts.get(by.name)?.ms ?? 0) - LONGEST_WAIT_MS)
+    const contactMs = Math.max(0, (this.#contacts.get(by.name)?.ms ?? 0) - VERSION_LAG_MS)
     this.#syncedMs[slot] = Math.min(this.#inSyncMs(slot), contactMs)
     this.#dividedMs[slot] = Math.min(this.#dividedMs[slot] as number, contactMs)
   }
@@ -142,7 +142,7 @@ export class PurgeWatermarks {
       if (!table.needsMerge(slot)) this.#dividedMs[slot] = Number.POSITIVE_INFINITY
       if (this.#unproven[slot] === 1 && (table.role(slot) === Role.None || this.mayPurge(slot)))
         this.#unproven[slot] = 0
-      this.#syncedMs[slot] = Math.max(this.#syncedMs[slot] as number, this.#inSyncMs(slot) - LONGEST_WAIT_MS)
+      this.#syncedMs[slot] = Math.max(this.#syncedMs[slot] as number, this.#inSyncMs(slot) - VERSION_LAG_MS)
     }
   }
 
@@ -173,7 +173,7 @@ export class PurgeWatermarks {
 
   /** A recent time, or a time after all watermarks if the clock was set back behind them. */
   #timeOf(ms: number): number {
-    return this.#isSetBack() ? Math.max(ms, this.#context.watermarks.highestMs + LONGEST_WAIT_MS + 1) : ms
+    return this.#isSetBack() ? Math.max(ms, this.#context.watermarks.highestMs + VERSION_LAG_MS + 1) : ms
   }
 
   #isSetBack(): boolean {
