@@ -94,7 +94,7 @@ function runSeed(seed: number, print: boolean): Outcome {
   const faults = new Faults(run, plan, trace)
   const timeline = new Timeline(run, faults)
   const exemptions = new Exemptions(plan, timeline)
-  const history = new History(run, verdict)
+  const history = new History(run, timeline, verdict)
   const clients = new Clients(run, plan, { history, timeline, exemptions, trace, verdict })
   const expiringKeys = new ExpiringKeys(run, plan, { timeline, exemptions, trace, verdict })
   const transfers = new Transfers(run, plan, { exemptions, trace, verdict })

@@ -3,10 +3,10 @@
  * copy is deleted, and every `LOOK_MS`.
  */
 import { showAsJson } from '../../../src/collections/index.ts'
+import { compareEntries, creationMs } from '../../../src/model/creation.ts'
 import { Entry, isCollection } from '../../../src/model/entry.ts'
 import { ValueKind } from '../../../src/model/item.ts'
 import { SLOT_COUNT } from '../../../src/model/slot.ts'
-import { compareStamps } from '../../../src/model/version.ts'
 import { sameTerm } from '../../../src/placement/index.ts'
 import type { Cluster, Instance } from '../../support/cluster.ts'
 import type { Faults } from './faults.ts'
@@ -94,6 +94,7 @@ export class DataWatch {
     const dropped = replication.onEntryDropped.bind(replication)
     replication.onEntryDropped = (entry, slot, evicted) => {
       const wasComplete = replication.isInSync(slot)
+      if (evicted) this.#trace.effect(`${instance.name} evicts ${entry.keyBytes()} of ${entry.ms}-${entry.counter}`)
       dropped(entry, slot, evicted)
       if (wasComplete && !replication.isInSync(slot)) {
         this.#verdict.broken(
@@ -101,6 +102,13 @@ export class DataWatch {
           `slot ${slot} of ${instance.name} is no longer in sync after the removal of ${entry.keyBytes()}`,
         )
       }
+    }
+    const drop = store.drop.bind(store)
+    store.drop = (key, start, end, version) => {
+      const what = `${instance.name} drops ${key.subarray(start, end)} of ${version.ms}-${version.counter}`
+      const isDropped = drop(key, start, end, version)
+      if (isDropped) this.#trace.effect(what)
+      return isDropped
     }
     const dropSlot = store.dropSlot.bind(store)
     store.dropSlot = (slot, most) => {
@@ -224,7 +232,8 @@ export class DataWatch {
     const key = entry.keyBytes().toString()
     if (key.startsWith(EXPIRING_PREFIX) || key.includes(FILL_PREFIX)) return true
     for (const { node } of this.#cluster.instances.values())
-      if (entry.ms <= node.internals.store.rules.latestMs(entry.key, entry.keyStart, entry.keyEnd)) return true
+      if (Math.abs(creationMs(entry)) <= node.internals.store.rules.latestMs(entry.key, entry.keyStart, entry.keyEnd))
+        return true
     if (this.#plan.lifetimes.tombstoneMs === undefined) return false
     return this.#history.keys.get(key)?.writes.some(({ content }) => content === null) === true
   }
@@ -272,11 +281,11 @@ function entriesOf({ node }: Instance, slot: number): Entry[] {
   return entries
 }
 
-/** The entry itself, or a newer one of its key. */
+/** The entry itself, or one of its key that wins against it. */
 function holds({ node }: Instance, entry: Entry): boolean {
   const found = new Entry()
   const key = entry.keyBytes()
-  return node.internals.store.peek(key, 0, key.length, found) && compareStamps(found, entry) >= 0
+  return node.internals.store.peek(key, 0, key.length, found) && compareEntries(found, entry) >= 0
 }
 
 const VERSION = ' of '

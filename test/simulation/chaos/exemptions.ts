@@ -1,7 +1,7 @@
 /**
  * Exemptions: the only reasons for which a client may miss a write. Each one covers one key or slot
- * for one span of time, and quotes the sentence of docs/concepts/consistency.md that allows it. They
- * follow from what has happened (`timeline.ts`), never from the plan of a run. No write may be
+ * for one span of time, and quotes the sentence of docs/concepts/consistency.md that allows it.
+ * They follow from what has happened (`timeline.ts`), never from the plan of a run. No write may be
  * missed if all changes are planned.
  */
 import { AckMode } from '../../../src/cache/operation.ts'
@@ -28,7 +28,6 @@ export const EXEMPTIONS = {
   purged: 'A member that returns from a partition discards the entries that a purged tombstone may have deleted.',
   evicted: 'A key that any of its copies has evicted can be missing.',
   flushed: 'A flush also deletes what is written while it runs, and up to 200 ms later.',
-  repeated: 'A plain `SET` or `DELETE` whose response was lost between members can be executed twice.',
   clocks: 'An entry or a lease can end earlier or later by as much as the clocks of members differ or step.',
 } as const
 
@@ -113,16 +112,6 @@ export class Exemptions {
     )
   }
 
-  /** Whether a request may have been executed before this write. */
-  ofRepetition({ request, atMs }: Write): boolean {
-    const timeline = this.#timeline
-    const span = { fromMs: request.fromMs, toMs: atMs }
-    const mayBeLost = timeline.disturbances(span).length > 0 || timeline.lackedCopies(span)
-    return this.#use(
-      mayBeLost && request.command.effect === 'replace' && !this.#plan.strict.flawless ? 'repeated' : null,
-    )
-  }
-
   #use(exemption: Exemption | null): boolean {
     if (exemption !== null) this.used[exemption] = (this.used[exemption] ?? 0) + 1
     return exemption !== null
@@ -131,6 +120,11 @@ export class Exemptions {
   /** The change is on the other side. */
   #elsewhere({ history, change, request, seen }: Lack): Exemption | null {
     if (request.ack !== AckMode.Local && this.#hasOneWriter(change, seen)) return null
+    // A member that was only paused asks the others before it answers.
+    const since = { fromMs: change.request.fromMs, toMs: seen.toMs }
+    const [first, second] = this.#timeline.disturbances(since)
+    const isOnePause = first?.kind === 'pause' && second === undefined && !this.#timeline.lackedCopies(since)
+    if (isOnePause && isConfirmed(change)) return null
     return this.#timeline.isDivided(history.slot, seen) ? 'divided' : null
   }
 
@@ -146,8 +140,13 @@ export class Exemptions {
     const missingMs = value === null ? state.atMs : isFromMissing(value) ? value.base.atMs : null
     if (missingMs !== null && this.#wasEvicted(history.key, { fromMs: change.base.atMs, toMs: missingMs }))
       return 'evicted'
-    // A member that has not heard of the flush may go on changing a value that it has deleted.
-    return this.#wasFlushed({ fromMs: change.base.request.fromMs, toMs: seen.toMs }) ? 'flushed' : null
+    // A member that has not heard of the flush may go on changing a value that it has deleted. What
+    // it builds from a missing key counts as created when the slot was divided.
+    const { atMs, request } = change.base
+    const division = isFromMissing(change) ? this.#timeline.divisionAt(history.slot, atMs) : undefined
+    return this.#wasFlushed({ fromMs: Math.min(request.fromMs, division?.fromMs ?? atMs), toMs: seen.toMs })
+      ? 'flushed'
+      : null
   }
 
   /** The change has lost a merge against a write that the state comes from. */

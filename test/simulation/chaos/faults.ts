@@ -19,6 +19,8 @@ export interface Disturbance {
 }
 
 const DISTURBING: readonly FaultKind[] = ['pause', 'split', 'deaf', 'one-way', 'pair', 'exile', 'storm', 'blackout']
+/** The share of exiles in which the member is paused instead of cut off. */
+const PAUSED_EXILES = 0.3
 const LOOK_MS = 100
 /**
  * After this time, a pod that is not ready no longer delays a stop. The checks at the end report
@@ -125,7 +127,9 @@ export class Faults {
     )
   }
 
-  /** Whether the first members run again after a blackout, while others are missing or not ready. */
+  /**
+   * Whether the first members run again after a blackout, while others are missing or not ready.
+   */
   get isRestarting(): boolean {
     const { instances, platform } = this.#cluster
     this.#hadBlackout &&=
@@ -154,7 +158,8 @@ export class Faults {
     }
     if (DISTURBING.includes(fault.kind)) {
       const isGeneral = ['split', 'storm', 'blackout'].includes(fault.kind)
-      this.#note(fault.kind, isGeneral ? [] : fault.kind === 'pair' ? [victim, other] : [victim], fault.forMs)
+      const kind = fault.kind === 'exile' && fault.secondDraw < PAUSED_EXILES ? 'pause' : fault.kind
+      this.#note(kind, isGeneral ? [] : fault.kind === 'pair' ? [victim, other] : [victim], fault.forMs)
     }
     switch (fault.kind) {
       case 'roll':
@@ -204,7 +209,7 @@ export class Faults {
         break
       case 'exile':
         if (victim === undefined) break
-        if (fault.secondDraw < 0.3) this.#pauseFor(victim, fault.forMs)
+        if (fault.secondDraw < PAUSED_EXILES) this.#pauseFor(victim, fault.forMs)
         else this.#cutFor(fault.forMs, (from, to) => from === victim.name || to === victim.name)
         break
       case 'pair':

@@ -226,6 +226,28 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     ],
     seed: 10,
   },
+  'fence-ignored': {
+    consequence: 'a member that was suspended answers with values that its successor has replaced',
+    rewrites: [
+      {
+        file: 'replication/ownership/fence.ts',
+        find: 'return this.wasPaused || this.#context.clock.turn() < this.#untilMs',
+        replace: 'return false',
+      },
+    ],
+    seed: 58,
+  },
+  'majority-lease-ignored': {
+    consequence: 'with partition=refuse, a member that is cut off writes on while its successor does',
+    rewrites: [
+      {
+        file: 'replication/replication.ts',
+        find: ' && !this.#lease.delays(slot)',
+        replace: '',
+      },
+    ],
+    seed: 186,
+  },
   'slots-not-locked': {
     consequence: 'transactions over several slots see parts of each other, and lose updates',
     rewrites: [{ file: 'cache/locks/slot-locks.ts', find: 'ownership.lockSlots(slots)', replace: '' }],

@@ -49,8 +49,10 @@ const LOOK_MS = 100
 const AFTER_SEPARATION_MS = 500
 /** Members connect again within this time after a link works again. */
 const RECONNECT_MS = 1500
+/** A member notices within this time that it hears no majority. */
+const MINORITY_MS = 2000
 
-export function overlap(one: Span, other: Span): boolean {
+function overlap(one: Span, other: Span): boolean {
   return one.fromMs <= other.toMs && other.fromMs <= one.toMs
 }
 
@@ -74,8 +76,10 @@ export class Timeline {
   readonly #agreedMs: number[] = []
   /** When more than one member may have been cut off. */
   readonly #wideMs: number[] = []
+  /** Since when a member has reached less than half of the running members that it knows. */
+  readonly #minoritySinceMs = new Map<Instance, number>()
   readonly #clocks: Clocks[] = []
-  /** By slot: the term that the first member knew at the last look. */
+  /** By slot: the term that a member knew at the last look. */
   readonly #terms: (Term | null)[] = new Array(SLOT_COUNT).fill(null)
   readonly #divided = new Map<number, Span>()
   #separatedMs = Number.NEGATIVE_INFINITY
@@ -86,6 +90,7 @@ export class Timeline {
     const look = (): void => {
       this.#readClocks()
       this.#findDivisions()
+      this.#findMinorities()
       cluster.clock.after(LOOK_MS, look)
     }
     cluster.clock.after(LOOK_MS, look)
@@ -126,6 +131,16 @@ export class Timeline {
 
   isDivided(slot: number, span: Span): boolean {
     return (this.divisions[slot] as Span[]).some((division) => overlap(division, span))
+  }
+
+  divisionAt(slot: number, atMs: number): Span | undefined {
+    return this.divisions[slot]?.find(({ fromMs, toMs }) => fromMs <= atMs && atMs <= toMs)
+  }
+
+  /** Whether the member is in a minority, and has had the time to notice it. */
+  isInMinority(instance: Instance): boolean {
+    const sinceMs = this.#minoritySinceMs.get(instance) ?? Number.POSITIVE_INFINITY
+    return this.#cluster.clock.now() - sinceMs >= MINORITY_MS && !this.#reachesHalf(instance)
   }
 
   /** The faults of the network and the pauses that had effects during the span. */
@@ -182,11 +197,30 @@ export class Timeline {
     this.#clocks.push({ atMs, lowMs: Math.min(...offsets), highMs: Math.max(...offsets) })
   }
 
+  #findMinorities(): void {
+    for (const instance of this.#cluster.instances.values()) {
+      if (instance.clock.paused || this.#reachesHalf(instance)) this.#minoritySinceMs.delete(instance)
+      else if (!this.#minoritySinceMs.has(instance)) this.#minoritySinceMs.set(instance, this.#cluster.clock.now())
+    }
+  }
+
+  #reachesHalf(instance: Instance): boolean {
+    const known = [...this.#cluster.instances.values()].filter(
+      (other) =>
+        other === instance ||
+        (!this.#cluster.isStopping(other) && instance.node.internals.membership.member(other.name) !== undefined),
+    )
+    return 2 * this.#faults.sideOf(instance).length >= known.length
+  }
+
   #findDivisions(): void {
     const nowMs = this.#cluster.clock.now()
     const instances = [...this.#cluster.instances.values()]
     const causes = this.disturbances({ fromMs: nowMs, toMs: nowMs })
-    if (causes.length === 0 && this.#divided.size === 0) return
+    if (causes.length === 0 && this.#divided.size === 0) {
+      this.#terms.fill(null)
+      return
+    }
     if (this.#faults.storms || instances.every((one) => this.#faults.sideOf(one).length < instances.length - 1))
       this.#wideMs.push(nowMs)
     const isDark = this.#faults.isRestarting
@@ -194,7 +228,8 @@ export class Timeline {
     if (this.#faults.separates || isDark || (causes.length > 0 && doubts)) this.#separatedMs = nowMs
     const fromMs = Math.min(nowMs - LOOK_MS, ...causes.map((cause) => cause.fromMs))
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const term = instances[0]?.node.internals.replication.term(slot) ?? null
+      let term: Term | null = null
+      for (const { node } of instances) term ??= node.internals.replication.term(slot)
       const before = this.#terms[slot] ?? null
       this.#terms[slot] = term
       const hasMoved = before !== null && !sameTerm(before, term)
@@ -203,7 +238,10 @@ export class Timeline {
         if (division !== undefined) division.toMs = nowMs
         this.#divided.delete(slot)
       } else if (division === undefined && nowMs - this.#separatedMs <= AFTER_SEPARATION_MS) {
-        const begun = { fromMs, toMs: Number.POSITIVE_INFINITY }
+        const begun = {
+          fromMs: Math.max(fromMs, this.divisions[slot]?.at(-1)?.toMs ?? 0),
+          toMs: Number.POSITIVE_INFINITY,
+        }
         this.#divided.set(slot, begun)
         this.divisions[slot]?.push(begun)
       }
@@ -213,7 +251,8 @@ export class Timeline {
 
 function isSettled({ clock, node }: Instance, slot: number, term: Term | null): boolean {
   const { replication } = node.internals
-  if (!sameTerm(replication.term(slot), term) || replication.needsMerge(slot)) return false
+  // A process that has just started knows no term.
+  if (!sameTerm(replication.term(slot) ?? term, term) || replication.needsMerge(slot)) return false
   // A call to a paused member would make it notice the pause too early.
   return clock.paused || !replication.hasIncompleteSlots || replication.admission(slot) !== 'fetch'
 }

@@ -7,8 +7,12 @@ import type { Faults } from './faults.ts'
 import type { Verdict } from './verdict.ts'
 
 const LOOK_MS = 50
-/** The second of a majority lease, the period of the looks, and the time of a message in a storm. */
+/**
+ * The second of a majority lease, the period of the looks, and the time of a message in a storm.
+ */
 const QUORUM_MS = 1000 + LOOK_MS + 250
+/** A new process takes no slots for `startWaitMs` while it cannot reach all members. */
+const START_WAIT_MS = 30_000
 
 export class WriterWatch {
   readonly #cluster: Cluster
@@ -16,6 +20,7 @@ export class WriterWatch {
   readonly #verdict: Verdict
   /** When each member could last reach a quorum. */
   readonly #quorumMs = new Map<Instance, number>()
+  readonly #startedMs = new Map<Instance, number>()
   /** The names of the members whose processes have crashed. They count as running. */
   readonly #crashed = new Set<string>()
   /** The smallest number of expected members so far. A member may not have heard of a later one. */
@@ -34,6 +39,7 @@ export class WriterWatch {
 
   started(instance: Instance): void {
     this.#crashed.delete(instance.name)
+    this.#startedMs.set(instance, this.#cluster.clock.now())
     this.#look()
     const { replication } = instance.node.internals
     const write = replication.write.bind(replication)
@@ -60,14 +66,21 @@ export class WriterWatch {
       this.#verdict.broken('minorities refuse writes', `${what}, ${sinceMs} ms after it could last reach a quorum`)
   }
 
+  /** Whether `other` has just started, and the member has not met it. */
+  #isNewTo({ node }: Instance, other: Instance): boolean {
+    const { name, generation } = other.node.internals.membership.self()
+    const ageMs = this.#cluster.clock.now() - (this.#startedMs.get(other) ?? 0)
+    return ageMs < START_WAIT_MS && node.internals.membership.member(name)?.generation !== generation
+  }
+
   #look(): void {
     const { clock, instances, platform } = this.#cluster
     this.#expected = Math.min(this.#expected, platform.replicas)
     const hasCrashed = [...this.#crashed].some((name) => platform.ordinalOf(name) < platform.replicas)
     for (const instance of instances.values()) {
-      const reached = this.#faults.sideOf(instance).length
-      if (2 * reached > this.#expected || (reached === instances.size && !hasCrashed))
-        this.#quorumMs.set(instance, clock.now())
+      const side = this.#faults.sideOf(instance)
+      const isAll = [...instances.values()].every((other) => side.includes(other) || this.#isNewTo(instance, other))
+      if (2 * side.length > this.#expected || (isAll && !hasCrashed)) this.#quorumMs.set(instance, clock.now())
     }
   }
 }

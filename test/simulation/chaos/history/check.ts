@@ -1,8 +1,8 @@
 /**
  * Checks the history of one key.
  *
- * 1. Each write and each response is what the model of its command makes of the state that it found.
- *    A refused request has written nothing, and no request has written twice.
+ * 1. Each write and each response is what the model of its command makes of the state that it
+ *    found. A refused request has written nothing, and no request has taken effect twice.
  * 2. The state that a request found accounts for every change that a client knew of when the
  *    request was sent. For a write, also for the acknowledged writes that were executed before it.
  *
@@ -71,6 +71,7 @@ class KeyCheck {
     for (const { request, state } of observations)
       for (const change of this.#changes.among(state.value?.lineage ?? 0n))
         change.knownMs = Math.min(change.knownMs, request.toMs)
+    for (const write of this.#history.writes) yield* this.#checkRepetition(write)
     for (const observation of observations) yield* this.#checkObservation(observation)
   }
 
@@ -81,12 +82,22 @@ class KeyCheck {
     if (request.fate === 'refused') yield { invariant, request, what: 'was refused, and has written' }
     const expected = request.command.apply(found?.content ?? null, request.n)
     if (String(expected) !== String(content)) yield { invariant, request, what: `should have written [${expected}]` }
-    const isRepeated = writes.find((other) => other.request === request) !== write
-    if (isRepeated && !this.#parts.exemptions.ofRepetition(write))
-      yield { invariant, request, what: 'was executed twice' }
     const previous = writes.findLast((other) => other.request === request.follows && other.atMs < write.atMs)
     if (previous !== undefined && found !== (previous.content === null ? null : previous))
       yield { invariant: 'transactions are atomic', request, what: 'has not found what its transaction wrote' }
+  }
+
+  /** A SET or DEL may be sent again between members, as long as no client can tell. */
+  *#checkRepetition(write: Write): Generator<Finding> {
+    const { request, found } = write
+    const first = this.#changes.of(this.#history.writes.find((other) => other.request === request) as Write)
+    if (first.write === write) return
+    const before = this.#changes.before(write)
+    const isSame = found === null ? write.content === null : found.request === request
+    const isChanged = ((before.value?.lineage ?? 0n) & first.bit) !== 0n
+    const isReplaced = first.knownMs < write.atMs && (this.#changes.accountsOf(before) & first.bit) !== 0n
+    if (request.command.effect !== 'replace' || (!isSame && (isChanged || isReplaced)))
+      yield { invariant: 'no phantom writes', request, what: 'was executed twice' }
   }
 
   /** Also adds what the request has found to `observations`. */

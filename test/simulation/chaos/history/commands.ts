@@ -147,7 +147,7 @@ export function replyOf(type: KeyType, { entry }: Outcome): Content {
 }
 
 /** A command of a collection. Each character of the strings is one byte. */
-export function encode(code: number, ...strings: readonly string[]): Buffer {
+function encode(code: number, ...strings: readonly string[]): Buffer {
   const command = Buffer.alloc(1 + strings.reduce((sum, { length }) => sum + stringBytes(length), 0), code)
   let at = 1
   for (const string of strings) at = putString(command, at, Buffer.from(string, 'latin1'), 0, string.length)

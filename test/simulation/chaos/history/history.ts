@@ -8,7 +8,7 @@ import { Entry } from '../../../../src/model/entry.ts'
 import { slotOf } from '../../../../src/model/slot.ts'
 import { formatVersion, type Version } from '../../../../src/model/version.ts'
 import type { Cluster, Instance } from '../../../support/cluster.ts'
-import { type End, type Span, seconds } from '../timeline.ts'
+import { type End, type Span, seconds, type Timeline } from '../timeline.ts'
 import type { Verdict } from '../verdict.ts'
 import { type Command, type Content, contentOf, type KeyType, originOf } from './commands.ts'
 
@@ -51,7 +51,7 @@ export interface Write {
   readonly found: Write | null
   /** The time of the primary's clock, minus virtual time. */
   readonly clockMs: number
-  /** The primary had a minority term. */
+  /** The primary had been in a minority for some seconds. */
   readonly isInMinority: boolean
 }
 
@@ -115,10 +115,12 @@ const INSTANT_MS = 1e-6
 export class History {
   readonly keys = new Map<string, KeyHistory>()
   readonly #cluster: Cluster
+  readonly #timeline: Timeline
   readonly #verdict: Verdict
   readonly #found = new Entry()
 
-  constructor(cluster: Cluster, verdict: Verdict) {
+  constructor(cluster: Cluster, timeline: Timeline, verdict: Verdict) {
+    this.#timeline = timeline
     this.#cluster = cluster
     this.#verdict = verdict
   }
@@ -154,7 +156,7 @@ export class History {
           content,
           found: stored?.content ? stored : null,
           clockMs: instance.node.cache.nowMs - nowMs,
-          isInMinority: replication.term(slot)?.hasQuorum !== true,
+          isInMinority: this.#timeline.isInMinority(instance),
         })
       return result
     }

@@ -89,7 +89,9 @@ export class ClientLoop {
   }
 }
 
-/** Whether fewer than two members are ready and staying. No replica can acknowledge a write then. */
+/**
+ * Whether fewer than two members are ready and staying. No replica can acknowledge a write then.
+ */
 export function isAlone(cluster: Cluster): boolean {
   return [...cluster.instances.values()].filter((one) => !cluster.isStopping(one) && one.node.ready().ok).length < 2
 }

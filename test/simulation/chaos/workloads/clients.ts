@@ -1,7 +1,7 @@
 /**
- * The clients of every run. They mix all commands of `history/commands.ts` on the same keys, through
- * any member, over a network without faults. Some wait for each response. Others send on a timer,
- * so that several requests wait during a failover. All keys are read at the end, and then
+ * The clients of every run. They mix all commands of `history/commands.ts` on the same keys,
+ * through any member, over a network without faults. Some wait for each response. Others send on a
+ * timer, so that several requests wait during a failover. All keys are read at the end, and then
  * `history/check.ts` checks their histories.
  *
  * A few keys are busy. The others are used every few seconds, so that what a failure did to them is
@@ -36,7 +36,9 @@ const BUSY_KEYS = 8
 const NEW_KEY_SHARE = 0.15
 const BUSY_KEY_SHARE = 0.45
 const TRANSACTION_SHARE = 0.08
-/** Shares of the requests for a busy key, of reads, of writes with `ack=local`, and of empty pops. */
+/**
+ * Shares of the requests for a busy key, of reads, of writes with `ack=local`, and of empty pops.
+ */
 const RETIRE_SHARE = 0.05
 const STALE_SHARE = 0.3
 const WAIT_SHARE = 0.2
