@@ -85,8 +85,13 @@ export const REFOLLOW_MS = 500
  * interruptions move data. Higher: new writes have fewer copies for longer.
  */
 export const UNREACHABLE_AFTER_MS = 30_000
-/** A member that is silent for longer may have missed the last changes. */
+/**
+ * A member that is silent for longer may have missed the last changes, and another member receives
+ * them in its place. Higher: a broken link and a crash undo more. Lower: needless temporary copies.
+ */
 export const SILENT_MS = 2000
+/** Missed writes of silent replicas that are passed on in one tick. Higher: longer pauses. */
+export const MISSED_BYTES_PER_TICK = 2 * 1024 * 1024
 /**
  * For how long after the return of a member it may still send entries to merge. Lower: they may
  * bring back a key that was deleted meanwhile. Higher: more tombstones.

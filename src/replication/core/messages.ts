@@ -92,9 +92,11 @@ export function decodeDeletable(body: Buffer): { slots: SlotSet; held: ReadonlyM
 export const CopyState = {
   None: 0,
   Partial: 1,
-  InSync: 2,
+  /** The copy was in sync until its primary became silent. */
+  Silent: 2,
+  InSync: 3,
   /** The member is primary, or about to become it. */
-  Primary: 3,
+  Primary: 4,
 } as const
 
 export interface SlotStatus {

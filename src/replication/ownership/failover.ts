@@ -4,10 +4,10 @@
  * 1. The candidate asks every live member for its term, copy and position, and waits until each one
  * has responded or is gone.
  *
- * 2. The member with the best copy takes over. An in-sync copy is better than an incomplete one.
- * Then the further position wins, then the preference order. The other candidates wait
- * `YIELD_TO_BETTER_COPY_MS` and ask again. A candidate that does not take its slots delays the next
- * one by `TURN_MS`.
+ * 2. The member with the best copy takes over. An in-sync copy is better than one that was in sync
+ * until its primary became silent, and that is better than an incomplete one. Then the further
+ * position wins, then the preference order. The other candidates wait `YIELD_TO_BETTER_COPY_MS` and
+ * ask again. A candidate that does not take its slots delays the next one by `TURN_MS`.
  *
  * 3. Before the new primary executes requests, it fetches the entries that other copies have and it
  * lacks (`sync/failover-fetch.ts`).
@@ -167,6 +167,7 @@ export class Failover {
       return { term, copy: CopyState.Primary, position: hybrid.current(), watermark }
     if (table.isInSync(slot))
       return { term, copy: CopyState.InSync, position: streams.of(slot)?.position ?? table.knownTerm(slot), watermark }
+    if (table.wasInSync(slot)) return { term, copy: CopyState.Silent, position: streams.position(slot), watermark }
     if (table.restored.has(slot))
       return { term, copy: CopyState.Partial, position: { ms: checkpoints.restoredMs(slot), counter: 0 }, watermark }
     return {
@@ -345,7 +346,7 @@ export class Failover {
       for (const [name, response] of round.responses) {
         const theirs = response.get(slot)
         if (theirs === undefined || theirs.copy === CopyState.None) continue
-        anyInSync ||= rankOf(theirs, table.term(slot)) >= CopyState.InSync
+        anyInSync ||= rankOf(theirs, table.term(slot)) >= CopyState.Silent
         if (isInSync && compareStamps(theirs.position, mine.position) <= 0) continue
         const since = isInSync || table.restored.has(slot) ? mine.position : ZERO_STAMP
         const fetch = failoverFetch.get(name)
@@ -411,6 +412,7 @@ export class Failover {
 
 /** A copy that is in sync under an older term counts as incomplete. */
 function rankOf(status: SlotStatus, known: Term | null): number {
-  if (status.copy === CopyState.InSync && !sameTerm(status.term, known)) return CopyState.Partial
+  const wasInSync = status.copy === CopyState.InSync || status.copy === CopyState.Silent
+  if (wasInSync && !sameTerm(status.term, known)) return CopyState.Partial
   return Math.min(status.copy, CopyState.Primary)
 }

@@ -3,18 +3,18 @@
  *
  * The result depends only on the preference order of the slot, which many slots share. It is
  * therefore computed once for each order (`Ring.pattern`), and again after the view, the
- * connections or the set of unreachable members have changed.
+ * connections or the sets of silent and unreachable members have changed.
  */
 import type { ClusterView } from '../../placement/index.ts'
 import type { Context } from '../core/context.ts'
 import type { ReplicationSender } from '../stream/sender.ts'
 
 export interface Assignment {
-  /** The replicas to stream to. */
+  /** The replicas to stream to, with a substitute for each silent one. */
   readonly replicas: readonly ReplicationSender[]
   /** Replicas that are assigned to the slot, connected and not leaving. */
   readonly assignedReplicas: readonly ReplicationSender[]
-  /** Whether the slot has as many assigned replicas as configured. */
+  /** Whether the slot has as many assigned replicas as configured, and none is silent. */
   readonly isFullyAssigned: boolean
   /** The first available member in preference order, which may be this one. */
   readonly preferredOwner: string | undefined
@@ -41,7 +41,7 @@ export class AssignmentCache {
     this.#assignments = []
   }
 
-  /** A connection was added or removed. */
+  /** A connection was added or removed, or has begun or ceased to be silent. */
   sendersChanged(): void {
     this.#assignments = []
   }
@@ -63,10 +63,16 @@ export class AssignmentCache {
     const others = assigned.filter((name) => name !== self)
     const assignedReplicas = this.#sendersTo(others.filter((name) => view.isAvailable(name)))
     const ranked = view.ring.names.map((_, rank) => view.ring.at(slot, rank)).filter((name) => view.isAvailable(name))
+    const silent = [...this.#senders.values()].filter(({ isSilent }) => isSilent).map(({ peer }) => peer.name)
+    const replicas = new Set([
+      ...view.replicaMembers(slot, self, this.#unreachable),
+      ...view.replicaMembers(slot, self, new Set([...this.#unreachable, ...silent])),
+    ])
+    const heard = assignedReplicas.filter(({ isSilent }) => !isSilent)
     const assignment = {
-      replicas: this.#sendersTo(view.replicaMembers(slot, self, this.#unreachable)),
+      replicas: this.#sendersTo([...replicas]),
       assignedReplicas,
-      isFullyAssigned: assigned.length >= view.copyCount && assignedReplicas.length === others.length,
+      isFullyAssigned: assigned.length >= view.copyCount && heard.length === others.length,
       preferredOwner: ranked[0],
       transferTargets: this.#sendersTo(ranked.filter((name) => name !== self)),
     }

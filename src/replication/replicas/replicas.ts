@@ -7,8 +7,9 @@
  * `tick` then brings the copies in sync: it compares digests at one position of the stream, sends a
  * snapshot of the slots that differ, and an in-sync frame after it.
  *
- * If this member cannot stream to a live member for `UNREACHABLE_AFTER_MS`, it assigns its slots to
- * the next members in preference order. Only the primary decides this.
+ * If a live member is silent for `SILENT_MS`, the next members in preference order become temporary
+ * replicas and get the writes that it has missed (`missed-writes.ts`). After `UNREACHABLE_AFTER_MS`,
+ * or if its backlog was dropped, they are assigned its slots. Only the primary decides this.
  */
 
 import assert from 'node:assert/strict'
@@ -37,6 +38,7 @@ import type { DigestCheck } from '../stream/frames.ts'
 import { ReplicaState, ReplicationSender } from '../stream/sender.ts'
 import { SnapshotSender, type SnapshotTotals } from '../stream/snapshot.ts'
 import { AssignmentCache } from './assignment.ts'
+import { MissedWrites } from './missed-writes.ts'
 
 const NOBODY: readonly ReplicationSender[] = []
 
@@ -44,6 +46,7 @@ export class Replicas {
   readonly #context: Context
   readonly #senders = new Map<string, ReplicationSender>()
   readonly #assignments: AssignmentCache
+  readonly #missedWrites: MissedWrites
   readonly #snapshots = new Map<string, SnapshotSender>()
   readonly snapshotTotals: SnapshotTotals = { bytes: 0, entries: 0 }
   readonly #bySlot: (readonly ReplicationSender[])[] = new Array(SLOT_COUNT).fill(NOBODY)
@@ -64,6 +67,7 @@ export class Replicas {
   constructor(context: Context) {
     this.#context = context
     this.#assignments = new AssignmentCache(context, this.#senders)
+    this.#missedWrites = new MissedWrites(context.store, this)
     context.calls.handle(CallKind.ResendEntry, (from, key) => this.#resend(from, key))
   }
 
@@ -271,11 +275,14 @@ export class Replicas {
   }
 
   tick(nowMs: number): void {
+    // After a pause, all members seem silent.
+    if (!this.#context.isFenced()) this.#findSilent(nowMs)
     if (this.#dirty) {
       this.#dirty = false
       for (const [name, sender] of this.#senders) sender.isLeaving = this.#context.view().isLeaving(name)
       this.#reconcile(this.#context.table.primarySet(), null)
     }
+    this.#missedWrites.tick()
     for (const sender of this.#senders.values())
       if (sender.isOpen && sender.incompleteSlots.size > 0) this.#advance(sender, nowMs)
   }
@@ -286,6 +293,10 @@ export class Replicas {
    */
   review(nowMs: number): void {
     this.#findUnreachable(nowMs)
+    this.#findInSync(nowMs)
+  }
+
+  #findInSync(nowMs: number): void {
     for (const slot of this.#context.table.primarySet()) {
       if (!this.#assignedInSync(slot)) this.#inSyncSinceMs[slot] = -1
       else if (this.#inSyncSinceMs[slot] === -1) {
@@ -307,14 +318,27 @@ export class Replicas {
     return bySender
   }
 
+  #findSilent(nowMs: number): void {
+    for (const sender of this.#senders.values()) {
+      if (!sender.noteSilence(nowMs)) continue
+      if (sender.isSilent) this.#missedWrites.begin(sender)
+      this.#assignments.sendersChanged()
+      this.#findInSync(nowMs)
+      this.#dirty = true
+    }
+  }
+
   #findUnreachable(nowMs: number): void {
     const unreachable = new Set<string>()
-    for (const sender of this.#senders.values())
-      if (sender.silentMs(nowMs) > UNREACHABLE_AFTER_MS) unreachable.add(sender.peer.name)
+    for (const sender of this.#senders.values()) {
+      // Without the backlog, only a whole copy is certain to have the missed writes.
+      const limitMs = sender.hasLostBacklog ? SILENT_MS : UNREACHABLE_AFTER_MS
+      if (sender.silentMs(nowMs) > limitMs) unreachable.add(sender.peer.name)
+    }
     const { logger } = this.#context
     for (const peer of unreachable)
       if (!this.#unreachable.has(peer))
-        logger.warn({ peer }, 'replica unreachable for 30 s: assigning its slots to other members')
+        logger.warn({ peer }, 'replica unreachable: assigning its slots to other members')
     for (const peer of this.#unreachable) if (!unreachable.has(peer)) logger.info({ peer }, 'replica reachable again')
     if ([...unreachable].join() === [...this.#unreachable].join()) return
     this.#unreachable = unreachable
@@ -346,6 +370,8 @@ export class Replicas {
         sender.write((frames) => frames.follow(term, joined, sameTerm(term, fresh)))
       }
     }
+    if (fresh !== null || follow.size === 0) return
+    for (const sender of this.#senders.values()) if (sender.isSilent) this.#missedWrites.begin(sender)
   }
 
   /**

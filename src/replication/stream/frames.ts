@@ -1,12 +1,12 @@
 /**
  * The frames of the replication stream and of snapshots. `peer.proto` describes the layout.
  */
-import { type ByteReader, ByteWriter, copyBytes } from '../../lib/bytes.ts'
+import { ByteReader, ByteWriter, copyBytes } from '../../lib/bytes.ts'
 import type { MessagePool } from '../../lib/message-pool.ts'
 import type { Delta } from '../../model/delta.ts'
 import { encodeDelta } from '../../model/delta-codec.ts'
 import { Entry } from '../../model/entry.ts'
-import { encodeEntry } from '../../model/entry-codec.ts'
+import { decodeEntry, encodeEntry } from '../../model/entry-codec.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { encodeStamp } from '../../model/stamp-codec.ts'
 import type { Stamp } from '../../model/version.ts'
@@ -59,6 +59,17 @@ function encodeProgress(writer: ByteWriter, echo: number, hasChanges: boolean): 
 
 export function decodeProgress(reader: ByteReader): Progress {
   return { echo: reader.u48(), hasChanges: reader.u8() === 1 }
+}
+
+/** The key and version of each write in a message of `FrameWriter`. The entry is reused. */
+export function* writesIn(message: Buffer): Generator<Entry> {
+  const reader = new ByteReader(message, MESSAGE_HEADER_BYTES)
+  const entry = new Entry()
+  while (reader.remaining > 0) {
+    const type = reader.u8()
+    const body = reader.block()
+    if (type === FrameType.Entry || type === FrameType.Delta) yield decodeEntry(new ByteReader(body), entry)
+  }
 }
 
 const NO_ENTRY = new Entry()

@@ -140,6 +140,10 @@ export class ReplicationSender {
   isObserver = false
   /** The member is stopping. `Replicas` sets this when it has added the replacements. */
   isLeaving = false
+  /** The replica was silent for `SILENT_MS` and has not caught up since. See `noteSilence`. */
+  isSilent = false
+  /** When the backlog was last dropped, in ms of the clock. */
+  #droppedMs = Number.NEGATIVE_INFINITY
   readonly #flushAtEndOfTurn: () => void
   #closed = false
   /** The slots that it follows but does not have in sync. Must not be modified. */
@@ -172,6 +176,28 @@ export class ReplicationSender {
   /** Time since the last acknowledgement, or since the replica joined. */
   silentMs(nowMs: number): number {
     return nowMs - Math.max(this.lastAckMs, this.#beganMs)
+  }
+
+  /** Updates `isSilent`. Returns whether it has changed. */
+  noteSilence(nowMs: number): boolean {
+    const wasSilent = this.isSilent
+    this.isSilent = wasSilent ? !this.#isInTime(nowMs) : this.silentMs(nowMs) > SILENT_MS
+    return this.isSilent !== wasSilent
+  }
+
+  /** Whether the backlog was dropped since the last acknowledgement. */
+  get hasLostBacklog(): boolean {
+    return this.#droppedMs > this.lastAckMs
+  }
+
+  /** The sequence number of the latest message. */
+  get lastSequence(): number {
+    return this.#nextSequence - 1
+  }
+
+  /** The first unacknowledged message from this sequence number on. Valid during this turn. */
+  backlogFrom(sequence: number): Pick<Waiting, 'sequence' | 'message'> | undefined {
+    return this.#waiting[Math.max(0, sequence - (this.#waiting[0]?.sequence ?? 0))]
   }
 
   /** Time since the last acknowledgement if there is a backlog, else 0. */
@@ -505,6 +531,7 @@ export class ReplicationSender {
   }
 
   #dropBacklog(): void {
+    this.#droppedMs = this.#clock.now()
     this.#epoch = this.#events.nextEpoch()
     this.#nextSequence = 1
     this.#sentSequence = 0

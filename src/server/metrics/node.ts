@@ -136,7 +136,7 @@ export function registerNodeMetrics(metrics: Metrics, clock: Clock, read: () => 
   )
   gauge(
     'replicas_unreachable',
-    'Live members that this member could not replicate to for 30 s. Other members get their copies.',
+    'Live members that this member could not replicate to for 30 s, or until their backlog overflowed. Other members get their copies.',
     ({ replication }) => replication.unreachableReplicas,
   )
   gauge(
