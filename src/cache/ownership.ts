@@ -67,6 +67,8 @@ export interface SlotOwnership {
   lockSlots(slots: Iterable<number>): void
   unlockSlots(slots: Iterable<number>): void
   readonly hasLockedSlots: boolean
+  /** Whether a replica that still acknowledges writes has a large backlog. O(members). */
+  readonly hasCongestedReplica: boolean
   /** `here`, the name of the primary, or `null` if none is known or the slot is locked. */
   route(slot: number): 'here' | string | null
   term(slot: number): Term | null

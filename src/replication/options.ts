@@ -42,6 +42,11 @@ export const STREAM_WINDOW_BYTES = 8 * 1024 * 1024
  */
 export const MAX_BACKLOG_BYTES = 64 * 1024 * 1024
 /**
+ * Backlog of one replica from which large writes wait. Higher: more memory. Lower: fewer large
+ * writes per second over long distances.
+ */
+export const CONGESTED_BYTES = 4 * 1024 * 1024
+/**
  * A larger message is sent before the turn ends, so that its data is still in the processor's
  * cache. Lower: more messages.
  */

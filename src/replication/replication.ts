@@ -207,6 +207,11 @@ export class Replication {
     for (const slot of slots) this.#table.lockedSlots.delete(slot)
   }
 
+  get hasCongestedReplica(): boolean {
+    for (const sender of this.#replicas.all()) if (sender.isCongested) return true
+    return false
+  }
+
   get hasLockedSlots(): boolean {
     return this.#table.lockedSlots.size > 0
   }

@@ -122,6 +122,8 @@ export class FakeMember implements SlotOwnership, CacheCalls {
     return this.isPrimary(slot) && !this.fenced && !this.refusesWrites
   }
 
+  readonly hasCongestedReplica = false
+
   get hasLockedSlots(): boolean {
     return this.locked.size > 0
   }

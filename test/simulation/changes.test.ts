@@ -95,11 +95,12 @@ test('a stream that has lost messages causes a reset', () => {
   const [lost, large] = keys.filter((key) =>
     primary.node.internals.replication.isPrimary(slotOf(Buffer.from(key))),
   ) as [string, string]
-  const value = 'v'.repeat(100_000)
+  // Larger writes would wait for the replica.
+  const value = 'v'.repeat(30_000)
   primary.clock.run(() => {
     for (let bytes = 0; bytes < 2 * MAX_BACKLOG_BYTES; bytes += value.length) {
       set(primary, large, value, (error) => assert.is(error, null))
-      if (bytes === 300 * value.length) set(primary, lost, 'v', () => {})
+      if (bytes === 1000 * value.length) set(primary, lost, 'v', () => {})
     }
   })
   run.clock.advance(500)

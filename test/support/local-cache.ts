@@ -24,6 +24,8 @@ export interface LocalCacheOptions {
   readonly confirm?: SlotOwnership['waitForAck']
   /** Which slots have replicas. Default: all, if `confirm` is set. */
   readonly confirmable?: SlotOwnership['hasReplica']
+  /** Simulates a replica that never catches up. */
+  readonly congested?: boolean
 }
 
 export interface LocalCache {
@@ -58,6 +60,7 @@ export function localCache(options: LocalCacheOptions = {}): LocalCache {
       lockSlots: () => {},
       unlockSlots: () => {},
       hasLockedSlots: false,
+      hasCongestedReplica: options.congested ?? false,
       fetchKeys: (_keys, _slot, done) => done(),
       fenced: false,
       refusesWrites: false,

@@ -1,9 +1,12 @@
 /**
- * Large writes: writes that wait until the store has room for them.
+ * Large writes: writes that wait until the store and the replication streams have room for them.
  *
  * A large value can evict thousands of small entries from a full store. The evictions run in steps
  * of a few milliseconds, so that other requests are executed in between. Large writes are executed
  * one after the other, in the order of their arrival.
+ *
+ * A primary accepts large values faster than a stream carries them. Without a wait, the backlog
+ * would grow to its limit, and the replica would need a snapshot.
  */
 import { TimeSlice } from '../../lib/time-slice.ts'
 import { LARGE_BYTES } from '../../store/index.ts'
@@ -16,10 +19,15 @@ const STEPS = 64
  * all remaining entries at once.
  */
 const MAX_WAIT_MS = 1000
+/** The part of `forwardTimeoutMs` that a write waits for a replica. After it, the backlog grows. */
+const BACKLOG_WAIT_SHARE = 1 / 5
+const BACKLOG_CHECK_MS = 1
 
 interface Waiting {
   readonly bytes: number
   readonly begin: () => void
+  /** By `Clock.now`. */
+  readonly arrivedMs: number
 }
 
 export class LargeWrites {
@@ -36,12 +44,13 @@ export class LargeWrites {
 
   /** Whether a write of this size may be executed now. If not, it has to `wait`. */
   mayBegin(bytes: number): boolean {
-    return bytes < LARGE_BYTES || (this.#waiting.length === 0 && this.#makeRoom(bytes))
+    if (bytes < LARGE_BYTES) return true
+    return this.#waiting.length === 0 && !this.#context.ownership.hasCongestedReplica && this.#makeRoom(bytes)
   }
 
   /** Calls `begin` when there is room: the write has to be executed within that call. */
   wait(bytes: number, begin: () => void): void {
-    this.#waiting.push({ bytes, begin })
+    this.#waiting.push({ bytes, begin, arrivedMs: this.#context.clock.now() })
     if (this.#waiting.length > 1) return
     this.#startedMs = this.#context.clock.now()
     this.#context.clock.soon(this.#run)
@@ -49,16 +58,22 @@ export class LargeWrites {
 
   readonly #run = (): void => {
     const waiting = this.#waiting
+    const { clock, ownership, forwardTimeoutMs } = this.#context
     this.#turn.begin()
     do {
       const first = waiting[0] as Waiting
-      if (!this.#makeRoom(first.bytes) && this.#context.clock.now() - this.#startedMs < MAX_WAIT_MS) continue
+      if (ownership.hasCongestedReplica && clock.now() - first.arrivedMs < forwardTimeoutMs * BACKLOG_WAIT_SHARE) {
+        this.#startedMs = clock.now()
+        clock.after(BACKLOG_CHECK_MS, this.#run)
+        return
+      }
+      if (!this.#makeRoom(first.bytes) && clock.now() - this.#startedMs < MAX_WAIT_MS) continue
       // It stays the first meanwhile, so that `begin` cannot start a second run.
       first.begin()
       waiting.shift()
-      this.#startedMs = this.#context.clock.now()
+      this.#startedMs = clock.now()
     } while (waiting.length > 0 && !this.#turn.overNow())
-    if (waiting.length > 0) this.#context.clock.soon(this.#run)
+    if (waiting.length > 0) clock.soon(this.#run)
   }
 
   #makeRoom(bytes: number): boolean {

@@ -18,6 +18,7 @@ import { SLOT_COUNT } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import type { PeerIdentity, PeerLink } from '../core/peers.ts'
 import {
+  CONGESTED_BYTES,
   FLUSH_BYTES,
   IN_SYNC_MS,
   MAX_BACKLOG_BYTES,
@@ -171,6 +172,11 @@ export class ReplicationSender {
   /** Bytes that the replica has not acknowledged. */
   get backlogBytes(): number {
     return this.#waitingBytes + this.#frames.bytes
+  }
+
+  /** Whether large writes should wait for the replica. A silent replica is not waited for. */
+  get isCongested(): boolean {
+    return this.backlogBytes >= CONGESTED_BYTES && this.isOpen && this.silentMs(this.#clock.now()) < IN_SYNC_MS
   }
 
   /** Time since the last acknowledgement, or since the replica joined. */

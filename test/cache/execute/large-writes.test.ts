@@ -76,4 +76,14 @@ test('a store with enough memory stores a large value immediately', () => {
   assert.is(ask(cache, setOf('large', LARGE)).state, 'done')
 })
 
+test('all large writes together wait a fifth of the timeout for a replica that stays behind', () => {
+  const clock = new FakeClock()
+  const { cache } = localCache({ clock, congested: true })
+  const writes = ['a', 'b', 'c'].map((key) => ask(cache, setOf(key, LARGE)))
+  clock.advance(190)
+  assert.ok(writes.every(({ state }) => state === 'pending'))
+  clock.advance(20)
+  assert.ok(writes.every(({ state }) => state === 'done'))
+})
+
 test.run()
