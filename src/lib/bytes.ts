@@ -225,6 +225,7 @@ export class ByteWriter {
     while (capacity < needed) capacity *= 2
     const grown = allocate(capacity)
     this.#buffer.copy(grown, 0, 0, this.#length)
+    if (this.#buffer.length > MAX_OWN_CAPACITY) buffers.release(this.#buffer)
     this.#buffer = grown
   }
 }

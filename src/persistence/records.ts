@@ -128,7 +128,7 @@ export class BatchWriter {
   }
 
   reset(): void {
-    this.#writer.reset()
+    this.#writer.recycle()
     this.#writer.claim(BATCH_HEADER_BYTES)
   }
 }
