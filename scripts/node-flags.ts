@@ -9,5 +9,7 @@
  * not.
  *
  * With `--expose-gc`, the server can start collections for large values (src/lib/garbage.ts).
+ * V8 counts their buffers against the limit of the heap. A limit of twice the heap keeps V8 from
+ * marking the heap for garbage that a minor collection is about to free.
  */
-export const NODE_FLAGS: readonly string[] = ['--max-semi-space-size=2', '--expose-gc']
+export const NODE_FLAGS: readonly string[] = ['--max-semi-space-size=2', '--expose-gc', '--heap-growing-percent=100']

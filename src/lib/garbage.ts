@@ -17,11 +17,11 @@ import { getHeapStatistics } from 'node:v8'
 /** Reported bytes between two measurements, which take a few microseconds each. */
 const MEASURE_BYTES = 256 * 1024
 /** Growth after which the young generation is collected. Lower: more buffers survive. */
-const YOUNG_BYTES = 6 * 1024 * 1024
+const YOUNG_BYTES = 4 * 1024 * 1024
 /** Survivors after which the whole heap is collected. Lower: more CPU time. */
-const OLD_BYTES = 12 * 1024 * 1024
+const OLD_BYTES = 8 * 1024 * 1024
 /** A large heap takes longer to collect, so survivors may reach this share of it. */
-const OLD_SHARE = 1 / 2
+const OLD_SHARE = 1 / 4
 
 export interface Heap {
   /** `bufferBytes` is the memory outside the heap, including garbage. */

@@ -10,9 +10,13 @@ const read = (path: string): string => readFileSync(new URL(`../../${path}`, imp
 test('npm start and the image use the flags of node-flags.ts', () => {
   const { scripts } = JSON.parse(read('package.json')) as { scripts: Record<string, string> }
   const options = /NODE_OPTIONS="(.*)"/.exec(read('Dockerfile'))?.[1]?.split(' ') ?? []
+  const argv = JSON.parse(/^ENTRYPOINT (.*)/m.exec(read('Dockerfile'))?.[1] ?? '') as string[]
+  const entryFlags = argv.slice(1, -1)
+  const fillsCache = `RUN ${['node', ...entryFlags].join(' ')} main.js --version`
+  assert.ok(read('Dockerfile').includes(fillsCache), 'the compile cache is filled with other flags')
   for (const flag of NODE_FLAGS) {
     assert.ok(scripts['start']?.split(' ').includes(flag), `npm start has no ${flag}`)
-    assert.ok(options.includes(flag), `the image has no ${flag}`)
+    assert.ok([...options, ...entryFlags].includes(flag), `the image has no ${flag}`)
   }
 })
 
