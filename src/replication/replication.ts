@@ -359,7 +359,8 @@ export class Replication {
 
   /** The store has removed an entry. If this member is its primary, the replicas remove it too. */
   onEntryDropped(entry: Entry, slot: number, evicted: boolean): void {
-    if (entry.tombstone) this.#context.watermarks.raise(slot, entry)
+    // An evicted entry may have replaced a value that an absent member still has.
+    if (entry.tombstone || (evicted && this.mayMerge)) this.#context.watermarks.raise(slot, entry)
     if (!this.#table.isPrimary(slot)) {
       // Only a full store removes entries of a replica by itself.
       this.#localReplicas.noteEviction()

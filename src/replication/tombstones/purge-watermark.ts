@@ -6,6 +6,8 @@
  * since. A copy that was last in sync below the watermark therefore discards these entries before
  * it follows a primary, sends entries, or takes over. It keeps its tombstones.
  *
+ * While another member may have entries to merge, an evicted entry counts as a purged tombstone.
+ *
  * The other side of a partition may also have changed a value after its deletion. A copy from there
  * discards the entries that were created at or below the watermark.
  *
