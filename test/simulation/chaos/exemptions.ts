@@ -112,6 +112,12 @@ export class Exemptions {
     )
   }
 
+  /** Whether a repeated write went to a primary that could not know of its first execution. */
+  ofSecondExecution(slot: number, first: Write, second: Write): boolean {
+    const isDivided = this.#timeline.isDivided(slot, { fromMs: second.atMs, toMs: second.atMs })
+    return this.#use(first.instance !== second.instance && isDivided ? 'divided' : null)
+  }
+
   #use(exemption: Exemption | null): boolean {
     if (exemption !== null) this.used[exemption] = (this.used[exemption] ?? 0) + 1
     return exemption !== null
@@ -235,7 +241,7 @@ export class Exemptions {
     const purges = (timeline.purges[slot] ?? []).filter(
       ({ stampMs, atMs }) => stampMs >= createdMs && atMs <= seen.toMs,
     )
-    if (purges.length === 0 || purges.some(({ instance }) => instance === write.instance)) return null
+    if (purges.every(({ instance }) => instance === write.instance)) return null
     return isAlone(seen.toMs) && timeline.isDivided(slot, { fromMs: atMs, toMs: seen.toMs }) ? 'purged' : null
   }
 

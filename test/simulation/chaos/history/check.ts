@@ -95,7 +95,10 @@ class KeyCheck {
     const before = this.#changes.before(write)
     const isSame = found === null ? write.content === null : found.request === request
     const isChanged = ((before.value?.lineage ?? 0n) & first.bit) !== 0n
-    const isReplaced = first.knownMs < write.atMs && (this.#changes.accountsOf(before) & first.bit) !== 0n
+    const isReplaced =
+      first.knownMs < write.atMs &&
+      (this.#changes.accountsOf(before) & first.bit) !== 0n &&
+      !this.#parts.exemptions.ofSecondExecution(this.#history.slot, first.write as Write, write)
     if (request.command.effect !== 'replace' || (!isSame && (isChanged || isReplaced)))
       yield { invariant: 'no phantom writes', request, what: 'was executed twice' }
   }
