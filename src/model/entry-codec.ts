@@ -1,7 +1,7 @@
 /**
  * Encoding of an entry in messages between members, which peer.proto also describes: flags,
- * version, expiry, key, value, creation stamp, tags. The decoded entry refers to the received bytes, so nothing is
- * copied until the store needs it.
+ * version, expiry, key, value, creation stamp, tags. The decoded entry refers to the received
+ * bytes, so nothing is copied until the store needs it.
  *
  * Every write is encoded once for each replica and decoded there. So both functions check the
  * bounds once for all fields of fixed size, and allocate nothing.

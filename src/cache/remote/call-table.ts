@@ -140,7 +140,9 @@ export const INVALIDATE_TAGS = call(
 
 /** A message for the subscribers of a channel. Returns their number. */
 export const PUBLISH = call(CallKind.Publish, struct({ channel: block, message: block }), u32)
-/** The spans of the replicas of slots, see `replica-count.ts`. `null`: ask their primaries again. */
+/**
+ * The spans of the replicas of slots, see `replica-count.ts`. `null`: ask their primaries again.
+ */
 export const WAIT = call(
   CallKind.Wait,
   struct({ wanted: u32, timeoutMs: u32, slots: list(u32, u16), generation: u48, ageMs: f64 }),

@@ -8,8 +8,9 @@
  * snapshot of the slots that differ, and an in-sync frame after it.
  *
  * If a live member is silent for `SILENT_MS`, the next members in preference order become temporary
- * replicas and get the writes that it has missed (`missed-writes.ts`). After `UNREACHABLE_AFTER_MS`,
- * or if its backlog was dropped, they are assigned its slots. Only the primary decides this.
+ * replicas and get the writes that it has missed (`missed-writes.ts`). After
+ * `UNREACHABLE_AFTER_MS`, or if its backlog was dropped, they are assigned its slots. Only the
+ * primary decides this.
  */
 
 import assert from 'node:assert/strict'

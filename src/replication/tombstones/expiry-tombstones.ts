@@ -7,7 +7,8 @@
  * replaces the expired entry by a tombstone.
  *
  * The version of the tombstone follows from the entry alone: the next stamp, without a writer. It
- * has the creation stamp of the entry. So it does not replace later writes, and two primaries create the same tombstone.
+ * has the creation stamp of the entry. So it does not replace later writes, and two primaries
+ * create the same tombstone.
  *
  * No tombstone is needed if no copy can have missed the entry: all expected members were reachable,
  * all replicas were in sync, and all have acknowledged the entry.
