@@ -183,6 +183,17 @@ for (const nodes of [2, 3, 4]) {
   })
 }
 
+test('one of two members keeps writing while the other one has stopped in order', () => {
+  const run = started({ nodes: 2, seed: 7, node: { usesKubernetes: false } })
+  const errors = keepWriting(run)
+  run.stop('jackdaw-1', () => {})
+  run.clock.advance(20_000)
+  run.start('jackdaw-1')
+  run.untilReady()
+  assert.equal(errors, [])
+  run.close()
+})
+
 test('scaling from one member to five and back fails no write, also if the new pods start slowly', () => {
   const run = started({ nodes: 1, seed: 6 })
   const errors = keepWriting(run)

@@ -160,6 +160,12 @@ test('a batch stops before a key of another member, and before a write that must
   assert.is(one.member.written.length, 1)
 })
 
+test('no batch runs while a slot waits for its majority lease', () => {
+  const one = setting()
+  one.member.hasUnconfirmedSlots = true
+  assert.is(execute(one, [['a', '1']]).executed, 0)
+})
+
 test('a batch stops before a write that does not fit into memory', () => {
   const one = setting({ maxMemoryBytes: 1024 * 1024, evictionPolicy: 'noeviction' })
   const value = 'v'.repeat(4000)
