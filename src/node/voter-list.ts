@@ -9,6 +9,7 @@ import type { Candidate, DiscoverySnapshot } from '../discovery/index.ts'
 import type { Member, Swim } from '../membership/index.ts'
 import { isLive } from '../model/member-state.ts'
 import type { ListedVoters } from '../replication/index.ts'
+import { NOT_RUNNING_MS } from './options.ts'
 
 export interface VoterListParts {
   readonly membership: Pick<Swim, 'self' | 'member'>
@@ -25,6 +26,8 @@ export class VoterList {
   #runsSinceMs = new Map<string | null, number>()
   /** The names that this member has seen alive, until they are known to have ended. */
   readonly #met = new Set<string>()
+  /** When this member last learned that another process has ended, in ms of the clock. */
+  #endedMs = Number.NEGATIVE_INFINITY
 
   constructor(parts: VoterListParts) {
     this.#parts = parts
@@ -45,6 +48,7 @@ export class VoterList {
     }
     const sinceMs = isLoaded ? nowMs : Number.NEGATIVE_INFINITY
     const running = snapshot.candidates.filter(({ isStopped }) => !isStopped).map(idOf)
+    if ([...this.#runsSinceMs.keys()].some((id) => !running.includes(id))) this.#endedMs = nowMs
     this.#runsSinceMs = new Map(running.map((id) => [id, this.#runsSinceMs.get(id) ?? sinceMs]))
     this.#snapshot = snapshot
   }
@@ -54,7 +58,9 @@ export class VoterList {
     const { candidates, isLoaded, wanted } = this.#snapshot
     for (const name of this.#met) {
       const member = membership.member(name)
-      if (member === undefined || isConfirmedGone(member)) this.#met.delete(name)
+      if (member !== undefined && !isConfirmedGone(member)) continue
+      this.#met.delete(name)
+      this.#endedMs = nowMs
     }
     const pods = new Map(candidates.map((candidate) => [nameOf(candidate), candidate]))
     const mayRun = new Map([[membership.self().name, true]])
@@ -82,11 +88,13 @@ export class VoterList {
   /**
    * Whether a process that this member has not met may own slots. A new process first waits
    * `startWaitMs` for the members that it cannot reach. Half of that is left for a late report.
+   * It does not wait if it has met a member, and one that has ended cannot tell of that any more.
    */
   #mayHaveStarted(pod: Candidate | undefined, nowMs: number): boolean {
     if (pod === undefined) return !this.#parts.usesKubernetes
     const sinceMs = this.#runsSinceMs.get(idOf(pod))
-    return sinceMs !== undefined && nowMs - sinceMs >= this.#parts.startWaitMs / 2
+    if (sinceMs === undefined) return false
+    return sinceMs <= this.#endedMs + NOT_RUNNING_MS || nowMs - sinceMs >= this.#parts.startWaitMs / 2
   }
 }
 

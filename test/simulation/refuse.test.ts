@@ -156,6 +156,22 @@ test('a minority does not become a majority by scaling down while the others sti
   run.close()
 })
 
+test('an isolated member does not write after all others were replaced by pods that it has not met', () => {
+  const run = started({ nodes: 3, seed: 8 })
+  const alone = run.instance('jackdaw-0')
+  split(run, [alone])
+  run.clock.advance(8000)
+  for (const name of ['jackdaw-1', 'jackdaw-2']) {
+    run.stop(name, () => {
+      run.start(name)
+      split(run, [alone])
+    })
+    run.clock.advance(7000)
+  }
+  assert.equal([results(run, alone), results(run, run.instance('jackdaw-1'))], [['PARTITIONED'], ['ok']])
+  run.close()
+})
+
 test('the last of three members accepts writes again when the pods of the crashed ones are deleted', () => {
   const run = started({ nodes: 3, seed: 5 })
   for (const name of ['jackdaw-1', 'jackdaw-2']) run.kill(name, true)

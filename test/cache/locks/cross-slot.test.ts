@@ -199,6 +199,26 @@ test('a request that runs for longer than its locks fails at once and writes not
   assert.equal([runs, errors, read(cluster, one), lockedSlots(cluster)], [1, ['TRY_AGAIN'], undefined, 0])
 })
 
+test('a member that has begun to refuse writes since it gave a lock writes nothing', () => {
+  const cluster = new CacheCluster()
+  const [one, two] = keysOfAll(cluster)
+  cluster.cache('c').atomically({
+    keys: [Buffer.from(one), Buffer.from(two)],
+    ack: AckMode.Local,
+    requester: null,
+    origin: '',
+    run: (execute) => {
+      execute(setOf(one, 'v'))
+      cluster.ownerOf(one).refusesWrites = true
+    },
+    encode: () => Buffer.alloc(0),
+    onResult: () => {},
+    done: () => {},
+  })
+  cluster.clock.advance(6000)
+  assert.is(read(cluster, one), undefined)
+})
+
 test('a member that cannot be reached: nothing is written, and the transaction waits for it', () => {
   const cluster = new CacheCluster()
   const [one, two] = keysOfAll(cluster)
