@@ -61,16 +61,23 @@ export class WriterWatch {
       if (other !== instance && !other.clock.paused && other.node.internals.replication.acceptsWrites(slot))
         this.#verdict.broken('refuse leaves one writer', `${what}, for which ${other.name} accepts writes too`)
     }
+    // The network may have healed since the last look.
+    if (clock.now() - (this.#quorumMs.get(instance) ?? 0) > QUORUM_MS) this.#look()
     const sinceMs = Math.round(clock.now() - (this.#quorumMs.get(instance) ?? Number.NEGATIVE_INFINITY))
     if (sinceMs > QUORUM_MS)
       this.#verdict.broken('minorities refuse writes', `${what}, ${sinceMs} ms after it could last reach a quorum`)
   }
 
-  /** Whether `other` has just started, and the member has not met it. */
-  #isNewTo({ node }: Instance, other: Instance): boolean {
+  /**
+   * Whether `other` does not count as running for the member: it has said that it leaves, or the
+   * member has not met it, and it has just started or is one of two (docs/operating/failures.md).
+   */
+  #isIgnoredBy({ node }: Instance, other: Instance): boolean {
     const { name, generation } = other.node.internals.membership.self()
+    const known = node.internals.membership.member(name)
+    if (known?.generation === generation) return known.state === 'left'
     const ageMs = this.#cluster.clock.now() - (this.#startedMs.get(other) ?? 0)
-    return ageMs < START_WAIT_MS && node.internals.membership.member(name)?.generation !== generation
+    return ageMs < START_WAIT_MS || (this.#cluster.platform.replicas === 2 && known?.state === 'left')
   }
 
   #look(): void {
@@ -79,7 +86,7 @@ export class WriterWatch {
     const hasCrashed = [...this.#crashed].some((name) => platform.ordinalOf(name) < platform.replicas)
     for (const instance of instances.values()) {
       const side = this.#faults.sideOf(instance)
-      const isAll = [...instances.values()].every((other) => side.includes(other) || this.#isNewTo(instance, other))
+      const isAll = [...instances.values()].every((other) => side.includes(other) || this.#isIgnoredBy(instance, other))
       if (2 * side.length > this.#expected || (isAll && !hasCrashed)) this.#quorumMs.set(instance, clock.now())
     }
   }
