@@ -238,11 +238,16 @@ export class Recovery {
 
   /** An older version must not stay if there is no room for this one. `#handle` has its key. */
   #apply(entry: Entry, slot?: number): void {
-    if (this.#store.apply(entry, this.#nowMs, slot, this.#handle) !== 'full') return
-    this.#refused++
+    const outcome = this.#store.apply(entry, this.#nowMs, slot, this.#handle)
+    if (outcome === 'applied' || outcome === 'same') return
+    if (outcome === 'full') this.#refused++
     const { key, keyStart, keyEnd } = entry
     const found = this.#found
-    if (this.#store.peek(key, keyStart, keyEnd, found)) this.#store.drop(key, keyStart, keyEnd, found)
+    if (!this.#store.peek(key, keyStart, keyEnd, found)) return
+    // The log omits expiry and purges, and a later entry can have an earlier creation stamp.
+    const wasRemoved = outcome === 'stale' && compareVersions(found, entry) < 0
+    if (outcome === 'full' || wasRemoved) this.#store.drop(key, keyStart, keyEnd, found)
+    if (wasRemoved && this.#store.apply(entry, this.#nowMs, slot) === 'full') this.#refused++
   }
 
   /** Without the version before it, the earlier one stays, as if the change had been lost. */

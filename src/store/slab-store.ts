@@ -132,8 +132,7 @@ export class SlabStore implements Store {
     )
     this.#eviction = new EvictionRanking(options.evictionPolicy, random)
     const onDrop = (entry: Entry, slot: number, reason: DropReason): void => {
-      // A later entry of the key can have an earlier creation stamp, so recovery must know.
-      this.log?.dropped(entry)
+      if (reason === 'evicted') this.log?.dropped(entry)
       options.onDrop?.(entry, slot, reason)
     }
     this.#evictor = new Evictor(this.#indexes, { ...options, onDrop }, this.#eviction, random)
