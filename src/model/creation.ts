@@ -9,7 +9,8 @@
  *
  * A primary without the entries of its slot can only guess that a key is absent. The milliseconds
  * of such a creation are negative. A guess therefore loses against every other entry, and against
- * an earlier guess.
+ * an earlier guess. Its change of a value that it has counts as old as that value (`baseMs`), and
+ * loses against the changes that it has missed.
  */
 import { AT_VERSION, type Entry } from './entry.ts'
 import { compareVersions } from './version.ts'
@@ -23,6 +24,10 @@ export function creationCounter({ createdMs, createdCounter, counter }: Entry): 
   return createdMs === AT_VERSION ? counter : createdCounter
 }
 
+export function baseMsOf({ baseMs, ms }: Entry): number {
+  return baseMs === AT_VERSION ? ms : baseMs
+}
+
 /** Gives `entry` the creation stamp of `source`, which may be the same object. */
 export function keepCreation(entry: Entry, source: Entry): void {
   entry.createdCounter = creationCounter(source)
@@ -31,5 +36,10 @@ export function keepCreation(entry: Entry, source: Entry): void {
 
 /** Above 0 if `a` wins against `b`. 0 only for the same write. */
 export function compareEntries(a: Entry, b: Entry): number {
-  return creationMs(a) - creationMs(b) || creationCounter(a) - creationCounter(b) || compareVersions(a, b)
+  return (
+    creationMs(a) - creationMs(b) ||
+    creationCounter(a) - creationCounter(b) ||
+    baseMsOf(a) - baseMsOf(b) ||
+    compareVersions(a, b)
+  )
 }

@@ -38,7 +38,7 @@ const GUESS = 2 ** 47
  * Maximum number of bytes that `encodeEntry` adds to key, value and writer of an entry without
  * tags.
  */
-export const ENTRY_OVERHEAD = 32
+export const ENTRY_OVERHEAD = 39
 
 const NAMES = new NameCache()
 
@@ -113,8 +113,8 @@ export function decodeEntry(reader: ByteReader, into: Entry): Entry {
   const valueLength = reader.u32()
   const valueStart = reader.skip(valueLength)
   into.setValue(buffer, valueStart, valueStart + valueLength)
-  if ((flags & FLAG_CREATED) === 0) into.createdMs = AT_VERSION
-  else decodeCreation(reader, into)
+  into.createdMs = into.baseMs = AT_VERSION
+  if ((flags & FLAG_CREATED) !== 0) decodeCreation(reader, into)
   if ((flags & FLAG_TAGS) === 0) into.tagsLength = 0
   else decodeTags(reader, into)
   return into
@@ -136,22 +136,26 @@ export function keyEndAt(buffer: Buffer, keyStart: number): number {
   return keyStart + (((buffer[keyStart - 2] as number) << 8) | (buffer[keyStart - 1] as number))
 }
 
-function encodeCreation(writer: ByteWriter, { createdMs, createdCounter }: Entry): void {
-  const at = writer.claim(STAMP_BYTES)
+function encodeCreation(writer: ByteWriter, { createdMs, createdCounter, baseMs }: Entry): void {
+  const at = writer.claim(STAMP_BYTES + 1)
   const { buffer } = writer
   putMs(buffer, at, createdMs < 0 ? GUESS - createdMs : createdMs)
   buffer[at + 6] = createdCounter >>> 8
   buffer[at + 7] = createdCounter
+  buffer[at + 8] = baseMs === AT_VERSION ? 0 : 1
+  if (baseMs !== AT_VERSION) writer.u48(baseMs)
 }
 
 function decodeCreation(reader: ByteReader, into: Entry): void {
   const { buffer } = reader
-  const at = reader.skip(STAMP_BYTES)
+  const at = reader.skip(STAMP_BYTES + 1)
   const ms = msAt(buffer, at)
   into.createdMs = ms >= GUESS ? GUESS - ms : ms
   into.createdCounter = ((buffer[at + 6] as number) << 8) | (buffer[at + 7] as number)
+  if (buffer[at + 8] !== 0) into.baseMs = reader.u48()
   // No later write of the key could replace such an entry.
-  if (into.createdMs > into.ms) throw new MalformedError('an entry that was created after its version')
+  if (Math.max(into.createdMs, into.baseMs) > into.ms)
+    throw new MalformedError('an entry that was created after its version')
 }
 
 function putMs(buffer: Buffer, at: number, ms: number): void {

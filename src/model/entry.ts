@@ -13,7 +13,7 @@ export { isCollection, ValueKind } from './item.ts'
 export const NEVER = 0
 /** `expiresAtMs` of an entry that has ended because one of its tags was invalidated. */
 export const INVALIDATED = 1
-/** `createdMs` of an entry whose version is its creation stamp. It needs no bytes. */
+/** Stands for the version of an entry in its other stamps, which need no bytes then. */
 export const AT_VERSION = 0
 
 export class Entry extends Item {
@@ -30,6 +30,11 @@ export class Entry extends Item {
   /** The creation stamp of the value (`creation.ts`), or `AT_VERSION`. */
   createdMs: number = AT_VERSION
   createdCounter = 0
+  /**
+   * For a change by a primary that may be behind: the milliseconds of the last version that it can
+   * rely on. Otherwise `AT_VERSION`.
+   */
+  baseMs: number = AT_VERSION
   /**
    * What observers are told of this write. Neither stored nor encoded.
    */
@@ -60,6 +65,7 @@ export class Entry extends Item {
     copy.needsTombstone = this.needsTombstone
     copy.createdMs = this.createdMs
     copy.createdCounter = this.createdCounter
+    copy.baseMs = this.baseMs
     copy.event = this.event
     copy.origin = this.origin
     return copy.setVersion(this.ms, this.counter, this.writer)

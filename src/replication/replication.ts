@@ -99,9 +99,9 @@ export class Replication {
   #lastOfferScanMs = 0
   #majoritySinceMs: number | null = null
   #mayMergeUntilMs = 0
-  #hearsMajority = false
-  /** When this member last heard from a majority, in ms since 1970. */
-  #heardMajorityMs = 0
+  #hearsHalf = false
+  /** When this member last heard at least half of the members, in ms since 1970. */
+  #heardHalfMs = 0
   #deposed = new Map<Term, SlotSet>()
   #deposedTotal = 0
 
@@ -275,7 +275,7 @@ export class Replication {
   /** Up to when this primary has all writes of the slot, in ms since 1970. Usually infinite. */
   completeMs(slot: number): number {
     const heldMs = this.#context.checkpoints.heldMs(slot)
-    return this.#hearsMajority ? heldMs : Math.min(heldMs, this.#heardMajorityMs)
+    return this.#hearsHalf ? heldMs : Math.min(heldMs, this.#heardHalfMs)
   }
 
   otherMembers(): readonly string[] {
@@ -422,6 +422,7 @@ export class Replication {
   }
 
   memberPresent(peer: PeerIdentity): void {
+    this.#expectMerge()
     this.#lostSlots.memberPresent(peer)
     this.#replicas.memberPresent(peer)
   }
@@ -581,13 +582,17 @@ export class Replication {
     }
   }
 
+  #expectMerge(): void {
+    this.#mayMergeUntilMs = this.#context.clock.now() + MERGE_MS
+  }
+
   /** Members that cannot be heard may serve the slots of this one. */
   #noteSilence(nowMs: number): void {
     const senders = [...this.#replicas.all()]
     const heard = senders.filter((sender) => sender.silentMs(nowMs) <= ISOLATED_MS).length
-    if (!this.#view.allPresent || heard < senders.length) this.#mayMergeUntilMs = nowMs + MERGE_MS
-    this.#hearsMajority = this.#view.quorum() === 'most' && 2 * (heard + 1) > senders.length + 1
-    if (this.#hearsMajority) this.#heardMajorityMs = this.#context.hybrid.physicalMs()
+    if (!this.#view.allPresent || heard < senders.length) this.#expectMerge()
+    this.#hearsHalf = this.#view.quorum() !== 'few' && 2 * (heard + 1) >= senders.length + 1
+    if (this.#hearsHalf) this.#heardHalfMs = this.#context.hybrid.physicalMs()
   }
 
   // Connections to other members.
@@ -613,9 +618,13 @@ export class Replication {
             : this.#localReplicas.apply(entry, slot)
           if (outcome === 'full') refused.add(slot)
         }
-        const number = readSnapshotMessage(message, apply, (slot) =>
-          this.#localReplicas.snapshotBegins(link.peer, slot),
-        )
+        const number = readSnapshotMessage(message, apply, (slot) => {
+          this.#localReplicas.snapshotBegins(link.peer, slot)
+          if (!this.#table.isPrimary(slot)) return
+          // A merge of many entries takes longer than the timers, which begin with the return.
+          this.#expectMerge()
+          this.#context.checkpoints.keepHolding()
+        })
         link.send(encodeSnapshotAck(number, refused))
       },
       closed: () => {},

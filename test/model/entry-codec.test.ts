@@ -56,12 +56,13 @@ test('every entry is decoded as it was encoded, into a reused object', () => {
   )
 })
 
-test('a creation stamp takes eight bytes, also for a guess, and must not be later than the version', () => {
+test('a creation stamp takes nine bytes, also for a guess, and must not be later than the version', () => {
   const decode = (entry: Held): Held => read(decodeEntry(new ByteReader(encode(entry)), new Entry()))
   for (const ms of [1, SAMPLE.ms, -SAMPLE.ms]) {
     const entry = { ...SAMPLE, created: { ms, counter: 300 } }
     assert.equal(decode(entry), entry)
-    assert.is(encode(entry).length, encode(SAMPLE).length + 8)
+    assert.is(encode(entry).length, encode(SAMPLE).length + 9)
+    assert.equal(decode({ ...entry, baseMs: SAMPLE.ms - 1 }), { ...entry, baseMs: SAMPLE.ms - 1 })
   }
   assert.throws(() => decode({ ...SAMPLE, created: { ms: SAMPLE.ms + 1, counter: 0 } }), /created after/)
 })

@@ -66,6 +66,7 @@ const WITH_A_COPY: Record<string, Case> = {
   'DEL, WATCH and SET': { before: set('old'), majority: remove, minority: watchedSet, left: undefined },
   'SET, INCR': { before: set('1000'), majority: set('0'), minority: increment('1'), left: '0' },
   'DEL, SADD': { before: addHundred, majority: remove, minority: addOne, left: undefined },
+  'INCR, INCR': { before: set('1'), majority: increment('500'), minority: increment('1'), left: '501' },
   'SADD to a new key on both sides': { majority: addHundred, minority: addOne, left: 100 },
   'a change of the minority alone stays': { before: addHundred, minority: addOne, left: 101 },
   'a new key of the minority alone stays': { minority: increment('1'), left: '1' },

@@ -553,9 +553,12 @@ function stepArbitrary(valueLengths: readonly number[]): fc.Arbitrary<Step> {
   const value = fc.record({ byte: fc.constantFrom('x', '\x00', '\xff'), length: fc.constantFrom(...valueLengths) })
   const lifeMs = fc.option(fc.integer({ min: -2, max: 40 }), { nil: null })
   // A creation before the version, or a guess.
-  const created = fc.option(fc.record({ agoMs: fc.nat(3), counter: fc.nat(1), sign: fc.constantFrom(1, -1) }), {
-    freq: 2,
-  })
+  const created = fc.option(
+    fc.record({ agoMs: fc.nat(3), counter: fc.nat(1), sign: fc.constantFrom(1, -1), hasBase: fc.boolean() }),
+    {
+      freq: 2,
+    },
+  )
   const few = fc.integer({ min: 1, max: 6 })
   const affix = fc.constantFrom(...AFFIXES)
   const after = fc.option(fc.constantFrom(...KEYS, 'ab\x00', 'zz'), { nil: null })
@@ -577,6 +580,7 @@ function stepArbitrary(valueLengths: readonly number[]): fc.Arbitrary<Step> {
           ...(of.created && {
             created: { ms: of.created.sign * (version.ms - 1 - of.created.agoMs), counter: of.created.counter },
           }),
+          ...(of.created?.hasBase && { baseMs: version.ms - 1 }),
         })
       },
     ),

@@ -44,7 +44,7 @@ import type { SlotOwnership } from '../ownership.ts'
 import { conditionHolds, KeyState } from './key-state.ts'
 import { LeaseEntries } from './lease-entries.ts'
 import { maxResponseBytes, type ValueLength } from './transaction-size.ts'
-import { basisOf, deriveFromAbsent, deriveFromLive, KeysRead } from './write-basis.ts'
+import { basisOf, deriveFromAbsent, deriveFromEntry, KeysRead } from './write-basis.ts'
 
 /** The store, or the entries of a transaction over several slots. */
 type Entries = Pick<Store, 'get' | 'peek' | 'describe' | 'hasRoom' | 'rules' | 'tagRules' | 'mayHaveLeases'>
@@ -548,10 +548,13 @@ export class OperationRunner {
     const token = operation.condition === Condition.IfLease ? operation : null
     if (token !== null) this.#hybrid.stampAt(token.ms, entry, laterStamp(token, this.#store.rules.highest), replaced)
     else this.#hybrid.stamp(entry, this.#store.rules.highest, replaced)
+    entry.createdMs = entry.baseMs = AT_VERSION
     const basis = basisOf(operation, entry)
-    if (basis === 'nothing') entry.createdMs = AT_VERSION
-    else if (replaced?.isLive(this.state.nowMs)) deriveFromLive(entry, basis, replaced)
-    else deriveFromAbsent(entry, replaced, this.#ownership.completeMs(slot), this.#store.rules)
+    if (basis !== 'nothing') {
+      const completeMs = this.#ownership.completeMs(slot)
+      if (replaced?.isLive(this.state.nowMs)) deriveFromEntry(entry, basis, replaced, completeMs)
+      else deriveFromAbsent(entry, replaced, completeMs, this.#store.rules)
+    }
     entry.writer = this.#name()
     entry.origin = operation.origin
     if (this.#ownership.write(entry, slot, handle, delta) === 'full') return false

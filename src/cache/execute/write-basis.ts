@@ -2,8 +2,8 @@
  * Write basis: how far a write depends on what it has found under its key, and the creation stamp
  * that follows from that (`model/creation.ts`).
  */
-import { keepCreation } from '../../model/creation.ts'
-import { AT_VERSION, type Entry } from '../../model/entry.ts'
+import { baseMsOf, keepCreation } from '../../model/creation.ts'
+import type { Entry } from '../../model/entry.ts'
 import { MAX_COUNTER } from '../../model/version.ts'
 import type { Store } from '../../store/index.ts'
 import { Condition, Flag, Op, type Operation } from '../operation.ts'
@@ -44,9 +44,13 @@ export class KeysRead {
   }
 }
 
-/** Sets the creation stamp of an entry that replaces the live entry `found`. */
-export function deriveFromLive(entry: Entry, basis: 'check' | 'value', found: Entry): void {
+/**
+ * Sets the stamps of an entry that replaces `found`. The entry has its version. The
+ * primary has all writes of the slot up to `completeMs`.
+ */
+export function deriveFromEntry(entry: Entry, basis: 'check' | 'value', found: Entry, completeMs: number): void {
   keepCreation(entry, found)
+  if (completeMs < entry.ms) entry.baseMs = baseMsOf(found)
   if (basis === 'value') return
   if (entry.createdCounter === MAX_COUNTER) entry.createdMs++
   entry.createdCounter = (entry.createdCounter + 1) & MAX_COUNTER
@@ -58,9 +62,8 @@ export function deriveFromLive(entry: Entry, basis: 'check' | 'value', found: En
  * up to `completeMs`, and whatever another member has created since then must win.
  */
 export function deriveFromAbsent(entry: Entry, stored: Entry | null, completeMs: number, rules: Store['rules']): void {
-  entry.createdMs = AT_VERSION
   if (completeMs >= entry.ms) return
-  if (stored !== null) keepCreation(entry, stored)
+  if (stored !== null) deriveFromEntry(entry, 'value', stored, completeMs)
   else if (completeMs === 0) {
     entry.createdMs = -entry.ms
     entry.createdCounter = entry.counter

@@ -101,12 +101,21 @@ export class Checkpoints {
 
   /** This member is about to take over the slot. */
   beforeTakeover(slot: number): void {
-    const { clock, members, store } = this.#options
-    // The first owner of a slot lacks nothing, unless a member has entries on its disk.
-    const isFirst = this.#table.term(slot) === null && store.log === null && members.unknown().length === 0
-    if (isFirst || this.#table.wasInSync(slot)) return
+    if (this.#table.wasInSync(slot) || this.#isNew(slot)) return
     this.#held.set(slot, this.restoredMs(slot))
-    this.#holdUntilMs = clock.now() + HOLD_CHECKPOINT_MS
+    this.keepHolding()
+  }
+
+  /** The held checkpoints stay held for `HOLD_CHECKPOINT_MS` from now. */
+  keepHolding(): void {
+    this.#holdUntilMs = this.#options.clock.now() + HOLD_CHECKPOINT_MS
+  }
+
+  /** Whether no member can have entries of the slot, in memory or on its disk. */
+  #isNew(slot: number): boolean {
+    const { members, store } = this.#options
+    if (this.#table.term(slot) !== null || this.#table.restored.has(slot)) return false
+    return store.log === null ? members.unknown().length === 0 : !members.isAnyAbsent()
   }
 
   /** Discards the restored entries for which the owner is right. O(entries of the slot). */
@@ -136,7 +145,7 @@ export class Checkpoints {
   ): void {
     const { hybrid, members, store } = this.#options
     const table = this.#table
-    if (members.isAnyAbsent()) this.#holdUntilMs = nowMs + HOLD_CHECKPOINT_MS
+    if (members.isAnyAbsent()) this.keepHolding()
     if (table.restored.size > 0 || (store.log !== null && this.#held.size > 0 && members.isAnyAbsent()))
       this.#mergeUntilMs = nowMs + RESTORED_MERGE_MS
     if (view.quorum() !== 'most') {

@@ -3,16 +3,17 @@
  *
  * Words of 32 bits after the first one of the block: 1 the last access, 2 the milliseconds of the
  * version (low), 3 its milliseconds (high 16 bits) and counter, 4 the length of the value and
- * flags, 5 the length of the key, a flag and the writer id. A temporary entry (one that expires, or
- * a tombstone) has four more: the expiry (low, high) and its neighbours in the expiry wheel. The
+ * flags, 5 the length of the key, two flags and the writer id. A temporary entry (one that expires,
+ * or a tombstone) has four more: the expiry (low, high) and its neighbours in the expiry wheel. The
  * bytes of key and value follow.
  *
- * If the creation stamp is not the version, it follows in the next two words. Tags come last: their
+ * If the creation stamp is not the version, it follows in the next two words, and so does
+ * `Entry.baseMs`. Tags come last: their
  * number and the length of their list, a link of the tag index for each tag, and the list.
  */
 
 import { type Bytes, compareBytes, copyBytes } from '../../lib/bytes.ts'
-import { creationCounter, creationMs } from '../../model/creation.ts'
+import { baseMsOf, creationCounter, creationMs } from '../../model/creation.ts'
 import { AT_VERSION, type Entry, NEVER, type ValueKind } from '../../model/entry.ts'
 import { countTags } from '../../model/tags.ts'
 import type { Arena } from './arena.ts'
@@ -53,10 +54,12 @@ const TEMPORARY_BIT = 16
 const NEEDS_TOMBSTONE_BIT = 32
 const LENGTH_SHIFT = 6
 
-/** In the word `KEY`, above the length: the record has a creation stamp. */
-const CREATED_BIT = 0x10000
-const WRITER_SHIFT = 17
-const CREATED_WORDS = 2
+/** In the word `KEY`, above the length: the number of stamps that follow the value. */
+const STAMPS_SHIFT = 16
+const STAMPS_BITS = 3 << STAMPS_SHIFT
+const WRITER_SHIFT = 18
+const STAMP_WORDS = 2
+const MAX_STAMPS = 2
 
 export const TAG_LINK_WORDS = 3
 
@@ -79,7 +82,7 @@ export class RecordLayout {
 
   /** Size of the block for an entry. */
   unitsFor(entry: Entry): number {
-    const fixed = HEADER_BYTES + (isTemporary(entry) ? TEMPORARY_BYTES : 0) + creationBytes(entry)
+    const fixed = HEADER_BYTES + (isTemporary(entry) ? TEMPORARY_BYTES : 0) + stampBytes(entry)
     if (entry.tagsLength > 0) {
       const words = Math.ceil((fixed + entry.bytes - entry.tagsLength) / 4) + 1 + TAG_LINK_WORDS * countTags(entry)
       return Math.ceil((4 * words + entry.tagsLength) / UNIT_BYTES)
@@ -89,7 +92,7 @@ export class RecordLayout {
 
   /** The largest block for an entry whose key and value have `bytes`. */
   mostUnitsFor(bytes: number): number {
-    return Math.ceil((HEADER_BYTES + TEMPORARY_BYTES + 4 * CREATED_WORDS + bytes) / UNIT_BYTES)
+    return Math.ceil((HEADER_BYTES + TEMPORARY_BYTES + 4 * STAMP_WORDS * MAX_STAMPS + bytes) / UNIT_BYTES)
   }
 
   /**
@@ -112,7 +115,7 @@ export class RecordLayout {
       (entry.tombstone ? TOMBSTONE_BIT : 0) |
       (temporary ? TEMPORARY_BIT : 0) |
       (temporary && entry.needsTombstone ? NEEDS_TOMBSTONE_BIT : 0)
-    words[at + KEY] = keyLength | (writer << WRITER_SHIFT) | (entry.createdMs === AT_VERSION ? 0 : CREATED_BIT)
+    words[at + KEY] = keyLength | (writer << WRITER_SHIFT) | (stampsOf(entry) << STAMPS_SHIFT)
     let to = unit * UNIT_BYTES + HEADER_BYTES
     if (temporary) {
       words[at + EXPIRY_LOW] = entry.expiresAtMs
@@ -122,7 +125,7 @@ export class RecordLayout {
     const bytes = arena.bytes[address >>> arena.shift] as Buffer
     copyBytes(entry.key, entry.keyStart, entry.keyEnd, bytes, to)
     copyBytes(entry.value, entry.valueStart, entry.valueEnd, bytes, to + keyLength)
-    if (entry.createdMs !== AT_VERSION) putCreation(words, to + keyLength + valueLength, entry)
+    if (entry.createdMs !== AT_VERSION) putStamps(words, to + keyLength + valueLength, entry)
     if (entry.tagsLength === 0) return
     const { tags, tagsStart, tagsLength } = entry
     const link = this.firstTagLink(address)
@@ -147,12 +150,12 @@ export class RecordLayout {
     const valueLength = valueEnd - valueStart
     const expires = entry.expiresAtMs !== NEVER
     const header = expires ? HEADER_BYTES + TEMPORARY_BYTES : HEADER_BYTES
-    const units = (header + keyLength + valueLength + creationBytes(entry) + UNIT_BYTES - 1) >>> UNIT_SHIFT
-    const created = entry.createdMs === AT_VERSION ? 0 : CREATED_BIT
+    const units = (header + keyLength + valueLength + stampBytes(entry) + UNIT_BYTES - 1) >>> UNIT_SHIFT
+    const stamps = stampsOf(entry) << STAMPS_SHIFT
     const hasValue = this.hasValue(address, entry)
     if (
       key >>> WRITER_SHIFT !== writer ||
-      (hasValue && (key & CREATED_BIT) !== created) ||
+      (hasValue && (key & STAMPS_BITS) !== stamps) ||
       (!hasValue && ((words[at] as number) >>> SIZE_SHIFT !== units || units > arena.sharedUnits)) ||
       ((words[at + VALUE] as number) & (TEMPORARY_BIT | TOMBSTONE_BIT)) !== (expires ? TEMPORARY_BIT : 0) ||
       ((words[at + VALUE] as number) & TAGGED) === TAGGED ||
@@ -173,8 +176,8 @@ export class RecordLayout {
       words[at + EXPIRY_LOW] = entry.expiresAtMs
       words[at + EXPIRY_HIGH] = Math.floor(entry.expiresAtMs / 2 ** 32)
     }
-    words[at + KEY] = (key & ~CREATED_BIT) | created
-    if (created !== 0) putCreation(words, 4 * at + header + keyLength + valueLength, entry)
+    words[at + KEY] = (key & ~STAMPS_BITS) | stamps
+    if (stamps !== 0) putStamps(words, 4 * at + header + keyLength + valueLength, entry)
     if (!hasValue)
       copyBytes(
         entry.value,
@@ -220,17 +223,14 @@ export class RecordLayout {
     into.ms = (high & 0xffff) * 2 ** 32 + (words[at + MS_LOW] as number)
     into.counter = high >>> 16
     into.writer = this.#writers.nameOf(key >>> WRITER_SHIFT)
-    into.createdMs = AT_VERSION
-    if ((key & CREATED_BIT) !== 0) {
-      into.createdMs = creationMsAt(words, wordAfter(into.valueEnd))
-      into.createdCounter = (words[wordAfter(into.valueEnd) + 1] as number) & 0xffff
-    }
+    into.createdMs = into.baseMs = AT_VERSION
+    if ((key & STAMPS_BITS) !== 0) readStamps(words, (key & STAMPS_BITS) >>> STAMPS_SHIFT, into)
     into.tagsLength = 0
     if ((value & TAGGED) === TAGGED) this.#readTags(words, into)
   }
 
   #readTags(words: Uint32Array, into: Entry): void {
-    const at = wordAfter(into.valueEnd) + creationBytes(into) / 4
+    const at = wordAfter(into.valueEnd) + stampBytes(into) / 4
     const sizes = words[at] as number
     into.kind = (into.kind - TAGGED) as ValueKind
     into.setTags(into.value, 4 * (at + 1 + TAG_LINK_WORDS * (sizes >>> 16)), sizes & 0xffff)
@@ -242,7 +242,7 @@ export class RecordLayout {
 
   /** The position in `wordsOf`. Only for an entry with tags, like `tagCount`. */
   firstTagLink(address: number): number {
-    return this.#afterValue(address) + (this.#hasCreation(address) ? CREATED_WORDS : 0) + 1
+    return this.#afterValue(address) + STAMP_WORDS * this.#stamps(address) + 1
   }
 
   tagCount(address: number): number {
@@ -298,17 +298,22 @@ export class RecordLayout {
 
   /** As `creationMs`. */
   creationMsOf(address: number): number {
-    if (!this.#hasCreation(address)) return this.msOf(address)
-    return creationMsAt(this.wordsOf(address), this.#afterValue(address))
+    if (this.#stamps(address) === 0) return this.msOf(address)
+    return stampMsAt(this.wordsOf(address), this.#afterValue(address))
   }
 
   creationCounterOf(address: number): number {
-    if (!this.#hasCreation(address)) return this.counterOf(address)
+    if (this.#stamps(address) === 0) return this.counterOf(address)
     return (this.wordsOf(address)[this.#afterValue(address) + 1] as number) & 0xffff
   }
 
-  #hasCreation(address: number): boolean {
-    return (this.#word(address, KEY) & CREATED_BIT) !== 0
+  #baseMsOf(address: number): number {
+    if (this.#stamps(address) < MAX_STAMPS) return this.msOf(address)
+    return stampMsAt(this.wordsOf(address), this.#afterValue(address) + STAMP_WORDS)
+  }
+
+  #stamps(address: number): number {
+    return (this.#word(address, KEY) & STAMPS_BITS) >>> STAMPS_SHIFT
   }
 
   /** The position in `wordsOf`. */
@@ -346,9 +351,11 @@ export class RecordLayout {
 
   /** Compares a stored entry with another one, like `compareEntries`. */
   compareEntry(address: number, entry: Entry): number {
-    if (entry.createdMs !== AT_VERSION || this.#hasCreation(address)) {
+    if (entry.createdMs !== AT_VERSION || this.#stamps(address) > 0) {
       const order =
-        this.creationMsOf(address) - creationMs(entry) || this.creationCounterOf(address) - creationCounter(entry)
+        this.creationMsOf(address) - creationMs(entry) ||
+        this.creationCounterOf(address) - creationCounter(entry) ||
+        this.#baseMsOf(address) - baseMsOf(entry)
       if (order !== 0) return order
     }
     return this.compareVersion(address, entry.ms, entry.counter, entry.writer)
@@ -477,18 +484,33 @@ function wordAfter(byte: number): number {
   return (byte + 3) >>> 2
 }
 
-function creationBytes(entry: Entry): number {
-  return entry.createdMs === AT_VERSION ? 0 : 4 * CREATED_WORDS
+function stampsOf({ createdMs, baseMs }: Entry): number {
+  return createdMs === AT_VERSION ? 0 : baseMs === AT_VERSION ? 1 : 2
+}
+
+function stampBytes(entry: Entry): number {
+  return 4 * STAMP_WORDS * stampsOf(entry)
+}
+
+function putStamps(words: Uint32Array, valueEnd: number, { createdMs, createdCounter, baseMs }: Entry): void {
+  putStamp(words, wordAfter(valueEnd), createdMs, createdCounter)
+  if (baseMs !== AT_VERSION) putStamp(words, wordAfter(valueEnd) + STAMP_WORDS, baseMs, 0)
+}
+
+function readStamps(words: Uint32Array, stamps: number, into: Entry): void {
+  const at = wordAfter(into.valueEnd)
+  into.createdMs = stampMsAt(words, at)
+  into.createdCounter = (words[at + 1] as number) & 0xffff
+  if (stamps === MAX_STAMPS) into.baseMs = stampMsAt(words, at + STAMP_WORDS)
 }
 
 /** The low 32 bits of the milliseconds, then their signed high 16 bits and the counter. */
-function putCreation(words: Uint32Array, valueEnd: number, { createdMs, createdCounter }: Entry): void {
-  const at = wordAfter(valueEnd)
-  words[at] = createdMs
-  words[at + 1] = (Math.floor(createdMs / 2 ** 32) << 16) | createdCounter
+function putStamp(words: Uint32Array, at: number, ms: number, counter: number): void {
+  words[at] = ms
+  words[at + 1] = (Math.floor(ms / 2 ** 32) << 16) | counter
 }
 
-function creationMsAt(words: Uint32Array, at: number): number {
+function stampMsAt(words: Uint32Array, at: number): number {
   return ((words[at + 1] as number) >> 16) * 2 ** 32 + (words[at] as number)
 }
 

@@ -1,10 +1,10 @@
 /**
- * Writer ids: a 15-bit number for each member whose versions are stored. A number is reused after
+ * Writer ids: a 14-bit number for each member whose versions are stored. A number is reused after
  * the last entry with it is gone.
  */
 import assert from 'node:assert/strict'
 
-const MAX_WRITERS = 2 ** 15
+const MAX_WRITERS = 2 ** 14
 
 export class WriterIds {
   readonly #numbers = new Map<string, number>()
