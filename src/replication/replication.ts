@@ -591,7 +591,7 @@ export class Replication {
     const senders = [...this.#replicas.all()]
     const heard = senders.filter((sender) => sender.silentMs(nowMs) <= ISOLATED_MS).length
     if (!this.#view.allPresent || heard < senders.length) this.#expectMerge()
-    this.#hearsHalf = this.#view.quorum() !== 'few' && 2 * (heard + 1) >= senders.length + 1
+    this.#hearsHalf = 2 * (heard + 1) >= this.#view.size
     if (this.#hearsHalf) this.#heardHalfMs = this.#context.hybrid.physicalMs()
   }
 

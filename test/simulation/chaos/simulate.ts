@@ -17,6 +17,8 @@ import type { Outcome } from './chaos.ts'
 import { MUTANTS } from './mutants.ts'
 import { INVARIANTS } from './verdict.ts'
 
+/** Seeds run faster with a large young generation. */
+const SEMI_SPACE = '--max-semi-space-size=64'
 const SEEDS = fileURLToPath(new URL('./seeds.ts', import.meta.url))
 const PROGRESS_EVERY = 500
 
@@ -59,7 +61,7 @@ function runSome(from: number, to: number, step: number, tally: Tally, children:
     values.mutant === undefined ? [] : ['--mutant', values.mutant, '--stop'],
     values.slots === undefined ? [] : ['--slots', values.slots],
   ]
-  const child = spawn(process.execPath, [SEEDS, String(from), String(to), String(step), ...passed.flat()], {
+  const child = spawn(process.execPath, [SEMI_SPACE, SEEDS, String(from), String(to), String(step), ...passed.flat()], {
     stdio: ['ignore', 'pipe', 'inherit'],
   })
   children.add(child)
