@@ -4,6 +4,9 @@
  * Some wait for each reply, and so they all stop at the start of a failover. Another one sends on a
  * timer, so that requests of different ages wait at different members. Each request has a
  * connection to itself while it waits.
+ *
+ * Many concurrent writes of one key can explain almost any result. So a further client sends pairs
+ * to keys of its own: it replaces a value, changes it a little later without waiting, and reads it.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Process } from '../support/processes.ts'
@@ -12,6 +15,7 @@ import { until } from '../support/until.ts'
 import { isRead, nowUs, type Operation } from './history.ts'
 
 const KEYS = 8
+const PAIR_KEYS = 48
 const WAITING_CLIENTS = 4
 const PAUSE_MS = 5
 /**
@@ -74,6 +78,7 @@ export class Clients {
     this.#keys = Array.from({ length: KEYS }, (_, i) => `${prefix}-${i}`)
     this.#loops = Array.from({ length: WAITING_CLIENTS }, () => this.#repeat(() => this.#send(draw(this.#keys))))
     this.#loops.push(this.#repeat(() => this.#sendWithoutWaiting(draw(this.#keys))))
+    for (let i = 0; i < PAIR_KEYS; i++) this.#loops.push(this.#repeat(() => this.#sendPair(`${prefix}-pair-${i}`)))
   }
 
   /** Waits for this many further replies for each key. */
@@ -105,8 +110,15 @@ export class Clients {
     if (open.length < 2 || (open.length < MAX_OPEN && sinceLastMs >= SPREAD_MS)) void this.#send(key)
   }
 
-  async #send(key: string): Promise<void> {
-    const command = draw(DRAWN)
+  async #sendPair(key: string): Promise<void> {
+    await sleep(Math.random() * 2 * SPREAD_MS)
+    const replaced = this.#send(key, draw(['SET', 'SET', 'DEL']))
+    await sleep(SPREAD_MS)
+    await Promise.all([replaced, this.#send(key, draw(['EXPIRE', 'INCR', 'script']))])
+    await this.#send(key, 'GET')
+  }
+
+  async #send(key: string, command: string = draw(DRAWN)): Promise<void> {
     const argument = String(++this.#sent * ARGUMENT_STEP)
     const operation: Operation = { key, command, argument, reply: null, sentUs: nowUs(), repliedUs: 0 }
     this.#open.add(operation)
