@@ -57,6 +57,8 @@ export class MajorityLease {
   readonly #confirmations = new Map<string, Confirmation>()
   readonly #requests = new Map<string, Request>()
   #number = 0
+  /** The `primaryVersion` at the last tick. */
+  #seenVersion = 0
   /** The slots that a quorum has confirmed until at least `#untilMs`, in ms of the clock. */
   #held = new SlotSet()
   #untilMs = Number.NEGATIVE_INFINITY
@@ -96,8 +98,11 @@ export class MajorityLease {
     const { clock, table, view } = this.#context
     const nowMs = clock.now()
     const slots = table.primarySet()
-    // The next request releases the other slots, so nothing that was confirmed for them may count.
-    for (const earlier of [...this.#confirmations.values(), ...this.#requests.values()]) earlier.slots.retainAll(slots)
+    if (this.#seenVersion !== table.primaryVersion) {
+      this.#seenVersion = table.primaryVersion
+      // The next request releases the other slots, so their confirmations must not count.
+      for (const last of [...this.#confirmations.values(), ...this.#requests.values()]) last.slots.retainAll(slots)
+    }
     for (const [name, { untilMs }] of this.#confirmations) if (untilMs <= nowMs) this.#confirmations.delete(name)
     for (const [name, { dueMs }] of this.#requests) if (dueMs <= nowMs) this.#requests.delete(name)
     for (const { name } of view().present()) {
@@ -127,7 +132,7 @@ export class MajorityLease {
       const confirmed = SlotSet.decode(reader).retainAll(request.slots)
       const voters = decodeVoters(reader)
       this.#confirmations.set(name, { name, untilMs: sentMs + LEASE_MS, voters, slots: confirmed })
-      request.dueMs = sentMs + (confirmed.equals(request.slots) ? RENEW_MS : RETRY_MS)
+      request.dueMs = sentMs + (confirmed.size === request.slots.size ? RENEW_MS : RETRY_MS)
     }
     if (name === self().name) {
       read(this.#confirm(writer.toBuffer()))
@@ -175,7 +180,7 @@ export class MajorityLease {
     if (nowMs < this.#untilMs ? !held.equals(this.#held) : held.size > 0) routesChangedSoon()
     this.#held = held
     this.#untilMs = untilMs
-    this.#completeVersion = held.equals(slots) ? table.primaryVersion : 0
+    this.#completeVersion = held.size === slots.size ? table.primaryVersion : 0
     this.#decideRefusal(quorumUntilMs(voters, all) > nowMs, voters, nowMs)
   }
 
@@ -193,10 +198,15 @@ export class MajorityLease {
   }
 }
 
-/** Divides slots into groups that the same members have confirmed. Usually there is one. */
+/**
+ * Divides slots into groups that the same members have confirmed. Usually there is one. The
+ * confirmations have no other slots.
+ */
 function groupByVotes(slots: SlotSet, all: readonly Confirmation[]): { slots: SlotSet; votes: Vote[] }[] {
-  let groups = [{ slots, votes: [] as Vote[] }]
+  const isWhole = (confirmation: Confirmation): boolean => confirmation.slots.size === slots.size
+  let groups = [{ slots, votes: all.filter(isWhole) }]
   for (const confirmation of all) {
+    if (isWhole(confirmation)) continue
     groups = groups
       .flatMap((group) => [
         { slots: group.slots.copy().retainAll(confirmation.slots), votes: [...group.votes, confirmation] },
