@@ -47,9 +47,9 @@ export type Quorum = 'most' | 'half' | 'few'
 export class ClusterView {
   readonly ring: Ring
   readonly replicas: number
-  /** Number of members that were met and may be running, with this one. */
+  /** Number of members that may be running, met or not, with this one. */
   readonly size: number
-  /** Fewer than half of them are live. */
+  /** Fewer than half of the members that were met and may be running are live. */
   readonly isMinority: boolean
   /** All members that may be running are live. */
   readonly allPresent: boolean
@@ -66,7 +66,7 @@ export class ClusterView {
     const met = new Set([...this.ring.names, ...(input.missing ?? [])])
     const { counted, present } = this.#count(met)
     const all = this.#count(new Set([...met, ...(input.expected ?? [])]))
-    this.size = counted
+    this.size = all.counted
     this.isMinority = present * 2 < counted
     this.allPresent = all.present === all.counted
     this.#quorum = all.present * 2 > all.counted ? 'most' : this.isMinority ? 'few' : 'half'
