@@ -5,8 +5,11 @@
 import { showAsJson } from '../../../src/collections/index.ts'
 import { compareEntries, creationMs } from '../../../src/model/creation.ts'
 import { Entry, isCollection } from '../../../src/model/entry.ts'
+import { MAX_SKEW_MS } from '../../../src/model/hybrid-clock.ts'
 import { ValueKind } from '../../../src/model/item.ts'
 import { SLOT_COUNT } from '../../../src/model/slot.ts'
+import { formatVersion } from '../../../src/model/version.ts'
+import { TOMBSTONE_MS } from '../../../src/node/options.ts'
 import { sameTerm } from '../../../src/placement/index.ts'
 import type { Cluster, Instance } from '../../support/cluster.ts'
 import type { Faults } from './faults.ts'
@@ -94,6 +97,7 @@ export class DataWatch {
     const dropped = replication.onEntryDropped.bind(replication)
     replication.onEntryDropped = (entry, slot, evicted) => {
       const wasComplete = replication.isInSync(slot)
+      if (entry.tombstone) this.#beforePurge(instance, entry)
       if (evicted) this.#trace.effect(`${instance.name} evicts ${entry.keyBytes()} of ${entry.ms}-${entry.counter}`)
       dropped(entry, slot, evicted)
       if (wasComplete && !replication.isInSync(slot)) {
@@ -206,6 +210,14 @@ export class DataWatch {
     const theirs = primary.node.internals.store.slotDigest(slot)
     if (own.high === theirs.high && own.low === theirs.low) return null
     return entriesOf(primary, slot).find((entry) => !holds(instance, entry)) ?? null
+  }
+
+  #beforePurge({ name }: Instance, entry: Entry): void {
+    const write = this.#history.keys.get(entry.keyBytes().toString())?.writeOf(formatVersion(entry))
+    if (write === undefined || this.#plan.kind === 'pressure') return
+    const ageMs = Math.round(this.#cluster.clock.now() - write.atMs)
+    if (ageMs < (this.#plan.lifetimes.tombstoneMs ?? TOMBSTONE_MS) - MAX_SKEW_MS)
+      this.#verdict.broken('tombstones live long enough', `${name} purges ${entry.keyBytes()} after ${ageMs} ms`)
   }
 
   #beforeDrop(instance: Instance, slot: number): void {

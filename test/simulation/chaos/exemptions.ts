@@ -25,7 +25,8 @@ export const EXEMPTIONS = {
     'If a second member ends before the lost copies are replaced, writes that only these two had are lost.',
   'power cut': 'If all members lose power, the writes of the last 2 s can be lost.',
   'old volume': 'A write that returns with a volume can replace the changes that were made without it.',
-  purged: 'A member that returns from a partition discards the entries that a purged tombstone may have deleted.',
+  purged:
+    'A member that returns from a partition discards the entries that a purged tombstone or an evicted entry may have replaced.',
   evicted: 'A key that any of its copies has evicted can be missing.',
   flushed: 'A flush also deletes what is written while it runs, and up to 200 ms later.',
   clocks: 'An entry or a lease can end earlier or later by as much as the clocks of members differ or step.',
@@ -173,7 +174,8 @@ export class Exemptions {
     if (isGuessed(rival) && !isFromMissing(change)) return null
     // A member that is cut off can still replace the value without a confirmation, for a second.
     const isReplaced = rival.base !== change.base && !isConfirmed(rival.base)
-    if (!isReplaced && this.#hasOneWriter(change, seen))
+    const since = { fromMs: Math.min(rival.atMs, change.atMs), toMs: seen.toMs }
+    if (!isReplaced && this.#hasOneWriter(change, seen) && this.#timeline.keptAllButOne(since))
       return rival.atMs < change.atMs ? this.#close(rival.write as Write, change) : null
     // A change that is in flight when a partition begins reaches only one side.
     if (this.#timeline.isDivided(history.slot, { fromMs: change.atMs, toMs: change.atMs + LAST_MOMENTS_MS }))

@@ -387,4 +387,59 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     file: 'collections.test.ts',
     test: 'a replica without the previous version gets the whole value',
   },
+  'change-creates-value': {
+    consequence: 'an EXPIRE or INCR on the other side of a partition brings back a deleted value',
+    rewrites: [
+      {
+        file: 'cache/execute/operation-runner.ts',
+        find: 'deriveFromEntry(entry, basis, replaced, completeMs)',
+        replace: 'entry.createdMs = AT_VERSION',
+      },
+    ],
+    seed: 2,
+  },
+  'absence-trusted': {
+    consequence: 'what a member without a copy derives from a missing key replaces the real value',
+    rewrites: [{ file: 'cache/execute/write-basis.ts', find: 'if (completeMs >= entry.ms) return', replace: 'return' }],
+    seed: 2,
+  },
+  'outdated-change-wins': {
+    consequence: 'the change of an outdated value replaces the confirmed changes of the majority',
+    rewrites: [
+      {
+        file: 'cache/execute/write-basis.ts',
+        find: 'if (completeMs < entry.ms) entry.baseMs = baseMsOf(found)',
+        replace: '',
+      },
+    ],
+    file: 'creation.test.ts',
+    test: 'a change of an old value loses',
+  },
+  'repeated-write-undoes': {
+    consequence: 'a SET whose response was lost is executed again, and undoes a later write',
+    rewrites: [
+      {
+        file: 'cache/execute/operation-runner.ts',
+        find: 'operation.firstSentMs !== 0 && this.#mayUndo(operation, state)',
+        replace: 'false',
+      },
+    ],
+    seed: 2,
+  },
+  'silent-replica-not-replaced': {
+    consequence: 'a broken link and a crash undo all writes since the link broke',
+    rewrites: [
+      {
+        file: 'replication/replicas/replicas.ts',
+        find: 'if (!this.#context.isFenced()) this.#findSilent(nowMs)',
+        replace: '',
+      },
+    ],
+    seed: 2,
+  },
+  'tombstones-age-by-cluster-time': {
+    consequence: 'a step of the clocks purges tombstones, and copies discard their entries',
+    rewrites: [{ file: 'node/node.ts', find: 'history.earliestMs(clock.now(), ageMs)', replace: '_nowMs - ageMs' }],
+    seed: 2,
+  },
 }

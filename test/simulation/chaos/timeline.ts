@@ -30,7 +30,7 @@ export interface End {
   readonly soleCopies: ReadonlySet<number>
 }
 
-/** A primary has purged a tombstone with the time `stampMs`. */
+/** A primary has purged a tombstone, or evicted an entry, with the time `stampMs`. */
 interface Purge {
   readonly instance: Instance
   readonly atMs: number
@@ -102,8 +102,8 @@ export class Timeline {
     replication.onEntryDropped = (entry, slot, evicted) => {
       const atMs = this.#cluster.clock.now()
       const key = entry.keyBytes().toString()
-      if (entry.tombstone) this.purges[slot]?.push({ instance, atMs, stampMs: entry.ms })
-      else if (evicted) this.evictions.set(key, [...(this.evictions.get(key) ?? []), atMs])
+      if (entry.tombstone || evicted) this.purges[slot]?.push({ instance, atMs, stampMs: entry.ms })
+      if (evicted && !entry.tombstone) this.evictions.set(key, [...(this.evictions.get(key) ?? []), atMs])
       dropped(entry, slot, evicted)
     }
   }

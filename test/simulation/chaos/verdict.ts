@@ -17,6 +17,7 @@ export const INVARIANTS = {
   'histories are linearizable': 'while no fault touches a slot, the requests for its keys take effect one at a time',
   'ack=replica survives': 'a write that was acknowledged with ack=replica, or confirmed by WAIT, survives any crash',
   'deleted stays deleted': 'a value that was deleted or replaced does not return, nor does anything derived from it',
+  'tombstones live long enough': 'no tombstone is purged before its time, whatever clocks do, unless memory is short',
   'values stay whole': 'after a partition, a value has all earlier changes, and all those of one side',
   'crashes undo little': 'a crash undoes only the last moments, or 3 s if a link to a replica was broken',
   'stale reads keep their limit': 'a read with max-stale has every write that is older than its limit',
