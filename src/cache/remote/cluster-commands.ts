@@ -205,14 +205,19 @@ export class ClusterCommands implements Cluster {
     const request =
       names.length === 0 ? { channel, message } : { channel: Buffer.from(channel), message: Buffer.from(message) }
     const untilMs = clock.now() + ASK_MS
-    // A message is sent again only if it has certainly not been sent, so that nobody gets it twice.
     const tell = (name: string, told: (untold: string | null) => void): void => {
-      const leftMs = untilMs - clock.now()
-      this.#calls.call(name, PUBLISH, request, Math.max(1, leftMs), (failure, count) => {
+      // The connection of a member that leaves can close before gossip says so.
+      const later = (next: () => void): void => {
+        if (untilMs - clock.now() <= PUBLISH_RETRY_MS || !ownership.otherMembers().includes(name)) told(name)
+        else clock.after(PUBLISH_RETRY_MS, next)
+      }
+      const awaitLeave = (): void => later(awaitLeave)
+      this.#calls.call(name, PUBLISH, request, Math.max(1, untilMs - clock.now()), (failure, count) => {
         receivers += count ?? 0
-        const again = (failure === 'unreachable' || failure === 'busy') && leftMs > PUBLISH_RETRY_MS
-        if (again && ownership.otherMembers().includes(name)) clock.after(PUBLISH_RETRY_MS, () => tell(name, told))
-        else told(failure === null ? null : name)
+        if (failure === null) told(null)
+        // It is sent again only if it has certainly not been sent, so that nobody gets it twice.
+        else if (failure === 'unreachable' || failure === 'busy') later(() => tell(name, told))
+        else awaitLeave()
       })
     }
     gather(names, tell, (untold) => {

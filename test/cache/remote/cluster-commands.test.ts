@@ -465,6 +465,17 @@ test('a member that leaves while a message is sent to it does not count as missi
   }
 })
 
+test('a member whose connection closes before its leave is known does not count as missing', () => {
+  const cluster = new CacheCluster()
+  cluster.network.failing.set('c', 'lost')
+  cluster.clock.after(200, () => cluster.network.members.delete('c'))
+  const { cluster: commands } = cluster.cache('a')
+  assert.is(
+    cluster.wait<number>((done) => commands.publish(Buffer.from('news'), Buffer.from('text'), done)),
+    0,
+  )
+})
+
 function confirmed(
   cluster: CacheCluster,
   slots: readonly number[],
