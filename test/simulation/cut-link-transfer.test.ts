@@ -23,8 +23,11 @@ test('slots transferred over a cut link are taken back within seconds, through a
   const migrating = (): number => source.node.stats().replication.migratingSlots
   const { writeTransfer } = Replicas.prototype
   Replicas.prototype.writeTransfer = function (number, term, slots): void {
-    run.network.cut(source.host, target.host)
-    run.network.cut(target.host, source.host)
+    // The third member transfers slots too.
+    if (migrating() > 0) {
+      run.network.cut(source.host, target.host)
+      run.network.cut(target.host, source.host)
+    }
     writeTransfer.call(this, number, term, slots)
   }
   try {
