@@ -202,6 +202,7 @@ export class CopyMerge {
       !table.isInSync(slot) &&
       !streams.refused.has(slot) &&
       view().isAssigned(slot, self().name) &&
+      !view().isLeaving(self().name) &&
       streams.of(slot) !== null
     )
   }
