@@ -42,6 +42,9 @@ interface Found {
   readonly entry: Entry
 }
 
+/** Calls `each` with entries of one slot, in any order. An entry is valid during the call. */
+type Candidates = (each: (position: number, entry: Entry) => void) => void
+
 /** One member's part: the keys of its slots below the cursor `end`. */
 interface MemberPage {
   readonly found: readonly Found[]
@@ -105,18 +108,19 @@ export class CursorScan {
 
   /** Immediate, except for pages of a large slot. `refused` if the member must be asked again. */
   #page(cursor: number, selection: Selection, done: (page: MemberPage | 'refused') => void): void {
-    const { database, count } = selection
+    const { database, count, wholeSlotBytes } = selection
+    const { store, ownership } = this.#context
     const found: Found[] = []
     let position = cursor
     let lookedAt = 0
-    const room = new PageLimit(found, selection.wholeSlotBytes)
-    while (position < END && found.length < count && lookedAt < MAX_LOOKED_AT && !room.full) {
+    let bytes = 0
+    while (position < END && found.length < count && lookedAt < MAX_LOOKED_AT && bytes < MAX_PAGE_BYTES) {
       const slot = slotOfCursor(position)
-      const entries = this.#context.store.slotEntries(slot)
+      const entries = store.slotEntries(slot)
       const next = (slot + 1) * CURSORS_PER_SLOT
-      const isPrimary = this.#context.ownership.isPrimary(slot)
+      const isPrimary = ownership.isPrimary(slot)
       if (!isPrimary && database === null) break
-      if (!isPrimary || (database === null ? entries : this.#context.store.slotLive(slot, database)) === 0) {
+      if (!isPrimary || (database === null ? entries : store.slotLive(slot, database)) === 0) {
         position = next
         continue
       }
@@ -126,25 +130,20 @@ export class CursorScan {
         return
       }
       lookedAt += entries
-      position = this.#collect(slot, position, database, room)
-      if (position < next) this.#buffer.invalidate(slot)
+      const candidates = this.#candidates(slot, position, database, (visit) => {
+        store.scanSlot(slot, null, visit)
+      })
+      const fit = fitting(candidates, next, selection)
+      if (found.length > 0 && (fit.end < next || bytes + fit.bytes > wholeSlotBytes)) break
+      copy(candidates, fit.end, selection, found)
+      bytes += fit.bytes
+      position = fit.end
+      if (position < next) {
+        this.#buffer.invalidate(slot)
+        break
+      }
     }
     done({ found, end: Math.min(position, END) })
-  }
-
-  /** Returns the end: after the slot, or before it if the page has no room. */
-  #collect(slot: number, from: number, database: number | null, room: PageLimit): number {
-    const nowMs = this.#context.hybrid.physicalMs()
-    room.end = (slot + 1) * CURSORS_PER_SLOT
-    this.#context.store.scanSlot(slot, null, (entry) => {
-      const position = cursorOf(slot, entry.key, entry.keyStart, entry.keyEnd)
-      if (position < from || position >= room.end || entry.tombstone || entry.isExpired(nowMs)) return true
-      if (!isOf(entry.key, entry.keyStart, database)) return true
-      room.add({ position, entry: entry.copy(database === null) })
-      return true
-    })
-    room.close()
-    return room.end
   }
 
   /** The current entries of keys in the scan buffer. */
@@ -155,27 +154,37 @@ export class CursorScan {
     selection: Selection,
     done: (page: MemberPage | 'refused') => void,
   ): void {
-    const { database, wholeSlotBytes } = selection
     this.#buffer.take(from, parts, (taken) => {
       if (taken === null) {
         done('refused')
         return
       }
-      const nowMs = this.#context.hybrid.physicalMs()
       const stored = this.#stored
+      const candidates = this.#candidates(slot, from, selection.database, (visit) => {
+        for (const key of taken.keys) if (this.#context.store.peek(key, 0, key.length, stored, slot)) visit(stored)
+      })
+      const { end } = fitting(candidates, taken.end, selection)
       const found: Found[] = []
-      const room = new PageLimit(found, wholeSlotBytes)
-      room.end = taken.end
-      for (const key of taken.keys) {
-        if (!isOf(key, 0, database)) continue
-        if (!this.#context.store.peek(key, 0, key.length, stored, slot) || stored.tombstone || stored.isExpired(nowMs))
-          continue
-        const position = cursorOf(slot, key, 0, key.length)
-        if (position < room.end) room.add({ position, entry: stored.copy(database === null) })
-      }
-      room.close()
-      done({ found, end: room.end })
+      copy(candidates, end, selection, found)
+      done({ found, end })
     })
+  }
+
+  /** Selects the live entries of a database from the position `from` on. */
+  #candidates(
+    slot: number,
+    from: number,
+    database: number | null,
+    scan: (visit: (entry: Entry) => true) => void,
+  ): Candidates {
+    const nowMs = this.#context.hybrid.physicalMs()
+    return (each) =>
+      scan((entry) => {
+        if (!entry.isLive(nowMs) || !isOf(entry.key, entry.keyStart, database)) return true
+        const position = cursorOf(slot, entry.key, entry.keyStart, entry.keyEnd)
+        if (position >= from) each(position, entry)
+        return true
+      })
   }
 }
 
@@ -186,53 +195,34 @@ function isOf(key: Buffer, start: number, database: number | null): boolean {
 }
 
 /**
- * A page is full with `MAX_PAGE_BYTES`, and has at most `maxBytes`, or a single entry. The keys
- * with the highest positions are left for the next page.
+ * Returns the position up to `end` before which the candidates have at most `wholeSlotBytes`, and
+ * their size. Keys of the same position stay together, and the first position always fits. No value
+ * is read, so the cost does not depend on the size of the entries that are left for later pages.
  */
-class PageLimit {
-  /** Keys at or above this position are not added. */
-  end = END
-  readonly #found: Found[]
-  readonly #maxBytes: number
-  #bytes = 0
-  #cutAbove: number
-
-  constructor(found: Found[], maxBytes: number) {
-    this.#found = found
-    this.#maxBytes = maxBytes
-    this.#cutAbove = 2 * maxBytes
+function fitting(
+  candidates: Candidates,
+  end: number,
+  { database, wholeSlotBytes }: Selection,
+): { readonly end: number; readonly bytes: number } {
+  const sizes = new Map<number, number>()
+  let total = 0
+  candidates((position, entry) => {
+    const size = database === null ? entry.bytes : entry.keyEnd - entry.keyStart
+    sizes.set(position, (sizes.get(position) ?? 0) + size)
+    total += size
+  })
+  if (total <= wholeSlotBytes) return { end, bytes: total }
+  let bytes = 0
+  for (const [position, size] of [...sizes].sort(([a], [b]) => a - b)) {
+    if (bytes > 0 && bytes + size > wholeSlotBytes) return { end: position, bytes }
+    bytes += size
   }
+  return { end, bytes }
+}
 
-  get full(): boolean {
-    return this.#bytes >= MAX_PAGE_BYTES
-  }
-
-  add(found: Found): void {
-    this.#found.push(found)
-    this.#bytes += found.entry.bytes
-    // Rare enough that sorting costs little for each key.
-    if (this.#bytes > this.#cutAbove) this.#cut()
-  }
-
-  close(): void {
-    if (this.#bytes > this.#maxBytes) this.#cut()
-  }
-
-  #cut(): void {
-    const list = this.#found.sort((a, b) => a.position - b.position)
-    let bytes = 0
-    let kept = 0
-    for (const { position, entry } of list) {
-      // Keys of the same position stay together.
-      if (kept > 0 && bytes + entry.bytes > this.#maxBytes && position !== list[kept - 1]?.position) break
-      bytes += entry.bytes
-      kept++
-    }
-    this.#cutAbove = 2 * bytes
-    const next = list[kept]
-    if (next === undefined) return
-    this.end = next.position
-    list.length = kept
-    this.#bytes = bytes
-  }
+/** Adds copies of the candidates before the position `end` to `found`. */
+function copy(candidates: Candidates, end: number, { database }: Selection, found: Found[]): void {
+  candidates((position, entry) => {
+    if (position < end) found.push({ position, entry: entry.copy(database === null) })
+  })
 }

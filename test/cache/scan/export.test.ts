@@ -5,9 +5,12 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { SlotPage } from '../../../src/cache/cache.ts'
-import { SeededRandom } from '../../../src/lib/random.ts'
+import { randomBelow, SeededRandom } from '../../../src/lib/random.ts'
+import { Entry } from '../../../src/model/entry.ts'
 import { SLOT_COUNT, slotOf } from '../../../src/model/slot.ts'
 import { storedKey } from '../../../src/model/stored-key.ts'
+import { localCache } from '../../support/local-cache.ts'
+import { rounds } from '../../support/rounds.ts'
 import { CacheCluster, NAMES, numbered } from '../cache-cluster.ts'
 
 const test = suite('cache: export')
@@ -104,6 +107,48 @@ test('a slot is on one page up to 10,000 entries and 8 MiB, and a larger one is 
       cluster.cache('a').exportSlots(slotOf(Buffer.from('{tag}')) * 4096, done),
     ) as SlotPage
     assert.is(page.entries.length === count ? 1 : 2, parts, `${page.entries.length} of ${count}`)
+  }
+})
+
+test('with entries of any size, each is copied once, and a slot of up to 8 MiB is on one page', () => {
+  const MIB = 1024 * 1024
+  const { copy } = Entry.prototype
+  for (let seed = 1; seed <= rounds(3, 20); seed++) {
+    const random = new SeededRandom(seed)
+    const { cache, store } = localCache({ maxMemoryBytes: 512 * MIB })
+    const slotBytes = new Map<number, number>()
+    const keys = numbered(24).map((key) => `{${randomBelow(random, 8)}}${key}`)
+    for (const key of keys) {
+      const value = Buffer.alloc(Math.floor(random.next() ** 4 * 10 * MIB))
+      const entry = new Entry().setKey(Buffer.from(key)).setValue(value).setVersion(1, 0, 1)
+      assert.is(store.apply(entry, 0), 'applied')
+      const slot = slotOf(Buffer.from(key))
+      slotBytes.set(slot, (slotBytes.get(slot) ?? 0) + entry.bytes)
+    }
+    const pages: string[][] = []
+    let copies = 0
+    Entry.prototype.copy = function (withValue) {
+      assert.ok(++copies <= keys.length, `seed ${seed}: an entry was copied in vain`)
+      return copy.call(this, withValue)
+    }
+    try {
+      let cursor = 0
+      do {
+        cache.exportSlots(cursor, (_error, page) => {
+          const { entries, cursor: next } = page as SlotPage
+          assert.ok(entries.length === 1 || entries.reduce((sum, { bytes }) => sum + bytes, 0) <= 8 * MIB)
+          pages.push(entries.map((entry) => entry.keyBytes().toString()))
+          cursor = next
+        })
+      } while (cursor !== 0)
+    } finally {
+      Entry.prototype.copy = copy
+    }
+    same(pages.flat(), keys)
+    for (const [slot, bytes] of slotBytes) {
+      const parts = pages.filter((page) => page.some((key) => slotOf(Buffer.from(key)) === slot)).length
+      assert.ok(bytes > 8 * MIB || parts === 1, `seed ${seed}: ${bytes} bytes on ${parts} pages`)
+    }
   }
 })
 
