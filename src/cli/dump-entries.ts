@@ -3,21 +3,22 @@ import { boundedLines } from './bounded-lines.ts'
 import { type DumpEntry, readDumpLine } from './dump-line.ts'
 import { UsageError } from './exit-code.ts'
 import { decompressed, peek } from './export-files.ts'
+import type { OnLoss } from './losses.ts'
 import { isRdb, RDB_MAGIC_BYTES, readRdb } from './rdb-file.ts'
 
 /** The largest value has 48 MiB, and JSON may need six characters for each byte. */
 const MAX_LINE_BYTES = 300 * 1024 * 1024
 
 /**
- * Throws `UsageError` after the entries before a malformed line or a missing end. `nowMs` decides
- * which entries of an RDB file have expired.
+ * Throws `UsageError` after the entries before a malformed line or a missing end. `onLoss` gets the
+ * data of an RDB file that are no entries.
  */
 export async function* readEntries(
   input: AsyncIterable<Buffer>,
-  nowMs: number,
+  onLoss: OnLoss,
 ): AsyncGenerator<DumpEntry, void, undefined> {
   const { first, chunks } = await peek(decompressed(input), RDB_MAGIC_BYTES)
-  if (isRdb(first)) yield* readRdb(chunks, nowMs)
+  if (isRdb(first)) yield* readRdb(chunks, onLoss)
   else yield* readExport(chunks)
 }
 

@@ -1,10 +1,11 @@
 /**
- * The export format: one entry per line, `{"key": ..., "value": ..., "ttlMs": ...}`. `ttlMs` is
- * absent if the entry does not expire. It is the remaining time at the export, and starts again at
- * the import. Keys and values that are not UTF-8 are `{"$base64": ...}`.
+ * The export format: one entry per line, `{"key": ..., "value": ..., "expiresAtMs": ...}`.
+ * `expiresAtMs` counts from 1970, and is absent if the entry does not expire. Keys and values that
+ * are not UTF-8 are `{"$base64": ...}`.
  *
  * A JSON value has `"kind": "json"`, and its text is the value. So numbers with many digits are not
  * rounded. A value of another type has `"kind": "dump"`: it is what DUMP returned, for RESTORE.
+ * A HyperLogLog of Redis has `"kind": "hyperloglog"`, and is a string that only Redis can count.
  * Without `kind`, the value is a string. An entry of another database than 0 has `"database"`.
  * A string or a JSON value can have an array of `"tags"`.
  *
@@ -20,8 +21,8 @@ export interface DumpEntry {
   readonly key: Buffer
   readonly value: Buffer
   readonly kind: DumpKind
-  /** Null if the entry does not expire. */
-  readonly ttlMs: number | null
+  /** Since 1970. Null if the entry does not expire. */
+  readonly expiresAtMs: number | null
   readonly database: number
   readonly tags?: readonly Buffer[]
 }
@@ -29,16 +30,29 @@ export interface DumpEntry {
 /** The first line, or the last one with the number of entries. */
 export type DumpMark = { readonly export: 'begin' } | { readonly export: 'end'; readonly entries: number }
 
-const KINDS = ['string', 'json', 'dump'] as const
-const FIELDS = new Set(['key', 'value', 'kind', 'ttlMs', 'database', 'tags'])
+const KINDS = ['string', 'json', 'dump', 'hyperloglog'] as const
+const FIELDS = new Set(['key', 'value', 'kind', 'expiresAtMs', 'database', 'tags'])
+
+/** A HyperLogLog has a header of 16 bytes: this text, its encoding, and three unused bytes. */
+const HYPERLOGLOG = ['HYLL\0\0\0\0', 'HYLL\u0001\0\0\0']
+
+/** The kind of a value that is a string in Redis. */
+export function kindOfString(value: Buffer): DumpKind {
+  return value.length >= 16 && HYPERLOGLOG.includes(value.toString('latin1', 0, 8)) ? 'hyperloglog' : 'string'
+}
+
+/** Redis has times of 63 bits. Those after the year 287,000 become the latest exact number. */
+export function expiryOf(unixMs: number): number {
+  return Math.max(1, Math.min(unixMs, Number.MAX_SAFE_INTEGER))
+}
 
 /** Returns a line with its line end. */
-export function writeDumpLine({ key, value, kind, ttlMs, database, tags = [] }: DumpEntry): string {
+export function writeDumpLine({ key, value, kind, expiresAtMs, database, tags = [] }: DumpEntry): string {
   const line = {
     key: toJsonBytes(key),
     value: toJsonBytes(value),
     ...(kind === 'string' ? {} : { kind }),
-    ...(ttlMs === null ? {} : { ttlMs }),
+    ...(expiresAtMs === null ? {} : { expiresAtMs }),
     ...(database === 0 ? {} : { database }),
     ...(tags.length === 0 ? {} : { tags: tags.map(toJsonBytes) }),
   }
@@ -62,7 +76,7 @@ export function readDumpLine(line: string): DumpEntry | DumpMark | string {
     key,
     value,
     kind = 'string',
-    ttlMs = null,
+    expiresAtMs = null,
     database = 0,
     tags,
     export: mark,
@@ -75,10 +89,11 @@ export function readDumpLine(line: string): DumpEntry | DumpMark | string {
   const [keyBytes, valueBytes] = [fromJsonBytes(key), fromJsonBytes(value)]
   if (keyBytes === null) return '"key" must be a string, or {"$base64": ...}'
   if (valueBytes === null) return '"value" must be a string, or {"$base64": ...}'
-  if (!KINDS.includes(kind as DumpKind)) return '"kind" must be "string", "json" or "dump"'
-  if (ttlMs !== null && !(isCount(ttlMs) && ttlMs >= 1)) return '"ttlMs" must be a whole number from 1'
+  if (!KINDS.includes(kind as DumpKind)) return '"kind" must be "string", "json", "dump" or "hyperloglog"'
+  if (expiresAtMs !== null && !(isCount(expiresAtMs) && expiresAtMs >= 1))
+    return '"expiresAtMs" must be a whole number from 1'
   if (!isCount(database)) return '"database" must be a whole number from 0'
-  const entry = { key: keyBytes, value: valueBytes, kind: kind as DumpKind, ttlMs, database }
+  const entry = { key: keyBytes, value: valueBytes, kind: kind as DumpKind, expiresAtMs, database }
   if (tags === undefined) return entry
   if (kind === 'dump') return 'only strings and JSON values can have "tags"'
   const names = Array.isArray(tags) ? tags.map(fromJsonBytes) : [null]

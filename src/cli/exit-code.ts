@@ -14,6 +14,8 @@ export const EXIT = {
   unreachable: 4,
   /** The login failed or is missing, or the user lacks a permission. */
   denied: 5,
+  /** An export or import has ended, but has left something out. */
+  incomplete: 6,
 } as const
 
 export type ExitCode = (typeof EXIT)[keyof typeof EXIT]

@@ -12,6 +12,8 @@ import { UsageError } from './exit-code.ts'
 
 const NAME = /^jackdaw-\d{8}T\d{6}Z\.jsonl\.zst$/
 const PARTIAL = '.partial'
+/** An export has all values, so only its owner may read it. */
+const FILE_MODE = 0o600
 const GZIP = Buffer.of(0x1f, 0x8b)
 const ZSTD = Buffer.of(0x28, 0xb5, 0x2f, 0xfd)
 
@@ -24,7 +26,11 @@ export async function writeWhole(path: string, lines: AsyncIterable<string>): Pr
   const partial = path + PARTIAL
   const compressor = path.endsWith('.zst') ? [createZstdCompress()] : path.endsWith('.gz') ? [createGzip()] : []
   try {
-    await pipeline([Readable.from(lines), ...compressor, createWriteStream(partial, { flush: true })])
+    // A file that exists would keep its mode, and a link would be followed.
+    await rm(partial, { force: true })
+    const file = createWriteStream(partial, { flags: 'wx', mode: FILE_MODE, flush: true })
+    // The lines of one page may have many megabytes.
+    await pipeline([Readable.from(lines, { highWaterMark: 1 }), ...compressor, file])
     await rename(partial, path)
   } catch (error) {
     await rm(partial, { force: true })
@@ -32,10 +38,10 @@ export async function writeWhole(path: string, lines: AsyncIterable<string>): Pr
   }
 }
 
-/** Writes a new file to the folder, and then removes all but the newest `keep` of its exports. */
+/** Writes a new file to the folder, and then removes all but the newest `keep()` of its exports. */
 export async function writeToFolder(
   folder: string,
-  keep: number,
+  keep: () => number,
   nowMs: number,
   lines: AsyncIterable<string>,
 ): Promise<void> {
@@ -47,7 +53,7 @@ export async function writeToFolder(
   const interrupted = names.filter(
     (each) => each.endsWith(PARTIAL) && NAME.test(each.slice(0, -PARTIAL.length)) && each < name,
   )
-  for (const each of [...exportsIn(names).slice(keep), ...interrupted]) await rm(join(folder, each))
+  for (const each of [...exportsIn(names).slice(keep()), ...interrupted]) await rm(join(folder, each))
 }
 
 /** Newest first. */

@@ -1,14 +1,19 @@
 /**
  * Import: stores the entries of an export and overwrites existing keys. If the input is malformed,
  * the entries before the error are stored, and those after it are not.
+ *
+ * If the server refuses an entry, the import stores as much of it as it can, reports the loss, and
+ * goes on. Only errors that no entry could pass end it, such as a wrong password.
  */
-import { setTimeout as sleep } from 'node:timers/promises'
-import { type JackdawClient, JackdawError, NoReplicasError } from '../client/index.ts'
+import { type Argument, type JackdawClient, ServerError, ValueTooLargeError } from '../client/index.ts'
+import { MalformedError } from '../lib/bytes.ts'
 import type { DumpEntry } from './dump-line.ts'
+import { isCollection, storeByItems } from './dumped-collection.ts'
 import { UsageError } from './exit-code.ts'
 import { isTooLarge, isUnknownCommand, isUnreadableDump } from './foreign-server.ts'
-import { storeLargeCollection } from './large-collection.ts'
+import type { OnLoss } from './losses.ts'
 import { typeNameOf } from './rdb-file.ts'
+import { withRetries } from './retries.ts'
 
 /** Updated during the import, and also valid after a failure. */
 export interface ImportCounts {
@@ -16,14 +21,29 @@ export interface ImportCounts {
   imported: number
   /** The part of them that was JSON and became a string, because the server has no JSON type. */
   asText: number
-  /** Values that the server cannot store, by the reason: their type, such as `stream`. */
-  readonly skipped: Map<string, number>
+  /** Entries that were not stored because they had expired. */
+  expired: number
 }
 
+export interface ImportTarget {
+  readonly clientOf: (database: number) => JackdawClient
+  readonly counts: ImportCounts
+  /** Since 1970. */
+  readonly nowMs: () => number
+  readonly onLoss: OnLoss
+  readonly onBatch: () => void
+}
+
+/** What has become of an entry. */
+interface Outcome {
+  readonly isStored: boolean
+  readonly asText?: boolean
+  readonly loss?: string
+}
+
+const STORED: Outcome = { isStored: true }
 const ENTRIES_AT_A_TIME = 256
 const BYTES_AT_A_TIME = 4 * 1024 * 1024
-/** Before each retry of an entry. Their sum is longer than a failover. */
-const RETRY_PAUSES_MS = [0, 0, 500, 1000, 2000, 4000]
 
 /** Entries that are stored concurrently. A batch contains each key only once. */
 class Batch {
@@ -42,8 +62,8 @@ class Batch {
   }
 
   /** Waits for all entries, and then throws the first error. */
-  async store(clientOf: (database: number) => JackdawClient, counts: ImportCounts): Promise<void> {
-    const sets = [...this.#entries.values()].map((entry) => storeWithRetries(clientOf(entry.database), entry, counts))
+  async store(target: ImportTarget): Promise<void> {
+    const sets = [...this.#entries.values()].map((entry) => importEntry(entry, target))
     const results = await Promise.allSettled(sets)
     const failures = results.filter((result) => result.status === 'rejected')
     if (failures[0] !== undefined) throw failures[0].reason
@@ -54,19 +74,14 @@ function idOf({ database, key }: DumpEntry): string {
   return `${database} ${key.toString('latin1')}`
 }
 
-/** Calls `onBatch` after each batch. Throws the errors of `entries` and those of the client. */
-export async function importEntries(
-  clientOf: (database: number) => JackdawClient,
-  entries: AsyncIterable<DumpEntry>,
-  counts: ImportCounts,
-  onBatch: () => void,
-): Promise<void> {
+/** Throws the errors of `entries`, and those of the client that are not caused by one entry. */
+export async function importEntries(entries: AsyncIterable<DumpEntry>, target: ImportTarget): Promise<void> {
   let batch = new Batch()
   const store = async (): Promise<void> => {
     const full = batch
     batch = new Batch()
-    await full.store(clientOf, counts)
-    onBatch()
+    await full.store(target)
+    target.onBatch()
   }
   try {
     for await (const entry of entries) {
@@ -80,49 +95,62 @@ export async function importEntries(
   await store()
 }
 
-/** After a crash, replicas are missing for a moment. A second write of an entry does no harm. */
-async function storeWithRetries(client: JackdawClient, entry: DumpEntry, counts: ImportCounts): Promise<void> {
-  for (const pauseMs of RETRY_PAUSES_MS) {
-    try {
-      return await storeOne(client, entry, counts)
-    } catch (error) {
-      const isUnconfirmed = error instanceof JackdawError && error.touched !== 'no'
-      if (!isUnconfirmed && !(error instanceof NoReplicasError)) throw error
-      await sleep(pauseMs)
-    }
+async function importEntry(entry: DumpEntry, { clientOf, counts, nowMs, onLoss }: ImportTarget): Promise<void> {
+  const { key, database, expiresAtMs, kind } = entry
+  // The server would delete a newer value of the key.
+  if (expiresAtMs !== null && expiresAtMs <= nowMs()) {
+    counts.expired++
+    return
   }
-  await storeOne(client, entry, counts)
+  const store = kind === 'dump' ? storeDump : storeString
+  const { isStored, asText, loss } = await withRetries(() => store(clientOf(database), entry)).catch(refusal)
+  if (isStored) counts.imported++
+  if (asText) counts.asText++
+  if (loss !== undefined) onLoss({ key, database, reason: loss })
 }
 
-async function storeOne(client: JackdawClient, entry: DumpEntry, counts: ImportCounts): Promise<void> {
-  const { key, value, kind, ttlMs, tags } = entry
-  const options = { ttlMs: ttlMs ?? undefined, tags }
+/** Throws the error again unless other entries may still be stored. */
+function refusal(error: unknown): Outcome {
+  if (error instanceof MalformedError)
+    return { isStored: false, loss: `not stored, because the value is damaged: ${error.message}` }
+  const isOfEntry =
+    error instanceof ServerError &&
+    (['ERR', 'OOM'].includes(error.replyCode) || (error.replyCode === 'NOPERM' && /\bkeys?\b/.test(error.message)))
+  if (!isOfEntry && !(error instanceof ValueTooLargeError)) throw error
+  // Redis repeats the arguments of an unknown command.
+  return { isStored: false, loss: `not stored: ${error.message.replace(/, with args.*/s, '')}` }
+}
+
+async function storeString(client: JackdawClient, entry: DumpEntry): Promise<Outcome> {
+  const { key, value, kind, expiresAtMs, tags = [] } = entry
+  const words: Argument[] = [kind === 'json' ? 'SETJSON' : 'SET', key, value]
+  if (expiresAtMs !== null) words.push('PXAT', expiresAtMs)
+  if (tags.length > 0) words.push('TAGS', tags.length, ...tags)
   try {
-    if (kind === 'dump') await client.command(['RESTORE', key, ttlMs ?? 0, value, 'REPLACE'], { idempotent: true })
-    else await client.set(key, value, { ...options, json: kind === 'json' })
+    await client.command(words, { idempotent: true })
   } catch (error) {
-    if (kind === 'json' && isUnknownCommand(error)) {
-      await client.set(key, value, options)
-      counts.asText++
-    } else {
-      const reason =
-        kind === 'dump' && isUnreadableDump(error) ? typeNameOf(value) : await sizeRefusal(client, entry, error)
-      if (reason !== null) {
-        counts.skipped.set(reason, (counts.skipped.get(reason) ?? 0) + 1)
-        return
-      }
-    }
+    if (kind === 'json' && isUnknownCommand(error))
+      return { ...(await storeString(client, { ...entry, kind: 'string' })), asText: true }
+    if (tags.length === 0 || !(error instanceof ServerError && error.message.includes('syntax error'))) throw error
+    await storeString(client, { ...entry, tags: [] })
+    return { isStored: true, loss: 'stored without its tags, because the server has none' }
   }
-  counts.imported++
+  if (kind === 'hyperloglog' && isUnknownCommand((await client.pipeline([['PFCOUNT']], { idempotent: true }))[0]))
+    return { isStored: true, loss: 'stored as a string that cannot be counted, because the server has no HyperLogLogs' }
+  return STORED
 }
 
-/** Stores a collection in parts if it was too large. Returns null, or why it cannot be stored. */
-async function sizeRefusal(client: JackdawClient, entry: DumpEntry, error: unknown): Promise<string | null> {
-  if (!isTooLarge(error)) throw error
+async function storeDump(client: JackdawClient, entry: DumpEntry): Promise<Outcome> {
+  const { key, value, expiresAtMs } = entry
   try {
-    if (entry.kind === 'dump' && (await storeLargeCollection(client, entry))) return null
-  } catch (partError) {
-    if (!isTooLarge(partError)) throw partError
+    await client.command(['RESTORE', key, expiresAtMs ?? 0, value, 'REPLACE', 'ABSTTL'], { idempotent: true })
+    return STORED
+  } catch (error) {
+    if (!isUnreadableDump(error) && !isTooLarge(error)) throw error
   }
-  return 'key or value over the limit'
+  if (!isCollection(value)) return { isStored: false, loss: `not stored, because it is ${typeNameOf(value)}` }
+  const { stored, expiring } = await storeByItems(client, entry)
+  if (expiring === 0) return STORED
+  if (stored === 0) return { isStored: false, loss: 'not stored, because all its fields expire' }
+  return { isStored: true, loss: `stored without the fields that expire: ${expiring} of ${stored + expiring}` }
 }

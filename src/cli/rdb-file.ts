@@ -11,8 +11,9 @@
 import { ByteReader, MalformedError } from '../lib/bytes.ts'
 import { Crc64, crc64 } from '../rdb/crc64.ts'
 import { readLength, readString, skipStringHead } from '../rdb/strings.ts'
-import type { DumpEntry } from './dump-line.ts'
+import { type DumpEntry, expiryOf, kindOfString } from './dump-line.ts'
 import { UsageError } from './exit-code.ts'
+import type { OnLoss } from './losses.ts'
 
 export const RDB_MAGIC_BYTES = 9
 const MAGIC = /^(?:REDIS\d|VALKEY)\d{3}$/
@@ -48,11 +49,8 @@ const STREAMS: readonly (number | undefined)[] = [undefined, 15, 19, 21, 26, 27]
 const COMPACT: ReadonlySet<number> = new Set([9, 10, 11, 12, 13, 16, 17, 20])
 
 const NAMES: Readonly<Record<number, string>> = {
-  [MODULE]: 'module value',
-  ...Object.fromEntries(STREAMS.map((type) => [type, 'stream'])),
-  [VALKEY_EXPIRING_HASH]: 'hash with expiring fields',
-  [EXPIRING_HASH]: 'hash with expiring fields',
-  [EXPIRING_HASH_LISTPACK]: 'hash with expiring fields',
+  [MODULE]: 'a value of a module',
+  ...Object.fromEntries(STREAMS.map((type) => [type, 'a stream'])),
 }
 
 /** Checksums exist since this version. 0 means that they are turned off. */
@@ -62,6 +60,8 @@ const NO_CHECKSUM = Buffer.alloc(8)
 const MAX_VALUE_BYTES = 512 * 1024 * 1024
 /** A length or the head of a string is shorter. */
 const MAX_HEAD_BYTES = 20
+/** A server that sends a file without a disk ends it with this many hexadecimal digits. */
+const END_MARK_BYTES = 40
 const INITIAL_BYTES = 4 * 1024 * 1024
 
 export function isRdb(start: Buffer): boolean {
@@ -70,17 +70,17 @@ export function isRdb(start: Buffer): boolean {
 
 /** Returns the name of a type that Jackdaw does not have, from a value as DUMP returns it. */
 export function typeNameOf(dumped: Buffer): string {
-  return NAMES[dumped[0] ?? -1] ?? 'value in the format of a later release'
+  return NAMES[dumped[0] ?? -1] ?? `a value of the unknown type ${dumped[0]}`
 }
 
-/** Expired entries are left out. Throws `UsageError` if the file is damaged or not complete. */
+/** Throws `UsageError` if the file is damaged or not complete. */
 export async function* readRdb(
   chunks: AsyncIterable<Buffer>,
-  nowMs: number,
+  onLoss: OnLoss,
 ): AsyncGenerator<DumpEntry, void, undefined> {
-  const file = new RdbFile(chunks)
+  const file = new RdbFile(chunks, onLoss)
   try {
-    yield* file.entries(nowMs)
+    yield* file.entries()
   } catch (error) {
     if (error instanceof MalformedError) throw new UsageError(`the RDB file is damaged: ${error.message}`)
     throw error
@@ -89,17 +89,19 @@ export async function* readRdb(
 
 class RdbFile {
   readonly #input: Input
+  readonly #onLoss: OnLoss
   #version = 0
 
-  constructor(chunks: AsyncIterable<Buffer>) {
+  constructor(chunks: AsyncIterable<Buffer>, onLoss: OnLoss) {
+    this.#onLoss = onLoss
     this.#input = new Input(chunks)
   }
 
-  async *entries(nowMs: number): AsyncGenerator<DumpEntry, void, undefined> {
+  async *entries(): AsyncGenerator<DumpEntry, void, undefined> {
     const input = this.#input
     this.#version = Number(/\d+$/.exec((await input.bytes(RDB_MAGIC_BYTES)).toString())?.[0])
     let database = 0
-    let expiresAtMs = Infinity
+    let expiresAtMs: number | null = null
     for (;;) {
       input.mark()
       const part = await input.u8()
@@ -111,16 +113,19 @@ class RdbFile {
       else {
         const key = readString(new ByteReader(await this.#value(STRING)), () => {})
         const value = await this.#value(part)
-        if (expiresAtMs > nowMs) yield this.#entry(key, part, value, expiresAtMs - nowMs, database)
-        expiresAtMs = Infinity
+        yield this.#entry(key, part, value, expiresAtMs, database)
+        expiresAtMs = null
       }
     }
     await this.#checkEnd()
   }
 
-  #entry(key: Buffer, type: number, value: Buffer, ttlMs: number, database: number): DumpEntry {
-    const common = { key, ttlMs: ttlMs === Infinity ? null : ttlMs, database }
-    if (type === STRING) return { ...common, kind: 'string', value: readString(new ByteReader(value), () => {}) }
+  #entry(key: Buffer, type: number, value: Buffer, expiresAtMs: number | null, database: number): DumpEntry {
+    const common = { key, expiresAtMs: expiresAtMs === null ? null : expiryOf(expiresAtMs), database }
+    if (type === STRING) {
+      const text = readString(new ByteReader(value), () => {})
+      return { ...common, kind: kindOfString(text), value: text }
+    }
     const dumped = Buffer.concat([Buffer.of(type), value, Buffer.of(this.#version, 0)])
     return { ...common, kind: 'dump', value: Buffer.concat([dumped, crc64(dumped)]) }
   }
@@ -131,19 +136,30 @@ class RdbFile {
       const written = await this.#input.bytes(NO_CHECKSUM.length)
       if (!written.equals(sum) && !written.equals(NO_CHECKSUM)) throw new MalformedError('its checksum is wrong')
     }
-    if (await this.#input.hasMore()) throw new MalformedError('more data follow after its end, which were not stored')
+    const rest = (await this.#input.upTo(END_MARK_BYTES + 1)).toString('latin1')
+    if (rest !== '' && !(rest.length === END_MARK_BYTES && /^[\da-f]+$/.test(rest)))
+      throw new MalformedError('more data follow after its end, which were not stored')
   }
 
   async #skipOperation(operation: number): Promise<void> {
     const input = this.#input
     if (operation === DESCRIPTION) await input.skipStrings(2)
-    else if (operation === FUNCTION) await input.skipStrings(1)
+    else if (operation === FUNCTION) await this.#skipFunctions()
     else if (operation === SIZES) await input.skipLengths(2)
     else if (operation === SLOT_INFO) await input.skipLengths(3)
     else if (operation === IDLE_TIME) await input.skipLengths(1)
     else if (operation === FREQUENCY) await input.skip(1)
-    else if (operation === MODULE_DATA) await this.#skipModule()
-    else throw this.#unknown(operation)
+    else if (operation === MODULE_DATA) {
+      await this.#skipModule()
+      this.#onLoss({ reason: 'data of a module are not imported' })
+    } else throw this.#unknown(operation)
+  }
+
+  /** The code of a library begins with `#!lua name=...`. */
+  async #skipFunctions(): Promise<void> {
+    const code = readString(new ByteReader(await this.#value(STRING)), () => {})
+    const name = /name=(\w+)/.exec(code.toString('latin1', 0, 1024))?.[1] ?? 'without a name'
+    this.#onLoss({ reason: `the library of functions ${name} is not imported` })
   }
 
   /** Returns the bytes of a value. */
@@ -313,9 +329,11 @@ class Input {
     }
   }
 
-  async hasMore(): Promise<boolean> {
+  /** Returns a copy of the next bytes, which are fewer at the end of the file. */
+  async upTo(length: number): Promise<Buffer> {
     this.mark()
-    return this.#tryToHave(1)
+    await this.#tryToHave(length)
+    return this.bytes(Math.min(length, this.#end - this.#at))
   }
 
   /** The checksum of all bytes that were read. */

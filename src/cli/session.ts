@@ -162,12 +162,14 @@ function credentialsOf({ user = '', passwordFile }: CommonOptions): Credentials 
   return null
 }
 
-function tlsOf({ tls, cacert, cert, certKey, sni }: CommonOptions): { readonly tls?: TlsOptions } {
+function tlsOf({ address = [], tls, cacert, cert, certKey, sni }: CommonOptions): { readonly tls?: TlsOptions } {
   const files = Object.entries({ ca: cacert, cert, key: certKey }).flatMap(([name, file]) =>
     file === undefined ? [] : [[name, readFileSync(file)]],
   )
   const options: TlsOptions = { ...Object.fromEntries(files), ...(sni === undefined ? {} : { servername: sni }) }
-  return tls === true || Object.keys(options).length > 0 ? { tls: options } : {}
+  // Also for clients with other addresses, such as those of the nodes of a cluster.
+  const isOn = tls === true || address.some((one) => one.startsWith('rediss://'))
+  return isOn || Object.keys(options).length > 0 ? { tls: options } : {}
 }
 
 /** Editors and `echo` end the file with a line end, which is not part of the password. */

@@ -1,10 +1,11 @@
 /** The commands `export` and `import`, also called `backup` and `restore`. */
 import type { JackdawClient } from '../client/index.ts'
 import { readEntries } from './dump-entries.ts'
-import { EXIT, type ExitCode, UsageError } from './exit-code.ts'
+import { type ExitCode, UsageError } from './exit-code.ts'
 import { dumpLines, openExport } from './export.ts'
 import { isFolder, openFile, writeToFolder, writeWhole } from './export-files.ts'
 import { type ImportCounts, importEntries } from './import.ts'
+import { Losses } from './losses.ts'
 import { wholeNumber } from './number-argument.ts'
 import { startProgress } from './progress.ts'
 import {
@@ -43,31 +44,35 @@ async function exportAll({
   const file = operands[0] as string | undefined
   const inFolder = file !== undefined && (await isFolder(file))
   if (options.keep !== undefined && !inFolder) throw new UsageError('--keep needs a folder that exists')
-  const { total, unit, pages } = await openExport(client, openClient)
+  const losses = new Losses(terminal, json)
+  const { total, unit, pages } = await openExport(client, openClient, losses.report)
   const progress = startProgress(terminal, total, unit)
   let exported = 0
   const lines = dumpLines(pages, (entries, done) => {
     exported = entries
     progress.update(done)
   })
+  // An export with losses does not replace older ones.
+  const keep = (): number => (losses.count === 0 ? (options.keep ?? Infinity) : Infinity)
   try {
-    if (inFolder) await writeToFolder(file, options.keep ?? Infinity, Date.now(), lines)
+    if (inFolder) await writeToFolder(file, keep, Date.now(), lines)
     else if (file !== undefined) await writeWhole(file, lines)
     else for await (const some of lines) await terminal.write(some)
   } finally {
     progress.stop()
   }
   // If the entries went to stdout, their number goes to stderr.
-  if (json && file !== undefined) await terminal.writeJson({ exported })
-  else if (json) terminal.say(JSON.stringify({ exported }))
-  else terminal.say(`${exported} exported`)
-  return EXIT.ok
+  if (json && file !== undefined) await terminal.writeJson({ exported, ...losses.field })
+  else if (json) terminal.say(JSON.stringify({ exported, ...losses.field }))
+  else terminal.say(`${exported} exported${losses.words}`)
+  return losses.exitCode
 }
 
 async function importAll({ client, openClient, terminal, json, operands }: Session<unknown>): Promise<ExitCode> {
   const path = operands[0] as string | undefined
   const source = path === undefined ? null : await openFile(path)
-  const counts: ImportCounts = { imported: 0, asText: 0, skipped: new Map() }
+  const counts: ImportCounts = { imported: 0, asText: 0, expired: 0 }
+  const losses = new Losses(terminal, json)
   const clients = new Map([[0, client]])
   const clientOf = (database: number): JackdawClient => {
     const known = clients.get(database) ?? openClient({ database })
@@ -76,26 +81,24 @@ async function importAll({ client, openClient, terminal, json, operands }: Sessi
   }
   const progress = startProgress(terminal, source?.bytes ?? null, source === null ? 'entries' : 'bytes')
   try {
-    const entries = readEntries(source?.file ?? (terminal.input as AsyncIterable<Buffer>), Date.now())
-    await importEntries(clientOf, entries, counts, () => progress.update(source?.file.bytesRead ?? counts.imported))
+    const entries = readEntries(source?.file ?? (terminal.input as AsyncIterable<Buffer>), losses.report)
+    const onBatch = (): void => progress.update(source?.file.bytesRead ?? counts.imported)
+    await importEntries(entries, { clientOf, counts, nowMs: Date.now, onLoss: losses.report, onBatch })
   } finally {
     progress.stop()
     // Also printed after a failure, so that the user knows how many entries were stored.
-    const { imported, asText } = counts
-    const skipped = [...counts.skipped]
+    const { imported, asText, expired } = counts
     if (json) {
       await terminal.writeJson({
         imported,
         ...(asText === 0 ? {} : { asText }),
-        ...(skipped.length === 0 ? {} : { skipped: Object.fromEntries(skipped) }),
+        ...(expired === 0 ? {} : { expired }),
+        ...losses.field,
       })
     } else {
       const text = asText === 0 ? '' : `, ${asText} of them as strings instead of JSON: the server has no JSON type`
-      const reasons = skipped.map(([reason, count]) => `${count} x ${reason}`).join(', ')
-      terminal.say(
-        `${imported} imported${text}${reasons === '' ? '' : `; skipped, because the server cannot store them: ${reasons}`}`,
-      )
+      terminal.say(`${imported} imported${text}${expired === 0 ? '' : `; ${expired} had expired`}${losses.words}`)
     }
   }
-  return EXIT.ok
+  return losses.exitCode
 }

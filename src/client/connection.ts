@@ -126,17 +126,27 @@ export class Connection {
       if (Array.isArray(limit) && limit.length === 2) this.#maxValueBytes = Number(limit[1])
       if (runId !== null && this.runId !== runId)
         throw new ConnectionLostError(this.address.text, 'belongs to another process')
-      if (runId === null && server?.['redis_mode'] === 'cluster') {
-        throw new ServerError(
-          `MOVED ${this.address.text} is the port for clients of Redis Cluster; this client needs the plain one, 6379 by default`,
-        )
-      }
+      if (runId === null && server !== undefined) this.#refuseCluster(server)
       if (this.#state === 'closed') throw new ConnectionLostError(this.address.text, 'was closed by the server')
       this.#state = 'open'
     } catch (error) {
       this.destroy(error as Error)
       throw error
     }
+  }
+
+  /** A node of a cluster has only some keys. Valkey calls the field `server_mode`. */
+  #refuseCluster(server: Readonly<Record<string, string>>): void {
+    if ((server['redis_mode'] ?? server['server_mode']) !== 'cluster') return
+    const { text } = this.address
+    if ('jackdaw_version' in server)
+      throw new ServerError(
+        `MOVED ${text} is the port for clients of Redis Cluster; this client needs the plain one, 6379 by default`,
+      )
+    if (!this.#settings.clusterNode)
+      throw new ServerError(
+        `CLUSTER ${text} is a node of a cluster of Redis or Valkey, which only \`jackdaw export\` supports`,
+      )
   }
 
   send(request: Request): void {

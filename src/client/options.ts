@@ -88,6 +88,11 @@ export interface ClientOptions {
   readonly onCall?: (call: FinishedCall) => void
   /** The database that all calls use. Default 0. */
   readonly database?: number
+  /**
+   * Accepts a node of a cluster of Redis or Valkey as the address. Calls then reach only the keys
+   * of this node. Default false.
+   */
+  readonly clusterNode?: boolean
   /** For tests. */
   readonly clock?: Clock
   /** For tests. */
@@ -124,6 +129,7 @@ export function readOptions(options: ClientOptions): Settings {
     nearMaxBytes = 64 * 1024 * 1024,
     onCall = null,
     database = 0,
+    clusterNode = false,
     clock = systemClock,
     random = systemRandom,
     ...unknown
@@ -161,6 +167,7 @@ export function readOptions(options: ClientOptions): Settings {
     maxPending: checkWhole('maxPending', maxPending, 1, 10_000_000),
     maxStaleMs: checkWhole('maxStaleMs', maxStaleMs, 0, 86_400_000),
     database: checkWhole('database', database, 0, 65_535),
+    clusterNode,
     near,
     nearMaxBytes: checkWhole('nearMaxBytes', nearMaxBytes, 0, Number.MAX_SAFE_INTEGER),
     auth: auth === null ? null : checkAuth(auth),

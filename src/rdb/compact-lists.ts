@@ -1,7 +1,8 @@
 /**
  * Reads the compact lists of Redis, which have the items of small collections: listpacks
- * (`listpack.c`), ziplists (`ziplist.c`, until Redis 6) and intsets (`intset.c`). Each function
- * calls `each` with the strings in order, and with integers as text. All throw `MalformedError`.
+ * (`listpack.c`), ziplists (`ziplist.c`, until Redis 6), zipmaps (`zipmap.c`, until Redis 2.4) and
+ * intsets (`intset.c`). Each function calls `each` with the strings in order, and with integers as
+ * text. All throw `MalformedError`.
  */
 import { ByteReader, MalformedError } from '../lib/bytes.ts'
 
@@ -10,7 +11,7 @@ type Each = (bytes: Buffer, start: number, end: number) => void
 const END = 0xff
 const LISTPACK_HEADER_BYTES = 6
 const ZIPLIST_HEADER_BYTES = 10
-const LONG_PREVIOUS = 0xfe
+const LONG_LENGTH = 0xfe
 
 function eachInteger(each: Each, value: number | bigint): void {
   const text = Buffer.from(String(value))
@@ -50,7 +51,7 @@ export function readZiplist(bytes: Buffer, each: Each): void {
   const reader = new ByteReader(bytes)
   reader.skip(ZIPLIST_HEADER_BYTES)
   for (let previous = reader.u8(); previous !== END; previous = reader.u8()) {
-    if (previous === LONG_PREVIOUS) reader.skip(4)
+    if (previous === LONG_LENGTH) reader.skip(4)
     const first = reader.u8()
     if (first < 0x40) eachString(each, reader, first)
     else if (first < 0x80) eachString(each, reader, ((first & 0x3f) << 8) | reader.u8())
@@ -62,6 +63,20 @@ export function readZiplist(bytes: Buffer, each: Each): void {
     else if (first === 0xfe) eachInteger(each, integer(reader, 1))
     else if (first > 0xf0 && first < 0xfe) eachInteger(each, first - 0xf1)
     else throw new MalformedError(`a ziplist has no encoding ${first}`)
+  }
+}
+
+/** Fields and values alternate. A value is followed by unused bytes. */
+export function readZipmap(bytes: Buffer, each: Each): void {
+  const reader = new ByteReader(bytes)
+  const lengthOf = (first: number): number => (first < LONG_LENGTH ? first : bytes.readUInt32LE(reader.skip(4)))
+  reader.skip(1)
+  for (let first = reader.u8(); first !== END; first = reader.u8()) {
+    eachString(each, reader, lengthOf(first))
+    const length = lengthOf(reader.u8())
+    const unused = reader.u8()
+    eachString(each, reader, length)
+    reader.skip(unused)
   }
 }
 

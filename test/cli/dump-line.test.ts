@@ -5,7 +5,7 @@ import { readDumpLine, writeDumpLine, writeDumpMark } from '../../src/cli/dump-l
 const test = suite('cli: dump line')
 
 test('any entry is read as it was written', () => {
-  for (const [key, value, kind, ttlMs, database = 0] of [
+  for (const [key, value, kind, expiresAtMs, database = 0] of [
     ['k', 'v', 'string', null],
     ['', 'v', 'string', null, 15],
     ['ü "\n\u2028', '', 'string', 1],
@@ -14,23 +14,23 @@ test('any entry is read as it was written', () => {
     ['n', ' 12345678901234567890', 'json', 5],
     ['h', Buffer.from([4, 0xff]), 'dump', 5],
   ] as const) {
-    const entry = { key: Buffer.from(key), value: Buffer.from(value), kind, ttlMs, database }
+    const entry = { key: Buffer.from(key), value: Buffer.from(value), kind, expiresAtMs, database }
     const line = writeDumpLine(entry)
     assert.is(line.indexOf('\n'), line.length - 1)
     assert.equal(readDumpLine(line), entry)
   }
 })
 
-test('text is readable, and entries without expiry have no TTL', () => {
+test('text is readable, and entries without expiry have no time', () => {
   assert.is(
-    writeDumpLine({ key: Buffer.from('k'), value: Buffer.from('v'), kind: 'string', ttlMs: null, database: 0 }),
+    writeDumpLine({ key: Buffer.from('k'), value: Buffer.from('v'), kind: 'string', expiresAtMs: null, database: 0 }),
     '{"key":"k","value":"v"}\n',
   )
-  assert.equal(readDumpLine('{"key":"k","value":"v","ttlMs":null}'), {
+  assert.equal(readDumpLine('{"key":"k","value":"v","expiresAtMs":null}'), {
     key: Buffer.from('k'),
     value: Buffer.from('v'),
     kind: 'string',
-    ttlMs: null,
+    expiresAtMs: null,
     database: 0,
   })
 })
@@ -54,8 +54,8 @@ test('the error for a malformed line does not contain the line', () => {
     ['{"key":"k","value":{"$base64":"YQ"}}', '"value" must be'],
     ['{"key":"k","value":{"$base64":"YQ==","secret":1}}', '"value" must be'],
     ['{"key":"k","value":"\\ud800"}', '"value" must be'],
-    ['{"key":"k","value":"secret","ttlMs":0}', '"ttlMs" must be'],
-    ['{"key":"k","value":"secret","ttlMs":"5"}', '"ttlMs" must be'],
+    ['{"key":"k","value":"secret","expiresAtMs":0}', '"expiresAtMs" must be'],
+    ['{"key":"k","value":"secret","expiresAtMs":"5"}', '"expiresAtMs" must be'],
     ['{"key":"k","value":"secret","kind":"number"}', '"kind" must be'],
     ['{"key":"k","value":"secret","ttl":5}', 'unknown field "ttl"'],
   ] as const) {

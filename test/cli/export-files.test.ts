@@ -1,4 +1,4 @@
-import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
@@ -14,7 +14,7 @@ const ENTRIES: readonly DumpEntry[] = Array.from({ length: 2000 }, (_, i) => ({
   key: Buffer.from(`key-${i}`),
   value: Buffer.from(`value ${Math.sqrt(i)}`),
   kind: 'string',
-  ttlMs: null,
+  expiresAtMs: null,
   database: 0,
 }))
 const LINES = [
@@ -39,7 +39,7 @@ async function* chunksOf(...texts: (string | Buffer)[]): AsyncGenerator<Buffer> 
 async function read(chunks: AsyncIterable<Buffer>): Promise<{ readonly entries: DumpEntry[]; readonly error: string }> {
   const entries: DumpEntry[] = []
   try {
-    for await (const entry of readEntries(chunks, 0)) entries.push(entry)
+    for await (const entry of readEntries(chunks, () => {})) entries.push(entry)
   } catch (error) {
     assert.instance(error, UsageError)
     return { entries, error: (error as Error).message }
@@ -110,9 +110,12 @@ test('a folder keeps its newest exports, and the last one is read', () =>
     for (const name of [nameOf(1), nameOf(2), nameOf(3), `${nameOf(4)}.partial`, 'notes'])
       await writeFile(join(folder, name), '')
     const nowMs = Date.parse('2026-01-05T00:00:00.123Z')
-    assert.is(await writeToFolder(folder, 2, nowMs, failing()).catch((error: Error) => error.message), 'no connection')
+    assert.is(
+      await writeToFolder(folder, () => 2, nowMs, failing()).catch((error: Error) => error.message),
+      'no connection',
+    )
     assert.is((await readdir(folder)).length, 5, 'a failed export removes nothing')
-    await writeToFolder(folder, 2, nowMs, lines())
+    await writeToFolder(folder, () => 2, nowMs, lines())
     assert.equal((await readdir(folder)).sort(), [nameOf(3), nameOf(5), 'notes'])
     assert.equal((await read((await openFile(folder)).file)).entries, ENTRIES)
   }))
@@ -121,5 +124,20 @@ test('a folder without exports is an error', () =>
   inFolder(async (folder) => {
     assert.is(await openFile(folder).catch((error: Error) => error.message), `the folder ${folder} has no backup`)
   }))
+
+test('only the owner may read an export, whatever an interrupted one has left', async () => {
+  const folder = await mkdtemp(join(tmpdir(), 'jackdaw-export-'))
+  const umask = process.umask(0)
+  try {
+    await writeFile(join(folder, 'file.partial'), '', { mode: 0o666 })
+    await writeWhole(join(folder, 'file'), lines())
+    await writeToFolder(folder, () => 1, 0, lines())
+    const modes = (await readdir(folder)).map(async (name) => (await stat(join(folder, name))).mode & 0o777)
+    assert.equal(await Promise.all(modes), [0o600, 0o600])
+  } finally {
+    process.umask(umask)
+    await rm(folder, { recursive: true })
+  }
+})
 
 test.run()

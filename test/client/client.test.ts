@@ -588,11 +588,19 @@ test('a value that is too large is rejected without affecting other calls', () =
 
 test('connecting to the port for cluster clients is an error with an explanation', () =>
   scene(async ({ client, server }) => {
-    server.info = 'redis_mode:cluster\r\n'
+    server.info = 'redis_mode:cluster\r\njackdaw_version:1\r\n'
     const error = (await errorOf(client.get('k'))) as ServerError
     assert.equal([error.code, error.replyCode], ['REFUSED', 'MOVED'])
     assert.match(error.message, `${server.address} is the port for clients of Redis Cluster`)
   }))
+
+for (const field of ['redis_mode', 'server_mode']) {
+  test(`a node of a cluster of Redis or Valkey is refused, because it has only some keys: ${field}`, () =>
+    scene(async ({ client, server }) => {
+      server.info = `${field}:cluster\r\n`
+      assert.is(((await errorOf(client.get('k'))) as ServerError).replyCode, 'CLUSTER')
+    }))
+}
 
 test('a script that does not close the client still ends', () =>
   scene(async ({ server }) => {

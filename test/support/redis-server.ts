@@ -25,7 +25,7 @@ export class RedisServer {
   /** Ends the server if the test process exits. */
   readonly #kill = (): void => void this.#process.kill('SIGKILL')
 
-  private constructor(directory: string) {
+  private constructor(directory: string, changes: Readonly<Record<string, string>>) {
     this.#directory = directory
     this.path = join(directory, 'socket')
     const settings = {
@@ -35,14 +35,16 @@ export class RedisServer {
       appendonly: 'no',
       dir: directory,
       'busy-reply-threshold': '0',
+      ...changes,
     }
     const options = Object.entries(settings).flatMap(([name, value]) => [`--${name}`, value])
     this.#process = spawn('redis-server', options, { stdio: 'ignore' })
     process.once('exit', this.#kill)
   }
 
-  static async start(): Promise<RedisServer> {
-    const server = new RedisServer(mkdtempSync(join(tmpdir(), 'jackdaw-redis-')))
+  /** `changes` are further settings, by their names in redis.conf. */
+  static async start(changes: Readonly<Record<string, string>> = {}): Promise<RedisServer> {
+    const server = new RedisServer(mkdtempSync(join(tmpdir(), 'jackdaw-redis-')), changes)
     const deadline = performance.now() + PATIENCE_MS
     while (!(await answers(server.path))) {
       if (performance.now() > deadline || server.#process.exitCode !== null) {

@@ -120,7 +120,7 @@ test('with entries of any size, each is copied once, and a slot of up to 8 MiB i
     const keys = numbered(24).map((key) => `{${randomBelow(random, 8)}}${key}`)
     for (const key of keys) {
       const value = Buffer.alloc(Math.floor(random.next() ** 4 * 10 * MIB))
-      const entry = new Entry().setKey(Buffer.from(key)).setValue(value).setVersion(1, 0, 1)
+      const entry = new Entry().setKey(Buffer.from(key)).setValue(value).setVersion(1, 0, 'a')
       assert.is(store.apply(entry, 0), 'applied')
       const slot = slotOf(Buffer.from(key))
       slotBytes.set(slot, (slotBytes.get(slot) ?? 0) + entry.bytes)

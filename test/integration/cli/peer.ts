@@ -1,31 +1,39 @@
 /** Servers for tests of exports and imports. */
 import { once } from 'node:events'
+import { readFile } from 'node:fs/promises'
 import { type AddressInfo, connect, createServer, type Server } from 'node:net'
-import { dirname } from 'node:path'
+import { dirname, join } from 'node:path'
 import { readEntries } from '../../../src/cli/dump-entries.ts'
 import { dumpLines, openExport } from '../../../src/cli/export.ts'
 import { importEntries } from '../../../src/cli/import.ts'
+import type { Loss } from '../../../src/cli/losses.ts'
 import { JackdawClient } from '../../../src/client/index.ts'
+import { clientMemory } from '../../support/client-memory.ts'
 import { localCache } from '../../support/local-cache.ts'
 import { RedisServer } from '../../support/redis-server.ts'
 import { respClient } from '../../support/resp-server.ts'
 
+function into(losses: string[]): (loss: Loss) => void {
+  return ({ key, reason }) => void losses.push(key === undefined ? reason : `${key.subarray(0, 20)}: ${reason}`)
+}
+
 /** A server, with a client for each database. */
 export class Peer {
   /** The folder of the data of a Redis server. */
-  readonly folder: string
+  readonly #folder: string
   readonly #address: string
   readonly #clients = new Map<number, JackdawClient>()
   readonly #close: () => unknown
 
   private constructor(port: number, close: () => unknown, folder: string = '') {
-    this.folder = folder
+    this.#folder = folder
     this.#address = `127.0.0.1:${port}`
     this.#close = close
   }
 
-  static async jackdaw(): Promise<Peer> {
-    const server = respClient({ cache: localCache().cache })
+  static async jackdaw({ maxValueBytes = 2 ** 20, connectionBytes = 2 ** 26 } = {}): Promise<Peer> {
+    const { cache } = localCache({ limits: { maxKeyBytes: 1024, maxValueBytes } })
+    const server = respClient({ cache, clientMemory: clientMemory({ connectionBytes }) })
     return new Peer(await server.listen('127.0.0.1', 0), () => server.close(0))
   }
 
@@ -54,27 +62,36 @@ export class Peer {
     return known
   }
 
-  async lines(): Promise<string> {
-    const { pages } = await openExport(this.client(), ({ database }) => this.client(database))
+  /** The `dump.rdb` of a Redis server. */
+  async dump(): Promise<Buffer> {
+    await this.client().command(['SAVE'])
+    return readFile(join(this.#folder, 'dump.rdb'))
+  }
+
+  async lines(losses: string[] = []): Promise<string> {
+    const { pages } = await openExport(this.client(), ({ database }) => this.client(database), into(losses))
     let lines = ''
     for await (const some of dumpLines(pages, () => {})) lines += some
     return lines
   }
 
-  /** Returns the numbers of stored entries and of skipped ones. */
-  async load(file: string | Buffer): Promise<unknown[]> {
-    const counts = { imported: 0, asText: 0, skipped: new Map<string, number>() }
+  /** Returns the number of stored entries, and the losses in the order of the alphabet. */
+  async load(file: string | Buffer, nowMs: number = Date.now()): Promise<[number, string[]]> {
+    const counts = { imported: 0, asText: 0, expired: 0 }
+    const losses: string[] = []
+    const onLoss = into(losses)
     const chunks = async function* (): AsyncGenerator<Buffer> {
       yield Buffer.from(file)
     }
-    const entries = readEntries(chunks(), Date.now())
-    await importEntries(
-      (database) => this.client(database),
-      entries,
+    const clientOf = (database: number): JackdawClient => this.client(database)
+    await importEntries(readEntries(chunks(), onLoss), {
+      clientOf,
       counts,
-      () => {},
-    )
-    return [counts.imported, Object.fromEntries(counts.skipped)]
+      nowMs: () => nowMs,
+      onLoss,
+      onBatch: () => {},
+    })
+    return [counts.imported, losses.sort()]
   }
 
   async close(): Promise<void> {

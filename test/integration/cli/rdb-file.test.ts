@@ -1,6 +1,4 @@
 /** Reads files that redis-server has written, and stores their entries in Jackdaw. */
-import { readFile } from 'node:fs/promises'
-import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { readEntries } from '../../../src/cli/dump-entries.ts'
@@ -52,10 +50,10 @@ async function* chunksOf(bytes: Buffer, size: number): AsyncGenerator<Buffer> {
   for (let at = 0; at < bytes.length; at += size) yield bytes.subarray(at, at + size)
 }
 
-async function read(bytes: Buffer, { size = 65_536, nowMs = 0 } = {}): Promise<DumpEntry[] | string> {
+async function read(bytes: Buffer, { size = 65_536 } = {}): Promise<DumpEntry[] | string> {
   const entries: DumpEntry[] = []
   try {
-    for await (const entry of readEntries(chunksOf(bytes, size), nowMs)) entries.push(entry)
+    for await (const entry of readEntries(chunksOf(bytes, size), () => {})) entries.push(entry)
   } catch (error) {
     assert.instance(error, UsageError)
     return (error as Error).message
@@ -63,12 +61,8 @@ async function read(bytes: Buffer, { size = 65_536, nowMs = 0 } = {}): Promise<D
   return entries
 }
 
-/** The entries without their TTLs, which differ by the time that has passed. */
 function contentOf(lines: string): string[] {
-  return lines
-    .replace(/,"ttlMs":\d+/g, '')
-    .split('\n')
-    .sort()
+  return lines.split('\n').sort()
 }
 
 const withRedis = skipIf(missing('redis-server'), test)
@@ -77,34 +71,35 @@ withRedis('a dump.rdb has the same entries as the server that wrote it', async (
   const [redis, copied, imported] = [await Peer.redis(), await Peer.jackdaw(), await Peer.jackdaw()]
   try {
     for (const database of [0, 9]) await redis.client(database).pipeline(VALUES)
-    await redis
-      .client()
-      .pipeline([
-        ['XADD', 'stream', '*', 'a', 'b'],
-        ['XGROUP', 'CREATE', 'stream', 'group', 0],
-        ['XREADGROUP', 'GROUP', 'group', 'consumer', 'STREAMS', 'stream', '>'],
-        ['SET', 'gone', 'x', 'PX', 1],
-        ['FUNCTION', 'LOAD', "#!lua name=f\nredis.register_function('f', function() return 1 end)"],
-        ['SAVE'],
-      ])
-    const file = await readFile(join(redis.folder, 'dump.rdb'))
+    await redis.client().pipeline([
+      ['XADD', 'stream', '*', 'a', 'b'],
+      ['XGROUP', 'CREATE', 'stream', 'group', 0],
+      ['XREADGROUP', 'GROUP', 'group', 'consumer', 'STREAMS', 'stream', '>'],
+      ['SET', 'gone', 'x', 'PX', 1],
+      ['FUNCTION', 'LOAD', "#!lua name=f\nredis.register_function('f', function() return 1 end)"],
+    ])
+    const file = await redis.dump()
     const keys = 2 * (VALUES.length - 2)
-    assert.equal(await imported.load(file), [keys, { stream: 1 }])
+    assert.equal(await imported.load(file, Date.now() + 1), [
+      keys,
+      ['stream: not stored, because it is a stream', 'the library of functions f is not imported'],
+    ])
     await copied.load(await redis.lines())
     assert.equal(contentOf(await imported.lines()), contentOf(await copied.lines()))
     const ttlMs = await imported.client(9).ttl('long list')
     assert.ok(ttlMs !== null && ttlMs > 500_000 && ttlMs <= 600_000, `${ttlMs}`)
 
-    const nowMs = Date.now()
-    const entries = await read(file, { nowMs })
-    assert.equal(await read(file, { nowMs, size: 7 }), entries, 'in any chunks')
-    assert.is((await read(file, { nowMs: nowMs + 550_000 })).length, entries.length - 2, 'without expired entries')
+    const entries = await read(file)
+    assert.equal(await read(file, { size: 7 }), entries, 'in any chunks')
+    const mark = '0123456789abcdef0123456789abcdef01234567'
+    assert.equal(await read(Buffer.concat([file, Buffer.from(mark)])), entries, 'as a server sends it without a disk')
     for (let length = 9; length < file.length; length += 4999)
       assert.match(String(await read(file.subarray(0, length))), /^the RDB file is damaged/)
     const damaged = Buffer.from(file)
     damaged[file.indexOf('text')] = 0
     assert.match(String(await read(damaged)), 'its checksum is wrong')
-    assert.match(String(await read(Buffer.concat([file, Buffer.from('*1')]))), 'more data follow after its end')
+    for (const rest of ['*1', mark.slice(1), `${mark}0`])
+      assert.match(String(await read(Buffer.concat([file, Buffer.from(rest)]))), 'more data follow after its end')
   } finally {
     for (const peer of [redis, copied, imported]) await peer.close()
   }
@@ -132,21 +127,18 @@ test('a string that declares an exabyte is damaged, and the file is not read any
 
 test('types that Jackdaw does not have are skipped and named', async () => {
   for (const [magic, value, name] of [
-    ['REDIS0011', '07810102030405060708020505017804000000000000000000', 'module value'],
-    ['REDIS0012', '1800000000000000010200016101620501630164', 'hash with expiring fields'],
-    ['REDIS0012', '1900000000000000010161', 'hash with expiring fields'],
+    ['REDIS0011', '07810102030405060708020505017804000000000000000000', 'a value of a module'],
     // Written by Redis 8.8: with ids of producers, and with a consumer group.
     [
       'REDIS0014',
       '1b0110000001a2a69c566c0000000000000000c3293311330000001400030100010101816102000102200a05000181620204600a2015c00a0002600a0101ff0381000001a2a69c566c0281000001a2a69c566c0000000300406440640202703201046969643381000001a2a69c566c020870726f647563657202046969643181000001a2a69c566c00046969643281000001a2a69c566c010300',
-      'stream',
+      'a stream',
     ],
     [
       'REDIS0014',
       '1b01100000000000000001000000000000000128280000000f00020100010101816102000102010001000181620204010201010100018162020401ff020201010100000201016702010202000000000000000100000000000000016c569ca6a201000001000000000000000200000000000000016c569ca6a2010000010101636c569ca6a20100006c569ca6a20100000200000000000000010000000000000001000000000000000200000000000000010040644064000000',
-      'stream',
+      'a stream',
     ],
-    ['VALKEY080', '160101610162ffffffffffffffff', 'hash with expiring fields'],
   ] as const) {
     const [entry, ...others] = (await read(fileOf(magic, value))) as DumpEntry[]
     assert.equal([entry?.key.toString(), others], ['k', []], value)
@@ -156,6 +148,30 @@ test('types that Jackdaw does not have are skipped and named', async () => {
     String(await read(fileOf('REDIS0099', '63'))),
     'the RDB file has version 99 and a part of the unknown type 99',
   )
+})
+
+test('hashes that RESTORE refuses are stored without their expiring fields, and damage is named', async () => {
+  const peer = await Peer.jackdaw()
+  const partly = ['k: stored without the fields that expire: 1 of 2']
+  try {
+    for (const [magic, value, losses] of [
+      ['REDIS0002', '0907' + '010161010062ff', []],
+      ['REDIS0012', '1800000000000000010200016101620501630164', partly],
+      ['REDIS0012', '19000000000000000117' + '170000000600' + '8161028162020001' + '8163028164020501' + 'ff', partly],
+      ['VALKEY080', '1602' + '01610162ffffffffffffffff' + '016301640000000000010000', partly],
+    ] as const) {
+      await peer.client().delete('k')
+      const file = fileOf(magic, value)
+      assert.equal(await peer.load(magic === 'REDIS0002' ? file.subarray(0, -8) : file), [1, losses], value)
+      assert.is(String(await peer.client().command(['HGETALL', 'k'])), 'a,b', value)
+    }
+    const [stored, losses] = await peer.load(fileOf('REDIS0011', '1003616263'))
+    assert.is(stored, 0)
+    assert.match(losses.join(), 'k: not stored, because the value is damaged')
+    assert.is(String(await peer.client().command(['HGETALL', 'k'])), 'a,b')
+  } finally {
+    await peer.close()
+  }
 })
 
 test.run()

@@ -34,13 +34,13 @@ async function contentOf(client: JackdawClient): Promise<string> {
   return JSON.stringify(replies)
 }
 
-test('a restored backup has all types, databases and remaining TTLs', async () => {
+test('a restored backup has all types, databases and expiries', async () => {
   const [from, to] = [await Peer.jackdaw(), await Peer.jackdaw()]
   try {
     for (const database of [0, 1, 15]) await from.client(database).pipeline(VALUES)
     await from.client().setJson('json', [1])
     await from.client(3).set('\0\u0001', 'bytes that begin the keys of another database')
-    assert.equal(await to.load(await from.lines()), [20, {}])
+    assert.equal(await to.load(await from.lines()), [20, []])
     for (const database of [0, 1, 15])
       assert.is(await contentOf(to.client(database)), await contentOf(from.client(database)))
     assert.equal(await to.client().getJson('json'), [1])
@@ -63,14 +63,37 @@ test('a collection larger than an argument is stored in parts, and a key over th
     }
     await from.client().expire('hash', 10_000_000)
     const lines = await from.lines()
-    assert.equal(await to.load(lines.replace('"key":"set"', `"key":"${'k'.repeat(2000)}"`)), [
-      3,
-      { 'key or value over the limit': 1 },
-    ])
-    assert.equal(await to.load(lines), [4, {}])
-    const withoutTime = (text: string): string => text.replace(/"ttlMs":\d+/, '')
-    assert.is(withoutTime(await to.lines()) === withoutTime(lines), true)
+    const [stored, losses] = await to.load(lines.replace('"key":"set"', `"key":"${'k'.repeat(2000)}"`))
+    assert.is(stored, 3)
+    assert.match(losses.join('\n'), /^k+: not stored: ERR .*over the limit.*$/)
+    assert.equal(await to.load(lines), [4, []])
+    assert.is((await to.lines()) === lines, true)
     assert.ok(((await to.client().ttl('hash')) ?? 0) > 50_000)
+  } finally {
+    for (const peer of [from, to]) await peer.close()
+  }
+})
+
+test('a restore leaves out the entries that have expired, and keeps newer values of their keys', async () => {
+  const [from, to] = [await Peer.jackdaw(), await Peer.jackdaw()]
+  try {
+    const atMs = Date.now() + 1_000_000
+    await from.client().pipeline([
+      ['SET', 'token', 'old', 'PXAT', atMs],
+      ['SADD', 'set', 'a'],
+      ['PEXPIREAT', 'set', atMs],
+      ['SET', 'later', 1, 'PXAT', atMs + 1],
+    ])
+    await to.client().set('token', 'new')
+    assert.equal(await to.load(await from.lines(), atMs), [1, []])
+    assert.equal(
+      await to.client().pipeline([
+        ['EXISTS', 'set'],
+        ['PEXPIRETIME', 'later'],
+        ['GET', 'token'],
+      ]),
+      [0, atMs + 1, Buffer.from('new')],
+    )
   } finally {
     for (const peer of [from, to]) await peer.close()
   }
@@ -83,13 +106,41 @@ withRedis('all types and databases are copied to Redis and back', async () => {
   try {
     for (const database of [0, 2]) await first.client(database).pipeline(VALUES)
     const content = await contentOf(first.client())
-    assert.equal(await redis.load(await first.lines()), [12, {}])
+    assert.equal(await redis.load(await first.lines()), [12, []])
     for (const database of [0, 2]) assert.is(await contentOf(redis.client(database)), content)
     await redis.client().command(['XADD', 'stream', '*', 'a', 'b'])
-    assert.equal(await second.load(await redis.lines()), [12, { stream: 1 }])
+    assert.equal(await second.load(await redis.lines()), [12, ['stream: not stored, because it is a stream']])
     for (const database of [0, 2]) assert.is(await contentOf(second.client(database)), content)
   } finally {
     for (const peer of [redis, first, second]) await peer.close()
+  }
+})
+
+withRedis('a transfer names what the other server cannot have, and stores the rest', async () => {
+  const [redis, jackdaw] = [await Peer.redis(), await Peer.jackdaw()]
+  try {
+    await jackdaw.client().pipeline([
+      ['SET', 'tagged', 1, 'TAGS', 1, 'a'],
+      ['SETJSON', 'json', '[1]', 'TAGS', 1, 'a'],
+    ])
+    const tagless = 'stored without its tags, because the server has none'
+    assert.equal(await redis.load(await jackdaw.lines()), [2, [`json: ${tagless}`, `tagged: ${tagless}`]])
+    await redis.client().pipeline([
+      ['PFADD', 'visitors', 'a'],
+      ['FUNCTION', 'LOAD', "#!lua name=f\nredis.register_function('f', function() return 1 end)"],
+    ])
+    const losses: string[] = []
+    const lines = await redis.lines(losses)
+    assert.equal(losses, ['the library of functions f is not exported'])
+    assert.equal(await redis.load(lines), [3, []])
+    const [stored, refused] = await jackdaw.load(`{"key":"far","value":"","database":16}\n${lines}`)
+    assert.equal([stored, refused.length], [3, 2])
+    assert.match(
+      refused.join('\n'),
+      /^far: not stored: ERR DB index.*\nvisitors: stored as a string that cannot be counted/,
+    )
+  } finally {
+    for (const peer of [redis, jackdaw]) await peer.close()
   }
 })
 

@@ -1,8 +1,9 @@
 /** DUMP and RESTORE, in the format of Redis: see `rdb-value.ts`. */
-import { ExpiryMode, Flag, Op, Operation } from '../../../../cache/operation.ts'
+import { Flag, Op, Operation } from '../../../../cache/operation.ts'
 import { MalformedError } from '../../../../lib/bytes.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
+import { AT_MILLISECOND, MILLISECONDS_FROM_NOW, setExpiry } from '../arguments/expiry-argument.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
 import { ONE_KEY, on, reads, writes } from '../builders.ts'
 import type { AtomicCommand, CommandRow } from '../command.ts'
@@ -15,10 +16,10 @@ const MAX_FREQUENCY = 255
 
 const restore: AtomicCommand['run'] = (args, execute, reply) => {
   let replaces = false
-  let mode: typeof ExpiryMode.In | typeof ExpiryMode.At = ExpiryMode.In
+  let unit = MILLISECONDS_FROM_NOW
   for (let i = OPTIONS_AT; i < args.count; i++) {
     if (args.is(i, 'REPLACE')) replaces = true
-    else if (args.is(i, 'ABSTTL')) mode = ExpiryMode.At
+    else if (args.is(i, 'ABSTTL')) unit = AT_MILLISECOND
     else if (args.is(i, 'IDLETIME') && i + 1 < args.count) checkRange(args, ++i, 'IDLETIME', Number.POSITIVE_INFINITY)
     else if (args.is(i, 'FREQ') && i + 1 < args.count) checkRange(args, ++i, 'FREQ', MAX_FREQUENCY)
     else throw new ReplyError(SYNTAX_ERROR)
@@ -32,7 +33,7 @@ const restore: AtomicCommand['run'] = (args, execute, reply) => {
   if (!hasChecksum(payload)) throw new ReplyError('ERR DUMP payload version or checksum are wrong')
   const { kind, value } = load(payload)
   on(operation, Op.Set, args, 1).setValue(value).kind = kind
-  if (ttl > 0) operation.setExpiry(mode, Number(ttl))
+  if (ttl > 0) setExpiry(operation, args, TTL_AT, unit, 'restore')
   execute(operation)
   reply.ok()
 }

@@ -23,7 +23,7 @@ import { ByteReader, ByteWriter, MalformedError } from '../../../../lib/bytes.ts
 import { tableOf } from '../../../../lib/codes.ts'
 import { type Entry, isCollection, ValueKind } from '../../../../model/entry.ts'
 import { readIntset, readListpack, readZiplist } from '../../../../rdb/compact-lists.ts'
-import { crc64 } from '../../../../rdb/crc64.ts'
+import { Crc64, crc64 } from '../../../../rdb/crc64.ts'
 import { readLength, readString } from '../../../../rdb/strings.ts'
 
 const VERSION = 8
@@ -63,7 +63,8 @@ const WRITTEN_TYPES = tableOf(ValueKind, {
   SortedSet: TYPE_SORTED_SET,
 })
 
-const collection = new Collection()
+/** The largest part of `dumpInParts`, without the end of the value. */
+export const PART_BYTES: number = 16 * 1024
 
 function writeLength(writer: ByteWriter, length: number): void {
   if (length < 2 ** 6) writer.u8(length)
@@ -77,21 +78,41 @@ function writeBytes(writer: ByteWriter, bytes: Buffer, start: number, end: numbe
 }
 
 /** Returns the value of an entry as DUMP does. O(n). */
-export function dumpValue({ kind, value, valueStart, valueEnd }: Entry): Buffer {
-  const writer = new ByteWriter(valueEnd - valueStart + 64).u8(WRITTEN_TYPES[kind] as number)
+export function dumpValue(entry: Entry): Buffer {
+  return Buffer.concat([...dumpInParts(entry)])
+}
+
+/**
+ * Returns the value of `dumpValue` in parts, each of which costs O(`PART_BYTES`) and one copy of an
+ * item. The entry must not change meanwhile.
+ */
+export function* dumpInParts({ kind, value, valueStart, valueEnd }: Entry): Generator<Buffer, void, undefined> {
+  const sum = new Crc64()
+  const newWriter = (): ByteWriter => new ByteWriter(Math.min(valueEnd - valueStart, PART_BYTES) + 64)
+  let writer = newWriter().u8(WRITTEN_TYPES[kind] as number)
+  const fullParts = function* (): Generator<Buffer, void, undefined> {
+    let rest = writer.view()
+    for (; rest.length >= PART_BYTES; rest = rest.subarray(PART_BYTES)) {
+      sum.update(rest, 0, PART_BYTES)
+      yield rest.subarray(0, PART_BYTES)
+    }
+    writer = newWriter().raw(rest)
+  }
   if (isCollection(kind)) {
-    const { buffer, items, length } = collection.open(value, valueStart, valueEnd)
+    const { buffer, items, length } = new Collection().open(value, valueStart, valueEnd)
     writeLength(writer, length)
     for (let more = items.first(); more; more = items.next()) {
       writeBytes(writer, buffer, items.keyStart, items.keyEnd)
       if (kind === ValueKind.Hash) writeBytes(writer, buffer, items.valueStart, items.valueEnd)
       else if (kind === ValueKind.SortedSet) writer.raw(buffer, items.valueStart, items.valueEnd)
+      if (writer.length >= PART_BYTES) yield* fullParts()
     }
   } else {
     writeBytes(writer, value, valueStart, valueEnd)
+    if (writer.length >= PART_BYTES) yield* fullParts()
   }
   writer.u8(VERSION).u8(0)
-  return writer.raw(crc64(writer.view())).view()
+  yield writer.raw(sum.update(writer.view()).digest()).view()
 }
 
 /** Whether the checksum of a dumped value is correct. */

@@ -1,0 +1,179 @@
+/**
+ * Stores a collection with the commands that add items, if the server refuses it for RESTORE: it is
+ * larger than an argument may be, or has a format that the server does not know. Other clients can
+ * see a part of the collection until the last command.
+ */
+import { type JackdawClient, ServerError } from '../client/index.ts'
+import { ByteReader, MalformedError } from '../lib/bytes.ts'
+import { readIntset, readListpack, readZiplist, readZipmap } from '../rdb/compact-lists.ts'
+import { crc64 } from '../rdb/crc64.ts'
+import { readLength, readString } from '../rdb/strings.ts'
+import type { DumpEntry } from './dump-line.ts'
+import { isTooLarge } from './foreign-server.ts'
+
+/** The arguments for one item. */
+type Words = readonly (Buffer | string)[]
+/** Null for a field of a hash that expires. */
+type Item = Words | null
+type ReadItems = (reader: ByteReader) => Iterable<Item>
+
+/** After the value: its version and checksum. */
+const FOOTER_BYTES = 10
+const CHECKSUM_BYTES = 8
+const PLAIN_NODE = 1
+/** Limits of one command, which the server executes in one turn. */
+const BYTES_AT_A_TIME = 128 * 1024
+const ITEMS_AT_A_TIME = 1000
+
+const string = (reader: ByteReader): Buffer => readString(reader, () => {})
+
+/** A length, and so many groups of items. */
+function counted(read: ReadItems): ReadItems {
+  return function* (reader) {
+    for (let left = readLength(reader); left > 0; left--) yield* read(reader)
+  }
+}
+
+/** A compact list in one string, with `width` strings for each item. */
+function compact(read: typeof readListpack, width = 1, itemOf = (words: Buffer[]): Item => words): ReadItems {
+  return function* (reader) {
+    const words: Buffer[] = []
+    read(string(reader), (bytes, start, end) => words.push(bytes.subarray(start, end)))
+    if (words.length % width !== 0) throw new MalformedError('its last item is not complete')
+    for (let at = 0; at < words.length; at += width) yield itemOf(words.slice(at, at + width))
+  }
+}
+
+/** Redis begins a hash with expiring fields with the earliest expiry. */
+function afterExpiry(read: ReadItems): ReadItems {
+  return (reader) => {
+    reader.skip(8)
+    return read(reader)
+  }
+}
+
+const plain: ReadItems = (reader) => [[string(reader)]]
+const scoreFirst = (words: Buffer[]): Item => words.reverse()
+
+function scored(readScore: (reader: ByteReader) => string): ReadItems {
+  return counted((reader) => {
+    const member = string(reader)
+    return [[readScore(reader), member]]
+  })
+}
+
+function binaryScore(reader: ByteReader): string {
+  const score = reader.buffer.readDoubleLE(reader.skip(8))
+  return Object.is(score, -0) ? '-0' : String(score).replace('Infinity', 'inf')
+}
+
+function textScore(reader: ByteReader): string {
+  const length = reader.u8()
+  return length === 254 ? 'inf' : length === 255 ? '-inf' : reader.raw(length).toString('latin1')
+}
+
+const valkeyExpiringField: ReadItems = (reader) => {
+  const item = [string(reader), string(reader)]
+  return [reader.buffer.readBigInt64LE(reader.skip(8)) === -1n ? item : null]
+}
+
+const redisExpiringField: ReadItems = (reader) => {
+  const expires = readLength(reader) !== 0
+  const item = [string(reader), string(reader)]
+  return [expires ? null : item]
+}
+
+/** By the types of `rdb.h`: the command that adds items, and how they are read. */
+const TYPES: Readonly<Record<number, readonly [string, ReadItems]>> = {
+  1: ['RPUSH', counted(plain)],
+  2: ['SADD', counted(plain)],
+  3: ['ZADD', scored(textScore)],
+  4: ['HSET', counted((reader) => [[string(reader), string(reader)]])],
+  5: ['ZADD', scored(binaryScore)],
+  9: ['HSET', compact(readZipmap, 2)],
+  10: ['RPUSH', compact(readZiplist)],
+  11: ['SADD', compact(readIntset)],
+  12: ['ZADD', compact(readZiplist, 2, scoreFirst)],
+  13: ['HSET', compact(readZiplist, 2)],
+  14: ['RPUSH', counted(compact(readZiplist))],
+  16: ['HSET', compact(readListpack, 2)],
+  17: ['ZADD', compact(readListpack, 2, scoreFirst)],
+  18: ['RPUSH', counted((reader) => (readLength(reader) === PLAIN_NODE ? plain : compact(readListpack))(reader))],
+  20: ['SADD', compact(readListpack)],
+  22: ['HSET', counted(valkeyExpiringField)],
+  24: ['HSET', afterExpiry(counted(redisExpiringField))],
+  25: ['HSET', afterExpiry(compact(readListpack, 3, (words) => (`${words[2]}` === '0' ? words.slice(0, 2) : null)))],
+}
+
+export function isCollection(dumped: Buffer): boolean {
+  return (dumped[0] ?? -1) in TYPES
+}
+
+/**
+ * Returns the numbers of items that were stored, and of expiring fields. These are left out,
+ * because they would never expire. Throws `MalformedError` before anything is changed.
+ */
+export async function storeByItems(
+  client: JackdawClient,
+  { key, value, expiresAtMs }: DumpEntry,
+): Promise<{ readonly stored: number; readonly expiring: number }> {
+  const [command, read] = TYPES[value[0] as number] as (typeof TYPES)[number]
+  const counts = check(value, read)
+  if (counts.stored === 0) return counts
+  // With each part, so that an interrupted import leaves no key without its expiry.
+  const expiry = expiresAtMs === null ? [] : [['PEXPIREAT', key, expiresAtMs]]
+  const add = async (items: readonly Words[]): Promise<void> => {
+    try {
+      const replies = await client.pipeline([[command, key, ...items.flat()], ...expiry])
+      const refusal = replies.find((reply) => reply instanceof ServerError)
+      if (refusal !== undefined) throw refusal
+    } catch (error) {
+      // `maxValueBytes` limits the items of a command together.
+      if (items.length === 1 || !isTooLarge(error)) throw error
+      await add(items.slice(0, items.length >> 1))
+      await add(items.slice(items.length >> 1))
+    }
+  }
+  await client.delete(key)
+  try {
+    for (const items of partsOf(read(readerOf(value)))) await add(items)
+  } catch (error) {
+    await client.delete(key)
+    throw error
+  }
+  return counts
+}
+
+function readerOf(value: Buffer): ByteReader {
+  return new ByteReader(value, 1, value.length - FOOTER_BYTES)
+}
+
+function check(value: Buffer, read: ReadItems): { readonly stored: number; readonly expiring: number } {
+  const end = value.length - CHECKSUM_BYTES
+  if (value.length <= FOOTER_BYTES || !crc64(value, end).equals(value.subarray(end)))
+    throw new MalformedError('its checksum is wrong')
+  const counts = { stored: 0, expiring: 0 }
+  const reader = readerOf(value)
+  for (const item of read(reader)) counts[item === null ? 'expiring' : 'stored']++
+  if (reader.remaining > 0) throw new MalformedError('bytes follow after its end')
+  if (counts.stored + counts.expiring === 0) throw new MalformedError('it has no items')
+  return counts
+}
+
+/** The items of each command. A large item has a command of its own. */
+function* partsOf(items: Iterable<Item>): Generator<Words[], void, undefined> {
+  let part: Words[] = []
+  let bytes = 0
+  for (const item of items) {
+    if (item === null) continue
+    const itemBytes = item.reduce((sum, word) => sum + word.length, 0)
+    if (part.length >= ITEMS_AT_A_TIME || (part.length > 0 && bytes + itemBytes > BYTES_AT_A_TIME)) {
+      yield part
+      part = []
+      bytes = 0
+    }
+    part.push(item)
+    bytes += itemBytes
+  }
+  yield part
+}

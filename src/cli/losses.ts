@@ -1,0 +1,47 @@
+/** Losses: what a transfer leaves out. Each is named at once, so that no list of them grows. */
+import { EXIT, type ExitCode } from './exit-code.ts'
+import { toJsonBytes } from './json-bytes.ts'
+import type { Terminal } from './terminal.ts'
+
+export interface Loss {
+  /** What is missing and why, as in `streams are not supported`. Never contains a value. */
+  readonly reason: string
+  /** Absent for data without a key, such as a library of functions. */
+  readonly key?: Buffer
+  readonly database?: number
+}
+
+export type OnLoss = (loss: Loss) => void
+
+export class Losses {
+  count = 0
+  readonly #terminal: Terminal
+  readonly #json: boolean
+
+  constructor(terminal: Terminal, json: boolean) {
+    this.#terminal = terminal
+    this.#json = json
+  }
+
+  get exitCode(): ExitCode {
+    return this.count === 0 ? EXIT.ok : EXIT.incomplete
+  }
+
+  /** For the summary in JSON. */
+  get field(): { readonly losses?: number } {
+    return this.count === 0 ? {} : { losses: this.count }
+  }
+
+  /** For the summary in words. */
+  get words(): string {
+    return this.count === 0 ? '' : `; not complete: see the ${this.count === 1 ? 'loss' : `${this.count} losses`} above`
+  }
+
+  readonly report: OnLoss = ({ reason, key, database = 0 }) => {
+    this.count++
+    const name = key && toJsonBytes(key)
+    const place = database === 0 ? '' : ` of database ${database}`
+    if (this.#json) this.#terminal.say(JSON.stringify({ loss: { key: name, database: key && database, reason } }))
+    else this.#terminal.say(`LOSS: ${name === undefined ? '' : `key ${JSON.stringify(name)}${place}: `}${reason}`)
+  }
+}
