@@ -1,4 +1,4 @@
-/** Random stores come out equal after a backup and a restore, and after a move to Redis and back. */
+/** Random stores come out equal after a backup and restore, and after a move to Redis and back. */
 import { createHash } from 'node:crypto'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
