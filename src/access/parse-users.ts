@@ -1,25 +1,34 @@
 /**
  * Parser of ACL files, in the syntax of Redis 7: one `user NAME RULE...` per line. Rules apply from
  * left to right to a user that may do nothing. Blank lines and lines that start with `#` are
- * ignored. Selectors and rules for first arguments (`+select|0`) are not supported.
+ * ignored.
+ *
+ * Some rules of Redis and Valkey have no effect, and cause a warning: those for commands that
+ * Jackdaw does not have, selectors, and rules for first arguments (`+select|0`). Without them, a
+ * user never has more rights. Rules that limit a user to some databases are errors.
  *
  * https://redis.io/docs/latest/operate/oss_and_stack/management/security/acl/
  */
 import { createHash } from 'node:crypto'
 import type { CommandIndex, CommandSet } from './command-index.ts'
+import { isForeignName } from './foreign-names.ts'
 import { type KeyRule, READS, User, type UserRules, WRITES } from './user.ts'
 
 /**
  * Parses an ACL file. Throws a `RangeError` that names the line and the rule, but contains neither
- * passwords nor their hashes.
+ * passwords nor their hashes. `warn` is called once for each user with rules that have no effect.
  */
-export function parseUsers(text: string, commands: CommandIndex): readonly User[] {
+export function parseUsers(
+  text: string,
+  commands: CommandIndex,
+  warn: (warning: string) => void = () => {},
+): readonly User[] {
   const users = new Map<string, User>()
   for (const [index, line] of text.split(/\r?\n/).entries()) {
     const words = line.split(/[ \t]+/).filter((word) => word !== '')
     if (words.length === 0 || (words[0] as string).startsWith('#')) continue
     try {
-      const user = parseUser(words, commands)
+      const user = parseUser(words, commands, (warning) => warn(`line ${index + 1}: ${warning}`))
       if (users.has(user.name)) throw new RangeError(`the user '${user.name}' occurs twice`)
       users.set(user.name, user)
     } catch (error) {
@@ -31,26 +40,47 @@ export function parseUsers(text: string, commands: CommandIndex): readonly User[
   return [...users.values()]
 }
 
-function parseUser([keyword, name, ...rules]: readonly string[], commands: CommandIndex): User {
+function parseUser(
+  [keyword, name, ...rules]: readonly string[],
+  commands: CommandIndex,
+  warn: (warning: string) => void,
+): User {
   if (keyword !== 'user' || name === undefined) throw new RangeError("the line must begin with 'user' and a name")
   if (Buffer.byteLength(name) > MAX_NAME_BYTES)
     throw new RangeError(`the name of a user may have ${MAX_NAME_BYTES} bytes`)
   const draft = new Draft(commands)
-  for (const [index, rule] of rules.entries()) {
+  for (const [index, rule] of withSelectorsJoined(rules).entries()) {
     const problem = draft.apply(rule)
     if (problem !== null) throw new RangeError(`rule ${index + 1} of user '${name}': ${problem}`)
   }
+  if (draft.unsupported.size > 0)
+    warn(
+      `these rules of user '${name}' have no effect, because Jackdaw does not have what they name: ${[...draft.unsupported].join(', ')}`,
+    )
   return new User(name, draft.rules(), commands)
+}
+
+/** A selector is one rule with several words in parentheses. */
+function withSelectorsJoined(words: readonly string[]): string[] {
+  const rules: string[] = []
+  for (const word of words) {
+    const last = rules.at(-1)
+    if (last?.startsWith('(') && !last.endsWith(')')) rules[rules.length - 1] = `${last} ${word}`
+    else rules.push(word)
+  }
+  return rules
 }
 
 /** Names are sent to other members together with scripts. */
 const MAX_NAME_BYTES = 255
 const SHA256 = /^[0-9a-f]{64}$/
-const IGNORED: ReadonlySet<string> = new Set(['sanitize-payload', 'skip-sanitize-payload'])
+const IGNORED: ReadonlySet<string> = new Set(['sanitize-payload', 'skip-sanitize-payload', 'clearselectors', 'alldbs'])
 const ALL_KEYS: KeyRule = { pattern: '*', access: READS | WRITES }
 
 /** The rules of one user so far. */
 class Draft {
+  /** Valid rules that have no effect. */
+  readonly unsupported = new Set<string>()
   readonly #index: CommandIndex
   #enabled = false
   #withoutPassword = false
@@ -81,6 +111,8 @@ class Draft {
   apply(rule: string): string | null {
     const lower = rule.toLowerCase()
     if (IGNORED.has(lower)) return null
+    if (lower === 'resetdbs' || lower.startsWith('db='))
+      return 'a user cannot be limited to some databases: use patterns of keys instead'
     switch (lower) {
       case 'on':
       case 'off':
@@ -142,7 +174,9 @@ class Draft {
       case '-':
         return this.#setCommands(lower)
       case '(':
-        return 'selectors are not supported: define another user instead'
+        if (!rule.endsWith(')')) return 'a selector must end with a parenthesis'
+        this.unsupported.add('selectors')
+        return null
     }
     // The word may be a part of a password with a space.
     return 'there is no such rule'
@@ -183,11 +217,21 @@ class Draft {
   #setCommands(rule: string): string | null {
     const name = rule.slice(1)
     const chosen = name.startsWith('@') ? this.#index.categorized(name.slice(1)) : this.#index.named(name)
+    if (chosen === null && (isForeignName(name) || this.#allowsFirstArgument(rule))) {
+      this.unsupported.add(rule)
+      return null
+    }
     if (chosen === null) return `there is no ${name.startsWith('@') ? 'category' : 'command'} '${name}'`
     this.#commands = rule.startsWith('+') ? union(this.#commands, chosen) : without(this.#commands, chosen)
     // Only the last rule for a name has an effect.
     this.#commandRules = [...this.#commandRules.filter((earlier) => earlier.slice(1) !== name), rule]
     return null
+  }
+
+  /** `+select|0` allows a command with this first argument only. */
+  #allowsFirstArgument(rule: string): boolean {
+    const [, command] = /^\+([^|]+)\|[^|]+$/.exec(rule) ?? []
+    return command !== undefined && (this.#index.named(command) !== null || isForeignName(command))
   }
 }
 

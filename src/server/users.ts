@@ -24,7 +24,9 @@ export async function openAccess(
   const path = aclFile ?? passwordFile
   const parse = (text: string): readonly User[] => {
     try {
-      return parseUsers(aclFile === null ? onlyPassword(text) : text, commands)
+      return parseUsers(aclFile === null ? onlyPassword(text) : text, commands, (warning) =>
+        logger.warn({ file: path }, warning),
+      )
     } catch (error) {
       throw new RangeError(`${path ?? 'password'}: ${(error as Error).message}`)
     }

@@ -87,6 +87,18 @@ test('blank lines and comments are ignored', () => {
   )
 })
 
+test('rules of Redis and Valkey that Jackdaw does not have allow nothing, and are named in one warning', () => {
+  const warnings: string[] = []
+  const rules = 'on alldbs ~a +get -migrate (~* +@all) +select|0 +json.get +@search +xinfo|stream'
+  const [user] = parseUsers(`\nuser someone ${rules}`, INDEX, (warning) => warnings.push(warning))
+  assert.equal(user?.rules, userWith('on ~a +get').rules)
+  assert.is(warnings.length, 1)
+  assert.match(
+    warnings.join(),
+    /^line 2: .*: -migrate, selectors, \+select\|0, \+json.get, \+@search, \+xinfo\|stream$/,
+  )
+})
+
 for (const [text, error] of [
   ['# nobody', 'there is no user'],
   ['user a on\nuser b +nothing', "line 2: rule 1 of user 'b': there is no command 'nothing'"],
@@ -100,7 +112,12 @@ for (const [text, error] of [
     "line 1: rule 2 of user 'a': a channel after all channels has no effect: put 'resetchannels' before it",
   ],
   ['user a %X~b', "line 1: rule 1 of user 'a': '%X~b' must begin with %R~, %W~ or %RW~"],
-  ['user a (~b +get)', "line 1: rule 1 of user 'a': selectors are not supported: define another user instead"],
+  ['user a (~b +get', "line 1: rule 1 of user 'a': a selector must end with a parenthesis"],
+  ['user a -config|sett', "line 1: rule 1 of user 'a': there is no command 'config|sett'"],
+  [
+    'user a db=0',
+    "line 1: rule 1 of user 'a': a user cannot be limited to some databases: use patterns of keys instead",
+  ],
   ['user a #SECRET', "line 1: rule 1 of user 'a': a password hash has 64 hexadecimal digits in lower case"],
   ['user a <SECRET', "line 1: rule 1 of user 'a': the user does not have this password"],
   ['user a >SOME SECRET', "line 1: rule 2 of user 'a': there is no such rule"],
