@@ -4,8 +4,12 @@
  * link two folders above them.
  *
  * Files that cannot be read or are invalid have no effect: the earlier value stays in use.
+ *
+ * A prefix of a valid file is often valid, too: a user with more rights, or a shorter password. So
+ * a file that was overwritten in place has no effect until it ends with a line end. A file that has
+ * replaced another one was complete before, and needs none.
  */
-import { open } from 'node:fs/promises'
+import { open, realpath } from 'node:fs/promises'
 import type { Clock } from './clock.ts'
 import type { Logger } from './logger.ts'
 
@@ -28,19 +32,33 @@ export interface WatchedFiles<T> {
   readonly changed: (value: T) => void
 }
 
+interface FileState {
+  readonly path: string
+  readonly content: string
+  /** Differs after the file was replaced. */
+  readonly identity: string
+}
+
 /**
  * Returns the value of the files, and follows their changes for the lifetime of the process.
  * Rejects if they cannot be read or are invalid now. A file may have up to 1 MiB.
  */
 export async function watchFiles<T>(files: WatchedFiles<T>, clock: Clock, logger: Logger): Promise<T> {
   const { name, paths, isOptional = false, parse, changed } = files
-  const read = (): Promise<string[]> => Promise.all(paths.map((path) => readFileBounded(path, isOptional)))
-  let current = await read()
+  const read = (): Promise<FileState[]> => Promise.all(paths.map((path) => readState(path, isOptional)))
+  /** The last state of each file that was complete, though perhaps not valid. */
+  const complete = await read()
+  let current = complete.map(({ content }) => content)
   const first = parse(current)
   let lastError = ''
   const check = async (): Promise<void> => {
     try {
-      const contents = await read()
+      const states = await read()
+      for (const [index, state] of states.entries())
+        if (!isHalfWritten(state, complete[index] as FileState)) complete[index] = state
+      const half = states.find((state, index) => state !== complete[index])
+      if (half !== undefined) throw new Error(`${half.path} may be half written: it must end with a line end`)
+      const contents = states.map(({ content }) => content)
       if (contents.some((content, index) => content !== current[index])) {
         changed(parse(contents))
         current = contents
@@ -61,18 +79,28 @@ export async function watchFiles<T>(files: WatchedFiles<T>, clock: Clock, logger
   return first
 }
 
+function isHalfWritten({ content, identity }: FileState, before: FileState): boolean {
+  return identity === before.identity && content !== before.content && !content.endsWith('\n')
+}
+
 /** Rejects if the file has more than 1 MiB. */
-export async function readFileBounded(path: string, isOptional: boolean = false): Promise<string> {
-  const file = await open(path, 'r').catch((error: NodeJS.ErrnoException) => {
+export async function readFileBounded(path: string): Promise<string> {
+  return (await readState(path, false)).content
+}
+
+async function readState(path: string, isOptional: boolean): Promise<FileState> {
+  // The number of an inode is reused, but the kubelet has a new folder for each version.
+  const target = await realpath(path).catch(() => path)
+  const file = await open(target, 'r').catch((error: NodeJS.ErrnoException) => {
     if (isOptional && error.code === 'ENOENT') return null
     throw error
   })
-  if (file === null) return ''
+  if (file === null) return { path, content: '', identity: '' }
   try {
-    const { size } = await file.stat()
+    const { size, ino } = await file.stat()
     if (size > MAX_FILE_BYTES)
       throw new RangeError(`${path} has ${size} bytes, but must have at most ${MAX_FILE_BYTES}`)
-    return await file.readFile('utf8')
+    return { path, content: await file.readFile('utf8'), identity: `${ino} ${target}` }
   } finally {
     await file.close()
   }
