@@ -7,27 +7,47 @@ export interface Certificate {
   readonly key: string
   /** The CAs that must have issued the certificates of the other side, in PEM. */
   readonly ca: string | undefined
-  /** By the wall clock. */
+  /** When the first certificate of the chain expires, or the last CA. By the wall clock. */
   readonly expiresMs: number
 }
 
 /**
  * Parses the contents of a certificate file, its key file and, optionally, a CA file. Throws if the
- * key does not belong to the certificate, or if the certificate is not valid at `nowMs` of the wall
- * clock. The message does not contain the key.
+ * key does not belong to the certificate, or if a certificate of the chain or all CAs are not valid
+ * at `nowMs` of the wall clock. The message does not contain the key.
  */
 export function parseCertificate([cert = '', key = '', ca]: readonly string[], nowMs: number): Certificate {
-  const certificate = parse('the certificate file has no certificate in PEM', () => new X509Certificate(cert))
+  const chain = certificatesIn(cert, 'the certificate file')
   const privateKey = parse('the key file has no private key in PEM, or one with a passphrase', () =>
     createPrivateKey(key),
   )
-  if (ca !== undefined) parse('the CA file has no certificate in PEM', () => new X509Certificate(ca))
-  if (!certificate.checkPrivateKey(privateKey)) throw new Error('the key does not belong to the certificate')
-  if (certificate.validFromDate.getTime() > nowMs)
-    throw new Error(`the certificate is not valid before ${certificate.validFrom}`)
-  const expiresMs = certificate.validToDate.getTime()
-  if (expiresMs <= nowMs) throw new Error(`the certificate expired on ${certificate.validTo}`)
-  return { cert, key, ca, expiresMs }
+  const issuers = ca === undefined ? null : certificatesIn(ca, 'the CA file')
+  if (!chain[0]?.checkPrivateKey(privateKey)) throw new Error('the key does not belong to the certificate')
+  for (const [index, certificate] of chain.entries()) {
+    const problem = problemOf(certificate, nowMs)
+    if (problem !== null)
+      throw new Error(`${index === 0 ? 'the certificate' : `intermediate certificate ${index}`} ${problem}`)
+  }
+  // While a CA is replaced, its file has the old one and the new one.
+  if (issuers?.every((issuer) => problemOf(issuer, nowMs) !== null))
+    throw new Error('the CA file has no certificate that is valid now')
+  const expiryOf = ({ validToDate }: X509Certificate): number => validToDate.getTime()
+  const issuersMs = issuers === null ? Infinity : Math.max(...issuers.map(expiryOf))
+  return { cert, key, ca, expiresMs: Math.min(...chain.map(expiryOf), issuersMs) }
+}
+
+/** Returns at least one certificate. */
+function certificatesIn(pem: string, file: string): X509Certificate[] {
+  const blocks = pem.split(/(?=-----BEGIN )/).filter((block) => /^-----BEGIN [A-Z0-9 ]*CERTIFICATE-----/.test(block))
+  if (blocks.length === 0) throw new Error(`${file} has no certificate in PEM`)
+  return blocks.map((block, index) =>
+    parse(`certificate ${index + 1} of ${file} is damaged or not complete`, () => new X509Certificate(block)),
+  )
+}
+
+function problemOf({ validFrom, validFromDate, validTo, validToDate }: X509Certificate, nowMs: number): string | null {
+  if (validFromDate.getTime() > nowMs) return `is not valid before ${validFrom}`
+  return validToDate.getTime() <= nowMs ? `expired on ${validTo}` : null
 }
 
 function parse<T>(reason: string, read: () => T): T {

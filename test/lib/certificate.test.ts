@@ -45,4 +45,29 @@ test('files that do not fit together or are no PEM are rejected without their co
   assert.is(refusal([web.cert, web.key, '']), 'the CA file has no certificate in PEM')
 })
 
+test('a chain is valid as long as all its certificates, and a CA file as long as one of them', () => {
+  const ofDays = new Map([3, 10, 20].map((days) => [days, read(ca.issue(`for-${days}`, days).cert)]))
+  for (const [a, first] of ofDays) {
+    for (const [b, second] of ofDays) {
+      for (const [files, days, error] of [
+        [[web.cert + first + second, web.key], Math.min(a, b), /^intermediate certificate \d expired on /],
+        [[web.cert, web.key, first + second], Math.max(a, b), /^the CA file has no certificate that is valid now/],
+      ] as const) {
+        assert.is(Math.round((parseCertificate(files, Date.now()).expiresMs - Date.now()) / DAY_MS), days)
+        assert.is(refusal(files, days - 1), 'valid')
+        assert.match(refusal(files, days + 1), error)
+      }
+    }
+  }
+})
+
+test('a file that ends within a certificate is rejected', () => {
+  const lines = other.cert.trim().split('\n')
+  for (let count = 1; count < lines.length; count++) {
+    const cut = `${web.cert}${lines.slice(0, count).join('\n')}\n`
+    assert.is(refusal([cut, web.key]), 'certificate 2 of the certificate file is damaged or not complete')
+    assert.is(refusal([web.cert, web.key, cut]), 'certificate 2 of the CA file is damaged or not complete')
+  }
+})
+
 test.run()

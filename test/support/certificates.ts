@@ -22,18 +22,18 @@ export class TestCa {
   }
 
   /**
-   * Issues a certificate for a name and this machine, valid for 30 days. The files are called
+   * Issues a certificate for a name and this machine, valid for some days. The files are called
    * `NAME.pem` and `NAME.key`.
    */
-  issue(name: string): CertificateFiles {
+  issue(name: string, days: number = 30): CertificateFiles {
     const [cert, key] = [join(this.folder, `${name}.pem`), join(this.folder, `${name}.key`)]
     const altNames = `subjectAltName=DNS:${name},DNS:localhost,IP:127.0.0.1`
-    this.#request(cert, key, name, ['-CA', this.file, '-CAkey', this.#key, '-addext', altNames])
+    this.#request(cert, key, name, ['-CA', this.file, '-CAkey', this.#key, '-addext', altNames], days)
     return { cert, key }
   }
 
-  #request(cert: string, key: string, name: string, options: readonly string[]): void {
-    const algorithm = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes', '-days', '30']
+  #request(cert: string, key: string, name: string, options: readonly string[], days: number = 30): void {
+    const algorithm = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes', '-days', String(days)]
     execFileSync(
       'openssl',
       ['req', '-x509', ...algorithm, '-subj', `/CN=${name}`, '-out', cert, '-keyout', key, ...options],
