@@ -2,6 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { type AnyOptionRow, envOf, flagOf, OPTION_NAMES, OPTION_TABLE } from '../../src/config/option-table.ts'
 import { defaultText } from '../../src/config/options.ts'
+import { REDIS_SETTINGS } from '../../src/config/redis-settings.ts'
 import { describe } from '../../src/config/value-type.ts'
 import { SystemClock } from '../../src/lib/clock.ts'
 import { ERRORS, type ErrorCode, type ErrorRow, publicCode } from '../../src/model/errors.ts'
@@ -18,6 +19,10 @@ import { values } from './values.ts'
 export function tables(): Readonly<Record<string, string>> {
   return {
     options: options(),
+    'redis-settings': table(
+      ['redis.conf', 'what to do'],
+      REDIS_SETTINGS.map(({ names, advice }) => [names.map(code).join(', '), advice]),
+    ),
     errors: errors(),
     metrics: metrics(),
     commands: commands(),

@@ -22,6 +22,7 @@ import {
   type Options,
   type OptionValue,
 } from './option-table.ts'
+import { adviceForSetting, REDIS_SETTINGS_PAGE } from './redis-settings.ts'
 import { describe, formatSize, parseValue } from './value-type.ts'
 
 /** JSON around a value in a request body. */
@@ -134,16 +135,26 @@ function readFlags(argv: readonly string[]): ReadonlyMap<string, string> {
   const flags = new Map<string, string>()
   for (const token of tokens) {
     if (token.kind === 'option-terminator') continue
+    if (token.kind === 'positional' && token.value.endsWith('.conf'))
+      throw new ConfigError(
+        `Jackdaw reads no configuration file; ${REDIS_SETTINGS_PAGE} maps redis.conf to the options`,
+      )
     if (token.kind === 'positional')
       throw new ConfigError(`${JSON.stringify(token.value)} is not an option; --help lists the options`)
     const name = nameByFlag.get(token.rawName)
-    if (name === undefined) throw new ConfigError(`unknown option ${token.rawName}; --help lists the options`)
+    if (name === undefined) throw unknownFlag(token.rawName)
     if (token.value === undefined)
       throw new ConfigError(`${token.rawName} needs a value: ${describe(OPTION_TABLE[name].type)}`)
     if (flags.has(name)) throw new ConfigError(`${token.rawName} is given twice`)
     flags.set(name, token.value)
   }
   return flags
+}
+
+function unknownFlag(flag: string): ConfigError {
+  const advice = adviceForSetting(flag.slice('--'.length))
+  if (advice === null) return new ConfigError(`unknown option ${flag}; --help lists the options`)
+  return new ConfigError(`${flag} is a setting of Redis: ${advice}. ${REDIS_SETTINGS_PAGE} has all of them`)
 }
 
 function refuseContradictions(options: Options, machine: Machine): void {

@@ -6,6 +6,7 @@ import { isLoopback, parseAddress } from '../lib/address.ts'
 import type { Machine } from './machine.ts'
 import { ENVIRONMENT_PREFIX, envOf, flagOf, OPTION_NAMES, type Options } from './option-table.ts'
 import { clientsLimit, type Environment, URL_OF_SERVICE } from './options.ts'
+import { REDIS_SETTINGS_PAGE } from './redis-settings.ts'
 
 /**
  * Memory in addition to the entries: about 140 MiB for the runtime, plus buffers.
@@ -30,6 +31,7 @@ export function configWarnings(options: Options, machine: Machine, env: Environm
   const { maxMemoryBytes, maxClients } = options
   const { memoryLimitBytes, cpuLimit, openFilesLimit } = machine
   const advice = unknownVariables(env).map((name) => `unknown option ${name}: the variable is ignored`)
+  advice.push(...variablesOfRedis(options, env))
   for (const name of OPTION_NAMES.filter((option) => URL_OF_SERVICE.test(env[envOf(option)] ?? ''))) {
     advice.push(
       `${envOf(name)} is ignored: Kubernetes has set it for a Service. Set enableServiceLinks: false in the pod, or use ${flagOf(name)}`,
@@ -68,8 +70,22 @@ export function configWarnings(options: Options, machine: Machine, env: Environm
   return advice
 }
 
-function isOpen({ protectedMode, aclFile, passwordFile, password }: Options): boolean {
-  return protectedMode === 'off' && aclFile === null && passwordFile === null && password === null
+function isOpen(options: Options): boolean {
+  return options.protectedMode === 'off' && !hasLogins(options)
+}
+
+function hasLogins({ aclFile, passwordFile, password }: Options): boolean {
+  return aclFile !== null || passwordFile !== null || password !== null
+}
+
+/** Images and charts of Redis and Valkey read these variables. */
+function variablesOfRedis(options: Options, env: Environment): string[] {
+  return Object.keys(env).flatMap((name) => {
+    const [, kind] = /^(?:REDIS|VALKEY)_(PASSWORD|PASSWORD_FILE|ARGS|EXTRA_FLAGS)$/.exec(name) ?? []
+    if (kind === undefined || env[name] === '') return []
+    if (!kind.startsWith('PASSWORD')) return `${name} is ignored: ${REDIS_SETTINGS_PAGE} has the options of Jackdaw`
+    return hasLogins(options) ? [] : `${name} is ignored, so clients need no password: set ${ENVIRONMENT_PREFIX}${kind}`
+  })
 }
 
 function expectsOtherMachines({ discovery, seeds }: Options): boolean {

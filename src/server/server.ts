@@ -29,6 +29,7 @@ import { registerPersistenceMetrics } from './metrics/persistence.ts'
 import { LATENCY_BOUNDS, requestsOf } from './metrics/protocols.ts'
 import { ProtocolServers } from './protocol-servers.ts'
 import { ProtocolTls } from './protocol-tls.ts'
+import { warnOfRedisFiles } from './redis-files.ts'
 import { nodeInfoSections, redisSettings } from './redis-info.ts'
 import { openAccess } from './users.ts'
 
@@ -336,6 +337,7 @@ async function openPersistence(
       throw 'syscall' in error ? unusable(path, error) : error
     },
   )
+  await warnOfRedisFiles(path, logger)
   node.restored()
   return persistence
 }

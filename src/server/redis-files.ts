@@ -1,0 +1,18 @@
+/** Files of Redis in a data directory. A member does not load them, and says so. */
+import { readdir } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { Logger } from '../lib/logger.ts'
+
+/** `folder` must exist. */
+export async function warnOfRedisFiles(folder: string, logger: Logger): Promise<void> {
+  for (const name of await readdir(folder)) {
+    const file = join(folder, name)
+    if (name.endsWith('.rdb'))
+      logger.warn({ file }, `a dump of Redis is not loaded: run "jackdaw import ${file}", and then remove the file`)
+    else if (name === 'appendonlydir' || name.endsWith('.aof'))
+      logger.warn(
+        { file },
+        'a log of Redis is not loaded: let Redis write a dump.rdb with SAVE, and run "jackdaw import" with it',
+      )
+  }
+}
