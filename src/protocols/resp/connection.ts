@@ -59,6 +59,8 @@ const MAX_WAITING_INPUT_BYTES = 64 * 1024
 /** If more messages wait for a reply, they are sent before it. */
 const MAX_HELD_MESSAGE_BYTES = 1024 * 1024
 const MESSAGE_OVERHEAD_BYTES = 200
+/** Time for requests that are on their way. They would reset a socket that is closed. */
+const STOP_LINGER_MS = 400
 /** Minimum interval between two log messages about clients that send HTTP. */
 const CROSS_PROTOCOL_LOG_MS = 60_000
 
@@ -321,6 +323,15 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     }
   }
 
+  /**
+   * For a server that stops: stops waiting for the client to close its side, once the kernel has
+   * all replies. A connection in a pool does not read, so it never closes.
+   */
+  stopLingering(nowMs: number): void {
+    if (this.#state === 'ended' && this.#socket.writableFinished && nowMs - this.#endedMs >= STOP_LINGER_MS)
+      this.destroy()
+  }
+
   /** Flushes the reply buffer and returns it to the pool. */
   giveBack(): void {
     const writer = this.#writer
@@ -564,10 +575,12 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   /**
    * Pauses reading while this member has work to do for the client. Unread replies are no reason to
-   * pause: a client that writes before it reads would wait forever.
+   * pause: a client that writes before it reads would wait forever. Neither is a wait for keys: a
+   * paused socket does not see its end, so a client that has left would still take an item.
    */
   #updateReading(): void {
-    const behind = this.#yielded || (this.#commandWaiting && this.inputBytes > MAX_WAITING_INPUT_BYTES)
+    const waitsForReplies = this.#commandWaiting && !this.#dispatcher.waitsForKeys
+    const behind = this.#yielded || (waitsForReplies && this.inputBytes > MAX_WAITING_INPUT_BYTES)
     if ((this.#inputHeld || (behind && !this.#throttled)) && !this.ended) this.#socket.pause()
     else if (this.#socket.isPaused()) this.#socket.resume()
   }

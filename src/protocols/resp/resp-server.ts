@@ -408,10 +408,11 @@ export class RespServer {
 
   /** Closes up to `count` connections that have no command in progress. */
   #closeQuietConnections(count: number): void {
+    const nowMs = this.#options.clock.now()
     let left = count
     for (const connection of this.#connections.values()) {
-      if (left === 0) return
-      if (!connection.quiet) continue
+      connection.stopLingering(nowMs)
+      if (left === 0 || connection.ended || !connection.quiet) continue
       connection.end()
       left--
     }

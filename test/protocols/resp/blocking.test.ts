@@ -148,6 +148,17 @@ test('a client that is gone takes nothing', async () => {
   await client.ask('RPUSH a 1\nLLEN a', ':1\r\n:1\r\n')
 })
 
+test('a client that is gone takes nothing, however many commands it has sent behind its wait', async () => {
+  const server = await start()
+  const client = await server.client()
+  for (const commands of [1, 70, 300, 3000]) {
+    const worker = await waiting(server, 'BLPOP a 0')
+    worker.socket.end(`SET x ${'v'.repeat(1000)}\r\n`.repeat(commands))
+    await worker.closed()
+    await client.ask('RPUSH a 1\nLPOP a', ':1\r\n$1\r\n1\r\n')
+  }
+})
+
 test('a server that stops ends the waits', async () => {
   const clock = new SteppedClock()
   const server = await start({ clock })

@@ -401,6 +401,24 @@ test('close lets clients finish first', async () => {
   await closed
 })
 
+test('close does not wait for idle clients that never close their side', async () => {
+  const clock = new SteppedClock()
+  const server = await start({ clock })
+  const clients = [await server.client(), await server.client()]
+  for (const client of clients) {
+    client.socket.allowHalfOpen = true
+    await client.ask('PING', '+PONG\r\n')
+  }
+  const closed = server.resp.close(10_000)
+  for (const ended of [1, 2]) {
+    clock.advance(ended === 1 ? 0 : 500)
+    await until(() => clients.filter(({ socket }) => socket.readableEnded).length === ended, 'the end')
+  }
+  clock.advance(500)
+  await until(() => server.resp.stats().connections === 0, 'the connections to close')
+  await closed
+})
+
 test('requests in flight are still answered when close begins', async () => {
   const clock = new SteppedClock()
   const server = await start({ clock, debugCommands: true })
