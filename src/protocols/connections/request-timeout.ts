@@ -11,6 +11,8 @@ const LEAST_BYTES_PER_MS = 16.384
 
 /** Time for the client to close its side after the server has closed its own. */
 export const LINGER_MS = 5_000
+/** The same during a stop. It only covers requests on their way, which reset a closed socket. */
+export const STOP_LINGER_MS = 400
 
 /**
  * Whether to give up a request of which `bytes` have arrived in `takenMs`, and none in the last

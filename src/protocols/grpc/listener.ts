@@ -9,6 +9,7 @@ import type { Clock } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
 import { type ClientTls, protectedBy } from '../connections/client-tls.ts'
 import { RefusedConnections } from '../connections/refused-connections.ts'
+import { STOP_LINGER_MS } from '../connections/request-timeout.ts'
 
 export interface ListenerOptions {
   readonly clock: Clock
@@ -63,6 +64,12 @@ export class Listener {
 
   /** Accepts no more connections. Resolves when the last one has closed. */
   close(): Promise<void> {
+    // HTTP/2 closes its side after the last call. A client that does not read never closes its own.
+    for (const socket of this.#sockets) {
+      const linger = (): void => void this.#options.clock.after(STOP_LINGER_MS, () => socket.destroy())
+      if (socket.writableFinished) linger()
+      else socket.once('finish', linger)
+    }
     return new Promise((resolve) => {
       this.#server.close(() => resolve())
     })

@@ -16,7 +16,7 @@ import { buffers } from '../../lib/buffer-pool.ts'
 import { TimeSlice } from '../../lib/time-slice.ts'
 import type { ClientAccount, ClientMemory, MemoryClient } from '../connections/client-memory.ts'
 import { certificateName } from '../connections/client-tls.ts'
-import { isRequestLate, LINGER_MS } from '../connections/request-timeout.ts'
+import { isRequestLate, LINGER_MS, STOP_LINGER_MS } from '../connections/request-timeout.ts'
 import { type SocketReader, sentBytes } from '../connections/shared-read-buffer.ts'
 import { WaitingInput } from '../connections/waiting-input.ts'
 import { Dispatcher, type DispatcherContext } from './execute/dispatcher.ts'
@@ -59,8 +59,6 @@ const MAX_WAITING_INPUT_BYTES = 64 * 1024
 /** If more messages wait for a reply, they are sent before it. */
 const MAX_HELD_MESSAGE_BYTES = 1024 * 1024
 const MESSAGE_OVERHEAD_BYTES = 200
-/** Time for requests that are on their way. They would reset a socket that is closed. */
-const STOP_LINGER_MS = 400
 /** Minimum interval between two log messages about clients that send HTTP. */
 const CROSS_PROTOCOL_LOG_MS = 60_000
 

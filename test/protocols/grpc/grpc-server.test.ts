@@ -335,6 +335,17 @@ test('close finishes the current calls, accepts no new ones, and resolves after 
     await until(() => server.stats().connections === 0)
   }))
 
+test('close does not wait for an idle client that never closes its side', () =>
+  withServer({}, async ({ server, port }) => {
+    const idle = connectTcp({ port, host: '127.0.0.1', allowHalfOpen: true }).on('error', () => {})
+    idle.write('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0')
+    await once(idle, 'data')
+    const closing = server.close(HOUR_MS)
+    await until(() => server.stats().connections === 0, 'the connection to close')
+    await closing
+    idle.destroy()
+  }))
+
 test('close aborts calls after the grace period', () =>
   withServer({}, async ({ client, cache, server }) => {
     cache.hold()
