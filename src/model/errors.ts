@@ -3,7 +3,7 @@
  * request has changed anything.
  *
  * Protocol servers use these rows and no other status. Expected failures are `CacheError`s. A
- * violated invariant is an `assert` and ends the process.
+ * violated invariant is an `assert` and ends the process. Any other exception ends its request.
  */
 export interface ErrorRow {
   /** HTTP status. */

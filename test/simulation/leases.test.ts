@@ -4,6 +4,7 @@ import { setImmediate } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Condition, ExpiryMode, type Operation } from '../../src/cache/operation.ts'
+import { SILENT } from '../../src/lib/logger.ts'
 import { slotOf } from '../../src/model/slot.ts'
 import type { Version } from '../../src/model/version.ts'
 import { LeaseReads, type LeaseResult } from '../../src/protocols/requests/lease-reads.ts'
@@ -39,7 +40,8 @@ class Scene {
     this.run.untilReady()
     this.run.clock.advance(10_000)
     const instances = [...this.run.instances.values()]
-    for (const instance of instances) this.#reads.set(instance, new LeaseReads(instance.node.cache, instance.clock))
+    for (const instance of instances)
+      this.#reads.set(instance, new LeaseReads(instance.node.cache, instance.clock, SILENT))
     this.primary = instances.find(({ node }) =>
       node.internals.replication.executes(slotOf(Buffer.from(KEY))),
     ) as Instance

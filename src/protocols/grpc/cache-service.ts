@@ -3,7 +3,6 @@
  * the result for the client.
  */
 
-import assert from 'node:assert/strict'
 import type { ServerWritableStream } from '@grpc/grpc-js'
 import type { Limits } from '../../cache/cache.ts'
 import { Condition, ExpiryMode, Flag, MAX_REFRESH_MS, Op, Operation } from '../../cache/operation.ts'
@@ -153,7 +152,7 @@ export class CacheService {
     operation.ack = readAck(ack)
     operation.requester = caller
     const { entry } = await run(caller.cache, operation)
-    assert.ok(entry !== null, 'an increment returns the new value')
+    if (entry === null) throw new Error('an increment has returned no value')
     return { value: entry.valueBytes().toString() }
   }
 

@@ -130,7 +130,7 @@ export class GrpcServer {
       connected,
     })
     this.#watches = new KeyWatches(options)
-    this.#leases = new LeaseReads(cache, clock)
+    this.#leases = new LeaseReads(cache, clock, logger)
     const cacheService = new CacheService(cache.limits, this.#watches, this.#leases, maxMessageBytes, {
       clock,
       counters: this.#counters,

@@ -16,6 +16,7 @@ import { CacheError, type Done } from '../../model/errors.ts'
 import { Timing } from '../../model/timing.ts'
 import type { RequestLog } from '../../observability/request-log.ts'
 import type { Permission } from '../connections/client-login.ts'
+import { FaultBarrier, rethrowIfFatal } from '../requests/fault-barrier.ts'
 import type { UserCache } from '../requests/user-cache.ts'
 import { statusOf } from './status.ts'
 
@@ -91,7 +92,7 @@ export function implementationOf(
   const handlerOf = ({ run }: Method): UntypedHandleCall => {
     const handler = (call: Call, respond?: sendUnaryData<unknown>): void => {
       const timing = new Timing(clock).start()
-      const cache = cacheOf(call.metadata).forRequest(timing)
+      const cache = cacheOf(call.metadata).forRequest(timing, new FaultBarrier(fail))
       // A stream of responses is not reported, because its client sets the pace.
       const callback: typeof respond =
         respond &&
@@ -109,7 +110,8 @@ export function implementationOf(
             headers: call.metadata.getMap(),
           })
         })
-      const fail = (error: unknown): void => {
+      function fail(error: unknown): void {
+        rethrowIfFatal(error)
         if (!(error instanceof CacheError)) logger.error({ err: error, path: call.getPath() }, 'internal error')
         if (callback === undefined) call.emit('error', statusOf(error))
         else callback(statusOf(error))

@@ -12,12 +12,14 @@ import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import { NO_BYTES } from '../../lib/bytes.ts'
 import type { Clock } from '../../lib/clock.ts'
+import type { Logger } from '../../lib/logger.ts'
 import { TimeSlice } from '../../lib/time-slice.ts'
 import { CacheError, type Done } from '../../model/errors.ts'
 import type { ClientAccount, ClientMemory, MemoryClient } from '../connections/client-memory.ts'
 import { isRequestLate, LINGER_MS } from '../connections/request-timeout.ts'
 import { type SocketReader, sentBytes } from '../connections/shared-read-buffer.ts'
 import { WaitingInput } from '../connections/waiting-input.ts'
+import { rethrowIfFatal } from '../requests/fault-barrier.ts'
 import { errorResponse } from './error-response.ts'
 import { RequestParser } from './wire/parser.ts'
 import type { HttpRequest } from './wire/request.ts'
@@ -28,6 +30,7 @@ import { type HeadEndings, headerLine, statusLine } from './wire/response-head.t
 /** Shared by the connections of a listener. */
 export interface ConnectionContext {
   readonly clock: Clock
+  readonly logger: Logger
   readonly clientMemory: ClientMemory
   readonly reader: SocketReader
   readonly output: ResponseBuffer
@@ -36,8 +39,8 @@ export interface ConnectionContext {
   readonly idleTimeoutMs: number
   readonly counters: { malformedTotal: number }
   /**
-   * Returns the handler of a new connection. It is called for the head of each request, must not
-   * throw, and must respond exactly once, now or later.
+   * Returns the handler of a new connection. It is called for the head of each request, and must
+   * respond exactly once, now or later. If it throws, the connection is closed.
    */
   readonly handlerOf: (connection: HttpConnection) => () => void
   /** `draining`: each response ends its connection. `closing`: idle connections are closed too. */
@@ -221,6 +224,12 @@ export class HttpConnection implements MemoryClient, ResponseSink {
     this.#stream = null
   }
 
+  /** Ends the connection after an exception in the code of its request. */
+  fail(error: unknown): void {
+    this.#context.logger.error({ err: error }, 'request failed')
+    this.destroy()
+  }
+
   evict(reason: string): void {
     if (this.#state === 'body' && this.outputBytes === 0) this.#endBody(new CacheError('TOO_MUCH_INPUT', reason))
     else this.destroy()
@@ -303,8 +312,18 @@ export class HttpConnection implements MemoryClient, ResponseSink {
 
   /** Parses input and serves requests, until one has to wait or the time slice is over. */
   #work(): void {
-    const parser = this.#parser
     this.#working = true
+    try {
+      this.#serve()
+    } catch (error) {
+      rethrowIfFatal(error)
+      this.fail(error)
+    }
+    this.#working = false
+  }
+
+  #serve(): void {
+    const parser = this.#parser
     for (let pieces = 0; this.#wantsInput && this.#inputBytes > 0; pieces++) {
       if (pieces > 0 && this.#timeSlice.overNow()) break
       if (this.#input.length === 0) this.#setInput(this.#waitingInput.shift() ?? NO_BYTES)
@@ -313,7 +332,6 @@ export class HttpConnection implements MemoryClient, ResponseSink {
       if (this.#at === this.#input.length) this.#setInput(NO_BYTES)
       this.#advance()
     }
-    this.#working = false
   }
 
   /** Acts on what the parser has found. */

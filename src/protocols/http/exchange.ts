@@ -6,7 +6,6 @@
  * A connection serves one request at a time and has one exchange for all of them. So a route must
  * not use the exchange, its operation or the body after the response.
  */
-import * as assert from 'node:assert/strict'
 import { type Op, Operation, type Requester } from '../../cache/operation.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
 import type { Logger } from '../../lib/logger.ts'
@@ -14,6 +13,7 @@ import { CacheError, type Done } from '../../model/errors.ts'
 import { Timing } from '../../model/timing.ts'
 import type { RequestLog } from '../../observability/request-log.ts'
 import { ClientLogin, type ClientLoginParts, type LoginDone } from '../connections/client-login.ts'
+import { FaultBarrier, rethrowIfFatal } from '../requests/fault-barrier.ts'
 import type { UserCache } from '../requests/user-cache.ts'
 import type { HttpConnection } from './connection.ts'
 import { errorBody, toCacheError } from './error-response.ts'
@@ -53,6 +53,12 @@ export class Exchange implements Requester {
   readonly request: HttpRequest
   /** The path of the request, still encoded. */
   path = ''
+  /** For the callbacks of a route. The methods of `cache` apply it themselves. */
+  readonly barrier = new FaultBarrier((error) => {
+    // After another error, the route may still use the exchange and the body.
+    if (error instanceof CacheError) this.fail(error)
+    else this.#connection.fail(error)
+  })
   readonly #connection: HttpConnection
   readonly #login: ClientLogin
   readonly #guard = new RequestGuard()
@@ -102,9 +108,20 @@ export class Exchange implements Requester {
   readonly #onLogin: LoginDone = (error) => {
     const route = this.#served
     const refusal = error ?? refusalOfHead(route, this.request)
-    if (refusal !== null) this.fail(refusal)
-    else if (route.method === 'GET') this.#handle(NO_BYTES)
+    if (refusal !== null) {
+      this.fail(refusal)
+      return
+    }
+    if (route.permission !== null) this.#useLogin()
+    if (route.method === 'GET') this.#handle(NO_BYTES)
     else this.#connection.readBody(this.context.maxBodyBytes, this.#onBody)
+  }
+
+  #useLogin(): void {
+    const { cache } = this.#login
+    if (cache === this.#loginCache) return
+    this.#cache = cache.forRequest(this.#timing, this.barrier)
+    this.#loginCache = cache
   }
 
   readonly #onBody: Done<Buffer> = (error, body) => {
@@ -128,7 +145,7 @@ export class Exchange implements Requester {
   }
 
   get #served(): ServedRoute {
-    assert.ok(this.#route !== null)
+    if (this.#route === null) throw new Error('the request has no route')
     return this.#route
   }
 
@@ -150,13 +167,9 @@ export class Exchange implements Requester {
     return this.request.method === 'HEAD'
   }
 
-  /** The cache as the user may use it. */
+  /** The cache as the user may use it. It stays the same during a request. */
   get cache(): UserCache {
-    const { cache } = this.#login
-    if (this.#cache === null || cache !== this.#loginCache) {
-      this.#cache = cache.forRequest(this.#timing)
-      this.#loginCache = cache
-    }
+    if (this.#cache === null) throw new Error(`${this.route} has no permission, so it has no user`)
     this.#usesCache = true
     return this.#cache
   }
@@ -180,7 +193,7 @@ export class Exchange implements Requester {
   /** Returns the decoded text of a parameter without validating it. */
   text(parameter: Parameter<unknown>): string | null {
     if (!this.#served.parameters.includes(parameter))
-      assert.fail(`${parameter.name} is not documented for ${this.route}`)
+      throw new Error(`${parameter.name} is not documented for ${this.route}`)
     if (parameter.in === 'header') return this.request.header(parameter.name) ?? null
     return this.#query?.text(parameter.name) ?? null
   }
@@ -219,6 +232,7 @@ export class Exchange implements Requester {
   }
 
   fail(cause: unknown): void {
+    rethrowIfFatal(cause)
     const error = toCacheError(cause)
     if (error.code === 'INTERNAL')
       this.context.logger.error({ err: error.cause ?? error, route: this.route }, 'request failed')

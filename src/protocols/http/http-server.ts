@@ -73,7 +73,7 @@ export class HttpServer {
     const { cache, clock, requests = new RequestLog(clock) } = options
     this.#adminPort = options.adminPort
     this.#counters = new HttpCounters(options.observe)
-    this.#leases = new LeaseReads(cache, clock)
+    this.#leases = new LeaseReads(cache, clock, options.logger)
     this.#watches = new KeyWatches(options)
     this.#routes = new RouteTable({ ...options, leases: this.#leases, watches: this.#watches }, options.version)
     const context = { ...options, requests, counters: this.#counters, routeOf: this.#routeOf }

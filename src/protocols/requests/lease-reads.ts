@@ -9,9 +9,11 @@
 import type { Cache } from '../../cache/cache.ts'
 import { AckMode, Condition, ExpiryMode, needsRefresh, Op, Operation, type Requester } from '../../cache/operation.ts'
 import type { Clock, Timer } from '../../lib/clock.ts'
+import type { Logger } from '../../lib/logger.ts'
 import type { Entry } from '../../model/entry.ts'
 import { CacheError } from '../../model/errors.ts'
 import type { Version } from '../../model/version.ts'
+import { rethrowIfFatal } from './fault-barrier.ts'
 import { type Attempt, KeyWaiters } from './key-waiters.ts'
 
 /** Limit for a lease and for a wait. Below the lifetime of tombstones and invalidation rules. */
@@ -59,12 +61,14 @@ interface Group {
 export class LeaseReads {
   readonly #cache: Cache
   readonly #clock: Clock
+  readonly #logger: Logger
   readonly #changes: KeyWaiters
   readonly #groups = new Map<string, Group>()
   #retry: Timer | null = null
   #closed = false
 
-  constructor(cache: Cache, clock: Clock) {
+  constructor(cache: Cache, clock: Clock, logger: Logger) {
+    this.#logger = logger
     this.#cache = cache
     this.#clock = clock
     this.#changes = new KeyWaiters(cache.cluster, clock, ({ cause }) => cause === 'set')
@@ -73,8 +77,7 @@ export class LeaseReads {
   /** Calls `done` once, during this call or later. */
   read(request: LeaseRequest, done: LeaseDone): void {
     const { database, key, waitMs, refreshMs } = request
-    this.#cache.select(database).execute(new Operation().reset(Op.Get).setKey(key), (error, outcome) => {
-      const entry = outcome?.entry?.copy() ?? null
+    this.#execute(database, new Operation().reset(Op.Get).setKey(key), ({ error, entry }) => {
       if (error !== null || (entry !== null && !needsRefresh(entry, refreshMs, this.#cache.nowMs)))
         done({ error, entry, token: null })
       // The old value is better than an error.
@@ -96,9 +99,21 @@ export class LeaseReads {
   #ask(request: LeaseRequest, done: LeaseDone): void {
     const operation = askForLease(new Operation().reset(Op.Lease).setKey(request.key), request)
     operation.requester = request.requester
-    this.#cache.select(request.database).execute(operation, (error, outcome) => {
-      const token = outcome?.token ?? null
-      done({ error, entry: outcome?.entry?.copy() ?? null, token })
+    this.#execute(request.database, operation, done)
+  }
+
+  /** Other clients may wait for the same result, so an exception becomes an error for all. */
+  #execute(database: number, operation: Operation, done: LeaseDone): void {
+    this.#cache.select(database).execute(operation, (error, outcome) => {
+      let result: LeaseResult
+      try {
+        result = { error, entry: outcome?.entry?.copy() ?? null, token: outcome?.token ?? null }
+      } catch (fault) {
+        rethrowIfFatal(fault)
+        this.#logger.error({ err: fault }, 'internal error')
+        result = { ...NOTHING, error: new CacheError('INTERNAL', 'internal error') }
+      }
+      done(result)
     })
   }
 

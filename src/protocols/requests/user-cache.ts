@@ -23,13 +23,20 @@ import type { Bytes } from '../../lib/bytes.ts'
 import { CacheError, type Done, mapDone } from '../../model/errors.ts'
 import type { Timing } from '../../model/timing.ts'
 import { explainKey } from './explain-key.ts'
+import { FaultBarrier } from './fault-barrier.ts'
 import type { KeyExplanation } from './key-facts.ts'
+
+/** For the cache of a login. Its requests have barriers of their own. */
+const NO_BARRIER = new FaultBarrier((error) => {
+  throw error
+})
 
 export class UserCache {
   readonly user: User
   /** The first key that the request has used. Set only in a cache from `forRequest`. */
   firstKey: Buffer | null = null
   #timing: Timing | null = null
+  #barrier = NO_BARRIER
   readonly #cache: Cache
   readonly #denied: (reason: 'command' | 'key', object: string) => void
 
@@ -40,10 +47,14 @@ export class UserCache {
     this.#denied = denied
   }
 
-  /** Returns a copy for one request, whose operations are measured with `timing`. */
-  forRequest(timing: Timing): UserCache {
+  /**
+   * Returns a copy for one request. Its operations are measured with `timing`, and its callbacks
+   * run behind `barrier`.
+   */
+  forRequest(timing: Timing | null, barrier: FaultBarrier): UserCache {
     const cache = new UserCache(this.#cache, this.user, this.#denied)
     cache.#timing = timing
+    cache.#barrier = barrier
     return cache
   }
 
@@ -56,9 +67,13 @@ export class UserCache {
     const allowed =
       (code === Op.Get || this.user.mayWrite(key, keyStart, keyEnd)) &&
       ((code !== Op.Get && code !== Op.Increment) || this.user.mayRead(key, keyStart, keyEnd))
-    if (allowed && code === Op.Get) this.#get(operation, done)
-    else if (allowed) this.#cache.execute(operation, done)
-    else done(this.#refuse(key, keyStart, keyEnd), null)
+    if (!allowed) {
+      done(this.#refuse(key, keyStart, keyEnd), null)
+      return
+    }
+    if (code === Op.Get) operation.flags |= Flag.AnyType
+    const showsValue = code === Op.Get && (operation.flags & Flag.NoValue) === 0
+    this.#cache.execute(operation, Delivery.to(done, this.#barrier, showsValue))
   }
 
   /** Throws `PERMISSION_DENIED` unless the user may take the lease of a key. */
@@ -75,16 +90,6 @@ export class UserCache {
   /** Whether `execute` would keep the operation behind earlier ones on its slot. */
   keepsOrder(operation: Operation): boolean {
     return this.#cache.keepsOrder(operation)
-  }
-
-  #get(operation: Operation, done: Done<Outcome>): void {
-    operation.flags |= Flag.AnyType
-    const hasValue = (operation.flags & Flag.NoValue) === 0
-    this.#cache.execute(operation, (error, outcome) => {
-      if (error !== null) return done(error, null)
-      if (hasValue && outcome.entry !== null) showAsJson(outcome.entry)
-      done(null, outcome)
-    })
   }
 
   /**
@@ -108,7 +113,7 @@ export class UserCache {
   setMany(requests: readonly SetRequest[], done: Done<SetManyResult>): void {
     const refused = requests.find(({ key }) => !this.user.mayWrite(key))
     if (this.#timing !== null) this.firstKey ??= requests[0]?.key ?? null
-    if (refused === undefined) this.#cache.setMany(requests, done, this.#timing)
+    if (refused === undefined) this.#cache.setMany(requests, this.#barrier.around(done), this.#timing)
     else done(this.#refuse(refused.key, 0, refused.key.length), null)
   }
 
@@ -118,7 +123,7 @@ export class UserCache {
       this.#denied('command', 'get')
       throw new CacheError('PERMISSION_DENIED', `the user '${this.user.name}' may not run 'get', which shows values`)
     }
-    const scan = this.#cache.scan(query)
+    const scan = this.#barrier.scan(this.#cache.scan(query))
     if (this.user.readsAllKeys && !query.values) return scan
     const visible = (page: ScanPage): ScanPage => {
       const entries = page.entries.filter(({ key, keyStart, keyEnd }) => this.user.mayRead(key, keyStart, keyEnd))
@@ -130,7 +135,7 @@ export class UserCache {
 
   async explain(key: Buffer): Promise<KeyExplanation> {
     if (!this.user.mayRead(key)) throw this.#refuse(key, 0, key.length)
-    return promised((done) => explainKey(this.#cache, 0, key, done))
+    return promised((done) => explainKey(this.#barrier.cache(this.#cache), 0, key, done))
   }
 
   /** Throws `PERMISSION_DENIED` unless the user may read all keys. */
@@ -141,7 +146,7 @@ export class UserCache {
   }
 
   flush(done: Done<FlushResult>): void {
-    this.#cache.flush(done)
+    this.#cache.flush(this.#barrier.around(done))
   }
 
   async invalidate(group: KeyGroup): Promise<FlushResult> {
@@ -168,6 +173,41 @@ export class UserCache {
   #refuse(key: Bytes, start: number, end: number): CacheError {
     this.#denied('key', Buffer.from(key.subarray(start, end)).toString())
     return new CacheError('PERMISSION_DENIED', `the user '${this.user.name}' may not use this key`)
+  }
+}
+
+const MAX_IDLE_DELIVERIES = 256
+const NOBODY: Done<Outcome> = () => {}
+
+/** Passes the outcome of one operation to its request. Reused, so that a request allocates none. */
+class Delivery {
+  static readonly #idle: Delivery[] = []
+  #done = NOBODY
+  #barrier = NO_BARRIER
+  #showsValue = false
+
+  /** Returns the callback for the cache. `showsValue`: a collection is converted to JSON. */
+  static to(done: Done<Outcome>, barrier: FaultBarrier, showsValue: boolean): Done<Outcome> {
+    const delivery = Delivery.#idle.pop() ?? new Delivery()
+    delivery.#done = done
+    delivery.#barrier = barrier
+    delivery.#showsValue = showsValue
+    return delivery.#deliver
+  }
+
+  readonly #deliver: Done<Outcome> = (error, outcome) => {
+    try {
+      if (error !== null) this.#done(error, null)
+      else {
+        if (this.#showsValue && outcome.entry !== null) showAsJson(outcome.entry)
+        this.#done(null, outcome)
+      }
+    } catch (fault) {
+      this.#barrier.fail(fault)
+    }
+    this.#done = NOBODY
+    this.#barrier = NO_BARRIER
+    if (Delivery.#idle.length < MAX_IDLE_DELIVERIES) Delivery.#idle.push(this)
   }
 }
 

@@ -229,6 +229,11 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     this.#socket.destroy()
   }
 
+  fail(error: unknown): void {
+    this.#context.logger.error({ err: error }, 'internal error')
+    this.destroy()
+  }
+
   message(channel: Buffer, message: Buffer): void {
     this.#pushMessage(message.length, (reply) => {
       reply.push(3)
@@ -457,6 +462,8 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     server.snapshots?.deferCommits()
     try {
       this.#execute()
+    } catch (error) {
+      this.session.barrier.fail(error)
     } finally {
       server.snapshots?.commitDeferred()
     }

@@ -180,7 +180,7 @@ export class RespServer {
     this.#scripts = new ScriptCache(options.cache.cluster)
     this.#atomic = new AtomicCommands(table, options.logger, options.clientMemory.limits.connectionBytes)
     this.#waiters = new KeyWaiters(options.cache.cluster, options.clock, ({ cause }) => cause === 'set')
-    this.#leases = new LeaseReads(options.cache, options.clock)
+    this.#leases = new LeaseReads(options.cache, options.clock, options.logger)
     this.#scriptRunner = new ScriptRunner({
       cache: options.cache,
       engine: this.#buildEngine(),

@@ -66,13 +66,13 @@ export class TextServer {
   #draining = false
 
   constructor(options: TextServerOptions) {
-    const { access, cache, clock, clientMemory, requests = new RequestLog(clock) } = options
+    const { access, cache, clock, logger, clientMemory, requests = new RequestLog(clock) } = options
     const { maxKeyBytes, maxValueBytes } = cache.limits
     this.#options = options
     this.#refused = new RefusedConnections(clock, TOO_MANY_CLIENTS)
     this.#counters = new TextCounters(options.observe)
     const maxLineBytes = ESCAPED_BYTES * (maxKeyBytes + maxValueBytes) + LINE_MARGIN_BYTES
-    this.#context = { access, cache, clock, requests, counters: this.#counters, maxLineBytes, clientMemory }
+    this.#context = { access, cache, clock, logger, requests, counters: this.#counters, maxLineBytes, clientMemory }
     const settings = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS }
     this.#server = createServer(
       settings,

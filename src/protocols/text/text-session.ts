@@ -13,6 +13,7 @@ import type { Cache, Scan, ScanPage } from '../../cache/cache.ts'
 import { Op, Operation, type Outcome, type Requester } from '../../cache/operation.ts'
 import { ByteWriter, NO_BYTES } from '../../lib/bytes.ts'
 import type { Clock } from '../../lib/clock.ts'
+import type { Logger } from '../../lib/logger.ts'
 import { TIME_SLICE_MS } from '../../lib/time-slice.ts'
 import { ValueKind } from '../../model/entry.ts'
 import type { CacheError, Done } from '../../model/errors.ts'
@@ -23,6 +24,8 @@ import { ClientLogin } from '../connections/client-login.ts'
 import type { ClientAccount, ClientMemory, MemoryClient } from '../connections/client-memory.ts'
 import { requestDeadlineMs } from '../connections/request-timeout.ts'
 import { WaitingInput } from '../connections/waiting-input.ts'
+import { FaultBarrier } from '../requests/fault-barrier.ts'
+import type { UserCache } from '../requests/user-cache.ts'
 import { TextCommand } from './command-parser.ts'
 import { appendEscaped, appendJson } from './escape.ts'
 import { LineReader } from './line-reader.ts'
@@ -32,6 +35,7 @@ export interface SessionContext {
   readonly access: AccessControl
   readonly cache: Cache
   readonly clock: Clock
+  readonly logger: Logger
   readonly counters: TextCounters
   readonly requests: RequestLog
   readonly maxLineBytes: number
@@ -78,6 +82,13 @@ export class TextSession implements MemoryClient, Requester {
   readonly #operation = new Operation()
   readonly #timing: Timing
   readonly #login: ClientLogin
+  readonly #barrier = new FaultBarrier((error) => {
+    this.#context.logger.error({ err: error }, 'request failed')
+    this.#state = 'closed'
+    this.destroy()
+  })
+  /** The cache of the login, and its copy with the barrier. */
+  #caches: { readonly ofLogin: UserCache; readonly own: UserCache } | null = null
   readonly #pauseBytes: number
   #out = new ByteWriter()
   #state: State = 'open'
@@ -127,6 +138,12 @@ export class TextSession implements MemoryClient, Requester {
   /** Whether the client has closed its side. */
   get gone(): boolean {
     return this.#inputEnded
+  }
+
+  get #cache(): UserCache {
+    const ofLogin = this.#login.cache
+    if (this.#caches?.ofLogin !== ofLogin) this.#caches = { ofLogin, own: ofLogin.forRequest(null, this.#barrier) }
+    return this.#caches.own
   }
 
   /** Size of the responses that the client has not read. */
@@ -271,8 +288,12 @@ export class TextSession implements MemoryClient, Requester {
         else this.#reader.push(waiting)
         continue
       }
-      if (result === 'line') this.#execute()
-      else this.#refuseLine()
+      try {
+        if (result === 'line') this.#execute()
+        else this.#refuseLine()
+      } catch (error) {
+        this.#barrier.fail(error)
+      }
       if (this.#out.length >= WRITE_BYTES) this.#flush()
       if (this.#sinceMs >= this.#sliceEndMs) this.#yield()
     }
@@ -358,7 +379,7 @@ export class TextSession implements MemoryClient, Requester {
     operation.requester = this
     operation.timing = this.#timing.start(this.#sinceMs)
     this.#commandInProgress = true
-    this.#login.cache.execute(operation, this.#outcomeDone)
+    this.#cache.execute(operation, this.#outcomeDone)
   }
 
   #logIn(bytes: Buffer): void {
@@ -390,7 +411,7 @@ export class TextSession implements MemoryClient, Requester {
 
   #flushCache(): void {
     this.#commandInProgress = true
-    this.#login.cache.flush((error, result) => {
+    this.#cache.flush((error, result) => {
       if (error !== null) this.#fail(error)
       else if (result.unreached.length === 0) this.#out.raw(OK)
       else
@@ -410,7 +431,7 @@ export class TextSession implements MemoryClient, Requester {
   #list(): void {
     this.#commandInProgress = true
     this.#listed = 0
-    this.#scan = this.#login.cache.scan({ prefix: NO_BYTES, suffix: NO_BYTES, after: null, values: false })
+    this.#scan = this.#cache.scan({ prefix: NO_BYTES, suffix: NO_BYTES, after: null, values: false })
     this.#nextPage()
   }
 

@@ -2,6 +2,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Argument, JackdawClient } from '../../../src/client/index.ts'
+import { SILENT } from '../../../src/lib/logger.ts'
 import { LeaseReads, type LeaseRequest } from '../../../src/protocols/requests/lease-reads.ts'
 import { accessWith } from '../../support/access.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
@@ -170,7 +171,7 @@ test('the leases of one connection wait for their replicas at the same time', as
 test('waiters share their attempts, and end with their time, their client or the server', async () => {
   const clock = new FakeClock()
   const { cache, stats } = localCache({ clock })
-  const reads = new LeaseReads(cache, clock)
+  const reads = new LeaseReads(cache, clock, SILENT)
   const told = new Set<string>()
   const read = (name: string, request: Partial<LeaseRequest> = {}): void =>
     reads.read(

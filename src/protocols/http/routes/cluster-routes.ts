@@ -246,9 +246,10 @@ export function clusterRoutes(parts: RouteParts): Route[] {
 }
 
 function sendReport({ cache }: RouteParts, exchange: Exchange): void {
-  cache.topology.report(exchange.parameter(RANGES) ?? false, (report) => {
-    exchange.send(200, JSON_TYPE, JSON.stringify(report))
-  })
+  cache.topology.report(
+    exchange.parameter(RANGES) ?? false,
+    exchange.barrier.around((report) => exchange.send(200, JSON_TYPE, JSON.stringify(report))),
+  )
 }
 
 function register({ cache }: RouteParts, exchange: Exchange, body: Buffer): void {

@@ -196,8 +196,9 @@ export function consoleRoutes(parts: RouteParts): Route[] {
       ],
       errors: [],
       handle: (exchange) =>
-        parts.overview(exchange.parameter(AFTER) ?? 0, (overview) =>
-          exchange.send(200, JSON_TYPE, JSON.stringify(overview)),
+        parts.overview(
+          exchange.parameter(AFTER) ?? 0,
+          exchange.barrier.around((overview) => exchange.send(200, JSON_TYPE, JSON.stringify(overview))),
         ),
     },
     {
@@ -270,7 +271,7 @@ export function consoleRoutes(parts: RouteParts): Route[] {
       errors: [],
       handle: (exchange) => {
         exchange.cache.requireAllKeys()
-        parts.top((report) => exchange.send(200, JSON_TYPE, JSON.stringify(report)))
+        parts.top(exchange.barrier.around((report) => exchange.send(200, JSON_TYPE, JSON.stringify(report))))
       },
     },
     {

@@ -3,7 +3,6 @@
  * everything.
  */
 
-import assert from 'node:assert/strict'
 import type { SetManyResult } from '../../../cache/cache.ts'
 import { AckMode, ExpiryMode, Flag, Op } from '../../../cache/operation.ts'
 import { run } from '../../../cache/promises.ts'
@@ -227,7 +226,7 @@ async function increment(exchange: Exchange): Promise<void> {
   operation.ack = exchange.parameter(ACK) ?? AckMode.Local
   operation.requester = exchange
   const { entry } = await run(exchange.cache, operation)
-  assert.ok(entry !== null, 'an increment returns the new value')
+  if (entry === null) throw new Error('an increment has returned no value')
   exchange.send(200, JSON_TYPE, entry.valueBytes().toString())
 }
 

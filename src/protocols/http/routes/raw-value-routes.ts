@@ -13,6 +13,7 @@ import { NO_BYTES } from '../../../lib/bytes.ts'
 import { type Entry, NEVER, ValueKind } from '../../../model/entry.ts'
 import { CacheError } from '../../../model/errors.ts'
 import { formatVersion } from '../../../model/version.ts'
+import type { LeaseDone } from '../../requests/lease-reads.ts'
 import { releaseOf } from '../../requests/lease-reads.ts'
 import { KEY_NOT_FOUND } from '../../requests/user-cache.ts'
 import type { Exchange } from '../exchange.ts'
@@ -185,11 +186,12 @@ function get({ cache, leases }: RouteParts, exchange: Exchange): void {
   }
   const key = exchange.key()
   exchange.cache.checkLease(key)
-  leases.read({ ...lease, database: 0, key, requester: exchange }, ({ error, entry, token }) => {
+  const respond: LeaseDone = ({ error, entry, token }) => {
     if (token !== null) exchange.header(LEASE_TOKEN.name, formatVersion(token)).header('cache-control', 'no-store')
     if (entry === null) exchange.fail(error ?? KEY_NOT_FOUND)
     else sendEntry(cache, exchange, entry, preconditions)
-  })
+  }
+  leases.read({ ...lease, database: 0, key, requester: exchange }, exchange.barrier.around(respond))
 }
 
 function sendEntry(cache: RouteParts['cache'], exchange: Exchange, entry: Entry, preconditions: Preconditions): void {

@@ -119,8 +119,12 @@ export function replyWhen<T = void>(
   let later: DeferredReply | null = null
   start((result) => {
     isDone = true
-    write(later?.reply ?? call.reply, result)
-    later?.finish()
+    try {
+      write(later?.reply ?? call.reply, result)
+      later?.finish()
+    } catch (error) {
+      call.session.barrier.fail(error)
+    }
   })
   if (!isDone) later = call.later()
 }

@@ -5,6 +5,7 @@ import { Op, type Outcome } from '../../../cache/operation.ts'
 import type { Logger } from '../../../lib/logger.ts'
 import type { Entry } from '../../../model/entry.ts'
 import { CacheError, type ErrorCode } from '../../../model/errors.ts'
+import { rethrowIfFatal } from '../../requests/fault-barrier.ts'
 import { ReplyError } from '../wire/reply-error.ts'
 import type { ReplyWriter } from '../wire/reply-writer.ts'
 import { failureText } from './failure-reply.ts'
@@ -60,6 +61,7 @@ export function errorText(error: CacheError, operation: Op, partly: boolean = fa
 
 /** Writes the error reply for an exception of a command. Unexpected exceptions are logged. */
 export function writeCacheError(reply: ReplyWriter, error: unknown, logger: Logger): void {
+  rethrowIfFatal(error)
   if (error instanceof ReplyError) {
     reply.error(error.message, error.encoding)
   } else if (error instanceof CacheError) {

@@ -80,8 +80,12 @@ export class AtomicCommands {
         result = received
       },
       done: (error) => {
-        if (error === null) done(null, result[0] === KEYS_CHANGED ? null : result.subarray(1))
-        else done(error, null)
+        try {
+          if (error === null) done(null, result[0] === KEYS_CHANGED ? null : result.subarray(1))
+          else done(error, null)
+        } catch (fault) {
+          session.barrier.fail(fault)
+        }
       },
     })
   }

@@ -39,7 +39,7 @@ export class BlockedCommand {
     const waitsForType = command.row.keys !== MOVED_KEYS
     let isFirst = true
     const attempt = (): Promise<Attempt> =>
-      new Promise((resolve) => {
+      new Promise<Attempt>((resolve) => {
         const wasBlocked = !isFirst
         isFirst = false
         const parts = partsOf(call, keys)
@@ -63,9 +63,12 @@ export class BlockedCommand {
           })
         }
         tryNext('nothing')
+      }).catch((error) => {
+        session.barrier.fail(error)
+        return 'unfit'
       })
     this.#protocol = protocol
-    this.#done = done
+    this.#done = session.barrier.around(done)
     // The time can be over before the command has had its turn.
     const succeedsAtLast = async (): Promise<boolean> => isFirst && (await attempt()) === 'done'
     this.#timer = timeoutMs === 0 ? null : session.server.clock.after(timeoutMs, () => this.end(null, succeedsAtLast))

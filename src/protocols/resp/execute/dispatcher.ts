@@ -9,7 +9,6 @@
  * between MULTI and EXEC.
  */
 
-import assert from 'node:assert/strict'
 import type { User } from '../../../access/index.ts'
 import type { Cache } from '../../../cache/cache.ts'
 import { AckMode, copyOutcome, Op, type Outcome } from '../../../cache/operation.ts'
@@ -313,7 +312,7 @@ export class Dispatcher {
   /** Executes the queued commands and writes the reply of EXEC. */
   exec(): void {
     const queue = this.#queue
-    assert.ok(queue !== null, 'EXEC without MULTI')
+    if (queue === null) throw new Error('EXEC without MULTI')
     const { user, watches } = this.#session
     this.discard()
     queue.checkExec(user)
@@ -330,7 +329,7 @@ export class Dispatcher {
       watches,
       session: this.#session,
       reply: later.reply,
-      clock: this.#session.server.clock,
+      clock: this.#session.clock,
       severalSlots: this.#redirects === null,
       isExec: true,
       adapt: (operation) => adaptTo(this.#session, operation, false, this.#cache),
@@ -507,22 +506,30 @@ export class Dispatcher {
     let finished = false
     const save = (index: number, outcome: Outcome): void => {
       if (this.#closed || held > maxReplyBytes) return
-      held += outcomeBytes(outcome)
-      if (held > maxReplyBytes) outcomes.fill(null)
-      else outcomes[index] = copyOutcome(outcome)
+      try {
+        held += outcomeBytes(outcome)
+        if (held > maxReplyBytes) outcomes.fill(null)
+        else outcomes[index] = copyOutcome(outcome)
+      } catch (fault) {
+        this.#session.barrier.fail(fault)
+      }
     }
     const finish = (error: CacheError | null, operation: Op, partly: boolean): void => {
       finished = true
       if (this.#closed) return
-      const reply = later === null ? this.#writerFor(silent) : later.reply
-      if (error === null && held > maxReplyBytes) reply.error(replyTooLarge(maxReplyBytes))
-      else if (error === null) action.writeReply(reply, outcomes, args, batched)
-      else reply.error(errorText(error, operation, partly || (writes && executed > 0)))
-      later?.finish()
+      try {
+        const reply = later === null ? this.#writerFor(silent) : later.reply
+        if (error === null && held > maxReplyBytes) reply.error(replyTooLarge(maxReplyBytes))
+        else if (error === null) action.writeReply(reply, outcomes, args, batched)
+        else reply.error(errorText(error, operation, partly || (writes && executed > 0)))
+        later?.finish()
+      } catch (fault) {
+        this.#session.barrier.fail(fault)
+      }
     }
     if (action.atomic)
       this.#cache.transact(operations, save, (error) => finish(error, operations[0]?.code ?? Op.Get, false))
-    else executeInParallel(this.#cache, this.#session.server.clock, operations, save, finish)
+    else executeInParallel(this.#cache, this.#session.clock, operations, save, finish)
     if (!finished) later = this.#later(silent, args)
   }
 
@@ -547,7 +554,7 @@ export class Dispatcher {
     return {
       args,
       session,
-      cache: this.#cache,
+      cache: session.guardedCache,
       reply: this.#writerFor(silent),
       later: () => this.#later(silent, args),
     }
@@ -562,7 +569,7 @@ export class Dispatcher {
     this.#commandStats.count(command.id)
     let complete = true
     try {
-      complete = runDirect(command, { args, session: this.#session, cache: this.#cache, reply }, done)
+      complete = runDirect(command, { args, session: this.#session, cache: this.#session.guardedCache, reply }, done)
     } catch (error) {
       writeCacheError(reply, error, this.#context.logger)
     }

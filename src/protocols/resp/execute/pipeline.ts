@@ -243,6 +243,14 @@ export class Pipeline implements RequestOwner {
   }
 
   arrived(request: InFlightRequest, result: Outcome | CacheError): void {
+    try {
+      this.#deliver(request, result)
+    } catch (error) {
+      this.#session.barrier.fail(error)
+    }
+  }
+
+  #deliver(request: InFlightRequest, result: Outcome | CacheError): void {
     const late = request.state === 'late'
     request.state = 'finished'
     if (this.#closed) return

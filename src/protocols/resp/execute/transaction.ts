@@ -236,12 +236,13 @@ export class TransactionRun {
         finish(new Array(operations.length).fill(error))
       }
     }
+    const { barrier } = this.#options.session
     const oneSlot = operations.length === 0 || this.#cache.cluster.alone || isOnOneSlot(operations)
     if (operations.length === 0) finish([])
     else if (!oneSlot && !this.#options.severalSlots) executed(new CacheError('CROSS_SLOT', CROSS_SLOT))
     else if (!oneSlot && required === 0 && !parts.some(({ spansSlots }) => spansSlots))
-      executeBySlot(this.#cache, this.#options.clock, operations, save, finish)
-    else this.#cache.transact(operations, save, executed)
+      executeBySlot(this.#cache, this.#options.clock, operations, barrier.around(save), barrier.around(finish))
+    else this.#cache.transact(operations, barrier.around(save), barrier.around(executed))
   }
 
   #writeReply(

@@ -273,14 +273,15 @@ export class ScriptRunner implements Scripts {
         throw new ReplyError('ERR Write commands are not allowed from read-only scripts.')
       if (action.kind === 'direct' || action.kind === 'container') {
         // The command may keep its arguments.
-        if (runDirect(command, { args: args.copyAll(), session, cache, reply: writer }, finish)) finish()
+        if (runDirect(command, { args: args.copyAll(), session, cache: session.guardedCache, reply: writer }, finish))
+          finish()
       } else if (atomic === null) {
         new TransactionRun({
           queue: [{ command, args }],
           watches: [],
           session,
           reply: writer,
-          clock: session.server.clock,
+          clock: session.clock,
           severalSlots: true,
           isExec: false,
           adapt: (operation) => adaptTo(session, operation, command.writes, cache),

@@ -13,6 +13,10 @@ const NO_CONNECTION: SessionControl = {
   discard: nothing,
   end: nothing,
   destroy: nothing,
+  // The script gets an error reply.
+  fail: (error) => {
+    throw error
+  },
   send: nothing,
   message: nothing,
   patternMessage: nothing,

@@ -11,6 +11,7 @@ import { AckMode, type Requester } from '../../../cache/operation.ts'
 import type { Clock } from '../../../lib/clock.ts'
 import type { StoreLog } from '../../../model/store-log.ts'
 import { Timing } from '../../../model/timing.ts'
+import { FaultBarrier } from '../../requests/fault-barrier.ts'
 import type { LeaseReads } from '../../requests/lease-reads.ts'
 import type { ReplyWriter } from '../wire/reply-writer.ts'
 import type { CommandTrace } from './command-trace.ts'
@@ -58,6 +59,8 @@ export interface SessionControl extends Receiver {
   readonly ended: boolean
   /** Closes the connection at once. */
   destroy(): void
+  /** Closes the connection after an exception in the code of a command. */
+  fail(error: unknown): void
   /** Writes a message that is no reply. It is sent at the end of this event-loop turn. */
   send(write: (reply: ReplyWriter) => void): void
   /** Bytes of replies that the client has not read, and of input that was not executed. */
@@ -235,6 +238,10 @@ export class Session implements Requester {
   /** Subscribed channels and patterns, as latin1 strings. */
   readonly channels = new Set<string>()
   readonly patterns = new Set<string>()
+  /** For the callbacks of commands. */
+  readonly barrier = new FaultBarrier((error) => this.control.fail(error))
+  #guardedCache: Cache | null = null
+  #guardedClock: Clock | null = null
 
   constructor(options: {
     readonly id: number
@@ -256,6 +263,18 @@ export class Session implements Requester {
     this.cache = options.cache.select(0)
     this.createdAtMs = options.server.clock.now()
     this.lastActiveMs = this.createdAtMs
+  }
+
+  /** `cache` behind the barrier, for commands that are not on a hot path. */
+  get guardedCache(): Cache {
+    this.#guardedCache ??= this.barrier.cache(this.cache)
+    return this.#guardedCache
+  }
+
+  /** The clock behind the barrier. */
+  get clock(): Clock {
+    this.#guardedClock ??= this.barrier.clock(this.server.clock)
+    return this.#guardedClock
   }
 
   /** For the log of logins and refusals. */
@@ -292,6 +311,7 @@ export class Session implements Requester {
 
   select(database: number): void {
     this.cache = this.cache.select(database)
+    this.#guardedCache = null
     this.database = database
   }
 

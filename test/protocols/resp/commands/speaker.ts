@@ -43,6 +43,7 @@ export class Speaker {
     this.#session = {
       id: 1,
       user: userWith('allkeys +@all'),
+      clock: this.clock,
       server: { clock: this.clock, sessions: this.#sessions },
     } as unknown as Call['session']
     this.#sessions.set(1, this.#session)

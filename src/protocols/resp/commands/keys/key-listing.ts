@@ -80,7 +80,8 @@ export function listKeys(
   { query, matches, maxKeys, maxBytes }: KeyWalkOptions,
   done: Done<KeyList>,
 ): void {
-  const { clock, sessions } = session.server
+  const { clock } = session
+  const { sessions } = session.server
   const mayRead = readableBy(session.user)
   const scan = cache.scan(query)
   const keys = new KeyList(query.values)

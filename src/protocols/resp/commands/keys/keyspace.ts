@@ -90,7 +90,7 @@ function runScan(call: Call): void {
       if (matches(entry) && mayRead(entry)) found.push(entry)
       return true
     }
-    forEachInSlices(call.session.server.clock, entries, judge, () => {
+    forEachInSlices(call.session.clock, entries, judge, () => {
       later.reply.array(2)
       later.reply.text(String(next))
       later.reply.array(found.length)

@@ -7,7 +7,7 @@ import type { SlowRequest } from '../../../../observability/slow-log.ts'
 import { ReplyError } from '../../wire/reply-error.ts'
 import type { ReplyWriter } from '../../wire/reply-writer.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
-import { containerRow, directRows, helpRow } from '../builders.ts'
+import { containerRow, directRows, helpRow, replyWhen } from '../builders.ts'
 import type { Call, CommandFlag, CommandRow } from '../command.ts'
 
 const ADMIN: readonly CommandFlag[] = ['admin', 'noscript', 'loading', 'stale']
@@ -117,11 +117,7 @@ export const MONITORING_COMMANDS: readonly CommandRow[] = [
 function top(call: Call): void {
   const { user, server } = call.session
   if (user?.readsAllKeys !== true) throw new ReplyError('NOPERM TOP needs the permission to read all keys')
-  const later = call.later()
-  server.top((report) => {
-    later.reply.text(JSON.stringify(report))
-    later.finish()
-  })
+  replyWhen(call, server.top, (reply, report) => reply.text(JSON.stringify(report)))
 }
 
 function slowRequests({ args, session }: Call): readonly SlowRequest[] {

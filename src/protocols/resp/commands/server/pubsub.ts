@@ -264,7 +264,7 @@ function listChannels(call: Call): void {
   if (call.args.count > 2) patternArgument(call.args, 2, call.cache.limits)
   const later = call.later()
   const { args, reply } = later
-  const { clock, pubsub } = call.session.server
+  const { clock, server } = call.session
   const pattern = args.count > 2 ? args.bytes(2) : null
   const found: Buffer[] = []
   const judge = (name: string): boolean => {
@@ -272,7 +272,7 @@ function listChannels(call: Call): void {
     if (pattern === null || matchesGlob(pattern, channel)) found.push(channel)
     return true
   }
-  forEachInSlices(clock, pubsub.channels(), judge, () => {
+  forEachInSlices(clock, server.pubsub.channels(), judge, () => {
     reply.array(found.length)
     for (const channel of found) reply.bulk(channel)
     later.finish()
