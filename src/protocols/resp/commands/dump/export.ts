@@ -65,7 +65,7 @@ function runExport(call: Call): void {
     if (rest === undefined)
       throw new ReplyError('TRYAGAIN the rest of the page is gone: repeat the last numeric cursor')
     rests.delete(name)
-    replyWith(rest, rests, server.clock, call.later())
+    replyWith(rest, rests, session.clock, call.later())
     return
   }
   const cursor = cursorArgument(args, 1)
@@ -74,7 +74,7 @@ function runExport(call: Call): void {
   const later = call.later()
   cache.exportSlots(cursor, (error, page) => {
     if (error !== null) finishWithError(later, error)
-    else replyWith(restOf(page), rests, server.clock, later)
+    else replyWith(restOf(page), rests, session.clock, later)
   })
 }
 
