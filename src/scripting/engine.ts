@@ -1,15 +1,26 @@
 /**
  * ScriptEngine: runs Redis scripts in Lua 5.1.
  *
- * Each run has a Lua instance for itself, and instances are used again. A script that ends in a
- * trap or grows too large takes its instance with it, so no script harms the next one.
+ * Each run has a Lua instance for itself. A script that is stopped, ends in a trap or grows too
+ * large takes its instance with it, so no script harms the next one. Other instances are used
+ * again, but only by the same user: their memory has earlier values, which a fault of Lua could
+ * show.
  */
 import { readFileSync } from 'node:fs'
 import { NO_BYTES } from '../lib/bytes.ts'
 import type { Clock } from '../lib/clock.ts'
+import { garbage } from '../lib/garbage.ts'
 import { type Random, randomBelow } from '../lib/random.ts'
-import { LuaInstance, type Protocol, type ScriptHost, type ScriptInput } from './instance.ts'
+import { LuaInstance, type Protocol, type ScriptHost, type ScriptInput, ScriptStopped, TOO_LONG } from './instance.ts'
+import {
+  MAX_IDLE_BYTES,
+  MAX_IDLE_INSTANCE_BYTES,
+  MAX_RUN_MS,
+  MAX_SHARED_BYTES,
+  MAX_STARTED_SCRIPTS,
+} from './options.ts'
 import type { Script } from './script.ts'
+import { type ScriptClient, SlicedRun } from './sliced-run.ts'
 
 export interface ScriptEngineOptions {
   readonly clock: Clock
@@ -17,50 +28,62 @@ export interface ScriptEngineOptions {
   readonly random: Random
   /** `REDIS_VERSION` in scripts, such as `7.0.15`. */
   readonly redisVersion: string
-  readonly log: ScriptHost['log']
+  /** See `ScriptHost.log`. */
+  readonly log: (level: number, message: string, user: string) => void
 }
 
-/** A longer script is stopped. The time in which it waits for other members does not count. */
-const MAX_RUN_MS = 500
-/** Memory limit of one script: its values, arguments and reply. */
-const MAX_MEMORY_BYTES = 64 * 1024 * 1024
-/** A larger instance is not used again. */
-const MAX_IDLE_BYTES = 8 * 1024 * 1024
-const MAX_IDLE_INSTANCES = 4
-/** Scripts that wait for other members at a time. Each has the memory of an instance. */
-const MAX_STARTED_SCRIPTS = 32
+const NO_SHARED_MEMORY = 'Error running script, not enough memory: other scripts without keys use it.'
 
 export class ScriptEngine {
   readonly #options: ScriptEngineOptions
   readonly #version: number
+  /** The last one was used last. */
   readonly #idle: LuaInstance[] = []
-  /** Scripts of `start` that run or wait. */
-  #started = 0
+  #idleBytes = 0
+  /** The users of the scripts of `start` that are in progress, one item for each script. */
+  readonly #started: string[] = []
+  /** By how much the instances of these scripts have grown. */
+  #sharedBytes = 0
   /** Scripts that begin when others end. */
-  readonly #queue: (() => void)[] = []
+  readonly #queue: { readonly user: string; readonly begin: () => void }[] = []
   /** Loaded for the first script. */
   #module: WebAssembly.Module | null = null
-  /** Executes the commands of the script that `run` started last. */
+  /** Of the script that `run` or `check` started last. */
   #call: ScriptHost['call'] = () => NO_BYTES
+  #user = ''
   #startedMs = 0
   readonly #host: ScriptHost
 
   constructor(options: ScriptEngineOptions) {
     this.#options = options
+    const isDue = (): boolean => {
+      if (options.clock.now() - this.#startedMs > MAX_RUN_MS) throw new ScriptStopped(TOO_LONG)
+      return false
+    }
     this.#host = {
-      call: (memory, start, end, protocol) => this.#call(memory, start, end, protocol),
-      expired: () => options.clock.now() - this.#startedMs > MAX_RUN_MS,
-      log: options.log,
+      call: (memory, start, end, protocol) => {
+        isDue()
+        return this.#call(memory, start, end, protocol)
+      },
+      isDue,
+      pause: () => Promise.resolve(),
+      grown: (bytes) => garbage.report(bytes),
+      log: (level, message) => options.log(level, message, this.#user),
     }
     this.#version = options.redisVersion.split('.').reduce((sum, part) => sum * 256 + Number(part), 0)
   }
 
   /** Returns the error reply for a script that cannot be compiled, else `null`. */
-  check(script: Script): string | null {
-    const instance = this.#take()
-    const message = instance.compile(script)
-    this.#keep(instance)
-    return message === null ? null : `ERR Error compiling script (new function): ${message}`
+  check(script: Script, user: string): string | null {
+    this.#startedMs = this.#options.clock.now()
+    try {
+      const instance = this.#take(user)
+      const message = instance.compile(script, this.#host)
+      this.#keep(instance)
+      return message === null ? null : notCompiled(message)
+    } catch (error) {
+      return whyEnded(error, script)
+    }
   }
 
   /**
@@ -69,66 +92,99 @@ export class ScriptEngine {
    */
   run(input: ScriptInput, call: (memory: Buffer, start: number, end: number, protocol: Protocol) => Buffer): Buffer {
     this.#call = call
+    this.#user = input.user
     this.#startedMs = this.#options.clock.now()
     try {
-      const instance = this.#take()
-      const reply = refusal(instance.compile(input.script)) ?? instance.run(input, this.#host)
+      const instance = this.#take(input.user)
+      const reply = refusal(instance.compile(input.script, this.#host)) ?? instance.run(input, this.#host)
       this.#keep(instance)
       return reply
     } catch (error) {
-      return trapReply(error, input.script)
+      return errorReply(whyEnded(error, input.script))
     }
   }
 
   /**
-   * Runs a script whose commands may reply later. Other scripts run while this one waits. If too
-   * many wait, it begins later.
+   * Runs a script in time slices. Its commands may reply later. If too many such scripts are in
+   * progress, it begins later.
    */
-  async start(input: ScriptInput, call: (request: Buffer, protocol: Protocol) => Promise<Buffer>): Promise<Buffer> {
-    if (this.#started === MAX_STARTED_SCRIPTS) await new Promise<void>((resolve) => this.#queue.push(resolve))
-    else this.#started++
+  async start(input: ScriptInput, client: ScriptClient): Promise<Buffer> {
+    const { user } = input
+    const run = new SlicedRun(this.#options.clock, client)
+    if (this.#mayBegin(user)) this.#started.push(user)
+    else await new Promise<void>((begin) => this.#queue.push({ user, begin }))
     try {
-      return await this.#startNow(input, call)
+      return await this.#startNow(input, run)
     } finally {
-      const next = this.#queue.shift()
-      if (next === undefined) this.#started--
-      else next()
+      this.#started.splice(this.#started.indexOf(user), 1)
+      this.#beginWaiting()
     }
   }
 
-  async #startNow(input: ScriptInput, call: (request: Buffer, protocol: Protocol) => Promise<Buffer>): Promise<Buffer> {
-    const { clock, log } = this.#options
-    let startedMs = clock.now()
+  #mayBegin(user: string): boolean {
+    return this.#started.length < MAX_STARTED_SCRIPTS || !this.#started.includes(user)
+  }
+
+  #beginWaiting(): void {
+    for (;;) {
+      const at = this.#queue.findIndex(({ user }) => this.#mayBegin(user))
+      const [next] = at < 0 ? [] : this.#queue.splice(at, 1)
+      if (next === undefined) return
+      this.#started.push(next.user)
+      // Otherwise a long queue of short scripts would run in one turn.
+      this.#options.clock.soon(next.begin)
+    }
+  }
+
+  async #startNow(input: ScriptInput, run: SlicedRun): Promise<Buffer> {
+    let grownBytes = 0
     const host: ScriptHost = {
-      call: async (memory, start, end, protocol) => {
-        const request = Buffer.from(memory.subarray(start, end))
-        const calledMs = clock.now()
-        const reply = await call(request, protocol)
-        startedMs += clock.now() - calledMs
-        return reply
+      call: (memory, start, end, protocol) => run.call(Buffer.from(memory.subarray(start, end)), protocol),
+      isDue: () => run.isDue(),
+      pause: () => run.pause(),
+      grown: (bytes) => {
+        grownBytes += bytes
+        this.#sharedBytes += bytes
+        if (this.#sharedBytes > MAX_SHARED_BYTES) throw new ScriptStopped(NO_SHARED_MEMORY)
+        garbage.report(bytes)
       },
-      expired: () => clock.now() - startedMs > MAX_RUN_MS,
-      log,
+      log: (level, message) => this.#options.log(level, message, input.user),
     }
     try {
-      const instance = this.#take()
-      const reply = refusal(instance.compile(input.script)) ?? (await instance.start(input, host))
+      run.resume()
+      const instance = this.#take(input.user)
+      const reply = refusal(instance.compile(input.script, host)) ?? (await instance.start(input, host))
       this.#keep(instance)
       return reply
     } catch (error) {
-      return trapReply(error, input.script)
+      return errorReply(whyEnded(error, input.script))
+    } finally {
+      run.end()
+      this.#sharedBytes -= grownBytes
     }
   }
 
-  #take(): LuaInstance {
-    const idle = this.#idle.pop()
-    if (idle !== undefined) return idle
+  #take(user: string): LuaInstance {
+    const idle = this.#idle
+    for (let i = idle.length - 1; i >= 0; i--) {
+      const instance = idle[i] as LuaInstance
+      if (instance.user !== user) continue
+      if (i === idle.length - 1) idle.pop()
+      else idle.splice(i, 1)
+      this.#idleBytes -= instance.memoryBytes
+      return instance
+    }
     this.#module ??= new WebAssembly.Module(readFileSync(new URL('./lua/lua.wasm', import.meta.url)))
-    return new LuaInstance(this.#module, MAX_MEMORY_BYTES, this.#version, randomBelow(this.#options.random, 2 ** 32))
+    const instance = new LuaInstance(this.#module, user, this.#version, randomBelow(this.#options.random, 2 ** 32))
+    garbage.report(instance.memoryBytes)
+    return instance
   }
 
   #keep(instance: LuaInstance): void {
-    if (this.#idle.length < MAX_IDLE_INSTANCES && instance.memoryBytes <= MAX_IDLE_BYTES) this.#idle.push(instance)
+    if (instance.memoryBytes > MAX_IDLE_INSTANCE_BYTES) return
+    this.#idle.push(instance)
+    this.#idleBytes += instance.memoryBytes
+    while (this.#idleBytes > MAX_IDLE_BYTES) this.#idleBytes -= (this.#idle.shift() as LuaInstance).memoryBytes
   }
 }
 
@@ -136,13 +192,18 @@ function errorReply(text: string): Buffer {
   return Buffer.from(`-${text.replace(/[\r\n]/g, ' ')}\r\n`)
 }
 
+function notCompiled(message: string): string {
+  return `ERR Error compiling script (new function): ${message}`
+}
+
 function refusal(message: string | null): Buffer | null {
-  return message === null ? null : errorReply(`ERR Error compiling script (new function): ${message}`)
+  return message === null ? null : errorReply(notCompiled(message))
 }
 
 /** A trap of WebAssembly stands for an overflow of the stack or the memory. */
-function trapReply(error: unknown, { sha }: Script): Buffer {
+function whyEnded(error: unknown, { sha }: Script): string {
+  if (error instanceof ScriptStopped) return `ERR ${error.message} script: ${sha}`
   if (error instanceof WebAssembly.RuntimeError || error instanceof RangeError)
-    return errorReply(`ERR Error running script ${sha}, not enough memory or stack`)
+    return `ERR Error running script ${sha}, not enough memory or stack`
   throw error
 }

@@ -2,16 +2,23 @@
  * LuaInstance: one Lua state in a WebAssembly module of its own (`lua/engine.c`).
  *
  * The module copies all strings, so scripts do not see the memory of this process. A script that
- * needs more than `maxMemoryBytes` fails, and a trap, such as an overflow of the stack, ends the
- * instance and nothing else.
+ * needs more than `MAX_MEMORY_BYTES` fails, and a trap, such as an overflow of the stack, ends the
+ * instance and nothing else. The host stops a script in the same way, with an exception that Lua
+ * cannot catch. The module calls the host regularly, whatever code it runs (`lua/meter.wat`).
  */
 import { hash } from 'node:crypto'
+import { INITIAL_BYTES, MAX_MEMORY_BYTES } from './options.ts'
 import type { Script } from './script.ts'
 
 /** The types of RESP2 or RESP3. */
 export type Protocol = 2 | 3
 
-/** What a script can reach outside of Lua. */
+/** Ends a script. Its instance must not be used again. The message is for the client. */
+export class ScriptStopped extends Error {}
+
+export const TOO_LONG = 'The script ran for too long and was stopped. Its earlier writes were kept.'
+
+/** What a script can reach outside of Lua. Each method may throw `ScriptStopped`. */
 export interface ScriptHost {
   /**
    * Executes a command of the script and returns its reply in RESP, with the types of `protocol`.
@@ -20,14 +27,19 @@ export interface ScriptHost {
    * promise only if the script was started with `start`.
    */
   call(memory: Buffer, start: number, end: number, protocol: Protocol): Buffer | Promise<Buffer>
-  /** Whether the script has used up its time. Called after every 1,000 instructions. */
-  expired(): boolean
+  /** Called regularly. Whether the script should `pause`. Only a script of `start` can. */
+  isDue(): boolean
+  pause(): Promise<void>
+  /** The memory of the instance has grown by `bytes`, which the script has not used yet. */
+  grown(bytes: number): void
   /** `redis.log`, with a level from 0 (debug) to 3 (warning). */
   log(level: number, message: string): void
 }
 
 export interface ScriptInput {
   readonly script: Script
+  /** The name of the user who runs it. */
+  readonly user: string
   readonly keys: readonly Buffer[]
   readonly args: readonly Buffer[]
   /** For the reply of the script. */
@@ -53,7 +65,6 @@ interface Compiled {
 }
 
 const PAGE_BYTES = 65_536
-const INITIAL_BYTES = 2 * 1024 * 1024
 /** The source of scripts that an instance keeps compiled. */
 const MAX_COMPILED_BYTES = 1024 * 1024
 /** The memory of a compiled script in addition to a multiple of its source. */
@@ -62,6 +73,9 @@ const LENGTH_BYTES = 4
 const SHA_LENGTH = 40
 
 export class LuaInstance {
+  /** The only user whose scripts may run in this instance. */
+  readonly user: string
+  memoryBytes = INITIAL_BYTES
   readonly #memory: WebAssembly.Memory
   readonly #exports: Exports
   /** By SHA-1. */
@@ -69,21 +83,28 @@ export class LuaInstance {
   #compiledBytes = 0
   /** The memory of the module. It moves when it grows. */
   #heap: Buffer
+  /** `null` while the instance is created. */
   #host: ScriptHost | null = null
+  /** Only the stack of `start` can be suspended, and only without a call of JavaScript on it. */
+  #canPause = false
   #pending: Promise<Buffer> | null = null
 
   /** `redisVersion` has one byte for each part. `seed` has 32 bits. */
-  constructor(module: WebAssembly.Module, maxMemoryBytes: number, redisVersion: number, seed: number) {
+  constructor(module: WebAssembly.Module, user: string, redisVersion: number, seed: number) {
+    this.user = user
     this.#memory = new WebAssembly.Memory({
       initial: INITIAL_BYTES / PAGE_BYTES,
-      maximum: Math.ceil(maxMemoryBytes / PAGE_BYTES),
+      maximum: MAX_MEMORY_BYTES / PAGE_BYTES,
     })
     this.#heap = Buffer.from(this.#memory.buffer)
     const instance = new WebAssembly.Instance(module, {
       env: {
         memory: this.#memory,
         emscripten_notify_memory_growth: () => {
+          const before = this.memoryBytes
           this.#heap = Buffer.from(this.#memory.buffer)
+          this.memoryBytes = this.#heap.length
+          this.#host?.grown(this.memoryBytes - before)
         },
       },
       // The C library refers to files that it never opens.
@@ -91,12 +112,17 @@ export class LuaInstance {
       host: {
         call: (at: number, length: number, protocol: Protocol) => this.#call(at, length, protocol),
         wait: new WebAssembly.Suspending(() => this.#wait()),
-        expired: () => (this.#host as ScriptHost).expired(),
+        check: () => this.#host?.isDue() === true && this.#canPause,
+        pause: new WebAssembly.Suspending(() => (this.#host as ScriptHost).pause()),
+        // The meter does not see the time of these two.
         sha1: (at: number, length: number, digest: number) => {
+          this.#host?.isDue()
           this.#heap.write(hash('sha1', this.#heap.subarray(at, at + length), 'hex'), digest, 'latin1')
         },
-        log: (level: number, at: number, length: number) =>
-          (this.#host as ScriptHost).log(level, this.#heap.toString('utf8', at, at + length)),
+        log: (level: number, at: number, length: number) => {
+          this.#host?.isDue()
+          this.#host?.log(level, this.#heap.toString('utf8', at, at + length))
+        },
       },
     })
     this.#exports = instance.exports as unknown as Exports
@@ -104,21 +130,20 @@ export class LuaInstance {
     if (this.#exports.create(redisVersion, seed) === 0) throw new Error('no memory for a Lua state')
   }
 
-  get memoryBytes(): number {
-    return this.#memory.buffer.byteLength
-  }
-
   /**
    * Compiles a script, unless that has happened. Returns the message of Lua if it cannot be
    * compiled, else `null`.
    */
-  compile({ sha, source }: Script): string | null {
+  compile({ sha, source }: Script, host: ScriptHost): string | null {
+    this.#host = host
     const known = this.#compiled.get(sha)
     if (known !== undefined) {
       known.used = true
       return null
     }
-    source.copy(this.#heap, this.#reserve(source.length))
+    // The heap moves if it grows.
+    const at = this.#reserve(source.length)
+    source.copy(this.#heap, at)
     const number = this.#exports.compile(source.length)
     if (number < 0) return this.#output(-number).toString()
     const bytes = source.length + SCRIPT_OVERHEAD_BYTES
@@ -151,11 +176,18 @@ export class LuaInstance {
     this.#host = host
     const { keys, args, protocol } = input
     const run = WebAssembly.promising(this.#exports.run)
-    return this.#output(await run(this.#pass(input), keys.length, args.length, protocol))
+    const script = this.#pass(input)
+    this.#canPause = true
+    const length = await run(script, keys.length, args.length, protocol)
+    this.#canPause = false
+    return this.#output(length)
   }
 
   #reserve(bytes: number): number {
+    const canPause = this.#canPause
+    this.#canPause = false
     const at = this.#exports.reserve(bytes)
+    this.#canPause = canPause
     if (at === 0) throw new RangeError('not enough memory')
     return at
   }

@@ -14,7 +14,7 @@ declare namespace WebAssembly {
   class RuntimeError extends Error {}
   /** An import that suspends the calls of `promising` exports until its promise is settled. */
   class Suspending {
-    constructor(fn: (...args: number[]) => Promise<number>)
+    constructor(fn: (...args: number[]) => Promise<unknown>)
   }
   function promising<Args extends unknown[]>(fn: (...args: Args) => number): (...args: Args) => Promise<number>
 }

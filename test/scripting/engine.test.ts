@@ -1,32 +1,65 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { SeededRandom } from '../../src/lib/random.ts'
-import { type Protocol, parseScript, ScriptEngine } from '../../src/scripting/index.ts'
+import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
+import { parseScript, type ScriptClient, ScriptEngine, type ScriptInput } from '../../src/scripting/index.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { encodeCommand, RawClient } from '../support/raw-resp.ts'
 import { RedisServer } from '../support/redis-server.ts'
+import { rounds } from '../support/rounds.ts'
 import { missing, skipIf } from '../support/skip.ts'
 import { SCRIPTS } from './scripts.ts'
 
 const KEYS = [Buffer.from('k1'), Buffer.from('k2')]
 const ARGS = [Buffer.from('a1'), Buffer.from('a\0b')]
+const ONE = Buffer.from(':1\r\n')
+const TOO_LONG = /^-ERR The script ran for too long and was stopped\. Its earlier writes were kept\./
 
-/** Each look at the clock takes a tenth of a millisecond. */
+/** Each look at the clock takes `tickMs`. A paused script continues in the next turn. */
 class TickingClock extends FakeClock {
+  readonly #tickMs: number
+  #tickedMs = 0
+  pauses = 0
+
+  constructor(tickMs: number) {
+    super()
+    this.#tickMs = tickMs
+  }
+
   override now(): number {
-    this.advance(0.1)
-    return super.now()
+    this.#tickedMs += this.#tickMs
+    return super.now() + this.#tickedMs
+  }
+
+  override soon(callback: () => void): void {
+    this.pauses++
+    setImmediate(callback)
   }
 }
 
-function newEngine(log: (level: number, message: string) => void = () => {}): ScriptEngine {
-  return new ScriptEngine({ clock: new TickingClock(), random: new SeededRandom(1), redisVersion: '7.0.15', log })
+function newEngine(
+  clock: FakeClock = new FakeClock(),
+  log: (level: number, message: string) => void = () => {},
+): ScriptEngine {
+  return new ScriptEngine({ clock, random: new SeededRandom(1), redisVersion: '7.0.15', log })
+}
+
+function inputOf(source: string, user: string = 'a'): ScriptInput {
+  return { script: parseScript(Buffer.from(source, 'latin1')), user, keys: KEYS, args: ARGS, protocol: 2 }
+}
+
+/** Starts a script whose commands reply at once, unless `client` differs. */
+async function start(engine: ScriptEngine, input: ScriptInput, client: Partial<ScriptClient> = {}): Promise<string> {
+  const usual = { call: () => ONE, countKeys: async () => 0, gone: () => false }
+  return (await engine.start(input, { ...usual, ...client })).toString('latin1')
+}
+
+async function turns(count: number): Promise<void> {
+  for (let i = 0; i < count; i++) await new Promise((resolve) => setImmediate(resolve))
 }
 
 /** Runs a script with a host that returns the arguments of each command. */
-function run(engine: ScriptEngine, source: string, protocol: Protocol = 2): string {
-  const script = parseScript(Buffer.from(source, 'latin1'))
-  const reply = engine.run({ script, keys: KEYS, args: ARGS, protocol }, (memory, start, end) =>
+function run(engine: ScriptEngine, source: string, user: string = 'a'): string {
+  const reply = engine.run(inputOf(source, user), (memory, start, end) =>
     encodeCommand(argumentsOf(memory.subarray(start, end))),
   )
   return reply.toString('latin1')
@@ -52,22 +85,137 @@ test('a script runs without a promise, and strings keep their zero bytes', () =>
   )
 })
 
-test('a script that runs for too long is stopped, also within pcall, coroutines and pattern matches', () => {
-  const engine = newEngine()
-  for (const endless of [
-    'while true do end',
-    'while true do pcall(function() while true do end end) end',
-    'local function f() while true do end end while true do coroutine.wrap(f)() end',
-    'while true do local ok, e = xpcall(function() while true do end end, function() while true do end end) end',
-    "return string.find(string.rep('a', 5000), string.rep('.-', 50) .. 'b')",
-  ]) {
-    assert.match(
-      run(engine, endless),
-      /^-ERR The script ran for too long and was stopped\. Its earlier writes were kept\./,
-      endless,
-    )
-    assert.is(run(engine, 'return 1'), ':1\r\n')
+/** Statements that take seconds or forever. `s` is a long string. */
+const LONG_WORK = [
+  'while true do end',
+  "string.find(s, s:sub(#s / 2) .. 'b', 1, true)",
+  "string.find(s, string.rep('.-', 50) .. 'b')",
+  "string.gsub(s, '%ba)', '')",
+  "string.find(s, '[' .. ('b'):rep(#s) .. ']')",
+  'table.insert({}, -2^31 + 1, 1)',
+  'local t = {} for i = 1, 7000 do t[i] = s end while true do pcall(table.sort, t) end',
+  'local t = {} for i = 1, 40 do t = {t, t} end cjson.encode(t)',
+  'local t = {} for i = 1, 16 do t = {t, t, t, t, t} end cmsgpack.pack(t)',
+  "while true do struct.size((' '):rep(#s)) end",
+  "load(function() return ' ' end)",
+  'while true do collectgarbage() end',
+  'while true do redis.sha1hex(s) end',
+  'while true do redis.log(0, s) end',
+  'while true do redis.pcall(s, {}) end',
+  "while true do redis.call('x') end",
+]
+/** Places in which Lua runs code, or could catch its end. */
+const PLACES: readonly ((work: string) => string)[] = [
+  (work) => `while true do pcall(function() ${work} end) end`,
+  (work) => `while true do coroutine.resume(coroutine.create(function() ${work} end)) end`,
+  (work) => `while true do xpcall(error, function() ${work} end) end`,
+  (work) => `error(setmetatable({}, {__newindex = function() ${work} end}))`,
+  (work) => `pcall(error, setmetatable({}, {__index = function() ${work} end}))`,
+  (work) => `tostring(setmetatable({}, {__tostring = function() ${work} end}))`,
+  (work) => `table.sort({1, 2}, function() ${work} end)`,
+  (work) => `string.gsub('x', '.', function() ${work} end)`,
+  (work) => `load(function() ${work} end)`,
+]
+
+test('any long work in any place is stopped, in a script with keys and without', async () => {
+  const random = new SeededRandom(1)
+  const engine = newEngine(new TickingClock(5))
+  for (let round = 0; round < rounds(2, 20); round++) {
+    for (const work of LONG_WORK) {
+      let body = work
+      for (let depth = round % 3; depth > 0; depth--) body = PLACES[randomBelow(random, PLACES.length)]?.(body) ?? ''
+      const source = `local s = ('a'):rep(1e5) ${body}`
+      assert.match(run(engine, source), TOO_LONG, source)
+      assert.match(await start(engine, inputOf(source)), TOO_LONG, source)
+      assert.is(run(engine, 'return 1'), ':1\r\n')
+    }
   }
+})
+
+test('the time limit also holds for the compiler, the reply and the error of a script', () => {
+  const engine = newEngine(new TickingClock(5))
+  const long = parseScript(Buffer.from(`local a if ${'a or '.repeat(100_000)} a then end`))
+  assert.match(`-${engine.check(long, 'a')}`, TOO_LONG)
+  assert.match(run(engine, 'local t = {} for i = 1, 60 do t = {t, t} end return t'), TOO_LONG)
+  assert.match(run(engine, 'error(setmetatable({}, {__index = function() while true do end end}))'), /^-ERR unknown/)
+})
+
+test('a script without keys lets other clients be served, and has more time in a larger database', async () => {
+  const source = "for i = 1, 4000 do redis.call('del', i) end return 1"
+  const clock = new TickingClock(1)
+  const engine = newEngine(clock)
+  assert.match(await start(engine, inputOf(source)), TOO_LONG)
+  assert.ok(clock.pauses > 100)
+  assert.is(await start(engine, inputOf(source), { countKeys: async () => 100_000 }), ':1\r\n')
+})
+
+test('a script without keys ends when its client has left, or after ten minutes, also while it waits', async () => {
+  const clock = new FakeClock()
+  const engine = newEngine(clock)
+  const call = (): Promise<Buffer> => new Promise(() => {})
+  const left = start(engine, inputOf("return redis.call('keys')"), { call, gone: () => true })
+  const stays = start(engine, inputOf("return redis.call('keys')"), { call })
+  assert.is(await start(engine, inputOf("return redis.call('x')"), { gone: () => true }), ':1\r\n')
+  clock.advance(500)
+  assert.match(await left, /^-ERR The client has left/)
+  clock.advance(600_000)
+  assert.match(await stays, TOO_LONG)
+})
+
+test('scripts without keys share one memory limit, and small ones run while it is used up', async () => {
+  const random = new SeededRandom(1)
+  const engine = newEngine()
+  for (let round = 0; round < rounds(1, 10); round++) {
+    const open: (() => void)[] = []
+    let heldMegabytes = 0
+    const replies = Array.from({ length: 10 }, () => {
+      const megabytes = 8 + randomBelow(random, 12)
+      const source = `local t = {} for i = 1, ${megabytes} do t[i] = ('x'):rep(1e6) .. i end return redis.call('x')`
+      const call = (): Promise<Buffer> => {
+        heldMegabytes += megabytes
+        return new Promise((resolve) => open.push(() => resolve(ONE)))
+      }
+      return start(engine, inputOf(source), { call })
+    })
+    await turns(2)
+    assert.ok(heldMegabytes > 0 && heldMegabytes <= 64 + 8, `${heldMegabytes} MB`)
+    assert.is(await start(engine, inputOf('return 1', 'b')), ':1\r\n')
+    for (const reply of open) reply()
+    for (const reply of await Promise.all(replies)) assert.match(reply, /^:1|not enough memory/)
+  }
+})
+
+test('users do not share an instance', () => {
+  const engine = newEngine()
+  const memoryOf = (user: string): number => Number(run(engine, "return collectgarbage('count')", user).slice(1))
+  const fresh = memoryOf('a')
+  // An instance keeps its scripts, with their constants.
+  run(engine, `local secret = '${'s'.repeat(200_000)}'`, 'a')
+  assert.ok(memoryOf('a') > fresh + 150)
+  assert.is(memoryOf('b'), fresh)
+})
+
+test('the faults of Lua that Redis and Valkey have fixed are fixed', () => {
+  const engine = newEngine()
+  const freedName = `local keep, calls = {}, 0
+    return select(2, pcall(load(function()
+      calls = calls + 1
+      if calls > 1 then return nil end
+      collectgarbage() collectgarbage()
+      for i = 1, 2000 do keep[i] = '=' .. (100000 + i) end
+      return "error('x')"
+    end)))`
+  for (const [name, source, expected] of [
+    ['CVE-2025-49844', freedName, /\(load\):1: x/],
+    ['CVE-2025-46817', 'return {unpack({1, 2, 3}, -2^31, 2^31 - 1)}', /too many results to unpack/],
+    ['CVE-2025-46817', 'return {unpack({1, 2, 3}, -2, 2^31 - 1)}', /too many results to unpack/],
+    ['CVE-2025-46818', 'return getfenv', /nonexistent global variable/],
+    ['CVE-2025-46818', "getmetatable('').__index = {}", /readonly table/],
+    ['CVE-2025-46819', "local s = ('='):rep(1e6) return loadstring('return [' .. s .. '[x]' .. s .. ']')()", /\nx\r/],
+    ['CVE-2025-67733', "error({err = 'a\\r\\n+b'})", /^-a {2}\+b[^\n]*\n$/],
+    ['CVE-2024-31449', 'return bit.tohex(65535, -2^31)', /0000FFFF/],
+  ] as const)
+    assert.match(run(engine, source), expected, name)
 })
 
 test('a script that needs too much memory or stack ends alone', () => {
@@ -116,14 +264,14 @@ test('a command that is answered later suspends the script, within pcall and cor
   const source =
     "local co = coroutine.wrap(function() return select(2, pcall(redis.call, 'x', ARGV[1])) end) return {co(), redis.call('y')}"
   const open: ((reply: string) => void)[] = []
-  const start = (arg: string): Promise<Buffer> => {
-    const input = { script: parseScript(Buffer.from(source)), keys: [], args: [Buffer.from(arg)], protocol: 2 } as const
-    return engine.start(input, (request) => {
+  const startWith = (arg: string): Promise<string> => {
+    const call = (request: Buffer): Promise<Buffer> => {
       const [, text = ''] = argumentsOf(request)
       return new Promise((resolve) => open.push((reply) => resolve(Buffer.from(`${reply}${text}\r\n`))))
-    })
+    }
+    return start(engine, { ...inputOf(source), args: [Buffer.from(arg)] }, { call })
   }
-  const replies = [start('first'), start('other')]
+  const replies = [startWith('first'), startWith('other')]
   assert.is(open.length, 2)
   // The second script resumes before the first, and a third one runs in between.
   open[1]?.('$5\r\n')
@@ -136,37 +284,37 @@ test('a command that is answered later suspends the script, within pcall and cor
   assert.equal((await Promise.all(replies)).map(String), ['*2\r\n$5\r\nfirst\r\n:1\r\n', '*2\r\n$5\r\nother\r\n:2\r\n'])
 })
 
-test('at most 32 scripts wait for commands at a time', async () => {
-  const engine = newEngine()
-  const script = parseScript(Buffer.from("return redis.call('x')"))
+test('at most 32 scripts wait for commands at a time, and one of each further user', async () => {
+  const engine = newEngine(new TickingClock(0))
   const open: ((reply: Buffer) => void)[] = []
-  const replies = Array.from({ length: 40 }, () =>
-    engine.start({ script, keys: [], args: [], protocol: 2 }, () => new Promise((resolve) => open.push(resolve))),
-  )
-  await new Promise((resolve) => setImmediate(resolve))
+  const call = (): Promise<Buffer> => new Promise((resolve) => open.push(resolve))
+  const replies = Array.from({ length: 40 }, () => start(engine, inputOf("return redis.call('x')"), { call }))
+  await turns(2)
   assert.is(open.length, 32)
+  const others = [1, 2].map(() => start(engine, inputOf("return redis.call('x')", 'b')))
+  assert.equal(await Promise.all(others), [':1\r\n', ':1\r\n'])
   while (open.length > 0) {
-    open.shift()?.(Buffer.from(':1\r\n'))
-    await new Promise((resolve) => setImmediate(resolve))
+    open.shift()?.(ONE)
+    await turns(2)
     assert.ok(open.length <= 32)
   }
-  assert.equal(new Set((await Promise.all(replies)).map(String)), new Set([':1\r\n']))
+  assert.equal(new Set(await Promise.all(replies)), new Set([':1\r\n']))
 })
 
 test('redis.log passes its level and all its texts', () => {
   const lines: unknown[] = []
   run(
-    newEngine((...line) => lines.push(line)),
+    newEngine(new FakeClock(), (...line) => lines.push(line)),
     "redis.log(redis.LOG_WARNING, 'a', 1, 'b')",
   )
-  assert.equal(lines, [[3, 'a 1 b']])
+  assert.equal(lines, [[3, 'a 1 b', 'a']])
 })
 
 test('a script that cannot be compiled is refused', () => {
   const engine = newEngine()
-  assert.is(engine.check(parseScript(Buffer.from('return 1'))), null)
+  assert.is(engine.check(parseScript(Buffer.from('return 1')), 'a'), null)
   assert.is(
-    engine.check(parseScript(Buffer.from('return return'))),
+    engine.check(parseScript(Buffer.from('return return')), 'a'),
     "ERR Error compiling script (new function): user_script:1: unexpected symbol near 'return'",
   )
 })
@@ -207,11 +355,9 @@ for (const protocol of [2, 3] as const) {
         await client.ask('FLUSHALL')
         const theirs = await client.ask('EVAL', source, String(KEYS.length), ...KEYS, ...ARGS)
         await client.ask('FLUSHALL')
-        const input = { script: parseScript(Buffer.from(source, 'latin1')), keys: KEYS, args: ARGS, protocol }
-        const ours = await engine.start(input, async (request, types) =>
-          inScript(await (types === 3 ? resp3 : resp2).ask(...argumentsOf(request))),
-        )
-        assert.is(ours.toString('latin1'), theirs.toString('latin1'), source)
+        const call: ScriptClient['call'] = async (request, types) =>
+          inScript(await (types === 3 ? resp3 : resp2).ask(...argumentsOf(request)))
+        assert.is(await start(engine, { ...inputOf(source), protocol }, { call }), theirs.toString('latin1'), source)
       }
     } finally {
       for (const each of [client, resp2, resp3]) each.close()

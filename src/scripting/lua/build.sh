@@ -5,7 +5,8 @@
 #   apt-get source --download-only lua5.1 lua-cjson      # Debian's source packages have both
 #   ./build.sh lua5.1_5.1.5.orig.tar.gz lua-cjson_2.1.0+dfsg.orig.tar.gz
 #
-# Needs Emscripten 4.0.9 (`emcc`), for example from conda-forge.
+# Needs Emscripten 4.0.9 (`emcc`) and Binaryen 117 (`wasm-dis`, `wasm-as`), for example from
+# conda-forge.
 set -eu
 folder=$(cd "$(dirname "$0")" && pwd)
 work=$(mktemp -d)
@@ -28,6 +29,22 @@ for source in ./*.c lua/*.c cjson/lua_cjson.c cjson/strbuf.c; do
   emcc $flags -w -c "$source" -o "$source.o"
 done
 # shellcheck disable=SC2086
-emcc -O1 -flto $longjmp -Wl,--lto-O3 -Wl,--strip-all --no-entry ./*.o lua/*.o cjson/*.o -o "$folder/lua.wasm" \
+emcc -O1 -flto $longjmp -Wl,--lto-O3 -Wl,--strip-all --no-entry ./*.o lua/*.o cjson/*.o -o plain.wasm \
   -sSTANDALONE_WASM -sIMPORTED_MEMORY -sALLOW_MEMORY_GROWTH -sINITIAL_MEMORY=2MB -sSTACK_SIZE=1MB
+# Adds meter.wat, and a step to each loop.
+features='--enable-exception-handling --enable-reference-types --enable-multivalue --enable-bulk-memory
+  --enable-sign-ext --enable-nontrapping-float-to-int --enable-mutable-globals'
+step='(global.set $steps (i32.sub (global.get $steps) (i32.const 1)))'
+step="$step"' (if (i32.lt_s (global.get $steps) (i32.const 0)) (then (call $check)))'
+grep -E '^\((import|global)' "$folder/meter.wat" > declarations.wat
+# shellcheck disable=SC2086
+wasm-dis $features plain.wasm -o plain.wat
+{
+  sed -e "s/^ *(loop.*/& $step/" -e 's/(memory\.\(copy\|fill\)/(call $\1/' \
+    -e '/(import "env" "memory"/r declarations.wat' -e '/^)$/d' plain.wat
+  grep -E --invert-match '^\((import|global)' "$folder/meter.wat"
+  echo ')'
+} > metered.wat
+# shellcheck disable=SC2086
+wasm-as $features metered.wat -o "$folder/lua.wasm"
 chmod 644 "$folder/lua.wasm"

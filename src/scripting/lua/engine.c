@@ -6,6 +6,8 @@
  * RESP. `redis.call` asks the host, which answers at once or later: then the module waits in
  * `host_wait`, which suspends the whole WebAssembly stack.
  *
+ * This file does not limit the time: meter.wat does that for all code of the module.
+ *
  * The texts of errors and the conversions between Lua and RESP are those of Redis 7.0.
  */
 #include <math.h>
@@ -16,7 +18,6 @@
 
 #include "lauxlib.h"
 #include "libraries.h"
-#include "lstate.h"
 #include "lualib.h"
 
 #define EXPORT(name) __attribute__((export_name(name)))
@@ -26,25 +27,15 @@
 IMPORT("call") int host_call(const char *request, size_t length, int protocol);
 /* Waits for the reply of the last `host_call`. Returns its length. */
 IMPORT("wait") int host_wait(void);
-/* Whether the script has used up its time. */
-IMPORT("expired") int host_expired(void);
 /* Writes the SHA-1 in 40 hexadecimal digits. */
 IMPORT("sha1") void host_sha1(const char *data, size_t length, char *digest);
 IMPORT("log") void host_log(int level, const char *message, size_t length);
-
-/* The time is checked after this many instructions of the virtual machine. */
-#define TIME_CHECK_INSTRUCTIONS 1000
-/* The time is checked after this many steps of the pattern matcher. */
-#define TIME_CHECK_STEPS 4096
-
-#define TIME_LIMIT_ERROR "The script ran for too long and was stopped. Its earlier writes were kept."
 
 static lua_State *state;
 static Buffer input, output;
 /* The protocol in which the script gets replies, see redis.setresp. */
 static int script_protocol;
 static int client_protocol;
-static int stopped;
 
 /* -- Errors ---------------------------------------------------------------------------------- */
 
@@ -95,22 +86,6 @@ static int locate_error(lua_State *L) {
   }
   lua_settop(L, 1);
   return 1;
-}
-
-/* The hook. Once the time is over, every further instruction fails, so pcall cannot go on. */
-static void check_time(lua_State *L, lua_Debug *ar) {
-  (void)ar;
-  if (!stopped && !host_expired()) return;
-  stopped = 1;
-  lua_sethook(L, check_time, LUA_MASKCOUNT, 1);
-  /* Lua calls the handler of xpcall within the hook, and it has to be stopped as well. */
-  L->allowhook = 1;
-  raise_error(L, TIME_LIMIT_ERROR);
-}
-
-void jackdaw_count_step(lua_State *L) {
-  static unsigned steps;
-  if (++steps % TIME_CHECK_STEPS == 0) check_time(L, NULL);
 }
 
 /* -- RESP to Lua ----------------------------------------------------------------------------- */
@@ -712,17 +687,19 @@ static int run_protected(lua_State *L) {
   set_strings(L, "ARGV", args, run->args);
   lua_pushcfunction(L, locate_error);
   lua_rawgeti(L, LUA_REGISTRYINDEX, run->script);
-  lua_sethook(L, check_time, LUA_MASKCOUNT, TIME_CHECK_INSTRUCTIONS);
   int failed = lua_pcall(L, 0, 1, -2);
-  lua_sethook(L, NULL, 0, 0);
   output.length = 0;
   nesting = 0;
   if (!failed) write_reply(L);
   else if (!lua_istable(L, -1)) write_error(L, lua_pushfstring(L, "ERR Error running script %s, %s", sha, lua_tostring(L, -1)));
   else {
-    lua_getfield(L, -1, "err");
-    lua_getfield(L, -2, "source");
-    lua_getfield(L, -3, "line");
+    /* Without metamethods: the script has ended, and must not call commands any more. */
+    int error = lua_gettop(L);
+    static const char *const FIELDS[] = {"err", "source", "line", NULL};
+    for (const char *const *name = FIELDS; *name != NULL; name++) {
+      lua_pushstring(L, *name);
+      lua_rawget(L, error);
+    }
     const char *text = lua_isstring(L, -3) ? lua_tostring(L, -3) : "ERR unknown error";
     if (lua_isstring(L, -2) && lua_isstring(L, -1))
       text = lua_pushfstring(L, "%s script: %s, on %s:%s.", text, sha, lua_tostring(L, -2), lua_tostring(L, -1));
@@ -739,11 +716,9 @@ EXPORT("run") size_t run(int script, int keys, int args, int protocol) {
   Run run = {script, keys, args};
   client_protocol = protocol;
   script_protocol = 2;
-  stopped = seeded = 0;
-  if (lua_cpcall(state, run_protected, &run) != 0) {
-    lua_sethook(state, NULL, 0, 0);
+  seeded = 0;
+  if (lua_cpcall(state, run_protected, &run) != 0)
     write_error(state, lua_pushfstring(state, "ERR Error running script: %s", lua_tostring(state, -1)));
-  }
   lua_settop(state, 0);
   if (cjson_changed) {
     (void)luaL_dostring(state, CJSON_DEFAULTS);

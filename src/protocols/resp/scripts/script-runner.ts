@@ -14,6 +14,7 @@ import {
   type Protocol,
   parseScript,
   type Script,
+  type ScriptClient,
   type ScriptEngine,
   type ScriptInput,
 } from '../../../scripting/index.ts'
@@ -87,7 +88,7 @@ export class ScriptRunner implements Scripts {
 
   run(call: ScriptCall, done: (reply: Buffer) => void): void {
     const sha = call.isSha ? call.script.toString('latin1').toLowerCase() : ''
-    const known = call.isSha ? this.#options.scripts.get(sha) : this.#compiled(call.script)
+    const known = call.isSha ? this.#options.scripts.get(sha) : this.#compiled(call.script, call.session)
     if (known !== undefined) {
       this.#run(known, call, done)
       return
@@ -98,9 +99,9 @@ export class ScriptRunner implements Scripts {
     })
   }
 
-  load(body: Buffer, done: (sha: string) => void): void {
+  load(body: Buffer, session: Session, done: (sha: string) => void): void {
     const { scripts } = this.#options
-    const { sha } = this.#compiled(body)
+    const { sha } = this.#compiled(body, session)
     if (!scripts.hasRoom(body))
       throw new ReplyError('ERR there is no room for a further script: SCRIPT FLUSH removes all')
     scripts.load(body, () => done(sha))
@@ -128,12 +129,12 @@ export class ScriptRunner implements Scripts {
     else scripts.fetch(sha, done)
   }
 
-  #compiled(body: Buffer): Script {
+  #compiled(body: Buffer, session: Session): Script {
     const { engine, scripts } = this.#options
     const script = parsed(body)
     const known = scripts.get(script.sha)
     if (known !== undefined) return known
-    const refusal = engine.check(script)
+    const refusal = engine.check(script, nameOf(session))
     if (refusal !== null) throw new ReplyError(refusal)
     return scripts.keep(body)
   }
@@ -156,23 +157,14 @@ export class ScriptRunner implements Scripts {
       done(errorReply("OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'"))
       return
     }
-    const input = { script, keys, args, protocol: session.protocol }
+    const input = { script, user: nameOf(session), keys, args, protocol: session.protocol }
     if (!readOnly) {
       session.writes(cache)
       session.writtenSlots = null
     }
     if (keys.length === 0) {
-      const context = { session, readOnly, atomic: null }
-      const later = (request: Buffer, protocol: Protocol): Promise<Buffer> =>
-        new Promise((resolve) =>
-          this.#command(
-            context,
-            argumentsOf(request, 0, request.length, new Arguments()),
-            new CommandReply(protocol),
-            resolve,
-          ),
-        )
-      engine.start(input, later).then(done, (error: unknown) => done(this.#failure(error)))
+      const client = this.#clientOf({ session, readOnly, atomic: null })
+      engine.start(input, client).then(done, (error: unknown) => done(this.#failure(error)))
       return
     }
     let reply = NO_BYTES
@@ -189,13 +181,30 @@ export class ScriptRunner implements Scripts {
       encode: () => {
         // Another member does not say which of the keys the script has read.
         for (const key of keys) tracking?.remember(key.toString('latin1'))
-        return encodeRequest(input, readOnly, session.user?.name ?? '')
+        return encodeRequest(input, readOnly)
       },
       onResult: (result) => {
         reply = result
       },
       done: (error) => done(error === null ? reply : errorReply(errorText(error, Op.Get))),
     })
+  }
+
+  #clientOf(context: Context): ScriptClient {
+    const { session } = context
+    return {
+      call: (request, protocol) => {
+        let result: Buffer | null = null
+        let done = (reply: Buffer): void => {
+          result = reply
+        }
+        const args = argumentsOf(request, 0, request.length, new Arguments())
+        this.#command(context, args, new CommandReply(protocol), (reply) => done(reply))
+        return result ?? new Promise((resolve) => (done = resolve))
+      },
+      countKeys: () => new Promise((resolve) => session.cache.size((_, keys) => resolve(keys ?? 0))),
+      gone: () => session.gone,
+    }
   }
 
   /** Runs a script that another member has sent. */
@@ -206,10 +215,11 @@ export class ScriptRunner implements Scripts {
     const script = scripts.keep(reader.block())
     const args: Buffer[] = []
     for (let left = reader.u32(); left > 0; left--) args.push(reader.block())
-    const session = this.#options.session(reader.text())
+    const user = reader.text()
+    const session = this.#options.session(user)
     session.select(database)
     return this.#runAtomically(
-      { script, keys, args, protocol },
+      { script, user, keys, args, protocol },
       { session, readOnly, atomic: { execute, mayUse: this.#usable(keys) } },
     )
   }
@@ -265,10 +275,10 @@ export class ScriptRunner implements Scripts {
       const command = resolved(table, args)
       const { action } = command
       session.server.trace.started(session, command, args, 'lua')
-      rememberKeys(session, command, args)
       if (command.row.flags.includes('noscript') || CHANGES_SESSION.has(command.name))
         throw new ReplyError('ERR This Redis command is not allowed from script')
       refuseDenied(session, command, args)
+      rememberKeys(session, command, args)
       if (readOnly && (command.writes || command.name === 'publish'))
         throw new ReplyError('ERR Write commands are not allowed from read-only scripts.')
       if (action.kind === 'direct' || action.kind === 'container') {
@@ -357,7 +367,7 @@ function mayUseKeys({ mayUse }: Atomic, command: ResolvedCommand, args: Argument
   return true
 }
 
-function encodeRequest({ script, args, protocol }: ScriptInput, readOnly: boolean, user: string): Buffer {
+function encodeRequest({ script, user, args, protocol }: ScriptInput, readOnly: boolean): Buffer {
   const writer = new ByteWriter(256)
     .u8(readOnly ? 1 : 0)
     .u8(protocol)
@@ -365,6 +375,10 @@ function encodeRequest({ script, args, protocol }: ScriptInput, readOnly: boolea
     .u32(args.length)
   for (const arg of args) writer.block(arg)
   return writer.text(user).toBuffer()
+}
+
+function nameOf({ user }: Session): string {
+  return user?.name ?? ''
 }
 
 function parsed(body: Buffer): Script {

@@ -121,7 +121,7 @@ export interface Scripts {
    * Stores a script at all members. `done` gets its SHA-1. Throws `ReplyError` if the script cannot
    * be compiled or there is no room.
    */
-  load(body: Buffer, done: (sha: string) => void): void
+  load(body: Buffer, session: Session, done: (sha: string) => void): void
   /** Whether any member knows the scripts. */
   exist(shas: readonly string[], done: (known: readonly boolean[]) => void): void
   /** Removes all scripts from all members. */

@@ -13,7 +13,7 @@ const HELP = [
   'FLUSH [ASYNC|SYNC]',
   '    Flush the Lua scripts cache.',
   'KILL',
-  '    Fails: scripts end by themselves after half a second.',
+  '    Fails: scripts are stopped when their time is over.',
   'LOAD <script>',
   '    Load a script into the scripts cache without executing it.',
 ]
@@ -84,7 +84,7 @@ function evaluate(call: Call, isSha: boolean, readOnly: boolean): void {
 function load(call: Call): void {
   replyWhen<string>(
     call,
-    (done) => call.session.server.scripts.load(call.args.bytes(2), done),
+    (done) => call.session.server.scripts.load(call.args.bytes(2), call.session, done),
     (reply, sha) => reply.text(sha),
   )
 }

@@ -1,0 +1,32 @@
+/** The limits of scripts. */
+
+/**
+ * A script is stopped if it keeps other clients waiting for longer. So this is all the time of a
+ * script with keys, and of the compiler.
+ */
+export const MAX_RUN_MS = 500
+/**
+ * A script without keys runs in time slices. They may add up to this time, and to `MS_PER_KEY` more
+ * for each key of its database, so that it can visit them all. Waits for commands do not count.
+ */
+export const MAX_SLICED_MS = 1500
+export const MS_PER_KEY = 0.25
+/** Limit for a script without keys, including all waits. */
+export const MAX_TOTAL_MS = 600_000
+
+/** Memory limit of one script: its values, arguments and reply. */
+export const MAX_MEMORY_BYTES = 64 * 1024 * 1024
+/** An instance begins with this memory. The same as `INITIAL_MEMORY` in `lua/build.sh`. */
+export const INITIAL_BYTES = 2 * 1024 * 1024
+/** Limit for the growth of all scripts without keys together. Higher: more outside the store. */
+export const MAX_SHARED_BYTES = 64 * 1024 * 1024
+/**
+ * With this many scripts without keys in progress, the next ones wait, except for the first one of
+ * a user. Each has the memory of an instance.
+ */
+export const MAX_STARTED_SCRIPTS = 32
+
+/** A larger instance is not used again. */
+export const MAX_IDLE_INSTANCE_BYTES = 8 * 1024 * 1024
+/** For the idle instances of all users. Lower: more scripts have to wait for a new instance. */
+export const MAX_IDLE_BYTES = 32 * 1024 * 1024

@@ -1,0 +1,108 @@
+/**
+ * SlicedRun: the time of a script that is not atomic. The script runs in time slices, between which
+ * other clients are served, and it waits for commands that reply later.
+ *
+ * The script is stopped when its slices have used up its time, when it has taken too long in total,
+ * or when its client has left. A client may close its side right after its request, so the script
+ * of such a client still gets `MAX_RUN_MS`.
+ */
+import type { Clock, Timer } from '../lib/clock.ts'
+import { TIME_SLICE_MS } from '../lib/time-slice.ts'
+import { type Protocol, ScriptStopped, TOO_LONG } from './instance.ts'
+import { MAX_RUN_MS, MAX_SLICED_MS, MAX_TOTAL_MS, MS_PER_KEY } from './options.ts'
+
+/** The client of a script that is not atomic. */
+export interface ScriptClient {
+  /** Executes a command, see `ScriptHost.call`. The request has bytes of its own. */
+  call(request: Buffer, protocol: Protocol): Buffer | Promise<Buffer>
+  /** The number of keys in the database of the script. */
+  countKeys(): Promise<number>
+  gone(): boolean
+}
+
+const CLIENT_GONE = 'The client has left, so the script was stopped. Its earlier writes were kept.'
+
+export class SlicedRun {
+  readonly #clock: Clock
+  readonly #client: ScriptClient
+  /** When the client sent the script. */
+  readonly #sentMs: number
+  /** When the present slice began. */
+  #sliceMs: number
+  /** The time that is left, without the present slice. */
+  #leftMs = MAX_SLICED_MS
+  #hasCountedKeys = false
+  /** A command does not have to reply to a client that has left, so a timer watches the waits. */
+  #watch: Timer | null = null
+  #abortWait: (error: unknown) => void = () => {}
+
+  constructor(clock: Clock, client: ScriptClient) {
+    this.#clock = clock
+    this.#client = client
+    this.#sentMs = this.#sliceMs = clock.now()
+  }
+
+  /** Begins a slice. Throws `ScriptStopped`. */
+  resume(): void {
+    this.#sliceMs = this.#clock.now()
+    const stop = this.#whyStop(this.#sliceMs)
+    if (stop !== null) throw stop
+  }
+
+  end(): void {
+    this.#watch?.cancel()
+  }
+
+  /** See `ScriptHost.isDue`. */
+  isDue(): boolean {
+    const ms = this.#clock.now() - this.#sliceMs
+    if (ms > MAX_RUN_MS) throw new ScriptStopped(TOO_LONG)
+    return ms >= TIME_SLICE_MS
+  }
+
+  /** Lets other clients be served. Rejects with `ScriptStopped`. */
+  pause(): Promise<void> {
+    return this.#waitFor(new Promise<void>((resolve) => this.#clock.soon(resolve)))
+  }
+
+  call(request: Buffer, protocol: Protocol): Buffer | Promise<Buffer> {
+    const reply = this.#client.call(request, protocol)
+    if (!Buffer.isBuffer(reply)) return this.#waitFor(reply)
+    return this.#clock.now() - this.#sliceMs < TIME_SLICE_MS ? reply : this.pause().then(() => reply)
+  }
+
+  /** Ends the slice, and begins the next one when the promise has a result. */
+  async #waitFor<T>(promise: Promise<T>): Promise<T> {
+    this.#leftMs -= this.#clock.now() - this.#sliceMs
+    const result = await this.#watched(promise)
+    if (this.#leftMs < 0 && !this.#hasCountedKeys) {
+      this.#hasCountedKeys = true
+      this.#leftMs += MS_PER_KEY * (await this.#watched(this.#client.countKeys()))
+    }
+    if (this.#leftMs < 0) throw new ScriptStopped(TOO_LONG)
+    this.resume()
+    return result
+  }
+
+  #watched<T>(promise: Promise<T>): Promise<T> {
+    if (this.#watch === null) this.#watchLater()
+    return new Promise((resolve, reject) => {
+      this.#abortWait = reject
+      promise.then(resolve, reject)
+    })
+  }
+
+  #watchLater(): void {
+    this.#watch = this.#clock.after(MAX_RUN_MS, () => {
+      const stop = this.#whyStop(this.#clock.now())
+      if (stop !== null) this.#abortWait(stop)
+      this.#watchLater()
+    })
+  }
+
+  #whyStop(nowMs: number): ScriptStopped | null {
+    const totalMs = nowMs - this.#sentMs
+    if (totalMs > MAX_TOTAL_MS) return new ScriptStopped(TOO_LONG)
+    return totalMs >= MAX_RUN_MS && this.#client.gone() ? new ScriptStopped(CLIENT_GONE) : null
+  }
+}
