@@ -176,9 +176,6 @@ export const Flag = flags('Flag', {
 })
 export type Flags = BitsOf<'Flag'>
 
-/** The largest collection. It must fit into one message between members, with some room. */
-export const MAX_COLLECTION_BYTES: number = 48 * 1024 * 1024
-
 /** When a write is acknowledged: after the primary, one replica, or all live replicas have it. */
 export const AckMode = codes('AckMode', {
   Local: 0,

@@ -28,6 +28,8 @@ import { type CollectionKind, ValueKind } from '../model/item.ts'
 import { putUint32, uint32At } from './item-encoding.ts'
 import { DIRECTORY_FIELDS_BYTES, LEAF_BYTES, Sequence } from './sequence.ts'
 
+/** The largest collection. It must fit into one message between members, with some room. */
+export const MAX_COLLECTION_BYTES: number = 48 * 1024 * 1024
 /** Up to this size, a collection has no directory. */
 const SMALL_BYTES = 1024
 /** A large collection becomes small again below this size. */
@@ -153,7 +155,8 @@ export class Collection {
       this.end = this.start + this.used
       return
     }
-    if (this.#isCopied && (this.used > 1.5 * this.live || this.#hasEmptyLeaves)) this.#rewrite(0)
+    const mostUsed = Math.min(1.5 * this.live, MAX_COLLECTION_BYTES)
+    if (this.#isCopied && (this.used > mostUsed || this.#hasEmptyLeaves)) this.#rewrite(0)
     const { buffer, start } = this
     buffer[start] = this.kind | LARGE
     putUint32(buffer, start + USED_AT, this.used)
@@ -161,7 +164,10 @@ export class Collection {
     putUint32(buffer, start + CONTENT_AT, this.content)
     putUint32(buffer, start + LONGEST_AT, this.longest)
     if (!this.#isCopied) return
-    const spare = this.live < SPARE_FROM_BYTES ? 0 : (this.live >>> 2) + LEAF_BYTES + Math.min(this.longest, this.live)
+    const wanted = this.live < SPARE_FROM_BYTES ? 0 : (this.live >>> 2) + LEAF_BYTES + Math.min(this.longest, this.live)
+    // Unused bytes never exceed the limit. It would then depend on the sizes at which a collection
+    // was copied, and an import could not rebuild it.
+    const spare = Math.max(0, Math.min(wanted, MAX_COLLECTION_BYTES - this.used))
     this.#ensure(spare)
     this.end = this.used + spare
   }

@@ -1,6 +1,6 @@
 /** Lists, sets, hashes and sorted sets, each in the value of one entry. */
 export { MAX_RESULT_BYTES } from './call.ts'
-export { Collection } from './collection.ts'
+export { Collection, MAX_COLLECTION_BYTES } from './collection.ts'
 export * from './combinations.ts'
 export * from './hashes.ts'
 export { putString, StringReader, stringBytes, writeDouble, writeString } from './item-encoding.ts'

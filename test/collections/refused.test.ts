@@ -5,6 +5,7 @@ import {
   CommandRunner,
   HashCommand,
   ListCommand,
+  MAX_COLLECTION_BYTES,
   SetCommand,
   SortedSetCommand,
   writeDouble,
@@ -171,6 +172,22 @@ test('members with equal hashes are seldom copied', () => {
   for (let i = 0; i < members.length; i += 4) stored.run(command(SetCommand.Add, members.slice(i, i + 4)), false)
   assert.is(stored.items.length, members.length)
   assert.ok(stored.bytes < 8 * members.join('').length, `${stored.bytes} bytes`)
+})
+
+test('unused bytes never bring a collection over its limit, whatever the steps of its growth', () => {
+  const MIB = 1024 * 1024
+  for (const sizes of [[40], [30, 12], [36, 8, 3]]) {
+    const runner = new CommandRunner()
+    const entry = new Entry()
+    entry.kind = ValueKind.List
+    for (const [index, size] of sizes.entries()) {
+      const bytes = command(ListCommand.PushRight, new Array(size).fill('x'.repeat(MIB)))
+      assert.is(runner.run(bytes, 0, bytes.length, index === 0 ? null : entry), null)
+      const { buffer, start, end } = runner.collection
+      assert.ok(end - start <= MAX_COLLECTION_BYTES, `${sizes}: ${end - start} bytes`)
+      entry.setValue(buffer, start, end)
+    }
+  }
 })
 
 test.run()

@@ -3,21 +3,14 @@
  * expiry, and whether the cluster accepts it at present.
  */
 
+import { MAX_COLLECTION_BYTES } from '../../collections/index.ts'
 import { isCollection } from '../../model/entry.ts'
 import { CacheError } from '../../model/errors.ts'
 import { MAX_RULE_PREFIX_BYTES } from '../../model/invalidation-rule.ts'
 import { PREFIX_BYTES } from '../../model/stored-key.ts'
 import { refusalOfTags } from '../../model/tags.ts'
 import type { Context } from '../context.ts'
-import {
-  ExpiryMode,
-  type KeyGroup,
-  MAX_COLLECTION_BYTES,
-  MAX_EXPIRY_MS,
-  Op,
-  type Operation,
-  operationRow,
-} from '../operation.ts'
+import { ExpiryMode, type KeyGroup, MAX_EXPIRY_MS, Op, type Operation, operationRow } from '../operation.ts'
 
 /** The longest prefix that clients can invalidate. */
 const MAX_PREFIX_BYTES = MAX_RULE_PREFIX_BYTES - PREFIX_BYTES

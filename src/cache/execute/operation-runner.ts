@@ -14,7 +14,7 @@
  * token. So a write or a deletion during the computation wins, also if it arrives after the value.
  */
 
-import { CommandRunner, writesCollection } from '../../collections/index.ts'
+import { CommandRunner, MAX_COLLECTION_BYTES, writesCollection } from '../../collections/index.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
 import { addFloat, addInteger } from '../../model/arithmetic.ts'
 import { accessFields, writtenFieldsEnd } from '../../model/bit-field.ts'
@@ -32,7 +32,6 @@ import {
   Condition,
   ExpiryMode,
   Flag,
-  MAX_COLLECTION_BYTES,
   needsRefresh,
   Op,
   type Operation,

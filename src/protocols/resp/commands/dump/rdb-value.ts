@@ -7,13 +7,13 @@
  * Redis 2.6 to 7.2 can be read, except for streams and modules.
  */
 
-import { MAX_COLLECTION_BYTES } from '../../../../cache/operation.ts'
 import {
   Collection,
   type CommandCode,
   createCollection,
   HashCommand,
   ListCommand,
+  MAX_COLLECTION_BYTES,
   SetCommand,
   SortedSetCommand,
   writeDouble,
