@@ -5,6 +5,7 @@
  */
 import { type JackdawClient, ServerError } from '../client/index.ts'
 import { ByteReader, MalformedError } from '../lib/bytes.ts'
+import { SeededRandom, shuffle } from '../lib/random.ts'
 import { readIntset, readListpack, readZiplist, readZipmap } from '../rdb/compact-lists.ts'
 import { crc64 } from '../rdb/crc64.ts'
 import { readLength, readString } from '../rdb/strings.ts'
@@ -34,6 +35,21 @@ function counted(read: ReadItems): ReadItems {
   }
 }
 
+/**
+ * The same in random order. An export has members and fields in the order of their hashes, which
+ * would leave all leaves half full: the collection would need 40 % more memory than before.
+ */
+function shuffled(read: (reader: ByteReader) => readonly Item[]): ReadItems {
+  return function* (reader) {
+    const starts: number[] = []
+    for (let left = readLength(reader); left > 0; left--) {
+      starts.push(reader.at)
+      read(reader)
+    }
+    for (const start of shuffle(new SeededRandom(1), starts)) yield* read(new ByteReader(reader.buffer, start))
+  }
+}
+
 /** A compact list in one string, with `width` strings for each item. */
 function compact(read: typeof readListpack, width = 1, itemOf = (words: Buffer[]): Item => words): ReadItems {
   return function* (reader) {
@@ -52,7 +68,7 @@ function afterExpiry(read: ReadItems): ReadItems {
   }
 }
 
-const plain: ReadItems = (reader) => [[string(reader)]]
+const plain = (reader: ByteReader): Item[] => [[string(reader)]]
 const scoreFirst = (words: Buffer[]): Item => words.reverse()
 
 function scored(readScore: (reader: ByteReader) => string): ReadItems {
@@ -86,9 +102,9 @@ const redisExpiringField: ReadItems = (reader) => {
 /** By the types of `rdb.h`: the command that adds items, and how they are read. */
 const TYPES: Readonly<Record<number, readonly [string, ReadItems]>> = {
   1: ['RPUSH', counted(plain)],
-  2: ['SADD', counted(plain)],
+  2: ['SADD', shuffled(plain)],
   3: ['ZADD', scored(textScore)],
-  4: ['HSET', counted((reader) => [[string(reader), string(reader)]])],
+  4: ['HSET', shuffled((reader) => [[string(reader), string(reader)]])],
   5: ['ZADD', scored(binaryScore)],
   9: ['HSET', compact(readZipmap, 2)],
   10: ['RPUSH', compact(readZiplist)],

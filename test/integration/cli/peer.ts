@@ -8,6 +8,10 @@ import { dumpLines, openExport } from '../../../src/cli/export.ts'
 import { importEntries } from '../../../src/cli/import.ts'
 import type { Loss } from '../../../src/cli/losses.ts'
 import { JackdawClient } from '../../../src/client/index.ts'
+import { Collection } from '../../../src/collections/index.ts'
+import { Entry } from '../../../src/model/entry.ts'
+import { slotOf } from '../../../src/model/slot.ts'
+import type { Store } from '../../../src/store/index.ts'
 import { clientMemory } from '../../support/client-memory.ts'
 import { localCache } from '../../support/local-cache.ts'
 import { RedisServer } from '../../support/redis-server.ts'
@@ -21,6 +25,7 @@ function into(losses: string[]): (loss: Loss) => void {
 export class Peer {
   /** The folder of the data of a Redis server. */
   readonly #folder: string
+  #store: Store | null = null
   readonly #address: string
   readonly #clients = new Map<number, JackdawClient>()
   readonly #close: () => unknown
@@ -32,9 +37,11 @@ export class Peer {
   }
 
   static async jackdaw({ maxValueBytes = 2 ** 20, connectionBytes = 2 ** 26 } = {}): Promise<Peer> {
-    const { cache } = localCache({ limits: { maxKeyBytes: 1024, maxValueBytes } })
+    const { cache, store } = localCache({ limits: { maxKeyBytes: 1024, maxValueBytes } })
     const server = respClient({ cache, clientMemory: clientMemory({ connectionBytes }) })
-    return new Peer(await server.listen('127.0.0.1', 0), () => server.close(0))
+    const peer = new Peer(await server.listen('127.0.0.1', 0), () => server.close(0))
+    peer.#store = store
+    return peer
   }
 
   /** The client connects to ports only. */
@@ -60,6 +67,13 @@ export class Peer {
       new JackdawClient({ addresses: [this.#address], database, connectTimeoutMs: 60_000, requestTimeoutMs: 60_000 })
     this.#clients.set(database, known)
     return known
+  }
+
+  /** The size of a large collection of Jackdaw without its free blocks and unused end. */
+  liveBytes(name: string): number {
+    const [key, entry] = [Buffer.from(name), new Entry()]
+    if (this.#store?.peek(key, 0, key.length, entry, slotOf(key)) !== true) throw new Error(`there is no ${name}`)
+    return new Collection().open(entry.value, entry.valueStart, entry.valueEnd).live
   }
 
   /** The `dump.rdb` of a Redis server. */

@@ -67,8 +67,37 @@ test('a collection larger than an argument is stored in parts, and a key over th
     assert.is(stored, 3)
     assert.match(losses.join('\n'), /^k+: not stored: ERR .*over the limit.*$/)
     assert.equal(await to.load(lines), [4, []])
-    assert.is((await to.lines()) === lines, true)
+    for (const read of [
+      ['LRANGE', 'list', 0, -1],
+      ['SMEMBERS', 'set'],
+      ['HGETALL', 'hash'],
+      ['ZRANGE', 'sorted', 0, -1, 'WITHSCORES'],
+    ]) {
+      const [before, after] = (await Promise.all([from, to].map((peer) => peer.client().command(read)))) as [
+        Buffer[],
+        Buffer[],
+      ]
+      if (read[0] === 'SMEMBERS' || read[0] === 'HGETALL')
+        for (const items of [before, after]) items.sort(Buffer.compare)
+      assert.ok(String(before) === String(after), String(read))
+    }
     assert.ok(((await to.client().ttl('hash')) ?? 0) > 50_000)
+  } finally {
+    for (const peer of [from, to]) await peer.close()
+  }
+})
+
+test('a set or hash that is stored in parts needs about as much memory as before', async () => {
+  const [from, to] = [await Peer.jackdaw(), await Peer.jackdaw({ maxValueBytes: 16_384 })]
+  try {
+    for (let part = 0; part < 200; part++) {
+      const items = Array.from({ length: 50 }, (_, i) => `${part} ${i} ${'x'.repeat(30)}`)
+      await from.client().command(['SADD', 'set', ...items])
+      await from.client().command(['HSET', 'hash', ...items])
+    }
+    assert.equal(await to.load(await from.lines()), [2, []])
+    const [before, after] = [from.liveBytes('set') + from.liveBytes('hash'), to.liveBytes('set') + to.liveBytes('hash')]
+    assert.ok(after < 1.1 * before, `${after} instead of ${before} bytes`)
   } finally {
     for (const peer of [from, to]) await peer.close()
   }
