@@ -327,7 +327,8 @@ export class SlabStore implements Store {
     )
       return false
     this.#revision++
-    if (this.log !== null) {
+    // On disk, a tombstone protects its key until a checkpoint does.
+    if (this.log !== null && !this.#indexes.records.isTombstone(address)) {
       this.#indexes.records.readInto(address, this.#scanned)
       this.log.dropped(this.#scanned)
     }

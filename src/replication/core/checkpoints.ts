@@ -154,8 +154,7 @@ export class Checkpoints {
     } else if (nowMs >= this.#holdUntilMs) {
       for (const slot of this.#held.keys()) if (!table.restored.has(slot)) this.#held.delete(slot)
     }
-    if (store.log === null || nowMs - this.#writtenMs < CHECKPOINT_MS) return
-    this.#writtenMs = nowMs
+    if (store.log === null) return
     const ownMs = hybrid.physicalMs()
     for (const slot of table.inSyncSet()) {
       // A write from a slower clock arrives later than its version says.
@@ -166,6 +165,9 @@ export class Checkpoints {
       store.log.checkpoints[slot] =
         heldMs === undefined ? Math.max(this.#msOf(slot), completeMs) : Math.max(heldMs, purgedMs)
     }
+    // A snapshot, which lacks the purged tombstones, can take the checkpoints at any time.
+    if (nowMs - this.#writtenMs < CHECKPOINT_MS) return
+    this.#writtenMs = nowMs
     store.log.writeCheckpoints()
   }
 
