@@ -27,6 +27,8 @@ export const EXEMPTIONS = {
   'old volume': 'A write that returns with a volume can replace the changes that were made without it.',
   purged:
     'A member that returns from a partition discards the entries that a purged tombstone or an evicted entry may have replaced.',
+  forgotten:
+    'If a minority runs out of memory and removes a key before the merge, the older value of the other side stays.',
   evicted: 'A key that any of its copies has evicted can be missing.',
   flushed: 'A flush also deletes what is written while it runs, and up to 200 ms later.',
   clocks: 'An entry or a lease can end earlier or later by as much as the clocks of members differ or step.',
@@ -74,6 +76,7 @@ export class Exemptions {
         this.#undone(lack) ??
         this.#destroyed(lack) ??
         this.#purged(lack) ??
+        this.#forgotten(lack) ??
         this.#elsewhere(lack),
     )
   }
@@ -222,7 +225,7 @@ export class Exemptions {
     const keeps = (write: Write): boolean =>
       (changes.of(write).accounts & change.bit) !== 0n || (write.content === null && isDeletion(change))
     for (const { end, ended, others } of history.holders) {
-      if (end.atMs < change.atMs || end.atMs > seen.toMs || others.some(keeps)) continue
+      if (end.atMs < change.atMs || end.goneMs > seen.toMs || others.some(keeps)) continue
       if (!keeps(ended) && this.#overruled(lack, { value: changes.of(ended), atMs: end.atMs }) === null) continue
       if (!isConfirmed(change) && this.#faultsBefore(end, change.atMs) === 'more') return 'only copy'
       // In a blackout, the volumes keep the copies.
@@ -245,6 +248,24 @@ export class Exemptions {
     )
     if (purges.every(({ instance }) => instance === write.instance)) return null
     return isAlone(seen.toMs) && timeline.isDivided(slot, { fromMs: atMs, toMs: seen.toMs }) ? 'purged' : null
+  }
+
+  /** A side that gave up the slot had no trace of the change left to merge. */
+  #forgotten({ history: { key, slot }, change, seen }: Lack): Exemption | null {
+    const isForgotten = this.#timeline.purges[slot]?.some(
+      (purge) =>
+        purge.key === key &&
+        purge.isOutranked &&
+        purge.atMs >= change.atMs &&
+        purge.atMs <= seen.toMs &&
+        this.#timeline.isDivided(slot, { fromMs: change.atMs, toMs: change.atMs + LAST_MOMENTS_MS }),
+    )
+    return isForgotten && this.#plan.kind === 'pressure' ? 'forgotten' : null
+  }
+
+  /** Whether a process with this name has ended during the span. */
+  hasEnded(name: string, { fromMs, toMs }: Span): boolean {
+    return this.#timeline.ends.some(({ instance, atMs }) => instance.name === name && atMs >= fromMs && atMs <= toMs)
   }
 
   /** What else has kept a write of `atMs` from its replicas before the end of a process. */
@@ -272,7 +293,7 @@ export class Exemptions {
   /** Whether two processes ended during the span, the second one with the only copy of the slot. */
   #lostCopies(slot: number, { fromMs, toMs }: Span): boolean {
     return this.#timeline.ends.some(
-      ({ atMs, unrecoveredMs, soleCopies }) => unrecoveredMs >= fromMs && atMs <= toMs && soleCopies.has(slot),
+      ({ goneMs, unrecoveredMs, soleCopies }) => unrecoveredMs >= fromMs && goneMs <= toMs && soleCopies.has(slot),
     )
   }
 }

@@ -22,6 +22,8 @@ export interface Span {
 export interface End {
   readonly instance: Instance
   readonly atMs: number
+  /** From when on it served no copies. A process that stops in order first leaves the cluster. */
+  readonly goneMs: number
   /** The members that ran until then, with this one. */
   readonly members: number
   /** The previous end, if the cluster had not recovered from it. Otherwise `-Infinity`. */
@@ -35,6 +37,9 @@ interface Purge {
   readonly instance: Instance
   readonly atMs: number
   readonly stampMs: number
+  readonly key: string
+  /** Its side may have to give up the slot: it is a minority, or has a minority term. */
+  readonly isOutranked: boolean
 }
 
 /** The times of the slowest and the fastest member, minus virtual time. */
@@ -81,6 +86,7 @@ export class Timeline {
   readonly #clocks: Clocks[] = []
   /** By slot: the term that a member knew at the last look. */
   readonly #terms: (Term | null)[] = new Array(SLOT_COUNT).fill(null)
+  readonly #leftMs = new Map<Instance, number>()
   readonly #divided = new Map<number, Span>()
   #separatedMs = Number.NEGATIVE_INFINITY
 
@@ -98,11 +104,17 @@ export class Timeline {
 
   started(instance: Instance): void {
     const { replication } = instance.node.internals
+    const stop = instance.node.stop.bind(instance.node)
+    instance.node.stop = (...rest) => {
+      this.#leftMs.set(instance, this.#cluster.clock.now())
+      stop(...rest)
+    }
     const dropped = replication.onEntryDropped.bind(replication)
     replication.onEntryDropped = (entry, slot, evicted) => {
       const atMs = this.#cluster.clock.now()
       const key = entry.keyBytes().toString()
-      if (entry.tombstone || evicted) this.purges[slot]?.push({ instance, atMs, stampMs: entry.ms })
+      const isOutranked = replication.term(slot)?.hasQuorum === false || this.#minoritySinceMs.has(instance)
+      if (entry.tombstone || evicted) this.purges[slot]?.push({ instance, atMs, stampMs: entry.ms, key, isOutranked })
       if (evicted && !entry.tombstone) this.evictions.set(key, [...(this.evictions.get(key) ?? []), atMs])
       dropped(entry, slot, evicted)
     }
@@ -119,7 +131,14 @@ export class Timeline {
       const digest = digestOf(instance, slot)
       if (others.every((other) => digestOf(other, slot) !== digest)) soleCopies.add(slot)
     }
-    const end = { instance, atMs, members: others.length + 1, unrecoveredMs, soleCopies }
+    const end = {
+      instance,
+      atMs,
+      goneMs: this.#leftMs.get(instance) ?? atMs,
+      members: others.length + 1,
+      unrecoveredMs,
+      soleCopies,
+    }
     this.ends.push(end)
     return end
   }

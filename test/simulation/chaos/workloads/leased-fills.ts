@@ -203,7 +203,8 @@ export class LeasedFills {
     this.#parts.verdict.brokenUnless(
       () =>
         exemptions.ofTiming(LEASE_MS - (both.toMs - both.fromMs), both) ||
-        (one.token.writer !== other.token.writer && exemptions.ofLoss(row.key, one, both)),
+        ((one.token.writer !== other.token.writer || exemptions.hasEnded(one.token.writer, both)) &&
+          exemptions.ofLoss(row.key, one, both)),
       'one lease at a time',
       `${row.key} has the leases ${formatVersion(one.token)} and ${formatVersion(other.token)}`,
     )
