@@ -44,10 +44,10 @@ export interface SlotOwnership {
    */
   readonly mayMerge: boolean
   /**
-   * Up to when this primary has all writes of the slot, in ms since 1970. Infinite unless another
-   * member may have served the slot. 0 if it took over without a copy.
+   * Whether this primary may lack writes of the slot: it is in a minority, or has taken over
+   * without an in-sync copy.
    */
-  completeMs(slot: number): number
+  mayBeBehind(slot: number): boolean
   /** Whether writes are rejected: with `partition=refuse`, no majority confirms this member. */
   readonly refusesWrites: boolean
   /** Whether `executes` may be false for a primary slot, because no majority has confirmed it. */

@@ -7,7 +7,7 @@
  * wins, and only then the later version. A SET or DELETE therefore beats everything that was
  * derived from the value that it replaced.
  *
- * A primary without the entries of its slot can only guess that a key is absent. The milliseconds
+ * A primary that may lack writes of its slot can only guess that a key is absent. The milliseconds
  * of such a creation are negative. A guess therefore loses against every other entry, and against
  * an earlier guess. Its change of a value that it has counts as old as that value (`baseMs`), and
  * loses against the changes that it has missed.

@@ -154,15 +154,18 @@ export class LocalReplicas implements ReceiverEvents {
   }
 
   dropped(entry: Entry): void {
-    const { store, watermarks, replicaDropped } = this.#context
+    const { store, table, watermarks, replicaDropped } = this.#context
     const { key, keyStart, keyEnd } = entry
+    const slot = slotOf(key, keyStart, keyEnd)
     // A tombstone that is overwritten raises the watermark at once, because the primary may crash
     // before it reports that.
     const isSame = store.peek(key, keyStart, keyEnd, this.#found) && compareVersions(this.#found, entry) === 0
-    if (isSame && this.#found.tombstone) watermarks.raise(slotOf(key, keyStart, keyEnd), entry)
-    if (isSame) replicaDropped(this.#found)
-    store.drop(key, keyStart, keyEnd, entry)
+    if (isSame && this.#found.tombstone) watermarks.raise(slot, entry)
     this.#endRequest(entry)
+    // The primary also removes entries that it has only seen in another copy, before their merge.
+    if (!isSame || table.needsMerge(slot)) return
+    replicaDropped(this.#found)
+    store.drop(key, keyStart, keyEnd, entry)
   }
 
   touched({ key, keyStart, keyEnd }: Entry): void {

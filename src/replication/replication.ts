@@ -98,10 +98,10 @@ export class Replication {
   #lastReviewMs = 0
   #lastOfferScanMs = 0
   #majoritySinceMs: number | null = null
-  #mayMergeUntilMs = 0
+  /** Until when a live member is expected to send entries to merge, in ms of the clock. */
+  #mergeUntilMs = 0
+  /** At least half of the members, with this one, acknowledge its streams. */
   #hearsHalf = false
-  /** When this member last heard at least half of the members, in ms since 1970. */
-  #heardHalfMs = 0
   #deposed = new Map<Term, SlotSet>()
   #deposedTotal = 0
 
@@ -269,13 +269,16 @@ export class Replication {
 
   /** Whether a member that is or was recently unreachable may have entries to merge. */
   get mayMerge(): boolean {
-    return this.#context.clock.turn() < this.#mayMergeUntilMs || this.#context.checkpoints.expectsMerge
+    return !this.#view.allPresent || this.#isMerging || this.#context.checkpoints.expectsMerge
   }
 
-  /** Up to when this primary has all writes of the slot, in ms since 1970. Usually infinite. */
-  completeMs(slot: number): number {
-    const heldMs = this.#context.checkpoints.heldMs(slot)
-    return this.#hearsHalf ? heldMs : Math.min(heldMs, this.#heardHalfMs)
+  get #isMerging(): boolean {
+    return this.#context.clock.turn() < this.#mergeUntilMs
+  }
+
+  /** Whether this primary may lack writes of the slot. */
+  mayBeBehind(slot: number): boolean {
+    return !this.#hearsHalf || this.#context.checkpoints.isHeld(slot)
   }
 
   otherMembers(): readonly string[] {
@@ -379,9 +382,12 @@ export class Replication {
       this.#changes.report(entry, EventCode.MergedDelete)
   }
 
-  /** Only the primary removes expired entries, and tombstones once all replicas have them. */
+  /**
+   * Only the primary removes expired entries, and tombstones once all replicas have them. A member
+   * that merges has already applied the watermark, so none is purged meanwhile.
+   */
   maySweep(slot: number, tombstone: boolean): boolean {
-    return tombstone ? this.#watermarks.mayPurge(slot) : this.#table.isPrimary(slot)
+    return tombstone ? !this.#isMerging && this.#watermarks.mayPurge(slot) : this.#table.isPrimary(slot)
   }
 
   /** When the slot was last taken over without an in-sync copy, in ms since 1970, or 0. */
@@ -583,16 +589,18 @@ export class Replication {
   }
 
   #expectMerge(): void {
-    this.#mayMergeUntilMs = this.#context.clock.now() + MERGE_MS
+    this.#mergeUntilMs = this.#context.clock.now() + MERGE_MS
   }
 
   /** Members that cannot be heard may serve the slots of this one. */
   #noteSilence(nowMs: number): void {
     const senders = [...this.#replicas.all()]
-    const heard = senders.filter((sender) => sender.silentMs(nowMs) <= ISOLATED_MS).length
-    if (!this.#view.allPresent || heard < senders.length) this.#expectMerge()
+    // Over a link that works in one direction, acknowledgements arrive and confirm nothing new.
+    const heard = senders.filter(
+      (sender) => nowMs - sender.lastAckMs <= ISOLATED_MS && sender.acknowledgedSince(ISOLATED_MS, nowMs),
+    ).length
+    if (heard < senders.length) this.#expectMerge()
     this.#hearsHalf = 2 * (heard + 1) >= this.#view.size
-    if (this.#hearsHalf) this.#heardHalfMs = this.#context.hybrid.physicalMs()
   }
 
   // Connections to other members.

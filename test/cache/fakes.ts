@@ -143,7 +143,7 @@ export class FakeMember implements SlotOwnership, CacheCalls {
   hasUnconfirmedSlots = false
   wasPaused = false
   mayMerge = false
-  completeMs = (_slot: number): number => Number.POSITIVE_INFINITY
+  mayBeBehind = (_slot: number): boolean => false
   /** Staleness of the copy by slot. Missing slots have no copy. */
   readonly stale = new Map<number, number>()
 

@@ -68,7 +68,7 @@ export function localCache(options: LocalCacheOptions = {}): LocalCache {
       acceptsWrites: () => true,
       wasPaused: false,
       mayMerge: false,
-      completeMs: () => Number.POSITIVE_INFINITY,
+      mayBeBehind: () => false,
       staleMs: () => Number.POSITIVE_INFINITY,
       otherMembers: () => [],
       unreachableMembers: () => [],

@@ -43,7 +43,7 @@ import type { SlotOwnership } from '../ownership.ts'
 import { conditionHolds, KeyState } from './key-state.ts'
 import { LeaseEntries } from './lease-entries.ts'
 import { maxResponseBytes, type ValueLength } from './transaction-size.ts'
-import { basisOf, deriveFromAbsent, deriveFromEntry, KeysRead } from './write-basis.ts'
+import { basisOf, KeysRead, setCreation } from './write-basis.ts'
 
 /** The store, or the entries of a transaction over several slots. */
 type Entries = Pick<Store, 'get' | 'peek' | 'describe' | 'hasRoom' | 'rules' | 'tagRules' | 'mayHaveLeases'>
@@ -55,7 +55,7 @@ export interface Effect {
 }
 
 /** Receives the writes. */
-type Writes = Pick<SlotOwnership, 'write' | 'mayMerge' | 'completeMs'>
+type Writes = Pick<SlotOwnership, 'write' | 'mayMerge' | 'mayBeBehind'>
 
 /** Longer entries that an operation returns and replaces get memory of their own. */
 const OLD_BYTES = 4096
@@ -547,13 +547,9 @@ export class OperationRunner {
     const token = operation.condition === Condition.IfLease ? operation : null
     if (token !== null) this.#hybrid.stampAt(token.ms, entry, laterStamp(token, this.#store.rules.highest), replaced)
     else this.#hybrid.stamp(entry, this.#store.rules.highest, replaced)
-    entry.createdMs = entry.baseMs = AT_VERSION
     const basis = basisOf(operation, entry)
-    if (basis !== 'nothing') {
-      const completeMs = this.#ownership.completeMs(slot)
-      if (replaced?.isLive(this.state.nowMs)) deriveFromEntry(entry, basis, replaced, completeMs)
-      else deriveFromAbsent(entry, replaced, completeMs, this.#store.rules)
-    }
+    const isBehind = basis !== 'nothing' && this.#ownership.mayBeBehind(slot)
+    setCreation(entry, basis, replaced, this.state.nowMs, isBehind)
     entry.writer = this.#name()
     entry.origin = operation.origin
     if (this.#ownership.write(entry, slot, handle, delta) === 'full') return false

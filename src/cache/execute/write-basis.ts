@@ -3,9 +3,8 @@
  * that follows from that (`model/creation.ts`).
  */
 import { baseMsOf, keepCreation } from '../../model/creation.ts'
-import type { Entry } from '../../model/entry.ts'
+import { AT_VERSION, type Entry } from '../../model/entry.ts'
 import { MAX_COUNTER } from '../../model/version.ts'
-import type { Store } from '../../store/index.ts'
 import { Condition, Flag, Op, type Operation } from '../operation.ts'
 
 /**
@@ -45,32 +44,22 @@ export class KeysRead {
 }
 
 /**
- * Sets the stamps of an entry that replaces `found`. The entry has its version. The
- * primary has all writes of the slot up to `completeMs`.
+ * Sets the creation stamp and the base of an entry that has its version. `stored` is what it
+ * replaces, live or not. `isBehind`: the primary may lack writes of the slot.
  */
-export function deriveFromEntry(entry: Entry, basis: 'check' | 'value', found: Entry, completeMs: number): void {
-  keepCreation(entry, found)
-  if (completeMs < entry.ms) entry.baseMs = baseMsOf(found)
-  if (basis === 'value') return
-  if (entry.createdCounter === MAX_COUNTER) entry.createdMs++
-  entry.createdCounter = (entry.createdCounter + 1) & MAX_COUNTER
-}
-
-/**
- * Sets the creation stamp of an entry that was written because its key had no value. The entry has
- * its version. `stored` is a tombstone or an expired entry. The primary has all writes of the slot
- * up to `completeMs`, and whatever another member has created since then must win.
- */
-export function deriveFromAbsent(entry: Entry, stored: Entry | null, completeMs: number, rules: Store['rules']): void {
-  if (completeMs >= entry.ms) return
-  if (stored !== null) deriveFromEntry(entry, 'value', stored, completeMs)
-  else if (completeMs === 0) {
+export function setCreation(entry: Entry, basis: Basis, stored: Entry | null, nowMs: number, isBehind: boolean): void {
+  entry.createdMs = entry.baseMs = AT_VERSION
+  if (basis === 'nothing') return
+  const isLive = stored?.isLive(nowMs) === true
+  if (!isLive && !isBehind) return
+  if (stored === null) {
     entry.createdMs = -entry.ms
     entry.createdCounter = entry.counter
-  } else {
-    // An invalidation rule would hide an entry that was created before it.
-    const ms = Math.max(completeMs, rules.latestMs(entry.key, entry.keyStart, entry.keyEnd) + 1)
-    if (ms < entry.ms) entry.createdMs = ms
-    entry.createdCounter = 0
+    return
   }
+  keepCreation(entry, stored)
+  if (isBehind) entry.baseMs = baseMsOf(stored)
+  if (basis === 'value' || !isLive) return
+  if (entry.createdCounter === MAX_COUNTER) entry.createdMs++
+  entry.createdCounter = (entry.createdCounter + 1) & MAX_COUNTER
 }

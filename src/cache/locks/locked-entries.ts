@@ -16,7 +16,7 @@ const ENTRY_OVERHEAD_BYTES = 64
 export class LockedEntries
   implements
     Pick<Store, 'get' | 'peek' | 'describe' | 'hasRoom' | 'rules' | 'tagRules'>,
-    Pick<SlotOwnership, 'write' | 'mayMerge' | 'completeMs'>
+    Pick<SlotOwnership, 'write' | 'mayMerge' | 'mayBeBehind'>
 {
   /** By key, as latin1. */
   readonly #entries = new Map<string, Entry>()
@@ -24,7 +24,7 @@ export class LockedEntries
   readonly rules: Store['rules']
   readonly tagRules: Store['tagRules']
   readonly #ownership: Pick<SlotOwnership, 'mayMerge'>
-  readonly #completeMs = new Map<number, number>()
+  readonly #behind = new Set<number>()
   #hasLeases = false
 
   constructor({ rules, tagRules }: Pick<Store, 'rules' | 'tagRules'>, ownership: Pick<SlotOwnership, 'mayMerge'>) {
@@ -37,8 +37,8 @@ export class LockedEntries
     return this.#ownership.mayMerge
   }
 
-  completeMs(slot: number): number {
-    return this.#completeMs.get(slot) ?? Number.POSITIVE_INFINITY
+  mayBeBehind(slot: number): boolean {
+    return this.#behind.has(slot)
   }
 
   get hasWrites(): boolean {
@@ -51,8 +51,8 @@ export class LockedEntries
   }
 
   /** The response of a primary. Its entries own their bytes. */
-  addLocked({ entries, leases, incomplete }: Locked): void {
-    for (const { slot, completeMs } of incomplete) this.#completeMs.set(slot, completeMs)
+  addLocked({ entries, leases, behind }: Locked): void {
+    for (const slot of behind) this.#behind.add(slot)
     this.#hasLeases ||= leases.length > 0
     for (const entry of [...entries, ...leases])
       this.#entries.set(entry.key.toString('latin1', entry.keyStart, entry.keyEnd), entry)

@@ -125,10 +125,8 @@ export class SlotLocks {
     const entries = keys.flatMap(copyOf)
     // Writes of the transaction check and end the leases of their keys.
     const leases = keys.flatMap((key) => (store.mayHaveLeases(slotOf(key)) ? copyOf(leaseKey(key)) : []))
-    const incomplete = [...slots]
-      .map((slot) => ({ slot, completeMs: ownership.completeMs(slot) }))
-      .filter(({ completeMs }) => Number.isFinite(completeMs))
-    if (bytes <= MAX_LOCKED_BYTES) respond({ entries, leases, incomplete })
+    const behind = [...slots].filter((slot) => ownership.mayBeBehind(slot))
+    if (bytes <= MAX_LOCKED_BYTES) respond({ entries, leases, behind })
     else {
       this.#release(id)
       respond(

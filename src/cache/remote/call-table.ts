@@ -152,8 +152,8 @@ export const WAIT = call(
 const locked = struct({
   entries: list(u32, entry),
   leases: list(u32, entry),
-  /** The slots whose `SlotOwnership.completeMs` is finite. */
-  incomplete: list(u32, struct({ slot: u16, completeMs: u48 })),
+  /** The slots in which the primary may be behind. */
+  behind: list(u32, u16),
 })
 export type Locked = ValueOf<typeof locked>
 

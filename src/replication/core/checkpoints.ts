@@ -8,7 +8,7 @@
  *
  * An owner may lack entries itself, if it took over without an in-sync copy or is in a minority.
  * Its checkpoint is then *held*: it does not advance, and the replicas are told. What the owner
- * derives from an absent key is as old as the checkpoint (`model/creation.ts`). A restored copy
+ * derives from an absent key is only a guess (`model/creation.ts`). A restored copy
  * keeps its entries above a held checkpoint and merges them (`sync/copy-merge.ts`). Checkpoints
  * advance again when all expected members have returned. On disk, a held checkpoint follows the
  * purge watermark, because older entries may have been deleted (`tombstones/purge-watermark.ts`).
@@ -74,9 +74,8 @@ export class Checkpoints {
     return this.#table.restored.has(slot) ? this.#msOf(slot) : 0
   }
 
-  /** The held checkpoint of the slot in ms since 1970. Infinite if it is not held. */
-  heldMs(slot: number): number {
-    return this.#held.get(slot) ?? Number.POSITIVE_INFINITY
+  isHeld(slot: number): boolean {
+    return this.#held.has(slot)
   }
 
   /** The held checkpoints among these slots, for a replica. */
@@ -96,7 +95,7 @@ export class Checkpoints {
 
   /** Whether the copy is restored, and may have entries above the held checkpoint of its owner. */
   mayNeedMerge(slot: number): boolean {
-    return this.#table.restored.has(slot) && this.heldMs(slot) < this.#newestRestoredMs
+    return this.#table.restored.has(slot) && (this.#held.get(slot) ?? Number.POSITIVE_INFINITY) < this.#newestRestoredMs
   }
 
   /** This member is about to take over the slot. */
@@ -121,7 +120,7 @@ export class Checkpoints {
   /** Discards the restored entries for which the owner is right. O(entries of the slot). */
   discardRestored(slot: number): void {
     const { store } = this.#options
-    const heldMs = this.heldMs(slot)
+    const heldMs = this.#held.get(slot) ?? Number.POSITIVE_INFINITY
     // Later entries come from the owner's stream.
     const untilMs = Math.min(heldMs, this.#newestRestoredMs)
     const discarded: Entry[] = []

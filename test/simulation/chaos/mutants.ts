@@ -391,16 +391,22 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     consequence: 'an EXPIRE or INCR on the other side of a partition brings back a deleted value',
     rewrites: [
       {
-        file: 'cache/execute/operation-runner.ts',
-        find: 'deriveFromEntry(entry, basis, replaced, completeMs)',
-        replace: 'entry.createdMs = AT_VERSION',
+        file: 'cache/execute/write-basis.ts',
+        find: 'if (!isLive && !isBehind) return',
+        replace: 'if (isLive || !isBehind) return',
       },
     ],
     seed: 2,
   },
   'absence-trusted': {
     consequence: 'what a member without a copy derives from a missing key replaces the real value',
-    rewrites: [{ file: 'cache/execute/write-basis.ts', find: 'if (completeMs >= entry.ms) return', replace: 'return' }],
+    rewrites: [
+      {
+        file: 'cache/execute/write-basis.ts',
+        find: 'if (!isLive && !isBehind) return',
+        replace: 'if (!isLive) return',
+      },
+    ],
     seed: 2,
   },
   'outdated-change-wins': {
@@ -408,7 +414,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'cache/execute/write-basis.ts',
-        find: 'if (completeMs < entry.ms) entry.baseMs = baseMsOf(found)',
+        find: 'if (isBehind) entry.baseMs = baseMsOf(stored)',
         replace: '',
       },
     ],
