@@ -6,7 +6,7 @@
 
 import { AssertionError } from 'node:assert'
 import { SLOT_COUNT } from '../../../src/model/slot.ts'
-import { cluster } from '../../support/cluster.ts'
+import { cluster, type Instance } from '../../support/cluster.ts'
 import { DataWatch } from './data-watch.ts'
 import { Exemptions } from './exemptions.ts'
 import { Faults } from './faults.ts'
@@ -105,10 +105,18 @@ function runSeed(seed: number, print: boolean): Outcome {
   const watchers = new Watchers(run, plan, { leasedFills, verdict })
   const ownership = new OwnershipWatch(run, plan, faults, verdict)
   const data = new DataWatch(run, plan, { history, timeline, faults, trace, verdict })
-  const volumes = plan.disks ? new Volumes(run, plan, { trace, verdict }) : null
+  const volumes = plan.disks ? new Volumes(run, plan, { timeline, trace, verdict }) : null
   const writers = plan.partition === 'refuse' ? new WriterWatch(run, faults, verdict) : null
+  const recordEnd = (instance: Instance): void => {
+    if (!timeline.hasEnded(instance)) history.ended(timeline.ended(instance))
+  }
   run.watcher = {
     started(instance) {
+      const stop = instance.node.stop.bind(instance.node)
+      instance.node.stop = (...rest) => {
+        recordEnd(instance)
+        stop(...rest)
+      }
       volumes?.started(instance)
       ownership.started(instance)
       writers?.started(instance)
@@ -121,7 +129,7 @@ function runSeed(seed: number, print: boolean): Outcome {
       volumes?.ended(instance)
       ownership.ended(instance)
       writers?.ended(instance)
-      history.ended(timeline.ended(instance))
+      recordEnd(instance)
       data.ended(instance)
     },
   }

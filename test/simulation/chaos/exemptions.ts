@@ -7,6 +7,7 @@
 import { AckMode } from '../../../src/cache/operation.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { compareVersions } from '../../../src/model/version.ts'
+import { HOLD_CHECKPOINT_MS, REVIEW_MS } from '../../../src/replication/options.ts'
 import { type Change, type Changes, isConfirmed, isDeletion, isFromMissing, type State } from './history/changes.ts'
 import type { KeyHistory, Request, Write } from './history/history.ts'
 import type { Plan } from './plan.ts'
@@ -16,6 +17,8 @@ export const EXEMPTIONS = {
   divided: 'While a slot is divided, each side serves its own copy, until the copies are merged.',
   'two sides': 'If both sides have changed the same value, the changes of one side are lost.',
   'created later': 'A value that one side creates for a missing key can replace an earlier write of the other side.',
+  guessed:
+    'A value that a member without a current copy builds from a missing key loses against any entry or tombstone.',
   'close writes':
     'Writes on two sides are unordered if they are closer in time than the clocks of their members differ.',
   'last moments': 'A crash can undo the writes of its last moments that no replica has confirmed.',
@@ -175,6 +178,7 @@ export class Exemptions {
 
   #beatsChange({ history, changes, change, seen }: Lack, rival: Change): Exemption | null {
     if (isGuessed(rival) && !isFromMissing(change)) return null
+    if (change.base.write?.isGuess && rival.atMs < change.base.atMs && this.#mayHaveGuessed(change)) return 'guessed'
     // A member that is cut off can still replace the value without a confirmation, for a second.
     const isReplaced = rival.base !== change.base && !isConfirmed(rival.base)
     const since = { fromMs: Math.min(rival.atMs, change.atMs), toMs: seen.toMs }
@@ -186,6 +190,13 @@ export class Exemptions {
     const [unseen] = changes.among(rival.lineage & ~change.accounts)
     if (unseen === undefined || !this.#plan.disks) return null
     return this.#timeline.ends.some(({ atMs }) => atMs >= unseen.atMs && atMs <= change.atMs) ? 'old volume' : null
+  }
+
+  /** Whether copies had been missing or cut off before the value was created. */
+  #mayHaveGuessed({ base }: Change): boolean {
+    const before = { fromMs: base.atMs - HOLD_CHECKPOINT_MS - REVIEW_MS, toMs: base.atMs }
+    const { ends } = this.#timeline
+    return this.#timeline.disturbances(before).length > 0 || (ends.length > 0 && this.#timeline.lackedCopies(before))
   }
 
   #beatsReplacement({ history, change }: Lack, rival: Change): Exemption | null {
@@ -212,6 +223,8 @@ export class Exemptions {
       if (end.atMs < Math.floor(atMs) || end.atMs > seen.toMs) continue
       const ageMs = end.atMs - latestMs
       if (end.members === 1 && this.#plan.kind === 'blackout' && ageMs <= SYNCED_MS) return 'power cut'
+      // One copy was not synced when its member crashed, and the other one was on that volume.
+      if (this.#plan.kind === 'blackout' && ageMs <= SYNCED_MS && this.#timeline.hasLostVolume) return 'two failures'
       if (isConfirmed(change) || (write !== null && write.instance !== end.instance)) continue
       if (ageMs <= LAST_MOMENTS_MS) return 'last moments'
       if (ageMs <= BROKEN_LINK_MS && this.#faultsBefore(end, atMs) === 'one link') return 'broken link'
@@ -225,7 +238,7 @@ export class Exemptions {
     const keeps = (write: Write): boolean =>
       (changes.of(write).accounts & change.bit) !== 0n || (write.content === null && isDeletion(change))
     for (const { end, ended, others } of history.holders) {
-      if (end.atMs < change.atMs || end.goneMs > seen.toMs || others.some(keeps)) continue
+      if (end.atMs < change.atMs || end.atMs > seen.toMs || others.some(keeps)) continue
       if (!keeps(ended) && this.#overruled(lack, { value: changes.of(ended), atMs: end.atMs }) === null) continue
       if (!isConfirmed(change) && this.#faultsBefore(end, change.atMs) === 'more') return 'only copy'
       // In a blackout, the volumes keep the copies.
@@ -235,10 +248,12 @@ export class Exemptions {
   }
 
   /** The change was on the other side while a tombstone that is not older was purged. */
-  #purged({ history: { slot }, change, seen }: Lack): Exemption | null {
+  #purged({ history: { slot, writes }, change, seen }: Lack): Exemption | null {
     const timeline = this.#timeline
     const { write, atMs, base } = change
-    if (write === null || isDeletion(change)) return null
+    // A tombstone is not discarded, but a value that has replaced it is.
+    const isLast = !writes.some((other) => other.instance === write?.instance && other.atMs > atMs)
+    if (write === null || (isDeletion(change) && isLast)) return null
     const isAlone = (untilMs: number): boolean =>
       timeline.isDivided(slot, { fromMs: atMs, toMs: atMs + LAST_MOMENTS_MS }) ||
       timeline.ends.some((end) => end.atMs >= atMs && end.atMs <= untilMs)
@@ -293,7 +308,7 @@ export class Exemptions {
   /** Whether two processes ended during the span, the second one with the only copy of the slot. */
   #lostCopies(slot: number, { fromMs, toMs }: Span): boolean {
     return this.#timeline.ends.some(
-      ({ goneMs, unrecoveredMs, soleCopies }) => unrecoveredMs >= fromMs && goneMs <= toMs && soleCopies.has(slot),
+      ({ atMs, unrecoveredMs, soleCopies }) => unrecoveredMs >= fromMs && atMs <= toMs && soleCopies.has(slot),
     )
   }
 }

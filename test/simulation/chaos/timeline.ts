@@ -18,12 +18,10 @@ export interface Span {
   toMs: number
 }
 
-/** The end of a process, planned or not. */
+/** The end of a process, or the moment when it leaves the cluster to stop in order. */
 export interface End {
   readonly instance: Instance
   readonly atMs: number
-  /** From when on it served no copies. A process that stops in order first leaves the cluster. */
-  readonly goneMs: number
   /** The members that ran until then, with this one. */
   readonly members: number
   /** The previous end, if the cluster had not recovered from it. Otherwise `-Infinity`. */
@@ -69,6 +67,8 @@ export class Timeline {
   readonly ends: End[] = []
   /** From the request to the response. Without a response, a flush does not end. */
   readonly flushes: Span[] = []
+  /** A member has started with an empty or an earlier volume. */
+  hasLostVolume = false
   /** By key: when any member evicted it. */
   readonly evictions = new Map<string, number[]>()
   /** By slot. */
@@ -86,7 +86,6 @@ export class Timeline {
   readonly #clocks: Clocks[] = []
   /** By slot: the term that a member knew at the last look. */
   readonly #terms: (Term | null)[] = new Array(SLOT_COUNT).fill(null)
-  readonly #leftMs = new Map<Instance, number>()
   readonly #divided = new Map<number, Span>()
   #separatedMs = Number.NEGATIVE_INFINITY
 
@@ -104,11 +103,6 @@ export class Timeline {
 
   started(instance: Instance): void {
     const { replication } = instance.node.internals
-    const stop = instance.node.stop.bind(instance.node)
-    instance.node.stop = (...rest) => {
-      this.#leftMs.set(instance, this.#cluster.clock.now())
-      stop(...rest)
-    }
     const dropped = replication.onEntryDropped.bind(replication)
     replication.onEntryDropped = (entry, slot, evicted) => {
       const atMs = this.#cluster.clock.now()
@@ -122,7 +116,7 @@ export class Timeline {
 
   ended(instance: Instance): End {
     const atMs = this.#cluster.clock.now()
-    const others = [...this.#cluster.instances.values()].filter((other) => other !== instance)
+    const others = this.othersOf(instance)
     const previousMs = this.ends.at(-1)?.atMs ?? Number.NEGATIVE_INFINITY
     const unrecoveredMs = this.#recoveredMs(previousMs) > atMs ? previousMs : Number.NEGATIVE_INFINITY
     const soleCopies = new Set<number>()
@@ -134,13 +128,22 @@ export class Timeline {
     const end = {
       instance,
       atMs,
-      goneMs: this.#leftMs.get(instance) ?? atMs,
+
       members: others.length + 1,
       unrecoveredMs,
       soleCopies,
     }
     this.ends.push(end)
     return end
+  }
+
+  hasEnded(instance: Instance): boolean {
+    return this.ends.some((end) => end.instance === instance)
+  }
+
+  /** The other processes that have not ended. */
+  othersOf(instance: Instance): Instance[] {
+    return [...this.#cluster.instances.values()].filter((other) => other !== instance && !this.hasEnded(other))
   }
 
   /** Several members agree now, and every slot has all its copies. */

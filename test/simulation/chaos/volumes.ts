@@ -8,6 +8,7 @@ import { FakeDisk } from '../../persistence/fake-disk.ts'
 import type { Cluster, Instance } from '../../support/cluster.ts'
 import { Disks } from '../../support/disks.ts'
 import type { Plan } from './plan.ts'
+import type { Timeline } from './timeline.ts'
 import type { Trace } from './trace.ts'
 import type { Verdict } from './verdict.ts'
 
@@ -18,6 +19,7 @@ const VOLUMES = ['own', 'own', 'earlier', 'earlier', 'empty', 'foreign'] as cons
 export class Volumes {
   readonly #disks: Disks
   readonly #random: Random
+  readonly #timeline: Timeline
   readonly #trace: Trace
   readonly #verdict: Verdict
   /** The member whose volume is replaced, and earlier states of this volume. */
@@ -27,10 +29,11 @@ export class Volumes {
   constructor(
     { clock, platform }: Cluster,
     { seed }: Plan,
-    { trace, verdict }: { readonly trace: Trace; readonly verdict: Verdict },
+    { timeline, trace, verdict }: { readonly timeline: Timeline; readonly trace: Trace; readonly verdict: Verdict },
   ) {
     this.#disks = new Disks(seed)
     this.#random = new SeededRandom(seed)
+    this.#timeline = timeline
     this.#trace = trace
     this.#verdict = verdict
     this.#name = platform.nameOf(randomBelow(this.#random, 2))
@@ -56,6 +59,7 @@ export class Volumes {
     const { volumes } = this.#disks
     const which = this.#pick(VOLUMES)
     this.#trace.effect(`${instance.name} gets its ${which} volume`)
+    this.#timeline.hasLostVolume ||= which === 'earlier' || which === 'empty'
     if (which === 'earlier') volumes.set(instance.name, this.#pick(this.#images))
     else if (which === 'empty') volumes.delete(instance.name)
     else if (which === 'foreign') this.#offerForeign(instance)

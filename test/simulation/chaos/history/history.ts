@@ -53,6 +53,8 @@ export interface Write {
   readonly clockMs: number
   /** The primary had been in a minority for some seconds. */
   readonly isInMinority: boolean
+  /** The primary could only guess that the key was missing when it created the value. */
+  readonly isGuess: boolean
 }
 
 /** What the members had of a key when a process ended. */
@@ -97,8 +99,8 @@ export class KeyHistory {
     const result = response === null ? '' : ` [${response.reply}] ${response.existed ? response.version : 'missing'}`
     const writes = this.writes
       .filter((write) => write.request === request)
-      .map(({ instance, atMs, version, content, found, isInMinority }) => {
-        const by = `${instance.name}${isInMinority ? ' (minority)' : ''}`
+      .map(({ instance, atMs, version, content, found, isInMinority, isGuess }) => {
+        const by = `${instance.name}${isInMinority ? ' (minority)' : ''}${isGuess ? ' (guess)' : ''}`
         const what = `[${content ?? 'deleted'}] ${formatVersion(version)}`
         return `; ${seconds(atMs)} ${by} wrote ${what} over ${found === null ? 'nothing' : `#${found.request.n}`}`
       })
@@ -142,6 +144,7 @@ export class History {
       const content = contentOf(entry)
       const n = entry.origin === '' ? originOf(content) : Number(entry.origin)
       const version = { ms: entry.ms, counter: entry.counter, writer: entry.writer }
+      const isGuess = entry.createdMs < 0
       const result = write(entry, slot, ...rest)
       const request = history.requests.findLast((one) => one.n === n)
       const nowMs = this.#cluster.clock.now()
@@ -157,13 +160,14 @@ export class History {
           found: stored?.content ? stored : null,
           clockMs: instance.node.cache.nowMs - nowMs,
           isInMinority: this.#timeline.isInMinority(instance),
+          isGuess,
         })
       return result
     }
   }
 
   ended(end: End): void {
-    const others = [...this.#cluster.instances.values()].filter((other) => other !== end.instance)
+    const others = this.#timeline.othersOf(end.instance)
     for (const history of this.keys.values()) {
       const ended = end.soleCopies.has(history.slot) ? this.#storedAt(end.instance, history) : null
       if (ended === null) continue
