@@ -43,7 +43,7 @@ export interface LocalReplicaParts {
   readonly replicas: Replicas
   readonly streams: SlotStreams
   readonly transfer: OwnershipTransfer
-  readonly watermarks: Pick<PurgeWatermarks, 'onDeposed' | 'discardBelowWatermark'>
+  readonly watermarks: Pick<PurgeWatermarks, 'onDeposed' | 'onRemoved' | 'discardBelowWatermark'>
 }
 
 /** A request for a whole entry. */
@@ -154,13 +154,12 @@ export class LocalReplicas implements ReceiverEvents {
   }
 
   dropped(entry: Entry): void {
-    const { store, table, watermarks, replicaDropped } = this.#context
+    const { hybrid, store, table, replicaDropped } = this.#context
     const { key, keyStart, keyEnd } = entry
     const slot = slotOf(key, keyStart, keyEnd)
-    // A tombstone that is overwritten raises the watermark at once, because the primary may crash
-    // before it reports that.
     const isSame = store.peek(key, keyStart, keyEnd, this.#found) && compareVersions(this.#found, entry) === 0
-    if (isSame && this.#found.tombstone) watermarks.raise(slot, entry)
+    // The primary may crash before it reports its new watermark.
+    if (isSame) this.#parts.watermarks.onRemoved(this.#found, slot, this.#found.isLive(hybrid.physicalMs()))
     this.#endRequest(entry)
     // The primary also removes entries that it has only seen in another copy, before their merge.
     if (!isSame || table.needsMerge(slot)) return

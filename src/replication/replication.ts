@@ -136,6 +136,7 @@ export class Replication {
       changes: this.#changes,
       view: () => this.#view,
       leaving: () => this.#leaving || !options.reach.reachesMost,
+      mayMerge: () => this.mayMerge,
       isFenced: () => this.#fence.isFenced,
       routesChangedSoon: () => this.#routesSoon(),
     }
@@ -362,8 +363,7 @@ export class Replication {
 
   /** The store has removed an entry. If this member is its primary, the replicas remove it too. */
   onEntryDropped(entry: Entry, slot: number, evicted: boolean): void {
-    // An evicted entry may have replaced a value that an absent member still has.
-    if (entry.tombstone || (evicted && this.mayMerge)) this.#context.watermarks.raise(slot, entry)
+    this.#watermarks.onRemoved(entry, slot, evicted)
     if (!this.#table.isPrimary(slot)) {
       // Only a full store removes entries of a replica by itself.
       this.#localReplicas.noteEviction()

@@ -64,6 +64,7 @@ export function contextOf(
     members: ALL_LIVE,
     partition: 'serve' as const,
     leaving: () => false,
+    mayMerge: () => false,
     isFenced: () => false,
     mayStartFailover: () => true,
     startWaitMs: 30_000,

@@ -117,6 +117,15 @@ export class Checkpoints {
     return store.log === null ? members.unknown().length === 0 : !members.isAnyAbsent()
   }
 
+  /**
+   * This copy has purged a tombstone. The next snapshot lacks it, and must have a checkpoint that
+   * protects its key.
+   */
+  onPurged(slot: number, { ms }: Stamp): void {
+    const { log } = this.#options.store
+    if (log !== null && this.#table.isInSync(slot)) log.checkpoints[slot] = Math.max(this.#msOf(slot), ms)
+  }
+
   /** Discards the restored entries for which the owner is right. O(entries of the slot). */
   discardRestored(slot: number): void {
     const { store } = this.#options
@@ -153,7 +162,8 @@ export class Checkpoints {
     } else if (nowMs >= this.#holdUntilMs) {
       for (const slot of this.#held.keys()) if (!table.restored.has(slot)) this.#held.delete(slot)
     }
-    if (store.log === null) return
+    if (store.log === null || nowMs - this.#writtenMs < CHECKPOINT_MS) return
+    this.#writtenMs = nowMs
     const ownMs = hybrid.physicalMs()
     for (const slot of table.inSyncSet()) {
       // A write from a slower clock arrives later than its version says.
@@ -164,9 +174,6 @@ export class Checkpoints {
       store.log.checkpoints[slot] =
         heldMs === undefined ? Math.max(this.#msOf(slot), completeMs) : Math.max(heldMs, purgedMs)
     }
-    // A snapshot, which lacks the purged tombstones, can take the checkpoints at any time.
-    if (nowMs - this.#writtenMs < CHECKPOINT_MS) return
-    this.#writtenMs = nowMs
     store.log.writeCheckpoints()
   }
 

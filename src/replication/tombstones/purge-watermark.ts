@@ -106,6 +106,14 @@ export class PurgeWatermarks {
     return stale.length
   }
 
+  /** This copy has removed an entry or a tombstone, by itself or because its primary has. */
+  onRemoved(entry: Entry, slot: number, isEvicted: boolean): void {
+    const { checkpoints, mayMerge, watermarks } = this.#context
+    if (!entry.tombstone && !(isEvicted && mayMerge())) return
+    watermarks.raise(slot, entry)
+    checkpoints.onPurged(slot, entry)
+  }
+
   /** Restored copies have seen the tombstones up to their checkpoints. */
   restore(): void {
     const { checkpoints, table } = this.#context
