@@ -33,6 +33,10 @@ export interface ViewInput {
   readonly replicas: number
   /** The last zone of each name, empty for none. Default: no zones. */
   readonly zoneOf?: (name: string) => string
+  /**
+   * Number of members that run according to discovery. One may have replaced a member that is gone.
+   */
+  readonly runningCount?: number
 }
 
 const NOBODY: ReadonlySet<string> = new Set()
@@ -66,7 +70,7 @@ export class ClusterView {
     const met = new Set([...this.ring.names, ...(input.missing ?? [])])
     const { counted, present } = this.#count(met)
     const all = this.#count(new Set([...met, ...(input.expected ?? [])]))
-    this.size = all.counted
+    this.size = Math.max(all.counted, input.runningCount ?? 0)
     this.isMinority = present * 2 < counted
     this.allPresent = all.present === all.counted
     this.#quorum = all.present * 2 > all.counted ? 'most' : this.isMinority ? 'few' : 'half'

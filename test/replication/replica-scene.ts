@@ -37,6 +37,7 @@ export class Scene {
     routesChanged: () => {},
     publicationChanged: () => {},
     onDeposed: () => {},
+    onRemoved: () => {},
   })
   readonly localReplicas: LocalReplicas
   readonly copyMerge: CopyMerge
@@ -67,7 +68,7 @@ export class Scene {
     const replicas = new Replicas(context)
     const streams = new SlotStreams(context)
     const transfer = new OwnershipTransfer(context, replicas, streams)
-    const watermarks = { onDeposed: () => {}, discardBelowWatermark: () => 0 }
+    const watermarks = { onDeposed: () => {}, onRemoved: () => {}, discardBelowWatermark: () => 0 }
     this.localReplicas = new LocalReplicas(context, { replicas, streams, transfer, watermarks })
     this.copyMerge = new CopyMerge(context, {
       replicas: { snapshotSender: ({ name }) => this.#snapshotsTo(name) },
