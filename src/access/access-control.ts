@@ -7,7 +7,8 @@
  * users, exactly their rules apply.
  *
  * A protocol server asks for the user once for each connection and again when `version` has
- * changed. It also records logins and refusals in `log`.
+ * changed. It then ends the requests in progress whose user has lost a permission (`User.covers`).
+ * It also records logins and refusals in `log`.
  */
 import { isLoopback } from '../lib/address.ts'
 import type { Clock } from '../lib/clock.ts'

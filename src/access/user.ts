@@ -103,6 +103,24 @@ export class User {
     return this.#channels.some((own) => own.matchesAll || own.equals(pattern))
   }
 
+  /**
+   * Whether this user may do all that `earlier` may. False for some complex patterns that allow the
+   * same. Passwords do not count.
+   *
+   * This is the rule for a change of the users: a request continues only if its user still covers
+   * the user who began it. So a request never has to check its permissions again.
+   */
+  covers(earlier: User): boolean {
+    const { commands } = this.rules
+    return (
+      earlier.rules.commands.every((bits, i) => (bits & ~(commands[i] as number)) === 0) &&
+      earlier.#keys.every(({ access, pattern }) =>
+        this.#keys.some((own) => (own.access & access) === access && own.pattern.covers(pattern)),
+      ) &&
+      earlier.#channels.every((pattern) => this.#channels.some((own) => own.covers(pattern)))
+    )
+  }
+
   /** `hash` is the SHA-256 of the password. The time does not depend on the bytes that differ. */
   hasPassword(hash: Buffer): boolean {
     let found = this.rules.withoutPassword
@@ -136,6 +154,12 @@ class Pattern {
   /** Whether all keys with the prefix match. False for some patterns that are more complex. */
   matchesAllWith(prefix: Bytes): boolean {
     return this.#prefix !== null && startsWith(prefix, 0, prefix.length, this.#prefix)
+  }
+
+  covers(other: Pattern): boolean {
+    return (
+      this.matchesAll || this.equals(other.#bytes) || (other.#prefix !== null && this.matchesAllWith(other.#prefix))
+    )
   }
 
   equals(pattern: Bytes): boolean {

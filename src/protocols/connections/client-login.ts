@@ -51,19 +51,30 @@ export interface ClientLoginParts {
 /** Called with `null` if the client may go on. After a failed login, up to 10 s late. */
 export type LoginDone = (error: CacheError | null) => void
 
+/** The permissions with which a request has begun. */
+export interface Grant {
+  /** The cache as the user may use it. */
+  readonly cache: UserCache
+  /**
+   * Call this after each change of the users while a request is in progress. Returns an error if
+   * the user has lost a permission. The request must then end without a result.
+   */
+  loss(): CacheError | null
+}
+
 export class ClientLogin {
   readonly #parts: ClientLoginParts
   readonly #client: LoggedClient
   readonly #isLocal: boolean
   readonly #certificateName: string
-  /** The version of the users by which `#cache` was found. */
+  /** The version of the users by which `#grant` was found. */
   #version: number | null = null
   /** The last accepted header, and the version of the users that accepted it. */
   #header: string | undefined
   #headerVersion: number | null = null
   /** `null`: the client has not logged in. */
   #name: string | null = null
-  #cache: UserCache | null = null
+  #grant: Grant | null = null
 
   constructor(parts: ClientLoginParts, protocol: ProtocolName, socket: Socket) {
     const { remoteAddress, remotePort, localAddress } = socket
@@ -73,11 +84,11 @@ export class ClientLogin {
     this.#certificateName = certificateName(socket)
   }
 
-  /** The cache as the client may use it. Throws `UNAUTHENTICATED` if a login is required. */
-  get cache(): UserCache {
-    const cache = this.#current()
-    if (cache === null) throw this.#loginRequired()
-    return cache
+  /** For a request that begins now. Throws `UNAUTHENTICATED` if a login is required. */
+  get grant(): Grant {
+    const grant = this.#current()
+    if (grant === null) throw this.#loginRequired()
+    return grant
   }
 
   /** `host:port` of the client. */
@@ -127,7 +138,7 @@ export class ClientLogin {
   /** Returns an error if the client lacks the permission. */
   refusalOf(permission: Permission | null): CacheError | null {
     if (permission === null) return null
-    const user = this.#current()?.user
+    const user = this.#current()?.cache.user
     if (user === undefined) return this.#loginRequired()
     const { access } = this.#parts
     if (!user.mayRun(permission)) {
@@ -149,10 +160,13 @@ export class ClientLogin {
   }
 
   /** Returns `null` if a login is required. The user may have been changed or removed. */
-  #current(): UserCache | null {
-    const { access } = this.#parts
-    if (this.#version !== access.version) this.#use(this.#name === null ? this.#anonymous() : access.user(this.#name))
-    return this.#cache
+  #current(): Grant | null {
+    if (this.#version !== this.#parts.access.version) this.#use(this.#userOf(this.#name))
+    return this.#grant
+  }
+
+  #userOf(name: string | null): User | null {
+    return name === null ? this.#anonymous() : this.#parts.access.user(name)
   }
 
   #finish(user: User | null, name: string, done: LoginDone): void {
@@ -179,8 +193,17 @@ export class ClientLogin {
   #use(user: User | null): void {
     const { access, cache } = this.#parts
     this.#version = access.version
-    this.#cache =
-      user && new UserCache(cache, user, (reason, object) => access.log.denied(this.#client, user.name, reason, object))
+    this.#grant = null
+    if (user === null) return
+    const name = this.#name
+    this.#grant = {
+      cache: new UserCache(cache, user, (reason, object) => access.log.denied(this.#client, user.name, reason, object)),
+      loss: () => {
+        const present = this.#userOf(name)
+        if (present === null) return this.#loginRequired()
+        return present.covers(user) ? null : new CacheError('TRY_AGAIN', 'the permissions of the user have changed')
+      },
+    }
   }
 }
 

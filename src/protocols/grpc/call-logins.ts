@@ -1,21 +1,26 @@
 /**
  * Call logins: checks the permission of each call when its metadata arrives, so that nothing is
  * read from clients that may not send the request. Clients log in with the metadata
- * `authorization`, in the format of HTTP.
+ * `authorization`, in the format of HTTP. A call ends if its user loses a permission meanwhile.
  */
 import type { Metadata } from '@grpc/grpc-js'
 import { CacheError } from '../../model/errors.ts'
-import type { LoginDone, Permission } from '../connections/client-login.ts'
+import type { Grant, LoginDone, Permission } from '../connections/client-login.ts'
 import type { UserCache } from '../requests/user-cache.ts'
 import type { Connections } from './connection.ts'
 import type { Methods } from './method.ts'
+
+export interface AuthorizedCall {
+  /** Ends the call without a result. */
+  revoke(loss: CacheError): void
+}
 
 export class CallLogins {
   readonly #connections: Connections
   /** By the path of a method. Health checks and reflection need no permission. */
   readonly #permissions = new Map<string, Permission>()
-  /** Calls of one connection can have different users. */
-  readonly #caches = new WeakMap<Metadata, UserCache>()
+  /** The calls in progress. Those of one connection can have different users. */
+  readonly #calls = new Map<Metadata, { readonly call: AuthorizedCall; readonly grant: Grant }>()
 
   constructor(connections: Connections) {
     this.#connections = connections
@@ -26,8 +31,8 @@ export class CallLogins {
       this.#permissions.set(`/${service}/${name}`, permission)
   }
 
-  /** `peer` is the client's address in the format of grpc-js. */
-  authorize(path: string, peer: string, metadata: Metadata, done: LoginDone): void {
+  /** `peer` is the client's address in the format of grpc-js. Call `ended` after the call. */
+  authorize(call: AuthorizedCall, path: string, peer: string, metadata: Metadata, done: LoginDone): void {
     const permission = this.#permissions.get(path)
     if (permission === undefined) {
       done(null)
@@ -39,13 +44,27 @@ export class CallLogins {
       return
     }
     login.authorize(metadata.get('authorization')[0]?.toString(), permission, (error) => {
-      if (error === null) this.#caches.set(metadata, login.cache)
+      if (error === null) this.#calls.set(metadata, { call, grant: login.grant })
       done(error)
     })
   }
 
   /** The cache as the user of an authorized call may use it. */
   cacheOf(metadata: Metadata): UserCache {
-    return this.#caches.get(metadata) as UserCache
+    const authorized = this.#calls.get(metadata)
+    if (authorized === undefined) throw new Error('the call is not authorized')
+    return authorized.grant.cache
+  }
+
+  ended(metadata: Metadata): void {
+    this.#calls.delete(metadata)
+  }
+
+  /** Applies a change of the users to the calls in progress. */
+  renewUsers(): void {
+    for (const { call, grant } of this.#calls.values()) {
+      const loss = grant.loss()
+      if (loss !== null) call.revoke(loss)
+    }
   }
 }

@@ -7,6 +7,7 @@
  * and the read is repeated when the client has caught up.
  */
 import {
+  type Metadata,
   ServerInterceptingCall,
   type ServerInterceptingCallInterface,
   type ServerInterceptor,
@@ -14,7 +15,7 @@ import {
 } from '@grpc/grpc-js'
 import type { Clock } from '../../lib/clock.ts'
 import { CacheError } from '../../model/errors.ts'
-import type { CallLogins } from './call-logins.ts'
+import type { AuthorizedCall, CallLogins } from './call-logins.ts'
 import { CallMemory } from './call-memory.ts'
 import type { Connections } from './connection.ts'
 import { type GrpcCounters, methodOf } from './grpc-stats.ts'
@@ -40,15 +41,18 @@ export function watchCalls(context: WatchContext): ServerInterceptor {
   return (method, call) => new WatchedCall(call, method, context)
 }
 
-class WatchedCall extends ServerInterceptingCall {
+class WatchedCall extends ServerInterceptingCall implements AuthorizedCall {
   readonly #path: string
   readonly #isRequestStream: boolean
+  readonly #mayWrite: boolean
   readonly #context: WatchContext
   readonly #memory: CallMemory
   readonly #startMs: number
   #stopWaiting = (): void => {}
   /** Executes the request again. Only for reads, and only once. */
   #repeat: (() => void) | null = null
+  #metadata: Metadata | null = null
+  #isExecuted = false
   #ended = false
   /** A message is being sent to the client. */
   #sending = false
@@ -59,6 +63,7 @@ class WatchedCall extends ServerInterceptingCall {
     super(call)
     this.#path = method.path
     this.#isRequestStream = method.requestStream
+    this.#mayWrite = !method.responseStream && !READS.has(method.path)
     this.#context = context
     this.#memory = new CallMemory(call, context.connections.get(call.getPeer()), method.responseStream)
     this.#startMs = context.clock.now()
@@ -68,7 +73,9 @@ class WatchedCall extends ServerInterceptingCall {
   override start(listener: Listener): void {
     super.start({
       onReceiveMetadata: (metadata) => {
-        this.#context.logins.authorize(this.#path, this.getPeer(), metadata, (error) => {
+        if (this.#ended) return
+        this.#metadata = metadata
+        this.#context.logins.authorize(this, this.#path, this.getPeer(), metadata, (error) => {
           if (this.#ended) return
           if (error === null) listener.onReceiveMetadata(metadata)
           else this.sendStatus(statusOf(error))
@@ -80,7 +87,11 @@ class WatchedCall extends ServerInterceptingCall {
       },
       onReceiveHalfClose: () => {
         this.#stopWaiting()
-        const run = (): void => listener.onReceiveHalfClose()
+        const run = (): void => {
+          if (this.#ended) return
+          this.#isExecuted = true
+          listener.onReceiveHalfClose()
+        }
         if (READS.has(this.#path)) this.#repeat = run
         this.#memory.execute(run)
       },
@@ -93,15 +104,21 @@ class WatchedCall extends ServerInterceptingCall {
     })
   }
 
+  revoke(loss: CacheError): void {
+    const isInDoubt = this.#isExecuted && this.#mayWrite
+    this.sendStatus(statusOf(isInDoubt ? new CacheError('OUTCOME_UNKNOWN', loss.message) : loss))
+  }
+
   override startRead(): void {
     if (this.#sending && this.#isRequestStream) this.#readWaits = true
     else this.#memory.startRead()
   }
 
   override sendMessage(message: unknown, callback: () => void): void {
+    if (this.#ended) return
     const repeat = this.#repeat
     this.#repeat = null
-    if (repeat !== null && !this.#ended && this.#memory.isCongested) {
+    if (repeat !== null && this.#memory.isCongested) {
       this.#memory.executeAlone(repeat)
       return
     }
@@ -118,6 +135,7 @@ class WatchedCall extends ServerInterceptingCall {
   }
 
   override sendStatus(sent: Status): void {
+    if (this.#ended) return
     this.#end(sent.code)
     super.sendStatus(sent)
   }
@@ -138,7 +156,8 @@ class WatchedCall extends ServerInterceptingCall {
     this.#ended = true
     this.#memory.end()
     this.#stopWaiting()
-    const { counters, clock } = this.#context
+    const { counters, clock, logins } = this.#context
+    if (this.#metadata !== null) logins.ended(this.#metadata)
     counters.count(methodOf(this.#path), code, (clock.now() - this.#startMs) / 1000)
   }
 }

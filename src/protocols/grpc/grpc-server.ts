@@ -104,6 +104,7 @@ export class GrpcServer {
     const requestTimeoutMs = idleTimeoutMs || requestDeadlineMs(maxMessageBytes)
     this.#connections = new Connections(options, clientMemory)
     const logins = new CallLogins(this.#connections)
+    options.access.onChange(() => logins.renewUsers())
     this.#server = new Server({
       interceptors: [
         watchCalls({ counters: this.#counters, clock, connections: this.#connections, logins, requestTimeoutMs }),

@@ -70,6 +70,8 @@ export class HttpConnection implements MemoryClient, ResponseSink {
   requests = 0
   /** Called if the connection closes before the current response has ended. */
   onAbort: (() => void) | null = null
+  /** Returns an error if the current request may not go on, see `Grant.loss`. Set by the handler. */
+  lossOfRights: () => CacheError | null = () => null
   readonly #context: ConnectionContext
   readonly #parser: RequestParser
   readonly #account: ClientAccount
@@ -137,8 +139,10 @@ export class HttpConnection implements MemoryClient, ResponseSink {
   }
 
   /**
-   * Receives the body, which is valid until the response has ended. Fails with `BODY_TOO_LARGE` or
-   * `TOO_MUCH_INPUT`. If the body is malformed or late, the connection responds by itself, and
+   * Receives the body, which is valid until the response has ended. Fails with `BODY_TOO_LARGE`,
+   * `TOO_MUCH_INPUT` or the error of `lossOfRights`.
+   *
+   * If the body is malformed or late, the connection responds by itself, and
    * `done` is not called. A handler that responds without this call discards the body.
    */
   readBody(maxBytes: number, done: Done<Buffer>): void {
@@ -228,6 +232,17 @@ export class HttpConnection implements MemoryClient, ResponseSink {
   fail(error: unknown): void {
     this.#context.logger.error({ err: error }, 'request failed')
     this.destroy()
+  }
+
+  /**
+   * Applies a change of the users. A request that is being executed may have had an effect, so its
+   * connection is closed instead of an error response.
+   */
+  renewUser(): void {
+    const loss = this.#state === 'body' || this.#state === 'serving' ? this.lossOfRights() : null
+    if (loss === null) return
+    if (this.#state === 'body') this.#endBody(loss)
+    else this.destroy()
   }
 
   evict(reason: string): void {

@@ -12,7 +12,7 @@ import type { Logger } from '../../lib/logger.ts'
 import { CacheError, type Done } from '../../model/errors.ts'
 import { Timing } from '../../model/timing.ts'
 import type { RequestLog } from '../../observability/request-log.ts'
-import { ClientLogin, type ClientLoginParts, type LoginDone } from '../connections/client-login.ts'
+import { ClientLogin, type ClientLoginParts, type Grant, type LoginDone } from '../connections/client-login.ts'
 import { FaultBarrier, rethrowIfFatal } from '../requests/fault-barrier.ts'
 import type { UserCache } from '../requests/user-cache.ts'
 import type { HttpConnection } from './connection.ts'
@@ -67,8 +67,8 @@ export class Exchange implements Requester {
   #route: ServedRoute | null = null
   #query: Query | null = null
   #cache: UserCache | null = null
-  /** The cache of the login from which `#cache` was made. */
-  #loginCache: UserCache | null = null
+  /** The grant from which `#cache` was made. */
+  #grant: Grant | null = null
   #usesCache = false
 
   constructor(context: ExchangeContext, connection: HttpConnection) {
@@ -77,6 +77,7 @@ export class Exchange implements Requester {
     this.#connection = connection
     this.#login = new ClientLogin(context, 'http', connection.socket)
     this.#timing = new Timing(context.clock)
+    connection.lossOfRights = () => (this.#route?.permission == null ? null : (this.#grant?.loss() ?? null))
   }
 
   /** Begins the request whose head has arrived. */
@@ -118,10 +119,10 @@ export class Exchange implements Requester {
   }
 
   #useLogin(): void {
-    const { cache } = this.#login
-    if (cache === this.#loginCache) return
-    this.#cache = cache.forRequest(this.#timing, this.barrier)
-    this.#loginCache = cache
+    const { grant } = this.#login
+    if (grant === this.#grant) return
+    this.#cache = grant.cache.forRequest(this.#timing, this.barrier)
+    this.#grant = grant
   }
 
   readonly #onBody: Done<Buffer> = (error, body) => {

@@ -82,6 +82,7 @@ export class HttpServer {
       maxHeadBytes: HEADER_BYTES + cache.limits.maxKeyBytes * PERCENT_ENCODED_BYTES,
       handlerOf: (connection) => new Exchange(context, connection).begin,
     })
+    options.access.onChange(() => this.#listener.renewUsers())
   }
 
   /** Returns the port. Port 0 selects a free one. Rejects if the port is taken. */

@@ -91,6 +91,11 @@ export class HttpListener {
     for (const timer of [closing, deadline, this.#checkTimer]) timer?.cancel()
   }
 
+  /** Applies a change of the users to the requests in progress. */
+  renewUsers(): void {
+    for (const connection of this.#connections) connection.renewUser()
+  }
+
   stats(): { connections: number; malformedTotal: number; refusedConnectionsTotal: number } {
     return { connections: this.#connections.size, ...this.#counters }
   }

@@ -225,6 +225,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
 
   destroy(): void {
     this.#state = 'closed'
+    this.session.gone = true
     this.#dispatcher.close()
     this.#socket.destroy()
   }
@@ -292,9 +293,18 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     this.#updateReading()
   }
 
-  /** Applies a change of the users. */
+  /**
+   * Applies a change of the users. If the user has lost a permission, commands in progress must not
+   * go on or reply. They may have had an effect, so the connection is closed without an error.
+   */
   renewUser(): void {
-    if (this.session.renewUser()) this.#dispatcher.refresh()
+    const { session } = this
+    const earlier = session.user
+    const mayStay = session.renewUser()
+    const hasLost = earlier !== null && session.user?.covers(earlier) !== true
+    // ACL LOAD is the change itself.
+    if (hasLost && !this.#dispatcher.idle && session.lastCommand !== 'acl|load') this.destroy()
+    else if (mayStay) this.#dispatcher.refresh()
     else this.end()
   }
 

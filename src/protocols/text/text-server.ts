@@ -78,6 +78,9 @@ export class TextServer {
       settings,
       protectedBy(options.tls, (socket) => this.#accept(socket)),
     )
+    access.onChange(() => {
+      for (const session of this.#sessions) session.renewUser()
+    })
   }
 
   /** Returns the port. Port 0 selects a free one. Rejects if the port is taken. */

@@ -20,7 +20,7 @@ import type { CacheError, Done } from '../../model/errors.ts'
 import { clientKey } from '../../model/stored-key.ts'
 import { Timing } from '../../model/timing.ts'
 import type { RequestLog } from '../../observability/request-log.ts'
-import { ClientLogin } from '../connections/client-login.ts'
+import { ClientLogin, type Grant } from '../connections/client-login.ts'
 import type { ClientAccount, ClientMemory, MemoryClient } from '../connections/client-memory.ts'
 import { requestDeadlineMs } from '../connections/request-timeout.ts'
 import { WaitingInput } from '../connections/waiting-input.ts'
@@ -87,8 +87,8 @@ export class TextSession implements MemoryClient, Requester {
     this.#state = 'closed'
     this.destroy()
   })
-  /** The cache of the login, and its copy with the barrier. */
-  #caches: { readonly ofLogin: UserCache; readonly own: UserCache } | null = null
+  /** Of the last command on the cache, and its cache with the barrier. */
+  #last: { readonly grant: Grant; readonly cache: UserCache } | null = null
   readonly #pauseBytes: number
   #out = new ByteWriter()
   #state: State = 'open'
@@ -141,9 +141,16 @@ export class TextSession implements MemoryClient, Requester {
   }
 
   get #cache(): UserCache {
-    const ofLogin = this.#login.cache
-    if (this.#caches?.ofLogin !== ofLogin) this.#caches = { ofLogin, own: ofLogin.forRequest(null, this.#barrier) }
-    return this.#caches.own
+    const { grant } = this.#login
+    if (this.#last?.grant !== grant) this.#last = { grant, cache: grant.cache.forRequest(null, this.#barrier) }
+    return this.#last.cache
+  }
+
+  /** Applies a change of the users to the command in progress. */
+  renewUser(): void {
+    if (!this.#commandInProgress || (this.#last?.grant.loss() ?? null) === null) return
+    this.#state = 'closed'
+    this.destroy()
   }
 
   /** Size of the responses that the client has not read. */

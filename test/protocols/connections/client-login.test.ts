@@ -59,8 +59,7 @@ test('an old password ends also if the users change during a request', () => {
   const login = loginOf(access, ELSEWHERE)
   assert.equal(refusals(login, ['get'], 'Bearer old'), [undefined])
   access.replace(accessWith('user web on >new ~* +get').users)
-  // An HTTP request asks for the cache when its body has arrived.
-  assert.is(login.cache.user.name, 'web')
+  assert.is(login.grant.cache.user.name, 'web')
   assert.equal(refusals(login, ['get'], 'Bearer old'), ['UNAUTHENTICATED'])
 })
 
