@@ -235,6 +235,10 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     this.destroy()
   }
 
+  mayRead(key: Buffer): boolean {
+    return this.session.user?.mayRead(key) === true
+  }
+
   message(channel: Buffer, message: Buffer): void {
     this.#pushMessage(message.length, (reply) => {
       reply.push(3)

@@ -25,6 +25,10 @@ class Turns {
 }
 
 class Listener implements Receiver {
+  mayRead(): boolean {
+    return true
+  }
+
   readonly got: string[] = []
   readonly #turns: Turns
 

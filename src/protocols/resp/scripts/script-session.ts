@@ -18,6 +18,7 @@ const NO_CONNECTION: SessionControl = {
     throw error
   },
   send: nothing,
+  mayRead: () => false,
   message: nothing,
   patternMessage: nothing,
   inTransaction: false,

@@ -214,10 +214,9 @@ export class KeyTracking implements ChangeListener {
     for (const { clients, changed } of this.#prefixes.values()) {
       if (changed.size === 0) continue
       for (const client of clients) {
-        const { user } = client.session
-        const mayKnow = (key: string): boolean =>
-          user?.readsAllKeys === true || user?.mayRead(Buffer.from(key, 'latin1')) === true
-        const keys = [...changed].filter(([key, origin]) => !isOwn(client, origin) && mayKnow(key)).map(([key]) => key)
+        const keys = [...changed]
+          .filter(([key, origin]) => !isOwn(client, origin) && client.mayKnow(key))
+          .map(([key]) => key)
         if (keys.length > 0) client.invalidate(keys)
       }
       changed.clear()

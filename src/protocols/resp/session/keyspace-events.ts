@@ -6,6 +6,8 @@
  * only while it has some. `notify-keyspace-events` selects the events. CONFIG SET changes it at all
  * members, because a client may subscribe through another one. A member that has started since
  * then asks the others before its first subscription.
+ *
+ * Unlike in Redis, a subscriber hears only of keys that its user may read.
  */
 import type { Cluster } from '../../../cache/cache.ts'
 import type { ChangeListener, KeyEvent } from '../../../model/key-event.ts'
@@ -114,9 +116,16 @@ export class KeyspaceEvents implements ChangeListener {
 
   #publish(key: string, database: number, event: string): void {
     const bytes = (text: string): Buffer => Buffer.from(text, 'latin1')
-    if (this.#flags.has('K')) this.#pubsub.deliver(bytes(`__keyspace@${database}__:${key}`), bytes(event))
-    if (this.#flags.has('E')) this.#pubsub.deliver(bytes(`__keyevent@${database}__:${event}`), bytes(key))
+    const name = bytes(key)
+    if (this.#flags.has('K')) this.#pubsub.deliver(bytes(`__keyspace@${database}__:${key}`), bytes(event), name)
+    if (this.#flags.has('E')) this.#pubsub.deliver(bytes(`__keyevent@${database}__:${event}`), name, name)
   }
+}
+
+/** Returns the key that the name of a channel contains, or `null`. */
+export function keyOfChannel(channel: string): Buffer | null {
+  const [, key] = /^__keyspace@\d+__:(.*)/s.exec(channel) ?? []
+  return key === undefined ? null : Buffer.from(key, 'latin1')
 }
 
 /** Returns why CONFIG SET refuses the flags, or `null`. */

@@ -36,6 +36,7 @@ interface Delivery {
   readonly pattern: Buffer | null
   readonly channel: Buffer
   readonly message: Buffer
+  readonly key: Buffer | null
   readonly receivers: readonly Receiver[]
   /** Receivers that are subscribed now. */
   readonly listening: ReadonlySet<Receiver>
@@ -48,6 +49,8 @@ interface Delivery {
  * not subscribe or unsubscribe.
  */
 export interface Receiver {
+  /** Whether the user of the receiver may read the key now. */
+  mayRead(key: Buffer): boolean
   message(channel: Buffer, message: Buffer): void
   patternMessage(pattern: Buffer, channel: Buffer, message: Buffer): void
 }
@@ -127,20 +130,28 @@ export class PubSub {
   /**
    * Delivers a message to all subscribers, now or in later time slices. Returns their number. The
    * arguments need to be valid during the call only. O(receivers + patterns).
+   *
+   * A message about a `key` reaches only those who may read the key. The key must not change.
    */
-  deliver(channel: Buffer, message: Buffer): number {
+  deliver(channel: Buffer, message: Buffer, key: Buffer | null = null): number {
     const channelReceivers = this.#channels.get(channel.toString('latin1'))
-    let delivered = channelReceivers === undefined ? 0 : this.#begin(null, channel, message, channelReceivers)
+    let delivered = channelReceivers === undefined ? 0 : this.#begin(null, channel, message, key, channelReceivers)
     for (const { bytes, receivers } of this.#patterns.values()) {
-      if (matchesGlob(bytes, channel)) delivered += this.#begin(bytes, channel, message, receivers)
+      if (matchesGlob(bytes, channel)) delivered += this.#begin(bytes, channel, message, key, receivers)
     }
     this.deliveredTotal += delivered
     return delivered
   }
 
-  #begin(pattern: Buffer | null, channel: Buffer, message: Buffer, listening: ReadonlySet<Receiver>): number {
+  #begin(
+    pattern: Buffer | null,
+    channel: Buffer,
+    message: Buffer,
+    key: Buffer | null,
+    listening: ReadonlySet<Receiver>,
+  ): number {
     if (this.#waiting.length === 0 && listening.size <= (message.length <= SMALL_BYTES ? FEW_RECEIVERS : 1)) {
-      for (const receiver of listening) hand(receiver, pattern, channel, message)
+      for (const receiver of listening) hand(receiver, pattern, channel, message, key)
       return listening.size
     }
     const receivers = [...listening]
@@ -148,6 +159,7 @@ export class PubSub {
       pattern,
       channel: Buffer.from(channel),
       message: Buffer.from(message),
+      key,
       receivers,
       listening,
       next: 0,
@@ -198,17 +210,18 @@ function mayMatchKeyEvents(pattern: string): boolean {
  * none.
  */
 function handNext(delivery: Delivery): boolean {
-  const { pattern, channel, message, receivers, listening } = delivery
+  const { pattern, channel, message, key, receivers, listening } = delivery
   while (delivery.next < receivers.length) {
     const receiver = receivers[delivery.next++] as Receiver
     if (!listening.has(receiver)) continue
-    hand(receiver, pattern, channel, message)
+    hand(receiver, pattern, channel, message, key)
     return true
   }
   return false
 }
 
-function hand(receiver: Receiver, pattern: Buffer | null, channel: Buffer, message: Buffer): void {
+function hand(receiver: Receiver, pattern: Buffer | null, channel: Buffer, message: Buffer, key: Buffer | null): void {
+  if (key !== null && !receiver.mayRead(key)) return
   if (pattern === null) receiver.message(channel, message)
   else receiver.patternMessage(pattern, channel, message)
 }

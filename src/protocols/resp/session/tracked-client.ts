@@ -55,7 +55,7 @@ export class TrackedClient {
   readonly prefixes = new Set<string>()
   /** CLIENT CACHING was sent: the next command or transaction is an exception. */
   caching = false
-  /** The client that was to get the messages has gone. */
+  /** The client that was to get the messages has gone, or has another user now. */
   isRedirectBroken = false
   readonly #table: KeyTable
   readonly #reads = new Set<TrackedRead>()
@@ -105,11 +105,19 @@ export class TrackedClient {
     this.#send(keys)
   }
 
-  #send(keys: readonly string[] | null): void {
+  /** Whether the user may read the key now. */
+  mayKnow(key: string): boolean {
+    const { user } = this.session
+    return user !== null && (user.readsAllKeys || user.mayRead(Buffer.from(key, 'latin1')))
+  }
+
+  #send(changed: readonly string[] | null): void {
     const { redirect } = this.options
     const { sessions } = this.session.server
+    // The client must still drop its copy of a key that its user may no longer read.
+    const keys = changed?.every((key) => this.mayKnow(key)) ? changed : null
     const receiver = redirect === 0 ? this.session : sessions.get(redirect)
-    if (receiver === undefined || receiver.control.ended) {
+    if (receiver === undefined || receiver.control.ended || !haveSameUser(receiver, this.session)) {
       this.isRedirectBroken = true
       if (this.session.protocol === 3) this.session.control.send((reply) => writeBroken(reply, redirect))
     } else if (receiver.protocol === 3) {
@@ -127,6 +135,11 @@ export class TrackedClient {
       })
     }
   }
+}
+
+/** A client may send its invalidations only to such a connection. */
+export function haveSameUser(a: TrackedSession, b: TrackedSession): boolean {
+  return a.user?.name === b.user?.name
 }
 
 function writeBroken(reply: ReplyWriter, redirect: number): void {

@@ -128,6 +128,7 @@ test('changes are observed only while a client may hear of them', () => {
   const events = new KeyspaceEvents(cache, pubsub, 'KA')
   const told: string[] = []
   const receiver: Receiver = {
+    mayRead: () => true,
     message: () => {},
     patternMessage: (_pattern, channel, message) => told.push(`${channel} ${message}`),
   }

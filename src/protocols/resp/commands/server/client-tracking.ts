@@ -3,7 +3,7 @@
  * TRACKINGINFO. Errors are those of Redis 7.2.
  */
 
-import type { TrackedClient, TrackingOptions } from '../../session/tracked-client.ts'
+import { haveSameUser, type TrackedClient, type TrackingOptions } from '../../session/tracked-client.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
 import { directRows, replyOk, replyWhen } from '../builders.ts'
@@ -79,8 +79,9 @@ function readOptions({ args, session }: Call): TrackingOptions & { readonly pref
     if (args.is(i, 'REDIRECT') && hasNext) {
       if (redirect !== 0) throw new ReplyError('ERR A client can only redirect to a single other client')
       redirect = Number(integerArgument(args, ++i))
-      if (!session.server.sessions.has(redirect))
-        throw new ReplyError('ERR The client ID you want redirect to does not exist')
+      const receiver = session.server.sessions.get(redirect)
+      if (receiver === undefined) throw new ReplyError('ERR The client ID you want redirect to does not exist')
+      if (!haveSameUser(receiver, session)) throw new ReplyError('NOPERM the client to redirect to has another user')
     } else if (args.is(i, 'PREFIX') && hasNext) {
       prefixes.push(args.text(++i, 'latin1'))
     } else {

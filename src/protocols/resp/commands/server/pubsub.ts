@@ -6,6 +6,7 @@ import type { Limits } from '../../../../cache/cache.ts'
 import { Op } from '../../../../cache/operation.ts'
 import { matchesGlob } from '../../../../lib/glob.ts'
 import { forEachInSlices } from '../../../../lib/time-slice.ts'
+import { keyOfChannel } from '../../session/keyspace-events.ts'
 import { MEMBER_CHANNEL } from '../../session/pubsub.ts'
 import type { Session } from '../../session/session.ts'
 import type { Arguments } from '../../wire/arguments.ts'
@@ -264,11 +265,13 @@ function listChannels(call: Call): void {
   if (call.args.count > 2) patternArgument(call.args, 2, call.cache.limits)
   const later = call.later()
   const { args, reply } = later
-  const { clock, server } = call.session
+  const { clock, server, user } = call.session
   const pattern = args.count > 2 ? args.bytes(2) : null
   const found: Buffer[] = []
   const judge = (name: string): boolean => {
     const channel = Buffer.from(name, 'latin1')
+    const key = keyOfChannel(name)
+    if (key !== null && user?.mayRead(key) !== true) return true
     if (pattern === null || matchesGlob(pattern, channel)) found.push(channel)
     return true
   }
