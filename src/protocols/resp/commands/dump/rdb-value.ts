@@ -25,6 +25,13 @@ import { type Entry, isCollection, ValueKind } from '../../../../model/entry.ts'
 import { readIntset, readListpack, readZiplist } from '../../../../rdb/compact-lists.ts'
 import { Crc64, crc64 } from '../../../../rdb/crc64.ts'
 import { readLength, readString } from '../../../../rdb/strings.ts'
+import { ReplyError } from '../../wire/reply-error.ts'
+
+/**
+ * A value is loaded in one turn of the event loop, and a few compressed bytes can stand for millions
+ * of items. Fields, values and scores count one each. `jackdaw import` stores larger ones in parts.
+ */
+export const MAX_LOADED_ITEMS = 250_000
 
 const VERSION = 8
 const CHECKSUM_BYTES = 8
@@ -127,7 +134,10 @@ export interface LoadedValue {
   readonly value: Buffer
 }
 
-/** Reads a dumped value, up to the largest collection. Throws `MalformedError`. O(n). */
+/**
+ * Reads a dumped value, up to the largest collection. Throws `MalformedError`, and `ReplyError` for
+ * too many items. O(n).
+ */
 export function loadValue(payload: Buffer): LoadedValue {
   const loader = new ValueLoader(new ByteReader(payload, 0, payload.length - FOOTER_BYTES))
   const type = loader.reader.u8()
@@ -143,6 +153,7 @@ class ValueLoader {
   readonly #items = new ByteWriter()
   /** Bytes that the strings may still have. Compressed ones are much longer than the payload. */
   #bytesLeft = MAX_COLLECTION_BYTES
+  #itemsLeft = MAX_LOADED_ITEMS
 
   constructor(reader: ByteReader) {
     this.reader = reader
@@ -225,6 +236,7 @@ class ValueLoader {
   #score(score: number | string): void {
     const value = score === 'inf' ? Infinity : score === '-inf' ? -Infinity : Number(score)
     if (Number.isNaN(value)) throw new MalformedError('a score is no number')
+    this.#countItem()
     writeDouble(this.#items, value)
   }
 
@@ -243,7 +255,13 @@ class ValueLoader {
   }
 
   readonly #add = (bytes: Buffer, start: number, end: number): void => {
+    this.#countItem()
     writeString(this.#items, bytes, start, end)
+  }
+
+  #countItem(): void {
+    if (--this.#itemsLeft < 0)
+      throw new ReplyError(`ERR the value is over the limit of ${MAX_LOADED_ITEMS} items for RESTORE`)
   }
 
   #length(): number {
