@@ -17,6 +17,7 @@ import { AccessLog } from './access-log.ts'
 import type { CommandIndex } from './command-index.ts'
 import { parseUsers, sha256 } from './parse-users.ts'
 import type { User } from './user.ts'
+import { UserShares } from './user-shares.ts'
 
 /** The user of clients that do not log in. */
 export const DEFAULT_USER = 'default'
@@ -30,6 +31,9 @@ const ALL_RIGHTS = `user ${DEFAULT_USER} on nopass ~* &* +@all`
 const READING =
   '+config|get +config|help +client|list +role +monitor +slowlog|get +slowlog|explain +slowlog|len +latency|latest +latency|history'
 
+/** How long an invalidated prefix takes room at least: `MIN_RULE_MS`. */
+const PREFIX_PERIOD_MS = 10_000
+
 export interface AccessControlOptions {
   readonly commands: CommandIndex
   readonly clock: Clock
@@ -42,6 +46,8 @@ export interface AccessControlOptions {
 export class AccessControl {
   readonly commands: CommandIndex
   readonly log: AccessLog
+  /** The prefixes that users have invalidated, on all protocols. */
+  readonly prefixShares: UserShares
   /** Until `replace` is called. */
   readonly #everybody: User
   /** The user of clients on other machines while no users are configured. May not administrate. */
@@ -59,6 +65,7 @@ export class AccessControl {
     this.commands = commands
     this.#read = read
     this.log = new AccessLog(clock, logger)
+    this.prefixShares = new UserShares(clock, PREFIX_PERIOD_MS)
     this.#everybody = parseUsers(ALL_RIGHTS, commands)[0] as User
     this.#remoteUser = parseUsers(`${ALL_RIGHTS} -@admin ${READING}`, commands)[0] as User
     this.#nobody = parseUsers(`user nobody #${'0'.repeat(64)}`, commands)[0] as User

@@ -6,3 +6,4 @@ export type { AccessCounters, LoggedClient, ProtocolName } from './access-log.ts
 export { CATEGORIES, type Category, CommandIndex, type CommandPermission } from './command-index.ts'
 export { parseUsers } from './parse-users.ts'
 export { READS, type User, WRITES } from './user.ts'
+export { UserShares } from './user-shares.ts'

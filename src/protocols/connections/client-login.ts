@@ -197,7 +197,9 @@ export class ClientLogin {
     if (user === null) return
     const name = this.#name
     this.#grant = {
-      cache: new UserCache(cache, user, (reason, object) => access.log.denied(this.#client, user.name, reason, object)),
+      cache: new UserCache(cache, access, user, (reason, object) =>
+        access.log.denied(this.#client, user.name, reason, object),
+      ),
       loss: () => {
         const present = this.#userOf(name)
         if (present === null) return this.#loginRequired()

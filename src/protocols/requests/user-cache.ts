@@ -4,7 +4,7 @@
  * are returned as JSON. The RESP server checks keys itself, because its commands have several keys.
  */
 
-import type { User } from '../../access/index.ts'
+import type { AccessControl, User } from '../../access/index.ts'
 import type {
   Cache,
   FlushResult,
@@ -25,6 +25,7 @@ import type { Timing } from '../../model/timing.ts'
 import { explainKey } from './explain-key.ts'
 import { FaultBarrier } from './fault-barrier.ts'
 import type { KeyExplanation } from './key-facts.ts'
+import { takePrefixShare } from './prefix-share.ts'
 
 /** For the cache of a login. Its requests have barriers of their own. */
 const NO_BARRIER = new FaultBarrier((error) => {
@@ -38,11 +39,18 @@ export class UserCache {
   #timing: Timing | null = null
   #barrier = NO_BARRIER
   readonly #cache: Cache
+  readonly #access: AccessControl
   readonly #denied: (reason: 'command' | 'key', object: string) => void
 
   /** `denied` is called for each refusal, with the command or the key. */
-  constructor(cache: Cache, user: User, denied: (reason: 'command' | 'key', object: string) => void) {
+  constructor(
+    cache: Cache,
+    access: AccessControl,
+    user: User,
+    denied: (reason: 'command' | 'key', object: string) => void,
+  ) {
     this.#cache = cache
+    this.#access = access
     this.user = user
     this.#denied = denied
   }
@@ -52,7 +60,7 @@ export class UserCache {
    * run behind `barrier`.
    */
   forRequest(timing: Timing | null, barrier: FaultBarrier): UserCache {
-    const cache = new UserCache(this.#cache, this.user, this.#denied)
+    const cache = new UserCache(this.#cache, this.#access, this.user, this.#denied)
     cache.#timing = timing
     cache.#barrier = barrier
     return cache
@@ -151,6 +159,7 @@ export class UserCache {
 
   async invalidate(group: KeyGroup): Promise<FlushResult> {
     this.#checkGroup(group)
+    if (!('tags' in group)) takePrefixShare(this.#access, this.user, this.#cache, 0, group)
     return promised((done) => this.#cache.invalidate(group, done))
   }
 

@@ -13,7 +13,7 @@
 
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
-import type { AccessControl } from '../../access/index.ts'
+import { type AccessControl, UserShares } from '../../access/index.ts'
 import type { Cache, ClusterMember } from '../../cache/cache.ts'
 import type { Clock, Timer } from '../../lib/clock.ts'
 import type { Logger } from '../../lib/logger.ts'
@@ -107,6 +107,8 @@ const CLOSE_STEPS = 10
 const NOWHERE_BYTES = 64 * 1024
 /** A longer message of `redis.log` is cut. */
 const MAX_SCRIPT_LOG_CHARS = 1024
+/** Further messages of a user in the same second are dropped. */
+const MAX_SCRIPT_LOG_LINES = 100
 const BACKLOG = 511
 const SOCKET_OPTIONS = {
   allowHalfOpen: true,
@@ -299,7 +301,9 @@ export class RespServer {
 
   #buildEngine(): ScriptEngine {
     const { clock, random, logger } = this.#options
-    const log = (level: number, message: string): void => {
+    const lines = new UserShares(clock, 1000)
+    const log = (level: number, message: string, user: string): void => {
+      if (!lines.take(user, MAX_SCRIPT_LOG_LINES)) return
       const line = `script: ${message.slice(0, MAX_SCRIPT_LOG_CHARS)}`
       if (level <= 1) logger.debug({}, line)
       else if (level === 2) logger.info({}, line)

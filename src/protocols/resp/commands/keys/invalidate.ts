@@ -2,6 +2,7 @@
 
 import type { FlushResult, KeyGroup } from '../../../../cache/cache.ts'
 import type { Done } from '../../../../model/errors.ts'
+import { takePrefixShare } from '../../../requests/prefix-share.ts'
 import { ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
 import { tagArguments } from '../arguments/tag-arguments.ts'
 import { finishWithError, NO_KEY } from '../builders.ts'
@@ -26,6 +27,9 @@ function groupArguments({ args, session: { user } }: Call, at: number): KeyGroup
 function runInvalidate(call: Call): void {
   const isDryRun = call.args.is(1, 'DRYRUN')
   const group = groupArguments(call, isDryRun ? 2 : 1)
+  const { server, user, database } = call.session
+  if (!isDryRun && user !== null && !('tags' in group))
+    takePrefixShare(server.access, user, call.cache, database, group)
   const later = call.later()
   const counted: Done<number> = (error, keys) => {
     if (error !== null) {
