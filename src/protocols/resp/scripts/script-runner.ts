@@ -93,10 +93,11 @@ export class ScriptRunner implements Scripts {
       this.#run(known, call, done)
       return
     }
-    this.#find(sha, (script) => {
+    const found = (script: Script | undefined): void => {
       if (script === undefined) done(errorReply('NOSCRIPT No matching script. Please use EVAL.'))
       else this.#run(script, call, done)
-    })
+    }
+    this.#find(sha, call.session.barrier.around(found))
   }
 
   load(body: Buffer, session: Session, done: (sha: string) => void): void {
