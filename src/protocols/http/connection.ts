@@ -70,7 +70,7 @@ export class HttpConnection implements MemoryClient, ResponseSink {
   requests = 0
   /** Called if the connection closes before the current response has ended. */
   onAbort: (() => void) | null = null
-  /** Returns an error if the current request may not go on, see `Grant.loss`. Set by the handler. */
+  /** `Grant.loss` of the current request. Set by the handler. */
   lossOfRights: () => CacheError | null = () => null
   readonly #context: ConnectionContext
   readonly #parser: RequestParser

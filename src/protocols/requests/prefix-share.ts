@@ -7,7 +7,7 @@ import type { AccessControl, User } from '../../access/index.ts'
 import type { Cache } from '../../cache/cache.ts'
 import { CacheError } from '../../model/errors.ts'
 
-/** Prefixes of two periods can be in the table, so this must be below half of `MAX_PREFIX_RULES`. */
+/** Prefixes of two periods can be in the table, so this is below half of `MAX_PREFIX_RULES`. */
 const PREFIXES_PER_USER = 1000
 
 /** Throws `TRY_AGAIN` if the user has used up its share. */

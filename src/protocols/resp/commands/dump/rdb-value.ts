@@ -28,8 +28,9 @@ import { readLength, readString } from '../../../../rdb/strings.ts'
 import { ReplyError } from '../../wire/reply-error.ts'
 
 /**
- * A value is loaded in one turn of the event loop, and a few compressed bytes can stand for millions
- * of items. Fields, values and scores count one each. `jackdaw import` stores larger ones in parts.
+ * A value is loaded in one turn of the event loop, and a few compressed bytes can stand for
+ * millions of items. Fields, values and scores count one each. `jackdaw import` stores a larger
+ * value in parts.
  */
 export const MAX_LOADED_ITEMS = 250_000
 
