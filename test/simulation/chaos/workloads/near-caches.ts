@@ -116,6 +116,9 @@ class Client {
     this.#writer = new ReplyWriter({ take: (bytes, end) => this.#take(bytes, end) }, 4096)
     const control = {
       ended: false,
+      fail: (error: unknown) => {
+        throw error
+      },
       send: (write: (reply: ReplyWriter) => void) => write(this.#reply()),
     } as unknown as SessionControl
     this.#dispatcher = server.connect(control, {
