@@ -37,7 +37,6 @@ export class Scene {
     routesChanged: () => {},
     publicationChanged: () => {},
     onDeposed: () => {},
-    onRemoved: () => {},
   })
   readonly localReplicas: LocalReplicas
   readonly copyMerge: CopyMerge

@@ -6,7 +6,7 @@
 
 import { AssertionError } from 'node:assert'
 import { SLOT_COUNT } from '../../../src/model/slot.ts'
-import { cluster, type Instance } from '../../support/cluster.ts'
+import { cluster } from '../../support/cluster.ts'
 import { DataWatch } from './data-watch.ts'
 import { Exemptions } from './exemptions.ts'
 import { Faults } from './faults.ts'
@@ -107,15 +107,15 @@ function runSeed(seed: number, print: boolean): Outcome {
   const data = new DataWatch(run, plan, { history, timeline, faults, trace, verdict })
   const volumes = plan.disks ? new Volumes(run, plan, { timeline, trace, verdict }) : null
   const writers = plan.partition === 'refuse' ? new WriterWatch(run, faults, verdict) : null
-  const recordEnd = (instance: Instance): void => {
-    if (!timeline.hasEnded(instance)) history.ended(timeline.ended(instance))
-  }
   run.watcher = {
     started(instance) {
       const stop = instance.node.stop.bind(instance.node)
-      instance.node.stop = (...rest) => {
-        recordEnd(instance)
-        stop(...rest)
+      instance.node.stop = (ms, done) => {
+        history.ended(timeline.ended(instance))
+        stop(ms, () => {
+          timeline.findDivisions()
+          done()
+        })
       }
       volumes?.started(instance)
       ownership.started(instance)
@@ -129,7 +129,7 @@ function runSeed(seed: number, print: boolean): Outcome {
       volumes?.ended(instance)
       ownership.ended(instance)
       writers?.ended(instance)
-      recordEnd(instance)
+      history.ended(timeline.ended(instance))
       data.ended(instance)
     },
   }

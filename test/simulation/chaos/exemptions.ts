@@ -7,7 +7,7 @@
 import { AckMode } from '../../../src/cache/operation.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { compareVersions } from '../../../src/model/version.ts'
-import { HOLD_CHECKPOINT_MS, REVIEW_MS } from '../../../src/replication/options.ts'
+import { HOLD_CHECKPOINT_MS, REVIEW_MS, VERSION_LAG_MS } from '../../../src/replication/options.ts'
 import { type Change, type Changes, isConfirmed, isDeletion, isFromMissing, type State } from './history/changes.ts'
 import type { KeyHistory, Request, Write } from './history/history.ts'
 import type { Plan } from './plan.ts'
@@ -102,6 +102,7 @@ export class Exemptions {
     if (this.#wasEvicted(key, since)) return this.#use('evicted')
     if (this.#wasFlushed(since)) return this.#use('flushed')
     if (this.#lostCopies(slot, since)) return this.#use('two failures')
+    if (this.#mayBeDiscarded(slot, since)) return this.#use('purged')
     return this.#use(this.#timeline.isDivided(slot, seen) ? 'divided' : null)
   }
 
@@ -132,7 +133,7 @@ export class Exemptions {
 
   /** The change is on the other side. */
   #elsewhere({ history, change, request, seen }: Lack): Exemption | null {
-    if (request.ack !== AckMode.Local && this.#hasOneWriter(change, seen)) return null
+    if (request.ack !== AckMode.Local && this.#hasOneWriter(history.slot, change, seen)) return null
     // A member that was only paused asks the others before it answers.
     const since = { fromMs: change.request.fromMs, toMs: seen.toMs }
     const [first, second] = this.#timeline.disturbances(since)
@@ -142,9 +143,12 @@ export class Exemptions {
   }
 
   /** Whether the side that may write has had a copy of the change until the end of `seen`. */
-  #hasOneWriter(change: Change, seen: Span): boolean {
+  #hasOneWriter(slot: number, change: Change, seen: Span): boolean {
     if (this.#plan.partition !== 'refuse' || !isConfirmed(change)) return false
-    return this.#timeline.keptAllButOne({ fromMs: change.request.fromMs, toMs: seen.toMs })
+    const { fromMs } = change.request
+    // An earlier part of the division decides which side keeps the slot.
+    const division = this.#timeline.divisions[slot]?.find((span) => span.fromMs <= fromMs && fromMs <= span.toMs)
+    return this.#timeline.keptAllButOne({ fromMs: division?.fromMs ?? fromMs, toMs: seen.toMs })
   }
 
   /** An eviction or a flush has removed the value. */
@@ -182,7 +186,7 @@ export class Exemptions {
     // A member that is cut off can still replace the value without a confirmation, for a second.
     const isReplaced = rival.base !== change.base && !isConfirmed(rival.base)
     const since = { fromMs: Math.min(rival.atMs, change.atMs), toMs: seen.toMs }
-    if (!isReplaced && this.#hasOneWriter(change, seen) && this.#timeline.keptAllButOne(since))
+    if (!isReplaced && this.#hasOneWriter(history.slot, change, seen) && this.#timeline.keptAllButOne(since))
       return rival.atMs < change.atMs ? this.#close(rival.write as Write, change) : null
     // A change that is in flight when a partition begins reaches only one side.
     if (this.#timeline.isDivided(history.slot, { fromMs: change.atMs, toMs: change.atMs + LAST_MOMENTS_MS }))
@@ -290,6 +294,19 @@ export class Exemptions {
     if (second !== undefined || this.#timeline.lackedCopies(span, end)) return 'more'
     if (first === undefined) return 'none'
     return (first.kind === 'pair' || first.kind === 'reset') && end.members >= 3 ? 'one link' : 'more'
+  }
+
+  /** Whether a full member has purged entries of the divided slot, and a copy has crashed. */
+  #mayBeDiscarded(slot: number, { fromMs, toMs }: Span): boolean {
+    const timeline = this.#timeline
+    if (this.#plan.kind !== 'pressure' || !timeline.ends.some(({ atMs }) => atMs >= fromMs && atMs <= toMs))
+      return false
+    return (timeline.divisions[slot] ?? []).some(
+      (division) =>
+        division.toMs >= fromMs &&
+        division.fromMs <= toMs &&
+        timeline.purges[slot]?.some(({ atMs }) => atMs >= division.fromMs - VERSION_LAG_MS && atMs <= division.toMs),
+    )
   }
 
   #wasEvicted(key: string, { fromMs, toMs }: Span): boolean {

@@ -94,7 +94,7 @@ export class Timeline {
     this.#faults = faults
     const look = (): void => {
       this.#readClocks()
-      this.#findDivisions()
+      this.findDivisions()
       this.#findMinorities()
       cluster.clock.after(LOOK_MS, look)
     }
@@ -114,8 +114,10 @@ export class Timeline {
     }
   }
 
+  /** A process that has left can still write until it ends, so this is called twice for it. */
   ended(instance: Instance): End {
     const atMs = this.#cluster.clock.now()
+    const left = this.ends.find((end) => end.instance === instance)
     const others = this.othersOf(instance)
     const previousMs = this.ends.at(-1)?.atMs ?? Number.NEGATIVE_INFINITY
     const unrecoveredMs = this.#recoveredMs(previousMs) > atMs ? previousMs : Number.NEGATIVE_INFINITY
@@ -125,6 +127,7 @@ export class Timeline {
       const digest = digestOf(instance, slot)
       if (others.every((other) => digestOf(other, slot) !== digest)) soleCopies.add(slot)
     }
+    if (left !== undefined) return { ...left, atMs, soleCopies }
     const end = {
       instance,
       atMs,
@@ -235,7 +238,8 @@ export class Timeline {
     return 2 * this.#faults.sideOf(instance).length >= known.length
   }
 
-  #findDivisions(): void {
+  /** Runs at intervals, and must run before a process ends. */
+  findDivisions(): void {
     const nowMs = this.#cluster.clock.now()
     const instances = [...this.#cluster.instances.values()]
     const causes = this.disturbances({ fromMs: nowMs, toMs: nowMs })

@@ -21,8 +21,8 @@ export class WriterWatch {
   /** When each member could last reach a quorum. */
   readonly #quorumMs = new Map<Instance, number>()
   readonly #startedMs = new Map<Instance, number>()
-  /** The names of the members whose processes have crashed. They count as running. */
-  readonly #crashed = new Set<string>()
+  /** By name: the processes that have crashed. They count as running. */
+  readonly #crashed = new Map<string, Instance>()
   /** The smallest number of expected members so far. A member may not have heard of a later one. */
   #expected = Number.POSITIVE_INFINITY
 
@@ -50,7 +50,7 @@ export class WriterWatch {
   }
 
   ended(instance: Instance): void {
-    if (!this.#cluster.isStopping(instance)) this.#crashed.add(instance.name)
+    if (!this.#cluster.isStopping(instance)) this.#crashed.set(instance.name, instance)
     this.#look()
   }
 
@@ -83,11 +83,13 @@ export class WriterWatch {
   #look(): void {
     const { clock, instances, platform } = this.#cluster
     this.#expected = Math.min(this.#expected, platform.replicas)
-    const hasCrashed = [...this.#crashed].some((name) => platform.ordinalOf(name) < platform.replicas)
+    const crashed = [...this.#crashed.values()].filter(({ name }) => platform.ordinalOf(name) < platform.replicas)
     for (const instance of instances.values()) {
       const side = this.#faults.sideOf(instance)
-      const isAll = [...instances.values()].every((other) => side.includes(other) || this.#isIgnoredBy(instance, other))
-      if (2 * side.length > this.#expected || (isAll && !hasCrashed)) this.#quorumMs.set(instance, clock.now())
+      const isAll = [...instances.values(), ...crashed].every(
+        (other) => side.includes(other) || this.#isIgnoredBy(instance, other),
+      )
+      if (2 * side.length > this.#expected || isAll) this.#quorumMs.set(instance, clock.now())
     }
   }
 }
