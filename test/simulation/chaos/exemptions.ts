@@ -106,6 +106,19 @@ export class Exemptions {
     return this.#use(this.#timeline.isDivided(slot, seen) ? 'divided' : null)
   }
 
+  /** Whether a request during `seen` may miss a write that no replica has to confirm: a lease. */
+  ofUnconfirmed(key: string, write: Span, seen: Span): boolean {
+    const slot = slotOf(Buffer.from(key))
+    const isLost = this.#timeline.ends.some(
+      (end) =>
+        end.atMs >= write.fromMs &&
+        end.atMs <= seen.toMs &&
+        end.soleCopies.has(slot) &&
+        this.#faultsBefore(end, write.fromMs) === 'more',
+    )
+    return !this.#plan.strict.flawless && this.#use(isLost ? 'only copy' : null)
+  }
+
   /** Whether a write that ended `gapMs` before `later` was sent may count as the newer one. */
   ofOrder(key: string, gapMs: number, later: Span): boolean {
     const both = { fromMs: later.fromMs - gapMs, toMs: later.toMs }
@@ -134,11 +147,11 @@ export class Exemptions {
   /** The change is on the other side. */
   #elsewhere({ history, change, request, seen }: Lack): Exemption | null {
     if (request.ack !== AckMode.Local && this.#hasOneWriter(history.slot, change, seen)) return null
-    // A member that was only paused asks the others before it answers.
+    // A member that was only paused asks the others before it answers, and a majority deposes it.
     const since = { fromMs: change.request.fromMs, toMs: seen.toMs }
     const [first, second] = this.#timeline.disturbances(since)
     const isOnePause = first?.kind === 'pause' && second === undefined && !this.#timeline.lackedCopies(since)
-    if (isOnePause && isConfirmed(change)) return null
+    if (isOnePause && this.#plan.nodes > 2 && isConfirmed(change)) return null
     return this.#timeline.isDivided(history.slot, seen) ? 'divided' : null
   }
 

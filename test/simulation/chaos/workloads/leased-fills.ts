@@ -203,6 +203,7 @@ export class LeasedFills {
     this.#parts.verdict.brokenUnless(
       () =>
         exemptions.ofTiming(LEASE_MS - (both.toMs - both.fromMs), both) ||
+        exemptions.ofUnconfirmed(row.key, one, both) ||
         ((one.token.writer !== other.token.writer || exemptions.hasEnded(one.token.writer, both)) &&
           exemptions.ofLoss(row.key, one, both)),
       'one lease at a time',
