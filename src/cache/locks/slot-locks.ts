@@ -146,8 +146,14 @@ export class SlotLocks {
   ): void {
     const id = `${from} ${number}`
     const lock = this.#locks.get(id)
-    const { ownership } = this.#context
+    const { clock, ownership } = this.#context
     const isValid = lock !== undefined && [...lock.slots].every((slot) => ownership.acceptsWrites(slot))
+    // A majority lease can lapse for a round trip, and other primaries have written their part.
+    if (!isValid && lock !== undefined && ownership.hasUnconfirmedSlots) {
+      const kept = writes.map((write) => ({ ...write, entry: write.entry.copy() }))
+      clock.after(LOCK_RETRY_MS, () => this.unlock(from, { number, ack, ackMs, writes: kept }, respond))
+      return
+    }
     if (!isValid) {
       this.#release(id)
       respond('refused')
