@@ -26,7 +26,6 @@ import { type HybridClock, raiseAbove } from '../../model/hybrid-clock.ts'
 import { EVENT_NEW_KEY, EventCode } from '../../model/key-event.ts'
 import { slotOf } from '../../model/slot.ts'
 import { setTagStamp } from '../../model/tags.ts'
-import { laterStamp } from '../../model/version.ts'
 import type { Store } from '../../store/index.ts'
 import {
   Condition,
@@ -545,7 +544,7 @@ export class OperationRunner {
     delta?: Delta,
   ): boolean {
     const token = operation.condition === Condition.IfLease ? operation : null
-    if (token !== null) this.#hybrid.stampAt(token.ms, entry, laterStamp(token, this.#store.rules.highest), replaced)
+    if (token !== null) this.#hybrid.stampAt(token.ms, entry, token, replaced)
     else this.#hybrid.stamp(entry, this.#store.rules.highest, replaced)
     const basis = basisOf(operation, entry)
     const isBehind = basis !== 'nothing' && this.#ownership.mayBeBehind(slot)

@@ -88,8 +88,8 @@ export class ClusterCommands implements Cluster {
     }
     const asked = { scope: 'prefix', prefix, ms: this.#context.hybrid.physicalMs(), counter: 0 } as const
     this.#askClocks(asked, done, (latest, unreached) => {
-      // Versions that are ahead of the clock would win against those of writes that had to wait. So
-      // this is only accepted if a member may be writing that has not got the rule.
+      // The margin puts versions ahead of the clock. That is only accepted if a member may be
+      // writing that has not got the rule.
       const { ms, counter } = unreached.length > 0 ? this.#withMargin(latest) : latest
       const rule = { ...asked, ms, counter }
       this.#context.ownership.invalidate(rule)
