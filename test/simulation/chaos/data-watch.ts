@@ -227,7 +227,12 @@ export class DataWatch {
     const wanted = Math.min(this.#plan.replicas + 1, others.filter((other) => this.#isWanted(other)).length)
     for (const entry of entriesOf(instance, slot)) {
       const copies = others.filter((other) => holds(other, entry)).length
-      if (copies >= wanted || this.#mayBeForgotten(entry)) continue
+      // The stream of a deposed primary has brought the entry, and that member still has to merge
+      // it.
+      const isPending = others.some(
+        (other) => other.name === entry.writer && other.node.internals.replication.needsMerge(slot),
+      )
+      if (copies >= wanted || (copies > 0 && isPending) || this.#mayBeForgotten(entry)) continue
       this.#verdict.broken(
         'copies are replaced first',
         `${instance.name} deletes slot ${slot} with ${entry.keyBytes()}, of which ${copies} other copies exist`,
