@@ -43,7 +43,7 @@ export interface LocalReplicaParts {
   readonly replicas: Replicas
   readonly streams: SlotStreams
   readonly transfer: OwnershipTransfer
-  readonly watermarks: Pick<PurgeWatermarks, 'onDeposed' | 'onRemoved' | 'discardBelowWatermark'>
+  readonly watermarks: Pick<PurgeWatermarks, 'onDeposed' | 'onPurged' | 'discardBelowWatermark'>
 }
 
 /** A request for a whole entry. */
@@ -154,12 +154,12 @@ export class LocalReplicas implements ReceiverEvents {
   }
 
   dropped(entry: Entry): void {
-    const { hybrid, store, table, replicaDropped } = this.#context
+    const { store, table, replicaDropped } = this.#context
     const { key, keyStart, keyEnd } = entry
     const slot = slotOf(key, keyStart, keyEnd)
     const isSame = store.peek(key, keyStart, keyEnd, this.#found) && compareVersions(this.#found, entry) === 0
     // The primary may crash before it reports its new watermark.
-    if (isSame) this.#parts.watermarks.onRemoved(this.#found, slot, this.#found.isLive(hybrid.physicalMs()))
+    if (isSame && this.#found.tombstone) this.#parts.watermarks.onPurged(entry, slot)
     this.#endRequest(entry)
     // The primary also removes entries that it has only seen in another copy, before their merge.
     if (!isSame || table.needsMerge(slot)) return

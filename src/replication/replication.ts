@@ -136,7 +136,6 @@ export class Replication {
       changes: this.#changes,
       view: () => this.#view,
       leaving: () => this.#leaving || !options.reach.reachesMost,
-      mayMerge: () => this.mayMerge,
       isFenced: () => this.#fence.isFenced,
       routesChangedSoon: () => this.#routesSoon(),
     }
@@ -363,7 +362,10 @@ export class Replication {
 
   /** The store has removed an entry. If this member is its primary, the replicas remove it too. */
   onEntryDropped(entry: Entry, slot: number, evicted: boolean): void {
-    this.#watermarks.onRemoved(entry, slot, evicted)
+    // An evicted entry may have replaced a value that an absent member still has.
+    const isMissed = evicted && !entry.tombstone && this.mayMerge
+    if (entry.tombstone || isMissed) this.#watermarks.onPurged(entry, slot)
+    if (isMissed) this.#replicas.writeWatermark(slot)
     if (!this.#table.isPrimary(slot)) {
       // Only a full store removes entries of a replica by itself.
       this.#localReplicas.noteEviction()

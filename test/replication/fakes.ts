@@ -64,7 +64,6 @@ export function contextOf(
     members: ALL_LIVE,
     partition: 'serve' as const,
     leaving: () => false,
-    mayMerge: () => false,
     isFenced: () => false,
     mayStartFailover: () => true,
     startWaitMs: 30_000,

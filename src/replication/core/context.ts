@@ -77,8 +77,6 @@ export interface Context extends ReplicationOptions {
    * the first one after a pause.
    */
   readonly isFenced: () => boolean
-  /** Whether a member that is or was recently unreachable may have entries to merge. */
-  readonly mayMerge: () => boolean
   /** Calls `routesChanged` at the end of the turn. */
   readonly routesChangedSoon: () => void
 }

@@ -190,6 +190,11 @@ export class Replicas {
       sender.write((frames) => frames.drop(entry))
   }
 
+  /** Sends the purge watermark of a slot to its replicas, which may have to take over. */
+  writeWatermark(slot: number): void {
+    for (const sender of this.of(slot)) this.#writeWatermarks(sender, [slot])
+  }
+
   /** A replica that follows another primary does not acknowledge it. */
   writeNoOp(slot: number): void {
     for (const sender of this.#bySlot[slot] as readonly ReplicationSender[]) sender.write((frames) => frames.noOp())

@@ -24,6 +24,7 @@
 import type { Entry } from '../../model/entry.ts'
 import { MAX_SKEW_MS } from '../../model/hybrid-clock.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
+import type { Stamp } from '../../model/version.ts'
 import type { Context } from '../core/context.ts'
 import type { PeerIdentity } from '../core/peers.ts'
 import { Role } from '../core/slot-table.ts'
@@ -106,12 +107,10 @@ export class PurgeWatermarks {
     return stale.length
   }
 
-  /** This copy has removed an entry or a tombstone, by itself or because its primary has. */
-  onRemoved(entry: Entry, slot: number, isEvicted: boolean): void {
-    const { checkpoints, mayMerge, watermarks } = this.#context
-    if (!entry.tombstone && !(isEvicted && mayMerge())) return
-    watermarks.raise(slot, entry)
-    checkpoints.onPurged(slot, entry)
+  /** This copy has removed a tombstone, or an entry that counts as one. */
+  onPurged(version: Stamp, slot: number): void {
+    this.#context.watermarks.raise(slot, version)
+    this.#context.checkpoints.onPurged(slot, version)
   }
 
   /** Restored copies have seen the tombstones up to their checkpoints. */
