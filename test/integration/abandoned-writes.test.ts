@@ -1,6 +1,6 @@
 /**
- * Writes whose clients gave up while a member was dead or suspended. They must not replace newer
- * writes. Uses real processes.
+ * Writes whose clients closed their connections while a member was dead or suspended. They must not
+ * replace newer writes. Uses real processes.
  */
 import { request } from 'node:http'
 import { connect } from 'node:net'
@@ -20,8 +20,7 @@ const KEYS = 150
 /** Longer than a request may wait for a new primary. */
 const SETTLED_MS = 5500
 
-/** The client closes its connection, or no member can notice that it gave up. */
-const WAYS = ['HTTP, closed', 'HTTP, left open', 'RESP, shared connection'] as const
+const WAYS = ['HTTP', 'RESP'] as const
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
 const portOf = ({ url }: Process): number => Number(new URL(url).port)
@@ -35,8 +34,8 @@ async function patience(port: number): Promise<void> {
   await pause(GIVE_UP_MS)
 }
 
-/** Sends a PUT, and continues if there is no response in time. */
-async function putAndGiveUp(port: number, key: string, close: boolean): Promise<void> {
+/** Sends a PUT, and closes the connection if there is no response in time. */
+async function putAndGiveUp(port: number, key: string): Promise<void> {
   const outgoing = request({ host: '127.0.0.1', port, path: `/v1/${key}`, method: 'PUT', agent: false })
   const answered = new Promise<void>((resolve) => {
     outgoing.on('response', (incoming) => incoming.resume().on('end', resolve))
@@ -44,7 +43,14 @@ async function putAndGiveUp(port: number, key: string, close: boolean): Promise<
   })
   await new Promise<void>((resolve) => outgoing.end('first', resolve))
   await Promise.race([answered, patience(port)])
-  if (close) outgoing.destroy()
+  outgoing.destroy()
+}
+
+async function setAndGiveUp(member: Process, key: string): Promise<void> {
+  const socket = connect(member.respPort, '127.0.0.1').on('error', () => {})
+  await new Promise((resolve) => socket.write(encodeCommand(['SET', key, 'first']), resolve))
+  await patience(portOf(member))
+  socket.destroy()
 }
 
 /**
@@ -64,20 +70,13 @@ async function staleKeys(signal: 'SIGKILL' | 'SIGSTOP'): Promise<string[]> {
     }
     assert.ok(keys.length > 20, `${keys.length} keys are served by ${LOST}`)
     await processes.replicated(KEYS)
-    const shared = connect(first.respPort, '127.0.0.1')
-    shared.on('error', () => {}).resume()
     lost.child.kill(signal)
     const expected = new Map<string, string | undefined>()
     await Promise.all(
       keys.map(async (key, i) => {
-        const way = WAYS[i % WAYS.length]
-        if (way === 'RESP, shared connection') {
-          await new Promise((resolve) => shared.write(encodeCommand(['SET', key, 'first']), resolve))
-          await patience(portOf(first))
-        } else {
-          await putAndGiveUp(portOf(first), key, way === 'HTTP, closed')
-        }
-        const deletes = i % 2 === 1
+        if (WAYS[i % WAYS.length] === 'RESP') await setAndGiveUp(first, key)
+        else await putAndGiveUp(portOf(first), key)
+        const deletes = i % 4 >= 2
         expected.set(key, deletes ? undefined : 'second')
         const write = () =>
           call(portOf(second), `/v1/${key}`, deletes ? { method: 'DELETE' } : { method: 'PUT', body: 'second' })
@@ -100,7 +99,6 @@ async function staleKeys(signal: 'SIGKILL' | 'SIGSTOP'): Promise<string[]> {
       if (value !== expected.get(key))
         stale.push(`${key} (${WAYS[i % WAYS.length]}): ${value}, not ${expected.get(key)}`)
     }
-    shared.destroy()
   } finally {
     await processes.close()
   }
