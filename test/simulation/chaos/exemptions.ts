@@ -164,12 +164,14 @@ export class Exemptions {
     return this.#timeline.keptAllButOne({ fromMs: division?.fromMs ?? fromMs, toMs: seen.toMs })
   }
 
-  /** An eviction or a flush has removed the value. */
+  /** A lack of memory or a flush has removed the value. */
   #removed({ history, change, state, seen }: Lack): Exemption | null {
     const { value } = state
     const missingMs = value === null ? state.atMs : isFromMissing(value) ? value.base.atMs : null
     if (missingMs !== null && this.#wasEvicted(history.key, { fromMs: change.base.atMs, toMs: missingMs }))
       return 'evicted'
+    if (missingMs !== null && this.#mayBeDiscarded(history.slot, { fromMs: change.atMs, toMs: missingMs }))
+      return 'purged'
     // A member that has not heard of the flush may go on changing a value that it has deleted. What
     // it builds from a missing key counts as created when the slot was divided.
     const { atMs, request } = change.base
@@ -309,11 +311,10 @@ export class Exemptions {
     return (first.kind === 'pair' || first.kind === 'reset') && end.members >= 3 ? 'one link' : 'more'
   }
 
-  /** Whether a full member has purged entries of the divided slot, and a copy has crashed. */
+  /** Whether a full member has purged entries of the slot while it was divided, or just before. */
   #mayBeDiscarded(slot: number, { fromMs, toMs }: Span): boolean {
     const timeline = this.#timeline
-    if (this.#plan.kind !== 'pressure' || !timeline.ends.some(({ atMs }) => atMs >= fromMs && atMs <= toMs))
-      return false
+    if (this.#plan.kind !== 'pressure') return false
     return (timeline.divisions[slot] ?? []).some(
       (division) =>
         division.toMs >= fromMs &&
