@@ -14,7 +14,7 @@
 
 import { type Bytes, compareBytes, copyBytes } from '../../lib/bytes.ts'
 import { baseMsOf, creationCounter, creationMs } from '../../model/creation.ts'
-import { AT_VERSION, type Entry, NEVER, type ValueKind } from '../../model/entry.ts'
+import { AT_VERSION, type Entry, isCollection, NEVER, type ValueKind } from '../../model/entry.ts'
 import { countTags } from '../../model/tags.ts'
 import type { Arena } from './arena.ts'
 import { SIZE_SHIFT } from './free-lists.ts'
@@ -155,7 +155,7 @@ export class RecordLayout {
     const hasValue = this.hasValue(address, entry)
     if (
       key >>> WRITER_SHIFT !== writer ||
-      (hasValue && (key & STAMPS_BITS) !== stamps) ||
+      (hasValue && (key & STAMPS_BITS) !== stamps && !isCollection(entry.kind)) ||
       (!hasValue && ((words[at] as number) >>> SIZE_SHIFT !== units || units > arena.sharedUnits)) ||
       ((words[at + VALUE] as number) & (TEMPORARY_BIT | TOMBSTONE_BIT)) !== (expires ? TEMPORARY_BIT : 0) ||
       ((words[at + VALUE] as number) & TAGGED) === TAGGED ||
@@ -230,7 +230,7 @@ export class RecordLayout {
   }
 
   #readTags(words: Uint32Array, into: Entry): void {
-    const at = wordAfter(into.valueEnd) + stampBytes(into) / 4
+    const at = wordAfter(into.valueEnd) + STAMP_WORDS * stampsOf(into)
     const sizes = words[at] as number
     into.kind = (into.kind - TAGGED) as ValueKind
     into.setTags(into.value, 4 * (at + 1 + TAG_LINK_WORDS * (sizes >>> 16)), sizes & 0xffff)
@@ -488,8 +488,9 @@ function stampsOf({ createdMs, baseMs }: Entry): number {
   return createdMs === AT_VERSION ? 0 : baseMs === AT_VERSION ? 1 : 2
 }
 
+/** A collection always has room for its stamps, because a change in place must not need memory. */
 function stampBytes(entry: Entry): number {
-  return 4 * STAMP_WORDS * stampsOf(entry)
+  return 4 * STAMP_WORDS * (isCollection(entry.kind) ? MAX_STAMPS : stampsOf(entry))
 }
 
 function putStamps(words: Uint32Array, valueEnd: number, { createdMs, createdCounter, baseMs }: Entry): void {

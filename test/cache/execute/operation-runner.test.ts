@@ -6,6 +6,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { OperationRunner } from '../../../src/cache/execute/operation-runner.ts'
 import { ExpiryMode, isIdempotent, Op, type Operation, operationRow } from '../../../src/cache/operation.ts'
+import { SetCommand, writeString } from '../../../src/collections/index.ts'
+import { ByteWriter } from '../../../src/lib/bytes.ts'
 import { type Entry, NEVER, ValueKind } from '../../../src/model/entry.ts'
 import { slotOf } from '../../../src/model/slot.ts'
 import { compareVersions, MAX_COUNTER } from '../../../src/model/version.ts'
@@ -240,6 +242,27 @@ test('the executed operations match the operation table', () => {
   assert.is(operations.run(operationOf(Op.Get, 'k'), slot).entry?.valueBytes().toString(), 'v')
   assert.is(operations.run(operationOf(Op.Delete, 'k'), slot).existed, true)
   assert.is(get('k'), undefined)
+})
+
+test('the stamps of a large collection need no further memory when it is changed in place', () => {
+  const { member, operations } = setting()
+  const run = (code: number, members: readonly string[]): void => {
+    const command = new ByteWriter().u8(code)
+    for (const one of members) writeString(command, Buffer.from(one))
+    assert.is(
+      operations.run(operationOf(Op.WriteCollection, 'k', command.view()), slotOf(Buffer.from('k'))).error,
+      null,
+    )
+  }
+  run(
+    SetCommand.Add,
+    Array.from({ length: 1000 }, (_, i) => `member:${i}`),
+  )
+  const { bytes } = member.store.stats()
+  run(SetCommand.Remove, ['member:1'])
+  member.mayBeBehind = () => true
+  run(SetCommand.Remove, ['member:2'])
+  assert.is(member.store.stats().bytes, bytes)
 })
 
 test.run()
