@@ -13,6 +13,7 @@
  * known.
  */
 import { type LookupAddress, lookup, resolveSrv } from 'node:dns'
+import { isIPv6 } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { formatAddress } from '../lib/address.ts'
 import type { Clock, Timer } from '../lib/clock.ts'
@@ -142,9 +143,12 @@ export class DnsDiscovery implements Discovery {
       return
     }
     this.#failures = 0
-    const { clock, gossipPort } = this.#options
+    const { advertiseHost, clock, gossipPort } = this.#options
+    // With both IP versions, each member would be expected twice.
+    const alike = found.filter(({ name }) => isIPv6(name) === isIPv6(advertiseHost))
+    const usable = alike.length > 0 ? alike : found
     const isOwn = ({ name, port }: Service): boolean => port === gossipPort && this.#ownHosts.has(name)
-    const others = [...new Set(found.filter((one) => !isOwn(one)).map(addressOf))].sort().slice(0, MAX_ADDRESSES)
+    const others = [...new Set(usable.filter((one) => !isOwn(one)).map(addressOf))].sort().slice(0, MAX_ADDRESSES)
     if (others.length > 0) {
       this.#aloneSinceMs = null
       this.#tell(others)

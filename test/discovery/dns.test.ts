@@ -109,7 +109,7 @@ test('other members are candidates without names, and this member has its own na
   const one = (name: string | null, address: string) => ({ name, address, uid: '', isStopped: false, stopping: false })
   assert.equal(heard, [
     {
-      candidates: [one('a', '10.0.0.1:7946'), one(null, '10.0.0.2:7946'), one(null, '[fd00::2]:7946')],
+      candidates: [one('a', '10.0.0.1:7946'), one(null, '10.0.0.2:7946')],
       wanted: ['a'],
       isLoaded: true,
     },
@@ -258,7 +258,7 @@ test('SRV records have ports, and a target without an address is ignored', () =>
   resolver.hosts.set('b.svc', ['10.0.0.2', 'fd00::2'])
   start()
   clock.advance(100)
-  assert.equal(addresses(), ['10.0.0.1:7946', '10.0.0.2:17946', '[fd00::2]:17946'])
+  assert.equal(addresses(), ['10.0.0.1:7946', '10.0.0.2:17946'])
   assert.is(resolver.maxInFlight, 1)
 })
 
