@@ -12,7 +12,7 @@
  *              u8 7 | rules for tags, as between members
  *              u8 8 | u8 feature level
  *
- * Records can be applied twice and late, because the newest version of a key wins.
+ * Records can be applied twice and late, because the newest entry of a key wins.
  */
 
 import { crc32 } from 'node:zlib'
@@ -35,7 +35,7 @@ export const RECORD_TAG_RULES = 7
 export const RECORD_FEATURE_LEVEL = 8
 
 const MAGIC = 'JDKDATA'
-const VERSION = 1
+const VERSION = 2
 const BATCH_MARK = 0x4a_44_4b_42
 const MARK_BYTES = Buffer.from('JDKB')
 export const BATCH_HEADER_BYTES = 12
@@ -52,13 +52,15 @@ export function fileHeader({ clusterId, name }: Owner): Buffer {
   return new ByteWriter(64).raw(Buffer.from(MAGIC)).u8(VERSION).text(clusterId).text(name).toBuffer()
 }
 
-/** Returns `null` if the header is damaged. Throws an `Error` for a later version. */
+/** Returns `null` if the header is damaged. Throws an `Error` for another version. */
 export function readFileHeader(reader: ByteReader, file: string): Owner | null {
   try {
     if (reader.raw(MAGIC.length).toString() !== MAGIC) return null
     const version = reader.u8()
-    if (version > VERSION)
-      throw new Error(`${file} was written by a later release of Jackdaw (format ${version}, not ${VERSION})`)
+    if (version !== VERSION) {
+      const release = version > VERSION ? 'a later' : 'an earlier'
+      throw new Error(`${file} was written by ${release} release of Jackdaw (format ${version}, not ${VERSION})`)
+    }
     return { clusterId: reader.text(), name: reader.text() }
   } catch (error) {
     if (error instanceof MalformedError) return null
