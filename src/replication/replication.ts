@@ -278,7 +278,9 @@ export class Replication {
 
   /** Whether this primary may lack writes of the slot. */
   mayBeBehind(slot: number): boolean {
-    return !this.#hearsHalf || this.#context.checkpoints.isHeld(slot)
+    if (!this.#hearsHalf) return true
+    const { checkpoints, members } = this.#context
+    return checkpoints.isHeld(slot) && (this.#view.size > 1 || members.isAnyAbsent())
   }
 
   otherMembers(): readonly string[] {
@@ -362,10 +364,7 @@ export class Replication {
 
   /** The store has removed an entry. If this member is its primary, the replicas remove it too. */
   onEntryDropped(entry: Entry, slot: number, evicted: boolean): void {
-    // An evicted entry may have replaced a value that an absent member still has.
-    const isMissed = evicted && !entry.tombstone && this.mayMerge
-    if (entry.tombstone || isMissed) this.#watermarks.onPurged(entry, slot)
-    if (isMissed) this.#replicas.writeWatermark(slot)
+    if (entry.tombstone) this.#watermarks.onPurged(entry, slot)
     if (!this.#table.isPrimary(slot)) {
       // Only a full store removes entries of a replica by itself.
       this.#localReplicas.noteEviction()
@@ -373,6 +372,9 @@ export class Replication {
     }
     if (!entry.tombstone && this.#changes.isObserved && entry.expiresAtMs !== INVALIDATED)
       this.#changes.report(entry, evicted ? EventCode.Evicted : EventCode.Expired)
+    // An evicted entry may have replaced a value that an absent member still has.
+    if (evicted && !entry.tombstone && this.mayMerge && this.#watermarks.onPurged(entry, slot))
+      this.#replicas.writeWatermark(slot)
     if (entry.tombstone || evicted || !this.#expiryTombstones.onExpired(entry, slot))
       this.#replicas.writeDrop(entry, slot)
   }

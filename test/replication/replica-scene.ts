@@ -67,7 +67,7 @@ export class Scene {
     const replicas = new Replicas(context)
     const streams = new SlotStreams(context)
     const transfer = new OwnershipTransfer(context, replicas, streams)
-    const watermarks = { onDeposed: () => {}, onPurged: () => {}, discardBelowWatermark: () => 0 }
+    const watermarks = { onDeposed: () => {}, onPurged: () => false, discardBelowWatermark: () => 0 }
     this.localReplicas = new LocalReplicas(context, { replicas, streams, transfer, watermarks })
     this.copyMerge = new CopyMerge(context, {
       replicas: { snapshotSender: ({ name }) => this.#snapshotsTo(name) },

@@ -203,7 +203,12 @@ export class OperationRunner {
     const { code, key, keyStart, keyEnd, firstSentMs } = operation
     if (code === Op.Delete) return live && found.ms > firstSentMs
     if (!known) return this.#store.rules.latestMs(key, keyStart, keyEnd) > firstSentMs
-    const isOwn = live && found.createdMs === AT_VERSION && found.valueBytes().equals(operation.valueBytes())
+    const isOwn =
+      live &&
+      found.createdMs === AT_VERSION &&
+      found.valueBytes().equals(operation.valueBytes()) &&
+      found.tagsLength === operation.tagsLength &&
+      (found.expiresAtMs === NEVER) === (operation.expiry === ExpiryMode.None)
     return found.ms > firstSentMs && !isOwn
   }
 

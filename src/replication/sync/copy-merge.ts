@@ -4,7 +4,7 @@
  *
  * A copy needs a merge if it was streamed by a former owner, or if this member was the owner
  * itself, for example during a partition (`SlotTable.needsMerge`). The whole copy is sent to the
- * present owner, and for each key the newest version wins. The merge counts only if the owner still
+ * present owner, and for each key the newest entry wins. The merge counts only if the owner still
  * owns the slot afterwards. If that owner dies before it has passed the entries on, the next owner
  * receives the copy again. An assigned replica is compared with its owner first, because most have
  * nothing to merge.

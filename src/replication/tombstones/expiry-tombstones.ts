@@ -14,7 +14,7 @@
  * all replicas were in sync, and all have acknowledged the entry.
  */
 import { keepCreation } from '../../model/creation.ts'
-import { type Entry, NEVER, ValueKind } from '../../model/entry.ts'
+import { Entry, NEVER, ValueKind } from '../../model/entry.ts'
 import { MAX_COUNTER } from '../../model/version.ts'
 import type { Context } from '../core/context.ts'
 import { UNASSIGNED_COPY_MS } from '../options.ts'
@@ -76,9 +76,13 @@ export class ExpiryTombstones {
     const expired = this.#expired
     this.#expired = []
     if (this.#closed) return
+    const found = new Entry()
     for (const { entry, slot } of expired) {
       // The new owner of the slot has the entry too.
       if (!this.#context.table.isPrimary(slot)) continue
+      // A later write has found the key absent. If that was a guess, the tombstone would beat it.
+      if (this.#context.store.peek(entry.key, entry.keyStart, entry.keyEnd, found, slot) && found.createdMs < 0)
+        continue
       const tombstone = entry.copy(false)
       keepCreation(tombstone, entry)
       tombstone.tombstone = true

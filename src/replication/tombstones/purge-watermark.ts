@@ -6,7 +6,8 @@
  * since. A copy that was last in sync below the watermark therefore discards these entries before
  * it follows a primary, sends entries, or takes over. It keeps its tombstones.
  *
- * While another member may have entries to merge, an evicted entry counts as a purged tombstone.
+ * While another member may have entries to merge, an entry that the primary evicts counts as a
+ * purged tombstone.
  *
  * The other side of a partition may also have changed a value after its deletion. A copy from there
  * discards the entries that were created at or below the watermark.
@@ -107,10 +108,13 @@ export class PurgeWatermarks {
     return stale.length
   }
 
-  /** This copy has removed a tombstone, or an entry that counts as one. */
-  onPurged(version: Stamp, slot: number): void {
-    this.#context.watermarks.raise(slot, version)
+  /**
+   * This copy has removed a tombstone, or an entry that counts as one. Returns whether the
+   * watermark rose.
+   */
+  onPurged(version: Stamp, slot: number): boolean {
     this.#context.checkpoints.onPurged(slot, version)
+    return this.#context.watermarks.raise(slot, version)
   }
 
   /** Restored copies have seen the tombstones up to their checkpoints. */
