@@ -99,7 +99,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: '',
       },
     ],
-    seed: 1011,
+    seed: 24,
   },
   'eviction-ends-in-sync': {
     consequence: 'the copies of a full member are never in sync, so a rolling update stops',
@@ -168,7 +168,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       { file: 'replication/sync/copy-merge.ts', find: 'isMirror: !table.needsMerge(slot)', replace: 'isMirror: true' },
     ],
-    seed: 39,
+    seed: 10,
   },
   'merge-not-confirmed': {
     consequence: 'a copy counts as merged before its owner has confirmed that it has the entries',
@@ -179,7 +179,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: "    for (const slot of sent) table.markMerged(slot, 'any')\n",
       },
     ],
-    seed: 39,
+    seed: 10,
   },
   'increment-retried': {
     consequence: 'an increment whose answer was lost is sent again, and counts twice',
@@ -256,7 +256,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   'scripts-retried': {
     consequence: 'a script whose answer was lost is sent again, and runs twice',
     rewrites: [{ file: 'cache/remote/function-calls.ts', find: 'isIdempotent: false', replace: 'isIdempotent: true' }],
-    seed: 612,
+    seed: 132,
   },
   'deltas-on-other-versions': {
     consequence: 'a replica applies a change to another version of a collection than the primary, so the copies differ',
@@ -330,6 +330,11 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         find: 'this.#store.rules.covers(key, 0, key.length, lease.ms, lease.counter)',
         replace: 'false',
       },
+      {
+        file: 'cache/execute/operation-runner.ts',
+        find: 'stampAt(token.ms, entry, token, replaced)',
+        replace: 'stampAt(token.ms, entry, this.#store.rules.highest, replaced)',
+      },
     ],
     seed: 241,
   },
@@ -396,7 +401,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'if (isLive || !isBehind) return',
       },
     ],
-    seed: 2,
+    seed: 10,
   },
   'absence-trusted': {
     consequence: 'what a member without a copy derives from a missing key replaces the real value',
@@ -407,7 +412,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'if (!isLive) return',
       },
     ],
-    seed: 2,
+    seed: 10,
   },
   'outdated-change-wins': {
     consequence: 'the change of an outdated value replaces the confirmed changes of the majority',
@@ -430,7 +435,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: 'false',
       },
     ],
-    seed: 2,
+    seed: 98,
   },
   'silent-replica-not-replaced': {
     consequence: 'a broken link and a crash undo all writes since the link broke',
@@ -441,11 +446,11 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
         replace: '',
       },
     ],
-    seed: 2,
+    seed: 23,
   },
   'tombstones-age-by-cluster-time': {
     consequence: 'a step of the clocks purges tombstones, and copies discard their entries',
     rewrites: [{ file: 'node/node.ts', find: 'history.earliestMs(clock.now(), ageMs)', replace: '_nowMs - ageMs' }],
-    seed: 2,
+    seed: 110,
   },
 }
