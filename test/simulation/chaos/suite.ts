@@ -37,6 +37,14 @@ const ONCE: ReadonlyMap<number, string> = new Map([
     2040,
     'a transferred minority term lost against an earlier quorum term of the sender, and each member took the other for the owner',
   ],
+  [880, 'a snapshot lacked a purged tombstone and had an earlier checkpoint, so an old volume brought the key back'],
+  [1860, 'a drop frame removed an entry from a copy that had not been merged yet'],
+  [2101, 'a primary evicted an entry and crashed, and the older value of a paused member returned'],
+  [2604, 'an isolated member did not count the successor of a deleted pod, and took itself for one of two'],
+  [10026, 'a minority built a value from a missing key, and that won against a write just after the cut'],
+  [30582, 'the rule for another prefix made a leased fill newer than a deletion'],
+  [40777, 'a majority lease lapsed during a scale-up, between the lock and the commit of a transaction'],
+  [40898, 'a drop frame raised the watermark of a replica, which then discarded the only copy'],
 ])
 
 /** One test for each seed. */
