@@ -107,6 +107,11 @@ function runSeed(seed: number, print: boolean): Outcome {
   const data = new DataWatch(run, plan, { history, timeline, faults, trace, verdict })
   const volumes = plan.disks ? new Volumes(run, plan, { timeline, trace, verdict }) : null
   const writers = plan.partition === 'refuse' ? new WriterWatch(run, faults, verdict) : null
+  const watchOwnership = run.clock.observer
+  run.clock.observer = () => {
+    watchOwnership?.()
+    timeline.afterEvent()
+  }
   run.watcher = {
     started(instance) {
       const stop = instance.node.stop.bind(instance.node)

@@ -238,10 +238,12 @@ export class OwnershipWatch {
 }
 
 /**
- * Whether the member sees at least half of the members. An absent member counts until it has left.
+ * Whether the member sees at least half of the members. An absent member counts until it has left,
+ * and one that is scaled down does not count.
  */
 function seesHalf({ node }: Instance): boolean {
-  const states = node.internals.membership.members().map(({ state }) => state)
+  const members = node.internals.membership.members().filter(({ meta }) => !meta.decommissioned)
+  const states = members.map(({ state }) => state)
   const seen = states.filter((state) => state === 'alive' || state === 'suspect').length
   return 2 * (seen + 1) >= states.filter((state) => state !== 'left').length + 1
 }

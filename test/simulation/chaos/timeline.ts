@@ -87,6 +87,7 @@ export class Timeline {
   /** By slot: the term that a member knew at the last look. */
   readonly #terms: (Term | null)[] = new Array(SLOT_COUNT).fill(null)
   readonly #divided = new Map<number, Span>()
+  #primaryVersions = 0
   #separatedMs = Number.NEGATIVE_INFINITY
 
   constructor(cluster: Cluster, faults: Faults) {
@@ -138,6 +139,14 @@ export class Timeline {
     }
     this.ends.push(end)
     return end
+  }
+
+  /** Must be called after each event, because a slot can be divided for less than `LOOK_MS`. */
+  afterEvent(): void {
+    let versions = 0
+    for (const { node } of this.#cluster.instances.values()) versions += node.internals.replication.primaryVersion
+    if (versions !== this.#primaryVersions) this.findDivisions()
+    this.#primaryVersions = versions
   }
 
   hasEnded(instance: Instance): boolean {

@@ -4,7 +4,7 @@
  * the version that its request found or wrote. So the check needs no search for an order.
  */
 import type { AckMode } from '../../../../src/cache/operation.ts'
-import { Entry } from '../../../../src/model/entry.ts'
+import { AT_VERSION, Entry } from '../../../../src/model/entry.ts'
 import { slotOf } from '../../../../src/model/slot.ts'
 import { formatVersion, type Version } from '../../../../src/model/version.ts'
 import type { Cluster, Instance } from '../../../support/cluster.ts'
@@ -53,7 +53,7 @@ export interface Write {
   readonly clockMs: number
   /** The primary had been in a minority for some seconds. */
   readonly isInMinority: boolean
-  /** The primary could only guess that the key was missing when it created the value. */
+  /** The primary has found no value, and could not be sure that the key was missing. */
   readonly isGuess: boolean
 }
 
@@ -144,7 +144,7 @@ export class History {
       const content = contentOf(entry)
       const n = entry.origin === '' ? originOf(content) : Number(entry.origin)
       const version = { ms: entry.ms, counter: entry.counter, writer: entry.writer }
-      const isGuess = entry.createdMs < 0
+      const isGuess = !stored?.content && entry.createdMs !== AT_VERSION
       const result = write(entry, slot, ...rest)
       const request = history.requests.findLast((one) => one.n === n)
       const nowMs = this.#cluster.clock.now()
