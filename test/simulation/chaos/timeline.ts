@@ -160,6 +160,8 @@ export class Timeline {
 
   /** Several members agree now, and every slot has all its copies. */
   agreed(): void {
+    // The copies of a process that has left do not count.
+    if ([...this.#cluster.instances.values()].some((instance) => this.hasEnded(instance))) return
     this.#agreedMs.push(this.#cluster.clock.now())
   }
 
