@@ -98,23 +98,23 @@ export class Checkpoints {
     return this.#table.restored.has(slot) && (this.#held.get(slot) ?? Number.POSITIVE_INFINITY) < this.#newestRestoredMs
   }
 
-  /** This member is about to take over the slot. */
-  beforeTakeover(slot: number): void {
-    if (this.#table.wasInSync(slot) || this.#isNew(slot)) return
-    this.#held.set(slot, this.restoredMs(slot))
-    this.keepHolding()
+  /** This member is about to take over the slots. */
+  beforeTakeover(slots: Iterable<number>): void {
+    const { members, store } = this.#options
+    const table = this.#table
+    // A slot without a term has entries only at members that were not asked, or on their disks.
+    const hasAskedAll = store.log === null ? members.unknown().length === 0 : !members.isAnyAbsent()
+    for (const slot of slots) {
+      const isNew = hasAskedAll && table.term(slot) === null && !table.restored.has(slot)
+      if (isNew || table.wasInSync(slot)) continue
+      this.#held.set(slot, this.restoredMs(slot))
+      this.keepHolding()
+    }
   }
 
   /** The held checkpoints stay held for `HOLD_CHECKPOINT_MS` from now. */
   keepHolding(): void {
     this.#holdUntilMs = this.#options.clock.now() + HOLD_CHECKPOINT_MS
-  }
-
-  /** Whether no member can have entries of the slot, in memory or on its disk. */
-  #isNew(slot: number): boolean {
-    const { members, store } = this.#options
-    if (this.#table.term(slot) !== null || this.#table.restored.has(slot)) return false
-    return store.log === null ? members.unknown().length === 0 : !members.isAnyAbsent()
   }
 
   /**

@@ -391,7 +391,7 @@ export class Failover {
     if (taken.size === 0) return
     this.#parts.lostSlots.lost(lostOfThese, hybrid.physicalMs())
     for (const slot of taken) this.#parts.watermarks.beforeTakeover(slot)
-    for (const slot of taken) this.#context.checkpoints.beforeTakeover(slot)
+    this.#context.checkpoints.beforeTakeover(taken)
     const term: Term = { ...hybrid.nextAbove(floor), ...self(), hasQuorum }
     for (const slot of taken) {
       // A slot that was migrating still has replicas under its old term. They have to follow the
