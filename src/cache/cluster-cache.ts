@@ -1,7 +1,7 @@
 import { buffers } from '../lib/buffer-pool.ts'
 import type { CacheError, Done } from '../model/errors.ts'
 import { slotOf } from '../model/slot.ts'
-import type { AtomicHandler, AtomicRequest, Execute } from './cache.ts'
+import type { AtomicHandler, AtomicRequest } from './cache.ts'
 import type { Context } from './context.ts'
 import { type CacheStats, Counters } from './counters.ts'
 import { type BatchResponses, BatchRunner } from './execute/batch-runner.ts'
@@ -29,7 +29,7 @@ import { BatchSender } from './remote/batch-sender.ts'
 import { BatchServer } from './remote/batch-server.ts'
 import { ClusterCommands } from './remote/cluster-commands.ts'
 import { FanOut } from './remote/fan-out.ts'
-import { FunctionCalls } from './remote/function-calls.ts'
+import { FunctionCalls, type RunUnit } from './remote/function-calls.ts'
 import { keysOf, transactionRequest } from './remote/remote-request.ts'
 import { RequestRouter } from './remote/request-router.ts'
 import { CursorScan } from './scan/cursor-scan.ts'
@@ -79,9 +79,7 @@ export class ClusterCache {
     this.#executor = new Executor(this.#operations, ownership)
     this.#confirmMs = forwardTimeoutMs * CONFIRM_SHARE
     this.#router = new RequestRouter(context, this.#executor, this.#largeWrites, this.#counters)
-    this.#functions = new FunctionCalls(context, this.#router, this.#executor, (entries, origin) =>
-      this.#executeWith(entries, origin),
-    )
+    this.#functions = new FunctionCalls(context, this.#router, this.#executor, this.#runUnit)
     const locks = new SlotLocks(context, () => this.#router.retryQueued())
     this.#crossSlot = new CrossSlotTransactions(context, locks)
     this.#batches = new BatchSender(context, this.#router, this.#counters)
@@ -204,13 +202,13 @@ export class ClusterCache {
 
   atomically(request: AtomicRequest): void {
     this.#counters.transactionsTotal++
-    const { keys, ack, requester, timing = null, origin, run, done } = request
+    const { keys, ack, requester, timing = null, done } = request
     if (this.#ownership.wasPaused) {
       done(unknownAge())
       return
     }
     if (ack === AckMode.Local && keys.every((key) => this.#isWhollyHere(slotOf(key, 0, key.length)))) {
-      run(this.#executeWith(this.#operations, origin))
+      this.#runUnit(this.#operations, request)
       done(null)
       return
     }
@@ -223,7 +221,7 @@ export class ClusterCache {
         ack,
         requester,
         timing,
-        run: (entries) => run(this.#executeWith(entries, origin)),
+        run: (entries) => this.#runUnit(entries, request),
         done,
       })
   }
@@ -232,17 +230,18 @@ export class ClusterCache {
     this.#functions.handler = handler
   }
 
-  #executeWith(entries: OperationRunner, origin: string): Execute {
+  readonly #runUnit: RunUnit = (entries, { origin, stores, run }) => {
     const read = new KeysRead()
-    return (operation) => {
+    const execute = (operation: Operation): Outcome => {
       operation.origin = origin
       const refusal = this.check.refusalOf(operation)
       if (refusal !== null) throw refusal
       this.#counters.count(operation.code)
       read.mark(operation)
       read.add(operation)
-      return entries.run(operation, slotOf(operation.key, operation.keyStart, operation.keyEnd))
+      return entries.runInUnit(operation)
     }
+    entries.asUnit(stores, () => run(execute))
   }
 
   /** Routes may have changed, so waiting requests are tried again. */

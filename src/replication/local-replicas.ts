@@ -135,6 +135,12 @@ export class LocalReplicas implements ReceiverEvents {
     return this.apply(entry, slot, this.#handle, delta) === 'full' ? slot : -1
   }
 
+  /** The primary has admitted the unit. An overdrawn store takes only the entries that fit. */
+  unit(apply: () => void): void {
+    const { hybrid, store } = this.#context
+    store.unit.run(store.isOverdrawn(hybrid.physicalMs()) ? 'undecided' : 'admitted', apply)
+  }
+
   #requestEntry(receiver: ReplicationReceiver, key: Buffer, slot: number): void {
     const name = key.toString('latin1')
     if (this.#requested.has(name)) return

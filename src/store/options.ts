@@ -11,6 +11,17 @@
  */
 export const RESERVE_SHARE = 1 / 64
 /**
+ * An atomic unit that has begun to write may exceed the memory limit by this much. Higher: more
+ * memory outside the limit. Lower: a unit that extends the largest collection can be cut.
+ */
+export const MAX_OVERDRAFT_BYTES = 64 * 1024 * 1024
+/**
+ * No further unit that may store values begins while the limit is exceeded by this part of it, or
+ * by this many bytes. Lower: a full store refuses the scripts that would empty a queue sooner.
+ */
+export const OVERDRAWN_SHARE = 1 / 16
+export const OVERDRAWN_BYTES = 16 * 1024 * 1024
+/**
  * Above this part of the memory, tombstones are evicted before live entries. Lower: members that
  * were away discard more of their entries.
  */

@@ -4,7 +4,7 @@
  *
  * - Memory: an arena of fixed segments (`arena.ts`) has records, the hash table and both sorted
  *   indexes. Together with small tables outside it, this is `allocatedBytes`, which stays below
- *   `maxMemoryBytes`.
+ *   `maxMemoryBytes`, except to complete an atomic unit.
  * - Lookups by key and by slot: a keyed hash table for each slot (`slot-tables.ts`).
  * - Searches by prefix and suffix: two sorted indexes (`sorted-index.ts`, `key-search.ts`).
  * - Overwrites: in place if the new record fits, else in a new block.
@@ -22,6 +22,7 @@
 import assert from 'node:assert/strict'
 import { NO_BYTES } from '../lib/bytes.ts'
 import type { Random } from '../lib/random.ts'
+import { AtomicUnit } from '../model/atomic-unit.ts'
 import { creationCounter, creationMs } from '../model/creation.ts'
 import type { Delta } from '../model/delta.ts'
 import { Entry, INVALIDATED, NEVER } from '../model/entry.ts'
@@ -43,8 +44,18 @@ import { KeySearch } from './indexes/key-search.ts'
 import { NO_KEY, RandomKeySampler, UNFINISHED } from './indexes/random-key.ts'
 import { InvisibleEntries, prefixOfDatabase } from './invisible-entries.ts'
 import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from './memory/record-layout.ts'
+import { UNIT_BYTES } from './memory/segments.ts'
 import { NewestStamps } from './newest-stamps.ts'
-import { KEPT_SHARE, MAX_KEPT_ENTRIES, MAX_SEGMENT_BYTES, MIN_SEGMENT_BYTES, SEGMENTS } from './options.ts'
+import {
+  KEPT_SHARE,
+  MAX_KEPT_ENTRIES,
+  MAX_OVERDRAFT_BYTES,
+  MAX_SEGMENT_BYTES,
+  MIN_SEGMENT_BYTES,
+  OVERDRAWN_BYTES,
+  OVERDRAWN_SHARE,
+  SEGMENTS,
+} from './options.ts'
 import {
   type ApplyOutcome,
   type DropReason,
@@ -77,6 +88,7 @@ const TAG_STEPS = 256
 
 export class SlabStore implements Store {
   log: StoreLog | null = null
+  readonly unit: AtomicUnit = new AtomicUnit()
   readonly hits: KeySampler = new KeySampler()
   readonly misses: KeySampler = new KeySampler()
   readonly #random: Random
@@ -105,6 +117,7 @@ export class SlabStore implements Store {
   readonly #onInvalidated: StoreOptions['onInvalidated']
   readonly #invalidated = new Entry()
   #maxMemoryBytes: number
+  #isOverdrawing = false
   /** Invalidates `EntryHandle`s. */
   #revision = 0
   /** Counts down to the next sample. Infinite without a listener. */
@@ -299,7 +312,25 @@ export class SlabStore implements Store {
     }
     writers.release(writer)
     this.#clearIfEmpty()
-    return 'full'
+    return this.unit.admission === 'admitted' && !this.#isOverdrawing
+      ? this.#overdraw(source, nowMs, slot, delta)
+      : 'full'
+  }
+
+  /** Applies an entry under a higher limit. `sweep` releases the memory when enough is free. */
+  #overdraw(entry: Entry, nowMs: number, slot: number, delta: Delta | undefined): ApplyOutcome {
+    const limitBytes = this.#maxMemoryBytes
+    this.#isOverdrawing = true
+    this.setMaxMemory(limitBytes + MAX_OVERDRAFT_BYTES)
+    const outcome = this.apply(entry, nowMs, slot, undefined, delta)
+    this.setMaxMemory(limitBytes)
+    this.#isOverdrawing = false
+    return outcome
+  }
+
+  isOverdrawn(nowMs: number): boolean {
+    const excessBytes = -this.#indexes.arena.spareUnits * UNIT_BYTES
+    return excessBytes > Math.min(OVERDRAWN_BYTES, this.#maxMemoryBytes * OVERDRAWN_SHARE) && !this.hasRoom(nowMs)
   }
 
   makeRoom(bytes: number, nowMs: number, maxSteps: number): boolean {

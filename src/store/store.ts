@@ -11,6 +11,7 @@
  */
 
 import type { Bytes } from '../lib/bytes.ts'
+import type { AtomicUnit } from '../model/atomic-unit.ts'
 import type { Delta } from '../model/delta.ts'
 import type { Entry } from '../model/entry.ts'
 import type { EntryHandle } from '../model/entry-handle.ts'
@@ -209,6 +210,12 @@ export interface Store {
 
   /** Whether a further small entry can be stored. Evicts others if the policy allows that. */
   hasRoom(nowMs: number): boolean
+
+  /** Groups writes. In an admitted unit, `apply` may exceed the limit by `MAX_OVERDRAFT_BYTES`. */
+  readonly unit: AtomicUnit
+
+  /** Whether the limit is exceeded so far that no further unit may add to that. May evict. */
+  isOverdrawn(nowMs: number): boolean
 
   /**
    * Removes the entry if it has exactly this version, without a tombstone. Used when the primary

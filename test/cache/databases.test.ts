@@ -209,6 +209,7 @@ test('a transaction and a function use the selected database', () => {
   scene.cluster.wait((done) =>
     scene.database(6).atomically({
       keys: [Buffer.from('a'), Buffer.from('b')],
+      stores: true,
       ack: AckMode.Local,
       requester: null,
       origin: '',

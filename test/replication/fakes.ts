@@ -162,6 +162,12 @@ export class Recorder implements ReceiverEvents {
     return this.refusedSlot
   }
 
+  unit(apply: () => void): void {
+    this.events.push('unit')
+    apply()
+    this.events.push('end of unit')
+  }
+
   dropped(read: Entry): void {
     this.events.push(`drop ${read.keyBytes().toString('latin1')} @${read.ms}-${read.counter}-${read.writer}`)
   }

@@ -3,6 +3,7 @@
  * and receive its copy, over links on which a message takes a millisecond.
  */
 
+import { AtomicUnit } from '../../src/model/atomic-unit.ts'
 import { CallKind } from '../../src/model/call-kind.ts'
 import { HybridClock } from '../../src/model/hybrid-clock.ts'
 import { slotOf } from '../../src/model/slot.ts'
@@ -106,7 +107,7 @@ export class Scene {
   of(name: string): ReplicationSender {
     const known = this.#primaries.get(name)
     if (known !== undefined) return known
-    const sender = new ReplicationSender(peer('me'), this.clock, this.hybrid, {
+    const sender = new ReplicationSender(peer('me'), this.clock, this.hybrid, new AtomicUnit(), {
       nextEpoch: () => 1,
       reset: () => {},
       followsOtherPrimary: () => {},

@@ -83,6 +83,7 @@ test('the primary reports the phases of a function', () => {
     keys: [Buffer.from(far)],
     requester: null,
     origin: '',
+    stores: true,
     run: () => {},
     encode: () => Buffer.of(),
     onResult: () => {},

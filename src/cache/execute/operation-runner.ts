@@ -45,7 +45,10 @@ import { maxResponseBytes, type ValueLength } from './transaction-size.ts'
 import { basisOf, KeysRead, setCreation } from './write-basis.ts'
 
 /** The store, or the entries of a transaction over several slots. */
-type Entries = Pick<Store, 'get' | 'peek' | 'describe' | 'hasRoom' | 'rules' | 'tagRules' | 'mayHaveLeases'>
+type Entries = Pick<
+  Store,
+  'get' | 'peek' | 'describe' | 'hasRoom' | 'isOverdrawn' | 'unit' | 'rules' | 'tagRules' | 'mayHaveLeases'
+>
 
 /** Whether a write was executed without an error, and whether anything was written. */
 export interface Effect {
@@ -142,7 +145,7 @@ export class OperationRunner {
         return this.#bitField(operation, state)
       case Op.Rename:
       case Op.Copy:
-        return this.#transfer(operation, state)
+        return this.#transferAsUnit(operation, state)
       case Op.ReadCollection:
       case Op.WriteCollection:
         return this.#runCommand(operation, state)
@@ -173,10 +176,36 @@ export class OperationRunner {
   }
 
   /**
-   * Executes operations in order. An operation whose requirement is not met skips those that depend
-   * on it.
+   * Makes the operations that `run` executes with `runInUnit` one atomic unit. `stores`: they may
+   * need more memory than they free.
+   */
+  asUnit<T>(stores: boolean, run: () => T): T {
+    const isRefused = stores && this.#store.isOverdrawn(this.#hybrid.physicalMs())
+    return this.#store.unit.run(isRefused ? 'refused' : 'undecided', run)
+  }
+
+  /** `run` within `asUnit`. Either all writes of the unit get memory, or none does. */
+  runInUnit(operation: Operation): Outcome {
+    const { unit } = this.#store
+    if (unit.admission === 'refused' && operationRow(operation.code)?.writes) {
+      this.#result.clear()
+      return this.#fail('OUT_OF_MEMORY')
+    }
+    const outcome = this.run(operation, slotOf(operation.key, operation.keyStart, operation.keyEnd))
+    if (outcome.error === 'OUT_OF_MEMORY') unit.decide('refused')
+    else if (outcome.written) unit.decide('admitted')
+    return outcome
+  }
+
+  /**
+   * Executes operations in order as one unit, after `refusalOf`. An operation whose requirement is
+   * not met skips those that depend on it.
    */
   runAll(list: readonly Operation[], each: (index: number, outcome: Outcome) => void): Effect {
+    return this.asUnit(false, () => this.#runList(list, each))
+  }
+
+  #runList(list: readonly Operation[], each: (index: number, outcome: Outcome) => void): Effect {
     let asked = false
     let wrote = false
     const required = new KeysRead()
@@ -186,7 +215,7 @@ export class OperationRunner {
       operation.firstSentMs = 0
       required.mark(operation)
       if (operation.code === Op.Require) required.add(operation)
-      const outcome = this.run(operation, slotOf(operation.key, operation.keyStart, operation.keyEnd))
+      const outcome = this.runInUnit(operation)
       const skipped = operation.code === Op.Require && !outcome.requirementMet ? operation.skipCount : 0
       if (operationRow(operation.code)?.writes && outcome.error === null) {
         asked = true
@@ -380,6 +409,11 @@ export class OperationRunner {
     return this.#result
   }
 
+  /** A method of its own, because a closure in `runFound` would cost every call an allocation. */
+  #transferAsUnit(operation: Operation, state: KeyState): Outcome {
+    return this.asUnit(false, () => this.#transfer(operation, state))
+  }
+
   /**
    * RENAME and COPY. The target is written first, so that the source stays if there is no memory.
    */
@@ -411,6 +445,7 @@ export class OperationRunner {
       this.#result.written = true
       return this.#result
     }
+    this.#store.unit.decide('admitted')
     // The write may have evicted the source.
     this.#lookUp(operation, state.slot)
     const outcome = this.#writeTombstone(operation, state, null, isMove ? EventCode.MoveFrom : EventCode.RenameFrom)

@@ -6,7 +6,8 @@
  * cannot wait for each other. A transaction without a lock delays nobody, so it waits for longer at
  * the first primary than at the others.
  *
- * 2. The primaries return the entries. The operations are executed on them here, in one turn.
+ * 2. The primaries return the entries. The operations are executed on them here, in one turn. If
+ * the result needs more memory at a primary that is full, nothing is written anywhere.
  *
  * 3. The primaries get what was written, apply it and release the locks.
  *
@@ -20,6 +21,7 @@ import { CacheError } from '../../model/errors.ts'
 import { slotOf } from '../../model/slot.ts'
 import type { Timing } from '../../model/timing.ts'
 import type { Context } from '../context.ts'
+import { unchangedError } from '../execute/executor.ts'
 import { OperationRunner } from '../execute/operation-runner.ts'
 import { AckMode, type Requester } from '../operation.ts'
 import { HALF_CLOSE_MS, LOCK_MS, MAX_LOCK_WAIT_MS, MAX_LOCKED_KEYS, TRANSACTION_RETRY_MS } from '../options.ts'
@@ -102,6 +104,7 @@ export class CrossSlotTransactions {
         // The next attempt would take as long.
         const isTooSlow = clock.now() - startedMs > LOCK_MS / 2 && clock.now() - attempt.lockedMs > LOCK_MS
         if (isTooSlow && entries.hasWrites) this.#abort(attempt, attempt.keys.length, tooSlow())
+        else if (entries.needsMissingMemory) this.#abort(attempt, attempt.keys.length, unchangedError('OUT_OF_MEMORY'))
         else this.#commit(attempt)
       }
     })
@@ -138,7 +141,7 @@ export class CrossSlotTransactions {
         this.#abort(attempt, i, reply)
       } else {
         if (i === 0) attempt.lockedMs = this.#context.clock.now()
-        attempt.entries.addLocked(reply)
+        attempt.entries.addLocked(reply, keys)
         this.#lock(attempt, i + 1, done)
       }
     }

@@ -5,7 +5,9 @@
  * the primaries have sent, and writes stay here until the primaries get them with the release of
  * their locks. Only declared keys exist.
  */
+import { AtomicUnit } from '../../model/atomic-unit.ts'
 import { Entry } from '../../model/entry.ts'
+import { slotOf } from '../../model/slot.ts'
 import type { EntryInfo, Store } from '../../store/index.ts'
 import type { SlotOwnership } from '../ownership.ts'
 import type { Locked } from '../remote/call-table.ts'
@@ -15,12 +17,16 @@ const ENTRY_OVERHEAD_BYTES = 64
 
 export class LockedEntries
   implements
-    Pick<Store, 'get' | 'peek' | 'describe' | 'hasRoom' | 'rules' | 'tagRules'>,
+    Pick<Store, 'get' | 'peek' | 'describe' | 'hasRoom' | 'isOverdrawn' | 'unit' | 'rules' | 'tagRules'>,
     Pick<SlotOwnership, 'write' | 'mayMerge' | 'mayBeBehind'>
 {
   /** By key, as latin1. */
   readonly #entries = new Map<string, Entry>()
   readonly #written = new Map<string, Entry>()
+  /** Nothing follows it: each primary makes a unit of its own entries. */
+  readonly unit: AtomicUnit = new AtomicUnit()
+  /** For each primary that is full: the size of its entries, and its slots. */
+  readonly #full: { readonly bytes: number; readonly slots: ReadonlySet<number> }[] = []
   readonly rules: Store['rules']
   readonly tagRules: Store['tagRules']
   readonly #ownership: Pick<SlotOwnership, 'mayMerge'>
@@ -50,8 +56,18 @@ export class LockedEntries
     return this.#written.values()
   }
 
-  /** The response of a primary. Its entries own their bytes. */
-  addLocked({ entries, leases, behind }: Locked): void {
+  /** Whether the writes need more memory at a primary that is full. O(entries) for each of them. */
+  get needsMissingMemory(): boolean {
+    const entries = this.#full.length === 0 ? [] : [...this.#entries.values()]
+    const isIn = (slots: ReadonlySet<number>, { key, keyStart, keyEnd }: Entry): boolean =>
+      slots.has(slotOf(key, keyStart, keyEnd))
+    return this.#full.some(({ bytes, slots }) => valueBytesOf(entries.filter((entry) => isIn(slots, entry))) > bytes)
+  }
+
+  /** The response of the primary of `keys`. Its entries own their bytes. */
+  addLocked({ entries, leases, behind, isFull }: Locked, keys: readonly Buffer[]): void {
+    if (isFull)
+      this.#full.push({ bytes: valueBytesOf([...entries, ...leases]), slots: new Set(keys.map((key) => slotOf(key))) })
     for (const slot of behind) this.#behind.add(slot)
     this.#hasLeases ||= leases.length > 0
     for (const entry of [...entries, ...leases])
@@ -80,9 +96,13 @@ export class LockedEntries
       : null
   }
 
-  /** The primaries check their memory when they get the entries. */
+  /** `needsMissingMemory` decides when all writes are known. */
   hasRoom(): boolean {
     return true
+  }
+
+  isOverdrawn(): boolean {
+    return false
   }
 
   write(entry: Entry): 'applied' {
@@ -91,4 +111,9 @@ export class LockedEntries
     this.#written.set(copy.key.toString('latin1'), copy)
     return 'applied'
   }
+}
+
+/** Without tombstones, which a full store evicts. */
+function valueBytesOf(entries: readonly Entry[]): number {
+  return entries.reduce((sum, entry) => sum + (entry.tombstone ? 0 : entry.bytes), 0)
 }

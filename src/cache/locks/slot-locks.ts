@@ -2,8 +2,8 @@
  * Slot locks: the part of a primary in transactions over several slots (`cross-slot.ts`).
  *
  * Another member locks slots, gets the entries of its keys, and releases the locks with the entries
- * that it has written. All of them are applied in one turn of the event loop, so the replicas
- * receive them as one message. A locked slot executes no other request, and is not transferred.
+ * that it has written. They are applied as one atomic unit, which the other member has
+ * admitted for all primaries. A locked slot executes no other request, and is not transferred.
  * Requests and further locks for it wait. A lock ends after `LOCK_MS` at the latest, and its owner
  * can no longer write.
  */
@@ -114,7 +114,8 @@ export class SlotLocks {
   }
 
   #respond({ id, keys, slots, respond }: LockRequest): void {
-    const { ownership, store } = this.#context
+    const { hybrid, ownership, store } = this.#context
+    const isFull = !store.hasRoom(hybrid.physicalMs())
     const found = new Entry()
     let bytes = 0
     const copyOf = (key: Buffer): Entry[] => {
@@ -126,7 +127,7 @@ export class SlotLocks {
     // Writes of the transaction check and end the leases of their keys.
     const leases = keys.flatMap((key) => (store.mayHaveLeases(slotOf(key)) ? copyOf(leaseKey(key)) : []))
     const behind = [...slots].filter((slot) => ownership.mayBeBehind(slot))
-    if (bytes <= MAX_LOCKED_BYTES) respond({ entries, leases, behind })
+    if (bytes <= MAX_LOCKED_BYTES) respond({ entries, leases, behind, isFull })
     else {
       this.#release(id)
       respond(
@@ -146,7 +147,7 @@ export class SlotLocks {
   ): void {
     const id = `${from} ${number}`
     const lock = this.#locks.get(id)
-    const { clock, ownership } = this.#context
+    const { clock, ownership, store } = this.#context
     const isValid = lock !== undefined && [...lock.slots].every((slot) => ownership.acceptsWrites(slot))
     // A majority lease can lapse for a round trip, and other primaries have written their part.
     if (!isValid && lock !== undefined && ownership.hasUnconfirmedSlots) {
@@ -161,15 +162,17 @@ export class SlotLocks {
     }
     const written = new Set<number>()
     let full = false
-    for (const { entry, event, origin } of writes) {
-      const slot = slotOf(entry.key, entry.keyStart, entry.keyEnd)
-      if (!lock.slots.has(slot)) continue
-      entry.event = event
-      entry.origin = origin
-      this.#context.hybrid.observe(entry)
-      if (ownership.write(entry, slot) === 'full') full = true
-      else written.add(slot)
-    }
+    store.unit.run('admitted', () => {
+      for (const { entry, event, origin } of writes) {
+        const slot = slotOf(entry.key, entry.keyStart, entry.keyEnd)
+        if (!lock.slots.has(slot)) continue
+        entry.event = event
+        entry.origin = origin
+        this.#context.hybrid.observe(entry)
+        if (ownership.write(entry, slot) === 'full') full = true
+        else written.add(slot)
+      }
+    })
     this.#release(id)
     if (full && written.size > 0)
       respond(new CacheError('OUTCOME_UNKNOWN', 'the memory limit is reached: some keys were not written'))

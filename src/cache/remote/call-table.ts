@@ -154,6 +154,8 @@ const locked = struct({
   leases: list(u32, entry),
   /** The slots in which the primary may be behind. */
   behind: list(u32, u16),
+  /** The primary has no memory for a further value. */
+  isFull: bool,
 })
 export type Locked = ValueOf<typeof locked>
 

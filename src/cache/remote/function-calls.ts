@@ -6,35 +6,43 @@
  */
 
 import { ByteWriter } from '../../lib/bytes.ts'
-import { block, decode, encode, list, struct, text, u8, u16, u32 } from '../../lib/layout.ts'
+import { block, bool, decode, encode, list, struct, text, u8, u16, u32 } from '../../lib/layout.ts'
 import { CallKind } from '../../model/call-kind.ts'
 import { CacheError } from '../../model/errors.ts'
 import { databaseOf } from '../../model/stored-key.ts'
 import { Timing } from '../../model/timing.ts'
-import type { AtomicHandler, AtomicRequest } from '../cache.ts'
+import type { AtomicHandler, AtomicRequest, Execute } from '../cache.ts'
 import type { Context } from '../context.ts'
 import type { Executor } from '../execute/executor.ts'
 import type { OperationRunner } from '../execute/operation-runner.ts'
-import type { AckMode, Operation, Outcome } from '../operation.ts'
+import type { AckMode } from '../operation.ts'
 import { encodeError, ResponseStatus, readTiming, TIMING_BYTES, writeTiming } from './operation-messages.ts'
 import { MAX_RESPONSE_BYTES } from './remote-request.ts'
 import type { RequestRouter } from './request-router.ts'
 
-const REQUEST = struct({ slot: u16, timeoutMs: u32, ack: u8, keys: list(u32, block), body: block, origin: text })
+const REQUEST = struct({
+  slot: u16,
+  timeoutMs: u32,
+  ack: u8,
+  stores: bool,
+  keys: list(u32, block),
+  body: block,
+  origin: text,
+})
 
-export type ExecuteWith = (operations: OperationRunner, origin: string) => (operation: Operation) => Outcome
+/** Runs a request as one atomic unit, and checks its operations before it executes them. */
+export type RunUnit = (operations: OperationRunner, request: Pick<AtomicRequest, 'origin' | 'stores' | 'run'>) => void
 
 export class FunctionCalls {
   readonly #router: RequestRouter
   readonly #executor: Executor
-  readonly #executeWith: ExecuteWith
+  readonly #runUnit: RunUnit
   handler: AtomicHandler | null = null
 
-  /** `executeWith` checks the operations of a function before it executes them. */
-  constructor({ calls, clock }: Context, router: RequestRouter, executor: Executor, executeWith: ExecuteWith) {
+  constructor({ calls, clock }: Context, router: RequestRouter, executor: Executor, runUnit: RunUnit) {
     this.#router = router
     this.#executor = executor
-    this.#executeWith = executeWith
+    this.#runUnit = runUnit
     calls.handle(CallKind.Function, (_from, body, respond) => {
       if (respond !== null) this.#serve(body, new Timing(clock).start(), respond)
     })
@@ -42,7 +50,7 @@ export class FunctionCalls {
 
   /** Executes a request of this member's client at the primary of the slot. */
   run(request: AtomicRequest, slot: number): void {
-    const { keys, ack, requester, timing = null, origin, run, onResult, done } = request
+    const { keys, ack, requester, timing = null, origin, stores, onResult, done } = request
     this.#router.run({
       kind: CallKind.Function,
       slot,
@@ -55,14 +63,14 @@ export class FunctionCalls {
       requester,
       execute: (confirmMs) =>
         this.#executor.runFunction(
-          (operations) => run(this.#executeWith(operations, origin)),
+          (operations) => this.#runUnit(operations, request),
           slot,
           ack,
           confirmMs,
           timing,
           done,
         ),
-      encode: (timeoutMs) => encode(REQUEST, { slot, timeoutMs, ack, keys, body: request.encode(), origin }),
+      encode: (timeoutMs) => encode(REQUEST, { slot, timeoutMs, ack, stores, keys, body: request.encode(), origin }),
       onResponse: (reader) => {
         onResult(reader.block())
         readTiming(reader, timing)
@@ -74,7 +82,7 @@ export class FunctionCalls {
 
   /** Executes a request of another member. */
   #serve(request: Buffer, timing: Timing, respond: (response: Buffer) => void): void {
-    const { slot, timeoutMs, ack, keys, body, origin } = decode(REQUEST, request)
+    const { slot, timeoutMs, ack, stores, keys, body, origin } = decode(REQUEST, request)
     const { handler } = this
     const [first] = keys
     if (handler === null || first === undefined) {
@@ -83,10 +91,11 @@ export class FunctionCalls {
     }
     const execute = (confirmMs: number): void => {
       let result: Buffer = Buffer.of()
-      const run = (operations: OperationRunner): void => {
-        result = handler(body, keys, this.#executeWith(operations, origin), databaseOf(first, 0))
+      const run = (execute: Execute): void => {
+        result = handler(body, keys, execute, databaseOf(first, 0))
       }
-      this.#executor.runFunction(run, slot, ack as AckMode, confirmMs, timing, (error) => {
+      const runUnit = (operations: OperationRunner): void => this.#runUnit(operations, { origin, stores, run })
+      this.#executor.runFunction(runUnit, slot, ack as AckMode, confirmMs, timing, (error) => {
         if (error !== null) respond(encodeError(error, timing))
         else if (result.length > MAX_RESPONSE_BYTES)
           fail(new CacheError('OUTCOME_UNKNOWN', 'it was executed, but its result is too large'))

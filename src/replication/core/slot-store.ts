@@ -1,5 +1,6 @@
 /** What replication needs of the store. `Store` implements it. */
 
+import type { AtomicUnit } from '../../model/atomic-unit.ts'
 import type { Delta } from '../../model/delta.ts'
 import type { Entry } from '../../model/entry.ts'
 import type { EntryHandle } from '../../model/entry-handle.ts'
@@ -14,6 +15,8 @@ export type ApplyResult = 'applied' | 'same' | 'stale' | 'full'
 
 export interface SlotStore {
   readonly log: StoreLog | null
+  readonly unit: AtomicUnit
+  isOverdrawn(nowMs: number): boolean
   readonly highestStamp: Stamp
   apply(entry: Entry, nowMs: number, slot?: number, handle?: EntryHandle, delta?: Delta): ApplyResult
   lookUpBatch(batch: RequestBatch): void

@@ -111,7 +111,7 @@ export class Replicas {
     const { clock, hybrid, store } = this.#context
     this.#senders.set(
       peer.name,
-      new ReplicationSender(peer, clock, hybrid, {
+      new ReplicationSender(peer, clock, hybrid, store.unit, {
         nextEpoch: () => ++this.#epochs,
         reset: () => this.markDirty(),
         followsOtherPrimary: () => clock.after(REFOLLOW_MS, () => this.markDirty()),

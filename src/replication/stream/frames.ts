@@ -29,6 +29,7 @@ export const FrameType = {
   Changes: 12,
   Delta: 13,
   HeldCheckpoints: 14,
+  Unit: 15,
 } as const
 export type FrameType = (typeof FrameType)[keyof typeof FrameType]
 
@@ -67,8 +68,12 @@ export function* writesIn(message: Buffer): Generator<Entry> {
   const entry = new Entry()
   while (reader.remaining > 0) {
     const type = reader.u8()
-    const body = reader.block()
-    if (type === FrameType.Entry || type === FrameType.Delta) yield decodeEntry(new ByteReader(body), entry)
+    const length = reader.u32()
+    // The body of a unit consists of frames.
+    if (type === FrameType.Unit) continue
+    const start = reader.skip(length)
+    if (type === FrameType.Entry || type === FrameType.Delta)
+      yield decodeEntry(new ByteReader(message, start, start + length), entry)
   }
 }
 
@@ -81,6 +86,8 @@ export class FrameWriter {
   readonly #touches = new ByteWriter(1024)
   /** Apart from the other frames, so that these stay consecutive and are looked up together. */
   readonly #changes = new ByteWriter(1024)
+  /** The position of the body of the last unit. */
+  #unitAt = 0
 
   constructor() {
     this.reset()
@@ -132,6 +139,15 @@ export class FrameWriter {
     encodeStamp(this.#writer, entry).text(entry.writer)
     this.#writer.u16(entry.keyEnd - entry.keyStart).raw(entry.key, entry.keyStart, entry.keyEnd)
     this.#end(at)
+  }
+
+  /** The frames until `endUnit` are the body of one frame. */
+  beginUnit(): void {
+    this.#unitAt = this.#begin(FrameType.Unit)
+  }
+
+  endUnit(): void {
+    this.#end(this.#unitAt)
   }
 
   /** Has no effect. Its acknowledgement confirms that the replica follows this primary. */

@@ -45,6 +45,8 @@ export interface ReceiverEvents {
   entry(receiver: ReplicationReceiver, entry: Entry, batch: RequestBatch, i: number): number
   /** Applies a change to the value of an entry. Returns the same as `entry`. */
   delta(receiver: ReplicationReceiver, entry: Entry, delta: Delta): number
+  /** Calls `apply`, which applies the frames of an atomic unit. */
+  unit(apply: () => void): void
   dropped(entry: Entry): void
   /** A client has read the entry at the primary. Only its key is set. */
   touched(entry: Entry): void
@@ -152,7 +154,7 @@ export class ReplicationReceiver {
       this.#applied = sequence
       this.#progress = NO_PROGRESS
       try {
-        this.#frames(reader)
+        this.#frames(reader, false)
       } catch (error) {
         // Some frames are missing, and a new request would bring the same bytes.
         this.#events.gap(this)
@@ -202,7 +204,7 @@ export class ReplicationReceiver {
     this.#refused = null
   }
 
-  #frames(reader: ByteReader): void {
+  #frames(reader: ByteReader, isUnit: boolean): void {
     const batch = this.#batch
     while (reader.remaining > 0) {
       const count = readAhead(reader, batch)
@@ -218,7 +220,9 @@ export class ReplicationReceiver {
       const type = reader.u8()
       const length = reader.u32()
       const start = reader.skip(length)
-      this.#frame(type, this.#body.over(reader.buffer, start, start + length))
+      if (type !== FrameType.Unit) this.#frame(type, this.#body.over(reader.buffer, start, start + length))
+      else if (isUnit) throw new MalformedError('a unit within a unit')
+      else this.#events.unit(() => this.#frames(new ByteReader(reader.buffer, start, start + length), true))
     }
   }
 

@@ -6,12 +6,15 @@
  * If the backlog exceeds its limit, it is dropped, a new epoch begins, and the copies are compared
  * again. At most `STREAM_WINDOW_BYTES` are in flight, so a slow replica costs only the memory of
  * its backlog.
+ *
+ * The writes of an atomic unit are one frame, however large, so no message ends between them.
  */
 
 import assert from 'node:assert/strict'
 import { ByteReader, MESSAGE_HEADROOM } from '../../lib/bytes.ts'
 import { type Clock, coalesced } from '../../lib/clock.ts'
 import { MessagePool } from '../../lib/message-pool.ts'
+import type { AtomicUnit } from '../../model/atomic-unit.ts'
 import type { Entry } from '../../model/entry.ts'
 import type { HybridClock } from '../../model/hybrid-clock.ts'
 import { SLOT_COUNT } from '../../model/slot.ts'
@@ -113,6 +116,9 @@ export class ReplicationSender {
   readonly #stateFrameSequence = new Float64Array(SLOT_COUNT)
   readonly #clock: Clock
   readonly #hybrid: HybridClock
+  readonly #unit: AtomicUnit
+  /** The frame of the open unit. `too large`: its writes exceed the backlog, and are discarded. */
+  #unitFrame: 'none' | 'open' | 'too large' = 'none'
   readonly #events: SenderEvents
   /** When the stream began, in ms of the clock. */
   readonly #beganMs: number
@@ -158,13 +164,14 @@ export class ReplicationSender {
   /** When all in-sync slots had last been compared, in ms of the clock. */
   comparedMs: number
 
-  constructor(peer: PeerIdentity, clock: Clock, hybrid: HybridClock, events: SenderEvents) {
+  constructor(peer: PeerIdentity, clock: Clock, hybrid: HybridClock, unit: AtomicUnit, events: SenderEvents) {
     this.peer = peer
     this.#epoch = events.nextEpoch()
     this.#clock = clock
     this.#beganMs = clock.now()
     this.comparedMs = this.#beganMs
     this.#hybrid = hybrid
+    this.#unit = unit
     this.#events = events
     this.#flushAtEndOfTurn = coalesced(clock, 'soon', () => this.flush())
   }
@@ -361,6 +368,7 @@ export class ReplicationSender {
   /** Adds frames to the message of this turn. */
   write(put: (frames: FrameWriter) => void): void {
     if (this.#closed) return
+    if (this.#unit.isOpen) this.#joinUnit()
     put(this.#frames)
     this.#flushSoon()
   }
@@ -368,6 +376,7 @@ export class ReplicationSender {
   /** Adds a write to the message of this turn. Like `write`, but without a closure. */
   writeEntry(entry: Entry): void {
     if (this.#closed) return
+    if (this.#unit.isOpen) this.#joinUnit()
     this.#frames.entry(entry)
     this.#flushSoon()
   }
@@ -384,12 +393,35 @@ export class ReplicationSender {
     if (this.isOpen) this.#frames.touch(entry)
   }
 
-  /** Sends the message now instead of at the end of the turn. */
+  /** Sends the message now instead of at the end of the turn, unless it has a part of a unit. */
   flush(): void {
     if (!this.#closed && this.#frames.bytes > 0) this.#finish()
   }
 
+  #joinUnit(): void {
+    if (this.#unitFrame === 'none') {
+      this.#unitFrame = 'open'
+      this.#frames.beginUnit()
+      this.#unit.atEnd(this.#endUnit)
+    } else if (this.#frames.bytes > MAX_BACKLOG_BYTES) {
+      this.#unitFrame = 'too large'
+      this.#frames.reset()
+    }
+  }
+
+  readonly #endUnit = (): void => {
+    const isTooLarge = this.#unitFrame === 'too large'
+    this.#unitFrame = 'none'
+    if (this.#closed) return
+    if (isTooLarge) this.#dropBacklog()
+    else {
+      this.#frames.endUnit()
+      this.#flushSoon()
+    }
+  }
+
   #finish(): void {
+    if (this.#unitFrame !== 'none') return
     const sequence = this.#nextSequence++
     // A stamp of its own separates what the replica has received from later writes.
     const stamp = this.#hybrid.next()

@@ -183,6 +183,7 @@ test('a request that runs for longer than its locks fails at once and writes not
   let runs = 0
   cluster.cache('c').atomically({
     keys: [Buffer.from(one), Buffer.from(two)],
+    stores: true,
     ack: AckMode.Local,
     requester: null,
     origin: '',
@@ -204,6 +205,7 @@ test('a member that has begun to refuse writes since it gave a lock writes nothi
   const [one, two] = keysOfAll(cluster)
   cluster.cache('c').atomically({
     keys: [Buffer.from(one), Buffer.from(two)],
+    stores: true,
     ack: AckMode.Local,
     requester: null,
     origin: '',

@@ -29,6 +29,7 @@ function append(cluster: CacheCluster, by: string, key: string, ack: AckMode = A
   const events: (string | undefined)[] = []
   cluster.cache(by).atomically({
     keys: [Buffer.from(key)],
+    stores: true,
     ack,
     requester: null,
     origin: '',

@@ -104,6 +104,7 @@ class Member {
         return -1
       },
       delta: () => -1,
+      unit: (apply) => apply(),
       dropped: () => {},
       touched: () => {},
       follow: (_session, under, slots) => {

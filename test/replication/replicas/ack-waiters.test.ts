@@ -4,6 +4,7 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { AtomicUnit } from '../../../src/model/atomic-unit.ts'
 import { HybridClock } from '../../../src/model/hybrid-clock.ts'
 import { SlotSet } from '../../../src/model/slot-set.ts'
 import { SILENT_MS } from '../../../src/replication/options.ts'
@@ -31,7 +32,7 @@ class Replica {
   constructor(name: string, clock: FakeClock, hybrid: HybridClock) {
     let epoch = 0
     this.#clock = clock
-    this.sender = new ReplicationSender(peer(name), clock, hybrid, {
+    this.sender = new ReplicationSender(peer(name), clock, hybrid, new AtomicUnit(), {
       nextEpoch: () => ++epoch,
       reset: () => {},
       followsOtherPrimary: () => {},

@@ -4,6 +4,7 @@
  */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { AtomicUnit } from '../../../src/model/atomic-unit.ts'
 import { HybridClock } from '../../../src/model/hybrid-clock.ts'
 import { SLOT_COUNT } from '../../../src/model/slot.ts'
 import { ClusterView } from '../../../src/placement/index.ts'
@@ -27,7 +28,7 @@ class Scene {
 
   meet(name: string): ReplicationSender {
     const clock = new FakeClock()
-    const session = new ReplicationSender(peer(name), clock, new HybridClock(clock), {
+    const session = new ReplicationSender(peer(name), clock, new HybridClock(clock), new AtomicUnit(), {
       nextEpoch: () => 1,
       reset: () => {},
       followsOtherPrimary: () => {},

@@ -6,6 +6,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ByteReader, MalformedError } from '../../../src/lib/bytes.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
+import { AtomicUnit } from '../../../src/model/atomic-unit.ts'
 import { HybridClock } from '../../../src/model/hybrid-clock.ts'
 import { SlotSet } from '../../../src/model/slot-set.ts'
 import { compareStamps } from '../../../src/model/version.ts'
@@ -35,7 +36,8 @@ class Session {
   otherPrimaryReports = 0
   /** The current epoch. */
   epoch = 0
-  readonly sender = new ReplicationSender(peer('replica'), this.clock, this.hybrid, {
+  readonly unit = new AtomicUnit()
+  readonly sender = new ReplicationSender(peer('replica'), this.clock, this.hybrid, this.unit, {
     nextEpoch: () => ++this.epoch,
     reset: () => {
       this.resets++

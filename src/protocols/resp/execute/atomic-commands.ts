@@ -68,6 +68,7 @@ export class AtomicCommands {
     let result = NO_BYTES
     cache.atomically({
       keys,
+      stores: commands.some(({ command }) => command.row.flags.includes('denyoom')),
       ack: session.ack,
       requester: session,
       timing: session.timing,

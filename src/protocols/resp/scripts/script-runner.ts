@@ -172,6 +172,7 @@ export class ScriptRunner implements Scripts {
     const { tracking } = session
     cache.atomically({
       keys,
+      stores: !readOnly,
       ack: session.ack,
       requester: session,
       timing: session.timing,

@@ -123,6 +123,7 @@ export class Speaker {
     const { cache } = this.local
     cache.atomically({
       keys: [],
+      stores: true,
       ack: AckMode.Local,
       requester: null,
       origin: '',
