@@ -22,6 +22,7 @@ import { Collections } from './workloads/collections.ts'
 import { ExpiringKeys } from './workloads/expiring-keys.ts'
 import { LeasedFills } from './workloads/leased-fills.ts'
 import { NearCaches } from './workloads/near-caches.ts'
+import { Pairs } from './workloads/pairs.ts'
 import { Scripts } from './workloads/scripts.ts'
 import { Transfers } from './workloads/transfers.ts'
 import { Watchers } from './workloads/watchers.ts'
@@ -98,6 +99,7 @@ function runSeed(seed: number, print: boolean): Outcome {
   const clients = new Clients(run, plan, { history, timeline, exemptions, trace, verdict })
   const expiringKeys = new ExpiringKeys(run, plan, { timeline, exemptions, trace, verdict })
   const transfers = new Transfers(run, plan, { exemptions, trace, verdict })
+  const pairs = new Pairs(run, plan, verdict)
   const scripts = new Scripts(run, plan, { exemptions, trace, verdict })
   const collections = new Collections(run, plan, { exemptions, trace, verdict })
   const nearCaches = new NearCaches(run, plan, { trace, verdict })
@@ -111,6 +113,7 @@ function runSeed(seed: number, print: boolean): Outcome {
   run.clock.observer = () => {
     watchOwnership?.()
     timeline.afterEvent()
+    pairs.afterEvent()
   }
   run.watcher = {
     started(instance) {
@@ -150,6 +153,7 @@ function runSeed(seed: number, print: boolean): Outcome {
   clients.start()
   expiringKeys.start()
   transfers.start()
+  pairs.start()
   scripts.start()
   collections.start()
   nearCaches.start()
@@ -165,6 +169,7 @@ function runSeed(seed: number, print: boolean): Outcome {
   clients.stop()
   expiringKeys.stop()
   transfers.stop()
+  pairs.stop()
   scripts.stop()
   collections.stop()
   nearCaches.stop()
@@ -177,6 +182,7 @@ function runSeed(seed: number, print: boolean): Outcome {
   const agreed = (): boolean =>
     clients.underWay === 0 &&
     transfers.idle &&
+    pairs.idle &&
     scripts.idle &&
     collections.idle &&
     nearCaches.idle &&

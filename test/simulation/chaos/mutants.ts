@@ -448,6 +448,17 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     ],
     seed: 23,
   },
+  'message-ends-in-unit': {
+    consequence: 'a replica shows half of a transaction, and keeps it after a failover',
+    rewrites: [
+      {
+        file: 'replication/stream/sender.ts',
+        find: '    if (this.#unit.isOpen) this.#joinUnit()\n    this.#frames.entry(entry)',
+        replace: '    this.#frames.entry(entry)',
+      },
+    ],
+    seed: 1,
+  },
   'tombstones-age-by-cluster-time': {
     consequence: 'a step of the clocks purges tombstones, and copies discard their entries',
     rewrites: [{ file: 'node/node.ts', find: 'history.earliestMs(clock.now(), ageMs)', replace: '_nowMs - ageMs' }],

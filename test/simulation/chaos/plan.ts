@@ -67,6 +67,8 @@ export interface Plan {
   readonly blockingPops: boolean
   /** Clients with transactions over several slots. */
   readonly transfers: boolean
+  /** Clients with transactions in one slot. A merge or a truncated volume could divide them. */
+  readonly pairs: boolean
   /** Clients that run scripts. */
   readonly scripts: boolean
   /** Clients that change lists and hashes. */
@@ -115,6 +117,8 @@ const EXPIRY_SEED = 3
 const LINK_SEED = 7
 /** Three of sixteen seeds have transfers between slots: planned, crashes and mixed. */
 const TRANSFER_SEEDS: readonly number[] = [1, 11, 14]
+/** Four of 64 seeds have pairs of keys: two planned and two of crashes, all without volumes. */
+const PAIR_SEEDS: readonly number[] = [1, 11, 27, 57]
 /** Four of 32 seeds run scripts: two planned, crashes and mixed. */
 const SCRIPT_SEEDS: readonly number[] = [4, 9, 17, 27]
 /** Five of 32 seeds have collections: planned, crashes, pressure and two mixed. */
@@ -227,6 +231,7 @@ export function planOf(seed: number): Plan {
     blockingPops: often(0.25),
     partition: often(0.25) ? 'refuse' : 'serve',
     transfers: TRANSFER_SEEDS.includes(seed % RARE),
+    pairs: PAIR_SEEDS.includes(seed % (4 * RARE)),
     scripts: SCRIPT_SEEDS.includes(seed % (2 * RARE)),
     collections: COLLECTION_SEEDS.includes(seed % (2 * RARE)),
     nearCaches: NEAR_CACHE_SEEDS.includes(seed % (2 * RARE)),

@@ -33,6 +33,7 @@ export const INVARIANTS = {
   'no phantom writes':
     'every value was written by a client, a refused write has no effect, and no write is executed twice',
   'transactions are atomic': 'no request sees a part of a transaction over several slots, and no update is lost',
+  'copies have whole transactions': 'no copy that may answer a request has a part of a transaction in one slot',
   'scripts are atomic': 'no script is executed twice or in part, and no request sees a part of one',
   'collections keep changes': 'no acknowledged change of a list or hash is lost or applied twice',
   'one lease at a time':
