@@ -105,6 +105,13 @@ test('with several members, EXEC finds that there is no memory, and executes not
   await client.ask('MULTI\nDEL n\nSET {n}m 2\nEXEC\nGET n', `+OK\r\n+QUEUED\r\n+QUEUED\r\n${refused}$1\r\n1\r\n`)
 })
 
+test('a watch guards a transaction with a command on several collections like any other', async () => {
+  const client = await (await start()).client()
+  const move = 'MULTI\nRPOPLPUSH a b\nEXEC'
+  await client.ask(`RPUSH a x y\nWATCH a\n${move}`, ':2\r\n+OK\r\n+OK\r\n+QUEUED\r\n*1\r\n$1\r\ny\r\n')
+  await client.ask(`WATCH a\nRPUSH a z\n${move}`, '+OK\r\n:2\r\n+OK\r\n+QUEUED\r\n*-1\r\n')
+})
+
 test('the same key can be watched in several databases', async () => {
   const servers = await start()
   const client = await servers.client()

@@ -114,7 +114,7 @@ export class AtomicCommands {
   }
 
   #execute({ protocol, watches, commands }: Request, cache: Cache, execute: Execute): Buffer {
-    for (const watch of watches) if (!execute(requirement(watch)).written) return Buffer.of(KEYS_CHANGED)
+    for (const watch of watches) if (!execute(requirement(watch)).requirementMet) return Buffer.of(KEYS_CHANGED)
     const reply = new CommandReply(protocol)
     const replies = [Buffer.of(0)]
     let bytes = 0
