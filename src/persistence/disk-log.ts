@@ -3,7 +3,7 @@
  *
  * Changes are collected and written in batches, in the background. `everysec` syncs the file once a
  * second, as Redis does, so a power cut loses about the last second. With `always`, a write returns
- * when it is on disk.
+ * when it is on disk. A batch never ends within an atomic unit, and recovery reads whole batches.
  *
  * A log that has grown too large is replaced: a new log begins, and then all entries are written to
  * a snapshot, while requests are served. The older files are deleted when the snapshot is complete.
@@ -144,9 +144,13 @@ export class DiskLog implements StoreLog {
 
   commit(): void {
     if (this.#parts.sync !== 'always') return
-    if (this.#commits === 'at once') this.#writeNow()
+    const { unit } = this.#parts.store
+    if (unit.isOpen) unit.atEnd(this.#commitUnit)
+    else if (this.#commits === 'at once') this.#writeNow()
     else this.#commits = 'due'
   }
+
+  readonly #commitUnit = (): void => this.commit()
 
   deferCommits(): void {
     if (this.#commits === 'at once') this.#commits = 'deferred'
@@ -219,9 +223,14 @@ export class DiskLog implements StoreLog {
       return
     }
     this.#unsyncedSinceMs ??= this.#parts.clock.now()
-    if (batch.bytes >= BATCH_BYTES) this.#write()
-    else this.#writeSoon()
+    const { unit } = this.#parts.store
+    if (batch.bytes < BATCH_BYTES) this.#writeSoon()
+    else if (!unit.isOpen) this.#write()
+    else if (batch.bytes <= MAX_WAITING_BYTES) unit.atEnd(this.#writeUnit)
+    else this.#failed(new Error('a transaction or script has written more than the log can hold'))
   }
+
+  readonly #writeUnit = (): void => this.#write()
 
   #writeSoon(): void {
     this.#timer ??= this.#parts.clock.after(WRITE_MS, () => {

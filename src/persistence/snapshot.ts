@@ -7,6 +7,7 @@
  */
 
 import type { Clock } from '../lib/clock.ts'
+import type { AtomicUnit } from '../model/atomic-unit.ts'
 import type { Entry } from '../model/entry.ts'
 import type { InvalidationRule } from '../model/invalidation-rule.ts'
 import { SLOT_COUNT } from '../model/slot.ts'
@@ -24,6 +25,7 @@ const PACE = 4
 const MAX_WAITING_BYTES = 2 * 1024 * 1024
 
 export interface LoggedStore {
+  readonly unit: AtomicUnit
   scanSlot(slot: number, from: number | null, visit: (entry: Entry) => boolean): number | null
   stats(): { readonly bytes: number }
   readonly rules: Iterable<InvalidationRule>
