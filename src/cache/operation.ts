@@ -134,9 +134,8 @@ export const Condition = codes('Condition', {
   /** There is an expiry, and the new one is earlier. */
   IfVolatileAndEarlier: 9,
   /**
-   * For REQUIRE: a read would return the version in `ms`, `counter` and `writer`, and a live entry
-   * if and only if the flag `Flag.WasLive` is set. The version of a deleted entry may have been
-   * forgotten since.
+   * For REQUIRE: the key still has the version in `ms`, `counter` and `writer`, which a GET with
+   * `Flag.Watch` has returned.
    */
   IfUnchanged: 10,
   /**
@@ -159,8 +158,8 @@ export const Flag = flags('Flag', {
   NoValue: 2,
   /** Does not count as an access for eviction. */
   NoTouch: 4,
-  /** For `Condition.IfUnchanged`: the key had a live entry. */
-  WasLive: 8,
+  /** For GET with `NoValue`: a key without a value gets a version too (`store/missing-keys.ts`). */
+  Watch: 8,
   /** For SET and DELETE: its script or transaction has read the key. */
   AfterRead: 16,
   /** Also returns collections, as they are stored. Without it, they are a `WRONG_TYPE`. */
@@ -360,8 +359,7 @@ export interface Outcome {
   readonly token: Version | null
   /**
    * The version of the key after the operation, also of a deleted one. `ms` is 0 if it is unknown.
-   * With `existed`, it shows whether a key has changed: see `Condition.IfUnchanged`. A GET sets it
-   * only with the flag `Flag.NoValue` or `Flag.NoTouch`, or if it found an entry.
+   * A GET sets it only with the flag `Flag.NoValue` or `Flag.NoTouch`, or if it found an entry.
    */
   readonly ms: number
   readonly counter: number

@@ -72,3 +72,11 @@ export const MAX_PREFIX_RULES = 3000
 /** The number of invalidation rules for tags that are kept. Higher: more memory on the heap. */
 export const KEPT_TAG_RULES = 50_000
 export const MAX_TAG_RULES = 100_000
+
+// WATCH.
+
+/**
+ * The version of a missing key is kept until at least this many others were watched. Higher: more
+ * memory on the heap. Lower: a transaction that takes long is aborted without a change.
+ */
+export const KEPT_MISSING_KEYS = 30_000

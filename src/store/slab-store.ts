@@ -45,6 +45,7 @@ import { NO_KEY, RandomKeySampler, UNFINISHED } from './indexes/random-key.ts'
 import { InvisibleEntries, prefixOfDatabase } from './invisible-entries.ts'
 import { MAX_KEY_BYTES, MAX_VALUE_BYTES } from './memory/record-layout.ts'
 import { UNIT_BYTES } from './memory/segments.ts'
+import { MissingKeys } from './missing-keys.ts'
 import { NewestStamps } from './newest-stamps.ts'
 import {
   KEPT_SHARE,
@@ -91,6 +92,7 @@ export class SlabStore implements Store {
   readonly unit: AtomicUnit = new AtomicUnit()
   readonly hits: KeySampler = new KeySampler()
   readonly misses: KeySampler = new KeySampler()
+  readonly missing: MissingKeys = new MissingKeys((key) => this.#indexes.hashOf(key, 0, key.length))
   readonly #random: Random
   readonly #indexes: Indexes
   readonly #eviction: EvictionRanking
@@ -286,6 +288,8 @@ export class SlabStore implements Store {
     if (entry.keyEnd - entry.keyStart > MAX_KEY_BYTES || entry.valueEnd - entry.valueStart > MAX_VALUE_BYTES)
       return 'full'
     if (entry.tagsLength > 0 && this.#indexes.tagRules.covers(entry)) return this.apply(endOf(entry), nowMs, slot)
+    if (!this.missing.isUnused && !entry.tombstone && (old === 0 || !records.isLive(old, nowMs)))
+      this.missing.created(hash)
     // A value that was changed in place is not copied.
     const hasValue = old !== 0 && records.hasValue(old, entry)
     let source = hasValue ? entry : this.#outside(entry)

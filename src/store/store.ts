@@ -21,6 +21,7 @@ import type { RequestBatch } from '../model/request-batch.ts'
 import type { StoreLog } from '../model/store-log.ts'
 import type { TagRule } from '../model/tags.ts'
 import type { Stamp, Version } from '../model/version.ts'
+import type { MissingKeys } from './missing-keys.ts'
 import type { TagRules } from './tag-rules.ts'
 
 /** Why an entry was removed without a newer version. */
@@ -252,6 +253,9 @@ export interface Store {
    * removed yet count. O(1).
    */
   slotLive(slot: number, database: number): number
+
+  /** The versions of watched keys without a value. `apply` ends them. */
+  readonly missing: Pick<MissingKeys, 'versionOf' | 'watch'>
 
   /** False if no key of the slot has a lease. O(1). */
   mayHaveLeases(slot: number): boolean

@@ -2,7 +2,7 @@
 import { Entry, NEVER } from '../../model/entry.ts'
 import { EntryHandle } from '../../model/entry-handle.ts'
 import type { Version } from '../../model/version.ts'
-import { Condition, Flag, type Operation } from '../operation.ts'
+import { Condition, type Operation } from '../operation.ts'
 
 /** The result of a lookup. Reused, and valid until the store changes. */
 export class KeyState {
@@ -39,13 +39,14 @@ export class KeyState {
 
 /**
  * Whether the condition of an operation holds. `newExpiryMs` is the expiry that EXPIRE would set.
- * `lease` is the token of the key's valid lease, which only `Condition.IfLease` needs.
+ * `other` is a version that is not in the entry: the token of the key's valid lease for
+ * `Condition.IfLease`, and the version of a missing key for `Condition.IfUnchanged`.
  */
 export function conditionHolds(
   operation: Operation,
-  { found, known, live }: KeyState,
+  { found, live }: KeyState,
   newExpiryMs: number,
-  lease: Version | null,
+  other: Version | null,
 ): boolean {
   switch (operation.condition) {
     case Condition.Always:
@@ -61,7 +62,7 @@ export function conditionHolds(
     case Condition.IfEqual:
       return live && hasValue(found, operation)
     case Condition.IfLease:
-      return lease !== null && isVersion(lease, operation)
+      return other !== null && isVersion(other, operation)
     case Condition.IfPersistent:
       return live && found.expiresAtMs === NEVER
     case Condition.IfVolatile:
@@ -73,7 +74,7 @@ export function conditionHolds(
     case Condition.IfVolatileAndEarlier:
       return live && found.expiresAtMs !== NEVER && lastingUntil(newExpiryMs) < found.expiresAtMs
     case Condition.IfUnchanged:
-      return live === ((operation.flags & Flag.WasLive) !== 0) && (!known || isVersion(found, operation))
+      return live ? isVersion(found, operation) : other !== null && isVersion(other, operation)
     default:
       return false
   }

@@ -47,7 +47,7 @@ import { basisOf, KeysRead, setCreation } from './write-basis.ts'
 /** The store, or the entries of a transaction over several slots. */
 type Entries = Pick<
   Store,
-  'get' | 'peek' | 'describe' | 'hasRoom' | 'isOverdrawn' | 'unit' | 'rules' | 'tagRules' | 'mayHaveLeases'
+  'get' | 'peek' | 'describe' | 'hasRoom' | 'isOverdrawn' | 'unit' | 'rules' | 'tagRules' | 'mayHaveLeases' | 'missing'
 >
 
 /** Whether a write was executed without an error, and whether anything was written. */
@@ -57,7 +57,7 @@ export interface Effect {
 }
 
 /** Receives the writes. */
-type Writes = Pick<SlotOwnership, 'write' | 'mayMerge' | 'mayBeBehind'>
+type Writes = Pick<SlotOwnership, 'write' | 'mayMerge' | 'mayBeBehind' | 'term'>
 
 /** Longer entries that an operation returns and replaces get memory of their own. */
 const OLD_BYTES = 4096
@@ -270,8 +270,13 @@ export class OperationRunner {
   #meetsCondition(operation: Operation, state: KeyState, newExpiryMs: number = NEVER): boolean {
     const { condition } = operation
     if (condition === Condition.Always) return true
-    const lease = condition === Condition.IfLease ? this.#leases.tokenOf(operation.keyBytes(), state.stored) : null
-    return conditionHolds(operation, state, newExpiryMs, lease)
+    const other =
+      condition === Condition.IfLease
+        ? this.#leases.tokenOf(operation.keyBytes(), state.stored)
+        : condition === Condition.IfUnchanged
+          ? this.#store.missing.versionOf(operation.keyBytes(), this.#ownership.term(state.slot))
+          : null
+    return conditionHolds(operation, state, newExpiryMs, other)
   }
 
   #read(operation: Operation, slot: number): Outcome {
@@ -281,12 +286,17 @@ export class OperationRunner {
     const result = this.#result.clear()
     const state = this.#lookUp(operation, slot)
     const found = state.found
-    if (!state.live) return result
+    if (!state.live) return (flags & Flag.Watch) === 0 ? result : this.#watchMissing(operation, slot)
     if ((flags & Flag.NoTouch) === 0) this.#store.get(key, keyStart, keyEnd, state.nowMs, found)
     if (isCollection(found.kind) && (flags & (Flag.NoValue | Flag.AnyType)) === 0) return this.#fail('WRONG_TYPE')
     result.entry = found
     if ((flags & Flag.NoValue) !== 0) found.setValue(NO_BYTES)
     return result
+  }
+
+  #watchMissing(operation: Operation, slot: number): Outcome {
+    const unused = { ...this.#hybrid.next(), writer: this.#name() }
+    return this.#result.versionOf(this.#store.missing.watch(operation.keyBytes(), this.#ownership.term(slot), unused))
   }
 
   #set(operation: Operation, state: KeyState): Outcome {

@@ -8,6 +8,7 @@
 import { AtomicUnit } from '../../model/atomic-unit.ts'
 import { Entry } from '../../model/entry.ts'
 import { slotOf } from '../../model/slot.ts'
+import type { Version } from '../../model/version.ts'
 import type { EntryInfo, Store } from '../../store/index.ts'
 import type { SlotOwnership } from '../ownership.ts'
 import type { Locked } from '../remote/call-table.ts'
@@ -17,8 +18,8 @@ const ENTRY_OVERHEAD_BYTES = 64
 
 export class LockedEntries
   implements
-    Pick<Store, 'get' | 'peek' | 'describe' | 'hasRoom' | 'isOverdrawn' | 'unit' | 'rules' | 'tagRules'>,
-    Pick<SlotOwnership, 'write' | 'mayMerge' | 'mayBeBehind'>
+    Pick<Store, 'get' | 'peek' | 'describe' | 'hasRoom' | 'isOverdrawn' | 'unit' | 'rules' | 'tagRules' | 'missing'>,
+    Pick<SlotOwnership, 'write' | 'mayMerge' | 'mayBeBehind' | 'term'>
 {
   /** By key, as latin1. */
   readonly #entries = new Map<string, Entry>()
@@ -27,6 +28,12 @@ export class LockedEntries
   readonly unit: AtomicUnit = new AtomicUnit()
   /** For each primary that is full: the size of its entries, and its slots. */
   readonly #full: { readonly bytes: number; readonly slots: ReadonlySet<number> }[] = []
+  readonly #missing = new Map<string, Version>()
+  /** Only the primary of a key can give it a version that lasts. */
+  readonly missing: Store['missing'] = {
+    versionOf: (key) => this.#missing.get(key.toString('latin1')) ?? null,
+    watch: (_key, _term, unused) => unused,
+  }
   readonly rules: Store['rules']
   readonly tagRules: Store['tagRules']
   readonly #ownership: Pick<SlotOwnership, 'mayMerge'>
@@ -47,6 +54,11 @@ export class LockedEntries
     return this.#behind.has(slot)
   }
 
+  /** The primaries have compared the terms of missing keys. */
+  term(): null {
+    return null
+  }
+
   get hasWrites(): boolean {
     return this.#written.size > 0
   }
@@ -65,7 +77,8 @@ export class LockedEntries
   }
 
   /** The response of the primary of `keys`. Its entries own their bytes. */
-  addLocked({ entries, leases, behind, isFull }: Locked, keys: readonly Buffer[]): void {
+  addLocked({ entries, leases, missing, behind, isFull }: Locked, keys: readonly Buffer[]): void {
+    for (const { key, ...version } of missing) this.#missing.set(key.toString('latin1'), version)
     if (isFull)
       this.#full.push({ bytes: valueBytesOf([...entries, ...leases]), slots: new Set(keys.map((key) => slotOf(key))) })
     for (const slot of behind) this.#behind.add(slot)

@@ -126,8 +126,12 @@ export class SlotLocks {
     const entries = keys.flatMap(copyOf)
     // Writes of the transaction check and end the leases of their keys.
     const leases = keys.flatMap((key) => (store.mayHaveLeases(slotOf(key)) ? copyOf(leaseKey(key)) : []))
+    const missing = keys.flatMap((key) => {
+      const version = store.missing.versionOf(key, ownership.term(slotOf(key)))
+      return version === null ? [] : [{ key, ...version }]
+    })
     const behind = [...slots].filter((slot) => ownership.mayBeBehind(slot))
-    if (bytes <= MAX_LOCKED_BYTES) respond({ entries, leases, behind, isFull })
+    if (bytes <= MAX_LOCKED_BYTES) respond({ entries, leases, missing, behind, isFull })
     else {
       this.#release(id)
       respond(

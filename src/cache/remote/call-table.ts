@@ -152,6 +152,8 @@ export const WAIT = call(
 const locked = struct({
   entries: list(u32, entry),
   leases: list(u32, entry),
+  /** The versions of watched keys without a value. */
+  missing: list(u32, struct({ key: block, ms: u48, counter: u16, writer: text })),
   /** The slots in which the primary may be behind. */
   behind: list(u32, u16),
   /** The primary has no memory for a further value. */

@@ -178,10 +178,10 @@ matrix('require', { 'if absent': Condition.IfAbsent }, function* (change) {
 for (const state of Object.keys(STATES)) {
   test(`REQUIRE with an unchanged key in the state "${state}" holds until the key is written or expires`, () => {
     const demand = (pair: Pair): Operation => {
-      const { existed, ms, counter, writer } = pair.run(getOf('a', { flags: Flag.NoValue })) as Told
+      const { existed, ms, counter, writer } = pair.run(getOf('a', { flags: Flag.NoValue | Flag.Watch })) as Told
+      if (!existed) pair.model.missing.set('a', { ms, counter, writer })
       return operationOf(Op.Require, 'a', '', {
         condition: Condition.IfUnchanged,
-        flags: existed ? Flag.WasLive : 0,
         ms,
         counter,
         writer,
@@ -316,7 +316,6 @@ test('random transactions match the model, including conditions and skipped oper
   const demands = fc.record({
     skipCount: fc.nat(3),
     condition: fc.constantFrom(Condition.IfAbsent, Condition.IfUnchanged),
-    flags: fc.constantFrom(0, Flag.WasLive),
   })
   const parts = fc.oneof({ weight: 4, arbitrary: steps }, { weight: 1, arbitrary: fc.tuple(steps, demands) })
   fc.assert(
@@ -328,8 +327,8 @@ test('random transactions match the model, including conditions and skipped oper
           pair.clock.advance(300)
           const list = transaction.map((part) => {
             if (!Array.isArray(part)) return nameVersion(pair, part)
-            const [step, { skipCount, condition, flags }] = part
-            const demand = operationOf(Op.Require, step.operation.key, '', { condition, flags, skipCount })
+            const [step, { skipCount, condition }] = part
+            const demand = operationOf(Op.Require, step.operation.key, '', { condition, skipCount })
             return nameVersion(pair, { ...step, operation: demand })
           })
           pair.transact(list)

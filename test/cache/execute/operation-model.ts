@@ -52,6 +52,8 @@ type Plan =
 
 export class OperationModel {
   readonly known = new Map<string, Known>()
+  /** The versions of watched keys that have had no value since. */
+  readonly missing = new Map<string, Version>()
   readonly #maxValueBytes: number
 
   constructor(maxValueBytes: number) {
@@ -101,7 +103,7 @@ export class OperationModel {
   }
 
   #get({ flags }: Operation, key: string, live: Known | null, before: Version): Expected {
-    const said = (flags & (Flag.NoValue | Flag.NoTouch)) !== 0 || live !== null
+    const said = ((flags & (Flag.NoValue | Flag.NoTouch)) !== 0 && (flags & Flag.Watch) === 0) || live !== null
     const entry = live === null ? null : { ...shown(key, live), ...((flags & Flag.NoValue) !== 0 ? { value: '' } : {}) }
     return {
       ...unwritten(live, before, { entry, entryVersion: entry === null ? null : before }),
@@ -202,16 +204,13 @@ export class OperationModel {
       case Condition.IfVolatileAndEarlier:
         return live !== null && live.expiresAtMs !== NEVER && newMs < oldMs
       case Condition.IfUnchanged:
-        // An unknown key was never written, or its tombstone was purged.
-        return (
-          (!this.known.has(key) || named(this.versionOf(key))) &&
-          (live !== null) === ((operation.flags & Flag.WasLive) !== 0)
-        )
+        return live === null ? named(this.missing.get(key) ?? NOT_TOLD) : named(live.version)
     }
     throw new Error(`the model has no condition ${operation.condition}`)
   }
 
   #store(key: string, stored: Omit<Known, 'version' | 'tombstone'> | null): void {
+    if (stored !== null) this.missing.delete(key)
     if (stored !== null) this.known.set(key, { ...stored, tombstone: false, version: NOT_TOLD })
     else
       this.known.set(key, { value: '', kind: ValueKind.String, expiresAtMs: NEVER, tombstone: true, version: NOT_TOLD })

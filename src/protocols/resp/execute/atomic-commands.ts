@@ -3,12 +3,12 @@
  * the cache. For commands whose operations depend on earlier results, and for transactions with
  * such a command. If all keys are in one slot, the commands travel to its primary:
  *
- *     request   u8 2 | u8 protocol | u16 watches x (block key | u8 existed | u48 ms | u16 counter |
+ *     request   u8 2 | u8 protocol | u16 watches x (block key | u48 ms | u16 counter |
  *               text writer) | u32 commands x (u32 arguments x block)
  *     result    u8 0, or 1 if a watched key has changed | replies
  */
 import type { Cache, Execute } from '../../../cache/cache.ts'
-import { Condition, copyOutcome, Flag, Op, Operation } from '../../../cache/operation.ts'
+import { Condition, copyOutcome, Op, Operation } from '../../../cache/operation.ts'
 import { type ByteReader, ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
 import type { Logger } from '../../../lib/logger.ts'
 import { CacheError, type Done, ERRORS } from '../../../model/errors.ts'
@@ -95,10 +95,8 @@ export class AtomicCommands {
   serve(reader: ByteReader, cache: Cache, execute: Execute): Buffer {
     const protocol = reader.u8() as Protocol
     const watches: Watch[] = []
-    for (let left = reader.u16(); left > 0; left--) {
-      const [key, existed] = [reader.block(), reader.u8() === 1]
-      watches.push({ key, existed, ms: reader.u48(), counter: reader.u16(), writer: reader.text() })
-    }
+    for (let left = reader.u16(); left > 0; left--)
+      watches.push({ key: reader.block(), ms: reader.u48(), counter: reader.u16(), writer: reader.text() })
     const commands: { command: null; args: Arguments }[] = []
     for (let left = reader.u32(); left > 0; left--) {
       const args = new Arguments()
@@ -177,23 +175,16 @@ export function executeCommand(
 }
 
 /** A read of a watched key must return what it did at the time of WATCH. */
-export function requirement({ key, existed, ms, counter, writer }: Watch): Operation {
+export function requirement({ key, ms, counter, writer }: Watch): Operation {
   const operation = new Operation().reset(Op.Require).setKey(key).setVersion(ms, counter, writer)
   operation.isStored = true
   operation.condition = Condition.IfUnchanged
-  operation.flags = existed ? Flag.WasLive : 0
   return operation
 }
 
 function encodeCall({ protocol, watches, commands }: AtomicCall): Buffer {
   const request = new ByteWriter(256).u8(COMMANDS_REQUEST).u8(protocol).u16(watches.length)
-  for (const { key, existed, ms, counter, writer } of watches)
-    request
-      .block(key)
-      .u8(existed ? 1 : 0)
-      .u48(ms)
-      .u16(counter)
-      .text(writer)
+  for (const { key, ms, counter, writer } of watches) request.block(key).u48(ms).u16(counter).text(writer)
   request.u32(commands.length)
   for (const { args } of commands) {
     request.u32(args.count)

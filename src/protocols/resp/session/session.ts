@@ -24,7 +24,6 @@ import type { TrackedClient } from './tracked-client.ts'
 export interface Watch {
   /** The stored key, which includes the database. */
   readonly key: Buffer
-  readonly existed: boolean
   readonly ms: number
   readonly counter: number
   readonly writer: string

@@ -1,8 +1,9 @@
 /**
  * MULTI, EXEC, DISCARD, WATCH and UNWATCH. The executor queues and executes the commands.
  *
- * WATCH stores the version of each key. EXEC requires that the version is unchanged, and the
- * primary checks that within the transaction. So no client has to be notified of changes.
+ * WATCH stores the version of each key, also of a missing one. EXEC requires that the version is
+ * unchanged, and the primary checks that within the transaction. So no client has to be notified of
+ * changes.
  */
 import { Flag, Op, Operation } from '../../../../cache/operation.ts'
 import type { CacheError } from '../../../../model/errors.ts'
@@ -128,13 +129,12 @@ function watch(call: Call): void {
   }
   for (const key of keys) {
     const operation = new Operation().reset(Op.Get).setKey(key)
-    operation.flags = Flag.NoValue | Flag.NoTouch
+    operation.flags = Flag.NoValue | Flag.NoTouch | Flag.Watch
     cache.execute(operation, (error, outcome) => {
       if (outcome === null) failed ??= error
       else
         watches.push({
           key: operation.keyBytes(),
-          existed: outcome.existed,
           ms: outcome.ms,
           counter: outcome.counter,
           writer: outcome.writer,

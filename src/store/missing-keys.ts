@@ -1,0 +1,56 @@
+/**
+ * Missing keys: versions for keys that have no value, so that WATCH notices a value that came and
+ * went. Expiry, eviction, invalidation and the purge of a tombstone leave nothing in the store.
+ *
+ * The primary gives a missing key a version when a client watches it. The next value of the key
+ * ends this version. So does a new term of the slot, because another member may have had a value
+ * in between. A version that is forgotten never returns, so an error can only abort a transaction.
+ *
+ * Only the hash of a key is kept. The versions are in two generations. When the young one is full,
+ * it replaces the old one.
+ */
+import { compareStamps, type Stamp, type Version, ZERO_STAMP } from '../model/version.ts'
+import { KEPT_MISSING_KEYS } from './options.ts'
+
+interface Missing {
+  readonly version: Version
+  readonly term: Stamp
+}
+
+export class MissingKeys {
+  /** True until the first key is watched. Checked for every write. */
+  isUnused = true
+  readonly #hashOf: (key: Buffer) => number
+  /** By hash, as a signed integer, which needs no memory on the heap. */
+  #young = new Map<number, Missing>()
+  #old = new Map<number, Missing>()
+
+  constructor(hashOf: (key: Buffer) => number) {
+    this.#hashOf = hashOf
+  }
+
+  /** The version of a key that has had no value since `watch`, or `null`. */
+  versionOf(key: Buffer, term: Stamp | null): Version | null {
+    const hash = this.#hashOf(key) | 0
+    const missing = this.#young.get(hash) ?? this.#old.get(hash)
+    return missing !== undefined && compareStamps(missing.term, term ?? ZERO_STAMP) === 0 ? missing.version : null
+  }
+
+  /** Returns the version of a key without a value. If it has none, it gets the version `unused`. */
+  watch(key: Buffer, term: Stamp | null, unused: Version): Version {
+    const version = this.versionOf(key, term) ?? unused
+    if (this.#young.size >= KEPT_MISSING_KEYS) {
+      this.#old = this.#young
+      this.#young = new Map()
+    }
+    this.#young.set(this.#hashOf(key) | 0, { version, term: term ?? ZERO_STAMP })
+    this.isUnused = false
+    return version
+  }
+
+  /** The key with this hash gets a value. Allocates nothing. */
+  created(hash: number): void {
+    this.#young.delete(hash | 0)
+    this.#old.delete(hash | 0)
+  }
+}
