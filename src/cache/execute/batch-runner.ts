@@ -112,9 +112,10 @@ export class BatchRunner {
     return i
   }
 
-  /** False, without any change, if there is no memory or not yet. */
+  /** False, without any change, if there is no memory or not yet, or a lease may have to end. */
   #set(batch: OperationBatch, i: number, nowMs: number): boolean {
     const { buffer } = batch
+    if (this.#context.store.mayHaveLeases(batch.slot[i] as number)) return false
     if (!this.#largeWrites.mayBegin((batch.valueEnd[i] as number) - (batch.keyStart[i] as number))) return false
     const handle = this.#handle
     const entry = this.#written

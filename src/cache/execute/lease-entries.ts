@@ -36,7 +36,7 @@ export class LeaseEntries {
   tokenOf(key: Buffer, current: Version | null): Version | null {
     const lease = this.#peek(key)
     if (lease === null || !this.#isLive(lease)) return null
-    // Plain SETs, merges and invalidations do not look for leases.
+    // Merges and invalidations do not look for leases.
     if (current !== null && compareVersions(current, lease) > 0) return null
     return this.#store.rules.covers(key, 0, key.length, lease.ms, lease.counter) ? null : lease
   }

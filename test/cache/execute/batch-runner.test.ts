@@ -6,10 +6,19 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ClusterCache } from '../../../src/cache/cluster-cache.ts'
 import type { BatchResponses } from '../../../src/cache/execute/batch-runner.ts'
-import { ExpiryMode, IS_OPERATION, Op, type Operation, OperationBatch } from '../../../src/cache/operation.ts'
+import {
+  Condition,
+  ExpiryMode,
+  IS_OPERATION,
+  Op,
+  type Operation,
+  OperationBatch,
+} from '../../../src/cache/operation.ts'
 import { SeededRandom } from '../../../src/lib/random.ts'
+import { Entry } from '../../../src/model/entry.ts'
 import { BATCH_CAPACITY, NO_VALUE } from '../../../src/model/request-batch.ts'
 import { slotOf } from '../../../src/model/slot.ts'
+import type { Version } from '../../../src/model/version.ts'
 import type { StoreOptions } from '../../../src/store/index.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { singleMemberInfo } from '../../support/fake-topology.ts'
@@ -197,6 +206,20 @@ test('a batch executes operations between reads and writes, and stops before one
   assert.equal(answers, ['OK', '1: 7', '7'])
   const { getsTotal, setsTotal, otherOperationsTotal } = one.cache.stats()
   assert.equal({ getsTotal, setsTotal, otherOperationsTotal }, { getsTotal: 1, setsTotal: 1, otherOperationsTotal: 1 })
+})
+
+test('a SET ends the lease of its key for good, also if its value is evicted', () => {
+  const one = setting()
+  let token: Version | null = null
+  one.cache.execute(operationOf(Op.Lease, 'k').setExpiry(ExpiryMode.In, 1000), (_error, outcome) => {
+    token = outcome?.token ?? null
+  })
+  assert.ok(token)
+  if (execute(one, [['k', 'new']]).executed === 0) oneByOne(one, [['k', 'new']])
+  const [key, found] = [Buffer.from('k'), new Entry()]
+  assert.ok(one.member.store.peek(key, 0, 1, found) && one.member.store.drop(key, 0, 1, found))
+  one.cache.execute(setOf('k', 'outdated', { condition: Condition.IfLease, ...(token as Version) }), () => {})
+  assert.equal(oneByOne(one, [['k']]), [null])
 })
 
 test('a large value ends a batch, so that the caller checks its time slice', () => {
