@@ -70,7 +70,9 @@ export class ClusterCache {
     this.context = context
     this.topology = new ClusterTopology(context, clusterInfo)
     this.#ownership = ownership
-    this.#operations = new OperationRunner(store, ownership, hybrid, name, limits.maxValueBytes)
+    this.#operations = new OperationRunner(store, ownership, hybrid, name, limits.maxValueBytes, (key) =>
+      clusterInfo.removalOf(key),
+    )
     this.#largeWrites = new LargeWrites(context)
     this.check = new OperationCheck(context)
     const runs = (counters: Counters): BatchRunner =>

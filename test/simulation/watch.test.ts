@@ -1,9 +1,10 @@
-/** WATCH notices every value of a key that was missing, however the value has disappeared. */
+/** A key that came and went has changed, however its value has disappeared. */
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
 import { slotOf } from '../../src/model/slot.ts'
+import { setOf } from '../support/operations.ts'
 import { rounds } from '../support/rounds.ts'
 import { type Say, SimulatedResp } from '../support/simulated-resp.ts'
 
@@ -108,6 +109,27 @@ test('a value that came and went at another primary aborts EXEC, also after the 
     run.stop('jackdaw-1', () => {})
     await scene.advance(10_000)
     for (const [key, say] of watchers) assert.is(await executes(say, 'PING'), !moved.includes(key), key)
+  } finally {
+    await scene.close()
+  }
+})
+
+test('a SET that is repeated does not replace a later value that has expired', async () => {
+  const scene = new SimulatedResp({ nodes: 1, seed: 3 })
+  try {
+    const { cache } = scene.run.instance('jackdaw-0').node
+    const say = await scene.connect('jackdaw-0')
+    const repeat = (key: string, firstSentMs: number): string => {
+      let code = 'written'
+      cache.execute(Object.assign(setOf(key, 'first'), { firstSentMs }), (error, _) => (code = error?.code ?? code))
+      return code
+    }
+    await say('SET earlier v PX 50')
+    await scene.advance(5000)
+    const sentMs = cache.nowMs
+    await say('SET later v PX 50')
+    await scene.advance(1500)
+    assert.equal([repeat('earlier', sentMs), repeat('later', sentMs)], ['written', 'OUTCOME_UNKNOWN'])
   } finally {
     await scene.close()
   }

@@ -24,6 +24,7 @@ import type { EntryHandle } from '../../model/entry-handle.ts'
 import type { ErrorCode } from '../../model/errors.ts'
 import { type HybridClock, raiseAbove } from '../../model/hybrid-clock.ts'
 import { EVENT_NEW_KEY, EventCode } from '../../model/key-event.ts'
+import { PRECISION_MS, type Removal } from '../../model/removal-reason.ts'
 import { slotOf } from '../../model/slot.ts'
 import { setTagStamp } from '../../model/tags.ts'
 import type { Store } from '../../store/index.ts'
@@ -68,6 +69,7 @@ export class OperationRunner {
   readonly #hybrid: HybridClock
   readonly #name: () => string
   readonly #maxValueBytes: number
+  readonly #removalOf: (key: Buffer) => Removal
   readonly #leases: LeaseEntries
   /** The lookup of the current key. A batch fills it before `runFound`. */
   readonly state: KeyState = new KeyState()
@@ -82,7 +84,16 @@ export class OperationRunner {
   readonly #returned = new Entry()
   readonly #delta = new Delta()
 
-  constructor(store: Entries, ownership: Writes, hybrid: HybridClock, name: () => string, maxValueBytes: number) {
+  /** `removalOf` knows of entries that have left the store without a tombstone. */
+  constructor(
+    store: Entries,
+    ownership: Writes,
+    hybrid: HybridClock,
+    name: () => string,
+    maxValueBytes: number,
+    removalOf: (key: Buffer) => Removal = () => ({ reason: null, ms: 0 }),
+  ) {
+    this.#removalOf = removalOf
     this.#store = store
     this.#ownership = ownership
     this.#hybrid = hybrid
@@ -231,7 +242,12 @@ export class OperationRunner {
   #mayUndo(operation: Operation, { found, known, live }: KeyState): boolean {
     const { code, key, keyStart, keyEnd, firstSentMs } = operation
     if (code === Op.Delete) return live && found.ms > firstSentMs
-    if (!known) return this.#store.rules.latestMs(key, keyStart, keyEnd) > firstSentMs
+    if (!known) {
+      // A later write may have expired or been evicted since.
+      const { reason, ms } = this.#removalOf(operation.keyBytes())
+      if ((reason === 'expired' || reason === 'evicted') && ms + PRECISION_MS > firstSentMs) return true
+      return this.#store.rules.latestMs(key, keyStart, keyEnd) > firstSentMs
+    }
     const isOwn =
       live &&
       found.createdMs === AT_VERSION &&
