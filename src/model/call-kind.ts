@@ -38,6 +38,8 @@ export const CallKind = {
   TagRules: 13,
   /** Returns which slots the receiver confirms to their primary, and the voters that it knows. */
   ConfirmSlots: 17,
+  /** Keys that the sender evicted before a merge. Returns the slots that the receiver applied. */
+  EvictedKeys: 18,
 
   // Requests that are forwarded to the primary of their slot, by `cache/remote/`.
 

@@ -37,6 +37,7 @@ import type { DigestCheck, ReplicaStatus } from './stream/frames.ts'
 import { closeOnMalformed } from './stream/link-guard.ts'
 import { type ReceiverEvents, ReplicationReceiver } from './stream/receiver.ts'
 import type { SlotStreams } from './stream/slot-streams.ts'
+import type { EvictedKeys } from './tombstones/evicted-keys.ts'
 import type { PurgeWatermarks } from './tombstones/purge-watermark.ts'
 
 export interface LocalReplicaParts {
@@ -44,6 +45,7 @@ export interface LocalReplicaParts {
   readonly streams: SlotStreams
   readonly transfer: OwnershipTransfer
   readonly watermarks: Pick<PurgeWatermarks, 'onDeposed' | 'onPurged' | 'discardBelowWatermark'>
+  readonly evictedKeys: Pick<EvictedKeys, 'add'>
 }
 
 /** A request for a whole entry. */
@@ -159,13 +161,14 @@ export class LocalReplicas implements ReceiverEvents {
     return slots
   }
 
-  dropped(entry: Entry): void {
+  dropped(entry: Entry, mayBeMissed: boolean): void {
     const { store, table, replicaDropped } = this.#context
     const { key, keyStart, keyEnd } = entry
     const slot = slotOf(key, keyStart, keyEnd)
     const isSame = store.peek(key, keyStart, keyEnd, this.#found) && compareVersions(this.#found, entry) === 0
     // The primary may crash before it reports its new watermark.
     if (isSame && this.#found.tombstone) this.#parts.watermarks.onPurged(entry, slot)
+    if (mayBeMissed) this.#parts.evictedKeys.add(entry, slot)
     this.#endRequest(entry)
     // The primary also removes entries that it has only seen in another copy, before their merge.
     if (!isSame || table.needsMerge(slot)) return

@@ -275,6 +275,13 @@ export const RESTORED_ENTRIES_PER_REVIEW = 20_000
 export const UNASSIGNED_COPY_MS = 15_000
 /** A longer interval between two reviews counts as a silence. Above `REVIEW_MS`. */
 export const CONTACT_GAP_MS = 1500
+/**
+ * Size of a slot's filter of evicted keys, the same on all members. With 128, each such key evicts
+ * one in 1,024 other entries of its slot at the new owner. Higher: fewer misses, more memory.
+ */
+export const EVICTED_FILTER_BYTES = 128
+/** Filters in one call. The owner reads all entries of their slots. Higher: longer pauses. */
+export const EVICTED_SLOTS_PER_CALL = 16
 
 /**
  * Interval in which rules for tags are passed on. Observers get a reset if a rule is not applied

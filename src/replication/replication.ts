@@ -55,6 +55,7 @@ import { encodeSnapshotAck, readSnapshotMessage } from './stream/snapshot.ts'
 import { CopyMerge } from './sync/copy-merge.ts'
 import { FailoverFetch } from './sync/failover-fetch.ts'
 import { TagRuleSync } from './sync/tag-rule-sync.ts'
+import { EvictedKeys } from './tombstones/evicted-keys.ts'
 import { ExpiryTombstones } from './tombstones/expiry-tombstones.ts'
 import { PurgeWatermarks } from './tombstones/purge-watermark.ts'
 
@@ -79,6 +80,7 @@ export class Replication {
   readonly #tagRules: TagRuleSync
   readonly #watermarks: PurgeWatermarks
   readonly #expiryTombstones: ExpiryTombstones
+  readonly #evictedKeys: EvictedKeys
   readonly #localReplicas: LocalReplicas
   readonly #copyMerge: CopyMerge
   readonly #failoverFetch: FailoverFetch
@@ -121,6 +123,9 @@ export class Replication {
         this.#localReplicas.statusChanged()
       },
       onDeposed: (slot, by) => this.#stepDown(slot, by),
+      onFailover: (slot, by) => {
+        if (by.name !== options.self().name) this.#evictedKeys.onFailover(slot, this.#watermarks.contactMs(by))
+      },
     })
     this.#changes = new ChangeStream({
       ...options,
@@ -147,7 +152,8 @@ export class Replication {
     const transfer = new OwnershipTransfer(context, replicas, streams)
     const routingTables = new RoutingTableBroadcast(context, transfer)
     const watermarks = new PurgeWatermarks(context, replicas, streams, routingTables)
-    const localReplicas = new LocalReplicas(context, { replicas, streams, transfer, watermarks })
+    const evictedKeys = new EvictedKeys(context, replicas, this)
+    const localReplicas = new LocalReplicas(context, { replicas, streams, transfer, watermarks, evictedKeys })
     const failoverFetch = new FailoverFetch(context, { replicas, watermarks, localReplicas })
     this.#streams = streams
     this.#replicas = replicas
@@ -156,6 +162,7 @@ export class Replication {
     this.#routingTables = routingTables
     this.#watermarks = watermarks
     this.#expiryTombstones = new ExpiryTombstones(context, replicas)
+    this.#evictedKeys = evictedKeys
     this.#localReplicas = localReplicas
     this.#copyMerge = new CopyMerge(context, { replicas, streams, watermarks })
     this.#failoverFetch = failoverFetch
@@ -251,9 +258,9 @@ export class Replication {
     return this.#fence.wasPaused
   }
 
-  /** Whether this member's copy may have entries that the owner of the slot lacks. */
+  /** Whether this member's copy may have writes that the owner of the slot lacks. */
   needsMerge(slot: number): boolean {
-    return this.#table.needsMerge(slot)
+    return this.#table.needsMerge(slot) || this.#evictedKeys.isPending(slot)
   }
 
   /** Maximum age of this member's copy in ms. Infinite if it is not in sync, or while fenced. */
@@ -365,6 +372,7 @@ export class Replication {
   /** The store has removed an entry. If this member is its primary, the replicas remove it too. */
   onEntryDropped(entry: Entry, slot: number, evicted: boolean): void {
     if (entry.tombstone) this.#watermarks.onPurged(entry, slot)
+    const mayBeMissed = evicted && this.#evictedKeys.onEvicted(entry, slot)
     if (!this.#table.isPrimary(slot)) {
       // Only a full store removes entries of a replica by itself.
       this.#localReplicas.noteEviction()
@@ -376,7 +384,7 @@ export class Replication {
     if (evicted && !entry.tombstone && this.mayMerge && this.#watermarks.onPurged(entry, slot))
       this.#replicas.writeWatermark(slot)
     if (entry.tombstone || evicted || !this.#expiryTombstones.onExpired(entry, slot))
-      this.#replicas.writeDrop(entry, slot)
+      this.#replicas.writeDrop(entry, slot, mayBeMissed)
   }
 
   /** A tag of the entry was invalidated. As for prefixes, there is no keyspace notification. */
@@ -470,7 +478,8 @@ export class Replication {
 
   /** Whether everything that can be transferred has been transferred. */
   isDrained(): boolean {
-    if (this.#table.primaries + this.#table.migrating === 0 && !this.#copyMerge.isPending) return true
+    const isMerged = !this.#copyMerge.isPending && !this.#evictedKeys.isAnyPending
+    if (this.#table.primaries + this.#table.migrating === 0 && isMerged) return true
     const self = this.#context.self().name
     // Members that are stopping or stopped accept nothing. A crashed member may return in time.
     return this.#view.ring.names.every(
@@ -517,6 +526,7 @@ export class Replication {
       this.#localReplicas.markSilentOutOfSync(nowMs)
       this.#copyMerge.review()
       this.#watermarks.review()
+      this.#evictedKeys.review()
       if (!this.#fence.isFenced)
         this.#context.checkpoints.review(nowMs, this.#view, this.#streams, this.#context.watermarks)
       this.#replaceMinorityTerms(nowMs)

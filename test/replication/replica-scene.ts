@@ -38,6 +38,7 @@ export class Scene {
     routesChanged: () => {},
     publicationChanged: () => {},
     onDeposed: () => {},
+    onFailover: () => {},
   })
   readonly localReplicas: LocalReplicas
   readonly copyMerge: CopyMerge
@@ -69,7 +70,8 @@ export class Scene {
     const streams = new SlotStreams(context)
     const transfer = new OwnershipTransfer(context, replicas, streams)
     const watermarks = { onDeposed: () => {}, onPurged: () => false, discardBelowWatermark: () => 0 }
-    this.localReplicas = new LocalReplicas(context, { replicas, streams, transfer, watermarks })
+    const evictedKeys = { add: () => {} }
+    this.localReplicas = new LocalReplicas(context, { replicas, streams, transfer, watermarks, evictedKeys })
     this.copyMerge = new CopyMerge(context, {
       replicas: { snapshotSender: ({ name }) => this.#snapshotsTo(name) },
       streams,

@@ -18,6 +18,7 @@ import { PROTOCOL_MAX, PROTOCOL_MIN } from '../../src/model/peer-protocol.ts'
 import { SlotSet } from '../../src/model/slot-set.ts'
 import { ZERO_STAMP } from '../../src/model/version.ts'
 import { encodePurgeWatermarks } from '../../src/replication/core/watermark-table.ts'
+import { EVICTED_FILTER_BYTES } from '../../src/replication/options.ts'
 import type { Channel, MessageStream } from '../../src/transport/transport.ts'
 import { CHANNELS } from '../../src/transport/transport.ts'
 import type { Cluster, Instance } from '../support/cluster.ts'
@@ -191,6 +192,7 @@ function rareMessages(instance: Instance): [number, Buffer][] {
     [CallKind.TransferStatus, Buffer.from([0, 0, 0, 1])],
     [CallKind.FetchSlots, fetchRequest.toBuffer()],
     [CallKind.MayDeleteCopy, messages.encodeSlotSet(slots)],
+    [CallKind.EvictedKeys, new ByteWriter().u16(1).u48(ms).raw(Buffer.alloc(EVICTED_FILTER_BYTES, 1)).toBuffer()],
     [CallKind.Terms, messages.encodeTerms(new ByteWriter(), new Map([[term, slots]])).toBuffer()],
   ]
 }

@@ -60,6 +60,8 @@ export interface SlotTableEvents {
    * the slot.
    */
   onDeposed(slot: number, by: Term): void
+  /** The slot has a term that its known owner has not passed on. */
+  onFailover(slot: number, by: Term): void
 }
 
 /** One process of a member, and the slots whose highest known term it has. */
@@ -357,8 +359,10 @@ export class SlotTable {
   #setTerm(slot: number, term: Term): void {
     const before = this.term(slot)
     this.#terms[slot] = term
-    if (before !== null && !sameTerm(before, term) && !sameProcess(before, term.from ?? null))
+    if (before !== null && !sameTerm(before, term) && !sameProcess(before, term.from ?? null)) {
       this.#failedOverMs[slot] = this.#events.nowMs()
+      this.#events.onFailover(slot, term)
+    }
     if (before === null) this.unowned.delete(slot)
     else if (sameProcess(before, term)) return
     else {

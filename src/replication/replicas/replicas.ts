@@ -185,9 +185,10 @@ export class Replicas {
     if (this.#context.store.peek(key, keyStart, keyEnd, stored, slot)) replica.writeEntry(stored)
   }
 
-  writeDrop(entry: Entry, slot: number): void {
+  /** `mayBeMissed`: the entry was evicted, and some copy may have an older one. */
+  writeDrop(entry: Entry, slot: number, mayBeMissed: boolean = false): void {
     for (const sender of this.#bySlot[slot] as readonly ReplicationSender[])
-      sender.write((frames) => frames.drop(entry))
+      sender.write((frames) => frames.drop(entry, mayBeMissed))
   }
 
   /** Sends the purge watermark of a slot to its replicas, which may have to take over. */

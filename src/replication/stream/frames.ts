@@ -134,10 +134,11 @@ export class FrameWriter {
     this.#end(at)
   }
 
-  drop(entry: Entry): void {
+  drop(entry: Entry, mayBeMissed: boolean): void {
     const at = this.#begin(FrameType.Drop)
     encodeStamp(this.#writer, entry).text(entry.writer)
     this.#writer.u16(entry.keyEnd - entry.keyStart).raw(entry.key, entry.keyStart, entry.keyEnd)
+    this.#writer.u8(mayBeMissed ? 1 : 0)
     this.#end(at)
   }
 

@@ -47,7 +47,7 @@ export interface ReceiverEvents {
   delta(receiver: ReplicationReceiver, entry: Entry, delta: Delta): number
   /** Calls `apply`, which applies the frames of an atomic unit. */
   unit(apply: () => void): void
-  dropped(entry: Entry): void
+  dropped(entry: Entry, mayBeMissed: boolean): void
   /** A client has read the entry at the primary. Only its key is set. */
   touched(entry: Entry): void
   follow(receiver: ReplicationReceiver, term: Term, slots: SlotSet, fresh: boolean): void
@@ -240,7 +240,7 @@ export class ReplicationReceiver {
         this.#entry.setVersion(body.u48(), body.u16(), body.text())
         const length = body.u16()
         const start = body.skip(length)
-        this.#events.dropped(this.#entry.setKey(body.buffer, start, start + length))
+        this.#events.dropped(this.#entry.setKey(body.buffer, start, start + length), body.u8() === 1)
         break
       }
       case FrameType.Follow: {

@@ -7,7 +7,7 @@
  * it follows a primary, sends entries, or takes over. It keeps its tombstones.
  *
  * While another member may have entries to merge, an entry that the primary evicts counts as a
- * purged tombstone.
+ * purged tombstone. If the primary has to give up the slot instead, see `evicted-keys.ts`.
  *
  * The other side of a partition may also have changed a value after its deletion. A copy from there
  * discards the entries that were created at or below the watermark.
@@ -134,9 +134,14 @@ export class PurgeWatermarks {
    * that this member has not seen since their last contact.
    */
   onDeposed(slot: number, by: PeerIdentity): void {
-    const contactMs = Math.max(0, (this.#contacts.get(by.name)?.ms ?? 0) - VERSION_LAG_MS)
+    const contactMs = this.contactMs(by)
     this.#syncedMs[slot] = Math.min(this.#inSyncMs(slot), contactMs)
     this.#dividedMs[slot] = Math.min(this.#dividedMs[slot] as number, contactMs)
+  }
+
+  /** This member and the other one have seen each other's writes with fewer ms. */
+  contactMs({ name }: PeerIdentity): number {
+    return Math.max(0, (this.#contacts.get(name)?.ms ?? 0) - VERSION_LAG_MS)
   }
 
   /** A member was declared dead. Stores the exact time of the last contact. */

@@ -27,6 +27,7 @@ class Observer {
       if (primaries) this.primariesPublished++
     },
     onDeposed: (slot, by) => this.deposedBy.push(`${slot} by ${by.name}`),
+    onFailover: () => {},
   })
 
   /** Returns the events since the last call. */

@@ -41,6 +41,7 @@ class Scene {
     routesChanged: () => {},
     publicationChanged: () => {},
     onDeposed: () => {},
+    onFailover: () => {},
   })
   readonly failover: Failover
   readonly failoverFetch: FailoverFetch

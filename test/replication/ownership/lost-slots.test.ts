@@ -16,6 +16,7 @@ test('slots are found once, and only when the same process of their last owner i
     routesChanged: () => {},
     publicationChanged: () => {},
     onDeposed: () => {},
+    onFailover: () => {},
   })
   const slots = new LostSlots({ logger: SILENT, table })
   table.adopt(1, term('one', 1))

@@ -60,6 +60,7 @@ class Scene {
         routesChanged: () => {},
         publicationChanged: () => {},
         onDeposed: () => {},
+        onFailover: () => {},
       }),
       view: () =>
         new ClusterView({

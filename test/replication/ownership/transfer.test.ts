@@ -51,6 +51,7 @@ class Member {
     routesChanged: () => {},
     publicationChanged: () => {},
     onDeposed: () => {},
+    onFailover: () => {},
   })
   view = new ClusterView({ ringNames: ['a', 'b'], present: [], confirmedGone: [], replicas: 1 })
   leaving = false

@@ -48,7 +48,7 @@ const FRAMES: readonly (readonly [string, (frames: FrameWriter) => void])[] = [
   ['entry key=value @1-2-w', (frames) => frames.entry(entry('key', 'value', 1, 2, 'w'))],
   ['entry gone=tombstone @5-6-w', (frames) => frames.entry(tombstone())],
   ['entry = @0-0-', (frames) => frames.entry(entry('', '', 0, 0, ''))],
-  ['drop key @1-2-w', (frames) => frames.drop(entry('key', 'a value that does not travel', 1, 2, 'w'))],
+  ['drop key @1-2-w', (frames) => frames.drop(entry('key', 'a value that does not travel', 1, 2, 'w'), false)],
   ['follow p/3@9-0!: 0,7,16383 fresh', (frames) => frames.follow(term('p', 9, true, 3), SLOTS, true)],
   ['follow p/3@9-0?: ', (frames) => frames.follow(term('p', 9, false, 3), new SlotSet(), false)],
   ['unfollow 0,7,16383', (frames) => frames.unfollow(SLOTS)],
@@ -102,7 +102,7 @@ test('entries of all shapes are read as they were written, in runs of any length
     frames.entry(written)
     expected.push(`entry ${written.keyBytes()}=${written.valueBytes()} @${written.ms}-${i}-${written.writer}`)
     if (i % 70 === 69) {
-      frames.drop(written)
+      frames.drop(written, false)
       expected.push(`drop ${written.keyBytes()} @${written.ms}-${i}-${written.writer}`)
     }
   }

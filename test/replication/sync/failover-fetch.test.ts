@@ -24,6 +24,7 @@ class Scene {
     routesChanged: () => {},
     publicationChanged: () => {},
     onDeposed: () => {},
+    onFailover: () => {},
   })
   readonly failoverFetch: FailoverFetch
   /** The slots in the order in which they were sent. */

@@ -37,6 +37,7 @@ class Scene {
       routesChanged: () => {},
       publicationChanged: () => {},
       onDeposed: () => {},
+      onFailover: () => {},
     })
     table.take(SLOT, term('me', 1))
     const context = contextOf({

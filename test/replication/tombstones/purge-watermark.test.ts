@@ -31,6 +31,7 @@ class Scene {
     routesChanged: () => {},
     publicationChanged: () => {},
     onDeposed: () => {},
+    onFailover: () => {},
   })
   readonly known = new WatermarkTable()
   readonly watermarks: PurgeWatermarks

@@ -30,8 +30,6 @@ export const EXEMPTIONS = {
   'old volume': 'A write that returns with a volume can replace the changes that were made without it.',
   purged:
     'A member that returns from a partition discards the entries that a purged tombstone or an evicted entry may have replaced.',
-  forgotten:
-    'If a minority runs out of memory and removes a key before the merge, the older value of the other side stays.',
   evicted: 'A key that any of its copies has evicted can be missing.',
   flushed: 'A flush also deletes what is written while it runs, and up to 200 ms later.',
   clocks: 'An entry or a lease can end earlier or later by as much as the clocks of members differ or step.',
@@ -79,7 +77,6 @@ export class Exemptions {
         this.#undone(lack) ??
         this.#destroyed(lack) ??
         this.#purged(lack) ??
-        this.#forgotten(lack) ??
         this.#elsewhere(lack),
     )
   }
@@ -282,19 +279,6 @@ export class Exemptions {
     )
     if (purges.every(({ instance }) => instance === write.instance)) return null
     return isAlone(seen.toMs) && timeline.isDivided(slot, { fromMs: atMs, toMs: seen.toMs }) ? 'purged' : null
-  }
-
-  /** A side that gave up the slot had no trace of the change left to merge. */
-  #forgotten({ history: { key, slot }, change, seen }: Lack): Exemption | null {
-    const isForgotten = this.#timeline.purges[slot]?.some(
-      (purge) =>
-        purge.key === key &&
-        purge.isOutranked &&
-        purge.atMs >= change.atMs &&
-        purge.atMs <= seen.toMs &&
-        this.#timeline.isDivided(slot, { fromMs: change.atMs, toMs: change.atMs + LAST_MOMENTS_MS }),
-    )
-    return isForgotten && this.#plan.kind === 'pressure' ? 'forgotten' : null
   }
 
   /** Whether a process with this name has ended during the span. */

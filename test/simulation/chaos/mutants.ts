@@ -145,6 +145,11 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     ],
     seed: 10,
   },
+  'evicted-keys-not-merged': {
+    consequence: 'a replaced value stays if a full minority has evicted its replacement',
+    rewrites: [{ file: 'replication/tombstones/evicted-keys.ts', find: 'this.#evict(slot, ms, filter)', replace: '' }],
+    seed: 5,
+  },
   'unassigned-copy-deleted-early': {
     consequence: 'an unassigned copy is deleted before the assigned replicas are in sync',
     rewrites: [

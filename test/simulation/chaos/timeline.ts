@@ -35,9 +35,6 @@ interface Purge {
   readonly instance: Instance
   readonly atMs: number
   readonly stampMs: number
-  readonly key: string
-  /** Its side may have to give up the slot: it is a minority, or has a minority term. */
-  readonly isOutranked: boolean
 }
 
 /** The times of the slowest and the fastest member, minus virtual time. */
@@ -108,8 +105,7 @@ export class Timeline {
     replication.onEntryDropped = (entry, slot, evicted) => {
       const atMs = this.#cluster.clock.now()
       const key = entry.keyBytes().toString()
-      const isOutranked = replication.term(slot)?.hasQuorum === false || this.#minoritySinceMs.has(instance)
-      if (entry.tombstone || evicted) this.purges[slot]?.push({ instance, atMs, stampMs: entry.ms, key, isOutranked })
+      if (entry.tombstone || evicted) this.purges[slot]?.push({ instance, atMs, stampMs: entry.ms })
       if (evicted && !entry.tombstone) this.evictions.set(key, [...(this.evictions.get(key) ?? []), atMs])
       dropped(entry, slot, evicted)
     }

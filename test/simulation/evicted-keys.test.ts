@@ -1,0 +1,95 @@
+/**
+ * A full minority evicts its own writes and tombstones before the merge. The values that they
+ * replaced do not stay on the other side.
+ */
+import '../support/few-slots.ts'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { ExpiryMode, type Operation } from '../../src/cache/operation.ts'
+import { type Cluster, cluster, type Instance } from '../support/cluster.ts'
+import { Asked, deleteOf, getOf, setOf } from '../support/operations.ts'
+
+const test = suite('simulation: evicted keys')
+
+const KEYS = 100
+/** Together more than a member can store. */
+const FILLERS = 400
+const FILL = 'x'.repeat(2000)
+
+/** Executes an operation for each number below `count`, and returns the values that they found. */
+function each(run: Cluster, { node }: Instance, count: number, operationOf: (i: number) => Operation): string[] {
+  return Array.from({ length: count }, (_, i) => {
+    const asked = new Asked()
+    node.cache.execute(operationOf(i), asked.answer)
+    run.runUntil(() => asked.times > 0, 10_000, 'the response')
+    assert.is(asked.state, 'done')
+    return asked.told?.entry?.value ?? []
+  }).flat()
+}
+
+interface Scene {
+  readonly nodes: number
+  /** The number of members that are cut off. */
+  readonly few: number
+  readonly write: (i: number) => Operation
+  readonly fill: (i: number) => Operation
+  readonly beforeMerge?: (run: Cluster, minority: Instance[]) => void
+}
+
+function check({ nodes, few, write, fill, beforeMerge }: Scene): void {
+  const run = cluster({ nodes, seed: 1, node: { maxMemoryBytes: 640 * 1024 } })
+  run.startAll()
+  run.untilAgreed()
+  const majority = [...run.instances.values()]
+  const minority = majority.splice(0, few)
+  const [inside, outside] = [majority[0], minority[0]] as [Instance, Instance]
+  each(run, inside, KEYS, (i) => setOf(`changed-${i}`, 'old'))
+  each(run, inside, KEYS, (i) => setOf(`kept-${i}`, 'old'))
+  run.clock.advance(20_000)
+  for (const { host } of minority) {
+    for (const other of majority) {
+      run.network.cut(host, other.host)
+      run.network.cut(other.host, host)
+    }
+  }
+  run.clock.advance(20_000)
+  const kept = (): number => each(run, inside, KEYS, (i) => getOf(`kept-${i}`)).length
+  const keptBefore = kept()
+  each(run, outside, KEYS, write)
+  run.clock.advance(2000)
+  each(run, outside, FILLERS, fill)
+  beforeMerge?.(run, minority)
+  run.network.joinAll()
+  run.clock.advance(30_000)
+  assert.equal(
+    each(run, inside, KEYS, (i) => getOf(`changed-${i}`)).filter((value) => value === 'old'),
+    [],
+  )
+  assert.ok(kept() > 0.9 * keptBefore, 'most other keys stay')
+  run.close()
+}
+
+const replace = (i: number): Operation => setOf(`changed-${i}`, 'new')
+/** The fillers expire before the merge, so the majority evicts nothing by itself. */
+const fillWithValues = (i: number): Operation => setOf(`filler-${i}`, FILL, { expiry: ExpiryMode.In, expiryMs: 20_000 })
+const expire = (run: Cluster): void => run.clock.advance(25_000)
+
+test('a value does not stay if the minority has evicted its replacement', () =>
+  check({ nodes: 3, few: 1, write: replace, fill: fillWithValues, beforeMerge: expire }))
+
+test('a value does not stay if the minority has evicted its tombstone', () =>
+  check({ nodes: 3, few: 1, write: (i) => deleteOf(`changed-${i}`), fill: (i) => deleteOf(`${i}`.padEnd(1000)) }))
+
+test('a replica reports the evictions of its primary, which has crashed in the minority', () =>
+  check({
+    nodes: 5,
+    few: 2,
+    write: replace,
+    fill: fillWithValues,
+    beforeMerge(run, [first]) {
+      expire(run)
+      run.kill((first as Instance).name)
+    },
+  }))
+
+test.run()
