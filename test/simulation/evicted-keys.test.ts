@@ -33,10 +33,12 @@ interface Scene {
   readonly few: number
   readonly write: (i: number) => Operation
   readonly fill: (i: number) => Operation
+  /** How often `fill` is executed. */
+  readonly steps?: number
   readonly beforeMerge?: (run: Cluster, minority: Instance[]) => void
 }
 
-function check({ nodes, few, write, fill, beforeMerge }: Scene): void {
+function check({ nodes, few, write, fill, steps = FILLERS, beforeMerge }: Scene): void {
   const run = cluster({ nodes, seed: 1, node: { maxMemoryBytes: 640 * 1024 } })
   run.startAll()
   run.untilAgreed()
@@ -57,7 +59,11 @@ function check({ nodes, few, write, fill, beforeMerge }: Scene): void {
   const keptBefore = kept()
   each(run, outside, KEYS, write)
   run.clock.advance(2000)
-  each(run, outside, FILLERS, fill)
+  each(run, outside, steps, (i) => {
+    // Accesses are ordered only if they are some ms apart.
+    run.clock.advance(2)
+    return fill(i)
+  })
   beforeMerge?.(run, minority)
   run.network.joinAll()
   run.clock.advance(30_000)
@@ -79,6 +85,17 @@ test('a value does not stay if the minority has evicted its replacement', () =>
 
 test('a value does not stay if the minority has evicted its tombstone', () =>
   check({ nodes: 3, few: 1, write: (i) => deleteOf(`changed-${i}`), fill: (i) => deleteOf(`${i}`.padEnd(1000)) }))
+
+test('a value does not stay if the minority discards its replacement below a watermark', () =>
+  check({
+    nodes: 3,
+    few: 1,
+    write: replace,
+    // The replacements are in use, so only later writes are evicted.
+    fill: (i) => (i % 5 < 4 ? getOf(`changed-${(i - Math.floor(i / 5)) % KEYS}`) : fillWithValues(i)),
+    steps: 5 * FILLERS,
+    beforeMerge: expire,
+  }))
 
 test('a replica reports the evictions of its primary, which has crashed in the minority', () =>
   check({

@@ -13,12 +13,12 @@
  * No tombstone is needed if no copy can have missed the entry: all expected members were reachable,
  * all replicas were in sync, and all have acknowledged the entry.
  */
-import { keepCreation } from '../../model/creation.ts'
-import { Entry, NEVER, ValueKind } from '../../model/entry.ts'
+import { Entry } from '../../model/entry.ts'
 import { MAX_COUNTER } from '../../model/version.ts'
 import type { Context } from '../core/context.ts'
 import { UNASSIGNED_COPY_MS } from '../options.ts'
 import type { Replicas } from '../replicas/replicas.ts'
+import { tombstoneOf } from './tombstone-of.ts'
 
 type Copies = Pick<Replicas, 'inSyncForMs' | 'allAcknowledgedSince' | 'allHeardFrom' | 'write' | 'writeDrop'>
 
@@ -83,11 +83,7 @@ export class ExpiryTombstones {
       // A later write has found the key absent. If that was a guess, the tombstone would beat it.
       if (this.#context.store.peek(entry.key, entry.keyStart, entry.keyEnd, found, slot) && found.createdMs < 0)
         continue
-      const tombstone = entry.copy(false)
-      keepCreation(tombstone, entry)
-      tombstone.tombstone = true
-      tombstone.kind = ValueKind.String
-      tombstone.expiresAtMs = NEVER
+      const tombstone = tombstoneOf(entry)
       if (entry.counter < MAX_COUNTER) tombstone.setVersion(entry.ms, entry.counter + 1, '')
       else tombstone.setVersion(entry.ms + 1, 0, '')
       if (this.#replicas.write(tombstone, slot) !== 'full') continue

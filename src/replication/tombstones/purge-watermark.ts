@@ -10,7 +10,8 @@
  * purged tombstone. If the primary has to give up the slot instead, see `evicted-keys.ts`.
  *
  * The other side of a partition may also have changed a value after its deletion. A copy from there
- * discards the entries that were created at or below the watermark.
+ * discards the entries that were created at or below the watermark. If the owner may never have seen
+ * such an entry, a tombstone takes its place, so that the value that it replaced does not stay.
  *
  * The primary raises the watermark when it purges a tombstone, and so does each replica that
  * removes the same tombstone. The primary also sends it before comparisons and transfers. A
@@ -32,6 +33,7 @@ import { Role } from '../core/slot-table.ts'
 import { CONTACT_GAP_MS, VERSION_LAG_MS } from '../options.ts'
 import type { Replicas } from '../replicas/replicas.ts'
 import type { SlotStreams } from '../stream/slot-streams.ts'
+import { tombstoneOf } from './tombstone-of.ts'
 
 /** The routing tables that other members have published. */
 export interface RoutingTables {
@@ -91,18 +93,22 @@ export class PurgeWatermarks {
    * the watermark was raised, else O(1).
    */
   discardBelowWatermark(slot: number): number {
-    const { store, table, watermarks } = this.#context
+    const { hybrid, store, table, watermarks } = this.#context
     const watermark = watermarks.of(slot)
     if (watermark.ms < this.#inSyncMs(slot) || watermark.ms === 0) return 0
     const stale: Entry[] = []
-    const wasDivided = watermark.ms >= (this.#dividedMs[slot] as number)
+    const dividedMs = this.#dividedMs[slot] as number
+    const wasDivided = watermark.ms >= dividedMs
     if (table.hasCopy(slot) || store.slotEntries(slot) > 0) {
       store.scanSlot(slot, null, (entry) => {
         if (watermarks.mayBeDeleted(entry, slot, wasDivided)) stale.push(entry.copy(false))
         return true
       })
     }
-    for (const entry of stale) store.drop(entry.key, entry.keyStart, entry.keyEnd, entry)
+    for (const entry of stale) {
+      store.drop(entry.key, entry.keyStart, entry.keyEnd, entry)
+      if (entry.ms >= dividedMs && table.needsMerge(slot)) store.apply(tombstoneOf(entry), hybrid.physicalMs(), slot)
+    }
     this.staleEntriesDiscardedTotal += stale.length
     this.#syncedMs[slot] = watermark.ms + 1
     return stale.length

@@ -263,13 +263,23 @@ export class Exemptions {
     return null
   }
 
-  /** The change was on the other side while a tombstone that is not older was purged. */
-  #purged({ history: { slot, writes }, change, seen }: Lack): Exemption | null {
+  /** The key is missing, because the change or a later one was discarded. */
+  #purged({ history, changes, change, state: { value, atMs }, seen }: Lack): Exemption | null {
+    if (value !== null && !isFromMissing(value)) return null
+    const missingMs = value?.base.atMs ?? atMs
+    const isDiscarded = (other: Change): boolean =>
+      (other === change || (other.atMs > change.atMs && other.atMs < missingMs)) &&
+      this.#isDiscarded(history, other, seen)
+    return changes.all.some(isDiscarded) ? 'purged' : null
+  }
+
+  /** Whether the change was on the other side while a tombstone that is not older was purged. */
+  #isDiscarded({ slot, writes }: KeyHistory, change: Change, seen: Span): boolean {
     const timeline = this.#timeline
     const { write, atMs, base } = change
     // A tombstone is not discarded, but a value that has replaced it is.
     const isLast = !writes.some((other) => other.instance === write?.instance && other.atMs > atMs)
-    if (write === null || (isDeletion(change) && isLast)) return null
+    if (write === null || (isDeletion(change) && isLast)) return false
     const isAlone = (untilMs: number): boolean =>
       timeline.isDivided(slot, { fromMs: atMs, toMs: atMs + LAST_MOMENTS_MS }) ||
       timeline.ends.some((end) => end.atMs >= atMs && end.atMs <= untilMs)
@@ -277,8 +287,8 @@ export class Exemptions {
     const purges = (timeline.purges[slot] ?? []).filter(
       ({ stampMs, atMs }) => stampMs >= createdMs && atMs <= seen.toMs,
     )
-    if (purges.every(({ instance }) => instance === write.instance)) return null
-    return isAlone(seen.toMs) && timeline.isDivided(slot, { fromMs: atMs, toMs: seen.toMs }) ? 'purged' : null
+    if (purges.every(({ instance }) => instance === write.instance)) return false
+    return isAlone(seen.toMs) && timeline.isDivided(slot, { fromMs: atMs, toMs: seen.toMs })
   }
 
   /** Whether a process with this name has ended during the span. */
