@@ -100,7 +100,7 @@ export class Replication {
   #lastReviewMs = 0
   #lastOfferScanMs = 0
   #majoritySinceMs: number | null = null
-  /** Until when a live member is expected to send entries to merge, in ms of the clock. */
+  /** Until when a member that may be running is expected to send entries to merge, in ms of the clock. */
   #mergeUntilMs = 0
   /** At least half of the members, with this one, acknowledge its streams. */
   #hearsHalf = false
@@ -395,8 +395,9 @@ export class Replication {
   }
 
   /**
-   * Only the primary removes expired entries, and tombstones once all replicas have them. A member
-   * that merges has already applied the watermark, so none is purged meanwhile.
+   * Only the primary removes expired entries, and tombstones once all replicas have them. None is
+   * purged while a member is unreachable or merges: it may meet a third one that lacks the
+   * watermark, or has applied the watermark already.
    */
   maySweep(slot: number, tombstone: boolean): boolean {
     return tombstone ? !this.#isMerging && this.#watermarks.mayPurge(slot) : this.#table.isPrimary(slot)
@@ -521,11 +522,12 @@ export class Replication {
     this.#noteSilence(nowMs)
     if (nowMs - this.#lastReviewMs >= REVIEW_MS) {
       this.#lastReviewMs = nowMs
+      if (this.#context.members.unreachable().length > 0) this.#expectMerge()
       this.#replicas.review(nowMs)
       this.#expiryTombstones.review(nowMs)
       this.#localReplicas.markSilentOutOfSync(nowMs)
       this.#copyMerge.review()
-      this.#watermarks.review()
+      this.#watermarks.review(this.#isMerging)
       this.#evictedKeys.review()
       if (!this.#fence.isFenced)
         this.#context.checkpoints.review(nowMs, this.#view, this.#streams, this.#context.watermarks)

@@ -115,9 +115,15 @@ interface Partition {
   readonly node?: Partial<NodeOptions>
   /** Time between the writes of the majority and those of the minority. */
   readonly betweenMs?: number
+  /** Kubernetes reports the minority as failed, so the majority purges its tombstones. */
+  readonly isReported?: boolean
 }
 
-function check(cases: Record<string, Case>, hasCopy: boolean, { node = {}, betweenMs = 1000 }: Partition = {}): void {
+function check(
+  cases: Record<string, Case>,
+  hasCopy: boolean,
+  { node = {}, betweenMs = 1000, isReported = false }: Partition = {},
+): void {
   const run = cluster({ nodes: 3, seed: 1, node })
   run.startAll()
   run.untilAgreed()
@@ -134,11 +140,13 @@ function check(cases: Record<string, Case>, hasCopy: boolean, { node = {}, betwe
     run.network.cut(alone.host, host)
     run.network.cut(host, alone.host)
   }
+  run.platform.failed(alone.name, isReported)
   run.clock.advance(20_000)
   writeAll(others[0], 'majority')
   run.clock.advance(betweenMs)
   writeAll(alone, 'minority')
   run.network.joinAll()
+  run.platform.failed(alone.name, false)
   run.clock.advance(20_000)
   run.untilAgreed()
   assert.equal(
@@ -155,7 +163,11 @@ test('a value that was derived from a key without a copy loses against the real 
 
 test('a change of a deleted value loses after the tombstone was purged, too', () => {
   const deleted = Object.entries(WITH_A_COPY).filter(([name]) => name.startsWith('DEL'))
-  check(Object.fromEntries(deleted), true, { node: { rejoinGraceMs: 3000, tombstoneMs: 2000 }, betweenMs: 10_000 })
+  check(Object.fromEntries(deleted), true, {
+    node: { rejoinGraceMs: 3000, tombstoneMs: 2000 },
+    betweenMs: 10_000,
+    isReported: true,
+  })
 })
 
 test.run()

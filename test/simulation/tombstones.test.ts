@@ -72,6 +72,8 @@ function awayAndBack(seed: number, { sends, awayMs, gone }: Absence): { run: Clu
     run.network.cut(alone.host, other.host)
     run.network.cut(other.host, alone.host)
   }
+  // Otherwise the tombstones stay.
+  run.platform.failed(alone.name)
   run.clock.advance(20_000)
   for (const [what, send] of sends)
     all(run, what, (i, done) => {
@@ -81,6 +83,7 @@ function awayAndBack(seed: number, { sends, awayMs, gone }: Absence): { run: Clu
   run.clock.advance(awayMs)
   for (const { node } of others) assert.is(node.stats().store[gone], 0, `no more ${gone}`)
   run.network.joinAll()
+  run.platform.failed(alone.name, false)
   run.clock.advance(20_000)
   const present = found(run)
   const wrong = [...present].filter((i) => i % 2 === 1)
@@ -143,6 +146,42 @@ for (const [seed, awayMs, deletedFirst] of [
     assert.equal(wrong, [])
     assert.is(kept, KEYS / 2)
     run.untilAgreed(60_000)
+    run.close()
+  })
+}
+
+for (const [seed, order] of [
+  [1, [0, 1, 2]],
+  [2, [1, 0, 2]],
+  [3, [0, 2, 1]],
+] as const) {
+  test(`a partition into three parts that outlasts tombstones restores no deleted key (joined in the order ${order})`, () => {
+    const run = cluster({ nodes: 3, seed, node: { tombstoneMs: 3000, rejoinGraceMs: 3000 } })
+    run.startAll()
+    run.untilAgreed()
+    const [a, b, c] = [...run.instances.values()] as [Instance, Instance, Instance]
+    const links = [
+      [a, b],
+      [a, c],
+      [b, c],
+    ] as const
+    const change = (how: 'cut' | 'join', link: 0 | 1 | 2): void => {
+      const [{ host: one }, { host: other }] = links[link]
+      run.network[how](one, other)
+      run.network[how](other, one)
+      run.clock.advance(20_000)
+    }
+    all(run, 'the keys to be written', (i, done) => set(a, `key-${i}`, 'value', done))
+    change('cut', 0)
+    change('cut', 1)
+    all(run, DELETED[0], (i, done) => DELETED[1](c, i, done))
+    run.clock.advance(15_000)
+    change('cut', 2)
+    for (const link of order) change('join', link)
+    run.untilAgreed(90_000)
+    assert.equal([...found(run)], [])
+    const instances = [...run.instances.values()]
+    run.runUntil(() => instances.every(({ node }) => node.stats().store.tombstones === 0), 30_000, 'the purge')
     run.close()
   })
 }

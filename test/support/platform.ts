@@ -10,6 +10,7 @@ interface Pod {
   readonly uid: string
   readonly address: string
   stopping: boolean
+  isStopped: boolean
 }
 
 export class Platform {
@@ -33,13 +34,20 @@ export class Platform {
   }
 
   create(name: string, uid: string, address: string): void {
-    this.#pods.set(name, { name, uid, address, stopping: false })
+    this.#pods.set(name, { name, uid, address, stopping: false, isStopped: false })
     this.#tell()
   }
 
   stopping(name: string): void {
     const pod = this.#pods.get(name)
     if (pod !== undefined) pod.stopping = true
+    this.#tell()
+  }
+
+  /** Reports whether the pod has failed. The process may run all the same. */
+  failed(name: string, isStopped: boolean = true): void {
+    const pod = this.#pods.get(name)
+    if (pod !== undefined) pod.isStopped = isStopped
     this.#tell()
   }
 
@@ -82,12 +90,12 @@ export class Platform {
     return {
       isLoaded: true,
       wanted: Array.from({ length: this.replicas }, (_, ordinal) => this.nameOf(ordinal)),
-      candidates: [...this.#pods.values()].map(({ name, uid, address, stopping }) => ({
+      candidates: [...this.#pods.values()].map(({ name, uid, address, stopping, isStopped }) => ({
         name,
         uid,
         address: this.#lags ? null : address,
         stopping,
-        isStopped: this.#lags,
+        isStopped: isStopped || this.#lags,
       })),
     }
   }

@@ -157,10 +157,11 @@ export class PurgeWatermarks {
 
   /**
    * Runs once a second: updates how far each copy is in sync, and forgets old invalidation rules.
+   * `isMerging`: another member may lack these rules.
    */
-  review(): void {
+  review(isMerging: boolean): void {
     const { table } = this.#context
-    this.#forgetRules()
+    this.#forgetRules(isMerging)
     for (const { peer, lastAckMs } of this.#replicas.all()) this.#contact(peer, lastAckMs)
     for (const slot of table.inSyncSet()) {
       if (!table.needsMerge(slot)) this.#dividedMs[slot] = Number.POSITIVE_INFINITY
@@ -175,11 +176,11 @@ export class PurgeWatermarks {
    * the other members may not have the rule. Not before all slots have had an owner either: after
    * a start from disk, no copy is in sync, and all would discard their older entries.
    */
-  #forgetRules(): void {
+  #forgetRules(isMerging: boolean): void {
     const { checkpoints, hybrid, store, table, view, watermarks } = this.#context
     for (let slot = 0; slot < SLOT_COUNT; slot++) if (table.term(slot) === null) return
     const forgotten =
-      view().quorum() === 'most' ? store.forgetRules(hybrid.physicalMs(), checkpoints.expectsMerge) : null
+      view().quorum() === 'most' ? store.forgetRules(hybrid.physicalMs(), isMerging || checkpoints.expectsMerge) : null
     if (forgotten !== null) for (let slot = 0; slot < SLOT_COUNT; slot++) watermarks.raise(slot, forgotten)
   }
 

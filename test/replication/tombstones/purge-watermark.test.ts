@@ -83,7 +83,7 @@ class Scene {
     for (let i = 0; i < times; i++) {
       this.clock.advance(1000)
       if (heard) this.other.lastAckMs = this.clock.now()
-      this.watermarks.review()
+      this.watermarks.review(false)
     }
     return this
   }

@@ -178,6 +178,7 @@ export class Faults {
       case 'silent-crash':
         if (victim === undefined) break
         this.#cluster.kill(victim.name, fault.kind === 'silent-crash')
+        if (this.#plan.reportsFailures) platform.failed(victim.name)
         until(() => this.#startIfWanted(victim.name))
         break
       case 'crash-in-place':
@@ -209,6 +210,10 @@ export class Faults {
         break
       case 'exile':
         if (victim === undefined) break
+        if (this.#plan.reportsFailures) {
+          platform.failed(victim.name)
+          clock.after(fault.forMs, () => platform.failed(victim.name, false))
+        }
         if (fault.secondDraw < PAUSED_EXILES) this.#pauseFor(victim, fault.forMs)
         else this.#cutFor(fault.forMs, (from, to) => from === victim.name || to === victim.name)
         break

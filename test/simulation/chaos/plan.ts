@@ -79,6 +79,8 @@ export interface Plan {
   readonly leasedFills: boolean
   /** Members have volumes (`volumes.ts`). */
   readonly disks: boolean
+  /** Kubernetes reports a crashed or exiled pod as failed, so the others purge tombstones. */
+  readonly reportsFailures: boolean
   readonly faults: readonly Fault[]
   readonly chaosMs: number
   readonly strict: Strictness
@@ -111,6 +113,8 @@ const AMPLE_BYTES = 64 * 1024 * 1024
  */
 const RARE = 16
 const EXILE_SEED = 10
+/** In one of four exiles, the member still counts as running, and the others may be divided too. */
+const THREE_PARTS_SEED = 42
 /** As many seeds have clients whose keys expire, and that flush the cache. */
 const EXPIRY_SEED = 3
 /** In as many seeds, one link breaks, and later the member at one of its ends crashes. */
@@ -154,6 +158,7 @@ export function planOf(seed: number): Plan {
   const exile = kind === 'exile'
   const blackout = kind === 'blackout'
   const link = kind === 'link'
+  const reportsFailures = blackout || (exile && seed % (4 * RARE) !== THREE_PARTS_SEED)
   const nodes = often(0.6) ? 3 : whole(exile || blackout || link ? 3 : 2, 5)
   const skewed = often(kind === 'planned' ? 0.5 : 0.25)
   const wallOffsetsMs = Array.from({ length: nodes + 2 }, () => {
@@ -180,8 +185,8 @@ export function planOf(seed: number): Plan {
     const fault = kinds[whole(0, kinds.length - 1)] as FaultKind
     const forMs = often(0.3) ? between(50, 1000) : between(1000, 14_000)
     const drawn = { kind: fault, atMs, forMs, draw: random.next(), secondDraw: random.next() }
-    // A long partition into three parts is a known limit (docs/concepts/consistency.md).
-    if (!exile || nodes > 3 || fault !== 'pair') faults.push(drawn)
+    // Three parts and a wrong report can bring back deleted keys (decision 10).
+    if (!reportsFailures || nodes > 3 || fault !== 'pair') faults.push(drawn)
   }
   if (exile)
     faults.push({
@@ -237,6 +242,7 @@ export function planOf(seed: number): Plan {
     nearCaches: NEAR_CACHE_SEEDS.includes(seed % (2 * RARE)),
     leasedFills: LEASED_FILL_SEEDS.includes(seed % (4 * RARE)),
     disks: DISK_SEEDS.includes(seed % (4 * RARE)),
+    reportsFailures,
     faults,
     chaosMs: Math.max(...faults.map((fault) => fault.atMs + fault.forMs)),
     strict: {
