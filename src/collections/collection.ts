@@ -14,6 +14,7 @@
  *
  * New blocks begin at `used`. Freed ones stay until less than two thirds are `live`: then the
  * collection is rewritten, which costs O(1) for each byte that was written since the last time.
+ * Unused bytes reach replicas and disks too, so they never hold other memory of the process.
  * `content` is the size of all items, and `longest` the capacity of the longest leaf.
  *
  * A sorted set has its items, members with scores, in order of scores. A large one has them a
@@ -170,6 +171,7 @@ export class Collection {
     const spare = Math.max(0, Math.min(wanted, MAX_COLLECTION_BYTES - this.used))
     this.#ensure(spare)
     this.end = this.used + spare
+    this.buffer.fill(0, this.used, this.end)
   }
 
   /** Makes sure that a small collection has room for `bytes` more. */
@@ -181,6 +183,7 @@ export class Collection {
   allocate(bytes: number): number {
     const at = this.used
     this.#ensure(bytes)
+    this.buffer.fill(0, this.start + at, this.start + at + bytes)
     this.used += bytes
     this.live += bytes
     return at

@@ -162,4 +162,22 @@ test('a change of a large set moves few bytes', () => {
   assert((stored.value as Buffer).length < 20_000 * 30, `${stored.value?.length} bytes`)
 })
 
+test('the unused bytes of a value hold nothing of another collection', () => {
+  const collection = new Collection()
+  const bytesOf = (text: string, items: number): Buffer => {
+    const added = item(text.repeat(20))
+    collection.create(ValueKind.List).edit(items, items * added.length)
+    for (let i = 0; i < items; i++) {
+      collection.items.end()
+      collection.items.insert(added, 0, added.length)
+    }
+    collection.finish()
+    return collection.buffer.subarray(collection.start, collection.end)
+  }
+  for (const items of [20, 100]) {
+    bytesOf('secret', 300)
+    assert.ok(!bytesOf('public', items).includes('secret'), `${items} items`)
+  }
+})
+
 test.run()
