@@ -168,13 +168,17 @@ export class HttpConnection implements MemoryClient, ResponseSink {
     this.#headers += headerLine(name, value)
   }
 
-  /** Sends a response. The body is copied. `type` is `null` for a response without content. */
-  respond(status: number, type: string | null, body: Buffer): void {
+  /**
+   * Sends a response. `type` is `null` for a response without content. The content is a copy of
+   * `body`, with `quote` before and after it.
+   */
+  respond(status: number, type: string | null, body: Buffer, quote: string = ''): void {
     if (this.#state !== 'serving' || this.#stream !== null) return
     const typeLine = type === null ? '' : `content-type: ${type}\r\n`
-    const lengthLine = status === 204 || status === 304 ? '' : `content-length: ${body.length}\r\n`
+    const lengthLine = status === 204 || status === 304 ? '' : `content-length: ${body.length + 2 * quote.length}\r\n`
     const head = this.#head(status, typeLine + lengthLine)
-    this.#context.output.append(this, head, this.request.method === 'HEAD' ? NO_BYTES : body)
+    if (this.request.method === 'HEAD') this.#context.output.append(this, head, NO_BYTES)
+    else this.#context.output.append(this, head + quote, body, quote)
     this.#finish()
   }
 

@@ -9,6 +9,7 @@
 import { type Op, Operation, type Requester } from '../../cache/operation.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
 import type { Logger } from '../../lib/logger.ts'
+import type { Entry } from '../../model/entry.ts'
 import { CacheError, type Done } from '../../model/errors.ts'
 import { Timing } from '../../model/timing.ts'
 import type { RequestLog } from '../../observability/request-log.ts'
@@ -18,6 +19,7 @@ import type { UserCache } from '../requests/user-cache.ts'
 import type { HttpConnection } from './connection.ts'
 import { errorBody, toCacheError } from './error-response.ts'
 import type { HttpCounters, HttpRoute } from './http-stats.ts'
+import { isPlainString, valueAsJson } from './json/json-text.ts'
 import { JSON_TYPE, TEXT_TYPE } from './request/media-type.ts'
 import type { Parameter } from './request/parameter.ts'
 import { RequestGuard } from './request/request-guard.ts'
@@ -208,6 +210,13 @@ export class Exchange implements Requester {
   send(status: number, type: string, body: Buffer | string): void {
     this.#count(status)
     this.#connection.respond(status, type, typeof body === 'string' ? Buffer.from(body) : body)
+  }
+
+  /** Sends the value of an entry as JSON. */
+  sendJson(entry: Entry): void {
+    this.#count(200)
+    if (isPlainString(entry)) this.#connection.respond(200, JSON_TYPE, entry.valueBytes(), '"')
+    else this.#connection.respond(200, JSON_TYPE, valueAsJson(entry))
   }
 
   sendText(status: number, text: string): void {

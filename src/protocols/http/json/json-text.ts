@@ -5,7 +5,7 @@
  * is not UTF-8 becomes `{"$base64":"..."}`, which `POST /set` accepts. Keys and values are not
  * converted to JavaScript strings.
  */
-import { isUtf8 } from 'node:buffer'
+import { isAscii, isUtf8 } from 'node:buffer'
 import { ByteWriter } from '../../../lib/bytes.ts'
 import { type Entry, ValueKind } from '../../../model/entry.ts'
 
@@ -16,14 +16,16 @@ const BASE64_CLOSE = Buffer.from('"}')
 
 /** The escape sequence of each byte inside a string. Undefined if the byte needs none. */
 const ESCAPED: readonly (Buffer | undefined)[] = Array.from({ length: 256 }, (_, byte) =>
-  byte < 0x20 || byte === QUOTE || byte === BACKSLASH
-    ? Buffer.from(JSON.stringify(String.fromCharCode(byte)).slice(1, -1))
-    : undefined,
+  needsEscape(byte) ? Buffer.from(JSON.stringify(String.fromCharCode(byte)).slice(1, -1)) : undefined,
 )
 
-/** After this many bytes without an escape, the search continues in blocks. */
-const SHORT_RUN_BYTES = 512
-const MAX_BLOCK_BYTES = 16 * 1024
+/**
+ * Long strings are examined in blocks, each of them copied here. V8 compiles a loop over a constant
+ * array without checks of its bounds, which saves more than the copy costs.
+ */
+const BLOCK_BYTES = 16 * 1024
+const BLOCK_WORDS = new Int32Array(BLOCK_BYTES / 4)
+const BLOCK = Buffer.from(BLOCK_WORDS.buffer)
 /** A larger buffer is not kept between two values. */
 const MAX_KEPT_BYTES = 4 * 1024 * 1024
 
@@ -39,54 +41,47 @@ export function valueAsJson(entry: Entry): Buffer {
   return out.view()
 }
 
-/** Returns the position of the first byte that needs an escape, or `end`. */
-function firstEscaped(bytes: Buffer, start: number, end: number): number {
-  for (let at = start; at < end; at++) {
-    if (at === start + SHORT_RUN_BYTES) at = skipPlainBlocks(bytes, at, end - 1)
-    const byte = bytes[at] as number
-    if (byte < 0x20 || byte === QUOTE || byte === BACKSLASH) return at
+/** Whether the JSON form of a value is the value itself between quotes. False if it is not ASCII. */
+export function isPlainString({ kind, value, valueStart, valueEnd }: Entry): boolean {
+  if (kind === ValueKind.Json) return false
+  let at = valueStart
+  for (; at + BLOCK_BYTES <= valueEnd; at += BLOCK_BYTES) {
+    value.copy(BLOCK, 0, at, at + BLOCK_BYTES)
+    if (!isAscii(BLOCK) || BLOCK.includes(QUOTE) || BLOCK.includes(BACKSLASH) || blockHasControlByte()) return false
   }
-  return end
+  for (; at < valueEnd; at++) {
+    const byte = value[at] as number
+    if (byte >= 0x80 || needsEscape(byte)) return false
+  }
+  return true
 }
 
-/**
- * Skips blocks that need no escape, and returns a position of at most `end`. No block is larger
- * than the plain bytes before it, so a block that has an escape at most doubles the work.
- */
-function skipPlainBlocks(bytes: Buffer, start: number, end: number): number {
-  // Words must be aligned. The bytes just before `start` are plain.
-  let at = start - ((bytes.byteOffset + start) % 4)
-  for (let size = SHORT_RUN_BYTES; at + size <= end; size = Math.min(2 * size, MAX_BLOCK_BYTES)) {
-    const block = bytes.subarray(at, at + size)
-    if (block.includes(QUOTE) || block.includes(BACKSLASH)) break
-    if (hasControlByte(new Int32Array(block.buffer, block.byteOffset, size / 4))) break
-    at += size
+/** For ASCII: adding 0x60 sets the highest bit of each byte from 0x20 on. */
+function blockHasControlByte(): boolean {
+  let all = -1
+  for (let i = 0; i < BLOCK_BYTES / 4; i += 4) {
+    all &=
+      ((BLOCK_WORDS[i] as number) + 0x60606060) &
+      ((BLOCK_WORDS[i + 1] as number) + 0x60606060) &
+      ((BLOCK_WORDS[i + 2] as number) + 0x60606060) &
+      ((BLOCK_WORDS[i + 3] as number) + 0x60606060)
   }
-  return Math.max(start, at)
+  return (~all & 0x80808080) !== 0
 }
 
-/**
- * "Bit Twiddling Hacks": determine if a word has a byte less than n. Reads four words at a time.
- */
-function hasControlByte(words: Int32Array): boolean {
-  let found = 0
-  for (let i = 0; i < words.length; i += 4) {
-    const a = words[i] as number
-    const b = words[i + 1] as number
-    const c = words[i + 2] as number
-    const d = words[i + 3] as number
-    found |= ((a - 0x20202020) & ~a) | ((b - 0x20202020) & ~b) | ((c - 0x20202020) & ~c) | ((d - 0x20202020) & ~d)
-  }
-  return (found & 0x80808080) !== 0
+function needsEscape(byte: number): boolean {
+  return byte < 0x20 || byte === QUOTE || byte === BACKSLASH
 }
 
 /** Appends valid UTF-8 as a JSON string. */
 export function appendString(out: ByteWriter, bytes: Buffer, start: number, end: number): void {
   out.u8(QUOTE)
   let copied = start
-  for (let at = firstEscaped(bytes, start, end); at < end; at = firstEscaped(bytes, at + 1, end)) {
+  for (let at = start; at < end; at++) {
+    const byte = bytes[at] as number
+    if (!needsEscape(byte)) continue
     if (at > copied) out.raw(bytes, copied, at)
-    out.raw(ESCAPED[bytes[at] as number] as Buffer)
+    out.raw(ESCAPED[byte] as Buffer)
     copied = at + 1
   }
   if (end > copied) out.raw(bytes, copied, end)
@@ -98,6 +93,8 @@ export function appendValue(out: ByteWriter, entry: Entry): void {
   const { value, valueStart, valueEnd } = entry
   if (entry.kind === ValueKind.Json) {
     out.raw(value, valueStart, valueEnd)
+  } else if (isPlainString(entry)) {
+    out.u8(QUOTE).raw(value, valueStart, valueEnd).u8(QUOTE)
   } else if (isUtf8(entry.valueBytes())) {
     appendString(out, value, valueStart, valueEnd)
   } else {

@@ -14,7 +14,7 @@ import { KEY_NOT_FOUND } from '../../requests/user-cache.ts'
 import { errorObject } from '../error-response.ts'
 import type { Exchange } from '../exchange.ts'
 import { PairReader } from '../json/json-pairs.ts'
-import { appendString, valueAsJson } from '../json/json-text.ts'
+import { appendString } from '../json/json-text.ts'
 import { preferred } from '../request/accept.ts'
 import { JSON_FORM, JSON_TYPE, OCTETS_TYPE, TEXT_TYPE, VALUE_FORMS } from '../request/media-type.ts'
 import {
@@ -258,7 +258,7 @@ function all({ outputBufferLimitBytes }: RouteParts, exchange: Exchange): void {
 
 function sendValue(exchange: Exchange, entry: Entry): void {
   const form = preferred(exchange.request.header('accept'), VALUE_FORMS)
-  if (form === JSON_FORM) exchange.send(200, JSON_TYPE, valueAsJson(entry))
+  if (form === JSON_FORM) exchange.sendJson(entry)
   else exchange.send(200, form === 'text/plain' ? TEXT_TYPE : form, entry.valueBytes())
 }
 

@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert'
 import { ByteWriter } from '../../../../src/lib/bytes.ts'
 import { Entry, ValueKind } from '../../../../src/model/entry.ts'
 import { PairReader } from '../../../../src/protocols/http/json/json-pairs.ts'
-import { appendString, appendValue } from '../../../../src/protocols/http/json/json-text.ts'
+import { appendString, appendValue, isPlainString } from '../../../../src/protocols/http/json/json-text.ts'
 
 const test = suite('json text')
 
@@ -21,11 +21,13 @@ test('every character is escaped as by JSON.stringify', () => {
     assert.is(quoted(text), JSON.stringify(text))
 })
 
-test('an escape is found at each position of a long text', () => {
-  for (const special of ['"', '\\', '\0', '\x1f']) {
-    for (let at = 500; at < 2200; at++) {
-      const text = `${'é !'.repeat(at).slice(0, at)}${special}${'x'.repeat(at % 3 === 0 ? 0 : 3000)}`
-      assert.ok(quoted(text) === JSON.stringify(text), `${JSON.stringify(special)} at ${at}`)
+test('a byte that is not plain is found at each position of a word, and around the end of a block', () => {
+  for (const at of [0, 5, 10, 15, 16_383, 16_384, 32_767, 32_768, 32_769]) {
+    for (let byte = 0; byte < 256; byte++) {
+      const value = Buffer.alloc(32_770, byte % 2 === 0 ? ' ' : '\x7f')
+      value[at] = byte
+      const isPlain = JSON.stringify(value.toString('latin1', at, at + 1)).length === 3 && byte < 0x80
+      assert.is(isPlainString(new Entry().setValue(value)), isPlain, `${byte} at ${at}`)
     }
   }
 })
