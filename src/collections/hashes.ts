@@ -84,12 +84,14 @@ function increment(sum: typeof addInteger, invalid: ErrorCode): CollectionComman
     amount.setValue(args.bytes())
     const exists = items.find(field, 0, field.length)
     const result = sum(exists ? stored.setValue(collection.buffer, items.valueStart, items.valueEnd) : null, amount)
-    if (!Buffer.isBuffer(result)) return result === 'OVERFLOW' || !Buffer.isBuffer(sum(null, amount)) ? result : invalid
-    writeString(results, result)
+    if (typeof result === 'string')
+      return result === 'OVERFLOW' || typeof sum(null, amount) === 'string' ? result : invalid
+    const text = result.valueBytes()
+    writeString(results, text)
     const { item } = call
     item.reset()
     writeString(item, field)
-    writeString(item, result)
+    writeString(item, text)
     collection.edit(1, item.length, exists && item.length <= items.itemBytes ? 0 : items.leafBytes)
     if (items.find(field, 0, field.length)) items.replace(item.buffer, 0, item.length)
     else items.add(item.buffer, 0, item.length)

@@ -6,6 +6,7 @@
  *
  * Errors: `NOT_AN_INTEGER`, `NOT_A_NUMBER` and `OVERFLOW`. Hexadecimal floats are not supported.
  */
+import { Entry } from './entry.ts'
 import type { ErrorCode } from './errors.ts'
 import type { Item } from './item.ts'
 
@@ -18,19 +19,20 @@ const LONGEST_INTEGER = 20
 const MINUS = 0x2d
 const ZERO = 0x30
 
-/** By length: a buffer for sums, which the next sum of this length overwrites. */
-const SUMS: readonly Buffer[] = Array.from({ length: SHORT_DIGITS + 3 }, (_, length) => Buffer.alloc(length))
+/** The last sum, and the memory for a short one. */
+const SUM = new Entry()
+const SHORT_SUM = Buffer.alloc(SHORT_DIGITS + 2)
 
 /**
- * Adds the values of two items. `stored` is `null` for 0. The result is valid until the next call.
+ * Returns an item whose value is the sum, until the next addition. `stored` is `null` for 0.
  */
-export function addInteger(stored: Item | null, amount: Item): Buffer | ErrorCode {
+export function addInteger(stored: Item | null, amount: Item): Item | ErrorCode {
   const base = stored === null ? 0 : parseInteger(stored)
   const added = parseInteger(amount)
   if (base === null || added === null) return 'NOT_AN_INTEGER'
   if (typeof base === 'number' && typeof added === 'number') return shortText(base + added)
   const sum = BigInt(base) + BigInt(added)
-  return sum > MAX_INTEGER || sum < MIN_INTEGER ? 'OVERFLOW' : Buffer.from(sum.toString())
+  return sum > MAX_INTEGER || sum < MIN_INTEGER ? 'OVERFLOW' : SUM.setValue(Buffer.from(sum.toString()))
 }
 
 /** As strict as Redis: no `+`, no leading zeros, no `-0`, no spaces. */
@@ -52,18 +54,17 @@ function parseInteger({ value: text, valueStart: start, valueEnd: end }: Item): 
 }
 
 /** Returns the decimal text of an integer that a double represents exactly. */
-function shortText(value: number): Buffer {
+function shortText(value: number): Item {
   let rest = Math.abs(value)
   let length = value < 0 ? 2 : 1
   for (let limit = 10; limit <= rest; limit *= 10) length++
-  const text = SUMS[length] as Buffer
   for (let i = length - 1; i >= 0; i--) {
     const tens = Math.floor(rest / 10)
-    text[i] = ZERO + rest - tens * 10
+    SHORT_SUM[i] = ZERO + rest - tens * 10
     rest = tens
   }
-  if (value < 0) text[0] = MINUS
-  return text
+  if (value < 0) SHORT_SUM[0] = MINUS
+  return SUM.setValue(SHORT_SUM, 0, length)
 }
 
 /** `mantissa` * 2 ^ `exponent`. The mantissa is signed and has at most 64 bits. */
@@ -82,8 +83,8 @@ const MAX_DECIMAL_EXPONENT = 5_000
 const PRINTED_DIGITS = 17
 const MAX_TEXT = 5 * 1024
 
-/** Adds the values of two items as fractions. `stored` is `null` for 0. */
-export function addFloat(stored: Item | null, amount: Item): Buffer | ErrorCode {
+/** Like `addInteger`, for fractions. */
+export function addFloat(stored: Item | null, amount: Item): Item | ErrorCode {
   const base = stored === null ? { mantissa: 0n, exponent: 0 } : parseFloat80(stored.valueBytes())
   const added = parseFloat80(amount.valueBytes())
   if (base === 'nothing' || added === 'nothing') return 'NOT_A_NUMBER'
@@ -92,7 +93,7 @@ export function addFloat(stored: Item | null, amount: Item): Buffer | ErrorCode 
   const sum =
     (base.mantissa << BigInt(base.exponent - exponent)) + (added.mantissa << BigInt(added.exponent - exponent))
   const rounded = round(sum, 1n, exponent)
-  return rounded === null ? 'OVERFLOW' : Buffer.from(print(rounded))
+  return rounded === null ? 'OVERFLOW' : SUM.setValue(Buffer.from(print(rounded)))
 }
 
 function parseFloat80(bytes: Buffer): Extended | 'infinite' | 'nothing' {

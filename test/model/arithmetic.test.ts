@@ -22,7 +22,8 @@ function within(text: string): Entry {
 }
 
 function sum(add: Add, stored: string | null, amount: string): string {
-  return add(stored === null ? null : within(stored), within(amount)).toString('latin1')
+  const result = add(stored === null ? null : within(stored), within(amount))
+  return typeof result === 'string' ? result : result.valueBytes().toString('latin1')
 }
 
 function isHexadecimal([stored, amount]: NumberVector): boolean {

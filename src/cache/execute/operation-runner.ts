@@ -358,8 +358,8 @@ export class OperationRunner {
     if (!this.#meetsCondition(operation, state)) return this.#unwritten(null)
     const add = operation.code === Op.Increment ? addInteger : addFloat
     const sum = add(state.live ? state.found : null, operation)
-    if (!Buffer.isBuffer(sum)) return this.#fail(sum)
-    this.#written.setValue(sum)
+    if (typeof sum === 'string') return this.#fail(sum)
+    this.#written.setValue(sum.value, sum.valueStart, sum.valueEnd)
     const keptMs = state.expiresAtMs
     const keeps =
       operation.expiry === ExpiryMode.None || (keptMs !== NEVER && (operation.flags & Flag.KeepOldExpiry) !== 0)

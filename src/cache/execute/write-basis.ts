@@ -51,7 +51,11 @@ export function setCreation(entry: Entry, basis: Basis, stored: Entry | null, no
   entry.createdMs = entry.baseMs = AT_VERSION
   if (basis === 'nothing') return
   const isLive = stored?.isLive(nowMs) === true
-  if (!isLive && !isBehind) return
+  if (!isLive && !isBehind) {
+    // Changes usually follow. The first one would have to move the entry to add the stamp.
+    if (basis === 'value') keepCreation(entry, entry)
+    return
+  }
   if (stored === null) {
     entry.createdMs = -entry.ms
     entry.createdCounter = entry.counter

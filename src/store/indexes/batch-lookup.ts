@@ -10,7 +10,7 @@
  * Steps that only read have their own loops. Mixed with branches, a SET took 0.85 µs instead of
  * 0.70, and a GET 0.61 instead of 0.44 (without sockets, 16 requests at a time, 100,000 keys).
  */
-import { BATCH_CAPACITY, type RequestBatch } from '../../model/request-batch.ts'
+import { BATCH_CAPACITY, NO_VALUE, type RequestBatch } from '../../model/request-batch.ts'
 import { slotOf } from '../../model/slot.ts'
 import type { Indexes } from './indexes.ts'
 import { PAIRS, seek } from './slot-tables.ts'
@@ -50,8 +50,8 @@ export class BatchLookup {
     }
   }
 
-  #touchBuckets({ count, slot, hash }: RequestBatch): void {
-    const { arena, tables } = this.#indexes
+  #touchBuckets({ count, slot, hash, valueStart }: RequestBatch): void {
+    const { arena, tables, digests } = this.#indexes
     const { shift, mask } = arena
     const { slots } = tables
     let sum = 0
@@ -60,6 +60,7 @@ export class BatchLookup {
       const bucket = slots[root] as number
       const entries = slots[root + 1] as number
       this.#oneBucket[i] = bucket === 0 ? 0 : 1
+      if (valueStart[i] !== NO_VALUE) sum ^= digests.prefetch(slot[i] as number)
       if (bucket === 0) continue
       const expected = ((bucket & mask) << 1) + PAIRS + 2 * Math.floor(((hash[i] as number) / 2 ** 32) * entries)
       sum ^= (arena.words[bucket >>> shift] as Uint32Array)[expected] as number

@@ -133,6 +133,11 @@ export class SlotDigests {
     return { high: this.#sums[2 * slot] as number, low: this.#sums[2 * slot + 1] as number }
   }
 
+  /** Returns a word of the digest, to load it into the processor's cache. */
+  prefetch(slot: number): number {
+    return this.#sums[2 * slot] as number
+  }
+
   add(slot: number, key: Bytes, start: number, end: number, version: Version, tombstone: boolean): void {
     const { high, low } = this.#hash.take(key, start, end, version, tombstone)
     this.#move(slot, high, low)

@@ -307,18 +307,17 @@ export class RecordLayout {
     return (this.wordsOf(address)[this.#afterValue(address) + 1] as number) & 0xffff
   }
 
-  #baseMsOf(address: number): number {
-    if (this.#stamps(address) < MAX_STAMPS) return this.msOf(address)
-    return stampMsAt(this.wordsOf(address), this.#afterValue(address) + STAMP_WORDS)
-  }
-
   #stamps(address: number): number {
     return (this.#word(address, KEY) & STAMPS_BITS) >>> STAMPS_SHIFT
   }
 
   /** The position in `wordsOf`. */
   #afterValue(address: number): number {
-    return wordAfter(this.keyStart(address) + this.keyLength(address) + this.valueLength(address))
+    const words = this.wordsOf(address)
+    const at = (address & this.#arena.mask) << 1
+    const value = words[at + VALUE] as number
+    const header = value & TEMPORARY_BIT ? HEADER_BYTES + TEMPORARY_BYTES : HEADER_BYTES
+    return at + wordAfter(header + ((words[at + KEY] as number) & 0xffff) + (value >>> LENGTH_SHIFT))
   }
 
   expiryOf(address: number): number {
@@ -351,11 +350,15 @@ export class RecordLayout {
 
   /** Compares a stored entry with another one, like `compareEntries`. */
   compareEntry(address: number, entry: Entry): number {
-    if (entry.createdMs !== AT_VERSION || this.#stamps(address) > 0) {
+    const stamps = this.#stamps(address)
+    if (stamps > 0 || entry.createdMs !== AT_VERSION) {
+      const words = this.wordsOf(address)
+      const at = this.#afterValue(address)
+      const ms = this.msOf(address)
       const order =
-        this.creationMsOf(address) - creationMs(entry) ||
-        this.creationCounterOf(address) - creationCounter(entry) ||
-        this.#baseMsOf(address) - baseMsOf(entry)
+        (stamps === 0 ? ms : stampMsAt(words, at)) - creationMs(entry) ||
+        (stamps === 0 ? this.counterOf(address) : (words[at + 1] as number) & 0xffff) - creationCounter(entry) ||
+        (stamps === MAX_STAMPS ? stampMsAt(words, at + STAMP_WORDS) : ms) - baseMsOf(entry)
       if (order !== 0) return order
     }
     return this.compareVersion(address, entry.ms, entry.counter, entry.writer)
