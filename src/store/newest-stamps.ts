@@ -5,6 +5,7 @@
  */
 
 import { Entry } from '../model/entry.ts'
+import { NO_VALUE, type RequestBatch } from '../model/request-batch.ts'
 import { SLOT_COUNT } from '../model/slot.ts'
 import { DATABASE_NUMBERS, databaseOf } from '../model/stored-key.ts'
 import { tagStamp } from '../model/tags.ts'
@@ -25,6 +26,8 @@ export class NewestStamps {
   readonly #msOf = new Float64Array(SLOT_COUNT)
   /** By slot: 1 if it may have entries outside database 0. */
   readonly #isMixed = new Uint8Array(SLOT_COUNT)
+  /** Stores what was read ahead, so that the compiler keeps the reads. */
+  readonly #fetched = new Float64Array(1)
 
   constructor(indexes: Indexes) {
     this.#indexes = indexes
@@ -52,6 +55,13 @@ export class NewestStamps {
     if (entry.tagsLength === 0) return
     const stamp = tagStamp(entry)
     this.#raise(stamp.ms, stamp.counter)
+  }
+
+  /** Loads what `note` needs for these requests into the processor's cache, all at once. */
+  prefetch({ count, slot, valueStart }: RequestBatch): void {
+    let sum = 0
+    for (let i = 0; i < count; i++) if (valueStart[i] !== NO_VALUE) sum += this.#msOf[slot[i] as number] as number
+    this.#fetched[0] = sum
   }
 
   #raise(ms: number, counter: number): void {

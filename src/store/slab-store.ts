@@ -238,6 +238,7 @@ export class SlabStore implements Store {
 
   lookUpBatch(batch: RequestBatch): void {
     this.#finder.find(batch)
+    this.#newest.prefetch(batch)
     batch.revision = this.#revision
   }
 
