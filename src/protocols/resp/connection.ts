@@ -1,6 +1,6 @@
 /**
  * Connection: one client's socket. The parser turns input into commands, the dispatcher executes
- * them, and all replies to one read leave in one write.
+ * them, and all replies of one event-loop turn leave in one write.
  *
  * If a client does not read its replies, the execution of its requests stops, and further input
  * waits unparsed (`WaitingInput`): a client may write a whole pipeline before it reads. Input and
@@ -198,7 +198,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     if (this.#writer === null) {
       const { writers } = this.#context
       this.#writer = writers.borrow(this, this.session.protocol)
-      if (!this.#working) writers.mayReclaim(this)
+      if (!this.#working) writers.sendLater(this)
       this.#schedule()
     }
     this.#writer.protocol = this.session.protocol
@@ -224,6 +224,8 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   destroy(): void {
+    // Replies that wait for the end of the turn may confirm writes.
+    if (!this.#working) this.#writer?.flush()
     this.#state = 'closed'
     this.session.gone = true
     this.#dispatcher.close()
@@ -349,15 +351,12 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
       this.destroy()
   }
 
-  /** Flushes the reply buffer and returns it to the pool. */
-  giveBack(): void {
+  sendReplies(): void {
     const writer = this.#writer
-    if (writer === null) return
-    const { writers } = this.#context
-    writer.flush()
+    if (writer === null || this.#working) return
     this.#writer = null
-    writers.keep(this)
-    writers.giveBack(writer)
+    writer.flush()
+    this.#context.writers.giveBack(writer)
   }
 
   take(buffer: Buffer, end: number): boolean {
@@ -468,8 +467,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   #work(byClient: boolean = false, continues: boolean = false): void {
     if (this.#working || this.#state === 'closed') return
     this.#working = true
-    const { commandStats, server, writers } = this.#context
-    if (this.#writer !== null) writers.keep(this)
+    const { commandStats, server } = this.#context
     const measured = commandStats.begin()
     if (byClient) this.session.lastActiveMs = commandStats.startedMs
     if (!continues) this.#timeSlice.begin()
@@ -587,8 +585,10 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     }
   }
 
+  /** A large buffer is sent at once, so that the next large reply can reuse it. */
   #flush(): void {
-    this.giveBack()
+    if (this.ended || (this.#writer?.length ?? 0) > SLAB_BYTES) this.sendReplies()
+    else if (this.#writer !== null) this.#context.writers.sendLater(this)
     if (this.#state === 'ended' && this.#dispatcher.idle && !this.#socket.writableEnded) this.#socket.end()
   }
 
@@ -607,10 +607,9 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   #schedule(): void {
     if (this.#working || this.#scheduled) return
     this.#scheduled = true
-    // Runs after all input that is available now, so that the replies leave in one write.
     process.nextTick(() => {
       this.#scheduled = false
-      if (this.#state === 'closed') this.giveBack()
+      if (this.#state === 'closed') this.sendReplies()
       else this.#work()
     })
   }
@@ -639,7 +638,7 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
     this.#dispatcher.close()
     this.#dropInput()
     this.#reportMemory()
-    this.giveBack()
+    this.sendReplies()
     const { pubsub, trace, tracking } = this.#context.server
     trace.removeMonitor(this.session)
     tracking.turnOff(this.session)

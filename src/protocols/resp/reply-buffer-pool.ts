@@ -1,66 +1,69 @@
 /**
  * ReplyBufferPool: reply buffers that all connections share.
  *
- * A connection borrows a buffer while it writes, which is less than one event-loop turn, so a few
- * buffers serve thousands of connections.
+ * A connection borrows a buffer for its first reply, and sends the replies at the end of the
+ * event-loop turn, as Redis does. They then leave in one write. The writes of all connections
+ * follow each other without a pause, so a client on the same machine is woken once.
  *
- * Replies from other members and Pub/Sub messages reach many connections in one turn. Each
- * connection then keeps its buffer until the end of the turn, so that its replies leave in one
- * write. If all buffers are borrowed, the connection that has had one for longest flushes early.
- * Allocating more would be expensive: the garbage collector counts the bytes of buffers and would
- * mark the whole heap every few hundred allocations.
+ * If all buffers are borrowed, the replies are sent early. Allocating more would be expensive: the
+ * garbage collector counts the bytes of buffers and would mark the whole heap every few hundred
+ * allocations.
  */
+import { type Clock, coalesced } from '../../lib/clock.ts'
 import { NOWHERE } from './execute/buffered-reply.ts'
 import { type ErrorCounter, type Protocol, type ReplySink, ReplyWriter } from './wire/reply-writer.ts'
 
 export const SLAB_BYTES = 64 * 1024
-/** More buffers exist only while more connections cannot return theirs. */
-const MAX_SLABS = 16
+/** More buffers exist only while more connections are writing. */
+const MAX_SLABS = 64
 
-/** A borrower can flush and return its buffer at any time when asked. */
 export interface BufferUser {
-  giveBack(): void
+  /** Sends the replies and returns the buffer, unless it has none or is writing to it. */
+  sendReplies(): void
 }
 
 export class ReplyBufferPool {
   readonly #errors: ErrorCounter | null
   readonly #idle: ReplyWriter[] = []
-  /** In the order in which they borrowed. */
-  readonly #borrowers = new Set<BufferUser>()
+  #slabs = 0
+  /** Those from `#sent` to `#queued` have replies to send. The array keeps its memory. */
+  readonly #queue: (BufferUser | null)[] = []
+  #sent = 0
+  #queued = 0
+  readonly #sendSoon: () => void
 
-  constructor(errors: ErrorCounter | null = null) {
+  constructor(clock: Clock, errors: ErrorCounter | null = null) {
     this.#errors = errors
+    this.#sendSoon = coalesced(clock, 'soon', () => this.#sendAll())
   }
 
   borrow(sink: ReplySink, protocol: Protocol): ReplyWriter {
-    const writer = this.#idle.pop() ?? this.#reclaimed() ?? new ReplyWriter(sink, SLAB_BYTES, this.#errors)
+    if (this.#idle.length === 0 && this.#slabs >= MAX_SLABS) this.#sendAll()
+    if (this.#idle.length === 0) this.#slabs++
+    const writer = this.#idle.pop() ?? new ReplyWriter(sink, SLAB_BYTES, this.#errors)
     writer.attach(sink, protocol)
     return writer
   }
 
-  /** From now on, the pool may ask the borrower to return its buffer, until `keep` is called. */
-  mayReclaim(borrower: BufferUser): void {
-    this.#borrowers.add(borrower)
-  }
-
-  /** The borrower is writing, or has returned its buffer. */
-  keep(borrower: BufferUser): void {
-    this.#borrowers.delete(borrower)
+  /** Calls `sendReplies` at the end of this turn, or when all buffers are borrowed. */
+  sendLater(user: BufferUser): void {
+    this.#queue[this.#queued++] = user
+    this.#sendSoon()
   }
 
   /** Returns a buffer, which must be empty. */
   giveBack(writer: ReplyWriter): void {
     writer.attach(NOWHERE, 2)
-    if (this.#idle.length < MAX_SLABS) this.#idle.push(writer)
+    if (this.#slabs > MAX_SLABS) this.#slabs--
+    else this.#idle.push(writer)
   }
 
-  #reclaimed(): ReplyWriter | undefined {
-    if (this.#borrowers.size < MAX_SLABS) return undefined
-    for (const borrower of this.#borrowers) {
-      this.#borrowers.delete(borrower)
-      borrower.giveBack()
-      break
+  #sendAll(): void {
+    while (this.#sent < this.#queued) {
+      const user = this.#queue[this.#sent]
+      this.#queue[this.#sent++] = null
+      user?.sendReplies()
     }
-    return this.#idle.pop()
+    this.#sent = this.#queued = 0
   }
 }

@@ -331,7 +331,7 @@ export class RespServer {
       redirects: cluster ? this.#redirects : null,
       server: this.#buildState(cluster),
       reader: tls === undefined ? this.#readBuffer : EVENT_READER,
-      writers: new ReplyBufferPool(this.#errorStats),
+      writers: new ReplyBufferPool(this.#options.clock, this.#errorStats),
       batch: new CommandBatch(table, cache.limits),
       keyBatch: new KeyBatch(),
       counters: this.#counters,

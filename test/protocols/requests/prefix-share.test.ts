@@ -4,7 +4,7 @@ import { SILENT } from '../../../src/lib/logger.ts'
 import { MIN_RULE_MS } from '../../../src/model/invalidation-rule.ts'
 import { MAX_PREFIX_RULES } from '../../../src/store/options.ts'
 import { accessWith } from '../../support/access.ts'
-import { FakeClock } from '../../support/fake-clock.ts'
+import { FakeClock, SteppedClock } from '../../support/fake-clock.ts'
 import { localCache } from '../../support/local-cache.ts'
 import { type Request, startAllServers } from '../all-servers.ts'
 import { startServer } from '../resp/harness.ts'
@@ -39,7 +39,7 @@ test('a user cannot fill the table of prefixes, on any protocol', async () => {
 test('the scripts of a user cannot flood the log', async () => {
   const lines: string[] = []
   const logger = { ...SILENT, warn: (_: object, line: string) => lines.push(line) }
-  const server = await startServer({ access: accessWith(USERS), clock: new FakeClock(), logger })
+  const server = await startServer({ access: accessWith(USERS), clock: new SteppedClock(), logger })
   try {
     const client = await server.client()
     for (const user of ['a', 'b'])

@@ -3,7 +3,7 @@ import * as assert from 'uvu/assert'
 import type { Timer } from '../../../src/lib/clock.ts'
 import { SILENT } from '../../../src/lib/logger.ts'
 import { clientMemory } from '../../support/client-memory.ts'
-import { FakeClock, SteppedClock } from '../../support/fake-clock.ts'
+import { SteppedClock } from '../../support/fake-clock.ts'
 import { localCache } from '../../support/local-cache.ts'
 import { until } from '../../support/until.ts'
 import { HeldCache, serversOf } from './harness.ts'
@@ -245,7 +245,7 @@ test('an idle client is disconnected, and a subscriber is not', async () => {
 })
 
 test('a client that reads its replies slowly is not idle, but one that reads none is', async () => {
-  const clock = new FakeClock()
+  const clock = new SteppedClock()
   const server = await start({ clock, idleTimeoutMs: 10_000 })
   const client = await server.client()
   const value = 'v'.repeat(500_000)
@@ -289,7 +289,7 @@ test('without a timeout, idle clients stay connected', async () => {
 const LATE = '-ERR Protocol error: the client did not send the complete command in time\r\n'
 
 test('a command that stalls half-way is refused and dropped', async () => {
-  const clock = new FakeClock()
+  const clock = new SteppedClock()
   const server = await start({ clock })
   const client = await server.client()
   client.send('PING\r\n*2\r\n$3\r\nGET\r\n$5\r\nab')
@@ -303,7 +303,7 @@ test('a command that stalls half-way is refused and dropped', async () => {
 })
 
 test('a command that trickles in byte by byte is refused, but the same pauses between commands are allowed', async () => {
-  const clock = new FakeClock()
+  const clock = new SteppedClock()
   const server = await start({ clock })
   const slow = await server.client()
   const steady = await server.client()
@@ -328,7 +328,7 @@ test('a command that trickles in byte by byte is refused, but the same pauses be
 })
 
 test('a large value over a slow link gets enough time', async () => {
-  const clock = new FakeClock()
+  const clock = new SteppedClock()
   const server = await start({ clock })
   const client = await server.client()
   const head = '*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1000000\r\n'
@@ -379,7 +379,7 @@ test('a command over a limit breaks its transaction, and is answered in its turn
 })
 
 test('a value over the limit that stops arriving times out like any other', async () => {
-  const clock = new FakeClock()
+  const clock = new SteppedClock()
   const client = await (await start({ clock })).client()
   client.send(`*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$2000000\r\n${'v'.repeat(1000)}`)
   for (let passed = 0; passed < 40; passed++) {

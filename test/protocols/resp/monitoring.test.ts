@@ -1,6 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { FakeClock } from '../../support/fake-clock.ts'
+import { SteppedClock } from '../../support/fake-clock.ts'
 import { localCache } from '../../support/local-cache.ts'
 import { until } from '../../support/until.ts'
 import { type Client, HeldCache, type Running, serversOf } from './harness.ts'
@@ -113,7 +113,7 @@ test('SLOWLOG does not show a password of CONFIG SET', async () => {
 })
 
 test('SLOWLOG and LATENCY include the time in which another member executes a command, but not WAIT', async () => {
-  const clock = new FakeClock()
+  const clock = new SteppedClock()
   const local = localCache({ clock })
   const held = new HeldCache(local.cache, (key) => key === 'far')
   const server = await start({ cache: held.cache, clock })
@@ -145,7 +145,7 @@ test('LATENCY HISTOGRAM counts calls by duration, cumulatively, since CONFIG RES
 })
 
 test('INFO has the rates of the last second', async () => {
-  const clock = new FakeClock()
+  const clock = new SteppedClock()
   const client = await (await start({ cache: localCache({ clock }).cache, clock })).client()
   clock.advance(1000)
   await client.ask('SET a 1\nGET a\nGET a\nGET a', '+OK\r\n$1\r\n1\r\n$1\r\n1\r\n$1\r\n1\r\n')

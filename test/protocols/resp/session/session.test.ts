@@ -1,6 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { FakeClock } from '../../../support/fake-clock.ts'
+import { SteppedClock } from '../../../support/fake-clock.ts'
 import { localCache } from '../../../support/local-cache.ts'
 import { until } from '../../../support/until.ts'
 import { HeldCache, type Running, serversOf } from '../harness.ts'
@@ -29,7 +29,7 @@ test('a pipeline is answered in order', async () => {
 
 test('a pipeline that arrives in one piece is answered in one piece', async () => {
   // The clock is frozen. On a busy machine, the time slice could otherwise end before the pipeline.
-  const client = await (await start({ clock: new FakeClock() })).client()
+  const client = await (await start({ clock: new SteppedClock() })).client()
   let pieces = 0
   client.socket.on('data', () => pieces++)
   await client.ask(Array.from({ length: 200 }, () => 'PING').join('\n'), '+PONG\r\n'.repeat(200))

@@ -2,7 +2,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { JackdawClient, type Reply } from '../../../../../src/client/index.ts'
 import { accessWith } from '../../../../support/access.ts'
-import { FakeClock } from '../../../../support/fake-clock.ts'
+import { SteppedClock } from '../../../../support/fake-clock.ts'
 import { localCache } from '../../../../support/local-cache.ts'
 import { respClient } from '../../../../support/resp-server.ts'
 import { serversOf } from '../../harness.ts'
@@ -33,7 +33,7 @@ test('a user who may not read all keys gets an error instead of a part', async (
 })
 
 test('a large value comes in short replies, as it was at the first one, until its rest is dropped', async () => {
-  const clock = new FakeClock()
+  const clock = new SteppedClock()
   const server = respClient({ cache: localCache().cache, clock })
   const client = new JackdawClient({ addresses: [`127.0.0.1:${await server.listen('127.0.0.1', 0)}`] })
   const next = async (cursor: string): Promise<[string, Buffer]> => {
