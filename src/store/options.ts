@@ -22,6 +22,11 @@ export const MAX_OVERDRAFT_BYTES = 64 * 1024 * 1024
 export const OVERDRAWN_SHARE = 1 / 16
 export const OVERDRAWN_BYTES = 16 * 1024 * 1024
 /**
+ * While this part of the memory is free, no entry is evicted to join free blocks. Lower: more
+ * entries are moved for a large value.
+ */
+export const ROOMY_SHARE = 1 / 16
+/**
  * Above this part of the memory, tombstones are evicted before live entries. Lower: members that
  * were away discard more of their entries.
  */

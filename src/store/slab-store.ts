@@ -82,6 +82,9 @@ const DIRECTORY_SHARE = 1 / 73
 /** Longer buffers are not remembered, because that would keep them from being collected. */
 const MAX_OUTSIDER_BYTES = 64 * 1024
 
+/** An entry that uses less of a segment of its own moves to a smaller block. */
+const MIN_OWN_USE = 7 / 8
+
 /** Number of entries of a flushed database that are removed together. */
 const FLUSH_STEPS = 10_000
 /** Number of entries that are examined at once when tags are invalidated. Often, this is all. */
@@ -307,9 +310,7 @@ export class SlabStore implements Store {
     if (writer < 0) return 'full'
     this.#evictor.begin(nowMs, old)
     const applied =
-      old === 0
-        ? this.#insert(source, slot, hash, writer, mark)
-        : this.#overwrite(old, source, slot, hash, writer, mark, nowMs)
+      old === 0 ? this.#insert(source, slot, hash, writer, mark) : this.#overwrite(source, slot, writer, mark)
     if (applied) {
       this.#newest.note(slot, source)
       this.log?.applied(source, delta)
@@ -523,7 +524,7 @@ export class SlabStore implements Store {
 
   setEvictionPolicy(policy: EvictionPolicy): void {
     this.#eviction.setPolicy(policy)
-    this.#evictor.resetAverageRank()
+    this.#evictor.onPolicyChanged()
   }
 
   setMaxMemory(bytes: number): void {
@@ -542,7 +543,7 @@ export class SlabStore implements Store {
         entries: this.#indexes.liveIn[database] as number,
         expiring: this.#indexes.expiringIn[database] as number,
       })),
-      bytes: allocatedBytes - arena.freeBytes,
+      bytes: allocatedBytes - arena.freeBytes - this.#evictor.heldUnits * UNIT_BYTES,
       allocatedBytes,
       maxBytes: this.#maxMemoryBytes,
       evictedTotal: this.#evictor.evictedTotal,
@@ -571,9 +572,12 @@ export class SlabStore implements Store {
     const { arena, records } = this.#indexes
     const units = records.unitsFor(entry)
     if (!this.#evictor.makeRoom(units)) return false
-    const block = this.#evictor.allocate(units)
-    if (block === 0) return false
-    if (!this.#indexes.reserve(slot, hash, this.#evictor.allocate)) {
+    this.#evictor.pinned = this.#evictor.allocate(units)
+    if (this.#evictor.pinned === 0) return false
+    const isReserved = this.#indexes.reserve(slot, hash, this.#evictor.allocate)
+    const block = this.#evictor.pinned
+    this.#evictor.pinned = 0
+    if (!isReserved) {
       arena.free(block)
       return false
     }
@@ -584,25 +588,13 @@ export class SlabStore implements Store {
     return true
   }
 
-  #overwrite(
-    old: number,
-    entry: Entry,
-    slot: number,
-    hash: number,
-    writer: number,
-    mark: number,
-    nowMs: number,
-  ): boolean {
+  /** Replaces the pinned entry. */
+  #overwrite(entry: Entry, slot: number, writer: number, mark: number): boolean {
     const { arena, records } = this.#indexes
     const units = records.unitsFor(entry)
-    if (!this.#evictor.fitsWithOld(units, old)) {
-      if (!this.#evictor.fits(units)) return false
-      this.#remove(old)
-      this.#evictor.begin(nowMs, 0)
-      return this.#insert(entry, slot, hash, writer, mark)
-    }
-    const block = this.#blockFor(old, units, entry)
+    const block = arena.isOwn(this.#evictor.pinned) ? this.#blockForOwn(units) : this.#blockFor(units, entry)
     if (block === 0) return false
+    const old = this.#evictor.pinned
     this.#indexes.unaccount(old, slot)
     records.write(block, entry, writer)
     records.setLastAccess(block, mark)
@@ -616,20 +608,44 @@ export class SlabStore implements Store {
     return true
   }
 
-  /** The block for an overwrite: the old one or another one. 0 if there is not enough memory. */
-  #blockFor(old: number, units: number, entry: Entry): number {
+  /**
+   * The block that replaces the pinned one, which shares its segment: the same or another one. 0 if
+   * there is not enough memory. Only the growth must be free, because the reserve has room for both.
+   */
+  #blockFor(units: number, entry: Entry): number {
     const { arena, records } = this.#indexes
-    const fits = units <= arena.sizeOf(old)
-    const leavesOwn = arena.isOwn(old) && units <= arena.sharedUnits
-    if (fits && !leavesOwn) return old
-    // An entry that does not grow may use the reserve.
-    const larger = entry.valueEnd - entry.valueStart > records.valueLength(old) || (entry.tagsLength > 0 && !fits)
-    if (larger && !this.#evictor.makeRoom(units)) return 0
+    const evictor = this.#evictor
+    const oldUnits = arena.sizeOf(evictor.pinned)
+    if (units <= oldUnits) return evictor.pinned
+    // A deletion may use all of the reserve, so that a full store can always be emptied.
+    if (!entry.tombstone) {
+      const isLarger = entry.valueEnd - entry.valueStart > records.valueLength(evictor.pinned) || entry.tagsLength > 0
+      if (!(isLarger ? evictor.makeRoom(units, oldUnits) : evictor.makeRoomInReserve(units - oldUnits))) return 0
+    }
+    const old = evictor.pinned
     // A block can only be extended in place if its entry is not in any sum that depends on its
     // size.
-    if (!fits && !records.isTemporary(old) && arena.grow(old, units)) return old
-    const block = this.#evictor.allocate(units)
-    return block === 0 && fits ? old : block
+    return !records.isTemporary(old) && arena.grow(old, units) ? old : evictor.allocate(units)
+  }
+
+  /**
+   * `#blockFor` if the pinned block has a segment of its own. The write releases this segment, so
+   * the new block may use its part of the limit. A smaller value is never refused.
+   */
+  #blockForOwn(units: number): number {
+    const { arena } = this.#indexes
+    const evictor = this.#evictor
+    const old = evictor.pinned
+    const oldUnits = arena.sizeOf(old)
+    if (units <= oldUnits && units > oldUnits * MIN_OWN_USE) return old
+    if (units > oldUnits && !evictor.fits(units)) return 0
+    const { limitUnits } = arena
+    arena.limitUnits = (units <= oldUnits ? Math.max(limitUnits, arena.takenUnits) : limitUnits) + oldUnits
+    let block: number
+    if (units <= oldUnits) block = arena.allocate(units) || old
+    else block = evictor.makeRoom(units) ? evictor.allocate(units) : 0
+    arena.limitUnits = limitUnits
+    return block
   }
 
   #flush(database: number, nowMs: number): void {

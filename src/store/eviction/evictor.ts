@@ -1,11 +1,13 @@
 /**
  * Evictor: provides free memory by evicting entries and by moving others together.
  *
- * A part of the memory stays free, so that entries can be moved, and overwrites of the same size
- * succeed even if nothing may be evicted. If less is free, entries are evicted one at a time. If
- * enough is free but no block is large enough, the evictor clears consecutive blocks, starting with
- * the best victim. Neighbours that are as evictable are removed too, and others are moved. The cost
- * is proportional to the requested size.
+ * A part of the memory stays free, so that entries can be moved and deleted even if nothing may be
+ * evicted. If less is free, entries are evicted one at a time. If enough is free but no block is
+ * large enough, the compactor joins free blocks (`compactor.ts`).
+ *
+ * A nearly full store that may evict all entries has a cheaper way. The evictor clears consecutive
+ * blocks, starting with the best victim. Neighbours that are as evictable are removed too, and
+ * others are moved. The cost is proportional to the requested size.
  *
  * A large value may need the memory of thousands of entries. `prepare` clears its blocks in steps,
  * between which other requests are executed.
@@ -24,8 +26,9 @@ import { Entry } from '../../model/entry.ts'
 import { databaseOf, LEASES } from '../../model/stored-key.ts'
 import type { Indexes } from '../indexes/indexes.ts'
 import { BlockType } from '../memory/arena.ts'
+import { Compactor } from '../memory/compactor.ts'
 import { UNIT_BYTES } from '../memory/segments.ts'
-import { EVICTION_SAMPLES, RESERVE_SHARE, TOMBSTONE_SHARE } from '../options.ts'
+import { EVICTION_SAMPLES, RESERVE_SHARE, ROOMY_SHARE, TOMBSTONE_SHARE } from '../options.ts'
 import { type DropReason, LARGE_BYTES, type StoreOptions } from '../store.ts'
 import type { EvictionRanking } from './eviction-policy.ts'
 
@@ -33,8 +36,11 @@ import type { EvictionRanking } from './eviction-policy.ts'
 const MAX_BLANKS = 64
 /** Number of due entries to examine for an expired one. The sweeper handles the rest. */
 const MAX_PENDING_LOOKS = 16
-/** Number of places to try if entries may be moved but not evicted. */
-const MOVED_RUNS = 4
+/**
+ * If the reserve is not free, as after a lower limit, a write evicts this much more than it needs.
+ * `shrink` and later writes do the rest.
+ */
+const CATCH_UP_UNITS = 4096 / UNIT_BYTES
 /**
  * Number of blocks to clear at a time. Their entries move to the reserve, which is restored
  * afterwards.
@@ -47,10 +53,17 @@ export class Evictor {
   readonly #options: StoreOptions
   readonly #eviction: EvictionRanking
   readonly #random: Random
+  readonly #compactor: Compactor
   /** Passed to `onDrop`. */
   readonly #dropped = new Entry()
-  /** The entry that is about to be overwritten. It is neither moved nor evicted. */
-  #pinned = 0
+  /**
+   * The block of the current write: the entry that is about to be overwritten, or the new block. It
+   * is not evicted. If it is moved, this address follows it.
+   */
+  pinned = 0
+  #reserveUnits = 0
+  /** The part of the reserve that the current write must leave free. */
+  #keptUnits = 0
   /**
    * The victim whose blocks are being cleared, and whether its neighbours may be evicted too. They
    * may not for a tombstone or an expired entry.
@@ -75,16 +88,28 @@ export class Evictor {
     this.#options = options
     this.#eviction = eviction
     this.#random = random
+    this.#compactor = new Compactor(indexes.arena, (from, to, type) => {
+      indexes.move(from, to, type)
+      if (from === this.pinned) this.pinned = to
+    })
   }
 
-  /** Sets the time and the entry that must stay in place (0: none) for the following calls. */
+  /** Memory that the arena counts as used, although it is free for the next entries. */
+  get heldUnits(): number {
+    return this.#compactor.gapUnits + (this.#prepared === 0 ? 0 : this.#indexes.arena.sizeOf(this.#prepared))
+  }
+
+  /** Sets the time and the entry that must stay (0: none) for the following calls. */
   begin(nowMs: number, pinned: number): void {
     this.#nowMs = nowMs
-    this.#pinned = pinned
+    this.pinned = pinned
+    this.#reserveUnits = Math.floor(this.#indexes.arena.limitUnits * RESERVE_SHARE)
+    this.#keptUnits = Math.min(this.#reserveUnits, this.#freeUnits + CATCH_UP_UNITS)
   }
 
-  /** The policy has changed, so the average of earlier ranks is useless. */
-  resetAverageRank(): void {
+  /** The policy has changed, so earlier ranks and a prepared block are useless. */
+  onPolicyChanged(): void {
+    this.#release()
     this.#averageRank = null
   }
 
@@ -96,15 +121,10 @@ export class Evictor {
     const { arena } = this.#indexes
     if (!arena.isOverLimit) return false
     this.begin(nowMs, 0)
-    for (let left = steps; left > 0 && arena.isOverLimit; left--) {
-      if (arena.spareUnits >= this.#reserveUnits) {
-        if (!this.#clearMore(arena.segmentUnits, false)) return false
-        left -= CLEARED_TOGETHER
-        continue
-      }
-      const victim = this.#choose()
-      if (victim === 0) return false
-      this.#evict(victim)
+    for (let left = steps; left > 0 && arena.isOverLimit; ) {
+      const work = this.#spareUnits >= this.#reserveUnits ? this.#compact(arena.segmentUnits) : this.#evictOne()
+      if (work === 0) return false
+      left -= work
     }
     return arena.isOverLimit
   }
@@ -116,41 +136,33 @@ export class Evictor {
     return arena.chargeOf(units) + forIndexes + this.#reserveUnits <= arena.limitUnits
   }
 
-  /** Whether a block of `units` fits while the replaced entry still exists. */
-  fitsWithOld(units: number, old: number): boolean {
-    const { arena } = this.#indexes
-    if (this.#eviction.scope !== 'all' || units <= arena.sizeOf(old)) return true
-    const forIndexes = 2 * arena.segmentUnits
-    return (
-      arena.chargeOf(units) + arena.chargeOf(arena.sizeOf(old)) + forIndexes + this.#reserveUnits <= arena.limitUnits
-    )
+  /**
+   * Evicts entries until `units` and the reserve are free, less `creditUnits`. If that is impossible,
+   * returns false and has evicted only expired entries.
+   */
+  makeRoom(units: number, creditUnits: number = 0): boolean {
+    if (!this.fits(units)) return false
+    if (units >= LARGE_UNITS) {
+      if (this.#clearsRuns(units)) this.prepare(units, Number.POSITIVE_INFINITY)
+      if (this.#isPrepared(units)) return true
+      this.#release()
+    }
+    const needed = this.#indexes.arena.chargeOf(units) - creditUnits
+    if (this.#eviction.scope !== 'all') {
+      while (!this.#mayFree(needed) && this.#spareUnits < needed + this.#keptUnits) {
+        const expired = this.#chooseExpired()
+        if (expired === 0) break
+        this.#evict(expired)
+      }
+      if (!this.#mayFree(needed)) return false
+    }
+    while (this.#spareUnits < needed + this.#keptUnits) if (this.#evictOne() === 0) return false
+    return true
   }
 
-  /**
-   * Evicts entries until `units` and the reserve are free. If that is impossible, returns false and
-   * has evicted only expired entries.
-   */
-  makeRoom(units: number): boolean {
-    const { arena } = this.#indexes
-    if (!this.fits(units)) return false
-    if (units >= LARGE_UNITS && this.prepare(units, Number.POSITIVE_INFINITY) && this.#isPrepared(units)) return true
-    const wanted = arena.chargeOf(units) + this.#reserveUnits
-    if (this.#eviction.scope !== 'all') {
-      if (arena.spareUnits < wanted) this.#release()
-      for (
-        let expired = this.#chooseExpired();
-        expired !== 0 && arena.spareUnits < wanted;
-        expired = this.#chooseExpired()
-      )
-        this.#evict(expired)
-      if (arena.spareUnits + this.#evictableUnits < wanted) return false
-    }
-    while (arena.spareUnits < wanted) {
-      const victim = this.#choose()
-      if (victim === 0) return false
-      this.#evict(victim)
-    }
-    return true
+  /** `makeRoom` for an entry that grows by metadata only. It may use half of the reserve. */
+  makeRoomInReserve(moreUnits: number): boolean {
+    return this.makeRoom(moreUnits, this.#reserveUnits >>> 1)
   }
 
   /**
@@ -160,14 +172,15 @@ export class Evictor {
    */
   prepare(units: number, steps: number): boolean {
     const { arena } = this.#indexes
+    if (!this.fits(units)) return true
+    if (!this.#clearsRuns(units)) return this.#prepareByMoving(units, steps)
+    this.#compactor.release()
     const isOwn = units > arena.sharedUnits
-    if (!this.fits(units) || !this.#mayEvictFor(units) || (isOwn && this.#eviction.scope === 'none')) return true
     if (this.#prepared !== 0 && arena.isOwn(this.#prepared) && !this.#isPrepared(units)) this.#release()
-    const wanted = arena.chargeOf(units) + this.#reserveUnits
-    let failures = 0
+    const wanted = arena.chargeOf(units) + this.#keptUnits
     for (let left = steps; left > 0; left--) {
       const done = this.#isPrepared(units)
-      const isShort = arena.spareUnits < (isOwn && !done ? wanted : this.#reserveUnits)
+      const isShort = arena.spareUnits < (isOwn && !done ? wanted : this.#keptUnits)
       if (done && !isShort) return true
       const victim = isShort ? this.#choose() : this.#chooseExpired()
       if (victim !== 0) {
@@ -181,24 +194,77 @@ export class Evictor {
         this.#prepared = free
         return true
       }
-      if (!this.#clearMore(units, true) && ++failures > MOVED_RUNS) return true
+      if (!this.#clearMore(units)) return true
       left -= CLEARED_TOGETHER
     }
     return false
   }
 
+  /** `prepare` that evicts no more than the size of the value requires. */
+  #prepareByMoving(units: number, steps: number): boolean {
+    this.#release()
+    const needed = this.#indexes.arena.chargeOf(units)
+    for (let left = steps; left > 0; ) {
+      let work = 1
+      if (!this.#mayFree(needed)) {
+        const expired = this.#chooseExpired()
+        if (expired === 0) return true
+        this.#evict(expired)
+      } else if (this.#spareUnits < needed + this.#keptUnits) work = this.#evictOne()
+      else work = this.#compactor.hasBlock(units) ? 0 : this.#compact(units)
+      if (work === 0) return true
+      left -= work
+    }
+    return false
+  }
+
+  /** Whether a block of this size is provided by evicting neighbours, instead of moving them. */
+  #clearsRuns(units: number): boolean {
+    const { arena } = this.#indexes
+    if (this.#eviction.scope !== 'all') return false
+    return this.#freeUnits < arena.chargeOf(units) + arena.limitUnits * ROOMY_SHARE
+  }
+
+  /** One step of the compactor for a block. Returns its work, or 0 if there is nothing to do. */
+  #compact(units: number): number {
+    // The compactor can move all other held blocks.
+    this.#release()
+    this.#indexes.endLoad()
+    return this.#compactor.step(units < LARGE_UNITS)
+  }
+
+  /** Returns the number of evicted entries. */
+  #evictOne(): 0 | 1 {
+    const victim = this.#choose()
+    if (victim === 0) return 0
+    this.#evict(victim)
+    return 1
+  }
+
   /** The store was cleared. */
   reset(): void {
     this.#prepared = 0
+    this.#compactor.reset()
   }
 
-  get #reserveUnits(): number {
-    return Math.floor(this.#indexes.arena.limitUnits * RESERVE_SHARE)
+  get #freeUnits(): number {
+    return this.#indexes.arena.spareUnits + this.heldUnits
   }
 
-  /** Unless all entries may be evicted. */
-  get #evictableUnits(): number {
-    return this.#indexes.tombstones.units + (this.#eviction.scope === 'volatile' ? this.#indexes.volatile.units : 0)
+  /** Free memory without the block that is prepared for a large value. */
+  get #spareUnits(): number {
+    return this.#indexes.arena.spareUnits + this.#compactor.gapUnits
+  }
+
+  /** Whether `units` and the reserve are free once everything evictable is removed. */
+  #mayFree(units: number): boolean {
+    const { arena, records, tombstones, volatile } = this.#indexes
+    const { scope } = this.#eviction
+    if (scope === 'all') return true
+    let evictable = tombstones.units + (scope === 'volatile' ? volatile.units : 0)
+    const pinned = this.pinned
+    if (pinned !== 0 && (records.isTombstone(pinned) || this.#mayEvict(pinned))) evictable -= arena.sizeOf(pinned)
+    return this.#freeUnits + evictable >= units + this.#reserveUnits
   }
 
   #isPrepared(units: number): boolean {
@@ -214,27 +280,18 @@ export class Evictor {
     this.#prepared = 0
   }
 
-  /** Whether a large value fits if everything evictable is removed. */
-  #mayEvictFor(units: number): boolean {
-    if (this.#eviction.scope === 'all') return true
-    const { arena } = this.#indexes
-    const prepared = this.#prepared === 0 ? 0 : arena.sizeOf(this.#prepared)
-    return arena.spareUnits + this.#evictableUnits + prepared >= arena.chargeOf(units) + this.#reserveUnits
-  }
-
   /**
    * Clears the next blocks for a large value. A value with a segment of its own needs a whole
-   * segment that was cleared and released. `takesCold`: evicts entries in the way that are as
-   * evictable as the last victims, instead of moving them. Returns false without progress.
+   * segment that was cleared and released. Returns false without progress.
    */
-  #clearMore(units: number, takesCold: boolean): boolean {
+  #clearMore(units: number): boolean {
     const { arena } = this.#indexes
     const isOwn = units > arena.sharedUnits
     const cleared = this.#prepared === 0 ? 0 : arena.sizeOf(this.#prepared)
     const start = this.#prepared === 0 ? this.#startOfRun(units) : this.#prepared
-    if (start === 0) return false
+    if (start === 0) return this.#evictOne() > 0
     const wanted = isOwn ? arena.blockUnitsAt(start) : units
-    this.#takesCold = takesCold
+    this.#takesCold = true
     this.#clearingsLeft = CLEARED_TOGETHER
     const length = arena.lengthen(start, cleared, wanted, this.#evacuate)
     const hasEnded = length < wanted && this.#clearingsLeft >= 0
@@ -243,15 +300,13 @@ export class Evictor {
     if (!hasEnded && !(isOwn && length >= wanted)) return true
     this.#release()
     // Each attempt must make progress.
-    const victim = this.#choose()
-    if (victim !== 0) this.#evict(victim)
-    return victim !== 0
+    return this.#evictOne() > 0
   }
 
   /** The start of blocks with old entries and enough memory after them. */
   #startOfRun(units: number): number {
-    const { arena, entries } = this.#indexes
-    const address = this.#choose() || (entries === 0 ? 0 : this.#pick())
+    const { arena } = this.#indexes
+    const address = this.#choose()
     if (address === 0 || arena.isOwn(address)) return 0
     return arena.runStart(address, !arena.reaches(address, units))
   }
@@ -265,21 +320,25 @@ export class Evictor {
       arena.shrink(prepared, units)
       return prepared
     }
-    let block = arena.allocate(units)
-    if (block !== 0) return block
-    // Whole segments are not cleared if no live entry may be evicted.
-    const expiredOnly = units > arena.sharedUnits && this.#eviction.scope === 'none'
-    for (let runs = 0; block === 0; ) {
-      const victim = expiredOnly ? this.#chooseExpired() : this.#choose()
+    let block = this.#compactor.allocate(units)
+    while (block === 0) {
+      const victim = this.#clearsRuns(units) ? this.#choose() : 0
       if (victim !== 0) {
+        this.#compactor.release()
         block = this.#clearAt(victim, units)
-      } else {
-        if (expiredOnly || runs++ === MOVED_RUNS || this.#indexes.entries === 0) return 0
-        block = this.#clearRun(this.#pick(), units)
+      } else if (!this.#mayJoin(units) || this.#compact(units) === 0) {
+        if (this.#evictOne() === 0) return 0
       }
-      if (block === 0) block = arena.allocate(units)
+      if (block === 0) block = this.#compactor.allocate(units)
     }
     return block
+  }
+
+  /** Whether the free memory is enough for a block. */
+  #mayJoin(units: number): boolean {
+    const { arena } = this.#indexes
+    const free = units > arena.sharedUnits ? arena.spareUnits : Math.max(arena.spareUnits, arena.freeBytes / UNIT_BYTES)
+    return free + this.heldUnits >= arena.chargeOf(units)
   }
 
   /** Removes an entry and reports the reason. */
@@ -325,7 +384,7 @@ export class Evictor {
 
   readonly #evacuate = (address: number, type: BlockType): boolean => {
     const { arena, records } = this.#indexes
-    if (type === BlockType.Held || address === this.#pinned || this.#clearingsLeft-- <= 0) return false
+    if (type === BlockType.Held || address === this.pinned || this.#clearingsLeft-- <= 0) return false
     const entry = type === BlockType.Entry
     if (entry && (address === this.#victim || records.isExpired(address, this.#nowMs))) {
       if (address === this.#victim) this.#victim = 0
@@ -338,8 +397,10 @@ export class Evictor {
       return true
     }
     const to = arena.allocate(arena.sizeOf(address))
-    if (to !== 0) this.#indexes.move(address, to, type)
-    else if (mayGo) this.#evict(address)
+    if (to !== 0) {
+      this.#indexes.move(address, to, type)
+      arena.free(address)
+    } else if (mayGo) this.#evict(address)
     else return false
     return true
   }
@@ -361,10 +422,10 @@ export class Evictor {
     const expired = this.#chooseExpired()
     if (expired !== 0) return expired
     const tombstonesFirst = tombstones.units > arena.limitUnits * TOMBSTONE_SHARE
-    const oldest = tombstonesFirst ? tombstones.earliest(this.#pinned) : 0
+    const oldest = tombstonesFirst ? tombstones.earliest(this.pinned) : 0
     if (oldest !== 0) return oldest
     const live = this.#eviction.scope === 'none' ? 0 : this.#chooseLive()
-    return live === 0 ? tombstones.earliest(this.#pinned) : live
+    return live === 0 ? tombstones.earliest(this.pinned) : live
   }
 
   #chooseExpired(): number {
@@ -373,12 +434,12 @@ export class Evictor {
       const address = volatile.pending(this.#nowMs)
       if (address === 0) break
       if (!volatile.isDue(address, this.#nowMs)) volatile.reschedule(address)
-      else if (address === this.#pinned) volatile.setAside(address)
+      else if (address === this.pinned) volatile.setAside(address)
       else return address
     }
     for (let looks = 0; looks < 2; looks++) {
       const address = volatile.aside()
-      if (address !== 0 && address !== this.#pinned && volatile.isDue(address, this.#nowMs)) return address
+      if (address !== 0 && address !== this.pinned && volatile.isDue(address, this.#nowMs)) return address
     }
     return 0
   }
@@ -401,7 +462,7 @@ export class Evictor {
       let most = Number.NEGATIVE_INFINITY
       for (let i = 0; i < EVICTION_SAMPLES; i++) {
         const address = sampled[i] as number
-        if (address === this.#pinned || !this.#mayEvict(address)) continue
+        if (address === this.pinned || !this.#mayEvict(address)) continue
         const rank = this.#rankOf(address)
         if (rank <= most) continue
         best = address
@@ -410,9 +471,9 @@ export class Evictor {
       if (best !== 0) this.#learn(most)
     }
     if (best !== 0) return best
-    if (!all) return volatile.earliest(this.#pinned)
+    if (!all) return volatile.earliest(this.pinned)
     forward.visitMatching(NO_BYTES, (address) => {
-      if (address === this.#pinned || records.isTombstone(address)) return true
+      if (address === this.pinned || records.isTombstone(address)) return true
       best = address
       return false
     })
@@ -421,9 +482,5 @@ export class Evictor {
 
   #learn(rank: number): void {
     this.#averageRank = this.#averageRank === null ? rank : this.#averageRank + (rank - this.#averageRank) / 16
-  }
-
-  #pick(): number {
-    return this.#indexes.forward.sampleOne(this.#random)
   }
 }

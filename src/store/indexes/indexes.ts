@@ -259,10 +259,15 @@ export class Indexes {
   }
 
   /**
-   * Copies a block to another one that is at least as long, updates all references, and frees the
-   * first.
+   * Copies a block to another one that is at least as long, and updates all references. The caller
+   * frees the first. A held block has no content, and may be a reserved leaf.
    */
   move(from: number, to: number, type: BlockType): void {
+    if (type === BlockType.Held) {
+      if (from === this.#forwardLeaf) this.#forwardLeaf = to
+      if (from === this.#backwardLeaf) this.#backwardLeaf = to
+      return
+    }
     const { arena } = this
     const words = arena.wordsOf(from)
     const first = arena.wordAt(from)
@@ -271,7 +276,6 @@ export class Indexes {
     if (type === BlockType.Entry) this.#moveEntry(from, to)
     else if (type === BlockType.Bucket) this.tables.moveBucket(from, to)
     else (isReversedLeaf(owner) ? this.#backward : this.#forward).moveLeaf(from, to)
-    arena.free(from)
   }
 
   clear(): void {

@@ -10,6 +10,7 @@
  * Entries and indexes are allocated here, so `limitBytes` limits all of them together. Empty
  * segments are released, except for one. If no free block is large enough although there is enough
  * free memory, `clear` creates one: it asks the owners of consecutive blocks to move or free them.
+ * `compactor.ts` does so without freeing any.
  *
  * The address of a block is that of its first unit. 0 means none. The owner decides about the
  * content after the first word.
@@ -19,7 +20,7 @@ import { FreeLists, SIZE_SHIFT } from './free-lists.ts'
 import { PAGE_UNITS, Segments, UNIT_BYTES } from './segments.ts'
 
 /**
- * The content of a block, which tells who can move it. `BlockType.Held` blocks must stay in place.
+ * The content of a block, which tells who can move it. A `BlockType.Held` block has none yet.
  */
 export const BlockType = codes('BlockType', {
   Entry: 0,
@@ -34,6 +35,8 @@ const PREVIOUS_FREE = 2
 const TYPE_SHIFT = 2
 const TYPE_BITS = 3 << TYPE_SHIFT
 const FLAG_BITS = (1 << SIZE_SHIFT) - 1
+/** The last unit of a shared segment: a used block that ends merging and clearing. */
+const END = (1 << SIZE_SHIFT) | (BlockType.Held << TYPE_SHIFT)
 
 /**
  * A free block needs four words: length and flags, the next and the previous block in its list, and
@@ -105,15 +108,30 @@ export class Arena extends Segments {
    */
   allocate(units: number): number {
     if (units > this.sharedUnits) return this.#allocateOwn(units)
+    const block = this.allocateFree(units)
+    return block === 0 && this.#addShared(units) ? this.allocateFree(units) : block
+  }
+
+  /** Like `allocate`, but adds no segment. */
+  allocateFree(units: number): number {
     const wanted = Math.max(units, MIN_UNITS)
-    let block = this.#free.find(wanted)
-    if (block === 0) {
-      if (!this.#addShared()) return 0
-      block = this.#free.find(wanted)
-      if (block === 0) return 0
-    }
+    const block = this.#free.find(wanted)
+    if (block === 0) return 0
     this.#unlink(block)
     this.#use(block, wanted, this.sizeOf(block))
+    return block
+  }
+
+  /** Whether there is a free block of `units`, or room for a segment with one. */
+  hasBlock(units: number): boolean {
+    if (units > this.sharedUnits) return this.takenUnits + ownUnits(units) <= this.limitUnits
+    return this.#free.find(units) !== 0 || this.#newSharedUnits(units) > 0
+  }
+
+  /** A block of exactly `units` outside the limit. It is valid until the next call, and not freed. */
+  scratch(units: number): number {
+    const block = this.scratchBlock
+    this.#setSize(block, units)
     return block
   }
 
@@ -155,12 +173,62 @@ export class Arena extends Segments {
    */
   shrink(address: number, units: number): void {
     const size = this.sizeOf(address)
+    if (this.isOwn(address)) return
+    const kept = this.split(address, units)
+    if (kept < size) this.free(address + kept)
+  }
+
+  /**
+   * Makes the end of a used block a held one, if it is large enough for a block. Returns the length
+   * of the first part.
+   */
+  split(address: number, units: number): number {
+    const size = this.sizeOf(address)
     const kept = Math.max(units, MIN_UNITS)
-    if (size - kept < MIN_UNITS || this.isOwn(address)) return
+    if (size - kept < MIN_UNITS) return size
     this.#setSize(address, kept)
     const rest = address + kept
-    this.wordsOf(rest)[this.wordAt(rest)] = (size - kept) << SIZE_SHIFT
-    this.free(rest)
+    this.wordsOf(rest)[this.wordAt(rest)] = ((size - kept) << SIZE_SHIFT) | (BlockType.Held << TYPE_SHIFT)
+    return kept
+  }
+
+  /** Whether no block follows in the segment. */
+  isLast(address: number): boolean {
+    return !this.reaches(address, this.sizeOf(address) + 1)
+  }
+
+  /**
+   * Frees the last block of a segment, and releases its memory. Returns the number of units that
+   * were copied for this.
+   */
+  truncate(last: number): number {
+    const segment = last >>> this.shift
+    const start = this.runStart(last, false)
+    if (start !== last) this.#unlink(start)
+    const kept = start & this.mask
+    if (kept === 1) {
+      this.releaseSegment(segment)
+      return 0
+    }
+    this.wordsOf(start)[this.wordAt(start)] = END
+    this.shortenSegment(segment, kept + 1)
+    return kept
+  }
+
+  /**
+   * The first block of the segment with the highest share of free memory, or 0 if no share is above
+   * `minShare`. O(segments).
+   */
+  emptiestSegment(minShare: number): number {
+    let first = 0
+    for (let segment = 0, highest = minShare; segment < this.words.length; segment++) {
+      const block = segment * this.segmentUnits + 1
+      const share = this.isShared(segment) ? this.#free.unitsIn(segment) / this.blockUnitsAt(block) : 0
+      if (share <= highest) continue
+      first = block
+      highest = share
+    }
+    return first
   }
 
   /** Extends a block in place if the next one is free. */
@@ -272,16 +340,20 @@ export class Arena extends Segments {
     return segment * this.segmentUnits + 1
   }
 
-  /**
-   * The first unit is unused, so that no address is 0. The last one is a used block that ends
-   * merging and clearing. The last segment within the limit may be shorter.
-   */
-  #addShared(): boolean {
+  /** The length of a new segment for a block of `wanted`. 0 if the limit leaves too little. */
+  #newSharedUnits(wanted: number): number {
     const units = Math.min(this.segmentUnits, this.limitUnits - this.takenUnits)
-    const segment = units < PAGE_UNITS ? -1 : this.addSegment(units, false)
+    return units < PAGE_UNITS || units - 2 < wanted ? 0 : units
+  }
+
+  /** The first unit is unused, and the last one is `END`. */
+  #addShared(wanted: number): boolean {
+    const units = this.#newSharedUnits(wanted)
+    const segment = units === 0 ? -1 : this.addSegment(units, false)
     if (segment < 0) return false
     const words = this.words[segment] as Uint32Array
-    words[2 * units - 2] = (1 << SIZE_SHIFT) | (BlockType.Held << TYPE_SHIFT)
+    words[2 * units - 2] = END
+    this.#free.addSegment(segment)
     this.#emptySegments++
     this.#link(segment * this.segmentUnits + 1, units - 2)
     return true

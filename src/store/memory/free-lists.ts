@@ -25,9 +25,23 @@ export class FreeLists {
   readonly #bitmap = new Uint32Array(LIST_COUNT / 32)
   /** Total length of all free blocks. */
   units = 0
+  /** The same by segment. */
+  #unitsIn = new Uint32Array(0)
 
   constructor(segments: Segments) {
     this.#segments = segments
+  }
+
+  /** Must be called before the first block of a segment is added. */
+  addSegment(segment: number): void {
+    if (segment < this.#unitsIn.length) return
+    const longer = new Uint32Array(2 * (segment + 1))
+    longer.set(this.#unitsIn)
+    this.#unitsIn = longer
+  }
+
+  unitsIn(segment: number): number {
+    return this.#unitsIn[segment] as number
   }
 
   add(block: number, units: number): void {
@@ -40,7 +54,7 @@ export class FreeLists {
     if (head !== 0) this.#segments.wordsOf(head)[this.#segments.wordAt(head) + PREVIOUS] = block
     this.#heads[list] = block
     this.#bitmap[list >>> 5] = (this.#bitmap[list >>> 5] as number) | (1 << (list & 31))
-    this.units += units
+    this.#count(block, units)
   }
 
   remove(block: number, units: number): void {
@@ -56,7 +70,7 @@ export class FreeLists {
       this.#heads[list] = next
       if (next === 0) this.#bitmap[list >>> 5] = (this.#bitmap[list >>> 5] as number) & ~(1 << (list & 31))
     }
-    this.units -= units
+    this.#count(block, -units)
   }
 
   /** A block of at least `units`, which stays in its list, or 0. */
@@ -80,7 +94,14 @@ export class FreeLists {
   reset(): void {
     this.#heads.fill(0)
     this.#bitmap.fill(0)
+    this.#unitsIn.fill(0)
     this.units = 0
+  }
+
+  #count(block: number, units: number): void {
+    const segment = block >>> this.#segments.shift
+    this.#unitsIn[segment] = (this.#unitsIn[segment] as number) + units
+    this.units += units
   }
 }
 

@@ -3,8 +3,8 @@
  *
  * An address has 32 bits: the number of a segment and a unit of 8 bytes in it. Words and bytes are
  * at `words[address >>> shift]` and `bytes[address >>> shift]`, with the offset `address & mask`.
- * Shared segments have many blocks and the same length, except for a shorter last one within the
- * limit. A segment with a single block is as long as the block, in whole pages.
+ * Shared segments have many blocks and the same length, unless the limit left less or their free end
+ * was cut off. A segment with a single block is as long as the block, in whole pages.
  */
 import assert from 'node:assert/strict'
 import { NO_BYTES } from '../../lib/bytes.ts'
@@ -12,11 +12,16 @@ import { NO_BYTES } from '../../lib/bytes.ts'
 export const UNIT_BYTES = 8
 export const PAGE_UNITS: number = 4096 / UNIT_BYTES
 const NO_WORDS = new Uint32Array(0)
+/**
+ * The segment for a block that is on its way to another place. It is outside the limit, and the
+ * system provides its pages only when they are written.
+ */
+const SCRATCH = 0
 
 export class Segments {
   /** By segment. Empty for unused numbers. */
-  readonly words: Uint32Array[] = []
-  readonly bytes: Buffer[] = []
+  readonly words: Uint32Array[] = [NO_WORDS]
+  readonly bytes: Buffer[] = [NO_BYTES]
   readonly shift: number
   readonly mask: number
   /** Of a whole shared segment. */
@@ -24,7 +29,7 @@ export class Segments {
   /** May be lowered below `takenUnits`. Then no segment is added until enough are released. */
   limitUnits: number
   /** By number: whether the segment has a single block. */
-  readonly #own: boolean[] = []
+  readonly #own: boolean[] = [true]
   readonly #buffers = new Set<ArrayBufferLike>()
   readonly #unused: number[] = []
   /** Total length. Above the limit only after the limit was lowered. */
@@ -56,13 +61,33 @@ export class Segments {
       this.#unused.push(segment)
       return -1
     }
-    const buffer = new ArrayBuffer(units * UNIT_BYTES)
-    this.words[segment] = new Uint32Array(buffer)
-    this.bytes[segment] = Buffer.from(buffer)
+    this.#provide(segment, units)
     this.#own[segment] = own
-    this.#buffers.add(buffer)
     this.takenUnits += units
     return segment
+  }
+
+  /** Keeps the first `units` of a segment, in a new buffer. */
+  protected shortenSegment(segment: number, units: number): void {
+    const words = this.words[segment] as Uint32Array
+    this.takenUnits -= (words.length >>> 1) - units
+    this.#buffers.delete(words.buffer)
+    this.#provide(segment, units).set(words.subarray(0, 2 * units))
+  }
+
+  /** The address of the only block of the scratch segment. */
+  protected get scratchBlock(): number {
+    if (this.words[SCRATCH] === NO_WORDS) this.#provide(SCRATCH, this.segmentUnits)
+    return SCRATCH * this.segmentUnits + 1
+  }
+
+  #provide(segment: number, units: number): Uint32Array {
+    const buffer = new ArrayBuffer(units * UNIT_BYTES)
+    const words = new Uint32Array(buffer)
+    this.words[segment] = words
+    this.bytes[segment] = Buffer.from(buffer)
+    this.#buffers.add(buffer)
+    return words
   }
 
   protected releaseSegment(segment: number): void {
@@ -84,18 +109,18 @@ export class Segments {
     return this.words[segment] !== NO_WORDS && this.#own[segment] !== true
   }
 
-  /** Whether bytes are in one of the segments. Fast for small buffers. */
+  /** Whether bytes are in one of the segments. */
   owns(bytes: Buffer): boolean {
-    const { buffer } = bytes
-    if (buffer.byteLength <= (this.segmentUnits >>> 1) * UNIT_BYTES) return false
-    return this.#buffers.has(buffer)
+    return this.#buffers.has(bytes.buffer)
   }
 
   /** Releases all segments. */
   reset(): void {
-    this.words.length = 0
-    this.bytes.length = 0
-    this.#own.length = 0
+    this.words.length = 1
+    this.bytes.length = 1
+    this.#own.length = 1
+    this.words[SCRATCH] = NO_WORDS
+    this.bytes[SCRATCH] = NO_BYTES
     this.#unused.length = 0
     this.#buffers.clear()
     this.takenUnits = 0
