@@ -22,7 +22,7 @@
  *
  * Changes are made in the memory of the store if the value has enough unused bytes at its end, else
  * in a copy. A change of a collection with millions of items therefore costs as much as one of a
- * few thousand.
+ * few thousand. A change that leaves the value mostly unused ends with a smaller copy.
  */
 import { copyBytes, NO_BYTES } from '../lib/bytes.ts'
 import { type CollectionKind, ValueKind } from '../model/item.ts'
@@ -133,13 +133,13 @@ export class Collection {
    * capacity of the longest leaf that it may divide. Cursors stay valid if `bytes` is 0. Further
    * calls have no effect.
    *
-   * A collection that has changed in place must not move before the next command: if the store then
-   * refused the copy, it would keep half of the changes.
+   * A collection that has changed in place must not grow before the next command: if the store then
+   * refused the copy, it would keep half of the changes. It never refuses a smaller value.
    */
   edit(items: number, bytes: number, longest: number = this.longest): void {
     if (this.#isEdited) return
     this.#isEdited = true
-    if (this.isLarge && !this.#isCopied && !this.#isSparse) {
+    if (this.isLarge && !this.#isCopied) {
       const twice = this.kind === ValueKind.SortedSet ? this.members.spareFor(items, bytes, longest) : 0
       if (this.used + this.items.spareFor(items, bytes, longest) + twice <= this.end - this.start) return
     }
@@ -149,15 +149,15 @@ export class Collection {
 
   /** Ends the changes. The value is `buffer[start, end)` afterwards. */
   finish(): void {
-    if (this.isLarge && this.#isCopied && this.content < SHRUNK_BYTES) this.#shrink()
+    const mostBytes = this.#isCopied ? MAX_COLLECTION_BYTES : this.end - this.start
+    if (this.isLarge && this.content < SHRUNK_BYTES) this.#shrink()
     if (!this.isLarge) {
       this.buffer[this.start] = this.kind
       this.buffer.writeUInt16LE(this.smallItems, this.start + ITEMS_AT)
       this.end = this.start + this.used
       return
     }
-    const mostUsed = Math.min(1.5 * this.live, MAX_COLLECTION_BYTES)
-    if (this.#isCopied && (this.used > mostUsed || this.#hasEmptyLeaves)) this.#rewrite(0)
+    if (this.#isSparse) this.#rewrite()
     const { buffer, start } = this
     buffer[start] = this.kind | LARGE
     putUint32(buffer, start + USED_AT, this.used)
@@ -165,10 +165,9 @@ export class Collection {
     putUint32(buffer, start + CONTENT_AT, this.content)
     putUint32(buffer, start + LONGEST_AT, this.longest)
     if (!this.#isCopied) return
-    const wanted = this.live < SPARE_FROM_BYTES ? 0 : (this.live >>> 2) + LEAF_BYTES + Math.min(this.longest, this.live)
     // Unused bytes never exceed the limit. It would then depend on the sizes at which a collection
     // was copied, and an import could not rebuild it.
-    const spare = Math.max(0, Math.min(wanted, MAX_COLLECTION_BYTES - this.used))
+    const spare = Math.max(0, Math.min(this.#wantedSpare, mostBytes - this.used))
     this.#ensure(spare)
     this.end = this.used + spare
     this.buffer.fill(0, this.used, this.end)
@@ -198,9 +197,16 @@ export class Collection {
     this.live -= bytes
   }
 
-  /** Whether the value should be copied, to become smaller. */
+  /** Whether the value should be rewritten, to become smaller. */
   get #isSparse(): boolean {
-    return this.content < SHRUNK_BYTES || this.#hasEmptyLeaves || this.end - this.start > 4 * (this.live + LEAF_BYTES)
+    if (this.#hasEmptyLeaves) return true
+    if (this.#isCopied) return this.used > Math.min(1.5 * this.live, MAX_COLLECTION_BYTES)
+    return this.end - this.start > 2 * this.live + this.#wantedSpare
+  }
+
+  /** The unused bytes at the end of a copy. */
+  get #wantedSpare(): number {
+    return this.live < SPARE_FROM_BYTES ? 0 : (this.live >>> 2) + LEAF_BYTES + Math.min(this.longest, this.live)
   }
 
   /** Whether the leaves are nearly empty. After a rewrite, they are filled to a third or more. */
@@ -240,9 +246,9 @@ export class Collection {
   }
 
   /** Copies a large collection without its free blocks. */
-  #rewrite(bytes: number): void {
+  #rewrite(): void {
     const { buffer, start, live } = this
-    this.#use(Buffer.allocUnsafeSlow(live + (live >>> 1) + bytes + 4 * LEAF_BYTES))
+    this.#use(Buffer.allocUnsafeSlow(live + (live >>> 1) + 4 * LEAF_BYTES))
     this.#clear()
     this.items.copyFrom(buffer, start)
     if (this.kind === ValueKind.SortedSet) this.members.copyFrom(buffer, start)
