@@ -405,11 +405,15 @@ export class SlabStore implements Store {
   }
 
   slotLive(slot: number, database: number): number {
-    return this.#indexes.liveEntries(slot, database)
+    return this.#indexes.live.of(slot, database)
+  }
+
+  slotExpiring(slot: number, database: number): number {
+    return this.#indexes.expiring.of(slot, database)
   }
 
   mayHaveLeases(slot: number): boolean {
-    return this.#indexes.liveIn[LEASES] !== 0 && this.slotLive(slot, LEASES) > 0
+    return this.#indexes.live.inDatabase[LEASES] !== 0 && this.slotLive(slot, LEASES) > 0
   }
 
   randomKey(nowMs: number, database: number, mayPick: (slot: number) => boolean, into: Entry): RandomKeyOutcome {
@@ -540,8 +544,8 @@ export class SlabStore implements Store {
       tombstones: tombstones.size,
       expiring: this.#indexes.volatile.size,
       databases: Array.from({ length: DATABASES }, (_, database) => ({
-        entries: this.#indexes.liveIn[database] as number,
-        expiring: this.#indexes.expiringIn[database] as number,
+        entries: this.#indexes.live.inDatabase[database] as number,
+        expiring: this.#indexes.expiring.inDatabase[database] as number,
       })),
       bytes: allocatedBytes - arena.freeBytes - this.#evictor.heldUnits * UNIT_BYTES,
       allocatedBytes,

@@ -254,6 +254,9 @@ export interface Store {
    */
   slotLive(slot: number, database: number): number
 
+  /** Number of those that have an expiry. O(1). */
+  slotExpiring(slot: number, database: number): number
+
   /** The versions of watched keys without a value. `apply` ends them. */
   readonly missing: Pick<MissingKeys, 'versionOf' | 'watch'>
 

@@ -12,7 +12,7 @@ import type { Bytes } from '../../lib/bytes.ts'
 import type { Random } from '../../lib/random.ts'
 import { Entry, NEVER } from '../../model/entry.ts'
 import { SLOT_COUNT, slotOf } from '../../model/slot.ts'
-import { DATABASE_NUMBERS, databaseOf } from '../../model/stored-key.ts'
+import { databaseOf } from '../../model/stored-key.ts'
 import { InvalidationRules } from '../invalidation-rules.ts'
 import { Arena, BlockType } from '../memory/arena.ts'
 import { RecordLayout } from '../memory/record-layout.ts'
@@ -23,6 +23,7 @@ import { SlotDigests } from './digest.ts'
 import { ExpiryWheel } from './expiry-wheel.ts'
 import { HalfSipHash } from './half-sip-hash.ts'
 import { isReversedLeaf, LEAF_UNITS } from './leaves.ts'
+import { SlotCounts } from './slot-counts.ts'
 import { type Allocate, SlotTables } from './slot-tables.ts'
 import { leavesFor, SortedIndex } from './sorted-index.ts'
 import { TagIndex } from './tag-index.ts'
@@ -49,13 +50,9 @@ export class Indexes {
   readonly tags: TagIndex
   readonly tagRules: TagRules = new TagRules()
   readonly #hash: HalfSipHash
-  /** By slot: number of entries without tombstones. */
-  readonly #live = new Uint32Array(SLOT_COUNT)
-  /** Number of live entries outside database 0, by slot and database. Few slots have any. */
-  readonly #otherLive = new Map<number, number>()
-  /** Number of live entries by database, and of those with an expiry. */
-  readonly liveIn = new Uint32Array(DATABASE_NUMBERS)
-  readonly expiringIn = new Uint32Array(DATABASE_NUMBERS)
+  /** Numbers of entries without tombstones, and of those with an expiry. Expired entries count. */
+  readonly live: SlotCounts = new SlotCounts()
+  readonly expiring: SlotCounts = new SlotCounts()
   readonly #shown = new Entry()
   readonly #replaced = { ms: 0, counter: 0, writer: '' }
   /** Leaves for the next split, one for each sorted index. 0: none. */
@@ -92,12 +89,6 @@ export class Indexes {
   get bytes(): number {
     const directories = this.#forward.directoryBytes + this.#backward.directoryBytes + this.tables.directoryBytes
     return FIXED_BYTES + directories + this.arena.takenBytes
-  }
-
-  /** Number of entries of a slot and database without tombstones. Expired entries count. */
-  liveEntries(slot: number, database: number): number {
-    if (database !== 0) return this.#otherLive.get(slot * DATABASE_NUMBERS + database) ?? 0
-    return (this.#live[slot] as number) - (this.#otherLive.get(slot * DATABASE_NUMBERS) ?? 0)
   }
 
   /** Whether clients can see the entry. */
@@ -288,10 +279,8 @@ export class Indexes {
     this.digests.clear()
     this.tags.clear()
     this.writers.clear()
-    this.#live.fill(0)
-    this.#otherLive.clear()
-    this.liveIn.fill(0)
-    this.expiringIn.fill(0)
+    this.live.clear()
+    this.expiring.clear()
     this.arena.reset()
     this.#forwardLeaf = 0
     this.#backwardLeaf = 0
@@ -317,16 +306,8 @@ export class Indexes {
 
   #countLive(slot: number, { key, keyStart, expiresAtMs }: Entry, by: 1 | -1): void {
     const database = databaseOf(key, keyStart)
-    this.#live[slot] = (this.#live[slot] as number) + by
-    this.liveIn[database] = (this.liveIn[database] as number) + by
-    if (expiresAtMs !== NEVER) this.expiringIn[database] = (this.expiringIn[database] as number) + by
-    if (database === 0) return
-    // The first place counts all databases other than 0.
-    for (const place of [slot * DATABASE_NUMBERS, slot * DATABASE_NUMBERS + database]) {
-      const count = (this.#otherLive.get(place) ?? 0) + by
-      if (count === 0) this.#otherLive.delete(place)
-      else this.#otherLive.set(place, count)
-    }
+    this.live.add(slot, database, by)
+    if (expiresAtMs !== NEVER) this.expiring.add(slot, database, by)
   }
 
   #moveEntry(from: number, to: number): void {

@@ -61,7 +61,7 @@ export class RandomKeySampler {
   #search(nowMs: number, database: number, mayPick: (slot: number) => boolean): number {
     const { tables } = this.#indexes
     const live = (slot: number): number => {
-      const count = this.#indexes.liveEntries(slot, database)
+      const count = this.#indexes.live.of(slot, database)
       return count > 0 && mayPick(slot) ? count : 0
     }
     if (this.#slotsLeft === 0) this.#begin(live)

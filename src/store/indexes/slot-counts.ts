@@ -1,0 +1,30 @@
+/** Slot counts: a number of entries for each slot and database. All operations are O(1). */
+import { SLOT_COUNT } from '../../model/slot.ts'
+import { DATABASE_NUMBERS } from '../../model/stored-key.ts'
+
+export class SlotCounts {
+  /** The sums by database. */
+  readonly inDatabase: Uint32Array = new Uint32Array(DATABASE_NUMBERS)
+  /** By slot, for database 0. */
+  readonly #first = new Uint32Array(SLOT_COUNT)
+  /** By slot and database, for the others. Few slots have any. */
+  readonly #others = new Map<number, number>()
+
+  of(slot: number, database: number): number {
+    return database === 0 ? (this.#first[slot] as number) : (this.#others.get(slot * DATABASE_NUMBERS + database) ?? 0)
+  }
+
+  add(slot: number, database: number, by: 1 | -1): void {
+    const count = this.of(slot, database) + by
+    this.inDatabase[database] = (this.inDatabase[database] as number) + by
+    if (database === 0) this.#first[slot] = count
+    else if (count === 0) this.#others.delete(slot * DATABASE_NUMBERS + database)
+    else this.#others.set(slot * DATABASE_NUMBERS + database, count)
+  }
+
+  clear(): void {
+    this.inDatabase.fill(0)
+    this.#first.fill(0)
+    this.#others.clear()
+  }
+}
