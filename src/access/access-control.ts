@@ -3,8 +3,8 @@
  *
  * Without configuration there is one user, `default`, who may do everything. Clients that connect
  * from another machine are refused in protected mode. Without protected mode, they cannot
- * administrate: CONFIG SET, CLIENT KILL, CLIENT PAUSE, adding and removing members. With configured
- * users, exactly their rules apply.
+ * administrate: CONFIG SET, CLIENT KILL, CLIENT PAUSE, adding and removing members. They may set the
+ * parameters that belong to applications. With configured users, exactly their rules apply.
  *
  * A protocol server asks for the user once for each connection and again when `version` has
  * changed. It then ends the requests in progress whose user has lost a permission (`User.covers`).
@@ -30,6 +30,9 @@ const ALL_RIGHTS = `user ${DEFAULT_USER} on nopass ~* &* +@all`
 /** Administrative commands that only read. */
 const READING =
   '+config|get +config|help +client|list +role +monitor +slowlog|get +slowlog|explain +slowlog|len +latency|latest +latency|history'
+
+/** The command decides by its parameters whether `isRemote` users may run it. */
+const CONFIG_SET = 'config|set'
 
 /** How long an invalidated prefix takes room at least: `MIN_RULE_MS`. */
 const PREFIX_PERIOD_MS = 10_000
@@ -67,7 +70,7 @@ export class AccessControl {
     this.log = new AccessLog(clock, logger)
     this.prefixShares = new UserShares(clock, PREFIX_PERIOD_MS)
     this.#everybody = parseUsers(ALL_RIGHTS, commands)[0] as User
-    this.#remoteUser = parseUsers(`${ALL_RIGHTS} -@admin ${READING}`, commands)[0] as User
+    this.#remoteUser = parseUsers(`${ALL_RIGHTS} -@admin ${READING} +${CONFIG_SET}`, commands)[0] as User
     this.#nobody = parseUsers(`user nobody #${'0'.repeat(64)}`, commands)[0] as User
     this.#protectedMode = protectedMode
     this.#users = new Map([[DEFAULT_USER, this.#everybody]])
@@ -164,9 +167,14 @@ export class AccessControl {
     return user?.rules.withoutPassword === true ? user : null
   }
 
+  /** Whether this is the user of clients on other machines while no users are configured. */
+  isRemote(user: User | null): boolean {
+    return user === this.#remoteUser
+  }
+
   /** Whether the command changes the member or removes all keys. The log has a line for each. */
   administrates(command: string): boolean {
-    return !this.#remoteUser.mayRun(command) || command.startsWith('flush')
+    return !this.#remoteUser.mayRun(command) || command === CONFIG_SET || command.startsWith('flush')
   }
 }
 

@@ -23,10 +23,12 @@ import type { Timing } from '../model/timing.ts'
 import type { Limits } from './context.ts'
 import type { BatchResponses } from './execute/batch-runner.ts'
 import type { AckMode, KeyGroup, OnOutcome, Operation, OperationBatch, Outcome, Requester } from './operation.ts'
+import type { Call } from './remote/member-calls.ts'
 import type { Topology } from './topology/topology.ts'
 
 export type { Limits } from './context.ts'
 export type { KeyGroup } from './operation.ts'
+export type { Call as MemberCall } from './remote/member-calls.ts'
 export type {
   ClusterMember,
   ClusterReport,
@@ -141,6 +143,13 @@ export interface FlushResult {
  */
 export type Subscriber = (channel: Buffer, message: Buffer) => number
 
+/** Both numbers include expired keys that were not removed yet. */
+export interface DatabaseSize {
+  readonly keys: number
+  /** Keys with an expiry. */
+  readonly expiring: number
+}
+
 /** Services of the cluster that belong to no database. */
 export interface Cluster {
   /**
@@ -148,6 +157,9 @@ export interface Cluster {
    * large values call back immediately.
    */
   readonly alone: boolean
+
+  /** The names of the other live members, including those that are stopping. */
+  readonly others: readonly string[]
 
   /** When this turn of the event loop began, in ms of a monotonic clock. For `confirm`. */
   readonly turnMs: number
@@ -158,6 +170,22 @@ export interface Cluster {
    * received it.
    */
   publish(channel: Buffer, message: Buffer, done: Done<number>): void
+
+  /**
+   * Asks other members, and returns their responses in no order. A question may arrive twice. A
+   * member that leaves or dies meanwhile has no response. `TRY_AGAIN` if another one has not
+   * responded within `forwardTimeoutMs`. Without members, `done` is called immediately.
+   */
+  ask<Q, R>(members: readonly string[], call: Call<Q, R>, question: Q, done: Done<readonly R[]>): void
+
+  /** Sets the function that responds to `ask` of other members. It must not throw. */
+  answer<Q, R>(call: Call<Q, R>, handler: (question: Q, respond: (response: R) => void) => void): void
+
+  /** The size of each database. Every key of the cluster counts once. */
+  sizes(done: Done<readonly DatabaseSize[]>): void
+
+  /** The same for the slots that this member is primary of. O(slots). */
+  sizesHere(): readonly DatabaseSize[]
 
   /** Receives the messages of all members. Returns a function that ends the subscription. */
   subscribe(subscriber: Subscriber): () => void

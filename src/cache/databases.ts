@@ -222,7 +222,7 @@ export class Database implements Cache {
   }
 
   size(done: Done<number>): void {
-    this.#commands.sizes(mapDone(done, (sizes) => sizes[this.#index] ?? 0))
+    this.#commands.sizes(mapDone(done, (sizes) => sizes[this.#index]?.keys ?? 0))
   }
 
   randomKey(done: Done<Buffer | null>): void {

@@ -80,7 +80,7 @@ export const TRANSACTION_RETRY_MS = 10
  * members count as not reached.
  */
 export const ASK_MS = 1000
-/** Interval of attempts while a published message cannot be sent. Higher: later delivery. */
+/** Interval of attempts while a message or a question cannot be sent. Higher: later delivery. */
 export const PUBLISH_RETRY_MS = 50
 /**
  * Pause before a fan-out is repeated, and before all routes are read again without an event. Lower:

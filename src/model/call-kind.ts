@@ -79,6 +79,17 @@ export const CallKind = {
   /** Returns the `MemberTop` of the receiver. */
   Top: 46,
 
+  // Between the RESP servers, see `Cluster.ask`. Each layout is next to its handler.
+
+  /** Returns the number of subscribers of channels. */
+  Subscribers: 50,
+  /** Returns the channels or patterns with subscribers. */
+  SubscribedNames: 51,
+  /** Exchanges the setting `notify-keyspace-events`. */
+  KeyspaceEvents: 52,
+  /** Returns the loaded scripts that the caller lacks. */
+  LoadedScripts: 53,
+
   // Transport.
 
   /** The receiver forwards the contained call to a third member. */

@@ -379,7 +379,7 @@ export class Node {
 
   /** The number of keys in the primary slots of this member. O(slots). */
   get primaryKeys(): number {
-    return this.#cache.commands.keysHere().reduce((sum, keys) => sum + keys, 0)
+    return this.#cache.commands.sizesHere().reduce((sum, { keys }) => sum + keys, 0)
   }
 
   isPrimary(slot: number): boolean {

@@ -34,6 +34,7 @@ export function nodeInfoSections(node: Node, options: Options, disk: Persistence
         ...memory('total_system_memory', totalmem()),
         ...memory('maxmemory', store.maxBytes),
         ['maxmemory_policy', node.evictionPolicy],
+        ['stored_keys', store.databases.reduce((sum, { entries }) => sum + entries, 0)],
         ['allocator_resident', store.allocatedBytes],
         ['mem_fragmentation_ratio', (rss / store.bytes).toFixed(2)],
         ['mem_replication_backlog', replication.backlogBytes],
@@ -86,12 +87,6 @@ export function nodeInfoSections(node: Node, options: Options, disk: Persistence
         ['complete_slots', replication.inSyncSlots],
       ],
     },
-    {
-      name: 'Keyspace',
-      fields: store.databases.flatMap(({ entries, expiring }, database): [string, string][] =>
-        entries === 0 ? [] : [[`db${database}`, `keys=${entries},expires=${expiring}`]],
-      ),
-    },
   ]
 }
 
@@ -141,7 +136,6 @@ export function redisSettings(node: Node, options: Options): RedisSettings {
     save: fixed(''),
     daemonize: fixed('no'),
     'io-threads': fixed('1'),
-    'notify-keyspace-events': fixed(''),
     replicaof: fixed(''),
     slaveof: fixed(''),
     bind: fixed(options.host),

@@ -16,7 +16,7 @@ test('without configuration: any client may use all keys, and only clients on th
   const remote = access.anonymous(false)
   for (const command of ['get', 'set', 'flushall', 'config|get', 'client|list', 'eval'])
     assert.ok(remote?.mayRun(command), command)
-  for (const command of ['config|set', 'client|kill', 'client|pause', 'cluster|join', 'debug'])
+  for (const command of ['config|resetstat', 'client|kill', 'client|pause', 'cluster|join', 'debug'])
     assert.not(remote?.mayRun(command), command)
   assert.ok(remote?.readsAllKeys && remote.writesAllKeys)
 })

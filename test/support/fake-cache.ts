@@ -51,7 +51,12 @@ export class FakeCache implements Cache {
   readonly topology = new FakeTopology()
   readonly cluster: Cluster = {
     alone: true,
+    others: [],
     turnMs: 0,
+    ask: (_members, _call, _question, done) => done(null, []),
+    answer: () => {},
+    sizes: (done) => done(null, []),
+    sizesHere: () => [],
     publish: () => assert.fail('messages are not faked'),
     subscribe: () => () => {},
     observe: () => () => {},

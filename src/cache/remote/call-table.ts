@@ -119,8 +119,8 @@ export const CURSOR_SCAN = fanOut(CallKind.CursorScan, struct({ cursor: u32, cou
 /** Entries of all databases from a cursor on, in slots that follow each other. */
 export const EXPORT = fanOut(CallKind.Export, u32, cursorPage)
 
-/** The number of keys by database. */
-export const SIZE = fanOut(CallKind.Size, nothing, list(u8, f64))
+/** The size of each database. */
+export const SIZE = fanOut(CallKind.Size, nothing, list(u8, struct({ keys: f64, expiring: f64 })))
 /** A random key of a database. */
 export const RANDOM_KEY = fanOut(CallKind.RandomKey, u8, nullable(block))
 /** The number of keys with a stored prefix. If there are hashes of tags, with one of the tags. */

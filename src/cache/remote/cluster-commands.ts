@@ -12,7 +12,7 @@ import { SLOT_COUNT } from '../../model/slot.ts'
 import { DATABASES } from '../../model/stored-key.ts'
 import { hashTags, MAX_TAGS, type TagRule } from '../../model/tags.ts'
 import { compareStamps, laterStamp, MAX_COUNTER, type Stamp } from '../../model/version.ts'
-import type { Cluster, FlushResult, Subscriber } from '../cache.ts'
+import type { Cluster, DatabaseSize, FlushResult, Subscriber } from '../cache.ts'
 import type { Context } from '../context.ts'
 import { writesRefused } from '../execute/operation-check.ts'
 import { FLUSH_MARGIN_MS } from '../operation.ts'
@@ -29,7 +29,7 @@ interface CountQuery {
 }
 
 /** By database. */
-type Sizes = readonly number[]
+type Sizes = readonly DatabaseSize[]
 
 export class ClusterCommands implements Cluster {
   readonly #context: Context
@@ -40,6 +40,8 @@ export class ClusterCommands implements Cluster {
   readonly #sizes: Question<void, Sizes>
   readonly #randomKeyOf: Question<number, Buffer | null>
   readonly #countOf: Question<CountQuery, number>
+  /** Who waits for the next count of keys. `null` unless one is in progress. */
+  #nextSizes: Done<Sizes>[] | null = null
 
   constructor(context: Context, fanOut: FanOut) {
     const { ownership } = context
@@ -48,7 +50,7 @@ export class ClusterCommands implements Cluster {
     this.#fanOut = fanOut
     this.#calls = calls
     this.#replicaCount = new ReplicaCount(context)
-    this.#sizes = fanOut.serve(SIZE, (_query, done) => done(this.keysHere()))
+    this.#sizes = fanOut.serve(SIZE, (_query, done) => done(this.sizesHere()))
     this.#randomKeyOf = fanOut.serve(RANDOM_KEY, (database, done) => this.#randomKeyHere(database, done))
     this.#countOf = fanOut.serve(COUNT, (query, done) => this.#countHere(query, done))
     calls.handle(CLOCK, (asked, respond) => respond(this.#clockHere(asked)))
@@ -58,9 +60,28 @@ export class ClusterCommands implements Cluster {
     calls.handle(PUBLISH, ({ channel, message }, respond) => respond(this.#deliver(channel, message)))
   }
 
-  /** The number of keys by database. */
-  sizes(done: Done<readonly number[]>): void {
-    this.#fanOut.ask(this.#sizes, undefined, mapDone(done, totalSizes))
+  /**
+   * Callers that come during a count share the next one, or the error of this one. Many clients
+   * send INFO when they connect, so thousands may ask during a failover.
+   */
+  sizes(done: Done<Sizes>): void {
+    if (this.#nextSizes === null) this.#countSizes([done])
+    else this.#nextSizes.push(done)
+  }
+
+  #countSizes(callers: readonly Done<Sizes>[]): void {
+    const next: Done<Sizes>[] = []
+    this.#nextSizes = next
+    this.#fanOut.ask(this.#sizes, undefined, (error, responses) => {
+      this.#nextSizes = null
+      if (error !== null) {
+        for (const done of [...callers, ...next]) done(error, null)
+        return
+      }
+      if (next.length > 0) this.#countSizes(next)
+      const sizes = totalSizes(responses)
+      for (const done of callers) done(null, sizes)
+    })
   }
 
   /** Chooses a member by its number of keys, then one of its keys. */
@@ -189,6 +210,10 @@ export class ClusterCommands implements Cluster {
     return this.#context.ownership.otherMembers().length === 0
   }
 
+  get others(): readonly string[] {
+    return this.#context.ownership.otherMembers()
+  }
+
   get turnMs(): number {
     return this.#context.clock.turn()
   }
@@ -228,6 +253,28 @@ export class ClusterCommands implements Cluster {
     })
   }
 
+  ask<Q, R>(members: readonly string[], call: Call<Q, R>, question: Q, done: Done<readonly R[]>): void {
+    const { clock, forwardTimeoutMs } = this.#context
+    const untilMs = clock.now() + forwardTimeoutMs
+    const responses: R[] = []
+    const ask = (name: string, asked: (isSilent: boolean) => void): void =>
+      this.#calls.call(name, call, question, Math.max(1, untilMs - clock.now()), (failure, response) => {
+        if (failure === null) responses.push(response as R)
+        if (failure === null || !this.others.includes(name)) asked(false)
+        // The connection of a member opens after gossip says so, and can close before.
+        else if (untilMs - clock.now() > PUBLISH_RETRY_MS) clock.after(PUBLISH_RETRY_MS, () => ask(name, asked))
+        else asked(true)
+      })
+    gather(members, ask, (silent) => {
+      if (!silent.includes(true)) done(null, responses)
+      else done(new CacheError('TRY_AGAIN', `a member did not respond within ${forwardTimeoutMs} ms`), null)
+    })
+  }
+
+  answer<Q, R>(call: Call<Q, R>, handler: (question: Q, respond: (response: R) => void) => void): void {
+    this.#calls.handle(call, handler)
+  }
+
   confirm(
     slots: Iterable<number>,
     sinceMs: number,
@@ -248,7 +295,7 @@ export class ClusterCommands implements Cluster {
    * chosen.
    */
   #sampleFrom(database: number, sizes: readonly MemberResponse<Sizes>[], done: Done<Buffer | null>): void {
-    const keys = sum(sizes.map(({ response }) => response[database] ?? 0))
+    const keys = sum(sizes.map(({ response }) => response[database]?.keys ?? 0))
     if (keys === 0) {
       done(null, null)
       return
@@ -305,18 +352,17 @@ export class ClusterCommands implements Cluster {
     else clock.soon(() => this.#countHere(query, done, next, keys))
   }
 
-  /** The number of keys in the primary slots of this member, by database. */
-  keysHere(): Sizes {
-    const sizes: number[] = new Array(DATABASES).fill(0)
-    const used = this.#context.store
-      .stats()
-      .databases.flatMap(({ entries }, database) => (entries === 0 ? [] : [database]))
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if (!this.#context.ownership.isPrimary(slot)) continue
-      for (const database of used)
-        sizes[database] = (sizes[database] as number) + this.#context.store.slotLive(slot, database)
-    }
-    return sizes
+  sizesHere(): Sizes {
+    const { ownership, store } = this.#context
+    return store.stats().databases.map(({ entries }, database) => {
+      const size = { keys: 0, expiring: 0 }
+      for (let slot = 0; entries > 0 && slot < SLOT_COUNT; slot++) {
+        if (!ownership.isPrimary(slot)) continue
+        size.keys += store.slotLive(slot, database)
+        size.expiring += store.slotExpiring(slot, database)
+      }
+      return size
+    })
   }
 
   /**
@@ -340,14 +386,17 @@ export class ClusterCommands implements Cluster {
 function sample(sizes: readonly MemberResponse<Sizes>[], database: number, index: number): string | null {
   let below = 0
   for (const { name, response } of sizes) {
-    below += response[database] ?? 0
+    below += response[database]?.keys ?? 0
     if (index < below) return name
   }
   return null
 }
 
 function totalSizes(sizes: readonly MemberResponse<Sizes>[]): Sizes {
-  return Array.from({ length: DATABASES }, (_, database) => sum(sizes.map(({ response }) => response[database] ?? 0)))
+  return Array.from({ length: DATABASES }, (_, database) => ({
+    keys: sum(sizes.map(({ response }) => response[database]?.keys ?? 0)),
+    expiring: sum(sizes.map(({ response }) => response[database]?.expiring ?? 0)),
+  }))
 }
 
 function sum(numbers: readonly number[]): number {

@@ -1,11 +1,10 @@
 /** The parameters of CONFIG GET and CONFIG SET that belong to the RESP server. */
 import type { CommandTrace } from './session/command-trace.ts'
 import type { KeyTracking } from './session/key-tracking.ts'
-import { type KeyspaceEvents, refusalOfFlags } from './session/keyspace-events.ts'
+import { KEYSPACE_EVENTS, type KeyspaceEvents, refusalOfFlags } from './session/keyspace-events.ts'
 import type { RedisSettings } from './session/session.ts'
 
 const CLUSTER_ENABLED = 'cluster-enabled'
-const KEYSPACE_EVENTS = 'notify-keyspace-events'
 
 /** Upper limit for parameters of CONFIG that are numbers. */
 const MAX_SETTING = 999_999_999
@@ -34,6 +33,7 @@ interface Configurable {
 
 /**
  * Returns the parameters of the server, followed by `settings`, those of the rest of the member.
+ * `KeyspaceEvents` sets its parameter itself, because that involves the other members.
  */
 export function configParameters(
   { limits, trace, tracking, events, cluster }: Configurable,
@@ -81,8 +81,7 @@ export function configParameters(
       return fits ? null : `argument must be between ${setting.min} and ${MAX_SETTING} inclusive`
     },
     set: (name, value) => {
-      if (name === KEYSPACE_EVENTS) events.flags = value
-      else if (own[name] === undefined) settings.set(name, value)
+      if (own[name] === undefined) settings.set(name, value)
       else own[name].set(Number(value))
     },
   }

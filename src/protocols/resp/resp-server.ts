@@ -53,6 +53,7 @@ import { KeyTracking } from './session/key-tracking.ts'
 import { KeyspaceEvents } from './session/keyspace-events.ts'
 import { MEMBER_CHANNEL, PubSub } from './session/pubsub.ts'
 import type { InfoSection, RedisSettings, RespServerState, Session, Snapshots } from './session/session.ts'
+import { SubscriptionReports } from './session/subscription-reports.ts'
 import { ReplyWriter } from './wire/reply-writer.ts'
 
 export interface RespServerOptions {
@@ -127,6 +128,7 @@ export class RespServer {
   readonly #sessions = new Map<number, Session>()
   readonly #refused: RefusedConnections
   readonly #pubsub: PubSub
+  readonly #subscriptions: SubscriptionReports
   readonly #tracking: KeyTracking
   readonly #keyspaceEvents: KeyspaceEvents
   readonly #trace: CommandTrace
@@ -173,13 +175,14 @@ export class RespServer {
     this.#startedMs = options.clock.now()
     const table = new CommandTable(COMMANDS)
     this.#pubsub = new PubSub(options.clock)
+    this.#subscriptions = new SubscriptionReports(options.cache.cluster, this.#pubsub, options.clock)
     this.#tracking = new KeyTracking(options.cache.cluster, options.clock)
-    this.#keyspaceEvents = new KeyspaceEvents(options.cache.cluster, this.#pubsub, options.notifyKeyspaceEvents ?? '')
+    this.#keyspaceEvents = new KeyspaceEvents(options.cache, this.#pubsub, options.notifyKeyspaceEvents ?? '')
     this.#requestPool = new InFlightRequestPool(this.#errorStats, options.clock)
     this.#trace = new CommandTrace(options.clock, options.requests)
     this.#commandStats = new CommandStats(options.clock, table.all, options.observe)
     this.#redirects = new ClusterRedirects(options.cache.topology)
-    this.#scripts = new ScriptCache(options.cache.cluster)
+    this.#scripts = new ScriptCache(options.cache, options.clock)
     this.#atomic = new AtomicCommands(table, options.logger, options.clientMemory.limits.connectionBytes)
     this.#waiters = new KeyWaiters(options.cache.cluster, options.clock, ({ cause }) => cause === 'set')
     this.#leases = new LeaseReads(options.cache, options.clock, options.logger)
@@ -198,7 +201,6 @@ export class RespServer {
     this.#unsubscribe = options.cache.cluster.subscribe((channel, message) => {
       if (!channel.equals(MEMBER_CHANNEL)) return this.#pubsub.deliver(channel, message)
       this.#scripts.receive(message)
-      this.#keyspaceEvents.receive(message)
       return 0
     })
     options.access.onChange(() => {
@@ -227,6 +229,7 @@ export class RespServer {
   drain(drainMs: number): void {
     this.#closesAtMs = this.#options.clock.now() + drainMs
     for (const session of this.#sessions.values()) session.tellOfStop()
+    this.#keyspaceEvents.sync.run()
   }
 
   /**
@@ -358,6 +361,7 @@ export class RespServer {
       maxStaleMs,
       cluster,
       pubsub: this.#pubsub,
+      subscriptions: this.#subscriptions,
       tracking: this.#tracking,
       keyspaceEvents: this.#keyspaceEvents,
       leases: this.#leases,
@@ -406,6 +410,8 @@ export class RespServer {
       const nowMs = clock.now()
       for (const connection of this.#connections.values()) connection.check(nowMs)
       this.#rateMeter.sample(nowMs, this.#commandStats.callsTotal, this.#counters.bytesIn, this.#counters.bytesOut)
+      this.#keyspaceEvents.sync.run()
+      this.#scripts.sync.run()
       if (!this.#closing) this.#scheduleCheck()
     })
   }

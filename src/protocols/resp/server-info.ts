@@ -64,7 +64,7 @@ export class RateMeter {
 
 type Counter = 'acceptedTotal' | 'rejectedTotal' | 'bytesInTotal' | 'bytesOutTotal' | 'evictedTotal'
 
-/** The order of Redis. Other sections follow. */
+/** The order of Redis. Other sections follow, and INFO adds `Keyspace` at the end. */
 const ORDER = [
   'Server',
   'Clients',
@@ -76,7 +76,6 @@ const ORDER = [
   'Commandstats',
   'Errorstats',
   'Cluster',
-  'Keyspace',
 ]
 
 /**

@@ -163,11 +163,11 @@ test('MEMORY STATS and DOCTOR agree with INFO', async () => {
       name: 'Memory',
       fields: [
         ['used_memory', used] as const,
+        ['stored_keys', 4] as const,
         ['maxmemory', 1000] as const,
         ['maxmemory_policy', 'noeviction'] as const,
       ],
     },
-    { name: 'Keyspace', fields: [['db0', 'keys=3,expires=0'] as const, ['db9', 'keys=1,expires=0'] as const] },
   ]
   const server = await start({ info: info(400) })
   const client = await server.client()

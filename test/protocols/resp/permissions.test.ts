@@ -32,6 +32,19 @@ class LeapingClock extends SystemClock {
 
 const WEB = 'user web on >secret ~a* &news* +@all -@dangerous'
 
+test('without configured users, another machine may set notify-keyspace-events and no other parameter', async () => {
+  const access = accessWith()
+  const remote = access.anonymous(false)
+  access.anonymous = () => remote
+  const one = await (await start({ access })).client()
+  const refusal = "-NOPERM without configured users, other machines may set only 'notify-keyspace-events'\r\n"
+  await one.ask('CONFIG SET NOTIFY-keyspace-events Ex', '+OK\r\n')
+  await one.ask('CONFIG SET maxclients 1', refusal)
+  await one.ask('CONFIG SET notify-keyspace-events KA maxclients 1', refusal)
+  await one.ask('CONFIG GET notify-keyspace-events', '*2\r\n$22\r\nnotify-keyspace-events\r\n$2\r\nxE\r\n')
+  await one.ask('CONFIG GET maxclients', '*2\r\n$10\r\nmaxclients\r\n$3\r\n100\r\n')
+})
+
 test('a client that has to log in may only do that', async () => {
   const { client } = await start({ access: accessWith(WEB) })
   const one = await client()

@@ -17,7 +17,7 @@ test('INFO returns all sections in order, or the requested ones', async () => {
   const text = await client.readTo('+PONG\r\n')
   assert.equal(
     [...text.matchAll(/# (\w+)/g)].map((match) => match[1]),
-    ['Server', 'Clients', 'Memory', 'Stats', 'Errorstats', 'Cluster'],
+    ['Server', 'Clients', 'Memory', 'Stats', 'Errorstats', 'Cluster', 'Keyspace'],
   )
   assert.match(text, /redis_version:7\.0\.15\r\n/)
   assert.match(text, /jackdaw_version:1\.2\.3\r\n/)

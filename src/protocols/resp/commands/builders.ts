@@ -3,7 +3,7 @@
  */
 import { READS, WRITES } from '../../../access/index.ts'
 import { Op, type Operation, type Outcome } from '../../../cache/operation.ts'
-import type { CacheError } from '../../../model/errors.ts'
+import type { CacheError, Done } from '../../../model/errors.ts'
 import type { Arguments } from '../wire/arguments.ts'
 import type { ReplyWriter } from '../wire/reply-writer.ts'
 import {
@@ -127,6 +127,19 @@ export function replyWhen<T = void>(
     }
   })
   if (!isDone) later = call.later()
+}
+
+/** `replyWhen` for a call that can fail. */
+export function replyWithResult<T>(
+  call: Call,
+  start: (done: Done<T>) => void,
+  write: (reply: ReplyWriter, result: T) => void,
+): void {
+  replyWhen<Parameters<Done<T>>>(
+    call,
+    (done) => start((...result) => done(result)),
+    (reply, [error, result]) => (error === null ? write(reply, result) : reply.error(errorText(error, Op.Get))),
+  )
 }
 
 /** For commands that are no operation on a key. */

@@ -181,6 +181,8 @@ export interface Call {
   readonly cache: Cache
   /** Writer for replies that are complete before `run` returns. */
   readonly reply: ReplyWriter
+  /** The caller is a script with keys, which gets an error in place of a deferred reply. */
+  readonly mustNotWait?: boolean
   /**
    * Defers the reply. The returned arguments stay valid until `finish`. The next command of the
    * client is executed after `finish`.

@@ -2,14 +2,21 @@
  * ScriptCache: the scripts that EVALSHA can run, by their SHA-1.
  *
  * SCRIPT LOAD stores a script at all members, which keep it until SCRIPT FLUSH. Each member also
- * keeps the scripts of EVAL that were used last. A member that does not know a script, because it
- * started later, asks the others. These messages take the way of PUBLISH, on a channel that clients
- * cannot subscribe to.
+ * keeps the scripts of EVAL that were used last. A member that does not know a script asks the
+ * others. These messages take the way of PUBLISH, on a channel that clients cannot subscribe to.
+ *
+ * A member also copies the loaded scripts of each member that it meets. So they outlive a rolling
+ * update, even if no client runs them meanwhile.
  */
 
 import { hash } from 'node:crypto'
-import type { Cluster } from '../../../cache/cache.ts'
+import type { Cache, Cluster, MemberCall } from '../../../cache/cache.ts'
+import type { Clock } from '../../../lib/clock.ts'
+import { block, list, text, u32 } from '../../../lib/layout.ts'
+import { forEachInSlices } from '../../../lib/time-slice.ts'
+import { CallKind } from '../../../model/call-kind.ts'
 import { parseScript, type Script } from '../../../scripting/index.ts'
+import { MemberSync } from '../member-sync.ts'
 import { MEMBER_CHANNEL } from '../session/pubsub.ts'
 
 /** Total length of the loaded scripts, and of all. */
@@ -23,6 +30,13 @@ const KEEP = 0x4b
 const WANTED = 0x57
 const FLUSH = 0x46
 
+/** Returns the sources of all loaded scripts except those with the given SHA-1s. */
+const LOADED_SCRIPTS: MemberCall<readonly string[], readonly Buffer[]> = {
+  kind: CallKind.LoadedScripts,
+  request: list(u32, text),
+  response: list(u32, block),
+}
+
 interface Stored {
   readonly script: Script
   /** By SCRIPT LOAD. */
@@ -32,14 +46,24 @@ interface Stored {
 }
 
 export class ScriptCache {
+  readonly sync: MemberSync
   readonly #cluster: Cluster
+  readonly #clock: Clock
   /** By SHA-1. */
   readonly #scripts = new Map<string, Stored>()
   #bytes = 0
   #loadedBytes = 0
+  #flushes = 0
+  #isCopying = false
 
-  constructor(cluster: Cluster) {
-    this.#cluster = cluster
+  constructor(cache: Pick<Cache, 'cluster' | 'topology'>, clock: Clock) {
+    this.#cluster = cache.cluster
+    this.#clock = clock
+    this.sync = new MemberSync(cache, (member, done) => this.#copyFrom(member, done))
+    cache.cluster.answer(LOADED_SCRIPTS, (shas, respond) => {
+      const known = new Set(shas)
+      respond(this.#loaded().flatMap(({ sha, body }) => (known.has(sha) ? [] : [body])))
+    })
   }
 
   get count(): number {
@@ -87,10 +111,36 @@ export class ScriptCache {
       if (stored !== undefined)
         this.#cluster.publish(MEMBER_CHANNEL, message(stored.loaded ? LOAD : KEEP, stored.script.body), () => {})
     } else if (type === FLUSH) {
+      this.#flushes++
       this.#scripts.clear()
       this.#bytes = 0
       this.#loadedBytes = 0
     }
+  }
+
+  #loaded(): Script[] {
+    return [...this.#scripts.values()].flatMap(({ script, loaded }) => (loaded ? [script] : []))
+  }
+
+  /** One member at a time, so that each script is sent once. */
+  #copyFrom(member: string, done: (isComplete: boolean) => void): void {
+    if (this.#isCopying) {
+      done(false)
+      return
+    }
+    this.#isCopying = true
+    const flushes = this.#flushes
+    const add = (body: Buffer): boolean => {
+      if (flushes === this.#flushes && this.hasRoom(body)) this.#add(body, true)
+      return true
+    }
+    const shas = this.#loaded().map(({ sha }) => sha)
+    this.#cluster.ask([member], LOADED_SCRIPTS, shas, (_error, responses) =>
+      forEachInSlices(this.#clock, responses?.[0] ?? [], add, () => {
+        this.#isCopying = false
+        done(responses?.length === 1)
+      }),
+    )
   }
 
   #add(body: Buffer, loaded: boolean): Script {

@@ -285,8 +285,8 @@ export class ScriptRunner implements Scripts {
         throw new ReplyError('ERR Write commands are not allowed from read-only scripts.')
       if (action.kind === 'direct' || action.kind === 'container') {
         // The command may keep its arguments.
-        if (runDirect(command, { args: args.copyAll(), session, cache: session.guardedCache, reply: writer }, finish))
-          finish()
+        const call = { args: args.copyAll(), session, cache: session.guardedCache, reply: writer }
+        if (runDirect(command, { ...call, mustNotWait: atomic !== null }, finish)) finish()
       } else if (atomic === null) {
         new TransactionRun({
           queue: [{ command, args }],

@@ -1,22 +1,30 @@
 /**
  * Formats INFO: sections of `name:value` lines, filtered by the arguments of the command.
  */
+import type { DatabaseSize } from '../../../cache/cache.ts'
 import type { InfoSection } from './session.ts'
 
 /** Included only if requested by name, or with `all` and `everything`. */
 const NOT_BY_DEFAULT: ReadonlySet<string> = new Set(['commandstats'])
 const EVERYTHING: ReadonlySet<string> = new Set(['all', 'everything'])
 
-/** `wanted` has names in lower case. If it is empty, the default sections are returned. */
+/** `wanted` has names in lower case. If it is empty, the default sections are wanted. */
+export function isWanted(section: string, wanted: readonly string[]): boolean {
+  const name = section.toLowerCase()
+  const byDefault = wanted.length === 0 || wanted.includes('default')
+  return wanted.some((one) => one === name || EVERYTHING.has(one)) || (byDefault && !NOT_BY_DEFAULT.has(name))
+}
+
+export function keyspaceSection(sizes: readonly DatabaseSize[]): InfoSection {
+  const fields = sizes.flatMap(({ keys, expiring }, database): [string, string][] =>
+    keys === 0 ? [] : [[`db${database}`, `keys=${keys},expires=${expiring}`]],
+  )
+  return { name: 'Keyspace', fields }
+}
+
 export function infoText(sections: readonly InfoSection[], wanted: readonly string[]): string {
-  const names = new Set(wanted)
-  const all = wanted.some((name) => EVERYTHING.has(name))
-  const byDefault = wanted.length === 0 || names.has('default')
   return sections
-    .filter(({ name }) => {
-      const lower = name.toLowerCase()
-      return all || names.has(lower) || (byDefault && !NOT_BY_DEFAULT.has(lower))
-    })
+    .filter(({ name }) => isWanted(name, wanted))
     .map(({ name, fields }) => `# ${name}\r\n${fields.map(([field, value]) => `${field}:${value}\r\n`).join('')}`)
     .join('\r\n')
 }

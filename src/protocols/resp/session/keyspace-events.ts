@@ -4,73 +4,84 @@
  *
  * Each member publishes all changes of the cluster to its own subscribers, and observes the changes
  * only while it has some. `notify-keyspace-events` selects the events. CONFIG SET changes it at all
- * members, because a client may subscribe through another one. A member that has started since
- * then asks the others before its first subscription.
+ * members, because a client may subscribe through another one. Any two members exchange the setting
+ * when they meet, and the later CONFIG SET wins. So it lasts as long as any member runs.
  *
  * Unlike in Redis, a subscriber hears only of keys that its user may read.
  */
-import type { Cluster } from '../../../cache/cache.ts'
+import type { Cache, MemberCall } from '../../../cache/cache.ts'
+import { checked, struct, text, u48 } from '../../../lib/layout.ts'
+import { CallKind } from '../../../model/call-kind.ts'
 import type { ChangeListener, KeyEvent } from '../../../model/key-event.ts'
-import { MEMBER_CHANNEL, type PubSub } from './pubsub.ts'
+import { MemberSync } from '../member-sync.ts'
+import type { PubSub } from './pubsub.ts'
+
+/** The name of the parameter. */
+export const KEYSPACE_EVENTS = 'notify-keyspace-events'
 
 /** `A` stands for them. There are no streams (`t`) and no modules (`d`). */
 const ALL = 'g$lshzxetd'
 /** In the order in which CONFIG GET returns them. */
 const FLAGS = `${ALL}nKE`
 
-/** Types of messages on `MEMBER_CHANNEL`: the flags follow, and a question for them. */
-const FLAGS_ARE = 'E'
-const WHICH_FLAGS = 'Q'
+interface Setting {
+  readonly flags: string
+  /** Cluster time of its CONFIG SET. 0 for the start option, which stays at its member. */
+  readonly ms: number
+}
+
+const SETTING = struct<Setting>({ flags: text, ms: checked(u48, 'the time of a setting', (ms) => ms < 2 ** 47) })
+/** Sends the setting of the caller, and returns the later one. */
+const EXCHANGE: MemberCall<Setting, Setting> = { kind: CallKind.KeyspaceEvents, request: SETTING, response: SETTING }
+
+type Members = Pick<Cache, 'cluster' | 'topology' | 'nowMs'>
 
 export class KeyspaceEvents implements ChangeListener {
-  readonly #cluster: Pick<Cluster, 'observe' | 'publish'>
+  /** After a `run`, the flags are those of the cluster, and the other members have them. */
+  readonly sync: MemberSync
+  readonly #cache: Members
   readonly #pubsub: PubSub
   #flags: ReadonlySet<string>
-  /** The flags are those of a CONFIG SET. */
-  #isSet = false
-  #hasAsked = false
+  #setMs = 0
   /** Ends the observation of changes. `null` without subscribers. */
   #stop: (() => void) | null = null
   #isObserving = false
   #waiting: (() => void)[] = []
 
-  constructor(cluster: Pick<Cluster, 'observe' | 'publish'>, pubsub: PubSub, flags: string) {
-    this.#cluster = cluster
+  constructor(cache: Members, pubsub: PubSub, flags: string) {
+    this.#cache = cache
     this.#pubsub = pubsub
     this.#flags = parse(flags)
+    this.sync = new MemberSync(cache, (member, done) =>
+      cache.cluster.ask([member], EXCHANGE, this.#setting, (_error, responses) => {
+        const [setting] = responses ?? []
+        if (setting === undefined) done(false)
+        else this.#adopt(setting, () => done(true))
+      }),
+    )
+    cache.cluster.answer(EXCHANGE, (setting, respond) => this.#adopt(setting, () => respond(this.#setting)))
   }
 
   /** The flags as CONFIG GET returns them. */
   get flags(): string {
-    const text = [...FLAGS].filter((flag) => this.#flags.has(flag)).join('')
-    return text.startsWith(ALL) ? `A${text.slice(ALL.length)}` : text
-  }
-
-  /** Sets the flags at all members. */
-  set flags(flags: string) {
-    this.#tell(FLAGS_ARE + flags, () => {})
-  }
-
-  /** Handles a message on `MEMBER_CHANNEL`. */
-  receive(message: Buffer): void {
-    const text = message.toString('latin1', 0, 1 + FLAGS.length)
-    if (text.startsWith(FLAGS_ARE)) {
-      this.#flags = parse(text.slice(1))
-      this.#isSet = true
-      this.#observe(() => {})
-    } else if (text === WHICH_FLAGS && this.#isSet) this.#tell(FLAGS_ARE + this.flags, () => {})
+    return format(this.#flags)
   }
 
   /**
-   * A client has subscribed. Calls `ready` when it gets all events, now or within a second or two.
+   * Sets the flags at all members. After `done`, the subscribers of each member that has responded
+   * get the events. The other members get the flags later.
    */
+  set(flags: string, done: () => void): void {
+    this.sync.run(() => {
+      const setting = { flags: format(parse(flags)), ms: Math.max(this.#cache.nowMs, this.#setMs + 1) }
+      this.#adopt(setting, () => this.sync.run(done))
+    })
+  }
+
+  /** A client has subscribed. Calls `ready` when it gets all events, usually within a second. */
   subscribed(ready: () => void): void {
-    if (!this.#pubsub.hearsKeyEvents) ready()
-    else if (this.#isSet || this.#hasAsked) this.#observe(ready)
-    else {
-      this.#hasAsked = true
-      this.#tell(WHICH_FLAGS, () => this.#observe(ready))
-    }
+    if (this.#pubsub.hearsKeyEvents) this.sync.run(() => this.#observe(ready))
+    else ready()
   }
 
   changed(key: string, database: number, { notifications, isNew }: KeyEvent): void {
@@ -88,8 +99,19 @@ export class KeyspaceEvents implements ChangeListener {
   /** Events that were missed are lost, as for a subscriber that was disconnected. */
   reset(): void {}
 
-  #tell(message: string, done: () => void): void {
-    this.#cluster.publish(MEMBER_CHANNEL, Buffer.from(message), done)
+  get #setting(): Setting {
+    return { flags: this.flags, ms: this.#setMs }
+  }
+
+  /** Takes a setting if it is later than that of this member. */
+  #adopt({ flags, ms }: Setting, ready: () => void): void {
+    if (ms > this.#setMs || (ms === this.#setMs && ms > 0 && format(parse(flags)) > this.flags)) {
+      this.#flags = parse(flags)
+      this.#setMs = ms
+      // Its sender may stop before it has told all members.
+      this.sync.reset()
+    }
+    this.#observe(ready)
   }
 
   get #isWanted(): boolean {
@@ -102,7 +124,7 @@ export class KeyspaceEvents implements ChangeListener {
       return
     }
     this.#waiting.push(ready)
-    this.#stop ??= this.#cluster.observe(this, () => {
+    this.#stop ??= this.#cache.cluster.observe(this, () => {
       this.#isObserving = true
       for (const next of this.#waiting.splice(0)) next()
     })
@@ -134,6 +156,11 @@ export function refusalOfFlags(flags: string): string | null {
   return [...flags].every((flag) => flag === 'A' || FLAGS.includes(flag))
     ? null
     : "Invalid event class character. Use 'Ag$lshzxeKEtmdn'."
+}
+
+function format(flags: ReadonlySet<string>): string {
+  const letters = [...FLAGS].filter((flag) => flags.has(flag)).join('')
+  return letters.startsWith(ALL) ? `A${letters.slice(ALL.length)}` : letters
 }
 
 function parse(flags: string): ReadonlySet<string> {

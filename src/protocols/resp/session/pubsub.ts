@@ -15,8 +15,8 @@ import { matchesGlob } from '../../../lib/glob.ts'
 import { TimeSlice } from '../../../lib/time-slice.ts'
 
 /**
- * For messages between the RESP servers of the members, about scripts and keyspace notifications.
- * The first byte is the type. Clients cannot use it.
+ * For messages between the RESP servers of the members, about scripts. The first byte is the type.
+ * Clients cannot use it.
  */
 export const MEMBER_CHANNEL: Buffer = Buffer.from('\0scripts')
 /** The channels of keyspace notifications begin with it. */
@@ -91,6 +91,10 @@ export class PubSub {
 
   channels(): Iterable<string> {
     return this.#channels.keys()
+  }
+
+  patterns(): Iterable<string> {
+    return this.#patterns.keys()
   }
 
   subscribers(channel: string): number {

@@ -18,6 +18,7 @@ import type { CommandTrace } from './command-trace.ts'
 import type { KeyTracking } from './key-tracking.ts'
 import type { KeyspaceEvents } from './keyspace-events.ts'
 import type { PubSub, Receiver } from './pubsub.ts'
+import type { SubscriptionReports } from './subscription-reports.ts'
 import type { TrackedClient } from './tracked-client.ts'
 
 /** A watched key and its version at the time of WATCH. */
@@ -141,6 +142,7 @@ export interface RespServerState {
   readonly clock: Clock
   readonly version: string
   readonly pubsub: PubSub
+  readonly subscriptions: SubscriptionReports
   readonly tracking: KeyTracking
   readonly keyspaceEvents: KeyspaceEvents
   readonly leases: LeaseReads
@@ -163,6 +165,7 @@ export interface RespServerState {
   /** Time when this member closes its connections, by `Clock.now`; `null` unless it is stopping. */
   readonly closesAtMs: number | null
   setPause(pause: Pause | null): void
+  /** The sections of INFO about this member. */
   info(): readonly InfoSection[]
   commandTimes(): readonly CommandTimes[]
   resetStats(): void

@@ -4,7 +4,8 @@ import { EventCode, keyEvent } from '../../../../src/model/key-event.ts'
 import { KeyspaceEvents } from '../../../../src/protocols/resp/session/keyspace-events.ts'
 import { PubSub, type Receiver } from '../../../../src/protocols/resp/session/pubsub.ts'
 import { FakeClock } from '../../../support/fake-clock.ts'
-import { type Running, serversOf } from '../harness.ts'
+import { localCache } from '../../../support/local-cache.ts'
+import { type Running, serversOf, withCluster } from '../harness.ts'
 
 const test = suite('protocols/resp/keyspace-events')
 
@@ -114,17 +115,13 @@ test('a channel for an event has the key as its message', async () => {
 test('changes are observed only while a client may hear of them', () => {
   const pubsub = new PubSub(new FakeClock())
   let observers = 0
-  const cache = {
-    observe: (_listener: unknown, ready: () => void) => {
+  const cache = withCluster(localCache().cache, {
+    observe: (_listener, ready) => {
       observers++
       ready()
       return () => observers--
     },
-    publish: (_channel: Buffer, message: Buffer, done: (error: null, receivers: number) => void) => {
-      events.receive(message)
-      done(null, 0)
-    },
-  }
+  })
   const events = new KeyspaceEvents(cache, pubsub, 'KA')
   const told: string[] = []
   const receiver: Receiver = {

@@ -92,7 +92,7 @@ export class Scripts {
       trace: new CommandTrace(instance.clock),
     } as unknown as RespServerState
     const session = (): Session => scriptSession(server, cache, 'default')
-    const scripts = new ScriptCache(cache.cluster)
+    const scripts = new ScriptCache(cache, instance.clock)
     const runner = new ScriptRunner({
       cache,
       engine: this.#engine,

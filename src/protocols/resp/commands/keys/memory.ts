@@ -62,7 +62,6 @@ interface Memory {
 function memoryOf(session: Call['session']): Memory {
   const fields = new Map(session.server.info().flatMap(({ fields }) => fields))
   const number = (name: string): number => Number(fields.get(name) ?? 0)
-  const databases = [...fields].filter(([name]) => /^db\d+$/.test(name))
   return {
     usedBytes: number('used_memory'),
     limitBytes: number('maxmemory'),
@@ -70,7 +69,7 @@ function memoryOf(session: Call['session']): Memory {
     backlogBytes: number('mem_replication_backlog'),
     clientBytes: number('mem_clients_normal'),
     fragmentation: number('mem_fragmentation_ratio'),
-    keys: databases.reduce((sum, [, text]) => sum + Number(/keys=(\d+)/.exec(String(text))?.[1] ?? 0), 0),
+    keys: number('stored_keys'),
   }
 }
 

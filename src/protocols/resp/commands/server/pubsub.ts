@@ -1,21 +1,21 @@
 /**
  * The Pub/Sub commands. The cache sends messages to the other members; `PubSub` has the
- * subscriptions of this one. PUBSUB covers this member only.
+ * subscriptions of this one. PUBSUB covers the whole cluster. On the cluster port, it covers this
+ * member, as in Redis Cluster.
  */
 import type { Limits } from '../../../../cache/cache.ts'
-import { Op } from '../../../../cache/operation.ts'
-import { matchesGlob } from '../../../../lib/glob.ts'
 import { forEachInSlices } from '../../../../lib/time-slice.ts'
+import type { Done } from '../../../../model/errors.ts'
 import { keyOfChannel } from '../../session/keyspace-events.ts'
 import { MEMBER_CHANNEL } from '../../session/pubsub.ts'
 import type { Session } from '../../session/session.ts'
+import type { NameQuery } from '../../session/subscription-reports.ts'
 import type { Arguments } from '../../wire/arguments.ts'
 import { ReplyError } from '../../wire/reply-error.ts'
 import type { ReplyWriter } from '../../wire/reply-writer.ts'
 import { checkChannel, patternArgument } from '../arguments/name-argument.ts'
-import { helpRow, NO_KEY, replyWhen } from '../builders.ts'
-import type { Call, CommandRow, DeferredReply } from '../command.ts'
-import { errorText } from '../outcome-reply.ts'
+import { helpRow, NO_KEY, replyWhen, replyWithResult } from '../builders.ts'
+import type { Call, CommandRow } from '../command.ts'
 
 /** Limit for the names of all subscriptions of one client. */
 const MAX_NAME_BYTES = 1024 * 1024
@@ -46,11 +46,11 @@ const PATTERNS: Kind = {
 
 const PUBSUB_HELP = [
   'CHANNELS [<pattern>]',
-  '    Return the channels with subscribers on this member, optionally those that match <pattern>.',
+  '    Return the channels with subscribers, optionally those that match <pattern>.',
   'NUMPAT',
-  '    Return the number of patterns with subscribers on this member.',
+  '    Return the number of patterns with subscribers.',
   'NUMSUB [<channel> ...]',
-  '    Return the number of subscribers on this member for each channel.',
+  '    Return the number of subscribers for each channel.',
 ]
 
 export const PUBSUB_COMMANDS: readonly CommandRow[] = [
@@ -123,7 +123,7 @@ export const PUBSUB_COMMANDS: readonly CommandRow[] = [
     flags: [],
     keys: NO_KEY,
     group: 'pubsub',
-    summary: 'Container for commands about subscriptions on this member.',
+    summary: 'Container for commands about subscriptions.',
     since: '2.8.0',
     complexity: 'Depends on the subcommand.',
     syntax: 'subcommand [argument ...]',
@@ -136,7 +136,7 @@ export const PUBSUB_COMMANDS: readonly CommandRow[] = [
           flags: ['pubsub', 'loading', 'stale'],
           keys: NO_KEY,
           group: 'pubsub',
-          summary: 'Returns the channels with subscribers on this member.',
+          summary: 'Returns the channels with subscribers.',
           since: '2.8.0',
           complexity: 'O(N) with N channels.',
           syntax: '[pattern]',
@@ -148,7 +148,7 @@ export const PUBSUB_COMMANDS: readonly CommandRow[] = [
           flags: ['pubsub', 'loading', 'stale'],
           keys: NO_KEY,
           group: 'pubsub',
-          summary: 'Returns the number of subscribers on this member for each channel.',
+          summary: 'Returns the number of subscribers for each channel.',
           since: '2.8.0',
           complexity: 'O(N) with N channels asked for.',
           syntax: '[channel [channel ...]]',
@@ -160,11 +160,11 @@ export const PUBSUB_COMMANDS: readonly CommandRow[] = [
           flags: ['pubsub', 'loading', 'stale'],
           keys: NO_KEY,
           group: 'pubsub',
-          summary: 'Returns the number of patterns with subscribers on this member.',
+          summary: 'Returns the number of patterns with subscribers.',
           since: '2.8.0',
-          complexity: 'O(1)',
+          complexity: 'O(N) with N patterns.',
           syntax: '',
-          action: { kind: 'direct', run: ({ session, reply }) => reply.integer(session.server.pubsub.patternCount) },
+          action: { kind: 'direct', run: countPatterns },
         },
         helpRow('PUBSUB', 'pubsub', '6.2.0', PUBSUB_HELP),
       ],
@@ -241,18 +241,13 @@ function publish(call: Call): void {
   checkChannel(args, 1, cache.limits)
   const channel = args.copy(1)
   if (channel.equals(MEMBER_CHANNEL)) throw new ReplyError('ERR this channel is reserved for scripts')
-  let later: DeferredReply | null = null
-  let replied = false
   session.publishing = true
-  cache.cluster.publish(channel, args.copy(2), (error, receivers) => {
-    replied = true
-    const reply = later === null ? call.reply : later.reply
-    if (error === null) reply.integer(receivers)
-    else reply.error(errorText(error, Op.Get))
-    later?.finish()
-  })
+  replyWithResult<number>(
+    call,
+    (done) => cache.cluster.publish(channel, args.copy(2), done),
+    (reply, receivers) => reply.integer(receivers),
+  )
   session.publishing = false
-  if (!replied) later = call.later()
 }
 
 function listChannels(call: Call): void {
@@ -262,31 +257,64 @@ function listChannels(call: Call): void {
       'latin1',
     )
   }
-  if (call.args.count > 2) patternArgument(call.args, 2, call.cache.limits)
-  const later = call.later()
-  const { args, reply } = later
-  const { clock, server, user } = call.session
-  const pattern = args.count > 2 ? args.bytes(2) : null
-  const found: Buffer[] = []
-  const judge = (name: string): boolean => {
-    const channel = Buffer.from(name, 'latin1')
+  const { args, cache, session } = call
+  const matching = args.count > 2 ? Buffer.from(patternArgument(args, 2, cache.limits)) : null
+  const found: string[] = []
+  const judge = (name: string): void => {
     const key = keyOfChannel(name)
-    if (key !== null && user?.mayRead(key) !== true) return true
-    if (pattern === null || matchesGlob(pattern, channel)) found.push(channel)
-    return true
+    if (key === null || session.user?.mayRead(key) === true) found.push(name)
   }
-  forEachInSlices(clock, server.pubsub.channels(), judge, () => {
-    reply.array(found.length)
-    for (const channel of found) reply.bulk(channel)
-    later.finish()
-  })
+  replyWithResult<void>(
+    call,
+    (done) => forEachName(call, { ofPatterns: false, matching }, judge, done),
+    (reply) => {
+      reply.array(found.length)
+      for (const name of found) reply.bulk(Buffer.from(name, 'latin1'))
+    },
+  )
 }
 
-function countSubscribers({ args, session, reply }: Call): void {
-  // An array of pairs in RESP3 too, as in Redis.
-  reply.array((args.count - 2) * 2)
-  for (let i = 2; i < args.count; i++) {
-    reply.bulk(args.buffer, args.start(i), args.end(i))
-    reply.integer(session.server.pubsub.subscribers(args.text(i, 'latin1')))
+/** A pattern counts once, however many clients and members have it. */
+function countPatterns(call: Call): void {
+  let count = 0
+  replyWithResult<void>(
+    call,
+    (done) => forEachName(call, { ofPatterns: true, matching: null }, () => count++, done),
+    (reply) => reply.integer(count),
+  )
+}
+
+function forEachName(call: Call, query: NameQuery, each: (name: string) => void, done: Done<void>): void {
+  const { barrier, clock, server } = call.session
+  const visit = (name: string | null): boolean => {
+    if (name !== null) each(name)
+    return true
   }
+  const reported: Done<Iterable<string | null>> = (error, names) => {
+    if (error !== null) done(error, null)
+    else forEachInSlices(clock, names, visit, () => done(null, undefined))
+  }
+  server.subscriptions.names(query, membersFor(call), barrier.around(reported))
+}
+
+function countSubscribers(call: Call): void {
+  const { args, session } = call
+  const channels = Array.from({ length: args.count - 2 }, (_, i) => args.copy(i + 2))
+  replyWithResult<readonly number[]>(
+    call,
+    (done) => session.server.subscriptions.subscribers(channels, membersFor(call), session.barrier.around(done)),
+    (reply, counts) => {
+      // An array of pairs in RESP3 too, as in Redis.
+      reply.array(channels.length * 2)
+      for (const [i, channel] of channels.entries()) {
+        reply.bulk(channel)
+        reply.integer(counts[i] as number)
+      }
+    },
+  )
+}
+
+/** The other members whose subscriptions PUBSUB covers. */
+function membersFor({ session, cache }: Call): readonly string[] {
+  return session.server.cluster ? [] : cache.cluster.others
 }

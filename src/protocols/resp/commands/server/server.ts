@@ -2,18 +2,24 @@
  * Commands about the server: INFO, CONFIG, TIME, WAIT, LOLWUT and DEBUG.
  */
 
+import { DEFAULT_USER } from '../../../../access/index.ts'
+import type { DatabaseSize } from '../../../../cache/cache.ts'
 import { matchesGlob } from '../../../../lib/glob.ts'
 import { SLOT_COUNT } from '../../../../model/slot.ts'
-import { infoText } from '../../session/info.ts'
+import { infoText, isWanted, keyspaceSection } from '../../session/info.ts'
+import { KEYSPACE_EVENTS } from '../../session/keyspace-events.ts'
 import { NOT_AN_INTEGER, ReplyError, SYNTAX_ERROR } from '../../wire/reply-error.ts'
 import type { ReplyWriter } from '../../wire/reply-writer.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
 import { patternArgument } from '../arguments/name-argument.ts'
-import { containerRow, directRows, helpRow, replyWhen, writeHelp } from '../builders.ts'
+import { containerRow, directRows, helpRow, replyOk, replyWhen, replyWithResult, writeHelp } from '../builders.ts'
 import type { Call, CommandFlag, CommandRow } from '../command.ts'
 
 /** Limit for one CONFIG GET. */
 const MAX_PATTERNS = 256
+
+/** How long INFO waits for the section Keyspace, unless the client has named it. */
+const MAX_KEYSPACE_MS = 500
 
 const ADMIN: readonly CommandFlag[] = ['admin', 'noscript', 'loading', 'stale']
 
@@ -99,7 +105,7 @@ export const SERVER_COMMANDS: readonly CommandRow[] = [
       'SET',
       -4,
       ADMIN,
-      'Sets parameters of this member until it restarts.',
+      'Sets parameters of this member until it restarts, and `notify-keyspace-events` for the whole cluster.',
       'parameter value [parameter value ...]',
       '2.0.0',
       configSet,
@@ -154,10 +160,37 @@ function lastSave({ session, reply }: Call): void {
   reply.integer(Math.floor((session.server.snapshots?.stats().snapshotMs ?? 0) / 1000))
 }
 
-function info({ args, session, reply }: Call): void {
+/**
+ * The section Keyspace covers the cluster, or the primary slots of this member on the cluster port.
+ * Clients use INFO to check their connection. So unless they name this section, it is left out if
+ * the other members cannot count in time.
+ */
+function info(call: Call): void {
+  const { args, session, cache } = call
   const wanted: string[] = []
   for (let i = 1; i < args.count; i++) wanted.push(args.text(i).toLowerCase())
-  reply.verbatim('txt', infoText(session.server.info(), wanted))
+  const write = (reply: ReplyWriter, sizes: readonly DatabaseSize[] | null): void =>
+    reply.verbatim(
+      'txt',
+      infoText([...session.server.info(), ...(sizes === null ? [] : [keyspaceSection(sizes)])], wanted),
+    )
+  if (!isWanted('keyspace', wanted)) write(call.reply, null)
+  else if (session.server.cluster || cache.cluster.alone) write(call.reply, cache.cluster.sizesHere())
+  else if (wanted.includes('keyspace')) replyWithResult(call, (done) => cache.cluster.sizes(done), write)
+  else if (call.mustNotWait === true) write(call.reply, null)
+  else replyWhen(call, (done) => sizesInTime(call, done), write)
+}
+
+function sizesInTime({ session, cache }: Call, done: (sizes: readonly DatabaseSize[] | null) => void): void {
+  let isLate = false
+  const timer = session.clock.after(MAX_KEYSPACE_MS, () => {
+    isLate = true
+    done(null)
+  })
+  cache.cluster.sizes((_error, sizes) => {
+    timer.cancel()
+    if (!isLate) done(sizes)
+  })
 }
 
 /**
@@ -215,28 +248,39 @@ function lolwut({ args, session, reply }: Call): void {
   reply.verbatim('txt', `${BIRD}\n\nJackdaw ver. ${session.server.version}\n`)
 }
 
-function configGet({ args, session, reply, cache }: Call): void {
+function configGet(call: Call): void {
+  const { args, session, cache } = call
   if (args.count - 2 > MAX_PATTERNS) throw new ReplyError(`ERR too many patterns: the limit is ${MAX_PATTERNS}`)
-  const { settings } = session.server
+  const { settings, keyspaceEvents } = session.server
   const found = new Set<string>()
   for (let i = 2; i < args.count; i++) {
     const pattern = patternArgument(args, i, cache.limits)
     for (const name of settings.names())
       if (matchesGlob(pattern, Buffer.from(name), 0, name.length, true)) found.add(name)
   }
-  reply.map(found.size)
-  for (const name of found) {
-    reply.text(name)
-    reply.text(settings.get(name))
+  const write = (reply: ReplyWriter): void => {
+    reply.map(found.size)
+    for (const name of found) {
+      reply.text(name)
+      reply.text(settings.get(name))
+    }
   }
+  // A member that has just joined may not have the flags yet.
+  if (found.has(KEYSPACE_EVENTS)) replyWhen(call, (done) => keyspaceEvents.sync.run(done), write)
+  else write(call.reply)
 }
 
-function configSet({ args, session, reply }: Call): void {
-  const { settings } = session.server
+function configSet(call: Call): void {
+  const { args, session } = call
+  const { access, settings, keyspaceEvents } = session.server
   const known = new Set(settings.names())
   if (args.count % 2 !== 0) throw new ReplyError(SYNTAX_ERROR)
   for (let i = 2; i < args.count; i += 2) {
     const name = args.text(i)
+    if (access.isRemote(session.user) && name.toLowerCase() !== KEYSPACE_EVENTS) {
+      access.log.denied(session.client, DEFAULT_USER, 'command', 'config|set')
+      throw new ReplyError(`NOPERM without configured users, other machines may set only '${KEYSPACE_EVENTS}'`)
+    }
     if (!known.has(name.toLowerCase()))
       throw new ReplyError(`ERR Unknown option or number of arguments for CONFIG SET - '${name}'`)
   }
@@ -250,8 +294,10 @@ function configSet({ args, session, reply }: Call): void {
     wanted.set(name, value)
   }
   // All parameters are set, or none, as in Redis 7.0.
-  for (const [name, value] of wanted) settings.set(name, value)
-  reply.ok()
+  for (const [name, value] of wanted) if (name !== KEYSPACE_EVENTS) settings.set(name, value)
+  const flags = wanted.get(KEYSPACE_EVENTS)
+  if (flags === undefined) call.reply.ok()
+  else replyWhen(call, (done) => keyspaceEvents.set(flags, done), replyOk)
 }
 
 function debug(call: Call): void {
@@ -266,7 +312,7 @@ function debug(call: Call): void {
     const seconds = Number(args.text(2))
     if (!(seconds >= 0)) throw new ReplyError('ERR value is not a valid float')
     const later = call.later()
-    session.server.clock.after(seconds * 1000, () => {
+    session.clock.after(seconds * 1000, () => {
       later.reply.ok()
       later.finish()
     })

@@ -1,0 +1,101 @@
+/**
+ * Subscription reports: the subscriptions of the whole cluster, for PUBSUB. Each member knows only
+ * those of its own clients, so every report asks the others.
+ *
+ * Members report all names, because they do not know who asks. The command hides the names that its
+ * user must not see. Lists of names are built and read in time slices.
+ */
+import type { Cluster, MemberCall } from '../../../cache/cache.ts'
+import { ByteReader, ByteWriter } from '../../../lib/bytes.ts'
+import type { Clock } from '../../../lib/clock.ts'
+import { matchesGlob } from '../../../lib/glob.ts'
+import { block, bool, list, nullable, rest, struct, u32 } from '../../../lib/layout.ts'
+import { forEachInSlices } from '../../../lib/time-slice.ts'
+import { CallKind } from '../../../model/call-kind.ts'
+import { CacheError, type Done, mapDone } from '../../../model/errors.ts'
+import type { PubSub } from './pubsub.ts'
+
+/** Limit for the names that one member reports. */
+const MAX_REPORT_BYTES = 16 * 1024 * 1024
+
+export interface NameQuery {
+  /** The patterns of PSUBSCRIBE instead of channels. */
+  readonly ofPatterns: boolean
+  /** Only names that match this. */
+  readonly matching: Buffer | null
+}
+
+/** The number of subscribers of each channel. */
+const SUBSCRIBERS: MemberCall<readonly Buffer[], readonly number[]> = {
+  kind: CallKind.Subscribers,
+  request: list(u32, block),
+  response: list(u32, u32),
+}
+/** The names with subscribers, as blocks. `null` if they are over the limit. */
+const NAMES: MemberCall<NameQuery, Buffer | null> = {
+  kind: CallKind.SubscribedNames,
+  request: struct({ ofPatterns: bool, matching: nullable(block) }),
+  response: nullable(rest),
+}
+
+type Members = Pick<Cluster, 'ask' | 'answer'>
+
+export class SubscriptionReports {
+  readonly #cluster: Members
+  readonly #pubsub: PubSub
+
+  constructor(cluster: Members, pubsub: PubSub, clock: Clock) {
+    this.#cluster = cluster
+    this.#pubsub = pubsub
+    cluster.answer(SUBSCRIBERS, (channels, respond) => respond(this.#subscribersHere(channels)))
+    cluster.answer(NAMES, (query, respond) => {
+      const names = new ByteWriter()
+      const add = (name: string): boolean => {
+        if (matches(query, name)) names.block(Buffer.from(name, 'latin1'))
+        return names.length <= MAX_REPORT_BYTES
+      }
+      forEachInSlices(clock, this.#namesHere(query), add, () =>
+        respond(names.length <= MAX_REPORT_BYTES ? names.view() : null),
+      )
+    })
+  }
+
+  /** The number of subscribers of each channel. `members`: the others to ask. */
+  subscribers(channels: readonly Buffer[], members: readonly string[], done: Done<readonly number[]>): void {
+    const sum = (reports: readonly (readonly number[])[]): number[] =>
+      this.#subscribersHere(channels).map((here, i) => reports.reduce((all, counts) => all + (counts[i] ?? 0), here))
+    this.#cluster.ask(members, SUBSCRIBERS, channels, mapDone(done, sum))
+  }
+
+  /**
+   * The names with subscribers, as latin1, each once. The caller reads them in time slices. So
+   * there is a `null` for each name that was skipped.
+   */
+  names(query: NameQuery, members: readonly string[], done: Done<Iterable<string | null>>): void {
+    this.#cluster.ask(members, NAMES, query, (error, reports) => {
+      if (error !== null) done(error, null)
+      else if (reports.every((report) => report !== null)) done(null, this.#merged(query, reports))
+      else done(new CacheError('MESSAGE_TOO_LARGE', `a member has more than ${MAX_REPORT_BYTES} bytes of names`), null)
+    })
+  }
+
+  *#merged(query: NameQuery, reports: readonly Buffer[]): Iterable<string | null> {
+    const seen = new Set<string>()
+    const once = (name: string): string | null => (seen.size < seen.add(name).size ? name : null)
+    for (const name of this.#namesHere(query)) yield matches(query, name) ? once(name) : null
+    for (const report of reports)
+      for (const reader = new ByteReader(report); reader.remaining > 0; ) yield once(reader.block().toString('latin1'))
+  }
+
+  #namesHere({ ofPatterns }: NameQuery): Iterable<string> {
+    return ofPatterns ? this.#pubsub.patterns() : this.#pubsub.channels()
+  }
+
+  #subscribersHere(channels: readonly Buffer[]): number[] {
+    return channels.map((channel) => this.#pubsub.subscribers(channel.toString('latin1')))
+  }
+}
+
+function matches({ matching }: NameQuery, name: string): boolean {
+  return matching === null || matchesGlob(matching, Buffer.from(name, 'latin1'))
+}
