@@ -8,7 +8,7 @@ import type { Cache } from '../cache/index.ts'
 import type { Options } from '../config/index.ts'
 import type { Clock } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
-import type { Random } from '../lib/random.ts'
+import { type Random, randomBelow } from '../lib/random.ts'
 import type { ProtocolPorts } from '../model/client-ports.ts'
 import type { Metrics } from '../observability/index.ts'
 import type { RequestLog } from '../observability/request-log.ts'
@@ -46,6 +46,12 @@ export interface ProtocolServersOptions {
  * for up to 90 s.
  */
 const HTTP_IDLE_MS = 100_000
+
+/**
+ * The IDs of Redis clients begin at a random number. Through a Service, CLIENT KILL, CLIENT UNBLOCK
+ * and the REDIRECT of tracking may reach another member, where an ID must not name another client.
+ */
+const MAX_CLIENT_ID_BASE = 2 ** 30
 
 export class ProtocolServers {
   /** Number of requests by duration, for the buckets of `LATENCY_BOUNDS`. */
@@ -121,6 +127,7 @@ export class ProtocolServers {
       ...common,
       random,
       version,
+      clientIdBase: randomBelow(random, MAX_CLIENT_ID_BASE),
       maxRequestBytes: maxBodyBytes,
       debugCommands: options.debugCommands === 'on',
       maxStaleMs: options.maxStaleMs,

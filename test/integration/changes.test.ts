@@ -32,6 +32,19 @@ test('CONFIG SET, a subscription and a change at three members lead to one notif
   for (const client of [settings, subscriber, writer]) client.destroy()
 })
 
+test('the ID of a client names no client of another member, so REDIRECT fails there', async () => {
+  const [here, there] = [await connect('jackdaw-0'), await connect('jackdaw-1')]
+  const ids: number[] = []
+  for (const client of [here, there]) {
+    client.send('CLIENT ID\r\n')
+    ids.push(Number((await client.readTo('\r\n')).slice(1)))
+  }
+  const [id, otherId] = ids as [number, number]
+  assert.ok(Math.abs(id - otherId) > 100, `${ids}`)
+  await there.ask(`CLIENT TRACKING ON REDIRECT ${id}`, '-ERR The client ID you want redirect to does not exist\r\n')
+  for (const client of [here, there]) client.destroy()
+})
+
 test('with NOLOOP, a client hears of the changes of others and not of its own, whichever member is the primary', async () => {
   const [tracker, writer] = [await connect('jackdaw-0'), await connect('jackdaw-1')]
   let seen = ''

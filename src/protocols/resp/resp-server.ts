@@ -76,6 +76,8 @@ export interface RespServerOptions {
   readonly tls?: ClientTls | undefined
   /** TLS of the port for cluster clients. */
   readonly clusterTls?: ClientTls | undefined
+  /** The IDs of clients are above this number. Default: 0. */
+  readonly clientIdBase?: number
   /** Whether the DEBUG command is enabled. */
   readonly debugCommands: boolean
   /** Maximum age in ms of the data that READONLY clients read. 0: they read from the primary. */
@@ -157,7 +159,7 @@ export class RespServer {
   readonly #limits: ClientLimits
   readonly #pause: ClientPause
   readonly #rateMeter = new RateMeter()
-  #lastId = 0
+  #lastId: number
   #accepted = 0
   #rejected = 0
   #checkTimer: Timer | null = null
@@ -167,6 +169,7 @@ export class RespServer {
 
   constructor(options: RespServerOptions) {
     this.#options = options
+    this.#lastId = options.clientIdBase ?? 0
     this.#refused = new RefusedConnections(options.clock, TOO_MANY_CLIENTS)
     this.#limits = { maxClients: options.maxClients, idleTimeoutMs: options.idleTimeoutMs }
     this.#pause = new ClientPause(options.clock, () => {
