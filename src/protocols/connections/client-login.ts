@@ -20,6 +20,7 @@ import {
 import type { Cache } from '../../cache/cache.ts'
 import type { Clock } from '../../lib/clock.ts'
 import { CacheError } from '../../model/errors.ts'
+import type { FaultBarrier } from '../requests/fault-barrier.ts'
 import { UserCache } from '../requests/user-cache.ts'
 import { certificateName } from './client-tls.ts'
 
@@ -64,6 +65,7 @@ export interface Grant {
 
 export class ClientLogin {
   readonly #parts: ClientLoginParts
+  readonly #barrier: FaultBarrier
   readonly #client: LoggedClient
   readonly #isLocal: boolean
   readonly #certificateName: string
@@ -76,7 +78,9 @@ export class ClientLogin {
   #name: string | null = null
   #grant: Grant | null = null
 
-  constructor(parts: ClientLoginParts, protocol: ProtocolName, socket: Socket) {
+  /** `barrier` is for the late response to a failed login. */
+  constructor(parts: ClientLoginParts, protocol: ProtocolName, socket: Socket, barrier: FaultBarrier) {
+    this.#barrier = barrier
     const { remoteAddress, remotePort, localAddress } = socket
     this.#parts = parts
     this.#client = { protocol, address: `${remoteAddress}:${remotePort}` }
@@ -181,7 +185,11 @@ export class ClientLogin {
     const error = new CacheError('UNAUTHENTICATED', 'the user name or the password is wrong')
     const delayMs = access.log.loginFailed(this.#client, name)
     if (delayMs === 0) done(error)
-    else clock.after(delayMs, () => done(error))
+    else
+      clock.after(
+        delayMs,
+        this.#barrier.around(() => done(error)),
+      )
   }
 
   /** In protected mode, no login is possible. */

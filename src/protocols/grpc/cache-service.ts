@@ -232,9 +232,10 @@ export class CacheService {
     return { deleted: await deleteInParallel(caller.cache, clock, checkCount(keys), readAck(ack), caller) }
   }
 
-  #watch(call: WatchCall, { user }: UserCache): void {
+  #watch(call: WatchCall, { user, barrier }: UserCache): void {
     if (call.cancelled) return
     const stop = this.#watches.start(call.request.prefix, user, {
+      barrier,
       write: (changes, sent) =>
         call.write(
           {
@@ -261,7 +262,7 @@ export class CacheService {
     if (cursor.length > this.#limits.maxKeyBytes)
       throw new CacheError('QUERY_INVALID', 'cursor must come from an earlier page')
     const scan = cache.scan({ prefix, suffix, after: cursor.length === 0 ? null : cursor, values })
-    new SearchStream(call, scan, this.#searchOptions).start()
+    new SearchStream(call, scan, cache.barrier, this.#searchOptions).start()
   }
 }
 

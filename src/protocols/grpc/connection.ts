@@ -8,9 +8,13 @@
  */
 import type { Socket } from 'node:net'
 import type { Clock } from '../../lib/clock.ts'
+import type { Logger } from '../../lib/logger.ts'
 import { ClientLogin, type ClientLoginParts } from '../connections/client-login.ts'
 import type { ClientAccount, ClientMemory, MemoryClient } from '../connections/client-memory.ts'
+import { FaultBarrier } from '../requests/fault-barrier.ts'
 import { Budget } from './budget.ts'
+
+type ConnectionParts = ClientLoginParts & { readonly logger: Logger }
 
 /** If a client leaves more than this unread, its requests are not executed. */
 const PAUSE_BYTES = 256 * 1024
@@ -36,11 +40,15 @@ export class Connection implements MemoryClient {
   #scheduled = false
   #decompressed: Promise<unknown> = Promise.resolve()
 
-  constructor(socket: Socket, loginParts: ClientLoginParts, clientMemory: ClientMemory) {
-    this.login = new ClientLogin(loginParts, 'grpc', socket)
+  constructor(socket: Socket, loginParts: ConnectionParts, clientMemory: ClientMemory) {
+    const barrier = new FaultBarrier((error) => {
+      loginParts.logger.error({ err: error }, 'internal error')
+      socket.destroy()
+    })
+    this.login = new ClientLogin(loginParts, 'grpc', socket, barrier)
     this.budget = new Budget(clientMemory.limits.connectionBytes * LARGE_SHARE)
     this.#socket = socket
-    this.#clock = loginParts.clock
+    this.#clock = barrier.clock(loginParts.clock)
     this.#account = clientMemory.open(this)
     socket.once('close', () => {
       this.#waiting.length = 0
@@ -109,11 +117,11 @@ export class Connection implements MemoryClient {
 }
 
 export class Connections {
-  readonly #loginParts: ClientLoginParts
+  readonly #loginParts: ConnectionParts
   readonly #clientMemory: ClientMemory
   readonly #connections = new Map<string, Connection>()
 
-  constructor(loginParts: ClientLoginParts, clientMemory: ClientMemory) {
+  constructor(loginParts: ConnectionParts, clientMemory: ClientMemory) {
     this.#loginParts = loginParts
     this.#clientMemory = clientMemory
   }

@@ -11,6 +11,7 @@ import type { Scan, ScanPage } from '../../cache/cache.ts'
 import { NO_BYTES } from '../../lib/bytes.ts'
 import type { Clock, Timer } from '../../lib/clock.ts'
 import { CacheError } from '../../model/errors.ts'
+import type { FaultBarrier } from '../requests/fault-barrier.ts'
 import type { GrpcCounters } from './grpc-stats.ts'
 import { type EntryMessage, entryMessage, type SearchRequest, type SearchResponse } from './messages.ts'
 import { statusOf } from './status.ts'
@@ -29,6 +30,7 @@ export interface SearchStreamOptions {
 export class SearchStream {
   readonly #call: SearchCall
   readonly #scan: Scan
+  readonly #barrier: FaultBarrier
   readonly #options: SearchStreamOptions
   readonly #limit: number
   #entries: EntryMessage[] = []
@@ -39,10 +41,11 @@ export class SearchStream {
   #deadline: Timer | null = null
   #over = false
 
-  constructor(call: SearchCall, scan: Scan, options: SearchStreamOptions) {
+  constructor(call: SearchCall, scan: Scan, barrier: FaultBarrier, options: SearchStreamOptions) {
+    this.#barrier = barrier
     this.#call = call
     this.#scan = scan
-    this.#options = options
+    this.#options = { ...options, clock: barrier.clock(options.clock) }
     this.#limit = call.request.limit === 0 ? Number.POSITIVE_INFINITY : call.request.limit
   }
 
@@ -107,10 +110,13 @@ export class SearchStream {
         this.#fail(new CacheError('REQUEST_TIMEOUT', 'the client did not read the response in time'))
       })
     }
-    this.#call.write({ entries, cursor }, () => {
-      this.#stall?.cancel()
-      if (!this.#over) next()
-    })
+    this.#call.write(
+      { entries, cursor },
+      this.#barrier.around(() => {
+        this.#stall?.cancel()
+        if (!this.#over) next()
+      }),
+    )
   }
 
   #finish(cursor: Buffer): void {

@@ -77,7 +77,7 @@ export class Exchange implements Requester {
     this.context = context
     this.request = connection.request
     this.#connection = connection
-    this.#login = new ClientLogin(context, 'http', connection.socket)
+    this.#login = new ClientLogin(context, 'http', connection.socket, this.barrier)
     this.#timing = new Timing(context.clock)
     connection.lossOfRights = () => (this.#route?.permission == null ? null : (this.#grant?.loss() ?? null))
   }

@@ -11,6 +11,7 @@ import type { Cache } from '../../cache/cache.ts'
 import type { Clock, Timer } from '../../lib/clock.ts'
 import { CacheError } from '../../model/errors.ts'
 import type { ChangeListener, KeyEvent } from '../../model/key-event.ts'
+import { FaultBarrier } from './fault-barrier.ts'
 
 /** For each protocol server. Every change is compared with the prefix of every watch. */
 const MAX_WATCHES = 1000
@@ -30,6 +31,8 @@ export interface Change {
 const RESET: Change = { cause: 'reset', key: '' }
 
 export interface WatchOutput {
+  /** Of the request. An exception also stops the watch. */
+  readonly barrier: FaultBarrier
   /** Calls `sent` when the connection has accepted the batch. */
   write(changes: readonly Change[], sent: () => void): void
   /** The member ends the watch. The client should start a new one. */
@@ -66,7 +69,11 @@ export class KeyWatches {
     if (this.#closed) throw stopping()
     // A gRPC client can send its request long after its login.
     if (access.configured && access.user(user.name) !== user) throw usersChanged()
-    const watch = new Watch(prefix.toString('latin1'), user, output, clock)
+    const barrier = new FaultBarrier((error) => {
+      stop()
+      output.barrier.fail(error)
+    })
+    const watch = new Watch(prefix.toString('latin1'), user, output, barrier.clock(clock))
     const stopObserving = cache.cluster.observe(watch, () => watch.reset())
     const stop = (): void => {
       this.#watches.delete(output)
@@ -86,7 +93,7 @@ export class KeyWatches {
   #endAll(reason: CacheError): void {
     for (const [output, stop] of this.#watches) {
       stop()
-      output.end(reason)
+      output.barrier.around(() => output.end(reason))()
     }
   }
 }

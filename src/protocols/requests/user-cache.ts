@@ -66,6 +66,11 @@ export class UserCache {
     return cache
   }
 
+  /** The barrier of the request, for its other callbacks. */
+  get barrier(): FaultBarrier {
+    return this.#barrier
+  }
+
   execute(operation: Operation, done: Done<Outcome>): void {
     const { code, key, keyStart, keyEnd } = operation
     if (this.#timing !== null) {

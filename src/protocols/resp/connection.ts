@@ -206,7 +206,13 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   }
 
   send(write: (reply: ReplyWriter) => void): void {
-    if (!this.ended) write(this.reply())
+    if (this.ended) return
+    // The caller is the cache or the request of another client.
+    try {
+      write(this.reply())
+    } catch (error) {
+      this.session.barrier.fail(error)
+    }
   }
 
   proceed(): void {

@@ -126,7 +126,7 @@ export class TextSession implements MemoryClient, Requester {
     this.#context = context
     this.#reader = new LineReader(context.maxLineBytes)
     this.#timing = new Timing(context.clock)
-    this.#login = new ClientLogin(context, 'text', socket)
+    this.#login = new ClientLogin(context, 'text', socket, this.#barrier)
     this.#account = context.clientMemory.open(this)
     this.#pauseBytes = Math.min(PAUSE_BYTES, context.clientMemory.limits.connectionBytes / 2)
     this.#sinceMs = this.#activeMs = context.clock.now()
@@ -468,7 +468,7 @@ export class TextSession implements MemoryClient, Requester {
     }
     this.#flush()
     if (this.#throttled) this.#updateReading()
-    else this.#context.clock.soon(() => this.#nextPage())
+    else this.#context.clock.soon(this.#barrier.around(() => this.#nextPage()))
   }
 
   #failListing(error: CacheError): void {

@@ -6,6 +6,7 @@ import { SILENT } from '../../../src/lib/logger.ts'
 import type { CacheError } from '../../../src/model/errors.ts'
 import { ClientLogin, type Permission } from '../../../src/protocols/connections/client-login.ts'
 import { accessWith, INDEX } from '../../support/access.ts'
+import { THROWING } from '../../support/barriers.ts'
 import { FakeCache } from '../../support/fake-cache.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 
@@ -15,7 +16,7 @@ const ELSEWHERE = { remoteAddress: '10.0.0.9', remotePort: 4000, localAddress: '
 const HERE = { remoteAddress: '127.0.0.1', remotePort: 4000, localAddress: '127.0.0.1' } as Socket
 
 function loginOf(access: AccessControl, socket: Socket, clock: FakeClock = new FakeClock()): ClientLogin {
-  return new ClientLogin({ access, clock, cache: new FakeCache() }, 'http', socket)
+  return new ClientLogin({ access, clock, cache: new FakeCache() }, 'http', socket, THROWING)
 }
 
 /** Returns the codes of the errors in the order of the requests. */

@@ -3,14 +3,23 @@
  * at once or in a later turn.
  */
 import { AssertionError } from 'node:assert'
+import type { Socket } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { AtomicRequest, Cache } from '../../../src/cache/cache.ts'
+import type { User } from '../../../src/access/index.ts'
+import type { AtomicHandler, AtomicRequest, Cache } from '../../../src/cache/cache.ts'
 import { SILENT } from '../../../src/lib/logger.ts'
+import { ClientLogin } from '../../../src/protocols/connections/client-login.ts'
+import { FaultBarrier } from '../../../src/protocols/requests/fault-barrier.ts'
+import { KeyWatches } from '../../../src/protocols/requests/key-watches.ts'
+import { COMMANDS_REQUEST } from '../../../src/protocols/resp/execute/atomic-commands.ts'
+import { ReplyWriter } from '../../../src/protocols/resp/wire/reply-writer.ts'
 import { accessWith } from '../../support/access.ts'
+import { FakeClock } from '../../support/fake-clock.ts'
 import { localCache } from '../../support/local-cache.ts'
 import { until } from '../../support/until.ts'
 import { type Request, startAllServers } from '../all-servers.ts'
+import { startServer } from '../resp/harness.ts'
 
 const test = suite('fault barrier')
 
@@ -130,6 +139,86 @@ for (const isLate of [false, true]) {
     }
   })
 }
+
+const FAULT = new TypeError('a fault')
+
+function fail(): never {
+  throw FAULT
+}
+
+/** A barrier, and the exceptions that it has caught. */
+function recording(): [FaultBarrier, unknown[]] {
+  const caught: unknown[] = []
+  return [new FaultBarrier((error) => caught.push(error)), caught]
+}
+
+test('an exception in the late response to a failed login does not reach the clock', () => {
+  const [[barrier, caught], clock] = [recording(), new FakeClock()]
+  const parts = { access: accessWith('user a on >pw', clock), cache: localCache().cache, clock }
+  const login = new ClientLogin(parts, 'text', { remoteAddress: '10.0.0.9' } as Socket, barrier)
+  for (let i = 0; i < 100; i++) login.login('a', key, () => {})
+  login.login('a', key, fail)
+  clock.advance(60_000)
+  assert.equal(caught, [FAULT])
+})
+
+test('an exception in the output of a watch stops it, and reaches neither the clock nor other watches', () => {
+  const [[barrier, caught], clock] = [recording(), new FakeClock()]
+  const access = accessWith()
+  const watches = new KeyWatches({ access, cache: localCache({ clock }).cache, clock })
+  const user = access.user('default') as User
+  const ended: string[] = []
+  watches.start(key, user, { barrier, write: fail, end: () => ended.push('stopped before') })
+  watches.start(key, user, { barrier, write: () => {}, end: fail })
+  watches.start(key, user, { barrier, write: () => {}, end: () => ended.push('healthy') })
+  clock.advance(10)
+  watches.close()
+  assert.equal([caught, ended], [[FAULT, FAULT], ['healthy']])
+})
+
+test('an exception in a message for one subscriber ends its connection, and the others get the message', async () => {
+  const server = await startServer()
+  const [first, second] = [await server.client(), await server.client()]
+  try {
+    for (const client of [first, second]) await client.ask('SUBSCRIBE k', '*3\r\n$9\r\nsubscribe\r\n$1\r\nk\r\n:1\r\n')
+    const { push } = ReplyWriter.prototype
+    ReplyWriter.prototype.push = () => {
+      ReplyWriter.prototype.push = push
+      fail()
+    }
+    server.cache.cluster.publish(key, key, () => {})
+    await first.closed()
+    await second.readTo('message')
+  } finally {
+    await server.close()
+  }
+})
+
+test('an exception in the check of a watched key, or in a request of another member, does not reach the cache', async () => {
+  const { cache } = localCache()
+  let handler: AtomicHandler = fail
+  const escaped: unknown[] = []
+  cache.handleAtomic = (given) => (handler = given)
+  cache.select(0).atomically = ({ run, done }) =>
+    setImmediate(() => {
+      try {
+        run(fail)
+      } catch (error) {
+        escaped.push(error)
+      }
+      done(null)
+    })
+  const server = await startServer({ cache })
+  try {
+    const client = await server.client()
+    await client.ask('WATCH k\nMULTI\nSMOVE a b m\nEXEC', '+OK\r\n+OK\r\n+QUEUED\r\n-ERR')
+    assert.equal(escaped, [])
+    for (const type of [0, COMMANDS_REQUEST]) handler(Buffer.of(type), [key], fail, 0)
+    assert.is(server.errors.length, 3)
+  } finally {
+    await server.close()
+  }
+})
 
 test('a failed assertion passes the barrier', async () => {
   const fault = new AssertionError({ message: 'a broken invariant' })

@@ -6,6 +6,7 @@ import * as assert from 'uvu/assert'
 import { parseUsers, type User } from '../../../src/access/index.ts'
 import { KeyWatches } from '../../../src/protocols/requests/key-watches.ts'
 import { accessWith, INDEX } from '../../support/access.ts'
+import { THROWING } from '../../support/barriers.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
 import { localCache } from '../../support/local-cache.ts'
 import { deleteOf, setOf } from '../../support/operations.ts'
@@ -26,6 +27,7 @@ function watching(prefix: string, keys: string = '~*') {
   const unread: (() => void)[] = []
   const start = (): (() => void) =>
     watches.start(Buffer.from(prefix), user, {
+      barrier: THROWING,
       write: (changes, sent) => {
         told.push(...(changes.length === 0 ? ['heartbeat'] : changes.map(({ cause, key }) => `${cause} ${key}`.trim())))
         unread.push(sent)

@@ -151,10 +151,9 @@ function sendFile(exchange: Exchange, folder: string): void {
   } else if (type === undefined) {
     throw new CacheError('ROUTE_NOT_FOUND', `the files are ${FILES.join(', ')}`)
   } else {
-    readFile(join(folder, name)).then(
-      (bytes) => exchange.header('cache-control', KEEP_FOR).send(200, type, bytes),
-      (cause: unknown) => exchange.fail(cause),
-    )
+    readFile(join(folder, name))
+      .then((bytes) => exchange.header('cache-control', KEEP_FOR).send(200, type, bytes))
+      .catch((cause: unknown) => exchange.fail(cause))
   }
 }
 

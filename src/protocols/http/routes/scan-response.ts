@@ -122,9 +122,10 @@ export class ScanResponse {
    * page is requested in a new turn of the event loop, so that other requests are served.
    */
   #flush(): void {
-    const { context, isHead } = this.#exchange
+    const { barrier, context, isHead } = this.#exchange
+    const next = barrier.around(() => this.#next())
     if (this.#options.limit !== null || this.#out.length < this.#chunkBytes) {
-      context.clock.soon(() => this.#next())
+      context.clock.soon(next)
       return
     }
     this.#stream ??= this.#exchange.beginStream(JSON_TYPE, SKIPPED_KEYS_HEADER)
@@ -133,7 +134,7 @@ export class ScanResponse {
       this.#end()
       return
     }
-    this.#stream.write(this.#out.view(), () => this.#next())
+    this.#stream.write(this.#out.view(), next)
     this.#out.reset()
   }
 

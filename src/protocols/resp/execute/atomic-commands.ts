@@ -5,7 +5,7 @@
  *
  *     request   u8 2 | u8 protocol | u16 watches x (block key | u48 ms | u16 counter |
  *               text writer) | u32 commands x (u32 arguments x block)
- *     result    u8 0, or 1 if a watched key has changed | replies
+ *     result    u8 0, 1 if a watched key has changed, or 2 after an exception | replies
  */
 import type { Cache, Execute } from '../../../cache/cache.ts'
 import { Condition, copyOutcome, Op, Operation } from '../../../cache/operation.ts'
@@ -13,6 +13,7 @@ import { type ByteReader, ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
 import type { Logger } from '../../../lib/logger.ts'
 import { CacheError, type Done, ERRORS } from '../../../model/errors.ts'
 import { clientKey } from '../../../model/stored-key.ts'
+import { rethrowIfFatal } from '../../requests/fault-barrier.ts'
 import type { SavedOutcome } from '../commands/command.ts'
 import { type CommandTable, type ResolvedCommand, resolveCommand } from '../commands/command-table.ts'
 import { keyAfter } from '../commands/key-positions.ts'
@@ -25,6 +26,7 @@ import { CommandReply } from './command-reply.ts'
 /** The first byte of a request. Scripts have 0 or 1. */
 export const COMMANDS_REQUEST = 2
 const KEYS_CHANGED = 1
+const FAILED = 2
 
 export interface AtomicCall {
   readonly session: Session
@@ -74,7 +76,7 @@ export class AtomicCommands {
       timing: session.timing,
       origin: session.tracking?.origin ?? '',
       run: (execute) => {
-        result = this.#execute(call, cache, execute)
+        result = this.#guarded(() => this.#execute(call, cache, execute))
       },
       encode: () => encodeCall(call),
       onResult: (received) => {
@@ -82,8 +84,9 @@ export class AtomicCommands {
       },
       done: (error) => {
         try {
-          if (error === null) done(null, result[0] === KEYS_CHANGED ? null : result.subarray(1))
-          else done(error, null)
+          if (error !== null) done(error, null)
+          else if (result[0] === FAILED) done(new CacheError('INTERNAL', 'internal error'), null)
+          else done(null, result[0] === KEYS_CHANGED ? null : result.subarray(1))
         } catch (fault) {
           session.barrier.fail(fault)
         }
@@ -93,6 +96,21 @@ export class AtomicCommands {
 
   /** Executes a request of another member. */
   serve(reader: ByteReader, cache: Cache, execute: Execute): Buffer {
+    return this.#guarded(() => this.#serve(reader, cache, execute))
+  }
+
+  /** The fault barrier within the cache, which may have locked slots and has no client here. */
+  #guarded(execute: () => Buffer): Buffer {
+    try {
+      return execute()
+    } catch (fault) {
+      rethrowIfFatal(fault)
+      this.#logger.error({ err: fault }, 'internal error')
+      return Buffer.of(FAILED)
+    }
+  }
+
+  #serve(reader: ByteReader, cache: Cache, execute: Execute): Buffer {
     const protocol = reader.u8() as Protocol
     const watches: Watch[] = []
     for (let left = reader.u16(); left > 0; left--)

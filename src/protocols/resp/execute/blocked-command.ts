@@ -4,6 +4,7 @@
  */
 import type { Timer } from '../../../lib/clock.ts'
 import { slotOfClientKey } from '../../../model/slot.ts'
+import { FaultBarrier } from '../../requests/fault-barrier.ts'
 import type { Attempt, KeyWaiters } from '../../requests/key-waiters.ts'
 import { KEYS_BEFORE_LAST, MOVED_KEYS } from '../commands/builders.ts'
 import { keyAfter } from '../commands/key-positions.ts'
@@ -39,28 +40,31 @@ export class BlockedCommand {
     const waitsForType = command.row.keys !== MOVED_KEYS
     let isFirst = true
     const attempt = (): Promise<Attempt> =>
-      new Promise<Attempt>((resolve) => {
+      new Promise<Attempt>((resolve, reject) => {
         const wasBlocked = !isFirst
         isFirst = false
         const parts = partsOf(call, keys)
+        // The attempt must end, because the other clients of its keys wait for it.
+        const barrier = new FaultBarrier(reject)
         const tryNext = (found: Attempt): void => {
           const part = parts.shift()
           if (part === undefined || session.gone) {
             resolve(part === undefined ? found : 'unfit')
             return
           }
-          atomic.run(part, (...result) => {
+          const tried: AtomicDone = (...result) => {
             const [error, replies] = result
             if (replies !== null && NULL_REPLIES.some((reply) => reply.equals(replies))) tryNext(found)
             else if (wasBlocked && waitsForType && isWrongType(replies)) tryNext('unfit')
             else if (wasBlocked && error?.code === 'TRY_AGAIN')
-              session.server.clock.after(RETRY_MS, () => resolve(this.#ended ? 'unfit' : attempt()))
+              session.clock.after(RETRY_MS, () => resolve(this.#ended ? 'unfit' : attempt()))
             else {
               this.#timer?.cancel()
               resolve('done')
-              done(...result)
+              this.#done(...result)
             }
-          })
+          }
+          atomic.run(part, barrier.around(tried))
         }
         tryNext('nothing')
       }).catch((error) => {
@@ -71,7 +75,7 @@ export class BlockedCommand {
     this.#done = session.barrier.around(done)
     // The time can be over before the command has had its turn.
     const succeedsAtLast = async (): Promise<boolean> => isFirst && (await attempt()) === 'done'
-    this.#timer = timeoutMs === 0 ? null : session.server.clock.after(timeoutMs, () => this.end(null, succeedsAtLast))
+    this.#timer = timeoutMs === 0 ? null : session.clock.after(timeoutMs, () => this.end(null, succeedsAtLast))
     this.#stop = waiters.wait({ database: session.database, keys, attempt })
   }
 

@@ -79,11 +79,15 @@ export class ScriptRunner implements Scripts {
   constructor(options: ScriptRunnerOptions) {
     this.#options = options
     const { atomic, cache } = options
-    cache.handleAtomic((request, keys, execute, database) =>
-      request[0] === COMMANDS_REQUEST
-        ? atomic.serve(new ByteReader(request, 1), cache.select(database), execute)
-        : this.#serve(new ByteReader(request), keys, execute, database),
-    )
+    cache.handleAtomic((request, keys, execute, database) => {
+      if (request[0] === COMMANDS_REQUEST)
+        return atomic.serve(new ByteReader(request, 1), cache.select(database), execute)
+      try {
+        return this.#serve(new ByteReader(request), keys, execute, database)
+      } catch (error) {
+        return this.#failure(error)
+      }
+    })
   }
 
   run(call: ScriptCall, done: (reply: Buffer) => void): void {

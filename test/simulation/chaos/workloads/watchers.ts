@@ -6,6 +6,7 @@
 import type { User } from '../../../../src/access/index.ts'
 import { type Change, KeyWatches } from '../../../../src/protocols/requests/key-watches.ts'
 import { accessWith } from '../../../support/access.ts'
+import { THROWING } from '../../../support/barriers.ts'
 import type { Cluster, Instance } from '../../../support/cluster.ts'
 import type { Plan } from '../plan.ts'
 import type { Verdict } from '../verdict.ts'
@@ -65,6 +66,12 @@ export class Watchers {
     }
     this.#clients.set(instance, null)
     const watches = new KeyWatches({ access, cache: node.cache, clock })
-    clock.run(() => watches.start(Buffer.from(FILL_PREFIX), access.user('default') as User, { write, end: () => {} }))
+    clock.run(() =>
+      watches.start(Buffer.from(FILL_PREFIX), access.user('default') as User, {
+        barrier: THROWING,
+        write,
+        end: () => {},
+      }),
+    )
   }
 }

@@ -231,16 +231,19 @@ function load(call: Call): void {
   const { access } = call.session.server
   if (!access.configured) throw new ReplyError('ERR there is no ACL file: set the option aclFile')
   const later = call.later()
-  access.reload().then(
-    () => {
-      later.reply.ok()
-      later.finish()
-    },
-    (error: Error) => {
-      later.reply.error(`ERR ${error.message}. The users have not changed.`)
-      later.finish()
-    },
-  )
+  access
+    .reload()
+    .then(
+      () => {
+        later.reply.ok()
+        later.finish()
+      },
+      (error: Error) => {
+        later.reply.error(`ERR ${error.message}. The users have not changed.`)
+        later.finish()
+      },
+    )
+    .catch((fault) => call.session.barrier.fail(fault))
 }
 
 function log({ args, session, reply }: Call): void {

@@ -189,7 +189,7 @@ function auth(call: Call): void {
 /** Returns whether the client is logged in. If not, the error reply is sent when it may be. */
 function logIn(call: Call, name: string, password: Buffer): boolean {
   const { session } = call
-  const { access, clock } = session.server
+  const { access } = session.server
   const user = access.login(name, password, session.local)
   if (user !== null) {
     session.logIn(user)
@@ -199,7 +199,7 @@ function logIn(call: Call, name: string, password: Buffer): boolean {
   const waitMs = access.log.loginFailed(session.client, name)
   if (waitMs === 0) throw new ReplyError(WRONG_PASSWORD)
   const later = call.later()
-  clock.after(waitMs, () => {
+  session.clock.after(waitMs, () => {
     later.reply.error(WRONG_PASSWORD)
     later.finish()
   })

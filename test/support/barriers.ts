@@ -1,0 +1,6 @@
+import { FaultBarrier } from '../../src/protocols/requests/fault-barrier.ts'
+
+/** For tests in which no request may throw. */
+export const THROWING = new FaultBarrier((error) => {
+  throw error
+})
