@@ -3,8 +3,8 @@
  *
  * Without configuration there is one user, `default`, who may do everything. Clients that connect
  * from another machine are refused in protected mode. Without protected mode, they cannot
- * administrate: CONFIG SET, CLIENT KILL, CLIENT PAUSE, adding and removing members. They may set the
- * parameters that belong to applications. With configured users, exactly their rules apply.
+ * administrate: CONFIG SET, CLIENT KILL, CLIENT PAUSE, adding and removing members. They may set
+ * the parameters that belong to applications. With configured users, exactly their rules apply.
  *
  * A protocol server asks for the user once for each connection and again when `version` has
  * changed. It then ends the requests in progress whose user has lost a permission (`User.covers`).

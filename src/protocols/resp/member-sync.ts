@@ -19,7 +19,7 @@ export class MemberSync {
     this.#exchange = exchange
   }
 
-  /** Begins the missing exchanges. Calls `done` when none is in progress, often during this call. */
+  /** Begins the missing exchanges. Calls `done` when none is in progress, often at once. */
   run(done: () => void = () => {}): void {
     const { cluster, topology } = this.#cache
     const exchanges = this.#exchanges
