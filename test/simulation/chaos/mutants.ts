@@ -148,7 +148,8 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
   'evicted-keys-not-merged': {
     consequence: 'a replaced value stays if a full minority has evicted its replacement',
     rewrites: [{ file: 'replication/tombstones/evicted-keys.ts', find: 'this.#evict(slot, ms, filter)', replace: '' }],
-    seed: 5,
+    file: 'evicted-keys.test.ts',
+    test: 'a value does not stay if the minority has evicted its replacement',
   },
   'unassigned-copy-deleted-early': {
     consequence: 'an unassigned copy is deleted before the assigned replicas are in sync',

@@ -71,7 +71,7 @@ function hold(seed: number): void {
 /** The same seed is the same run. */
 export function replaySuite(): Test {
   const test = suite('simulation: chaos, replayed')
-  for (const seed of [1, 2, 3, 5]) {
+  for (const seed of [1, 2, 3, 5, 38]) {
     test(`seed ${seed} has the same trace each time`, () => {
       const [one, other] = [chaos(seed), chaos(seed)]
       assert.is(one.trace, other.trace)
