@@ -8,9 +8,12 @@ import * as assert from 'uvu/assert'
 import { Condition, ExpiryMode, Op, type Operation } from '../../src/cache/operation.ts'
 import { SetCommand, writeString } from '../../src/collections/index.ts'
 import { ByteWriter } from '../../src/lib/bytes.ts'
+import { creationMs } from '../../src/model/creation.ts'
+import { Entry } from '../../src/model/entry.ts'
 import { slotOf } from '../../src/model/slot.ts'
 import type { NodeOptions } from '../../src/node/node.ts'
 import { type Cluster, cluster, type Instance } from '../support/cluster.ts'
+import { Disks } from '../support/disks.ts'
 import { Asked, deleteOf, getOf, operationOf, setOf } from '../support/operations.ts'
 
 const test = suite('simulation: creation stamps')
@@ -168,6 +171,23 @@ test('a change of a deleted value loses after the tombstone was purged, too', ()
     betweenMs: 10_000,
     isReported: true,
   })
+})
+
+test('a single member that has started from its disk does not guess, because no other copy exists', () => {
+  const run = cluster({ nodes: 1, seed: 1 })
+  run.watcher = new Disks(1)
+  run.startAll()
+  run.untilAgreed()
+  run.clock.advance(20_000)
+  const name = run.platform.nameOf(0)
+  run.kill(name)
+  const restarted = run.start(name)
+  run.untilAgreed()
+  write(run, restarted, increment('1')('k'))
+  const found = new Entry()
+  assert.ok(restarted.node.internals.store.peek(Buffer.from('k'), 0, 1, found))
+  assert.is(creationMs(found), found.ms)
+  run.close()
 })
 
 test.run()

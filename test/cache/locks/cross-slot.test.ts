@@ -221,6 +221,33 @@ test('a member that has begun to refuse writes since it gave a lock writes nothi
   assert.is(read(cluster, one), undefined)
 })
 
+test('a member whose majority lease has lapsed for a moment writes its part afterwards', () => {
+  const cluster = new CacheCluster()
+  const [one, two] = keysOfAll(cluster)
+  const owner = cluster.ownerOf(one)
+  const lapse = (isLapsed: boolean): void => {
+    owner.fenced = owner.hasUnconfirmedSlots = isLapsed
+  }
+  const errors: unknown[] = []
+  cluster.cache('c').atomically({
+    keys: [Buffer.from(one), Buffer.from(two)],
+    stores: true,
+    ack: AckMode.Local,
+    requester: null,
+    origin: '',
+    run: (execute) => {
+      for (const key of [one, two]) execute(setOf(key, 'v'))
+      lapse(true)
+      cluster.clock.after(50, () => lapse(false))
+    },
+    encode: () => Buffer.alloc(0),
+    onResult: () => {},
+    done: (error) => errors.push(error),
+  })
+  cluster.clock.advance(200)
+  assert.equal([errors, read(cluster, one), read(cluster, two)], [[null], 'v', 'v'])
+})
+
 test('a member that cannot be reached: nothing is written, and the transaction waits for it', () => {
   const cluster = new CacheCluster()
   const [one, two] = keysOfAll(cluster)

@@ -8,7 +8,7 @@ import { ClusterView } from '../../../src/placement/index.ts'
 import { SlotTable } from '../../../src/replication/core/slot-table.ts'
 import { ExpiryTombstones } from '../../../src/replication/tombstones/expiry-tombstones.ts'
 import { FakeClock } from '../../support/fake-clock.ts'
-import { contextOf, entry, FakeNetwork, peer, term } from '../fakes.ts'
+import { contextOf, entry, FakeNetwork, newStore, peer, term } from '../fakes.ts'
 
 const test = suite('expiry tombstones')
 
@@ -18,6 +18,7 @@ const SLOT = slotOf(Buffer.from('k'))
 class Scene {
   readonly clock = new FakeClock()
   readonly hybrid = new HybridClock(this.clock)
+  readonly store = newStore()
   allHeardFrom = true
   readonly tombstones: string[] = []
   readonly expiryTombstones: ExpiryTombstones
@@ -44,6 +45,7 @@ class Scene {
       self: () => peer('me'),
       clock: this.clock,
       hybrid: this.hybrid,
+      store: this.store,
       calls,
       table,
       view: () => view,
@@ -98,6 +100,21 @@ test('an expired entry leaves a tombstone while a member is silent, and for a wh
   assert.ok(scene.expireEntry())
   scene.pass(20_000)
   assert.not(scene.expireEntry())
+})
+
+test('the tombstone of an expired entry does not replace a guess of the same turn', () => {
+  const scene = new Scene()
+  scene.allHeardFrom = false
+  scene.pass(1000)
+  const nowMs = scene.hybrid.physicalMs()
+  const expired = entry('k', 'v', nowMs - 5000)
+  expired.needsTombstone = true
+  assert.ok(scene.expiryTombstones.onExpired(expired, SLOT))
+  const guess = entry('k', '1', nowMs)
+  guess.createdMs = -nowMs
+  scene.store.apply(guess, nowMs)
+  scene.clock.advance(1)
+  assert.equal(scene.tombstones, [])
 })
 
 test.run()
