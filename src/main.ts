@@ -3,8 +3,8 @@
  * the system clock and exits.
  *
  * Exit codes: 0 after a stop, even if some slots could not be transferred (see the log), and after
- * `--help` and `--version`. 1 if a stop timed out, if a newer process with the same name runs, or
- * if the start failed. 2 for invalid options.
+ * `--help` and `--version`. 1 if a stop timed out or could not write all changes to disk, if a
+ * newer process with the same name runs, or if the start failed. 2 for invalid options.
  */
 import './server/signals.ts'
 import packageJson from '../package.json' with { type: 'json' }

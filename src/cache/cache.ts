@@ -152,6 +152,8 @@ export interface DatabaseSize {
 
 /** Services of the cluster that belong to no database. */
 export interface Cluster {
+  /** With `persistSync: always`, waits until the writes on this member are on its disk. */
+  sync(done: (error: CacheError | null) => void): void
   /**
    * True if this member is the only one. Then all calls of a `Cache` except `scan` and writes of
    * large values call back immediately.

@@ -5,6 +5,7 @@ import type { AtomicHandler, AtomicRequest } from './cache.ts'
 import type { Context } from './context.ts'
 import { type CacheStats, Counters } from './counters.ts'
 import { type BatchResponses, BatchRunner } from './execute/batch-runner.ts'
+import { DiskWait } from './execute/disk-wait.ts'
 import { Executor, reportOutcome, strongestAck, unchangedError } from './execute/executor.ts'
 import { LargeWrites } from './execute/large-writes.ts'
 import { OperationCheck, unknownAge } from './execute/operation-check.ts'
@@ -57,6 +58,7 @@ export class ClusterCache {
   readonly #counters = new Counters()
   readonly #runs: BatchRunner
   readonly #executor: Executor
+  readonly #disk: DiskWait
   readonly #largeWrites: LargeWrites
   readonly #confirmMs: number
   readonly #router: RequestRouter
@@ -78,7 +80,8 @@ export class ClusterCache {
     const runs = (counters: Counters): BatchRunner =>
       new BatchRunner(context, this.#largeWrites, this.#operations, this.check, counters)
     this.#runs = runs(this.#counters)
-    this.#executor = new Executor(this.#operations, ownership)
+    this.#disk = new DiskWait(store)
+    this.#executor = new Executor(this.#operations, ownership, this.#disk)
     this.#confirmMs = forwardTimeoutMs * CONFIRM_SHARE
     this.#router = new RequestRouter(context, this.#executor, this.#largeWrites, this.#counters)
     this.#functions = new FunctionCalls(context, this.#router, this.#executor, this.#runUnit)
@@ -111,7 +114,7 @@ export class ClusterCache {
       this.#forward(operation, slot, done)
       return
     }
-    if (operation.ack !== AckMode.Local) {
+    if (operation.ack !== AckMode.Local || this.#disk.delays(operation)) {
       operation.batch = EXECUTED
       this.#executor.run(operation, slot, this.#confirmMs, done)
       return
@@ -210,8 +213,10 @@ export class ClusterCache {
       return
     }
     if (ack === AckMode.Local && keys.every((key) => this.#isWhollyHere(slotOf(key, 0, key.length)))) {
+      const { changes } = this.#disk
       this.#runUnit(this.#operations, request)
-      done(null)
+      const finished = this.#disk.changes > changes ? this.#disk.join(this.#confirmMs, done) : done
+      finished(null)
       return
     }
     const slots = new Set(keys.map((key) => slotOf(key, 0, key.length)))

@@ -202,6 +202,8 @@ export type KeyGroup = Buffer | { readonly tags: readonly Buffer[] }
 export interface Requester {
   /** The client has closed its connection, or its deadline has passed. */
   readonly gone: boolean
+  /** Its writes on this member do not wait for the disk, because it calls `Cluster.sync` later. */
+  readonly syncsLater?: boolean
 }
 
 /** The inherited version is the one that a condition refers to. */

@@ -162,7 +162,7 @@ export const ERRORS = {
     'NOTCONFIRMED',
     GRPC_DEADLINE_EXCEEDED,
     'yes',
-    'The write was stored, but the replicas did not acknowledge it in time.',
+    'The write was stored, but the replicas or the disk did not acknowledge it in time.',
   ),
   PARTLY_PUBLISHED: row(
     504,

@@ -18,14 +18,15 @@ export interface StoreLog {
   applied(entry: Entry, delta: Delta | undefined): void
   /** This version of a key was removed without a tombstone, for example by eviction. */
   dropped(entry: Entry): void
-  /** A client waits for the change. Returns when it is on disk, if that is required. */
-  commit(): void
+  /** Whether the response to a write must wait for `whenSynced`. */
+  readonly syncsWrites: boolean
+  /** The number of changes so far. */
+  readonly changes: number
   /**
-   * Until `commitDeferred`, `commit` returns at once, so that several changes share one sync. No
-   * response may be sent in between.
+   * Only if `syncsWrites`. Calls `done` once, perhaps during the call: with true when all changes
+   * so far are on disk, with false if the disk has failed or `timeoutMs` has passed.
    */
-  deferCommits(): void
-  commitDeferred(): void
+  whenSynced(timeoutMs: number, done: (isSynced: boolean) => void): void
   /** The copy of a slot was moved to another member. */
   slotDropped(slot: number): void
   /** The entries that the rule covers were removed. */

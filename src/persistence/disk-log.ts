@@ -2,15 +2,18 @@
  * Disk log: writes the changes of the store to disk, so that they survive a restart.
  *
  * Changes are collected and written in batches, in the background. `everysec` syncs the file once a
- * second, as Redis does, so a power cut loses about the last second. With `always`, a write returns
- * when it is on disk. A batch never ends within an atomic unit, and recovery reads whole batches.
+ * second, as Redis does, so a power cut loses about the last second. With `always`, each batch is
+ * synced, and the responses to its writes wait for that. Nothing else waits for the disk. A batch
+ * never ends within an atomic unit, and recovery reads whole batches.
  *
  * A log that has grown too large is replaced: a new log begins, and then all entries are written to
  * a snapshot, while requests are served. The older files are deleted when the snapshot is complete.
  * All files together need up to three times the size of the data, plus 64 MiB.
  *
  * If the disk fails, or is slower than the changes for too long, the log gives up what is not
- * written and begins again with a new snapshot. The cache serves from memory meanwhile.
+ * written and begins again with a new snapshot. The cache serves from memory meanwhile. Until the
+ * snapshot is complete, the files have a gap. An empty file marks it, so that a start does not load
+ * outdated values. With `always`, no write is acknowledged after a gap, so the files stay valid.
  */
 
 import type { Timer } from '../lib/clock.ts'
@@ -22,8 +25,9 @@ import type { InvalidationRule } from '../model/invalidation-rule.ts'
 import type { StoreLog } from '../model/store-log.ts'
 import type { TagRule } from '../model/tags.ts'
 import type { DiskFile } from './disk.ts'
+import { LogFolder } from './log-folder.ts'
 import { BATCH_BYTES, BatchWriter, fileHeader } from './records.ts'
-import { numberOf } from './recovery.ts'
+import type { Recovered } from './recovery.ts'
 import { Snapshot, type SnapshotParts } from './snapshot.ts'
 
 export type SyncMode = 'always' | 'everysec' | 'no'
@@ -37,13 +41,13 @@ const MAX_WAITING_BYTES = 64 * 1024 * 1024
 const MIN_REWRITE_BYTES = 64 * 1024 * 1024
 const LOG_SHARE = 3 / 4
 const RETRY_MS = 10_000
+const TOO_SLOW = 'the disk is slower than the changes'
+const TOO_LARGE = 'a transaction or script has written more than the log can hold'
 
 export interface DiskLogParts extends SnapshotParts {
   readonly logger: Logger
   readonly sync: SyncMode
-  /** What recovery has found. */
-  readonly checkpoints: Float64Array
-  readonly featureLevel: number
+  readonly recovered: Pick<Recovered, 'checkpoints' | 'featureLevel' | 'lastNumber' | 'kept'>
 }
 
 export interface DiskLogStats {
@@ -55,49 +59,79 @@ export interface DiskLogStats {
   readonly snapshotBytes: number
   readonly snapshotsTotal: number
   readonly failuresTotal: number
+  /** Free space of the volume, about a second ago. */
+  readonly freeBytes: number
   /** When the last snapshot was complete, in ms since 1970. 0: none yet. */
   readonly snapshotMs: number
   readonly isWritingSnapshot: boolean
-  /** Changes are in memory only, until the log begins again. */
+  /** Changes are in memory only, until the next snapshot is complete. */
   readonly hasFailed: boolean
+}
+
+/** A response that waits until the first `changes` are synced. */
+interface Waiter {
+  readonly changes: number
+  readonly timer: Timer
+  readonly done: (isSynced: boolean) => void
 }
 
 export class DiskLog implements StoreLog {
   readonly checkpoints: Float64Array
+  readonly syncsWrites: boolean
   featureLevel: number
+  changes = 0
   readonly #parts: DiskLogParts
-  /** The file of new changes. `null` after a failure. */
+  readonly #folder: LogFolder
+  /** The file of new changes. `null` before the first one is created, and after a failure. */
   #file: DiskFile | null = null
+  /** The number of the last log that was begun, and of the last attempt. */
   #number: number
+  #triedNumber: number
+  /** False after a failure, until a new log begins. Its snapshot has the changes of that time. */
+  #collects = true
+  /** The last log after which changes are missing. `null`: the files have no gap. */
+  #gapAfter: number | null = null
   #batch = new BatchWriter()
   #spare = new BatchWriter()
-  /** A batch is being written. */
-  #writing = false
-  /** `rewrite` was called meanwhile. */
-  #rewriteDue = false
-  /** `due`: `commit` was called while commits are deferred. */
-  #commits: 'at once' | 'deferred' | 'due' = 'at once'
+  /** A log is being created, or a batch is being written. */
+  #isBusy = false
+  /** Syncs in progress beside that. */
+  #syncs = 0
+  /** How many of the `changes` are written, and synced. */
+  #writtenChanges = 0
+  #syncedChanges = 0
+  /** A batch was written after the last sync began. */
+  #hasUnsyncedBytes = false
+  #unsyncedSinceMs: number | null = null
+  /** In the order of their changes. */
+  readonly #waiters = new Set<Waiter>()
+  #isWriteScheduled = false
   #timer: Timer | null = null
+  /** A new log and a snapshot. `running` ends with the snapshot. */
+  #rewrite: 'none' | 'due' | 'running' = 'none'
+  #snapshot: Snapshot | null = null
+  /** When to try again after a failure, by `Clock.now`. */
+  #retryMs: number | null = null
   #logBytes = 0
   #snapshotBytes = 0
-  /** The snapshot that is being written. */
-  #snapshot: Snapshot | null = null
   #snapshotMs = 0
-  #unsyncedSinceMs: number | null = null
-  #syncing = false
   #snapshotsTotal = 0
   #failuresTotal = 0
-  #retryMs = 0
-  #closed: (() => void) | null = null
+  #closing: { readonly done: (isComplete: boolean) => void; mayRetry: boolean } | null = null
+  #isClosed = false
 
   /** Begins a new log after those of earlier processes, and a snapshot. */
   constructor(parts: DiskLogParts) {
+    const { checkpoints, featureLevel, lastNumber, kept } = parts.recovered
     this.#parts = parts
-    this.checkpoints = parts.checkpoints
-    this.featureLevel = parts.featureLevel
-    this.#number = Math.max(0, ...parts.disk.list().map(generationOf))
+    this.#folder = new LogFolder(parts.disk, parts.logger, kept)
+    this.checkpoints = checkpoints
+    this.featureLevel = featureLevel
+    this.syncsWrites = parts.sync === 'always'
+    this.#number = lastNumber
+    this.#triedNumber = lastNumber
     this.rewrite()
-    this.#scheduleTick()
+    this.#tick()
   }
 
   /** Size of the changes since the last snapshot began, written or not. */
@@ -113,21 +147,22 @@ export class DiskLog implements StoreLog {
       snapshotBytes: this.#snapshotBytes,
       snapshotsTotal: this.#snapshotsTotal,
       failuresTotal: this.#failuresTotal,
+      freeBytes: this.#folder.freeBytes,
       snapshotMs: this.#snapshotMs,
-      isWritingSnapshot: this.#snapshot !== null,
-      hasFailed: this.#file === null,
+      isWritingSnapshot: this.#rewrite !== 'none',
+      hasFailed: !this.#collects || this.#gapAfter !== null,
     }
   }
 
   applied(entry: Entry, delta: Delta | undefined): void {
     if (delta !== undefined && entry.valueEnd - entry.valueStart > MIN_DELTA_BYTES) this.#batch.delta(entry, delta)
     else this.#batch.entry(entry)
-    this.#collected()
+    this.#changed()
   }
 
   dropped(entry: Entry): void {
     this.#batch.dropped(entry)
-    this.#collected()
+    this.#changed()
   }
 
   writeCheckpoints(): void {
@@ -142,247 +177,292 @@ export class DiskLog implements StoreLog {
     this.#collected()
   }
 
-  commit(): void {
-    if (this.#parts.sync !== 'always') return
-    const { unit } = this.#parts.store
-    if (unit.isOpen) unit.atEnd(this.#commitUnit)
-    else if (this.#commits === 'at once') this.#writeNow()
-    else this.#commits = 'due'
-  }
-
-  readonly #commitUnit = (): void => this.commit()
-
-  deferCommits(): void {
-    if (this.#commits === 'at once') this.#commits = 'deferred'
-  }
-
-  commitDeferred(): void {
-    const isDue = this.#commits === 'due'
-    this.#commits = 'at once'
-    if (isDue) this.#writeNow()
-  }
-
   slotDropped(slot: number): void {
     this.checkpoints[slot] = 0
     this.#batch.slotDropped(slot)
-    this.#collected()
+    this.#changed()
   }
 
   tagsInvalidated(rules: readonly TagRule[]): void {
     this.#batch.tagRules(rules)
-    this.#collected()
-    this.commit()
+    this.#changed()
   }
 
   invalidated(rule: InvalidationRule): void {
     this.#batch.rule(rule)
-    this.#collected()
-    // The client gets its response next.
-    this.commit()
+    this.#changed()
   }
 
-  /**
-   * Begins a new log, and writes a snapshot of the store. Returns false if one is being written or
-   * the disk fails.
-   */
-  rewrite(): boolean {
-    if (this.#snapshot !== null || this.#closed !== null) return false
-    if (this.#writing) {
-      this.#rewriteDue = true
-      return true
+  whenSynced(timeoutMs: number, done: (isSynced: boolean) => void): void {
+    const { clock } = this.#parts
+    if (this.#gapAfter !== null || this.#syncedChanges === this.changes) {
+      done(this.#gapAfter === null)
+      return
     }
-    this.#rewriteDue = false
-    return this.#tryTo(() => {
-      const { disk, owner } = this.#parts
-      const number = ++this.#number
-      const old = this.#file
-      this.#file = disk.create(`log-${number}`, fileHeader(owner))
-      this.#logBytes = 0
-      // It is needed until the snapshot is complete.
-      old?.sync(() => old.close())
-      const snapshot: Snapshot = new Snapshot(this.#parts, this, `snapshot-${number}`, (error) =>
-        this.#snapshotEnded(snapshot, error),
-      )
-      this.#snapshot = snapshot
+    const timer = clock.after(timeoutMs, () => this.#answer(waiter, false))
+    const waiter: Waiter = { changes: this.changes, timer, done }
+    this.#waiters.add(waiter)
+    if (this.#isWriteScheduled) return
+    this.#isWriteScheduled = true
+    // The writes of one turn share a sync.
+    clock.soon(() => {
+      this.#isWriteScheduled = false
+      this.#proceed()
     })
   }
 
-  /** Writes and syncs everything, then ends. */
-  close(done: () => void): void {
-    this.#closed = done
-    this.#timer?.cancel()
-    this.#snapshot?.cancel()
-    this.#write()
+  /** Begins a new log, and writes a snapshot of the store. False if one is being written. */
+  rewrite(): boolean {
+    if (this.#rewrite !== 'none' || this.#closing !== null || this.#isClosed) return false
+    this.#rewrite = 'due'
+    this.#proceed()
+    return true
+  }
+
+  /**
+   * Writes and syncs everything, then ends. If the files have a gap, a last snapshot is tried.
+   * `isComplete`: the files have every change.
+   */
+  close(done: (isComplete: boolean) => void): void {
+    if (this.#isClosed) {
+      done(false)
+      return
+    }
+    this.#closing = { done, mayRetry: true }
+    this.#proceed()
+  }
+
+  /** Another process has the folder, so no file may be changed any more. */
+  abandon(): void {
+    if (this.#isClosed) return
+    this.#failuresTotal++
+    this.#parts.logger.error({}, 'another process has taken the data directory: changes stay in memory only')
+    this.#folder.abandon()
+    this.#noteGap()
+    this.#end(false)
+  }
+
+  #changed(): void {
+    this.changes++
+    if (!this.#collects) this.#noteGap()
+    this.#collected()
   }
 
   #collected(): void {
     const batch = this.#batch
-    if (this.#file === null) {
-      // The next snapshot has the change.
+    if (!this.#collects) {
       batch.reset()
       return
     }
     this.#unsyncedSinceMs ??= this.#parts.clock.now()
     const { unit } = this.#parts.store
     if (batch.bytes < BATCH_BYTES) this.#writeSoon()
-    else if (!unit.isOpen) this.#write()
-    else if (batch.bytes <= MAX_WAITING_BYTES) unit.atEnd(this.#writeUnit)
-    else this.#failed(new Error('a transaction or script has written more than the log can hold'))
+    else if (!this.#isBusy && !unit.isOpen) this.#proceed()
+    else if (batch.bytes > MAX_WAITING_BYTES) this.#failed(new Error(this.#isBusy ? TOO_SLOW : TOO_LARGE))
+    else if (!this.#isBusy) unit.atEnd(this.#proceed)
   }
-
-  readonly #writeUnit = (): void => this.#write()
 
   #writeSoon(): void {
     this.#timer ??= this.#parts.clock.after(WRITE_MS, () => {
       this.#timer = null
-      this.#write()
+      this.#proceed()
     })
   }
 
-  #writeNow(): void {
-    if (this.#batch.bytes === 0) return
-    const bytes = this.#batch.finish()
-    const isWritten = this.#tryTo(() => {
-      this.#file?.writeNow(bytes)
-      this.#file?.syncNow()
-    })
-    this.#batch.reset()
-    if (!isWritten) return
-    this.#unsyncedSinceMs = null
-    this.#written(bytes.length)
+  /** Takes the next step, unless one is in progress. */
+  readonly #proceed = (): void => {
+    if (this.#isBusy || this.#isClosed) return
+    if (this.#rewrite === 'due') this.#beginLog()
+    else if (this.#file !== null && this.#batch.bytes > 0) this.#write(this.#file)
+    else if (this.#closing !== null) this.#finishClosing(this.#closing)
   }
 
-  #write(): void {
-    const file = this.#file
+  #stepEnded(): void {
+    this.#isBusy = false
+    const isUrgent = this.#waiters.size > 0 || this.#closing !== null || this.#rewrite === 'due'
+    if (isUrgent || this.#batch.bytes >= BATCH_BYTES) this.#proceed()
+    else if (this.#batch.bytes > 0) this.#writeSoon()
+  }
+
+  #write(file: DiskFile): void {
     const batch = this.#batch
-    // In this mode, all writes are in order without waiting for each other.
-    if (this.#parts.sync === 'always') this.#writeNow()
-    if (this.#writing) {
-      if (batch.bytes > MAX_WAITING_BYTES) this.#failed(new Error('the disk is slower than the changes'))
-      return
-    }
-    if (file === null || batch.bytes === 0) {
-      this.#finishClosing()
-      return
-    }
-    this.#writing = true
+    const { changes } = this
+    this.#isBusy = true
     this.#batch = this.#spare
     this.#spare = batch
     const bytes = batch.finish()
     file.write(bytes, (error) => {
-      this.#writing = false
       batch.reset()
-      if (file === this.#file) {
-        if (error !== null) this.#failed(error)
-        else this.#written(bytes.length)
-        if (this.#parts.sync === 'no') this.#unsyncedSinceMs = null
-      }
-      if (this.#rewriteDue) this.rewrite()
-      if (this.#batch.bytes >= BATCH_BYTES || this.#closed !== null) this.#write()
-      else if (this.#batch.bytes > 0) this.#writeSoon()
+      if (file === this.#file && error !== null) this.#failed(error)
+      if (file === this.#file) this.#written(bytes.length, changes)
+      if (file === this.#file && this.syncsWrites) this.#sync(file, () => this.#stepEnded())
+      else this.#stepEnded()
     })
   }
 
-  #written(bytes: number): void {
+  #written(bytes: number, changes: number): void {
     this.#logBytes += bytes
-    if (this.#logBytes > Math.max(MIN_REWRITE_BYTES, this.#snapshotBytes * LOG_SHARE)) this.rewrite()
+    this.#writtenChanges = changes
+    this.#hasUnsyncedBytes = true
+    if (this.#parts.sync === 'no') this.#unsyncedSinceMs = null
+    const isLarge = this.#logBytes > Math.max(MIN_REWRITE_BYTES, this.#snapshotBytes * LOG_SHARE)
+    if (isLarge && this.#retryMs === null) this.rewrite()
   }
 
-  /** The log has a gap. A snapshot continues, because it still replaces the older files. */
-  #failed(error: Error): void {
-    const { clock, logger } = this.#parts
-    this.#failuresTotal++
-    logger.error({ error: error.message }, 'changes are not written to disk: trying again with a snapshot')
-    this.#file?.close()
-    this.#file = null
-    this.#batch.reset()
-    this.#retryMs = clock.now() + RETRY_MS
-    this.#finishClosing()
-  }
-
-  /** Begins again. If the outdated files leave no room for a snapshot, they are deleted first. */
-  #retry(): void {
-    const { disk, logger, store } = this.#parts
-    const missingBytes = store.stats().bytes - disk.freeBytes
-    if (missingBytes > 0 && missingBytes <= disk.usedBytes) {
-      logger.warn({ missingBytes }, 'the volume is full: deleting the outdated files to make room for a snapshot')
-      this.#removeFilesBelow(Number.POSITIVE_INFINITY)
-    } else this.rewrite()
-  }
-
-  #scheduleTick(): void {
-    const { clock, sync } = this.#parts
-    clock.after(SYNC_MS, () => {
-      if (this.#closed !== null) return
-      if (this.#file === null && this.#snapshot === null && clock.now() >= this.#retryMs)
-        this.#tryTo(() => this.#retry())
-      if (sync === 'everysec' && this.#unsyncedSinceMs !== null && !this.#syncing) this.#syncFile()
-      this.#scheduleTick()
-    })
-  }
-
-  #syncFile(): void {
-    const file = this.#file
-    if (file === null) return
+  /** Syncs what was written to the current log. */
+  #sync(file: DiskFile, done: () => void = () => {}): void {
     const startedMs = this.#parts.clock.now()
-    const bytes = this.#logBytes
-    this.#syncing = true
+    const [changes, bytes] = [this.#writtenChanges, this.bytes]
+    const isAll = bytes === this.#logBytes
+    this.#syncs++
+    this.#hasUnsyncedBytes = false
     file.sync((error) => {
-      this.#syncing = false
-      if (file !== this.#file) this.#unsyncedSinceMs = startedMs
-      else if (error !== null) this.#failed(error)
-      // Changes that were written since the start of the sync may not be on disk.
-      else this.#unsyncedSinceMs = this.#batch.bytes > 0 || this.#writing || bytes !== this.#logBytes ? startedMs : null
+      this.#syncs--
+      // Also if a later log has begun, which is of no use without this one.
+      if (error !== null) this.#failed(error)
+      else if (file === this.#file) {
+        this.#unsyncedSinceMs = isAll && bytes === this.bytes ? null : startedMs
+        this.#synced(changes)
+      }
+      done()
+      if (this.#closing !== null) this.#proceed()
     })
   }
 
-  #finishClosing(): void {
-    const done = this.#closed
-    if (done === null || this.#writing) return
-    this.#closed = () => {}
-    const file = this.#file
-    this.#file = null
-    if (file === null) done()
-    else
-      file.sync((error) => {
-        if (error !== null) this.#parts.logger.error({ error: error.message }, 'the last changes may not be on disk')
-        file.close()
-        done()
-      })
+  #synced(changes: number): void {
+    this.#syncedChanges = Math.max(this.#syncedChanges, changes)
+    for (const waiter of this.#waiters) {
+      if (waiter.changes > changes) break
+      this.#answer(waiter, true)
+    }
   }
 
-  #snapshotEnded(snapshot: Snapshot, error: Error | null): void {
-    const { clock, logger } = this.#parts
-    this.#snapshot = null
-    if (error !== null) {
-      this.#failed(error)
-      return
+  #answer(waiter: Waiter, isSynced: boolean): void {
+    this.#waiters.delete(waiter)
+    waiter.timer.cancel()
+    waiter.done(isSynced)
+  }
+
+  #beginLog(): void {
+    const { disk, owner, store } = this.#parts
+    const number = ++this.#triedNumber
+    const created = (file: DiskFile | Error): void => {
+      if (this.#isClosed) {
+        if (!(file instanceof Error)) file.close()
+      } else if (file instanceof Error) this.#rewriteFailed(file)
+      else this.#useLog(file, number)
+      this.#stepEnded()
     }
-    this.#snapshotBytes = snapshot.bytes
+    const create = (): void => disk.create(`log-${number}`, fileHeader(owner), created)
+    this.#rewrite = 'running'
+    this.#isBusy = true
+    if (this.#gapAfter === null || this.syncsWrites) create()
+    else this.#folder.makeRoom(store.stats().bytes, create)
+  }
+
+  #useLog(file: DiskFile, number: number): void {
+    const old = this.#file
+    // It is needed until the snapshot is complete.
+    if (old !== null && this.#hasUnsyncedBytes) this.#sync(old, () => old.close())
+    else old?.close()
+    this.#file = file
+    this.#number = number
+    this.#logBytes = 0
+    this.#collects = true
+    this.#retryMs = null
+    const { changes } = this
+    const snapshot: Snapshot = new Snapshot(this.#parts, this, `snapshot-${number}`, (error) => {
+      this.#snapshot = null
+      if (error === null) this.#snapshotWritten(snapshot, number, changes)
+      else this.#rewriteFailed(error)
+      this.#proceed()
+    })
+    this.#snapshot = snapshot
+  }
+
+  /** `changes`: their number when the snapshot began. */
+  #snapshotWritten({ bytes }: Snapshot, number: number, changes: number): void {
+    const { clock, logger } = this.#parts
+    this.#rewrite = 'none'
+    this.#snapshotBytes = bytes
     this.#snapshotMs = clock.wallMs()
     this.#snapshotsTotal++
-    logger.info({ bytes: snapshot.bytes, number: this.#number }, 'snapshot written')
-    this.#tryTo(() => this.#removeFilesBelow(this.#number))
+    if (this.#gapAfter !== null && this.#gapAfter < number) this.#gapAfter = null
+    this.#syncedChanges = Math.max(this.#syncedChanges, changes)
+    logger.info({ bytes, number }, 'snapshot written')
+    this.#folder.removeBelow(number)
   }
 
-  #removeFilesBelow(number: number): void {
-    const { disk } = this.#parts
-    for (const file of disk.list()) if (generationOf(file) >= 0 && generationOf(file) < number) disk.removeSoon(file)
+  /** A log that works goes on, so that the files stay complete. */
+  #rewriteFailed(error: Error): void {
+    this.#rewrite = 'none'
+    if (this.#file === null) this.#failed(error)
+    else this.#retryLater(error, 'no snapshot was written: trying again')
   }
 
-  /** Returns false if the disk has failed. */
-  #tryTo(use: () => void): boolean {
-    try {
-      use()
-      return true
-    } catch (error) {
-      this.#failed(error as Error)
-      return false
+  /** Gives up the log. A snapshot continues, because it still replaces the older files. */
+  #failed(error: Error): void {
+    if (this.#isClosed) return
+    this.#retryLater(error, 'changes are not written to disk: trying again with a snapshot')
+    this.#file?.close()
+    this.#file = null
+    this.#collects = false
+    this.#batch.reset()
+    if (this.changes > this.#syncedChanges) this.#noteGap()
+  }
+
+  #retryLater(error: Error, message: string): void {
+    this.#failuresTotal++
+    this.#parts.logger.error({ error: error.message }, message)
+    this.#retryMs = this.#parts.clock.now() + RETRY_MS
+  }
+
+  #noteGap(): void {
+    if (this.#gapAfter === this.#number) return
+    this.#gapAfter = this.#number
+    this.#unsyncedSinceMs ??= this.#parts.clock.now()
+    this.#markGap()
+    // The store may be in the middle of a change.
+    this.#parts.clock.soon(() => {
+      for (const waiter of this.#waiters) this.#answer(waiter, false)
+    })
+  }
+
+  #markGap(): void {
+    if (this.#gapAfter !== null && !this.syncsWrites) this.#folder.markGap(this.#gapAfter)
+  }
+
+  #tick(): void {
+    const { clock, sync } = this.#parts
+    if (this.#closing !== null || this.#isClosed) return
+    this.#markGap()
+    this.#folder.measure()
+    if (this.#retryMs !== null && clock.now() >= this.#retryMs) this.rewrite()
+    const isDue = sync === 'everysec' && this.#unsyncedSinceMs !== null && this.#syncs === 0
+    if (isDue && this.#file !== null) this.#sync(this.#file)
+    clock.after(SYNC_MS, () => this.#tick())
+  }
+
+  /** The next step of a stop. All batches are written. */
+  #finishClosing(closing: { mayRetry: boolean }): void {
+    if (this.#syncs > 0 || (this.#gapAfter !== null && this.#snapshot !== null)) return
+    if (this.#file !== null && this.#hasUnsyncedBytes) this.#sync(this.#file)
+    else if (this.#gapAfter !== null && closing.mayRetry) {
+      closing.mayRetry = false
+      this.#beginLog()
+    } else {
+      this.#markGap()
+      this.#end(this.#gapAfter === null)
     }
   }
-}
 
-/** The number of a log or a snapshot, or -1. */
-function generationOf(file: string): number {
-  return Math.max(numberOf(file, 'log'), numberOf(file, 'snapshot'))
+  #end(isComplete: boolean): void {
+    this.#isClosed = true
+    this.#collects = false
+    this.#timer?.cancel()
+    this.#snapshot?.cancel()
+    this.#file?.close()
+    this.#file = null
+    this.#folder.close(() => this.#closing?.done(isComplete))
+  }
 }

@@ -1,167 +1,140 @@
-/** The files of one folder. Tests use a disk in memory. */
-import {
-  closeSync,
-  fdatasync,
-  fdatasyncSync,
-  mkdirSync,
-  openSync,
-  readdirSync,
-  readSync,
-  rmSync,
-  statfsSync,
-  statSync,
-  unlink,
-  write,
-  writeSync,
-} from 'node:fs'
-import { open, rename } from 'node:fs/promises'
+/**
+ * The files of one folder. Tests use a disk in memory.
+ *
+ * All calls run in Node's pool of four threads, so a volume that stalls does not stop the event
+ * loop. They take at most two of the threads. The others stay free for name lookups and log lines.
+ */
+import { type FileHandle, open, readdir, rename, rm, stat, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
 
 export type DiskDone = (error: Error | null) => void
+export type DiskResult<T> = (result: T | Error) => void
+/** In bytes, by name. */
+export type FileSizes = ReadonlyMap<string, number>
 
 export interface DiskFile {
   /** Appends the bytes, which must not change before `done`. One write at a time. */
   write(bytes: Buffer, done: DiskDone): void
   /** Makes sure that all written bytes survive a power cut. */
   sync(done: DiskDone): void
-  /** Blocking forms of `write` and `sync`. They throw on failure. */
-  writeNow(bytes: Buffer): void
-  syncNow(): void
   /** After the operations in progress. */
   close(): void
 }
 
 export interface Disk {
-  list(): readonly string[]
-  /** Throws, and leaves no file, if the header cannot be written. */
-  create(name: string, header: Buffer): DiskFile
-  /** The content of a file, in parts of up to 4 MiB. */
-  readParts(name: string): Iterable<Buffer>
+  list(done: DiskResult<FileSizes>): void
+  /** The name survives a power cut. Leaves no file if the header cannot be written. */
+  create(name: string, header: Buffer, done: DiskResult<DiskFile>): void
+  /** Reads from `position` on. The result is the number of bytes, and 0 at the end of the file. */
+  read(name: string, position: number, into: Buffer, done: DiskResult<number>): void
   /** The new name survives a power cut. */
   rename(from: string, to: string, done: DiskDone): void
-  remove(name: string): void
-  /** In the background, because a large file takes long. Errors are ignored. */
-  removeSoon(name: string): void
-  /** Free space in bytes. */
-  readonly freeBytes: number
-  /** Size of all logs and snapshots. */
-  readonly usedBytes: number
+  /** A missing file is no error. */
+  remove(name: string, done: DiskDone): void
+  freeBytes(done: DiskResult<number>): void
 }
 
-const PART_BYTES = 4 * 1024 * 1024
+const MAX_THREADS = 2
 
 export class FolderDisk implements Disk {
-  readonly #path: string
+  readonly path: string
+  #running = 0
+  readonly #waiting: (() => void)[] = []
 
   constructor(path: string) {
-    this.#path = path
-    mkdirSync(path, { recursive: true })
+    this.path = path
   }
 
-  list(): readonly string[] {
-    return readdirSync(this.#path)
-  }
-
-  create(name: string, header: Buffer): DiskFile {
-    const file = new OpenFile(openSync(join(this.#path, name), 'wx', 0o600))
+  /** Runs `calls` when a thread is free. They must use the folder one after the other. */
+  async use<T>(calls: () => Promise<T>): Promise<T> {
+    if (this.#running < MAX_THREADS) this.#running++
+    else await new Promise<void>((resolve) => this.#waiting.push(resolve))
     try {
-      file.writeNow(header)
-      return file
-    } catch (error) {
-      file.close()
-      this.remove(name)
-      throw error
-    }
-  }
-
-  *readParts(name: string): Iterable<Buffer> {
-    const file = openSync(join(this.#path, name), 'r')
-    try {
-      for (;;) {
-        const part = Buffer.allocUnsafe(PART_BYTES)
-        const length = readSync(file, part)
-        if (length === 0) return
-        yield part.subarray(0, length)
-      }
+      return await calls()
     } finally {
-      closeSync(file)
+      const next = this.#waiting.shift()
+      if (next === undefined) this.#running--
+      else next()
     }
+  }
+
+  list(done: DiskResult<FileSizes>): void {
+    this.#run(done, async () => {
+      const sizes = new Map<string, number>()
+      for (const name of await readdir(this.path)) {
+        const found = await stat(join(this.path, name)).catch(unlessMissing)
+        // A link to a missing file counts, so that it is not mistaken for an empty folder.
+        sizes.set(name, found?.size ?? 0)
+      }
+      return sizes
+    })
+  }
+
+  create(name: string, header: Buffer, done: DiskResult<DiskFile>): void {
+    const path = join(this.path, name)
+    this.#run(done, async () => {
+      const handle = await open(path, 'wx', 0o600)
+      try {
+        await append(handle, header)
+        await this.#syncNames()
+      } catch (error) {
+        await handle.close()
+        await rm(path)
+        throw error
+      }
+      return this.#fileOf(handle)
+    })
+  }
+
+  read(name: string, position: number, into: Buffer, done: DiskResult<number>): void {
+    this.#run(done, async () => {
+      const handle = await open(join(this.path, name))
+      const { bytesRead } = await handle.read(into, 0, into.length, position).finally(() => handle.close())
+      return bytesRead
+    })
   }
 
   rename(from: string, to: string, done: DiskDone): void {
-    rename(join(this.#path, from), join(this.#path, to))
-      .then(async () => {
-        const folder = await open(this.#path)
-        await folder.datasync().finally(() => folder.close())
-      })
-      .then(() => done(null), done)
+    this.#act(done, () => rename(join(this.path, from), join(this.path, to)).then(() => this.#syncNames()))
   }
 
-  remove(name: string): void {
-    rmSync(join(this.#path, name), { force: true })
+  remove(name: string, done: DiskDone): void {
+    this.#act(done, () => rm(join(this.path, name), { force: true }))
   }
 
-  removeSoon(name: string): void {
-    unlink(join(this.#path, name), () => {})
+  freeBytes(done: DiskResult<number>): void {
+    this.#run(done, () => statfs(this.path).then(({ bavail, bsize }) => bavail * bsize))
   }
 
-  get freeBytes(): number {
-    const { bavail, bsize } = statfsSync(this.#path)
-    return bavail * bsize
+  /** A handle closes after its calls in progress, and these have come earlier in the queue. */
+  #fileOf(handle: FileHandle): DiskFile {
+    return {
+      write: (bytes, done) => this.#act(done, () => append(handle, bytes)),
+      sync: (done) => this.#act(done, () => handle.datasync()),
+      close: () => void this.use(() => handle.close()).catch(() => {}),
+    }
   }
 
-  get usedBytes(): number {
-    const files = this.list().filter((name) => /^(log|snapshot)\b/.test(name))
-    return files.reduce(
-      (sum, name) => sum + (statSync(join(this.#path, name), { throwIfNoEntry: false })?.size ?? 0),
-      0,
-    )
+  async #syncNames(): Promise<void> {
+    const folder = await open(this.path)
+    await folder.datasync().finally(() => folder.close())
+  }
+
+  #run<T>(done: DiskResult<T>, calls: () => Promise<T>): void {
+    this.use(calls).then(done, done)
+  }
+
+  #act(done: DiskDone, calls: () => Promise<void>): void {
+    this.use(calls).then(() => done(null), done)
   }
 }
 
-class OpenFile implements DiskFile {
-  readonly #file: number
-  /** Operations in progress. The number of a closed file can be used again at once. */
-  #open = 0
-  #isClosed = false
+/** For `catch`: a missing file gives `null`. */
+export function unlessMissing(error: NodeJS.ErrnoException): null {
+  if (error.code === 'ENOENT') return null
+  throw error
+}
 
-  constructor(file: number) {
-    this.#file = file
-  }
-
-  write(bytes: Buffer, done: DiskDone): void {
-    this.#open++
-    write(this.#file, bytes, (error, written) => {
-      if (error === null && written < bytes.length) this.write(bytes.subarray(written), done)
-      else done(error)
-      this.#ended()
-    })
-  }
-
-  sync(done: DiskDone): void {
-    this.#open++
-    fdatasync(this.#file, (error) => {
-      done(error)
-      this.#ended()
-    })
-  }
-
-  writeNow(bytes: Buffer): void {
-    for (let at = 0; at < bytes.length; ) at += writeSync(this.#file, bytes, at)
-  }
-
-  syncNow(): void {
-    fdatasyncSync(this.#file)
-  }
-
-  close(): void {
-    if (this.#isClosed) return
-    this.#isClosed = true
-    if (this.#open === 0) closeSync(this.#file)
-  }
-
-  #ended(): void {
-    this.#open--
-    if (this.#open === 0 && this.#isClosed) closeSync(this.#file)
-  }
+async function append(handle: FileHandle, bytes: Buffer): Promise<void> {
+  for (let at = 0; at < bytes.length; ) at += (await handle.write(bytes, at)).bytesWritten
 }

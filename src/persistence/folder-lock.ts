@@ -1,71 +1,130 @@
 /**
  * Folder lock: keeps a second process from using the same data.
  *
- * The file `lock` names the process. On the same machine, the lock counts while this process runs.
- * Another machine or container can share the volume. Its lock counts while it is renewed, which
- * takes some seconds to find out.
+ * The file `lock` names the process. If this process can see that one, the lock counts while it
+ * runs. Another machine or container can share the volume. Its lock counts while it is renewed,
+ * which takes some seconds to find out.
+ *
+ * A process that was paused for that long can lose its lock. Each renewal checks this.
  */
-import { existsSync, readFileSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs'
+import { type FileHandle, open, readFile, readlink, rm, stat } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
 import type { Clock, Timer } from '../lib/clock.ts'
+import { type FolderDisk, unlessMissing } from './disk.ts'
 
-const RENEW_MS = 3000
+const RENEW_MS = 1000
+/** A lock that is not renewed for this long is abandoned. */
+const ABANDONED_MS = 6000
 
 interface Owner {
   readonly host: string
   readonly pid: number
+  /** Where `pid` is valid: the boot of the machine, and the namespace. Only known on Linux. */
+  readonly scope: string
   /** In the format of the operating system. Empty if it does not tell. */
   readonly started: string
 }
 
 export class FolderLock {
-  readonly #file: string
+  /** Called if another process has taken the folder. */
+  onLost: () => void = () => {}
+  readonly #disk: FolderDisk
   readonly #clock: Clock
+  /** Stays open, so that no other file gets its inode. */
+  #handle: FileHandle
   #timer: Timer | null = null
+  #renewal: Promise<void> = Promise.resolve()
+  #isReleased = false
 
-  private constructor(file: string, clock: Clock) {
-    this.#file = file
+  private constructor(disk: FolderDisk, clock: Clock, handle: FileHandle) {
+    this.#disk = disk
     this.#clock = clock
-    this.#renew()
+    this.#handle = handle
+    this.#renewLater()
   }
 
   /** Rejects if another process holds the lock. */
-  static async take(folder: string, clock: Clock): Promise<FolderLock> {
-    const file = join(folder, 'lock')
-    if (existsSync(file)) {
-      const owner = readOwner(file)
-      if ((owner === null ? null : isRunning(owner)) ?? (await isRenewed(file, clock))) throw used(folder, owner)
-      rmSync(file, { force: true })
+  static async take(disk: FolderDisk, clock: Clock): Promise<FolderLock> {
+    const file = fileOf(disk)
+    const found = await stateOf(file)
+    if (found !== null) {
+      const owner = await readOwner(file)
+      if ((await isRunning(owner)) ?? (await isRenewed(file, found, clock))) throw used(disk.path, owner)
+      await rm(file, { force: true })
     }
-    const self: Owner = { host: hostname(), pid: process.pid, started: startOf(process.pid) }
-    try {
-      writeFileSync(file, JSON.stringify(self), { flag: 'wx' })
-    } catch (error) {
-      const { code } = error as NodeJS.ErrnoException
-      if (code === 'EEXIST') throw used(folder, readOwner(file))
-      // On a full volume, the member serves from memory. The file is empty, and still renewed.
-      if (code !== 'ENOSPC' && code !== 'EDQUOT') throw error
-    }
-    return new FolderLock(file, clock)
+    const handle = await create(file).catch(async (error: NodeJS.ErrnoException) => {
+      throw error.code === 'EEXIST' ? used(disk.path, await readOwner(file)) : error
+    })
+    return new FolderLock(disk, clock, handle)
   }
 
-  release(): void {
+  /** Never rejects: a lock that stays is abandoned. */
+  async release(): Promise<void> {
+    this.#isReleased = true
     this.#timer?.cancel()
-    rmSync(this.#file, { force: true })
+    await this.#renewal
+    const remove = async (): Promise<void> => {
+      if ((await this.#holder()) === 'self') await rm(fileOf(this.#disk))
+    }
+    await this.#disk.use(() => remove().finally(() => this.#handle.close())).catch(() => {})
   }
 
-  #renew(): void {
+  #renewLater(): void {
+    if (this.#isReleased) return
     this.#timer = this.#clock.after(RENEW_MS, () => {
-      const now = new Date(this.#clock.wallMs())
-      try {
-        utimesSync(this.#file, now, now)
-      } catch {
+      this.#renewal = this.#disk
+        .use(() => this.#renew())
         // The disk fails, which the log reports.
-      }
-      this.#renew()
+        .catch(() => true)
+        .then((isHeld) => (isHeld ? this.#renewLater() : this.onLost()))
     })
   }
+
+  /** Returns false if the lock is lost. */
+  async #renew(): Promise<boolean> {
+    const holder = await this.#holder()
+    if (holder === 'other') return false
+    if (holder === 'nobody') {
+      const deleted = this.#handle
+      this.#handle = await create(fileOf(this.#disk))
+      await deleted.close()
+    }
+    const now = new Date(this.#clock.wallMs())
+    await this.#handle.utimes(now, now)
+    return true
+  }
+
+  async #holder(): Promise<'self' | 'other' | 'nobody'> {
+    const found = await stat(fileOf(this.#disk), { bigint: true }).catch(unlessMissing)
+    if (found === null) return 'nobody'
+    const own = await this.#handle.stat({ bigint: true }).catch((error: NodeJS.ErrnoException) => {
+      // Another machine has deleted the file on a network volume.
+      if (error.code === 'ESTALE') return null
+      throw error
+    })
+    return found.ino === own?.ino ? 'self' : 'other'
+  }
+}
+
+function fileOf({ path }: FolderDisk): string {
+  return join(path, 'lock')
+}
+
+async function create(file: string): Promise<FileHandle> {
+  const self: Owner = {
+    host: hostname(),
+    pid: process.pid,
+    scope: await ownScope(),
+    started: await startOf(process.pid),
+  }
+  const handle = await open(file, 'wx')
+  try {
+    await handle.writeFile(JSON.stringify(self))
+  } catch {
+    // On a full volume, the member serves from memory. The file is empty, and still renewed.
+  }
+  return handle
 }
 
 function used(folder: string, owner: Owner | null): Error {
@@ -73,39 +132,54 @@ function used(folder: string, owner: Owner | null): Error {
   return new Error(`the data directory ${folder} is used by ${user}`)
 }
 
-function readOwner(file: string): Owner | null {
+async function readOwner(file: string): Promise<Owner | null> {
   try {
-    return JSON.parse(readFileSync(file, 'utf8')) as Owner
+    return JSON.parse(await readFile(file, 'utf8')) as Owner
   } catch {
     // Its process has not written it yet, or could not.
     return null
   }
 }
 
-/** `null` if it cannot be told, because the process is on another machine, for example. */
-function isRunning({ host, pid, started }: Owner): boolean | null {
-  if (host !== hostname()) return null
-  // In a container, the new process often has the number of the old one.
-  if (pid === process.pid) return false
+/** `null` if it cannot be told, because the process is in another container, for example. */
+async function isRunning(owner: Owner | null): Promise<boolean | null> {
+  if (owner === null || owner.host !== hostname() || owner.scope !== (await ownScope())) return null
   try {
-    process.kill(pid, 0)
+    process.kill(owner.pid, 0)
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EPERM') return false
   }
-  return started === '' ? null : startOf(pid) === started
+  return owner.started !== '' && (await startOf(owner.pid)) === owner.started ? true : null
 }
 
-async function isRenewed(file: string, clock: Clock): Promise<boolean> {
-  const { mtimeMs } = statSync(file)
-  await new Promise<void>((resolve) => clock.after(2 * RENEW_MS, resolve))
-  return (statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? mtimeMs) !== mtimeMs
+/** Changes when the file is renewed or replaced. `null` if there is none. */
+async function stateOf(file: string): Promise<string | null> {
+  const found = await stat(file).catch(unlessMissing)
+  return found === null ? null : `${found.ino} ${found.mtimeMs}`
+}
+
+async function isRenewed(file: string, before: string, clock: Clock): Promise<boolean> {
+  for (let ms = 0; ms < ABANDONED_MS; ms += RENEW_MS) {
+    await new Promise<void>((resolve) => clock.after(RENEW_MS, resolve))
+    const state = await stateOf(file)
+    if (state !== before) return state !== null
+  }
+  return false
+}
+
+async function ownScope(): Promise<string> {
+  try {
+    return `${(await readFile('/proc/sys/kernel/random/boot_id', 'utf8')).trim()} ${await readlink('/proc/self/ns/pid')}`
+  } catch {
+    return ''
+  }
 }
 
 /** The start time of a process on Linux, in ticks since the machine started. */
-function startOf(pid: number): string {
+async function startOf(pid: number): Promise<string> {
   try {
-    const stat = readFileSync(`/proc/${pid}/stat`, 'utf8')
-    return stat.slice(stat.lastIndexOf(')')).split(' ')[20] ?? ''
+    const status = await readFile(`/proc/${pid}/stat`, 'utf8')
+    return status.slice(status.lastIndexOf(')')).split(' ')[20] ?? ''
   } catch {
     return ''
   }

@@ -4,14 +4,16 @@
  * A member that finds other members with its slots gets them from there, like a member without a
  * disk. Its own entries count if no member serves a slot, for example after all were stopped.
  */
+import { mkdir } from 'node:fs/promises'
 import type { Clock } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
 import type { StoreLog } from '../model/store-log.ts'
 import { FolderDisk } from './disk.ts'
 import { DiskLog, type DiskLogStats, type SyncMode } from './disk-log.ts'
+import { KEPT } from './file-names.ts'
 import { FolderLock } from './folder-lock.ts'
 import type { Owner } from './records.ts'
-import { type RecoveredStore, Recovery } from './recovery.ts'
+import { type Recovered, type RecoveredStore, Recovery } from './recovery.ts'
 import type { LoggedStore } from './snapshot.ts'
 
 export type { DiskLogStats as PersistenceStats } from './disk-log.ts'
@@ -24,18 +26,17 @@ export interface PersistenceParts {
 
 export class Persistence {
   readonly #log: DiskLog
-  readonly #disk: FolderDisk
   readonly #lock: FolderLock
 
-  private constructor(log: DiskLog, disk: FolderDisk, lock: FolderLock) {
+  private constructor(log: DiskLog, lock: FolderLock) {
     this.#log = log
-    this.#disk = disk
     this.#lock = lock
   }
 
   /**
    * Reads the data of the folder into the store, and logs all later changes there. Rejects if
-   * another process uses the folder, or if its data belongs to another member or a later release.
+   * another process uses the folder, if its data belongs to another member or release, or if it
+   * does not fit into the store.
    */
   static async open(
     path: string,
@@ -43,19 +44,26 @@ export class Persistence {
     sync: SyncMode,
     { clock, logger, store }: PersistenceParts,
   ): Promise<Persistence> {
+    await mkdir(path, { recursive: true })
     const disk = new FolderDisk(path)
-    const lock = await FolderLock.take(path, clock)
+    const lock = await FolderLock.take(disk, clock)
+    let isLost = false
+    lock.onLost = () => {
+      isLost = true
+    }
     const startedMs = clock.now()
     try {
-      const { records, refused, damaged, checkpoints, featureLevel } = await new Recovery(store, clock).run(disk, owner)
-      for (const [file, bytes] of damaged) logger.warn({ file, bytes }, 'a damaged part of the data was skipped')
-      if (refused > 0) logger.warn({ refused }, 'some entries on disk do not fit into memory: raise maxMemoryBytes')
+      const recovered = await new Recovery(store, clock).run(disk, owner)
+      if (isLost) throw new Error(`another process has taken the data directory ${path}`)
+      reportLosses(recovered, logger)
+      const { records } = recovered
       logger.info({ records, ms: Math.round(clock.now() - startedMs), dataDir: path }, 'data loaded from disk')
-      const log = new DiskLog({ clock, disk, logger, owner, store, sync, checkpoints, featureLevel })
+      const log = new DiskLog({ clock, disk, logger, owner, store, sync, recovered })
+      lock.onLost = () => log.abandon()
       store.log = log
-      return new Persistence(log, disk, lock)
+      return new Persistence(log, lock)
     } catch (error) {
-      lock.release()
+      await lock.release()
       throw error
     }
   }
@@ -64,28 +72,22 @@ export class Persistence {
     return this.#log.stats()
   }
 
-  /** Free space of the volume. Asks the operating system. */
-  get freeBytes(): number {
-    return this.#disk.freeBytes
-  }
-
-  /** Begins a snapshot. Returns false if one is being written, or the disk fails. */
+  /** Begins a snapshot. Returns false if one is being written. */
   beginSnapshot(): boolean {
     return this.#log.rewrite()
   }
 
-  /** Holds commits back until `commitDeferred`, so that a pipeline needs one sync. */
-  deferCommits(): void {
-    this.#log.deferCommits()
-  }
-
-  commitDeferred(): void {
-    this.#log.commitDeferred()
-  }
-
-  /** Writes everything that waits, and releases the folder. */
+  /** Writes everything that waits, and releases the folder. Rejects if the files lack changes. */
   async close(): Promise<void> {
-    await new Promise<void>((resolve) => this.#log.close(resolve))
-    this.#lock.release()
+    const isComplete = await new Promise<boolean>((resolve) => this.#log.close(resolve))
+    await this.#lock.release()
+    if (!isComplete) throw new Error('the last changes could not be written to disk, and are lost here')
   }
+}
+
+function reportLosses({ damaged, hadGap, kept, evicted }: Recovered, logger: Logger): void {
+  for (const [file, bytes] of damaged) logger.warn({ file, bytes }, 'a damaged part of the data was skipped')
+  if (hadGap) logger.error({}, 'changes are missing on disk: the entries before them may be outdated and were left out')
+  if (kept.size > 0) logger.warn({ files: [...kept] }, `files that were not loaded completely get the ending ${KEPT}`)
+  if (evicted > 0) logger.warn({ evicted }, 'entries on disk did not fit into maxMemoryBytes, and were evicted')
 }

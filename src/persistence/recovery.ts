@@ -1,15 +1,22 @@
 /**
  * Recovery: reads the files of an earlier process into the store.
  *
- * The last complete snapshot comes first, then the logs that were begun with it or later. A batch
- * that is damaged is skipped, and the next one is found by its mark. So a file that was cut at
- * any byte loses only what was not written completely.
+ * The last complete snapshot comes first, then the logs that were begun with it or later. A file
+ * that was cut at any byte loses only what was not written completely. A damaged batch is skipped,
+ * and the next one is found by its mark.
+ *
+ * If changes are missing elsewhere than at the end of a log, any earlier entry may have been
+ * replaced or deleted. So only what follows a damaged part of a log, or a marked gap, is loaded.
+ *
+ * The store keeps its limit and evicts by its policy. If it has no room, that may be due to entries
+ * that a later record removes. So the files are read again for fewer slots at a time. If that does
+ * not help either, the recovery fails: the next snapshot would lack the entries.
  */
 
 import { CommandRunner } from '../collections/index.ts'
-import { ByteReader, MalformedError, NO_BYTES } from '../lib/bytes.ts'
+import { ByteReader, MalformedError } from '../lib/bytes.ts'
 import type { Clock } from '../lib/clock.ts'
-import { TimeSlice } from '../lib/time-slice.ts'
+import { garbage } from '../lib/garbage.ts'
 import { compareEntries } from '../model/creation.ts'
 import { Delta } from '../model/delta.ts'
 import { decodeDelta } from '../model/delta-codec.ts'
@@ -18,13 +25,15 @@ import { decodeEntry } from '../model/entry-codec.ts'
 import { EntryHandle } from '../model/entry-handle.ts'
 import { decodeRule, type InvalidationRule } from '../model/invalidation-rule.ts'
 import { BATCH_CAPACITY, RequestBatch } from '../model/request-batch.ts'
-import { SLOT_COUNT } from '../model/slot.ts'
+import { SLOT_COUNT, slotOf } from '../model/slot.ts'
 import { decodeTagRules, type TagRule } from '../model/tags.ts'
 import { compareVersions } from '../model/version.ts'
-import type { Disk } from './disk.ts'
+import type { Disk, DiskResult, FileSizes } from './disk.ts'
+import { anyNumberOf, generationOf, numberOf } from './file-names.ts'
 import {
   BATCH_HEADER_BYTES,
   batchBytes,
+  fileHeader,
   isIntact,
   nextBatch,
   type Owner,
@@ -44,8 +53,17 @@ import {
 const MAX_BATCH_BYTES = 128 * 1024 * 1024
 /** A header is shorter. */
 const MAX_HEADER_BYTES = 1024
-/** The part of the memory limit that recovery can use. */
-const SPARE = 1.25
+const READ_BYTES = 1024 * 1024
+/** Memory outside the store that `endLoad` needs for each entry. */
+const SORT_BYTES = 20
+/**
+ * Memory above the limit, if entries are refused otherwise. A store that was full needs it: it had
+ * used its reserve, and its indexes get another shape.
+ */
+const SPARE_SHARE = 1 / 32
+const MIN_SPARE_BYTES = 1024 * 1024
+/** The fewest slots for which the files are read again. Lower: a refusal takes longer. */
+const MIN_SLOTS = SLOT_COUNT / 64
 
 /** What recovery needs of the store. */
 export interface RecoveredStore {
@@ -55,7 +73,7 @@ export interface RecoveredStore {
   handleAt(batch: RequestBatch, i: number, nowMs: number, handle: EntryHandle): boolean
   drop(key: Buffer, start: number, end: number, version: Entry): boolean
   dropSlot(slot: number, most: number): number
-  stats(): { readonly maxBytes: number }
+  stats(): Readonly<Record<'maxBytes' | 'allocatedBytes' | 'entries' | 'tombstones' | 'evictedTotal', number>>
   setMaxMemory(bytes: number): void
   beginLoad(): void
   endLoad(): void
@@ -66,8 +84,14 @@ export interface RecoveredStore {
 export interface Recovered {
   /** Number of applied records. */
   readonly records: number
-  /** Number of records without room in memory. */
-  readonly refused: number
+  /** Number of entries that were evicted to make room for others. */
+  readonly evicted: number
+  /** Changes were missing, so the entries before them were left out. */
+  readonly hadGap: boolean
+  /** Files that were not loaded completely, and must not be deleted by the next snapshot. */
+  readonly kept: ReadonlySet<string>
+  /** The highest number of a file, or 0. */
+  readonly lastNumber: number
   /** Bytes that could not be read, by file. */
   readonly damaged: ReadonlyMap<string, number>
   /** The checkpoint of each slot. Checkpoints behind a gap in the files do not count. */
@@ -76,11 +100,8 @@ export interface Recovered {
   readonly featureLevel: number
 }
 
-/** `snapshot-12` and `log-12`. */
-export function numberOf(file: string, kind: 'snapshot' | 'log'): number {
-  const [, number] = new RegExp(`^${kind}-(\\d+)$`).exec(file) ?? []
-  return number === undefined ? -1 : Number(number)
-}
+/** Yields calls of the disk. The next step may begin when the call is done. */
+type Steps<T> = Generator<(done: () => void) => void, T>
 
 export class Recovery {
   readonly #store: RecoveredStore
@@ -95,94 +116,207 @@ export class Recovery {
   readonly #commands = new CommandRunner()
   readonly #damaged = new Map<string, number>()
   readonly #checkpoints = new Float64Array(SLOT_COUNT)
+  /** The part of the file that is being read. Grows to the size of the largest batch. */
+  #buffer = Buffer.allocUnsafeSlow(READ_BYTES)
+  /** The slots to load, without `#endSlot`. */
+  #firstSlot = 0
+  #endSlot = SLOT_COUNT
+  /** Bytes were skipped in this file since its last intact batch. */
+  #hasSkipped = false
+  /** The files have damage that a power cut does not explain. */
+  #isDamaged = false
+  #hadGap = false
+  #isFull = false
   #featureLevel = 0
   #mayHaveGap = false
   #nowMs = 0
   #records = 0
-  #refused = 0
 
   constructor(store: RecoveredStore, clock: Clock) {
     this.#store = store
     this.#clock = clock
   }
 
-  /** Runs `steps`, and lets other events run in between. */
   async run(disk: Disk, owner: Owner): Promise<Recovered> {
-    const turn = new TimeSlice(this.#clock).begin()
     const steps = this.steps(disk, owner)
-    for (;;) {
-      const step = steps.next()
+    for (let step = steps.next(); ; step = steps.next()) {
       if (step.done) return step.value
-      if (!turn.overNow()) continue
-      await new Promise<void>((resolve) => this.#clock.soon(resolve))
-      turn.begin()
+      await new Promise<void>(step.value)
     }
   }
 
   /**
-   * Reads a part of a file in each step. Throws an `Error` if the files belong to another member or
-   * to a later release.
+   * Changes no file. Throws an `Error` if a file cannot be read, if the files belong to another
+   * member or release, or if their entries do not fit into the store.
    */
-  *steps(disk: Disk, owner: Owner): Generator<void, Recovered> {
-    const files = disk.list()
-    const snapshot = Math.max(...files.map((file) => numberOf(file, 'snapshot')), 0)
-    const logs = files.map((file) => numberOf(file, 'log')).filter((number) => number >= snapshot)
-    const { maxBytes } = this.#store.stats()
-    // An entry and its next version are in memory at the same time.
-    this.#store.setMaxMemory(maxBytes * SPARE)
-    this.#store.beginLoad()
-    if (snapshot > 0) yield* this.#read(disk, `snapshot-${snapshot}`, owner)
-    if (this.#damaged.size > 0) this.#checkpoints.fill(0)
-    for (const log of logs.sort((a, b) => a - b)) {
-      // A log may have lost its end, so changes can be missing before the next one.
-      this.#mayHaveGap = log > snapshot
-      yield* this.#read(disk, `log-${log}`, owner)
+  *steps(disk: Disk, owner: Owner): Steps<Recovered> {
+    const sizes = yield* resultOf<FileSizes>((done) => disk.list(done))
+    const names = [...sizes.keys()].sort((a, b) => generationOf(a) - generationOf(b))
+    const snapshot = Math.max(0, ...names.map((name) => numberOf(name, 'snapshot')))
+    const gap = Math.max(-1, ...names.map((name) => numberOf(name, 'gap')))
+    const files = [
+      ...names.filter((name) => numberOf(name, 'snapshot') === snapshot),
+      ...names.filter((name) => numberOf(name, 'log') >= snapshot),
+    ]
+    const outdated = files.filter((name) => generationOf(name) <= gap)
+    // Nothing is loaded from a folder with files of another member.
+    for (const file of files) {
+      const length = yield* resultOf<number>((done) =>
+        disk.read(file, 0, this.#buffer.subarray(0, MAX_HEADER_BYTES), done),
+      )
+      checkHeader(this.#buffer.subarray(0, length), file, owner)
     }
-    this.#store.endLoad()
-    this.#store.setMaxMemory(maxBytes)
+    const current = files.slice(outdated.length).map((name) => [name, sizes.get(name) as number] as const)
+    yield* this.#load(() => this.#readFiles(disk, new Map(current), snapshot, owner))
     return {
       records: this.#records,
-      refused: this.#refused,
+      evicted: this.#store.stats().evictedTotal,
+      hadGap: this.#hadGap || outdated.length > 0,
+      kept: new Set(this.#isDamaged ? files : outdated),
+      lastNumber: Math.max(0, ...names.map(anyNumberOf)),
       damaged: this.#damaged,
       checkpoints: this.#checkpoints,
       featureLevel: this.#featureLevel,
     }
   }
 
-  *#read(disk: Disk, file: string, owner: Owner): Generator<void> {
-    let rest: Buffer = NO_BYTES
-    let isOpen = false
-    for (const part of disk.readParts(file)) {
-      let buffer = rest.length === 0 ? part : Buffer.concat([rest, part])
-      if (!isOpen) {
-        buffer = buffer.subarray(checkHeader(buffer, file, owner))
-        isOpen = true
+  /** Calls `readFiles` until all slots are loaded. Usually, that is once. */
+  *#load(readFiles: () => Steps<void>): Steps<void> {
+    const store = this.#store
+    const { maxBytes } = store.stats()
+    let slots = SLOT_COUNT
+    while (this.#firstSlot < SLOT_COUNT) {
+      this.#endSlot = this.#firstSlot + slots
+      this.#records = 0
+      this.#isFull = false
+      this.#damaged.clear()
+      this.#checkpoints.fill(0)
+      store.beginLoad()
+      yield* readFiles()
+      store.endLoad()
+      if (!this.#isFull) {
+        this.#firstSlot = this.#endSlot
+        continue
       }
-      rest = buffer.subarray(this.#readBatches(buffer, file, false))
-      yield
+      if (slots === MIN_SLOTS) throw tooLarge(maxBytes, this.#firstSlot)
+      this.#dropSlots()
+      if (store.stats().maxBytes > maxBytes) slots /= 2
+      else store.setMaxMemory(maxBytes + Math.max(MIN_SPARE_BYTES, maxBytes * SPARE_SHARE))
     }
-    this.#readBatches(rest, file, true)
+    store.setMaxMemory(maxBytes)
   }
 
-  /** Returns the position of the first batch that is not complete yet. `isEnd`: no more follows. */
-  #readBatches(buffer: Buffer, file: string, isEnd: boolean): number {
-    let at = 0
+  *#readFiles(disk: Disk, sizes: FileSizes, snapshot: number, owner: Owner): Steps<void> {
+    for (const [file, size] of sizes) {
+      // A log may have lost its end, so changes can be missing before the next one.
+      this.#mayHaveGap = generationOf(file) > snapshot
+      yield* this.#read(disk, file, size, owner)
+      if (file.startsWith('snapshot') && this.#damaged.size > 0) this.#checkpoints.fill(0)
+    }
+  }
+
+  /** Removes what was loaded of the current slots. */
+  #dropSlots(): void {
+    for (let slot = this.#firstSlot; slot < this.#endSlot; slot++) this.#store.dropSlot(slot, Number.POSITIVE_INFINITY)
+  }
+
+  #loads(slot: number): boolean {
+    return slot >= this.#firstSlot && slot < this.#endSlot && !this.#isFull
+  }
+
+  *#read(disk: Disk, file: string, size: number, owner: Owner): Steps<void> {
+    this.#hasSkipped = false
+    /** The position of the buffer in the file, and the number of bytes in it. */
+    let [position, length] = [0, 0]
+    /** Where the intact part ends. */
+    let intactBytes = 0
+    while (position + length < size && !this.#isFull) {
+      if (length === this.#buffer.length) this.#grow()
+      const into = this.#buffer.subarray(length)
+      const read = yield* resultOf<number>((done) => disk.read(file, position + length, into, done))
+      if (read === 0) throw new Error(`${file} has become shorter while it was read`)
+      length += read
+      const part = this.#buffer.subarray(0, length)
+      const start = position === 0 ? checkHeader(part, file, owner) : 0
+      const { end, intactEnd } = this.#readBatches(part, start, size - position, file)
+      if (intactEnd > 0) intactBytes = position + intactEnd
+      part.copyWithin(0, end)
+      position += end
+      length -= end
+      this.#limitSorting()
+    }
+    if (this.#isFull || intactBytes === size) return
+    if (length > 0) this.#skip(file, length)
+    const isCut = size < fileHeader(owner).length || (yield* this.#isCut(disk, file, intactBytes, size))
+    // A snapshot gets its name when it is synced.
+    if (!isCut || file.startsWith('snapshot')) this.#noteDamage(file)
+  }
+
+  /** Whether a power cut explains the end of a file: a batch is incomplete, or ends with zeros. */
+  *#isCut(disk: Disk, file: string, from: number, size: number): Steps<boolean> {
+    if (size - from < BATCH_HEADER_BYTES) return true
+    const bytes = this.#buffer.subarray(0, BATCH_HEADER_BYTES)
+    yield* resultOf<number>((done) => disk.read(file, from, bytes, done))
+    if (from + BATCH_HEADER_BYTES + batchBytes(bytes, 0) > size) return true
+    yield* resultOf<number>((done) => disk.read(file, size - bytes.length, bytes, done))
+    return bytes.every((byte) => byte === 0)
+  }
+
+  /** For the batch at the start of the buffer. */
+  #grow(): void {
+    const smaller = this.#buffer
+    this.#buffer = Buffer.allocUnsafeSlow(BATCH_HEADER_BYTES + batchBytes(smaller, 0) + READ_BYTES)
+    smaller.copy(this.#buffer)
+    garbage.report(smaller.length)
+  }
+
+  /** Builds the sorted indexes while the memory for that is still within the limit. */
+  #limitSorting(): void {
+    const { allocatedBytes, entries, tombstones, maxBytes } = this.#store.stats()
+    if (allocatedBytes + (entries + tombstones) * SORT_BYTES > maxBytes) this.#store.endLoad()
+    garbage.report(READ_BYTES)
+  }
+
+  /**
+   * `fileEnd`: where the file ends, counted from the start of `buffer`. Returns the position of the
+   * first batch that is not complete yet, and the end of the last intact one, or else `start`.
+   */
+  #readBatches(buffer: Buffer, start: number, fileEnd: number, file: string): { end: number; intactEnd: number } {
+    let [at, intactEnd] = [start, start]
     while (buffer.length - at >= BATCH_HEADER_BYTES) {
       const bytes = batchBytes(buffer, at)
       const end = at + BATCH_HEADER_BYTES + bytes
-      const isPossible = bytes >= 0 && bytes <= MAX_BATCH_BYTES
-      if (isPossible && end > buffer.length && !isEnd) return at
-      if (isPossible && end <= buffer.length && isIntact(buffer, at, bytes)) {
+      const isPossible = bytes >= 0 && bytes <= MAX_BATCH_BYTES && end <= fileEnd
+      if (isPossible && end > buffer.length) break
+      if (isPossible && isIntact(buffer, at, bytes)) {
+        if (this.#hasSkipped) this.#noteDamage(file)
         this.#readRecords(new ByteReader(buffer, at + BATCH_HEADER_BYTES, end))
         at = end
+        intactEnd = end
         continue
       }
       const next = nextBatch(buffer, at + 1)
-      const skipped = (next < 0 ? buffer.length : next) - at
-      this.#damaged.set(file, (this.#damaged.get(file) ?? 0) + skipped)
+      // The last bytes may be the start of a mark.
+      const skipped = (next < 0 ? buffer.length - BATCH_HEADER_BYTES + 1 : next) - at
+      this.#skip(file, skipped)
       at += skipped
     }
-    return at
+    return { end: at, intactEnd }
+  }
+
+  #skip(file: string, bytes: number): void {
+    this.#damaged.set(file, (this.#damaged.get(file) ?? 0) + bytes)
+    this.#hasSkipped = true
+  }
+
+  /** A damaged snapshot lacks entries, but the others are valid. */
+  #noteDamage(file: string): void {
+    this.#hasSkipped = false
+    this.#isDamaged = true
+    if (file.startsWith('snapshot')) return
+    this.#hadGap = true
+    this.#checkpoints.fill(0)
+    this.#dropSlots()
   }
 
   #readRecords(reader: ByteReader): void {
@@ -217,6 +351,7 @@ export class Recovery {
     const keys = this.#keys
     this.#store.lookUpBatch(keys)
     for (let i = 0; i < keys.count; i++) {
+      if (!this.#loads(keys.slot[i] as number)) continue
       this.#store.handleAt(keys, i, this.#nowMs, this.#handle)
       this.#apply(this.#entries[i] as Entry, keys.slot[i])
     }
@@ -224,30 +359,31 @@ export class Recovery {
   }
 
   #dropSlot(slot: number): void {
-    this.#store.dropSlot(slot, Number.POSITIVE_INFINITY)
+    if (this.#loads(slot)) this.#store.dropSlot(slot, Number.POSITIVE_INFINITY)
     this.#checkpoints[slot] = 0
   }
 
   #drop(entry: Entry): void {
-    this.#store.drop(entry.key, entry.keyStart, entry.keyEnd, entry)
+    const { key, keyStart, keyEnd } = entry
+    if (this.#loads(slotOf(key, keyStart, keyEnd))) this.#store.drop(key, keyStart, keyEnd, entry)
   }
 
   #noteCheckpoints(checkpoints: Float64Array): void {
     if (!this.#mayHaveGap && this.#damaged.size === 0) this.#checkpoints.set(checkpoints)
   }
 
-  /** An older version must not stay if there is no room for this one. `#handle` has its key. */
+  /** `#handle` has the key. */
   #apply(entry: Entry, slot?: number): void {
     const outcome = this.#store.apply(entry, this.#nowMs, slot, this.#handle)
-    if (outcome === 'applied' || outcome === 'same') return
-    if (outcome === 'full') this.#refused++
+    if (outcome === 'full') this.#isFull = true
+    if (outcome !== 'stale') return
     const { key, keyStart, keyEnd } = entry
     const found = this.#found
     if (!this.#store.peek(key, keyStart, keyEnd, found)) return
     // The log omits expiry and purges, and a later entry can have an earlier creation stamp.
-    const wasRemoved = outcome === 'stale' && compareVersions(found, entry) < 0
-    if (outcome === 'full' || wasRemoved) this.#store.drop(key, keyStart, keyEnd, found)
-    if (wasRemoved && this.#store.apply(entry, this.#nowMs, slot) === 'full') this.#refused++
+    if (compareVersions(found, entry) >= 0) return
+    this.#store.drop(key, keyStart, keyEnd, found)
+    if (this.#store.apply(entry, this.#nowMs, slot) === 'full') this.#isFull = true
   }
 
   /** Without the version before it, the earlier one stays, as if the change had been lost. */
@@ -256,14 +392,35 @@ export class Recovery {
     const delta = decodeDelta(reader, this.#delta)
     const found = this.#found
     const { key, keyStart, keyEnd } = entry
-    if (!this.#store.peek(key, keyStart, keyEnd, found, undefined, this.#handle) || compareEntries(found, entry) >= 0)
-      return
+    const slot = slotOf(key, keyStart, keyEnd)
+    if (!this.#loads(slot) || !this.#store.peek(key, keyStart, keyEnd, found, slot, this.#handle)) return
+    if (compareEntries(found, entry) >= 0) return
     if (compareVersions(found, delta) !== 0 || !this.#commands.follow(delta, found)) return
     const { collection } = this.#commands
     entry.kind = collection.kind
     entry.setValue(collection.buffer, collection.start, collection.end)
     this.#apply(entry)
   }
+}
+
+/** Calls the disk. Throws its error. */
+function* resultOf<T>(call: (done: DiskResult<T>) => void): Steps<T> {
+  let result = undefined as T | Error
+  yield (done) =>
+    call((found) => {
+      result = found
+      done()
+    })
+  if (result instanceof Error) throw result
+  return result
+}
+
+function tooLarge(maxBytes: number, loadedSlots: number): Error {
+  const share = Math.floor((100 * loadedSlots) / SLOT_COUNT)
+  return new Error(
+    `only about ${share} % of the entries on disk fit into ${maxBytes} bytes, and the others may not be evicted. ` +
+      'The files are unchanged: raise maxMemoryBytes, or choose another evictionPolicy',
+  )
 }
 
 /** Returns the length of the header, or 0 if it is damaged. */

@@ -54,7 +54,8 @@ export class Snapshot {
   readonly #log: Log
   readonly #name: string
   readonly #done: DiskDone
-  readonly #file: DiskFile
+  /** `null` until it is created. */
+  #file: DiskFile | null = null
   #batch = new BatchWriter()
   #spare = new BatchWriter()
   #slot = 0
@@ -65,26 +66,36 @@ export class Snapshot {
   #isPaused = false
   #hasEnded = false
 
-  /** Throws if the file cannot be created. Otherwise calls `done` later, unless it is cancelled. */
+  /** Calls `done` later, unless it is cancelled. */
   constructor(parts: SnapshotParts, log: Log, name: string, done: DiskDone) {
-    const { clock, disk, owner, store } = parts
+    const { disk, owner, store } = parts
     this.#parts = parts
     this.#log = log
     this.#name = name
     this.#done = done
-    // An earlier process may have left it.
-    disk.remove(PART)
-    this.#file = disk.create(PART, fileHeader(owner))
     for (const rule of store.rules) this.#batch.rule(rule)
     this.#batch.checkpoints(log.checkpoints)
     if (log.featureLevel > 0) this.#batch.featureLevel(log.featureLevel)
     this.#batch.tagRules(store.tagRules.after(0))
-    clock.soon(this.#step)
+    const create = (): void => disk.create(PART, fileHeader(owner), (file) => this.#created(file))
+    // An earlier process may have left it.
+    disk.remove(PART, this.#then(create))
   }
 
   cancel(): void {
     this.#hasEnded = true
-    this.#file.close()
+    this.#file?.close()
+  }
+
+  #created(file: DiskFile | Error): void {
+    if (file instanceof Error) {
+      if (!this.#hasEnded) this.#done(file)
+    } else if (this.#hasEnded) file.close()
+    else {
+      this.#file = file
+      this.#logBytes = this.#log.bytes
+      this.#step()
+    }
   }
 
   readonly #step = (): void => {
@@ -125,12 +136,12 @@ export class Snapshot {
       if (isLast) this.#finish()
       else if (this.#isPaused) this.#step()
     }
-    this.#file.write(bytes, this.#then(written))
+    this.#file?.write(bytes, this.#then(written))
   }
 
   #finish(): void {
     const renamed = this.#then(() => this.#end(null))
-    this.#file.sync(this.#then(() => this.#parts.disk.rename(PART, this.#name, renamed)))
+    this.#file?.sync(this.#then(() => this.#parts.disk.rename(PART, this.#name, renamed)))
   }
 
   /** Continues after an operation of the disk, unless it has failed. */
@@ -144,7 +155,7 @@ export class Snapshot {
 
   #end(error: Error | null): void {
     this.cancel()
-    if (error !== null) this.#parts.disk.removeSoon(PART)
-    this.#done(error)
+    if (error === null) this.#done(null)
+    else this.#parts.disk.remove(PART, () => this.#done(error))
   }
 }

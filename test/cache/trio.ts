@@ -1,6 +1,7 @@
 /** Three members with a request router each. `b` is the primary of all slots. */
 
 import { Counters } from '../../src/cache/counters.ts'
+import { DiskWait } from '../../src/cache/execute/disk-wait.ts'
 import { Executor } from '../../src/cache/execute/executor.ts'
 import { LargeWrites } from '../../src/cache/execute/large-writes.ts'
 import { OperationRunner } from '../../src/cache/execute/operation-runner.ts'
@@ -31,7 +32,11 @@ export class Member extends FakeMember {
   constructor(name: string, network: FakeNetwork, options: Partial<StoreOptions> = {}) {
     super(name, network, options)
     this.hybrid.settled = true
-    this.#executor = new Executor(new OperationRunner(this.store, this, this.hybrid, () => name, 16 * MIB), this)
+    this.#executor = new Executor(
+      new OperationRunner(this.store, this, this.hybrid, () => name, 16 * MIB),
+      this,
+      new DiskWait(this.store),
+    )
     const largeWrites = new LargeWrites(this.context())
     this.router = new RequestRouter(this.context(TIMEOUT_MS), this.#executor, largeWrites, this.counters)
   }

@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
-import { numberOf } from '../../src/persistence/recovery.ts'
+import { numberOf } from '../../src/persistence/file-names.ts'
 import { kill, startLoneMember } from '../support/lone-member.ts'
 import { elementsOf, encodeCommand, RawClient } from '../support/raw-resp.ts'
 

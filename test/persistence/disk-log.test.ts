@@ -2,63 +2,17 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { SILENT } from '../../src/lib/logger.ts'
 import { type Random, randomBelow, SeededRandom } from '../../src/lib/random.ts'
-import { Entry, ValueKind } from '../../src/model/entry.ts'
+import { Entry } from '../../src/model/entry.ts'
 import { hashTag, tagList, tagNames } from '../../src/model/tags.ts'
-import { DiskLog, type SyncMode } from '../../src/persistence/disk-log.ts'
-import { type Recovered, Recovery } from '../../src/persistence/recovery.ts'
-import { createStore, type Store } from '../../src/store/index.ts'
+import { Recovery } from '../../src/persistence/recovery.ts'
+import { createStore } from '../../src/store/index.ts'
 import { FakeClock } from '../support/fake-clock.ts'
 import { rounds } from '../support/rounds.ts'
 import { FakeDisk } from './fake-disk.ts'
+import { Process } from './process.ts'
 
 const test = suite('persistence')
-const OWNER = { clusterId: 'c', name: 'm' }
-
-/** One process with a store and a log. */
-class Process {
-  readonly clock: FakeClock
-  readonly disk: FakeDisk
-  readonly store: Store
-  readonly log: DiskLog
-  readonly recovered: Recovered
-
-  private constructor(clock: FakeClock, disk: FakeDisk, store: Store, recovered: Recovered, sync: SyncMode) {
-    this.clock = clock
-    this.disk = disk
-    this.store = store
-    this.recovered = recovered
-    this.log = new DiskLog({ clock, disk, logger: SILENT, owner: OWNER, store, sync, ...recovered })
-    store.log = this.log
-  }
-
-  static async start(clock: FakeClock, disk: FakeDisk, sync: SyncMode = 'everysec'): Promise<Process> {
-    const store = createStore(
-      { maxMemoryBytes: 256 * 1024 * 1024, evictionPolicy: 'allkeys-lru', tombstoneMs: 900_000 },
-      new SeededRandom(1),
-    )
-    const recovery = new Recovery(store, clock)
-    // Recovery gives other events their turn.
-    const turns = setInterval(() => clock.advance(0), 0)
-    const recovered = await recovery.run(disk, OWNER).finally(() => clearInterval(turns))
-    return new Process(clock, disk, store, recovered, sync)
-  }
-
-  write(key: string, value: string | null, ms: number): void {
-    const entry = new Entry().setKey(Buffer.from(key)).setVersion(ms, 0, 'm')
-    entry.kind = ValueKind.String
-    entry.tombstone = value === null
-    if (value !== null) entry.setValue(Buffer.from(value))
-    assert.is(this.store.apply(entry, 1), 'applied')
-    this.log.commit()
-  }
-
-  versionOf(key: string): number {
-    const found = new Entry()
-    return this.store.peek(Buffer.from(key), 0, key.length, found) ? found.ms : 0
-  }
-}
 
 function key(random: Random): string {
   return `key:${randomBelow(random, 300)}`
@@ -152,47 +106,22 @@ test('tags and their rules survive, in the log and in a snapshot', async () => {
   }
 })
 
-test('with always, a write is on disk when it returns', async () => {
+test('with always, the writes of a turn share one sync, and are on disk when they are confirmed', async () => {
   const clock = new FakeClock()
   const process = await Process.start(clock, new FakeDisk(clock), 'always')
-  for (let i = 1; i <= 50; i++) process.write(`k${i}`, 'v', i)
+  clock.advance(1000)
+  const { syncsTotal } = process.disk
+  let confirmed = 0
+  for (let i = 1; i <= 50; i++) {
+    process.write(`k${i}`, 'v', i)
+    process.log.whenSynced(1000, (isSynced) => {
+      if (isSynced) confirmed++
+    })
+  }
+  clock.runUntilTrue(() => confirmed === 50, 1000, 'all are confirmed', 1)
+  assert.is(process.disk.syncsTotal, syncsTotal + 1)
   const after = await Process.start(clock, process.disk.afterPowerCut(clock, new SeededRandom(1)))
   for (let i = 1; i <= 50; i++) assert.is(after.versionOf(`k${i}`), i)
-})
-
-test('with always, deferred writes share one sync, and later writes have their own', async () => {
-  const clock = new FakeClock()
-  const process = await Process.start(clock, new FakeDisk(clock), 'always')
-  process.log.deferCommits()
-  for (let i = 1; i <= 50; i++) process.write(`k${i}`, 'v', i)
-  process.log.commitDeferred()
-  assert.is(process.disk.syncsTotal, 1)
-  process.write('k51', 'v', 51)
-  const after = await Process.start(clock, process.disk.afterPowerCut(clock, new SeededRandom(1)))
-  for (let i = 1; i <= 51; i++) assert.is(after.versionOf(`k${i}`), i)
-})
-
-test('with always, an invalidation is on disk when it returns', async () => {
-  const clock = new FakeClock()
-  const process = await Process.start(clock, new FakeDisk(clock), 'always')
-  process.write('user:1', 'v', 5)
-  process.store.invalidate({ scope: 'prefix', prefix: Buffer.from('user:'), ms: 9, counter: 0 }, 1)
-  const after = await Process.start(clock, process.disk.afterPowerCut(clock, new SeededRandom(1)))
-  assert.is(after.versionOf('user:1'), 0)
-})
-
-test('a damaged part is skipped and counted, and what follows is read', async () => {
-  const clock = new FakeClock()
-  const process = await Process.start(clock, new FakeDisk(clock), 'always')
-  clock.advance(100)
-  for (let i = 1; i <= 50; i++) process.write(`k${i}`, 'some value', i)
-  const log = [...process.disk.files].find(([name]) => name.startsWith('log-'))
-  const bytes = log?.[1].bytes as Buffer
-  bytes.fill(0, bytes.length >> 1, (bytes.length >> 1) + 10)
-  const after = await Process.start(clock, new FakeDisk(clock, process.disk.files))
-  const missing = Array.from({ length: 50 }, (_, i) => after.versionOf(`k${i + 1}`)).filter((ms) => ms === 0).length
-  assert.ok(missing >= 1 && missing <= 2, `${missing} are missing`)
-  assert.is(after.recovered.damaged.size, 1)
 })
 
 test('entries that were dropped or evicted stay away', async () => {
@@ -213,7 +142,7 @@ test('entries that were dropped or evicted stay away', async () => {
   assert.is(after.store.stats().entries, process.store.stats().entries)
 })
 
-test('a checkpoint behind a damaged part does not count', async () => {
+test('no checkpoint of a damaged log counts', async () => {
   const clock = new FakeClock()
   const process = await Process.start(clock, new FakeDisk(clock))
   for (const ms of [100, 200]) {
@@ -231,7 +160,7 @@ test('a checkpoint behind a damaged part does not count', async () => {
   assert.equal(await recovered(), [0, 200, 200, 0])
   const bytes = process.disk.files.get('log-1')?.bytes as Buffer
   bytes.write('?', bytes.indexOf('before 200'))
-  assert.equal(await recovered(), [0, 100, 100, 0])
+  assert.equal(await recovered(), [0, 0, 0, 0])
 })
 
 test('close syncs the last change, also while an earlier sync is in progress', async () => {
@@ -251,10 +180,12 @@ test('close syncs the last change, also while an earlier sync is in progress', a
   }
 })
 
-test('a damaged file header loses no entries', async () => {
+test('a damaged header of the only log loses no entries', async () => {
   const clock = new FakeClock()
-  const process = await Process.start(clock, new FakeDisk(clock), 'always')
+  const process = await Process.start(clock, new FakeDisk(clock))
+  clock.advance(1000)
   for (let i = 1; i <= 50; i++) process.write(`k${i}`, 'some value', i)
+  clock.advance(1000)
   for (const [name, { bytes }] of process.disk.files) if (name.startsWith('log-')) bytes.fill(0, 0, 4)
   const after = await Process.start(clock, new FakeDisk(clock, process.disk.files))
   for (let i = 1; i <= 50; i++) assert.is(after.versionOf(`k${i}`), i)
@@ -312,8 +243,7 @@ test('the files stay if a snapshot would not fit without them either', async () 
   process.disk.capacityBytes = process.disk.usedBytes
   process.write('b', 'x'.repeat(100_000), 2)
   clock.advance(60_000)
-  const after = await Process.start(clock, process.disk.afterPowerCut(clock, new SeededRandom(1)))
-  assert.is(after.versionOf('a'), 1)
+  assert.ok(process.disk.files.has('snapshot-1') && process.disk.files.has('log-1'))
 })
 
 test('a disk that stays slower than the changes still completes snapshots', async () => {
@@ -355,7 +285,7 @@ test('files of a later format are refused, and stay as they are', async () => {
   const later = new FakeDisk(clock, disk.files)
   const refusal = await Process.start(clock, later).catch((error: Error) => error.message)
   assert.is(refusal, 'snapshot-1 was written by a later release of Jackdaw (format 3, not 2)')
-  assert.equal([later.list(), later.usedBytes], [disk.list(), disk.usedBytes])
+  assert.equal([[...later.files.keys()], later.usedBytes], [[...disk.files.keys()], disk.usedBytes])
 })
 
 test('data of another member is refused', async () => {

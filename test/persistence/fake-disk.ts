@@ -1,7 +1,10 @@
-/** A disk in memory, whose files lose what was not synced in a power cut. */
+/**
+ * A disk in memory, whose files lose what was not synced in a power cut. Any call can fail or
+ * stall. Calls that change nothing return at once, so that a simulated start takes no time.
+ */
 import type { Clock } from '../../src/lib/clock.ts'
 import { type Random, randomBelow } from '../../src/lib/random.ts'
-import type { Disk, DiskDone, DiskFile } from '../../src/persistence/disk.ts'
+import type { Disk, DiskDone, DiskFile, DiskResult } from '../../src/persistence/disk.ts'
 
 interface Content {
   bytes: Buffer
@@ -10,6 +13,7 @@ interface Content {
 
 /** Longer than the interval of writes. */
 const DELAY_MS = 30
+const NAME_MS = 1
 
 export class FakeDisk implements Disk {
   /** Writes beyond this size fail. */
@@ -17,6 +21,11 @@ export class FakeDisk implements Disk {
   /** A write takes longer by its size divided by this. */
   bytesPerMs = Number.POSITIVE_INFINITY
   syncsTotal = 0
+  callsTotal = 0
+  /** Decides the fate of a call by its number: an error, or an additional delay in ms. */
+  fault: (number: number, call: string) => Error | number = () => 0
+  /** Batches are divided anywhere. */
+  readBytes = 1000
   readonly files = new Map<string, Content>()
   readonly #clock: Clock
   #isOff = false
@@ -37,77 +46,90 @@ export class FakeDisk implements Disk {
     return new FakeDisk(clock, files)
   }
 
-  list(): readonly string[] {
-    return [...this.files.keys()]
+  get usedBytes(): number {
+    return this.files.values().reduce((sum, { bytes }) => sum + bytes.length, 0)
   }
 
-  create(name: string, header: Buffer): DiskFile {
-    if (this.files.has(name)) throw new Error(`EEXIST: ${name}`)
-    const content: Content = { bytes: Buffer.alloc(0), syncedBytes: 0 }
-    const append = (bytes: Buffer): void => {
-      if (bytes.length > this.freeBytes) throw new Error('ENOSPC: no space left on device')
-      if (!this.#isOff) content.bytes = appended(content.bytes, bytes)
-    }
-    append(header)
-    this.files.set(name, content)
-    const later = (act: () => void, done: DiskDone, bytes = 0): void => {
-      this.#clock.after(DELAY_MS + bytes / this.bytesPerMs, () => {
-        if (this.#isOff) return
-        try {
-          act()
-          done(null)
-        } catch (error) {
-          done(error as Error)
-        }
-      })
-    }
+  list(done: DiskResult<ReadonlyMap<string, number>>): void {
+    this.#call('list', 0, done, () => new Map([...this.files].map(([name, { bytes }]) => [name, bytes.length])))
+  }
+
+  read(name: string, position: number, into: Buffer, done: DiskResult<number>): void {
+    this.#call(`read ${name}`, 0, done, () => this.#find(name).bytes.copy(into, 0, position, position + this.readBytes))
+  }
+
+  freeBytes(done: DiskResult<number>): void {
+    this.#call('measure', 0, done, () => Math.max(0, this.capacityBytes - this.usedBytes))
+  }
+
+  create(name: string, header: Buffer, done: DiskResult<DiskFile>): void {
+    this.#call(`create ${name}`, NAME_MS, done, () => {
+      if (this.files.has(name)) throw Object.assign(new Error(`EEXIST: ${name}`), { code: 'EEXIST' })
+      const content: Content = { bytes: Buffer.alloc(0), syncedBytes: 0 }
+      this.#append(content, header)
+      this.files.set(name, content)
+      return this.#fileOf(name, content)
+    })
+  }
+
+  rename(from: string, to: string, done: DiskDone): void {
+    this.#call(`rename ${from}`, DELAY_MS, done, () => {
+      this.files.set(to, this.#find(from))
+      this.files.delete(from)
+      return null
+    })
+  }
+
+  remove(name: string, done: DiskDone): void {
+    this.#call(`remove ${name}`, NAME_MS, done, () => {
+      this.files.delete(name)
+      return null
+    })
+  }
+
+  #fileOf(name: string, content: Content): DiskFile {
     return {
-      write: (bytes, done) => later(() => append(bytes), done, bytes.length),
+      write: (bytes, done) =>
+        this.#call(`write ${name}`, DELAY_MS + bytes.length / this.bytesPerMs, done, () =>
+          this.#append(content, bytes),
+        ),
       sync: (done) => {
         const { length } = content.bytes
-        later(() => {
+        this.#call(`sync ${name}`, DELAY_MS, done, () => {
+          this.syncsTotal++
           content.syncedBytes = Math.max(length, content.syncedBytes)
-        }, done)
-      },
-      writeNow: append,
-      syncNow: () => {
-        this.syncsTotal++
-        content.syncedBytes = content.bytes.length
+          return null
+        })
       },
       close: () => {},
     }
   }
 
-  *readParts(name: string): Iterable<Buffer> {
-    const { bytes } = this.files.get(name) as Content
-    // Batches are divided anywhere.
-    for (let at = 0; at < bytes.length; at += 1000) yield bytes.subarray(at, at + 1000)
+  #find(name: string): Content {
+    const content = this.files.get(name)
+    if (content === undefined) throw new Error(`ENOENT: ${name}`)
+    return content
   }
 
-  get freeBytes(): number {
-    return this.capacityBytes - this.usedBytes
+  #append(content: Content, bytes: Buffer): null {
+    const freeBytes = Math.max(0, this.capacityBytes - this.usedBytes)
+    content.bytes = appended(content.bytes, bytes.subarray(0, freeBytes))
+    if (bytes.length > freeBytes) throw new Error('ENOSPC: no space left on device')
+    return null
   }
 
-  get usedBytes(): number {
-    return this.files.values().reduce((sum, { bytes }) => sum + bytes.length, 0)
-  }
-
-  rename(from: string, to: string, done: DiskDone): void {
-    this.#clock.after(DELAY_MS, () => {
-      const content = this.files.get(from)
-      if (this.#isOff || content === undefined) return
-      this.files.delete(from)
-      this.files.set(to, content)
-      done(null)
-    })
-  }
-
-  remove(name: string): void {
-    this.files.delete(name)
-  }
-
-  removeSoon(name: string): void {
-    this.remove(name)
+  #call<T>(call: string, ms: number, done: DiskResult<T>, act: () => T): void {
+    const fault = this.fault(++this.callsTotal, call)
+    const attempt = (): T | Error => {
+      try {
+        return fault instanceof Error ? fault : act()
+      } catch (error) {
+        return error as Error
+      }
+    }
+    const delayMs = ms + (fault instanceof Error ? 0 : fault)
+    if (delayMs === 0) done(attempt())
+    else this.#clock.after(delayMs, () => this.#isOff || done(attempt()))
   }
 }
 

@@ -36,7 +36,7 @@ export class Disks {
       owner: ownerOf(instance),
       store,
       sync: this.#sync,
-      ...this.recover(instance, disk),
+      recovered: this.recover(instance, disk),
     })
     store.log = log
     node.restored()
@@ -47,7 +47,7 @@ export class Disks {
   recover(instance: Instance, disk: FakeDisk): Recovered {
     const steps = new Recovery(instance.node.store, instance.clock).steps(disk, ownerOf(instance))
     let step = steps.next()
-    while (!step.done) step = steps.next()
+    for (; !step.done; step = steps.next()) step.value(() => {})
     return step.value
   }
 

@@ -52,6 +52,7 @@ export class FakeCache implements Cache {
   readonly cluster: Cluster = {
     alone: true,
     others: [],
+    sync: (done) => done(null),
     turnMs: 0,
     ask: (_members, _call, _question, done) => done(null, []),
     answer: () => {},

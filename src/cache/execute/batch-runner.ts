@@ -14,6 +14,7 @@ import { slotOf } from '../../model/slot.ts'
 import type { Context } from '../context.ts'
 import type { Counters } from '../counters.ts'
 import { IS_OPERATION, type OnOutcome, Op, type Operation, type OperationBatch } from '../operation.ts'
+import { DiskWait } from './disk-wait.ts'
 import type { LargeWrites } from './large-writes.ts'
 import type { OperationCheck } from './operation-check.ts'
 import type { OperationRunner } from './operation-runner.ts'
@@ -39,6 +40,7 @@ const LONG_BYTES = 4096
 export class BatchRunner {
   readonly #context: Context
   readonly #largeWrites: LargeWrites
+  readonly #disk: DiskWait
   readonly #operations: OperationRunner
   readonly #check: OperationCheck
   readonly #counters: Counters
@@ -56,6 +58,7 @@ export class BatchRunner {
   ) {
     this.#context = context
     this.#largeWrites = largeWrites
+    this.#disk = new DiskWait(context.store)
     this.#operations = operations
     this.#check = check
     this.#counters = counters
@@ -74,7 +77,7 @@ export class BatchRunner {
       !ownership.isPrimary(slotOf(batch.buffer, batch.keyStart[0] as number, batch.keyEnd[0] as number))
     )
       return 0
-    const mayWrite = !ownership.refusesWrites
+    const mayWrite = !ownership.refusesWrites && !this.#disk.isOn
     const nowMs = this.#context.hybrid.physicalMs()
     const found = this.#found
     this.#written.writer = this.#context.name()
@@ -132,6 +135,7 @@ export class BatchRunner {
     const operation = batch.operations[i] as Operation
     const { code } = operation
     if (this.#check.refusalOf(operation) !== null || !this.#largeWrites.mayBegin(operation.bytes)) return -1
+    if (this.#disk.delays(operation)) return -1
     const operations = this.#operations
     const slot = batch.slot[i] as number
     const { found, handle } = operations.state

@@ -1,5 +1,6 @@
 /**
- * Executes operations at the primary of their slot, and waits for the requested acknowledgement.
+ * Executes operations at the primary of their slot, and waits for the requested acknowledgement
+ * and for the disk.
  *
  * If no replica could acknowledge a write, it is rejected before it is executed. If the
  * acknowledgement does not arrive in time, the write stays, and the error says so.
@@ -9,6 +10,7 @@ import { CacheError, type Done, ERRORS, type ErrorCode } from '../../model/error
 import type { Timing } from '../../model/timing.ts'
 import { AckMode, copyOutcome, type OnOutcome, Op, type Operation, type Outcome, operationRow } from '../operation.ts'
 import type { SlotOwnership } from '../ownership.ts'
+import type { DiskWait } from './disk-wait.ts'
 import { writesRefused } from './operation-check.ts'
 import type { Effect, OperationRunner } from './operation-runner.ts'
 
@@ -20,8 +22,10 @@ const LEASE_CONFIRM_MS = 500
 export class Executor {
   readonly #operations: OperationRunner
   readonly #ownership: SlotOwnership
+  readonly #disk: DiskWait
 
-  constructor(operations: OperationRunner, ownership: SlotOwnership) {
+  constructor(operations: OperationRunner, ownership: SlotOwnership, disk: DiskWait) {
+    this.#disk = disk
     this.#operations = operations
     this.#ownership = ownership
   }
@@ -33,7 +37,8 @@ export class Executor {
       done(writesRefused(), null)
       return
     }
-    if (operation.ack === AckMode.Local || !writes) {
+    const needsDisk = this.#disk.delays(operation)
+    if ((operation.ack === AckMode.Local && !needsDisk) || !writes) {
       reportOutcome(this.#operations.run(operation, slot), done)
       return
     }
@@ -46,7 +51,7 @@ export class Executor {
       saved = copyOutcome(this.#operations.run(operation, slot))
       return { asked: saved.error === null, wrote: saved.written }
     }
-    this.#confirmed(run, slot, operation.ack, confirmMs, operation.timing, (error) => {
+    this.#confirmed(run, slot, operation.ack, needsDisk, confirmMs, operation.timing, (error) => {
       if (error === null) reportOutcome(saved, done)
       else done(error, null)
     })
@@ -84,6 +89,7 @@ export class Executor {
         () => this.#operations.runAll(list, each),
         slot,
         strongestAck(list),
+        this.#disk.isOn && list.some((operation) => this.#disk.delays(operation)),
         confirmMs,
         list[0]?.timing ?? null,
         done,
@@ -103,7 +109,7 @@ export class Executor {
       run(this.#operations)
       return { asked: true, wrote: true }
     }
-    this.#confirmed(runWithOperations, slot, ack, confirmMs, timing, done)
+    this.#confirmed(runWithOperations, slot, ack, 'if changed', confirmMs, timing, done)
   }
 
   /** Calls `run`, unless no replica could acknowledge its writes, and waits for them. */
@@ -111,6 +117,7 @@ export class Executor {
     run: () => Effect,
     slot: number,
     ack: AckMode,
+    needsDisk: boolean | 'if changed',
     confirmMs: number,
     timing: Timing | null,
     done: Finished,
@@ -119,13 +126,16 @@ export class Executor {
       done(noReplicas())
       return
     }
+    const { changes } = this.#disk
     const { asked, wrote } = run()
+    const waitsForDisk = needsDisk === 'if changed' ? this.#disk.changes > changes : needsDisk && asked
+    const finished = waitsForDisk ? this.#disk.join(confirmMs, done) : done
     if (ack === AckMode.Local || !asked) {
-      done(null)
+      finished(null)
       return
     }
     timing?.enter('replicate')
-    this.#confirm(slot, ack, wrote, confirmMs, done)
+    this.#confirm(slot, ack, wrote, confirmMs, finished)
   }
 
   /**

@@ -15,6 +15,7 @@ import { CacheError } from '../../model/errors.ts'
 import { slotOf } from '../../model/slot.ts'
 import { leaseKey } from '../../model/stored-key.ts'
 import type { Context } from '../context.ts'
+import { DiskWait } from '../execute/disk-wait.ts'
 import { notConfirmed, unchangedError } from '../execute/executor.ts'
 import { AckMode } from '../operation.ts'
 import {
@@ -49,6 +50,7 @@ interface Lock {
 
 export class SlotLocks {
   readonly #context: Context
+  readonly #disk: DiskWait
   /** By member and number. */
   readonly #locks = new Map<string, Lock>()
   readonly #onUnlocked: () => void
@@ -58,6 +60,7 @@ export class SlotLocks {
   /** `onUnlocked`: requests for the slots may be executed again. */
   constructor(context: Context, onUnlocked: () => void) {
     this.#context = context
+    this.#disk = new DiskWait(context.store)
     this.#onUnlocked = onUnlocked
     this.#retryLater = coalesced(context.clock, LOCK_RETRY_MS, () => this.#retry())
     const calls = new MemberCalls(context.calls)
@@ -184,8 +187,10 @@ export class SlotLocks {
     else {
       const confirm = (slot: number, done: (confirmed: boolean) => void): void =>
         ownership.waitForAck(slot, ack === AckMode.All, ackMs, done)
+      const reply = (error: CacheError | null): void => respond(error ?? undefined)
+      const finished = written.size > 0 ? this.#disk.join(ackMs, reply) : reply
       gather(ack === AckMode.Local ? [] : [...written], confirm, (all) =>
-        respond(all.includes(false) ? notConfirmed() : undefined),
+        finished(all.includes(false) ? notConfirmed() : null),
       )
     }
   }

@@ -5,7 +5,8 @@
  * An operation is executed if this member is primary of its slot. Consecutive reads and writes
  * without options are looked up together, like those of a client. Operations that would have to
  * wait are returned for a single request, and so are the remaining ones when the response has
- * reached its maximum size.
+ * reached its maximum size. A write that waits for the disk is returned with the later operations
+ * on its slot, so that it delays no other request of the batch.
  */
 
 import { ByteReader, ByteWriter, MalformedError } from '../../lib/bytes.ts'
@@ -14,6 +15,7 @@ import type { Done } from '../../model/errors.ts'
 import type { Context } from '../context.ts'
 import type { Counters } from '../counters.ts'
 import type { BatchRunner } from '../execute/batch-runner.ts'
+import { DiskWait } from '../execute/disk-wait.ts'
 import type { Executor } from '../execute/executor.ts'
 import { AckMode, errorOfForwarded, Operation, OperationBatch, type Outcome } from '../operation.ts'
 import { MAX_BATCH_RESPONSE_BYTES } from '../options.ts'
@@ -35,6 +37,9 @@ export class BatchServer {
   readonly #run = new OperationBatch()
   /** Number of the next operations to execute one by one. */
   #single = 0
+  readonly #disk: DiskWait
+  /** The slots of this batch with a write that was returned because of the disk. */
+  readonly #heldSlots = new Set<number>()
   readonly #counters: Counters
   readonly #done: Done<Outcome> = (error, outcome) => {
     if (error !== null) writeError(this.#response, error)
@@ -50,6 +55,7 @@ export class BatchServer {
     this.#runs = runs
     this.#context = context
     this.#executor = executor
+    this.#disk = new DiskWait(context.store)
     context.calls.handle(CallKind.Batch, (_from, body, respond) => {
       if (respond !== null) this.#serve(body, respond)
     })
@@ -58,13 +64,8 @@ export class BatchServer {
   #serve(body: Buffer, respond: (response: Buffer) => void): void {
     const response = this.#response
     response.reset()
-    const { log } = this.#context.store
-    log?.deferCommits()
-    try {
-      this.#execute(new ByteReader(body))
-    } finally {
-      log?.commitDeferred()
-    }
+    if (this.#heldSlots.size > 0) this.#heldSlots.clear()
+    this.#execute(new ByteReader(body))
     respond(response.view())
     if (response.capacity > KEPT_BYTES) {
       this.#response = new ByteWriter(MAX_BATCH_RESPONSE_BYTES / 8)
@@ -78,7 +79,7 @@ export class BatchServer {
     this.#single = 0
     let left = count
     while (left > 0) {
-      if (this.#single === 0) {
+      if (this.#single === 0 && this.#heldSlots.size === 0) {
         left -= this.#runOf(reader, left)
         continue
       }
@@ -121,12 +122,14 @@ export class BatchServer {
       return
     }
     const admission = ownership.admission(slot)
+    if (this.#disk.delays(operation)) this.#heldSlots.add(slot)
     if (admission === 'forward') {
       this.#counters.refusedTotal++
       KNOWN_TERM.write(response.u8(ResponseStatus.Refused), ownership.term(slot))
     } else if (
       admission !== 'execute' ||
       operation.ack !== AckMode.Local ||
+      (this.#heldSlots.size > 0 && this.#heldSlots.has(slot)) ||
       response.length > MAX_BATCH_RESPONSE_BYTES
     ) {
       response.u8(ResponseStatus.RetrySingle)

@@ -14,9 +14,10 @@ import { hashTags, MAX_TAGS, type TagRule } from '../../model/tags.ts'
 import { compareStamps, laterStamp, MAX_COUNTER, type Stamp } from '../../model/version.ts'
 import type { Cluster, DatabaseSize, FlushResult, Subscriber } from '../cache.ts'
 import type { Context } from '../context.ts'
+import { DiskWait } from '../execute/disk-wait.ts'
 import { writesRefused } from '../execute/operation-check.ts'
 import { FLUSH_MARGIN_MS } from '../operation.ts'
-import { ASK_MS, COUNT_STEPS, PUBLISH_RETRY_MS } from '../options.ts'
+import { ASK_MS, CONFIRM_SHARE, COUNT_STEPS, PUBLISH_RETRY_MS } from '../options.ts'
 import { CLOCK, COUNT, FLUSH, INVALIDATE, INVALIDATE_TAGS, PUBLISH, RANDOM_KEY, SIZE } from './call-table.ts'
 import type { FanOut, MemberResponse, Question } from './fan-out.ts'
 import { type Call, gather, MemberCalls } from './member-calls.ts'
@@ -34,6 +35,7 @@ type Sizes = readonly DatabaseSize[]
 export class ClusterCommands implements Cluster {
   readonly #context: Context
   readonly #fanOut: FanOut
+  readonly #disk: DiskWait
   readonly #subscribers = new Set<Subscriber>()
   readonly #calls: MemberCalls
   readonly #replicaCount: ReplicaCount
@@ -48,16 +50,31 @@ export class ClusterCommands implements Cluster {
     const calls = new MemberCalls(context.calls)
     this.#context = context
     this.#fanOut = fanOut
+    this.#disk = new DiskWait(context.store)
     this.#calls = calls
     this.#replicaCount = new ReplicaCount(context)
     this.#sizes = fanOut.serve(SIZE, (_query, done) => done(this.sizesHere()))
     this.#randomKeyOf = fanOut.serve(RANDOM_KEY, (database, done) => this.#randomKeyHere(database, done))
     this.#countOf = fanOut.serve(COUNT, (query, done) => this.#countHere(query, done))
     calls.handle(CLOCK, (asked, respond) => respond(this.#clockHere(asked)))
-    calls.handle(FLUSH, ({ stamp, database }, respond) => respond(this.#flushHere(stamp, database)))
-    calls.handle(INVALIDATE, (rule, respond) => respond(ownership.invalidate(rule)))
-    calls.handle(INVALIDATE_TAGS, ({ latest, rules }, respond) => respond(this.#invalidateTagsHere(latest, rules)))
+    this.#handleChange(FLUSH, ({ stamp, database }) => this.#flushHere(stamp, database))
+    this.#handleChange(INVALIDATE, (rule) => ownership.invalidate(rule))
+    this.#handleChange(INVALIDATE_TAGS, ({ latest, rules }) => this.#invalidateTagsHere(latest, rules))
     calls.handle(PUBLISH, ({ channel, message }, respond) => respond(this.#deliver(channel, message)))
+  }
+
+  /** Without a response, the caller reports this member as unreached. */
+  #handleChange<Request>(call: Call<Request, void>, change: (request: Request) => void): void {
+    this.#calls.handle(call, (request, respond) => {
+      change(request)
+      this.#disk.join(ASK_MS, (error) => {
+        if (error === null) respond()
+      })(null)
+    })
+  }
+
+  sync(done: (error: CacheError | null) => void): void {
+    this.#disk.join(this.#context.forwardTimeoutMs * CONFIRM_SHARE, done)(null)
   }
 
   /**
@@ -202,7 +219,8 @@ export class ClusterCommands implements Cluster {
   ): void {
     const names = this.#context.ownership.otherMembers()
     this.#calls.callAll(names, call, request, ASK_MS, (told) => {
-      done(null, { unreached: [...new Set([...unreached, ...names.filter((name) => !told.has(name))])] })
+      const result = { unreached: [...new Set([...unreached, ...names.filter((name) => !told.has(name))])] }
+      this.sync((error) => (error === null ? done(null, result) : done(error, null)))
     })
   }
 

@@ -368,7 +368,6 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   take(buffer: Buffer, end: number): boolean {
     const socket = this.#socket
     if (this.#state === 'closed' || socket.destroyed) return true
-    this.#context.server.snapshots?.commitDeferred()
     this.#context.counters.bytesOut += end
     const isFree = end > SLAB_BYTES ? this.#writeLarge(buffer, end) : this.#write(buffer, end)
     if (this.#unsentBytes > 0) {
@@ -473,17 +472,14 @@ export class Connection implements SessionControl, Receiver, ReplySink, Output, 
   #work(byClient: boolean = false, continues: boolean = false): void {
     if (this.#working || this.#state === 'closed') return
     this.#working = true
-    const { commandStats, server } = this.#context
+    const { commandStats } = this.#context
     const measured = commandStats.begin()
     if (byClient) this.session.lastActiveMs = commandStats.startedMs
     if (!continues) this.#timeSlice.begin()
-    server.snapshots?.deferCommits()
     try {
       this.#execute()
     } catch (error) {
       this.session.barrier.fail(error)
-    } finally {
-      server.snapshots?.commitDeferred()
     }
     if (measured) commandStats.end()
     this.#closeIfDone()

@@ -143,10 +143,7 @@ export class Replicas {
    */
   write(entry: Entry, slot: number, handle?: EntryHandle, delta?: Delta): ApplyResult {
     const outcome = this.#context.store.apply(entry, this.#context.hybrid.physicalMs(), slot, handle, delta)
-    if (outcome === 'applied') {
-      this.append(entry, slot, delta)
-      this.#context.store.log?.commit()
-    }
+    if (outcome === 'applied') this.append(entry, slot, delta)
     return outcome
   }
 

@@ -11,7 +11,7 @@ export function registerPersistenceMetrics(metrics: Metrics, persistence: Persis
   gauge('behind_bytes', 'Size of the changes that wait for the disk.', ({ behindBytes }) => behindBytes)
   gauge('log_bytes', 'Size of the log since the last snapshot.', ({ logBytes }) => logBytes)
   gauge('snapshot_bytes', 'Size of the last snapshot.', ({ snapshotBytes }) => snapshotBytes)
-  gauge('free_bytes', 'Free space of the volume.', () => persistence?.freeBytes ?? 0)
+  gauge('free_bytes', 'Free space of the volume.', ({ freeBytes }) => freeBytes)
   counter('snapshots_total', 'Snapshots written.', ({ snapshotsTotal }) => snapshotsTotal)
   counter(
     'failures_total',

@@ -1,6 +1,7 @@
 /** Remote requests: which requests may be repeated, transactions, and invalid requests. */
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { DiskWait } from '../../../src/cache/execute/disk-wait.ts'
 import { Executor } from '../../../src/cache/execute/executor.ts'
 import { OperationRunner } from '../../../src/cache/execute/operation-runner.ts'
 import { Condition, ExpiryMode, Flag, Op, type Operation } from '../../../src/cache/operation.ts'
@@ -362,7 +363,7 @@ test('a malformed response reports no results before it throws', () => {
   const told: number[] = []
   const [first, second] = [encodedOutcome(0), encodedOutcome(1)]
   const body = Buffer.concat([Buffer.from([ResponseStatus.Done, 0, 0, 0, 3]), first, second])
-  const operations = new Executor(new OperationRunner(a.store, a, a.hybrid, () => 'a', MIB), a)
+  const operations = new Executor(new OperationRunner(a.store, a, a.hybrid, () => 'a', MIB), a, new DiskWait(a.store))
   const request = transactionRequest(
     [getOf('k'), getOf('k'), getOf('k')],
     SLOT,

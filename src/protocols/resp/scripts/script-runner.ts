@@ -6,7 +6,7 @@
  * key, and each of its calls is a request of its own.
  */
 import type { Cache, Execute } from '../../../cache/cache.ts'
-import { Op } from '../../../cache/operation.ts'
+import { Op, type Operation, type Requester } from '../../../cache/operation.ts'
 import { ByteReader, ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
 import type { Logger } from '../../../lib/logger.ts'
 import { slotOfClientKey } from '../../../model/slot.ts'
@@ -58,6 +58,27 @@ interface Context {
   readonly readOnly: boolean
   /** `null`: each command is a request of its own. */
   readonly atomic: Atomic | null
+  readonly writer?: ScriptWriter
+}
+
+/** The requester of the writes of a script without keys, which waits for the disk at its end. */
+class ScriptWriter implements Requester {
+  readonly syncsLater = true
+  hasWritten = false
+  readonly #session: Session
+
+  constructor(session: Session) {
+    this.#session = session
+  }
+
+  get gone(): boolean {
+    return this.#session.gone
+  }
+
+  adopt(operation: Operation): void {
+    this.hasWritten = true
+    operation.requester = this
+  }
 }
 
 const SHA_LENGTH = 40
@@ -168,8 +189,13 @@ export class ScriptRunner implements Scripts {
       session.writtenSlots = null
     }
     if (keys.length === 0) {
-      const client = this.#clientOf({ session, readOnly, atomic: null })
-      engine.start(input, client).then(done, (error: unknown) => done(this.#failure(error)))
+      const writer = new ScriptWriter(session)
+      const client = this.#clientOf({ session, readOnly, atomic: null, writer })
+      const finish = (reply: Buffer): void => {
+        if (writer.hasWritten) cache.cluster.sync((error) => done(error === null ? reply : this.#failure(error)))
+        else done(reply)
+      }
+      engine.start(input, client).then(finish, (error: unknown) => finish(this.#failure(error)))
       return
     }
     let reply = NO_BYTES
@@ -268,7 +294,7 @@ export class ScriptRunner implements Scripts {
 
   /** Executes a command. `done` gets its reply, during this call or later. */
   #command(
-    { session, readOnly, atomic }: Context,
+    { session, readOnly, atomic, writer: scriptWriter }: Context,
     args: Arguments,
     reply: CommandReply,
     done: (reply: Buffer) => void,
@@ -300,7 +326,10 @@ export class ScriptRunner implements Scripts {
           clock: session.clock,
           severalSlots: true,
           isExec: false,
-          adapt: (operation) => adaptTo(session, operation, command.writes, cache),
+          adapt: (operation) => {
+            adaptTo(session, operation, command.writes, cache)
+            if (command.writes) scriptWriter?.adopt(operation)
+          },
           gone: () => false,
           maxReplyBytes,
           atomic: this.#options.atomic,

@@ -9,7 +9,6 @@ import type { AccessControl, LoggedClient, User } from '../../../access/index.ts
 import type { Cache } from '../../../cache/cache.ts'
 import { AckMode, type Requester } from '../../../cache/operation.ts'
 import type { Clock } from '../../../lib/clock.ts'
-import type { StoreLog } from '../../../model/store-log.ts'
 import { Timing } from '../../../model/timing.ts'
 import { FaultBarrier } from '../../requests/fault-barrier.ts'
 import type { LeaseReads } from '../../requests/lease-reads.ts'
@@ -128,9 +127,9 @@ export interface Scripts {
   flush(done: () => void): void
 }
 
-/** The data on disk: BGSAVE, LASTSAVE, and one sync for all writes of a pipeline. */
-export interface Snapshots extends Pick<StoreLog, 'deferCommits' | 'commitDeferred'> {
-  /** Returns false if a snapshot is being written, or the disk fails. */
+/** The data on disk: BGSAVE and LASTSAVE. */
+export interface Snapshots {
+  /** Returns false if a snapshot is being written. */
   beginSnapshot(): boolean
   /** `snapshotMs`: when the last snapshot was complete, in ms since 1970. */
   stats(): { readonly snapshotMs: number; readonly hasFailed: boolean }

@@ -151,7 +151,7 @@ function save({ args, session, reply }: Call): void {
   const { snapshots } = session.server
   if (snapshots === null) throw new ReplyError(NO_PERSISTENCE)
   const begins = snapshots.beginSnapshot()
-  if (!begins && snapshots.stats().hasFailed) throw new ReplyError('ERR changes are not written to disk: see the log')
+  if (snapshots.stats().hasFailed) throw new ReplyError('ERR changes are not written to disk: see the log')
   if (!begins && !args.is(1, 'SCHEDULE')) throw new ReplyError('ERR Background save already in progress')
   reply.simple(args.is(0, 'BGSAVE') ? 'Background saving started' : 'Background append only file rewriting started')
 }

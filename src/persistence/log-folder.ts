@@ -1,0 +1,123 @@
+/**
+ * Log folder: the files beside the current log and snapshot. It marks gaps, removes files that a
+ * snapshot has replaced, and measures the free space. Its tasks run one after the other, and a
+ * stalled disk lets at most one of each kind wait.
+ */
+import { NO_BYTES } from '../lib/bytes.ts'
+import type { Logger } from '../lib/logger.ts'
+import type { Disk, FileSizes } from './disk.ts'
+import { anyNumberOf, generationOf, KEPT, numberOf } from './file-names.ts'
+
+type Task = (done: () => void) => void
+
+export class LogFolder {
+  /** The last measurement. */
+  freeBytes = 0
+  readonly #disk: Disk
+  readonly #logger: Logger
+  readonly #kept: ReadonlySet<string>
+  /** By kind. The first one is in progress. */
+  readonly #tasks = new Map<string, Task>()
+  #markedGap = -1
+  #isAbandoned = false
+  #isClosed = false
+
+  /** `kept`: files that are renamed instead of removed. */
+  constructor(disk: Disk, logger: Logger, kept: ReadonlySet<string>) {
+    this.#disk = disk
+    this.#logger = logger
+    this.#kept = kept
+  }
+
+  measure(): void {
+    this.#add('measure', (done) => this.#measure(done))
+  }
+
+  /** Notes that changes are missing after this log. The file is empty, so it needs no space. */
+  markGap(number: number): void {
+    if (this.#markedGap === number) return
+    this.#add(`gap ${number}`, (done) =>
+      this.#disk.create(`gap-${number}`, NO_BYTES, (file) => {
+        if (!(file instanceof Error)) file.close()
+        if (!(file instanceof Error) || ('code' in file && file.code === 'EEXIST')) this.#markedGap = number
+        done()
+      }),
+    )
+  }
+
+  /** The snapshot with this number is complete. */
+  removeBelow(number: number): void {
+    const isReplaced = (name: string): boolean => generationOf(name) >= 0 && generationOf(name) < number
+    const remove = (name: string, done: () => void): void =>
+      this.#kept.has(name) ? this.#disk.rename(name, name + KEPT, done) : this.#disk.remove(name, done)
+    this.#add(`remove ${number}`, (done) =>
+      this.#list((sizes) => this.#each([...sizes.keys()].filter(isReplaced), remove, done)),
+    )
+  }
+
+  /**
+   * For outdated files only. Removes them if they leave no room for a snapshot of this size. The
+   * marks stay, in case a file cannot be removed.
+   */
+  makeRoom(bytes: number, then: () => void): void {
+    const remove = (sizes: FileSizes, done: () => void): void => {
+      const files = [...sizes.keys()].filter((name) => anyNumberOf(name) >= 0 && numberOf(name, 'gap') < 0)
+      const usedBytes = files.reduce((sum, name) => sum + (sizes.get(name) as number), 0)
+      const missingBytes = bytes - this.freeBytes
+      const helps = missingBytes > 0 && missingBytes <= usedBytes
+      const message = 'the volume is full: deleting the outdated files to make room for a snapshot'
+      if (helps) this.#logger.warn({ missingBytes, files }, message)
+      this.#each(helps ? files : [], (name, removed) => this.#disk.remove(name, removed), done)
+    }
+    this.#add('room', (done) => {
+      const finish = (): void => {
+        done()
+        if (!this.#isAbandoned) then()
+      }
+      this.#measure((isMeasured) => (isMeasured ? this.#list((sizes) => remove(sizes, finish)) : finish()))
+    })
+  }
+
+  /** Changes no more files. */
+  abandon(): void {
+    this.#isAbandoned = true
+  }
+
+  /** Calls `closed` after the tasks so far, and accepts no others. */
+  close(closed: () => void): void {
+    this.#add('close', closed)
+    this.#isClosed = true
+  }
+
+  #add(kind: string, task: Task): void {
+    if (this.#isClosed || this.#tasks.has(kind) || (this.#isAbandoned && kind !== 'close')) return
+    this.#tasks.set(kind, task)
+    if (this.#tasks.size === 1) this.#runFirst()
+  }
+
+  #runFirst(): void {
+    const [first] = this.#tasks
+    first?.[1](() => {
+      this.#tasks.delete(first[0])
+      this.#runFirst()
+    })
+  }
+
+  #measure(done: (isMeasured: boolean) => void): void {
+    this.#disk.freeBytes((bytes) => {
+      if (!(bytes instanceof Error)) this.freeBytes = bytes
+      done(!(bytes instanceof Error))
+    })
+  }
+
+  /** Without a list, the files stay until the next snapshot. */
+  #list(done: (sizes: FileSizes) => void): void {
+    this.#disk.list((sizes) => done(sizes instanceof Error ? new Map() : sizes))
+  }
+
+  #each(names: readonly string[], act: (name: string, done: () => void) => void, done: () => void): void {
+    const [name, ...others] = names
+    if (name === undefined || this.#isAbandoned) done()
+    else act(name, () => this.#each(others, act, done))
+  }
+}

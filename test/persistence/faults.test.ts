@@ -1,0 +1,208 @@
+/** Persistence: each call of the disk fails or stalls in turn, and files are damaged anywhere. */
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
+import type { SyncMode } from '../../src/persistence/disk-log.ts'
+import { FakeClock } from '../support/fake-clock.ts'
+import { rounds } from '../support/rounds.ts'
+import { FakeDisk } from './fake-disk.ts'
+import { Process, storeOf } from './process.ts'
+
+const test = suite('persistence: faults')
+const KEYS = ['a', 'b', 'c', 'd', 'e', 'f']
+const EIO = new Error('EIO: i/o error')
+
+/** What happens from call `first` on. A full volume still takes empty files. */
+const FAULTS: Record<string, (first: number) => FakeDisk['fault']> = {
+  'one error': (first) => (number) => (number === first ? EIO : 0),
+  'one stall': (first) => (number) => (number === first ? 15_000 : 0),
+  'a full volume': (first) => (number, call) => (number >= first && /^(write|create [ls])/.test(call) ? EIO : 0),
+  'a broken disk': (first) => (number) => (number >= first ? EIO : 0),
+}
+
+function start(files?: FakeDisk['files'], sync?: SyncMode): Promise<Process> {
+  const clock = new FakeClock()
+  return Process.start(clock, new FakeDisk(clock, files), sync, storeOf(2 ** 23))
+}
+
+function versions(process: Process): number[] {
+  return KEYS.map((key) => process.versionOf(key))
+}
+
+/** Writes and deletes, with a snapshot in between. Returns the confirmed versions by key. */
+function work(process: Process, seed: number, firstMs: number): number[] {
+  const random = new SeededRandom(seed)
+  const confirmed = versions(process)
+  for (let ms = firstMs; ms < firstMs + 12; ms++) {
+    const index = randomBelow(random, KEYS.length)
+    process.write(KEYS[index] as string, random.next() < 0.3 ? null : `value ${ms}`, ms)
+    if (process.log.syncsWrites)
+      process.log.whenSynced(5000, (isSynced) => {
+        if (isSynced) confirmed[index] = ms
+      })
+    if (ms === firstMs + 6) process.log.rewrite()
+    process.clock.advance(randomBelow(random, 300))
+  }
+  return confirmed
+}
+
+/** The files of a process that has written every key and stopped. */
+async function usedFiles(): Promise<FakeDisk['files']> {
+  const process = await start()
+  for (const key of KEYS) process.write(key, 'old', 1)
+  process.clock.advance(1000)
+  work(process, 1, 2)
+  assert.ok(process.stop())
+  return process.disk.files
+}
+
+/** Runs `check` for each fault at each call that follows a start. */
+async function eachFault(
+  sync: SyncMode,
+  check: (process: Process, confirmed: number[], fault: string, label: string) => Promise<void>,
+): Promise<void> {
+  const files = await usedFiles()
+  for (let seed = 1; seed <= rounds(1, 5); seed++) {
+    const clock = new FakeClock()
+    const plain = await start(files, sync)
+    const firstCall = plain.disk.callsTotal - 1
+    work(plain, seed, 100)
+    plain.stop()
+    for (const [fault, faultAt] of Object.entries(FAULTS)) {
+      for (let call = firstCall; call <= plain.disk.callsTotal; call++) {
+        const disk = new FakeDisk(clock, files)
+        disk.fault = faultAt(call)
+        const process = await Process.start(clock, disk, sync, storeOf(2 ** 23))
+        await check(process, work(process, seed, 100), fault, `${sync}, seed ${seed}: ${fault} at call ${call}`)
+      }
+    }
+  }
+}
+
+/** Each key has its last version, or is unknown. */
+function assertNothingOutdated(after: Process, last: readonly number[], label: string): void {
+  for (const [i, version] of versions(after).entries()) assert.ok(version === 0 || version === last[i], label)
+}
+
+test('a stop saves everything or says that it has not, and outdated files are not loaded', async () => {
+  for (const sync of ['everysec', 'no'] as const) {
+    await eachFault(sync, async (process, _confirmed, fault, label) => {
+      const isComplete = process.stop()
+      const after = await start(process.disk.files)
+      if (fault.startsWith('one')) assert.ok(isComplete, `${label}: the disk works again`)
+      if (isComplete) assert.equal(versions(after), versions(process), label)
+      else if (fault === 'a full volume') assertNothingOutdated(after, versions(process), label)
+    })
+  }
+})
+
+test('after a crash while the disk fails, no outdated value is loaded, and the files are kept', async () => {
+  await eachFault('everysec', async (process, _confirmed, fault, label) => {
+    process.clock.advance(fault === 'one stall' ? 18_000 : 2100)
+    const { files } = process.disk.afterPowerCut(process.clock, new SeededRandom(1))
+    if (fault === 'a broken disk') return
+    const after = await start(files)
+    assertNothingOutdated(after, versions(process), label)
+    if (!after.recovered.hadGap) assert.equal(versions(after), versions(process), label)
+    after.clock.advance(1000)
+    assert.is(
+      [...after.disk.files.keys()].some((name) => name.endsWith('.kept')),
+      after.recovered.hadGap,
+      label,
+    )
+  })
+})
+
+test('with always, no fault loses a confirmed write', async () => {
+  await eachFault('always', async (process, confirmed, _fault, label) => {
+    const after = await start(process.disk.afterPowerCut(process.clock, new SeededRandom(1)).files)
+    for (const [i, version] of versions(after).entries()) assert.ok(version >= (confirmed[i] as number), label)
+  })
+})
+
+test('with always, writes are confirmed again when the disk works again', async () => {
+  await eachFault('always', async (process, _confirmed, fault, label) => {
+    if (!fault.startsWith('one')) return
+    process.clock.advance(40_000)
+    const answers: boolean[] = []
+    process.log.whenSynced(20_000, (isSynced) => answers.push(isSynced))
+    process.clock.advance(20_000)
+    assert.equal(answers, [true], label)
+  })
+})
+
+test('a start that cannot read a file fails, and changes nothing', async () => {
+  const files = await usedFiles()
+  const { callsTotal } = (await start(files)).disk
+  for (let call = 1; call <= callsTotal - 2; call++) {
+    const clock = new FakeClock()
+    const disk = new FakeDisk(clock, files)
+    disk.fault = (number) => (number === call ? EIO : 0)
+    assert.is(await Process.start(clock, disk, 'everysec', storeOf(2 ** 23)).catch((error: Error) => error), EIO)
+    clock.advance(5000)
+    assert.equal([...disk.files.keys()], [...files.keys()])
+  }
+})
+
+test('a changed byte anywhere brings no outdated value back, and the damaged file is kept', async () => {
+  const files = await usedFiles()
+  const last = versions(await start(files))
+  for (const [name, { bytes }] of files) {
+    for (let at = 0; at < bytes.length; at += rounds(3, 1)) {
+      const damaged = Buffer.from(bytes)
+      damaged[at] = (damaged[at] as number) ^ 0x10
+      const label = `${name} at ${at}`
+      const after = await start(new Map(files).set(name, { bytes: damaged, syncedBytes: 0 })).catch(() => null)
+      // A start may refuse a changed header. A longer last batch looks like one that was cut.
+      const lengthAt = at - bytes.lastIndexOf('JDKB') - 4
+      if (after === null || (lengthAt >= 0 && lengthAt < 4)) continue
+      assertNothingOutdated(after, last, label)
+      after.clock.advance(1000)
+      assert.equal(after.disk.files.get(`${name}.kept`)?.bytes, damaged, label)
+    }
+  }
+})
+
+test('a log that is cut at any byte loses only its end', async () => {
+  const files = await usedFiles()
+  const name = [...files.keys()].find((file) => file.startsWith('log')) as string
+  const bytes = files.get(name)?.bytes as Buffer
+  for (let length = 0; length < bytes.length; length++) {
+    for (const zeros of [0, 4096]) {
+      const cut = Buffer.concat([bytes.subarray(0, length), Buffer.alloc(zeros)])
+      const after = await start(new Map(files).set(name, { bytes: cut, syncedBytes: 0 })).catch(() => null)
+      // Zeros in a header name another format or member.
+      if (after === null && zeros > 0 && length < bytes.indexOf('JDKB')) continue
+      assert.equal([after?.recovered.hadGap, after && versions(after).includes(0)], [false, false], `${length} bytes`)
+    }
+  }
+})
+
+test('a stalled disk lets a limited amount of changes and calls wait', async () => {
+  const process = await start()
+  process.clock.advance(1000)
+  const { callsTotal } = process.disk
+  process.disk.fault = () => 3_600_000
+  for (let ms = 1; ms <= 200; ms++) {
+    process.write('hot', 'x'.repeat(500_000), ms)
+    process.clock.advance(1000)
+    assert.ok(process.log.stats().behindBytes < 66 * 2 ** 20)
+  }
+  assert.ok(process.disk.callsTotal - callsTotal <= 4)
+})
+
+test('a log that has lost its folder changes no file any more', async () => {
+  const files = await usedFiles()
+  for (let ms = 0; ms < 200; ms += 5) {
+    const process = await start(files)
+    process.write('a', 'v', 100)
+    process.clock.advance(ms)
+    process.log.abandon()
+    const { callsTotal } = process.disk
+    work(process, 1, 200)
+    process.clock.advance(30_000)
+    assert.equal([process.stop(), process.log.stats().hasFailed, process.disk.callsTotal], [false, true, callsTotal])
+  }
+})
+
+test.run()

@@ -1,0 +1,89 @@
+/** Recovery: random stores are loaded with random memory limits. */
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
+import type { EvictionPolicy } from '../../src/store/store.ts'
+import { FakeClock } from '../support/fake-clock.ts'
+import { rounds } from '../support/rounds.ts'
+import { FakeDisk } from './fake-disk.ts'
+import { Process, storeOf } from './process.ts'
+
+const test = suite('persistence: recovery and the memory limit')
+const MIB = 2 ** 20
+
+/** Fills a store that may not evict. Then it works as a queue, also during a snapshot. */
+async function fullQueue(seed: number, maxBytes: number): Promise<Process> {
+  const random = new SeededRandom(seed)
+  const clock = new FakeClock()
+  const process = await Process.start(clock, new FakeDisk(clock), 'no', storeOf(maxBytes, 'noeviction'))
+  const valueBytes = [30_000, 400, 3000][seed % 3] as number
+  let [first, next, ms] = [0, 0, 0]
+  const fill = (): void => {
+    while (process.tryWrite(`job:${next}`, 'x'.repeat(randomBelow(random, valueBytes)), ++ms)) next++
+  }
+  fill()
+  clock.advance(5000)
+  process.log.rewrite()
+  for (let step = 0, jobs = Math.ceil(next / 100); step < 150; step++) {
+    for (let i = 0; i < jobs; i++) process.write(`job:${first++}`, null, ++ms)
+    fill()
+    clock.advance(2)
+  }
+  clock.advance(5000)
+  assert.ok(process.stop())
+  return process
+}
+
+/** Returns the process or its error, and the most memory that its store has had. */
+async function restart({ disk }: Process, maxBytes: number, policy: EvictionPolicy) {
+  const clock = new FakeClock()
+  const store = storeOf(maxBytes, policy)
+  const copy = new FakeDisk(clock, disk.files)
+  let mostBytes = 0
+  copy.readBytes = 256 * 1024
+  copy.fault = () => {
+    mostBytes = Math.max(mostBytes, store.stats().allocatedBytes)
+    return 0
+  }
+  const after = await Process.start(clock, copy, 'no', store).catch((error: Error) => error)
+  clock.advance(5000)
+  return { after, mostBytes, files: [...copy.files.keys()] }
+}
+
+test('a full store that may not evict is loaded with its own limit, and refused with a much lower one', async () => {
+  for (let seed = 1; seed <= rounds(3, 12); seed++) {
+    const maxBytes = (8 + randomBelow(new SeededRandom(seed), 6)) * MIB
+    const before = await fullQueue(seed, maxBytes)
+    const same = await restart(before, maxBytes, 'noeviction')
+    if (same.after instanceof Error) throw same.after
+    assert.is(same.after.store.stats().entries, before.store.stats().entries, `seed ${seed}`)
+    assert.ok(same.mostBytes <= maxBytes + MIB, `seed ${seed}: ${same.mostBytes} bytes`)
+    const lower = await restart(before, maxBytes / 2, 'noeviction')
+    assert.match((lower.after as Error).message, /The files are unchanged: raise maxMemoryBytes/)
+    assert.equal(lower.files, [...before.disk.files.keys()])
+  }
+})
+
+test('a store that may evict never exceeds its limit, and counts what it has left out', async () => {
+  for (let seed = 1; seed <= rounds(3, 12); seed++) {
+    const before = await fullQueue(seed, 12 * MIB)
+    const maxBytes = (5 + randomBelow(new SeededRandom(seed), 6)) * MIB
+    const { after, mostBytes } = await restart(before, maxBytes, 'allkeys-lru')
+    if (after instanceof Error) throw after
+    assert.ok(mostBytes <= maxBytes, `seed ${seed}: ${mostBytes} bytes`)
+    assert.ok(after.recovered.evicted >= before.store.stats().entries - after.store.stats().entries)
+  }
+})
+
+test('entries that were deleted before the stop need no room', async () => {
+  const clock = new FakeClock()
+  const before = await Process.start(clock, new FakeDisk(clock), 'no', storeOf(64 * MIB, 'noeviction'))
+  clock.advance(1000)
+  for (let i = 0; i < 3000; i++) before.write(`k${i}`, 'x'.repeat(10_000), 1)
+  for (let i = 100; i < 3000; i++) before.write(`k${i}`, null, 2)
+  assert.ok(before.stop())
+  const { after } = await restart(before, 8 * MIB, 'noeviction')
+  assert.is((after as Process).store.stats().entries, 100)
+})
+
+test.run()
