@@ -6,7 +6,7 @@
  * again, but only by the same user: their memory has earlier values, which a fault of Lua could
  * show.
  */
-import { readFileSync } from 'node:fs'
+import { readFile } from 'node:fs/promises'
 import { NO_BYTES } from '../lib/bytes.ts'
 import type { Clock } from '../lib/clock.ts'
 import { garbage } from '../lib/garbage.ts'
@@ -21,6 +21,9 @@ import {
 } from './options.ts'
 import type { Script } from './script.ts'
 import { type ScriptClient, SlicedRun } from './sliced-run.ts'
+
+/** Read at the start, so that the first script does not wait for the disk. */
+const LUA_WASM = await readFile(new URL('./lua/lua.wasm', import.meta.url))
 
 export interface ScriptEngineOptions {
   readonly clock: Clock
@@ -174,7 +177,7 @@ export class ScriptEngine {
       this.#idleBytes -= instance.memoryBytes
       return instance
     }
-    this.#module ??= new WebAssembly.Module(readFileSync(new URL('./lua/lua.wasm', import.meta.url)))
+    this.#module ??= new WebAssembly.Module(LUA_WASM)
     const instance = new LuaInstance(this.#module, user, this.#version, randomBelow(this.#options.random, 2 ** 32))
     garbage.report(instance.memoryBytes)
     return instance

@@ -6,7 +6,7 @@
  * The kubelets write it at different times, so members use its keys at once, but accept others
  * without keys for five more minutes.
  */
-import { existsSync } from 'node:fs'
+import { stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { parseCertificate } from '../lib/certificate.ts'
 import type { Clock } from '../lib/clock.ts'
@@ -53,7 +53,7 @@ export class MemberKeys {
       const file = {
         name: 'member keys',
         paths: [memberKeysFile],
-        isOptional: existsSync(dirname(memberKeysFile)),
+        isOptional: (await stat(dirname(memberKeysFile)).catch(() => null)) !== null,
         parse: ([content = '']: readonly string[]) =>
           content === '' && keys === null ? null : SecretKeys.parseFile(content),
         changed: (changed: SecretKeys | null) => {

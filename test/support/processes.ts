@@ -34,7 +34,7 @@ export class Processes {
   readonly #flags: Readonly<Record<string, string | number>>
   readonly #children: ChildProcess[] = []
 
-  /** `flags` apply to every member. All members listen on `host`. */
+  /** `flags` apply to every member, with its name for `{name}`. All members listen on `host`. */
   constructor(
     names: readonly string[],
     flags: Readonly<Record<string, string | number>> = {},
@@ -90,7 +90,11 @@ export class Processes {
     }
     const child = spawn(
       process.execPath,
-      [...NODE_FLAGS, MAIN, ...Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)],
+      [
+        ...NODE_FLAGS,
+        MAIN,
+        ...Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`.replace('{name}', name)),
+      ],
       {
         stdio: ['ignore', 'inherit', 'inherit'],
       },
