@@ -19,6 +19,8 @@ import { BATCH_BYTES, BatchWriter, fileHeader, type Owner } from './records.ts'
 const PART = 'snapshot.part'
 /** Added in every turn. Higher: requests wait for longer. */
 const STEP_BYTES = 16 * 1024
+/** The most slots of a turn while the store reads hidden entries, which add no bytes. */
+const HIDDEN_SLOTS = 64
 /** A snapshot grows this many times as fast as the log. Lower: more disk space is needed. */
 const PACE = 4
 /** The snapshot pauses while this much waits for the disk. */
@@ -27,6 +29,7 @@ const MAX_WAITING_BYTES = 2 * 1024 * 1024
 export interface LoggedStore {
   readonly unit: AtomicUnit
   scanSlot(slot: number, from: number | null, visit: (entry: Entry) => boolean): number | null
+  readonly hasHiddenEntries: boolean
   stats(): { readonly bytes: number }
   readonly rules: Iterable<InvalidationRule>
   readonly tagRules: { after(number: number): readonly TagRule[] }
@@ -116,7 +119,8 @@ export class Snapshot {
       batch.entry(entry)
       return batch.bytes < bytes
     }
-    while (this.#slot < SLOT_COUNT && batch.bytes < bytes) {
+    const end = this.#parts.store.hasHiddenEntries ? Math.min(SLOT_COUNT, this.#slot + HIDDEN_SLOTS) : SLOT_COUNT
+    while (this.#slot < end && batch.bytes < bytes) {
       this.#position = this.#parts.store.scanSlot(this.#slot, this.#position, add)
       if (this.#position === null) this.#slot++
     }

@@ -45,6 +45,11 @@ export class InvalidationRules implements Rules {
     return rule !== null && isAtOrBelow(ms, counter, rule)
   }
 
+  /** `covers` for the rule of a database alone. */
+  flushes(database: number, createdMs: number, counter: number): boolean {
+    return isAtOrBelow(Math.abs(createdMs), counter, this.#flushes[database] as Stamp)
+  }
+
   latestMs(key: Bytes, start: number, end: number): number {
     return Math.max(0, this.databaseMs(databaseOf(key, start)), this.prefixes.latest(key, start, end)?.ms ?? 0)
   }

@@ -8,6 +8,7 @@
  */
 import { NO_BYTES } from '../lib/bytes.ts'
 import { SLOT_COUNT } from '../model/slot.ts'
+import { BELOW_DATABASE_0 } from '../model/stored-key.ts'
 import type { Indexes } from './indexes/indexes.ts'
 
 /** Smaller steps would sort the same leaf of the index again and again. */
@@ -42,7 +43,7 @@ export class InvisibleEntries {
     const isInvalidated = (address: number): boolean => this.#indexes.isInvalidated(address)
     const stoppedAt = forward.scan(
       prefix,
-      this.#from ?? prefix,
+      this.#from ?? (prefix.length === 0 ? BELOW_DATABASE_0 : prefix),
       Math.max(steps, MIN_STEPS),
       false,
       isInvalidated,

@@ -12,6 +12,9 @@ import { tagStamp } from '../model/tags.ts'
 import { type Stamp, ZERO_STAMP } from '../model/version.ts'
 import type { Indexes } from './indexes/indexes.ts'
 
+/** Takes about as long as storing `MAX_KEPT_ENTRIES` again. */
+const MAX_EXAMINED = 100_000
+
 /** A copy of an entry, and its access value. */
 interface KeptEntry {
   readonly entry: Entry
@@ -42,6 +45,18 @@ export class NewestStamps {
   get areFlushed(): boolean {
     // An entry in the last millisecond may have a higher counter.
     return this.#msIn.every((ms, database) => ms < this.#indexes.rules.databaseMs(database) || ms === -1)
+  }
+
+  /** Whether a database has had an entry since the store was cleared. */
+  isUsed(database: number): boolean {
+    return this.#msIn[database] !== -1
+  }
+
+  /** The slots that may have entries above the last flush of a database. */
+  *slotsAboveFlush(database: number): Generator<number, void, undefined> {
+    const ms = this.#indexes.rules.databaseMs(database)
+    if ((this.#msIn[database] as number) < ms) return
+    for (let slot = 0; slot < SLOT_COUNT; slot++) if ((this.#msOf[slot] as number) >= ms) yield slot
   }
 
   /** Must be called for every stored entry. */
@@ -79,16 +94,19 @@ export class NewestStamps {
   }
 
   /**
-   * Copies of all visible entries. `null` if there are more than `mostEntries`, or their keys and
-   * values have more than `mostBytes`.
+   * Copies of all visible entries. `null` if there are more than `mostEntries`, if their keys and
+   * values have more than `mostBytes`, or if too many entries would have to be examined.
    */
   copyVisible(mostEntries: number, mostBytes: number): KeptEntry[] | null {
     const { tables, records, rules } = this.#indexes
     const kept: KeptEntry[] = []
     const entry = new Entry()
     let bytes = 0
+    let examined = 0
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if ((this.#msOf[slot] as number) < rules.databaseMs(0) && this.#isMixed[slot] === 0) continue
+      examined += tables.count(slot)
+      if (examined > MAX_EXAMINED) return null
       tables.visit(slot, 0, (_hash, address) => {
         if (this.#indexes.isInvalidated(address)) return true
         records.readInto(address, entry)

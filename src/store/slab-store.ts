@@ -15,8 +15,8 @@
  * - Tags: a rule (`tag-rules.ts`) makes the entries with a tag (`tag-index.ts`) expire.
  *
  * At most 32 GiB can be addressed. The cost of an operation is proportional to what is requested. A
- * large value may evict thousands of small entries, and a flush examines the entries around its
- * stamp.
+ * large value may evict thousands of small entries, and a flush examines the slots with later
+ * entries.
  */
 
 import assert from 'node:assert/strict'
@@ -49,6 +49,7 @@ import { MissingKeys } from './missing-keys.ts'
 import { NewestStamps } from './newest-stamps.ts'
 import {
   KEPT_SHARE,
+  MAX_KEPT_BYTES,
   MAX_KEPT_ENTRIES,
   MAX_OVERDRAFT_BYTES,
   MAX_SEGMENT_BYTES,
@@ -85,8 +86,6 @@ const MAX_OUTSIDER_BYTES = 64 * 1024
 /** An entry that uses less of a segment of its own moves to a smaller block. */
 const MIN_OWN_USE = 7 / 8
 
-/** Number of entries of a flushed database that are removed together. */
-const FLUSH_STEPS = 10_000
 /** Number of entries that are examined at once when tags are invalidated. Often, this is all. */
 const TAG_STEPS = 256
 
@@ -153,7 +152,7 @@ export class SlabStore implements Store {
       if (reason === 'evicted') this.log?.dropped(entry)
       options.onDrop?.(entry, slot, reason)
     }
-    this.#evictor = new Evictor(this.#indexes, { ...options, onDrop }, this.#eviction, random)
+    this.#evictor = new Evictor(this.#indexes, { ...options, onDrop }, this.#eviction, random, this.#removeHidden)
     this.#finder = new BatchLookup(this.#indexes)
     this.#search = new KeySearch(this.#indexes)
     this.#sweeper = new Sweeper(this.#indexes, this.#evictor)
@@ -390,9 +389,10 @@ export class SlabStore implements Store {
   /** In ascending order of hashes. `visit` must not change the store. O(1) per entry. */
   scanSlot(slot: number, from: number | null, visit: (entry: Entry) => boolean): number | null {
     let next: number | null = null
-    this.#removeAll(this.#invisible.inSlot(slot))
+    const { hasHiddenEntries } = this
     this.#indexes.tables.visit(slot, from ?? 0, (hash, address) => {
       if (next !== null && hash >= next) return false
+      if (hasHiddenEntries && this.#indexes.isInvisible(address)) return true
       this.#indexes.records.readInto(address, this.#scanned)
       if (!visit(this.#scanned)) next = hash + 1
       return true
@@ -486,13 +486,12 @@ export class SlabStore implements Store {
   invalidate(rule: InvalidationRule, nowMs: number): boolean {
     if (!this.#indexes.rules.raise(rule)) return false
     this.log?.invalidated(rule)
+    this.#revision++
     if (rule.scope === 'database') this.#flush(rule.database, nowMs)
-    else if (this.#indexes.entries > 0) {
-      this.#invisible.add(rule.prefix)
-      // Often, this is all.
-      this.#removeAll(this.#invisible.next(0))
-      this.#clearIfEmpty()
-    }
+    else if (this.#indexes.entries > 0) this.#invisible.add(rule.prefix)
+    // Often, this is all.
+    this.#removeHidden()
+    this.#clearIfEmpty()
     return true
   }
 
@@ -537,15 +536,15 @@ export class SlabStore implements Store {
   }
 
   stats(): StoreStats {
-    const { arena, entries, tombstones } = this.#indexes
+    const { arena, live, expiring, tombstones } = this.#indexes
     const allocatedBytes = this.#indexes.bytes + this.#reservedBytes
     return {
-      entries: entries - tombstones.size,
+      entries: live.inDatabase.reduce((sum, count) => sum + count),
       tombstones: tombstones.size,
-      expiring: this.#indexes.volatile.size,
+      expiring: expiring.inDatabase.reduce((sum, count) => sum + count),
       databases: Array.from({ length: DATABASES }, (_, database) => ({
-        entries: this.#indexes.live.inDatabase[database] as number,
-        expiring: this.#indexes.expiring.inDatabase[database] as number,
+        entries: live.inDatabase[database] as number,
+        expiring: expiring.inDatabase[database] as number,
       })),
       bytes: allocatedBytes - arena.freeBytes - this.#evictor.heldUnits * UNIT_BYTES,
       allocatedBytes,
@@ -657,12 +656,13 @@ export class SlabStore implements Store {
       this.clear()
       return
     }
+    if (!this.#newest.isUsed(database)) return
     const mostEntries = Math.min(MAX_KEPT_ENTRIES, this.#indexes.entries * KEPT_SHARE)
-    const kept = database === 0 ? this.#newest.copyVisible(mostEntries, this.#maxMemoryBytes * KEPT_SHARE) : null
+    const mostBytes = Math.min(MAX_KEPT_BYTES, this.#maxMemoryBytes * KEPT_SHARE)
+    const kept = database === 0 ? this.#newest.copyVisible(mostEntries, mostBytes) : null
     if (kept === null) {
       this.#invisible.add(prefixOfDatabase(database))
-      while (this.#indexes.invisible.length > 0) this.#removeAll(this.#invisible.next(FLUSH_STEPS))
-      this.#clearIfEmpty()
+      this.#indexes.recountFlushed(database, this.#newest.slotsAboveFlush(database))
       return
     }
     this.clear()
@@ -721,6 +721,13 @@ export class SlabStore implements Store {
     arena.shrink(address, records.unitsFor(ended))
     this.#indexes.account(address, slot)
     this.#onTagInvalidated?.(ended, slot)
+  }
+
+  /** Examines some hundred entries that a rule may have hidden. Returns the number of removed ones. */
+  readonly #removeHidden = (): number => {
+    const hidden = this.#invisible.next(0)
+    this.#removeAll(hidden)
+    return hidden.length
   }
 
   #removeAll(addresses: readonly number[]): void {

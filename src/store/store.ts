@@ -245,7 +245,7 @@ export interface Store {
    */
   scanSlot(slot: number, from: number | null, visit: (entry: Entry) => boolean): number | null
 
-  /** Number of entries of a slot, including tombstones and expired ones. O(1). */
+  /** Number of entries of a slot, including tombstones, expired and hidden ones. O(1). */
   slotEntries(slot: number): number
 
   /**
@@ -299,9 +299,9 @@ export interface Store {
   readonly highestStamp: Stamp
 
   /**
-   * Adds a rule: hides the entries that it covers at once, and rejects them from now on. Entries
-   * with a prefix are removed, without events, by the next calls of `sweep`, and count in `stats`
-   * until then. A flushed database is removed at once. Returns false if the rule is known.
+   * Adds a rule: hides the entries that it covers at once, and rejects them from now on. They are
+   * removed without events, by the next calls of `sweep` or when their memory is needed. Until
+   * then, those of a prefix count in `stats` and `slotLive`. Returns false if the rule is known.
    */
   invalidate(rule: InvalidationRule, nowMs: number): boolean
 

@@ -77,6 +77,24 @@ test('invalidation rules survive, in the log and in a snapshot', async () => {
   }
 })
 
+test('a snapshot reads hidden entries in many turns', async () => {
+  const clock = new FakeClock()
+  const process = await Process.start(clock, new FakeDisk(clock))
+  const { store } = process
+  for (let i = 0; i < 1000; i++) process.write(`user:${i}`, 'v', 5)
+  store.invalidate({ scope: 'prefix', prefix: Buffer.from('user:'), ms: 9, counter: 1 }, 1)
+  const scanSlot = store.scanSlot.bind(store)
+  const slotsInTurn = [0]
+  store.scanSlot = (slot, from, visit) => {
+    slotsInTurn.push((slotsInTurn.pop() as number) + 1)
+    return scanSlot(slot, from, visit)
+  }
+  clock.observer = () => slotsInTurn.push(0)
+  process.log.rewrite()
+  clock.advance(5000)
+  assert.is(Math.max(...slotsInTurn), 64)
+})
+
 test('tags and their rules survive, in the log and in a snapshot', async () => {
   const clock = new FakeClock()
   const process = await Process.start(clock, new FakeDisk(clock))

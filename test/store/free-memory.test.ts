@@ -3,6 +3,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { type Random, randomBelow, SeededRandom } from '../../src/lib/random.ts'
 import { Entry, NEVER } from '../../src/model/entry.ts'
+import { SLOT_COUNT } from '../../src/model/slot.ts'
+import { storedKey } from '../../src/model/stored-key.ts'
 import { SlabStore } from '../../src/store/slab-store.ts'
 import { type ApplyOutcome, EVICTION_POLICIES, type EvictionPolicy } from '../../src/store/store.ts'
 import { rounds } from '../support/rounds.ts'
@@ -54,6 +56,15 @@ class Filled {
     return this.set(key, 0, (entry) => {
       entry.tombstone = true
     })
+  }
+
+  /** Hides the entries of a database or with a prefix, except for the last `later` writes. */
+  invalidate(scope: number | string, later: number = 0): void {
+    const stamp = { ms: this.#ms - later, counter: 0 }
+    if (typeof scope === 'number') this.store.invalidate({ scope: 'database', database: scope, ...stamp }, NOW_MS)
+    else this.store.invalidate({ scope: 'prefix', prefix: latin1(scope), ...stamp }, NOW_MS)
+    for (const key of this.lengths.keys())
+      if (this.store.describe(latin1(key), 0, key.length, NOW_MS) === null) this.lengths.delete(key)
   }
 
   /** Removes an entry without a tombstone. */
@@ -179,5 +190,56 @@ for (const policy of ['allkeys-lru', 'volatile-lru'] as const) {
     filled.check()
   })
 }
+
+const keyIn = (database: number, key: string): string => storedKey(database, latin1(key)).toString('latin1')
+
+for (const policy of ['noeviction', 'volatile-lru', 'allkeys-lru'] as const) {
+  test(`the memory of flushed and invalidated entries can be used before they are swept: ${policy}`, () => {
+    for (const scope of [0, 1, 'k']) {
+      const filled = new Filled(4 * MIB, policy)
+      for (let i = 0; filled.usableBytes > 0; i++) filled.set(keyIn(i % 2, `k${i}`), 500)
+      filled.invalidate(scope)
+      assert.ok(filled.store.hasHiddenEntries)
+      for (let i = 0; i < 2000; i++) assert.is(filled.set(`new${i}`, 500), 'applied')
+      assert.is(filled.evicted, 0)
+      filled.check()
+    }
+  })
+}
+
+test('a flush removes few entries at once, but they stop counting', () => {
+  for (let seed = 0; seed < rounds(4, 40); seed++) {
+    const random = new SeededRandom(seed)
+    const filled = new Filled(16 * MIB, 'noeviction', random)
+    const { store, lengths } = filled
+    const checkCounts = (): void => {
+      const { databases, entries, expiring } = store.stats()
+      assert.equal([entries, expiring], [lengths.size, [...lengths.values()].filter((bytes) => bytes === 2).length])
+      for (const database of [0, 1, 2]) {
+        const keys = [...lengths.keys()].filter((key) => key.startsWith(keyIn(database, 'k'))).length
+        let inSlots = 0
+        for (let slot = 0; slot < SLOT_COUNT; slot++) inSlots += store.slotLive(slot, database)
+        assert.equal([databases[database]?.entries, inSlots], [keys, keys], `seed ${seed}, database ${database}`)
+      }
+    }
+    const stored = (): number =>
+      Array.from({ length: SLOT_COUNT }, (_, slot) => store.slotEntries(slot)).reduce((sum, count) => sum + count)
+    for (let round = 0; round < 4; round++) {
+      for (let i = 0; i < 4000; i++) {
+        const key = keyIn(randomBelow(random, 3), `k${randomBelow(random, 3000)}`)
+        if (i % 10 === 0) filled.delete(key)
+        else filled.set(key, 1 + (i % 2), i % 2 === 1 ? expiring : undefined)
+      }
+      const before = stored()
+      filled.invalidate(randomBelow(random, 3), round % 2 === 0 ? 0 : randomBelow(random, 500))
+      assert.ok(before - stored() <= 256, `${before - stored()} entries were removed at once`)
+      checkCounts()
+      for (let steps = randomBelow(random, 4); steps > 0; steps--) store.sweep(NOW_MS, 50, () => false)
+    }
+    while (store.sweep(NOW_MS, 50, () => false));
+    checkCounts()
+    filled.check()
+  }
+})
 
 test.run()

@@ -161,6 +161,8 @@ export class SnapshotSender {
       this.#entriesRead++
       return this.#hasRoom
     })
+    // The store also reads hidden entries.
+    if (this.#store.hasHiddenEntries) this.#entriesRead += this.#store.slotEntries(job.slot)
     this.#writer.patchU32(start - U32_BYTES, entries)
     this.#totals.entries += entries
     return this.#position === null

@@ -12,7 +12,7 @@
  * A large value may need the memory of thousands of entries. `prepare` clears its blocks in steps,
  * between which other requests are executed.
  *
- * Expired entries are evicted first under every policy.
+ * Expired entries, and those that a rule has hidden, are removed first under every policy.
  *
  * Tombstones are evicted last, because a forgotten deletion may be undone. If they take more than 5
  * % of the memory, they are evicted before all live entries. Every policy evicts them, including
@@ -54,6 +54,8 @@ export class Evictor {
   readonly #eviction: EvictionRanking
   readonly #random: Random
   readonly #compactor: Compactor
+  /** Removes the next few hidden entries, and returns their number. */
+  readonly #removeHidden: () => number
   /** Passed to `onDrop`. */
   readonly #dropped = new Entry()
   /**
@@ -83,7 +85,14 @@ export class Evictor {
   evictedTotal = 0
   expiredTotal = 0
 
-  constructor(indexes: Indexes, options: StoreOptions, eviction: EvictionRanking, random: Random) {
+  constructor(
+    indexes: Indexes,
+    options: StoreOptions,
+    eviction: EvictionRanking,
+    random: Random,
+    removeHidden: () => number,
+  ) {
+    this.#removeHidden = removeHidden
     this.#indexes = indexes
     this.#options = options
     this.#eviction = eviction
@@ -149,11 +158,7 @@ export class Evictor {
     }
     const needed = this.#indexes.arena.chargeOf(units) - creditUnits
     if (this.#eviction.scope !== 'all') {
-      while (!this.#mayFree(needed) && this.#spareUnits < needed + this.#keptUnits) {
-        const expired = this.#chooseExpired()
-        if (expired === 0) break
-        this.#evict(expired)
-      }
+      while (!this.#mayFree(needed) && this.#spareUnits < needed + this.#keptUnits && this.#removeDead() > 0);
       if (!this.#mayFree(needed)) return false
     }
     while (this.#spareUnits < needed + this.#keptUnits) if (this.#evictOne() === 0) return false
@@ -205,12 +210,9 @@ export class Evictor {
     this.#release()
     const needed = this.#indexes.arena.chargeOf(units)
     for (let left = steps; left > 0; ) {
-      let work = 1
-      if (!this.#mayFree(needed)) {
-        const expired = this.#chooseExpired()
-        if (expired === 0) return true
-        this.#evict(expired)
-      } else if (this.#spareUnits < needed + this.#keptUnits) work = this.#evictOne()
+      let work: number
+      if (!this.#mayFree(needed)) work = this.#removeDead()
+      else if (this.#spareUnits < needed + this.#keptUnits) work = this.#evictOne()
       else work = this.#compactor.hasBlock(units) ? 0 : this.#compact(units)
       if (work === 0) return true
       left -= work
@@ -233,8 +235,18 @@ export class Evictor {
     return this.#compactor.step(units < LARGE_UNITS)
   }
 
-  /** Returns the number of evicted entries. */
-  #evictOne(): 0 | 1 {
+  /** Removes entries that no client can see. Returns the work, or 0 if there are none. */
+  #removeDead(): number {
+    if (this.#indexes.invisible.length > 0) return 1 + this.#removeHidden()
+    const expired = this.#chooseExpired()
+    if (expired !== 0) this.#evict(expired)
+    return expired === 0 ? 0 : 1
+  }
+
+  /** Removes the next victim, or some hidden entries. Returns their number. */
+  #evictOne(): number {
+    const hidden = this.#indexes.invisible.length === 0 ? 0 : this.#removeHidden()
+    if (hidden > 0) return hidden
     const victim = this.#choose()
     if (victim === 0) return 0
     this.#evict(victim)

@@ -10,6 +10,7 @@
 
 import type { Bytes } from '../../lib/bytes.ts'
 import type { Random } from '../../lib/random.ts'
+import { creationCounter, creationMs } from '../../model/creation.ts'
 import { Entry, NEVER } from '../../model/entry.ts'
 import { SLOT_COUNT, slotOf } from '../../model/slot.ts'
 import { databaseOf } from '../../model/stored-key.ts'
@@ -197,6 +198,23 @@ export class Indexes {
     this.#backwardLeaf = 0
   }
 
+  /**
+   * A database was flushed. Its entries no longer count as live, except for later ones, which must
+   * all be in `slots`. O(slots + entries of `slots`).
+   */
+  recountFlushed(database: number, slots: Iterable<number>): void {
+    this.live.clearDatabase(database)
+    this.expiring.clearDatabase(database)
+    const entry = this.#shown
+    for (const slot of slots) {
+      this.tables.visit(slot, 0, (_hash, address) => {
+        this.records.readInto(address, entry)
+        if (!entry.tombstone && databaseOf(entry.key, entry.keyStart) === database) this.#countLive(slot, entry, 1)
+        return true
+      })
+    }
+  }
+
   /** Adds an entry to digest, counters, expiry wheels and tag index. */
   account(address: number, slot: number): void {
     const entry = this.#count(address, slot, 1)
@@ -304,10 +322,12 @@ export class Indexes {
     return entry
   }
 
-  #countLive(slot: number, { key, keyStart, expiresAtMs }: Entry, by: 1 | -1): void {
-    const database = databaseOf(key, keyStart)
+  /** Flushed entries do not count, even before they are removed. */
+  #countLive(slot: number, entry: Entry, by: 1 | -1): void {
+    const database = databaseOf(entry.key, entry.keyStart)
+    if (this.rules.flushes(database, creationMs(entry), creationCounter(entry))) return
     this.live.add(slot, database, by)
-    if (expiresAtMs !== NEVER) this.expiring.add(slot, database, by)
+    if (entry.expiresAtMs !== NEVER) this.expiring.add(slot, database, by)
   }
 
   #moveEntry(from: number, to: number): void {

@@ -1,4 +1,4 @@
-/** Slot counts: a number of entries for each slot and database. All operations are O(1). */
+/** Slot counts: a number of entries for each slot and database. Updates and reads are O(1). */
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { DATABASE_NUMBERS } from '../../model/stored-key.ts'
 
@@ -20,6 +20,13 @@ export class SlotCounts {
     if (database === 0) this.#first[slot] = count
     else if (count === 0) this.#others.delete(slot * DATABASE_NUMBERS + database)
     else this.#others.set(slot * DATABASE_NUMBERS + database, count)
+  }
+
+  /** O(slots). */
+  clearDatabase(database: number): void {
+    this.inDatabase[database] = 0
+    if (database === 0) this.#first.fill(0)
+    else for (let slot = 0; slot < SLOT_COUNT; slot++) this.#others.delete(slot * DATABASE_NUMBERS + database)
   }
 
   clear(): void {

@@ -101,6 +101,18 @@ test('tombstones and expired entries travel too', () => {
   assert.is(copying.to.slotEntries(slot), 2)
 })
 
+test('hidden entries are not sent, and a message reads only a part of them', () => {
+  const copying = new Copying().connect()
+  const slots = Array.from({ length: 30 }, (_, i) => copying.fill(`x${i}`, 1000, 1))
+  copying.from.invalidate({ scope: 'prefix', prefix: Buffer.from('{x'), ms: 1000, counter: 0 }, 0)
+  for (const slot of slots) copying.send(slot)
+  const doneInTurn = new Set<number>()
+  copying.clock.observer = () => doneInTurn.add(copying.done.length)
+  copying.clock.advance(100)
+  assert.equal([copying.arrived, copying.done.length], [[], 30])
+  assert.ok(doneInTurn.size > 3, `${[...doneInTurn]}`)
+})
+
 test('an empty slot is done as well', () => {
   const copying = new Copying().connect()
   copying.send(77)
