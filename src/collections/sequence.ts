@@ -373,6 +373,7 @@ export class Sequence {
   remove(count: number = 1): boolean {
     let more = true
     for (let left = count; left > 0; ) {
+      if (this.#rank === 0 && left > this.#itemsOf(this.#leaf)) left -= this.#cutLeaves(left)
       const items = Math.min(left, this.#itemsOf(this.#leaf) - this.#rank)
       this.#cut(items)
       more = this.#leaveEmptyLeaf()
@@ -516,10 +517,27 @@ export class Sequence {
     this.#changeLength(this.at - end, -items)
   }
 
+  /**
+   * Removes whole leaves from the present one on, with fewer than `limit` items together. Returns
+   * the number of these items.
+   */
+  #cutLeaves(limit: number): number {
+    let items = 0
+    let end = this.#leaf
+    for (; items + this.#itemsOf(end) < limit; end++) {
+      items += this.#itemsOf(end)
+      this.#collection.content -= this.#ofLeaf(end, LENGTH)
+    }
+    this.#setField(TOTAL, this.#field(TOTAL) - items)
+    this.#removeLeaves(this.#leaf, end)
+    this.#enter(this.#leaf)
+    return items
+  }
+
   /** Removes the leaf if it is empty and not the only one. Reads the present or the next item. */
   #leaveEmptyLeaf(): boolean {
     if (this.#leafEnd === this.#leafStart && this.#leaves > 1) {
-      this.#removeLeaf(this.#leaf)
+      this.#removeLeaves(this.#leaf, this.#leaf + 1)
       if (this.#leaf === this.#leaves) {
         this.end()
         return false
@@ -716,15 +734,15 @@ export class Sequence {
     this.#setField(LEAVES, leaves + 1)
   }
 
-  #removeLeaf(position: number): void {
+  #removeLeaves(position: number, end: number): void {
     const collection = this.#collection
     const { buffer } = collection
     const entry = this.#entryAt(position)
-    collection.free(uint32At(buffer, entry + CAPACITY))
+    for (let leaf = position; leaf < end; leaf++) collection.free(this.#ofLeaf(leaf, CAPACITY))
     // The first leaf begins at hash 0.
     const hash = uint32At(buffer, entry + HASH)
-    buffer.copyWithin(entry, entry + DIRECTORY_ENTRY_BYTES, this.#entryAt(this.#field(LEAVES)))
-    this.#setField(LEAVES, this.#field(LEAVES) - 1)
+    buffer.copyWithin(entry, this.#entryAt(end), this.#entryAt(this.#field(LEAVES)))
+    this.#setField(LEAVES, this.#field(LEAVES) - (end - position))
     if (position === 0) putUint32(buffer, entry + HASH, hash)
   }
 

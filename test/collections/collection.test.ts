@@ -180,4 +180,26 @@ test('the unused bytes of a value hold nothing of another collection', () => {
   }
 })
 
+test('removing a range of a list moves its directory a few times, not for each leaf', () => {
+  const stored = new Stored()
+  const all = Array.from({ length: 2000 }, (_, i) => `${i}`.padEnd(300, 'x'))
+  for (const bytes of all.map((one) => item(one))) {
+    stored.change(ValueKind.List, 1, bytes.length, ({ items }) => {
+      items.end()
+      items.insert(bytes, 0, bytes.length)
+    })
+  }
+  let moves = 0
+  stored.change(ValueKind.List, 0, 0, ({ items, buffer }) => {
+    buffer.copyWithin = (to, start, end) => {
+      moves++
+      return Buffer.prototype.copyWithin.call(buffer, to, start, end)
+    }
+    items.seek(100)
+    items.remove(700)
+  })
+  assert(moves < 10, `${moves} moves`)
+  assert.deepEqual(allOf(stored), all.toSpliced(100, 700))
+})
+
 test.run()
