@@ -5,7 +5,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
-import { Entry } from '../../src/model/entry.ts'
+import { Entry, ValueKind } from '../../src/model/entry.ts'
 import { SlabStore } from '../../src/store/slab-store.ts'
 import type { DropReason, EvictionPolicy } from '../../src/store/store.ts'
 import { latin1 } from './held.ts'
@@ -318,6 +318,24 @@ test('a lower memory limit rejects writes under noeviction and removes nothing',
   assert.is(set(store, 'another'), 'full')
   assert.is(store.stats().entries, 10_000)
   assert.equal(dropped, [])
+})
+
+test('a new expiry does not copy a collection, and is kept', () => {
+  const { store, dropped } = storeOf(4 * MIB, 'noeviction')
+  const entry = new Entry().setKey(latin1('list')).setValue(Buffer.alloc(MIB)).setVersion(++ms, 0, 'jackdaw-0')
+  entry.kind = ValueKind.List
+  entry.expiresAtMs = NOW_MS + 1000
+  store.apply(entry, NOW_MS)
+  entry.copy = () => assert.unreachable('copied') as never
+  for (const lifeMs of [86_400_000, 50, 60_000]) {
+    store.peek(latin1('list'), 0, 4, entry)
+    entry.setVersion(++ms, 0, 'jackdaw-0').expiresAtMs = NOW_MS + lifeMs
+    assert.is(store.apply(entry, NOW_MS), 'applied')
+  }
+  while (store.sweep(NOW_MS + 59_999, 50, () => true));
+  assert.equal(dropped, [])
+  while (store.sweep(NOW_MS + 60_000, 50, () => true));
+  assert.equal(dropped, [{ key: 'list', reason: 'expired' }])
 })
 
 test('a search by a rare suffix returns ascending keys and can continue', () => {

@@ -13,7 +13,6 @@
  * Some due entries must stay, because a replica waits for its primary. They are set aside, so that
  * they do not delay others.
  */
-import { NEVER } from '../../model/entry.ts'
 import type { RecordLayout } from '../memory/record-layout.ts'
 
 const BUCKETS = 256
@@ -87,7 +86,7 @@ export class ExpiryWheel {
 
   /** Whether the time of expiry of an entry can change without `reschedule`. */
   keepsRing(fromMs: number, toMs: number): boolean {
-    return fromMs !== NEVER && this.#ringOf(fromMs) === this.#ringOf(toMs)
+    return this.#ringOf(fromMs) === this.#ringOf(toMs)
   }
 
   remove(address: number): void {

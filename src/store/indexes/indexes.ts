@@ -233,14 +233,18 @@ export class Indexes {
   }
 
   /**
-   * Overwrites an entry in place if no other index is affected (see `RecordLayout.overwrite`).
+   * Overwrites an entry in place if it needs no other block (see `RecordLayout.overwrite`).
    * Returns false, without any change, otherwise.
    */
   overwriteInPlace(address: number, entry: Entry, slot: number): boolean {
     const { expiresAtMs } = entry
     const replaced = this.#replaced
-    if (expiresAtMs !== NEVER && !this.volatile.keepsRing(this.records.expiryOf(address), expiresAtMs)) return false
-    if (!this.records.overwrite(address, entry, this.writers.idFor(entry.writer), replaced)) return false
+    const fromMs = expiresAtMs === NEVER ? NEVER : this.records.expiryOf(address)
+    const changesRing = fromMs !== NEVER && !this.volatile.keepsRing(fromMs, expiresAtMs)
+    if (changesRing) this.volatile.remove(address)
+    const isWritten = this.records.overwrite(address, entry, this.writers.idFor(entry.writer), replaced)
+    if (changesRing) this.volatile.add(address)
+    if (!isWritten) return false
     replaced.writer = entry.writer
     this.digests.replace(slot, entry.key, entry.keyStart, entry.keyEnd, replaced, entry)
     return true
