@@ -61,6 +61,8 @@ export type AtomicHandler = (request: Buffer, keys: readonly Buffer[], execute: 
 export interface AtomicRequest {
   /** The keys that `run` may use. At most 10,000. */
   readonly keys: readonly Buffer[]
+  /** Further keys, of any database (see `model/stored-key.ts`). */
+  readonly storedKeys?: readonly Buffer[]
   /** The operations may need more memory than they free. An overdrawn store refuses their writes. */
   readonly stores: boolean
   /** When the writes count as acknowledged. */

@@ -131,7 +131,7 @@ export class Database implements Cache {
   atomically(request: AtomicRequest): void {
     this.#cache.atomically({
       ...request,
-      keys: request.keys.map((key) => storedKey(this.#index, key)),
+      keys: request.keys.map((key) => storedKey(this.#index, key)).concat(request.storedKeys ?? []),
       run: (execute) => request.run(this.#executeStored(execute)),
     })
   }

@@ -114,6 +114,27 @@ test('a value that came and went at another primary aborts EXEC, also after the 
   }
 })
 
+test('a key stays watched in its database after SELECT, whichever way EXEC is executed', async () => {
+  const scene = new SimulatedResp({ nodes: 3, seed: 4 })
+  try {
+    const [say, writer] = [await scene.connect('jackdaw-0'), await scene.connect('jackdaw-1')]
+    for (const queue of QUEUES) {
+      for (const [before, isChanged] of [
+        ['DEL k', false],
+        ['SET k v', false],
+        ['DEL k', true],
+      ] as const) {
+        await writer(before)
+        for (const command of ['SELECT 0', 'WATCH k', 'SELECT 1']) await say(command)
+        if (isChanged) await writer('SET k v')
+        assert.is(await executes(say, queue('k')), !isChanged, `${before}, ${queue('k')}`)
+      }
+    }
+  } finally {
+    await scene.close()
+  }
+})
+
 test('a SET that is repeated does not replace a later value that has expired', async () => {
   const scene = new SimulatedResp({ nodes: 1, seed: 3 })
   try {

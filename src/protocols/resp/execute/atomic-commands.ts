@@ -12,7 +12,6 @@ import { Condition, copyOutcome, Op, Operation } from '../../../cache/operation.
 import { type ByteReader, ByteWriter, NO_BYTES } from '../../../lib/bytes.ts'
 import type { Logger } from '../../../lib/logger.ts'
 import { CacheError, type Done, ERRORS } from '../../../model/errors.ts'
-import { clientKey } from '../../../model/stored-key.ts'
 import { rethrowIfFatal } from '../../requests/fault-barrier.ts'
 import type { SavedOutcome } from '../commands/command.ts'
 import { type CommandTable, type ResolvedCommand, resolveCommand } from '../commands/command-table.ts'
@@ -60,7 +59,7 @@ export class AtomicCommands {
   run(call: AtomicCall, done: AtomicDone): void {
     const { session, commands, watches } = call
     const { cache } = session
-    const keys = watches.map(({ key }) => clientKey(key))
+    const keys: Buffer[] = []
     for (const { command, args } of commands)
       for (let i = keyAfter(command.row, args, 0); i > 0; i = keyAfter(command.row, args, i)) keys.push(args.copy(i))
     if (commands.some(({ command }) => command.writes)) {
@@ -70,6 +69,7 @@ export class AtomicCommands {
     let result = NO_BYTES
     cache.atomically({
       keys,
+      storedKeys: watches.map(({ key }) => key),
       stores: commands.some(({ command }) => command.row.flags.includes('denyoom')),
       ack: session.ack,
       requester: session,
