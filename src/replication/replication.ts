@@ -161,7 +161,7 @@ export class Replication {
     this.#transfer = transfer
     this.#routingTables = routingTables
     this.#watermarks = watermarks
-    this.#expiryTombstones = new ExpiryTombstones(context, replicas)
+    this.#expiryTombstones = new ExpiryTombstones(context, replicas, evictedKeys)
     this.#evictedKeys = evictedKeys
     this.#localReplicas = localReplicas
     this.#copyMerge = new CopyMerge(context, { replicas, streams, watermarks })
@@ -372,8 +372,10 @@ export class Replication {
   /** The store has removed an entry. If this member is its primary, the replicas remove it too. */
   onEntryDropped(entry: Entry, slot: number, evicted: boolean): void {
     if (entry.tombstone) this.#watermarks.onPurged(entry, slot)
-    const mayBeMissed = evicted && this.#evictedKeys.onEvicted(entry, slot)
-    if (!this.#table.isPrimary(slot)) {
+    const isPrimary = this.#table.isPrimary(slot)
+    // Only a primary replaces an expired entry by a tombstone.
+    const mayBeMissed = (evicted || (!isPrimary && entry.needsTombstone)) && this.#evictedKeys.onEvicted(entry, slot)
+    if (!isPrimary) {
       // Only a full store removes entries of a replica by itself.
       this.#localReplicas.noteEviction()
       return

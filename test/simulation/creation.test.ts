@@ -38,6 +38,7 @@ function onSet(code: number, key: string, members: readonly string[]): Operation
 const set =
   (value: string, condition: Condition = Condition.Always): Write =>
   (key) => [setOf(key, value, { condition })]
+const setBriefly: Write = (key) => [setOf(key, 'new', { expiry: ExpiryMode.In, expiryMs: 500 })]
 const remove: Write = (key) => [deleteOf(key)]
 const expire: Write = (key) => [operationOf(Op.Expire, key, '', { expiry: ExpiryMode.In, expiryMs: 3_600_000 })]
 const increment =
@@ -85,6 +86,7 @@ const WITHOUT_A_COPY: Record<string, Case> = {
   'SET NX, conditional DEL': { before: set('A'), minority: lockAndRelease, left: 'A' },
   'WATCH and SET': { before: set('A'), minority: watchedSet, left: 'A' },
   'a new key stays': { minority: addOne, left: 1 },
+  'a SET that has expired': { before: set('old'), minority: setBriefly, left: undefined },
   'a SET stays': { before: set('old'), minority: set('new'), left: 'new' },
   'a DEL stays': { before: set('old'), minority: remove, left: undefined },
 }
@@ -148,6 +150,7 @@ function check(
   writeAll(others[0], 'majority')
   run.clock.advance(betweenMs)
   writeAll(alone, 'minority')
+  run.clock.advance(2000)
   run.network.joinAll()
   run.platform.failed(alone.name, false)
   run.clock.advance(20_000)

@@ -457,7 +457,6 @@ export class OperationRunner {
     const source = state.found.copy()
     const entry = this.#written
     entry.tombstone = false
-    entry.needsTombstone = false
     entry.kind = source.kind
     entry.expiresAtMs = source.expiresAtMs
     const isMove = (operation.flags & Flag.MayBeMissing) !== 0
@@ -568,7 +567,6 @@ export class OperationRunner {
   ): Outcome {
     const entry = this.#written
     entry.tombstone = false
-    entry.needsTombstone = false
     entry.kind = kind
     entry.expiresAtMs = expiresAtMs
     entry.event =
@@ -615,6 +613,8 @@ export class OperationRunner {
     const basis = basisOf(operation, entry)
     const isBehind = basis !== 'nothing' && this.#ownership.mayBeBehind(slot)
     setCreation(entry, basis, replaced, this.state.nowMs, isBehind)
+    // Another copy may have an older value that lasts longer.
+    entry.needsTombstone = entry.expiresAtMs !== NEVER && this.#ownership.mayBeBehind(slot)
     entry.writer = this.#name()
     entry.origin = operation.origin
     if (this.#ownership.write(entry, slot, handle, delta) === 'full') return false

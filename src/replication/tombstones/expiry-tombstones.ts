@@ -3,8 +3,9 @@
  *
  * An entry that expires usually leaves nothing. But it may have replaced a value with a longer time
  * to live, or a deletion (`needsTombstone`, which the store sets and which is sent with the entry).
- * A copy that missed the entry still has the older value and would return it. The primary therefore
- * replaces the expired entry by a tombstone.
+ * A primary that may lack writes of the slot always assumes that. A copy that missed the entry
+ * still has the older value and would return it. The primary therefore replaces the expired entry
+ * by a tombstone.
  *
  * The version of the tombstone follows from the entry alone: the next stamp, without a writer. It
  * has the creation stamp of the entry. So it does not replace later writes, and two primaries
@@ -18,6 +19,7 @@ import { MAX_COUNTER } from '../../model/version.ts'
 import type { Context } from '../core/context.ts'
 import { UNASSIGNED_COPY_MS } from '../options.ts'
 import type { Replicas } from '../replicas/replicas.ts'
+import type { EvictedKeys } from './evicted-keys.ts'
 import { tombstoneOf } from './tombstone-of.ts'
 
 type Copies = Pick<Replicas, 'inSyncForMs' | 'allAcknowledgedSince' | 'allHeardFrom' | 'write' | 'writeDrop'>
@@ -25,6 +27,7 @@ type Copies = Pick<Replicas, 'inSyncForMs' | 'allAcknowledgedSince' | 'allHeardF
 export class ExpiryTombstones {
   readonly #context: Context
   readonly #replicas: Copies
+  readonly #evictedKeys: Pick<EvictedKeys, 'onEvicted'>
   /**
    * Since when all expected members have been reachable, in ms of the clock. `null` while one is
    * not.
@@ -33,9 +36,10 @@ export class ExpiryTombstones {
   #expired: { readonly entry: Entry; readonly slot: number }[] = []
   #closed = false
 
-  constructor(context: Context, replicas: Copies) {
+  constructor(context: Context, replicas: Copies, evictedKeys: Pick<EvictedKeys, 'onEvicted'>) {
     this.#context = context
     this.#replicas = replicas
+    this.#evictedKeys = evictedKeys
   }
 
   /**
@@ -89,7 +93,7 @@ export class ExpiryTombstones {
       if (this.#replicas.write(tombstone, slot) !== 'full') continue
       // Without memory for the tombstone, it counts as purged.
       this.#context.watermarks.raise(slot, entry)
-      this.#replicas.writeDrop(entry, slot)
+      this.#replicas.writeDrop(entry, slot, this.#evictedKeys.onEvicted(entry, slot))
     }
   }
 

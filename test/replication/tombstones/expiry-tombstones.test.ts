@@ -60,7 +60,7 @@ class Scene {
       },
       writeDrop: () => {},
     }
-    this.expiryTombstones = new ExpiryTombstones(context, replicas)
+    this.expiryTombstones = new ExpiryTombstones(context, replicas, { onEvicted: () => false })
     this.pass(60_000)
   }
 
