@@ -263,13 +263,16 @@ export class Exemptions {
     return null
   }
 
-  /** The key is missing, because the change or a later one was discarded. */
-  #purged({ history, changes, change, state: { value, atMs }, seen }: Lack): Exemption | null {
+  /** The key is missing, because the change, or a write that has beaten it, was discarded. */
+  #purged(lack: Lack): Exemption | null {
+    const { history, changes, change, seen } = lack
+    const { value, atMs } = lack.state
     if (value !== null && !isFromMissing(value)) return null
     const missingMs = value?.base.atMs ?? atMs
+    const beats = (other: Change): boolean =>
+      other.atMs > change.atMs || this.#overruled(lack, { value: other, atMs: other.atMs }) !== null
     const isDiscarded = (other: Change): boolean =>
-      (other === change || (other.atMs > change.atMs && other.atMs < missingMs)) &&
-      this.#isDiscarded(history, other, seen)
+      this.#isDiscarded(history, other, seen) && (other === change || (other.atMs < missingMs && beats(other)))
     return changes.all.some(isDiscarded) ? 'purged' : null
   }
 
