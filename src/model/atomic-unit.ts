@@ -10,6 +10,12 @@
  * A write outside a unit is a change by itself. Nothing is ever undone.
  */
 
+/**
+ * An atomic unit that has begun to write may exceed the memory limit by this much. Higher: more
+ * memory outside the limit. Lower: a unit that extends the largest collection can be cut.
+ */
+export const MAX_OVERDRAFT_BYTES = 64 * 1024 * 1024
+
 /** Whether the writes of a unit get memory. */
 export type UnitAdmission = 'undecided' | 'admitted' | 'refused'
 

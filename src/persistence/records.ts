@@ -11,6 +11,7 @@
  *              u8 6 | checkpoints of all slots, as runs: u16 number of slots | u48 ms
  *              u8 7 | rules for tags, as between members
  *              u8 8 | u8 feature level
+ *              u8 9 | u48 memory limit of the store in bytes, at the start of a snapshot
  *
  * Records can be applied twice and late, because the newest entry of a key wins.
  */
@@ -33,6 +34,7 @@ export const RECORD_DROPPED = 5
 export const RECORD_CHECKPOINTS = 6
 export const RECORD_TAG_RULES = 7
 export const RECORD_FEATURE_LEVEL = 8
+export const RECORD_MEMORY_LIMIT = 9
 
 const MAGIC = 'JDKDATA'
 const VERSION = 2
@@ -104,6 +106,10 @@ export class BatchWriter {
 
   featureLevel(level: number): void {
     this.#writer.u8(RECORD_FEATURE_LEVEL).u8(level)
+  }
+
+  memoryLimit(bytes: number): void {
+    this.#writer.u8(RECORD_MEMORY_LIMIT).u48(Math.floor(bytes))
   }
 
   dropped(entry: Entry): void {

@@ -17,6 +17,7 @@ import { CommandRunner } from '../collections/index.ts'
 import { ByteReader, MalformedError } from '../lib/bytes.ts'
 import type { Clock } from '../lib/clock.ts'
 import { garbage } from '../lib/garbage.ts'
+import { MAX_OVERDRAFT_BYTES } from '../model/atomic-unit.ts'
 import { compareEntries } from '../model/creation.ts'
 import { Delta } from '../model/delta.ts'
 import { decodeDelta } from '../model/delta-codec.ts'
@@ -42,6 +43,7 @@ import {
   RECORD_DROPPED,
   RECORD_ENTRY,
   RECORD_FEATURE_LEVEL,
+  RECORD_MEMORY_LIMIT,
   RECORD_RULE,
   RECORD_SLOT_DROPPED,
   RECORD_TAG_RULES,
@@ -127,6 +129,8 @@ export class Recovery {
   #isDamaged = false
   #hadGap = false
   #isFull = false
+  /** The memory limit of the process that wrote the snapshot. */
+  #earlierMaxBytes = 0
   #featureLevel = 0
   #mayHaveGap = false
   #nowMs = 0
@@ -201,9 +205,15 @@ export class Recovery {
       if (slots === MIN_SLOTS) throw tooLarge(maxBytes, this.#firstSlot)
       this.#dropSlots()
       if (store.stats().maxBytes > maxBytes) slots /= 2
-      else store.setMaxMemory(maxBytes + Math.max(MIN_SPARE_BYTES, maxBytes * SPARE_SHARE))
+      else store.setMaxMemory(maxBytes + this.#spareBytes(maxBytes))
     }
     store.setMaxMemory(maxBytes)
+  }
+
+  /** What a store has held must fit into the same limit again, also the overdraft of its units. */
+  #spareBytes(maxBytes: number): number {
+    const overdraftBytes = maxBytes >= this.#earlierMaxBytes ? MAX_OVERDRAFT_BYTES : 0
+    return Math.max(MIN_SPARE_BYTES, maxBytes * SPARE_SHARE) + overdraftBytes
   }
 
   *#readFiles(disk: Disk, sizes: FileSizes, snapshot: number, owner: Owner): Steps<void> {
@@ -334,6 +344,7 @@ export class Recovery {
       else if (type === RECORD_CHECKPOINTS) this.#noteCheckpoints(readCheckpoints(reader))
       else if (type === RECORD_TAG_RULES) store.invalidateTags(decodeTagRules(reader), this.#nowMs)
       else if (type === RECORD_FEATURE_LEVEL) this.#featureLevel = reader.u8()
+      else if (type === RECORD_MEMORY_LIMIT) this.#earlierMaxBytes = reader.u48()
       else throw new MalformedError(`there is no record of type ${type}`)
     }
     this.#applyEntries()

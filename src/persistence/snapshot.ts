@@ -30,7 +30,7 @@ export interface LoggedStore {
   readonly unit: AtomicUnit
   scanSlot(slot: number, from: number | null, visit: (entry: Entry) => boolean): number | null
   readonly hasHiddenEntries: boolean
-  stats(): { readonly bytes: number }
+  stats(): { readonly bytes: number; readonly maxBytes: number }
   readonly rules: Iterable<InvalidationRule>
   readonly tagRules: { after(number: number): readonly TagRule[] }
 }
@@ -76,6 +76,7 @@ export class Snapshot {
     this.#log = log
     this.#name = name
     this.#done = done
+    this.#batch.memoryLimit(store.stats().maxBytes)
     for (const rule of store.rules) this.#batch.rule(rule)
     this.#batch.checkpoints(log.checkpoints)
     if (log.featureLevel > 0) this.#batch.featureLevel(log.featureLevel)

@@ -11,11 +11,6 @@
  */
 export const RESERVE_SHARE = 1 / 64
 /**
- * An atomic unit that has begun to write may exceed the memory limit by this much. Higher: more
- * memory outside the limit. Lower: a unit that extends the largest collection can be cut.
- */
-export const MAX_OVERDRAFT_BYTES = 64 * 1024 * 1024
-/**
  * No further unit that may store values begins while the limit is exceeded by this part of it, or
  * by this many bytes. Lower: a full store refuses the scripts that would empty a queue sooner.
  */

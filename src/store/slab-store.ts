@@ -22,7 +22,7 @@
 import assert from 'node:assert/strict'
 import { NO_BYTES } from '../lib/bytes.ts'
 import type { Random } from '../lib/random.ts'
-import { AtomicUnit } from '../model/atomic-unit.ts'
+import { AtomicUnit, MAX_OVERDRAFT_BYTES } from '../model/atomic-unit.ts'
 import { creationCounter, creationMs } from '../model/creation.ts'
 import type { Delta } from '../model/delta.ts'
 import { Entry, INVALIDATED, NEVER } from '../model/entry.ts'
@@ -51,7 +51,6 @@ import {
   KEPT_SHARE,
   MAX_KEPT_BYTES,
   MAX_KEPT_ENTRIES,
-  MAX_OVERDRAFT_BYTES,
   MAX_SEGMENT_BYTES,
   MIN_SEGMENT_BYTES,
   OVERDRAWN_BYTES,

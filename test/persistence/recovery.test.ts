@@ -11,7 +11,10 @@ import { Process, storeOf } from './process.ts'
 const test = suite('persistence: recovery and the memory limit')
 const MIB = 2 ** 20
 
-/** Fills a store that may not evict. Then it works as a queue, also during a snapshot. */
+/**
+ * Fills a store that may not evict. Then it works as a queue, also during a snapshot. A last
+ * transaction overdraws it.
+ */
 async function fullQueue(seed: number, maxBytes: number): Promise<Process> {
   const random = new SeededRandom(seed)
   const clock = new FakeClock()
@@ -29,6 +32,10 @@ async function fullQueue(seed: number, maxBytes: number): Promise<Process> {
     fill()
     clock.advance(2)
   }
+  process.store.unit.run('admitted', () => {
+    for (let i = 0, count = randomBelow(random, 60); i < count; i++)
+      process.write(`over:${i}`, 'x'.repeat(100_000), ++ms)
+  })
   clock.advance(5000)
   assert.ok(process.stop())
   return process
@@ -57,9 +64,9 @@ test('a full store that may not evict is loaded with its own limit, and refused 
     const same = await restart(before, maxBytes, 'noeviction')
     if (same.after instanceof Error) throw same.after
     assert.is(same.after.store.stats().entries, before.store.stats().entries, `seed ${seed}`)
-    assert.ok(same.mostBytes <= maxBytes + MIB, `seed ${seed}: ${same.mostBytes} bytes`)
     const lower = await restart(before, maxBytes / 2, 'noeviction')
     assert.match((lower.after as Error).message, /The files are unchanged: raise maxMemoryBytes/)
+    assert.ok(lower.mostBytes <= maxBytes / 2 + MIB, `seed ${seed}: ${lower.mostBytes} bytes`)
     assert.equal(lower.files, [...before.disk.files.keys()])
   }
 })
