@@ -9,8 +9,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { randomBelow, SeededRandom } from '../../src/lib/random.ts'
 import { type Process, Processes, setPairs } from '../support/processes.ts'
-import { RawClient } from '../support/raw-resp.ts'
+import { encodeCommand, RawClient } from '../support/raw-resp.ts'
 import { PATIENCE_MS, until } from '../support/until.ts'
 
 const test = suite('integration: a stalled disk')
@@ -101,13 +102,29 @@ test('reads see a write at once, and its response waits for the sync', async () 
   for (let i = 0; i < 8; i++) await begin(`http:${i}`, () => setPairs(member().url, { [`http:${i}`]: 1 }).then(String))
   assert.is(await read("EVAL return(redis.call('exists',KEYS[1])) 1 0:0"), ':1')
   await processes.replicated(Number((await read('DBSIZE')).slice(1)))
-  assert.equal(early, [])
   isStalled = false
-  assert.equal(await tell('go on'), [])
+  assert.equal([early, await tell('go on')], [[], []])
   assert.equal(
     (await Promise.all(replies)).filter((reply) => reply.includes('-') && reply !== '$-1'),
     [],
   )
+})
+
+test('a pipeline keeps its order while its writes wait for the disk', async () => {
+  const client = await RawClient.connect({ host: '127.0.0.1', port: member().respPort })
+  clients.push(client)
+  const random = new SeededRandom(1)
+  const values = new Map<string, string>()
+  const [commands, expected]: [Buffer[], string[]] = [[], []]
+  for (let i = 0; i < 300; i++) {
+    const key = `order:${randomBelow(random, 8)}`
+    const value = values.get(key)
+    const writes = value === undefined || random.next() < 0.5
+    if (writes) values.set(key, `v${i}`)
+    commands.push(encodeCommand(writes ? ['SET', key, `v${i}`] : ['GET', key]))
+    expected.push(writes ? '+OK\r\n' : `$${value.length}\r\n${value}\r\n`)
+  }
+  assert.equal((await client.exchange([Buffer.concat(commands)], commands.length)).map(String), expected)
 })
 
 test('snapshots, metrics and pages need no synchronous file call', async () => {
