@@ -5,17 +5,19 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ByteReader, MalformedError } from '../../../src/lib/bytes.ts'
-import { SeededRandom } from '../../../src/lib/random.ts'
+import { randomBelow, SeededRandom } from '../../../src/lib/random.ts'
 import { AtomicUnit } from '../../../src/model/atomic-unit.ts'
 import { HybridClock } from '../../../src/model/hybrid-clock.ts'
 import { SlotSet } from '../../../src/model/slot-set.ts'
 import { compareStamps } from '../../../src/model/version.ts'
+import { MAX_BACKLOG_BYTES } from '../../../src/replication/options.ts'
 import {
   decodeAck,
   encodeAck,
   FrameWriter,
   heartbeat,
   MESSAGE_HEADER_BYTES,
+  writesIn,
 } from '../../../src/replication/stream/frames.ts'
 import { ReplicationReceiver } from '../../../src/replication/stream/receiver.ts'
 import { ReplicaState, ReplicationSender } from '../../../src/replication/stream/sender.ts'
@@ -108,6 +110,70 @@ test('the frames of one turn form one message', () => {
   assert.is((session.out as FakeLink).sent.length, before, 'not before the turn ends')
   session.clock.advance(0)
   assert.is((session.out as FakeLink).sent.length, before + 1)
+})
+
+test('a replica that is cut off after any message has whole units', () => {
+  for (let seed = 1; seed <= 10; seed++) {
+    const random = new SeededRandom(seed)
+    const session = connected()
+    const link = session.out as FakeLink
+    // Without acknowledgements, the sender does not reuse the memory of its messages.
+    session.back?.close()
+    const written: string[] = []
+    /** The numbers of writes after which a stream may end. */
+    const ends = new Set([0])
+    const write = (): void => {
+      written.push(`k${written.length}`)
+      session.write(written.at(-1) as string, 'v'.repeat(2 ** (17 * random.next())))
+      if (random.next() < 0.1) session.sender.flush()
+      if (random.next() < 0.1) session.sender.sendHeartbeat()
+    }
+    for (let step = 0; step < 60; step++) {
+      if (random.next() < 0.3) write()
+      else
+        session.unit.run('admitted', () => {
+          for (let left = 1 + randomBelow(random, 5); left > 0; left--) write()
+        })
+      ends.add(written.length)
+      if (random.next() < 0.2) session.clock.advance(randomBelow(random, 3))
+    }
+    session.clock.advance(0)
+    const replica = new Session()
+    for (const message of link.sent) {
+      replica.receivers.received(message)
+      assert.ok(ends.has(replica.keys.length), `seed ${seed}: the stream ends after ${replica.keys.length} writes`)
+    }
+    assert.equal(replica.keys, written)
+  }
+})
+
+test('the writes of a unit are found in a backlog, and a unit within a unit is malformed', () => {
+  const frames = new FrameWriter()
+  frames.beginUnit()
+  for (const key of ['a', 'b']) frames.entry(entry(key, 'v', 1, 0))
+  frames.endUnit()
+  frames.entry(entry('c', 'v', 1, 0))
+  const message = frames.finish(1, 1, { ms: 2, counter: 0 }, 0)
+  assert.equal(
+    Array.from(writesIn(message), (one) => one.keyBytes().toString()),
+    ['a', 'b', 'c'],
+  )
+  const nested = Buffer.concat([message.subarray(0, MESSAGE_HEADER_BYTES), Buffer.of(15, 0, 0, 0, 5, 15, 0, 0, 0, 0)])
+  assert.throws(
+    () => new Session().receivers.received(nested),
+    (error: unknown) => error instanceof MalformedError,
+  )
+})
+
+test('no part of a unit that exceeds the backlog is sent, and the stream begins again', () => {
+  const session = connected()
+  const value = 'v'.repeat(MIB)
+  session.unit.run('admitted', () => {
+    for (let bytes = 0; bytes < MAX_BACKLOG_BYTES + 4 * MIB; bytes += MIB) session.write('part', value)
+  })
+  session.write('later')
+  session.clock.advance(10)
+  assert.equal([session.keys, session.resets], [['later'], 1])
 })
 
 test('flush sends the frames of the turn immediately, and an empty turn sends nothing', () => {
