@@ -13,8 +13,9 @@ export const RESERVE_SHARE = 1 / 64
 /**
  * No further unit that may store values begins while the limit is exceeded by this part of it, or
  * by this many bytes. Lower: a full store refuses the scripts that would empty a queue sooner.
+ * Higher: a full store no longer fits into the memory that a recovery may use.
  */
-export const OVERDRAWN_SHARE = 1 / 16
+export const OVERDRAWN_SHARE = 1 / 64
 export const OVERDRAWN_BYTES = 16 * 1024 * 1024
 /**
  * While this part of the memory is free, no entry is evicted to join free blocks. Lower: more
