@@ -63,7 +63,7 @@ export interface AtomicRequest {
   readonly keys: readonly Buffer[]
   /** Further keys, of any database (see `model/stored-key.ts`). */
   readonly storedKeys?: readonly Buffer[]
-  /** The operations may need more memory than they free. An overdrawn store refuses their writes. */
+  /** The operations may need more memory than they free, so an overdrawn store refuses writes. */
   readonly stores: boolean
   /** When the writes count as acknowledged. */
   readonly ack: AckMode

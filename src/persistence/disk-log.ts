@@ -24,7 +24,7 @@ import type { Entry } from '../model/entry.ts'
 import type { InvalidationRule } from '../model/invalidation-rule.ts'
 import type { StoreLog } from '../model/store-log.ts'
 import type { TagRule } from '../model/tags.ts'
-import type { DiskFile } from './disk.ts'
+import type { DiskDone, DiskFile } from './disk.ts'
 import { LogFolder } from './log-folder.ts'
 import { BATCH_BYTES, BatchWriter, fileHeader } from './records.ts'
 import type { Recovered } from './recovery.ts'
@@ -42,6 +42,7 @@ const MIN_REWRITE_BYTES = 64 * 1024 * 1024
 const LOG_SHARE = 3 / 4
 const RETRY_MS = 10_000
 const TOO_SLOW = 'the disk is slower than the changes'
+const NO_LOG = 'the log that belongs to the snapshot has failed'
 const TOO_LARGE = 'a transaction or script has written more than the log can hold'
 
 export interface DiskLogParts extends SnapshotParts {
@@ -110,6 +111,8 @@ export class DiskLog implements StoreLog {
   /** A new log and a snapshot. `running` ends with the snapshot. */
   #rewrite: 'none' | 'due' | 'running' = 'none'
   #snapshot: Snapshot | null = null
+  /** The callback of a `syncAll` that has not begun. */
+  #allSynced: DiskDone | null = null
   /** When to try again after a failure, by `Clock.now`. */
   #retryMs: number | null = null
   #logBytes = 0
@@ -211,6 +214,14 @@ export class DiskLog implements StoreLog {
     })
   }
 
+  /** For the snapshot: writes and syncs the changes so far. */
+  syncAll(done: DiskDone): void {
+    this.#allSynced = done
+    // A failed log does not wait for its last write.
+    if (this.#file === null) this.#writeAndSync(done)
+    else this.#proceed()
+  }
+
   /** Begins a new log, and writes a snapshot of the store. False if one is being written. */
   rewrite(): boolean {
     if (this.#rewrite !== 'none' || this.#closing !== null || this.#isClosed) return false
@@ -273,6 +284,7 @@ export class DiskLog implements StoreLog {
   readonly #proceed = (): void => {
     if (this.#isBusy || this.#isClosed) return
     if (this.#rewrite === 'due') this.#beginLog()
+    else if (this.#allSynced !== null) this.#writeAndSync(this.#allSynced)
     else if (this.#file !== null && this.#batch.bytes > 0) this.#write(this.#file)
     else if (this.#closing !== null) this.#finishClosing(this.#closing)
   }
@@ -280,11 +292,21 @@ export class DiskLog implements StoreLog {
   #stepEnded(): void {
     this.#isBusy = false
     const isUrgent = this.#waiters.size > 0 || this.#closing !== null || this.#rewrite === 'due'
-    if (isUrgent || this.#batch.bytes >= BATCH_BYTES) this.#proceed()
+    if (isUrgent || this.#allSynced !== null || this.#batch.bytes >= BATCH_BYTES) this.#proceed()
     else if (this.#batch.bytes > 0) this.#writeSoon()
   }
 
-  #write(file: DiskFile): void {
+  #writeAndSync(done: DiskDone): void {
+    const file = this.#file
+    // Only `always` loads the snapshot of a failed log, because it marks no gap.
+    const end = (): void => done(this.#file === null && this.syncsWrites ? new Error(NO_LOG) : null)
+    const sync = (): void => (this.#file === null ? end() : this.#sync(this.#file, end))
+    this.#allSynced = null
+    if (file !== null && this.#batch.bytes > 0) this.#write(file, sync)
+    else sync()
+  }
+
+  #write(file: DiskFile, ended?: () => void): void {
     const batch = this.#batch
     const { changes } = this
     this.#isBusy = true
@@ -295,6 +317,7 @@ export class DiskLog implements StoreLog {
       batch.reset()
       if (file === this.#file && error !== null) this.#failed(error)
       if (file === this.#file) this.#written(bytes.length, changes)
+      ended?.()
       if (file === this.#file && this.syncsWrites) this.#sync(file, () => this.#stepEnded())
       else this.#stepEnded()
     })
@@ -356,7 +379,11 @@ export class DiskLog implements StoreLog {
     const create = (): void => disk.create(`log-${number}`, fileHeader(owner), created)
     this.#rewrite = 'running'
     this.#isBusy = true
-    if (this.#gapAfter === null || this.syncsWrites) create()
+    // A delta in the new log is of no use without the end of the old one, but the rest of its unit
+    // would count. With `no`, this sync could take longer than changes can wait.
+    if (this.#file !== null && this.#gapAfter === null && this.#parts.sync === 'everysec')
+      this.#sync(this.#file, create)
+    else if (this.#gapAfter === null || this.syncsWrites) create()
     else this.#folder.makeRoom(store.stats().bytes, create)
   }
 

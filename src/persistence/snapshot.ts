@@ -3,7 +3,8 @@
  *
  * Each turn of the event loop adds a small part, and more if the turn has changed many entries. So
  * the pause is in proportion to the other work of the turn, and the snapshot is complete before the
- * log that began with it is large. The file gets its name when it is complete and synced.
+ * log that began with it is large. The file gets its name when it is complete and synced,
+ * and the log is synced too: the file can have a part of an atomic unit, and the log has the rest.
  */
 
 import type { Clock } from '../lib/clock.ts'
@@ -48,6 +49,8 @@ interface Log {
   readonly featureLevel: number
   /** Size of its changes, written or not. */
   readonly bytes: number
+  /** Writes and syncs its changes so far. */
+  syncAll(done: DiskDone): void
 }
 
 export class Snapshot {
@@ -146,7 +149,8 @@ export class Snapshot {
 
   #finish(): void {
     const renamed = this.#then(() => this.#end(null))
-    this.#file?.sync(this.#then(() => this.#parts.disk.rename(PART, this.#name, renamed)))
+    const rename = this.#then(() => this.#parts.disk.rename(PART, this.#name, renamed))
+    this.#file?.sync(this.#then(() => this.#log.syncAll(rename)))
   }
 
   /** Continues after an operation of the disk, unless it has failed. */
