@@ -72,6 +72,7 @@ export class Collection {
   #memory: Buffer | null = null
   #isCopied = false
   #isEdited = false
+  #hasAllocated = false
 
   constructor() {
     this.members.isHashed = true
@@ -85,6 +86,7 @@ export class Collection {
     this.end = end
     this.#isCopied = false
     this.#isEdited = false
+    this.#hasAllocated = false
     this.#setKind(((value[start] as number) & ~LARGE) as CollectionKind)
     this.isLarge = ((value[start] as number) & LARGE) !== 0
     if (this.isLarge) {
@@ -115,6 +117,17 @@ export class Collection {
 
   get length(): number {
     return this.items.length
+  }
+
+  /**
+   * About the bytes that the next copy will add, if the last command has taken unused ones, and a
+   * quarter of them is gone. Else 0.
+   */
+  get growthBytes(): number {
+    if (!this.#hasAllocated || this.#isCopied) return 0
+    const bytes = this.end - this.start
+    const spare = this.#wantedSpare
+    return bytes - this.used > 0.75 * spare ? 0 : Math.min(spare, MAX_COLLECTION_BYTES - bytes)
   }
 
   /** Memory for changes. */
@@ -183,6 +196,7 @@ export class Collection {
     const at = this.used
     this.#ensure(bytes)
     this.buffer.fill(0, this.start + at, this.start + at + bytes)
+    this.#hasAllocated = true
     this.used += bytes
     this.live += bytes
     return at

@@ -17,6 +17,8 @@ export class Delta implements Version {
   command: Buffer = NO_BYTES
   start = 0
   end = 0
+  /** For the store, and not sent: the value will probably grow by this much soon. */
+  growthBytes = 0
 
   set({ ms, counter, writer }: Version, command: Buffer, start: number, end: number): this {
     this.ms = ms
@@ -25,6 +27,7 @@ export class Delta implements Version {
     this.command = command
     this.start = start
     this.end = end
+    this.growthBytes = 0
     return this
   }
 }

@@ -130,6 +130,7 @@ export class LocalReplicas implements ReceiverEvents {
       this.#requestEntry(receiver, key.subarray(keyStart, keyEnd), slot)
       return -1
     }
+    delta.growthBytes = collection.growthBytes
     entry.kind = collection.kind
     entry.setValue(collection.buffer, collection.start, collection.end)
     // An entry that is sent on must not refer to the store.

@@ -48,6 +48,13 @@ export const REMOVED_SHARE = 1 / 1024
 // Background work.
 
 /**
+ * Memory for the growth of a collection is cleared in advance from this size on, and is kept for
+ * this time. Higher size: the command that copies a collection evicts or moves more entries.
+ */
+export const EXPECTED_FROM_BYTES = 64 * 1024
+export const EXPECTED_MS = 10_000
+
+/**
  * Interval of sweeps when nothing is due. Higher: expired entries are counted and use memory for
  * longer.
  */

@@ -48,6 +48,7 @@ import { UNIT_BYTES } from './memory/segments.ts'
 import { MissingKeys } from './missing-keys.ts'
 import { NewestStamps } from './newest-stamps.ts'
 import {
+  EXPECTED_FROM_BYTES,
   KEPT_SHARE,
   MAX_KEPT_BYTES,
   MAX_KEPT_ENTRIES,
@@ -297,6 +298,8 @@ export class SlabStore implements Store {
     let source = hasValue ? entry : this.#outside(entry)
     const mark = old === 0 ? this.#eviction.onInsert(nowMs) : this.#eviction.onRead(records.lastAccessOf(old), nowMs)
     if (old !== 0 && this.#indexes.overwriteInPlace(old, source, slot)) {
+      if (delta !== undefined && delta.growthBytes >= EXPECTED_FROM_BYTES)
+        this.#evictor.expect(old, Math.ceil(delta.growthBytes / UNIT_BYTES), nowMs)
       records.setLastAccess(old, mark)
       this.#newest.note(slot, entry)
       this.log?.applied(source, delta)
@@ -307,6 +310,7 @@ export class SlabStore implements Store {
     const writer = writers.acquire(entry.writer)
     if (writer < 0) return 'full'
     this.#evictor.begin(nowMs, old)
+    if (delta !== undefined && entry.bytes >= EXPECTED_FROM_BYTES) this.#evictor.endExpectation()
     const applied =
       old === 0 ? this.#insert(source, slot, hash, writer, mark) : this.#overwrite(source, slot, writer, mark)
     if (applied) {
@@ -469,9 +473,9 @@ export class SlabStore implements Store {
     this.#removeAll(this.#invisible.next(maxSteps))
     const hasTagRules = this.#applyTagRules(maxSteps)
     const more = this.#sweeper.sweep(nowMs, this.#agedMs(nowMs, this.#tombstoneMs), maxSteps, mayDrop)
-    const shrinks = this.#evictor.shrink(nowMs, maxSteps)
+    const makesRoom = this.#evictor.shrink(nowMs, maxSteps) || this.#evictor.prepareExpected(nowMs, maxSteps)
     this.#clearIfEmpty()
-    return more || shrinks || hasTagRules || this.hasHiddenEntries
+    return more || makesRoom || hasTagRules || this.hasHiddenEntries
   }
 
   clear(): void {

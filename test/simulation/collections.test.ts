@@ -3,7 +3,7 @@ import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Op } from '../../src/cache/operation.ts'
-import { SetCommand, writeString } from '../../src/collections/index.ts'
+import { ListCommand, SetCommand, writeString } from '../../src/collections/index.ts'
 import { ByteWriter } from '../../src/lib/bytes.ts'
 import { Entry } from '../../src/model/entry.ts'
 import { slotOf } from '../../src/model/slot.ts'
@@ -15,11 +15,15 @@ const test = suite('simulation: collections')
 const KEY = 'visitors'
 const MEMBERS = 100_000
 
-/** Executes a command on the set, and returns its number. */
+/** Executes a command on the collection, and returns its number. */
 function execute(run: Cluster, instance: Instance, code: number, members: readonly string[] = []): number {
   const command = new ByteWriter().u8(code)
   for (const member of members) writeString(command, Buffer.from(member))
-  const operation = operationOf(code === SetCommand.Add ? Op.WriteCollection : Op.ReadCollection, KEY, command.view())
+  const operation = operationOf(
+    code === SetCommand.Length ? Op.ReadCollection : Op.WriteCollection,
+    KEY,
+    command.view(),
+  )
   let count: number | null = null
   instance.clock.run(() =>
     instance.node.cache.execute(operation, (_error, outcome) => {
@@ -71,6 +75,44 @@ test('a replica without the previous version gets the whole value', () => {
   run.clock.advance(50)
   run.kill(primary.name)
   assert.is(execute(run, replica, SetCommand.Length), 1001)
+  run.close()
+})
+
+test('a collection that grows in a full store finds its memory cleared, at the primary and the replica', () => {
+  const run = cluster({ nodes: 2, seed: 1, node: { maxMemoryBytes: 8 * 1024 * 1024 } })
+  run.startAll()
+  run.untilReady()
+  run.clock.advance(10_000)
+  const instances = [...run.instances.values()]
+  const primary = instances.find(({ node }) => node.internals.replication.isPrimary(slotOf(Buffer.from(KEY))))
+  const push = (bytes: number): number => execute(run, primary as Instance, ListCommand.PushRight, ['x'.repeat(bytes)])
+  for (let i = 0; i < 60; i++) push(20_000)
+  run.clock.advance(1000)
+  const evictedByCopy = instances.map(({ node }) => {
+    const { store } = node.internals
+    const { ms } = store.highestStamp
+    for (let i = 0; store.stats().evictedTotal === 0; i++) {
+      const entry = new Entry().setKey(Buffer.from(`${i}`)).setValue(Buffer.alloc(500))
+      store.apply(entry.setVersion(ms, 0, 'filler'), ms - 1000)
+    }
+    const counts: number[] = []
+    const apply = store.apply.bind(store)
+    let bytes = 0
+    store.apply = (entry, ...others) => {
+      const before = store.stats().evictedTotal
+      const outcome = apply(entry, ...others)
+      if (entry.bytes > bytes && bytes > 0) counts.push(store.stats().evictedTotal - before)
+      bytes = Math.max(bytes, entry.bytes)
+      return outcome
+    }
+    return counts
+  })
+  for (let i = 0; i < 60; i++) {
+    push(20_000)
+    run.clock.advance(200)
+  }
+  // The first copy may come before any announcement. Without one, a copy evicts 500 entries.
+  for (const counts of evictedByCopy) assert.ok(counts.length > 1 && Math.max(...counts.slice(1)) < 100, `${counts}`)
   run.close()
 })
 

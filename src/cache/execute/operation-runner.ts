@@ -429,6 +429,7 @@ export class OperationRunner {
         : effect === null
           ? this.#delta.set(found, value, valueStart, valueEnd)
           : this.#delta.set(found, effect, 0, effect.length)
+      if (delta !== undefined) delta.growthBytes = collection.growthBytes
       this.#write(operation, state, collection.kind, state.expiresAtMs, returned, delta)
     }
     this.#result.count = count

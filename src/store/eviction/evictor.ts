@@ -10,7 +10,8 @@
  * others are moved. The cost is proportional to the requested size.
  *
  * A large value may need the memory of thousands of entries. `prepare` clears its blocks in steps,
- * between which other requests are executed.
+ * between which other requests are executed. A collection cannot wait for that in the command that
+ * makes it grow, so it announces its growth, and `prepareExpected` runs in the background.
  *
  * Expired entries, and those that a rule has hidden, are removed first under every policy.
  *
@@ -28,7 +29,7 @@ import type { Indexes } from '../indexes/indexes.ts'
 import { BlockType } from '../memory/arena.ts'
 import { Compactor } from '../memory/compactor.ts'
 import { UNIT_BYTES } from '../memory/segments.ts'
-import { EVICTION_SAMPLES, RESERVE_SHARE, ROOMY_SHARE, TOMBSTONE_SHARE } from '../options.ts'
+import { EVICTION_SAMPLES, EXPECTED_MS, RESERVE_SHARE, ROOMY_SHARE, TOMBSTONE_SHARE } from '../options.ts'
 import { type DropReason, LARGE_BYTES, type StoreOptions } from '../store.ts'
 import type { EvictionRanking } from './eviction-policy.ts'
 
@@ -78,6 +79,9 @@ export class Evictor {
   readonly #marks = new Uint32Array(EVICTION_SAMPLES)
   /** The block for the next large value, as far as it is cleared. 0: none. */
   #prepared = 0
+  /** The largest block that a collection will need soon, and when it was announced. 0: none. */
+  #expectedUnits = 0
+  #expectedMs = 0
   /** Number of blocks that may still be cleared. Below 0, the limit was exceeded. */
   #clearingsLeft = Number.POSITIVE_INFINITY
   /** The average eviction rank of the last victims. */
@@ -136,6 +140,33 @@ export class Evictor {
       left -= work
     }
     return arena.isOverLimit
+  }
+
+  /** The entry at `address` will soon be replaced by one that is about `moreUnits` longer. */
+  expect(address: number, moreUnits: number, nowMs: number): void {
+    const { arena } = this.#indexes
+    // The write releases a segment of its own, so only the growth is needed, outside all segments.
+    const units = arena.isOwn(address) ? Math.max(moreUnits, arena.sharedUnits + 1) : arena.sizeOf(address) + moreUnits
+    // With a margin, so that the block is not prepared again for each slightly higher estimate.
+    if (units > this.#expectedUnits) this.#expectedUnits = units + (units >>> 3)
+    if (2 * units > this.#expectedUnits) this.#expectedMs = nowMs
+  }
+
+  /** `prepare` for what was announced to `expect`. Returns whether it must be called again. */
+  prepareExpected(nowMs: number, steps: number): boolean {
+    if (this.#expectedUnits === 0) return false
+    if (Math.abs(nowMs - this.#expectedMs) > EXPECTED_MS) {
+      this.endExpectation()
+      this.#release()
+      return false
+    }
+    this.begin(nowMs, 0)
+    return !this.prepare(this.#expectedUnits, steps)
+  }
+
+  /** A large collection is being copied. Others announce their growth again. */
+  endExpectation(): void {
+    this.#expectedUnits = 0
   }
 
   /** Whether a block of this size is possible in addition to the segment for the indexes. */
@@ -256,6 +287,7 @@ export class Evictor {
   /** The store was cleared. */
   reset(): void {
     this.#prepared = 0
+    this.#expectedUnits = 0
     this.#compactor.reset()
   }
 
