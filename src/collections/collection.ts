@@ -38,6 +38,9 @@ const SHRUNK_BYTES = 512
 /** From this size on, a value has unused bytes at its end, so that it can change in place. */
 const SPARE_FROM_BYTES = 4096
 
+/** A copy with more free blocks is rewritten. */
+const MAX_USED_BY_LIVE = 1.5
+
 const LARGE = 0x80
 const SMALL_HEADER_BYTES = 3
 const ITEMS_AT = 1
@@ -51,7 +54,12 @@ const LARGE_HEADER_BYTES = DIRECTORIES_AT + 2 * DIRECTORY_FIELDS_BYTES
 /** Larger buffers are not kept. */
 const MAX_KEPT_BYTES = 64 * 1024
 
+/** Thrown by `Collection.edit`, before any change. */
+export class NoRoomError extends Error {}
+
 export class Collection {
+  /** Whether the store could take this many more bytes. Asked before a large copy is made. */
+  mayGrow: (bytes: number) => boolean = () => true
   kind: CollectionKind = ValueKind.List
   isLarge = false
   /** The value is `buffer[start, end)`. Its first `used` bytes are in use. */
@@ -155,6 +163,7 @@ export class Collection {
     if (this.isLarge && !this.#isCopied) {
       const twice = this.kind === ValueKind.SortedSet ? this.members.spareFor(items, bytes, longest) : 0
       if (this.used + this.items.spareFor(items, bytes, longest) + twice <= this.end - this.start) return
+      this.#checkGrowth()
     }
     if (!this.#isCopied) this.#moveToCopy(bytes)
     if (!this.isLarge && this.used + bytes > SMALL_BYTES) this.#enlarge()
@@ -211,10 +220,18 @@ export class Collection {
     this.live -= bytes
   }
 
+  /** Without this check, each command that a full store refuses would copy the whole value. */
+  #checkGrowth(): void {
+    const bytes = this.end - this.start
+    const isRewritten = this.used > MAX_USED_BY_LIVE * this.live
+    const growth = Math.min(this.used + this.#wantedSpare, MAX_COLLECTION_BYTES) - bytes
+    if (!isRewritten && growth > MAX_KEPT_BYTES && !this.mayGrow(growth)) throw new NoRoomError()
+  }
+
   /** Whether the value should be rewritten, to become smaller. */
   get #isSparse(): boolean {
     if (this.#hasEmptyLeaves) return true
-    if (this.#isCopied) return this.used > Math.min(1.5 * this.live, MAX_COLLECTION_BYTES)
+    if (this.#isCopied) return this.used > Math.min(MAX_USED_BY_LIVE * this.live, MAX_COLLECTION_BYTES)
     return this.end - this.start > 2 * this.live + this.#wantedSpare
   }
 

@@ -10,7 +10,7 @@ import { type Entry, isCollection } from '../model/entry.ts'
 import type { ErrorCode } from '../model/errors.ts'
 import { EventCode } from '../model/key-event.ts'
 import { Call, type CollectionCommand } from './call.ts'
-import type { Collection } from './collection.ts'
+import { type Collection, NoRoomError } from './collection.ts'
 import { HASH_COMMANDS, type HashCommand } from './hashes.ts'
 import { LIST_COMMANDS, type ListCommand } from './lists.ts'
 import { SET_COMMANDS, type SetCommand } from './sets.ts'
@@ -53,6 +53,7 @@ export class CommandRunner extends Call {
       return error
     } catch (error) {
       if (error instanceof MalformedError) return 'INTERNAL'
+      if (error instanceof NoRoomError) return 'OUT_OF_MEMORY'
       throw error
     }
   }

@@ -350,6 +350,11 @@ export class SlabStore implements Store {
     return isDone
   }
 
+  mayGrow(bytes: number, nowMs: number): boolean {
+    this.#evictor.begin(nowMs, 0)
+    return this.unit.admission === 'admitted' || this.#evictor.mayProvide(Math.ceil(bytes / UNIT_BYTES))
+  }
+
   hasRoom(nowMs: number): boolean {
     this.#revision++
     this.#evictor.begin(nowMs, 0)

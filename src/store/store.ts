@@ -212,6 +212,9 @@ export interface Store {
   /** Whether a further small entry can be stored. Evicts others if the policy allows that. */
   hasRoom(nowMs: number): boolean
 
+  /** False if an entry that grows by `bytes` would be refused. Removes nothing. O(1). */
+  mayGrow(bytes: number, nowMs: number): boolean
+
   /** Groups writes. In an admitted unit, `apply` may exceed the limit by `MAX_OVERDRAFT_BYTES`. */
   readonly unit: AtomicUnit
 

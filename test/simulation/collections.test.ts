@@ -116,4 +116,25 @@ test('a collection that grows in a full store finds its memory cleared, at the p
   run.close()
 })
 
+test('a full store refuses the growth of a large collection before it is copied', () => {
+  const run = cluster({ nodes: 1, seed: 1, node: { maxMemoryBytes: 8 * 1024 * 1024, evictionPolicy: 'noeviction' } })
+  run.startAll()
+  run.untilReady()
+  const [member] = [...run.instances.values()] as [Instance]
+  const { store } = member.node.internals
+  const push = (): number => execute(run, member, ListCommand.PushRight, ['x'.repeat(20_000)])
+  const filler = new Entry().setKey(Buffer.from('filler')).setValue(Buffer.alloc(4 * 1024 * 1024))
+  assert.is(store.apply(filler.setVersion(1, 0, 'filler'), 1), 'applied')
+  let length = 0
+  while (push() > 0) length++
+  assert.ok(length > 120, `${length} items`)
+  const { apply } = store
+  store.apply = () => assert.unreachable('copied') as never
+  assert.is(push(), -1)
+  store.apply = apply
+  store.drop(filler.key, 0, filler.keyEnd, filler)
+  assert.is(push(), length + 1)
+  run.close()
+})
+
 test.run()

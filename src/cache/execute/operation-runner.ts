@@ -48,7 +48,17 @@ import { basisOf, KeysRead, setCreation } from './write-basis.ts'
 /** The store, or the entries of a transaction over several slots. */
 type Entries = Pick<
   Store,
-  'get' | 'peek' | 'describe' | 'hasRoom' | 'isOverdrawn' | 'unit' | 'rules' | 'tagRules' | 'mayHaveLeases' | 'missing'
+  | 'get'
+  | 'peek'
+  | 'describe'
+  | 'hasRoom'
+  | 'mayGrow'
+  | 'isOverdrawn'
+  | 'unit'
+  | 'rules'
+  | 'tagRules'
+  | 'mayHaveLeases'
+  | 'missing'
 >
 
 /** Whether a write was executed without an error, and whether anything was written. */
@@ -99,6 +109,7 @@ export class OperationRunner {
     this.#hybrid = hybrid
     this.#name = name
     this.#maxValueBytes = maxValueBytes
+    this.#commands.collection.mayGrow = (bytes) => store.mayGrow(bytes, hybrid.physicalMs())
     this.#leases = new LeaseEntries(store, ownership, hybrid, name)
   }
 

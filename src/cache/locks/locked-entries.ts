@@ -118,6 +118,10 @@ export class LockedEntries
     return false
   }
 
+  mayGrow(): boolean {
+    return true
+  }
+
   write(entry: Entry): 'applied' {
     const copy = entry.copy()
     this.#entries.set(copy.key.toString('latin1'), copy)

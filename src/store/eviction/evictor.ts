@@ -196,6 +196,11 @@ export class Evictor {
     return true
   }
 
+  /** False if `makeRoom` would certainly fail. */
+  mayProvide(units: number): boolean {
+    return this.#mayFree(units) || this.#indexes.invisible.length > 0 || this.#chooseExpired() !== 0
+  }
+
   /** `makeRoom` for an entry that grows by metadata only. It may use half of the reserve. */
   makeRoomInReserve(moreUnits: number): boolean {
     return this.makeRoom(moreUnits, this.#reserveUnits >>> 1)
