@@ -621,7 +621,7 @@ export class SlabStore implements Store {
 
   /**
    * The block that replaces the pinned one, which shares its segment: the same or another one. 0 if
-   * there is not enough memory. Only the growth must be free, because the reserve has room for both.
+   * there is not enough memory. Only the growth must be free: the reserve has room for both.
    */
   #blockFor(units: number, entry: Entry): number {
     const { arena, records } = this.#indexes
@@ -731,7 +731,7 @@ export class SlabStore implements Store {
     this.#onTagInvalidated?.(ended, slot)
   }
 
-  /** Examines some hundred entries that a rule may have hidden. Returns the number of removed ones. */
+  /** Examines some hundred entries that a rule may have hidden. Returns how many it removed. */
   readonly #removeHidden = (): number => {
     const hidden = this.#invisible.next(0)
     this.#removeAll(hidden)

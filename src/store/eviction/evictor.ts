@@ -177,8 +177,8 @@ export class Evictor {
   }
 
   /**
-   * Evicts entries until `units` and the reserve are free, less `creditUnits`. If that is impossible,
-   * returns false and has evicted only expired entries.
+   * Evicts entries until `units` and the reserve are free, less `creditUnits`. If that is
+   * impossible, returns false and has evicted only expired entries.
    */
   makeRoom(units: number, creditUnits: number = 0): boolean {
     if (!this.fits(units)) return false

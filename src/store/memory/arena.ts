@@ -128,7 +128,7 @@ export class Arena extends Segments {
     return this.#free.find(units) !== 0 || this.#newSharedUnits(units) > 0
   }
 
-  /** A block of exactly `units` outside the limit. It is valid until the next call, and not freed. */
+  /** A block of exactly `units` outside the limit. Valid until the next call, and never freed. */
   scratch(units: number): number {
     const block = this.scratchBlock
     this.#setSize(block, units)

@@ -3,8 +3,8 @@
  *
  * An address has 32 bits: the number of a segment and a unit of 8 bytes in it. Words and bytes are
  * at `words[address >>> shift]` and `bytes[address >>> shift]`, with the offset `address & mask`.
- * Shared segments have many blocks and the same length, unless the limit left less or their free end
- * was cut off. A segment with a single block is as long as the block, in whole pages.
+ * Shared segments have many blocks and the same length, unless the limit left less or their free
+ * end was cut off. A segment with a single block is as long as the block, in whole pages.
  */
 import assert from 'node:assert/strict'
 import { NO_BYTES } from '../../lib/bytes.ts'
