@@ -326,6 +326,7 @@ test('a new expiry does not copy a collection, and is kept', () => {
   entry.kind = ValueKind.List
   entry.expiresAtMs = NOW_MS + 1000
   store.apply(entry, NOW_MS)
+  store.sweep(NOW_MS, 50, () => true)
   entry.copy = () => assert.unreachable('copied') as never
   for (const lifeMs of [86_400_000, 50, 60_000]) {
     store.peek(latin1('list'), 0, 4, entry)
