@@ -290,7 +290,10 @@ export class ClusterCache {
   #mayReadHere({ code, maxStaleMs, batch }: Operation, slot: number): boolean {
     // A read after an operation that is on its way to the primary must follow it.
     if (maxStaleMs === 0 || batch > 0 || !REPLICA_READS.includes(code)) return false
-    if (this.#ownership.staleMs(slot) > maxStaleMs) {
+    const staleMs = this.#ownership.staleMs(slot)
+    // An idle stream is quiet, so its copies seem to grow old.
+    if (staleMs > maxStaleMs / 2) this.#ownership.refreshCopy(slot)
+    if (staleMs > maxStaleMs) {
       this.#counters.replicaReadsForwardedTotal++
       return false
     }

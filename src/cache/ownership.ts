@@ -56,6 +56,8 @@ export interface SlotOwnership {
   acceptsWrites(slot: number): boolean
   /** Maximum age of the replica of the slot here, in ms. Infinite without a usable one. */
   staleMs(slot: number): number
+  /** Asks the primary to confirm that this member's copy is current, if there is one. */
+  refreshCopy(slot: number): void
   /** The names of all other live members. */
   otherMembers(): readonly string[]
   /** The names of members that may be running but cannot be reached. */

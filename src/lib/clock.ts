@@ -51,6 +51,15 @@ export function coalesced(clock: Clock, delay: number | 'soon', fn: () => void):
 }
 
 /**
+ * The time until the next multiple of `periodMs`, which is at least a tenth of it. Periodic work
+ * that uses this delay wakes an idle process together with all other such work.
+ */
+export function untilNext(clock: Clock, periodMs: number): number {
+  const leftMs = periodMs - (clock.now() % periodMs)
+  return leftMs < periodMs / 10 ? leftMs + periodMs : leftMs
+}
+
+/**
  * The longest delay of a timer in Node.js (2^31 - 1 ms, 24.8 days). A longer one would fire at
  * once.
  */

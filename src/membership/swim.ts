@@ -18,7 +18,7 @@
  * process was paused.
  */
 
-import type { Clock, Timer } from '../lib/clock.ts'
+import { type Clock, type Timer, untilNext } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
 import { type Random, randomBelow, sample } from '../lib/random.ts'
 import { isLive, type MemberState } from '../model/member-state.ts'
@@ -146,7 +146,7 @@ export class Swim {
     this.#publish()
     this.#every(
       0,
-      () => GOSSIP_INTERVAL_MS,
+      () => untilNext(clock, GOSSIP_INTERVAL_MS),
       () => this.#gossipTurn(),
     )
     this.#every(

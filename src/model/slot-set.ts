@@ -48,6 +48,13 @@ export class SlotSet {
     this.#size--
   }
 
+  /** The lowest slot from `from` on, or `SLOT_COUNT` if there is none. */
+  next(from: number): number {
+    let slot = from
+    while (slot < SLOT_COUNT && !this.has(slot)) slot = this.#words[slot >> 5] === 0 ? (slot | 31) + 1 : slot + 1
+    return slot
+  }
+
   copy(): SlotSet {
     const copy = new SlotSet()
     copy.#bits.set(this.#bits)

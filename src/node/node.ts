@@ -16,7 +16,7 @@ import {
   type Limits,
 } from '../cache/index.ts'
 import type { Discovery, DiscoverySnapshot } from '../discovery/index.ts'
-import type { Clock, Timer } from '../lib/clock.ts'
+import { type Clock, type Timer, untilNext } from '../lib/clock.ts'
 import type { Logger } from '../lib/logger.ts'
 import type { Random } from '../lib/random.ts'
 import type { TimeStats } from '../membership/cluster-time.ts'
@@ -131,7 +131,10 @@ export class Node {
   #scaledDown = false
   #ready = false
   #memberChangesTotal = 0
-  #timers: Timer[] = []
+  #tickTimer: Timer | null = null
+  /** The next tick is more than `TICK_MS` after the last one. */
+  #isAsleep = false
+  #checkTimer: Timer | null = null
   #viewTimer: Timer | null = null
   #closed = false
 
@@ -200,23 +203,26 @@ export class Node {
       },
       random,
     )
-    this.#replication = new Replication({
-      self: () => this.#identity(),
-      clock,
-      hybrid: this.#hybrid,
-      logger,
-      store: this.#store,
-      calls: this.#calls,
-      relayedCalls: this.#relay,
-      members,
-      partition: options.partition,
-      reach: this.#reach,
-      mayStartFailover: () => this.#mayStartFailover(),
-      startWaitMs: options.startWaitMs,
-      routesChanged: () => this.#cache.routesChanged(),
-      replicaDropped: (entry) => this.#noteRemoval(entry),
-      tablePublished: (tableVersion) => this.#membership.updateMeta({ tableVersion }),
-    })
+    this.#replication = new Replication(
+      {
+        self: () => this.#identity(),
+        clock,
+        hybrid: this.#hybrid,
+        logger,
+        store: this.#store,
+        calls: this.#calls,
+        relayedCalls: this.#relay,
+        members,
+        partition: options.partition,
+        reach: this.#reach,
+        mayStartFailover: () => this.#mayStartFailover(),
+        startWaitMs: options.startWaitMs,
+        routesChanged: () => this.#cache.routesChanged(),
+        replicaDropped: (entry) => this.#noteRemoval(entry),
+        tablePublished: (tableVersion) => this.#membership.updateMeta({ tableVersion }),
+      },
+      () => this.#wake(),
+    )
     this.#clusterInfo = new NodeClusterInfo({
       advertiseDomain: options.advertiseDomain ?? null,
       membership: this.#membership,
@@ -266,11 +272,9 @@ export class Node {
       changed: (snapshot) => this.#discovered(snapshot),
       gone: (name, uid) => this.#podDeleted(name, uid),
     })
-    this.#every(TICK_MS, () => this.#tick())
+    this.#planTick(TICK_MS)
     this.#maintenance.start()
-    this.#every(1000, () => {
-      if (this.#members.isViewOutdated()) this.#refreshView()
-    })
+    this.#checkView()
   }
 
   /** Becomes true when all assigned slots are in sync, and stays true until the member stops. */
@@ -342,7 +346,8 @@ export class Node {
   close(): void {
     if (this.#closed) return
     this.#closed = true
-    for (const timer of this.#timers) timer.cancel()
+    this.#tickTimer?.cancel()
+    this.#checkTimer?.cancel()
     this.#viewTimer?.cancel()
     this.#maintenance.close()
     this.#parts.discovery.close()
@@ -487,13 +492,25 @@ export class Node {
     )
   }
 
+  #planTick(delayMs: number): void {
+    this.#tickTimer?.cancel()
+    this.#isAsleep = delayMs > TICK_MS
+    if (!this.#closed) this.#tickTimer = this.#clock.after(delayMs, () => this.#tick())
+  }
+
+  #wake(): void {
+    if (this.#isAsleep) this.#planTick(0)
+  }
+
   #tick(): void {
+    this.#isAsleep = false
     this.#clockSync.tick()
     this.#reach.check()
     if (this.#featureLevel.update()) this.#refreshView()
     if (this.#featureLevel.isUnsupported) this.leave(true)
     else this.#store.log?.raiseFeatureLevel(this.#featureLevel.level)
-    this.#replication.tick()
+    const delayMs = this.#replication.tick()
+    this.#planTick(this.#ready ? delayMs : TICK_MS)
     if (!this.#ready && !this.#leaving && this.#mayStartFailover() && this.#replication.assignedSlotsInSync()) {
       this.#ready = true
       this.#parts.logger.info({ members: this.#membership.stats().alive + 1 }, 'ready: all assigned slots are in sync')
@@ -587,13 +604,9 @@ export class Node {
     )
   }
 
-  #every(ms: number, fn: () => void): void {
-    const index = this.#timers.length
-    const again = (): void => {
-      if (this.#closed) return
-      this.#timers[index] = this.#clock.after(ms, again)
-      fn()
-    }
-    this.#timers.push(this.#clock.after(ms, again))
+  /** Absent members leave the ring after some time. */
+  #checkView(): void {
+    this.#checkTimer = this.#clock.after(untilNext(this.#clock, 1000), () => this.#checkView())
+    if (this.#members.isViewOutdated()) this.#refreshView()
   }
 }

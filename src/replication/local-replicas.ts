@@ -474,4 +474,9 @@ export class LocalReplicas implements ReceiverEvents {
     if (table.role(slot) !== Role.None || !table.isInSync(slot)) return Number.POSITIVE_INFINITY
     return nowMs - (this.#streams.of(slot)?.upToDateAtMs ?? Number.NEGATIVE_INFINITY)
   }
+
+  /** Asks the primary of the slot to confirm that the copy is current. */
+  refresh(slot: number): void {
+    this.#streams.of(slot)?.refresh()
+  }
 }

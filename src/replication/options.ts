@@ -7,17 +7,32 @@
 // Periods
 
 /**
- * Period of `Replication.tick`, and of checks of `WAIT`. Higher: snapshots, transfers and failovers
- * start later.
+ * Period of `Replication.tick` while anything is in progress, and of checks of `WAIT`. Higher:
+ * snapshots, transfers and failovers take longer.
  */
 export const TICK_MS = 50
+/** Period of the tick at other times. Lower: more CPU time in an idle member. */
+export const QUIET_TICK_MS = 250
+/** For how long after a change the tick stays fast. */
+export const FAST_TICKS_MS = 1000
 /**
- * Period of heartbeats and of background comparisons. Higher: `max-stale` reads find older copies.
- * It must stay well below `ISOLATED_MS` and `IN_SYNC_MS`.
+ * Period of heartbeats to a member that observes changes. It must stay well below `GAP_MS`. The
+ * limits for silence assume this period, and grow by what a stream's period exceeds it.
  */
 export const BEAT_MS = 100
-/** Period of reviews of all slots. Higher: less CPU, later merges and deletions of old copies. */
+/**
+ * Other members get a heartbeat in each quiet tick, or in each second one if there are more than
+ * this many, and so on. Higher: more messages. Lower: an idle member notices a silence later.
+ */
+export const BEATS_PER_QUIET_TICK = 28
+/** Period of reviews. Higher: less CPU, later merges and deletions of old copies. */
 export const REVIEW_MS = 1000
+/**
+ * For how long after a change the reviews examine all slots. Above `IN_SYNC_BEFORE_RETURN_MS`.
+ * After that, they do so in each `QUIET_REVIEW_MS`, in case a change was not noticed.
+ */
+export const CHANGE_REVIEW_MS = 10_000
+export const QUIET_REVIEW_MS = 5000
 /**
  * Period of searches for slots that another member should own. A stopping member uses each tick.
  */
@@ -51,6 +66,15 @@ export const CONGESTED_BYTES = 4 * 1024 * 1024
  * cache. Lower: more messages.
  */
 export const FLUSH_BYTES = 64 * 1024
+/**
+ * A message that follows another one within this time collects writes for this time, unless a
+ * client waits for one of them. Higher: fewer messages, and a crash undoes more.
+ */
+export const COLLECT_MS = 5
+/** The same for acknowledgements. Higher: fewer messages, and a larger backlog. */
+export const ACK_DELAY_MS = 25
+/** Shortest time between two requests of a replica for a heartbeat. Lower: more messages. */
+export const REFRESH_MS = 50
 /**
  * A replica is in sync only if it has acknowledged everything older than this. Lower: fewer targets
  * for transfers on a slow network.
@@ -111,12 +135,12 @@ export const VERSION_LAG_MS = 10_000
 // Anti-entropy
 
 /**
- * Slots in one background comparison with one replica. With 64, a round of 5,461 slots takes 8.6 s
- * and about 7 KB/s. Higher: differences are found earlier, for more traffic.
+ * Slots in one background comparison, which takes the place of a heartbeat. With 64, a round of
+ * 5,461 slots takes 21 s. Higher: differences are found earlier, for more traffic.
  */
 export const COMPARED_SLOTS = 64
-/** After the removal of invalidated entries, comparisons pause for at most this many `BEAT_MS`. */
-export const MAX_SKIPPED_BEATS = 100
+/** After the removal of invalidated entries, comparisons pause for at most this many beats. */
+export const MAX_SKIPPED_BEATS = 40
 /** Larger slots are not compared in the background, because a difference costs a snapshot. */
 export const MAX_COMPARED_ENTRIES = 256 * 1024
 /** A replica with a larger backlog is not compared. */
@@ -274,7 +298,7 @@ export const RESTORED_ENTRIES_PER_REVIEW = 20_000
  */
 export const UNASSIGNED_COPY_MS = 15_000
 /** A longer interval between two reviews counts as a silence. Above `REVIEW_MS`. */
-export const CONTACT_GAP_MS = 1500
+export const CONTACT_GAP_MS = 1400
 /**
  * Size of a slot's filter of evicted keys, the same on all members. With 128, each such key evicts
  * one in 1,024 other entries of its slot at the new owner. Higher: fewer misses, more memory.

@@ -4,11 +4,11 @@
  * This class creates the parts (slot table, replicas, transfer, failover, slot sync), connects
  * them, and keeps the rules between them: who may execute requests, when a copy is in sync, and
  * what a deposed primary does. Input comes through its methods and the connections to other
- * members. `tick` must be called every `TICK_MS`.
+ * members. `tick` returns when it must be called again.
  */
 
 import { ByteReader, ByteWriter } from '../lib/bytes.ts'
-import { coalesced } from '../lib/clock.ts'
+import { coalesced, untilNext } from '../lib/clock.ts'
 import { CallKind } from '../model/call-kind.ts'
 import type { Delta } from '../model/delta.ts'
 import { type Entry, INVALIDATED } from '../model/entry.ts'
@@ -30,14 +30,19 @@ import { WatermarkTable } from './core/watermark-table.ts'
 import { LocalReplicas } from './local-replicas.ts'
 import {
   BEAT_MS,
+  CHANGE_REVIEW_MS,
   DELETE_COPY_AFTER_MS,
+  FAST_TICKS_MS,
   IN_SYNC_BEFORE_DELETE_MS,
   ISOLATED_MS,
   MERGE_MS,
   OFFER_SCAN_MS,
+  QUIET_REVIEW_MS,
+  QUIET_TICK_MS,
   QUORUM_TERM_AFTER_MS,
   READ_HINT_INTERVAL,
   REVIEW_MS,
+  TICK_MS,
 } from './options.ts'
 import { Failover } from './ownership/failover.ts'
 import { Fence } from './ownership/fence.ts'
@@ -96,18 +101,24 @@ export class Replication {
   #ownersChanged = false
   /** Changes whenever a route may have changed. */
   routeVersion = 1
-  #lastBeatMs = 0
-  #lastReviewMs = 0
-  #lastOfferScanMs = 0
+  readonly #wake: () => void
+  /** In ms of the clock: the last tick, and when slots, copies or members were last changing. */
+  #tickedMs = 0
+  #changedMs = 0
   #majoritySinceMs: number | null = null
-  /** Until when a member that may be running is expected to send entries to merge, in ms of the clock. */
+  /**
+   * Until when a member that may be running is expected to send entries to merge, in ms of the
+   * clock.
+   */
   #mergeUntilMs = 0
   /** At least half of the members, with this one, acknowledge its streams. */
   #hearsHalf = false
   #deposed = new Map<Term, SlotSet>()
   #deposedTotal = 0
 
-  constructor(options: ReplicationOptions) {
+  /** `wake` is called if the next tick should come soon, whatever the last one has returned. */
+  constructor(options: ReplicationOptions, wake: () => void) {
+    this.#wake = wake
     this.#announceRoutesSoon = coalesced(options.clock, 'soon', () => this.#announceRoutes())
     this.#table = new SlotTable({
       nowMs: () => options.clock.now(),
@@ -117,6 +128,7 @@ export class Replication {
         this.#routesSoon()
       },
       publicationChanged: (primaries) => {
+        this.#noteChange()
         this.#routingTables.changed(primaries)
         // Second, because members confirm only the slots that they know to be this member's.
         if (primaries) this.#lease.primariesChanged()
@@ -270,6 +282,11 @@ export class Replication {
       : this.#localReplicas.staleMs(slot, this.#context.clock.now())
   }
 
+  /** Lowers `staleMs` to the time of a round trip, as soon as the primary has responded. */
+  refreshCopy(slot: number): void {
+    this.#localReplicas.refresh(slot)
+  }
+
   get refusesWrites(): boolean {
     return this.#lease.refusesWrites
   }
@@ -332,6 +349,7 @@ export class Replication {
 
   /** Reports the changes of keys on all members. Returns a function that removes the listener. */
   observe(listener: ChangeListener, ready: () => void): () => void {
+    this.#wake()
     return this.#changes.observe(listener, ready)
   }
 
@@ -516,40 +534,64 @@ export class Replication {
     }
   }
 
-  tick(): void {
-    const nowMs = this.#context.clock.now()
+  /** Returns the time until the next tick in ms. */
+  tick(): number {
+    const { clock, partition } = this.#context
+    const nowMs = clock.now()
+    const lastMs = this.#tickedMs
+    // Timers may fire a little early.
+    this.#tickedMs = nowMs + TICK_MS / 5
+    const isDue = (periodMs: number): boolean => Math.floor(this.#tickedMs / periodMs) > Math.floor(lastMs / periodMs)
     this.#fence.tick(nowMs)
     this.#lease.tick()
     this.#expiryTombstones.flush()
     this.#noteSilence(nowMs)
-    if (nowMs - this.#lastReviewMs >= REVIEW_MS) {
-      this.#lastReviewMs = nowMs
-      if (this.#context.members.unreachable().length > 0) this.#expectMerge()
-      this.#replicas.review(nowMs)
-      this.#expiryTombstones.review(nowMs)
-      this.#localReplicas.markSilentOutOfSync(nowMs)
-      this.#copyMerge.review()
-      this.#watermarks.review(this.#isMerging)
-      this.#evictedKeys.review()
-      if (!this.#fence.isFenced)
-        this.#context.checkpoints.review(nowMs, this.#view, this.#streams, this.#context.watermarks)
-      this.#replaceMinorityTerms(nowMs)
-    }
+    if (this.#isChanging(nowMs)) this.#changedMs = nowMs
+    const reviewsSlots = nowMs - this.#changedMs < CHANGE_REVIEW_MS || isDue(QUIET_REVIEW_MS)
+    if (isDue(REVIEW_MS)) this.#review(nowMs, reviewsSlots)
     this.#failover.tick(nowMs)
     this.#replicas.tick(nowMs)
     this.#tagRules.tick(nowMs)
     this.#changes.tick(nowMs)
-    if (nowMs - this.#lastBeatMs >= BEAT_MS) {
-      this.#lastBeatMs = nowMs
-      // A comparison also serves as a heartbeat.
-      this.#replicas.compareInSync(nowMs)
-      for (const sender of this.#replicas.all()) sender.sendHeartbeat()
-    }
+    const isBeat = isDue(this.#replicas.quietBeatMs)
+    // A comparison also serves as a heartbeat.
+    if (isBeat) this.#replicas.compareInSync(nowMs)
+    for (const sender of this.#replicas.all())
+      if (isBeat || (sender.isObserver && isDue(BEAT_MS))) sender.sendHeartbeat()
     this.#transfer.checkPending(nowMs)
-    if (this.#leaving || nowMs - this.#lastOfferScanMs >= OFFER_SCAN_MS) {
-      this.#lastOfferScanMs = nowMs
-      this.#transfer.offer(nowMs)
-    }
+    if (this.#leaving || (reviewsSlots && isDue(OFFER_SCAN_MS))) this.#transfer.offer(nowMs)
+    const isObserved = this.#changes.observes || this.#changes.isObserved
+    if (nowMs - this.#changedMs < FAST_TICKS_MS || isObserved || partition === 'refuse') return TICK_MS
+    const delayMs = untilNext(clock, QUIET_TICK_MS)
+    this.#fence.delayTick(Math.max(0, delayMs - TICK_MS))
+    return delayMs
+  }
+
+  #isChanging(nowMs: number): boolean {
+    return (
+      this.#context.leaving() ||
+      this.#failover.unownedSlots > 0 ||
+      this.#transfer.isPending ||
+      this.#replicas.isChanging(nowMs)
+    )
+  }
+
+  #review(nowMs: number, reviewsSlots: boolean): void {
+    if (this.#context.members.unreachable().length > 0) this.#expectMerge()
+    if (reviewsSlots) this.#replicas.review(nowMs)
+    this.#expiryTombstones.review(nowMs)
+    this.#localReplicas.markSilentOutOfSync(nowMs)
+    if (reviewsSlots || this.#copyMerge.needsReview) this.#copyMerge.review()
+    this.#watermarks.review(this.#isMerging)
+    this.#evictedKeys.review()
+    if (!this.#fence.isFenced)
+      this.#context.checkpoints.review(nowMs, this.#view, this.#streams, this.#context.watermarks)
+    if (reviewsSlots) this.#replaceMinorityTerms(nowMs)
+  }
+
+  #noteChange(): void {
+    this.#changedMs = this.#context.clock.turn()
+    this.#wake()
   }
 
   close(): void {
@@ -615,7 +657,7 @@ export class Replication {
     const senders = [...this.#replicas.all()]
     // Over a link that works in one direction, acknowledgements arrive and confirm nothing new.
     const heard = senders.filter(
-      (sender) => nowMs - sender.lastAckMs <= ISOLATED_MS && sender.acknowledgedSince(ISOLATED_MS, nowMs),
+      (sender) => nowMs - sender.heardMs <= ISOLATED_MS && sender.acknowledgedSince(ISOLATED_MS, nowMs),
     ).length
     if (heard < senders.length) this.#expectMerge()
     this.#hearsHalf = 2 * (heard + 1) >= this.#view.size
@@ -711,14 +753,16 @@ export class Replication {
       return
     }
     this.#majoritySinceMs ??= nowMs
-    if (nowMs - this.#majoritySinceMs < QUORUM_TERM_AFTER_MS) return
     const minority = new SlotSet()
     for (const [term, slots] of this.#table.primariesByTerm()) if (!term.hasQuorum) minority.addAll(slots)
-    if (minority.size > 0) this.#transfer.takeNewTerm(minority, true)
+    if (minority.size === 0) return
+    this.#changedMs = nowMs
+    if (nowMs - this.#majoritySinceMs >= QUORUM_TERM_AFTER_MS) this.#transfer.takeNewTerm(minority, true)
   }
 
   #routesSoon(): void {
     this.routeVersion++
+    this.#noteChange()
     this.#announceRoutesSoon()
   }
 

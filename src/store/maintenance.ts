@@ -7,7 +7,7 @@
  * more than writing one, so expiry keeps up with any constant rate of writes.
  */
 
-import type { Clock, Timer } from '../lib/clock.ts'
+import { type Clock, type Timer, untilNext } from '../lib/clock.ts'
 import { SWEEP_INTERVAL_MS, SWEEP_SLICE_MS } from './options.ts'
 import type { DropReason, Store } from './store.ts'
 
@@ -47,6 +47,6 @@ export class Maintenance {
       more = store.sweep(nowMs(), STEPS, mayDrop)
       spentMs = clock.now() - startedMs
     }
-    this.#timer = clock.after(more ? spentMs : SWEEP_INTERVAL_MS, this.#run)
+    this.#timer = clock.after(more ? spentMs : untilNext(clock, SWEEP_INTERVAL_MS), this.#run)
   }
 }

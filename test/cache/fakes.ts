@@ -147,6 +147,8 @@ export class FakeMember implements SlotOwnership, CacheCalls {
   /** Staleness of the copy by slot. Missing slots have no copy. */
   readonly stale = new Map<number, number>()
 
+  refreshCopy(): void {}
+
   staleMs(slot: number): number {
     return this.stale.get(slot) ?? Number.POSITIVE_INFINITY
   }

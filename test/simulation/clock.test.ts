@@ -30,7 +30,7 @@ function started(seed: number, nodes: number, wallOffsetsMs: readonly number[] =
 
 /** How far a member's time is ahead of the true time. */
 function aheadMs({ node, clock }: Instance): number {
-  return node.cache.nowMs - (EPOCH_MS + clock.now())
+  return node.cache.nowMs - (clock.wallMs() - clock.wallOffsetMs)
 }
 
 function write(run: Cluster, prefix: string, ttlMs: number): void {

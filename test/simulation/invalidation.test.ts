@@ -97,6 +97,25 @@ const GROUPS = {
   tag: (name: string): KeyGroup => ({ tags: [Buffer.from(name)] }),
 }
 
+test('copies are not compared between the end of an entry and its tombstone', () => {
+  const run = cluster({ nodes: 3, seed: 1 })
+  run.startAll()
+  run.untilReady()
+  write(run, 'user:1:', 'old')
+  const [first] = [...run.instances.values()] as [Instance]
+  const { replication, store } = first.node.internals
+  const advanceTo = (phaseMs: number): void => run.clock.advance((phaseMs + 500 - (first.clock.now() % 500)) % 500)
+  // After a sweep, and before the next comparison.
+  advanceTo(401)
+  invalidate(run, first, GROUPS.tag('user:1:'))
+  advanceTo(495)
+  store.sweep(first.node.cache.nowMs, 10 * KEYS, (slot) => replication.isPrimary(slot))
+  replication.tick()
+  run.clock.advance(5000)
+  for (const { node } of run.instances.values()) assert.is(node.stats().replication.differedTotal, 0)
+  run.close()
+})
+
 for (const [by, group] of Object.entries(GROUPS)) {
   test(`${by}: an invalidation hides the older values at all members, and nothing else`, () => {
     const run = cluster({ nodes: 3, seed: 1, network: { loss: 0.02, maxDelayMs: 3 } })

@@ -109,7 +109,7 @@ export class Cluster {
     const host = inPlaceOf?.host ?? `10.0.${number >> 8}.${number & 255}`
     const uid = inPlaceOf?.uid ?? `uid-${number}`
     const code = this.#options.codeOf?.(name) ?? { Node, Swim }
-    const clock = new HostClock(this.clock)
+    const clock = new HostClock(this.clock, number * 100_037)
     // Before the node is created, because it reads the clock.
     clock.wallOffsetMs = wallOffsetMs
     this.#wallOffsetsMs.set(name, wallOffsetMs)

@@ -139,18 +139,21 @@ function before(a: Due, b: Due): boolean {
 
 export class HostClock implements Clock {
   readonly #base: FakeClock
+  readonly #aheadMs: number
   readonly #waiting: (() => void)[] = []
   #paused = false
   #dead = false
   /** Added to the wall clock. May change while the host runs. */
   wallOffsetMs = 0
 
-  constructor(base: FakeClock) {
+  /** `aheadMs` is added to the monotonic time, whose origin differs from process to process. */
+  constructor(base: FakeClock, aheadMs: number = 0) {
     this.#base = base
+    this.#aheadMs = aheadMs
   }
 
   now(): number {
-    return this.#base.now()
+    return this.#base.now() + this.#aheadMs
   }
 
   turn(): number {

@@ -70,6 +70,7 @@ export function localCache(options: LocalCacheOptions = {}): LocalCache {
       mayMerge: false,
       mayBeBehind: () => false,
       staleMs: () => Number.POSITIVE_INFINITY,
+      refreshCopy: () => {},
       otherMembers: () => [],
       unreachableMembers: () => [],
       route: () => 'here',

@@ -4,7 +4,7 @@
  */
 
 import type { CacheCalls, ClusterInfo, Topology } from '../../cache/index.ts'
-import type { Clock, Timer } from '../../lib/clock.ts'
+import { type Clock, type Timer, untilNext } from '../../lib/clock.ts'
 import { CallKind } from '../../model/call-kind.ts'
 import { isLive } from '../../model/member-state.ts'
 import { CopyProgress } from './copy-progress.ts'
@@ -121,7 +121,7 @@ export class Monitor {
 
   readonly #tick = (): void => {
     const { clock, nowMs, counters, clusterInfo } = this.#parts
-    this.#timer = clock.after(NOTICE_MS, this.#tick)
+    this.#timer = clock.after(untilNext(clock, NOTICE_MS), this.#tick)
     this.#history.tick(nowMs(), () => {
       const now = counters()
       this.#noticeEvictions(now.evicted)

@@ -15,7 +15,7 @@ import type { Failover } from './failover.ts'
 
 export class Fence {
   readonly #context: Context
-  readonly #replicas: Pick<Replicas, 'lastAckMs'>
+  readonly #replicas: Pick<Replicas, 'heardMs'>
   readonly #failover: Pick<Failover, 'query' | 'cancelAll'>
   #lastTickMs: number
   /** End of the last pause. */
@@ -24,11 +24,7 @@ export class Fence {
   #silent = false
   #silentSinceMs = 0
 
-  constructor(
-    context: Context,
-    replicas: Pick<Replicas, 'lastAckMs'>,
-    failover: Pick<Failover, 'query' | 'cancelAll'>,
-  ) {
+  constructor(context: Context, replicas: Pick<Replicas, 'heardMs'>, failover: Pick<Failover, 'query' | 'cancelAll'>) {
     this.#context = context
     this.#replicas = replicas
     this.#failover = failover
@@ -56,6 +52,11 @@ export class Fence {
     this.#listen(nowMs)
   }
 
+  /** The next tick comes this much later than usual, which is no pause. */
+  delayTick(ms: number): void {
+    this.#lastTickMs += ms
+  }
+
   #notice(nowMs: number): void {
     const stalledMs = nowMs - this.#lastTickMs
     if (stalledMs < STALL_MS) return
@@ -72,7 +73,7 @@ export class Fence {
   #listen(nowMs: number): void {
     // Acknowledgements that arrived during the pause have not been read yet.
     if (nowMs < this.#untilMs) return
-    const silentMs = nowMs - this.#replicas.lastAckMs()
+    const silentMs = nowMs - this.#replicas.heardMs()
     const silent = Number.isFinite(silentMs) && silentMs >= ISOLATED_MS
     if (silent === this.#silent) return
     this.#silent = silent

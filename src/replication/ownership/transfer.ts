@@ -83,7 +83,12 @@ export class OwnershipTransfer {
     )
   }
 
-  /** Offers slots to their preferred owners. */
+  /** Whether an offer or a transfer of this member waits for its target. */
+  get isPending(): boolean {
+    return this.#offered.size + this.#pendingTransfers.length > 0
+  }
+
+  /** Offers slots to their preferred owners. O(slots). */
   offer(nowMs: number): void {
     const { leaving, table } = this.#context
     if (table.primaries === 0) return

@@ -30,6 +30,10 @@ export class MissedWrites {
     this.#replicas = replicas
   }
 
+  get isPending(): boolean {
+    return this.#remaining.size > 0
+  }
+
   /** Begins again at the start of the backlog. The substitutes receive later writes anyway. */
   begin(silent: ReplicationSender): void {
     silent.flush()

@@ -27,10 +27,12 @@ import type { PeerIdentity } from '../core/peers.ts'
 import type { ApplyResult } from '../core/slot-store.ts'
 import { addToGroup } from '../core/slot-table.ts'
 import {
+  BEATS_PER_QUIET_TICK,
   COMPARED_SLOTS,
   MAX_COMPARE_BACKLOG_BYTES,
   MAX_COMPARED_ENTRIES,
   MAX_SKIPPED_BEATS,
+  QUIET_TICK_MS,
   REFOLLOW_MS,
   SILENT_MS,
   UNREACHABLE_AFTER_MS,
@@ -85,13 +87,24 @@ export class Replicas {
     return this.#senders.values()
   }
 
-  /**
-   * When any live member last acknowledged something, in ms of the clock. `-Infinity` if none has.
-   */
-  lastAckMs(): number {
+  /** The latest `heardMs` of all live members. `-Infinity` if none has acknowledged anything. */
+  heardMs(): number {
     let lastMs = Number.NEGATIVE_INFINITY
-    for (const { lastAckMs } of this.#senders.values()) lastMs = Math.max(lastMs, lastAckMs)
+    for (const { heardMs } of this.#senders.values()) lastMs = Math.max(lastMs, heardMs)
     return lastMs
+  }
+
+  /** Period of heartbeats in ms. It grows with the cluster, so that their number does not. */
+  get quietBeatMs(): number {
+    return QUIET_TICK_MS * Math.max(1, Math.ceil(this.#senders.size / BEATS_PER_QUIET_TICK))
+  }
+
+  /** Whether `tick` has work to do, or a replica is late and may soon count as silent. */
+  isChanging(nowMs: number): boolean {
+    if (this.#dirty || this.#missedWrites.isPending) return true
+    for (const sender of this.#senders.values())
+      if (sender.incompleteSlots.size > 0 || sender.silentMs(nowMs) > QUIET_TICK_MS) return true
+    return false
   }
 
   /** Whether every live member has sent something within the last `withinMs`. */
@@ -283,7 +296,10 @@ export class Replicas {
     if (!this.#context.isFenced()) this.#findSilent(nowMs)
     if (this.#dirty) {
       this.#dirty = false
-      for (const [name, sender] of this.#senders) sender.isLeaving = this.#context.view().isLeaving(name)
+      for (const [name, sender] of this.#senders) {
+        sender.isLeaving = this.#context.view().isLeaving(name)
+        sender.quietBeatMs = this.quietBeatMs
+      }
       this.#reconcile(this.#context.table.primarySet(), null)
     }
     this.#missedWrites.tick()
@@ -292,8 +308,8 @@ export class Replicas {
   }
 
   /**
-   * Runs once a second: finds unreachable members and slots whose replicas are all in sync, and
-   * removes temporary replicas that are no longer needed.
+   * Finds unreachable members and slots whose replicas are all in sync, and removes temporary
+   * replicas that are no longer needed. O(slots).
    */
   review(nowMs: number): void {
     this.#findUnreachable(nowMs)
@@ -434,13 +450,10 @@ export class Replicas {
     for (const sender of this.#senders.values()) {
       if (!sender.isOpen || sender.backlogBytes > MAX_COMPARE_BACKLOG_BYTES) continue
       const slots = new SlotSet()
-      for (; sender.nextCompared < SLOT_COUNT && slots.size < COMPARED_SLOTS; sender.nextCompared++) {
-        const slot = sender.nextCompared
-        if (
-          sender.state(slot) === ReplicaState.InSync &&
-          table.isPrimary(slot) &&
-          store.slotEntries(slot) <= MAX_COMPARED_ENTRIES
-        )
+      while (slots.size < COMPARED_SLOTS && sender.nextCompared < SLOT_COUNT) {
+        const slot = sender.inSyncSlots.next(sender.nextCompared)
+        sender.nextCompared = slot + 1
+        if (slot < SLOT_COUNT && table.isPrimary(slot) && store.slotEntries(slot) <= MAX_COMPARED_ENTRIES)
           slots.add(slot)
       }
       this.#compare(sender, slots)

@@ -50,16 +50,23 @@ export interface Progress {
   readonly echo: number
   /** The stream has all changes of keys since the acknowledgement that asked for them. */
   readonly hasChanges: boolean
+  /** Somebody waits for the acknowledgement of this message. */
+  readonly isAwaited: boolean
 }
 
-export const NO_PROGRESS: Progress = { echo: 0, hasChanges: false }
+export const NO_PROGRESS: Progress = { echo: 0, hasChanges: false, isAwaited: false }
 
-function encodeProgress(writer: ByteWriter, echo: number, hasChanges: boolean): ByteWriter {
-  return writer.u48(echo).u8(hasChanges ? 1 : 0)
+const HAS_CHANGES = 1
+const IS_AWAITED = 2
+
+function encodeProgress(writer: ByteWriter, { echo, hasChanges, isAwaited }: Progress): ByteWriter {
+  return writer.u48(echo).u8((hasChanges ? HAS_CHANGES : 0) | (isAwaited ? IS_AWAITED : 0))
 }
 
 export function decodeProgress(reader: ByteReader): Progress {
-  return { echo: reader.u48(), hasChanges: reader.u8() === 1 }
+  const echo = reader.u48()
+  const flags = reader.u8()
+  return { echo, hasChanges: (flags & HAS_CHANGES) !== 0, isAwaited: (flags & IS_AWAITED) !== 0 }
 }
 
 /** The key and version of each write in a message of `FrameWriter`. The entry is reused. */
@@ -199,22 +206,15 @@ export class FrameWriter {
     this.#end(at)
   }
 
-  /** Returns the whole message and starts the next one. See `Progress`. */
-  finish(
-    epoch: number,
-    sequence: number,
-    stamp: Stamp,
-    echo: number,
-    memory: MessagePool | null = null,
-    hasChanges: boolean = false,
-  ): Buffer {
+  /** Returns the whole message and starts the next one. */
+  finish(epoch: number, sequence: number, stamp: Stamp, progress: Progress, memory: MessagePool | null = null): Buffer {
     if (this.hasTouches) {
       this.#writer.u8(FrameType.ReadHint).block(this.#touches.view())
       this.#touches.reset()
     }
     if (this.#changes.length > 0) this.#writer.u8(FrameType.Changes).block(this.#changes.view())
     const at = this.#begin(FrameType.Progress)
-    encodeProgress(this.#writer, echo, hasChanges)
+    encodeProgress(this.#writer, progress)
     this.#end(at)
     HEADER.reset()
     encodeStamp(HEADER.u32(epoch).u48(sequence).u48(sequence), stamp)
@@ -260,15 +260,9 @@ export class FrameWriter {
 
 const HEADER = new ByteWriter(MESSAGE_HEADER_BYTES)
 
-export function heartbeat(
-  epoch: number,
-  last: number,
-  stamp: Stamp,
-  echo: number,
-  hasChanges: boolean = false,
-): Buffer {
+export function heartbeat(epoch: number, last: number, stamp: Stamp, progress: Progress): Buffer {
   const writer = new ByteWriter(MESSAGE_HEADER_BYTES + 7).u32(epoch).u48(0).u48(last)
-  return encodeProgress(encodeStamp(writer, stamp), echo, hasChanges).toBuffer()
+  return encodeProgress(encodeStamp(writer, stamp), progress).toBuffer()
 }
 
 /** What a replica reports about the slots that it follows. */
@@ -298,14 +292,18 @@ export interface StreamAck {
   readonly awaited?: SlotSet | null | undefined
   /** The replica wants to learn of all changes of keys. */
   readonly observes?: boolean
+  /** The replica wants to know at once how current its copies are. */
+  readonly wantsHeartbeat?: boolean
 }
 
 const WITH_ELSEWHERE = 1
 const WITH_REFUSED = 2
 const OBSERVES = 4
 const WITH_AWAITED = 8
+const WANTS_HEARTBEAT = 16
 
-export function encodeAck({ epoch, sequence, sentMs, status, refused, awaited, observes }: StreamAck): Buffer {
+export function encodeAck(ack: StreamAck): Buffer {
+  const { epoch, sequence, sentMs, status, refused, awaited, observes, wantsHeartbeat } = ack
   const writer = new ByteWriter(32)
     .u32(epoch)
     .u48(sequence)
@@ -313,7 +311,7 @@ export function encodeAck({ epoch, sequence, sentMs, status, refused, awaited, o
   status?.complete.encode(writer)
   const elsewhere = status === null || status.otherPrimary.size === 0 ? null : status.otherPrimary
   const parts = (elsewhere === null ? 0 : WITH_ELSEWHERE) | (refused ? WITH_REFUSED : 0) | (awaited ? WITH_AWAITED : 0)
-  writer.u48(sentMs).u8(parts | (observes ? OBSERVES : 0))
+  writer.u48(sentMs).u8(parts | (observes ? OBSERVES : 0) | (wantsHeartbeat ? WANTS_HEARTBEAT : 0))
   elsewhere?.encode(writer)
   refused?.encode(writer)
   awaited?.encode(writer)
@@ -326,9 +324,19 @@ export function decodeAck(reader: ByteReader): StreamAck {
   const complete = reader.u8() === 1 ? SlotSet.decode(reader) : null
   const sentMs = reader.u48()
   const parts = reader.u8()
-  const otherPrimary = (parts & WITH_ELSEWHERE) === 0 ? new SlotSet() : SlotSet.decode(reader)
+  const otherPrimary = (parts & WITH_ELSEWHERE) === 0 ? null : SlotSet.decode(reader)
   const refused = (parts & WITH_REFUSED) === 0 ? null : SlotSet.decode(reader)
   const awaited = (parts & WITH_AWAITED) === 0 ? null : SlotSet.decode(reader)
-  const status = complete === null ? null : { complete, otherPrimary }
-  return { epoch, sequence, sentMs, status, refused, awaited, observes: (parts & OBSERVES) !== 0 }
+  const status = complete === null ? null : { complete, otherPrimary: otherPrimary ?? new SlotSet() }
+  const observes = (parts & OBSERVES) !== 0
+  return {
+    epoch,
+    sequence,
+    sentMs,
+    status,
+    refused,
+    awaited,
+    observes,
+    wantsHeartbeat: (parts & WANTS_HEARTBEAT) !== 0,
+  }
 }

@@ -1,9 +1,12 @@
 /**
  * Replication receiver: the stream from one process of a primary to this member.
  *
- * Frames are applied in order and acknowledged message by message. The receiver knows which slots
- * the stream covers, its position (a stamp of the primary below which nothing is missing) and when
- * it last received anything. `ReceiverEvents` decides what the frames mean for the copies.
+ * Frames are applied in order. An acknowledgement that nobody waits for covers the messages of
+ * `ACK_DELAY_MS`.
+ *
+ * The receiver knows which slots the stream covers, its position (a stamp of the primary below
+ * which nothing is missing) and when it last received anything. `ReceiverEvents` decides what the
+ * frames mean for the copies.
  *
  * Consecutive entries are looked up together before the first one is applied (`RequestBatch`).
  *
@@ -27,6 +30,7 @@ import { type Stamp, ZERO_STAMP } from '../../model/version.ts'
 import { decodeTerm, type Term } from '../../placement/index.ts'
 import { type PeerIdentity, type PeerLink, sameProcess } from '../core/peers.ts'
 import { decodePurgeWatermarks, type PurgeWatermarksBySlot } from '../core/watermark-table.ts'
+import { ACK_DELAY_MS, FLUSH_BYTES, REFRESH_MS } from '../options.ts'
 import {
   type DigestCheck,
   decodeProgress,
@@ -104,7 +108,14 @@ export class ReplicationReceiver {
   /** The progress that the present message reports. */
   #progress: Progress = NO_PROGRESS
   #statusDue = true
+  /** In ms of the clock: the last acknowledgement, and the last request for a heartbeat. */
+  #ackedMs = Number.NEGATIVE_INFINITY
+  #refreshedMs = Number.NEGATIVE_INFINITY
+  #wantsHeartbeat = false
+  /** The last message that was acknowledged. */
+  #acked = 0
   readonly #ackSoon: () => void
+  readonly #ackLater: () => void
 
   constructor(peer: PeerIdentity, clock: Clock, events: ReceiverEvents) {
     this.peer = peer
@@ -112,6 +123,7 @@ export class ReplicationReceiver {
     this.#events = events
     this.lastHeardMs = clock.now()
     this.#ackSoon = coalesced(clock, 'soon', () => this.#acknowledge())
+    this.#ackLater = coalesced(clock, ACK_DELAY_MS, () => this.#acked !== this.#applied && this.#acknowledge())
   }
 
   opened(link: PeerLink): void {
@@ -133,6 +145,15 @@ export class ReplicationReceiver {
     this.#ackSoon()
   }
 
+  /** Asks the primary for a heartbeat, which moves `upToDateAtMs` to now. */
+  refresh(): void {
+    const nowMs = this.#clock.turn()
+    if (nowMs - this.#refreshedMs < REFRESH_MS) return
+    this.#refreshedMs = nowMs
+    this.#wantsHeartbeat = true
+    this.#ackSoon()
+  }
+
   received(message: Buffer): void {
     const reader = new ByteReader(message)
     const epoch = reader.u32()
@@ -144,7 +165,7 @@ export class ReplicationReceiver {
     if (epoch > this.#epoch) {
       const first = this.#epoch === 0
       this.#epoch = epoch
-      this.#applied = 0
+      this.#applied = this.#acked = 0
       if (!first) this.#events.gap(this)
     }
     if (sequence === 0) {
@@ -164,7 +185,9 @@ export class ReplicationReceiver {
     } else if (sequence > this.#applied) {
       throw new MalformedError(`message ${sequence} after ${this.#applied}`)
     }
-    this.#ackSoon()
+    const isUrgent = sequence === 0 || this.#progress.isAwaited || message.length >= FLUSH_BYTES
+    if (isUrgent || this.lastHeardMs - this.#ackedMs >= ACK_DELAY_MS) this.#ackSoon()
+    else this.#ackLater()
   }
 
   /** The next acknowledgement reports that a write of the slot is missing here. -1: none is. */
@@ -188,19 +211,22 @@ export class ReplicationReceiver {
     if (this.#link === null) return
     const status = this.#statusDue ? this.#events.statusFor(this) : null
     this.#statusDue = false
-    const sentMs = Math.floor(this.#clock.now())
+    this.#ackedMs = this.#clock.now()
+    this.#acked = this.#applied
     const { awaited, observes } = this.#events
     this.#link.send(
       encodeAck({
         epoch: this.#epoch,
         sequence: this.#applied,
-        sentMs,
+        sentMs: Math.floor(this.#ackedMs),
         status,
         refused: this.#refused,
         awaited,
         observes,
+        wantsHeartbeat: this.#wantsHeartbeat,
       }),
     )
+    this.#wantsHeartbeat = false
     this.#refused = null
   }
 

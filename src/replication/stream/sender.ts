@@ -1,8 +1,11 @@
 /**
  * Replication sender: the stream from this member, as primary, to one process of a replica.
  *
- * The frames of one turn, up to 64 KiB, form a message with a sequence number. Messages are kept
- * until they are acknowledged, so that a stream continues without a gap after a short interruption.
+ * The frames of one turn, up to 64 KiB, form a message with a sequence number. A message costs as
+ * much as dozens of writes, so a busy stream collects frames for `COLLECT_MS`, unless somebody
+ * waits.
+ *
+ * Messages are kept until they are acknowledged, so a stream continues after a short interruption.
  * If the backlog exceeds its limit, it is dropped, a new epoch begins, and the copies are compared
  * again. At most `STREAM_WINDOW_BYTES` are in flight, so a slow replica costs only the memory of
  * its backlog.
@@ -21,6 +24,8 @@ import { SLOT_COUNT } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import type { PeerIdentity, PeerLink } from '../core/peers.ts'
 import {
+  BEAT_MS,
+  COLLECT_MS,
   CONGESTED_BYTES,
   FLUSH_BYTES,
   IN_SYNC_MS,
@@ -31,7 +36,7 @@ import {
   SNAPSHOT_RETRY_MS,
   STREAM_WINDOW_BYTES,
 } from '../options.ts'
-import { decodeAck, FrameWriter, heartbeat, type ReplicaStatus } from './frames.ts'
+import { decodeAck, FrameWriter, heartbeat, type Progress, type ReplicaStatus } from './frames.ts'
 
 /** The state of one slot at a replica. */
 export const ReplicaState = {
@@ -84,6 +89,7 @@ interface AckWaiter {
 interface Waiting {
   readonly sequence: number
   readonly message: Buffer
+  /** When its first frame was written, in ms of the clock. */
   readonly sinceMs: number
 }
 
@@ -151,12 +157,22 @@ export class ReplicationSender {
   isSilent = false
   /** When the backlog was last dropped, in ms of the clock. */
   #droppedMs = Number.NEGATIVE_INFINITY
+  /** Period of heartbeats unless the member observes this one, in ms. Set by `Replicas`. */
+  quietBeatMs: number = BEAT_MS
+  /** When the first frame of the next message was written, in ms of the clock. */
+  #collectingSinceMs: number | null = null
+  /** When the last message was finished, in ms of the clock. */
+  #finishedMs = Number.NEGATIVE_INFINITY
+  /** The replica has been asked to acknowledge the messages up to this one without a delay. */
+  #awaitedSequence = 0
   readonly #flushAtEndOfTurn: () => void
+  readonly #flushLater: () => void
+  readonly #askForAck: () => void
   #closed = false
   /** The slots that it follows but does not have in sync. Must not be modified. */
   readonly incompleteSlots = new SlotSet()
-  /** Slots that it has in sync. */
-  readonly #inSyncSlots = new SlotSet()
+  /** Slots that it has in sync. Must not be modified. */
+  readonly inSyncSlots = new SlotSet()
   /** By slot: number of snapshots in a row that the replica had no memory for. */
   readonly #failedSnapshots = new Uint8Array(SLOT_COUNT)
   /** The next slot to compare in the background. */
@@ -174,6 +190,10 @@ export class ReplicationSender {
     this.#unit = unit
     this.#events = events
     this.#flushAtEndOfTurn = coalesced(clock, 'soon', () => this.flush())
+    this.#flushLater = coalesced(clock, COLLECT_MS, () => this.flush())
+    this.#askForAck = coalesced(clock, 'soon', () => {
+      if (this.#frames.bytes > 0 || this.lastSequence > this.#awaitedSequence) this.sendHeartbeat()
+    })
   }
 
   /** Bytes that the replica has not acknowledged. */
@@ -186,9 +206,23 @@ export class ReplicationSender {
     return this.backlogBytes >= CONGESTED_BYTES && this.isOpen && this.silentMs(this.#clock.now()) < IN_SYNC_MS
   }
 
-  /** Time since the last acknowledgement, or since the replica joined. */
+  /** How much longer than `BEAT_MS` an idle stream has nothing to acknowledge, in ms. */
+  get quietMs(): number {
+    return this.isObserver ? 0 : this.quietBeatMs - BEAT_MS
+  }
+
+  /**
+   * The start of the replica's silence, in ms of the clock: its last acknowledgement, or later if
+   * it had nothing to acknowledge. `-Infinity` before the first one.
+   */
+  get heardMs(): number {
+    const askedMs = Math.max(this.lastAckMs, this.#waiting[0]?.sinceMs ?? Number.POSITIVE_INFINITY)
+    return Math.min(this.lastAckMs + this.quietMs, askedMs)
+  }
+
+  /** Time since `heardMs`, or since the replica joined. */
   silentMs(nowMs: number): number {
-    return nowMs - Math.max(this.lastAckMs, this.#beganMs)
+    return Math.max(0, nowMs - Math.max(this.heardMs, this.#beganMs))
   }
 
   /** Updates `isSilent`. Returns whether it has changed. */
@@ -213,7 +247,7 @@ export class ReplicationSender {
     return this.#waiting[Math.max(0, sequence - (this.#waiting[0]?.sequence ?? 0))]
   }
 
-  /** Time since the last acknowledgement if there is a backlog, else 0. */
+  /** `silentMs` if there is a backlog, else 0. */
   lagMs(nowMs: number): number {
     return this.backlogBytes > 0 ? this.silentMs(nowMs) : 0
   }
@@ -242,9 +276,9 @@ export class ReplicationSender {
     if (state === ReplicaState.NotReplicated || state === ReplicaState.InSync) this.incompleteSlots.delete(slot)
     else this.incompleteSlots.add(slot)
     if (state === ReplicaState.InSync) {
-      this.#inSyncSlots.add(slot)
+      this.inSyncSlots.add(slot)
       this.#failedSnapshots[slot] = 0
-    } else this.#inSyncSlots.delete(slot)
+    } else this.inSyncSlots.delete(slot)
     if (state <= ReplicaState.Streaming) this.#sentWhole.clear()
     if (before === ReplicaState.NotReplicated || before === ReplicaState.InSync)
       this.#followedMs[slot] = this.#clock.now()
@@ -319,7 +353,7 @@ export class ReplicationSender {
   }
 
   #isInTime(nowMs: number): boolean {
-    if (nowMs - this.lastAckMs >= IN_SYNC_MS) return false
+    if (nowMs - this.heardMs >= IN_SYNC_MS) return false
     const [oldest] = this.#waiting
     return oldest === undefined || nowMs - oldest.sinceMs < IN_SYNC_MS
   }
@@ -327,7 +361,7 @@ export class ReplicationSender {
   /** Whether the replica has acknowledged everything written until `ageMs` ago. */
   acknowledgedSince(ageMs: number, nowMs: number): boolean {
     if (this.#frames.bytes === 0 && this.#waiting.length === 0) return true
-    return nowMs - (this.#waiting[0]?.sinceMs ?? nowMs) + ROUNDING_MS < ageMs
+    return nowMs - (this.#waiting[0]?.sinceMs ?? this.#collectingSinceMs ?? nowMs) + ROUNDING_MS < ageMs
   }
 
   /**
@@ -352,6 +386,7 @@ export class ReplicationSender {
     else {
       const waiter = { sequence, slot, done }
       this.#ackWaiters.add(waiter)
+      this.#askForAck()
       return () => this.#ackWaiters.delete(waiter)
     }
     return () => {}
@@ -365,7 +400,7 @@ export class ReplicationSender {
     for (const waiter of this.#ackWaiters) if (slots.has(waiter.slot)) waiter.slot = -1
   }
 
-  /** Adds frames to the message of this turn. */
+  /** Adds frames to the next message. */
   write(put: (frames: FrameWriter) => void): void {
     if (this.#closed) return
     if (this.#unit.isOpen) this.#joinUnit()
@@ -373,7 +408,7 @@ export class ReplicationSender {
     this.#flushSoon()
   }
 
-  /** Adds a write to the message of this turn. Like `write`, but without a closure. */
+  /** Adds a write to the next message. Like `write`, but without a closure. */
   writeEntry(entry: Entry): void {
     if (this.#closed) return
     if (this.#unit.isOpen) this.#joinUnit()
@@ -386,6 +421,8 @@ export class ReplicationSender {
     if (this.#closed) return
     this.#frames.change(entry, event)
     this.#flushSoon()
+    // A blocked client may wait for it.
+    this.#flushAtEndOfTurn()
   }
 
   /** Adds a read hint to the next message or heartbeat. */
@@ -393,7 +430,7 @@ export class ReplicationSender {
     if (this.isOpen) this.#frames.touch(entry)
   }
 
-  /** Sends the message now instead of at the end of the turn, unless it has a part of a unit. */
+  /** Sends the next message now, unless it has a part of a unit. */
   flush(): void {
     if (!this.#closed && this.#frames.bytes > 0) this.#finish()
   }
@@ -425,11 +462,20 @@ export class ReplicationSender {
     const sequence = this.#nextSequence++
     // A stamp of its own separates what the replica has received from later writes.
     const stamp = this.#hybrid.next()
-    const message = this.#frames.finish(this.#epoch, sequence, stamp, this.#echo, this.#memory, this.isObserver)
-    this.#waiting.push({ sequence, message, sinceMs: this.#clock.now() })
+    const message = this.#frames.finish(this.#epoch, sequence, stamp, this.#progress(), this.#memory)
+    this.#finishedMs = this.#clock.now()
+    this.#waiting.push({ sequence, message, sinceMs: this.#collectingSinceMs ?? this.#finishedMs })
+    this.#collectingSinceMs = null
     this.#waitingBytes += message.length
     if (this.#waitingBytes > MAX_BACKLOG_BYTES) this.#dropBacklog()
     else this.#pump()
+  }
+
+  /** For the latest message, or for a heartbeat after it. */
+  #progress(): Progress {
+    const isAwaited = this.#ackWaiters.size > 0
+    if (isAwaited) this.#awaitedSequence = this.lastSequence
+    return { echo: this.#echo, hasChanges: this.isObserver, isAwaited }
   }
 
   /**
@@ -446,7 +492,7 @@ export class ReplicationSender {
     // Without any writes, no new stamp is needed. A member whose clock is not settled cannot create
     // stamps.
     const stamp = last === 0 ? this.#hybrid.current() : this.#hybrid.next()
-    this.#link?.send(heartbeat(this.#epoch, last, stamp, this.#echo, this.isObserver))
+    this.#link?.send(heartbeat(this.#epoch, last, stamp, this.#progress()))
   }
 
   opened(link: PeerLink): void {
@@ -484,7 +530,7 @@ export class ReplicationSender {
       this.#events.observerChanged(this)
       // The member waits for the confirmation.
       this.sendHeartbeat()
-    }
+    } else if (ack.wantsHeartbeat) this.sendHeartbeat()
   }
 
   close(): void {
@@ -531,11 +577,11 @@ export class ReplicationSender {
   #onStatus(sequence: number, { complete, otherPrimary }: ReplicaStatus): void {
     // Most slots have not changed, so only the others are examined.
     const followsOther = this.#reported(
-      otherPrimary.copy().retainAll(this.#inSyncSlots.copy().addAll(this.incompleteSlots)),
+      otherPrimary.copy().retainAll(this.inSyncSlots.copy().addAll(this.incompleteSlots)),
       sequence,
     )
     const gained = this.#reported(complete.copy().retainAll(this.incompleteSlots).removeAll(followsOther), sequence)
-    const lost = this.#reported(this.#inSyncSlots.copy().removeAll(complete).removeAll(followsOther), sequence)
+    const lost = this.#reported(this.inSyncSlots.copy().removeAll(complete).removeAll(followsOther), sequence)
     this.setStates(gained, ReplicaState.InSync)
     this.setStates(lost, ReplicaState.Streaming)
     if (followsOther.size === 0) return
@@ -562,10 +608,14 @@ export class ReplicationSender {
     }
   }
 
-  /** Sends the message at the end of the turn, or now if it is large. */
+  /** Sends a large message now, and the first one after a pause at the end of the turn. */
   #flushSoon(): void {
+    if (this.#collectingSinceMs === null) {
+      this.#collectingSinceMs = this.#clock.turn()
+      if (this.#collectingSinceMs - this.#finishedMs >= COLLECT_MS) this.#flushAtEndOfTurn()
+      else this.#flushLater()
+    }
     if (this.#frames.bytes >= FLUSH_BYTES) this.flush()
-    else this.#flushAtEndOfTurn()
   }
 
   #dropBacklog(): void {
@@ -574,12 +624,14 @@ export class ReplicationSender {
     this.#nextSequence = 1
     this.#sentSequence = 0
     this.#ackedSequence = 0
+    this.#awaitedSequence = 0
+    this.#collectingSinceMs = null
     this.#memory.detach()
     this.#waiting.length = 0
     this.#waitingBytes = 0
     this.#inFlightBytes = 0
     this.#frames.reset()
-    this.setStates(this.#inSyncSlots.copy().addAll(this.incompleteSlots), ReplicaState.NotReplicated)
+    this.setStates(this.inSyncSlots.copy().addAll(this.incompleteSlots), ReplicaState.NotReplicated)
     this.#events.reset(this)
     this.#reject('void')
   }

@@ -48,6 +48,7 @@ export class CopyMerge {
   /** Slots whose copies were deleted and that still have entries. */
   readonly #deleted = new Set<number>()
   #removing = false
+  #hasUnassigned = false
   #closed = false
 
   constructor(context: Context, parts: CopyMergeParts) {
@@ -64,11 +65,17 @@ export class CopyMerge {
     return this.#due.size > 0
   }
 
-  /** Runs once a second. O(slots). */
+  /** Whether the next review has something to merge or to delete. */
+  get needsReview(): boolean {
+    return this.isPending || this.#hasUnassigned || this.#parts.streams.withRemovedEntries.size > 0
+  }
+
+  /** O(slots). */
   review(): void {
     const { members, self, table } = this.#context
     const { streams, watermarks } = this.#parts
     const due = new SlotSet()
+    this.#hasUnassigned = false
     for (const owner of table.owners()) {
       if (owner.name === self().name || members.isGone(owner.name, owner.generation)) continue
       const merged = new SlotSet()
@@ -83,6 +90,7 @@ export class CopyMerge {
       }
       this.merge(merged, owner)
       this.#offer(unassigned, owner.name)
+      this.#hasUnassigned ||= unassigned.size > 0
     }
     this.#due = due
     streams.withRemovedEntries.clear()

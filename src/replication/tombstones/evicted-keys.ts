@@ -67,7 +67,9 @@ export class EvictedKeys {
     return [...this.#apartMs.keys()].some((slot) => this.isPending(slot))
   }
 
-  /** This copy has evicted an entry or a tombstone. Returns whether some copy may have missed it. */
+  /**
+   * This copy has evicted an entry or a tombstone. Returns whether some copy may have missed it.
+   */
   onEvicted(entry: Entry, slot: number): boolean {
     if (entry.ms < this.#sharedMs) return false
     if (!this.#merges.mayMerge && !this.#apartMs.has(slot) && this.#isAcknowledged(slot, entry.ms)) return false

@@ -10,8 +10,9 @@
  * purged tombstone. If the primary has to give up the slot instead, see `evicted-keys.ts`.
  *
  * The other side of a partition may also have changed a value after its deletion. A copy from there
- * discards the entries that were created at or below the watermark. If the owner may never have seen
- * such an entry, a tombstone takes its place, so that the value that it replaced does not stay.
+ * discards the entries that were created at or below the watermark. If the owner may never have
+ * seen such an entry, a tombstone takes its place, so that the value that it replaced does not
+ * stay.
  *
  * The primary raises the watermark when it purges a tombstone, and so does each replica that
  * removes the same tombstone. The primary also sends it before comparisons and transfers. A
@@ -32,6 +33,7 @@ import type { PeerIdentity } from '../core/peers.ts'
 import { Role } from '../core/slot-table.ts'
 import { CONTACT_GAP_MS, VERSION_LAG_MS } from '../options.ts'
 import type { Replicas } from '../replicas/replicas.ts'
+import type { ReplicationSender } from '../stream/sender.ts'
 import type { SlotStreams } from '../stream/slot-streams.ts'
 import { tombstoneOf } from './tombstone-of.ts'
 
@@ -152,7 +154,7 @@ export class PurgeWatermarks {
 
   /** A member was declared dead. Stores the exact time of the last contact. */
   onMemberGone(name: string): void {
-    for (const { peer, lastAckMs } of this.#replicas.all()) if (peer.name === name) this.#contact(peer, lastAckMs)
+    for (const sender of this.#replicas.all()) if (sender.peer.name === name) this.#contact(sender)
   }
 
   /**
@@ -162,7 +164,7 @@ export class PurgeWatermarks {
   review(isMerging: boolean): void {
     const { table } = this.#context
     this.#forgetRules(isMerging)
-    for (const { peer, lastAckMs } of this.#replicas.all()) this.#contact(peer, lastAckMs)
+    for (const sender of this.#replicas.all()) this.#contact(sender)
     for (const slot of table.inSyncSet()) {
       if (!table.needsMerge(slot)) this.#dividedMs[slot] = Number.POSITIVE_INFINITY
       if (this.#unproven[slot] === 1 && (table.role(slot) === Role.None || this.mayPurge(slot)))
@@ -178,7 +180,7 @@ export class PurgeWatermarks {
    */
   #forgetRules(isMerging: boolean): void {
     const { checkpoints, hybrid, store, table, view, watermarks } = this.#context
-    for (let slot = 0; slot < SLOT_COUNT; slot++) if (table.term(slot) === null) return
+    if (table.unowned.size > 0) return
     const forgotten =
       view().quorum() === 'most' ? store.forgetRules(hybrid.physicalMs(), isMerging || checkpoints.expectsMerge) : null
     if (forgotten !== null) for (let slot = 0; slot < SLOT_COUNT; slot++) watermarks.raise(slot, forgotten)
@@ -188,11 +190,11 @@ export class PurgeWatermarks {
    * A member acknowledged something at `lastAckMs`. After a silence, it may own slots of this
    * member and have purged tombstones.
    */
-  #contact(peer: PeerIdentity, lastAckMs: number): void {
+  #contact({ peer, lastAckMs, quietMs }: ReplicationSender): void {
     const knownMs = this.#contacts.get(peer.name)?.ackMs ?? Number.NEGATIVE_INFINITY
     if (lastAckMs <= knownMs) return
     const contact = { ackMs: lastAckMs, ms: this.#timeOf(this.#context.hybrid.physicalAt(lastAckMs)) }
-    if (lastAckMs - knownMs < CONTACT_GAP_MS) this.#contacts.set(peer.name, contact)
+    if (lastAckMs - knownMs < CONTACT_GAP_MS + quietMs) this.#contacts.set(peer.name, contact)
     else this.#routingTables.fetch(peer, (isRead) => isRead && this.#contacts.set(peer.name, contact))
   }
 

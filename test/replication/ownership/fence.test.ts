@@ -39,7 +39,7 @@ function scene(): Scene {
     clock,
     fence: new Fence(
       context,
-      { lastAckMs: () => (made.acknowledging ? clock.now() : made.lastAckMs) },
+      { heardMs: () => (made.acknowledging ? clock.now() : made.lastAckMs) },
       {
         query: (_slots, _timeoutMs, done) => {
           made.queries++

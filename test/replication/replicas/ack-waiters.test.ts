@@ -159,7 +159,7 @@ test('a write is confirmed when one replica has applied it, and not before', () 
 test('a write that is already applied is confirmed immediately', () => {
   const primary = new Primary(2)
   primary.write()
-  primary.clock.advance(10)
+  primary.clock.advance(50)
   assert.equal(primary.await(false).results, [true])
   assert.equal(primary.await(true).results, [true])
 })
@@ -444,7 +444,7 @@ test('a replica that lacks earlier writes counts only when it is in sync', () =>
   const [replica] = primary.replicas as [Replica]
   replica.is(ReplicaState.Streaming)
   primary.write()
-  primary.clock.advance(10)
+  primary.clock.advance(50)
   assert.equal(primary.await(false).results, [true], 'it has the recent write')
   const { results } = primary.count(1)
   primary.clock.advance(500)

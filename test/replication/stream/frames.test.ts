@@ -16,6 +16,7 @@ import {
   FrameWriter,
   heartbeat,
   MESSAGE_HEADER_BYTES,
+  NO_PROGRESS,
   type StreamAck,
 } from '../../../src/replication/stream/frames.ts'
 import { ReplicationReceiver } from '../../../src/replication/stream/receiver.ts'
@@ -69,13 +70,13 @@ for (const [expected, write] of FRAMES) {
   test(`a frame is read as it was written: ${expected}`, () => {
     const frames = new FrameWriter()
     write(frames)
-    assert.equal(eventsOf(frames.finish(1, 1, STAMP, 0)), [expected])
+    assert.equal(eventsOf(frames.finish(1, 1, STAMP, NO_PROGRESS)), [expected])
   })
 
   test(`a message that is truncated inside the frame is malformed, and the frame is not reported: ${expected}`, () => {
     const frames = new FrameWriter()
     write(frames)
-    const encoded = frames.finish(1, 1, STAMP, 0)
+    const encoded = frames.finish(1, 1, STAMP, NO_PROGRESS)
     for (let length = 0; length < encoded.length; length++) {
       // A message may end after the header or after a whole frame.
       if (length === MESSAGE_HEADER_BYTES || length === encoded.length - PROGRESS_BYTES) continue
@@ -106,7 +107,7 @@ test('entries of all shapes are read as they were written, in runs of any length
       expected.push(`drop ${written.keyBytes()} @${written.ms}-${i}-${written.writer}`)
     }
   }
-  assert.equal(eventsOf(frames.finish(1, 1, STAMP, 0)), expected)
+  assert.equal(eventsOf(frames.finish(1, 1, STAMP, NO_PROGRESS)), expected)
 })
 
 test('an entry whose value is longer than its frame is malformed, even if more bytes follow', () => {
@@ -114,7 +115,7 @@ test('an entry whose value is longer than its frame is malformed, even if more b
   frames.entry(entry('first', 'value', 1))
   frames.entry(entry('second', 'value', 2))
   frames.entry(entry('third', 'value', 3))
-  const message = frames.finish(1, 1, STAMP, 0)
+  const message = frames.finish(1, 1, STAMP, NO_PROGRESS)
   const length = message.indexOf('second') + 'second'.length
   message.writeUInt32BE(6, length)
   const recorder = new Recorder()
@@ -127,7 +128,7 @@ test('frames are reported in the order in which they were written', () => {
   const frames = new FrameWriter()
   for (const [, write] of FRAMES) write(frames)
   assert.equal(
-    eventsOf(frames.finish(1, 1, STAMP, 0)),
+    eventsOf(frames.finish(1, 1, STAMP, NO_PROGRESS)),
     FRAMES.map(([expected]) => expected),
   )
 })
@@ -135,7 +136,7 @@ test('frames are reported in the order in which they were written', () => {
 test('a frame of an unknown type is skipped, and its neighbours are read', () => {
   const frames = new FrameWriter()
   frames.unfollow(SLOTS)
-  const message = frames.finish(1, 1, STAMP, 0)
+  const message = frames.finish(1, 1, STAMP, NO_PROGRESS)
   const unknown = new ByteWriter().u8(200).block(Buffer.from('from tomorrow')).toBuffer()
   const empty = new ByteWriter().u8(0).block(Buffer.alloc(0)).toBuffer()
   const body = message.subarray(MESSAGE_HEADER_BYTES)
@@ -145,7 +146,7 @@ test('a frame of an unknown type is skipped, and its neighbours are read', () =>
 test('unknown bytes at the end of a frame are ignored', () => {
   const frames = new FrameWriter()
   frames.entry(entry('k', 'v', 1))
-  const message = frames.finish(1, 1, STAMP, 0)
+  const message = frames.finish(1, 1, STAMP, NO_PROGRESS)
   const body = message.subarray(MESSAGE_HEADER_BYTES + 5)
   const longer = new ByteWriter()
     .u8(FrameType.Entry)
@@ -157,7 +158,7 @@ test('unknown bytes at the end of a frame are ignored', () => {
 test('a frame does not read into the next one', () => {
   const frames = new FrameWriter()
   frames.entry(entry('k', 'v', 1))
-  const message = frames.finish(1, 1, STAMP, 0)
+  const message = frames.finish(1, 1, STAMP, NO_PROGRESS)
   // The first frame says that it is a byte shorter than it is.
   message.writeUInt32BE(message.readUInt32BE(MESSAGE_HEADER_BYTES + 1) - 1, MESSAGE_HEADER_BYTES + 1)
   assert.throws(() => eventsOf(Buffer.concat([message, Buffer.alloc(50)])), malformed)
@@ -169,16 +170,16 @@ test('a digest check with more slots than exist is malformed', () => {
     term('p', 9),
     Array.from({ length: 16_385 }, (_, i) => ({ slot: i % 16_384, high: 0, low: 0 })),
   )
-  assert.throws(() => eventsOf(frames.finish(1, 1, STAMP, 0)), malformed)
+  assert.throws(() => eventsOf(frames.finish(1, 1, STAMP, NO_PROGRESS)), malformed)
 })
 
 test('a heartbeat has no frames', () => {
-  const beat = heartbeat(3, 77, STAMP, 88)
+  const beat = heartbeat(3, 77, STAMP, { ...NO_PROGRESS, echo: 88 })
   assert.is(beat.length, MESSAGE_HEADER_BYTES + 7)
   const reader = new ByteReader(beat)
   assert.equal(
     [reader.u32(), reader.u48(), reader.u48(), reader.u48(), reader.u16(), decodeProgress(reader)],
-    [3, 0, 77, STAMP.ms, STAMP.counter, { echo: 88, hasChanges: false }],
+    [3, 0, 77, STAMP.ms, STAMP.counter, { ...NO_PROGRESS, echo: 88 }],
   )
   assert.equal(eventsOf(beat), [])
 })
@@ -188,7 +189,7 @@ test('finish gives the message and leaves an empty writer', () => {
   assert.is(frames.bytes, 0)
   frames.unfollow(SLOTS)
   const bytes = frames.bytes
-  const first = frames.finish(1, 1, STAMP, 0)
+  const first = frames.finish(1, 1, STAMP, NO_PROGRESS)
   assert.is(first.length, MESSAGE_HEADER_BYTES + bytes + PROGRESS_BYTES)
   assert.is(frames.bytes, 0)
   const copy = Buffer.from(first)

@@ -10,13 +10,14 @@ import { AtomicUnit } from '../../../src/model/atomic-unit.ts'
 import { HybridClock } from '../../../src/model/hybrid-clock.ts'
 import { SlotSet } from '../../../src/model/slot-set.ts'
 import { compareStamps } from '../../../src/model/version.ts'
-import { MAX_BACKLOG_BYTES } from '../../../src/replication/options.ts'
+import { ACK_DELAY_MS, COLLECT_MS, MAX_BACKLOG_BYTES } from '../../../src/replication/options.ts'
 import {
   decodeAck,
   encodeAck,
   FrameWriter,
   heartbeat,
   MESSAGE_HEADER_BYTES,
+  NO_PROGRESS,
   writesIn,
 } from '../../../src/replication/stream/frames.ts'
 import { ReplicationReceiver } from '../../../src/replication/stream/receiver.ts'
@@ -27,6 +28,8 @@ import { bringTo, DELAY_MS, entry, FakeLink, peer, Recorder, term } from '../fak
 const test = suite('replication session')
 
 const MIB = 1024 * 1024
+/** After this time, a write has arrived and is acknowledged. */
+const ACKNOWLEDGED_MS = COLLECT_MS + ACK_DELAY_MS + 10
 
 /** A sender, a receiver, and the link between them. */
 class Session {
@@ -87,7 +90,7 @@ class Session {
 
 function connected(): Session {
   const session = new Session().connect()
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   return session
 }
 
@@ -98,7 +101,7 @@ test('entries arrive once and in order', () => {
     session.write(key)
     if (i % 7 === 0) session.clock.advance(0.3)
   }
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   assert.equal(session.keys, keys)
   assert.is(session.sender.backlogBytes, 0, 'all of it is acknowledged')
 })
@@ -137,7 +140,7 @@ test('a replica that is cut off after any message has whole units', () => {
       ends.add(written.length)
       if (random.next() < 0.2) session.clock.advance(randomBelow(random, 3))
     }
-    session.clock.advance(0)
+    session.clock.advance(COLLECT_MS)
     const replica = new Session()
     for (const message of link.sent) {
       replica.receivers.received(message)
@@ -153,7 +156,7 @@ test('the writes of a unit are found in a backlog, and a unit within a unit is m
   for (const key of ['a', 'b']) frames.entry(entry(key, 'v', 1, 0))
   frames.endUnit()
   frames.entry(entry('c', 'v', 1, 0))
-  const message = frames.finish(1, 1, { ms: 2, counter: 0 }, 0)
+  const message = frames.finish(1, 1, { ms: 2, counter: 0 }, NO_PROGRESS)
   assert.equal(
     Array.from(writesIn(message), (one) => one.keyBytes().toString()),
     ['a', 'b', 'c'],
@@ -176,6 +179,66 @@ test('no part of a unit that exceeds the backlog is sent, and the stream begins 
   assert.equal([session.keys, session.resets], [['later'], 1])
 })
 
+/** Writes once in each ms. Returns the numbers of messages and of acknowledgements. */
+function trafficOf(session: Session, ms: number, afterWrite: () => void = () => {}): [number, number] {
+  const links = [session.out, session.back] as [FakeLink, FakeLink]
+  const [messages, acks] = links.map(({ sent }) => sent.length) as [number, number]
+  for (let i = 0; i < ms; i++) {
+    session.write(`k${i}`)
+    afterWrite()
+    session.clock.advance(1)
+  }
+  return [links[0].sent.length - messages, links[1].sent.length - acks]
+}
+
+test('a busy stream collects writes, and its acknowledgements collect messages', () => {
+  const session = connected()
+  const [messages, acks] = trafficOf(session, 1000)
+  assert.ok(messages <= 1000 / COLLECT_MS + 1, `${messages} messages`)
+  assert.ok(acks <= 1000 / ACK_DELAY_MS + 10, `${acks} acknowledgements`)
+  session.clock.advance(COLLECT_MS + DELAY_MS)
+  assert.is(session.keys.length, 1000)
+  session.clock.advance(ACK_DELAY_MS + DELAY_MS)
+  assert.is(session.sender.backlogBytes, 0)
+})
+
+test('a write that somebody waits for is confirmed after one round trip, also if it has left already', () => {
+  for (let delayMs = 0; delayMs <= 2 * COLLECT_MS; delayMs++) {
+    const session = connected()
+    trafficOf(session, 3)
+    session.clock.advance(delayMs)
+    let arrival = ''
+    session.sender.onAllAcknowledged((how) => (arrival = how))
+    session.clock.advance(2 * DELAY_MS)
+    assert.is(arrival, 'held', `after ${delayMs} ms`)
+  }
+})
+
+test('a replica learns in one round trip that its copies are current, and asks only once', () => {
+  const session = connected()
+  session.clock.advance(500)
+  const askedMs = session.clock.now()
+  const before = (session.out as FakeLink).sent.length
+  for (let i = 0; i < 10; i++) {
+    session.receivers.refresh()
+    session.clock.advance(DELAY_MS)
+  }
+  assert.is(session.receivers.upToDateAtMs, Math.floor(askedMs))
+  assert.is((session.out as FakeLink).sent.length, before + 1)
+})
+
+test('a quiet stream is not silent before its next heartbeat is due, unless a write is unacknowledged', () => {
+  const session = connected()
+  const { sender, clock } = session
+  sender.quietBeatMs = 1000
+  session.disconnect()
+  clock.advance(500)
+  assert.is(sender.silentMs(clock.now()), 0)
+  session.write('k')
+  clock.advance(200)
+  assert.is(sender.silentMs(clock.now()), 200)
+})
+
 test('flush sends the frames of the turn immediately, and an empty turn sends nothing', () => {
   const session = connected()
   const link = session.out as FakeLink
@@ -185,7 +248,7 @@ test('flush sends the frames of the turn immediately, and an empty turn sends no
   session.write('k')
   session.sender.flush()
   assert.is(link.sent.length, before + 1)
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   assert.is(link.sent.length, before + 1)
   assert.equal(session.keys, ['k'])
 })
@@ -239,7 +302,7 @@ test('nothing is sent on a link until the replica has reported its position', ()
 test('entries written while the link is down arrive when it is up again', () => {
   const session = connected()
   session.write('a')
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   session.disconnect()
   for (const key of ['b', 'c']) {
     session.write(key)
@@ -247,7 +310,7 @@ test('entries written while the link is down arrive when it is up again', () => 
   }
   assert.ok(session.sender.backlogBytes > 0)
   session.connect()
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   assert.equal(session.recorder.events.length, 3)
   assert.equal(session.keys, ['a', 'b', 'c'])
 })
@@ -256,13 +319,13 @@ test('messages whose acknowledgements were lost are not applied twice', () => {
   const session = connected()
   ;(session.back as FakeLink).hold()
   session.write('a')
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   assert.equal(session.keys, ['a'])
   assert.ok(session.sender.backlogBytes > 0)
   session.disconnect()
   session.connect()
   session.write('b')
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   assert.equal(session.keys, ['a', 'b'])
   assert.is(session.sender.backlogBytes, 0)
 })
@@ -273,10 +336,10 @@ test('messages that were lost with the link are sent again', () => {
   session.clock.advance(0)
   ;(session.out as FakeLink).hold()
   session.write('b')
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   session.disconnect()
   session.connect()
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   assert.equal(session.keys, ['a', 'b'])
   assert.not(session.recorder.events.includes('gap'))
 })
@@ -301,7 +364,7 @@ for (let seed = 1; seed <= 30; seed++) {
     }
     session.disconnect()
     session.connect()
-    session.clock.advance(20)
+    session.clock.advance(ACKNOWLEDGED_MS)
     assert.equal(session.keys, keys)
     assert.not(session.recorder.events.includes('gap'))
     assert.is(session.sender.backlogBytes, 0)
@@ -315,7 +378,7 @@ test('a message that skips a sequence number is malformed', () => {
   const message = (sequence: number): Buffer => {
     const frames = new FrameWriter()
     frames.entry(entry(`k${sequence}`, '', 1))
-    return frames.finish(1, sequence, { ms: 1, counter: 0 }, 0)
+    return frames.finish(1, sequence, { ms: 1, counter: 0 }, NO_PROGRESS)
   }
   receivers.received(message(1))
   assert.throws(
@@ -338,7 +401,7 @@ test('a truncated message is a gap, and is not requested again', () => {
   frames.entry(entry('read', '', 40))
   frames.entry(entry('lost', 'v', 50))
   const end = MESSAGE_HEADER_BYTES + frames.bytes
-  const message = frames.finish(1, 1, { ms: 100, counter: 0 }, 0).subarray(0, end - 1)
+  const message = frames.finish(1, 1, { ms: 100, counter: 0 }, NO_PROGRESS).subarray(0, end - 1)
   assert.throws(
     () => receivers.received(message),
     (error: Error) => error instanceof MalformedError,
@@ -347,7 +410,7 @@ test('a truncated message is a gap, and is not requested again', () => {
   assert.is(receivers.position.ms, 0, 'its stamp does not count')
   receivers.received(message)
   assert.is(recorder.events.length, 2)
-  clock.advance(10)
+  clock.advance(ACKNOWLEDGED_MS)
   assert.is(decodeAck(new ByteReader(back.sent.at(-1) as Buffer)).sequence, 1)
 })
 
@@ -357,7 +420,7 @@ test('a new epoch is a gap, except for a new receiver, and an old epoch is ignor
   const message = (epoch: number, sequence: number, key: string): Buffer => {
     const frames = new FrameWriter()
     frames.entry(entry(key, '', 1))
-    return frames.finish(epoch, sequence, { ms: 1, counter: 0 }, 0)
+    return frames.finish(epoch, sequence, { ms: 1, counter: 0 }, NO_PROGRESS)
   }
   receivers.received(message(4, 1, 'a'))
   assert.equal(recorder.events.splice(0), ['entry a= @1-0-a'])
@@ -365,7 +428,7 @@ test('a new epoch is a gap, except for a new receiver, and an old epoch is ignor
   assert.equal(recorder.events.splice(0), ['gap', 'entry b= @1-0-a'])
   receivers.received(message(4, 2, 'c'))
   assert.equal(recorder.events.splice(0), [])
-  receivers.received(heartbeat(6, 0, { ms: 9, counter: 0 }, 0))
+  receivers.received(heartbeat(6, 0, { ms: 9, counter: 0 }, NO_PROGRESS))
   assert.equal(recorder.events.splice(0), ['gap'])
 })
 
@@ -374,7 +437,7 @@ test('a backlog over the limit is dropped, and the replica sees a gap before the
   bringTo(session.sender, 5, ReplicaState.InSync)
   session.sender.setState(6, ReplicaState.Streaming)
   session.write('before')
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   session.disconnect()
   const value = 'v'.repeat(MIB)
   for (let i = 0; i < 66; i++) {
@@ -430,11 +493,11 @@ test('at most one window is in flight, and acknowledgements release the rest', (
     session.write(key, 'v'.repeat(MIB))
     session.clock.advance(0)
   }
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   const inFlight = link.sent.slice(before).reduce((sum, message) => sum + message.length, 0)
   assert.ok(inFlight >= 7 * MIB && inFlight <= 10 * MIB, `${inFlight} bytes in flight`)
   session.sender.sendHeartbeat()
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   assert.is.not(session.keys.length, keys.length)
   ;(session.back as FakeLink).release()
   session.clock.advance(50)
@@ -465,23 +528,23 @@ test('the position follows messages and, once all has arrived, heartbeats', () =
   const session = connected()
   assert.is(compareStamps(session.receivers.position, { ms: 0, counter: 0 }), 0)
   session.write('a')
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   const afterA = session.receivers.position
   assert.ok(afterA.ms > 0)
   session.clock.advance(100)
   session.sender.sendHeartbeat()
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   const afterBeat = session.receivers.position
   assert.ok(afterBeat.ms >= afterA.ms + 100)
   // A heartbeat does not advance the position while messages are missing.
-  session.receivers.received(heartbeat(1, 5, { ms: afterBeat.ms + 1000, counter: 0 }, 0))
+  session.receivers.received(heartbeat(1, 5, { ms: afterBeat.ms + 1000, counter: 0 }, NO_PROGRESS))
   assert.equal(session.receivers.position, afterBeat)
 })
 
 test('a heartbeat first sends the frames of the turn, because its stamp covers them', () => {
   const session = connected()
   session.write('a')
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   const link = session.out as FakeLink
   link.hold()
   session.write('b')
@@ -497,7 +560,7 @@ test('a heartbeat first sends the frames of the turn, because its stamp covers t
     'the heartbeat alone does not advance the position',
   )
   link.release()
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   assert.equal(session.keys, ['a', 'b'])
   assert.ok(compareStamps(session.receivers.position, { ms, counter }) >= 0)
   assert.is(link.sent.length, sentBefore + 2, 'the message is not sent twice')
@@ -520,17 +583,17 @@ test('a slot is in sync when the replica reports it after the last state frame',
   sender.noteStateFrame(SlotSet.of([5]))
   sender.write((frames) => frames.follow(term('primary', 1), SlotSet.of([5]), false))
   assert.not(sender.hasReadStateFrame(5))
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   assert.ok(sender.hasReadStateFrame(5))
   assert.is(sender.state(5), ReplicaState.Streaming)
   recorder.confirmed.add(5)
   session.receivers.statusChanged()
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   assert.is(sender.state(5), ReplicaState.InSync)
   assert.ok(sender.inSync(5, session.clock.now()))
   recorder.confirmed.delete(5)
   session.receivers.statusChanged()
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   assert.is(sender.state(5), ReplicaState.Streaming)
   assert.not(sender.inSync(5, session.clock.now()))
 })
@@ -544,15 +607,15 @@ test('a status from before the last state frame of the slot is ignored', () => {
   sender.write((frames) => frames.check(term('primary', 1), [{ slot: 5, high: 1, low: 1 }]))
   ;(session.out as FakeLink).hold()
   session.receivers.statusChanged()
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   assert.is(sender.state(5), ReplicaState.Comparing)
   assert.not(sender.hasReadStateFrame(5))
   ;(session.out as FakeLink).release()
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   assert.ok(sender.hasReadStateFrame(5))
   assert.is(sender.state(5), ReplicaState.Comparing, 'the acknowledgement had no status')
   session.receivers.statusChanged()
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   assert.is(sender.state(5), ReplicaState.InSync)
 })
 
@@ -560,7 +623,7 @@ test('a status does not put a slot in sync that is not replicated', () => {
   const session = connected()
   session.recorder.confirmed.add(5)
   session.receivers.statusChanged()
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   assert.is(session.sender.state(5), ReplicaState.NotReplicated)
 })
 
@@ -573,7 +636,7 @@ test('the first acknowledgement on each link has a status', () => {
   const first = decodeAck(new ByteReader(link.sent[0] as Buffer))
   assert.is.not(first.status, null)
   session.write('k')
-  session.clock.advance(5)
+  session.clock.advance(ACKNOWLEDGED_MS)
   assert.is(decodeAck(new ByteReader(link.sent[1] as Buffer)).status, null)
 })
 
@@ -617,7 +680,7 @@ test('a newer link of the same peer replaces one that still appears to be open',
   session.sender.linkClosed(oldOut)
   session.receivers.linkClosed(oldBack)
   session.write('k')
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   assert.equal(session.keys, ['k'])
 })
 
@@ -625,12 +688,12 @@ test('a closed session sends nothing and keeps nothing', () => {
   const session = connected()
   const link = session.out as FakeLink
   session.write('a')
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   const sent = link.sent.length
   session.sender.close()
   session.write('b')
   session.sender.sendHeartbeat()
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   assert.is(link.sent.length, sent)
   assert.is(session.sender.backlogBytes, 0)
 })
@@ -654,35 +717,35 @@ test('a replica that follows another primary confirms no write of the slot, star
 
 test('read hints travel with the next message or heartbeat, and cause no message of their own', () => {
   const session = new Session().connect()
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   session.sender.touch(entry('hot', '', 1))
   session.clock.advance(50)
   assert.equal(session.recorder.events, [])
   session.sender.writeEntry(entry('k', 'v', 5))
   session.sender.touch(entry('warm', '', 1))
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   assert.equal(session.recorder.events.splice(0), ['entry k=v @5-0-a', 'touched hot', 'touched warm'])
   session.sender.touch(entry('hot', '', 1))
   session.sender.sendHeartbeat()
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   assert.equal(session.recorder.events.splice(0), ['touched hot'])
   assert.is(session.sender.backlogBytes, 0)
 })
 
 test('read hints are limited to one message, and are dropped while the replica is disconnected', () => {
   const session = new Session().connect()
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   const long = entry('k'.repeat(1000), '', 1)
   for (let i = 0; i < 1000; i++) session.sender.touch(long)
   session.sender.sendHeartbeat()
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   assert.ok(session.recorder.events.length < 20, `${session.recorder.events.length} hints`)
   session.disconnect()
   session.recorder.events.length = 0
   session.sender.touch(long)
   session.sender.sendHeartbeat()
   session.connect()
-  session.clock.advance(10)
+  session.clock.advance(ACKNOWLEDGED_MS)
   assert.equal(session.recorder.events, [])
 })
 

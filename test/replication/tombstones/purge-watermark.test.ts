@@ -39,6 +39,7 @@ class Scene {
   readonly other = {
     peer: peer('other'),
     lastAckMs: Number.NEGATIVE_INFINITY,
+    quietMs: 0,
   }
   /** Requests for routing tables that have no response yet. */
   readonly asked: { readonly peer: PeerIdentity; readonly response: (isRead: boolean) => void }[] = []

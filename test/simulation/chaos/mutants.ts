@@ -117,8 +117,8 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'node/node.ts',
-        find: '    this.#replication.tick()\n',
-        replace: '    this.#replication.tick()\n    this.#ready &&= this.#replication.assignedSlotsInSync()\n',
+        find: '    const delayMs = this.#replication.tick()\n',
+        replace: 'const delayMs = this.#replication.tick(); this.#ready &&= this.#replication.assignedSlotsInSync()\n',
       },
     ],
     seed: 1,
@@ -215,8 +215,8 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'replication/replication.ts',
-        find: 'if (minority.size > 0) this.#transfer.takeNewTerm(minority, true)',
-        replace: '',
+        find: 'if (minority.size === 0) return',
+        replace: 'return',
       },
     ],
     seed: 19,
@@ -384,7 +384,7 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     consequence: 'replicas lose their in-sync state and get snapshots while many entries expire',
     rewrites: [{ file: 'replication/replication.ts', find: '    this.#expiryTombstones.flush()\n', replace: '' }],
     file: 'invalidation.test.ts',
-    test: 'tag: an invalidation hides the older values',
+    test: 'copies are not compared between the end of an entry and its tombstone',
   },
   'whole-value-not-requested': {
     consequence: 'a replica that has evicted a collection ignores its changes, and a failover loses the collection',
@@ -403,8 +403,8 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'cache/execute/write-basis.ts',
-        find: 'if (!isLive && !isBehind) return',
-        replace: 'if (isLive || !isBehind) return',
+        find: 'if (!isLive && !isBehind) {',
+        replace: 'if (isLive || !isBehind) {',
       },
     ],
     seed: 10,
@@ -414,8 +414,8 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [
       {
         file: 'cache/execute/write-basis.ts',
-        find: 'if (!isLive && !isBehind) return',
-        replace: 'if (!isLive) return',
+        find: 'if (!isLive && !isBehind) {',
+        replace: 'if (!isLive) {',
       },
     ],
     seed: 10,

@@ -41,7 +41,9 @@ export function valueAsJson(entry: Entry): Buffer {
   return out.view()
 }
 
-/** Whether the JSON form of a value is the value itself between quotes. False if it is not ASCII. */
+/**
+ * Whether the JSON form of a value is the value itself between quotes. False if it is not ASCII.
+ */
 export function isPlainString({ kind, value, valueStart, valueEnd }: Entry): boolean {
   if (kind === ValueKind.Json) return false
   let at = valueStart
