@@ -224,6 +224,12 @@ export interface Cluster {
 export interface Cache {
   readonly limits: Limits
 
+  /**
+   * The `Operation.maxStaleMs` for reads of clients that name no limit. Protocol servers apply it,
+   * because only they know which reads prepare a write.
+   */
+  readonly maxStaleMs: number
+
   /** The members and the slots that they serve. */
   readonly topology: Topology
 

@@ -18,7 +18,6 @@ import {
   copyOutcome,
   EXECUTED,
   type OnOutcome,
-  Op,
   type Operation,
   type OperationBatch,
   type Outcome,
@@ -33,21 +32,22 @@ import { FanOut } from './remote/fan-out.ts'
 import { FunctionCalls, type RunUnit } from './remote/function-calls.ts'
 import { keysOf, transactionRequest } from './remote/remote-request.ts'
 import { RequestRouter } from './remote/request-router.ts'
+import { isReplicaRead, ReplicaReads } from './replica-reads.ts'
 import { CursorScan } from './scan/cursor-scan.ts'
 import { OrderedScan } from './scan/ordered-scan.ts'
 import type { ClusterInfo } from './topology/cluster-info.ts'
 import { ClusterTopology } from './topology/cluster-topology.ts'
 import type { Topology } from './topology/topology.ts'
 
-/** Operations that a replica may execute for a client that accepts stale values. */
-const REPLICA_READS: readonly Op[] = [Op.Get, Op.Describe, Op.ReadCollection]
-
 export interface ClusterCacheOptions extends Context {
   readonly clusterInfo: ClusterInfo
+  /** See `Cache.maxStaleMs`. Default: 0. */
+  readonly maxStaleMs?: number
 }
 
 export class ClusterCache {
   readonly context: Context
+  readonly maxStaleMs: number
   readonly check: OperationCheck
   readonly topology: Topology
   readonly orderedScan: OrderedScan
@@ -56,6 +56,7 @@ export class ClusterCache {
   readonly #ownership: SlotOwnership
   readonly #operations: OperationRunner
   readonly #counters = new Counters()
+  readonly #replicaReads: ReplicaReads
   readonly #runs: BatchRunner
   readonly #executor: Executor
   readonly #disk: DiskWait
@@ -66,10 +67,11 @@ export class ClusterCache {
   readonly #crossSlot: CrossSlotTransactions
   readonly #batches: BatchSender
 
-  constructor({ clusterInfo, ...context }: ClusterCacheOptions) {
+  constructor({ clusterInfo, maxStaleMs = 0, ...context }: ClusterCacheOptions) {
     const { hybrid, store, ownership, name, forwardTimeoutMs, limits } = context
     const fanOut = new FanOut(context)
     this.context = context
+    this.maxStaleMs = maxStaleMs
     this.topology = new ClusterTopology(context, clusterInfo)
     this.#ownership = ownership
     this.#operations = new OperationRunner(store, ownership, hybrid, name, limits.maxValueBytes, (key) =>
@@ -77,18 +79,20 @@ export class ClusterCache {
     )
     this.#largeWrites = new LargeWrites(context)
     this.check = new OperationCheck(context)
+    const reads = new ReplicaReads(context, clusterInfo, this.#counters)
+    this.#replicaReads = reads
     const runs = (counters: Counters): BatchRunner =>
-      new BatchRunner(context, this.#largeWrites, this.#operations, this.check, counters)
+      new BatchRunner(context, this.#largeWrites, this.#operations, this.check, reads, counters)
     this.#runs = runs(this.#counters)
     this.#disk = new DiskWait(store)
     this.#executor = new Executor(this.#operations, ownership, this.#disk)
     this.#confirmMs = forwardTimeoutMs * CONFIRM_SHARE
-    this.#router = new RequestRouter(context, this.#executor, this.#largeWrites, this.#counters)
+    this.#router = new RequestRouter(context, this.#executor, this.#largeWrites, reads, this.#counters)
     this.#functions = new FunctionCalls(context, this.#router, this.#executor, this.#runUnit)
     const locks = new SlotLocks(context, () => this.#router.retryQueued())
-    this.#crossSlot = new CrossSlotTransactions(context, locks)
-    this.#batches = new BatchSender(context, this.#router, this.#counters)
-    new BatchServer(context, this.#executor, runs(new Counters()), this.#counters)
+    this.#crossSlot = new CrossSlotTransactions(context, locks, reads)
+    this.#batches = new BatchSender(context, this.#router, reads, this.#counters)
+    new BatchServer(context, this.#executor, runs(new Counters()), reads, this.#counters)
     this.orderedScan = new OrderedScan(context, fanOut)
     this.cursorScan = new CursorScan(context, fanOut)
     this.commands = new ClusterCommands(context, fanOut)
@@ -114,6 +118,7 @@ export class ClusterCache {
       this.#forward(operation, slot, done)
       return
     }
+    this.#counters.localTotal++
     if (operation.ack !== AckMode.Local || this.#disk.delays(operation)) {
       operation.batch = EXECUTED
       this.#executor.run(operation, slot, this.#confirmMs, done)
@@ -140,6 +145,7 @@ export class ClusterCache {
   keepsOrder(operation: Operation): boolean {
     const { batch, key, keyStart, keyEnd } = operation
     if (batch <= 0) return batch === EXECUTED
+    if (acceptsReplica(operation) && this.#batches.copyOf(operation) !== null) return true
     const route = this.#ownership.route(slotOf(key, keyStart, keyEnd))
     return route !== null && route !== 'here' && this.#batches.takes(operation, route)
   }
@@ -176,6 +182,7 @@ export class ClusterCache {
         ? this.#isWhollyHere(slot) || operations.every((operation) => this.#mayReadHere(operation, slot))
         : strongestAck(operations) === AckMode.Local && [...slots].every((other) => this.#isWhollyHere(other))
     if (mayRunHere && operations.every(({ bytes }) => this.#largeWrites.mayBegin(bytes))) {
+      this.#counters.localTotal++
       this.#executor.runAll(operations, slot, this.#confirmMs, counted, done)
       return
     }
@@ -214,6 +221,7 @@ export class ClusterCache {
     }
     if (ack === AckMode.Local && keys.every((key) => this.#isWhollyHere(slotOf(key, 0, key.length)))) {
       const { changes } = this.#disk
+      this.#counters.localTotal++
       this.#runUnit(this.#operations, request)
       const finished = this.#disk.changes > changes ? this.#disk.join(this.#confirmMs, done) : done
       finished(null)
@@ -267,6 +275,7 @@ export class ClusterCache {
 
   #forward(operation: Operation, slot: number, done: Done<Outcome>): void {
     const route = this.#ownership.route(slot)
+    if (route !== 'here' && acceptsReplica(operation) && this.#askCopy(operation, slot, route, done)) return
     if (route !== null && route !== 'here' && this.#batches.send(operation, slot, route, done)) return
     operation.batch = 0
     const value = buffers.take(operation.valueEnd - operation.valueStart)
@@ -278,26 +287,30 @@ export class ClusterCache {
     this.#router.run(request)
   }
 
+  /** Sends a read to a copy in this zone. Returns false, without any effect, if there is none. */
+  #askCopy(operation: Operation, slot: number, primary: string | null, done: Done<Outcome>): boolean {
+    const reads = this.#replicaReads
+    const name = operation.batch > 0 ? this.#batches.copyOf(operation) : reads.nearbyCopy(operation, slot, primary)
+    if (name === null) return false
+    return this.#batches.send(operation, slot, name, done, reads.limitElsewhereMs(operation, slot))
+  }
+
   /** Whether this member is primary and has all entries of the slot. */
   #isWhollyHere(slot: number): boolean {
     return this.#ownership.admission(slot) === 'execute'
   }
 
-  /**
-   * Whether the replica of the slot here may answer in place of the primary. It hides expired
-   * entries until the primary removes them.
-   */
-  #mayReadHere({ code, maxStaleMs, batch }: Operation, slot: number): boolean {
-    // A read after an operation that is on its way to the primary must follow it.
-    if (maxStaleMs === 0 || batch > 0 || !REPLICA_READS.includes(code)) return false
-    const staleMs = this.#ownership.staleMs(slot)
-    // An idle stream is quiet, so its copies seem to grow old.
-    if (staleMs > maxStaleMs / 2) this.#ownership.refreshCopy(slot)
-    if (staleMs > maxStaleMs) {
-      this.#counters.replicaReadsForwardedTotal++
-      return false
-    }
-    this.#counters.replicaReadsServedTotal++
-    return true
+  /** Whether the replica of the slot here may answer in place of the primary. */
+  #mayReadHere(operation: Operation, slot: number): boolean {
+    // A read after an operation that is on its way to another member must follow it.
+    if (!acceptsReplica(operation) || operation.batch > 0) return false
+    const mayRead = this.#replicaReads.mayReadHere(slot, operation.maxStaleMs)
+    if (mayRead) this.#counters.replicaReadsServedTotal++
+    else this.#counters.replicaReadsForwardedTotal++
+    return mayRead
   }
+}
+
+function acceptsReplica({ code, maxStaleMs }: Operation): boolean {
+  return maxStaleMs > 0 && isReplicaRead(code)
 }

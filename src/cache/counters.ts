@@ -20,7 +20,11 @@ export class Counters {
   /** Requests that wait for a primary now. */
   queued = 0
   queuedTotal = 0
+  /** Requests that this member has executed for its own clients, as primary or replica. */
+  localTotal = 0
+  /** Requests that were sent to another member, and those of them that went to another zone. */
   forwardedTotal = 0
+  crossZoneTotal = 0
   /** Requests of other members for slots of another primary. */
   refusedTotal = 0
   retriedTotal = 0

@@ -52,6 +52,7 @@ function restoreKey(entry: Entry): Entry {
 /** One database of the cache, as its clients see it. */
 export class Database implements Cache {
   readonly limits: Limits
+  readonly maxStaleMs: number
   readonly topology: Topology
   readonly cluster: Cluster
   readonly #cache: ClusterCache
@@ -73,6 +74,7 @@ export class Database implements Cache {
   constructor(cache: ClusterCache, index: number = 0, selected: Database[] | null = null) {
     const { limits, clock, hybrid, store } = cache.context
     this.limits = limits
+    this.maxStaleMs = cache.maxStaleMs
     this.topology = cache.topology
     this.cluster = cache.commands
     this.#cache = cache

@@ -47,6 +47,22 @@ export const MAX_HELD_MS = 20
  */
 export const MAX_BATCH_RESPONSE_BYTES = 512 * 1024
 
+// Reads at copies in the own zone.
+
+/**
+ * The part of `forwardTimeoutMs` after which the primary is asked instead. Higher: longer waits
+ * after a member has crashed. Lower: a member that is only slow causes reads to be sent twice.
+ */
+export const COPY_TIMEOUT_SHARE = 0.1
+/**
+ * For how long a member is not asked after it has failed to answer. Higher: more reads cross zones.
+ * Lower: more reads are sent twice. Below `MIN_NEARBY_STALE_MS`, because a copy that was too old
+ * has refreshed itself, and must still be young enough for the next read.
+ */
+export const AVOID_COPY_MS = 200
+/** A read with a lower limit goes to the primary, because a copy would often be too old. */
+export const MIN_NEARBY_STALE_MS = 300
+
 // Transactions over several slots.
 
 /**

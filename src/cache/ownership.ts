@@ -115,7 +115,15 @@ export interface SlotOwnership {
   failedOverMs(slot: number): number
   readonly routeVersion: number
   readonly primaryVersion: number
-  peerPrimaries(name: string): { readonly primaryVersion: number; readonly primary: SlotSet } | undefined
+  peerPrimaries(name: string): PeerSlots | undefined
+}
+
+/** What another member has last published of its slots. */
+export interface PeerSlots {
+  readonly primaryVersion: number
+  readonly primary: SlotSet
+  /** The slots whose copies are in sync there. */
+  readonly complete: SlotSet
 }
 
 export interface CacheCalls {

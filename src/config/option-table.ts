@@ -338,10 +338,10 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
     doc: 'Availability zone of this member. Copies of an entry are placed in different zones if possible. A member without a zone counts as its own zone.',
   },
   replicas: {
-    type: { kind: 'integer', unit: 'count', min: 0, max: 5 },
+    type: { kind: 'integer', unit: 'count', min: 0, max: 5, unlimited: 'all' },
     fallback: 1,
     doc:
-      'Number of replicas of each entry, in addition to the primary. When a member stops or crashes, its slots have one copy less for 20 s. If the member is not ' +
+      'Number of replicas of each entry, in addition to the primary. `all` keeps a copy on every member. When a member stops or crashes, its slots have one copy less for 20 s. If the member is not ' +
       'back by then, other members receive copies.',
     higher: 'more members can crash at the same time without data loss; each write needs more memory and traffic',
     lower: 'with 0, the entries of a crashed member are lost; a planned stop still transfers them first',
@@ -462,10 +462,12 @@ export const OPTION_TABLE: { readonly [K in keyof Options]: OptionRow<Options[K]
   },
   maxStaleMs: {
     type: { kind: 'integer', unit: 'ms', min: 0, max: 86_400_000 },
-    fallback: 1000,
-    doc: 'How old data may be that Redis clients read from replicas after `READONLY`. Replicas are usually 100 to 250 ms old. 0 sends these reads to the primary.',
+    fallback: 0,
+    doc:
+      'How old the data of a read may be, in all protocols. A replica that is not older answers, so fewer reads are forwarded. A connection still ' +
+      'reads its own writes, and a request can set another limit. With 0, the primary answers every read.',
     higher: 'replicas keep serving reads while their stream stalls; the data may be this old',
-    lower: 'fresher data; below about 250 ms, most reads are forwarded to the primary',
+    lower: 'fresher data; below about 100 ms, most reads are forwarded to the primary',
   },
   notifyKeyspaceEvents: {
     type: { kind: 'text', pattern: /^[KEAg$lshzxetdn]*$/, rule: 'some of the letters KEAg$lshzxen' },

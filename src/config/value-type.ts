@@ -20,6 +20,8 @@ export interface IntegerType {
   readonly unit: 'port' | 'ms' | 'count' | 'bytes'
   readonly min: number
   readonly max: number
+  /** A word that stands for `Infinity`. */
+  readonly unlimited?: string
 }
 
 /** A number of bytes, with or without a unit. */
@@ -86,6 +88,7 @@ const SEED = /^([^=]+)=(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]+):(\d{1,5})$/
 export function parseValue(type: ValueType, source: string, text: string): unknown {
   switch (type.kind) {
     case 'integer':
+      if (text === type.unlimited) return Number.POSITIVE_INFINITY
       if (/^-?\d{1,16}$/.test(text)) return inRange(type, source, text, Number(text))
       break
     case 'size': {
@@ -114,7 +117,7 @@ export function parseValue(type: ValueType, source: string, text: string): unkno
 export function describe(type: ValueType): string {
   switch (type.kind) {
     case 'integer':
-      return `a whole number from ${type.min} to ${type.max}${type.unit === 'ms' ? ' (ms)' : ''}`
+      return `a whole number from ${type.min} to ${type.max}${type.unit === 'ms' ? ' (ms)' : ''}${type.unlimited ? `, or ${type.unlimited}` : ''}`
     case 'size':
       return `a size from ${formatSize(type.min)} to ${formatSize(type.max)}, in bytes or with a unit such as KiB, MiB, GiB, kb, mb, gb`
     case 'text':

@@ -3,7 +3,7 @@
  * for the cache. It also keeps the addresses that operators have registered as seeds.
  */
 
-import type { ClusterInfo, ClusterMember, CopyInfo, JoinResult, Removal, ReplicaStats } from '../cache/index.ts'
+import type { ClusterInfo, ClusterMember, CopyInfo, JoinResult, Removal, ReplicaStats, Zones } from '../cache/index.ts'
 import { type HostAndPort, isLoopback, parseAddress } from '../lib/address.ts'
 import type { Member, Swim } from '../membership/index.ts'
 import { NO_PORTS, type ProtocolPorts } from '../model/client-ports.ts'
@@ -30,6 +30,7 @@ export class NodeClusterInfo implements ClusterInfo {
   readonly #registered = new Set<Address>()
   #ports: ProtocolPorts = NO_PORTS
   #changes = 0
+  #zones: Zones | null = null
 
   constructor(parts: NodeClusterInfoParts) {
     this.#parts = parts
@@ -43,6 +44,7 @@ export class NodeClusterInfo implements ClusterInfo {
   /** A member has changed. */
   changed(): void {
     this.#changes++
+    this.#zones = null
   }
 
   /** The protocol servers of this member listen on these ports. */
@@ -62,6 +64,19 @@ export class NodeClusterInfo implements ClusterInfo {
     const self = describe(membership.self())
     // Membership may not have published these values yet.
     return [{ ...self, leaving: leaving(), ports: this.#ports }, ...membership.members().map(describe)]
+  }
+
+  zones(): Zones {
+    if (this.#zones !== null) return this.#zones
+    const { membership } = this.#parts
+    const { zone } = membership.self().meta
+    const zoned = zone === '' ? [] : membership.members().filter(({ meta }) => meta.zone !== '')
+    const neighbours = zoned.filter(({ state, meta }) => meta.zone === zone && state === 'alive' && !meta.leaving)
+    this.#zones = {
+      neighbours: neighbours.map(({ name }) => name),
+      distant: new Set(zoned.filter(({ meta }) => meta.zone !== zone).map(({ name }) => name)),
+    }
+    return this.#zones
   }
 
   copies(): (slot: number) => readonly CopyInfo[] {

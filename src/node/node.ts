@@ -68,6 +68,8 @@ export interface NodeOptions extends ClusterMembersOptions {
   readonly evictionPolicy: EvictionPolicy
   readonly limits: Limits
   readonly forwardTimeoutMs: number
+  /** How old the data of a read may be if its client names no limit. Default: 0, the primary. */
+  readonly maxStaleMs?: number
   /**
    * Minimum age of tombstones before they are purged. Default: 15 minutes. A member that was away
    * for less cannot bring back deleted entries.
@@ -260,6 +262,7 @@ export class Node {
       name: () => options.name,
       limits: options.limits,
       forwardTimeoutMs: options.forwardTimeoutMs,
+      maxStaleMs: options.maxStaleMs ?? 0,
     })
     this.cache = new Database(this.#cache)
   }

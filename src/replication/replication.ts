@@ -48,7 +48,7 @@ import { Failover } from './ownership/failover.ts'
 import { Fence } from './ownership/fence.ts'
 import { LostSlots } from './ownership/lost-slots.ts'
 import { MajorityLease } from './ownership/majority-lease.ts'
-import { RoutingTableBroadcast } from './ownership/routing-table.ts'
+import { type PeerRoutes, RoutingTableBroadcast } from './ownership/routing-table.ts'
 import { OwnershipTransfer } from './ownership/transfer.ts'
 import { AckWaiters } from './replicas/ack-waiters.ts'
 import { Replicas } from './replicas/replicas.ts'
@@ -446,7 +446,7 @@ export class Replication {
   }
 
   /** The slots that another member has announced to be primary of. */
-  peerPrimaries(name: string): { readonly primaryVersion: number; readonly primary: SlotSet } | undefined {
+  peerPrimaries(name: string): PeerRoutes | undefined {
     return this.#routingTables.of(name, this.#view.generationOf(name))
   }
 

@@ -130,7 +130,6 @@ export class ProtocolServers {
       clientIdBase: randomBelow(random, MAX_CLIENT_ID_BASE),
       maxRequestBytes: maxBodyBytes,
       debugCommands: options.debugCommands === 'on',
-      maxStaleMs: options.maxStaleMs,
       notifyKeyspaceEvents: options.notifyKeyspaceEvents,
       info,
       settings,

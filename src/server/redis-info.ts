@@ -22,6 +22,8 @@ export function nodeInfoSections(node: Node, options: Options, disk: Persistence
       name: 'Server',
       fields: [
         ['node_name', options.name],
+        ['availability_zone', options.zone ?? ''],
+        ['max_stale_ms', options.maxStaleMs],
         ['process_id', process.pid],
         ['os', `${process.platform} ${process.arch}`],
       ],

@@ -21,10 +21,14 @@ export class CacheCluster {
   /** By slot. */
   readonly owners: (string | null)[]
 
-  constructor(names: readonly string[] = NAMES) {
+  /** `zones`: by name. */
+  constructor(names: readonly string[] = NAMES, zones: Readonly<Record<string, string>> = {}) {
     this.owners = Array.from({ length: SLOT_COUNT }, (_, slot) => names[slot % names.length] as string)
     for (const [i, name] of names.entries()) {
       const member = new FakeMember(name, this.network)
+      const zoned = name in zones ? Object.keys(zones).filter((other) => other !== name) : []
+      const neighbours = zoned.filter((other) => zones[other] === zones[name])
+      const distant = new Set(zoned).difference(new Set(neighbours))
       const cache = new ClusterCache({
         clock: this.clock,
         random: new SeededRandom(i + 1),
@@ -32,7 +36,7 @@ export class CacheCluster {
         store: member.store,
         ownership: member,
         calls: member,
-        clusterInfo: singleMemberInfo(name),
+        clusterInfo: { ...singleMemberInfo(name), zones: () => ({ neighbours, distant }) },
         name: () => name,
         limits: { maxKeyBytes: 64, maxValueBytes: 1024 },
         forwardTimeoutMs: TIMEOUT_MS,

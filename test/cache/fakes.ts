@@ -4,7 +4,7 @@
  */
 
 import type { Context } from '../../src/cache/context.ts'
-import type { Admission, CacheCalls, SlotOwnership } from '../../src/cache/ownership.ts'
+import type { Admission, CacheCalls, PeerSlots, SlotOwnership } from '../../src/cache/ownership.ts'
 import { SeededRandom } from '../../src/lib/random.ts'
 import { Entry, ValueKind } from '../../src/model/entry.ts'
 import type { EntryHandle } from '../../src/model/entry-handle.ts'
@@ -244,8 +244,9 @@ export class FakeMember implements SlotOwnership, CacheCalls {
   }
 
   /** What this member knows about the slots of the member `name`. */
-  peerPrimaries(name: string): { readonly primaryVersion: number; readonly primary: SlotSet } | undefined {
-    return this.#network.tables.get(name)
+  peerPrimaries(name: string): PeerSlots | undefined {
+    const table = this.#network.tables.get(name)
+    return table && { ...table, complete: SlotSet.of(this.#network.members.get(name)?.stale.keys() ?? []) }
   }
 
   call(

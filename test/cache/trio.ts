@@ -8,10 +8,12 @@ import { OperationRunner } from '../../src/cache/execute/operation-runner.ts'
 import { Op, type Operation } from '../../src/cache/operation.ts'
 import { operationRequest, transactionRequest } from '../../src/cache/remote/remote-request.ts'
 import { RequestRouter } from '../../src/cache/remote/request-router.ts'
+import { ReplicaReads } from '../../src/cache/replica-reads.ts'
 import { slotOf } from '../../src/model/slot.ts'
 import type { Term } from '../../src/placement/index.ts'
 import type { StoreOptions } from '../../src/store/index.ts'
 import { FakeClock } from '../support/fake-clock.ts'
+import { singleMemberInfo } from '../support/fake-topology.ts'
 import { type AskedTransaction, askTransaction, type Change, operationOf } from '../support/operations.ts'
 import { FakeMember, FakeNetwork } from './fakes.ts'
 
@@ -38,7 +40,8 @@ export class Member extends FakeMember {
       new DiskWait(this.store),
     )
     const largeWrites = new LargeWrites(this.context())
-    this.router = new RequestRouter(this.context(TIMEOUT_MS), this.#executor, largeWrites, this.counters)
+    const reads = new ReplicaReads(this.context(), singleMemberInfo(name), this.counters)
+    this.router = new RequestRouter(this.context(TIMEOUT_MS), this.#executor, largeWrites, reads, this.counters)
   }
 
   run(code: Op, key: string, value: string = '', change: Change = {}): Asked {

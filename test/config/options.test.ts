@@ -82,7 +82,7 @@ test('all options have defaults', () => {
     outputBufferLimitBytes: 32 * MIB,
     idleTimeoutMs: 0,
     forwardTimeoutMs: 5000,
-    maxStaleMs: 1000,
+    maxStaleMs: 0,
     notifyKeyspaceEvents: '',
     drainMs: 0,
     stopTimeoutMs: 35_000,
@@ -260,7 +260,7 @@ test('an invalid value is rejected with the option, the value and the limit', ()
     [['--http-port', '80.5'], '--http-port is "80.5"'],
     [['--http-port', '8o'], '--http-port is "8o"'],
     [['--http-port', ''], '--http-port is ""'],
-    [['--replicas', '6'], '--replicas is "6", but must be a whole number from 0 to 5'],
+    [['--replicas', '6'], '--replicas is "6", but must be a whole number from 0 to 5, or all'],
     [['--max-key-bytes', '0'], '--max-key-bytes is "0", but must be a whole number from 1 to 65535'],
     [['--forward-timeout-ms', '5s'], '--forward-timeout-ms is "5s", but must be a whole number from 100 to 60000 (ms)'],
     [
@@ -349,6 +349,10 @@ test('the defaults are within the limits', () => {
     if (type.kind === 'choice' && typeof fallback === 'string')
       assert.ok((type.values as readonly string[]).includes(fallback), name)
   }
+})
+
+test('`--replicas=all` has no limit', () => {
+  assert.is(read(['--replicas=all']).replicas, Number.POSITIVE_INFINITY)
 })
 
 test.run()

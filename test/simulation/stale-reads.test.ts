@@ -1,13 +1,16 @@
 /**
  * Reads from replicas. No response is older than its `max-stale` bound in true time, while links
  * stall and break and members pause, stop and restart. Most reads that allow one second are served
- * by the member that receives them.
+ * by the member that receives them. A client that reads a key as soon as its write was acknowledged
+ * finds that write.
  */
 import '../support/few-slots.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import type { Outcome } from '../../src/cache/operation.ts'
+import type { Done } from '../../src/model/errors.ts'
 import { SLOT_COUNT } from '../../src/model/slot.ts'
-import { type Cluster, cluster, type Instance, set } from '../support/cluster.ts'
+import { type Cluster, type ClusterOptions, cluster, type Instance, set } from '../support/cluster.ts'
 import { getOf } from '../support/operations.ts'
 
 const test = suite('simulation: reads from replicas')
@@ -15,6 +18,8 @@ const test = suite('simulation: reads from replicas')
 const KEYS = 60
 const WRITE_EVERY_MS = 40
 const READ_EVERY_MS = 4
+const READ_BACK_EVERY = 5
+const TWO_ZONES = ['a', 'b', 'a', 'b']
 const BOUNDS_MS = [50, 150, 300, 1000, 4000]
 
 interface Confirmed {
@@ -53,8 +58,18 @@ class Checker {
     if (this.#stopped) return
     const instance = this.#randomMember()
     set(instance, key, String(number), (error) => {
-      if (error === null) this.#confirmed.get(key)?.push({ number, atMs: this.#run.clock.now() })
+      if (error === null) {
+        this.#confirmed.get(key)?.push({ number, atMs: this.#run.clock.now() })
+        if (number % READ_BACK_EVERY === 0) instance.clock.soon(() => this.#readBack(instance, key, number))
+      }
       this.#later(WRITE_EVERY_MS, () => this.#write(key, number + 1))
+    })
+  }
+
+  #readBack({ name, node }: Instance, key: string, written: number): void {
+    node.cache.execute(getOf(key, { maxStaleMs: Math.max(...BOUNDS_MS) }), (error, outcome) => {
+      const number = Number(outcome?.entry?.valueBytes() ?? 0)
+      if (error === null && number < written) this.violations.push(`${name} wrote ${written} to ${key}, read ${number}`)
     })
   }
 
@@ -97,8 +112,9 @@ function started(
   nodes: number,
   maxDelayMs: number,
   replicas: number = 1,
+  zones: readonly string[] = [],
 ): { run: Cluster; checker: Checker } {
-  const run = cluster({ nodes, seed, replicas, network: { maxDelayMs, loss: seed % 2 === 0 ? 0.02 : 0 } })
+  const run = cluster({ nodes, seed, replicas, zones, network: { maxDelayMs, loss: seed % 2 === 0 ? 0.02 : 0 } })
   run.startAll()
   run.untilReady()
   run.clock.advance(6000)
@@ -130,7 +146,7 @@ test('without failures, replicas serve reads that allow 300 ms, and primaries se
 
 for (const seed of [11, 12]) {
   test(`the bound holds while links stall, break and heal, and members pause (seed ${seed})`, () => {
-    const { run, checker } = started(seed, 4, 1 + (seed % 3) * 20)
+    const { run, checker } = started(seed, 4, 1 + (seed % 3) * 20, 1, seed % 2 === 0 ? [] : TWO_ZONES)
     const names = [...run.instances.keys()]
     const any = (): Instance => run.instance(names[Math.floor(run.random.next() * names.length)] as string)
     for (let round = 0; round < 8; round++) {
@@ -156,9 +172,9 @@ for (const seed of [11, 12]) {
   })
 }
 
-for (const seed of [21]) {
+for (const seed of [21, 22]) {
   test(`the bound holds during a rolling update (seed ${seed})`, () => {
-    const { run, checker } = started(seed, 3, 5)
+    const { run, checker } = started(seed, 3, 5, 1, seed % 2 === 0 ? TWO_ZONES : [])
     let rolled = false
     run.roll(() => {
       rolled = true
@@ -188,6 +204,56 @@ test('a replica that has read a transfer record and cannot reach the new owner s
   assert.ok(target.node.stats().replication.primarySlots > SLOT_COUNT / 16, 'slots moved')
   checker.stop()
   assert.equal(checker.violations.slice(0, 5), [])
+  run.close()
+})
+
+/** Reads 200 keys through each member with a limit of 2 s, and returns what the members counted. */
+function readEverywhere(run: Cluster): { errors: number; local: number; forwarded: number; crossZone: number } {
+  const sum = (counter: 'localTotal' | 'forwardedTotal' | 'crossZoneTotal'): number =>
+    [...run.instances.values()].reduce((total, { node }) => total + node.stats().cache[counter], 0)
+  const [local, forwarded, crossZone] = [sum('localTotal'), sum('forwardedTotal'), sum('crossZoneTotal')]
+  let errors = 0
+  for (const { clock, node } of run.instances.values())
+    for (let i = 0; i < 200; i++) {
+      errors++
+      const count: Done<Outcome> = (error, _) => {
+        if (error === null) errors--
+      }
+      clock.run(() => node.cache.execute(getOf(`key-${i}`, { maxStaleMs: 2000 }), count))
+    }
+  run.clock.advance(1000)
+  return {
+    errors,
+    local: sum('localTotal') - local,
+    forwarded: sum('forwardedTotal') - forwarded,
+    crossZone: sum('crossZoneTotal') - crossZone,
+  }
+}
+
+function settled(options: ClusterOptions): Cluster {
+  const run = cluster(options)
+  run.startAll()
+  run.untilReady()
+  run.clock.advance(20_000)
+  return run
+}
+
+test('with a copy in each zone, no read crosses a zone', () => {
+  const run = settled({ nodes: 4, seed: 41, zones: TWO_ZONES })
+  // The first reads after a change of slots go to the primary.
+  assert.ok(readEverywhere(run).crossZone > 0)
+  assert.equal(readEverywhere(run), { errors: 0, local: 400, forwarded: 400, crossZone: 0 })
+  run.close()
+})
+
+test('with a copy on every member, no read is forwarded, also after the cluster has grown', () => {
+  const run = settled({ nodes: 7, seed: 42, replicas: Number.POSITIVE_INFINITY })
+  assert.equal(readEverywhere(run), { errors: 0, local: 1400, forwarded: 0, crossZone: 0 })
+  run.platform.scale(8)
+  run.start('jackdaw-7')
+  run.untilReady()
+  run.clock.advance(20_000)
+  assert.equal(readEverywhere(run), { errors: 0, local: 1600, forwarded: 0, crossZone: 0 })
   run.close()
 })
 

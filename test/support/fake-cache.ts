@@ -47,6 +47,7 @@ export const FAKE_WRITER = 'fake'
 const WIPED = 0x58
 
 export class FakeCache implements Cache {
+  maxStaleMs = 0
   readonly limits: Limits
   readonly topology = new FakeTopology()
   readonly cluster: Cluster = {

@@ -128,6 +128,7 @@ export function singleMemberInfo(name: string): ClusterInfo {
   return {
     version: '',
     members: () => [clusterMember(name)],
+    zones: () => ({ neighbours: [], distant: new Set() }),
     copies: () => () => [],
     isInSync: () => true,
     isMigrating: () => false,

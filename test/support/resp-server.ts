@@ -21,7 +21,6 @@ export function respClient(options: Pick<RespServerOptions, 'cache'> & Partial<R
     idleTimeoutMs: 0,
     maxRequestBytes: 16 * 1024 * 1024,
     debugCommands: false,
-    maxStaleMs: 1000,
     observe: () => {},
     info: () => [],
     random: new SystemRandom(),

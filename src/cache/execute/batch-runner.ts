@@ -5,7 +5,8 @@
  * This is a faster form of `ClusterCache.execute`: it checks the state of this member once, and
  * looks up all keys together. Plain reads and writes of strings create no operation. A batch stops
  * at the first request that cannot be answered immediately and without an error. The caller
- * executes that one in the normal way.
+ * executes that one in the normal way. Reads are also answered by replicas on this member, if
+ * `OperationBatch.maxStaleMs` allows it.
  */
 import { Entry, isCollection, ValueKind } from '../../model/entry.ts'
 import { EntryHandle } from '../../model/entry-handle.ts'
@@ -14,6 +15,7 @@ import { slotOf } from '../../model/slot.ts'
 import type { Context } from '../context.ts'
 import type { Counters } from '../counters.ts'
 import { IS_OPERATION, type OnOutcome, Op, type Operation, type OperationBatch } from '../operation.ts'
+import { isReplicaRead, type ReplicaReads } from '../replica-reads.ts'
 import { DiskWait } from './disk-wait.ts'
 import type { LargeWrites } from './large-writes.ts'
 import type { OperationCheck } from './operation-check.ts'
@@ -43,6 +45,7 @@ export class BatchRunner {
   readonly #disk: DiskWait
   readonly #operations: OperationRunner
   readonly #check: OperationCheck
+  readonly #replicaReads: ReplicaReads
   readonly #counters: Counters
   /** Refers to memory of the store. */
   readonly #found = new Entry()
@@ -54,6 +57,7 @@ export class BatchRunner {
     largeWrites: LargeWrites,
     operations: OperationRunner,
     check: OperationCheck,
+    replicaReads: ReplicaReads,
     counters: Counters,
   ) {
     this.#context = context
@@ -61,6 +65,7 @@ export class BatchRunner {
     this.#disk = new DiskWait(context.store)
     this.#operations = operations
     this.#check = check
+    this.#replicaReads = replicaReads
     this.#counters = counters
     this.#written.kind = ValueKind.String
   }
@@ -72,11 +77,9 @@ export class BatchRunner {
     if (ownership.fenced || ownership.hasIncompleteSlots || ownership.hasLockedSlots || ownership.hasUnconfirmedSlots)
       return 0
     // If another member serves the first key, it usually serves the others too.
-    if (
-      count === 0 ||
-      !ownership.isPrimary(slotOf(batch.buffer, batch.keyStart[0] as number, batch.keyEnd[0] as number))
-    )
-      return 0
+    if (count === 0) return 0
+    const firstSlot = slotOf(batch.buffer, batch.keyStart[0] as number, batch.keyEnd[0] as number)
+    if (!ownership.isPrimary(firstSlot) && !this.#mayReadCopy(batch, 0, firstSlot)) return 0
     const mayWrite = !ownership.refusesWrites && !this.#disk.isOn
     const nowMs = this.#context.hybrid.physicalMs()
     const found = this.#found
@@ -86,7 +89,9 @@ export class BatchRunner {
     let sets = 0
     let operations = 0
     let i = 0
-    while (i < count && ownership.isPrimary(slot[i] as number)) {
+    while (i < count) {
+      const isPrimary = ownership.isPrimary(slot[i] as number)
+      if (!isPrimary && i > 0 && !this.#mayReadCopy(batch, i, slot[i] as number)) break
       let bytes = 0
       if ((valueStart[i] as number) >= 0) {
         if (!mayWrite || !this.#set(batch, i, nowMs)) break
@@ -105,14 +110,23 @@ export class BatchRunner {
       } else {
         responses.nil()
       }
+      if (!isPrimary) this.#counters.replicaReadsServedTotal++
       i++
       if (bytes >= LONG_BYTES) break
     }
     const counters = this.#counters
     counters.getsTotal += i - sets - operations
     counters.hitsTotal += hits
+    counters.localTotal += i
     counters.setsTotal += sets
     return i
+  }
+
+  #mayReadCopy(batch: OperationBatch, i: number, slot: number): boolean {
+    if (batch.maxStaleMs === 0) return false
+    const at = batch.valueStart[i] as number
+    const isRead = at === IS_OPERATION ? isReplicaRead((batch.operations[i] as Operation).code) : at < 0
+    return isRead && this.#replicaReads.mayReadHere(slot, batch.maxStaleMs)
   }
 
   /** False, without any change, if there is no memory or not yet, or a lease may have to end. */

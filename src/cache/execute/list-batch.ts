@@ -29,6 +29,7 @@ export function executeListStart<Item>(
   items: readonly Item[],
   prepare: (operation: Operation, item: Item) => Operation | null,
   each: OnOutcome | null = null,
+  maxStaleMs: number = 0,
 ): number {
   const end = Math.min(items.length, MAX_OPERATIONS)
   let executed = 0
@@ -37,6 +38,7 @@ export function executeListStart<Item>(
   while (executed < end) {
     const wanted = Math.min(end - executed, BATCH_CAPACITY)
     batch.count = 0
+    batch.maxStaleMs = maxStaleMs
     while (batch.count < wanted) {
       const operation = prepare(batch.operations[batch.count] as Operation, items[executed + batch.count] as Item)
       if (operation === null) break

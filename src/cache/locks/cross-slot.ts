@@ -27,6 +27,7 @@ import { AckMode, type Requester } from '../operation.ts'
 import { HALF_CLOSE_MS, LOCK_MS, MAX_LOCK_WAIT_MS, MAX_LOCKED_KEYS, TRANSACTION_RETRY_MS } from '../options.ts'
 import { LOCK, type Reply, UNLOCK } from '../remote/call-table.ts'
 import { type CallDone, gather, MemberCalls } from '../remote/member-calls.ts'
+import type { ReplicaReads } from '../replica-reads.ts'
 import { LockedEntries } from './locked-entries.ts'
 import type { LockResponse, SlotLocks } from './slot-locks.ts'
 
@@ -56,11 +57,13 @@ interface Attempt {
 export class CrossSlotTransactions {
   readonly #context: Context
   readonly #locks: SlotLocks
+  readonly #replicaReads: ReplicaReads
   readonly #calls: MemberCalls
   /** Above the numbers of an earlier process of this member. */
   #lastNumber: number
 
-  constructor(context: Context, locks: SlotLocks) {
+  constructor(context: Context, locks: SlotLocks, replicaReads: ReplicaReads) {
+    this.#replicaReads = replicaReads
     this.#context = context
     this.#locks = locks
     this.#calls = new MemberCalls(context.calls)
@@ -177,6 +180,9 @@ export class CrossSlotTransactions {
     }
     gather(keys, commit, (parts) => {
       const results = parts.flat()
+      const nowMs = clock.now()
+      // Also slots without a write: the client may rely on a key that a deletion did not find.
+      for (const key of request.keys) this.#replicaReads.written(slotOf(key), nowMs)
       if (results.length > 0 && results.every((result) => result === 'refused'))
         this.#retry(request, attempt.deadlineMs)
       else request.done(errorOf(results))

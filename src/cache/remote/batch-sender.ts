@@ -10,6 +10,9 @@
  *
  * The request router retries what was not executed. Of one caller's operations on a slot, only the
  * first is retried alone. The others follow in a new batch when it is answered.
+ *
+ * Reads for a replica have batches of their own, with a short timeout. What the replica does not
+ * answer is retried at the primary in the same way.
  */
 
 import { ByteReader, MalformedError } from '../../lib/bytes.ts'
@@ -21,7 +24,8 @@ import type { Context } from '../context.ts'
 import type { Counters } from '../counters.ts'
 import { reportOutcome } from '../execute/executor.ts'
 import { AckMode, isIdempotent, type Operation, type Outcome, operationRow, Result } from '../operation.ts'
-import { MAX_BATCHED_BYTES, MAX_HELD_MS, MAX_UNDER_WAY } from '../options.ts'
+import { COPY_TIMEOUT_SHARE, MAX_BATCHED_BYTES, MAX_HELD_MS, MAX_UNDER_WAY } from '../options.ts'
+import { isReplicaRead, type ReplicaReads } from '../replica-reads.ts'
 import { Batch, type SlotRetry, type Unexecuted } from './batch.ts'
 import { readValue } from './batch-messages.ts'
 import { KNOWN_TERM, ResponseStatus, readError, readOutcome } from './operation-messages.ts'
@@ -35,6 +39,7 @@ const MAX_IDLE_BYTES = 64 * 1024
 export class BatchSender {
   readonly #context: Context
   readonly #router: RequestRouter
+  readonly #replicaReads: ReplicaReads
   readonly #counters: Counters
   /** The batches of this turn, one per member. */
   #collecting: Batch[] = []
@@ -48,7 +53,8 @@ export class BatchSender {
   readonly #sendCollectedLater: () => void
   #lastNumber = 0
 
-  constructor(context: Context, router: RequestRouter, counters: Counters) {
+  constructor(context: Context, router: RequestRouter, replicaReads: ReplicaReads, counters: Counters) {
+    this.#replicaReads = replicaReads
     this.#context = context
     this.#router = router
     this.#counters = counters
@@ -58,30 +64,40 @@ export class BatchSender {
 
   /**
    * Adds the operation to the batch for a member and copies its bytes. Returns false, without any
-   * effect, if it must be sent alone.
+   * effect, if it must be sent alone. `copyAgeMs`: the member is a replica, which may be this old.
    */
-  send(operation: Operation, slot: number, name: string, done: Done<Outcome>): boolean {
+  send(
+    operation: Operation,
+    slot: number,
+    name: string,
+    done: Done<Outcome>,
+    copyAgeMs: number | null = null,
+  ): boolean {
     if (!mayTravel(operation)) return false
-    let batch = this.#collectingFor(name)
+    let batch = this.#collectingFor(name, copyAgeMs !== null)
     if (batch?.isFull) {
       this.#collecting.splice(this.#collecting.indexOf(batch), 1)
       this.#dispatch(batch)
       batch = undefined
     }
     if (batch === undefined) {
-      batch = this.#open(name, this.#context.clock.turn() + this.#context.forwardTimeoutMs)
+      batch = this.#open(name, copyAgeMs !== null, this.#context.clock.turn() + this.#context.forwardTimeoutMs)
       this.#collecting.push(batch)
       this.#sendCollectedSoon()
     }
     operation.timing?.forward(name, this.#context.clock.turn())
-    batch.add(operation, slot, done)
+    batch.add(operation, slot, done, copyAgeMs ?? 0)
     return true
   }
 
   /** Whether `send` would add the operation to the batch in `Operation.batch`. */
   takes(operation: Operation, name: string): boolean {
-    const batch = this.#collectingFor(name)
-    return batch !== undefined && batch.number === operation.batch && !batch.isFull && mayTravel(operation)
+    return takes(this.#collectingFor(name, false), operation)
+  }
+
+  /** The replica whose batch is the one in `Operation.batch` and would take the read, or `null`. */
+  copyOf(operation: Operation): string | null {
+    return this.#collecting.find((batch) => batch.isForCopy && takes(batch, operation))?.name ?? null
   }
 
   /** Drops unsent operations. */
@@ -92,18 +108,19 @@ export class BatchSender {
     }
   }
 
-  #collectingFor(name: string): Batch | undefined {
+  #collectingFor(name: string, isForCopy: boolean): Batch | undefined {
     const collecting = this.#collecting
     for (let i = 0; i < collecting.length; i++) {
       const batch = collecting[i] as Batch
-      if (batch.name === name) return batch
+      if (batch.name === name && batch.isForCopy === isForCopy) return batch
     }
     return undefined
   }
 
-  #open(name: string, deadlineMs: number): Batch {
+  #open(name: string, isForCopy: boolean, deadlineMs: number): Batch {
     return (this.#idle.pop() ?? new Batch()).open(
       name,
+      isForCopy,
       ++this.#lastNumber,
       deadlineMs,
       deadlineMs - this.#context.forwardTimeoutMs,
@@ -128,14 +145,18 @@ export class BatchSender {
 
   #dispatch(batch: Batch): void {
     const { name } = batch
-    this.#counters.forwardedTotal += batch.count
+    this.#replicaReads.countForwarded(name, batch.count)
     this.#underWay.set(name, (this.#underWay.get(name) ?? 0) + 1)
     this.#context.calls.call(
       name,
       CallKind.Batch,
       batch.body(this.#context.hybrid.sentMs()),
-      batch.deadlineMs - this.#context.clock.turn(),
+      batch.isForCopy
+        ? this.#context.forwardTimeoutMs * COPY_TIMEOUT_SHARE
+        : batch.deadlineMs - this.#context.clock.turn(),
       (failure, body) => {
+        if (!batch.isForCopy) this.#noteWrites(batch)
+        else if (body === null) this.#replicaReads.avoid(name)
         if (body === null) this.#fail(batch, failure ?? 'lost')
         else this.#read(batch, body)
         this.#arrived(name)
@@ -144,6 +165,12 @@ export class BatchSender {
       },
       true,
     )
+  }
+
+  #noteWrites(batch: Batch): void {
+    const nowMs = this.#context.clock.now()
+    for (let i = 0; i < batch.count; i++)
+      if (!isReplicaRead(batch.code(i))) this.#replicaReads.written(batch.slot(i), nowMs)
   }
 
   #arrived(name: string): void {
@@ -174,6 +201,7 @@ export class BatchSender {
 
   #readOther(batch: Batch, how: number, reader: ByteReader): void {
     const i = batch.answered
+    if (batch.isForCopy && how !== ResponseStatus.Error) this.#replicaReads.avoid(batch.name)
     if (how === ResponseStatus.Error) {
       const error = readError(reader)
       batch.answered++
@@ -248,7 +276,7 @@ export class BatchSender {
       this.#retryAlone(retry, queue.shift() as Unexecuted, (request) => this.#router.run(request, deadlineMs))
       return
     }
-    const batch = this.#open(name, deadlineMs)
+    const batch = this.#open(name, false, deadlineMs)
     for (const { operation, done } of queue) {
       operation.timing?.forward(name)
       operation.batch = batch.count === 0 ? 0 : batch.number
@@ -256,6 +284,10 @@ export class BatchSender {
     }
     this.#dispatch(batch)
   }
+}
+
+function takes(batch: Batch | undefined, operation: Operation): boolean {
+  return batch !== undefined && batch.number === operation.batch && !batch.isFull && mayTravel(operation)
 }
 
 function mayTravel({ ack, bytes }: Operation): boolean {

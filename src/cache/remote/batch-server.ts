@@ -6,7 +6,8 @@
  * without options are looked up together, like those of a client. Operations that would have to
  * wait are returned for a single request, and so are the remaining ones when the response has
  * reached its maximum size. A write that waits for the disk is returned with the later operations
- * on its slot, so that it delays no other request of the batch.
+ * on its slot, so that it delays no other request of the batch. A read with a maximum staleness is
+ * also executed if the copy here is not older.
  */
 
 import { ByteReader, ByteWriter, MalformedError } from '../../lib/bytes.ts'
@@ -19,6 +20,7 @@ import { DiskWait } from '../execute/disk-wait.ts'
 import type { Executor } from '../execute/executor.ts'
 import { AckMode, errorOfForwarded, Operation, OperationBatch, type Outcome } from '../operation.ts'
 import { MAX_BATCH_RESPONSE_BYTES } from '../options.ts'
+import { isReplicaRead, type ReplicaReads } from '../replica-reads.ts'
 import { MemberBatchResponses, readCommandBatch, writeResponse } from './batch-messages.ts'
 import { KNOWN_TERM, ResponseStatus, readOperation, writeError } from './operation-messages.ts'
 
@@ -40,6 +42,7 @@ export class BatchServer {
   readonly #disk: DiskWait
   /** The slots of this batch with a write that was returned because of the disk. */
   readonly #heldSlots = new Set<number>()
+  readonly #replicaReads: ReplicaReads
   readonly #counters: Counters
   readonly #done: Done<Outcome> = (error, outcome) => {
     if (error !== null) writeError(this.#response, error)
@@ -50,7 +53,8 @@ export class BatchServer {
    * `runs` is separate from the one for clients, because statistics count where a request was
    * received.
    */
-  constructor(context: Context, executor: Executor, runs: BatchRunner, counters: Counters) {
+  constructor(context: Context, executor: Executor, runs: BatchRunner, replicaReads: ReplicaReads, counters: Counters) {
+    this.#replicaReads = replicaReads
     this.#counters = counters
     this.#runs = runs
     this.#context = context
@@ -123,7 +127,9 @@ export class BatchServer {
     }
     const admission = ownership.admission(slot)
     if (this.#disk.delays(operation)) this.#heldSlots.add(slot)
-    if (admission === 'forward') {
+    if (admission !== 'execute' && operation.maxStaleMs > 0) {
+      this.#readCopy(slot)
+    } else if (admission === 'forward') {
       this.#counters.refusedTotal++
       KNOWN_TERM.write(response.u8(ResponseStatus.Refused), ownership.term(slot))
     } else if (
@@ -136,5 +142,15 @@ export class BatchServer {
     } else {
       this.#executor.run(operation, slot, 0, this.#done)
     }
+  }
+
+  #readCopy(slot: number): void {
+    const operation = this.#operation
+    const mayRead =
+      isReplicaRead(operation.code) &&
+      this.#response.length <= MAX_BATCH_RESPONSE_BYTES &&
+      this.#replicaReads.hasCopyWithin(slot, operation.maxStaleMs)
+    if (mayRead) this.#executor.run(operation, slot, 0, this.#done)
+    else this.#response.u8(ResponseStatus.RetrySingle)
   }
 }

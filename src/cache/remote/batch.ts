@@ -38,6 +38,8 @@ export interface SlotRetry {
 export class Batch {
   /** The receiver. */
   name = ''
+  /** The receiver is asked as a replica, and the batch has only reads. */
+  isForCopy = false
   /** Unique for this member, and above 0. */
   number = 0
   deadlineMs = 0
@@ -61,7 +63,8 @@ export class Batch {
   readonly retries = new Map<number, SlotRetry>()
 
   /** Starts a new batch. */
-  open(name: string, number: number, deadlineMs: number, receivedMs: number): this {
+  open(name: string, isForCopy: boolean, number: number, deadlineMs: number, receivedMs: number): this {
+    this.isForCopy = isForCopy
     this.name = name
     this.number = number
     this.deadlineMs = deadlineMs
@@ -94,11 +97,11 @@ export class Batch {
     return this.count === MAX_BATCH_OPERATIONS || this.#writer.length >= FULL_BATCH_BYTES
   }
 
-  add(operation: Operation, slot: number, done: Done<Outcome>): void {
+  add(operation: Operation, slot: number, done: Done<Outcome>, maxStaleMs: number = 0): void {
     const i = this.count++
     const writer = this.#writer
     this.#starts[i] = writer.length
-    writeOperation(writer.u16(slot), operation)
+    writeOperation(writer.u16(slot), operation, maxStaleMs)
     const keyEnd = writer.length - (operation.valueEnd - operation.valueStart) - LENGTH_BYTES
     this.#keyEnds[i] = keyEnd
     this.#keyStarts[i] = keyEnd - (operation.keyEnd - operation.keyStart)

@@ -27,6 +27,7 @@ const HAS_ACK = 8
 const HAS_TAGS = 16
 const HAS_COMPARED = 32
 const HAS_FIRST_SENT = 64
+const HAS_MAX_STALE = 128
 /**
  * Size of an operation without optional fields: code, presence bits, kind, flags, condition, and
  * the lengths of key and value.
@@ -109,8 +110,11 @@ function setArgument(operation: Operation, argument: number): void {
   else if (operation.code === Op.Lease) operation.refreshMs = argument
 }
 
-/** The last bytes are the key, the length of the value, and the value. */
-export function writeOperation(writer: ByteWriter, operation: Operation): void {
+/**
+ * The last bytes are the key, the length of the value, and the value. `maxStaleMs` is set only for
+ * a read that is sent to a replica.
+ */
+export function writeOperation(writer: ByteWriter, operation: Operation, maxStaleMs: number = 0): void {
   const {
     code,
     flags,
@@ -135,6 +139,7 @@ export function writeOperation(writer: ByteWriter, operation: Operation): void {
     (argument === 0 ? 0 : HAS_ARGUMENT) |
     (comparedBytes === 0 ? 0 : HAS_COMPARED) |
     (operation.firstSentMs === 0 ? 0 : HAS_FIRST_SENT) |
+    (maxStaleMs === 0 ? 0 : HAS_MAX_STALE) |
     (ack === AckMode.Local ? 0 : HAS_ACK) |
     (operation.tagsLength === 0 ? 0 : HAS_TAGS)
   if (present === 0) {
@@ -148,6 +153,7 @@ export function writeOperation(writer: ByteWriter, operation: Operation): void {
   if ((present & HAS_ARGUMENT) !== 0) writer.u32(Math.min(argument, MAX_ARGUMENT))
   if ((present & HAS_COMPARED) !== 0) writer.u32(comparedBytes)
   if ((present & HAS_FIRST_SENT) !== 0) writer.u48(operation.firstSentMs)
+  if ((present & HAS_MAX_STALE) !== 0) writer.u32(maxStaleMs)
   if ((present & HAS_ACK) !== 0) writer.u8(ack)
   if ((present & HAS_TAGS) !== 0) encodeTags(writer, operation)
   writer.block(key, keyStart, keyEnd).block(value, valueStart, valueEnd)
@@ -206,6 +212,7 @@ export function readOperation(reader: ByteReader, operation: Operation): Operati
   if ((present & HAS_ARGUMENT) !== 0) setArgument(operation, reader.u32())
   if ((present & HAS_COMPARED) !== 0) operation.comparedBytes = reader.u32()
   if ((present & HAS_FIRST_SENT) !== 0) operation.firstSentMs = reader.u48()
+  if ((present & HAS_MAX_STALE) !== 0) operation.maxStaleMs = reader.u32()
   if ((present & HAS_ACK) !== 0) operation.ack = reader.u8() === AckMode.All ? AckMode.All : AckMode.Replica
   if ((present & HAS_TAGS) !== 0) decodeTags(reader, operation)
   const keyBytes = reader.u32()

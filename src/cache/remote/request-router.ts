@@ -24,6 +24,7 @@ import type { Executor } from '../execute/executor.ts'
 import type { LargeWrites } from '../execute/large-writes.ts'
 import { errorOfForwarded, type Operation, type Outcome } from '../operation.ts'
 import { CONFIRM_SHARE, HALF_CLOSE_MS, MAX_FETCHING, MAX_QUEUED, MAX_QUEUED_BYTES, QUEUE_RETRY_MS } from '../options.ts'
+import type { ReplicaReads } from '../replica-reads.ts'
 import {
   type DecodedRequest,
   decodeRequest,
@@ -63,6 +64,7 @@ export class RequestRouter {
   readonly #executor: Executor
   readonly #largeWrites: LargeWrites
   readonly #queued = new Map<number, Waiting>()
+  readonly #replicaReads: ReplicaReads
   readonly #counters: Counters
   readonly #wakeLater: () => void
   #queuedBytes = 0
@@ -72,7 +74,14 @@ export class RequestRouter {
   #reached: Map<string, boolean> | null = null
   #closed = false
 
-  constructor(context: Context, executor: Executor, largeWrites: LargeWrites, counters: Counters) {
+  constructor(
+    context: Context,
+    executor: Executor,
+    largeWrites: LargeWrites,
+    replicaReads: ReplicaReads,
+    counters: Counters,
+  ) {
+    this.#replicaReads = replicaReads
     this.#context = context
     this.#executor = executor
     this.#largeWrites = largeWrites
@@ -196,7 +205,8 @@ export class RequestRouter {
     }
   }
 
-  #executeNow({ request, deadlineMs }: Pending): void {
+  #executeNow({ request, remote, deadlineMs }: Pending): void {
+    if (remote !== null) this.#counters.localTotal++
     const nowMs = this.#context.clock.now()
     request.timing?.enter('execute', nowMs)
     request.execute((deadlineMs - nowMs) * CONFIRM_SHARE)
@@ -220,12 +230,13 @@ export class RequestRouter {
       // During this call.
       if (failure === 'unreachable' || failure === 'busy' || failure === 'too large') left = false
       if (failure === 'lost') request.lostSince?.(sentMs)
+      if (left && request.writes) this.#replicaReads.written(request.slot)
       if (body !== null) this.#answered(pending, request, body)
       else this.#failed(pending, request, failure, name)
     })
     writer.recycle()
     if (!left) return
-    this.#counters.forwardedTotal++
+    this.#replicaReads.countForwarded(name, 1)
     if (pending.sent) this.#counters.retriedTotal++
   }
 

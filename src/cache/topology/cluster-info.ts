@@ -1,12 +1,23 @@
 /** What the cache needs to describe the cluster: members, copies and the state of replication. */
 import type { ClusterMember, CopyInfo, JoinResult, Removal, ReplicaStats } from './topology.ts'
 
+/** The other members by zone. Members without a zone are in neither group. */
+export interface Zones {
+  /** Members of this member's zone that are alive and not stopping. */
+  readonly neighbours: readonly string[]
+  /** Members of other zones. */
+  readonly distant: ReadonlySet<string>
+}
+
 export interface ClusterInfo {
   /** Changes whenever the result of `members` or `copies` may change. */
   readonly version: string
 
   /** This member first. */
   members(): readonly ClusterMember[]
+
+  /** O(1) until a member changes. */
+  zones(): Zones
 
   /**
    * Returns a function that lists the copies of a slot, without its primary, in preference order.

@@ -103,7 +103,7 @@ export class CacheService {
 
   #get({ key, max_stale_ms }: GetRequest, done: Done<GetResponse>, { cache }: Caller): void {
     const operation = new Operation().reset(Op.Get).setKey(key)
-    operation.maxStaleMs = readMaxStaleMs(max_stale_ms)
+    operation.maxStaleMs = readMaxStaleMs(max_stale_ms ?? cache.maxStaleMs)
     cache.execute(operation, (error, outcome) => {
       if (error !== null) {
         done(error, null)
@@ -183,7 +183,7 @@ export class CacheService {
   }
 
   #getMany({ keys, max_stale_ms }: GetManyRequest, done: Done<GetManyResponse>, { cache }: Caller): void {
-    const maxStaleMs = readMaxStaleMs(max_stale_ms)
+    const maxStaleMs = readMaxStaleMs(max_stale_ms ?? cache.maxStaleMs)
     const operations = checkCount(keys).map((key) => {
       const operation = new Operation().reset(Op.Get).setKey(key)
       operation.maxStaleMs = maxStaleMs

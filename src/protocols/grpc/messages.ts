@@ -38,7 +38,7 @@ export interface EntryMessage {
 
 export interface GetRequest {
   readonly key: Buffer
-  readonly max_stale_ms: number
+  readonly max_stale_ms?: number
 }
 
 export type GetResponse = Omit<EntryMessage, 'key'>
@@ -123,7 +123,7 @@ export interface DeleteLeaseResponse {
 
 export interface GetManyRequest {
   readonly keys: readonly Buffer[]
-  readonly max_stale_ms: number
+  readonly max_stale_ms?: number
 }
 
 export interface GetManyResponse {

@@ -71,6 +71,11 @@ export class UserCache {
     return this.#barrier
   }
 
+  /** How old the data of a read may be if the client names no limit. */
+  get maxStaleMs(): number {
+    return this.#cache.maxStaleMs
+  }
+
   execute(operation: Operation, done: Done<Outcome>): void {
     const { code, key, keyStart, keyEnd } = operation
     if (this.#timing !== null) {
@@ -109,17 +114,18 @@ export class UserCache {
    * Reads keys in order, as long as the user may read them and this member can answer at once.
    * Returns their number. The caller reads the rest with `execute`.
    */
-  getListStart(keys: readonly Buffer[], each: OnOutcome): number {
+  getListStart(keys: readonly Buffer[], maxStaleMs: number, each: OnOutcome): number {
     if (this.#timing !== null) this.firstKey ??= keys[0] ?? null
     const prepare = (operation: Operation, key: Buffer): Operation | null => {
       if (!this.user.mayRead(key)) return null
       operation.reset(Op.Get).setKey(key).flags = Flag.AnyType
       return operation
     }
-    return executeListStart(this.#cache, keys, prepare, (index, outcome) => {
+    const shown: OnOutcome = (index, outcome) => {
       if (outcome.entry !== null) showAsJson(outcome.entry)
       each(index, outcome)
-    })
+    }
+    return executeListStart(this.#cache, keys, prepare, shown, maxStaleMs)
   }
 
   /** Writes nothing if one of the keys is not allowed. */

@@ -80,8 +80,6 @@ export interface RespServerOptions {
   readonly clientIdBase?: number
   /** Whether the DEBUG command is enabled. */
   readonly debugCommands: boolean
-  /** Maximum age in ms of the data that READONLY clients read. 0: they read from the primary. */
-  readonly maxStaleMs: number
   /** The events that clients can subscribe to, as in Redis. Default: none. */
   readonly notifyKeyspaceEvents?: string
   /** Shared by the protocol servers of a member. Default: a log for this server alone. */
@@ -354,14 +352,13 @@ export class RespServer {
   }
 
   #buildState(cluster: boolean): RespServerState {
-    const { access, clock, version, debugCommands, maxStaleMs } = this.#options
+    const { access, clock, version, debugCommands } = this.#options
     const server = this
     return {
       access,
       clock,
       version,
       debugCommands,
-      maxStaleMs,
       cluster,
       pubsub: this.#pubsub,
       subscriptions: this.#subscriptions,

@@ -2,9 +2,9 @@
  * Command: parses one line without copying it.
  *
  * A line is `NAME`, `NAME key` or `NAME key value`; `AUTH` takes a password, or a user and a
- * password. Any number of spaces and tabs may precede the
- * name and the key. Exactly one separates key and value; the value is the rest of the line,
- * including its spaces. Names are not case-sensitive.
+ * password, and `GET key PRIMARY` does not accept a replica. Any number of spaces and tabs may
+ * precede the name and the key. Exactly one separates key and value; the value is the rest of the
+ * line, including its spaces. Names are not case-sensitive.
  */
 import type { Permission } from '../connections/client-login.ts'
 import { unescapeInPlace } from './escape.ts'
@@ -57,6 +57,7 @@ const ROWS: readonly Row[] = (Object.keys(COMMANDS) as Known[]).map((word) => ({
 }))
 
 const UNKNOWN = 'Unknown command. Use GET, SET, DELETE, KEYS, FLUSH, PING, AUTH or EXIT'
+const PRIMARY = Buffer.from('PRIMARY')
 const SPACE = 0x20
 const TAB = 0x09
 /** The bit that distinguishes lower-case letters in ASCII. */
@@ -73,6 +74,8 @@ export class TextCommand {
   keyEnd = 0
   valueStart = 0
   valueEnd = 0
+  /** For GET: the line ends with `PRIMARY`. */
+  asksPrimary = false
 
   /** Unescapes the key and the value in place. */
   parse(bytes: Buffer, start: number, end: number): void {
@@ -89,7 +92,7 @@ export class TextCommand {
     this.problem = this.#arguments(row, bytes, skipBlanks(bytes, to, end), end) ? null : row.usage
   }
 
-  #arguments({ arguments: shape }: Row, bytes: Buffer, at: number, end: number): boolean {
+  #arguments({ name, arguments: shape }: Row, bytes: Buffer, at: number, end: number): boolean {
     if (shape === 'none') return at === end
     const keyEnd = skipWord(bytes, at, end)
     if (keyEnd === at) return false
@@ -100,7 +103,12 @@ export class TextCommand {
     }
     this.keyStart = at
     this.keyEnd = unescapeInPlace(bytes, at, keyEnd)
-    if (shape === 'key') return skipBlanks(bytes, keyEnd, end) === end
+    if (shape === 'key') {
+      const restAt = skipBlanks(bytes, keyEnd, end)
+      const restEnd = skipWord(bytes, restAt, end)
+      this.asksPrimary = name === 'get' && equalWithoutCase(bytes, restAt, restEnd, PRIMARY)
+      return skipBlanks(bytes, this.asksPrimary ? restEnd : restAt, end) === end
+    }
     if (keyEnd === end) return false
     this.valueStart = keyEnd + 1
     this.valueEnd = unescapeInPlace(bytes, keyEnd + 1, end)

@@ -241,13 +241,23 @@ export function registerNodeMetrics(metrics: Metrics, clock: Clock, read: () => 
   )
   counter(
     'replica_reads_forwarded_total',
-    'Reads with a maximum staleness that went to the primary, because no replica here was fresh enough.',
+    'Reads with a maximum staleness that were forwarded, because no replica here was fresh enough.',
     ({ cache }) => cache.replicaReadsForwardedTotal,
   )
   counter(
+    'local_requests_total',
+    'Requests of its own clients that this member executed, as primary or from a replica.',
+    ({ cache }) => cache.localTotal,
+  )
+  counter(
     'forwarded_requests_total',
-    'Requests forwarded to the primary of their slot, retries included.',
+    'Requests forwarded to the primary of their slot or to a replica in this zone, retries included.',
     ({ cache }) => cache.forwardedTotal,
+  )
+  counter(
+    'cross_zone_requests_total',
+    'Forwarded requests that went to a member of another zone.',
+    ({ cache }) => cache.crossZoneTotal,
   )
   counter(
     'forwarded_request_retries_total',

@@ -265,6 +265,28 @@ test('CLUSTER OWNERS returns one byte for the owner of each slot, and the member
   assert.match(restarted.members, `${restarted.runId}`)
 })
 
+test('CLUSTER COPIES has the slots of primaries and in-sync replicas, without members that stop', async () => {
+  const topology = new FakeTopology()
+  topology.members = [
+    clusterMember('fake', { zone: 'east' }),
+    clusterMember('other'),
+    clusterMember('late', { leaving: true }),
+  ]
+  topology.ranges = [
+    { from: 0, to: 1, owner: 'fake', minorityTerm: false, copies: [{ name: 'other', complete: false }] },
+    { from: 2, to: 2, owner: 'late', minorityTerm: false, copies: [{ name: 'other', complete: true }] },
+    { from: 3, to: SLOT_COUNT - 1, owner: null, minorityTerm: false, copies: [] },
+  ]
+  const { cluster } = await start(topology)
+  cluster.send('CLUSTER COPIES\r\nPING\r\n')
+  const text = await cluster.readTo('+PONG\r\n')
+  const bits = (first: string): string => `$${SLOT_COUNT / 8}\r\n${first.padEnd(SLOT_COUNT / 8, '\x00')}\r\n`
+  assert.is(
+    text.replace(/\$40\r\n[0-9a-f]{40}/g, 'id'),
+    `*2\r\n*3\r\nid\r\n$4\r\neast\r\n${bits('\x03')}*3\r\nid\r\n$0\r\n\r\n${bits('\x04')}+PONG\r\n`,
+  )
+})
+
 test('the slot map is rendered again for a new cluster snapshot', async () => {
   const topology = new FakeTopology()
   const { cluster } = await start(topology)

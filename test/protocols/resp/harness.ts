@@ -49,7 +49,6 @@ export async function startServer(options: Partial<RespServerOptions> = {}): Pro
     idleTimeoutMs: 0,
     maxRequestBytes: 8 * 1024 * 1024,
     debugCommands: false,
-    maxStaleMs: 1000,
     observe: () => {},
     info: () => [{ name: 'Memory', fields: [['used_memory', 42]] }],
     settings: {

@@ -86,6 +86,7 @@ function runSeed(seed: number, print: boolean): Outcome {
     nodes: plan.nodes,
     seed,
     replicas: plan.replicas,
+    zones: plan.zones,
     network: { loss: plan.loss, duplication: plan.duplication, maxDelayMs: plan.maxDelayMs },
     node: { maxMemoryBytes: plan.maxMemoryBytes, partition: plan.partition, ...plan.lifetimes },
     verbose: print,

@@ -470,4 +470,21 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
     rewrites: [{ file: 'node/node.ts', find: 'history.earliestMs(clock.now(), ageMs)', replace: '_nowMs - ageMs' }],
     seed: 110,
   },
+  'replica-of-any-age': {
+    consequence: 'a replica whose stream stalls answers reads with data that is older than their limit',
+    rewrites: [
+      {
+        file: 'cache/replica-reads.ts',
+        find: 'Math.min(maxStaleMs, this.#context.clock.turn() - writtenMs - 1)',
+        replace: 'Math.min(60_000, this.#context.clock.turn() - writtenMs - 1)',
+      },
+    ],
+    file: 'stale-reads.test.ts',
+    test: 'the bound holds while links stall',
+  },
+  'replica-before-own-write': {
+    consequence: 'a client that accepts replicas misses its own write',
+    rewrites: [{ file: 'cache/replica-reads.ts', find: 'this.#writtenMs[slot] = nowMs', replace: '' }],
+    seed: 1,
+  },
 }

@@ -51,6 +51,8 @@ export interface Plan {
   readonly kind: 'planned' | 'crashes' | 'pressure' | 'exile' | 'expiry' | 'blackout' | 'link' | 'mixed'
   readonly nodes: number
   readonly replicas: number
+  /** By ordinal. Reads that accept a replica go to one in their member's zone. */
+  readonly zones: readonly string[]
   readonly partition: 'serve' | 'refuse'
   readonly maxMemoryBytes: number
   /** Shorter times for absent members and tombstones than the defaults. */
@@ -134,6 +136,8 @@ const LEASED_FILL_SEEDS: readonly number[] = [2, 16, 30, 43, 47, 49, 54, 59]
 /** Eight of 64 seeds have volumes: two planned, two of crashes, pressure, mixed, and these two. */
 const BLACKOUT_SEEDS: readonly number[] = [38, 48]
 const DISK_SEEDS: readonly number[] = [33, 37, 43, 46, 49, 59, ...BLACKOUT_SEEDS]
+/** One of so many seeds has two zones. */
+const ZONE_SEEDS = 5
 /** Tombstones must outlive the age of a checkpoint, and an absent member must outlive both. */
 const BLACKOUT_LIFETIMES: Plan['lifetimes'] = { rejoinGraceMs: 3000, tombstoneMs: 20_000 }
 /** Short enough that an exile lasts longer than both. */
@@ -225,6 +229,7 @@ export function planOf(seed: number): Plan {
     kind,
     nodes,
     replicas: often(0.75) ? 1 : 2,
+    zones: seed % ZONE_SEEDS === 0 ? Array.from({ length: nodes + 2 }, (_, i) => `zone-${i % 2}`) : [],
     maxMemoryBytes: kind === 'pressure' ? PRESSED_BYTES : AMPLE_BYTES,
     lifetimes: exile ? BRIEF : blackout ? BLACKOUT_LIFETIMES : {},
     loss: often(0.5) ? 0 : between(0, 0.05),
@@ -261,7 +266,7 @@ export function describePlan(plan: Plan): string {
   const network = `loss ${loss.toFixed(3)}, doubled ${duplication.toFixed(3)}, delay up to ${maxDelayMs.toFixed(1)} ms`
   const start = `started ${staggerMs.toFixed(0)} ms apart${dividedMs > 0 ? `, divided for ${dividedMs.toFixed(0)} ms` : ''}`
   return [
-    `seed ${seed}: ${kind}, ${nodes} members, ${replicas} replicas, ${plan.partition}, ${network}${offsets}, ${start}`,
+    `seed ${seed}: ${kind}, ${nodes} members, ${replicas} replicas, ${plan.zones.length > 0 ? '2 zones, ' : ''}${plan.partition}, ${network}${offsets}, ${start}`,
     ...lines,
   ].join('\n')
 }

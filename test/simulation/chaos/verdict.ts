@@ -21,6 +21,7 @@ export const INVARIANTS = {
   'values stay whole': 'after a partition, a value has all earlier changes, and all those of one side',
   'crashes undo little': 'a crash undoes only the last moments, or 3 s if a link to a replica was broken',
   'stale reads keep their limit': 'a read with max-stale has every write that is older than its limit',
+  'clients read their own writes': 'a read with max-stale has every write that its member had acknowledged before',
   'elements are popped once': 'no two clients pop the same element, unless a partition or a crash undid the first pop',
   'synced writes survive':
     'with volumes, a write or deletion that is two seconds old survives power cuts, also of all members',

@@ -96,7 +96,7 @@ export const MAX_STALE: Parameter<number> = {
   name: 'max-stale',
   in: 'query',
   description:
-    'How old the data may be: seconds, or a number with the unit ms, s, m or h, at most one day. A replica that is not older may serve the read. Default 0: the primary serves the read.',
+    'How old the data may be: seconds, or a number with the unit ms, s, m or h, at most one day. A replica that is not older may serve the read. With 0, the primary serves it. Default: the option maxStaleMs of the server.',
   schema: { type: 'string', pattern: TTL_PATTERN },
   error: 'QUERY_INVALID',
   parse: (text) => {

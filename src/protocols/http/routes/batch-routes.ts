@@ -77,7 +77,7 @@ export function batchRoutes(parts: RouteParts): Route[] {
 
 function getPairs({ cache, outputBufferLimitBytes }: RouteParts, exchange: Exchange, body: Buffer): void {
   const keys = readKeys(body, cache.limits.maxKeyBytes)
-  const maxStaleMs = exchange.parameter(MAX_STALE) ?? 0
+  const maxStaleMs = exchange.parameter(MAX_STALE) ?? exchange.cache.maxStaleMs
   const out = new ByteWriter().u8(OPEN_BRACE)
   let fits = true
   const append: OnOutcome = (index, { entry }) => {
@@ -89,7 +89,7 @@ function getPairs({ cache, outputBufferLimitBytes }: RouteParts, exchange: Excha
     appendString(out, key, 0, key.length)
     appendValue(out.u8(COLON), entry)
   }
-  const read = exchange.cache.getListStart(keys, append)
+  const read = exchange.cache.getListStart(keys, maxStaleMs, append)
   const operations = keys.slice(read).map((key) => {
     const operation = new Operation().reset(Op.Get).setKey(key)
     operation.maxStaleMs = maxStaleMs

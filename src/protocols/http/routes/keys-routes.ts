@@ -206,7 +206,7 @@ function store(exchange: Exchange, key: Buffer, value: Buffer, kind: ValueKind, 
 function read(exchange: Exchange, format: (key: Buffer, entry: Entry) => Buffer): void {
   const key = exchange.key()
   const operation = new Operation().reset(Op.Get).setKey(key)
-  operation.maxStaleMs = exchange.parameter(MAX_STALE) ?? 0
+  operation.maxStaleMs = exchange.parameter(MAX_STALE) ?? exchange.cache.maxStaleMs
   exchange.cache.execute(operation, (error, outcome) => {
     if (error !== null) exchange.fail(error)
     else if (outcome.entry === null) exchange.fail(KEY_NOT_FOUND)

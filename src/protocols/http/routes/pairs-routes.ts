@@ -184,7 +184,7 @@ export function pairsRoutes(parts: RouteParts): Route[] {
 
 function get(exchange: Exchange): void {
   const operation = exchange.operation(Op.Get)
-  operation.maxStaleMs = exchange.parameter(MAX_STALE) ?? 0
+  operation.maxStaleMs = exchange.parameter(MAX_STALE) ?? exchange.cache.maxStaleMs
   exchange.header('vary', 'accept')
   exchange.cache.execute(operation, (error, outcome) => {
     if (error !== null) exchange.fail(error)

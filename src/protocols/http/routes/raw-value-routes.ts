@@ -172,7 +172,7 @@ export function textRoutes(parts: RouteParts): Route[] {
 
 function get({ cache, leases }: RouteParts, exchange: Exchange): void {
   const preconditions = preconditionsOf(exchange)
-  const maxStaleMs = exchange.parameter(MAX_STALE) ?? 0
+  const maxStaleMs = exchange.parameter(MAX_STALE) ?? exchange.cache.maxStaleMs
   const lease = exchange.parameter(LEASE)
   if (lease === null) {
     const operation = exchange.operation(Op.Get)

@@ -265,6 +265,7 @@ export class Dispatcher {
 
   #executeLocally(batch: CommandBatch): number {
     const reply = this.#output.reply()
+    batch.maxStaleMs = this.#session.readStaleMs
     const executed = this.#cache.executeBatch(batch, reply, (i, outcome) => {
       const { action } = batch.commandOf(i)
       ;(action as OneOperation).writeReply(
@@ -332,7 +333,10 @@ export class Dispatcher {
       clock: this.#session.clock,
       severalSlots: this.#redirects === null,
       isExec: true,
-      adapt: (operation) => adaptTo(this.#session, operation, false, this.#cache),
+      adapt: (operation) => {
+        adaptTo(this.#session, operation, false, this.#cache)
+        if (queue.writes || watches.length > 0) operation.maxStaleMs = 0
+      },
       gone: () => this.#closed,
       maxReplyBytes: this.#context.maxReplyBytes,
       atomic: this.#context.atomic,
@@ -484,7 +488,7 @@ export class Dispatcher {
   #manyInBatches(action: ManyOperations, access: PlainAccess, args: Arguments): void {
     const { keyBatch, maxReplyBytes } = this.#context
     const writes = access === 'set'
-    const executed = keyBatch.execute(this.#cache, args, access, this.#session.protocol)
+    const executed = keyBatch.execute(this.#cache, args, access, this.#session.protocol, this.#session.readStaleMs)
     if (writes && executed > 0) this.#session.writes(this.#cache)
     if (executed * (writes ? 2 : 1) === args.count - 1 && keyBatch.heldBytes <= maxReplyBytes)
       action.writeReply(this.#output.reply(), NO_OUTCOMES, args, keyBatch.values)

@@ -36,7 +36,7 @@ export class KeyBatch implements BatchResponses {
   }
 
   /** Returns the number of executed keys, from the first one on. */
-  execute(cache: Cache, args: Arguments, access: PlainAccess, protocol: Protocol): number {
+  execute(cache: Cache, args: Arguments, access: PlainAccess, protocol: Protocol, maxStaleMs: number): number {
     this.heldBytes = this.#writtenBytes = 0
     const step = access === 'set' ? 2 : 1
     const keys = (args.count - 1) / step
@@ -44,6 +44,7 @@ export class KeyBatch implements BatchResponses {
     this.values.open(protocol)
     const batch = this.#batch
     batch.buffer = args.buffer
+    batch.maxStaleMs = maxStaleMs
     let executed = 0
     while (executed < keys && this.heldBytes + this.#writtenBytes < MAX_BYTES) {
       batch.count = Math.min(keys - executed, BATCH_CAPACITY)

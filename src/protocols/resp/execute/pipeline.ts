@@ -323,7 +323,7 @@ export function adaptTo(session: Session, operation: Operation, writes: boolean,
   if (session.noTouch && operation.code === Op.Get) operation.flags |= Flag.NoTouch
   if (session.ack !== AckMode.Local && operationRow(operation.code)?.writes === true) operation.ack = session.ack
   if (session.tracking !== null) operation.origin = session.tracking.origin
-  if (!writes) operation.maxStaleMs = session.maxStaleMs
+  if (!writes) operation.maxStaleMs = session.readStaleMs
   if (!writes) return
   operation.requester = session
   session.writes(cache)

@@ -52,7 +52,7 @@ export class ClusterRedirects {
     }
     // The client accepts reads from replicas. If the copy of this member is too old, the cache
     // forwards the request to the primary.
-    if (session.maxStaleMs > 0 && !command.writes && this.#topology.hasCopy(slot)) return null
+    if (session.readStaleMs > 0 && !command.writes && this.#topology.hasCopy(slot)) return null
     return this.#sendTo(owner, 'MOVED', slot)
   }
 

@@ -328,6 +328,8 @@ export class ScriptRunner implements Scripts {
           isExec: false,
           adapt: (operation) => {
             adaptTo(session, operation, command.writes, cache)
+            // The script may write what it has read.
+            operation.maxStaleMs = 0
             if (command.writes) scriptWriter?.adopt(operation)
           },
           gone: () => false,

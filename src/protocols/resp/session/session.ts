@@ -154,8 +154,6 @@ export interface RespServerState {
   /** Calls `done` with the report of TOP for the whole cluster. */
   readonly top: (done: (report: object) => void) => void
   readonly debugCommands: boolean
-  /** Maximum age in ms of the data that READONLY clients read. */
-  readonly maxStaleMs: number
   /**
    * The session is on the cluster port, so its commands are redirected to the owner of their keys.
    */
@@ -200,9 +198,9 @@ export class Session implements Requester {
   ack: AckMode = AckMode.Local
   /**
    * Maximum age of the data that this client reads, in ms. 0: it reads from the primary. Set by
-   * READONLY and CLIENT MAXSTALE.
+   * READONLY, READWRITE and CLIENT MAXSTALE.
    */
-  maxStaleMs = 0
+  maxStaleMs: number
   /**
    * ASKING was sent: this member executes the next command although it may not own the slot yet.
    */
@@ -262,6 +260,7 @@ export class Session implements Requester {
     this.user = options.server.access.anonymous(options.local)
     this.control = options.control
     this.cache = options.cache.select(0)
+    this.maxStaleMs = options.cache.maxStaleMs
     this.createdAtMs = options.server.clock.now()
     this.lastActiveMs = this.createdAtMs
   }
@@ -270,6 +269,14 @@ export class Session implements Requester {
   get guardedCache(): Cache {
     this.#guardedCache ??= this.barrier.cache(this.cache)
     return this.#guardedCache
+  }
+
+  /**
+   * `maxStaleMs` for the next read. A value that is read after WATCH is the basis of a write, and a
+   * tracked one is kept until it changes again, so both must be current.
+   */
+  get readStaleMs(): number {
+    return this.watches.length > 0 || this.tracking !== null ? 0 : this.maxStaleMs
   }
 
   /** The clock behind the barrier. */

@@ -5,6 +5,7 @@
  *    found. A refused request has written nothing, and no request has taken effect twice.
  * 2. The state that a request found accounts for every change that a client knew of when the
  *    request was sent. For a write, also for the acknowledged writes that were executed before it.
+ *    A read with max-stale may lack recent changes, except those made through its own member.
  *
  * Without exemptions, the order of execution then is a linearization (Herlihy and Wing, 1990). Each
  * missing change needs an exemption of its own. The invariants only name the kind of a violation.
@@ -51,6 +52,11 @@ export function checkKey(history: KeyHistory, parts: CheckParts): void {
       `\n    ${parts.timeline.describe(slot)}`,
     request.toMs,
   )
+}
+
+/** Whether a member had acknowledged `write` before `read` was sent to it. */
+function precedes(write: Request, read: Request): boolean {
+  return write.fate === 'acknowledged' && write.through === read.through && write.toMs <= read.fromMs
 }
 
 class KeyCheck {
@@ -127,17 +133,19 @@ class KeyCheck {
 
   *#checkObservation({ request, state, own }: Observation): Generator<Finding> {
     const changes = this.#changes
-    const seen = { fromMs: request.fromMs - request.maxStaleMs, toMs: request.toMs }
+    const limitMs = request.fromMs - request.maxStaleMs
     for (const change of changes.among(~changes.accountsOf(state))) {
       const isLostUpdate =
         own?.write && change.isAcknowledged && change.atMs < own.atMs && change.request.command.effect === 'derive'
-      if (change.knownMs >= seen.fromMs && !isLostUpdate) continue
+      const isOwn = request.maxStaleMs > 0 && change.knownMs >= limitMs && precedes(change.request, request)
+      if (change.knownMs >= limitMs && !isLostUpdate && !isOwn) continue
+      const seen = { fromMs: isOwn ? Math.max(limitMs, change.request.fromMs) : limitMs, toMs: request.toMs }
       const lack = { history: this.#history, changes, change, state, seen, request }
       if (this.#parts.exemptions.ofLack(lack)) continue
       const { value } = state
       const found = value === null ? 'no value' : `the value of #${value.request.n}`
       yield {
-        invariant: this.#invariantOf(request, state, change),
+        invariant: isOwn ? 'clients read their own writes' : this.#invariantOf(request, state, change),
         request,
         what: `has found ${found}, without #${change.request.n} of ${seconds(change.atMs)} s`,
         marked: [change.request, change.base.request, ...(value === null ? [] : [value.request, value.base.request])],

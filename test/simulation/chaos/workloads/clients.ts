@@ -37,12 +37,14 @@ const NEW_KEY_SHARE = 0.15
 const BUSY_KEY_SHARE = 0.45
 const TRANSACTION_SHARE = 0.08
 /**
- * Shares of the requests for a busy key, of reads, of writes with `ack=local`, and of empty pops.
+ * Shares of the requests for a busy key, of reads, of writes with `ack=local`, of empty pops, and
+ * of writes that their client reads back from a replica.
  */
 const RETIRE_SHARE = 0.05
 const STALE_SHARE = 0.3
 const WAIT_SHARE = 0.2
 const BLOCK_SHARE = 0.5
+const READ_BACK_SHARE = 0.2
 const WAIT_MS = 2000
 const BLOCK_MS = 3000
 const FILLER = 'x'.repeat(4000)
@@ -123,11 +125,19 @@ export class Clients {
     }
     const message = this.#nextMessage()
     this.#send(message, instance, ({ command, response }) => {
+      if (response !== null && command.effect !== 'read' && this.#often(READ_BACK_SHARE))
+        this.#readBack(message.key, instance)
       const isEmpty = command === LPOP && response?.existed === false
       if (isEmpty && instance !== undefined && this.#plan.blockingPops && this.#often(BLOCK_SHARE))
         this.#block(message, instance)
       next()
     })
+  }
+
+  #readBack(key: KeyHistory, instance: Instance | undefined): void {
+    if (!instance?.accepting) return
+    const read = plain(key, COMMANDS[key.type].read, AckMode.Local)
+    this.#send({ ...read, maxStaleMs: Math.max(...STALE_LIMITS_MS) }, instance, () => {})
   }
 
   #nextMessage(): Message {

@@ -3,8 +3,8 @@
  * OWNERS, the primary of each slot in one byte.
  *
  * Each member is primary of some slots and replica of others. Clients allow one role for each
- * address, so all members are listed as masters, and no replicas. Addresses have the port for
- * cluster clients. Each reply is rendered once for each snapshot and protocol.
+ * address, so all members are listed as masters, and no replicas. COPIES has those. Addresses
+ * have the port for cluster clients. Each reply is rendered once for each snapshot and protocol.
  */
 
 import { createHash } from 'node:crypto'
@@ -147,6 +147,29 @@ export const OWNERS = new RenderedReply((reply, snapshot) => {
     reply.text(member.host)
     reply.integer(member.ports.cluster)
     reply.text(HEALTH[member.state])
+  }
+})
+
+/**
+ * For each member that is alive and not stopping: run id, zone, and a bit for each slot that it has
+ * as primary or in-sync replica. The lowest bit of the first byte is slot 0.
+ */
+export const COPIES = new RenderedReply((reply, { members, ranges }) => {
+  const holders = members.filter(({ state, leaving }) => state === 'alive' && !leaving)
+  const bits = new Map(holders.map(({ name }) => [name, Buffer.alloc(Math.ceil(SLOT_COUNT / 8))]))
+  for (const { from, to, owner, copies } of ranges) {
+    for (const name of [owner ?? '', ...copies.filter(({ complete }) => complete).map((copy) => copy.name)]) {
+      const held = bits.get(name)
+      for (let slot = from; held !== undefined && slot <= to; slot++)
+        held[slot >> 3] = (held[slot >> 3] as number) | (1 << (slot & 7))
+    }
+  }
+  reply.array(holders.length)
+  for (const member of holders) {
+    reply.array(3)
+    reply.text(runId(member))
+    reply.text(member.zone)
+    reply.bulk(bits.get(member.name) as Buffer)
   }
 })
 

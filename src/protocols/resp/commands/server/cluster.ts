@@ -7,7 +7,7 @@ import { NOT_AN_INTEGER, ReplyError } from '../../wire/reply-error.ts'
 import { integerArgument } from '../arguments/integer-argument.ts'
 import { containerRow, directRows, helpRow, replyWhen } from '../builders.ts'
 import type { Call, CommandFlag, CommandRow, SessionCommand } from '../command.ts'
-import { INFO, NODES, nodeId, OWNERS, type RenderedReply, SHARDS, SLOTS } from './cluster-replies.ts'
+import { COPIES, INFO, NODES, nodeId, OWNERS, type RenderedReply, SHARDS, SLOTS } from './cluster-replies.ts'
 
 const PLAIN: readonly CommandFlag[] = ['loading', 'stale']
 const FAST: readonly CommandFlag[] = ['fast', 'loading', 'stale']
@@ -17,7 +17,12 @@ const FAST: readonly CommandFlag[] = ['fast', 'loading', 'stale']
  */
 const MAX_LISTED_KEYS = 10_000
 
+/** The limit of READONLY if the member has no `maxStaleMs`. */
+const READONLY_STALE_MS = 1000
+
 const HELP = [
+  'COPIES',
+  '    Return the zone of each member, and the slots that it has a copy of.',
   'COUNTKEYSINSLOT <slot>',
   '    Return the number of keys in <slot> that this member stores.',
   'GETKEYSINSLOT <slot> <count>',
@@ -50,6 +55,7 @@ export const CLUSTER_COMMANDS: readonly CommandRow[] = [
     row('SHARDS', 2, PLAIN, 'Returns the slots of each member.', '', '7.0.0', rendered(SHARDS)),
     row('NODES', 2, PLAIN, 'Returns the members and their slots, one per line.', '', '3.0.0', rendered(NODES)),
     row('OWNERS', 2, PLAIN, 'Returns the primary of each slot, one byte per slot.', '', '0.1.0', rendered(OWNERS)),
+    row('COPIES', 2, PLAIN, 'Returns the slots that each member has a copy of.', '', '0.1.0', rendered(COPIES)),
     row(
       'INFO',
       2,
@@ -106,18 +112,18 @@ export const CLUSTER_COMMANDS: readonly CommandRow[] = [
       'READONLY',
       1,
       FAST,
-      'Allows this connection to read from replicas that are at most `maxStaleMs` old.',
+      'Allows this connection to read from replicas that are at most `maxStaleMs` old, or 1 s without that option.',
       '',
       '3.0.0',
       (call) => {
-        call.session.maxStaleMs = call.session.server.maxStaleMs
+        call.session.maxStaleMs = call.cache.maxStaleMs || READONLY_STALE_MS
         ok(call)
       },
     ),
     categories: ['connection'],
   },
   {
-    ...row('READWRITE', 1, FAST, 'Ends READONLY: reads go to the primary again.', '', '3.0.0', (call) => {
+    ...row('READWRITE', 1, FAST, 'Sends the reads of this connection to the primary.', '', '3.0.0', (call) => {
       call.session.maxStaleMs = 0
       ok(call)
     }),

@@ -166,7 +166,7 @@ function reset({ session, reply }: Call): void {
   session.name = ''
   session.noEvict = false
   session.noTouch = false
-  session.maxStaleMs = 0
+  session.maxStaleMs = session.cache.maxStaleMs
   session.asking = false
   session.ack = AckMode.Local
   session.replyMode = 'on'
