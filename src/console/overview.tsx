@@ -4,7 +4,13 @@ import { useRef } from 'preact/hooks'
 import { ago, bytes, clock, milliseconds, percent, whole } from '../lib/format.ts'
 import { countOf, durationOf } from '../lib/words.ts'
 import type { ShownEvent } from '../observability/overview/events.ts'
-import type { Overview, ShownCopy, ShownMember, SlotGroup } from '../observability/overview/overview-types.ts'
+import type {
+  Forwarding,
+  Overview,
+  ShownCopy,
+  ShownMember,
+  SlotGroup,
+} from '../observability/overview/overview-types.ts'
 import { REJOIN_GRACE_MS } from '../placement/options.ts'
 import { Charts } from './charts.tsx'
 import type { History } from './history.ts'
@@ -24,7 +30,7 @@ export interface OverviewProps {
 }
 
 export function OverviewView({ overview, history, isStale, byMember, setByMember }: OverviewProps): JSX.Element {
-  const { members, events, copies, slots } = overview
+  const { members, events, copies, slots, forwarding } = overview
   const numbers = new MemberNumbers(members.map(({ name }) => name))
   const isEmpty = members.every(({ keys }) => keys === 0 || keys === null)
   return (
@@ -46,6 +52,7 @@ export function OverviewView({ overview, history, isStale, byMember, setByMember
         <div class="stack">
           {isEmpty && <FirstKey respPort={overview.respPort} />}
           {members.length > 1 && <Copies copies={copies} members={members} numbers={numbers} />}
+          {members.length > 1 && forwarding !== null && <Forwarded {...forwarding} />}
           <Events events={events} nowMs={overview.nowMs} />
         </div>
       </div>
@@ -72,6 +79,18 @@ function VerdictPanel({ level, title, text, checks, update }: Overview['verdict'
         <span class="dim">{update.reason}</span>
       </div>
     </section>
+  )
+}
+
+function Forwarded({ share, crossZoneShare, hint }: Forwarding): JSX.Element {
+  return (
+    <Panel title="Forwarded requests" note="last minute">
+      <p>
+        <b>{percent(share)}</b> went to another member
+        {crossZoneShare > 0 && `, ${percent(crossZoneShare)} to another zone`}.
+      </p>
+      {hint !== null && <p class="dim">{hint}</p>}
+    </Panel>
   )
 }
 

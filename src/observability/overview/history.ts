@@ -17,6 +17,10 @@ export interface Counters {
   readonly requests: Readonly<Record<Protocol, number>>
   readonly gets: number
   readonly hits: number
+  /** Requests for keys: executed here, sent to another member, and sent to another zone. */
+  readonly local: number
+  readonly forwarded: number
+  readonly crossZone: number
   readonly misses: Readonly<Record<MissReason, number>>
   readonly expired: number
   readonly evicted: number
@@ -50,6 +54,9 @@ export const FIGURES = [
   'evicted',
   'lagMs',
   'cpu',
+  'local',
+  'forwarded',
+  'crossZone',
   ...MISS_REASONS.map((reason) => `misses.${reason}` as const),
 ] as const
 
@@ -107,6 +114,9 @@ export class History {
       rate(from.evicted, to.evicted),
       rounded(to.lagMs),
       rounded((to.cpuMs - from.cpuMs) / seconds / 1000),
+      rate(from.local, to.local),
+      rate(from.forwarded, to.forwarded),
+      rate(from.crossZone, to.crossZone),
       ...MISS_REASONS.map((reason) => rate(from.misses[reason], to.misses[reason])),
     ]
   }

@@ -36,6 +36,8 @@ export interface MonitorParts {
   readonly version: string
   /** The number of replicas that each slot should have. */
   readonly replicas: number
+  /** How old the data of a read may be by default. */
+  readonly maxStaleMs: number
   /** Upper bounds of the buckets of `Counters.durations`, in seconds. */
   readonly bounds: readonly number[]
   readonly counters: () => Counters
@@ -77,13 +79,13 @@ export class Monitor {
 
   /** The state of the cluster, with the samples after a step. Takes up to a second. */
   overview(afterStep: number, done: (overview: Overview) => void): void {
-    const { topology, replicas, nowMs } = this.#parts
+    const { topology, replicas, maxStaleMs, nowMs } = this.#parts
     this.#gather(() =>
       topology.report(false, (report) => {
         const figures = new Map([[topology.self, this.#ownFigures(0)], ...this.#others])
         const { ranges, members } = topology.snapshot()
         const respPort = members[0]?.ports.resp ?? 0
-        done(overviewOf({ report, respPort, ranges, figures, replicas, nowMs: nowMs(), afterStep }))
+        done(overviewOf({ report, respPort, ranges, figures, replicas, maxStaleMs, nowMs: nowMs(), afterStep }))
       }),
     )
   }

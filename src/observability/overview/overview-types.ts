@@ -63,6 +63,14 @@ export interface Verdict {
   readonly update: { readonly mayStart: boolean; readonly title: string; readonly reason: string }
 }
 
+/** Shares of the requests for keys of the last minute, 0 to 1. */
+export interface Forwarding {
+  readonly share: number
+  readonly crossZoneShare: number
+  /** How to forward less. `null` if the share is small. */
+  readonly hint: string | null
+}
+
 export interface Overview {
   readonly seenBy: string
   /** The port for Redis clients. */
@@ -75,6 +83,8 @@ export interface Overview {
   /** The first and the last slot of the first ranges without a replica. */
   readonly uncopied: readonly (readonly [from: number, to: number])[]
   readonly copies: readonly ShownCopy[]
+  /** `null` without requests. */
+  readonly forwarding: Forwarding | null
   readonly events: readonly ShownEvent[]
   readonly stepMs: number
   /** The names of the figures in `samples`, after the step. */

@@ -4,6 +4,7 @@
  */
 import type { ClusterReport, MemberReport, SlotRange } from '../../cache/index.ts'
 import { describeEvents, type EventRecord } from './events.ts'
+import { forwardingOf } from './forwarding.ts'
 import { FIGURES, STEP_MS } from './history.ts'
 import type { MemberFigures, Overview, RunningCopy, ShownCopy, ShownMember, SlotGroup } from './overview-types.ts'
 import { verdictOf } from './verdict.ts'
@@ -16,6 +17,7 @@ export interface OverviewInput {
   readonly figures: ReadonlyMap<string, MemberFigures>
   /** The number of replicas that each slot should have. */
   readonly replicas: number
+  readonly maxStaleMs: number
   readonly nowMs: number
   /** Only samples after this step. */
   readonly afterStep: number
@@ -23,7 +25,9 @@ export interface OverviewInput {
 
 const SHOWN_RANGES = 200
 
-export function overviewOf({ report, respPort, ranges, figures, replicas, nowMs, afterStep }: OverviewInput): Overview {
+export function overviewOf(input: OverviewInput): Overview {
+  const { report, respPort, ranges, figures, replicas, maxStaleMs, nowMs, afterStep } = input
+  const samples = [...figures.values()].flatMap((member) => member.samples)
   const records = [...figures.values()].flatMap(({ events }) => events)
   const members = report.members
     .filter(({ state }) => state !== 'left')
@@ -47,6 +51,7 @@ export function overviewOf({ report, respPort, ranges, figures, replicas, nowMs,
       .slice(0, SHOWN_RANGES)
       .map(({ from, to }) => [from, to] as const),
     copies,
+    forwarding: forwardingOf({ samples, nowMs, members: members.length, replicas, maxStaleMs }),
     events: describeEvents(records),
     stepMs: STEP_MS,
     figures: FIGURES,

@@ -14,6 +14,9 @@ function counters(change: Partial<Counters>): Counters {
   const requests = { http: 0, resp: 0, text: 0, grpc: 0 }
   const none = {
     gets: 0,
+    local: 0,
+    forwarded: 0,
+    crossZone: 0,
     hits: 0,
     misses: NO_MISSES,
     expired: 0,

@@ -27,6 +27,7 @@ function monitorOf(members: Cluster, name: string): Monitor {
     topology: node.cache.topology,
     version: '1.2.3',
     replicas: 1,
+    maxStaleMs: 0,
     bounds: BOUNDS,
     counters: () => countersOf(node),
     slots: () => {
@@ -43,6 +44,9 @@ function countersOf(node: Node): Counters {
   return {
     requests: { http: 0, resp: cache.getsTotal, text: 0, grpc: 0 },
     gets: cache.getsTotal,
+    local: cache.localTotal,
+    forwarded: cache.forwardedTotal,
+    crossZone: cache.crossZoneTotal,
     hits: cache.hitsTotal,
     misses: NO_MISSES,
     expired: store.expiredTotal,

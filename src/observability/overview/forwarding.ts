@@ -1,0 +1,39 @@
+/** Forwarding: how many requests another member has executed, and what would lower that share. */
+import { FIGURES, type Sample, STEP_MS } from './history.ts'
+import type { Forwarding } from './overview-types.ts'
+
+const PERIOD_MS = 60_000
+/** Below this share, forwarding needs no hint. */
+const HINT_SHARE = 0.2
+
+export interface ForwardingInput {
+  /** Of all members. */
+  readonly samples: readonly Sample[]
+  readonly nowMs: number
+  readonly members: number
+  /** The options of this member. */
+  readonly replicas: number
+  readonly maxStaleMs: number
+}
+
+/** Returns `null` if there were no requests. */
+export function forwardingOf(input: ForwardingInput): Forwarding | null {
+  const recent = input.samples.filter(([step]) => step * STEP_MS > input.nowMs - PERIOD_MS)
+  const sum = (figure: (typeof FIGURES)[number]): number =>
+    recent.reduce((total, sample) => total + (sample[FIGURES.indexOf(figure) + 1] ?? 0), 0)
+  const all = sum('local') + sum('forwarded')
+  if (all === 0) return null
+  const share = sum('forwarded') / all
+  return {
+    share,
+    crossZoneShare: sum('crossZone') / all,
+    hint: share < HINT_SHARE ? null : `A forwarded request costs several times as much CPU. ${adviceOf(input)}`,
+  }
+}
+
+function adviceOf({ maxStaleMs, replicas, members }: ForwardingInput): string {
+  if (maxStaleMs === 0) return 'If reads may be a moment old, set maxStaleMs, so that replicas answer them.'
+  if (replicas + 1 < members)
+    return 'If all keys fit into each member, set replicas to all, so that each one can answer.'
+  return 'Writes need the primary. The client for Node.js and clients for Redis Cluster send them there directly.'
+}
