@@ -52,6 +52,8 @@ export class Connection {
   readonly address: Address
   /** Identifies the server's process. Empty if the server has no run id. */
   runId = ''
+  /** The server's limit for the age of data in ms, for connections that set none. */
+  defaultStaleMs = 0
   readonly #settings: Settings
   readonly #owner: ConnectionOwner
   readonly #socket: Socket
@@ -96,29 +98,19 @@ export class Connection {
    * Connects, applies the settings and reads the server's information. `runId` is the expected
    * process, or `null` for any member. Rejects with `ServerError` if the server refuses, and with
    * other errors if there is no response within `connectTimeoutMs`. The connection is then closed
-   * without a call to its owner.
+   * without a call to its owner. Only the primary answers reads, unless `acceptsReplicas`.
    */
-  async greet(runId: string | null): Promise<void> {
-    const { clock, connectTimeoutMs, auth, ack, maxStaleMs, database } = this.#settings
+  async greet(runId: string | null, acceptsReplicas: boolean = false): Promise<void> {
+    const { auth, ack, maxStaleMs, database } = this.#settings
     const demands: string[][] = []
     if (auth !== null)
       demands.push(auth.username === undefined ? ['AUTH', auth.password] : ['AUTH', auth.username, auth.password])
     if (ack !== 'local') demands.push(['CLIENT', 'ACK', ack])
-    if (maxStaleMs > 0) demands.push(['CLIENT', 'MAXSTALE', String(maxStaleMs)])
+    if (acceptsReplicas && maxStaleMs !== null) demands.push(['CLIENT', 'MAXSTALE', String(maxStaleMs)])
     if (database > 0) demands.push(['SELECT', String(database)])
     const commands = [...demands, ['INFO', 'server'], ['CONFIG', 'GET', 'proto-max-bulk-len'], NOTIFY_STOP]
-    const payload = encodeCommands(commands)
-    const request = new Request({
-      payload,
-      replies: commands.length,
-      effect: 'read',
-      clock,
-      timeoutMs: connectTimeoutMs,
-      background: true,
-    })
-    this.send(request)
     try {
-      const replies = await request.promise
+      const replies = await this.#ask(commands)
       for (const reply of replies.slice(0, demands.length)) if (reply instanceof ServerError) throw reply
       const [info, limit] = replies.slice(demands.length)
       const server = Buffer.isBuffer(info) ? parseInfo(info.toString())['server'] : undefined
@@ -127,12 +119,32 @@ export class Connection {
       if (runId !== null && this.runId !== runId)
         throw new ConnectionLostError(this.address.text, 'belongs to another process')
       if (runId === null && server !== undefined) this.#refuseCluster(server)
+      this.defaultStaleMs = Number(server?.['max_stale_ms'] ?? 0)
+      if (this.defaultStaleMs > 0 && !acceptsReplicas && this.#state !== 'closed') {
+        const [reply] = await this.#ask([['READWRITE']])
+        if (reply instanceof ServerError && maxStaleMs === 0) throw reply
+      }
       if (this.#state === 'closed') throw new ConnectionLostError(this.address.text, 'was closed by the server')
       this.#state = 'open'
     } catch (error) {
       this.destroy(error as Error)
       throw error
     }
+  }
+
+  /** Sends commands of the greeting. */
+  #ask(commands: readonly string[][]): Promise<Reply[]> {
+    const { clock, connectTimeoutMs } = this.#settings
+    const request = new Request({
+      payload: encodeCommands(commands),
+      replies: commands.length,
+      effect: 'read',
+      clock,
+      timeoutMs: connectTimeoutMs,
+      background: true,
+    })
+    this.send(request)
+    return request.promise
   }
 
   /** A node of a cluster has only some keys. Valkey calls the field `server_mode`. */

@@ -71,9 +71,12 @@ export interface ClientOptions {
   readonly ack?: Acknowledgement
   /**
    * How old the data may be that this client reads, in ms. A replica that is not older may serve
-   * the read. Default 0: the primary serves all reads, so the client always reads its own writes.
+   * the read, and the client still reads its own writes. With 0, the primary serves all reads.
+   * Default: the option `maxStaleMs` of the members, and 0 with `near`.
    */
   readonly maxStaleMs?: number
+  /** The zone of this client. Reads that accept a replica prefer this zone. Default: none. */
+  readonly zone?: string
   /**
    * Prefixes of keys whose values `get` and its variants keep in the memory of this process. After
    * a write by another client, they return the old value for less than 2 s. Not together with
@@ -99,7 +102,11 @@ export interface ClientOptions {
   readonly random?: Random
 }
 
-export interface Settings extends Readonly<Required<Omit<ClientOptions, 'addresses' | 'auth' | 'tls' | 'onCall'>>> {
+export interface Settings
+  extends Readonly<Required<Omit<ClientOptions, 'addresses' | 'auth' | 'tls' | 'onCall' | 'maxStaleMs' | 'zone'>>> {
+  /** `null`: as the members say. */
+  readonly maxStaleMs: number | null
+  readonly zone: string | null
   readonly addresses: readonly Address[]
   readonly auth: Credentials | null
   readonly tls: TlsOptions | null
@@ -124,7 +131,8 @@ export function readOptions(options: ClientOptions): Settings {
     auth = null,
     tls = null,
     ack = 'local',
-    maxStaleMs = 0,
+    maxStaleMs = null,
+    zone = '',
     near = [],
     nearMaxBytes = 64 * 1024 * 1024,
     onCall = null,
@@ -159,13 +167,16 @@ export function readOptions(options: ClientOptions): Settings {
     throw new RangeError('near must be a list of prefixes, none of which begins with another')
   }
   // A replica could return a value that was replaced before its change was reported.
-  if (near.length > 0 && maxStaleMs > 0) throw new RangeError('near and maxStaleMs exclude each other')
+  if (near.length > 0 && maxStaleMs) throw new RangeError('near and maxStaleMs exclude each other')
+  const limitMs = maxStaleMs ?? (near.length > 0 ? 0 : null)
+  if (typeof zone !== 'string') throw new TypeError('zone must be a string')
   return {
     addresses: addresses.map(parseAddress),
     connectTimeoutMs: checkWhole('connectTimeoutMs', connectTimeoutMs, 1, MAX_TIMER_MS),
     requestTimeoutMs: checkWhole('requestTimeoutMs', requestTimeoutMs, 1, MAX_TIMER_MS),
     maxPending: checkWhole('maxPending', maxPending, 1, 10_000_000),
-    maxStaleMs: checkWhole('maxStaleMs', maxStaleMs, 0, 86_400_000),
+    maxStaleMs: limitMs === null ? null : checkWhole('maxStaleMs', limitMs, 0, 86_400_000),
+    zone: zone || null,
     database: checkWhole('database', database, 0, 65_535),
     clusterNode,
     near,

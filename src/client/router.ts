@@ -7,6 +7,9 @@
  * tells which member serves which key. A lane connects directly to its member, or through a
  * configured address if the member is not reachable from the client.
  *
+ * Reads that accept a replica have further lanes, one for each member (`replica-choice.ts`). If
+ * such a lane does not work, or an attempt has failed, the read takes the lane of its primary.
+ *
  * | event | result |
  * |---|---|
  * | The connection was lost. The request was not sent completely, or it may be repeated | immediate retry, further retries after a delay |
@@ -26,6 +29,7 @@ import {
 } from './errors.ts'
 import { Lane } from './lane.ts'
 import type { Settings } from './options.ts'
+import { ReplicaChoice } from './replica-choice.ts'
 import { Request } from './request.ts'
 import { encodeCommands } from './resp.ts'
 import { type Member, readSlotMap, type SlotMap } from './slot-map.ts'
@@ -46,16 +50,20 @@ const MAX_RETRIES = 5
 /** Short scripts end before this time and need no slot map. */
 const FIRST_MAP_MS = 1000
 const MAP_AGE_MS = 300_000
+/** No redirect tells the client of a new copy, so it asks more often if it reads from replicas. */
+const COPIES_AGE_MS = 30_000
 /** Minimum interval between two reads of the slot map while it may be wrong. */
 const MAP_PAUSE_MS = 500
 const REDIRECTS = new Set(['MOVED', 'ASK'])
-const OWNERS = encodeCommands([['CLUSTER', 'OWNERS']])
+const OWNERS = ['CLUSTER', 'OWNERS']
+const COPIES = ['CLUSTER', 'COPIES']
 
 export class Router implements ConnectionOwner {
   readonly #settings: Settings
   readonly #backoff: Backoff
   readonly #shared: Lane
-  /** By the member's run id, and by whether their writes wait for replicas. */
+  readonly #replicas: ReplicaChoice
+  /** By the member's run id, and by whether they wait for replicas or read from them. */
   readonly #lanes = new Map<string, Lane>()
   readonly #connections = new Set<Connection>()
   /** All calls without a result. */
@@ -73,6 +81,7 @@ export class Router implements ConnectionOwner {
     const { addresses, clock, random } = settings
     this.#settings = settings
     this.#backoff = new Backoff(BACKOFF, random)
+    this.#replicas = new ReplicaChoice(settings)
     this.#shared = new Lane(null, settings, this.#backoff, () => this.#connect(null))
     this.#mapDueMs = clock.now() + FIRST_MAP_MS
     this.#next = Math.floor(random() * addresses.length)
@@ -90,7 +99,10 @@ export class Router implements ConnectionOwner {
     else if (this.#calls.size >= maxPending) request.fail(new TooManyRequestsError(maxPending))
     else {
       this.#calls.add(request)
+      const isNoted = request.effect !== 'read' && this.#settings.maxStaleMs !== 0
+      const written = isNoted ? this.#replicas.writing(request.key) : null
       request.onSettled = () => {
+        written?.()
         this.#calls.delete(request)
         if (this.#calls.size === 0) for (const resolve of this.#whenIdle.splice(0)) resolve()
       }
@@ -164,7 +176,18 @@ export class Router implements ConnectionOwner {
 
   #route(request: Request): void {
     this.#readMap()
-    this.#laneOf(request).send(request)
+    const lane = this.#replicaLaneOf(request) ?? this.#laneOf(request)
+    lane.send(request)
+  }
+
+  #replicaLaneOf({ key, redirected, effect, failures }: Request): Lane | undefined {
+    if (key === undefined || effect !== 'read' || redirected || failures > 0) return undefined
+    const member = this.#replicas.memberFor(key)
+    if (member === undefined) return undefined
+    const id = `${member.runId} replica`
+    const lane = this.#lanes.get(id) ?? this.#openLane(member, true)
+    this.#lanes.set(id, lane)
+    return lane.usable && lane.connection?.silent === false ? lane : undefined
   }
 
   /** Requests use the shared lane until the lane of their member is connected. */
@@ -178,14 +201,14 @@ export class Router implements ConnectionOwner {
     return lane.usable ? lane : this.#shared
   }
 
-  #openLane(member: Member): Lane {
+  #openLane(member: Member, acceptsReplicas: boolean = false): Lane {
     // After the connection to the member is lost, the lane uses the configured addresses, because
     // other members know the new primary.
     let straight = member.online
     const lane = new Lane(member, this.#settings, this.#backoff, () => {
       const to = straight ? member : null
       straight = false
-      return this.#connect(to)
+      return this.#connect(to, acceptsReplicas)
     })
     void lane.connect()
     return lane
@@ -220,7 +243,7 @@ export class Router implements ConnectionOwner {
    * Opens one connection, to the member if one is given, otherwise to the first configured address
    * that accepts it.
    */
-  async #connect(member: Member | null): Promise<Connection> {
+  async #connect(member: Member | null, acceptsReplicas: boolean = false): Promise<Connection> {
     const { addresses } = this.#settings
     const from = this.#next++ % addresses.length
     const candidates = [...addresses.slice(from), ...addresses.slice(0, from)]
@@ -231,7 +254,8 @@ export class Router implements ConnectionOwner {
       const connection = new Connection(address, this.#settings, this)
       this.#connections.add(connection)
       try {
-        await connection.greet(address === member?.address ? member.runId : null)
+        await connection.greet(address === member?.address ? member.runId : null, acceptsReplicas)
+        this.#replicas.noteDefault(connection.defaultStaleMs)
         this.#counters.opened++
         return connection
       } catch (error) {
@@ -262,10 +286,12 @@ export class Router implements ConnectionOwner {
       .find((one) => one !== null && !one.silent)
     if (!connection) return
     this.#mapReadMs = now
-    this.#mapDueMs = now + MAP_AGE_MS
+    const usesCopies = this.#replicas.limitMs > 0
+    const commands = usesCopies ? [OWNERS, COPIES] : [OWNERS]
+    this.#mapDueMs = now + (usesCopies ? COPIES_AGE_MS : MAP_AGE_MS)
     const request = new Request({
-      payload: OWNERS,
-      replies: 1,
+      payload: encodeCommands(commands),
+      replies: commands.length,
       effect: 'read',
       clock,
       timeoutMs: connectTimeoutMs,
@@ -273,7 +299,11 @@ export class Router implements ConnectionOwner {
     })
     connection.send(request)
     request.promise
-      .then(([reply]) => this.#useMap(readSlotMap(reply)))
+      .then(([owners, copies = []]) => {
+        if (owners instanceof ServerError) throw owners
+        this.#useMap(readSlotMap(owners))
+        this.#replicas.use(copies instanceof ServerError ? [] : copies, this.#map)
+      })
       .catch((error: unknown) => {
         // The server does not support the command, as with Redis.
         if (!(error instanceof ServerError)) this.#doubtMap()

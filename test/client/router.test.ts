@@ -479,16 +479,6 @@ test('the acknowledgement mode is sent on each connection, after the password an
     { auth: { password: 'secret' }, ack: 'replica' },
   ))
 
-test('the maximum staleness is sent on each connection', () =>
-  scene(
-    ([name], peer) => peer.send(String(name) === 'GET' ? '$-1\r\n' : '+OK\r\n'),
-    async ({ client, server }) => {
-      await client.get('k')
-      assert.equal(server.heard, ['1 CLIENT MAXSTALE 250', '1 GET k'])
-    },
-    { maxStaleMs: 250 },
-  ))
-
 test('the database is selected on each connection', () =>
   scene(
     ([name], peer) => peer.send(String(name) === 'GET' ? '$-1\r\n' : '+OK\r\n'),

@@ -23,6 +23,7 @@ export class ScriptedCluster {
   readonly #keys: readonly string[]
   readonly #held = new Map<Peer, (readonly Buffer[])[]>()
   readonly #answer = memory(this.entries)
+  #isReplicated = false
 
   private constructor(keys: readonly string[]) {
     this.#keys = keys
@@ -69,6 +70,17 @@ export class ScriptedCluster {
     }
   }
 
+  /** Gives each member a copy of all slots, a zone with its name, and the option `maxStaleMs`. */
+  replicate(maxStaleMs: number): void {
+    this.#isReplicated = true
+    const all = bulk(Buffer.alloc(SLOT_COUNT / 8, 0xff))
+    const copies = array([...this.members.keys()].map((name) => array([bulk(name), bulk(name), all])))
+    for (const server of [...this.members.values()].flatMap(({ plain, cluster }) => [plain, cluster])) {
+      server.copies = copies
+      server.info += `max_stale_ms:${maxStaleMs}\r\n`
+    }
+  }
+
   /** Closes both servers of a member, as after SIGKILL. */
   async kill(name: string): Promise<void> {
     const { plain, cluster } = this.members.get(name) as ScriptedMember
@@ -101,7 +113,8 @@ export class ScriptedCluster {
   #redirecting(name: string): Script {
     return (words, peer) => {
       const owner = this.ownerOf(String(words[1]))
-      if (owner === name) this.#execute(words, peer, false)
+      const isServed = this.#isReplicated && ['GET', 'CLIENT', 'READWRITE'].includes(String(words[0]))
+      if (owner === name || isServed) this.#execute(words, peer, false)
       else peer.send(`-MOVED ${slotOf(words[1] as Buffer)} 127.0.0.1:${this.members.get(owner)?.cluster.port}\r\n`)
     }
   }

@@ -29,6 +29,8 @@ export class ScriptedServer {
   maxValueBytes = 100_000
   /** The reply to CLUSTER OWNERS. */
   owners: Buffer = Buffer.from('-ERR This instance has cluster support disabled\r\n')
+  /** The reply to CLUSTER COPIES. */
+  copies: Buffer = this.owners
   readonly #server: Server
 
   private constructor(server: Server) {
@@ -89,6 +91,8 @@ export class ScriptedServer {
       if (this.info !== null) peer.send('+OK\r\n')
     } else if (command === 'CLUSTER OWNERS') {
       peer.send(this.owners)
+    } else if (command === 'CLUSTER COPIES') {
+      peer.send(this.copies)
     } else return false
     return true
   }
@@ -188,7 +192,8 @@ export function memory(entries: Entries): Script {
   }
   const answers: Readonly<Record<string, (words: readonly Buffer[]) => Buffer>> = {
     PING: () => Buffer.from('+PONG\r\n'),
-    CLIENT: ([word]) => (String(word) === 'ACK' ? OK : Buffer.from('-ERR unknown subcommand\r\n')),
+    CLIENT: ([word]) => (['ACK', 'MAXSTALE'].includes(String(word)) ? OK : Buffer.from('-ERR unknown subcommand\r\n')),
+    READWRITE: () => OK,
     GET: ([key]) => bulk(entries.get(idOf(key))?.value ?? null),
     SET: (words) => set(words),
     SETJSON: (words) => set(words, { json: true }),

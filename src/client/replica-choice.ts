@@ -1,0 +1,98 @@
+/**
+ * Replica choice: which member answers a read that accepts old data.
+ *
+ * The reads of a slot go in turn to the members that have a copy, or to those of them in the
+ * client's zone. CLUSTER COPIES tells which ones these are.
+ *
+ * The client reads its own writes. A replica has every write that is older than the limit, so the
+ * reads of a slot go to its primary from the start of a write until that long after its end.
+ */
+import type { Settings } from './options.ts'
+import { arrayOf, bytesOf } from './reply-shape.ts'
+import type { Reply } from './resp.ts'
+import { type Member, type SlotMap, slotOf } from './slot-map.ts'
+
+/** Stands for the slot of a write without a single key. */
+const ANY_SLOT = -1
+
+interface Holder {
+  readonly member: Member
+  readonly isInZone: boolean
+  /** A bit for each slot. */
+  readonly slots: Buffer
+}
+
+interface Writes {
+  /** Writes without a result. */
+  open: number
+  endedMs: number
+}
+
+export class ReplicaChoice {
+  readonly #settings: Pick<Settings, 'clock' | 'maxStaleMs' | 'zone'>
+  readonly #writes = new Map<number, Writes>()
+  /** By slot, for the slots that were read since the last `use`. */
+  readonly #candidates = new Map<number, readonly Member[]>()
+  #holders: readonly Holder[] = []
+  /** The highest default limit of any member, in ms. */
+  #defaultMs = 0
+  #turn = 0
+
+  constructor(settings: Pick<Settings, 'clock' | 'maxStaleMs' | 'zone'>) {
+    this.#settings = settings
+  }
+
+  /** How old the data of a replica may be, in ms. 0: no read goes to a replica. */
+  get limitMs(): number {
+    return this.#settings.maxStaleMs ?? this.#defaultMs
+  }
+
+  /** A member has this limit for clients that set none. */
+  noteDefault(maxStaleMs: number): void {
+    this.#defaultMs = Math.max(this.#defaultMs, maxStaleMs)
+  }
+
+  /** Reads the reply to CLUSTER COPIES. */
+  use(reply: Reply | undefined, map: SlotMap | null): void {
+    this.#candidates.clear()
+    this.#holders = arrayOf(reply).flatMap((holder) => {
+      const [runId, zone, slots] = arrayOf(holder)
+      const member = map?.members.get(String(runId))
+      return member?.online ? [{ member, isInZone: String(zone) === this.#settings.zone, slots: bytesOf(slots) }] : []
+    })
+  }
+
+  /** A write begins. Call the returned function when it has a result. */
+  writing(key: string | Uint8Array | undefined): () => void {
+    const slot = key === undefined ? ANY_SLOT : slotOf(key)
+    const writes = this.#writes.get(slot) ?? { open: 0, endedMs: 0 }
+    this.#writes.set(slot, writes)
+    writes.open++
+    return () => {
+      writes.open--
+      writes.endedMs = this.#settings.clock.now()
+    }
+  }
+
+  /** The member for the next read of the key. `undefined`: the read needs the primary. */
+  memberFor(key: string | Uint8Array): Member | undefined {
+    if (this.#holders.length === 0) return undefined
+    const slot = slotOf(key)
+    if (this.#wasWritten(slot) || this.#wasWritten(ANY_SLOT)) return undefined
+    const candidates = this.#candidates.get(slot) ?? this.#findCandidates(slot)
+    return candidates[this.#turn++ % candidates.length]
+  }
+
+  #wasWritten(slot: number): boolean {
+    const writes = this.#writes.get(slot)
+    return writes !== undefined && (writes.open > 0 || this.#settings.clock.now() - writes.endedMs <= this.limitMs)
+  }
+
+  #findCandidates(slot: number): readonly Member[] {
+    const all = this.#holders.filter(({ slots }) => (((slots[slot >> 3] ?? 0) >> (slot & 7)) & 1) === 1)
+    const inZone = all.filter(({ isInZone }) => isInZone)
+    const candidates = (inZone.length > 0 ? inZone : all).map(({ member }) => member)
+    this.#candidates.set(slot, candidates)
+    return candidates
+  }
+}
