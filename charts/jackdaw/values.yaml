@@ -11,7 +11,8 @@ fullnameOverride: ""
 replicaCount: 3
 
 # -- Number of replicas of each entry, in addition to the primary. With 0, the entries of a crashed
-# pod are lost.
+# pod are lost. `all` keeps a copy on every pod: with `options.maxStaleMs`, each pod then answers
+# all reads itself.
 replicas: 1
 
 # -- Label of the pods that contains their zone, such as `topology.kubernetes.io/zone`. The copies
@@ -190,6 +191,9 @@ service:
   textPort: 31337
   # -- Annotations of the Service.
   annotations: {}
+  # -- `PreferClose` or `PreferSameZone` keeps clients in their zone, also for gRPC, as long as a
+  # pod is ready there. They need Kubernetes 1.31 and 1.34. Empty: any pod.
+  trafficDistribution: ""
   # -- `Cluster` or `Local`, for the types NodePort and LoadBalancer. Empty: the default of
   # Kubernetes.
   externalTrafficPolicy: ""

@@ -34,13 +34,14 @@ export class Release {
 
   /**
    * Installs the release and waits until all pods are ready and the ingress responds, if it is
-   * enabled. `values` have the format of `--set`.
+   * enabled. `values` have the format of `--set`, and override those of `file`.
    */
-  async install(image: string, values: readonly string[]): Promise<void> {
+  async install(image: string, values: readonly string[], file?: string): Promise<void> {
     await this.#helm([
       'install',
       this.#name,
       CHART,
+      ...(file === undefined ? [] : ['--values', file]),
       '--set',
       `ingress.host=${this.host}`,
       ...setting([...imageTag(image), ...values]),
@@ -147,14 +148,14 @@ export async function inNamespace(settings: Settings, namespace: string, event: 
 export async function withRelease(
   context: Context,
   namespace: string,
-  options: { readonly values?: readonly string[] },
+  options: { readonly values?: readonly string[]; readonly file?: string },
   event: (release: Release) => Promise<void>,
 ): Promise<void> {
   const { settings } = context
   await inNamespace(settings, namespace, async () => {
     const release = new Release(settings, namespace)
     try {
-      await release.install(settings.image, options.values ?? [])
+      await release.install(settings.image, options.values ?? [], options.file)
       await release.reachable()
       await event(release)
     } finally {

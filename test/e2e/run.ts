@@ -24,6 +24,7 @@ import { installedWithFiles, judged } from './scenarios/manifests.ts'
 import { keysRotated } from './scenarios/member-keys.ts'
 import { nodeCut } from './scenarios/node-cut.ts'
 import { drained, nodeCrashed } from './scenarios/nodes.ts'
+import { rolledWithReplicaReads } from './scenarios/replica-reads.ts'
 import { rolledOnManyKeys, rolledOnTheList, rolledUnderWrites } from './scenarios/roll.ts'
 import { scaled } from './scenarios/scale.ts'
 import { secured } from './scenarios/security.ts'
@@ -46,6 +47,7 @@ const SCENARIOS: readonly Scenario[] = [
   keysRotated,
   secured,
   memoryFilled,
+  rolledWithReplicaReads,
   rolledOnTheList,
   keysWritten,
   rolledOnManyKeys,

@@ -15,6 +15,9 @@ spec:
   {{- if .Values.grpcService.headless }}
   clusterIP: None
   {{- end }}
+  {{- with .Values.service.trafficDistribution }}
+  trafficDistribution: {{ . }}
+  {{- end }}
   selector:
     {{- include "jackdaw.selectorLabels" . | nindent 4 }}
   ports:

@@ -20,6 +20,13 @@ tests:
       ingress.enabled: false
     asserts:
       - notMatchRegexRaw: { pattern: Ingress }
+  - it: counts a copy for each pod with the values for a cache that is mostly read
+    values: [../ci/mostly-read-values.yaml]
+    set:
+      replicaCount: 7
+    asserts:
+      - matchRegexRaw: { pattern: ': 7 pods, 7 copies of each entry\.' }
+      - notMatchRegexRaw: { pattern: WARNING }
   - it: warns if there are fewer pods than copies
     set:
       replicaCount: 1

@@ -345,3 +345,12 @@ tests:
       - equal:
           path: spec.template.spec.containers[0].startupProbe.failureThreshold
           value: 900
+  - it: passes the values for a cache that is mostly read to the server
+    values: [../ci/mostly-read-values.yaml]
+    asserts:
+      - contains:
+          path: spec.template.spec.containers[0].env
+          content: { name: JACKDAW_REPLICAS, value: all }
+      - contains:
+          path: spec.template.spec.containers[0].env
+          content: { name: JACKDAW_MAX_STALE_MS, value: "1000" }
