@@ -94,12 +94,13 @@ export async function measureHttp(
   }
 }
 
-async function setPairs(server: ServerProcess, from: number, count: number): Promise<void> {
+/** Sets the keys `mixedKey(from)` and following to `HTTP_VALUE`. */
+export async function setPairs(server: Pick<ServerProcess, 'port'>, from: number, count: number): Promise<void> {
   const pairs = Object.fromEntries(Array.from({ length: count }, (_, i) => [mixedKey(from + i), HTTP_VALUE]))
   await post(server, pairs)
 }
 
-async function post(server: ServerProcess, pairs: Record<string, string>): Promise<void> {
+async function post(server: Pick<ServerProcess, 'port'>, pairs: Record<string, string>): Promise<void> {
   const response = await request(server, '/set', {
     method: 'POST',
     headers: { 'content-type': 'application/json' },
@@ -113,7 +114,7 @@ async function expectValue(server: ServerProcess): Promise<void> {
   if (text !== JSON.stringify(HTTP_VALUE)) throw new Error(`a GET returned ${text.slice(0, 200)}`)
 }
 
-async function request(server: ServerProcess, path: string, init?: RequestInit): Promise<Response> {
+async function request(server: Pick<ServerProcess, 'port'>, path: string, init?: RequestInit): Promise<Response> {
   const response = await fetch(`http://${HOST}:${server.port}${path}`, {
     ...init,
     signal: AbortSignal.timeout(REQUEST_LIMIT_MS),

@@ -68,7 +68,7 @@ export async function loadScript({ port }: ServerProcess, script: string): Promi
   )
 }
 
-export async function wrk(server: ServerProcess, load: HttpLoad): Promise<Sample> {
+export async function wrk(server: Pick<ServerProcess, 'port' | 'cpuMicros'>, load: HttpLoad): Promise<Sample> {
   const { path, pathsFile, seconds, connections } = load
   const script = pathsFile === undefined ? [] : ['-s', PATHS_SCRIPT]
   const args = [
@@ -83,7 +83,7 @@ export async function wrk(server: ServerProcess, load: HttpLoad): Promise<Sample
   return sampled(server, async () => parseWrk(await runProgram(programPath('wrk'), args, LATE_MS + seconds * 1_000)))
 }
 
-async function sampled(server: ServerProcess, run: () => Promise<LoadFigures>): Promise<Sample> {
+async function sampled(server: Pick<ServerProcess, 'cpuMicros'>, run: () => Promise<LoadFigures>): Promise<Sample> {
   const before = server.cpuMicros()
   const figures = await run()
   return { ...figures, cpuMicros: (server.cpuMicros() - before) / figures.requests }

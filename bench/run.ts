@@ -4,9 +4,9 @@
  * server is started on a free port and ended afterwards.
  *
  * `--rounds N` sets the number of rounds (5). `--only` selects parts: a comma-separated list of
- * resp, http, memory, store, persistence, wait, placement, cluster and patience. `--quick` runs one
- * short round, to test the benchmarks. Tables go to stdout, messages to stderr. A section of a
- * page is written only by a run that has measured all of it.
+ * resp, http, memory, store, persistence, wait, placement, members, cluster and patience. `--quick`
+ * runs one short round, to test the benchmarks. Tables go to stdout, messages to stderr. A section
+ * of a page is written only by a run that has measured all of it.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { loadavg } from 'node:os'
@@ -33,6 +33,7 @@ import { measureResp } from './resp.ts'
 import type { Plan } from './rounds.ts'
 import { goServer, jackdaw, memcached, nginx, redisServer } from './servers.ts'
 import { measureStore } from './store-figures.ts'
+import { measureMembers } from './three-members.ts'
 
 const MAIN_PAGE = 'docs/concepts/benchmarks.md'
 const PARTS_PAGE = 'docs/internals/part-benchmarks.md'
@@ -85,6 +86,12 @@ const FIGURES: Readonly<Record<string, (plan: Plan) => Promise<Section | readonl
     return measurePlacement(plan)
   },
 
+  async members(plan) {
+    if (!has('wrk') || !has('redis-benchmark')) return null
+    const { installed, notes } = installedRivals('go', 'redis-server')
+    return measureMembers(plan, installed.has('go') ? await goServer() : null, installed.has('redis-server'), notes)
+  },
+
   async cluster(plan) {
     return hasNetwork() ? measureCluster(plan.quick) : null
   },
@@ -100,6 +107,7 @@ const PARTS: Readonly<Record<string, { page: string; names: readonly string[] }>
   'bench wait': { page: PARTS_PAGE, names: ['wait'] },
   'bench persistence': { page: PARTS_PAGE, names: ['persistence'] },
   'bench placement': { page: PARTS_PAGE, names: ['placement'] },
+  'bench members': { page: MAIN_PAGE, names: ['members'] },
   'bench cluster': { page: MAIN_PAGE, names: ['cluster', 'patience'] },
 }
 

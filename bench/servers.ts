@@ -18,6 +18,9 @@ const GO_BUILD_MS = 300_000
 /** Higher than any benchmark needs, so that no entries are evicted. */
 const MAX_MEMORY_MIB = 4096
 
+type Flags = Readonly<Record<string, string | number>>
+type MemberPorts = [http: number, resp: number, admin: number]
+
 /** `client` selects the measured protocol. The other protocol servers also listen. */
 /** `isPersistent`: with a data directory. */
 export function jackdaw(
@@ -28,33 +31,57 @@ export function jackdaw(
   return {
     name: isPersistent ? 'Jackdaw, on disk' : 'Jackdaw',
     async start() {
-      const [http, resp, admin] = (await freePorts(3)) as [number, number, number]
       const flags = {
-        name: 'jackdaw-0',
-        host: HOST,
-        'advertise-host': HOST,
-        'http-port': http,
-        'resp-port': resp,
-        'admin-port': admin,
-        'cluster-port': 0,
-        'text-port': 0,
-        'grpc-port': 0,
-        'gossip-port': 0,
-        'peer-port': 0,
         'max-memory-bytes': `${maxMemoryMib}MiB`,
-        'log-level': 'error',
         ...(isPersistent ? { 'data-dir': temporaryFolder('data') } : {}),
       }
-      return ServerProcess.start({
-        name: 'Jackdaw',
-        command: process.execPath,
-        args: [...NODE_FLAGS, MAIN, ...Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)],
-        port: client === 'resp' ? resp : http,
-        httpPort: http,
-        ready: () => answersOk(`http://${HOST}:${admin}/readyz`),
-      })
+      return startMember(client, (await freePorts(3)) as MemberPorts, flags)
     },
   }
+}
+
+/** The members of a cluster, all on the same core. Their `port` is that of RESP. */
+export async function jackdawMembers(count: number, flags: Flags): Promise<ServerProcess[]> {
+  const ports = await freePorts(4 * count)
+  const gossip = ports.splice(0, count)
+  const seeds = gossip.map((port, i) => `jackdaw-${i}=${HOST}:${port}`).join(',')
+  return Promise.all(
+    gossip.map((port, i) =>
+      startMember('resp', ports.splice(0, 3) as MemberPorts, {
+        name: `jackdaw-${i}`,
+        seeds,
+        'gossip-port': port,
+        'max-memory-bytes': `${MAX_MEMORY_MIB}MiB`,
+        ...flags,
+      }),
+    ),
+  )
+}
+
+function startMember(client: 'resp' | 'http', [http, resp, admin]: MemberPorts, given: Flags): Promise<ServerProcess> {
+  const flags = {
+    name: 'jackdaw-0',
+    host: HOST,
+    'advertise-host': HOST,
+    'http-port': http,
+    'resp-port': resp,
+    'admin-port': admin,
+    'cluster-port': 0,
+    'text-port': 0,
+    'grpc-port': 0,
+    'gossip-port': 0,
+    'peer-port': 0,
+    'log-level': 'error',
+    ...given,
+  }
+  return ServerProcess.start({
+    name: 'Jackdaw',
+    command: process.execPath,
+    args: [...NODE_FLAGS, MAIN, ...Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)],
+    port: client === 'resp' ? resp : http,
+    httpPort: http,
+    ready: () => answersOk(`http://${HOST}:${admin}/readyz`),
+  })
 }
 
 /** With a limit, Redis evicts like Jackdaw. */

@@ -14,6 +14,8 @@ export type Command = 'GET' | 'SET'
 
 export interface PipelinePlan {
   readonly address: string
+  /** Default: the port of `NetworkedMembers`. */
+  readonly port?: number
   readonly connections: number
   readonly depth: number
   readonly command: Command
@@ -26,7 +28,7 @@ const SILENCE_MS = 30_000
 
 /** Returns the requests per second. Rejects if a response is wrong or missing. */
 export async function runPipelines(plan: PipelinePlan): Promise<number> {
-  const { address, connections, depth, command, keys, value, requests } = plan
+  const { address, port = RESP_PORT, connections, depth, command, keys, value, requests } = plan
   const replyBytes = command === 'SET' ? '+OK\r\n'.length : `$${value.length}\r\n${value}\r\n`.length
   const batches: Buffer[] = []
   for (let at = 0; at + depth <= keys.length; at += depth)
@@ -39,7 +41,7 @@ export async function runPipelines(plan: PipelinePlan): Promise<number> {
     )
   const sockets = await Promise.all(
     Array.from({ length: connections }, async () => {
-      const socket = connect({ host: address, port: RESP_PORT, noDelay: true })
+      const socket = connect({ host: address, port, noDelay: true })
       await once(socket, 'connect')
       return socket
     }),
