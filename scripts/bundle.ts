@@ -4,7 +4,7 @@
  * src/lib/asset-path.ts). So the image needs no `node_modules`. The bundles are not minified, so
  * that stack traces are readable without a source map, which would need memory.
  */
-import { chmodSync, cpSync, rmSync } from 'node:fs'
+import { chmodSync, cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { build, type Plugin } from 'esbuild'
 
@@ -49,6 +49,10 @@ const { warnings } = await build({
   plugins: [bundlesBeside],
   logLevel: 'info',
 })
+// V8 keeps the source in memory, with two bytes for each character if a single one is not ASCII.
+// esbuild escapes such characters only outside comments and regular expressions.
+const escaped = (character: string): string => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
+writeFileSync(`${dist}/main.js`, readFileSync(`${dist}/main.js`, 'utf8').replace(/[\u0080-\uffff]/g, escaped))
 chmodSync(`${dist}/jackdaw-cli.js`, 0o755)
 cpSync(`${root}/proto`, `${dist}/proto`, { recursive: true })
 cpSync(`${root}/node_modules/@grpc/reflection/build/proto/grpc`, `${dist}/proto/grpc`, { recursive: true })
