@@ -1,9 +1,9 @@
 /**
- * Contiguous slots: divides the slots into ranges, each with a preference order of all names.
+ * Contiguous slots: divides the slots into ranges, one for each point on the hash ring.
  *
  * `hashring` supplies the points of each name (ketama: MD5, four points per digest). Each point
  * becomes a slot. Its name comes first for this slot and for those before it, down to the previous
- * point. The names of the next points follow in preference order.
+ * point. The names of the next points follow in preference order, which ring.ts collects.
  *
  * Hashed points give uneven shares. So the fullest name loses its last point, again and again,
  * until no name exceeds `MAX_SHARE`. A change of names therefore moves few slots between the
@@ -13,84 +13,147 @@ import HashRing from 'hashring'
 import { SLOT_COUNT } from '../model/slot.ts'
 import { DIGESTS_PER_NAME, MAX_SHARE } from './options.ts'
 
-interface Point {
-  /** Index into the names. */
-  readonly name: number
-  readonly slot: number
+export interface Ranges {
+  /** By point, clockwise: an index into the names. */
+  readonly nameOf: Uint16Array
+  /** By slot: the first point at or after it. */
+  readonly pointOf: Uint32Array
 }
 
-/**
- * Returns indexes into `names` in preference order, by slot. `names` must be sorted and not empty.
- * O(n^2) for n names.
- */
-export function contiguousOrders(names: readonly string[]): readonly (readonly number[])[] {
-  const points = balance(pointsOf(names), names.length)
-  const orders: (readonly number[])[] = new Array(SLOT_COUNT)
-  // The order after the last point, where the ring begins again.
-  let order = [...new Set(points.map(({ name }) => name))]
-  let slot = SLOT_COUNT - 1
-  for (const point of points.toReversed()) {
-    while (slot > point.slot) orders[slot--] = order
-    order = [point.name, ...order.filter((name) => name !== point.name)]
+/** A point is sorted as one number: its hash times this factor, plus the index of its name. */
+const NAME_FACTOR = 2 ** 16
+const MAX_CACHED_NAMES = 4096
+const hashesByName = new Map<string, readonly number[]>()
+
+/** `names` must be sorted and not empty. O(n log n) for n names. */
+export function contiguousRanges(names: readonly string[]): Ranges {
+  const points = new Points(names)
+  points.balance()
+  return points.ranges()
+}
+
+/** The hashes of a name do not depend on the other names. */
+function hashesOf(name: string): readonly number[] {
+  let hashes = hashesByName.get(name)
+  if (hashes === undefined) {
+    // hashring treats a trailing `:digits` as a port and removes the default one. A slash prevents
+    // this.
+    const server = `${name}/`
+    hashes = new HashRing({ [server]: { vnodes: DIGESTS_PER_NAME } }).points()[server] as number[]
+    if (hashesByName.size >= MAX_CACHED_NAMES) hashesByName.clear()
+    hashesByName.set(name, hashes)
   }
-  while (slot >= 0) orders[slot--] = order
-  return orders
+  return hashes
 }
 
-/**
- * hashring treats a trailing `:digits` as a port and removes the default one. A slash prevents
- * this.
- */
-function serverOf(name: string): string {
-  return `${name}/`
-}
+/** The points as a circular list, and the slots of each name. A removal recounts its neighbours. */
+class Points {
+  // By point.
+  readonly #name: Uint16Array
+  readonly #slot: Uint16Array
+  readonly #next: Uint32Array
+  readonly #previous: Uint32Array
+  /** The length of the range, and its second name, as they were last counted. */
+  readonly #length: Uint16Array
+  readonly #second: Uint16Array
+  // By name.
+  /** The remaining points in ascending order. */
+  readonly #pointsOf: number[][]
+  /** The number of slots for which the name comes first, and second. */
+  readonly #asFirst: Int32Array
+  readonly #asSecond: Int32Array
 
-function pointsOf(names: readonly string[]): Point[] {
-  const servers = Object.fromEntries(names.map((name) => [serverOf(name), { vnodes: DIGESTS_PER_NAME }]))
-  const values = new HashRing(servers).points()
-  return names
-    .flatMap((server, name) => (values[serverOf(server)] as number[]).map((value) => ({ name, value })))
-    .sort((a, b) => a.value - b.value)
-    .map(({ name, value }) => ({ name, slot: Math.floor((value / 2 ** 32) * SLOT_COUNT) }))
-}
-
-/** Removes points until no name has too many slots, or the fullest name has only one point. */
-function balance(points: Point[], names: number): readonly Point[] {
-  const most = (MAX_SHARE * SLOT_COUNT) / names
-  const left = new Array<number>(names).fill(points.length / names)
-  for (;;) {
-    const loads = loadsOf(points, names)
-    const load = Math.max(...loads)
-    const fullest = loads.indexOf(load)
-    if (load <= most || left[fullest] === 1) return points
-    points.splice(
-      points.findLastIndex(({ name }) => name === fullest),
-      1,
-    )
-    left[fullest] = (left[fullest] as number) - 1
+  constructor(names: readonly string[]) {
+    const hashes = names.map(hashesOf)
+    const count = hashes.reduce((sum, { length }) => sum + length, 0)
+    const sorted = new Float64Array(count)
+    let end = 0
+    for (const [name, own] of hashes.entries()) for (const hash of own) sorted[end++] = hash * NAME_FACTOR + name
+    sorted.sort()
+    this.#name = new Uint16Array(count)
+    this.#slot = new Uint16Array(count)
+    this.#next = new Uint32Array(count)
+    this.#previous = new Uint32Array(count)
+    this.#length = new Uint16Array(count)
+    this.#second = new Uint16Array(count)
+    this.#pointsOf = names.map(() => [])
+    this.#asFirst = new Int32Array(names.length)
+    this.#asSecond = new Int32Array(names.length)
+    for (let point = 0; point < count; point++) {
+      const hash = Math.floor((sorted[point] as number) / NAME_FACTOR)
+      const name = (sorted[point] as number) - hash * NAME_FACTOR
+      this.#name[point] = name
+      this.#slot[point] = Math.floor((hash / 2 ** 32) * SLOT_COUNT)
+      this.#next[point] = (point + 1) % count
+      this.#previous[point] = (point + count - 1) % count
+      this.#pointsOf[name]?.push(point)
+    }
+    for (let point = 0; point < count; point++) this.#recount(point)
   }
-}
 
-/**
- * By name: the number of slots for which it comes first, or half the number of those for which it
- * is one of the first two, whichever is larger.
- */
-function loadsOf(points: readonly Point[], names: number): number[] {
-  const first = new Array<number>(names).fill(0)
-  const copies = new Array<number>(names).fill(0)
-  let next = (points[0] as Point).name
-  let second = points.find(({ name }) => name !== next)?.name ?? next
-  let end = (points.at(-1) as Point).slot
-  for (let i = points.length - 1; i >= 0; i--) {
-    const { name } = points[i] as Point
-    if (name !== next) second = next
-    next = name
-    const before = i === 0 ? (points.at(-1) as Point).slot - SLOT_COUNT : (points[i - 1] as Point).slot
-    const slots = end - before
-    end = before
-    first[name] = (first[name] as number) + slots
-    copies[name] = (copies[name] as number) + slots / 2
-    copies[second] = (copies[second] as number) + slots / 2
+  /** Removes points until no name has too many slots, or the fullest name has only one point. */
+  balance(): void {
+    const names = this.#pointsOf.length
+    const most = (MAX_SHARE * SLOT_COUNT) / names
+    for (;;) {
+      let fullest = 0
+      for (let name = 1; name < names; name++) if (this.#load(name) > this.#load(fullest)) fullest = name
+      const points = this.#pointsOf[fullest] as number[]
+      if (this.#load(fullest) <= most || points.length === 1) return
+      this.#remove(points.pop() as number)
+    }
   }
-  return first.map((slots, name) => Math.max(slots, copies[name] as number))
+
+  ranges(): Ranges {
+    const nameOf = new Uint16Array(this.#pointsOf.reduce((sum, { length }) => sum + length, 0))
+    // The slots after the last point belong to the first one.
+    const pointOf = new Uint32Array(SLOT_COUNT)
+    let point = Math.min(...this.#pointsOf.map(([first]) => first as number))
+    let slot = 0
+    for (let i = 0; i < nameOf.length; i++, point = this.#next[point] as number) {
+      nameOf[i] = this.#name[point] as number
+      while (slot <= (this.#slot[point] as number)) pointOf[slot++] = i
+    }
+    return { nameOf, pointOf }
+  }
+
+  /**
+   * The number of slots for which the name comes first, or half the number of those for which it is
+   * one of the first two, whichever is larger.
+   */
+  #load(name: number): number {
+    const first = this.#asFirst[name] as number
+    return Math.max(first, (first + (this.#asSecond[name] as number)) / 2)
+  }
+
+  #remove(point: number): void {
+    const previous = this.#previous[point] as number
+    const next = this.#next[point] as number
+    this.#count(point, -1)
+    this.#next[previous] = next
+    this.#previous[next] = previous
+    this.#recount(next)
+    // Neighbours with the same name have the same second name.
+    for (let other = previous; this.#name[other] === this.#name[previous]; other = this.#previous[other] as number)
+      this.#recount(other)
+  }
+
+  #recount(point: number): void {
+    this.#count(point, -1)
+    const previous = this.#previous[point] as number
+    const wrapped = previous >= point ? SLOT_COUNT : 0
+    this.#length[point] = (this.#slot[point] as number) - (this.#slot[previous] as number) + wrapped
+    let other = this.#next[point] as number
+    while (other !== point && this.#name[other] === this.#name[point]) other = this.#next[other] as number
+    this.#second[point] = this.#name[other] as number
+    this.#count(point, 1)
+  }
+
+  #count(point: number, sign: 1 | -1): void {
+    const slots = sign * (this.#length[point] as number)
+    const first = this.#name[point] as number
+    const second = this.#second[point] as number
+    this.#asFirst[first] = (this.#asFirst[first] as number) + slots
+    this.#asSecond[second] = (this.#asSecond[second] as number) + slots
+  }
 }

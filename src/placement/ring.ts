@@ -1,47 +1,34 @@
 /**
  * The hash ring: the preference order of all members for each slot.
  *
- * The order is computed once when the set of names changes (contiguous-slots.ts). Reads use a
- * table. Names are sorted first, and the list is never empty.
+ * The order of a slot is that of the names on the points after it (contiguous-slots.ts). Nothing is
+ * computed before it is read: members that start together see many sets of names and use few. Most
+ * callers read only the first names of a slot, so only those are kept.
  *
  * Equal names and zones give an equal ring on every member. With zones, the order is spread over
  * them (zone-order.ts).
  */
-import { SLOT_COUNT } from '../model/slot.ts'
-import { contiguousOrders } from './contiguous-slots.ts'
-import { numberZones, spreadOverZones, type ZoneNumbers } from './zone-order.ts'
+import { contiguousRanges, type Ranges } from './contiguous-slots.ts'
+import { numberZones, type ZoneNumbers, ZoneRanks } from './zone-order.ts'
 
 /** Number of rings to cache. A member that returns needs the old ring again. */
 const MAX_CACHED_RINGS = 64
+/** Number of names that are kept for each range of slots. */
+const KEPT_RANKS = 4
 const remembered = new Map<string, Ring>()
 
 export class Ring {
   /** Sorted. */
   readonly names: readonly string[]
-  /** One row per slot: indexes into `names` in preference order. */
-  readonly #order: Uint16Array
-  /** By slot: the number of its preference order. */
-  readonly #pattern = new Uint16Array(SLOT_COUNT)
+  readonly #zones: ZoneNumbers
+  #computed: Orders | null = null
 
   private constructor(names: readonly string[], zones: ZoneNumbers) {
     this.names = names
-    const count = names.length
-    this.#order = new Uint16Array(SLOT_COUNT * count)
-    if (count === 0) return
-    for (const [slot, order] of contiguousOrders(names).entries()) {
-      if (zones === null) this.#order.set(order, slot * count)
-      else spreadOverZones(order, zones, this.#order, slot * count)
-    }
-    const patterns = new Map<string, number>()
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const row = this.#order.subarray(slot * count, (slot + 1) * count).join()
-      const pattern = patterns.get(row) ?? patterns.size
-      patterns.set(row, pattern)
-      this.#pattern[slot] = pattern
-    }
+    this.#zones = zones
   }
 
-  /** Takes about 40 ms for a new ring. `zoneOf` returns an empty string for an unknown zone. */
+  /** `zoneOf` returns an empty string for an unknown zone. */
   static of(names: Iterable<string>, zoneOf: (name: string) => string = () => ''): Ring {
     const sorted = [...new Set(names)].sort()
     const zones = numberZones(sorted, zoneOf)
@@ -60,21 +47,89 @@ export class Ring {
    * `names.length`.
    */
   at(slot: number, rank: number): string {
-    return this.names[this.#order[slot * this.names.length + rank] as number] as string
+    return this.names[this.#orders.at(slot, rank)] as string
   }
 
   /**
-   * The number of the slot's preference order. Slots with the same number have the same order.
-   * Three names have 6 orders, five about 100, and with ten names almost every slot has its own.
+   * The number of the slot's range. Slots with the same number have the same order. There are at
+   * most 100 ranges for each name.
    */
   pattern(slot: number): number {
-    return this.#pattern[slot] as number
+    return this.names.length === 0 ? 0 : (this.#orders.ranges.pointOf[slot] as number)
   }
 
-  /** The rank of a name in the slot's order, or `names.length` if it is not on the ring. */
-  rank(slot: number, name: string): number {
-    const count = this.names.length
-    for (let rank = 0; rank < count; rank++) if (this.at(slot, rank) === name) return rank
-    return count
+  /**
+   * The rank of a name in the slot's order, or `names.length` if it is not on the ring. Looks only
+   * at the ranks below `limit`, and returns `limit` if the name has none of them.
+   */
+  rank(slot: number, name: string, limit: number = this.names.length): number {
+    for (let rank = 0; rank < limit; rank++) if (this.at(slot, rank) === name) return rank
+    return limit
+  }
+
+  /** Whether `name` comes before `other`. Names that are not on the ring come last, sorted. */
+  precedes(slot: number, name: string, other: string): boolean {
+    for (let rank = 0; rank < this.names.length; rank++) {
+      const found = this.at(slot, rank)
+      if (found === name || found === other) return found !== other
+    }
+    return name < other
+  }
+
+  get #orders(): Orders {
+    this.#computed ??= new Orders(this.names, this.#zones)
+    return this.#computed
+  }
+}
+
+/** The preference orders as indexes into the names. */
+class Orders {
+  readonly ranges: Ranges
+  readonly #zoneRanks: ZoneRanks | null
+  /** By point and rank, -1 until it is read. */
+  readonly #kept: Int16Array
+  /** The point that was read last, and its order as far as it is known. Other ranks are -1. */
+  #start = -1
+  readonly #order: Int16Array
+  /** The next point to look at, and the names of the points since `#start`. */
+  #point = 0
+  #seenCount = 0
+  readonly #isSeen: Uint8Array
+
+  constructor(names: readonly string[], zones: ZoneNumbers) {
+    this.ranges = contiguousRanges(names)
+    this.#zoneRanks = zones === null ? null : new ZoneRanks(zones)
+    this.#kept = new Int16Array(this.ranges.nameOf.length * KEPT_RANKS).fill(-1)
+    this.#order = new Int16Array(names.length)
+    this.#isSeen = new Uint8Array(names.length)
+  }
+
+  at(slot: number, rank: number): number {
+    const start = this.ranges.pointOf[slot] as number
+    if (rank >= KEPT_RANKS) return this.#walk(start, rank)
+    const index = start * KEPT_RANKS + rank
+    if (this.#kept[index] === -1) this.#kept[index] = this.#walk(start, rank)
+    return this.#kept[index] as number
+  }
+
+  /** Follows the points from `start` until the name at `rank` is known. Continues the last walk. */
+  #walk(start: number, rank: number): number {
+    if (start !== this.#start) {
+      this.#start = start
+      this.#point = start
+      this.#seenCount = 0
+      this.#order.fill(-1)
+      this.#isSeen.fill(0)
+      this.#zoneRanks?.reset()
+    }
+    const { nameOf } = this.ranges
+    while (this.#order[rank] === -1) {
+      const name = nameOf[this.#point] as number
+      this.#point = (this.#point + 1) % nameOf.length
+      if (this.#isSeen[name] === 1) continue
+      this.#isSeen[name] = 1
+      this.#order[this.#zoneRanks?.next(name) ?? this.#seenCount++] = name
+    }
+    return this.#order[rank] as number
   }
 }

@@ -108,7 +108,7 @@ export class ClusterView {
   }
 
   isAssigned(slot: number, name: string): boolean {
-    return this.ring.rank(slot, name) < this.copyCount
+    return this.ring.rank(slot, name, this.copyCount) < this.copyCount
   }
 
   /**

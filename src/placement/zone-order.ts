@@ -34,36 +34,42 @@ export function numberZones(names: readonly string[], zoneOf: (name: string) => 
   return next <= 1 || next === names.length ? null : all
 }
 
-/**
- * Writes the order of one slot to `target` at `start`. `order` has indexes into `zones` in
- * preference order. O(n).
- */
-export function spreadOverZones(
-  order: readonly number[],
-  zones: readonly number[],
-  target: Uint16Array,
-  start: number,
-): void {
-  /** `seen` counts the names of each zone. */
-  const seen = new Map<number, number>()
-  const rounds: number[] = []
-  const roundOf = order.map((index) => {
-    const zone = zones[index] as number
-    const round = seen.get(zone) ?? 0
-    seen.set(zone, round + 1)
-    rounds[round] = (rounds[round] ?? 0) + 1
+/** Gives the names of one slot their ranks, one name at a time, so that a caller can stop early. */
+export class ZoneRanks {
+  readonly #zones: readonly number[]
+  /** Round r has the names with r names of their own zone before them. By round: its first rank. */
+  readonly #firstRanks: number[] = [0]
+  /** By round: its next free rank. */
+  readonly #nextRanks: number[] = []
+  /** By zone: the number of its names so far. */
+  readonly #seen: Uint16Array
+
+  constructor(zones: readonly number[]) {
+    this.#zones = zones
+    this.#seen = new Uint16Array(Math.max(...zones) + 1)
+    const rounds = zones.map((_, name) => this.#roundOf(name))
+    for (let round = 1; rounds.includes(round); round++)
+      this.#firstRanks.push(rounds.filter((other) => other < round).length)
+  }
+
+  /** Begins with the next slot. */
+  reset(): void {
+    this.#seen.fill(0)
+    this.#nextRanks.length = 0
+  }
+
+  /** The rank of the next name on the ring. `name` is an index into the zones. O(1). */
+  next(name: number): number {
+    const round = this.#roundOf(name)
+    const rank = this.#nextRanks[round] ?? (this.#firstRanks[round] as number)
+    this.#nextRanks[round] = rank + 1
+    return rank
+  }
+
+  #roundOf(name: number): number {
+    const zone = this.#zones[name] as number
+    const round = this.#seen[zone] as number
+    this.#seen[zone] = round + 1
     return round
-  })
-  let end = start
-  const next = rounds.map((count) => {
-    const begin = end
-    end += count
-    return begin
-  })
-  for (const [i, index] of order.entries()) {
-    const round = roundOf[i] as number
-    const place = next[round] as number
-    target[place] = index
-    next[round] = place + 1
   }
 }

@@ -66,7 +66,7 @@ export class ReplicationInfo {
       // Temporary replicas.
       if (own)
         for (const { peer } of this.#replicas.of(slot))
-          if (view.ring.rank(slot, peer.name) >= view.copyCount) add(peer.name)
+          if (!view.isAssigned(slot, peer.name)) add(peer.name)
       return copies
     }
   }

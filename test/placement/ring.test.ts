@@ -1,4 +1,5 @@
 /** The ring: the same result for the same names, even shares, and minimal movement. */
+import { createHash } from 'node:crypto'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SeededRandom, shuffle } from '../../src/lib/random.ts'
@@ -131,7 +132,7 @@ test('rank is the inverse of at, and the number of names for an unknown one', ()
   }
 })
 
-test('slots have the same pattern exactly if they have the same order', () => {
+test('slots with the same pattern have the same order', () => {
   for (const count of [1, 3, 5]) {
     const ring = Ring.of(names(count))
     const patterns = new Map<number, string>()
@@ -140,10 +141,32 @@ test('slots have the same pattern exactly if they have the same order', () => {
       assert.is(patterns.get(ring.pattern(slot)) ?? of, of)
       patterns.set(ring.pattern(slot), of)
     }
-    assert.is(new Set(patterns.values()).size, patterns.size)
-    assert.is(Math.max(...patterns.keys()), patterns.size - 1)
+    assert.ok(patterns.size <= 100 * count)
   }
 })
+
+test('precedes follows the order, and puts unknown names last', () => {
+  const ring = Ring.of(names(7))
+  for (let slot = 0; slot < SLOT_COUNT; slot += 1001) {
+    const all = [...order(ring, slot), 'a', 'z']
+    for (const [i, one] of all.entries())
+      for (const [j, other] of all.entries()) assert.is(ring.precedes(slot, one, other), i < j)
+  }
+})
+
+// Members of different releases must agree, so other digests need a new feature level.
+for (const [count, zones, digest] of [
+  [3, 1, '4c5c7eeb348410b5'],
+  [12, 3, 'fa332a26e0931d82'],
+  [100, 1, '1dfec24fa59de223'],
+] as const) {
+  test(`the orders of ${count} names in ${zones} zones never change`, () => {
+    const ring = Ring.of(names(count), (each) => `zone-${names(count).indexOf(each) % zones}`)
+    const hash = createHash('sha256')
+    for (const slot of SLOTS) hash.update(order(ring, slot).join())
+    assert.is(hash.digest('hex').slice(0, 16), digest)
+  })
+}
 
 test('names that look like ports or paths are kept', () => {
   const odd = ['a', 'a:11211', 'a:8080', 'a/b', 'a/', 'ä', 'constructor']

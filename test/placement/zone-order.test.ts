@@ -9,7 +9,7 @@ import { SeededRandom, shuffle } from '../../src/lib/random.ts'
 import { SLOT_COUNT } from '../../src/model/slot.ts'
 import { Ring } from '../../src/placement/ring.ts'
 import { ClusterView } from '../../src/placement/view.ts'
-import { numberZones, spreadOverZones } from '../../src/placement/zone-order.ts'
+import { numberZones, ZoneRanks } from '../../src/placement/zone-order.ts'
 
 const test = suite('zones')
 
@@ -33,10 +33,11 @@ function spread(plain: readonly string[], zones: Zones): Spread {
   const names = [...plain].sort()
   const numbers = numberZones(names, (name) => zones[name] ?? '')
   if (numbers === null) return { plain, zones, order: plain }
-  const target = new Uint16Array(names.length)
-  const indexes = plain.map((name) => names.indexOf(name))
-  spreadOverZones(indexes, numbers, target, 0)
-  return { plain, zones, order: [...target].map((index) => names[index] as string) }
+  const ranks = new ZoneRanks(numbers)
+  const order: string[] = []
+  ranks.reset()
+  for (const name of plain) order[ranks.next(names.indexOf(name))] = name
+  return { plain, zones, order }
 }
 
 /** Any order of up to eight members in any zones. An empty string is a member without a zone. */
@@ -193,9 +194,12 @@ test('an absent member is replaced by one of another zone if possible', () => {
 test('an order is spread by the number of earlier members of the same zone', () => {
   const names = ['p', 'q', 'r', 's', 't', 'u']
   const zones = numberZones(names, (name) => ({ p: 'a', q: 'a', r: 'a', s: 'b', t: 'b' })[name] ?? '') as number[]
-  const target = new Uint16Array(8)
-  spreadOverZones([0, 1, 2, 3, 4, 5], zones, target, 1)
-  assert.equal([...target], [0, 0, 3, 5, 1, 4, 2, 0])
+  const ranks = new ZoneRanks(zones)
+  ranks.reset()
+  assert.equal(
+    names.map((_, name) => ranks.next(name)),
+    [0, 3, 5, 1, 4, 2],
+  )
 })
 
 test.run()
