@@ -31,16 +31,19 @@ export function sameTerm(a: Term | null, b: Term | null): boolean {
 }
 
 /**
- * Recently decoded terms. Thousands of slots share a term, and equal objects are compared faster.
+ * Recently decoded terms by their time, oldest first. Thousands of slots share a term, and equal
+ * objects are compared faster. A large cluster has thousands of terms.
  */
-const MAX_RECENT_TERMS = 64
-const recent: Term[] = []
-let oldest = 0
+const MAX_RECENT_TIMES = 4096
+const MAX_TERMS_OF_A_TIME = 64
+const recent = new Map<number, Term[]>()
 
 function remember(term: Term): void {
-  if (recent.includes(term)) return
-  recent[oldest] = term
-  oldest = (oldest + 1) % MAX_RECENT_TERMS
+  const terms = recent.get(term.ms)
+  if (terms === undefined) {
+    if (recent.size >= MAX_RECENT_TIMES) recent.delete(recent.keys().next().value as number)
+    recent.set(term.ms, [term])
+  } else if (!terms.includes(term) && terms.push(term) > MAX_TERMS_OF_A_TIME) terms.shift()
 }
 
 export function encodeTerm(writer: ByteWriter, term: Term): void {
@@ -64,7 +67,7 @@ export function decodeTerm(reader: ByteReader): Term {
   const name = reader.text()
   const term: Term = name === '' ? own : { ...own, from: { name, generation: reader.u48() } }
   // Two members that transfer slots in the same millisecond can create equal terms.
-  const known = recent.find((other) => other.ms === ms && sameTerm(other, term) && other.from?.name === term.from?.name)
+  const known = recent.get(ms)?.find((other) => sameTerm(other, term) && other.from?.name === term.from?.name)
   if (known !== undefined) return known
   remember(term)
   return term
