@@ -64,9 +64,7 @@ export class ReplicationInfo {
       }
       for (let rank = 0; rank < view.copyCount; rank++) add(view.ring.at(slot, rank))
       // Temporary replicas.
-      if (own)
-        for (const { peer } of this.#replicas.of(slot))
-          if (!view.isAssigned(slot, peer.name)) add(peer.name)
+      if (own) for (const { peer } of this.#replicas.of(slot)) if (!view.isAssigned(slot, peer.name)) add(peer.name)
       return copies
     }
   }

@@ -8,7 +8,7 @@ import { decodeRule, encodeRule, type InvalidationRule } from '../../model/inval
 import { SLOT_COUNT } from '../../model/slot.ts'
 import { SlotSet } from '../../model/slot-set.ts'
 import { decodeStamp, encodeStamp } from '../../model/stamp-codec.ts'
-import type { Stamp } from '../../model/version.ts'
+import { compareStamps, type Stamp } from '../../model/version.ts'
 import { decodeTerm, encodeTerm, type Term } from '../../placement/index.ts'
 import { decodePurgeWatermarks, encodePurgeWatermarks } from './watermark-table.ts'
 
@@ -109,16 +109,30 @@ export interface SlotStatus {
   readonly watermark: Stamp
 }
 
+interface StatusGroup {
+  readonly status: SlotStatus
+  readonly slots: SlotSet
+}
+
 export function encodeSlotStatus(slots: SlotSet, statusOf: (slot: number) => SlotStatus): Buffer {
-  const groups = new Map<string, { status: SlotStatus; slots: SlotSet }>()
+  const groups = new Map<string, StatusGroup>()
+  // Most slots of a term have the same status, and then need no id.
+  const lastGroups = new Map<Term | null, StatusGroup>()
+  let group: StatusGroup | undefined
   for (const slot of slots) {
     const status = statusOf(slot)
     const { term, copy, position, watermark } = status
-    const id = `${copy} ${position.ms} ${position.counter} ${watermark.ms} ${watermark.counter} ${term === null ? '' : `${term.ms} ${term.counter} ${term.name} ${term.generation} ${term.hasQuorum} ${term.from?.name}`}`
-    let group = groups.get(id)
-    if (group === undefined) {
-      group = { status, slots: new SlotSet() }
+    if (group?.status.term !== term) group = lastGroups.get(term)
+    if (
+      group?.status.copy !== copy ||
+      compareStamps(group.status.position, position) !== 0 ||
+      compareStamps(group.status.watermark, watermark) !== 0
+    ) {
+      const owner = term && [term.ms, term.counter, term.name, term.generation, term.hasQuorum, term.from?.name]
+      const id = `${copy} ${position.ms} ${position.counter} ${watermark.ms} ${watermark.counter} ${owner}`
+      group = groups.get(id) ?? { status, slots: new SlotSet() }
       groups.set(id, group)
+      lastGroups.set(term, group)
     }
     group.slots.add(slot)
   }
@@ -132,17 +146,36 @@ export function encodeSlotStatus(slots: SlotSet, statusOf: (slot: number) => Slo
   return writer.toBuffer()
 }
 
-/** By slot. Slots that are not in the response are absent. */
-export function decodeSlotStatus(body: Buffer): Map<number, SlotStatus> {
+/** A response. A failover holds one of each member, so it has no object for each slot. */
+export class SlotStatuses {
+  /** The different statuses. */
+  readonly all: SlotStatus[] = []
+  /** By slot: an index into `all` plus one, or 0. */
+  readonly #numbers = new Uint16Array(SLOT_COUNT)
+
+  add(status: SlotStatus, slots: SlotSet): void {
+    const number = this.all.push(status)
+    if (slots.size === SLOT_COUNT) this.#numbers.fill(number)
+    else for (const slot of slots) this.#numbers[slot] = number
+  }
+
+  /** `undefined` if the slot is not in the response. */
+  get(slot: number): SlotStatus | undefined {
+    const number = this.#numbers[slot] as number
+    return number === 0 ? undefined : this.all[number - 1]
+  }
+}
+
+export function decodeSlotStatus(body: Buffer): SlotStatuses {
   const reader = new ByteReader(body)
-  const statuses = new Map<number, SlotStatus>()
+  const statuses = new SlotStatuses()
   const count = Math.min(reader.u16(), SLOT_COUNT)
   for (let i = 0; i < count; i++) {
     const copy = reader.u8()
     const position = decodeStamp(reader)
     const watermark = decodeStamp(reader)
     const term = reader.u8() === 1 ? decodeTerm(reader) : null
-    for (const slot of SlotSet.decode(reader)) statuses.set(slot, { term, copy, position, watermark })
+    statuses.add({ term, copy, position, watermark }, SlotSet.decode(reader))
   }
   return statuses
 }

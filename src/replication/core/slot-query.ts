@@ -2,7 +2,7 @@
 
 import { CallKind } from '../../model/call-kind.ts'
 import type { SlotSet } from '../../model/slot-set.ts'
-import { decodeSlotStatus, encodeSlotSet, type SlotStatus } from './messages.ts'
+import { decodeSlotStatus, encodeSlotSet, type SlotStatuses } from './messages.ts'
 import type { PeerCalls } from './peers.ts'
 
 /** Calls `done` once, with `null` if there is no response within `timeoutMs`. */
@@ -11,7 +11,7 @@ export function querySlotStatus(
   name: string,
   slots: SlotSet,
   timeoutMs: number,
-  done: (statuses: ReadonlyMap<number, SlotStatus> | null) => void,
+  done: (statuses: SlotStatuses | null) => void,
 ): void {
   calls.call(name, CallKind.SlotStatus, encodeSlotSet(slots), timeoutMs, (failure, body) => {
     done(failure === null && body !== null ? decodeSlotStatus(body) : null)

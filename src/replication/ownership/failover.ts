@@ -28,7 +28,7 @@ import { SlotSet } from '../../model/slot-set.ts'
 import { compareStamps, type Stamp, ZERO_STAMP } from '../../model/version.ts'
 import { compareTerms, sameTerm, type Term } from '../../placement/index.ts'
 import type { Context } from '../core/context.ts'
-import { CopyState, encodeSlotStatus, encodeTerms, type SlotStatus } from '../core/messages.ts'
+import { CopyState, encodeSlotStatus, encodeTerms, type SlotStatus, type SlotStatuses } from '../core/messages.ts'
 import { sameProcess } from '../core/peers.ts'
 import { querySlotStatus } from '../core/slot-query.ts'
 import { addToGroup, Role } from '../core/slot-table.ts'
@@ -59,7 +59,9 @@ interface Round {
   readonly slots: SlotSet
   readonly startedMs: number
   readonly waiting: Set<string>
-  readonly responses: Map<string, ReadonlyMap<number, SlotStatus>>
+  readonly responses: Map<string, SlotStatuses>
+  /** By slot: the members that have responded with a copy. Filled when the round ends. */
+  readonly holders: Map<number, string[]>
   /** A live member did not respond. */
   silent: boolean
 }
@@ -135,13 +137,9 @@ export class Failover {
    * Asks all live members about `slots`. Calls `done` with their responses and the number of
    * missing responses when all have responded or failed, or after `timeoutMs`.
    */
-  query(
-    slots: SlotSet,
-    timeoutMs: number,
-    done: (responses: readonly ReadonlyMap<number, SlotStatus>[], missing: number) => void,
-  ): void {
+  query(slots: SlotSet, timeoutMs: number, done: (responses: readonly SlotStatuses[], missing: number) => void): void {
     const { relayedCalls, self, view } = this.#context
-    const responses: ReadonlyMap<number, SlotStatus>[] = []
+    const responses: SlotStatuses[] = []
     const names = [...view().present()].map((member) => member.name).filter((name) => name !== self().name)
     let open = names.length
     const finish = (): void => {
@@ -209,6 +207,7 @@ export class Failover {
       startedMs: nowMs,
       waiting: new Set(),
       responses: new Map(),
+      holders: new Map(),
       silent: false,
     }
     this.#advance(this.#round, nowMs)
@@ -251,21 +250,10 @@ export class Failover {
   #decide(round: Round, nowMs: number): void {
     // Connections may have broken during the round.
     if (!this.#context.mayStartFailover()) return
-    const { calls, table, view, logger, watermarks } = this.#context
+    const { table, view, logger } = this.#context
     const present = view()
-    for (const [name, response] of round.responses) {
-      const replaced = new Map<Term, SlotSet>()
-      for (const [slot, status] of response) {
-        watermarks.raise(slot, status.watermark)
-        if (status.term === null) continue
-        table.adopt(slot, status.term)
-        const known = table.term(slot)
-        if (status.copy === CopyState.Primary && known !== null && compareTerms(known, status.term) > 0)
-          addToGroup(replaced, known, slot)
-      }
-      // The member does not know that it was deposed, and the member that deposed it is gone.
-      if (replaced.size > 0) calls.tell(name, CallKind.Terms, encodeTerms(new ByteWriter(64), replaced).toBuffer())
-    }
+    const asked = Uint16Array.from(round.slots)
+    for (const [name, response] of round.responses) this.#learn(round, asked, name, response)
     this.#findUnowned(nowMs)
     const quorum = present.quorum()
     const unknownMembers = this.#context.members.unknown()
@@ -291,6 +279,31 @@ export class Failover {
     for (const slots of this.#byCheckpoint(minoritySlots)) this.#takeOver(round, slots, false)
   }
 
+  /** Takes the terms and watermarks of a response, and notes its copies. */
+  #learn(round: Round, asked: Uint16Array, name: string, response: SlotStatuses): void {
+    const { calls, table, watermarks } = this.#context
+    // The response of every member of a new cluster.
+    if (
+      response.all.every(({ term, copy, watermark }) => term === null && copy === CopyState.None && watermark.ms === 0)
+    )
+      return
+    const replaced = new Map<Term, SlotSet>()
+    for (let i = 0; i < asked.length; i++) {
+      const slot = asked[i] as number
+      const status = response.get(slot)
+      if (status === undefined) continue
+      if (status.copy !== CopyState.None) round.holders.set(slot, [...(round.holders.get(slot) ?? []), name])
+      if (status.watermark.ms > 0) watermarks.raise(slot, status.watermark)
+      if (status.term === null || status.term === table.term(slot)) continue
+      table.adopt(slot, status.term)
+      const known = table.term(slot)
+      if (status.copy === CopyState.Primary && known !== null && compareTerms(known, status.term) > 0)
+        addToGroup(replaced, known, slot)
+    }
+    // The member does not know that it was deposed, and the member that deposed it is gone.
+    if (replaced.size > 0) calls.tell(name, CallKind.Terms, encodeTerms(new ByteWriter(64), replaced).toBuffer())
+  }
+
   /** One fetch has one stamp, and a restored copy must not fetch entries below its checkpoint. */
   #byCheckpoint(slots: SlotSet): Iterable<SlotSet> {
     const groups = new Map<number, SlotSet>()
@@ -312,13 +325,29 @@ export class Failover {
     const own = this.#status(slot)
     let best = { name: self, status: own }
     let better = 0
-    for (const [name, response] of round.responses) {
-      const status = response.get(slot)
+    for (const name of this.#rivals(round, slot, Math.floor(yieldedMs / TURN_MS) + 1)) {
+      const status = round.responses.get(name)?.get(slot)
       if (status === undefined) continue
       if (this.#isBetter(slot, name, status, self, own)) better++
       if (this.#isBetter(slot, name, status, best.name, best.status)) best = { name, status }
     }
     return better > 0 && !this.#isOurs(best.status.term) && yieldedMs < TURN_MS * better
+  }
+
+  /**
+   * Members that include the `count` best candidates. Among those without a copy, only availability
+   * and the preference order decide, so the first ones are enough.
+   */
+  #rivals(round: Round, slot: number, count: number): Iterable<string> {
+    const view = this.#context.view()
+    const holders = round.holders.get(slot) ?? []
+    const rivals = [...holders]
+    for (let rank = 0; rank < view.ring.names.length && rivals.length < count; rank++) {
+      const name = view.ring.at(slot, rank)
+      if (view.isAvailable(name) && !holders.includes(name) && round.responses.get(name)?.get(slot) !== undefined)
+        rivals.push(name)
+    }
+    return rivals.length < count ? round.responses.keys() : rivals
   }
 
   #isBetter(slot: number, name: string, status: SlotStatus, bestName: string, best: SlotStatus): boolean {
@@ -331,8 +360,7 @@ export class Failover {
     const view = this.#context.view()
     const available = view.isAvailable(name)
     if (available !== view.isAvailable(bestName)) return available
-    const order = view.ring.rank(slot, name) - view.ring.rank(slot, bestName)
-    return order !== 0 ? order < 0 : name < bestName
+    return view.ring.precedes(slot, name, bestName)
   }
 
   #takeOver(round: Round, slots: SlotSet, hasQuorum: boolean): void {
@@ -343,9 +371,8 @@ export class Failover {
       const mine = this.#status(slot)
       const isInSync = rankOf(mine, table.term(slot)) >= CopyState.InSync
       let anyInSync = isInSync || table.wasInSync(slot)
-      for (const [name, response] of round.responses) {
-        const theirs = response.get(slot)
-        if (theirs === undefined || theirs.copy === CopyState.None) continue
+      for (const name of round.holders.get(slot) ?? []) {
+        const theirs = round.responses.get(name)?.get(slot) as SlotStatus
         anyInSync ||= rankOf(theirs, table.term(slot)) >= CopyState.Silent
         if (isInSync && compareStamps(theirs.position, mine.position) <= 0) continue
         const since = isInSync || table.restored.has(slot) ? mine.position : ZERO_STAMP

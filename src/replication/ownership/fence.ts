@@ -108,7 +108,10 @@ export class Fence {
     const { clock, table } = this.#context
     this.#failover.query(slots, untilMs - clock.now(), (responses, missing) => {
       for (const response of responses) {
-        for (const [slot, { term }] of response) if (term !== null) table.adopt(slot, term)
+        for (const slot of slots) {
+          const term = response.get(slot)?.term ?? null
+          if (term !== null) table.adopt(slot, term)
+        }
       }
       if (this.#untilMs !== untilMs) return
       if (missing > 0) {

@@ -115,7 +115,7 @@ export class CopyMerge {
       const arrived = new SlotSet()
       const refused = new SlotSet()
       let open = current.size
-      for (const [slot, { watermark }] of statuses) this.#context.watermarks.raise(slot, watermark)
+      for (const slot of sent) this.#context.watermarks.raise(slot, statuses.get(slot)?.watermark ?? ZERO_STAMP)
       for (const slot of current) {
         watermarks.discardBelowWatermark(slot)
         const done = (isDelivered: boolean, isRefused: boolean): void => {
@@ -136,9 +136,10 @@ export class CopyMerge {
   #confirm(slots: SlotSet, owner: PeerIdentity): void {
     const { calls, table } = this.#context
     querySlotStatus(calls, owner.name, slots, CALL_TIMEOUT_MS, (statuses) => {
-      for (const [slot, { copy, term }] of statuses ?? []) {
+      for (const slot of slots) {
+        const status = statuses?.get(slot)
         const known = table.term(slot)
-        if (copy === CopyState.Primary && sameProcess(term, owner) && sameProcess(known, owner))
+        if (status?.copy === CopyState.Primary && sameProcess(status.term, owner) && sameProcess(known, owner))
           table.markMerged(slot, owner)
       }
     })

@@ -19,6 +19,7 @@ import {
   encodeTable,
   encodeTerms,
   type SlotStatus,
+  type SlotStatuses,
 } from '../../../src/replication/core/messages.ts'
 import { term } from '../fakes.ts'
 
@@ -123,6 +124,9 @@ test('two equal terms that are different objects keep all their slots', () => {
   )
 })
 
+const countOf = (response: SlotStatuses): number =>
+  [...SlotSet.all()].filter((slot) => response.get(slot) !== undefined).length
+
 test('slot statuses survive a round trip, however they are grouped', () => {
   // Few distinct statuses over many slots, as in a real cluster.
   const kinds = fc.array(statuses, { minLength: 1, maxLength: 4 })
@@ -130,7 +134,7 @@ test('slot statuses survive a round trip, however they are grouped', () => {
     fc.property(slotSets, kinds, (slots, few) => {
       const of = (slot: number): SlotStatus => few[slot % few.length] as SlotStatus
       const back = decodeSlotStatus(encodeSlotStatus(slots, of))
-      assert.is(back.size, slots.size)
+      assert.is(countOf(back), slots.size)
       for (const slot of slots) assert.equal(back.get(slot), of(slot))
     }),
   )
@@ -171,7 +175,7 @@ test('slots with equal statuses form one group', () => {
   }
   const body = encodeSlotStatus(SlotSet.all(), () => ({ ...status }))
   assert.ok(body.length < 2200, `${body.length} bytes`)
-  assert.is(decodeSlotStatus(body).size, SLOT_COUNT)
+  assert.is(countOf(decodeSlotStatus(body)), SLOT_COUNT)
 })
 
 test('bytes that a later version appends are ignored', () => {
@@ -191,7 +195,7 @@ test('bytes that a later version appends are ignored', () => {
     position: { ms: 0, counter: 0 },
     watermark: ZERO_STAMP,
   }
-  assert.is(decodeSlotStatus(Buffer.concat([encodeSlotStatus(SlotSet.of([4]), () => status), more])).size, 1)
+  assert.is(countOf(decodeSlotStatus(Buffer.concat([encodeSlotStatus(SlotSet.of([4]), () => status), more]))), 1)
 })
 
 test('a message that is truncated at any byte is malformed', () => {

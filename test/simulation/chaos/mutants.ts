@@ -27,8 +27,9 @@ export const MUTANTS: Readonly<Record<string, Mutant>> = {
       },
       {
         file: 'replication/ownership/failover.ts',
-        find: 'if (status === undefined) continue',
-        replace: 'if (status === undefined || this.#context.view().isLeaving(name)) continue',
+        find: 'const status = round.responses.get(name)?.get(slot)',
+        replace:
+          'const status = this.#context.view().isLeaving(name) ? undefined : round.responses.get(name)?.get(slot)',
       },
       {
         file: 'replication/ownership/failover.ts',
