@@ -9,10 +9,14 @@ const BITMAP_BYTES = SLOT_COUNT / 8
 const WORDS = BITMAP_BYTES / 4
 /** Stands in place of the count if the bitmap follows. */
 const WHOLE_BITMAP = 0xffff
+/**
+ * Shared by the sets that have never had a slot. Words are in a plain array, because a large cluster
+ * creates sets all the time, and a typed array of this size is allocated outside the heap.
+ */
+const NO_WORDS: number[] = Array.from({ length: WORDS }, () => 0)
+
 export class SlotSet {
-  readonly #bits = new Uint8Array(BITMAP_BYTES)
-  /** A view of the bits as words, for operations on whole sets. */
-  readonly #words = new Uint32Array(this.#bits.buffer)
+  #words = NO_WORDS
   #size = 0
 
   static of(slots: Iterable<number>): SlotSet {
@@ -23,7 +27,7 @@ export class SlotSet {
 
   static all(): SlotSet {
     const set = new SlotSet()
-    set.#bits.fill(0xff)
+    set.#writable().fill(-1)
     set.#size = SLOT_COUNT
     return set
   }
@@ -33,59 +37,66 @@ export class SlotSet {
   }
 
   has(slot: number): boolean {
-    return ((this.#bits[slot >> 3] as number) & (1 << (slot & 7))) !== 0
+    return ((this.#words[slot >> 5] as number) & (1 << (slot & 31))) !== 0
   }
 
   add(slot: number): void {
     if (this.has(slot)) return
-    this.#bits[slot >> 3] = (this.#bits[slot >> 3] as number) | (1 << (slot & 7))
+    this.#writable()[slot >> 5] = (this.#words[slot >> 5] as number) | (1 << (slot & 31))
     this.#size++
   }
 
   delete(slot: number): void {
     if (!this.has(slot)) return
-    this.#bits[slot >> 3] = (this.#bits[slot >> 3] as number) & ~(1 << (slot & 7))
+    this.#words[slot >> 5] = (this.#words[slot >> 5] as number) & ~(1 << (slot & 31))
     this.#size--
   }
 
   /** The lowest slot from `from` on, or `SLOT_COUNT` if there is none. */
   next(from: number): number {
-    let slot = from
+    let slot = this.#size === 0 ? SLOT_COUNT : from
     while (slot < SLOT_COUNT && !this.has(slot)) slot = this.#words[slot >> 5] === 0 ? (slot | 31) + 1 : slot + 1
     return slot
   }
 
   copy(): SlotSet {
     const copy = new SlotSet()
-    copy.#bits.set(this.#bits)
+    if (this.#size > 0) copy.#words = this.#words.slice()
     copy.#size = this.#size
     return copy
   }
 
   clear(): void {
-    this.#bits.fill(0)
+    if (this.#size > 0) this.#words.fill(0)
     this.#size = 0
   }
 
   addAll(other: SlotSet): this {
-    for (let i = 0; i < WORDS; i++) this.#words[i] = (this.#words[i] as number) | (other.#words[i] as number)
-    return this.#counted()
+    if (other.#size === 0) return this
+    const words = this.#writable()
+    const others = other.#words
+    for (let i = 0; i < WORDS; i++) {
+      const added = (others[i] as number) & ~(words[i] as number)
+      if (added === 0) continue
+      words[i] = (words[i] as number) | added
+      this.#size += bitsOf(added)
+    }
+    return this
   }
 
   removeAll(other: SlotSet): this {
-    for (let i = 0; i < WORDS; i++) this.#words[i] = (this.#words[i] as number) & ~(other.#words[i] as number)
-    return this.#counted()
+    return other.#size === 0 ? this : this.#remove(other.#words, 0)
   }
 
   /** Removes the slots that `other` does not have. */
   retainAll(other: SlotSet): this {
-    for (let i = 0; i < WORDS; i++) this.#words[i] = (this.#words[i] as number) & (other.#words[i] as number)
-    return this.#counted()
+    return this.#remove(other.#words, -1)
   }
 
   equals(other: SlotSet): boolean {
     if (this.#size !== other.#size) return false
-    return this.#bits.every((byte, i) => byte === other.#bits[i])
+    for (let i = 0; i < WORDS && this.#size > 0; i++) if (this.#words[i] !== other.#words[i]) return false
+    return true
   }
 
   /**
@@ -93,13 +104,14 @@ export class SlotSet {
    * generator.
    */
   [Symbol.iterator](): ArrayIterator<number> {
-    const slots = new Uint16Array(this.#size)
+    const slots: number[] = new Array(this.#size)
     let count = 0
-    for (let i = 0; i < BITMAP_BYTES; i++) {
-      let byte = this.#bits[i] as number
-      while (byte !== 0) {
-        slots[count++] = i * 8 + 31 - Math.clz32(byte & -byte)
-        byte &= byte - 1
+    for (let i = 0; count < slots.length; i++) {
+      let word = this.#words[i] as number
+      while (word !== 0) {
+        const lowest = word & -word
+        slots[count++] = i * 32 + 31 - Math.clz32(lowest)
+        word ^= lowest
       }
     }
     return slots.values()
@@ -110,7 +122,9 @@ export class SlotSet {
       writer.u16(this.#size)
       for (const slot of this) writer.u16(slot)
     } else {
-      writer.u16(WHOLE_BITMAP).raw(this.#bits)
+      const bitmap = Buffer.allocUnsafe(BITMAP_BYTES)
+      for (let i = 0; i < WORDS; i++) bitmap.writeInt32LE(this.#words[i] as number, i * 4)
+      writer.u16(WHOLE_BITMAP).raw(bitmap)
     }
   }
 
@@ -118,8 +132,13 @@ export class SlotSet {
     const set = new SlotSet()
     const count = reader.u16()
     if (count === WHOLE_BITMAP) {
-      set.#bits.set(reader.raw(BITMAP_BYTES))
-      return set.#counted()
+      const bitmap = reader.raw(BITMAP_BYTES)
+      const words = set.#writable()
+      for (let i = 0; i < WORDS; i++) {
+        words[i] = bitmap.readInt32LE(i * 4)
+        set.#size += bitsOf(words[i] as number)
+      }
+      return set
     }
     if (count > SLOT_COUNT) throw new MalformedError(`a set of ${count} slots`)
     for (let i = 0; i < count; i++) {
@@ -130,9 +149,20 @@ export class SlotSet {
     return set
   }
 
-  #counted(): this {
-    this.#size = 0
-    for (let i = 0; i < WORDS; i++) this.#size += bitsOf(this.#words[i] as number)
+  #writable(): number[] {
+    if (this.#words === NO_WORDS) this.#words = NO_WORDS.slice()
+    return this.#words
+  }
+
+  /** Removes the bits of `others`, or with an `inversion` of -1 all other bits. */
+  #remove(others: readonly number[], inversion: 0 | -1): this {
+    const words = this.#words
+    for (let i = 0; i < WORDS && this.#size > 0; i++) {
+      const removed = (words[i] as number) & ((others[i] as number) ^ inversion)
+      if (removed === 0) continue
+      words[i] = (words[i] as number) ^ removed
+      this.#size -= bitsOf(removed)
+    }
     return this
   }
 }
