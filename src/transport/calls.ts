@@ -60,8 +60,8 @@ export class Calls implements LinkUser {
   readonly #logger: Logger
   readonly #handlers = new Map<number, CallHandler>()
   readonly #outboxes = new Map<string, Outbox>()
-  /** Connections that other members have opened. */
-  readonly #accepted = new Set<Link>()
+  /** By member: the connections that it has opened. */
+  readonly #accepted = new Map<string, Set<Link>>()
   readonly #openers: ((peer: PeerIdentity) => void)[] = []
   #sentTotal = 0
   #messagesTotal = 0
@@ -87,10 +87,9 @@ export class Calls implements LinkUser {
     return this.#outboxes.has(name)
   }
 
-  /** Whether the member has opened a connection to this one. O(members). */
+  /** Whether the member has opened a connection to this one. */
   isReachedBy(name: string): boolean {
-    for (const { peer } of this.#accepted) if (peer.name === name) return true
-    return false
+    return this.#accepted.has(name)
   }
 
   /** The generation of the connected process. */
@@ -142,12 +141,14 @@ export class Calls implements LinkUser {
 
   accepted(link: Link): LinkHandlers {
     const outbox = new Outbox(link, this.#clock, this.#logger, () => this.#messagesTotal++)
-    this.#accepted.add(link)
+    const { name } = link.peer
+    const links = this.#accepted.get(name) ?? new Set()
+    this.#accepted.set(name, links.add(link))
     return {
       message: (message) =>
         this.#read(link, message, (kind, shape, number, body) => this.#serve(link, outbox, kind, shape, number, body)),
       closed: () => {
-        this.#accepted.delete(link)
+        if (links.delete(link) && links.size === 0) this.#accepted.delete(name)
         outbox.fail()
       },
     }
