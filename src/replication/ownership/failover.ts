@@ -252,7 +252,7 @@ export class Failover {
     if (!this.#context.mayStartFailover()) return
     const { table, view, logger } = this.#context
     const present = view()
-    const asked = Uint16Array.from(round.slots)
+    const asked = [...round.slots]
     for (const [name, response] of round.responses) this.#learn(round, asked, name, response)
     this.#findUnowned(nowMs)
     const quorum = present.quorum()
@@ -280,7 +280,7 @@ export class Failover {
   }
 
   /** Takes the terms and watermarks of a response, and notes its copies. */
-  #learn(round: Round, asked: Uint16Array, name: string, response: SlotStatuses): void {
+  #learn(round: Round, asked: readonly number[], name: string, response: SlotStatuses): void {
     const { calls, table, watermarks } = this.#context
     // The response of every member of a new cluster.
     if (

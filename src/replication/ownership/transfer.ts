@@ -197,7 +197,7 @@ export class OwnershipTransfer {
     const preferred = this.#replicas.preferredOwner(slot)
     const sender = this.#replicas.of(slot).find(({ peer }) => peer.name === preferred)
     if (sender?.inSync(slot, nowMs) !== true) return undefined
-    return nowMs - (sender.sinceMs[slot] as number) >= IN_SYNC_BEFORE_RETURN_MS ? preferred : undefined
+    return nowMs - sender.sinceMs.get(slot) >= IN_SYNC_BEFORE_RETURN_MS ? preferred : undefined
   }
 
   #offer(target: string, slots: SlotSet): void {

@@ -488,13 +488,13 @@ export class Replicas {
     const snapshots = this.snapshotSender(sender.peer)
     if (snapshots === undefined || !snapshots.isOpen) return
     sender.setState(slot, ReplicaState.SendingSnapshot)
-    const begunMs = sender.sinceMs[slot]
+    const begunMs = sender.sinceMs.get(slot)
     snapshots.send({
       slot,
       since: ZERO_STAMP,
       done: (delivered) => {
         // A newer snapshot may be in progress.
-        if (sender.state(slot) !== ReplicaState.SendingSnapshot || sender.sinceMs[slot] !== begunMs) return
+        if (sender.state(slot) !== ReplicaState.SendingSnapshot || sender.sinceMs.get(slot) !== begunMs) return
         if (delivered) this.#snapshotApplied(sender, slot)
         else sender.setState(slot, ReplicaState.Streaming)
       },

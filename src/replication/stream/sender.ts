@@ -37,6 +37,7 @@ import {
   STREAM_WINDOW_BYTES,
 } from '../options.ts'
 import { decodeAck, FrameWriter, heartbeat, type Progress, type ReplicaStatus } from './frames.ts'
+import { SlotNumbers } from './slot-numbers.ts'
 
 /** The state of one slot at a replica. */
 export const ReplicaState = {
@@ -112,14 +113,14 @@ export class ReplicationSender {
   /** By slot: a `ReplicaState`. */
   readonly #states = new Uint8Array(SLOT_COUNT)
   /** By slot: when the present state began, in ms of the clock. */
-  readonly sinceMs = new Float64Array(SLOT_COUNT)
+  readonly sinceMs = new SlotNumbers()
   /** By slot: since when the replica has been sent every write, in ms of the clock. */
-  readonly #followedMs = new Float64Array(SLOT_COUNT)
+  readonly #followedMs = new SlotNumbers()
   /**
    * By slot: the message with the last frame about its state. Reports of the replica count after it
    * has acknowledged that message.
    */
-  readonly #stateFrameSequence = new Float64Array(SLOT_COUNT)
+  readonly #stateFrameSequence = new SlotNumbers()
   readonly #clock: Clock
   readonly #hybrid: HybridClock
   readonly #unit: AtomicUnit
@@ -174,7 +175,7 @@ export class ReplicationSender {
   /** Slots that it has in sync. Must not be modified. */
   readonly inSyncSlots = new SlotSet()
   /** By slot: number of snapshots in a row that the replica had no memory for. */
-  readonly #failedSnapshots = new Uint8Array(SLOT_COUNT)
+  readonly #failedSnapshots = new SlotNumbers()
   /** The next slot to compare in the background. */
   nextCompared = 0
   /** When all in-sync slots had last been compared, in ms of the clock. */
@@ -277,13 +278,13 @@ export class ReplicationSender {
     else this.incompleteSlots.add(slot)
     if (state === ReplicaState.InSync) {
       this.inSyncSlots.add(slot)
-      this.#failedSnapshots[slot] = 0
+      this.#failedSnapshots.set(slot, 0)
     } else this.inSyncSlots.delete(slot)
     if (state <= ReplicaState.Streaming) this.#sentWhole.clear()
     if (before === ReplicaState.NotReplicated || before === ReplicaState.InSync)
-      this.#followedMs[slot] = this.#clock.now()
+      this.#followedMs.set(slot, this.#clock.now())
     this.#states[slot] = state
-    this.sinceMs[slot] = this.#clock.turn()
+    this.sinceMs.set(slot, this.#clock.turn())
   }
 
   /**
@@ -301,7 +302,7 @@ export class ReplicationSender {
   /** For how long the replica has been sent every write of the slot, in ms. 0 if it gets none. */
   spanMs(slot: number, nowMs: number): number {
     if (this.#states[slot] === ReplicaState.InSync) return IN_SYNC_SPAN_MS
-    return this.#states[slot] === ReplicaState.NotReplicated ? 0 : nowMs - (this.#followedMs[slot] as number)
+    return this.#states[slot] === ReplicaState.NotReplicated ? 0 : nowMs - this.#followedMs.get(slot)
   }
 
   /** `setState` for many slots. */
@@ -311,15 +312,15 @@ export class ReplicationSender {
 
   /** The replica has read a whole snapshot and is not in sync: it has too little memory. */
   snapshotFailed(slot: number): void {
-    const failed = this.#failedSnapshots[slot] as number
+    const failed = this.#failedSnapshots.get(slot)
     this.setState(slot, ReplicaState.Streaming)
-    if (SNAPSHOT_RETRY_MS * 2 ** failed < MAX_SNAPSHOT_RETRY_MS) this.#failedSnapshots[slot] = failed + 1
+    if (SNAPSHOT_RETRY_MS * 2 ** failed < MAX_SNAPSHOT_RETRY_MS) this.#failedSnapshots.set(slot, failed + 1)
   }
 
   /** When a slot in state `ReplicaState.Streaming` is to be compared, in ms of the clock. */
   compareAtMs(slot: number): number {
-    const failed = this.#failedSnapshots[slot] as number
-    return (this.sinceMs[slot] as number) + (failed === 0 ? SETTLE_MS : SNAPSHOT_RETRY_MS * 2 ** (failed - 1))
+    const failed = this.#failedSnapshots.get(slot)
+    return this.sinceMs.get(slot) + (failed === 0 ? SETTLE_MS : SNAPSHOT_RETRY_MS * 2 ** (failed - 1))
   }
 
   /**
@@ -336,12 +337,12 @@ export class ReplicationSender {
 
   /** The next frame is about the state of these slots. */
   noteStateFrame(slots: SlotSet): void {
-    for (const slot of slots) this.#stateFrameSequence[slot] = this.#nextSequence
+    for (const slot of slots) this.#stateFrameSequence.set(slot, this.#nextSequence)
   }
 
   /** Whether the replica has acknowledged the last frame about the slot's state. */
   hasReadStateFrame(slot: number): boolean {
-    return this.#ackedSequence >= (this.#stateFrameSequence[slot] as number)
+    return this.#ackedSequence >= this.#stateFrameSequence.get(slot)
   }
 
   /**
@@ -522,7 +523,7 @@ export class ReplicationSender {
     this.#rejectLost()
     // Before waiters end: a replica that follows another owner acknowledges nothing.
     if (ack.status !== null && ack.epoch === this.#epoch) this.#onStatus(ack.sequence, ack.status)
-    for (const slot of ack.refused ?? []) this.#followedMs[slot] = this.lastAckMs
+    for (const slot of ack.refused ?? []) this.#followedMs.set(slot, this.lastAckMs)
     this.#release(sequence, ack.refused ?? null, ack.awaited ?? null)
     this.#pump()
     if (ack.observes !== this.isObserver) {
@@ -592,7 +593,7 @@ export class ReplicationSender {
 
   /** Removes slots whose state frame the replica had not read when it sent this report. */
   #reported(slots: SlotSet, sequence: number): SlotSet {
-    for (const slot of slots) if ((this.#stateFrameSequence[slot] as number) > sequence) slots.delete(slot)
+    for (const slot of slots) if (this.#stateFrameSequence.get(slot) > sequence) slots.delete(slot)
     return slots
   }
 

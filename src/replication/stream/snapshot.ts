@@ -52,7 +52,7 @@ export class SnapshotSender {
   readonly #pumpSoon: () => void
   readonly #store: SlotStore
   readonly #totals: SnapshotTotals
-  readonly #writer = new ByteWriter(SNAPSHOT_MESSAGE_BYTES)
+  readonly #writer = new ByteWriter()
   #jobs: SnapshotJob[] = []
   /** Where to continue the first job. */
   #position: number | null = null

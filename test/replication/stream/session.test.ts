@@ -663,7 +663,7 @@ test('incompleteSlots has the slots that are replicated and not in sync', () => 
   const { sender, clock } = connected()
   clock.advance(100)
   sender.setState(1, ReplicaState.Streaming)
-  assert.is(sender.sinceMs[1], clock.now())
+  assert.is(sender.sinceMs.get(1), clock.now())
   bringTo(sender, 2, ReplicaState.SnapshotSent)
   bringTo(sender, 3, ReplicaState.InSync)
   assert.is(sender.incompleteSlots.size, 2)
