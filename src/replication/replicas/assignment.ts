@@ -1,8 +1,8 @@
 /**
  * Replica assignment: which members should have copies of a slot, for this member as its primary.
  *
- * The result depends only on the preference order of the slot, which many slots share. It is
- * therefore computed once for each order (`Ring.pattern`), and again after the view, the
+ * The result depends only on the preference order of the slot, which a range of slots shares. It
+ * is therefore computed once for each range (`Ring.pattern`), and again after the view, the
  * connections or the sets of silent and unreachable members have changed.
  */
 import type { ClusterView } from '../../placement/index.ts'
@@ -18,8 +18,6 @@ export interface Assignment {
   readonly isFullyAssigned: boolean
   /** The first available member in preference order, which may be this one. */
   readonly preferredOwner: string | undefined
-  /** Other available and connected members, in preference order. */
-  readonly transferTargets: readonly ReplicationSender[]
 }
 
 export class AssignmentCache {
@@ -27,8 +25,10 @@ export class AssignmentCache {
   readonly #senders: ReadonlyMap<string, ReplicationSender>
   #view: ClusterView | null = null
   #unreachable: ReadonlySet<string> = new Set()
+  /** The unreachable and the silent members, once they are needed. */
+  #cutOff: ReadonlySet<string> | null = null
   /** By pattern. */
-  #assignments: (Assignment | undefined)[] = []
+  readonly #assignments = new Map<number, Assignment>()
 
   constructor(context: Pick<Context, 'self' | 'view'>, senders: ReadonlyMap<string, ReplicationSender>) {
     this.#context = context
@@ -38,23 +38,24 @@ export class AssignmentCache {
   /** Assigns the slots of these members to others. */
   excludeUnreachable(names: ReadonlySet<string>): void {
     this.#unreachable = names
-    this.#assignments = []
+    this.sendersChanged()
   }
 
   /** A connection was added or removed, or has begun or ceased to be silent. */
   sendersChanged(): void {
-    this.#assignments = []
+    this.#cutOff = null
+    this.#assignments.clear()
   }
 
-  /** O(1), except for the first slot of each preference order. */
+  /** O(1), except for the first slot of each range. */
   of(slot: number): Assignment {
     const view = this.#context.view()
     if (view !== this.#view) {
       this.#view = view
-      this.#assignments = []
+      this.#assignments.clear()
     }
     const pattern = view.ring.pattern(slot)
-    return this.#assignments[pattern] ?? this.#find(view, slot, pattern)
+    return this.#assignments.get(pattern) ?? this.#find(view, slot, pattern)
   }
 
   #find(view: ClusterView, slot: number, pattern: number): Assignment {
@@ -62,21 +63,22 @@ export class AssignmentCache {
     const assigned = view.assignedMembers(slot, this.#unreachable)
     const others = assigned.filter((name) => name !== self)
     const assignedReplicas = this.#sendersTo(others.filter((name) => view.isAvailable(name)))
-    const ranked = view.ring.names.map((_, rank) => view.ring.at(slot, rank)).filter((name) => view.isAvailable(name))
-    const silent = [...this.#senders.values()].filter(({ isSilent }) => isSilent).map(({ peer }) => peer.name)
+    this.#cutOff ??= new Set([
+      ...this.#unreachable,
+      ...[...this.#senders.values()].filter(({ isSilent }) => isSilent).map(({ peer }) => peer.name),
+    ])
     const replicas = new Set([
       ...view.replicaMembers(slot, self, this.#unreachable),
-      ...view.replicaMembers(slot, self, new Set([...this.#unreachable, ...silent])),
+      ...view.replicaMembers(slot, self, this.#cutOff),
     ])
     const heard = assignedReplicas.filter(({ isSilent }) => !isSilent)
     const assignment = {
       replicas: this.#sendersTo([...replicas]),
       assignedReplicas,
       isFullyAssigned: assigned.length >= view.copyCount && heard.length === others.length,
-      preferredOwner: ranked[0],
-      transferTargets: this.#sendersTo(ranked.filter((name) => name !== self)),
+      preferredOwner: view.firstAvailable(slot, () => true),
     }
-    this.#assignments[pattern] = assignment
+    this.#assignments.set(pattern, assignment)
     return assignment
   }
 

@@ -226,9 +226,10 @@ export class Replicas {
 
   /** The first member in preference order that could take over the slot, or `undefined`. */
   #target(slot: number, nowMs: number): string | undefined {
-    for (const sender of this.#assignments.of(slot).transferTargets)
-      if (sender.inSync(slot, nowMs)) return sender.peer.name
-    return undefined
+    const isInSync = (name: string): boolean => this.#senders.get(name)?.inSync(slot, nowMs) === true
+    // Without a replica in sync, the search would visit all members.
+    if (!this.of(slot).some(({ peer }) => isInSync(peer.name))) return undefined
+    return this.#context.view().firstAvailable(slot, isInSync)
   }
 
   /** The first available member in preference order, which may be this one. */

@@ -56,10 +56,6 @@ class Scene {
         assignment.preferredOwner,
         view.firstAvailable(slot, () => true),
       )
-      assert.is(
-        assignment.transferTargets[0]?.peer.name,
-        view.firstAvailable(slot, (name) => this.sessions.has(name)),
-      )
     }
   }
 }
