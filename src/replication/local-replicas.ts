@@ -432,11 +432,13 @@ export class LocalReplicas implements ReceiverEvents {
     if (this.#context.table.role(slot) === Role.None) this.#context.table.markOutOfSync(slot)
   }
 
-  /**
-   * The set of in-sync copies may have changed. Primaries learn of it with the next
-   * acknowledgement.
-   */
+  /** The set of in-sync copies may have changed. The primaries that it concerns learn of it soon. */
   statusChanged(): void {
+    for (const receiver of this.#receivers.values()) receiver.statusMayHaveChanged()
+  }
+
+  /** Sends an acknowledgement to every primary. */
+  acknowledge(): void {
     for (const receiver of this.#receivers.values()) receiver.statusChanged()
   }
 

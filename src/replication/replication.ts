@@ -143,7 +143,7 @@ export class Replication {
       ...options,
       table: this.#table,
       changesUntilMs: (owner) => this.#localReplicas.changesUntilMs(owner),
-      acknowledge: () => this.#localReplicas.statusChanged(),
+      acknowledge: () => this.#localReplicas.acknowledge(),
     })
     const context = {
       ...options,

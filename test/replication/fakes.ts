@@ -213,7 +213,7 @@ export class Recorder implements ReceiverEvents {
   }
 
   statusFor(): ReplicaStatus {
-    return { complete: this.confirmed, otherPrimary: this.elsewhere }
+    return { complete: this.confirmed.copy(), otherPrimary: this.elsewhere.copy() }
   }
 }
 

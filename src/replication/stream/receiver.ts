@@ -65,6 +65,7 @@ export interface ReceiverEvents {
   heldCheckpoints(held: ReadonlyMap<number, Stamp>): void
   /** The stream has lost frames, so the slots that it covered are incomplete. */
   gap(receiver: ReplicationReceiver): void
+  /** The caller keeps the sets. */
   statusFor(receiver: ReplicationReceiver): ReplicaStatus
   /** Slots with entries that this member has requested as a whole and not received yet. */
   readonly awaited: SlotSet | null
@@ -108,6 +109,9 @@ export class ReplicationReceiver {
   /** The progress that the present message reports. */
   #progress: Progress = NO_PROGRESS
   #statusDue = true
+  #isStatusDoubted = false
+  /** The last status that was sent, and the position of the stream at that time. */
+  #reported: { readonly status: ReplicaStatus; readonly epoch: number; readonly sequence: number } | null = null
   /** In ms of the clock: the last acknowledgement, and the last request for a heartbeat. */
   #ackedMs = Number.NEGATIVE_INFINITY
   #refreshedMs = Number.NEGATIVE_INFINITY
@@ -116,6 +120,7 @@ export class ReplicationReceiver {
   #acked = 0
   readonly #ackSoon: () => void
   readonly #ackLater: () => void
+  readonly #checkStatusSoon: () => void
 
   constructor(peer: PeerIdentity, clock: Clock, events: ReceiverEvents) {
     this.peer = peer
@@ -123,6 +128,7 @@ export class ReplicationReceiver {
     this.#events = events
     this.lastHeardMs = clock.now()
     this.#ackSoon = coalesced(clock, 'soon', () => this.#acknowledge())
+    this.#checkStatusSoon = coalesced(clock, 'soon', () => this.#hasNewStatus() && this.#acknowledge(true))
     this.#ackLater = coalesced(clock, ACK_DELAY_MS, () => this.#acked !== this.#applied && this.#acknowledge())
   }
 
@@ -143,6 +149,15 @@ export class ReplicationReceiver {
   statusChanged(): void {
     this.#statusDue = true
     this.#ackSoon()
+  }
+
+  /**
+   * Like `statusChanged`, but sends nothing if the primary knows the status. In a large cluster,
+   * most changes concern other primaries.
+   */
+  statusMayHaveChanged(): void {
+    this.#isStatusDoubted = true
+    this.#checkStatusSoon()
   }
 
   /** Asks the primary for a heartbeat, which moves `upToDateAtMs` to now. */
@@ -207,9 +222,21 @@ export class ReplicationReceiver {
     this.changesUntilMs = hasChanges ? echo : Number.NEGATIVE_INFINITY
   }
 
-  #acknowledge(): void {
+  /** Settles the doubt of `statusMayHaveChanged`. */
+  #hasNewStatus(): boolean {
+    if (!this.#isStatusDoubted) return false
+    this.#isStatusDoubted = false
+    const reported = this.#reported
+    // The primary ignores a report about a slot until the frames about that slot were read.
+    if (reported?.epoch !== this.#epoch || reported.sequence !== this.#applied) return true
+    const { complete, otherPrimary } = this.#events.statusFor(this)
+    return !complete.equals(reported.status.complete) || !otherPrimary.equals(reported.status.otherPrimary)
+  }
+
+  #acknowledge(hasNewStatus: boolean = this.#hasNewStatus()): void {
     if (this.#link === null) return
-    const status = this.#statusDue ? this.#events.statusFor(this) : null
+    const status = this.#statusDue || hasNewStatus ? this.#events.statusFor(this) : null
+    if (status !== null) this.#reported = { status, epoch: this.#epoch, sequence: this.#applied }
     this.#statusDue = false
     this.#ackedMs = this.#clock.now()
     this.#acked = this.#applied

@@ -619,6 +619,27 @@ test('a status from before the last state frame of the slot is ignored', () => {
   assert.is(sender.state(5), ReplicaState.InSync)
 })
 
+test('a status that may have changed is sent only if the primary can learn something from it', () => {
+  const session = connected()
+  const { sender, recorder } = session
+  const isReported = (): boolean => {
+    session.clock.advance(ACKNOWLEDGED_MS)
+    const { lastAckMs } = sender
+    session.receivers.statusMayHaveChanged()
+    session.clock.advance(ACKNOWLEDGED_MS)
+    return sender.lastAckMs > lastAckMs
+  }
+  assert.not(isReported())
+  recorder.confirmed.add(5)
+  assert.ok(isReported())
+  assert.not(isReported())
+  bringTo(sender, 5, ReplicaState.Comparing)
+  sender.noteStateFrame(SlotSet.of([5]))
+  sender.write((frames) => frames.check(term('primary', 1), [{ slot: 5, high: 1, low: 1 }]))
+  assert.ok(isReported(), 'the same status, after a frame')
+  assert.is(sender.state(5), ReplicaState.InSync)
+})
+
 test('a status does not put a slot in sync that is not replicated', () => {
   const session = connected()
   session.recorder.confirmed.add(5)
