@@ -202,6 +202,8 @@ export class Failover {
 
   #ask(nowMs: number): void {
     assert(this.#round === null, 'a round of failover began during another one')
+    // The turn that decides has enough to do.
+    this.#context.view().ring.prepare()
     this.#round = {
       slots: this.#unownedSlots,
       startedMs: nowMs,
