@@ -305,7 +305,9 @@ export class Exemptions {
     const [first, second] = this.#timeline.disturbances(span)
     if (second !== undefined || this.#timeline.lackedCopies(span, end)) return 'more'
     if (first === undefined) return 'none'
-    return (first.kind === 'pair' || first.kind === 'reset') && end.members >= 3 ? 'one link' : 'more'
+    // Between the only two members, a broken link is a partition.
+    const members = Math.min(first.members, end.members)
+    return (first.kind === 'pair' || first.kind === 'reset') && members >= 3 ? 'one link' : 'more'
   }
 
   /** Whether a full member has purged entries of the slot while it was divided, or just before. */

@@ -14,6 +14,8 @@ export interface Disturbance {
   readonly kind: FaultKind
   /** The members that the fault has selected. */
   readonly names: readonly string[]
+  /** The number of members that ran when it began. */
+  readonly members: number
   readonly fromMs: number
   readonly toMs: number
 }
@@ -144,7 +146,8 @@ export class Faults {
 
   #note(kind: FaultKind, members: readonly (Instance | undefined)[], forMs: number): void {
     const fromMs = this.#cluster.clock.now()
-    this.disturbances.push({ kind, names: members.flatMap((one) => one?.name ?? []), fromMs, toMs: fromMs + forMs })
+    const names = members.flatMap((one) => one?.name ?? [])
+    this.disturbances.push({ kind, names, members: this.#cluster.instances.size, fromMs, toMs: fromMs + forMs })
   }
 
   #carryOut(fault: Fault): void {
